@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 1500
 """Three nodes in QEMU form a cluster by token. Their power is cut in turn while clients write through each API, and
-nothing acknowledged is missing on any of them. The leader dies for good and is replaced; a backup becomes a cluster.
+nothing acknowledged is missing on any of them, nor in a database that runs there. The leader dies for good and is replaced; a backup becomes a cluster.
 `make soak-power` cuts longer; SEED draws what the disks lose."""
 
 import http.client
@@ -18,6 +18,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
 from control import certificates, expect  # noqa: E402
+from database import Database  # noqa: E402
 
 os.environ.setdefault("SMP", "1")  # three guests have processors enough, and boot more reliably (docs/hacking.md)
 CUTS = int(os.environ.get("CUTS", "20"))
@@ -174,6 +175,7 @@ class Test:
         self.c = cluster.Cluster(os.path.join(cluster.BUILD, "test-cluster"), memory=512, nodes=3, control=3,
                                  options=["--direct", "--power-loss"])
         self.history = History(self.c)
+        self.database = Database(self.c)
         self.backup = self.c.dir + "-backup"
 
     # ---- steps ----
@@ -193,6 +195,14 @@ class Test:
         self.c.kubectl("apply", "-f", "-", input=DEPLOYMENT.replace("REGISTRY", self.c.registry), node="node3")
         self.c.kubectl("rollout", "status", "deployment/web", "--timeout=180s", timeout=200, node="node2")
         self.c.kubectl("delete", "deployment", "web", node="node1")  # its work is not what is measured next
+
+    def cut_under_the_database(self):
+        self.database.write()
+        for node in self.c.nodes:
+            self.c.kill(node)
+        for node in self.c.nodes:
+            self.c.start(node, wait=False)
+        cluster.retry(self.database.check, BACK_S, 2)
 
     def cut_in_turn(self):
         c, h, off = self.c, self.history, set()
@@ -269,6 +279,12 @@ def main():
     try:
         for name, fn in (("three nodes form a cluster by token", t.form),
                          ("a deployment runs on them", t.deploy),
+                         ("a database is applied: a StatefulSet with claims and a budget", t.database.apply),
+                         ("it is rolled and keeps its data", t.database.roll),
+                         ("it is scaled, and its members find each other by name", t.database.scale),
+                         ("its nodes are drained as far as its budget allows", t.database.drain),
+                         ("its data is there after all machines lost their power", t.cut_under_the_database),
+                         ("its volumes go with their claims", t.database.delete),
                          ("nothing acknowledged is lost when the power is cut in turn", t.cut_in_turn),
                          ("the leader is replaced", t.replace_the_leader),
                          ("a backup becomes a cluster again", t.restore)):

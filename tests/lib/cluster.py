@@ -8,6 +8,7 @@ import time
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
+IMAGES = os.path.join(TOP, "tests", "lib", "images")
 HOST = "10.0.2.2"  # the host, as QEMU's user network shows it to the guest
 
 
@@ -54,14 +55,16 @@ class Cluster:
         return f"{HOST}:{self.registry_port}"
 
     def start_registry(self):
-        tools = os.path.join(TOP, "tests", "lib", "images")
         self.registry_port = free_port()
         self.registry_log = open(self.dir + "-registry.log", "w")
         self.registry_process = subprocess.Popen(
-            [os.path.join(tools, "registry"), self.dir + "-registry", str(self.registry_port)],
+            [os.path.join(IMAGES, "registry"), self.dir + "-registry", str(self.registry_port)],
             stdin=subprocess.DEVNULL, stdout=self.registry_log, stderr=self.registry_log)
         retry(lambda: socket.create_connection(("127.0.0.1", self.registry_port), 2).close(), 15)
-        r = subprocess.run([os.path.join(tools, "make"), os.path.join(BUILD, "test-images"), "push",
+        self.push_images()
+
+    def push_images(self, verb="push"):
+        r = subprocess.run([os.path.join(IMAGES, "make"), os.path.join(BUILD, "test-images"), verb,
                             f"127.0.0.1:{self.registry_port}"], capture_output=True, text=True, timeout=120,
                            stdin=subprocess.DEVNULL)
         if r.returncode:
