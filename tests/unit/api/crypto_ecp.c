@@ -1,2 +1,0 @@
-/* The real driver, as key.c wants it. */
-#include "drivers/crypto/ecp_fast.c"

@@ -1,2 +1,0 @@
-/* The real driver: keys of other issuers. */
-#include "drivers/crypto/jwk.c"

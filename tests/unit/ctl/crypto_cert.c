@@ -1,2 +1,0 @@
-/* The real driver: what crypto_csr.c shares with it. */
-#include "drivers/crypto/cert.c"

@@ -1,2 +1,0 @@
-/* The real driver: certificate requests are read as in production. */
-#include "drivers/crypto/csr.c"

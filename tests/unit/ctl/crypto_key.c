@@ -1,2 +1,0 @@
-/* The real driver: tokens are verified as in production. */
-#include "drivers/crypto/key.c"

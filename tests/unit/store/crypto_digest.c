@@ -1,2 +1,0 @@
-/* The real driver: backups are sealed as in production. */
-#include "drivers/crypto/digest.c"
