@@ -16,9 +16,9 @@
 
 enum { REMOVE_DEADLINE_MS = 120000, REMOVE_TRIES = 100, REMOVE_PAUSE_MS = 10, RESOURCES_BYTES = 256 * 1024 };
 
-struct container *container_new(struct pod *p, const char *id)
+struct task *container_new(struct sandbox *p, const char *id)
 {
-    struct container *c = mem_zalloc(sizeof *c);
+    struct task *c = mem_zalloc(sizeof *c);
     if (!c)
         return NULL;
     c->pod = p;
@@ -33,7 +33,7 @@ struct container *container_new(struct pod *p, const char *id)
     return c;
 }
 
-void container_free(struct container *c)
+void container_free(struct task *c)
 {
     map_remove(&c->pod->e->containers, str_of(c->id));
     sessions_of_gone(c->pod->e, c->id);
@@ -46,12 +46,12 @@ void container_free(struct container *c)
     mem_free(c);
 }
 
-void container_cgroup_path(const struct container *c, char ret_path[ENGINE_PATH_BYTES])
+void container_cgroup_path(const struct task *c, char ret_path[ENGINE_PATH_BYTES])
 {
     pod_cgroup_path(c->pod, c->id, ret_path);
 }
 
-static bool out_of_memory(const struct container *c)
+static bool out_of_memory(const struct task *c)
 {
     char path[ENGINE_PATH_BYTES];
     int fd;
@@ -63,7 +63,7 @@ static bool out_of_memory(const struct container *c)
     return oom;
 }
 
-void container_exited(struct container *c, const struct runtime_exit *exit)
+void container_exited(struct task *c, const struct runtime_exit *exit)
 {
     struct engine *e = c->pod->e;
     char path[ENGINE_PATH_BYTES];
@@ -80,9 +80,9 @@ void container_exited(struct container *c, const struct runtime_exit *exit)
 
 /* ---- create ---- */
 
-static int check(struct engine *e, const struct runtime_container *c, struct pod **ret_pod, struct err *err)
+static int check(struct engine *e, const struct runtime_container *c, struct sandbox **ret_pod, struct err *err)
 {
-    struct pod *p = engine_pod(e, c->pod_uid);
+    struct sandbox *p = engine_pod(e, c->pod_uid);
     if (!record_name_ok(c->id, ENGINE_UID_BYTES) || !c->name || !c->image_id || !c->log_path ||
         strstr(c->log_path, ".."))
         return err_set(err, E_BAD_REQUEST, "container: bad id, name, image or log path");
@@ -94,7 +94,7 @@ static int check(struct engine *e, const struct runtime_container *c, struct pod
     return prepare_check(e, c->oci_spec_json, err);
 }
 
-static int fill(struct container *c, const struct runtime_container *from)
+static int fill(struct task *c, const struct runtime_container *from)
 {
     c->name = mem_strdup(from->name);
     c->image_id = mem_strdup(from->image_id);
@@ -107,7 +107,7 @@ static int fill(struct container *c, const struct runtime_container *from)
     return c->name && c->image_id && c->log_path ? 0 : -E_NOMEM;
 }
 
-static int make_dir(struct container *c, struct err *err)
+static int make_dir(struct task *c, struct err *err)
 {
     static const char *const parts[] = {"upper", "work"};
     int all, fd, rc = record_dir(c->pod->dir, "containers", 0755, &all, err);
@@ -132,9 +132,9 @@ void containers_create(void *self, const struct runtime_container *from, runtime
 {
     struct engine *e = self;
     struct err err = {0};
-    struct pod *p = NULL;
+    struct sandbox *p = NULL;
     int rc = check(e, from, &p, &err);
-    struct container *c = rc == 0 ? container_new(p, from->id) : NULL;
+    struct task *c = rc == 0 ? container_new(p, from->id) : NULL;
     if (rc == 0)
         rc = c ? fill(c, from) : -E_NOMEM;
     if (rc == 0)
@@ -162,7 +162,7 @@ static void started(void *ctx, struct shim_msg *m)
     struct reply *r = ctx;
     struct err err = {0};
     struct str text = {0};
-    struct container *c = engine_container(r->e, r->id);
+    struct task *c = engine_container(r->e, r->id);
     int rc = m ? -(int)field_get_u64(m->fields, SHIM_F_RC, E_INTERNAL) : err_set(&err, E_UNAVAILABLE, "the pod died");
     if (m && rc < 0 && field_get(m->fields, SHIM_F_TEXT, &text))
         err_set(&err, -rc, "unable to start container process: " STR_FMT, STR_ARG(text));
@@ -177,7 +177,7 @@ static void started(void *ctx, struct shim_msg *m)
     mem_free(r);
 }
 
-static int ask_start(struct container *c, const struct prepared *prepared, struct reply *r)
+static int ask_start(struct task *c, const struct prepared *prepared, struct reply *r)
 {
     struct engine *e = c->pod->e;
     const char *slash = strrchr(c->log_path, '/');
@@ -193,7 +193,7 @@ static int ask_start(struct container *c, const struct prepared *prepared, struc
 void containers_start(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct container *c = engine_container(e, id);
+    struct task *c = engine_container(e, id);
     struct prepared prepared = {0};
     struct err err = {0};
     struct reply *r = NULL;
@@ -240,7 +240,7 @@ static void plain_answer(void *ctx, struct shim_msg *m)
 void containers_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct container *c = engine_container(e, id);
+    struct task *c = engine_container(e, id);
     struct err err = {0};
     struct reply *r = NULL;
     int rc = 0;
@@ -264,7 +264,7 @@ void containers_kill(void *self, const char *id, int signal, runtime_done_fn *do
 void containers_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct container *c = engine_container(e, id);
+    struct task *c = engine_container(e, id);
     struct container_resources resources;
     struct arena a CLEANUP_ARENA;
     struct err err = {0};
@@ -314,7 +314,7 @@ static void removed(void *ctx, const struct worker_result *w)
 {
     struct removal *r = ctx;
     struct err err = {0};
-    struct container *c = engine_container(r->e, r->id);
+    struct task *c = engine_container(r->e, r->id);
     if (w->rc < 0)
         err_set(&err, -w->rc, "remove container %s: %s", r->id, err_text(w->rc));
     if (c && w->rc == 0)
@@ -331,7 +331,7 @@ static void forgotten(void *ctx, struct shim_msg *m)
 }
 
 /* The shim's record goes too; nobody waits for that. */
-static void forget(struct container *c)
+static void forget(struct task *c)
 {
     struct engine *e = c->pod->e;
     struct reply *r = c->pod->link ? reply_new(e, NULL) : NULL;
@@ -346,7 +346,7 @@ static void forget(struct container *c)
 void containers_remove(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct container *c = engine_container(e, id);
+    struct task *c = engine_container(e, id);
     struct removal *r = c ? mem_zalloc(sizeof *r) : NULL;
     int rc = c ? r ? 0 : -E_NOMEM : 0;
     if (!r) {

@@ -93,7 +93,7 @@ static void late(void *ctx)
 void pods_dial(void *self, const char *uid, uint16_t port, runtime_streams_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct pod *p = engine_pod(e, uid);
+    struct sandbox *p = engine_pod(e, uid);
     struct dialing *d = p && p->alive ? mem_zalloc(sizeof *d) : NULL;
     if (!d) {
         engine_streams_failed(done, ctx, p && p->alive ? -E_NOMEM : -E_NOT_FOUND, "the pod is not running");

@@ -39,12 +39,12 @@ void engine_streams_failed(runtime_streams_fn *done, void *ctx, int rc, const ch
     done(ctx, &r, NULL);
 }
 
-struct pod *engine_pod(struct engine *e, const char *uid)
+struct sandbox *engine_pod(struct engine *e, const char *uid)
 {
     return map_get(&e->pods, str_of(uid));
 }
 
-struct container *engine_container(struct engine *e, const char *id)
+struct task *engine_container(struct engine *e, const char *id)
 {
     return map_get(&e->containers, str_of(id));
 }
@@ -101,8 +101,8 @@ static void image_remove(void *self, const char *id, runtime_done_fn *done, void
     struct err err = {0};
     map_iter_init(&e->containers, &it);
     while (map_iter_next(&e->containers, &it, &key, &value))
-        if (cstr_eq(((struct container *)value)->image_id, id)) {
-            err_set(&err, E_CONFLICT, "image %s is used by container %s", id, ((struct container *)value)->id);
+        if (cstr_eq(((struct task *)value)->image_id, id)) {
+            err_set(&err, E_CONFLICT, "image %s is used by container %s", id, ((struct task *)value)->id);
             engine_done(done, ctx, -E_CONFLICT, &err);
             return;
         }

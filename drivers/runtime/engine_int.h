@@ -24,7 +24,7 @@ struct engine {
     char boot_id[40];
 };
 
-struct pod {
+struct sandbox {
     struct engine *e;
     char uid[ENGINE_UID_BYTES];
     char *namespace, *name, *hostname, *cgroup;
@@ -38,9 +38,9 @@ struct pod {
     struct list containers;
 };
 
-struct container {
+struct task {
     struct list link; /* in pod->containers */
-    struct pod *pod;
+    struct sandbox *pod;
     char id[ENGINE_UID_BYTES];
     char *name, *image_id, *log_path;
     uint32_t attempt;
@@ -74,18 +74,18 @@ struct reply { /* kept while a request is on its way */
 struct reply *reply_new(struct engine *e, void *ctx);
 void engine_done(runtime_done_fn *done, void *ctx, int rc, const struct err *err);
 void engine_streams_failed(runtime_streams_fn *done, void *ctx, int rc, const char *message);
-struct pod *engine_pod(struct engine *e, const char *uid);
-struct container *engine_container(struct engine *e, const char *id);
+struct sandbox *engine_pod(struct engine *e, const char *uid);
+struct task *engine_container(struct engine *e, const char *id);
 
 /* ---- records.c ---- */
 bool record_name_ok(const char *name, size_t max); /* one path component of plain characters */
 int record_write(int dir, const char *name, struct str bytes, struct err *err) MUST_CHECK;
 int record_read(int dir, const char *name, struct buf *out, struct err *err) MUST_CHECK;
-int record_pod_write(const struct pod *p, struct err *err) MUST_CHECK;
-int record_pod_read(struct pod *p, struct err *err) MUST_CHECK;
-int record_container_write(const struct container *c, struct err *err) MUST_CHECK;
-int record_container_read(struct container *c, struct err *err) MUST_CHECK;
-bool record_exit_read(const struct container *c, struct runtime_exit *ret_exit);
+int record_pod_write(const struct sandbox *p, struct err *err) MUST_CHECK;
+int record_pod_read(struct sandbox *p, struct err *err) MUST_CHECK;
+int record_container_write(const struct task *c, struct err *err) MUST_CHECK;
+int record_container_read(struct task *c, struct err *err) MUST_CHECK;
+bool record_exit_read(const struct task *c, struct runtime_exit *ret_exit);
 int record_dir(int parent, const char *path, mode_t mode, int *ret_fd, struct err *err) MUST_CHECK;
 void record_boot_id(char ret_id[40]);
 
@@ -95,13 +95,13 @@ void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx);
 void pods_file(void *self, const char *uid, const char *name, struct str content, runtime_done_fn *done, void *ctx);
 /* ---- dial.c ---- */
 void pods_dial(void *self, const char *uid, uint16_t port, runtime_streams_fn *done, void *ctx);
-struct pod *pod_new(struct engine *e, const char *uid);
-void pod_free(struct pod *p);
-int pod_open_dirs(struct pod *p, struct err *err) MUST_CHECK;
-int pod_connect(struct pod *p) MUST_CHECK;
-void pod_cgroup_path(const struct pod *p, const char *leaf, char ret_path[ENGINE_PATH_BYTES]);
+struct sandbox *pod_new(struct engine *e, const char *uid);
+void pod_free(struct sandbox *p);
+int pod_open_dirs(struct sandbox *p, struct err *err) MUST_CHECK;
+int pod_connect(struct sandbox *p) MUST_CHECK;
+void pod_cgroup_path(const struct sandbox *p, const char *leaf, char ret_path[ENGINE_PATH_BYTES]);
 /* Source of "pod:..." mounts: an O_PATH descriptor. */
-int pod_source(struct pod *p, struct container *c, const char *what, int *ret_fd, struct err *err) MUST_CHECK;
+int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd, struct err *err) MUST_CHECK;
 
 /* ---- recover.c ---- */
 int engine_recover(struct engine *e, struct err *err) MUST_CHECK;
@@ -113,10 +113,10 @@ void containers_start(void *self, const char *id, runtime_done_fn *done, void *c
 void containers_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
 void containers_remove(void *self, const char *id, runtime_done_fn *done, void *ctx);
 void containers_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx);
-struct container *container_new(struct pod *p, const char *id);
-void container_free(struct container *c);
-void container_exited(struct container *c, const struct runtime_exit *exit);
-void container_cgroup_path(const struct container *c, char ret_path[ENGINE_PATH_BYTES]);
+struct task *container_new(struct sandbox *p, const char *id);
+void container_free(struct task *c);
+void container_exited(struct task *c, const struct runtime_exit *exit);
+void container_cgroup_path(const struct task *c, char ret_path[ENGINE_PATH_BYTES]);
 
 /* ---- prepare.c ---- */
 enum { PREPARED_FDS = SHIM_MSG_FDS };
@@ -127,13 +127,13 @@ struct prepared { /* descriptors to send, all owned */
     char target[ENGINE_UID_BYTES]; /* container whose PID namespace is joined, or "" */
 };
 /* The plan and the mounts of a start. */
-int prepare_start(struct container *c, struct prepared *ret_p, struct err *err) MUST_CHECK;
-int prepare_exec(struct container *c, const struct runtime_exec *x, struct prepared *ret_p, struct err *err) MUST_CHECK;
+int prepare_start(struct task *c, struct prepared *ret_p, struct err *err) MUST_CHECK;
+int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *ret_p, struct err *err) MUST_CHECK;
 void prepared_done(struct prepared *p);
 int prepare_check(struct engine *e, struct str json, struct err *err) MUST_CHECK;
 /* ---- prepare_mounts.c ---- */
 struct plan_writer {
-    struct container *c;
+    struct task *c;
     struct prepared *out;
     struct buf plan;
     unsigned first_mount; /* index of the first mount descriptor */
@@ -142,7 +142,7 @@ int prepare_mount(struct plan_writer *w, const struct container_mount *m, struct
 /* ---- prepare_devices.c ---- */
 void prepare_device(struct buf *plan, const struct container_device *d);
 void prepare_host_devices(struct buf *plan); /* all of the machine's, for privileged containers */
-int prepare_root(struct container *c, int *ret_fd, struct err *err) MUST_CHECK;
+int prepare_root(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
 
 /* ---- sessions.c ---- */
 void sessions_exec(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx);

@@ -34,7 +34,7 @@ void files_log_open(void *self, const char *path, runtime_streams_fn *done, void
 
 void files_termination_open(void *self, const char *id, runtime_streams_fn *done, void *ctx)
 {
-    struct container *c = engine_container(self, id);
+    struct task *c = engine_container(self, id);
     int fd = -1, rc = c ? path_open_plain(c->dir, "termination", O_RDONLY | O_NONBLOCK, true, &fd) : -E_NOT_FOUND;
     give_file(rc, fd, "no such container", done, ctx);
 }
@@ -50,7 +50,7 @@ static void rotated(void *ctx, struct shim_msg *m)
 void files_log_rotate(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct container *c = engine_container(e, id);
+    struct task *c = engine_container(e, id);
     struct reply *r = c && c->pod->link ? reply_new(e, ctx) : NULL;
     int rc = c && c->pod->link ? r ? 0 : -E_NOMEM : -E_NOT_FOUND;
     if (rc == 0) {
@@ -69,7 +69,7 @@ void files_log_rotate(void *self, const char *id, runtime_done_fn *done, void *c
 
 void files_volume_set(void *self, const struct runtime_volume *v, runtime_done_fn *done, void *ctx)
 {
-    struct pod *p = engine_pod(self, v->pod_uid);
+    struct sandbox *p = engine_pod(self, v->pod_uid);
     struct err err = {0};
     int volumes, rc = 0;
     if (v->kind == RUNTIME_VOLUME_PATH) {
@@ -213,8 +213,8 @@ static void read_cgroup(struct engine *e, const char *path, struct runtime_usage
 void files_usage(void *self, const char *id, runtime_usage_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct container *c = engine_container(e, id);
-    struct pod *p = c ? c->pod : engine_pod(e, id);
+    struct task *c = engine_container(e, id);
+    struct sandbox *p = c ? c->pod : engine_pod(e, id);
     struct usage_call *u = p ? mem_zalloc(sizeof *u) : NULL;
     struct runtime_result failed = {p ? -E_NOMEM : -E_NOT_FOUND, p ? "out of memory" : "no such pod or container"};
     char path[ENGINE_PATH_BYTES];

@@ -94,7 +94,7 @@ int log_links_open(const char *data_dir, int logs_dir, bool shown)
     return links;
 }
 
-void log_links_add(int links_dir, const struct container *c)
+void log_links_add(int links_dir, const struct task *c)
 {
     char name[NAME_MAX + 1], end[ENGINE_UID_BYTES + 8], target[PATH_MAX];
     snprintf(end, sizeof end, "-%s.log", c->id);

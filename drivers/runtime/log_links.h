@@ -13,7 +13,7 @@
 
 /* logs_dir: DATA/logs/pods. shown: mounts both below /var/log. Links whose log is gone are removed. The directory of links, or -1. */
 int log_links_open(const char *data_dir, int logs_dir, bool shown);
-void log_links_add(int links_dir, const struct container *c);
+void log_links_add(int links_dir, const struct task *c);
 void log_links_remove(int links_dir, const char *container_id);
 
 #endif

@@ -22,9 +22,9 @@ enum { REMOVE_DEADLINE_MS = 120000, REMOVE_TRIES = 200, REMOVE_PAUSE_MS = 20, LE
 
 static const char *const pod_files[] = {"hosts", "hostname", "resolv.conf"};
 
-struct pod *pod_new(struct engine *e, const char *uid)
+struct sandbox *pod_new(struct engine *e, const char *uid)
 {
-    struct pod *p = mem_zalloc(sizeof *p);
+    struct sandbox *p = mem_zalloc(sizeof *p);
     if (!p)
         return NULL;
     p->e = e;
@@ -39,7 +39,7 @@ struct pod *pod_new(struct engine *e, const char *uid)
 }
 
 /* Back to a pod of which only the uid and the containers are known. */
-static void clear(struct pod *p)
+static void clear(struct sandbox *p)
 {
     struct shim_link *link = p->link;
     p->link = NULL;
@@ -64,22 +64,22 @@ static void clear(struct pod *p)
     p->alive = false;
 }
 
-void pod_free(struct pod *p)
+void pod_free(struct sandbox *p)
 {
-    struct container *c;
-    while ((c = LIST_FIRST(&p->containers, struct container, link)))
+    struct task *c;
+    while ((c = LIST_FIRST(&p->containers, struct task, link)))
         container_free(c);
     map_remove(&p->e->pods, str_of(p->uid));
     clear(p);
     mem_free(p);
 }
 
-void pod_cgroup_path(const struct pod *p, const char *leaf, char ret_path[ENGINE_PATH_BYTES])
+void pod_cgroup_path(const struct sandbox *p, const char *leaf, char ret_path[ENGINE_PATH_BYTES])
 {
     snprintf(ret_path, ENGINE_PATH_BYTES, "kubepods/%s%s%s", p->cgroup, leaf[0] ? "/" : "", leaf);
 }
 
-int pod_open_dirs(struct pod *p, struct err *err)
+int pod_open_dirs(struct sandbox *p, struct err *err)
 {
     int fd, rc = record_dir(p->e->pods_dir, p->uid, 0700, &p->dir, err);
     static const char *const parts[] = {"files", "volumes", "containers"};
@@ -93,7 +93,7 @@ int pod_open_dirs(struct pod *p, struct err *err)
 
 static void shim_event(void *ctx, const struct shim_msg *m)
 {
-    struct pod *p = ctx;
+    struct sandbox *p = ctx;
     struct str id;
     char text[ENGINE_UID_BYTES];
     if (m->type == SHIM_EXEC_EXITED) {
@@ -102,7 +102,7 @@ static void shim_event(void *ctx, const struct shim_msg *m)
     }
     if (m->type != SHIM_EXITED || !field_get(m->fields, SHIM_F_ID, &id) || !str_copy(text, sizeof text, id))
         return;
-    struct container *c = engine_container(p->e, text);
+    struct task *c = engine_container(p->e, text);
     struct runtime_exit x = {.code = (int)field_get_u64(m->fields, SHIM_F_CODE, 0),
                              .signal = (int)field_get_u64(m->fields, SHIM_F_SIGNAL, 0),
                              .started_ns = (int64_t)field_get_u64(m->fields, SHIM_F_STARTED, 0),
@@ -114,8 +114,8 @@ static void shim_event(void *ctx, const struct shim_msg *m)
 /* The shim is gone: whatever it left is ended, and nobody will write its exit codes any more. */
 static void shim_closed(void *ctx)
 {
-    struct pod *p = ctx;
-    struct container *c;
+    struct sandbox *p = ctx;
+    struct task *c;
     char path[ENGINE_PATH_BYTES];
     p->link = NULL;
     p->alive = false;
@@ -141,7 +141,7 @@ static void shim_closed(void *ctx)
 
 static const struct shim_link_fns link_fns = {shim_event, shim_closed};
 
-int pod_connect(struct pod *p)
+int pod_connect(struct sandbox *p)
 {
     int rc = shim_link_open(p->e->loop, p->run, "shim.sock", &link_fns, p, &p->link);
     p->alive = rc == 0;
@@ -150,7 +150,7 @@ int pod_connect(struct pod *p)
 
 /* ---- creation ---- */
 
-static int copy_fields(struct pod *p, const struct runtime_pod *from)
+static int copy_fields(struct sandbox *p, const struct runtime_pod *from)
 {
     p->namespace = mem_strdup(from->namespace);
     p->name = mem_strdup(from->name);
@@ -164,7 +164,7 @@ static int copy_fields(struct pod *p, const struct runtime_pod *from)
     return p->namespace && p->name && p->hostname && p->cgroup ? 0 : -E_NOMEM;
 }
 
-static int make_files(struct pod *p, struct err *err)
+static int make_files(struct sandbox *p, struct err *err)
 {
     int files, rc = record_dir(p->dir, "files", 0755, &files, err);
     for (size_t i = 0; rc == 0 && i < sizeof pod_files / sizeof pod_files[0]; i++) {
@@ -179,7 +179,7 @@ static int make_files(struct pod *p, struct err *err)
     return rc;
 }
 
-static int make_shm(struct pod *p, struct err *err)
+static int make_shm(struct sandbox *p, struct err *err)
 {
     static const char *const options[] = {"mode=1777", "size=67108864", NULL};
     int target, fd, rc;
@@ -200,7 +200,7 @@ static int make_shm(struct pod *p, struct err *err)
 
 /* The shim's own leaf. Never one that was there before: Linux 6.14 and later also kill what is
  * cloned into a cgroup after it was killed once. */
-static int make_leaf(struct pod *p, int *ret_fd, struct err *err)
+static int make_leaf(struct sandbox *p, int *ret_fd, struct err *err)
 {
     char path[ENGINE_PATH_BYTES], leaf[24] = "shim";
     int fd;
@@ -216,7 +216,7 @@ static int make_leaf(struct pod *p, int *ret_fd, struct err *err)
     return err_set(err, E_BUSY, "former processes of the pod do not end");
 }
 
-static int make_cgroup(struct pod *p, const struct runtime_pod *from, int *ret_leaf, struct err *err)
+static int make_cgroup(struct sandbox *p, const struct runtime_pod *from, int *ret_leaf, struct err *err)
 {
     char path[ENGINE_PATH_BYTES];
     struct container_resources r = {.memory_limit = from->memory_limit_bytes > 0 ? from->memory_limit_bytes : -1,
@@ -233,7 +233,7 @@ static int make_cgroup(struct pod *p, const struct runtime_pod *from, int *ret_l
     return rc == 0 ? make_leaf(p, ret_leaf, err) : rc;
 }
 
-static int start_shim(struct pod *p, int cgroup, struct err *err)
+static int start_shim(struct sandbox *p, int cgroup, struct err *err)
 {
     unsigned namespaces = (p->host_network ? 0 : PROCESS_NEW_NET | PROCESS_NEW_UTS) |
                           (p->host_ipc ? 0 : PROCESS_NEW_IPC) | (p->host_pid ? 0 : PROCESS_NEW_PID);
@@ -247,7 +247,7 @@ static int start_shim(struct pod *p, int cgroup, struct err *err)
     return rc;
 }
 
-static int make_network(struct pod *p, struct err *err)
+static int make_network(struct sandbox *p, struct err *err)
 {
     int ns, rc;
     if (p->host_network)
@@ -260,7 +260,7 @@ static int make_network(struct pod *p, struct err *err)
 }
 
 /* Namespaced kernel settings only: anything else would reach the whole node. */
-static bool sysctl_allowed(const struct pod *p, struct str s)
+static bool sysctl_allowed(const struct sandbox *p, struct str s)
 {
     if (str_starts(s, STR("net.")))
         return !p->host_network;
@@ -284,7 +284,7 @@ static int check(struct engine *e, const struct runtime_pod *p, struct err *err)
     if (!record_name_ok(p->uid, ENGINE_UID_BYTES) || !p->name || !p->namespace || !p->cgroup ||
         strlen(p->cgroup) > ENGINE_PATH_BYTES / 2 || strstr(p->cgroup, "..") || p->addr_count > RUNTIME_MAX_ADDRS)
         return err_set(err, E_BAD_REQUEST, "pod: bad uid, name or cgroup");
-    const struct pod *have = engine_pod(e, p->uid);
+    const struct sandbox *have = engine_pod(e, p->uid);
     return have && (have->alive || have->removing)
                ? err_set(err, E_EXISTS, "pod %s is there already", p->uid) : 0;
 }
@@ -301,7 +301,7 @@ static void said_hello(void *ctx, struct shim_msg *m)
     mem_free(r);
 }
 
-static int hello(struct pod *p, const struct runtime_pod *from, runtime_done_fn *done, void *ctx, struct err *err)
+static int hello(struct sandbox *p, const struct runtime_pod *from, runtime_done_fn *done, void *ctx, struct err *err)
 {
     /* In a network of its own everybody may serve port 80 and ping; what the pod sets comes after. */
     static const char *const defaults[] = {"-net.ipv4.ip_unprivileged_port_start=0",
@@ -331,7 +331,7 @@ static int hello(struct pod *p, const struct runtime_pod *from, runtime_done_fn 
 }
 
 /* A pod that could not be made: its processes end, the rest stays until it is made again or removed. */
-static void give_up(struct pod *p)
+static void give_up(struct sandbox *p)
 {
     struct shim_link *link = p->link;
     char path[ENGINE_PATH_BYTES];
@@ -354,7 +354,7 @@ void pods_create(void *self, const struct runtime_pod *from, runtime_done_fn *do
         engine_done(done, ctx, rc, &err);
         return;
     }
-    struct pod *p = engine_pod(e, from->uid);
+    struct sandbox *p = engine_pod(e, from->uid);
     if (p) /* its shim is dead; directories are used again, its containers stay as exited */
         clear(p);
     else
@@ -389,7 +389,7 @@ void pods_create(void *self, const struct runtime_pod *from, runtime_done_fn *do
 
 void pods_file(void *self, const char *uid, const char *name, struct str content, runtime_done_fn *done, void *ctx)
 {
-    struct pod *p = engine_pod(self, uid);
+    struct sandbox *p = engine_pod(self, uid);
     struct err err = {0};
     int files, rc = -E_BAD_REQUEST;
     for (size_t i = 0; i < sizeof pod_files / sizeof pod_files[0]; i++)
@@ -409,7 +409,7 @@ void pods_file(void *self, const char *uid, const char *name, struct str content
     engine_done(done, ctx, rc, &err);
 }
 
-int pod_source(struct pod *p, struct container *c, const char *what, int *ret_fd, struct err *err)
+int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd, struct err *err)
 {
     char path[64];
     int rc;
@@ -489,7 +489,7 @@ static void removed(void *ctx, const struct worker_result *w)
 {
     struct removal *r = ctx;
     struct err err = {0};
-    struct pod *p = engine_pod(r->e, r->uid);
+    struct sandbox *p = engine_pod(r->e, r->uid);
     int rc = w->rc;
     if (rc < 0)
         err_set(&err, -rc, "remove pod %s: %s", r->uid, err_text(rc));
@@ -504,7 +504,7 @@ static void removed(void *ctx, const struct worker_result *w)
 void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
-    struct pod *p = engine_pod(e, uid);
+    struct sandbox *p = engine_pod(e, uid);
     struct removal *r = p ? mem_zalloc(sizeof *r) : NULL;
     if (!r) {
         engine_done(done, ctx, p ? -E_NOMEM : 0, NULL);
@@ -517,7 +517,7 @@ void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
     pod_cgroup_path(p, "", r->cgroup);
     p->removing = true;
     p->alive = false;
-    struct container *c;
+    struct task *c;
     LIST_EACH(c, &p->containers, link) {
         sessions_of_gone(e, c->id);
         log_links_remove(e->log_links, c->id);

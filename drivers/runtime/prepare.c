@@ -21,7 +21,7 @@ void prepared_done(struct prepared *p)
         close(p->fds[--p->count]);
 }
 
-static int load(struct engine *e, struct container *c, struct arena *a, struct container_spec *ret_spec, struct err *err)
+static int load(struct engine *e, struct task *c, struct arena *a, struct container_spec *ret_spec, struct err *err)
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, PLAN_BYTES);
@@ -150,7 +150,7 @@ static unsigned common_flags(const struct container_spec *s)
            (cstr_eq(container_annotation(s, "dev.keelson.groups"), "Strict") ? PLAN_OWN_GROUPS : 0);
 }
 
-static unsigned start_flags(const struct container *c, const struct container_spec *s)
+static unsigned start_flags(const struct task *c, const struct container_spec *s)
 {
     unsigned flags = common_flags(s) | PLAN_MAKE_CWD | PLAN_STDOUT | PLAN_STDERR;
     flags |= c->tty || s->terminal ? PLAN_TERMINAL : 0;
@@ -175,7 +175,7 @@ static void put_devices(struct buf *plan, const struct container_spec *s)
         prepare_device(plan, &s->devices[i]);
 }
 
-static int open_log_dir(struct container *c, int *ret_fd, struct err *err)
+static int open_log_dir(struct task *c, int *ret_fd, struct err *err)
 {
     char path[ENGINE_PATH_BYTES * 2];
     const char *slash = strrchr(c->log_path, '/');
@@ -189,7 +189,7 @@ static int open_log_dir(struct container *c, int *ret_fd, struct err *err)
     return *ret_fd < 0 ? err_set_errno(err, "log directory %s", path) : 0;
 }
 
-static int make_cgroup(struct container *c, const struct container_spec *s, int *ret_fd, struct err *err)
+static int make_cgroup(struct task *c, const struct container_spec *s, int *ret_fd, struct err *err)
 {
     char path[ENGINE_PATH_BYTES];
     int rc;
@@ -211,7 +211,7 @@ static int keep(struct prepared *p, int rc, const int *fd)
 }
 
 /* The order of descriptors that SHIM_START wants: plan (put in at the end), container, log, root, cgroup. */
-static int open_fixed(struct container *c, const struct container_spec *s, struct prepared *out, struct err *err)
+static int open_fixed(struct task *c, const struct container_spec *s, struct prepared *out, struct err *err)
 {
     int fd = -1, rc;
     out->fds[out->count++] = open("/dev/null", O_RDONLY | O_CLOEXEC); /* until the plan is complete */
@@ -240,7 +240,7 @@ static int seal(struct plan_writer *w, struct err *err)
     return 0;
 }
 
-static int write_plan(struct container *c, const struct container_spec *s, struct prepared *out, struct err *err)
+static int write_plan(struct task *c, const struct container_spec *s, struct prepared *out, struct err *err)
 {
     struct plan_writer w = {.c = c, .out = out, .first_mount = out->count};
     int rc;
@@ -266,7 +266,7 @@ static int write_plan(struct container *c, const struct container_spec *s, struc
     return rc;
 }
 
-int prepare_start(struct container *c, struct prepared *ret_p, struct err *err)
+int prepare_start(struct task *c, struct prepared *ret_p, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct container_spec s;
@@ -289,7 +289,7 @@ static bool has_variable(const struct container_spec *s, const char *start)
     return *p != NULL;
 }
 
-int prepare_exec(struct container *c, const struct runtime_exec *x, struct prepared *ret_p, struct err *err)
+int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *ret_p, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct container_spec s;

@@ -82,7 +82,7 @@ static int open_sub(int root, const char *sub, int *ret_fd, struct err *err)
     return rc < 0 ? err_set_errno(err, "subPath %s", sub) : 0;
 }
 
-static int volume_source(struct pod *p, const char *what, int *ret_fd, struct err *err)
+static int volume_source(struct sandbox *p, const char *what, int *ret_fd, struct err *err)
 {
     char name[ENGINE_UID_BYTES], path[ENGINE_PATH_BYTES];
     const char *slash = strchr(what, '/');
@@ -141,7 +141,7 @@ static int host_source(const char *what, int *ret_fd, struct err *err)
 }
 
 /* A directory of the container's own, for what its image declares as a volume. */
-static int image_volume(struct container *c, const char *name, int *ret_fd, struct err *err)
+static int image_volume(struct task *c, const char *name, int *ret_fd, struct err *err)
 {
     int all, rc = record_name_ok(name, ENGINE_UID_BYTES) ? record_dir(c->dir, "volumes", 0700, &all, err)
                                                          : err_set(err, E_BAD_REQUEST, "image volume %s: bad name", name);
@@ -152,7 +152,7 @@ static int image_volume(struct container *c, const char *name, int *ret_fd, stru
     return rc;
 }
 
-static int open_source(struct container *c, const char *source, int *ret_fd, struct err *err)
+static int open_source(struct task *c, const char *source, int *ret_fd, struct err *err)
 {
     if (strncmp(source, "volume:", 7) == 0)
         return volume_source(c->pod, source + 7, ret_fd, err);
@@ -211,7 +211,7 @@ int prepare_mount(struct plan_writer *w, const struct container_mount *m, struct
 
 /* ---- the root ---- */
 
-int prepare_root(struct container *c, int *ret_fd, struct err *err)
+int prepare_root(struct task *c, int *ret_fd, struct err *err)
 {
     struct engine *e = c->pod->e;
     struct buf text CLEANUP_BUF;

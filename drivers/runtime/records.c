@@ -102,7 +102,7 @@ static char *copy(const struct json *j, const char *key)
 
 /* ---- pod ---- */
 
-int record_pod_write(const struct pod *p, struct err *err)
+int record_pod_write(const struct sandbox *p, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     char text[NET_ADDR_TEXT];
@@ -124,7 +124,7 @@ int record_pod_write(const struct pod *p, struct err *err)
     return write_json(p->dir, "pod.json", &a, j, err);
 }
 
-int record_pod_read(struct pod *p, struct err *err)
+int record_pod_read(struct sandbox *p, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct json *j;
@@ -148,7 +148,7 @@ int record_pod_read(struct pod *p, struct err *err)
 
 /* ---- container ---- */
 
-int record_container_write(const struct container *c, struct err *err)
+int record_container_write(const struct task *c, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, ENGINE_RECORD_BYTES);
@@ -165,7 +165,7 @@ int record_container_write(const struct container *c, struct err *err)
     return write_json(c->dir, "container.json", &a, j, err);
 }
 
-int record_container_read(struct container *c, struct err *err)
+int record_container_read(struct task *c, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct json *j;
@@ -185,7 +185,7 @@ int record_container_read(struct container *c, struct err *err)
 }
 
 /* "code signal started finished" as the shim writes it. */
-bool record_exit_read(const struct container *c, struct runtime_exit *ret_exit)
+bool record_exit_read(const struct task *c, struct runtime_exit *ret_exit)
 {
     struct buf in CLEANUP_BUF;
     struct str rest, part;

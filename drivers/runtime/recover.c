@@ -40,13 +40,13 @@ static int each_name(int dir, int (*fn)(void *ctx, const char *name), void *ctx)
 
 static int take_container(void *ctx, const char *id)
 {
-    struct pod *p = ctx;
+    struct sandbox *p = ctx;
     struct err err = {0};
     struct stat st;
     int all, rc;
     if (!record_name_ok(id, ENGINE_UID_BYTES))
         return 0;
-    struct container *c = container_new(p, id);
+    struct task *c = container_new(p, id);
     if (!c)
         return -E_NOMEM;
     if ((rc = record_dir(p->dir, "containers", 0755, &all, &err)) < 0)
@@ -83,8 +83,8 @@ static void report(struct engine *e, const struct state_call *s)
     void *value;
     map_iter_init(&e->pods, &it);
     while (map_iter_next(&e->pods, &it, &key, &value)) {
-        struct pod *p = value;
-        struct container *c;
+        struct sandbox *p = value;
+        struct task *c;
         s->fns->pod(s->ctx, p->uid, p->namespace, p->name, p->addrs, p->addr_count, p->alive);
         LIST_EACH(c, &p->containers, link)
             s->fns->container(s->ctx, p->uid, c->id, c->name, c->attempt, c->image_id, c->state,
@@ -112,7 +112,7 @@ static void shim_state_one(void *ctx, struct shim_msg *m)
     struct str id = {0};
     if (!field_get(m->fields, SHIM_F_ID, &id) || !str_copy(text, sizeof text, id))
         return;
-    struct container *c = engine_container(r->e, text);
+    struct task *c = engine_container(r->e, text);
     if (!c)
         return;
     c->exit.started_ns = (int64_t)field_get_u64(m->fields, SHIM_F_STARTED, 0);
@@ -136,7 +136,7 @@ static void shim_state_end(void *ctx, struct shim_msg *m)
     settle(e);
 }
 
-static int ask_state(struct pod *p)
+static int ask_state(struct sandbox *p)
 {
     struct reply *r = reply_new(p->e, NULL);
     if (!r)
@@ -160,7 +160,7 @@ static int take_pod(void *ctx, const char *uid)
     int rc, all;
     if (!record_name_ok(uid, ENGINE_UID_BYTES))
         return 0;
-    struct pod *p = pod_new(e, uid);
+    struct sandbox *p = pod_new(e, uid);
     rc = p ? pod_open_dirs(p, &err) : -E_NOMEM;
     if (rc == 0)
         rc = record_pod_read(p, &err);

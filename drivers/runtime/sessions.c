@@ -32,7 +32,7 @@ static void ignore(void *ctx, struct shim_msg *m)
 
 static void kill_session(struct session *s)
 {
-    struct container *c = engine_container(s->e, s->container_id);
+    struct task *c = engine_container(s->e, s->container_id);
     struct reply *r = c && c->pod->link ? reply_new(s->e, NULL) : NULL;
     if (!r)
         return;
@@ -108,7 +108,7 @@ static void opened(void *ctx, struct shim_msg *m)
     mem_free(r);
 }
 
-static int ask(struct container *c, struct reply *r, uint8_t type, const struct prepared *p)
+static int ask(struct task *c, struct reply *r, uint8_t type, const struct prepared *p)
 {
     struct buf *m = &c->pod->e->message;
     shim_link_begin(c->pod->link, m, type);
@@ -119,7 +119,7 @@ static int ask(struct container *c, struct reply *r, uint8_t type, const struct 
 
 static void begin(struct engine *e, const char *id, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx)
 {
-    struct container *c = engine_container(e, id);
+    struct task *c = engine_container(e, id);
     struct prepared prepared = {0};
     struct err err = {0};
     struct reply *r = NULL;

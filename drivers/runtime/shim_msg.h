@@ -6,7 +6,7 @@
 #ifndef DRIVERS_RUNTIME_SHIM_MSG_H
 #define DRIVERS_RUNTIME_SHIM_MSG_H
 
-#include "drivers/runtime/plan.h"
+#include "drivers/launch/plan.h"
 
 enum { SHIM_MSG_BYTES = 32 * 1024, SHIM_MSG_FDS = 128 };
 /* Descriptors the shim is started with. */

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "drivers/shim/launch.h"
+#include "drivers/launch/launch.h"
 #include "drivers/shim/shim.h"
 #include "kernel-glue/abi/process.h"
 

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "drivers/shim/launch.h"
+#include "drivers/launch/launch.h"
 #include "kernel-glue/abi/process.h"
 
 enum { POLL_MAX = 1024 };

@@ -3,7 +3,7 @@
 #include <stdint.h>
 
 #include "base/assert.h"
-#include "drivers/runtime/plan.h"
+#include "drivers/launch/plan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

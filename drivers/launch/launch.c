@@ -3,7 +3,7 @@
  * user, working directory, capabilities, seccomp, exec. Nothing of the host is open any more when
  * the working directory is entered.
  */
-#include "drivers/shim/launch.h"
+#include "drivers/launch/launch.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "drivers/shim/users.h"
+#include "drivers/launch/users.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"

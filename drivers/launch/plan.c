@@ -1,5 +1,5 @@
 /* See plan.h. */
-#include "drivers/runtime/plan.h"
+#include "drivers/launch/plan.h"
 
 /* ---- fields ---- */
 

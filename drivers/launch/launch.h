@@ -1,8 +1,8 @@
 /* The child's side of a launch: from clone to exec. Runs in a fresh process; never returns. */
-#ifndef DRIVERS_SHIM_LAUNCH_H
-#define DRIVERS_SHIM_LAUNCH_H
+#ifndef DRIVERS_LAUNCH_LAUNCH_H
+#define DRIVERS_LAUNCH_LAUNCH_H
 
-#include "drivers/runtime/plan.h"
+#include "drivers/launch/plan.h"
 
 struct launch {
     struct plan *plan;

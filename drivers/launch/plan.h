@@ -6,8 +6,8 @@
  *
  * Compiled into both programs; includes nothing but core/base.
  */
-#ifndef DRIVERS_RUNTIME_PLAN_H
-#define DRIVERS_RUNTIME_PLAN_H
+#ifndef DRIVERS_LAUNCH_PLAN_H
+#define DRIVERS_LAUNCH_PLAN_H
 
 #include "base/arena.h"
 #include "base/buf.h"

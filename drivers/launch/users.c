@@ -1,5 +1,5 @@
 /* See users.h. passwd(5): name:pw:uid:gid:gecos:home:shell; group(5): name:pw:gid:members. */
-#include "drivers/shim/users.h"
+#include "drivers/launch/users.h"
 
 #include <fcntl.h>
 #include <unistd.h>

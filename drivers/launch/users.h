@@ -1,6 +1,6 @@
 /* Users and groups by the container's own /etc/passwd and /etc/group, read within bounds. */
-#ifndef DRIVERS_SHIM_USERS_H
-#define DRIVERS_SHIM_USERS_H
+#ifndef DRIVERS_LAUNCH_USERS_H
+#define DRIVERS_LAUNCH_USERS_H
 
 #include "base/arena.h"
 

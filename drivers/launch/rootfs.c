@@ -11,7 +11,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "drivers/shim/launch.h"
+#include "drivers/launch/launch.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"

@@ -7,7 +7,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "drivers/shim/launch.h"
+#include "drivers/launch/launch.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 
