@@ -199,7 +199,7 @@ define program
 $(call prog,$(1)): $(call obj,$(1)) $(2)
 	@mkdir -p $$(@D) && $$(call LINK_asan,$$^)
 endef
-$(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter $(dir $(t))%,$(UNIT_LIB))) \
+$(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call folder_of,$(t))/%,$(UNIT_LIB))) \
     $(or $(call main_of,$(t)),$(call archives_of,$(t))))))
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 # Parsers of core/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
@@ -263,8 +263,8 @@ check-qemu: image
 lint:
 	@$(RUN) $(LINTS)
 
-fuzz: $(TARGET:%=$(BUILD)/libfuzzer/tests/fuzz/%_fuzz)
-	@test -n "$(TARGET)" || { echo "make fuzz TARGET=NAME [TIME=60]; targets:" $(FUZZ:tests/fuzz/%_fuzz.c=%) >&2; exit 2; }
+fuzz: $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %/$(TARGET)_fuzz.c,$(FUZZ)))
+	@test -n "$<" || { echo "make fuzz TARGET=NAME [TIME=60]; targets:" $(notdir $(FUZZ:_fuzz.c=)) >&2; exit 2; }
 	@mkdir -p $(BUILD)/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
 	$< -max_total_time=$(TIME) -print_final_stats=1 $(BUILD)/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
 $(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/libfuzzer/core_main.a $(below_fuzz)

@@ -12,7 +12,7 @@ import time
 
 import host
 
-sys.path[:0] = [os.path.join(host.TOP, "tests", "lib"), os.path.join(host.TOP, "tests", "cluster")]
+sys.path[:0] = [os.path.join(host.TOP, "tests", "lib"), os.path.join(host.TOP, "tests", "cluster", "store")]
 import replicas_test as replicas  # noqa: E402
 
 REPEATS = int(os.environ.get("REPEATS", "3"))

@@ -76,7 +76,7 @@ def tested(kind, plural, samples, texts):
 
 
 def rows():
-    own, samples = rules(), json.loads(read("tests", "cluster", "kinds.json"))
+    own, samples = rules(), json.loads(read("tests", "cluster", "api", "kinds.json"))
     texts = [t for t in list(sources("tests", "unit", "api")) + list(sources("tests", "cluster")) if not t[0].endswith("every_kind_test.py")]
     for (group, version), all_ in sorted(resources().items()):
         for plural, r in all_.items():
@@ -93,7 +93,7 @@ def page(table):
     untested = [r["plural"] for r in table if not r["tests"]]
     out = ["# API coverage", "",
            f"{total} resources and {sum(len(r['subs']) for r in table)} subresources of Kubernetes are served. {full} go through every verb in",
-           f"one test (`tests/cluster/every_kind_test.py`), the others have other verbs and tests of their own{' (but ' + ', '.join(untested) + ')' if untested else ''}.",
+           f"one test (`tests/cluster/api/every_kind_test.py`), the others have other verbs and tests of their own{' (but ' + ', '.join(untested) + ')' if untested else ''}.",
            f"{ruled} have defaults and validation beyond their fields' types. Versions that upstream calls alpha or beta are not served.", "",
            "Made by `tests/golden/coverage_test.py --write` from the facts table (`core/schema/kubernetes-api.tsv`), the",
            "kinds' files and the tests. *Every verb* stands for create, get, list, watch, update, patch, delete and deletecollection.",

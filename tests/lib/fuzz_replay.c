@@ -1,6 +1,6 @@
 /*
  * Runs a fuzz target over its corpus as an ordinary test, without libFuzzer. The corpus of
- * tests/fuzz/NAME_fuzz.c is tests/fuzz/corpus/NAME/; files or folders may be named instead, which is
+ * tests/fuzz/SUBJECT/NAME_fuzz.c is tests/fuzz/corpus/NAME/; files or folders may be named instead, which is
  * how a crash is replayed. The empty input is always tried too.
  */
 #include <dirent.h>

@@ -1,0 +1,125 @@
+#!/usr/bin/env python3
+# timeout: 120
+"""The scheduler as users of kubectl see it: where pods go, what a pod that fits nowhere says, who makes room for
+whom. The nodes are only objects."""
+
+import json
+import os
+import sys
+import time
+
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import cluster  # noqa: E402
+from control import Control, expect, run  # noqa: E402
+
+
+def node(c, name, cpu="2", zone="a", **spec):
+    """A node with a fresh lease, as its kubelet would make it."""
+    now = time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime(time.time() + 600))
+    ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": ""}
+    labels = {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}
+    room = {"cpu": cpu, "memory": "4Gi", "pods": "20"}
+    o = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "spec": spec}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+             "metadata": {"name": name, "namespace": "kube-node-lease"},
+             "spec": {"holderIdentity": name, "leaseDurationSeconds": 600, "renewTime": now}}
+    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": [lease, o]}))
+    c.k("patch", "node", name, "--subresource=status", "--type=merge", "-p",
+        json.dumps({"status": {"allocatable": room, "capacity": room, "conditions": [ready]}}))
+
+
+def pod(name, cpu="100m", labels=None, **spec):
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels or {"app": name}},
+            "spec": {"terminationGracePeriodSeconds": 0, **spec,
+                     "containers": [{"name": "c", "image": "none", "resources": {"requests": {"cpu": cpu}}}]}}
+
+
+def apply(c, *objects):
+    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)}))
+
+
+def placed(c, name):
+    def there():
+        on = c.json("pod", name)["spec"].get("nodeName")
+        expect(on, f"{name} waits: {c.json('pod', name)['status']}")
+        return on
+    return cluster.retry(there, 10, 0.05)
+
+
+def refused(c, name, message):
+    def said():
+        found = [x for x in c.json("pod", name)["status"].get("conditions", []) if x["type"] == "PodScheduled"]
+        expect(found and found[0]["reason"] == "Unschedulable" and found[0]["message"] == message, f"{name}: {found}")
+    cluster.retry(said, 10, 0.05)
+
+
+def empty(c):
+    c.k("delete", "pods", "--all", "--force", "--grace-period=0", timeout=60)
+
+
+def spreads(c):
+    c.start()
+    node(c, "n1", zone="a")
+    node(c, "n2", zone="b")
+    node(c, "n3", zone="b", taints=[{"key": "gpu", "value": "yes", "effect": "NoSchedule"}])
+    c.k("wait", "--for=create", "serviceaccount/default")
+    rule = {"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule",
+            "labelSelector": {"matchLabels": {"app": "web"}}}
+    apply(c, *[pod(f"web{i}", labels={"app": "web"}, topologySpreadConstraints=[rule]) for i in range(4)])
+    on = sorted(placed(c, f"web{i}") for i in range(4))
+    expect(on == ["n1", "n1", "n2", "n2"], on)
+
+
+def keeps_apart(c):
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "db"}}}
+    apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    apply(c, *[pod(f"db{i}", labels={"app": "db"}, affinity=apart) for i in range(3)])
+    cluster.retry(lambda: expect(len([p for p in c.json("pods", "-l", "app=db")["items"] if p["spec"].get("nodeName")]) == 2, "two"), 10)
+    waiting = [p["metadata"]["name"] for p in c.json("pods", "-l", "app=db")["items"] if not p["spec"].get("nodeName")][0]
+    refused(c, waiting, "0/3 nodes are available: 1 node(s) had untolerated taint {gpu: yes}, "
+                        "2 node(s) didn't match pod anti-affinity rules. preemption: 0/3 nodes are available: "
+                        "1 Preemption is not helpful for scheduling, 2 No preemption victims found for incoming pod.")
+    c.k("taint", "nodes", "n3", "gpu-")  # what became possible is tried at once
+    expect(placed(c, waiting) == "n3", "the third goes to the third")
+    empty(c)
+
+
+def gates(c):
+    apply(c, pod("gated", schedulingGates=[{"name": "example.com/wait"}]))
+    c.k("get", "pod", "gated")
+    expect("SchedulingGated" in c.k("get", "pod", "gated"), c.k("get", "pod", "gated"))
+    c.k("patch", "pod", "gated", "--type=json", "-p", '[{"op":"remove","path":"/spec/schedulingGates"}]')
+    placed(c, "gated")
+    empty(c)
+
+
+def preempts(c):
+    apply(c, *[{"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": n}, "value": v,
+                "preemptionPolicy": p} for n, v, p in (("high", 1000, "PreemptLowerPriority"), ("polite", 1000, "Never"))])
+    apply(c, *[pod(f"low{i}", cpu="1500m") for i in range(3)])
+    for i in range(3):
+        placed(c, f"low{i}")
+    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "keep"},
+              "spec": {"maxUnavailable": 0, "selector": {"matchExpressions": [{"key": "app", "operator": "In", "values": ["low0", "low2"]}]}}}
+    apply(c, budget)
+    cluster.retry(lambda: expect(c.json("pdb", "keep")["status"].get("observedGeneration"), "a status"), 10)
+    apply(c, pod("polite", cpu="1", priorityClassName="polite"))
+    refused(c, "polite", "0/3 nodes are available: 3 Insufficient cpu. preemption: not eligible due to preemptionPolicy=Never.")
+    victim_on = c.json("pod", "low1")["spec"]["nodeName"]
+    apply(c, pod("urgent", cpu="1", priorityClassName="high"))
+    expect(placed(c, "urgent") == victim_on, "in the place of the only one that no budget protects")
+    left = [p["metadata"]["name"] for p in c.json("pods")["items"]]
+    expect("low1" not in left and {"low0", "low2", "polite"} <= set(left), left)
+    events = c.json("events", "--field-selector", "reason=Preempted")["items"]
+    uid = c.json("pod", "urgent")["metadata"]["uid"]
+    expect([e["message"] for e in events] == [f"Preempted by pod {uid} on node {victim_on}"], events)
+
+
+if __name__ == "__main__":
+    run(Control(), [
+        ("pods are spread over zones", spreads),
+        ("pods keep apart; the one too many says why, and goes where a taint goes away", keeps_apart),
+        ("a pod with gates waits for their end", gates),
+        ("an important pod takes the place that costs least", preempts),
+    ])

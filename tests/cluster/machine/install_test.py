@@ -1,0 +1,95 @@
+#!/usr/bin/env python3
+# timeout: 120
+"""Installed on an ordinary Linux, without the checkout: from the package, and from a clone by `make install`. Its
+systemd starts the service, the node becomes Ready, and kubectl is answered. Needs root."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import cluster  # noqa: E402
+import fresh_root  # noqa: E402
+import host_node  # noqa: E402
+import steps  # noqa: E402
+from booted_root import BootedRoot  # noqa: E402
+from control import expect  # noqa: E402
+
+BUILD = os.path.abspath(cluster.BUILD)
+DEPS = os.path.abspath(os.environ.get("DEPS", os.environ.get("KEELSON_DEPS", os.path.join(TOP, "build", "deps"))))
+
+
+def command(*words, **options):
+    p = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=100, **options)
+    expect(p.returncode == 0, f"{words}: {p.stdout[-700:]}{p.stderr[-700:]}")
+    return p.stdout
+
+
+def kubectl(root, *words):
+    return command("kubectl", "--kubeconfig", root.kubeconfig, "--request-timeout=10s", *words)
+
+
+def runs_its_main_job(root, *restart):
+    """Enabled before the machine starts, as an administrator does, it comes up with it; pods stay when it is restarted
+    by these words."""
+    root.kubeconfig = os.path.join(root.root, "var/lib/keelson/admin.kubeconfig")
+    command("chroot", root.root, "systemctl", "enable", "keelson")
+    try:
+        root.boot()
+        cluster.retry(lambda: kubectl(root, "wait", "--for=condition=Ready", "node", "--all", "--timeout=5s"), 20, 0.2)
+        host_node.load_images(os.path.join(BUILD, "keelson"), root.kubeconfig, os.path.dirname(root.root))
+        kubectl(root, "run", "stays", "--image=busybox", "--image-pull-policy=Never", "--", "sleep", "1000")
+        kubectl(root, "wait", "--for=condition=Ready", "pod/stays", "--timeout=20s")
+        container = "-o=jsonpath={.status.containerStatuses[0].containerID} {.status.containerStatuses[0].restartCount}"
+        before = kubectl(root, "get", "pod/stays", container)
+        process = root.run("systemctl", "show", "-P", "MainPID", "keelson")
+        root.run(*restart)
+        expect(root.run("systemctl", "show", "-P", "MainPID", "keelson") != process, f"{restart} restarted nothing")
+        expect(cluster.retry(lambda: kubectl(root, "exec", "stays", "--", "echo", "here"), 20, 0.2) == "here\n", "no answer")
+        expect(before.endswith(" 0") and kubectl(root, "get", "pod/stays", container) == before, "the pod was started again")
+    finally:
+        root.stop()
+
+
+def the_package_installs_and_runs(tmp):
+    deb, root = os.path.join(tmp, "keelson.deb"), os.path.join(tmp, "debian")
+    version = command(os.path.join(BUILD, "keelson"), "version").split()[1]
+    command(os.path.join(TOP, "image", "mkdeb"), os.path.join(BUILD, "keelson"), DEPS, version, deb,
+            env={**os.environ, "DEBEMAIL": "keelson@example.net", "DPKG_DEB_COMPRESSOR_LEVEL": "0"})
+    complaints = subprocess.run(["lintian", "--allow-root", "--fail-on", "error,warning", deb], capture_output=True, text=True)
+    expect(complaints.returncode == 0, complaints.stdout + complaints.stderr)
+    os.mkdir(root)
+    fresh_root.make(root, "systemd")
+    shutil.copy(deb, root)
+    command("chroot", root, "dpkg", "-i", "/keelson.deb")
+    runs_its_main_job(BootedRoot(root), "dpkg", "-i", "/keelson.deb")  # an upgrade
+    command("chroot", root, "dpkg", "--purge", "keelson")
+    expect(os.path.exists(os.path.join(root, "var/lib/keelson/admin.kubeconfig")), "the cluster's data went with the package")
+    expect(not os.path.exists(os.path.join(root, "usr/bin/keelson")), "the program is still there")
+
+
+def a_clone_installs_and_runs(tmp):
+    clone, build, root = (os.path.join(tmp, name) for name in ("clone", "build", "local"))
+    command("git", "clone", "-q", "--depth=1", "file://" + TOP, clone)
+    # What this build has compiled is taken over, older sources than objects: a whole build is what made them.
+    os.mkdir(build)
+    command("sh", "-c", f'cd "$1" && cp -a obj gen shim shim.elf schema_gen *.a keelson keelson.debug "$2"', "sh", BUILD, build)
+    command("find", clone, "-exec", "touch", "-hd", "@0", "{}", "+")
+    os.mkdir(root)
+    fresh_root.make(root, "systemd")
+    command("make", "-C", clone, "install", f"BUILD={build}", f"DEPS={DEPS}", f"DESTDIR={root}")
+    shutil.rmtree(clone)
+    runs_its_main_job(BootedRoot(root), "systemctl", "restart", "keelson")
+
+
+if __name__ == "__main__":
+    host_node.enter_namespace()
+    host_node.make_link()
+    directory = tempfile.mkdtemp(prefix="keelson-install-")
+    try:
+        sys.exit(steps.run([the_package_installs_and_runs, a_clone_installs_and_runs], directory))
+    finally:
+        shutil.rmtree(directory)

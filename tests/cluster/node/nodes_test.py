@@ -1,0 +1,153 @@
+#!/usr/bin/env python3
+# timeout: 120
+"""Several nodes as one real one sees them: blocks of addresses for their pods, and the real node's own."""
+
+import json
+import os
+import subprocess
+import sys
+
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import cluster  # noqa: E402
+from control import expect, run  # noqa: E402
+from host_node import LINK, HostNode, enter_namespace  # noqa: E402
+
+
+def make_node(c, name, spec=""):
+    c.k("apply", "-f", "-", input=f"apiVersion: v1\nkind: Node\nmetadata: {{name: {name}}}\nspec: {{{spec}}}\n")
+
+
+def block(c, name):
+    def given():
+        spec = c.json("node", name)["spec"]
+        expect(spec.get("podCIDR") and spec["podCIDRs"] == [spec["podCIDR"]], f"spec of {name}: {spec}")
+        return spec["podCIDR"]
+    return cluster.retry(given, 20, 0.1)
+
+
+def first_block(c):
+    c.name = c.json("nodes")["items"][0]["metadata"]["name"]
+    expect(block(c, c.name) == "10.244.0.0/24", f"the first node has {block(c, c.name)}")
+
+
+def others(c):
+    make_node(c, "other1")
+    expect(block(c, "other1") == "10.244.1.0/24", block(c, "other1"))
+    make_node(c, "other2", "podCIDR: 10.244.2.0/23")
+    make_node(c, "other3")
+    expect(block(c, "other3") == "10.244.4.0/24", block(c, "other3"))
+    c.k("delete", "node", "other1")
+    make_node(c, "other4")
+    expect(block(c, "other4") == "10.244.1.0/24", "the block of a node that is gone is used again")
+
+
+def routes(c):
+    def route_to(name, address):
+        pods = block(c, name)
+        lines = subprocess.run(["ip", "-o", "route", "show", "proto", "107"], capture_output=True, text=True).stdout
+        expect(any(f"{pods} via {address} " in line for line in lines.splitlines()), f"{pods} via {address}: {lines}")
+
+    def condition():
+        found = [x for x in c.json("node", c.name)["status"]["conditions"] if x["type"] == "PodRoutesReady"]
+        expect(found, "no condition")
+        return found[0]
+
+    def is_told():
+        expect(condition()["status"] == "False" and "203.0.113.4" in condition()["message"], f"{condition()}")
+
+    def is_well():
+        expect(condition()["status"] == "True", f"{condition()}")
+
+    move_node(c, "other3", "10.91.0.33")
+    cluster.retry(lambda: route_to("other3", "10.91.0.33"), 20, 0.1)
+    move_node(c, "other4", "203.0.113.4")
+    cluster.retry(is_told, 20, 0.2)
+    route_to("other3", "10.91.0.33")
+    move_node(c, "other4", "10.91.0.44")
+    cluster.retry(lambda: route_to("other4", "10.91.0.44"), 20, 0.1)
+    cluster.retry(is_well, 20, 0.2)
+
+
+def move_node(c, name, address):
+    status = {"status": {"addresses": [{"type": "InternalIP", "address": address}]}}
+    c.k("patch", "node", name, "--subresource=status", "--type=merge", "-p", json.dumps(status))
+
+
+def restart(c):
+    c.stop()
+    c.waits_for = [c.name]
+    c.start()
+    expect(block(c, c.name) == "10.244.0.0/24", block(c, c.name))
+    expect(block(c, "other4") == "10.244.1.0/24", block(c, "other4"))
+    c.k("delete", "node", "other3", "other4")
+
+    def gone():
+        lines = subprocess.run(["ip", "-o", "route", "show", "proto", "107"], capture_output=True, text=True).stdout
+        expect(not lines, f"routes: {lines}")
+    cluster.retry(gone, 20, 0.1)
+
+
+PODS = """
+apiVersion: v1
+kind: Pod
+metadata: {name: web, labels: {app: web}}
+spec:
+  containers:
+  - name: c
+    image: web:v1
+    imagePullPolicy: Never
+    ports: [{containerPort: 8080, hostPort: 8088}, {containerPort: 8080, hostPort: 8089, hostIP: 127.0.0.1}]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: client}
+spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: "busybox:latest", imagePullPolicy: Never, command: [sleep, "1000"]}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: alias}
+spec: {type: ExternalName, externalName: web.default.svc.cluster.local}
+"""
+
+
+def names_and_ports(c):
+    """As a user has them: by a port of the node, and by a name that leads to another."""
+    c.load_images()
+    c.k("apply", "-f", "-", input=PODS)
+    c.k("wait", "--for=condition=Ready", "pod", "--all", "--timeout=30s")
+
+    def fetch(where):
+        return subprocess.run(["curl", "-s", "-m", "2", f"http://{where}/"], capture_output=True, text=True).stdout
+
+    def reached(where):
+        expect("v1" in fetch(where), f"nobody answers at {where}")
+    for where in (f"{LINK}:8088", "127.0.0.1:8088", "127.0.0.1:8089"):
+        cluster.retry(lambda: reached(where), 5, 0.1)
+    expect(not fetch(f"{LINK}:8089"), "a port of 127.0.0.1 is open at another address")
+    answer = c.k("exec", "client", "--", "wget", "-q", "-O", "-", "http://alias/")
+    expect("v1" in answer, f"by the external name: {answer}")
+    c.k("delete", "pod", "web", "--grace-period=1")
+
+    def closed():
+        expect(not fetch(f"{LINK}:8088"), "the port has outlived its pod")
+    cluster.retry(closed, 5, 0.1)
+    c.k("delete", "pod", "client", "--force")
+
+
+def main():
+    enter_namespace()
+    c = HostNode()
+    c.start()
+    run(c, [("the first node's pods have the first block", first_block),
+            ("pods are found by a port of the node and by external names", names_and_ports), ("other nodes' blocks", others),
+            ("routes to the pods of others", routes), ("a node that starts again keeps its block", restart)])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,266 @@
+#!/usr/bin/env python3
+# timeout: 240
+"""How machines find the cluster and reach it whoever leads: two clusters on one LAN, a machine that knows
+only a token, somebody who announces what is not his. Needs root."""
+
+import os
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster  # noqa: E402
+import hosts  # noqa: E402
+from control import expect  # noqa: E402
+
+VIRTUAL = f"{hosts.NETWORK}.100"
+SIX = "2001:db8:92"
+CONTROL = ["--role", "control", "--peer-listen", "0.0.0.0:2380"]
+
+
+class Lan(hosts.Hosts):
+    """node1 and node2 each found a cluster; node3 is a worker of the second one, of which node1 and node4
+    then become control planes. Who joins knows only a token."""
+
+    def __init__(self):
+        super().__init__(4)
+        self.apart = True  # node1 is a cluster of its own
+        for name in ("node1", "node2"):
+            self.host(name).options = CONTROL
+        self.host("node4").options = CONTROL[2:]  # runs pods, too
+
+    def kubeconfig(self, name):
+        return os.path.join(self.host("node1" if name == "node1" and self.apart else "node2").data, "admin.kubeconfig")
+
+    def text(self, name, role=None):
+        join = f"join:\n  token: \"{self.token}\"\n  role: {role}\n" if role else ""
+        self.write_config(name, f"network: {{virtual_address: {VIRTUAL}}}\n{join}")
+
+
+def founders(h):
+    """node1 with IPv6 as well, and a virtual address of that family."""
+    h.lay_network()
+    hosts.ip("addr", "add", f"{SIX}::1/64", "dev", hosts.BRIDGE, "nodad")
+    h.inside("node1", "ip", "addr", "add", f"{SIX}::11/64", "dev", "eth0", "nodad")
+    h.host("node1").listen = "[::]:6443"
+    h.write_config("node1", f"network: {{virtual_address: '{SIX}::100'}}\n")
+    h.text("node2")
+    for name in ("node1", "node2"):
+        h.start(name, wait=False)
+    for name in ("node1", "node2"):
+        h.wait_ready(name)
+    h.admit(h.token, "node2")
+
+
+def announced(h):
+    """What a resolver on the LAN is told, in both families."""
+    def ask(family, group, own):
+        question = struct.pack(">HHHHHH", 7, 0, 1, 0, 0, 0) + b"\x08_keelson\x04_tcp\x05local\0" + struct.pack(">HH", 12, 1)
+        found = {}
+        with socket.socket(family, socket.SOCK_DGRAM) as s:
+            s.settimeout(0.3)
+            s.bind((own, 0))
+            s.sendto(question, (group, 5353, 0, socket.if_nametoindex(hosts.BRIDGE)) if ":" in group else (group, 5353))
+            try:
+                while True:
+                    answer, sender = s.recvfrom(9000)
+                    found[sender[0]] = answer
+            except TimeoutError:
+                return found
+
+    def all_answer():
+        four = ask(socket.AF_INET, "224.0.0.251", f"{hosts.NETWORK}.1")
+        six = ask(socket.AF_INET6, "ff02::fb", f"{SIX}::1")
+        expect(sorted(four) == [h.host(n).address for n in ("node1", "node2")], f"IPv4: {four}")
+        expect(list(six) == [f"{SIX}::11"] and socket.inet_pton(socket.AF_INET6, f"{SIX}::11") in six[f"{SIX}::11"], f"IPv6: {six}")
+        expect(b"\x05node2\x08_keelson" in four[h.host("node2").address], f"{four}")
+        expect(h.ca_hash().encode() in four[h.host("node1").address], f"{four}")
+    cluster.retry(all_answer, 10, 0.1)
+
+
+def six(h):
+    """kubectl through the virtual address of IPv6; it goes with the role control, and comes back."""
+    expect(f"server: https://[{SIX}::100]:6443" in open(h.kubeconfig("node1")).read(), "kubeconfig")
+    cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
+    os.kill(h.roles("node1")["control"], signal.SIGKILL)
+    cluster.retry(lambda: expect(f"{SIX}::100/" not in h.inside("node1", "ip", "-o", "addr").stdout, "not given up"), 5, 0.01)
+    cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
+
+
+def forged(h):
+    """Only the forger and the cluster that does not know the token are there at first."""
+    lib = os.path.dirname(os.path.abspath(hosts.__file__))
+    h.forger = subprocess.Popen([sys.executable, os.path.join(lib, "forger.py"), f"{hosts.NETWORK}.1", h.token[:6]],
+                                stdout=subprocess.PIPE, text=True, preexec_fn=hosts.die_with_parent)
+    expect(h.forger.stdout.readline() == "listening\n", "the forger does not listen")
+    h.cut("node3", "node2")
+    h.text("node3", "worker")
+    h.start("node3", wait=False)
+    expect(h.forger.stdout.readline() == "asked\n", "the forger has ended")
+
+    def refused():
+        log = h.log("node3", 100)
+        expect("is not signed with the token" in log and "does not know the token" in log, log)
+    cluster.retry(refused, 10, 0.1)
+
+
+def discovered(h):
+    began = time.time()
+    h.heal()
+    h.controls = ["node2"]
+    h.wait_ready("node3")
+    print(f"# Ready {time.time() - began:.1f} s after they reach each other")
+    expect("node3" not in h.kubectl("node1", "get", "nodes", "-o", "name"), "it joined the other cluster")
+    h.forger.kill()
+    h.forger.wait()
+
+
+def virtual(h, *words, timeout=2, name="node2"):
+    """kubectl as the administrator's file has it: at the virtual address."""
+    r = subprocess.run(["kubectl", "--kubeconfig", h.kubeconfig(name),
+                        f"--request-timeout={timeout}s", *words], capture_output=True, text=True, timeout=timeout + 5)
+    expect(r.returncode == 0, r.stdout + r.stderr)
+    return r.stdout
+
+
+def holders(h):
+    return [n for n in h.hosts if f" {VIRTUAL}/" in h.inside(n, "ip", "-o", "addr").stdout]
+
+
+def one_holder(h, but=None):
+    def settled():
+        found = holders(h)
+        expect(len(found) == 1 and found[0] != but, f"{VIRTUAL} is at {found}")
+        return found[0]
+    return cluster.retry(settled, 20, 0.05)
+
+
+def one_leader(h):
+    expect(f"server: https://{VIRTUAL}:6443" in open(h.kubeconfig("node2")).read(), "kubeconfig")
+    cluster.retry(lambda: virtual(h, "get", "ns"), 10, 0.1)
+    expect(one_holder(h) == "node2", holders(h))
+
+
+def planes(h):
+    h.kill("node1")
+    h.wipe("node1")
+    h.apart = False
+    for name in ("node1", "node4"):
+        h.text(name, "control-plane")
+        h.start(name, wait=False)
+    h.controls = ["node1", "node2", "node4"]
+    for name in ("node1", "node4"):
+        h.wait_ready(name)
+
+    def served():
+        found = h.kubectl("node2", "get", "endpoints", "kubernetes", "-o", "jsonpath={.subsets[*].addresses[*].ip}").split()
+        expect(sorted(found) == [h.host(n).address for n in h.controls], f"the API is at {found}")
+    cluster.retry(served, 20, 0.2)
+
+
+def moves(h, old, what):
+    """Until the address answers again from elsewhere."""
+    began = time.time()
+    cluster.retry(lambda: virtual(h, "get", "nodes", timeout=1), 20, 0.05)
+    took = time.time() - began
+    new = one_holder(h, old)
+    print(f"# {what}: answers again after {took:.1f} s, from {new}")
+    return new
+
+
+def server_of(h, name):
+    """The control plane that most connections of that node lead to."""
+    text = h.inside(name, "ss", "-Htn", "state", "established", f"( dport = :{hosts.API_PORT} )").stdout
+    found = [n for n in h.controls for line in text.splitlines() if h.host(n).api in line]
+    expect(found, f"{name} is connected to no API server: {text}")
+    return max(set(found), key=found.count)
+
+
+def lives_on(h, name, dead):
+    """Others hear of a node's life, without the API server that it used, before anybody could take it for dead."""
+    def ask(*words):
+        return h.kubectl(next(n for n in h.controls if n != dead), *words, timeout=5)
+
+    def renewed():
+        return ask("get", "lease", name, "-n", "kube-node-lease", "-o", "jsonpath={.spec.renewTime}")
+    began, last = time.time(), cluster.retry(renewed, 10, 0.2)
+    cluster.retry(lambda: expect(renewed() != last, "its lease is not renewed"), 35, 0.2)
+    print(f"# the lease of {name} is renewed {time.time() - began:.1f} s later")
+    ready = 'jsonpath={.status.conditions[?(@.type=="Ready")].status}'
+    expect(ask("get", "node", name, "-o", ready) == "True", f"{name} is not Ready")
+
+
+def worker_moves(h):
+    dead = server_of(h, "node3")
+    h.kill(dead)
+    lives_on(h, "node3", dead)
+    h.start(dead)
+
+
+def control_plane_moves(h):
+    """Its own API server takes connections and never answers."""
+    cluster.retry(lambda: expect("True" in h.kubectl("node2", "get", "node", "node4", "-o", "jsonpath={.status.conditions}"), "-"), 20, 0.2)
+    control = h.roles("node4")["control"]
+    os.kill(control, signal.SIGSTOP)
+    lives_on(h, "node4", "node4")
+    os.kill(control, signal.SIGCONT)
+    cluster.retry(lambda: h.kubectl("node4", "get", "--raw", "/readyz"), 10, 0.1)
+
+
+def killed(h):
+    old = one_holder(h)
+    h.kill(old)
+    moves(h, old, "leader killed")
+    h.start(old)
+
+
+def control_killed(h):
+    old = one_holder(h)
+    os.kill(h.roles(old)["control"], signal.SIGKILL)
+    moves(h, None, "its role control killed")
+
+
+def paused(h):
+    old = one_holder(h)
+    h.pause(old)
+    new = moves(h, old, "leader paused")
+    h.resume(old)
+    began = time.time()
+    expect(one_holder(h) == new, f"{old} has it again")
+    virtual(h, "get", "nodes")
+    print(f"# one holder {time.time() - began:.1f} s after the old one goes on")
+
+
+def parted(h):
+    old = one_holder(h)
+    h.cut(old)
+    h.cut(old, hosts.OUTSIDE)
+    new = moves(h, old, "leader cut off")
+    h.heal()
+    time.sleep(1)
+    expect(one_holder(h) == new, f"{old} has it again")
+    virtual(h, "get", "nodes")
+
+
+STEPS = [
+    ("two clusters on one LAN", founders),
+    ("control planes are announced, by IPv4 and IPv6", announced),
+    ("a virtual address of IPv6", six),
+    ("a machine with only a token joins neither a stranger nor who forges", forged),
+    ("it finds the cluster that knows its token", discovered),
+    ("kubectl reaches the API at the virtual address", one_leader),
+    ("control planes join with only a token", planes),
+    ("a worker whose API server dies goes on at another", worker_moves),
+    ("a control plane whose own API server hangs goes on at another", control_plane_moves),
+    ("the leader is killed: the address moves", killed),
+    ("its role control is killed", control_killed),
+    ("the leader stands still and comes back: one has the address", paused),
+    ("the leader is cut off and comes back: one has the address", parted),
+]
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    sys.exit(hosts.run(Lan(), STEPS))

@@ -1,0 +1,244 @@
+#!/usr/bin/env python3
+# timeout: 180
+"""Persistent volumes on a whole node: claims find a place, data outlives pods and restarts, and goes with its claim."""
+
+import os
+import sys
+import time
+
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import cluster  # noqa: E402
+from control import expect, run  # noqa: E402
+from host_node import HostNode, enter_namespace  # noqa: E402
+
+
+def claim(c, name, size="100Mi", more=""):
+    c.k("apply", "-f", "-", input=f"""
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {{name: {name}}}
+spec: {{accessModes: [ReadWriteOnce], resources: {{requests: {{storage: {size}}}}}{more}}}
+""")
+
+
+def pod(c, name, claim_name, command, mount="", security="", wait="condition=Ready"):
+    """A pod that runs a shell command and stays, with the claim at /data."""
+    c.k("apply", "-f", "-", input=f"""
+apiVersion: v1
+kind: Pod
+metadata: {{name: {name}}}
+spec:
+  terminationGracePeriodSeconds: 0
+  securityContext: {{{security}}}
+  containers:
+  - name: c
+    image: busybox:latest
+    imagePullPolicy: Never
+    command: [sh, -c, '{command} && sleep 1000']
+    volumeMounts: [{{name: v, mountPath: /data{mount}}}]
+  volumes: [{{name: v, persistentVolumeClaim: {{claimName: {claim_name}}}}}]
+""")
+    if wait:
+        c.k("wait", f"--for={wait}", "pod", name, "--timeout=25s")
+
+
+def directory(c, name):
+    """Where the claim's data lies on the node."""
+    volume = c.json("pvc", name)["spec"]["volumeName"]
+    return c.json("pv", volume)["spec"]["local"]["path"]
+
+
+def waits_and_binds(c):
+    c.load_images()
+    claim(c, "data")
+
+    def told():
+        events = c.k("get", "events", "--field-selector", "involvedObject.name=data")
+        expect("waiting for first consumer to be created before binding" in events, events)
+    cluster.retry(told, 10, 0.1)
+    expect(c.json("pvc", "data")["status"]["phase"] == "Pending", "it is bound before there is a pod")
+    pod(c, "a", "data", "echo kept > /data/file")
+    o = c.json("pvc", "data")
+    expect(o["status"]["phase"] == "Bound" and o["status"]["capacity"] == {"storage": "100Mi"}, o["status"])
+    path = directory(c, "data")
+    expect(path.startswith(os.path.join(c.data, "node", "volumes")), path)
+    with open(os.path.join(path, "file")) as f:
+        expect(f.read() == "kept\n", "what the pod wrote is not in the volume's directory")
+
+
+def outlives_pods(c):
+    c.k("delete", "pod", "a")
+    pod(c, "b", "data", "grep kept /data/file")
+    c.stop_node()
+    c.start()
+    c.k("delete", "pod", "b")
+    pod(c, "b", "data", "grep kept /data/file && mkdir /data/sub && echo below > /data/sub/x")
+    pod(c, "sub", "data", "grep below /data/x && ! touch /data/y", ", subPath: sub, readOnly: true")
+
+
+def belongs_to_the_group(c):
+    pod(c, "group", "data", "grep kept /data/file && echo mine > /data/mine", security="runAsUser: 1000, runAsGroup: 1000, fsGroup: 2000")
+    st = os.stat(os.path.join(directory(c, "data"), "mine"))
+    expect((st.st_uid, st.st_gid) == (1000, 2000), f"{st}")
+
+
+def grows(c):
+    c.k("patch", "pvc", "data", "--type=merge", "-p", '{"spec":{"resources":{"requests":{"storage":"200Mi"}}}}')
+    c.k("wait", "--for=jsonpath={.status.capacity.storage}=200Mi", "pvc/data", "--timeout=15s")
+    node = c.json("nodes")["items"][0]["metadata"]["name"]
+    metrics = c.k("get", "--raw", f"/api/v1/nodes/{node}/proxy/metrics").splitlines()
+    free = [line for line in metrics if line.startswith('kubelet_volume_stats_available_bytes{namespace="default",persistentvolumeclaim="data"} ')]
+    expect(len(free) == 1 and int(free[0].split()[-1]) > 0, metrics)
+
+
+def goes_with_its_claim(c):
+    path = directory(c, "data")
+    c.k("delete", "pvc", "data", "--wait=false")
+    time.sleep(1)
+    expect(os.path.exists(os.path.join(path, "file")), "a claim in use took its data away")
+    c.k("delete", "pod", "--all")
+
+    def gone():
+        expect(not os.path.exists(path), f"{path} is still there")
+        expect("No resources" in c.k("get", "pv", check=False), c.k("get", "pv", check=False))
+    cluster.retry(gone, 20, 0.1)
+
+
+def retained(c):
+    """Policy Retain keeps the data when the claim goes, and also when the volume does."""
+    claim(c, "keep", "1Mi")
+    pod(c, "keep", "keep", "echo x > /data/x")
+    path, volume = directory(c, "keep"), c.json("pvc", "keep")["spec"]["volumeName"]
+    c.k("patch", "pv", volume, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}')
+    c.k("delete", "pod", "keep")
+    c.k("delete", "pvc", "keep")
+    c.k("wait", "--for=jsonpath={.status.phase}=Released", f"pv/{volume}", "--timeout=15s")
+    c.k("delete", "pv", volume, "--timeout=15s")
+    expect(os.path.exists(os.path.join(path, "x")), "the data is gone")
+
+
+def nothing_is_promised_twice(c):
+    """Nor is anything begun that cannot be: what has no driver here is refused by name."""
+    c.k("apply", "-f", "-", input="""
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: far}
+spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteMany], storageClassName: far, csi: {driver: csi.example.com, volumeHandle: x}}
+""")
+    c.k("create", "-f", "-", input="""
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: far}
+spec: {accessModes: [ReadWriteMany], storageClassName: far, resources: {requests: {storage: 1Mi}}}
+""")
+    pod(c, "far", "far", "true", wait="")
+
+    def refused():
+        events = c.k("get", "events", "--field-selector", "involvedObject.name=far,reason=FailedMount")
+        expect("volumes of CSI driver csi.example.com are not supported" in events, events)
+    cluster.retry(refused, 15, 0.2)
+    c.k("delete", "pod/far", "pvc/far", "pv/far", "--timeout=20s")
+    claim(c, "huge", "900Ti")
+    pod(c, "huge", "huge", "true", wait="")
+
+    def told():
+        status = c.json("pod", "huge")["status"]
+        expect(any("node(s) did not have enough free storage" in x.get("message", "") for x in status.get("conditions", [])), status)
+    cluster.retry(told, 15, 0.2)
+    c.k("delete", "pod", "huge")
+    c.k("delete", "pvc", "huge")
+
+
+def made_by_hand(c):
+    """A static volume whose directory is there, and one whose directory is not."""
+    path = os.path.join(c.data, "by-hand")
+    os.mkdir(path)
+    with open(os.path.join(path, "old"), "w") as f:
+        f.write("there before\n")
+    node = c.json("nodes")["items"][0]["metadata"]["name"]
+    for name, where in (("hand", path), ("missing", path + "-not")):
+        c.k("apply", "-f", "-", input=f"""
+apiVersion: v1
+kind: PersistentVolume
+metadata: {{name: {name}}}
+spec:
+  capacity: {{storage: 1Gi}}
+  accessModes: [ReadWriteOnce]
+  storageClassName: {name}
+  local: {{path: {where}}}
+  nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{{key: kubernetes.io/hostname, operator: In, values: [{node}]}}]}}]}}}}
+""")
+        claim(c, name, "1Mi", f", storageClassName: {name}")
+    pod(c, "hand", "hand", "grep before /data/old")
+    pod(c, "missing", "missing", "true", wait="")
+
+    def told():
+        events = c.k("get", "events", "--field-selector", "involvedObject.name=missing,reason=FailedMount")
+        expect(f'path "{path}-not" does not exist' in events, events)
+    cluster.retry(told, 15, 0.2)
+    c.k("delete", "pod", "--all")
+    c.k("delete", "pvc", "--all")
+    c.k("wait", "--for=jsonpath={.status.phase}=Released", "pv/hand", "--timeout=15s")
+    expect(os.path.exists(os.path.join(path, "old")), "a volume that is retained lost its data")
+
+
+def of_a_stateful_set(c):
+    """As people write it: a template of claims, and a volume that goes with its pod."""
+    c.k("apply", "-f", "-", input="""
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  replicas: 2
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      terminationGracePeriodSeconds: 0
+      containers:
+      - name: c
+        image: busybox:latest
+        imagePullPolicy: Never
+        command: [sh, -c, 'hostname >> /data/log && touch /scratch/x && sleep 1000']
+        volumeMounts: [{name: data, mountPath: /data}, {name: scratch, mountPath: /scratch}]
+      volumes:
+      - name: scratch
+        ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 1Mi}}}}}
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+""")
+    c.k("rollout", "status", "statefulset/db", "--timeout=25s")
+    old = directory(c, "db-1-scratch")
+    c.k("delete", "pod", "db-1")
+    c.k("rollout", "status", "statefulset/db", "--timeout=25s")
+    log = c.k("exec", "db-1", "--", "cat", "/data/log")
+    expect(log == "db-1\ndb-1\n", f"the new db-1 finds {log!r}")
+    cluster.retry(lambda: expect(not os.path.exists(old), "the ephemeral volume has outlived its pod"), 20, 0.2)
+    c.k("delete", "statefulset", "db")
+    cluster.retry(lambda: expect(c.k("get", "pvc", "-o", "name").split() == ["persistentvolumeclaim/data-db-0", "persistentvolumeclaim/data-db-1"],
+                                 c.k("get", "pvc")), 20, 0.2)
+    c.k("delete", "pvc", "--all")
+
+
+class Node(HostNode):
+    def stop_node(self):
+        """As a crash has it: pods live on."""
+        self.process.kill()
+        self.process.wait(20)
+
+
+def main():
+    enter_namespace()
+    c = Node()
+    c.start()
+    run(c, [("a claim waits for its first pod and is bound on its node", waits_and_binds), ("data outlives pods and the node's software", outlives_pods),
+            ("fsGroup owns the volume", belongs_to_the_group), ("a claim grows", grows), ("data goes with its claim, and not before", goes_with_its_claim),
+            ("retained data stays", retained),
+            ("what there is not is not promised", nothing_is_promised_twice), ("volumes made by hand", made_by_hand), ("a StatefulSet's claims and ephemeral volumes", of_a_stateful_set)])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+# timeout: 180
+"""Backup objects: files at once and on schedule, kept, fetched with kubectl, restored by a fresh node, gone with their object."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import replicas_test
+from backup import Backup
+from backup_test import fetch, same_state, save
+from control import Control, expect, run
+from replicas_test import wait
+
+PATH = "/apis/machine.keelson.dev/v1alpha1/backups"
+
+
+def create(c, name, **spec):
+    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "Backup",
+                                               "metadata": {"name": name}, "spec": {"plain": True, **spec}}))
+
+
+def status(c, name):
+    return c.json("backup", name).get("status", {})
+
+
+def ready(c, name):
+    return wait(f"{name} is ready", lambda: (s := status(c, name)).get("phase") == "Ready" and s)
+
+
+def files(c, name=""):
+    return sorted(f for f in os.listdir(os.path.join(c.data, "store", "backups")) if f.startswith(name))
+
+
+def one_is_written_at_once_and_restored_by_a_fresh_node(c):
+    for n in range(40):
+        c.request("POST", "/api/v1/namespaces/default/configmaps",
+                  json.dumps({"metadata": {"name": f"fill-{n}"}, "data": {"fill": str(n) * 40000}}), Content_Type="application/json")
+    revision = int(c.json("configmap", "fill-39")["metadata"]["resourceVersion"])
+    create(c, "once")
+    s = ready(c, "once")
+    path = os.path.join(c.data, "fetched")
+    with open(path, "w") as f:
+        subprocess.run(["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), "get", "--raw", f"{PATH}/once/content"],
+                       stdout=f, check=True, timeout=60)
+    with open(path, "rb") as f:
+        data = f.read()
+    b = Backup(data)
+    expect(b.revision == s["revision"] >= revision and len(data) == s["sizeBytes"] == s["files"][0]["sizeBytes"], f"{b.revision} {len(data)} {s}")
+    expect("once" in (table := c.k("get", "backups")) and "Ready" in table and "Mi" in table, table)
+    d = Control("--restore", save(c, "to-restore", data))
+    try:
+        d.start()
+        same_state(b, Backup(fetch(d)))
+        expect(d.json("configmap", "fill-7")["data"]["fill"] == "7" * 40000, "an object is another one")
+        # The Backup is restored, its file is not: the status says what is there on the new machine.
+        ready(d, "once")
+    finally:
+        d.stop()
+        d.log.close()
+        shutil.rmtree(d.data, ignore_errors=True)
+
+
+def on_schedule_the_newest_are_kept(c):
+    create(c, "often", schedule="@every 1s", keep=2)
+    seen = {}
+
+    def five():
+        seen.update({f["name"]: f["revision"] for f in status(c, "often").get("files", [])})
+        return len(seen) >= 5
+    wait("five files in turn", five)
+    names = sorted(seen)
+    expect([seen[n] for n in names] == sorted(seen.values()), f"later files hold older states: {seen}")
+    c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": true}}')
+    wait("two are kept", lambda: len(files(c, "often")) == 2 and len(status(c, "often")["files"]) == 2 and "nextTime" not in status(c, "often"))
+    kept = files(c, "often")
+    older = Backup(fetch(c, f"{PATH}/often/content?file={kept[0]}"))
+    expect(older.revision < Backup(fetch(c, f"{PATH}/often/content")).revision, "the newest is not what is given without a name")
+    expect(c.request("GET", f"{PATH}/often/content?file=../hard")[0] == 404, "a file that is none of its own")
+    time.sleep(1.5)
+    expect(files(c, "often") == kept, "suspended, and yet it goes on")
+
+
+def a_restart_neither_loses_nor_repeats(c):
+    before = files(c)
+    c.stop()
+    with open(os.path.join(c.data, "store", "backups", "unfinished"), "w") as f:
+        f.write("cut off by the end of the machine")
+    os.chmod(f.name, 0o666)
+    c.start()
+    create(c, "later")
+    ready(c, "later")
+    expect(files(c) == sorted([*before, *files(c, "later")]), f"before {before}, now {files(c)}")
+    expect(Backup(fetch(c, f"{PATH}/once/content")).values, "an old one cannot be fetched")
+
+
+def without_a_passphrase_it_says_what_to_do(c):
+    create(c, "sealed", plain=False)
+    wait("it failed", lambda: status(c, "sealed").get("phase") == "Failed")
+    expect("backup.passphrase" in status(c, "sealed")["message"] and not files(c, "sealed"), status(c, "sealed"))
+    wait("an event tells", lambda: "BackupFailed" in c.k("get", "events"))
+
+
+def the_files_go_with_their_object(c):
+    c.k("delete", "backup", "often", "sealed")
+    wait("its files are gone", lambda: not files(c, "often"))
+    expect(files(c, "once") and files(c, "later"), "others' files are gone too")
+
+
+def every_control_plane_node_has_a_copy(c):
+    nodes = replicas_test.Nodes()
+    try:
+        a = nodes.add("a")
+        a.start()
+        a.k("create", "-f", "-", input=json.dumps(replicas_test.SECRET))
+        b = nodes.join("b")
+        wait("b votes", lambda: replicas_test.role(a, "b") == "Voter")
+        create(b, "both")
+        name = ready(a, "both")["files"][0]["name"]
+        wait("both have it", lambda: files(a) == files(b) == [name])
+        for n in (a, b):
+            expect(b"/core/secrets/kube-system/bootstrap-token-abcdef" in Backup(fetch(n, f"{PATH}/both/content")).values, f"{n.name}'s copy")
+        leader = replicas_test.leader(a)
+        expect(status(b, "both")["node"] == leader, f"the status is not of the leader, {leader}")
+    finally:
+        nodes.stop()
+        for n in nodes.all.values():
+            n.log.close()
+            shutil.rmtree(n.data, ignore_errors=True)
+
+
+if __name__ == "__main__":
+    c = Control()
+    c.start()
+    run(c, [(f.__name__.replace("_", " "), f) for f in (
+        one_is_written_at_once_and_restored_by_a_fresh_node, on_schedule_the_newest_are_kept, a_restart_neither_loses_nor_repeats,
+        without_a_passphrase_it_says_what_to_do, the_files_go_with_their_object, every_control_plane_node_has_a_copy)])

@@ -1,0 +1,247 @@
+#!/usr/bin/env python3
+"""A control plane of three replicas, joined by token, as kubectl sees it: every one serves, the leader
+dies and another takes over, one leaves and another replaces it."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster
+from control import Control, expect
+
+TOKEN = "abcdef.0123456789abcdef"
+SECRET = {"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
+          "metadata": {"name": "bootstrap-token-abcdef", "namespace": "kube-system"},
+          "stringData": {"token-id": "abcdef", "token-secret": "0123456789abcdef", "usage-bootstrap-authentication": "true",
+                         "usage-bootstrap-signing": "true", "auth-extra-groups": "system:bootstrappers:keelson:control-plane"}}
+
+
+class Node(Control):
+    def __init__(self, name, *more):
+        self.name, self.peer = name, cluster.free_port()
+        super().__init__("--peer-listen", f"127.0.0.1:{self.peer}", *more)
+        config = os.path.join(self.data, "keelson.yaml")
+        with open(config, "w") as f:
+            f.write(f"name: {name}\n")
+        os.chmod(config, 0o644)
+        self.options = (*self.options, "--config", config)
+
+    def text(self):
+        with open(os.path.join(self.data, "log"), errors="replace") as f:
+            return f.read()
+
+
+class Nodes:
+    """The nodes by name; `process` is what control.run looks at."""
+
+    def __init__(self):
+        self.all = {}
+
+    def add(self, name, *more):
+        self.all[name] = Node(name, *more)
+        return self.all[name]
+
+    def join(self, name, via="a", token=TOKEN, wait=True, host="127.0.0.1"):
+        n = self.add(name, "--join", f"{host}:{self.all[via].port}", "--token", token, "--join-role", "control-plane")
+        if wait:
+            n.start()
+        return n
+
+    def living(self):
+        return [n for n in self.all.values() if n.process]
+
+    def stop(self):
+        for n in self.living():
+            n.stop()
+
+
+def members(n):
+    return {m["metadata"]["name"]: m for m in n.json("members")["items"]}
+
+
+def role(n, name):
+    return members(n).get(name, {}).get("status", {}).get("role")
+
+
+def leader(n):
+    return next((k for k, m in members(n).items() if m.get("status", {}).get("role") == "Leader"), None)
+
+
+def wait(what, fn, seconds=20):
+    end, seen = time.time() + seconds, None
+    while time.time() < end:
+        try:
+            seen = fn()
+            if seen:
+                return seen
+        except Exception as e:  # an API server that is going down or coming up
+            seen = e
+        time.sleep(0.2)
+    raise AssertionError(f"{what}: not within {seconds} s, last {seen}")
+
+
+def put(n, name, value):
+    n.k("create", "configmap", name, f"--from-literal=v={value}")
+
+
+def get(n, name):
+    return n.json("configmap", name)["data"]["v"]
+
+
+def two_join_by_token(c):
+    a = c.add("a")
+    a.start()
+    a.k("create", "-f", "-", input=json.dumps(SECRET))
+    for name, host in (("b", "127.0.0.1"), ("c", "localhost")):
+        c.join(name, host=host)
+        wait(f"{name} votes", lambda: role(a, name) == "Voter")
+    expect(leader(a) == "a", f"leader {leader(a)}")
+
+
+def every_one_serves_what_any_has_acknowledged(c):
+    nodes = c.living()
+    for i, n in enumerate(nodes):
+        for k in range(5):
+            put(n, f"by-{n.name}-{k}", k)
+            reader = nodes[(i + 1 + k % 2) % 3]
+            expect(get(reader, f"by-{n.name}-{k}") == str(k), "another replica reads it at once")
+    rv = [n.json("configmap", "by-a-0")["metadata"]["resourceVersion"] for n in nodes]
+    expect(len(set(rv)) == 1, f"one revision everywhere: {rv}")
+    for n in nodes:
+        expect(n.request("GET", "/readyz")[2] == b"ok", f"{n.name} is ready")
+
+
+def tokens_of_one_are_known_to_all(c):
+    for n in c.living():
+        token = n.k("create", "token", "default").strip()
+        for m in c.living():
+            body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
+            review = json.loads(m.k("create", "-o", "json", "-f", "-", input=json.dumps(body)))
+            expect(review["status"].get("authenticated"), f"{m.name} knows the token of {n.name}: {review['status']}")
+
+
+def a_wrong_token_joins_nothing(c):
+    x = c.join("x", token="abcdef.fedcba9876543210", wait=False)
+    x.process = None
+    p = subprocess.Popen([*x.become, x.binary, "run", "--data", x.data, "--role", "control", "--listen", f"127.0.0.1:{x.port}", *x.options],
+                         stdin=subprocess.DEVNULL, stdout=x.log, stderr=x.log)
+    try:
+        wait("it says why", lambda: "not signed with the token" in x.text())
+    finally:
+        p.send_signal(signal.SIGTERM)
+        p.wait(20)
+    expect("x" not in members(c.all["a"]), "it is no member")
+    del c.all["x"]
+
+
+def the_leader_dies_and_another_takes_over(c):
+    name = leader(c.all["a"])
+    dead = c.all[name]
+    others = [n for n in c.living() if n is not dead]
+    deploy = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"},
+              "spec": {"replicas": 2, "selector": {"matchLabels": {"a": "d"}},
+                       "template": {"metadata": {"labels": {"a": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}}}
+    began = time.time()
+    kill_all(dead)
+    wait("a write goes through", lambda: others[0].k("create", "configmap", "after", "--from-literal=v=1") or True)
+    took = time.time() - began
+    print(f"# next write {took:.2f} s after the leader was killed", flush=True)
+    others[1].k("create", "-f", "-", input=json.dumps(deploy))
+    wait("controllers run at the new leader", lambda: len(others[0].json("pods", "-l", "a=d")["items"]) == 2)
+    for n in others:
+        expect(get(n, "by-a-4") == "4", "nothing is lost")
+    dead.start()
+    wait("the old one follows", lambda: role(others[0], name) == "Voter" and members(others[0])[name]["status"]["connected"])
+    expect(get(dead, "after") == "1", "and knows what it missed")
+
+
+def kill_all(n):
+    """SIGKILL to the supervisor and its roles: as if the plug were pulled, but for the disk's cache."""
+    pids = list(n.roles().values())
+    n.process.kill()
+    for pid in pids:
+        try:
+            os.kill(pid, signal.SIGKILL)
+        except ProcessLookupError:
+            pass
+    n.process.wait(20)
+    n.process = None
+
+
+def one_leaves_and_another_replaces_it(c):
+    here = next(n for n in c.living() if n.name != leader(n))
+    gone = next(n for n in c.living() if n.name not in (here.name, leader(here)))
+    kill_all(gone)
+    here.k("delete", "member", gone.name)
+    wait("it is out", lambda: gone.name not in members(here))
+    new = c.join("d", via=here.name)
+    wait("the new one votes", lambda: role(here, "d") == "Voter")
+    expect(get(new, "by-a-4") == "4", "it has the state")
+    del c.all[gone.name]
+
+
+def a_member_moves_to_another_address(c):
+    n = next(n for n in c.living() if n.name != leader(n))
+    other = next(x for x in c.living() if x is not n)
+    n.stop()
+    n.peer = cluster.free_port()
+    n.options = ("--peer-listen", f"127.0.0.1:{n.peer}", *n.options[2:])
+    other.k("patch", "member", n.name, "--type=merge", "-p", json.dumps({"spec": {"address": f"127.0.0.1:{n.peer}"}}))
+    n.start()
+    wait("it is reached there", lambda: members(other)[n.name]["status"]["connected"] and role(other, n.name) == "Voter")
+    put(other, "moved", "1")
+    expect(get(n, "moved") == "1", "it serves")
+
+
+def all_stop_and_all_come_back(c):
+    nodes = c.living()
+    for n in nodes:
+        n.stop()
+    started = [threading.Thread(target=n.start) for n in nodes]
+    for t in started:
+        t.start()
+    for t in started:
+        t.join()
+    for n in nodes:
+        expect(wait("state", lambda: get(n, "by-a-4")) == "4", "the state is there")
+
+
+STEPS = [
+    ("two join by token and vote", two_join_by_token),
+    ("every one serves what any has acknowledged", every_one_serves_what_any_has_acknowledged),
+    ("service account tokens of one are known to all", tokens_of_one_are_known_to_all),
+    ("a wrong token joins nothing", a_wrong_token_joins_nothing),
+    ("the leader dies and another takes over", the_leader_dies_and_another_takes_over),
+    ("one leaves, and another replaces it", one_leaves_and_another_replaces_it),
+    ("a member moves to another address", a_member_moves_to_another_address),
+    ("all stop, and all come back", all_stop_and_all_come_back),
+]
+
+
+def main():
+    c, failed = Nodes(), 0
+    try:
+        for name, fn in STEPS:
+            try:
+                fn(c)
+                print(f"ok {name}", flush=True)
+            except Exception as e:
+                failed += 1
+                print(f"not ok {name}: {str(e)[:1500]}", flush=True)
+                if len(c.living()) < 2:
+                    break
+    finally:
+        c.stop()
+        for n in c.all.values() if failed else []:
+            for line in n.text().splitlines()[-25:]:
+                print(f"# {n.name}: {line}")
+    sys.exit(failed != 0)
+
+
+if __name__ == "__main__":
+    main()

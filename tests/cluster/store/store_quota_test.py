@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+"""The store's quota of memory, over kubectl and etcdctl: alarm, refusal, cleaning up, and all is well again."""
+
+import json
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster
+from control import Control, expect, run
+from etcd import find_tool
+
+MIB = 1024 * 1024
+QUOTA = 8 * MIB
+PORT = cluster.free_port()
+ETCDCTL = find_tool("etcdctl", "etcd-client")
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+
+
+def etcdctl(*words):
+    r = subprocess.run([ETCDCTL, "--endpoints", f"127.0.0.1:{PORT}", *words], capture_output=True, text=True, timeout=30,
+                       env={**os.environ, "ETCDCTL_API": "3"})
+    return r.stdout + r.stderr
+
+
+def create(c, name, size=400 * 1000, **metadata):
+    status, _, body = c.request("POST", "/api/v1/namespaces/default/configmaps",
+                                json.dumps({"metadata": {"name": name, **metadata}, "data": {"fill": "x" * size}}), Content_Type="application/json")
+    return status, body.decode()
+
+
+def metric(c, name):
+    text = c.request("GET", "/metrics")[2].decode()
+    return next(float(line.split()[1]) for line in text.splitlines() if line.startswith(name + " "))
+
+
+def store_status(c):
+    return c.k("get", "componentstatuses", "etcd-0", check=False)
+
+
+def before_the_quota_an_event_warns(c):
+    expect(metric(c, "keelson_store_quota_bytes") == QUOTA, "the configured quota is not in force")
+    expect(etcdctl("alarm", "list") == "" and "Healthy" in store_status(c), "there is an alarm at the beginning")
+    c.filled = 0
+    while metric(c, "keelson_store_used_bytes") < QUOTA * 0.85:
+        status, body = create(c, f"fill-{c.filled}", finalizers=["example.org/wait"] if c.filled == 0 else [])
+        expect(status == 201, f"refused below the quota: {body}")
+        c.filled += 1
+
+    def warned():
+        events = c.k("get", "events")
+        expect("StoreNearQuota" in events and "8.0 MiB" in events, events)
+    cluster.retry(warned, 20)
+
+
+def at_the_quota_what_adds_is_refused_with_a_remedy(c):
+    for _ in range(40):
+        status, body = create(c, f"fill-{c.filled}")
+        if status != 201:
+            break
+        c.filled += 1
+    expect(status == 507, f"{status} {body}")
+    out = c.k("create", "configmap", "small", check=False)
+    for words in ("quota is 8.0 MiB", "Delete what is not needed", "store.quota in keelson.yaml"):
+        expect(words in out, out)
+    expect(metric(c, "keelson_store_used_bytes") >= QUOTA, "refused below the quota")
+
+
+def it_is_seen_everywhere(c):
+    expect("Unhealthy" in store_status(c) and "quota" in store_status(c), store_status(c))
+    expect("NOSPACE" in etcdctl("alarm", "list"), "etcdctl alarm list")
+    expect("NOSPACE" in etcdctl("endpoint", "status"), "etcdctl endpoint status")
+    expect("database space exceeded" in etcdctl("put", "a", "1"), "etcdctl put")
+
+
+def reading_and_leases_go_on(c):
+    expect(len(c.json("configmaps")["items"]) > c.filled, "not all is read")
+    for second in range(20):
+        body = json.dumps({"spec": {"holderIdentity": "n1", "renewTime": f"2026-01-01T00:00:{second:02}.000000Z"}})
+        status, _, answer = c.request("PATCH", f"{LEASES}/n1", body, Content_Type="application/merge-patch+json")
+        expect(status == 200, f"renewing a lease: {status} {answer[:300]}")
+
+
+def deleting_frees_also_by_way_of_an_update(c):
+    c.k("delete", "configmap", "fill-0", "--wait=false")
+    expect(c.json("configmap", "fill-0")["metadata"]["deletionTimestamp"], "it does not wait for its finalizer")
+    c.k("patch", "configmap", "fill-0", "--type=json", "-p", '[{"op": "remove", "path": "/metadata/finalizers"}]')
+    c.k("delete", "configmap", *[f"fill-{i}" for i in range(1, c.filled)])
+    status, body = create(c, "again")
+    expect(status == 201, f"there is room again, and yet: {body}")
+    expect(etcdctl("alarm", "list") == "" and etcdctl("put", "a", "1") == "OK\n", "etcd's API is still at its quota")
+    expect("Healthy" in store_status(c) and "Unhealthy" not in store_status(c), store_status(c))
+
+
+if __name__ == "__main__":
+    c = Control("--etcd-listen", f"127.0.0.1:{PORT}")
+    config = os.path.join(c.data, "keelson.yaml")
+    with open(config, "w") as f:
+        f.write("store:\n  quota: 8Mi\n")
+    os.chmod(config, 0o644)
+    c.options = (*c.options, "--config", config)
+    c.start()
+    c.request("POST", LEASES, json.dumps({"metadata": {"name": "n1"}, "spec": {"holderIdentity": "n1"}}), Content_Type="application/json")
+    run(c, [(f.__name__.replace("_", " "), f) for f in (
+        before_the_quota_an_event_warns, at_the_quota_what_adds_is_refused_with_a_remedy, it_is_seen_everywhere,
+        reading_and_leases_go_on, deleting_frees_also_by_way_of_an_update)])

@@ -1,0 +1,178 @@
+/* Services and who stands behind them: Endpoints and EndpointSlices. */
+#include "../cases.h"
+
+#define SERVICES "/api/v1/namespaces/default/services"
+#define ENDPOINTS "/api/v1/namespaces/default/endpoints"
+#define SLICES "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+#define SERVICE(...) J({"metadata":{"name":"s"},"spec":{"ports":[{"port":80}],__VA_ARGS__}})
+#define PORTS(...) J({"metadata":{"name":"s"},"spec":{"ports":[__VA_ARGS__]}})
+#define SUBSET(...) J({"metadata":{"name":"e"},"subsets":[{"addresses":[{"ip":"10.0.0.1"}],__VA_ARGS__}]})
+#define SLICE(...) J({"metadata":{"name":"e"},"addressType":"IPv4",__VA_ARGS__})
+#define IP "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
+
+static const struct invalid_case addresses[] = {
+    {SERVICE("clusterIP":"10.96.0.9","clusterIPs":["10.96.0.8"]),
+     "Invalid spec.clusterIPs: Invalid value: [\"10.96.0.8\"]: first value must match `clusterIP`"},
+    {SERVICE("clusterIPs":["10.96.0.8"]),
+     "Invalid spec.clusterIPs: Invalid value: [\"10.96.0.8\"]: must be empty when `clusterIP` is not "
+     "specified"},
+    {SERVICE("clusterIP":"10.96.0.8","clusterIPs":["10.96.0.8","10.96.0.8"]),
+     "Invalid spec.clusterIPs: Invalid value: [\"10.96.0.8\",\"10.96.0.8\"]: may specify no more than "
+     "one IP for each IP family"},
+    {SERVICE("clusterIP":"None","clusterIPs":["None","10.96.0.8"]),
+     "Invalid spec.clusterIPs: Invalid value: [\"None\",\"10.96.0.8\"]: 'None' must be the first and "
+     "only value"},
+    {SERVICE("clusterIP":"x"), "Invalid spec.clusterIPs[0]: Invalid value: \"x\": " IP},
+    {SERVICE("ipFamilies":["IPv4","IPv4"],"ipFamilyPolicy":"Any"),
+     "Duplicate spec.ipFamilies[1]: Duplicate value: \"IPv4\"\n"
+     "NotSupported spec.ipFamilyPolicy: Unsupported value: \"Any\": supported values: "
+     "\"PreferDualStack\", \"RequireDualStack\", \"SingleStack\""},
+    {SERVICE("ipFamilies":["IPv6"]),
+     "Invalid spec.ipFamilies[0]: Invalid value: \"IPv6\": not configured on this cluster"},
+    {SERVICE("clusterIP":"10.96.0.8","ipFamilies":["IPv6"]),
+     "Invalid spec.clusterIPs[0]: Invalid value: \"10.96.0.8\": expected an IPv6 value as indicated by "
+     "`ipFamilies[0]`"},
+    {SERVICE("clusterIP":"None","ipFamilyPolicy":"SingleStack","ipFamilies":["IPv4","IPv6"]),
+     "Invalid spec.ipFamilyPolicy: Invalid value: \"SingleStack\": must be RequireDualStack or "
+     "PreferDualStack when multiple `ipFamilies` are specified"},
+    /* Addresses come first: nothing else is told. */
+    {SERVICE("clusterIP":"10.0.0.1","sessionAffinity":"X"),
+     "Invalid spec.clusterIPs: Invalid value: [\"10.0.0.1\"]: failed to allocate IP 10.0.0.1: the "
+     "provided IP (10.0.0.1) is not in the valid range. The range of valid IPs is 10.96.0.0/12"},
+    {J({"metadata":{"name":"s"},"spec":{"type":"ExternalName","externalName":"a.b","clusterIP":"10.96.0.8",
+        "ipFamilies":["IPv4"]}}),
+     "Forbidden spec.clusterIPs: Forbidden: may not be set for ExternalName services\n"
+     "Forbidden spec.ipFamilies: Forbidden: may not be set for ExternalName services"},
+    {NULL, NULL},
+};
+
+static const struct invalid_case services[] = {
+    {PORTS({"port":80,"appProtocol":"a b","name":"a"},{"port":80,"name":"a"},{"port":81}),
+     "Invalid spec.ports[0].appProtocol: Invalid value: \"a b\": " NAME_PART "\n"
+     "Duplicate spec.ports[1].name: Duplicate value: \"a\"\n"
+     "Duplicate spec.ports[1]: Duplicate value: {\"Name\":\"\",\"Protocol\":\"TCP\",\"AppProtocol\":null,"
+     "\"Port\":80,\"TargetPort\":0,\"NodePort\":0}\n"
+     "Required spec.ports[2].name: Required value"},
+    {PORTS({"port":80,"nodePort":30001}),
+     "Forbidden spec.ports[0].nodePort: Forbidden: may not be used when `type` is 'ClusterIP'"},
+    {SERVICE("sessionAffinity":"ClientIP","sessionAffinityConfig":{"clientIP":{"timeoutSeconds":0}}),
+     "Invalid spec.sessionAffinityConfig.clientIP.timeoutSeconds: Invalid value: 0: must be greater "
+     "than 0 and less than 86400"},
+    {SERVICE("loadBalancerSourceRanges":["1.2.3.4"],"allocateLoadBalancerNodePorts":true,
+             "loadBalancerClass":"a","externalTrafficPolicy":"Local","healthCheckNodePort":5),
+     "Forbidden spec.LoadBalancerSourceRanges: Forbidden: may only be used when `type` is "
+     "'LoadBalancer'\n"
+     "Invalid spec.LoadBalancerSourceRanges[0]: Invalid value: \"1.2.3.4\": must be a valid CIDR value, "
+     "(e.g. 10.9.8.0/24 or 2001:db8::/64)\n"
+     "Forbidden spec.allocateLoadBalancerNodePorts: Forbidden: may only be used when `type` is "
+     "'LoadBalancer'\n"
+     "Forbidden spec.loadBalancerClass: Forbidden: may only be used when `type` is 'LoadBalancer'\n"
+     "Invalid spec.externalTrafficPolicy: Invalid value: \"Local\": may only be set for "
+     "externally-accessible services\n"
+     "Invalid spec.healthCheckNodePort: Invalid value: 5: may only be set when `type` is 'LoadBalancer' "
+     "and `externalTrafficPolicy` is 'Local'"},
+    {SERVICE("internalTrafficPolicy":"","trafficDistribution":"Near","externalIPs":["x","127.0.0.1"]),
+     "Invalid spec.externalIPs[0]: Invalid value: \"x\": " IP "\n"
+     "Invalid spec.externalIPs[1]: Invalid value: \"127.0.0.1\": may not be in the loopback range "
+     "(127.0.0.0/8, ::1/128)\n"
+     "NotSupported spec.internalTrafficPolicy: Unsupported value: \"\": supported values: \"Cluster\", "
+     "\"Local\"\n"
+     "NotSupported spec.trafficDistribution: Unsupported value: \"Near\": supported values: "
+     "\"PreferClose\", \"PreferSameNode\", \"PreferSameZone\""},
+    {NULL, NULL},
+};
+
+static const struct invalid_case endpoints[] = {
+    {SUBSET("ports":[{"port":80}]), ""},
+    {SUBSET("ports":[{"port":0},{"port":80,"name":"A","protocol":"X"}]),
+     "Required subsets[0].ports[0].name: Required value\n"
+     "Invalid subsets[0].ports[0].port: Invalid value: 0: must be between 1 and 65535, inclusive\n"
+     "Invalid subsets[0].ports[1].name: Invalid value: \"A\": " LABEL "\n"
+     "NotSupported subsets[0].ports[1].protocol: Unsupported value: \"X\": supported values: \"SCTP\", "
+     "\"TCP\", \"UDP\""},
+    {SUBSET("notReadyAddresses":[{"ip":"10.0.0.300","hostname":"A"},{"ip":"169.254.1.1"}]),
+     "Invalid subsets[0].notReadyAddresses[0].ip: Invalid value: \"10.0.0.300\": " IP "\n"
+     "Invalid subsets[0].notReadyAddresses[0].hostname: Invalid value: \"A\": " LABEL "\n"
+     "Invalid subsets[0].notReadyAddresses[0].ip: Invalid value: \"10.0.0.300\": must be a valid IP "
+     "address\n"
+     "Invalid subsets[0].notReadyAddresses[1].ip: Invalid value: \"169.254.1.1\": may not be in the "
+     "link-local range (169.254.0.0/16, fe80::/10)"},
+    {NULL, NULL},
+};
+
+static const struct invalid_case slices[] = {
+    {SLICE("endpoints":[{"addresses":["10.0.0.2"]}],"ports":[{"port":80}]), ""},
+    {SLICE("endpoints":[{"addresses":["::5","x"],"nodeName":"A b","hostname":"H"},{"addresses":[]}]),
+     "Invalid endpoints[0].addresses[0]: Invalid value: \"::5\": must be a valid IPv4 address\n"
+     "Invalid endpoints[0].addresses[1]: Invalid value: \"x\": must be a valid IPv4 address\n"
+     "Invalid endpoints[0].addresses[1]: Invalid value: \"x\": must be a valid IP address\n"
+     "Invalid endpoints[0].nodeName: Invalid value: \"A b\": a lowercase RFC 1123 subdomain must consist "
+     "of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric "
+     "character (e.g. 'example.com', regex used for validation is "
+     "'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')\n"
+     "Invalid endpoints[0].hostname: Invalid value: \"H\": " LABEL "\n"
+     "Required endpoints[1].addresses: Required value: must contain at least 1 address"},
+    {SLICE("endpoints":[],"ports":[{"name":"a"},{"name":"a","protocol":""}]),
+     "Duplicate ports[1].name: Duplicate value: \"a\"\n"
+     "NotSupported ports[1].protocol: Unsupported value: \"\": supported values: \"SCTP\", \"TCP\", "
+     "\"UDP\""},
+    {NULL, NULL},
+};
+
+static const struct invalid_case warned[] = {
+    {SERVICE("externalName":"a.b","externalIPs":["2001:DB8::1"]),
+     "spec.externalIPs[0]: IPv6 address \"2001:DB8::1\" should be in RFC 5952 canonical format "
+     "(\"2001:db8::1\")\n"
+     "spec.externalName is ignored when spec.type is not \"ExternalName\""},
+    {SERVICE("clusterIP":"None","sessionAffinity":"ClientIP"),
+     "spec.SessionAffinity is ignored for headless services"},
+    {NULL, NULL},
+};
+
+static void what_is_refused(void **state)
+{
+    check_created(*state, SERVICES, addresses);
+    check_created(*state, SERVICES, services);
+    check_created(*state, ENDPOINTS, endpoints);
+    check_created(*state, SLICES, slices);
+    check_warned(*state, SERVICES, warned);
+}
+
+static void who_writes_endpoints_may_take_any_family(void **state)
+{
+    struct answer *a = ask(*state, "POST", SERVICES, SERVICE("clusterIP":"None"));
+    expect(a, 201);
+    assert_string_equal(at(a, "spec.ipFamilyPolicy"), "RequireDualStack");
+    assert_int_equal(json_count(json_path(a->json, "spec.ipFamilies")), 2);
+}
+
+static void balancers_get_a_port_to_ask_at(void **state)
+{
+    struct fixture *f = *state;
+    struct answer *a = ask(f, "POST", SERVICES,
+                           SERVICE("type":"LoadBalancer","externalTrafficPolicy":"Local"));
+    expect(a, 201);
+    int64_t port = int_at(a, "spec.healthCheckNodePort");
+    assert_in_range(port, 30000, 32767);
+    a = ask_with(f, NULL, "PATCH", SERVICES "/s", "application/merge-patch+json", NULL,
+                 J({"spec":{"healthCheckNodePort":31999}}));
+    expect(a, 422);
+    a = ask_with(f, NULL, "PATCH", SERVICES "/s", "application/merge-patch+json", NULL,
+                 J({"spec":{"type":"ClusterIP"}}));
+    expect(a, 200);
+    assert_null(json_path(a->json, "spec.healthCheckNodePort"));
+    assert_string_equal(at(a, "spec.externalTrafficPolicy"), "");
+    assert_null(json_path(a->json, "spec.allocateLoadBalancerNodePorts"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(what_is_refused, fixture_setup_boot, fixture_teardown),
+        cmocka_unit_test_setup_teardown(who_writes_endpoints_may_take_any_family, fixture_setup_boot,
+                                        fixture_teardown),
+        cmocka_unit_test_setup_teardown(balancers_get_a_port_to_ask_at, fixture_setup_boot,
+                                        fixture_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
