@@ -468,8 +468,10 @@ void runtime_put_rules(struct buf *out, const struct rules_table *t)
     unsigned char p[ADDR_BYTES + 8];
     runtime_put_prefix(out, RT_PODS, &t->pods);
     runtime_put_prefix(out, RT_CLUSTER, &t->cluster);
-    for (size_t i = 0; i < t->service_count; i++) {
-        const struct rules_service *s = &t->services[i];
+    if (t->partial) /* so many of the services, the first ones, are former ones */
+        runtime_put_u64(out, RT_PARTIAL, t->former_count);
+    for (size_t i = 0; i < t->former_count + t->service_count; i++) {
+        const struct rules_service *s = i < t->former_count ? &t->former[i] : &t->services[i - t->former_count];
         addr_bytes(p, &s->vip);
         p[ADDR_BYTES] = (unsigned char)s->protocol;
         p[ADDR_BYTES + 1] = (unsigned char)((s->node_port ? SERVICE_NODE_PORT : 0) |
@@ -544,10 +546,15 @@ int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_tab
             rc = t.service_count ? get_part(tag, b, &services[t.service_count - 1], &l) : -E_SYNTAX;
         }
     }
-    t.services = services;
-    if (rc == 0)
-        *ret_table = t;
-    return rc;
+    t.partial = imsg_get(m, RT_PARTIAL, &b);
+    t.former_count = t.partial ? runtime_u64(b) : 0;
+    if (rc < 0 || t.former_count > t.service_count)
+        return rc < 0 ? rc : -E_SYNTAX;
+    t.former = services;
+    t.services = services + t.former_count;
+    t.service_count -= t.former_count;
+    *ret_table = t;
+    return 0;
 }
 
 /* ---- the pods' network ---- */

@@ -173,6 +173,7 @@ static void start_when_ready(struct node_role *r)
     }
     struct proxy_options p = {
         .client = r->client,
+        .services = node_services(r->node),
         .runtime = &r->runtime,
         .node_name = r->env->start.node_name,
         .pod_range = CLUSTER_POD_RANGE,

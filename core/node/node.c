@@ -58,6 +58,11 @@ void node_pods_wake(struct node *n)
         pod_wake(value);
 }
 
+struct cache *node_services(const struct node *n)
+{
+    return n->services;
+}
+
 bool node_ready(const struct node *n)
 {
     return n->recovered && network_up(n->network);

@@ -67,6 +67,9 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
 /* Containers go on. The client and the runtime must not call back after this. */
 void node_free(struct node *n);
 
+/* All Services, for others in this process who need them. The node's own. */
+struct cache *node_services(const struct node *n);
+
 /* The machine's addresses changed. */
 void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count);
 

@@ -1,6 +1,6 @@
 /*
  * Service rules as the proxy computes them and the kernel gets them: for each (address, protocol,
- * port) a set of backends. Plain data; the whole table is replaced in one transaction.
+ * port) a set of backends. Plain data; a table, or a change of it, is one transaction.
  */
 #ifndef PORT_RULES_H
 #define PORT_RULES_H
@@ -39,6 +39,11 @@ struct rules_table {
     /* What leaves `pods` (of this node) for outside of it and of `cluster` (all nodes' pods) is
      * masqueraded. Family 0: none. */
     struct net_prefix pods, cluster;
+    /* A change: `former`, exactly as they were given, go; `services` come; all else stays. After a
+     * failure only a whole table will do. */
+    bool partial;
+    const struct rules_service *former;
+    size_t former_count;
 };
 
 #endif

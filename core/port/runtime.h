@@ -198,7 +198,7 @@ struct runtime_ops {
     void (*image_load)(void *self, int fd, runtime_image_fn *done, void *ctx);
 
     void (*usage)(void *self, const char *container_id_or_pod_uid, runtime_usage_fn *done, void *ctx);
-    /* Replaces all service rules (port/rules.h) in one transaction. */
+    /* Replaces or changes the service rules (port/rules.h) in one transaction. */
     void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
     /* Bridge, forwarding, masquerade. Idempotent. */
     void (*network_setup)(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx);

@@ -1,28 +1,41 @@
 /*
  * Keeps the rules in step with the objects. Changes are gathered for a moment, so that a rollout
  * costs a few transactions and not one for each event; while the runtime works on one table the
- * next one waits. See proxy.h.
+ * next one waits. Only the Services that changed are read again. See proxy.h.
  */
 #include "proxy/proxy.h"
 
+#include <stdio.h>
+
 #include "base/log.h"
+#include "client/controller.h"
+#include "proxy/claims.h"
 #include "proxy/table.h"
 
-enum { GATHER_MS = 20, APART_MS = 100, RETRY_MS = 1000, TABLE_BYTES = 256 * 1024 * 1024 };
+enum {
+    GATHER_MS = 20,
+    APART_MS = 100,
+    RETRY_MS = 1000,
+    KEY_BYTES = 1024,
+    TABLE_BYTES = 256 * 1024 * 1024
+};
 
 struct proxy {
     struct proxy_options o;
-    struct cache *services, *slices;
+    struct cache *slices;
     struct cache_listener *service_listener, *slice_listener;
     struct loop_timer timer;
-    struct arena arena; /* of the table being applied */
     struct net_prefix range; /* family 0: not known yet */
-    struct rules_host_port *host_ports; /* NULL: not told yet */
-    size_t host_port_count;
+    struct claims claims;    /* owners: "ns/service", and HOST_PORTS */
+    struct map stale;        /* "ns/service": to be read again */
+    bool all_stale;          /* also those that are not in `stale` */
+    bool host_ports_known;
+    bool in_step; /* the kernel has what was last taken of the claims */
     bool dirty, applying;
     int64_t last_ms;
 };
 
+#define HOST_PORTS    "host ports"
 #define LABEL_SERVICE "kubernetes.io/service-name"
 
 static void schedule(struct proxy *p)
@@ -30,14 +43,8 @@ static void schedule(struct proxy *p)
     int64_t since = loop_now_ms(p->o.client->loop) - p->last_ms;
     p->dirty = true;
     if (!p->applying && !loop_timer_armed(&p->timer))
-        loop_timer_set(p->o.client->loop, &p->timer, since > APART_MS ? GATHER_MS : APART_MS - since);
-}
-
-static void changed(void *ctx, struct object *old, struct object *new)
-{
-    (void)old;
-    (void)new;
-    schedule(ctx);
+        loop_timer_set(p->o.client->loop, &p->timer,
+                       since > APART_MS ? GATHER_MS : APART_MS - since);
 }
 
 static void synced(void *ctx)
@@ -50,7 +57,7 @@ static void index_service(const struct json *tree, void (*emit)(void *, const ch
 {
     struct buf key CLEANUP_BUF;
     struct str service = json_str(json_get(json_path(tree, "metadata.labels"), LABEL_SERVICE));
-    buf_init(&key, 1024);
+    buf_init(&key, KEY_BYTES);
     buf_append_str(&key, json_path_str(tree, "metadata.namespace"));
     buf_putc(&key, '/');
     buf_append_str(&key, service);
@@ -58,135 +65,200 @@ static void index_service(const struct json *tree, void (*emit)(void *, const ch
         emit(arg, buf_cstr(&key));
 }
 
-enum { MAX_SLICES = 1000 };
+static void mark_stale(void *ctx, const char *key)
+{
+    struct proxy *p = ctx;
+    if (map_set(&p->stale, str_of(key), p, NULL) < 0)
+        p->all_stale = true;
+}
 
-struct build {
-    struct proxy *proxy;
-    struct table_input in;
-    const struct json *slices[MAX_SLICES];
-    size_t slice_count;
-    int rc;
+static bool mark_service(void *ctx, struct object *o)
+{
+    char key[KEY_BYTES];
+    snprintf(key, sizeof key, "%s/%s", o->namespace, o->name);
+    mark_stale(ctx, key);
+    return true;
+}
+
+static void mark_all(struct proxy *p)
+{
+    struct map_iter it;
+    struct str key;
+    void *value;
+    p->all_stale = false;
+    cache_each(p->o.services, mark_service, p);
+    map_iter_init(&p->claims.owners, &it);
+    while (map_iter_next(&p->claims.owners, &it, &key, &value))
+        if (!str_eq(key, STR(HOST_PORTS)) && map_set(&p->stale, key, p, NULL) < 0)
+            p->all_stale = true;
+}
+
+static void service_changed(void *ctx, struct object *old, struct object *new)
+{
+    mark_service(ctx, new ? new : old);
+    schedule(ctx);
+}
+
+static void slice_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct proxy *p = ctx;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, TABLE_BYTES);
+    if (old)
+        index_service(object_read(old, &a), mark_stale, p);
+    if (new)
+        index_service(object_read(new, &a), mark_stale, p);
+    p->all_stale |= a.failed;
+    schedule(p);
+}
+
+/* ---- from objects to claims ---- */
+
+struct slices {
+    struct arena *arena;
+    struct buf trees; /* const struct json * */
 };
 
 static bool take_slice(void *ctx, struct object *o)
 {
-    struct build *b = ctx;
-    struct json *tree = object_json(o, &b->proxy->arena);
-    if (!tree)
-        b->rc = -E_NOMEM;
-    else if (b->slice_count < MAX_SLICES)
-        b->slices[b->slice_count++] = tree;
-    return tree != NULL;
+    struct slices *s = ctx;
+    const struct json *tree[] = {object_json(o, s->arena)};
+    buf_append(&s->trees, tree, sizeof tree);
+    return true;
 }
 
-static bool take_service(void *ctx, struct object *o)
+/* Of services that claim the same external address and port the oldest has it. */
+static int read_service(struct proxy *p, struct str owner)
 {
-    struct build *b = ctx;
-    struct json *service = object_json(o, &b->proxy->arena);
-    char *key = arena_printf(&b->proxy->arena, "%s/%s", o->namespace, o->name);
-    if (!service || !key) {
-        b->rc = -E_NOMEM;
-        return false;
+    struct arena a CLEANUP_ARENA = {0};
+    struct table_input in = {.arena = &a, .node_name = p->o.node_name, .dns_addr = p->o.dns_addr};
+    struct slices slices = {.arena = &a};
+    const char *namespace, *name;
+    arena_init(&a, TABLE_BYTES);
+    const char *key = arena_strndup(&a, owner.p, owner.n);
+    if (!key || controller_key(&a, key, &namespace, &name) < 0)
+        return -E_NOMEM;
+    const struct object *o = cache_get(p->o.services, namespace, name);
+    if (!o)
+        return claims_set(&p->claims, owner, "", NULL, 0);
+    const struct json *service = object_json(o, &a);
+    const char *rank =
+        arena_printf(&a, "%s %s", json_path_cstr(service, "metadata.creationTimestamp"), key);
+    buf_init(&slices.trees, TABLE_BYTES);
+    cache_index_each(p->slices, "service", key, take_slice, &slices);
+    int rc = a.failed || slices.trees.failed ? -E_NOMEM : 0;
+    if (rc == 0)
+        rc = table_add(&in, service, (const void *)slices.trees.data,
+                       buf_len(&slices.trees) / sizeof(void *));
+    buf_done(&slices.trees);
+    return rc < 0 ? rc : claims_set(&p->claims, owner, rank, in.services, in.service_count);
+}
+
+static int read_stale(struct proxy *p)
+{
+    struct map_iter it;
+    struct str key;
+    void *value;
+    if (p->all_stale)
+        mark_all(p);
+    int rc = p->all_stale ? -E_NOMEM : 0;
+    map_iter_init(&p->stale, &it);
+    while (rc == 0 && map_iter_next(&p->stale, &it, &key, &value))
+        rc = read_service(p, key);
+    if (rc == 0) {
+        map_done(&p->stale, NULL);
+        map_init(&p->stale);
     }
-    b->slice_count = 0;
-    cache_index_each(b->proxy->slices, "service", key, take_slice, b);
-    if (b->rc == 0)
-        b->rc = table_add(&b->in, service, b->slices, b->slice_count);
-    return b->rc == 0;
+    return rc;
+}
+
+/* ---- from claims to the runtime ---- */
+
+static void failed(struct proxy *p, const char *why)
+{
+    log_err("service rules: %s", why);
+    p->in_step = false;
+    loop_timer_set(p->o.client->loop, &p->timer, RETRY_MS);
 }
 
 static void on_applied(void *ctx, const struct runtime_result *r)
 {
     struct proxy *p = ctx;
     p->applying = false;
-    arena_clear(&p->arena);
-    if (r->rc < 0) {
-        log_err("service rules: %s", r->message);
-        p->dirty = true;
-        loop_timer_set(p->o.client->loop, &p->timer, RETRY_MS);
-    } else if (p->dirty) {
+    if (r->rc < 0)
+        failed(p, r->message);
+    else if (p->dirty)
         schedule(p);
-    }
 }
 
 static void apply(void *ctx)
 {
     struct proxy *p = ctx;
-    if (!cache_synced(p->services) || !cache_synced(p->slices) || p->applying || !p->host_ports)
+    struct arena a CLEANUP_ARENA = {0};
+    struct rules_table t = {.pods = p->range, .cluster = p->o.pod_range, .partial = p->in_step};
+    if (!cache_synced(p->o.services) || !cache_synced(p->slices) || p->applying ||
+        !p->host_ports_known)
         return; /* synced, on_applied and proxy_set_host_ports come back here */
-    CLEANUP_FREE struct build *b = mem_zalloc(sizeof *b);
-    if (!b) {
-        loop_timer_set(p->o.client->loop, &p->timer, RETRY_MS);
+    arena_init(&a, TABLE_BYTES);
+    int rc = read_stale(p);
+    if (rc < 0 || (rc = claims_take(&p->claims, &a, &t)) < 0) {
+        failed(p, err_text(rc));
         return;
     }
-    b->proxy = p;
-    b->in = (struct table_input){
-        .arena = &p->arena, .node_name = p->o.node_name, .dns_addr = p->o.dns_addr};
-    for (size_t i = 0; i < p->host_port_count && b->rc == 0; i++)
-        b->rc = table_add_host_port(&b->in, &p->host_ports[i]);
-    if (b->rc == 0)
-        cache_each(p->services, take_service, b);
-    map_done(&b->in.taken, NULL);
-    if (b->rc < 0) {
-        log_err("service rules: %s", err_text(b->rc));
-        arena_clear(&p->arena);
-        loop_timer_set(p->o.client->loop, &p->timer, RETRY_MS);
-        return;
-    }
-    struct rules_table t = {.services = b->in.services,
-                            .service_count = b->in.service_count,
-                            .pods = p->range,
-                            .cluster = p->o.pod_range};
     p->dirty = false;
-    p->applying = true;
+    if (t.partial && !t.service_count && !t.former_count)
+        return;
+    p->applying = p->in_step = true;
     p->last_ms = loop_now_ms(p->o.client->loop);
     p->o.runtime->ops->rules_apply(p->o.runtime->self, &t, on_applied, p);
 }
 
 void proxy_resync(struct proxy *p)
 {
-    p->applying = false;
+    p->applying = p->in_step = false;
     schedule(p);
 }
 
 void proxy_set_range(struct proxy *p, const struct net_prefix *range)
 {
     p->range = *range;
+    p->in_step = false;
     schedule(p);
 }
 
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count)
 {
-    struct rules_host_port *copy = mem_calloc(count + 1, sizeof *copy);
-    if (!copy)
-        return -E_NOMEM;
-    if (count)
-        memcpy(copy, ports, count * sizeof *copy);
-    mem_free(p->host_ports);
-    p->host_ports = copy;
-    p->host_port_count = count;
+    struct arena a CLEANUP_ARENA = {0};
+    struct table_input in = {.arena = &a};
+    int rc = 0;
+    arena_init(&a, TABLE_BYTES);
+    for (size_t i = 0; i < count && rc == 0; i++)
+        rc = table_add_host_port(&in, &ports[i]);
+    if (rc == 0) /* with a rank before all services */
+        rc = claims_set(&p->claims, STR(HOST_PORTS), "", in.services, in.service_count);
+    p->host_ports_known = rc == 0;
     schedule(p);
-    return 0;
+    return rc;
 }
 
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
 {
+    static const struct cache_handlers services = {service_changed, synced},
+                                       slices = {slice_changed, synced};
     struct proxy *p = mem_zalloc(sizeof *p);
-    struct cache_handlers h = {changed, synced};
     if (!p)
         return -E_NOMEM;
     p->o = *o;
-    arena_init(&p->arena, TABLE_BYTES);
+    claims_init(&p->claims);
     loop_timer_init(&p->timer, apply, p);
-    int rc = cache_new(o->client, "/api/v1/services", NULL, NULL, &p->services);
-    if (rc == 0)
-        rc = cache_new(o->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &p->slices);
+    int rc =
+        cache_new(o->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &p->slices);
     if (rc == 0)
         rc = cache_index_add(p->slices, "service", index_service);
     if (rc == 0)
-        rc = cache_listen(p->services, &h, p, &p->service_listener);
+        rc = cache_listen(o->services, &services, p, &p->service_listener);
     if (rc == 0)
-        rc = cache_listen(p->slices, &h, p, &p->slice_listener);
+        rc = cache_listen(p->slices, &slices, p, &p->slice_listener);
     if (rc < 0) {
         proxy_free(p);
         return rc;
@@ -200,9 +272,10 @@ void proxy_free(struct proxy *p)
     if (!p)
         return;
     loop_timer_cancel(p->o.client->loop, &p->timer);
-    cache_free(p->services);
+    if (p->service_listener)
+        cache_unlisten(p->service_listener);
     cache_free(p->slices);
-    arena_done(&p->arena);
-    mem_free(p->host_ports);
+    claims_done(&p->claims);
+    map_done(&p->stale, NULL);
     mem_free(p);
 }

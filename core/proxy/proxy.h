@@ -1,6 +1,6 @@
 /*
  * The service proxy: Services and EndpointSlices in, one table of rules (port/rules.h) out, given
- * to the runtime whenever it changes. What kube-proxy does; the kernel does the forwarding.
+ * to the runtime once, then its changes. What kube-proxy does; the kernel does the forwarding.
  *
  * Source: kubernetes.io, "Virtual IPs and Service Proxies".
  */
@@ -15,7 +15,8 @@
 struct proxy;
 
 struct proxy_options {
-    struct client *client;   /* outlives the proxy, as does runtime */
+    struct client *client;   /* outlives the proxy, as do services and runtime */
+    struct cache *services;  /* of all namespaces */
     struct runtime *runtime;
     const char *node_name;
     struct net_prefix pod_range; /* all nodes' pods */

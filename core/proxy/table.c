@@ -1,22 +1,15 @@
 /* Rules of one Service from its EndpointSlices. See table.h. */
 #include "proxy/table.h"
 
-#include <stdio.h>
+#include <stdlib.h>
 
 struct backends {
     struct net_addr *at;
     size_t count, size;
 };
 
-/* Who has an address and port. */
-struct claim {
-    size_t index;      /* in the table */
-    const char *since; /* "" before all services; then by creation and name */
-};
-
 struct context {
     struct table_input *in;
-    const char *since;
     const struct json *service, *port;
     const struct json *const *slices;
     size_t slice_count;
@@ -24,9 +17,6 @@ struct context {
 
 static int add_backend(struct arena *a, struct backends *b, const struct net_addr *addr)
 {
-    for (size_t i = 0; i < b->count; i++)
-        if (net_addr_same_ip(&b->at[i], addr) && b->at[i].port == addr->port)
-            return 0;
     if (b->count == b->size) {
         size_t size = b->size ? b->size * 2 : 8;
         struct net_addr *at = arena_alloc(a, size * sizeof *at);
@@ -78,6 +68,25 @@ static int collect_from(const struct context *c, const struct json *slice, uint8
     return rc;
 }
 
+static int by_address(const void *a, const void *b)
+{
+    const struct net_addr *x = a, *y = b;
+    int order = memcmp(x->ip, y->ip, sizeof x->ip);
+    return order ? order : x->port - y->port;
+}
+
+/* An endpoint may be in two slices for a while, and slices come in any order. */
+static void sort_unique(struct backends *b)
+{
+    size_t kept = 0;
+    if (b->count)
+        qsort(b->at, b->count, sizeof *b->at, by_address);
+    for (size_t i = 0; i < b->count; i++)
+        if (!kept || by_address(&b->at[kept - 1], &b->at[i]))
+            b->at[kept++] = b->at[i];
+    b->count = kept;
+}
+
 /* Ready endpoints; when there is none, those that terminate but still serve (KEP-1669). */
 static int collect(const struct context *c, uint8_t family, bool local_only, struct backends *out)
 {
@@ -86,6 +95,7 @@ static int collect(const struct context *c, uint8_t family, bool local_only, str
     for (int terminating = 0; terminating < 2 && out->count == 0; terminating++)
         for (size_t i = 0; i < c->slice_count && rc == 0; i++)
             rc = collect_from(c, c->slices[i], family, local_only, terminating, out);
+    sort_unique(out);
     return rc;
 }
 
@@ -113,35 +123,14 @@ static int append(struct table_input *in, const struct rules_service *rule)
     return 0;
 }
 
-/* The kernel takes a table with two rules for one address and port for an error as a whole. */
-static int claim(struct table_input *in, const struct rules_service *rule, const char *since)
-{
-    char key[NET_ADDR_TEXT + 16], at[NET_ADDR_TEXT];
-    snprintf(key, sizeof key, "%d %s %u", rule->protocol, rule->node_port ? "" : net_addr_format(&rule->vip, false, at),
-             rule->vip.port);
-    struct claim *c = map_get(&in->taken, str_of(key));
-    if (c) {
-        if (strcmp(since, c->since) < 0) {
-            in->services[c->index] = *rule;
-            c->since = since;
-        }
-        return 0;
-    }
-    if (!(c = arena_alloc(in->arena, sizeof *c)))
-        return -E_NOMEM;
-    *c = (struct claim){in->service_count, since};
-    int rc = append(in, rule);
-    return rc < 0 ? rc : map_set(&in->taken, str_of(key), c, NULL);
-}
-
 int table_add_host_port(struct table_input *in, const struct rules_host_port *port)
 {
     struct net_addr *to = arena_alloc(in->arena, sizeof *to);
     if (!to)
         return -E_NOMEM;
     *to = port->to;
-    return claim(in, &(struct rules_service){.protocol = port->protocol, .vip = port->at, .node_port = !port->at.family,
-                                             .backends = to, .backend_count = 1}, "");
+    return append(in, &(struct rules_service){.protocol = port->protocol, .vip = port->at, .node_port = !port->at.family,
+                                              .backends = to, .backend_count = 1});
 }
 
 /* Where a rule is reached, and from where. */
@@ -187,7 +176,7 @@ static int add_rule(const struct context *c, const struct net_addr *vip, bool no
     rule.backend_count = b.count;
     rule.inside = inside.at;
     rule.inside_count = inside.count;
-    return rc < 0 ? rc : claim(c->in, &rule, c->since);
+    return rc < 0 ? rc : append(c->in, &rule);
 }
 
 static int add_vip(const struct context *c, struct str ip, enum reach reach)
@@ -195,6 +184,8 @@ static int add_vip(const struct context *c, struct str ip, enum reach reach)
     struct net_addr vip;
     if (net_addr_parse(ip, false, &vip) < 0 || net_addr_same_ip(&vip, &c->in->dns_addr))
         return 0;
+    if (net_addr_same_ip(&vip, &(struct net_addr){.family = vip.family}))
+        return 0; /* no packet goes there, and in the kernel's maps it stands for the node's ports */
     vip.port = (uint16_t)json_path_i64(c->port, "port", 0);
     return add_rule(c, &vip, false, reach);
 }
@@ -238,10 +229,6 @@ int table_add(struct table_input *in, const struct json *service, const struct j
     if (cstr_eq(json_path_cstr(service, "spec.type"), "ExternalName") ||
         cstr_eq(json_path_cstr(service, "spec.clusterIP"), "None"))
         return 0;
-    c.since = arena_printf(in->arena, "%s %s/%s", json_path_cstr(service, "metadata.creationTimestamp"),
-                           json_path_cstr(service, "metadata.namespace"), json_path_cstr(service, "metadata.name"));
-    if (!c.since)
-        return -E_NOMEM;
     for (struct json *p = json_first(json_path(service, "spec.ports")); p && rc == 0; p = p->next) {
         c.port = p;
         rc = add_port(&c);

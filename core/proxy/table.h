@@ -2,24 +2,21 @@
 #ifndef PROXY_TABLE_H
 #define PROXY_TABLE_H
 
-#include "base/map.h"
 #include "codec/json.h"
 #include "port/rules.h"
 
 struct table_input {
     struct arena *arena; /* the table lives in it */
-    struct map taken;    /* addresses and ports that have a rule; whoever made the input clears it */
     const char *node_name;
     struct net_addr dns_addr;
     size_t service_count, service_size;
     struct rules_service *services;
 };
 
-/* A port of the node that leads to a pod. These come first: they win over services that claim the same. */
+/* A port of the node that leads to a pod. */
 int table_add_host_port(struct table_input *in, const struct rules_host_port *port) MUST_CHECK;
 /* Adds the rules of one Service; slices: its EndpointSlices. Fields that do not parse are skipped:
- * the API validated them. Of services that claim the same external address and port the oldest has
- * it, in whatever order they come. 0 or -E_NOMEM. */
+ * the API validated them. 0 or -E_NOMEM. */
 int table_add(struct table_input *in, const struct json *service, const struct json *const *slices,
               size_t slice_count) MUST_CHECK;
 

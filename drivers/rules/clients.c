@@ -2,8 +2,9 @@
 #include "drivers/rules/clients.h"
 
 #include "base/map.h"
+#include "drivers/rules/match.h"
 
-enum { TYPE_IPV4 = 7, TYPE_IPV6 = 8, TYPE_MARK = 19, KEPT_BYTES = 16 * 1024 * 1024 };
+enum { ENDING_MS = 1000, KEPT_BYTES = 16 * 1024 * 1024 };
 enum { ADDRESS_MAX = 16, SERVICE_MAX = 4 + ADDRESS_MAX, KEY_MAX = SERVICE_MAX + ADDRESS_MAX + 4 + ADDRESS_MAX };
 
 static const char set_name[] = "clients";
@@ -52,13 +53,18 @@ static int collect_one(void *ctx, const struct nft_memory *m)
     return 0;
 }
 
-static int know(struct collection *all, const struct rules_service *s, const struct net_addr *at, size_t count)
+/* Adds the backends of a sticky service to those whose clients are collected, or takes them out. */
+static int know(struct collection *all, const struct rules_service *s, bool wanted)
 {
     uint8_t key[KEY_MAX];
     int rc = 0;
-    for (size_t i = 0; i < count && rc == 0; i++) {
-        size_t n = key_of(all->c->family, s, &at[i], key);
-        rc = map_set(&all->known, str_make(key, n), all, NULL);
+    for (size_t i = 0; s->affinity_s && i < s->backend_count + s->inside_count && rc == 0; i++) {
+        const struct net_addr *to = i < s->backend_count ? &s->backends[i] : &s->inside[i - s->backend_count];
+        size_t n = key_of(all->c->family, s, to, key);
+        if (wanted)
+            rc = map_set(&all->known, str_make(key, n), all, NULL);
+        else
+            map_remove(&all->known, str_make(key, n));
     }
     return rc;
 }
@@ -69,11 +75,10 @@ int clients_collect(struct clients *c, uint8_t family, const char *table, const 
     int rc = 0;
     *c = (struct clients){.family = family};
     buf_init(&c->kept, KEPT_BYTES);
-    for (size_t i = 0; i < t->service_count && rc == 0; i++) {
-        const struct rules_service *s = &t->services[i];
-        if (s->affinity_s && (rc = know(&all, s, s->backends, s->backend_count)) == 0)
-            rc = know(&all, s, s->inside, s->inside_count);
-    }
+    for (size_t i = 0; i < t->former_count && rc == 0; i++)
+        rc = know(&all, &t->former[i], true);
+    for (size_t i = 0; i < t->service_count && rc == 0; i++)
+        rc = know(&all, &t->services[i], !t->partial);
     if (rc < 0)
         err_set(err, rc, "out of memory");
     else if (all.known.count)
@@ -98,6 +103,17 @@ void clients_put(const struct clients *c, struct nft *n)
     for (size_t at = 0; at + sizeof k <= kept.n; at += sizeof k) {
         memcpy(&k, kept.p + at, sizeof k);
         nft_memory_put(n, set_name, &(struct nft_memory){str_make(k.key, 8 + 3 * len), k.timeout_ms, k.left_ms});
+    }
+}
+
+void clients_remove(const struct clients *c, struct nft *n)
+{
+    struct str kept = buf_str(&c->kept);
+    struct kept k;
+    for (size_t at = 0; at + sizeof k <= kept.n; at += sizeof k) {
+        memcpy(&k, kept.p + at, sizeof k);
+        if (k.left_ms > ENDING_MS) /* one that ends meanwhile would fail the batch */
+            nft_element_remove(n, set_name, k.key, 8 + 3 * address_len(c->family));
     }
 }
 
@@ -130,7 +146,7 @@ void clients_lead(struct nft *n, const char *chain, const struct rules_service *
     for (size_t i = 0; i < count; i++) {
         nft_rule(n, chain);
         load_key(n, s, &backends[i]);
-        nft_lookup(n, set_name, 0, -2);
+        nft_lookup(n, set_name, 0, NFT_MEMBER);
         lead(n, s, &backends[i]);
     }
     for (size_t i = 0; i < count; i++) { /* the first in one case of `count`, the second in one of what is left */

@@ -45,13 +45,12 @@ static bool is_own(const struct stale *s, const struct conntrack_flow *f)
     return false;
 }
 
-/* A flow to a node port was redirected, or it is older than the port: then it is to this node. */
 static bool addressed(const struct stale *all, const struct rules_service *s, const struct conntrack_flow *f)
 {
     if (s->protocol != RULES_UDP || s->vip.port != f->to_port)
         return false;
     if (s->node_port)
-        return redirected(f) || is_own(all, f);
+        return is_own(all, f);
     return s->vip.family == f->family && memcmp(s->vip.ip, f->to, f->family == 6 ? 16 : 4) == 0;
 }
 
@@ -71,7 +70,10 @@ static bool is_stale(const struct stale *s, const struct conntrack_flow *f)
         if (addressed(s, &t->services[i], f))
             return !among(t->services[i].backends, t->services[i].backend_count, f) &&
                    !among(t->services[i].inside, t->services[i].inside_count, f);
-    return abandoned(t, f);
+    for (size_t i = 0; i < t->former_count; i++)
+        if (addressed(s, &t->former[i], f))
+            return redirected(f);
+    return !t->partial && abandoned(t, f);
 }
 
 static int collect(void *ctx, const struct conntrack_flow *f)
@@ -120,10 +122,20 @@ static int flush_family(int fd, uint8_t family, struct stale *s, struct err *err
     return rc == -E_UNSUPPORTED ? 0 : rc;
 }
 
+static bool any_udp(const struct rules_service *at, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (at[i].protocol == RULES_UDP)
+            return true;
+    return false;
+}
+
 int conntrack_flush_stale(const struct rules_table *t, struct err *err)
 {
     struct stale *s;
     int fd, rc;
+    if (t->partial && !any_udp(t->services, t->service_count) && !any_udp(t->former, t->former_count))
+        return 0;
     if (!(s = mem_zalloc(sizeof *s)))
         return err_set(err, E_NOMEM, "out of memory");
     s->t = t;

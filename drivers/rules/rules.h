@@ -1,6 +1,6 @@
 /*
  * The service rules in the kernel's packet filter (nftables), by netlink. See port/rules.h.
- * The whole table is replaced in one transaction: packets see the old rules or the new ones.
+ * A table, or a change of it, is one transaction: packets see the old rules or the new ones.
  */
 #ifndef DRIVERS_RULES_RULES_H
 #define DRIVERS_RULES_RULES_H
@@ -9,5 +9,8 @@
 #include "port/rules.h"
 
 int rules_apply(const struct rules_table *t, struct err *err) MUST_CHECK;
+/* A table without services, so that pods are masqueraded at once. One that is there stays: its
+ * services go on working while the roles start again. */
+int rules_begin(const struct net_prefix *pods, const struct net_prefix *cluster, struct err *err) MUST_CHECK;
 
 #endif

@@ -135,11 +135,10 @@ static void rules_apply_call(void *self, const struct rules_table *t, runtime_do
 static void network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
 {
     struct err err = {0};
-    struct rules_table t = {.pods = n->pods, .cluster = n->cluster};
     int rc = netif_node_setup(&n->pods, &n->dns, &err);
     (void)self;
     if (rc == 0) /* masquerading at once; services come with the first table */
-        rc = rules_apply(&t, &err);
+        rc = rules_begin(&n->pods, &n->cluster, &err);
     engine_done(done, ctx, rc, &err);
 }
 

@@ -10,22 +10,28 @@
 #include <unistd.h>
 
 #include "kernel-glue/netlink/netlink.h"
+#include "kernel-glue/netlink/nft_int.h"
 
 enum { BATCH_BYTES = 64 * 1024 * 1024, ELEMENTS_BYTES = 32 * 1024, MEMORY_ELEMENTS = 65536 };
 
-static uint8_t protocol_family(const struct nft *n)
+uint8_t nft_protocol_family(const struct nft *n)
 {
-    return n->family == 6 ? NFPROTO_IPV6 : NFPROTO_IPV4;
+    return n->family == NFT_BRIDGE ? NFPROTO_BRIDGE : n->family == 6 ? NFPROTO_IPV6 : NFPROTO_IPV4;
 }
 
-static uint32_t register_of(int reg)
+static void flush_elements(struct nft *n)
 {
-    return reg == NFT_VERDICT ? NFT_REG_VERDICT : NFT_REG32_00 + (uint32_t)reg;
+    if (!n->elements)
+        return;
+    netlink_nest_end(&n->out, n->elements);
+    netlink_end(&n->out, n->elements_message);
+    n->elements = 0;
 }
 
-static size_t begin(struct nft *n, uint16_t type, uint16_t flags)
+size_t nft_message(struct nft *n, uint16_t type, uint16_t flags)
 {
-    struct nfgenmsg g = {.nfgen_family = protocol_family(n), .version = NFNETLINK_V0};
+    flush_elements(n);
+    struct nfgenmsg g = {.nfgen_family = nft_protocol_family(n), .version = NFNETLINK_V0};
     return netlink_begin(&n->out, (uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | type), NLM_F_REQUEST | flags, ++n->seq, &g,
                          sizeof g);
 }
@@ -48,21 +54,11 @@ void nft_done(struct nft *n)
     buf_done(&n->out);
 }
 
-static void flush_elements(struct nft *n)
-{
-    if (!n->elements)
-        return;
-    netlink_nest_end(&n->out, n->elements);
-    netlink_end(&n->out, n->elements_message);
-    n->elements = 0;
-}
-
 /* The last change asks for an acknowledgement: a chain that is there already is asked for again. */
 int nft_commit(struct nft *n, struct err *err)
 {
     int fd, rc;
-    flush_elements(n);
-    size_t at = begin(n, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_ACK);
+    size_t at = nft_message(n, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_ACK);
     uint32_t last = n->seq;
     netlink_put_cstr(&n->out, NFTA_TABLE_NAME, n->table);
     netlink_end(&n->out, at);
@@ -78,7 +74,7 @@ int nft_commit(struct nft *n, struct err *err)
 
 static void table(struct nft *n, uint16_t type, uint16_t flags)
 {
-    size_t at = begin(n, type, flags);
+    size_t at = nft_message(n, type, flags);
     netlink_put_cstr(&n->out, NFTA_TABLE_NAME, n->table);
     netlink_end(&n->out, at);
 }
@@ -93,7 +89,7 @@ void nft_table_clear(struct nft *n, bool make)
 
 static size_t chain(struct nft *n, const char *name)
 {
-    size_t at = begin(n, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
+    size_t at = nft_message(n, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
     netlink_put_cstr(&n->out, NFTA_CHAIN_TABLE, n->table);
     netlink_put_cstr(&n->out, NFTA_CHAIN_NAME, name);
     return at;
@@ -102,6 +98,40 @@ static size_t chain(struct nft *n, const char *name)
 void nft_chain(struct nft *n, const char *name)
 {
     netlink_end(&n->out, chain(n, name));
+}
+
+void nft_chain_remove(struct nft *n, const char *name)
+{
+    size_t at = nft_message(n, NFT_MSG_DELCHAIN, 0);
+    netlink_put_cstr(&n->out, NFTA_CHAIN_TABLE, n->table);
+    netlink_put_cstr(&n->out, NFTA_CHAIN_NAME, name);
+    netlink_end(&n->out, at);
+}
+
+static int take_chain(void *ctx, uint16_t type, struct str payload)
+{
+    (void)payload;
+    *(bool *)ctx = NFNL_MSG_TYPE(type) == NFT_MSG_NEWCHAIN;
+    return -E_EOF; /* the one answer is there */
+}
+
+bool nft_chain_exists(uint8_t family, const char *table_name, const char *name)
+{
+    struct nft n = {.family = family};
+    struct err ignored = {0};
+    bool found = false;
+    int fd;
+    if (netlink_open(NETLINK_NETFILTER_FAMILY, -1, &fd, &ignored) < 0)
+        return false;
+    buf_init(&n.out, BATCH_BYTES);
+    size_t at = nft_message(&n, NFT_MSG_GETCHAIN, 0);
+    netlink_put_cstr(&n.out, NFTA_CHAIN_TABLE, table_name);
+    netlink_put_cstr(&n.out, NFTA_CHAIN_NAME, name);
+    netlink_end(&n.out, at);
+    int rc = netlink_dump(fd, &n.out, take_chain, &found, &ignored);
+    nft_done(&n);
+    close(fd);
+    return found && (rc == 0 || rc == -E_EOF);
 }
 
 void nft_base_chain(struct nft *n, const char *name, const char *type, enum nft_hook hook, int priority)
@@ -120,7 +150,7 @@ void nft_base_chain(struct nft *n, const char *name, const char *type, enum nft_
 
 static size_t set(struct nft *n, const char *name, uint32_t flags, uint32_t key_type, uint32_t key_len)
 {
-    size_t at = begin(n, NFT_MSG_NEWSET, NLM_F_CREATE);
+    size_t at = nft_message(n, NFT_MSG_NEWSET, NLM_F_CREATE);
     netlink_put_cstr(&n->out, NFTA_SET_TABLE, n->table);
     netlink_put_cstr(&n->out, NFTA_SET_NAME, name);
     netlink_put_be32(&n->out, NFTA_SET_FLAGS, flags);
@@ -141,6 +171,13 @@ void nft_set(struct nft *n, const char *name, uint32_t key_type, uint32_t key_le
     netlink_end(&n->out, at);
 }
 
+void nft_intervals(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len)
+{
+    size_t at = set(n, name, NFT_SET_INTERVAL, key_type, key_len);
+    netlink_put_be32(&n->out, NFTA_SET_ID, ++n->set_id);
+    netlink_end(&n->out, at);
+}
+
 void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len)
 {
     size_t at = set(n, name, NFT_SET_TIMEOUT | NFT_SET_EVAL, key_type, key_len);
@@ -151,14 +188,14 @@ void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key
     netlink_end(&n->out, at);
 }
 
-static void put_value(struct nft *n, uint16_t attribute, const void *p, size_t len)
+void nft_put_value(struct nft *n, uint16_t attribute, const void *p, size_t len)
 {
     size_t nest = netlink_nest(&n->out, attribute);
     netlink_put(&n->out, NFTA_DATA_VALUE, p, len);
     netlink_nest_end(&n->out, nest);
 }
 
-static void put_verdict(struct nft *n, uint16_t attribute, int32_t code, const char *to)
+void nft_put_verdict(struct nft *n, uint16_t attribute, int32_t code, const char *to)
 {
     size_t nest = netlink_nest(&n->out, attribute), verdict = netlink_nest(&n->out, NFTA_DATA_VERDICT);
     netlink_put_be32(&n->out, NFTA_VERDICT_CODE, (uint32_t)code);
@@ -168,248 +205,61 @@ static void put_verdict(struct nft *n, uint16_t attribute, int32_t code, const c
     netlink_nest_end(&n->out, nest);
 }
 
-static size_t element(struct nft *n, const char *set, const void *key, size_t key_len)
+static size_t element(struct nft *n, uint16_t type, const char *set, const void *key, size_t key_len)
 {
     /* A list is one attribute, whose length has 16 bits. */
-    if (n->elements && (n->elements_set != set || buf_len(&n->out) - n->elements > ELEMENTS_BYTES))
+    if (n->elements && (n->elements_type != type || !cstr_eq(n->elements_set, set) ||
+                        buf_len(&n->out) - n->elements > ELEMENTS_BYTES))
         flush_elements(n);
     if (!n->elements) {
-        n->elements_message = begin(n, NFT_MSG_NEWSETELEM, NLM_F_CREATE);
+        n->elements_message = nft_message(n, type, type == NFT_MSG_NEWSETELEM ? NLM_F_CREATE : 0);
         netlink_put_cstr(&n->out, NFTA_SET_ELEM_LIST_TABLE, n->table);
         netlink_put_cstr(&n->out, NFTA_SET_ELEM_LIST_SET, set);
         n->elements = netlink_nest(&n->out, NFTA_SET_ELEM_LIST_ELEMENTS);
-        n->elements_set = set;
+        n->elements_type = type;
+        str_copy(n->elements_set, sizeof n->elements_set, str_of(set));
     }
     size_t at = netlink_nest(&n->out, NFTA_LIST_ELEM);
-    put_value(n, NFTA_SET_ELEM_KEY, key, key_len);
+    nft_put_value(n, NFTA_SET_ELEM_KEY, key, key_len);
     return at;
 }
 
 void nft_element(struct nft *n, const char *set, const void *key, size_t key_len, const void *data,
                  size_t data_len, const char *to)
 {
-    size_t at = element(n, set, key, key_len);
+    size_t at = element(n, NFT_MSG_NEWSETELEM, set, key, key_len);
     if (to)
-        put_verdict(n, NFTA_SET_ELEM_DATA, NFT_GOTO, to);
+        nft_put_verdict(n, NFTA_SET_ELEM_DATA, NFT_GOTO, to);
     else if (data_len)
-        put_value(n, NFTA_SET_ELEM_DATA, data, data_len);
+        nft_put_value(n, NFTA_SET_ELEM_DATA, data, data_len);
+    netlink_nest_end(&n->out, at);
+}
+
+void nft_element_remove(struct nft *n, const char *set, const void *key, size_t key_len)
+{
+    netlink_nest_end(&n->out, element(n, NFT_MSG_DELSETELEM, set, key, key_len));
+}
+
+/* The kernel wants the first key that is outside; an interval up to the highest key has no end. */
+void nft_interval(struct nft *n, const char *set, const void *first, const void *last, size_t key_len)
+{
+    uint8_t end[NFT_DATA_VALUE_MAXLEN];
+    size_t carry = key_len;
+    nft_element(n, set, first, key_len, NULL, 0, NULL);
+    memcpy(end, last, key_len);
+    while (carry && ++end[carry - 1] == 0)
+        carry--;
+    if (!carry)
+        return;
+    size_t at = element(n, NFT_MSG_NEWSETELEM, set, end, key_len);
+    netlink_put_be32(&n->out, NFTA_SET_ELEM_FLAGS, NFT_SET_ELEM_INTERVAL_END);
     netlink_nest_end(&n->out, at);
 }
 
 void nft_memory_put(struct nft *n, const char *name, const struct nft_memory *m)
 {
-    size_t at = element(n, name, m->key.p, m->key.n);
+    size_t at = element(n, NFT_MSG_NEWSETELEM, name, m->key.p, m->key.n);
     netlink_put_be64(&n->out, NFTA_SET_ELEM_TIMEOUT, m->timeout_ms);
     netlink_put_be64(&n->out, NFTA_SET_ELEM_EXPIRATION, m->left_ms);
     netlink_nest_end(&n->out, at);
-}
-
-/* ---- rules ---- */
-
-void nft_rule(struct nft *n, const char *name)
-{
-    flush_elements(n);
-    n->message = begin(n, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
-    netlink_put_cstr(&n->out, NFTA_RULE_TABLE, n->table);
-    netlink_put_cstr(&n->out, NFTA_RULE_CHAIN, name);
-    n->expressions = netlink_nest(&n->out, NFTA_RULE_EXPRESSIONS);
-}
-
-void nft_rule_end(struct nft *n)
-{
-    netlink_nest_end(&n->out, n->expressions);
-    netlink_end(&n->out, n->message);
-}
-
-struct expression {
-    size_t element, data;
-};
-
-static struct expression expression(struct nft *n, const char *name)
-{
-    struct expression e = {.element = netlink_nest(&n->out, NFTA_LIST_ELEM)};
-    netlink_put_cstr(&n->out, NFTA_EXPR_NAME, name);
-    e.data = netlink_nest(&n->out, NFTA_EXPR_DATA);
-    return e;
-}
-
-static void expression_end(struct nft *n, struct expression e)
-{
-    netlink_nest_end(&n->out, e.data);
-    netlink_nest_end(&n->out, e.element);
-}
-
-static void load_payload(struct nft *n, uint32_t base, int reg, uint32_t offset, uint32_t len)
-{
-    struct expression e = expression(n, "payload");
-    netlink_put_be32(&n->out, NFTA_PAYLOAD_DREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_PAYLOAD_BASE, base);
-    netlink_put_be32(&n->out, NFTA_PAYLOAD_OFFSET, offset);
-    netlink_put_be32(&n->out, NFTA_PAYLOAD_LEN, len);
-    expression_end(n, e);
-}
-
-void nft_load_network(struct nft *n, int reg, uint32_t offset, uint32_t len)
-{
-    load_payload(n, NFT_PAYLOAD_NETWORK_HEADER, reg, offset, len);
-}
-
-void nft_load_transport(struct nft *n, int reg, uint32_t offset, uint32_t len)
-{
-    load_payload(n, NFT_PAYLOAD_TRANSPORT_HEADER, reg, offset, len);
-}
-
-static void meta(struct nft *n, uint32_t key, uint16_t attribute, int reg)
-{
-    struct expression e = expression(n, "meta");
-    netlink_put_be32(&n->out, NFTA_META_KEY, key);
-    netlink_put_be32(&n->out, attribute, register_of(reg));
-    expression_end(n, e);
-}
-
-void nft_load_l4proto(struct nft *n, int reg)
-{
-    meta(n, NFT_META_L4PROTO, NFTA_META_DREG, reg);
-}
-
-void nft_load_mark(struct nft *n, int reg)
-{
-    meta(n, NFT_META_MARK, NFTA_META_DREG, reg);
-}
-
-void nft_set_mark(struct nft *n, int reg)
-{
-    meta(n, NFT_META_MARK, NFTA_META_SREG, reg);
-}
-
-void nft_load_input(struct nft *n, int reg)
-{
-    meta(n, NFT_META_IIF, NFTA_META_DREG, reg);
-}
-
-void nft_load_address_type(struct nft *n, int reg, bool source)
-{
-    struct expression e = expression(n, "fib");
-    netlink_put_be32(&n->out, NFTA_FIB_DREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE);
-    netlink_put_be32(&n->out, NFTA_FIB_FLAGS, source ? NFTA_FIB_F_SADDR : NFTA_FIB_F_DADDR);
-    expression_end(n, e);
-}
-
-void nft_compare(struct nft *n, int reg, bool equal, const void *p, size_t len)
-{
-    struct expression e = expression(n, "cmp");
-    netlink_put_be32(&n->out, NFTA_CMP_SREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_CMP_OP, equal ? NFT_CMP_EQ : NFT_CMP_NEQ);
-    put_value(n, NFTA_CMP_DATA, p, len);
-    expression_end(n, e);
-}
-
-void nft_mask(struct nft *n, int reg, const void *mask, const void *flip, size_t len)
-{
-    struct expression e = expression(n, "bitwise");
-    netlink_put_be32(&n->out, NFTA_BITWISE_SREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_BITWISE_DREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_BITWISE_LEN, (uint32_t)len);
-    put_value(n, NFTA_BITWISE_MASK, mask, len);
-    put_value(n, NFTA_BITWISE_XOR, flip, len);
-    expression_end(n, e);
-}
-
-void nft_constant(struct nft *n, int reg, const void *p, size_t len)
-{
-    struct expression e = expression(n, "immediate");
-    netlink_put_be32(&n->out, NFTA_IMMEDIATE_DREG, register_of(reg));
-    put_value(n, NFTA_IMMEDIATE_DATA, p, len);
-    expression_end(n, e);
-}
-
-void nft_random(struct nft *n, int reg, uint32_t modulus)
-{
-    struct expression e = expression(n, "numgen");
-    netlink_put_be32(&n->out, NFTA_NG_DREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_NG_MODULUS, modulus);
-    netlink_put_be32(&n->out, NFTA_NG_TYPE, NFT_NG_RANDOM);
-    netlink_put_be32(&n->out, NFTA_NG_OFFSET, 0);
-    expression_end(n, e);
-}
-
-void nft_hash(struct nft *n, int reg, int from, uint32_t len, uint32_t modulus)
-{
-    struct expression e = expression(n, "hash");
-    netlink_put_be32(&n->out, NFTA_HASH_SREG, register_of(from));
-    netlink_put_be32(&n->out, NFTA_HASH_DREG, register_of(reg));
-    netlink_put_be32(&n->out, NFTA_HASH_LEN, len);
-    netlink_put_be32(&n->out, NFTA_HASH_MODULUS, modulus);
-    netlink_put_be32(&n->out, NFTA_HASH_SEED, 0x6b656c73); /* the same after each change: clients stay */
-    netlink_put_be32(&n->out, NFTA_HASH_OFFSET, 0);
-    netlink_put_be32(&n->out, NFTA_HASH_TYPE, NFT_HASH_JENKINS);
-    expression_end(n, e);
-}
-
-void nft_lookup(struct nft *n, const char *set, int from, int to)
-{
-    struct expression e = expression(n, "lookup");
-    netlink_put_cstr(&n->out, NFTA_LOOKUP_SET, set);
-    netlink_put_be32(&n->out, NFTA_LOOKUP_SREG, register_of(from));
-    if (to >= NFT_VERDICT)
-        netlink_put_be32(&n->out, NFTA_LOOKUP_DREG, register_of(to));
-    expression_end(n, e);
-}
-
-void nft_remember(struct nft *n, const char *name, int key, uint64_t timeout_ms)
-{
-    struct expression e = expression(n, "dynset");
-    netlink_put_cstr(&n->out, NFTA_DYNSET_SET_NAME, name);
-    netlink_put_be32(&n->out, NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
-    netlink_put_be32(&n->out, NFTA_DYNSET_SREG_KEY, register_of(key));
-    netlink_put_be64(&n->out, NFTA_DYNSET_TIMEOUT, timeout_ms);
-    expression_end(n, e);
-}
-
-void nft_dnat(struct nft *n, int address, int port)
-{
-    struct expression e = expression(n, "nat");
-    netlink_put_be32(&n->out, NFTA_NAT_TYPE, NFT_NAT_DNAT);
-    netlink_put_be32(&n->out, NFTA_NAT_FAMILY, protocol_family(n));
-    netlink_put_be32(&n->out, NFTA_NAT_REG_ADDR_MIN, register_of(address));
-    netlink_put_be32(&n->out, NFTA_NAT_REG_PROTO_MIN, register_of(port));
-    expression_end(n, e);
-}
-
-void nft_masquerade(struct nft *n)
-{
-    expression_end(n, expression(n, "masq"));
-}
-
-void nft_reject(struct nft *n, bool tcp_reset)
-{
-    struct expression e = expression(n, "reject");
-    netlink_put_be32(&n->out, NFTA_REJECT_TYPE, tcp_reset ? NFT_REJECT_TCP_RST : NFT_REJECT_ICMP_UNREACH);
-    if (!tcp_reset)
-        netlink_put_u8(&n->out, NFTA_REJECT_ICMP_CODE, n->family == 6 ? 4 : 3); /* port unreachable */
-    expression_end(n, e);
-}
-
-static void verdict(struct nft *n, int32_t code, const char *to)
-{
-    struct expression e = expression(n, "immediate");
-    netlink_put_be32(&n->out, NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT);
-    put_verdict(n, NFTA_IMMEDIATE_DATA, code, to);
-    expression_end(n, e);
-}
-
-void nft_jump(struct nft *n, const char *name)
-{
-    verdict(n, NFT_JUMP, name);
-}
-
-void nft_goto(struct nft *n, const char *name)
-{
-    verdict(n, NFT_GOTO, name);
-}
-
-void nft_drop(struct nft *n)
-{
-    verdict(n, NF_DROP, NULL);
 }

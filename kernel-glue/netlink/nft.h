@@ -11,17 +11,19 @@
 
 #include "base/buf.h"
 
-enum { NFT_VERDICT = -1 };
+enum { NFT_VERDICT = -1, NFT_MEMBER = -2 };
+enum { NFT_BRIDGE = 7, NFT_NAME_BYTES = 96 };
 enum nft_hook { NFT_HOOK_PREROUTING, NFT_HOOK_INPUT, NFT_HOOK_FORWARD, NFT_HOOK_OUTPUT, NFT_HOOK_POSTROUTING };
 
 struct nft {
     struct buf out;
     uint32_t seq, set_id;
-    uint8_t family; /* 4 or 6 */
+    uint8_t family; /* 4, 6 or NFT_BRIDGE */
     const char *table;
     size_t message, expressions; /* open rule */
     size_t elements_message, elements; /* open list of elements; 0: none */
-    const char *elements_set;
+    uint16_t elements_type;
+    char elements_set[NFT_NAME_BYTES];
 };
 
 void nft_begin(struct nft *n, uint8_t family, const char *table);
@@ -32,13 +34,21 @@ void nft_done(struct nft *n);
 /* Empties the table if there is one, and makes it (again). */
 void nft_table_clear(struct nft *n, bool make);
 void nft_chain(struct nft *n, const char *name);
+/* With its rules. It must be there, and nothing may lead to it any more. */
+void nft_chain_remove(struct nft *n, const char *name);
+/* Asks the kernel now; false also when it cannot be asked. */
+bool nft_chain_exists(uint8_t family, const char *table, const char *name);
 void nft_base_chain(struct nft *n, const char *name, const char *type, enum nft_hook hook, int priority);
 /* Sets and maps: lengths in bytes; types are for those who list them. data_len 0: a set; -1:
  * verdicts. */
 void nft_set(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len, uint32_t data_type, int data_len);
-/* Elements, one after another of the same set. chain: what verdict maps go to. */
+/* An element that is there already is no error. chain: what verdict maps go to. */
 void nft_element(struct nft *n, const char *set, const void *key, size_t key_len, const void *data, size_t data_len,
                  const char *chain);
+void nft_element_remove(struct nft *n, const char *set, const void *key, size_t key_len); /* it must be there */
+/* A set of intervals of keys in network order. Both ends belong to one; they must not overlap. */
+void nft_intervals(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len);
+void nft_interval(struct nft *n, const char *set, const void *first, const void *last, size_t key_len);
 
 /* A set that rules write to (nft_remember): its elements go once their time is over. */
 void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len);
@@ -55,6 +65,7 @@ void nft_memory_put(struct nft *n, const char *name, const struct nft_memory *m)
 void nft_rule(struct nft *n, const char *chain);
 void nft_rule_end(struct nft *n);
 /* ---- expressions of the open rule ---- */
+void nft_load_frame(struct nft *n, int reg, uint32_t offset, uint32_t len);
 void nft_load_network(struct nft *n, int reg, uint32_t offset, uint32_t len);
 void nft_load_transport(struct nft *n, int reg, uint32_t offset, uint32_t len);
 void nft_load_l4proto(struct nft *n, int reg);
@@ -62,12 +73,16 @@ void nft_load_mark(struct nft *n, int reg);
 void nft_set_mark(struct nft *n, int reg);
 void nft_load_address_type(struct nft *n, int reg, bool source); /* or of the destination: RTN_LOCAL is 2 */
 void nft_load_input(struct nft *n, int reg); /* index of the link that it came by; 0: none */
+void nft_load_input_name(struct nft *n, int reg); /* 16 bytes, filled with zeros */
+/* Holds for packets of a connection that was answered, and for errors about one. Overwrites reg. */
+void nft_established(struct nft *n, int reg);
+void nft_between(struct nft *n, int reg, const void *first, const void *last, size_t len);
 void nft_compare(struct nft *n, int reg, bool equal, const void *p, size_t len);
 void nft_mask(struct nft *n, int reg, const void *mask, const void *flip, size_t len);
 void nft_constant(struct nft *n, int reg, const void *p, size_t len);
 void nft_random(struct nft *n, int reg, uint32_t modulus);
 void nft_hash(struct nft *n, int reg, int from, uint32_t len, uint32_t modulus);
-void nft_lookup(struct nft *n, const char *set, int from, int to); /* to: register, NFT_VERDICT; -2: a set */
+void nft_lookup(struct nft *n, const char *set, int from, int to); /* to: register, NFT_VERDICT, NFT_MEMBER */
 /* The element begins its time anew, or is made. The rule ends where the memory is full. */
 void nft_remember(struct nft *n, const char *name, int key, uint64_t timeout_ms);
 void nft_dnat(struct nft *n, int address, int port);
@@ -76,5 +91,6 @@ void nft_reject(struct nft *n, bool tcp_reset);
 void nft_jump(struct nft *n, const char *chain);
 void nft_goto(struct nft *n, const char *chain);
 void nft_drop(struct nft *n);
+void nft_accept(struct nft *n);
 
 #endif

@@ -109,7 +109,8 @@ static int setup(void **state)
 
 static void apply(const struct rules_service *services, size_t count)
 {
-    struct rules_table t = {services, count, prefix("10.244.0.0/24"), prefix("10.244.0.0/16")};
+    struct rules_table t = {.services = services, .service_count = count, .pods = prefix("10.244.0.0/24"),
+                            .cluster = prefix("10.244.0.0/16")};
     struct err err = {0};
     enter(node);
     if (rules_apply(&t, &err) < 0)
@@ -264,6 +265,63 @@ static void only_clients_of_the_source_ranges_are_let_in(void **state)
     assert_string_equal(tcp(outside, "203.0.113.6", 80), GATEWAY);
 }
 
+static void change(const struct rules_service *from, const struct rules_service *to)
+{
+    struct rules_table t = {to, to != NULL, prefix("10.244.0.0/24"), prefix("10.244.0.0/16"), true, from, from != NULL};
+    struct err err = {0};
+    enter(node);
+    if (rules_apply(&t, &err) < 0)
+        fail_msg("%s", err.text);
+}
+
+static void a_service_changes_from_any_form_to_any_other_and_its_neighbour_stays(void **state)
+{
+    const struct net_addr to[] = {addr(POD, PORT), addr(POD, PORT)};
+    const struct net_prefix range = prefix(OUTSIDE "/32");
+    const struct rules_service plain = {.protocol = RULES_TCP, .vip = addr(NODE, 85), .backends = to, .backend_count = 1};
+    struct rules_service other = plain, forms[] = {plain, plain, plain, plain, plain, plain};
+    const char *const seen[] = {OUTSIDE, GATEWAY, "", GATEWAY, OUTSIDE, OUTSIDE};
+    enum { FORMS = sizeof forms / sizeof forms[0] };
+    struct err err = {0};
+    (void)state;
+    forms[1].masquerade = true, forms[1].backend_count = 2;
+    forms[2].backend_count = 0;
+    forms[3].affinity_s = 600, forms[3].masquerade = true;
+    forms[4].local = true, forms[4].inside = to, forms[4].inside_count = 2;
+    forms[4].sources = &range, forms[4].source_count = 1;
+    forms[5].node_port = true;
+    other.vip.port = 86;
+    apply(&other, 1);
+    for (int i = 0; i < FORMS * FORMS; i++) {
+        change(NULL, &forms[i / FORMS]);
+        change(&forms[i / FORMS], &forms[i % FORMS]);
+        assert_string_equal(tcp(outside, NODE, 85), seen[i % FORMS]);
+        change(&forms[i % FORMS], NULL);
+        assert_string_equal(tcp(outside, NODE, 85), "");
+    }
+    enter(node);
+    must("all=$(nft list table ip keelson) && ! echo \"$all\" | grep -E '[ -]85\\b|expires'"); /* nothing is left */
+    assert_int_equal(rules_begin(&range, &range, &err), 0); /* as when a role starts again */
+    assert_string_equal(tcp(outside, NODE, 86), OUTSIDE);
+}
+
+static void a_flow_follows_the_changes_of_its_service(void **state)
+{
+    const struct net_addr to = addr(POD, PORT), deaf = addr(POD, PORT + 1);
+    struct rules_service good = {.protocol = RULES_UDP, .vip = addr(NODE, 87), .backends = &to, .backend_count = 1};
+    struct rules_service bad = good;
+    int fd = open_socket(outside, SOCK_DGRAM);
+    (void)state;
+    bad.backends = &deaf;
+    apply(&bad, 1);
+    assert_false(echo(fd, NODE, 87));
+    change(&bad, &good);
+    assert_true(echo(fd, NODE, 87));
+    change(&good, NULL);
+    assert_false(echo(fd, NODE, 87));
+    close(fd);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -273,6 +331,8 @@ int main(void)
         cmocka_unit_test(a_flow_older_than_its_port_is_sent_anew),
         cmocka_unit_test(with_a_local_policy_only_the_node_and_its_pods_are_sent_elsewhere),
         cmocka_unit_test(only_clients_of_the_source_ranges_are_let_in),
+        cmocka_unit_test(a_service_changes_from_any_form_to_any_other_and_its_neighbour_stays),
+        cmocka_unit_test(a_flow_follows_the_changes_of_its_service),
     };
     if (geteuid() != 0) {
         printf("1..0 # SKIP network namespaces need root\n");

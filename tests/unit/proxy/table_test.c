@@ -30,7 +30,6 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    map_done(&in.taken, NULL);
     arena_done(&arena);
     return 0;
 }
@@ -89,23 +88,6 @@ static void a_balancer_s_address_has_its_source_ranges_also_as_an_external_one(v
     assert_int_equal(in.services[2].source_count, 0);
 }
 
-/* The kernel would refuse the whole table. */
-static void an_address_that_two_claim_has_one_rule(void **state)
-{
-    struct rules_host_port port = {.protocol = RULES_TCP, .at = {.port = 30080}, .to = {.family = 4, .ip = {10, 244, 0, 9}, .port = 1}};
-    (void)state;
-    assert_int_equal(table_add_host_port(&in, &port), 0);
-    add("{\"metadata\":{\"name\":\"young\",\"creationTimestamp\":\"2026-02-01T00:00:00Z\"},\"spec\":{\"externalIPs\":[\"203.0.113.1\"],"
-        "\"clusterIPs\":[\"10.96.3.4\"],\"ports\":[{\"name\":\"other\",\"port\":80,\"nodePort\":30080,\"protocol\":\"TCP\"}]}}", slice);
-    assert_int_equal(in.service_count, 3);
-    assert_int_equal(in.services[2].backend_count, 0);
-    add("{\"metadata\":{\"name\":\"old\",\"creationTimestamp\":\"2026-01-01T00:00:00Z\"},\"spec\":{\"externalIPs\":[\"203.0.113.1\"],"
-        "\"clusterIPs\":[\"10.96.3.5\"],\"ports\":[{\"name\":\"http\",\"port\":80,\"protocol\":\"TCP\"}]}}", slice);
-    assert_int_equal(in.service_count, 4);
-    assert_int_equal(in.services[0].backends[0].ip[3], 9); /* the pod's port */
-    assert_int_equal(in.services[2].backend_count, 2);     /* the older service has the address */
-}
-
 static void serving_endpoints_that_terminate_are_the_last_resort(void **state)
 {
     (void)state;
@@ -137,7 +119,6 @@ int main(void)
         T(a_node_port_service_has_two_rules),
         T(local_policy_keeps_to_this_node_and_the_client_s_address),
         T(a_balancer_s_address_has_its_source_ranges_also_as_an_external_one),
-        T(an_address_that_two_claim_has_one_rule),
         T(serving_endpoints_that_terminate_are_the_last_resort),
         T(what_has_no_rules_gets_none),
     };

@@ -1,0 +1,222 @@
+/* See claims.h. */
+#include "proxy/claims.h"
+
+enum { KEY_BYTES = 20 };
+
+struct target {
+    uint8_t key[KEY_BYTES];
+    struct list claims, changed;
+    struct rules_service *given; /* NULL: the kernel has none */
+};
+
+struct claim {
+    struct list link; /* in its target */
+    struct target *target;
+    const char *rank;
+    struct rules_service *rule;
+};
+
+struct owner {
+    char *rank;
+    size_t count;
+    struct claim claims[];
+};
+
+/* ---- rules as values ---- */
+
+static void *place(char **at, const void *from, size_t bytes)
+{
+    void *to = bytes ? memcpy(*at, from, bytes) : NULL;
+    *at += bytes;
+    return to;
+}
+
+/* With its lists in one piece: of the arena, or without one for mem_free. */
+static struct rules_service *rule_copy(const struct rules_service *s, struct arena *a)
+{
+    const size_t backends = s->backend_count * sizeof *s->backends;
+    const size_t inside = s->inside_count * sizeof *s->inside;
+    const size_t sources = s->source_count * sizeof *s->sources;
+    const size_t bytes = sizeof *s + backends + inside + sources;
+    char *at = a ? arena_alloc(a, bytes) : mem_alloc(bytes);
+    if (!at)
+        return NULL;
+    struct rules_service *copy = place(&at, s, sizeof *s);
+    copy->backends = place(&at, s->backends, backends);
+    copy->inside = place(&at, s->inside, inside);
+    copy->sources = place(&at, s->sources, sources);
+    return copy;
+}
+
+static bool same_backends(const struct net_addr *a, const struct net_addr *b, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (!net_addr_same_ip(&a[i], &b[i]) || a[i].port != b[i].port)
+            return false;
+    return true;
+}
+
+static bool same_rule(const struct rules_service *a, const struct rules_service *b)
+{
+    if (a->affinity_s != b->affinity_s || a->masquerade != b->masquerade || a->local != b->local ||
+        a->backend_count != b->backend_count || a->inside_count != b->inside_count ||
+        a->source_count != b->source_count)
+        return false;
+    for (size_t i = 0; i < a->source_count; i++)
+        if (a->sources[i].bits != b->sources[i].bits ||
+            !net_addr_same_ip(&a->sources[i].addr, &b->sources[i].addr))
+            return false;
+    return same_backends(a->backends, b->backends, a->backend_count) &&
+           same_backends(a->inside, b->inside, a->inside_count);
+}
+
+/* ---- claiming ---- */
+
+static void touch(struct claims *c, struct target *t)
+{
+    if (list_empty(&t->changed))
+        list_push_back(&c->changed, &t->changed);
+}
+
+static struct target *target_of(struct claims *c, const struct rules_service *s)
+{
+    uint8_t key[KEY_BYTES] = {(uint8_t)s->protocol, (uint8_t)(s->vip.port >> 8),
+                              (uint8_t)s->vip.port};
+    if (!s->node_port) {
+        key[3] = s->vip.family;
+        memcpy(key + 4, s->vip.ip, s->vip.family == 6 ? 16 : 4);
+    }
+    struct target *t = map_get(&c->targets, str_make(key, sizeof key));
+    if (t)
+        return t;
+    t = mem_zalloc(sizeof *t);
+    if (!t || map_set(&c->targets, str_make(key, sizeof key), t, NULL) < 0) {
+        mem_free(t);
+        return NULL;
+    }
+    memcpy(t->key, key, sizeof key);
+    list_init(&t->claims);
+    list_init(&t->changed);
+    return t;
+}
+
+static void target_free(void *value)
+{
+    struct target *t = value;
+    mem_free(t->given);
+    mem_free(t);
+}
+
+static void owner_free(void *value)
+{
+    struct owner *o = value;
+    if (!o)
+        return;
+    for (size_t i = 0; i < o->count; i++) {
+        list_remove(&o->claims[i].link);
+        mem_free(o->claims[i].rule);
+    }
+    mem_free(o->rank);
+    mem_free(o);
+}
+
+int claims_set(struct claims *c, struct str owner, const char *rank,
+               const struct rules_service *rules, size_t count)
+{
+    struct owner *o = map_remove(&c->owners, owner);
+    for (size_t i = 0; o && i < o->count; i++)
+        touch(c, o->claims[i].target);
+    owner_free(o);
+    if (!count)
+        return 0;
+    o = mem_zalloc(sizeof *o + count * sizeof o->claims[0]);
+    if (!o || !(o->rank = mem_strdup(rank)) || map_set(&c->owners, owner, o, NULL) < 0) {
+        owner_free(o);
+        return -E_NOMEM;
+    }
+    for (; o->count < count; o->count++) {
+        struct claim *claim = &o->claims[o->count];
+        if (!(claim->target = target_of(c, &rules[o->count])))
+            return -E_NOMEM;
+        touch(c, claim->target);
+        if (!(claim->rule = rule_copy(&rules[o->count], NULL)))
+            return -E_NOMEM;
+        claim->rank = o->rank;
+        list_push_back(&claim->target->claims, &claim->link);
+    }
+    return 0;
+}
+
+/* ---- what the kernel gets ---- */
+
+static const struct rules_service *winner(struct target *t)
+{
+    struct claim *claim, *best = NULL;
+    LIST_EACH(claim, &t->claims, link)
+    if (!best || strcmp(claim->rank, best->rank) < 0)
+        best = claim;
+    return best ? best->rule : NULL;
+}
+
+static void forget_given(struct claims *c)
+{
+    struct map_iter it;
+    struct str key;
+    void *value;
+    map_iter_init(&c->targets, &it);
+    while (map_iter_next(&c->targets, &it, &key, &value)) {
+        struct target *t = value;
+        mem_free(t->given);
+        t->given = NULL;
+        touch(c, t);
+    }
+}
+
+int claims_take(struct claims *c, struct arena *a, struct rules_table *t)
+{
+    struct target *target, *next;
+    size_t most = 1;
+    if (!t->partial)
+        forget_given(c);
+    LIST_EACH(target, &c->changed, changed)
+    most++;
+    struct rules_service *come = arena_alloc(a, 2 * most * sizeof *come);
+    if (!come)
+        return -E_NOMEM;
+    struct rules_service *go = come + most;
+    t->services = come;
+    t->former = go;
+    LIST_EACH_SAFE(target, next, &c->changed, changed)
+    {
+        const struct rules_service *now = winner(target), *before = target->given;
+        list_remove(&target->changed);
+        if (now && before && same_rule(now, before))
+            continue;
+        if (before && !(before = rule_copy(before, a)))
+            return -E_NOMEM;
+        if (before)
+            go[t->former_count++] = *before;
+        if (!now) {
+            target_free(map_remove(&c->targets, str_make(target->key, KEY_BYTES)));
+            continue;
+        }
+        mem_free(target->given);
+        if (!(target->given = rule_copy(now, NULL)))
+            return -E_NOMEM;
+        come[t->service_count++] = *target->given;
+    }
+    return 0;
+}
+
+void claims_init(struct claims *c)
+{
+    map_init(&c->owners);
+    map_init(&c->targets);
+    list_init(&c->changed);
+}
+
+void claims_done(struct claims *c)
+{
+    map_done(&c->owners, owner_free);
+    map_done(&c->targets, target_free);
+}

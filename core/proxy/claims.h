@@ -1,0 +1,28 @@
+/*
+ * Who has which address and port, and what of that the kernel has been given. Several owners may
+ * claim the same one; the kernel gets the rule of the lowest rank, and of one owner's the first.
+ * Each call costs what it changes, however many claims there are.
+ */
+#ifndef PROXY_CLAIMS_H
+#define PROXY_CLAIMS_H
+
+#include "base/arena.h"
+#include "base/list.h"
+#include "base/map.h"
+#include "port/rules.h"
+
+struct claims {
+    struct map owners, targets;
+    struct list changed; /* of targets */
+};
+
+void claims_init(struct claims *c);
+void claims_done(struct claims *c);
+/* All rules of one owner, copied; none: it is gone. After -E_NOMEM it has only some of them. */
+int claims_set(struct claims *c, struct str owner, const char *rank,
+               const struct rules_service *rules, size_t count) MUST_CHECK;
+/* Fills in the services of t: all, or with t->partial what differs from the last time. They live in
+ * the arena, and until the next call. After -E_NOMEM the next table must be a whole one. */
+int claims_take(struct claims *c, struct arena *a, struct rules_table *t) MUST_CHECK;
+
+#endif

@@ -1,0 +1,13 @@
+/* What the files of nft.h share. */
+#ifndef KERNEL_GLUE_NETLINK_NFT_INT_H
+#define KERNEL_GLUE_NETLINK_NFT_INT_H
+
+#include "kernel-glue/netlink/nft.h"
+
+uint8_t nft_protocol_family(const struct nft *n);
+/* Begins a message of the batch; the result goes to netlink_end. */
+size_t nft_message(struct nft *n, uint16_t type, uint16_t flags);
+void nft_put_value(struct nft *n, uint16_t attribute, const void *p, size_t len);
+void nft_put_verdict(struct nft *n, uint16_t attribute, int32_t code, const char *to);
+
+#endif

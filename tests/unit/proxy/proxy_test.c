@@ -1,0 +1,186 @@
+/* What the proxy gives the runtime when objects change, and what that costs. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+
+#include "../client/script.h"
+#include "proxy/proxy.h"
+#include "tests/lib/allocations.h"
+
+#define SERVICES "/api/v1/services"
+#define SLICES   "/apis/discovery.k8s.io/v1/endpointslices"
+
+static struct script script;
+static struct cache *services;
+static struct proxy *proxy;
+static struct buf given; /* "whole +80>1", " -80>1 +80>2": ports, and the last bytes of backends */
+static int answer, revision;
+
+static void note(char sign, const struct rules_service *s, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        buf_printf(&given, " %c%u>%d", sign, s[i].vip.port,
+                   s[i].backend_count ? s[i].backends[0].ip[3] : 0);
+}
+
+static void apply(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
+{
+    (void)self;
+    buf_puts(&given, t->partial ? "" : "whole");
+    note('-', t->former, t->former_count);
+    note('+', t->services, t->service_count);
+    done(ctx, &(struct runtime_result){answer, "refused"});
+}
+
+static const char *settle(void)
+{
+    buf_clear(&given);
+    for (int i = 0; i < 4; i++)
+        script_turn(&script, 200);
+    return buf_cstr(&given);
+}
+
+/* A service is older the lower its number. All have the same external address. */
+static void service(const char *event, int number, int port)
+{
+    char text[512];
+    snprintf(text, sizeof text,
+             "{\"type\":\"%s\",\"object\":{\"metadata\":{\"namespace\":\"a\",\"name\":\"s%d\","
+             "\"resourceVersion\":\"%d\",\"creationTimestamp\":\"%d-01-01T00:00:00Z\"},"
+             "\"spec\":{\"externalIPs\":[\"203.0.113.1\"],\"ports\":[{\"port\":%d}]}}}\n",
+             event, number, ++revision, 2000 + number, port);
+    script_data(script_find(&script, "GET", SERVICES), text);
+}
+
+static void slice(int number, int of, int backend)
+{
+    char text[512];
+    snprintf(
+        text, sizeof text,
+        "{\"type\":\"MODIFIED\",\"object\":{\"metadata\":{\"namespace\":\"a\",\"name\":\"e%d\","
+        "\"resourceVersion\":\"%d\",\"labels\":{\"kubernetes.io/service-name\":\"s%d\"}},"
+        "\"ports\":[{\"port\":1}],\"endpoints\":[{\"addresses\":[\"10.244.0.%d\"]}]}}\n",
+        number, ++revision, of, backend);
+    script_data(script_find(&script, "GET", SLICES), text);
+}
+
+static int setup(void **state)
+{
+    static const struct runtime_ops ops = {.rules_apply = apply};
+    static struct runtime runtime = {&ops, NULL};
+    static const char empty[] = "{\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}";
+    (void)state;
+    revision = 1;
+    script_init(&script);
+    buf_init(&given, 1 << 20);
+    assert_int_equal(cache_new(&script.client, SERVICES, NULL, NULL, &services), 0);
+    struct proxy_options o = {
+        .client = &script.client, .services = services, .runtime = &runtime, .node_name = "n1"};
+    assert_int_equal(proxy_new(&o, &proxy), 0);
+    assert_int_equal(proxy_set_host_ports(proxy, NULL, 0), 0);
+    assert_string_equal(settle(), "");
+    script_answer(script_find(&script, "GET", SERVICES), 200, empty);
+    script_answer(script_find(&script, "GET", SLICES), 200, empty);
+    assert_string_equal(settle(), "whole");
+    script_head(script_find(&script, "GET", SERVICES), 200);
+    script_head(script_find(&script, "GET", SLICES), 200);
+    service("ADDED", 10, 80);
+    slice(10, 10, 1);
+    assert_string_equal(settle(), " +80>1");
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    proxy_free(proxy);
+    cache_free(services);
+    buf_done(&given);
+    script_done(&script);
+    return mem_live_count() == 0 ? 0 : -1;
+}
+
+static unsigned cost_of_a_change(void)
+{
+    allocations_begin();
+    slice(10, 10, 2);
+    assert_string_equal(settle(), " -80>1 +80>2");
+    slice(10, 10, 1);
+    assert_string_equal(settle(), " -80>2 +80>1");
+    slice(10, 10, 1);
+    assert_string_equal(settle(), "");
+    return allocations_end();
+}
+
+static void a_change_costs_the_same_among_two_thousand_services(void **state)
+{
+    (void)state;
+    const unsigned alone = cost_of_a_change();
+    for (int i = 100; i < 2100; i++) {
+        service("ADDED", i, i);
+        slice(i, i, 9);
+    }
+    assert_non_null(strstr(settle(), " +2099>9"));
+    assert_in_range(cost_of_a_change(), 1, alone);
+}
+
+static void of_those_who_claim_a_port_a_pod_has_it_or_else_the_oldest(void **state)
+{
+    const struct rules_host_port port = {
+        RULES_TCP, {4, {203, 0, 113, 1}, 80, 0}, {4, {10, 244, 0, 7}, 1, 0}};
+    (void)state;
+    service("ADDED", 11, 80);
+    assert_string_equal(settle(), "");
+    service("ADDED", 9, 80);
+    slice(9, 9, 3);
+    assert_string_equal(settle(), " -80>1 +80>3");
+    assert_int_equal(proxy_set_host_ports(proxy, &port, 1), 0);
+    assert_string_equal(settle(), " -80>3 +80>7");
+    service("DELETED", 9, 80);
+    assert_int_equal(proxy_set_host_ports(proxy, NULL, 0), 0);
+    assert_string_equal(settle(), " -80>7 +80>1");
+    slice(10, 11, 1); /* the slice is another service's now */
+    assert_string_equal(settle(), " -80>1 +80>0");
+}
+
+static void after_a_refusal_or_a_restart_the_whole_table_is_given(void **state)
+{
+    (void)state;
+    answer = -E_IO;
+    slice(10, 10, 2);
+    assert_string_equal(settle(), " -80>1 +80>2");
+    answer = 0;
+    assert_string_equal(settle(), "whole +80>2");
+    proxy_resync(proxy);
+    assert_string_equal(settle(), "whole +80>2");
+}
+
+static void no_change_is_lost_when_memory_runs_out(void **state)
+{
+    char wanted[16];
+    (void)state;
+    for (int nth = 1; nth < 30; nth++) {
+        slice(10, 10, 100 + nth);
+        snprintf(wanted, sizeof wanted, "+80>%d", 100 + nth);
+        mem_fail_nth((uint64_t)nth);
+        const bool at_once = strstr(settle(), wanted);
+        mem_fail_nth(0);
+        assert_true(at_once || strstr(settle(), wanted));
+    }
+}
+
+#define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        T(a_change_costs_the_same_among_two_thousand_services),
+        T(of_those_who_claim_a_port_a_pod_has_it_or_else_the_oldest),
+        T(after_a_refusal_or_a_restart_the_whole_table_is_given),
+        T(no_change_is_lost_when_memory_runs_out),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
