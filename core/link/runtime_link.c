@@ -512,12 +512,12 @@ static void op_network_setup(void *self, const struct runtime_network *n, runtim
     call_done(l, c, RUNTIME_NETWORK_SETUP, done, ctx);
 }
 
-static void op_routes_apply(void *self, const struct runtime_route *routes, size_t count, runtime_done_fn *done,
+static void op_routes_apply(void *self, const struct runtime_routes *routes, runtime_done_fn *done,
                             void *ctx)
 {
     struct runtime_link *l = self;
     struct call *c = begin(l, CALL_DONE, ctx);
-    runtime_put_routes(&l->body, routes, count);
+    runtime_put_routes(&l->body, routes);
     call_done(l, c, RUNTIME_ROUTES_APPLY, done, ctx);
 }
 

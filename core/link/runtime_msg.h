@@ -73,9 +73,8 @@ int runtime_get_room(const struct imsg_in *m, struct runtime_room *ret_room) MUS
 void runtime_put_rules(struct buf *out, const struct rules_table *t);
 void runtime_put_network(struct buf *out, const struct runtime_network *n);
 int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_network) MUST_CHECK;
-void runtime_put_routes(struct buf *out, const struct runtime_route *routes, size_t n);
-int runtime_get_routes(struct arena *a, const struct imsg_in *m, const struct runtime_route **ret_routes,
-                       size_t *ret_count) MUST_CHECK;
+void runtime_put_routes(struct buf *out, const struct runtime_routes *routes);
+int runtime_get_routes(struct arena *a, const struct imsg_in *m, struct runtime_routes *ret_routes) MUST_CHECK;
 int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_table *ret_table) MUST_CHECK;
 
 #endif

@@ -295,11 +295,10 @@ static int network_setup(struct runtime_serve *s, struct imsg_in *m, struct call
 
 static int routes_apply(struct runtime_serve *s, struct imsg_in *m, struct call *c)
 {
-    const struct runtime_route *routes;
-    size_t n;
-    int rc = runtime_get_routes(&s->arena, m, &routes, &n);
+    struct runtime_routes routes;
+    int rc = runtime_get_routes(&s->arena, m, &routes);
     if (rc == 0)
-        s->rt.ops->routes_apply(s->rt.self, routes, n, done, c);
+        s->rt.ops->routes_apply(s->rt.self, &routes, done, c);
     return rc;
 }
 

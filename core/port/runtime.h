@@ -148,7 +148,13 @@ struct runtime_network {
 
 struct runtime_route { /* to another node's pods */
     struct net_prefix to;
-    struct net_addr via;
+    struct net_addr via; /* that node; family 0: the route goes */
+};
+struct runtime_routes {
+    struct net_prefix pods; /* this node's */
+    const struct runtime_route *at;
+    size_t count;
+    bool partial; /* changes, in this order; routes that are not named stay */
 };
 
 struct runtime_ops {
@@ -202,10 +208,9 @@ struct runtime_ops {
     void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
     /* Bridge, forwarding, masquerade. Idempotent. */
     void (*network_setup)(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx);
-    /* Replaces all routes to other nodes' pods. Those whose `via` is on no network of this node are
+    /* Replaces or changes the routes to other nodes' pods. Those whose `via` cannot be reached are
      * left out, and the answer is -E_UNAVAILABLE with what they are. */
-    void (*routes_apply)(void *self, const struct runtime_route *routes, size_t count,
-                         runtime_done_fn *done, void *ctx);
+    void (*routes_apply)(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx);
 };
 
 struct runtime {

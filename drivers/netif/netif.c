@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "drivers/netif/tunnel.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
 
@@ -26,6 +27,13 @@ static unsigned ip_bytes(const struct net_addr *a)
 static struct route_ip whole(const struct net_addr *a)
 {
     return (struct route_ip){a->family, a->ip, (uint8_t)(8 * ip_bytes(a))};
+}
+
+void netif_mac(const struct net_addr *addr, uint8_t ret_mac[6])
+{
+    ret_mac[0] = 0x0a; /* locally administered */
+    ret_mac[1] = 'k';
+    memcpy(ret_mac + 2, addr->ip + ip_bytes(addr) - 4, 4);
 }
 
 /* ---- the node ---- */
@@ -70,7 +78,12 @@ static int gateway_address(int fd, int bridge, const struct net_prefix *pods, st
 {
     struct net_addr base = net_prefix_base(pods), gateway = gateway_of(&base);
     struct route_ip ip = {gateway.family, gateway.ip, (uint8_t)pods->bits};
-    int rc = route_address_add(fd, bridge, ip, false, err);
+    uint8_t mac[6];
+    /* Left to itself a bridge takes that of a port, and loses it with that pod. */
+    netif_mac(&gateway, mac);
+    int rc = route_link_mac(fd, bridge, mac, err);
+    if (rc == 0)
+        rc = route_address_add(fd, bridge, ip, false, err);
     return rc < 0 ? rc : route_address_keep(fd, bridge, &ip, 1, err); /* the node had another range before */
 }
 
@@ -133,22 +146,28 @@ static int configure_inside(int inside, int eth, const struct net_addr *addrs, s
     return rc;
 }
 
+/* 0, without a way out: as the kernel has it. */
+static uint32_t pod_mtu(int fd)
+{
+    struct tunnel tunnel;
+    struct err none = {0};
+    uint32_t mtu;
+    tunnel_find(&tunnel, fd);
+    return route_default_mtu(fd, &mtu, &none) < 0 || (tunnel.mtu && tunnel.mtu < mtu) ? tunnel.mtu : mtu;
+}
+
 static int plug(const char *name, int fd, int inside, int namespace_fd, const struct net_addr *addrs, size_t count,
                 struct err *err)
 {
     struct net_addr gateways[8];
-    uint32_t mtu = 0; /* without a way out: as the kernel has it */
-    struct err none = {0};
     int bridge, host, eth, rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);
     if (count > sizeof gateways / sizeof gateways[0])
         return err_set(err, E_LIMIT, "too many addresses");
     for (size_t i = 0; rc == 0 && i < count; i++)
         if (first_address(fd, bridge, addrs[i].family, &gateways[i]) < 0)
             rc = err_set(err, E_UNAVAILABLE, "bridge %s has no IPv%d address yet", NETIF_BRIDGE, addrs[i].family);
-    if (rc == 0 && route_default_mtu(fd, &mtu, &none) < 0)
-        mtu = 0;
     if (rc == 0)
-        rc = route_veth_make(fd, name, namespace_fd, "eth0", mtu, err);
+        rc = route_veth_make(fd, name, namespace_fd, "eth0", pod_mtu(fd), err);
     if (rc == 0)
         rc = route_link_index(fd, name, &host, err);
     if (rc == 0)

@@ -14,14 +14,16 @@ enum { NETIF_NAME_BYTES = 16 };
 /* Bridge with the first address of the pods' range and no other, forwarding, no redirects; dns
  * (family 0: none) on lo. Idempotent. */
 int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err) MUST_CHECK;
-/* The kernel's routes of our kind (route.h) become these: what is not among them is removed.
- * -E_UNAVAILABLE: some lead through an address that is on no network of this node; they are left
- * out, and err says which. */
-int netif_routes_apply(const struct runtime_route *routes, size_t count, struct err *err) MUST_CHECK;
+/* The kernel's routes of our kind (owned.h) become these, or change by these: direct to a node on a
+ * link of this one, else through the tunnel (tunnel.h). -E_UNAVAILABLE: some nodes cannot be reached;
+ * they are left out, and err says which. */
+int netif_routes_apply(const struct runtime_routes *routes, struct err *err) MUST_CHECK;
+/* The hardware address of whatever has this address in the pods' network. */
+void netif_mac(const struct net_addr *addr, uint8_t ret_mac[6]);
 /* Name of the pod's veth on the node. */
 void netif_pod_name(const char *uid, char ret_name[NETIF_NAME_BYTES]);
 /* lo up, and with addresses: eth0 in the namespace, plugged into the bridge, with its routes. Its MTU is
- * that of the link to the outside: what is larger would be lost on the way, and nobody told. */
+ * that of the link to the outside, or of the tunnel: what is larger would be lost on the way, and nobody told. */
 int netif_pod_attach(const char *uid, int namespace_fd, const struct net_addr *addrs, size_t count,
                      struct err *err) MUST_CHECK;
 int netif_pod_detach(const char *uid, struct err *err) MUST_CHECK;

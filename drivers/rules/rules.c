@@ -9,6 +9,7 @@
  */
 #include "drivers/rules/rules.h"
 
+#include "drivers/netif/tunnel.h"
 #include "drivers/rules/clients.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/services.h"
@@ -43,6 +44,24 @@ static void put_guard(struct nft *n)
     nft_load_input(n, REG_KEY);
     nft_compare(n, REG_KEY, false, &lo, sizeof lo);
     compare_loopback(n, match_families[0].destination, true);
+    nft_drop(n);
+    nft_rule_end(n);
+}
+
+/* A pod that could send packets of our tunnel could put any sender's address into them. */
+static void put_tunnel_guard(struct nft *n, const struct family *f, const struct net_prefix *pods)
+{
+    enum { PORT_AT = 2, ID_AT = 12 };
+    static const uint8_t port[] = {TUNNEL_PORT >> 8, TUNNEL_PORT & 0xff}, id[] = {0, 0, TUNNEL_ID};
+    if (pods->addr.family != f->number)
+        return;
+    nft_rule(n, "check");
+    match_protocol(n, RULES_UDP);
+    nft_load_transport(n, REG_KEY, PORT_AT, sizeof port);
+    nft_compare(n, REG_KEY, true, port, sizeof port);
+    nft_load_transport(n, REG_KEY, ID_AT, sizeof id);
+    nft_compare(n, REG_KEY, true, id, sizeof id);
+    match_prefix(n, f, f->source, pods, true);
     nft_drop(n);
     nft_rule_end(n);
 }
@@ -156,6 +175,7 @@ static int apply_family(const struct family *f, const struct rules_table *t, str
         services_put_frame(&n, f);
         clients_put(&clients, &n);
         put_dispatch(&n, f);
+        put_tunnel_guard(&n, f, &t->pods);
         put_postrouting(&n, f, t);
     } else if (!anew) {
         clients_remove(&clients, &n);

@@ -142,12 +142,12 @@ static void network_setup(void *self, const struct runtime_network *n, runtime_d
     engine_done(done, ctx, rc, &err);
 }
 
-static void routes_apply(void *self, const struct runtime_route *routes, size_t count, runtime_done_fn *done,
+static void routes_apply(void *self, const struct runtime_routes *routes, runtime_done_fn *done,
                          void *ctx)
 {
     struct err err = {0};
     (void)self;
-    engine_done(done, ctx, netif_routes_apply(routes, count, &err), &err);
+    engine_done(done, ctx, netif_routes_apply(routes, &err), &err);
 }
 
 static const struct runtime_ops ops = {

@@ -310,3 +310,14 @@ void modules_load_for_virtio(struct modules *m)
     for (int round = 0; round < 2; round++)
         (void)load_round(m, "/sys/devices/pci0000:00", true);
 }
+
+void modules_want(const char *name)
+{
+    struct modules m;
+    struct err err = {0};
+    if (modules_open(&m, &err) < 0)
+        return;
+    if (modules_load(&m, name, &err) < 0)
+        log_warn("%s", err.text);
+    modules_close(&m);
+}

@@ -21,6 +21,9 @@ void modules_close(struct modules *m);
 /* Loads a module and what it needs. 0 also when it is loaded or built in. -E_NOT_FOUND: not in the
  * image. */
 int modules_load(struct modules *m, const char *name, struct err *err) MUST_CHECK;
+/* Opens, loads one and closes, for what is seldom needed. A failure is left for whoever uses the
+ * module to find. Does nothing on a host, whose kernel asks for modules by itself. */
+void modules_want(const char *name);
 /* Loads what the devices below /sys/devices ask for, again and again until nothing new appears. */
 void modules_load_for_devices(struct modules *m);
 /* Only a virtual machine's own devices: the bus, then what it shows. */

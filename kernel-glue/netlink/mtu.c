@@ -78,22 +78,27 @@ static int find_way_out(int fd, unsigned char family, struct way_out *w, struct 
 
 int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err)
 {
-    struct buf out;
     struct way_out w = {0};
-    struct err ignored = {0};
-    uint32_t mtu = 0;
     int rc = find_way_out(fd, AF_INET, &w, err);
     if (rc == 0 && !w.index)
         rc = find_way_out(fd, AF_INET6, &w, err);
     if (rc < 0 || !w.index)
         return rc < 0 ? rc : err_set(err, E_NOT_FOUND, "there is no default route");
-    struct ifinfomsg info = {.ifi_index = w.index};
+    return route_link_mtu_get(fd, w.index, ret_mtu, err);
+}
+
+int route_link_mtu_get(int fd, int index, uint32_t *ret_mtu, struct err *err)
+{
+    struct buf out;
+    struct err ignored = {0};
+    uint32_t mtu = 0;
+    struct ifinfomsg info = {.ifi_index = index};
     buf_init(&out, REQUEST_BYTES);
     netlink_end(&out, netlink_begin(&out, RTM_GETLINK, NLM_F_REQUEST, 1, &info, sizeof info));
-    rc = netlink_dump(fd, &out, take_mtu, &mtu, &ignored);
+    int rc = netlink_dump(fd, &out, take_mtu, &mtu, &ignored);
     buf_done(&out);
-    if (!mtu)
-        return err_set(err, E_NOT_FOUND, "link %d has no MTU", w.index);
+    if (rc != -E_EOF || !mtu)
+        return err_set(err, E_NOT_FOUND, "link %d has no MTU", index);
     *ret_mtu = mtu;
     return 0;
 }

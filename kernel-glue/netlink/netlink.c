@@ -266,3 +266,13 @@ int netlink_dump(int fd, const struct buf *out, int (*fn)(void *ctx, uint16_t ty
     mem_free(buffer);
     return rc;
 }
+
+int netlink_finish(int fd, struct buf *out, size_t at, struct err *err)
+{
+    netlink_end(out, at);
+    int rc = netlink_call(fd, out, 1, err);
+    int keep = errno;
+    buf_done(out);
+    errno = keep;
+    return rc;
+}

@@ -41,6 +41,8 @@ int netlink_socket_in(int namespace_fd, int domain, int type, int protocol, int 
  * failures and the last are answered) and waits for the answer to `last_seq`. The kernel's own
  * errno is left in errno. */
 int netlink_call(int fd, const struct buf *out, uint32_t last_seq, struct err *err) MUST_CHECK;
+/* netlink_end, netlink_call and buf_done for a single message of the number 1. */
+int netlink_finish(int fd, struct buf *out, size_t at, struct err *err) MUST_CHECK;
 /* A dump: fn for each message until the end. */
 int netlink_dump(int fd, const struct buf *out, int (*fn)(void *ctx, uint16_t type, struct str payload),
                  void *ctx, struct err *err) MUST_CHECK;

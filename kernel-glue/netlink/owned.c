@@ -22,17 +22,7 @@ static unsigned char domain_of(uint8_t family)
     return family == 6 ? AF_INET6 : AF_INET;
 }
 
-static int call(int fd, struct buf *out, size_t at, struct err *err)
-{
-    netlink_end(out, at);
-    int rc = netlink_call(fd, out, 1, err);
-    int keep = errno;
-    buf_done(out);
-    errno = keep;
-    return rc;
-}
-
-int owned_route_set(int fd, int index, struct route_ip to, struct route_ip gateway, struct err *err)
+int owned_route_set(int fd, int index, struct route_ip to, struct route_ip gateway, bool on_link, struct err *err)
 {
     struct buf out;
     struct rtmsg info = {.rtm_family = domain_of(to.family),
@@ -40,6 +30,7 @@ int owned_route_set(int fd, int index, struct route_ip to, struct route_ip gatew
                          .rtm_table = RT_TABLE_MAIN,
                          .rtm_protocol = PROTOCOL,
                          .rtm_scope = RT_SCOPE_UNIVERSE,
+                         .rtm_flags = on_link ? RTNH_F_ONLINK : 0,
                          .rtm_type = RTN_UNICAST};
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_NEWROUTE, ACK | NLM_F_CREATE | NLM_F_REPLACE, 1, &info, sizeof info);
@@ -47,7 +38,7 @@ int owned_route_set(int fd, int index, struct route_ip to, struct route_ip gatew
     netlink_put(&out, RTA_GATEWAY, gateway.ip, bytes_of(to.family));
     netlink_put_u32(&out, RTA_OIF, (uint32_t)index);
     netlink_put_u32(&out, RTA_PRIORITY, METRIC);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 ? err_wrap(err, rc, "route to pods") : 0;
 }
 
@@ -63,7 +54,7 @@ int owned_route_delete(int fd, struct route_ip to, struct err *err)
     size_t at = netlink_begin(&out, RTM_DELROUTE, ACK, 1, &info, sizeof info);
     netlink_put(&out, RTA_DST, to.ip, bytes_of(to.family));
     netlink_put_u32(&out, RTA_PRIORITY, METRIC);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 && errno != ESRCH ? err_wrap(err, rc, "old route to pods") : 0;
 }
 
@@ -144,7 +135,7 @@ static int take_way(void *ctx, uint16_t type, struct str payload)
     return -E_EOF; /* the one answer is there */
 }
 
-int owned_neighbour(int fd, struct route_ip ip, int *ret_index, struct err *err)
+int owned_way(int fd, struct route_ip ip, int *ret_index, bool *ret_direct, struct err *err)
 {
     struct buf out;
     struct way w = {.index = 0};
@@ -156,11 +147,12 @@ int owned_neighbour(int fd, struct route_ip ip, int *ret_index, struct err *err)
     netlink_end(&out, at);
     int rc = netlink_dump(fd, &out, take_way, &w, &ignored);
     buf_done(&out);
-    if (w.unicast && w.index && !w.gateway) {
+    if (w.unicast && w.index) {
+        *ret_direct = !w.gateway;
         *ret_index = w.index;
         return 0;
     }
     if (rc < 0 && rc != -E_EOF && errno != ENETUNREACH && errno != EHOSTUNREACH)
         return err_wrap(err, rc, "%s", ignored.text);
-    return err_set(err, E_NOT_FOUND, "the address is on no network of this node");
+    return err_set(err, E_NOT_FOUND, "this node has no route to the address, or it is its own");
 }

@@ -5,8 +5,9 @@
 
 #include "kernel-glue/netlink/route.h"
 
-/* Replaces the one to the same network. Routes of others there have another metric and stay. */
-int owned_route_set(int fd, int index, struct route_ip to, struct route_ip gateway, struct err *err) MUST_CHECK;
+/* Replaces the one to the same network. Routes of others there have another metric and stay.
+ * on_link: the gateway is a neighbour although it is in no network of the link. */
+int owned_route_set(int fd, int index, struct route_ip to, struct route_ip gateway, bool on_link, struct err *err) MUST_CHECK;
 int owned_route_delete(int fd, struct route_ip to, struct err *err) MUST_CHECK; /* 0 when there is none */
 struct owned_route {
     uint8_t ip[16], prefix, gateway[16];
@@ -15,8 +16,8 @@ struct owned_route {
 /* fn returns 0, or a failure that ends it. */
 int owned_route_each(int fd, uint8_t family, int (*fn)(void *ctx, const struct owned_route *r), void *ctx,
                      struct err *err) MUST_CHECK;
-/* The link on which an address is a neighbour. -E_NOT_FOUND: it is behind a gateway, or nowhere, or
- * this machine's own. */
-int owned_neighbour(int fd, struct route_ip ip, int *ret_index, struct err *err) MUST_CHECK;
+/* The link that leads to an address, and whether it is a neighbour there. -E_NOT_FOUND: none does,
+ * or it is this machine's own. */
+int owned_way(int fd, struct route_ip ip, int *ret_index, bool *ret_direct, struct err *err) MUST_CHECK;
 
 #endif

@@ -14,16 +14,6 @@
 enum { REQUEST_BYTES = 4096, LINK_UP = 1 /* IFF_UP */ };
 enum { ACK = NLM_F_REQUEST | NLM_F_ACK, MAKE = ACK | NLM_F_CREATE | NLM_F_EXCL };
 
-static int call(int fd, struct buf *out, size_t at, struct err *err)
-{
-    netlink_end(out, at);
-    int rc = netlink_call(fd, out, 1, err);
-    int keep = errno;
-    buf_done(out);
-    errno = keep;
-    return rc;
-}
-
 struct found {
     int index;
 };
@@ -66,7 +56,7 @@ int route_bridge_make(int fd, const char *name, struct err *err)
     size_t nest = netlink_nest(&out, IFLA_LINKINFO);
     netlink_put_cstr(&out, IFLA_INFO_KIND, "bridge");
     netlink_nest_end(&out, nest);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 && errno != EEXIST ? err_wrap(err, rc, "bridge %s", name) : 0;
 }
 
@@ -91,7 +81,7 @@ int route_veth_make(int fd, const char *name, int peer_namespace, const char *pe
     netlink_nest_end(&out, peer);
     netlink_nest_end(&out, data);
     netlink_nest_end(&out, link);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 ? err_wrap(err, rc, "veth %s", name) : 0;
 }
 
@@ -101,8 +91,19 @@ int route_link_up(int fd, int index, struct err *err)
     struct ifinfomsg info = {.ifi_index = index, .ifi_flags = LINK_UP, .ifi_change = LINK_UP};
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_NEWLINK, ACK, 1, &info, sizeof info);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 ? err_wrap(err, rc, "link %d up", index) : 0;
+}
+
+int route_link_mac(int fd, int index, const uint8_t mac[6], struct err *err)
+{
+    struct buf out;
+    struct ifinfomsg info = {.ifi_index = index};
+    buf_init(&out, REQUEST_BYTES);
+    size_t at = netlink_begin(&out, RTM_NEWLINK, ACK, 1, &info, sizeof info);
+    netlink_put(&out, IFLA_ADDRESS, mac, 6);
+    int rc = netlink_finish(fd, &out, at, err);
+    return rc < 0 ? err_wrap(err, rc, "hardware address of link %d", index) : 0;
 }
 
 int route_link_master(int fd, int index, int master, struct err *err)
@@ -112,7 +113,7 @@ int route_link_master(int fd, int index, int master, struct err *err)
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_NEWLINK, ACK, 1, &info, sizeof info);
     netlink_put_u32(&out, IFLA_MASTER, (uint32_t)master);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 ? err_wrap(err, rc, "link %d into bridge", index) : 0;
 }
 
@@ -123,7 +124,7 @@ int route_link_delete(int fd, const char *name, struct err *err)
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_DELLINK, ACK, 1, &info, sizeof info);
     netlink_put_cstr(&out, IFLA_IFNAME, name);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 && errno != ENODEV ? err_wrap(err, rc, "delete link %s", name) : 0;
 }
 
@@ -139,7 +140,7 @@ int route_address_add(int fd, int index, struct route_ip ip, bool no_prefix_rout
     netlink_put(&out, IFA_LOCAL, ip.ip, n);
     netlink_put(&out, IFA_ADDRESS, ip.ip, n);
     netlink_put_u32(&out, IFA_FLAGS, flags);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 && errno != EEXIST ? err_wrap(err, rc, "address on link %d", index) : 0;
 }
 
@@ -156,7 +157,7 @@ int route_address_lend(int fd, int index, struct route_ip ip, uint32_t seconds, 
     netlink_put(&out, IFA_ADDRESS, ip.ip, n);
     netlink_put_u32(&out, IFA_FLAGS, IFA_F_NOPREFIXROUTE | (ip.family == 6 ? IFA_F_NODAD : 0));
     netlink_put(&out, IFA_CACHEINFO, &life, sizeof life);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 ? err_wrap(err, rc, "address on link %d", index) : 0;
 }
 
@@ -168,7 +169,7 @@ int route_address_remove(int fd, int index, struct route_ip ip, struct err *err)
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_DELADDR, ACK, 1, &info, sizeof info);
     netlink_put(&out, IFA_LOCAL, ip.ip, ip.family == 6 ? 16 : 4);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 && errno != EADDRNOTAVAIL ? err_wrap(err, rc, "address on link %d", index) : 0;
 }
 
@@ -190,7 +191,7 @@ int route_add(int fd, int index, struct route_ip to, struct route_ip gateway, st
     if (gateway.family)
         netlink_put(&out, RTA_GATEWAY, gateway.ip, n);
     netlink_put_u32(&out, RTA_OIF, (uint32_t)index);
-    int rc = call(fd, &out, at, err);
+    int rc = netlink_finish(fd, &out, at, err);
     return rc < 0 ? err_wrap(err, rc, "route on link %d", index) : 0;
 }
 

@@ -1,7 +1,10 @@
-/* See routes.h. */
+/*
+ * A node that comes, moves or goes costs one change of one route. All routes are settled anew only
+ * while something is wrong: two nodes claim the same addresses, or the runtime has failed. See
+ * routes.h.
+ */
 #include "node/network/routes.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/limits.h"
@@ -18,26 +21,14 @@ struct routes {
     struct loop_timer timer;
     bool running, asking, again, retrying;
     bool any;
-    uint64_t applied; /* hash of the table that the runtime has; 0: none */
-    uint64_t sent;
-    char *failure; /* of the runtime's */
-    char *refused; /* what nodes claim and do not get */
+    bool settled;       /* each node has its route, or will have with `changes` */
+    struct buf changes; /* struct runtime_route */
+    struct map blocks;  /* prefix -> struct block */
+    char *failure;      /* of the runtime's */
+    char *refused;      /* what nodes claim and do not get */
 };
 
-/* ---- the table ---- */
-
-struct entry {
-    const char *node;
-    struct runtime_route route;
-};
-
-struct table {
-    struct routes *routes;
-    struct arena *arena;
-    struct entry *at;
-    size_t count, size;
-    struct buf refused;
-};
+/* ---- what nodes claim ---- */
 
 static bool overlap(const struct net_prefix *a, const struct net_prefix *b)
 {
@@ -48,97 +39,145 @@ static bool find_address(const struct json *node, uint8_t family, struct net_add
 {
     for (struct json *x = json_first(json_path(node, "status.addresses")); x; x = x->next)
         if (cstr_eq(json_path_cstr(x, "type"), "InternalIP") &&
-            net_addr_parse(json_path_str(x, "address"), false, ret_addr) == 0 && ret_addr->family == family)
+            net_addr_parse(json_path_str(x, "address"), false, ret_addr) == 0 &&
+            ret_addr->family == family)
             return true;
     return false;
 }
 
-static void add(struct table *t, const char *node, const struct net_prefix *to, const struct net_addr *via)
+/* False: the node has no range or no address yet, is this one, or is none. */
+static bool read_route(struct routes *r, const struct object *o, struct arena *a,
+                       struct runtime_route *ret_route)
 {
-    if (t->count == t->size) {
-        size_t size = t->size ? 2 * t->size : 16;
-        struct entry *bigger = arena_zalloc(t->arena, size * sizeof *bigger);
-        if (!bigger)
-            return; /* the arena remembers */
-        if (t->count)
-            memcpy(bigger, t->at, t->count * sizeof *bigger);
-        t->at = bigger;
-        t->size = size;
-    }
-    t->at[t->count++] = (struct entry){arena_strdup(t->arena, node), {*to, *via}};
+    const uint8_t family = r->node->o.pod_range.addr.family;
+    if (!o || cstr_eq(o->name, r->node->o.node_name))
+        return false;
+    const struct json *node = object_read(o, a);
+    for (struct json *j = json_first(json_path(node, "spec.podCIDRs")); j; j = j->next)
+        if (net_prefix_parse(json_str(j), &ret_route->to) == 0 &&
+            ret_route->to.addr.family == family)
+            return find_address(node, family, &ret_route->via);
+    return false;
 }
+
+/* ---- ranges that have a route ---- */
+
+/* There is one for each such range and for each shorter prefix of it. */
+struct block {
+    unsigned routes; /* in it */
+    bool routed;     /* as a whole */
+};
+
+struct block_key {
+    uint8_t ip[16], bits;
+};
+
+static struct str block_key(const struct net_prefix *range, unsigned bits, struct block_key *k)
+{
+    const struct net_addr base = net_prefix_base(&(struct net_prefix){range->addr, bits});
+    *k = (struct block_key){.bits = (uint8_t)bits};
+    memcpy(k->ip, base.ip, base.family == 6 ? 16 : 4);
+    return str_make(k, sizeof *k);
+}
+
+static bool range_taken(const struct routes *r, const struct net_prefix *range)
+{
+    struct block_key k;
+    for (unsigned bits = r->node->o.pod_range.bits; bits <= range->bits; bits++) {
+        const struct block *b = map_get(&r->blocks, block_key(range, bits, &k));
+        if (!b || b->routed)
+            return b != NULL;
+    }
+    return true;
+}
+
+static bool range_take(struct routes *r, const struct net_prefix *range)
+{
+    struct block_key k;
+    for (unsigned bits = r->node->o.pod_range.bits; bits <= range->bits; bits++) {
+        const struct str key = block_key(range, bits, &k);
+        struct block *b = map_get(&r->blocks, key);
+        if (!b && (!(b = mem_zalloc(sizeof *b)) || map_set(&r->blocks, key, b, NULL) < 0)) {
+            mem_free(b);
+            return false;
+        }
+        b->routes++;
+        b->routed = bits == range->bits;
+    }
+    return true;
+}
+
+static void range_return(struct routes *r, const struct net_prefix *range)
+{
+    struct block_key k;
+    for (unsigned bits = r->node->o.pod_range.bits; bits <= range->bits; bits++) {
+        const struct str key = block_key(range, bits, &k);
+        struct block *b = map_get(&r->blocks, key);
+        if (b && --b->routes == 0)
+            mem_free(map_remove(&r->blocks, key));
+    }
+}
+
+/* Adds the route to the changes, or says why there is none. */
+static const char *admit(struct routes *r, const struct runtime_route *route)
+{
+    const struct net_prefix *all = &r->node->o.pod_range, *own = network_range(r->node->network);
+    if (route->to.bits < all->bits || !net_prefix_contains(all, &route->to.addr))
+        return "its pods' range is not in the cluster's";
+    if (net_prefix_contains(all, &route->via))
+        return "its address is in the pods' range";
+    if (own && overlap(own, &route->to))
+        return "its pods' range is this node's";
+    if (range_taken(r, &route->to))
+        return "its pods' range is another node's too";
+    r->changes.failed |= !range_take(r, &route->to);
+    buf_append(&r->changes, route, sizeof *route);
+    return NULL;
+}
+
+/* ---- all anew ---- */
+
+struct entry {
+    const struct object *node;
+};
 
 static bool take_node(void *ctx, struct object *o)
 {
-    struct table *t = ctx;
-    struct arena a CLEANUP_ARENA = {0};
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *node = object_json(o, &a);
-    if (cstr_eq(o->name, t->routes->node->o.node_name))
-        return true;
-    for (struct json *r = json_first(json_path(node, "spec.podCIDRs")); r; r = r->next) {
-        struct net_prefix to;
-        struct net_addr via;
-        if (net_prefix_parse(json_str(r), &to) == 0 && find_address(node, to.addr.family, &via))
-            add(t, o->name, &to, &via);
-    }
-    return !t->arena->failed;
+    struct entry **next = ctx;
+    (*next)++->node = o;
+    return true;
 }
 
 static int by_name(const void *a, const void *b)
 {
     const struct entry *x = a, *y = b;
-    int order = strcmp(x->node, y->node);
-    return order ? order : (int)x->route.to.addr.family - (int)y->route.to.addr.family;
+    return strcmp(x->node->name, y->node->name);
 }
 
-/* Why an entry gets no route, beside the `kept` ones that do; NULL: it gets one. */
-static const char *refusal(const struct table *t, size_t kept, const struct runtime_route *r)
+/* The same nodes give the same routes whatever the order of the cache. */
+static void settle(struct routes *r, struct buf *refused)
 {
-    const struct net_prefix *all = &t->routes->node->o.pod_range, *own = network_range(t->routes->node->network);
-    if (r->to.bits < all->bits || !net_prefix_contains(all, &r->to.addr))
-        return "its pods' range is not in the cluster's";
-    if (net_prefix_contains(all, &r->via))
-        return "its address is in the pods' range";
-    if (own && overlap(own, &r->to))
-        return "its pods' range is this node's";
-    for (size_t i = 0; i < kept; i++)
-        if (overlap(&t->at[i].route.to, &r->to))
-            return "its pods' range is another node's too";
-    return NULL;
-}
-
-/* The same nodes give the same table whatever the order of the cache. */
-static struct runtime_route *settle(struct table *t, size_t *ret_count)
-{
-    size_t kept = 0;
-    if (t->count)
-        qsort(t->at, t->count, sizeof *t->at, by_name);
-    struct runtime_route *out = arena_zalloc(t->arena, (t->count + 1) * sizeof *out);
-    for (size_t i = 0; i < t->count && out; i++) {
-        const char *why = refusal(t, kept, &t->at[i].route);
-        if (why) {
-            buf_printf(&t->refused, "%snode %s: %s", buf_len(&t->refused) ? "; " : "", t->at[i].node, why);
-            continue;
-        }
-        t->at[kept] = t->at[i];
-        out[kept] = t->at[kept].route;
-        kept++;
-    }
-    *ret_count = kept;
-    return out;
-}
-
-static uint64_t hash_of(const struct runtime_route *routes, size_t count)
-{
-    uint64_t h = 1;
-    char to[NET_ADDR_TEXT], via[NET_ADDR_TEXT], line[2 * NET_ADDR_TEXT + 16];
+    const size_t count = cache_count(r->nodes);
+    CLEANUP_FREE struct entry *all = mem_calloc(count + 1, sizeof *all);
+    struct entry *next = all;
+    map_done(&r->blocks, mem_free);
+    map_init(&r->blocks);
+    buf_clear(&r->changes);
+    r->changes.failed = !all;
+    if (!all)
+        return;
+    cache_each(r->nodes, take_node, &next);
+    qsort(all, count, sizeof *all, by_name);
     for (size_t i = 0; i < count; i++) {
-        snprintf(line, sizeof line, "%s/%u %s", net_addr_format(&routes[i].to.addr, false, to), routes[i].to.bits,
-                 net_addr_format(&routes[i].via, false, via));
-        h = h * 31 + str_hash(str_of(line));
+        struct arena a CLEANUP_ARENA = {0};
+        struct runtime_route route;
+        arena_init(&a, LIMIT_REQUEST_ARENA);
+        const char *why = read_route(r, all[i].node, &a, &route) ? admit(r, &route) : NULL;
+        if (why)
+            buf_printf(refused, "%snode %s: %s", buf_len(refused) ? "; " : "", all[i].node->name,
+                       why);
+        r->changes.failed |= a.failed;
     }
-    return h ? h : 1;
 }
 
 /* ---- giving it to the runtime ---- */
@@ -170,8 +209,8 @@ static void done(void *ctx, const struct runtime_result *result)
     r->asking = false;
     if (!r->running)
         return;
-    if (result->rc == 0)
-        r->applied = r->sent;
+    if (result->rc < 0)
+        r->settled = false;
     tell(r, &r->failure, result->rc < 0 ? result->message : NULL);
     if (r->again)
         later(r, GATHER_MS);
@@ -183,44 +222,62 @@ static void apply(void *ctx)
 {
     struct routes *r = ctx;
     struct runtime *rt = r->node->runtime;
-    struct arena a CLEANUP_ARENA = {0};
-    struct table t = {.routes = r, .arena = &a};
-    size_t count;
+    struct buf refused CLEANUP_BUF = {0};
+    const bool partial = r->settled;
     if (!r->running || !cache_synced(r->nodes))
         return;
     if ((r->again = r->asking))
         return;
     r->retrying = false;
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    buf_init(&t.refused, REFUSED_BYTES);
-    cache_each(r->nodes, take_node, &t);
-    struct runtime_route *routes = settle(&t, &count);
-    tell(r, &r->refused, t.refused.failed ? "many nodes claim ranges that are not theirs"
-                         : buf_len(&t.refused) ? buf_cstr(&t.refused)
-                                          : NULL);
-    buf_done(&t.refused);
-    if (a.failed) {
+    buf_init(&refused, REFUSED_BYTES);
+    if (!partial)
+        settle(r, &refused);
+    tell(r, &r->refused,
+         refused.failed      ? "many nodes claim ranges that are not theirs"
+         : buf_len(&refused) ? buf_cstr(&refused)
+                             : NULL);
+    r->settled = !r->changes.failed && !refused.failed && !buf_len(&refused);
+    if (r->changes.failed) {
         log_err("routes to other nodes' pods: %s", err_text(-E_NOMEM));
         later(r, RETRY_MS);
         return;
     }
-    uint64_t hash = hash_of(routes, count);
-    if (r->any != (count > 0)) {
-        r->any = count > 0;
+    if (r->any != (r->blocks.count > 0)) {
+        r->any = !r->any;
         registration_refresh(r->node->registration);
     }
-    if (hash == r->applied)
+    const struct runtime_routes routes = {*network_range(r->node->network),
+                                          (const void *)r->changes.data,
+                                          buf_len(&r->changes) / sizeof *routes.at, partial};
+    if (partial && !routes.count)
         return;
-    r->applied = 0;
-    r->sent = hash;
     r->asking = true;
-    rt->ops->routes_apply(rt->self, routes, count, done, r);
+    rt->ops->routes_apply(rt->self, &routes, done, r);
+    buf_clear(&r->changes);
 }
 
 static void changed(void *ctx, struct object *old, struct object *new)
 {
-    (void)old, (void)new;
-    later(ctx, GATHER_MS);
+    struct routes *r = ctx;
+    struct arena a CLEANUP_ARENA = {0};
+    struct runtime_route before, now;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const bool had = read_route(r, old, &a, &before), has = read_route(r, new, &a, &now);
+    const bool same_range = had && has && before.to.bits == now.to.bits &&
+                            net_addr_same_ip(&before.to.addr, &now.to.addr);
+    if (a.failed)
+        r->settled = false;
+    else if (same_range ? net_addr_same_ip(&before.via, &now.via) : !had && !has)
+        return;
+    if (r->settled && had) {
+        range_return(r, &before.to);
+        before.via = (struct net_addr){0};
+        if (!same_range)
+            buf_append(&r->changes, &before, sizeof before);
+    }
+    if (r->settled && has && admit(r, &now))
+        r->settled = false;
+    later(r, GATHER_MS);
 }
 
 static void synced(void *ctx)
@@ -237,6 +294,7 @@ int routes_new(struct node *n, struct routes **ret_routes)
     if (!r)
         return -E_NOMEM;
     r->node = n;
+    buf_init(&r->changes, LIMIT_RECONCILE_ARENA);
     loop_timer_init(&r->timer, apply, r);
     int rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes);
     if (rc == 0)
@@ -258,6 +316,8 @@ void routes_free(struct routes *r)
         cache_unlisten(r->listener);
     if (r->nodes)
         cache_free(r->nodes);
+    buf_done(&r->changes);
+    map_done(&r->blocks, mem_free);
     mem_free(r->failure);
     mem_free(r->refused);
     mem_free(r);
@@ -267,13 +327,13 @@ void routes_start(struct routes *r)
 {
     r->running = true;
     r->asking = r->again = false; /* a former runtime answers no more */
-    r->applied = 0;
+    r->settled = false;
     loop_timer_set(r->node->loop, &r->timer, 0);
 }
 
 void routes_stop(struct routes *r)
 {
-    r->running = false;
+    r->running = r->settled = false;
     loop_timer_cancel(r->node->loop, &r->timer);
 }
 

@@ -1,7 +1,7 @@
 /*
- * Routes from this node to the pods of all others: spec.podCIDRs by way of the node's InternalIP, which
- * must be on a network of this node. Kept in step with the Node objects, and given whole to the
- * runtime, which removes what is no more. A node's claims are bounded: only ranges of the cluster's
+ * Routes from this node to the pods of all others: spec.podCIDRs by way of the node's InternalIP.
+ * Kept in step with the Node objects, and given to the runtime, which knows where a tunnel is needed.
+ * A node's claims are bounded: only ranges of the cluster's
  * pod range that touch no other node's, only addresses outside of it.
  */
 #ifndef NODE_NETWORK_ROUTES_H

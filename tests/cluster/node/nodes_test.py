@@ -61,6 +61,7 @@ def routes(c):
 
     move_node(c, "other3", "10.91.0.33")
     cluster.retry(lambda: route_to("other3", "10.91.0.33"), 20, 0.1)
+    subprocess.run(["ip", "route", "add", "unreachable", "203.0.113.4"], check=True)
     move_node(c, "other4", "203.0.113.4")
     cluster.retry(is_told, 20, 0.2)
     route_to("other3", "10.91.0.33")

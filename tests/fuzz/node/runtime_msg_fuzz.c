@@ -36,13 +36,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
     if (runtime_get_image(&a, &m, &image) == 0)
         ASSERT(image.names);
     struct runtime_network network;
-    const struct runtime_route *routes;
-    size_t route_count;
+    struct runtime_routes routes;
     if (runtime_get_network(&m, &network) == 0)
         ASSERT(network.pods.bits <= 128);
-    if (runtime_get_routes(&a, &m, &routes, &route_count) == 0)
-        for (size_t i = 0; i < route_count; i++)
-            ASSERT(routes[i].to.bits <= 128);
+    if (runtime_get_routes(&a, &m, &routes) == 0)
+        for (size_t i = 0; i < routes.count; i++)
+            ASSERT(routes.at[i].to.bits <= 128);
     if (runtime_get_rules(&a, &m, &rules) == 0)
         for (size_t i = 0; i < rules.service_count; i++)
             for (size_t k = 0; k < rules.services[i].backend_count; k++)

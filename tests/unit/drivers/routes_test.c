@@ -64,7 +64,17 @@ static struct net_addr addr(const char *text)
 static int routes(int node, const struct runtime_route *r, size_t n, struct err *err)
 {
     enter(node);
-    return netif_routes_apply(r, n, err);
+    return netif_routes_apply(&(struct runtime_routes){prefix(node ? "10.244.2.0/24" : "10.244.1.0/24"), r, n, false}, err);
+}
+
+/* One change on the first node; via NULL: the route goes. */
+static void change(const char *to, const char *via)
+{
+    struct runtime_route r = {prefix(to), via ? addr(via) : (struct net_addr){0}};
+    struct err err = {0};
+    enter(0);
+    if (netif_routes_apply(&(struct runtime_routes){prefix("10.244.1.0/24"), &r, 1, true}, &err) < 0)
+        fail_msg("%s", err.text);
 }
 
 /* Each node: 192.0.2.N on the wire, pods 10.244.N.0/24, one of which is .2 in a namespace of its own. */
@@ -176,7 +186,7 @@ static void what_is_no_more_is_removed_and_others_routes_stay(void **state)
     assert_string_equal(ask(0, "ip -o route show 10.244.9.0/24"), "10.244.9.0/24 via 192.0.2.9 dev eth0");
 }
 
-static void an_address_behind_a_gateway_is_told_and_the_others_are_routed(void **state)
+static void an_address_without_a_way_is_told_and_the_others_are_routed(void **state)
 {
     struct runtime_route r[] = {{prefix("10.244.5.0/24"), addr("203.0.113.5")},
                                 {prefix("10.244.6.0/24"), addr("192.0.2.6")},
@@ -184,19 +194,56 @@ static void an_address_behind_a_gateway_is_told_and_the_others_are_routed(void *
     struct err err = {0};
     (void)state;
     enter(0);
-    must("ip route add default via 192.0.2.254");
     assert_int_equal(routes(0, r, 3, &err), -E_UNAVAILABLE);
-    assert_non_null(strstr(err.text, "10.244.5.0/24 by way of 203.0.113.5: the address is on no network of this node"));
+    assert_non_null(strstr(err.text, "10.244.5.0/24 by way of 203.0.113.5: this node has no route to the address"));
     assert_non_null(strstr(err.text, "10.244.7.0/24 by way of 192.0.2.1")); /* the node's own */
     assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-3"), "10.244.6.0/24 via 192.0.2.6");
-    must("ip route del default");
-    err = (struct err){0};
-    assert_int_equal(routes(0, r, 1, &err), -E_UNAVAILABLE); /* no way at all */
-    assert_non_null(strstr(err.text, "203.0.113.5"));
     /* A node that moves away takes its old route with it. */
     r[1].via = addr("203.0.113.6");
     assert_int_equal(routes(0, &r[1], 1, &err), -E_UNAVAILABLE);
     assert_string_equal(ask(0, "ip -o route show proto 107"), "");
+}
+
+static void a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there(void **state)
+{
+    static const char peers[] = "{ bridge fdb show dev keelson-vxlan; ip -4 neigh show dev keelson-vxlan; } | xargs";
+    struct err err = {0};
+    (void)state;
+    enter(0);
+    must("ip route add 203.0.113.0/24 via 192.0.2.254");
+    change("10.244.5.0/24", "203.0.113.5");
+    change("10.244.6.0/24", "203.0.113.6");
+    change("10.244.5.0/24", "203.0.113.55");
+    change("10.244.6.0/24", "192.0.2.6");
+    assert_string_equal(ask(0, peers), "0a:6b:0a:f4:05:00 dst 203.0.113.55 self permanent "
+                                       "10.244.5.0 lladdr 0a:6b:0a:f4:05:00 PERMANENT");
+    must("ip link show keelson-vxlan | grep -q ' mtu 1450 '");
+    change("10.244.5.0/24", NULL);
+    assert_string_equal(ask(0, peers), "");
+    assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-3"), "10.244.6.0/24 via 192.0.2.6");
+    assert_int_equal(routes(0, NULL, 0, &err), 0);
+    assert_string_equal(ask(0, "ip link show type vxlan"), "");
+}
+
+static void a_pod_sends_no_packets_of_our_tunnel(void **state)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(4789)};
+    struct timeval limit = {WAIT_S, 0};
+    uint8_t header[8] = {8};
+    (void)state;
+    inet_pton(AF_INET, "192.0.2.2", &at.sin_addr);
+    enter(1);
+    int server = socket(AF_INET, SOCK_DGRAM, 0);
+    setsockopt(server, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+    assert_int_equal(bind(server, (struct sockaddr *)&at, sizeof at), 0);
+    assert_int_equal(setns(pod[0], CLONE_NEWNET), 0);
+    int client = socket(AF_INET, SOCK_DGRAM, 0);
+    for (header[6] = 107; header[6] <= 108; header[6]++)
+        assert_int_equal(sendto(client, header, sizeof header, 0, (struct sockaddr *)&at, sizeof at), sizeof header);
+    assert_int_equal(recv(server, header, sizeof header, 0), sizeof header);
+    assert_int_equal(header[6], 108); /* somebody else's */
+    close(client);
+    close(server);
 }
 
 static void another_range_leaves_one_address_on_the_bridge(void **state)
@@ -232,7 +279,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(pods_of_two_nodes_reach_each_other_under_their_own_addresses),
         cmocka_unit_test(what_is_no_more_is_removed_and_others_routes_stay),
-        cmocka_unit_test(an_address_behind_a_gateway_is_told_and_the_others_are_routed),
+        cmocka_unit_test(an_address_without_a_way_is_told_and_the_others_are_routed),
+        cmocka_unit_test(a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there),
+        cmocka_unit_test(a_pod_sends_no_packets_of_our_tunnel),
         cmocka_unit_test(another_range_leaves_one_address_on_the_bridge),
         cmocka_unit_test(pods_have_the_mtu_of_the_way_out),
     };

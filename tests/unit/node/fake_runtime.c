@@ -445,13 +445,13 @@ static void network_setup(void *self, const struct runtime_network *n, runtime_d
     done_later(of(self), done, ctx, NULL);
 }
 
-static void routes_apply(void *self, const struct runtime_route *routes, size_t count, runtime_done_fn *done, void *ctx)
+static void routes_apply(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx)
 {
     char all[1024] = "", to[NET_ADDR_TEXT], via[NET_ADDR_TEXT];
-    for (size_t i = 0; i < count; i++)
-        snprintf(all + strlen(all), sizeof all - strlen(all), " %s/%u>%s", net_addr_format(&routes[i].to.addr, false, to),
-                 routes[i].to.bits, net_addr_format(&routes[i].via, false, via));
-    note(of(self), "routes_apply%s.", all);
+    for (const struct runtime_route *r = routes->at; r < routes->at + routes->count; r++)
+        snprintf(all + strlen(all), sizeof all - strlen(all), " %s/%u>%s", net_addr_format(&r->to.addr, false, to),
+                 r->to.bits, r->via.family ? net_addr_format(&r->via, false, via) : "");
+    note(of(self), "routes_apply%s%s.", routes->partial ? " changes" : "", all);
     done_later(of(self), done, ctx, of(self)->routes_error);
 }
 

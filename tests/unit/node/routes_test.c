@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "fake_world.h"
+#include "tests/lib/allocations.h"
 
 static struct world w;
 static struct arena a;
@@ -60,22 +61,22 @@ static void routes_follow_the_nodes(void **state)
     assert_int_equal(rt_count(&w, "routes_apply."), 1); /* those of a former time go */
     assert_string_equal(condition("type"), "(absent)");
     put_node("n3", "10.244.3.0/24", "192.168.1.7");
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.3.0/24>192.168.1.7."), 1);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.3.0/24>192.168.1.7."), 1);
     put_node("n2", "10.244.2.0/24", "192.168.1.6");
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.0/24>192.168.1.6 10.244.3.0/24>192.168.1.7."), 1);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 1);
     assert_string_equal(condition("type"), "PodRoutesReady");
     assert_string_equal(condition("status"), "True");
     unsigned before = rt_count(&w, "routes_apply");
     put_node("n2", "10.244.2.0/24", "192.168.1.6"); /* a heartbeat changes no route */
     assert_int_equal(rt_count(&w, "routes_apply"), before);
     put_node("n2", "10.244.2.0/24", "192.168.1.66"); /* its address has changed */
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.0/24>192.168.1.66 10.244.3.0/24>192.168.1.7."), 1);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.66."), 1);
     api_remove(&w, "nodes", "", "n2");
     world_run(&w, 500);
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.3.0/24>192.168.1.7."), 2);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>."), 1);
     world_restart_node(&w); /* all are asked for again */
     world_run(&w, 2000);
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.3.0/24>192.168.1.7."), 3);
+    assert_int_equal(rt_count(&w, "routes_apply 10.244.3.0/24>192.168.1.7."), 1);
 }
 
 static void what_is_not_a_nodes_gets_no_route(void **state)
@@ -89,12 +90,15 @@ static void what_is_not_a_nodes_gets_no_route(void **state)
     put_node("z-bad4", "10.244.2.128/25", "192.168.1.9"); /* a part of n2's */
     put_node("bad5", "10.244.5.0/24", "10.244.0.9");    /* by way of a pod */
     put_node("bad6", "none", "192.168.1.9");
-    assert_int_equal(rt_count(&w, "routes_apply"), before);
+    assert_int_equal(rt_count(&w, "routes_apply") - before, rt_count(&w, "routes_apply 10.244.2.0/24>192.168.1.6."));
     assert_string_equal(condition("status"), "False");
     const char *all = condition("message");
     static const char *const names[] = {"bad1", "bad2", "bad3", "z-bad4", "bad5"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         assert_non_null(strstr(all, names[i]));
+    api_remove(&w, "nodes", "", "n2"); /* its range is free for the next */
+    world_run(&w, 500);
+    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.128/25>192.168.1.9."), 1);
 }
 
 static void a_node_that_cannot_be_reached_is_told_and_tried_again(void **state)
@@ -114,10 +118,38 @@ static void a_node_that_cannot_be_reached_is_told_and_tried_again(void **state)
     assert_string_equal(condition("status"), "True");
 }
 
+/* The least of several, since the node's own heartbeat may come between. */
+static unsigned cost_of_a_change(void)
+{
+    unsigned least = ALLOCATIONS_MOST;
+    for (int i = 0; i < 4; i++) {
+        allocations_begin();
+        put_node("n2", "10.244.2.0/24", i % 2 ? "192.168.1.6" : "192.168.1.66");
+        const unsigned cost = allocations_end();
+        least = cost < least ? cost : least;
+    }
+    return least;
+}
+
+static void a_change_costs_the_same_among_a_thousand_nodes(void **state)
+{
+    char name[16], range[32];
+    (void)state;
+    const unsigned alone = cost_of_a_change();
+    for (int i = 0; i < 1000; i++) {
+        snprintf(name, sizeof name, "many%d", i);
+        snprintf(range, sizeof range, "10.244.%d.%d/26", 3 + i / 4, i % 4 * 64);
+        put_node(name, range, "192.168.1.9");
+    }
+    assert_in_range(cost_of_a_change(), 1, alone);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.66."), 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(routes_follow_the_nodes),
+        T(a_change_costs_the_same_among_a_thousand_nodes),
         T(what_is_not_a_nodes_gets_no_route),
         T(a_node_that_cannot_be_reached_is_told_and_tried_again),
     };

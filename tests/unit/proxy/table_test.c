@@ -79,13 +79,13 @@ static void a_balancer_s_address_has_its_source_ranges_also_as_an_external_one(v
         "\"externalIPs\":[\"203.0.113.1\",\"203.0.113.3\"],\"clusterIPs\":[\"10.96.3.4\"],"
         "\"ports\":[{\"name\":\"http\",\"port\":80,\"protocol\":\"TCP\"}]},"
         "\"status\":{\"loadBalancer\":{\"ingress\":[{\"ip\":\"203.0.113.1\"},{\"ip\":\"203.0.113.2\",\"ipMode\":\"Proxy\"}]}}}", slice);
-    assert_int_equal(in.service_count, 3); /* not where the balancer ends connections itself */
+    assert_int_equal(in.service_count, 4); /* not where the balancer ends connections itself */
     assert_int_equal(in.services[0].source_count, 0);
     assert_int_equal(in.services[1].vip.ip[3], 1);
-    assert_int_equal(in.services[1].source_count, 2);
+    assert_int_equal(in.services[1].source_count, 2); /* of two rules for one address the first counts */
     assert_int_equal(in.services[1].sources[1].bits, 24);
-    assert_int_equal(in.services[2].vip.ip[3], 3);
-    assert_int_equal(in.services[2].source_count, 0);
+    assert_int_equal(in.services[3].vip.ip[3], 3);
+    assert_int_equal(in.services[3].source_count, 0);
 }
 
 static void serving_endpoints_that_terminate_are_the_last_resort(void **state)
