@@ -1,19 +1,33 @@
-/* Values of keelson.yaml that have the right form and could never work. Each function answers NULL, or what is
- * expected in place of a value; *ret_key then names the key within the object that was given. */
+/* What the rows of config_keys.c name as `ok` and `check`: rules that a type and bounds cannot
+ * express. Those called "take" also fill struct config. */
 #ifndef CONFIG_CONFIG_CHECK_H
 #define CONFIG_CONFIG_CHECK_H
 
-#include "codec/json.h"
-#include "link/start_msg.h"
+#include "config/config_keys.h"
+
+/* For a check: blames the member at `path` of the value, and returns `expected`. */
+const char *config_blame(struct config_value *v, const char *path, const char *expected);
 
 /* Could a machine on a network be reached at this address? */
 bool config_host_address_ok(const struct net_addr *a);
-const char *config_check_network(const struct config_network *n, const char **ret_key);
-/* An entry of registries:, whose values have the right types. */
-const char *config_check_registry(const struct json *entry, const char **ret_key);
-/* Certificate and key of a cluster's CA, in one text. */
-const char *config_check_ca(const char *pem, const char **ret_key);
 /* PEM text with at least one certificate that can be read, and no others. */
 bool config_certificates_ok(struct str pem);
+bool config_pem_ok(struct str text);
+bool config_interface_ok(struct str text);
+bool config_registry_ok(struct str text);
+bool config_mirror_ok(struct str text);
+bool config_https_ok(struct str text);
+bool config_loopback_ok(struct str text);
+bool config_etcd_endpoint_ok(struct str text);
+bool config_etcd_prefix_ok(struct str text);
+
+const char *config_take_ca(struct config_value *v);
+const char *config_take_join(struct config_value *v);
+const char *config_take_address(struct config_value *v);
+const char *config_take_domain(struct config_value *v);
+const char *config_take_network(struct config_value *v);
+const char *config_check_audit(struct config_value *v);
+const char *config_check_etcd(struct config_value *v);
+const char *config_check_whole(struct config_value *v);
 
 #endif

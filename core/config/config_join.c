@@ -1,7 +1,7 @@
 /* The parts of join:, checked alike whether keelson.yaml or a flag gives them. See config.h. */
 #include "config/config.h"
 
-#include "codec/names.h"
+#include "config/config_check.h"
 
 enum { TOKEN_ID = 6, TOKEN_SECRET = 16, HASH_DIGITS = 64 };
 
@@ -9,8 +9,10 @@ const char *config_join_expected(enum config_join_part part)
 {
     static const char *const text[] = {
         [CONFIG_JOIN_ENDPOINTS] = "1 to 8 addresses of the cluster's API servers, each HOST:PORT",
-        [CONFIG_JOIN_TOKEN] = "a bootstrap token, six and sixteen lower-case letters and digits: abcdef.0123456789abcdef",
-        [CONFIG_JOIN_CA_HASH] = "sha256: and the 64 hexadecimal digits of the hash of the CA's public key",
+        [CONFIG_JOIN_TOKEN] = "a bootstrap token, six and sixteen lower-case letters and digits: "
+                              "abcdef.0123456789abcdef",
+        [CONFIG_JOIN_CA_HASH] =
+            "sha256: and the 64 hexadecimal digits of the hash of the CA's public key",
         [CONFIG_JOIN_ROLE] = "worker or control-plane",
     };
     return text[part];
@@ -40,7 +42,8 @@ static bool set_token(char *token, struct str text)
 {
     return text.n == TOKEN_ID + 1 + TOKEN_SECRET && text.p[TOKEN_ID] == '.' &&
            all(str_make(text.p, TOKEN_ID), TOKEN_ID, false) &&
-           all(str_make(text.p + TOKEN_ID + 1, TOKEN_SECRET), TOKEN_SECRET, false) && str_copy(token, JOIN_TOKEN, text);
+           all(str_make(text.p + TOKEN_ID + 1, TOKEN_SECRET), TOKEN_SECRET, false) &&
+           str_copy(token, JOIN_TOKEN, text);
 }
 
 static bool set_ca_hash(struct start_join *join, struct str text)
@@ -51,14 +54,43 @@ static bool set_ca_hash(struct start_join *join, struct str text)
            str_copy(join->ca_hash, sizeof join->ca_hash, text);
 }
 
-bool config_join_set(struct start_join *join, char token[JOIN_TOKEN], enum config_join_part part, struct str text)
+bool config_join_set(struct start_join *join, char token[JOIN_TOKEN], enum config_join_part part,
+                     struct str text)
 {
     switch (part) {
-    case CONFIG_JOIN_ENDPOINTS: return set_endpoints(join, text);
-    case CONFIG_JOIN_TOKEN: return set_token(token, text);
-    case CONFIG_JOIN_CA_HASH: return set_ca_hash(join, text);
-    case CONFIG_JOIN_ROLE: break;
+    case CONFIG_JOIN_ENDPOINTS:
+        return set_endpoints(join, text);
+    case CONFIG_JOIN_TOKEN:
+        return set_token(token, text);
+    case CONFIG_JOIN_CA_HASH:
+        return set_ca_hash(join, text);
+    case CONFIG_JOIN_ROLE:
+        break;
     }
-    join->role = str_is(text, "worker") ? JOIN_WORKER : str_is(text, "control-plane") ? JOIN_CONTROL_PLANE : JOIN_NONE;
+    join->role = str_is(text, "worker")          ? JOIN_WORKER
+                 : str_is(text, "control-plane") ? JOIN_CONTROL_PLANE
+                                                 : JOIN_NONE;
     return join->role != JOIN_NONE;
+}
+
+const char *config_take_join(struct config_value *v)
+{
+    static const char *const keys[] = {[CONFIG_JOIN_ENDPOINTS] = "endpoints",
+                                       [CONFIG_JOIN_TOKEN] = "token",
+                                       [CONFIG_JOIN_CA_HASH] = "ca_hash",
+                                       [CONFIG_JOIN_ROLE] = "role"};
+    struct config *c = v->config;
+    CLEANUP_BUF struct buf list;
+    buf_init(&list, CONFIG_FILE_MOST);
+    for (const struct json *e = json_first(json_get(v->json, "endpoints")); e; e = e->next)
+        buf_printf(&list, "%s%s", buf_len(&list) ? "," : "", json_cstr(e));
+    c->join.role = JOIN_WORKER;
+    for (enum config_join_part part = 0; part <= CONFIG_JOIN_ROLE; part++) {
+        const struct json *given = json_get(v->json, keys[part]);
+        struct str text = part == CONFIG_JOIN_ENDPOINTS ? buf_str(&list) : json_str(given);
+        if (!json_absent(given) &&
+            (list.failed || !config_join_set(&c->join, c->join_token, part, text)))
+            return config_blame(v, keys[part], config_join_expected(part));
+    }
+    return NULL;
 }

@@ -16,7 +16,7 @@ struct images;
 struct images_options {
     struct loop *loop;
     const char *dir;       /* DATA/images, absolute */
-    const char *registries; /* JSON as in struct role_start; copied */
+    const char *registries; /* those of keelson.yaml, as JSON; copied */
     const struct net_addr *resolvers;
     size_t resolver_count;
 };

@@ -79,7 +79,6 @@ struct init {
     struct loop *loop;
     struct role_start start;
     unsigned met; /* enum need */
-    unsigned fronts;
     int watchdog_fd, uevent_fd, button_fd;
     struct loop_fd uevents, button;
     struct loop_timer feed, address_wait, devices, config_again;
@@ -96,7 +95,7 @@ struct init {
 static void start_role(struct init *i, enum role_id role)
 {
     supervisor_start(&i->sup, role);
-    for (unsigned n = 1; role == ROLE_FRONT && n < i->fronts; n++)
+    for (unsigned n = 1; role == ROLE_FRONT && n < i->sup.start.fronts; n++)
         supervisor_start(&i->sup, role_front(n));
 }
 
@@ -318,20 +317,6 @@ static void state_mounted(void *ctx, int rc, const char *message, struct imsg_in
         step(i, (struct setup_step){.argv = {"grow", state_dir}, .fd = -1, .gives_way = true, .done = grown});
 }
 
-static void take_secrets(struct init *i, struct imsg_in *result)
-{
-    struct config_secrets secrets;
-    config_take_secrets(result, &secrets);
-    if (secrets.ca_fd >= 0)
-        supervisor_give_socket(&i->sup, ROLE_SOCKET_CA, secrets.ca_fd);
-    if (secrets.token_fd >= 0)
-        supervisor_give_socket(&i->sup, ROLE_SOCKET_TOKEN, secrets.token_fd);
-    if (secrets.passphrase_fd >= 0)
-        supervisor_give_socket(&i->sup, ROLE_SOCKET_PASSPHRASE, secrets.passphrase_fd);
-    if (secrets.datastore_fd >= 0)
-        supervisor_give_socket(&i->sup, ROLE_SOCKET_DATASTORE, secrets.datastore_fd);
-}
-
 static void bind_etcd(struct init *i, const struct net_addr *at)
 {
     struct err err = {0};
@@ -367,21 +352,11 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         console_error(&i->console, "");
     }
     if (result)
-        take_secrets(i, result);
+        supervisor_take_secrets(&i->sup, result);
     if (c.etcd_listen.family)
         bind_etcd(i, &c.etcd_listen);
-    str_copy(i->sup.start.node_name, START_NAME, str_of(c.name));
-    str_copy(i->sup.start.endpoint, START_ENDPOINT, str_of(c.endpoint));
-    str_copy(i->sup.start.registries, START_REGISTRIES, str_of(c.registries));
-    str_copy(i->sup.start.oidc, START_OIDC, str_of(c.oidc));
-    str_copy(i->sup.start.audit, START_AUDIT, str_of(c.audit));
     str_copy(i->restore_file, START_PATH, str_of(c.restore));
-    i->fronts = config_fronts(&c);
-    i->sup.start.store_quota_bytes = config_quota(&c);
-    i->sup.start.pod_processes = c.pod_processes;
-    i->sup.start.network = c.network;
-    i->sup.start.join = c.join;
-    config_virtual_endpoint(&i->sup.start);
+    config_apply(&c, &i->sup.start);
     if (c.join.role == JOIN_WORKER) {
         supervisor_limit(&i->sup, ROLE_ON_WORKER | ROLE_ON_APPLIANCE);
         i->sup.start.with_control = false;
@@ -389,7 +364,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         weigh_waiting(WAITING_WEIGHT, BOOT_API);
         weigh_waiting(WAITING_WEIGHT, BOOT_READY);
     }
-    early_host_name(c.name);
+    early_host_name(i->sup.start.node_name);
     console_changed(&i->console);
     meet(i, NEED_CONFIG);
     if (i->met & NEED_STATE)
@@ -687,7 +662,6 @@ static void set_start(struct role_start *s)
 {
     *s = (struct role_start){
         .node_name = "keelson",
-        .registries = "[]",
         .listen = {.family = 4, .port = 6443},
         .peers = {.family = 4, .port = 2380},
         .api = {.family = 4, .ip = {127, 0, 0, 1}, .port = 6443},

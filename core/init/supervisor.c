@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "config/config.h"
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/spawn.h"
@@ -394,8 +395,18 @@ void supervisor_stop(struct supervisor *s)
 
 void supervisor_give_socket(struct supervisor *s, enum role_socket which, int fd)
 {
-    ASSERT(s->sockets[which] < 0);
+    ASSERT(which < ROLE_SOCKET__COUNT && fd >= 0);
+    if (s->sockets[which] >= 0)
+        close(s->sockets[which]);
     s->sockets[which] = fd;
+}
+
+void supervisor_take_secrets(struct supervisor *s, struct imsg_in *result)
+{
+    struct imsg_cursor at = {0};
+    enum role_socket which;
+    for (int fd; (fd = config_take_secret(result, &at, &which)) >= 0;)
+        supervisor_give_socket(s, which, fd);
 }
 
 void supervisor_limit(struct supervisor *s, unsigned on)

@@ -98,7 +98,9 @@ void supervisor_done(struct supervisor *s);
 
 /* The data directory is there: makes the directories of the roles that are present. */
 int supervisor_make_dirs(struct supervisor *s, int data_fd, struct err *err) MUST_CHECK;
-/* A bound socket for the roles that want it; taken over. */
+/* The secrets of keelson.yaml, out of the result of the step that read it. */
+void supervisor_take_secrets(struct supervisor *s, struct imsg_in *result);
+/* A bound socket for the roles that want it; taken over, in the place of an earlier one. */
 void supervisor_give_socket(struct supervisor *s, enum role_socket which, int fd);
 /* Only now is it known what this machine is: roles that are held and not of it become absent; sockets
  * that nobody present wants are closed. */

@@ -6,22 +6,9 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum { VERSION = 1, HEADER = 8, FIELD = 5 };
+#include "base/field.h"
 
-static void put_le(unsigned char *p, uint64_t v, int bytes)
-{
-    for (int i = 0; i < bytes; i++)
-        p[i] = (unsigned char)(v >> (8 * i));
-}
-
-static uint64_t get_le(const void *at, int bytes)
-{
-    const unsigned char *p = at;
-    uint64_t v = 0;
-    for (int i = 0; i < bytes; i++)
-        v |= (uint64_t)p[i] << (8 * i);
-    return v;
-}
+enum { VERSION = 1, HEADER = 8 };
 
 void imsg_begin(struct imsg_out *m, void *buffer, size_t size, uint16_t type, uint32_t id)
 {
@@ -40,15 +27,15 @@ void imsg_begin(struct imsg_out *m, void *buffer, size_t size, uint16_t type, ui
 
 void imsg_put(struct imsg_out *m, uint8_t tag, struct str bytes)
 {
-    if (m->failed || bytes.n > m->size || m->size - m->n < FIELD + bytes.n) {
+    if (m->failed || bytes.n > m->size || m->size - m->n < FIELD_HEAD + bytes.n) {
         m->failed = true;
         return;
     }
     m->p[m->n] = tag;
     put_le(m->p + m->n + 1, bytes.n, 4);
     if (bytes.n)
-        memcpy(m->p + m->n + FIELD, bytes.p, bytes.n);
-    m->n += FIELD + bytes.n;
+        memcpy(m->p + m->n + FIELD_HEAD, bytes.p, bytes.n);
+    m->n += FIELD_HEAD + bytes.n;
 }
 
 void imsg_put_cstr(struct imsg_out *m, uint8_t tag, const char *s)
@@ -77,14 +64,8 @@ int imsg_parse(struct imsg_in *m, const void *p, size_t n)
     const unsigned char *b = p;
     if (n < HEADER || n > LIMIT_IMSG_BYTES || b[0] != VERSION || b[1] != 0)
         return -E_SYNTAX;
-    for (size_t at = HEADER; at < n;) {
-        if (n - at < FIELD)
-            return -E_SYNTAX;
-        uint64_t size = get_le(b + at + 1, 4);
-        if (size > n - at - FIELD)
-            return -E_SYNTAX;
-        at += FIELD + size;
-    }
+    if (!field_all_whole(str_make(b + HEADER, n - HEADER)))
+        return -E_SYNTAX;
     m->type = (uint16_t)get_le(b + 2, 2);
     m->id = (uint32_t)get_le(b + 4, 4);
     m->fields = str_make(b + HEADER, n - HEADER);
@@ -94,27 +75,12 @@ int imsg_parse(struct imsg_in *m, const void *p, size_t n)
 bool imsg_next(const struct imsg_in *m, struct imsg_cursor *at, uint8_t *ret_tag,
                struct str *ret_bytes)
 {
-    if (at->at >= m->fields.n)
-        return false;
-    const char *p = m->fields.p + at->at;
-    size_t size = get_le(p + 1, 4);
-    *ret_tag = (uint8_t)*p;
-    *ret_bytes = str_make(p + FIELD, size);
-    at->at += FIELD + size;
-    return true;
+    return field_next(m->fields, &at->at, ret_tag, ret_bytes) > 0;
 }
 
 bool imsg_get(const struct imsg_in *m, uint8_t tag, struct str *ret_bytes)
 {
-    struct imsg_cursor at = {0};
-    uint8_t have;
-    struct str bytes;
-    while (imsg_next(m, &at, &have, &bytes))
-        if (have == tag) {
-            *ret_bytes = bytes;
-            return true;
-        }
-    return false;
+    return field_get(m->fields, tag, ret_bytes);
 }
 
 bool imsg_get_u64(const struct imsg_in *m, uint8_t tag, uint64_t *ret_value)

@@ -61,6 +61,7 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_TOKEN, /* no socket: a file in memory, the bootstrap token of keelson.yaml or a flag */
     ROLE_SOCKET_TPM, /* the machine's TPM, opened anew for each start of the role */
     ROLE_SOCKET_DIR, /* no socket: the role's own directory below the data directory */
+    ROLE_SOCKET_REGISTRIES, /* no socket: a file in memory, registries of keelson.yaml as JSON, with passwords */
     ROLE_SOCKET__COUNT
 };
 

@@ -12,6 +12,7 @@
 #ifndef LINK_ROLE_ENV_H
 #define LINK_ROLE_ENV_H
 
+#include "codec/json.h"
 #include "link/role.h"
 #include "link/start_msg.h"
 #include "loop/loop.h"
@@ -22,8 +23,10 @@ struct role_env {
     struct loop *loop;
     struct net net; /* the kernel's sockets */
     struct role_start start; /* as told at the start; start.net is kept up to date */
+    const struct json *settings; /* keelson.yaml, checked, with presets and without secrets (config/config_keys.h) */
 
     /* the rest is role_env.c's */
+    struct arena arena;
     struct loop_fd control;
     int control_fd;
     int sockets[ROLE_SOCKET__COUNT];

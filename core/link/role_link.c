@@ -7,11 +7,11 @@
 
 #include <unistd.h>
 
-#include "base/buf.h"
+#include "base/field.h"
 
 enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64 };
 /* From SEND_NOW queued bytes on nothing waits for the end of the turn. */
-enum { BATCH = 0xffff, BATCH_TAG = 1, BATCH_HEADER = 8, FIELD = 5, SEND_NOW = LIMIT_IMSG_BYTES / 2 };
+enum { BATCH = 0xffff, BATCH_TAG = 1, BATCH_HEADER = 8, SEND_NOW = LIMIT_IMSG_BYTES / 2 };
 
 struct role_link {
     struct loop *loop;
@@ -78,16 +78,15 @@ static struct imsg_out gather(struct role_link *k, size_t *ret_taken)
     struct imsg_out m;
     size_t taken = 0, count = 0;
     for (; taken < all.n; count++) {
-        const unsigned char *p = (const unsigned char *)all.p + taken;
-        size_t size = p[1] | (size_t)p[2] << 8 | (size_t)p[3] << 16 | (size_t)p[4] << 24;
-        if (count && BATCH_HEADER + taken + FIELD + size > LIMIT_IMSG_BYTES)
+        size_t size = get_le(all.p + taken + 1, 4);
+        if (count && BATCH_HEADER + taken + FIELD_HEAD + size > LIMIT_IMSG_BYTES)
             break;
-        taken += FIELD + size;
+        taken += FIELD_HEAD + size;
     }
     *ret_taken = taken;
     imsg_begin(&m, k->batch, LIMIT_IMSG_BYTES, BATCH, 0);
     if (count == 1)
-        return (struct imsg_out){.p = (unsigned char *)all.p + FIELD, .n = taken - FIELD, .size = taken - FIELD};
+        return (struct imsg_out){.p = (unsigned char *)all.p + FIELD_HEAD, .n = taken - FIELD_HEAD, .size = taken - FIELD_HEAD};
     memcpy(m.p + m.n, all.p, taken);
     m.n += taken;
     return m;
@@ -208,13 +207,6 @@ int role_link_new(struct loop *l, int fd, const struct role_link_handlers *handl
     return 0;
 }
 
-static void put_field(struct buf *b, struct str bytes)
-{
-    char head[FIELD] = {BATCH_TAG, (char)bytes.n, (char)(bytes.n >> 8), (char)(bytes.n >> 16), (char)(bytes.n >> 24)};
-    buf_append(b, head, sizeof head);
-    buf_append_str(b, bytes);
-}
-
 int role_link_send(struct role_link *k, const struct imsg_out *m)
 {
     if (k->dead || k->freed)
@@ -233,7 +225,7 @@ int role_link_send(struct role_link *k, const struct imsg_out *m)
     }
     if (m->fd_count)
         return -E_AGAIN;
-    put_field(&k->queue, str_make(m->p, m->n));
+    field_put(&k->queue, BATCH_TAG, str_make(m->p, m->n));
     if (k->queue.failed)
         return fail(k, -E_TOO_LARGE);
     k->queued = true;

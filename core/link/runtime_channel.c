@@ -5,6 +5,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/field.h"
 #include "link/runtime_msg.h"
 
 enum { INLINE_MAX = LIMIT_IMSG_BYTES - 64, HEADER = 8 };
@@ -52,21 +53,6 @@ static int load_bulk(struct runtime_channel *c, struct imsg_in *m, uint64_t size
     return rc;
 }
 
-/* That the fields of a bulk body tile it exactly, as imsg_parse does for a message. */
-static int check_tiles(struct str s)
-{
-    while (s.n) {
-        if (s.n < 5)
-            return -E_SYNTAX;
-        const unsigned char *p = (const unsigned char *)s.p;
-        size_t n = (size_t)p[1] | (size_t)p[2] << 8 | (size_t)p[3] << 16 | (size_t)p[4] << 24;
-        if (n > s.n - 5)
-            return -E_SYNTAX;
-        s = str_make(s.p + 5 + n, s.n - 5 - n);
-    }
-    return 0;
-}
-
 static void on_message(void *ctx, struct imsg_in *m)
 {
     struct runtime_channel *c = ctx;
@@ -75,7 +61,7 @@ static void on_message(void *ctx, struct imsg_in *m)
         c->message(c->ctx, m);
         return;
     }
-    if (load_bulk(c, m, size) == 0 && check_tiles(m->fields) == 0)
+    if (load_bulk(c, m, size) == 0 && field_all_whole(m->fields))
         c->message(c->ctx, m);
     buf_done(&c->bulk); /* large ones are rare: do not keep the memory */
 }

@@ -1,26 +1,14 @@
 /* See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
-enum { ADDR_BYTES = 24, FIELD_HEAD = 5 };
+#include "base/field.h"
+
+enum { ADDR_BYTES = 24 };
 enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4 };
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
 enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8 };
 enum { VOLUME_MAKE = 1, VOLUME_GROUP_ONCE = 2 };
 enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4 };
-
-static void put_le(unsigned char *p, uint64_t v, int bytes)
-{
-    for (int i = 0; i < bytes; i++)
-        p[i] = (unsigned char)(v >> (8 * i));
-}
-
-static uint64_t get_le(const char *at, int bytes)
-{
-    uint64_t v = 0;
-    for (int i = 0; i < bytes; i++)
-        v |= (uint64_t)(unsigned char)at[i] << (8 * i);
-    return v;
-}
 
 /* ---- fields ---- */
 

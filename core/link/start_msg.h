@@ -42,9 +42,8 @@ struct machine_net {
     char search[MACHINE_SEARCH]; /* domains, space-separated */
 };
 
-enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768 }; /* what the files of those sockets hold at most */
-enum { START_NAME = 64, START_PATH = 256, START_ENDPOINT = 280, START_REGISTRIES = 8192, START_OIDC = 8192, START_AUDIT = 8192 };
-enum { START_POD_PROCESSES = 4096 }; /* unless keelson.yaml says otherwise: a fork bomb must not take the node */
+enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768, CONFIG_REGISTRIES = 8192 }; /* of those sockets' files */
+enum { START_NAME = 64, START_PATH = 256, START_ENDPOINT = 280, START_SETTINGS = 32768 };
 
 /* Addresses with all that belongs to them: as configured, and as leased. */
 enum { CONFIG_ROUTES = 8, CONFIG_ADDRS = 4, CONFIG_SERVERS = 4, CONFIG_INTERFACE = 16 };
@@ -95,17 +94,15 @@ struct role_start {
     struct machine_net net;
     struct config_network network; /* as keelson.yaml says; for lease */
     struct start_join join;
-    /* registries of keelson.yaml as compact JSON, "[]" when none: [{"host","mirrors":[],
-     * "plain_http":bool,"skip_verify":bool,"ca":PEM}] */
-    char registries[START_REGISTRIES];
+    uint64_t fronts;            /* how many of them run */
     uint64_t store_quota_bytes; /* store_options.quota_bytes */
-    uint64_t pod_processes;     /* node_options.pod_processes */
-    char audit[START_AUDIT]; /* api.audit of keelson.yaml as compact JSON, "" when none */
-    char oidc[START_OIDC]; /* api.oidc of keelson.yaml as compact JSON, "" when none */
+    char settings[START_SETTINGS]; /* keelson.yaml without its secrets, as JSON; see role_env.settings */
 };
 
 void start_msg_put(struct imsg_out *m, const struct role_start *s);
 int start_msg_get(const struct imsg_in *m, struct role_start *ret_start) MUST_CHECK;
+void start_join_put(struct imsg_out *m, const struct start_join *j);
+bool start_join_get(const struct imsg_in *m, struct start_join *j);
 void config_network_put(struct imsg_out *m, const struct config_network *n);
 int config_network_get(const struct imsg_in *m, struct config_network *ret_network) MUST_CHECK;
 void machine_net_put(struct imsg_out *m, const struct machine_net *n);
@@ -124,9 +121,7 @@ enum { /* field tags */
     TAG_API,
     TAG_FLAGS,
     TAG_RESTARTS,
-    TAG_REGISTRIES,
-    TAG_OIDC,
-    TAG_AUDIT,
+    TAG_SETTINGS,
     TAG_ADDR,
     TAG_RESOLVER,
     TAG_SEARCH,
@@ -134,7 +129,18 @@ enum { /* field tags */
     TAG_JOIN_ENDPOINTS,
     TAG_JOIN_CA_HASH,
     TAG_QUOTA,
-    TAG_PROCESSES,
+    TAG_FRONTS,
+    TAG_INTERFACE,
+    TAG_ADDRESS, /* the prefix length in place of the port */
+    TAG_GATEWAY,
+    TAG_DNS,
+    TAG_NTP,
+    TAG_DOMAINS,
+    TAG_MDNS_OFF,
+    TAG_VIRTUAL,
+    TAG_MTU,
+    TAG_ROUTE, /* in the form of TAG_ADDRESS; its TAG_VIA follows */
+    TAG_VIA,
     TAG_STEP_FIRST = 64, /* and above: each setup step's own */
 };
 

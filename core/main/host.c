@@ -19,7 +19,6 @@
 enum { API_PORT = 6443, KUBELET_PORT = 10250, SETUP_LIMIT_MS = 30000, LOOK_MS = 3000 };
 
 struct host {
-    unsigned fronts;
     struct supervisor sup;
     struct loop *loop;
     struct role_start start;
@@ -161,7 +160,7 @@ static void start_roles(struct host *h)
                                          ROLE_MDNS, ROLE_VIP};
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
         supervisor_start(&h->sup, order[i]);
-    for (unsigned n = 1; n < h->fronts; n++)
+    for (unsigned n = 1; n < h->start.fronts; n++)
         supervisor_start(&h->sup, role_front(n));
     want_address(h);
 }
@@ -194,7 +193,6 @@ static void go(struct host *h)
 {
     struct err err = {0};
     machine_net_of_host(&h->start.network.virtual_addr, &h->start.net);
-    config_virtual_endpoint(&h->start);
     set_api(&h->start);
     h->sup.start = h->start;
     if (supervisor_make_dirs(&h->sup, h->data_fd, &err) < 0 || bind_all(h, &err) < 0) {
@@ -273,38 +271,16 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
 {
     struct host *h = ctx;
     struct config c;
-    config_default(&c);
     if (rc < 0 || !result || config_get(result, &c) < 0) {
         fail(h, rc < 0 ? message : "keelson.yaml: malformed result");
         h->status = 2;
         return;
     }
-    if (c.named)
-        snprintf(h->start.node_name, sizeof h->start.node_name, "%s", c.name);
-    snprintf(h->start.endpoint, sizeof h->start.endpoint, "%s", c.endpoint);
-    snprintf(h->start.registries, sizeof h->start.registries, "%s", c.registries);
-    snprintf(h->start.oidc, sizeof h->start.oidc, "%s", c.oidc);
-    h->fronts = config_fronts(&c);
-    h->start.store_quota_bytes = config_quota(&c);
-    h->start.pod_processes = c.pod_processes;
+    config_apply(&c, &h->start);
     if (!h->etcd.family)
         h->etcd = c.etcd_listen;
-    snprintf(h->start.audit, sizeof h->start.audit, "%s", c.audit);
-    h->start.join = c.join;
-    h->start.network = c.network;
     snprintf(h->config_restore, sizeof h->config_restore, "%s", c.restore);
-    struct config_secrets secrets;
-    config_take_secrets(result, &secrets);
-    if (secrets.ca_fd >= 0)
-        supervisor_give_socket(&h->sup, ROLE_SOCKET_CA, secrets.ca_fd);
-    if (secrets.token_fd >= 0 && h->token)
-        close(secrets.token_fd);
-    else if (secrets.token_fd >= 0)
-        supervisor_give_socket(&h->sup, ROLE_SOCKET_TOKEN, secrets.token_fd);
-    if (secrets.passphrase_fd >= 0)
-        supervisor_give_socket(&h->sup, ROLE_SOCKET_PASSPHRASE, secrets.passphrase_fd);
-    if (secrets.datastore_fd >= 0)
-        supervisor_give_socket(&h->sup, ROLE_SOCKET_DATASTORE, secrets.datastore_fd);
+    supervisor_take_secrets(&h->sup, result);
     configured_all(h);
 }
 
@@ -316,9 +292,7 @@ static void begin(struct host *h)
     if (!h->config) {
         struct config c;
         config_default(&c);
-        h->fronts = config_fronts(&c);
-        h->start.store_quota_bytes = config_quota(&c);
-        h->start.pod_processes = c.pod_processes;
+        config_apply(&c, &h->start);
         configured_all(h);
         return;
     }
@@ -399,7 +373,6 @@ int host_main(int argc, char **argv)
     struct err err = {0};
     struct net_addr loopback = {.family = 4, .ip = {127, 0, 0, 1}, .port = API_PORT};
     h->start.listen = loopback;
-    snprintf(h->start.registries, sizeof h->start.registries, "[]");
     int status = parse(h, argc, argv, &data);
     if (status)
         return status;

@@ -29,6 +29,14 @@ static int version_main(int argc, char **argv)
     return 0;
 }
 
+static int keys_main(int argc, char **argv)
+{
+    if (argc > 0)
+        return args_error("unexpected word '%s'", argv[0]);
+    config_print_keys(stdout);
+    return 0;
+}
+
 static int help_main(int argc, char **argv);
 
 /* The manual's docs/configuration.md and docs/keelson.1 name the same flags; a test compares them. */
@@ -63,6 +71,7 @@ static const struct command {
     {"config", "put", config_put_main, "--image IMAGE FILE",
      "Puts a keelson.yaml that you wrote into a disk image, when a machine would take it.\n"
      "  --image IMAGE             the image, as keelson.img; its former keelson.yaml is replaced"},
+    {"config", "keys", keys_main, "", "Prints every key of keelson.yaml with its meaning and default."},
     {"image", "load", image_cli_main, "--kubeconfig FILE [--node NAME] ARCHIVE",
      "An OCI or docker archive into the nodes' image stores, under the name it carries.\n"
      "  --kubeconfig FILE         of the cluster\n"

@@ -45,7 +45,7 @@ static int make_trust(struct str pem, bool verify, struct tls_context **ret_tls,
     return tls_context_new(&c, ret_tls, err);
 }
 
-/* One entry of keelson.yaml's registries, as struct role_start describes them. */
+/* One entry of keelson.yaml's registries. */
 static int take_registry(struct pull_role *r, const struct json *o, struct err *err)
 {
     struct pull_registry *g = &r->registries[r->registry_count];
@@ -62,7 +62,7 @@ static int take_registry(struct pull_role *r, const struct json *o, struct err *
     if (verify && !authorities.n)
         return 0;
     struct buf all CLEANUP_BUF;
-    buf_init(&all, AUTHORITIES_BYTES + START_REGISTRIES);
+    buf_init(&all, AUTHORITIES_BYTES + CONFIG_REGISTRIES);
     buf_append_str(&all, buf_str(&r->authorities));
     buf_printf(&all, "\n" STR_FMT, STR_ARG(authorities));
     int rc = all.failed ? err_set(err, E_NOMEM, "out of memory") : make_trust(buf_str(&all), verify, &g->tls, err);

@@ -49,7 +49,7 @@ static const struct role roles[ROLE__COUNT] = {
     [ROLE_FRONT3] = FRONT("front3", 9),
     [ROLE_FRONT4] = FRONT("front4", 10),
     [ROLE_RUNTIME] = {.name = "runtime", .on = ROLE_ON_NODE | ROLE_ON_WORKER, .links = LINK(NODE), .oom_score_adj = -999,
-                      .run = runtime_role_run},
+                      .sockets = SOCKET(REGISTRIES), .run = runtime_role_run},
     [ROLE_NODE] = {.name = "node", .uid = UID_FIRST + 4, .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                    .links = LINK(KEYS) | LINK(RUNTIME) | LINK(DNS),
                    .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR), .dir = "node", .oom_score_adj = -999, .syscall_filter = true, .run = node_role_run},

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "config/config.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "kernel-glue/boot/spawn.h"
@@ -137,7 +138,9 @@ int role_env_open(struct role_env *env, enum role_id role, struct err *err)
         return err_set(err, E_NOMEM, "out of memory");
     if ((rc = poll_epoll_open(&poll)) < 0 || (rc = loop_new(poll, &env->loop)) < 0)
         return err_set(err, -rc, "event loop: %s", err_text(rc));
-    if ((rc = wait_for_start(env, err)) < 0)
+    arena_init(&env->arena, 64 * START_SETTINGS);
+    if ((rc = wait_for_start(env, err)) < 0 ||
+        (rc = config_settings(&env->arena, env->start.settings, &env->settings, err)) < 0)
         return rc;
     if ((rc = loop_fd_add(env->loop, &env->control, env->control_fd, POLL_IN)) < 0)
         return err_set(err, -rc, "control socket: %s", err_text(rc));
@@ -157,6 +160,7 @@ void role_env_close(struct role_env *env)
         loop_task_cancel(&env->deliver);
         loop_free(env->loop);
     }
+    arena_done(&env->arena);
     mem_free(env->buffer);
 }
 

@@ -10,6 +10,7 @@
 #include "image/images.h"
 #include "link/runtime_serve.h"
 #include "oci/spec.h"
+#include "port/file.h"
 
 struct runtime_role {
     struct role_env *env;
@@ -79,11 +80,16 @@ static int start(struct runtime_role *r, struct err *err)
         snprintf(run_dir, sizeof run_dir, "/run/keelson");
     else /* several may run on one host */
         snprintf(run_dir, sizeof run_dir, "%s/run", env->start.data_dir);
-    struct images_options images = {.loop = env->loop, .dir = images_dir, .registries = env->start.registries,
+    char registries[CONFIG_REGISTRIES + 1] = "[]";
+    size_t n;
+    int fd = role_env_socket(env, ROLE_SOCKET_REGISTRIES);
+    int rc = fd < 0 ? 0 : file_read_fd(fd, registries, sizeof registries, &n, err);
+    if (fd >= 0)
+        close(fd);
+    struct images_options images = {.loop = env->loop, .dir = images_dir, .registries = registries,
                                     .resolvers = env->start.net.resolvers,
                                     .resolver_count = env->start.net.resolver_count};
-    int rc = images_new(&images, &r->images, err);
-    if (rc < 0)
+    if (rc < 0 || (rc = images_new(&images, &r->images, err)) < 0)
         return rc;
     struct engine_options engine = {.loop = env->loop, .data_dir = env->start.data_dir, .run_dir = run_dir,
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,

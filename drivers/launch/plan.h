@@ -10,19 +10,8 @@
 #define DRIVERS_LAUNCH_PLAN_H
 
 #include "base/arena.h"
-#include "base/buf.h"
+#include "base/field.h"
 
-/* ---- fields ---- */
-void field_put(struct buf *out, uint8_t tag, struct str bytes);
-void field_put_cstr(struct buf *out, uint8_t tag, const char *s);
-void field_put_u64(struct buf *out, uint8_t tag, uint64_t v);
-/* Walks; *at starts at 0. 1: a field, 0: the end, -E_SYNTAX. */
-int field_next(struct str fields, size_t *at, uint8_t *ret_tag, struct str *ret_bytes);
-bool field_get(struct str fields, uint8_t tag, struct str *ret_bytes);
-uint64_t field_get_u64(struct str fields, uint8_t tag, uint64_t otherwise);
-uint64_t field_u64(struct str bytes); /* 0 when it is not 8 bytes */
-
-/* ---- the plan ---- */
 enum plan_flag {
     PLAN_EXEC = 1,           /* joins a running container: no mounts, no root of its own */
     PLAN_TERMINAL = 2,

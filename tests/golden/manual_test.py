@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The manual against the program. docs/configuration.md names every key that keelson.yaml may have and every flag, and no
-other, and what it shows as an example is taken. The keys are asked of the program: who writes an unknown one is told
-which there are."""
+other, and what it shows as an example is taken. Its tables of keys are made of `keelson config keys`: --write renews
+them. A key stands in the first section whose example has its first word."""
 
 import os
 import re
@@ -38,16 +38,6 @@ class World:
         p = subprocess.run([KEELSON, "config", "put", "--image", self.image, self.file], capture_output=True, text=True)
         return p.stderr if p.returncode else ""
 
-    def keys(self, before="", behind="", path=""):
-        """The paths of all keys, a list's marked by [], as the program knows them."""
-        found = set()
-        told = re.search(r"'unknown': expected one of (.*)", self.complaint(before + "{unknown: 1}" + behind))
-        for key in told.group(1).split(", ") if told else []:
-            below = self.keys(before + "{" + key + ": ", "}" + behind, f"{path}{key}.") or \
-                self.keys(before + "{" + key + ": [", "]}" + behind, f"{path}{key}[].")
-            found |= below or {path + key}
-        return found
-
     def examples(self):
         """With a real certificate or key where the page shows only its first and last line."""
         blocks = re.findall(r"^```yaml\n(.*?)^```", self.page, re.M | re.S)
@@ -65,13 +55,33 @@ def paths(value, path=""):
     return {path}
 
 
+def keys():
+    """Path, meaning and default of each."""
+    text = subprocess.run([KEELSON, "config", "keys"], capture_output=True, text=True, check=True).stdout
+    return re.findall(r"^(\S+)\n    (.*)\n(?:    default: (.*)\n)?", text, re.M)
+
+
+def with_tables(page):
+    left, sections = keys(), re.split(r"^(?=## )", page, flags=re.M)
+    head = "| key | default | meaning |\n| --- | --- | --- |\n"
+    for i, section in enumerate(sections):
+        words = re.findall(r"^(\w+):", "".join(re.findall(r"^```yaml\n(.*?)^```", section, re.M | re.S)), re.M)
+        here = [k for k in left if re.match(r"\w+", k[0])[0] in words]
+        left = [k for k in left if k not in here]
+        rows = "".join(f"| `{path}` | {default} | {meaning} |\n".replace("|  |", "| |") for path, meaning, default in here)
+        if here and head not in section:
+            section += head + "\n"
+        sections[i] = re.sub(re.escape(head) + r"(\|.*\n)*", lambda _: head + rows, section)
+    return "".join(sections)
+
+
 def every_key_is_described(w):
-    known = w.keys()
+    known = [k[0] for k in keys()]
     expect(len(known) > 30, f"the program names only {known}")
-    described = set(re.findall(r"^\| `([a-z_.\[\]]+)` \|", w.page, re.M))
-    expect(described == known, f"not in the page: {sorted(known - described)}; not in the program: {sorted(described - known)}")
     shown = set().union(*(paths(yaml.safe_load(e)) for e in w.examples()))
-    expect(known <= shown, f"without an example: {sorted(known - shown)}")
+    missing = [k for k in known if not any(re.fullmatch(re.escape(k).replace(r"\*", ".+"), s) for s in shown)]
+    expect(not missing, f"without an example in docs/configuration.md: {missing}")
+    expect(w.page == with_tables(w.page), "the tables are not the program's: run tests/golden/manual_test.py --write")
 
 
 def every_example_is_taken(w):
@@ -98,6 +108,10 @@ def every_role_is_described(w):
 if __name__ == "__main__":
     world = World()
     try:
+        if sys.argv[1:] == ["--write"]:
+            world.page = with_tables(world.page)
+            with open(os.path.join(TOP, "docs", "configuration.md"), "w", encoding="utf-8") as out:
+                out.write(world.page)
         sys.exit(steps.run([every_key_is_described, every_example_is_taken, every_flag_is_described, every_role_is_described], world))
     finally:
         shutil.rmtree(world.dir)

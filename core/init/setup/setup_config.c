@@ -15,7 +15,6 @@ int setup_parse_config(struct setup *s, int fd, const char *file, struct err *er
     CLEANUP_FREE char *text = mem_alloc(CONFIG_FILE_MOST);
     CLEANUP_FREE struct config *c = mem_alloc(sizeof *c);
     size_t n;
-    struct config_secrets secrets = {-1, -1, -1, -1};
     if (!text || !c)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = confine_apply(&nobody, err);
@@ -25,16 +24,8 @@ int setup_parse_config(struct setup *s, int fd, const char *file, struct err *er
         return err_wrap(err, rc, "%s", file);
     if ((rc = config_parse(file, str_make(text, n), c, err)) < 0)
         return rc;
-    if (c->ca_pem[0])
-        rc = file_memory("ca", str_of(c->ca_pem), &secrets.ca_fd, err);
-    if (rc == 0 && c->join_token[0])
-        rc = file_memory("token", str_of(c->join_token), &secrets.token_fd, err);
-    if (rc == 0 && c->passphrase[0])
-        rc = file_memory("passphrase", str_of(c->passphrase), &secrets.passphrase_fd, err);
-    if (rc == 0 && c->datastore[0])
-        rc = file_memory("datastore", str_of(c->datastore), &secrets.datastore_fd, err);
-    if (rc == 0)
-        config_put(s->result, c, &secrets); /* descriptors live until this process ends */
+    config_put(s->result, c);
+    rc = config_put_secrets(s->result, c, err);
     mem_wipe(c, sizeof *c);
     mem_wipe(text, CONFIG_FILE_MOST);
     return rc;

@@ -207,7 +207,7 @@ static int open_directory(struct control *c, struct err *err)
     c->dir_fd = role_env_socket(c->env, ROLE_SOCKET_DIR);
     int etcd = role_env_socket(c->env, ROLE_SOCKET_DATASTORE);
     int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "directory of the store: %s", err_text(E_NOT_FOUND)) : 0;
-    if (rc == 0 && c->env->start.audit[0])
+    if (rc == 0 && json_path(c->env->settings, "api.audit"))
         rc = open_audit(c, c->dir_fd, err);
     if (rc == 0)
         rc = backups_open(c->env->loop, c->dir_fd, &c->backups, err);
@@ -341,17 +341,18 @@ static void start_api(struct control *c)
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,
     };
-    struct arena a CLEANUP_ARENA;
+    CLEANUP_BUF struct buf policy;
     struct api_oidc oidc;
     struct str oidc_ca;
-    arena_init(&a, 16 * START_OIDC);
-    if (oidc_settings(&a, c->env->start.oidc, &oidc, &oidc_ca))
+    buf_init(&policy, START_SETTINGS);
+    if (oidc_settings(json_path(c->env->settings, "api.oidc"), &oidc, &oidc_ca))
         o.oidc = &oidc;
     if (c->audit) {
-        o.audit_policy = c->env->start.audit;
+        json_write(&policy, json_path(c->env->settings, "api.audit"));
+        o.audit_policy = buf_cstr(&policy);
         o.audit_sink = audit_log_sink(c->audit);
     }
-    int rc = api_new(&o, &c->api, &err);
+    int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : api_new(&o, &c->api, &err);
     if (rc == 0 && (rc = account_share_new(c->env->loop, c->store, accounts_changed, c, &c->accounts)) < 0)
         err_set(&err, -rc, "keys of service accounts: %s", err_text(rc));
     if (rc == 0)

@@ -10,13 +10,13 @@ static void check(const struct config *c)
     static struct config again; /* both too large for the stack */
     struct imsg_out out;
     struct imsg_in in = {0};
-    ASSERT(config_name_ok(str_of(c->name)));
+    ASSERT(!c->name[0] || config_name_ok(str_of(c->name)));
     imsg_begin(&out, buffer, sizeof buffer, 1, 0);
-    config_put(&out, c, &(struct config_secrets){-1, -1, -1, -1});
+    config_put(&out, c);
     ASSERT(!out.failed && imsg_parse(&in, out.p, out.n) == 0);
     ASSERT(config_get(&in, &again) == 0);
-    ASSERT(strcmp(c->name, again.name) == 0 && c->named == again.named);
-    ASSERT(strcmp(c->endpoint, again.endpoint) == 0 && strcmp(c->registries, again.registries) == 0);
+    ASSERT(strcmp(c->name, again.name) == 0);
+    ASSERT(strcmp(c->endpoint, again.endpoint) == 0 && strcmp(c->settings, again.settings) == 0);
     ASSERT(c->join.role == again.join.role && strcmp(c->join.endpoints, again.join.endpoints) == 0);
     ASSERT(c->network.addr_count == again.network.addr_count);
     ASSERT(memcmp(c->network.prefix_lens, again.network.prefix_lens, sizeof again.network.prefix_lens) == 0);

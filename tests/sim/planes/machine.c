@@ -329,9 +329,9 @@ void backups_free(struct backups *b)
 
 /* ---- issuers of ID tokens (api/auth/oidc/oidc_keys.h): none is configured ---- */
 
-bool oidc_settings(struct arena *a, const char *settings, struct api_oidc *ret, struct str *ret_ca)
+bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_ca)
 {
-    (void)a, (void)settings, (void)ret, (void)ret_ca;
+    (void)j, (void)ret, (void)ret_ca;
     return false;
 }
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "config/config.h"
+#include "config/config_keys.h"
 #include "port/crypto.h"
 
 /* PEM text as a block of YAML, below a key that is indented by two. */
@@ -39,6 +39,59 @@ static void put_ca(struct buf *out, bool is_ca, const struct crypto_key *other)
     crypto_key_free(own);
 }
 
+/* As a role sees it. */
+static int64_t processes(const struct config *c)
+{
+    const struct json *settings;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, 1 << 20);
+    assert_int_equal(config_settings(&a, c->settings, &settings, NULL), 0);
+    return json_path_i64(settings, "pods.processes", -1);
+}
+
+static const struct config_key *row(const char *path, size_t n, const char *more)
+{
+    const struct config_key *k = config_keys;
+    while (k->path && (strncmp(k->path, path, n) != 0 || strcmp(k->path + n, more) != 0))
+        k++;
+    if (!k->path)
+        fail_msg("%s needs a row %.*s%s", path, (int)n, path, more);
+    return k;
+}
+
+static void the_table_is_a_tree_and_each_leaf_is_described(void **state)
+{
+    (void)state;
+    for (const struct config_key *k = config_keys + 1; k->path; k++) {
+        size_t n = strlen(k->path);
+        bool described = k->meaning || k->type <= CONFIG_MAP;
+        assert_ptr_equal(row(k->path, n, ""), k);
+        if (k->type == CONFIG_LIST || k->type == CONFIG_MAP)
+            row(k->path, n, k->type == CONFIG_LIST ? "[]" : ".*");
+        for (size_t i = 0; i < n; i++)
+            if (strchr(".[", k->path[i]))
+                described |= row(k->path, i, "")->meaning != NULL;
+        if (!described)
+            fail_msg("%s needs a meaning", k->path);
+        assert_false((k->preset || k->size) && strpbrk(k->path, "[*"));
+        assert_false(k->secret && !k->size);
+        if (k->size && (k->type == CONFIG_INTEGER || k->type == CONFIG_BYTES))
+            assert_int_equal(k->size, sizeof(uint64_t));
+    }
+}
+
+static void roles_see_no_secret(void **state)
+{
+    static const char text[] = "join: {token: abcdef.0123456789abcdef}\nbackup: {passphrase: twelve bytes and more}\n"
+                               "registries: [{host: a, password: b}]\npods:\n"
+                               "store: {quota: 8Mi, etcd: {endpoints: ['http://a:1']}}\n";
+    struct config c;
+    struct err err = {0};
+    (void)state;
+    assert_int_equal(config_parse("f", str_of(text), &c, &err), 0);
+    assert_string_equal(c.settings, "{\"join\":{},\"backup\":{},\"store\":{\"quota\":8388608}}");
+}
+
 static void every_key_is_read(void **state)
 {
     static const char text[] = "name: node1\n"
@@ -66,12 +119,12 @@ static void every_key_is_read(void **state)
     if (config_parse("keelson.yaml", buf_str(&all), &c, &err) < 0)
         fail_msg("%s", err.text);
     assert_string_equal(c.name, "node1");
-    assert_true(c.named);
     assert_string_equal(c.endpoint, "cluster.example:6443");
     assert_non_null(strstr(c.ca_pem, "BEGIN CERTIFICATE"));
+    assert_null(strstr(c.settings, "BEGIN"));
     assert_non_null(strstr(c.ca_pem, "PRIVATE KEY"));
-    assert_int_equal(config_quota(&c), 1 << 30);
-    assert_int_equal(c.pod_processes, 0);
+    assert_int_equal(c.quota_bytes, 1 << 30);
+    assert_int_equal(processes(&c), 0);
     assert_string_equal(c.network.interface, "eth1");
     assert_int_equal(c.network.addr_count, 2);
     assert_int_equal(c.network.addrs[0].ip[3], 10);
@@ -91,9 +144,8 @@ static void an_empty_file_means_defaults(void **state)
     struct err err = {0};
     (void)state;
     assert_int_equal(config_parse("keelson.yaml", STR("# nothing\n"), &c, &err), 0);
-    assert_string_equal(c.name, "keelson");
-    assert_false(c.named);
-    assert_string_equal(c.registries, "[]");
+    assert_string_equal(c.name, "");
+    assert_int_equal(processes(&c), 4096);
     assert_int_equal(c.network.addr_count, 0);
 }
 
@@ -146,7 +198,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"network:\n  ntp: [224.0.1.1]\n", "line 2, column 3", "tell the time"},
         {"registries:\n  - host: https://a.example\n", "line 2, column 5", "no scheme"},
         {"registries:\n  - host: a.example:http\n", "line 2, column 5", "no scheme"},
-        {"registries:\n  - host: a\n    mirrors: ['ftp://b']\n", "line 3, column 5", "mirrors like"},
+        {"registries:\n  - host: a\n    mirrors: ['ftp://b']\n", "line 3, column 15", "mirrors like"},
         {"registries:\n  - host: a\n    ca: AAAA\n", "line 3, column 5", "certificates that can be read"},
         {"api:\n  oidc: {issuer: 'https://a.example', client_id: b, ca: c}\n", "line 2", "certificates that can be read"},
         {"ca:\n  cert: '-----BEGIN x'\n  key: '-----BEGIN x'\n", "line 2, column 3", "a certificate that can be read"},
@@ -203,7 +255,7 @@ static void it_survives_the_way_to_init(void **state)
     (void)state;
     assert_int_equal(config_parse("f", str_of(text), &c, &err), 0);
     imsg_begin(&m, buffer, sizeof buffer, MSG_DONE, 0);
-    config_put(&m, &c, &(struct config_secrets){-1, -1, -1, -1});
+    config_put(&m, &c);
     assert_false(m.failed);
     assert_int_equal(imsg_parse(&in, m.p, m.n), 0);
     config_default(&got);
@@ -250,7 +302,7 @@ static void a_worker_joins_by_default(void **state)
     assert_string_equal(c.join_token, TOKEN);
     assert_string_equal(c.join.ca_hash, HASH);
     imsg_begin(&m, buffer, sizeof buffer, MSG_DONE, 0);
-    config_put(&m, &c, &(struct config_secrets){-1, -1, -1, -1});
+    config_put(&m, &c);
     assert_int_equal(imsg_parse(&in, m.p, m.n), 0);
     assert_int_equal(config_get(&in, &got), 0);
     assert_memory_equal(&got.join, &c.join, sizeof c.join);
@@ -292,6 +344,8 @@ static void what_join_says_wrongly_is_told_with_its_place(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_table_is_a_tree_and_each_leaf_is_described),
+        cmocka_unit_test(roles_see_no_secret),
         cmocka_unit_test(every_key_is_read),
         cmocka_unit_test(an_empty_file_means_defaults),
         cmocka_unit_test(what_is_wrong_is_named_with_its_place),

@@ -48,7 +48,7 @@ static void only_those_who_may_get_a_profile(void **state)
 static void the_start_arrives_as_sent(void **state)
 {
     static struct role_start sent = {
-        .node_name = "n1", .data_dir = "/state", .endpoint = "h:6443", .registries = "[]",
+        .node_name = "n1", .data_dir = "/state", .endpoint = "h:6443", .settings = "{}",
         .listen = {.family = 4, .port = 6443}, .api = {.family = 6, .ip = {[15] = 1}, .port = 6443, .scope = 7},
         .appliance = true, .with_control = true, .restarts = 5,
         .net = {.addrs = {{.family = 4, .ip = {10, 0, 2, 15}}}, .addr_count = 1, .search = "a b"},

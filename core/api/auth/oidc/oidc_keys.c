@@ -42,10 +42,9 @@ struct oidc_keys {
     int64_t retry_ms;
 };
 
-bool oidc_settings(struct arena *a, const char *settings, struct api_oidc *ret, struct str *ret_ca)
+bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_ca)
 {
-    struct json *j;
-    if (!settings[0] || json_parse(a, str_of(settings), NULL, &j, NULL) < 0)
+    if (!j)
         return false;
     *ret = (struct api_oidc){.issuer = json_path_cstr(j, "issuer"),
                              .client_id = json_path_cstr(j, "client_id"),

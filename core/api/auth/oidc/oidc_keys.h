@@ -10,8 +10,8 @@
 
 struct oidc_keys;
 
-/* settings: role_start.oidc; the texts last as long as the arena. false: none. */
-bool oidc_settings(struct arena *a, const char *settings, struct api_oidc *ret, struct str *ret_ca);
+/* j: api.oidc of keelson.yaml, or NULL; the texts are its own. false: none. */
+bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_ca);
 struct oidc_keys_options {
     struct loop *loop;
     struct net net;

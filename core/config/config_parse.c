@@ -1,0 +1,238 @@
+/* Reads keelson.yaml by the table of config_keys.h; knows no key itself. See config.h. */
+#include <inttypes.h>
+
+#include "base/assert.h"
+#include "codec/quantity.h"
+#include "codec/yaml/yaml.h"
+#include "config/config_keys.h"
+
+enum { WORDS_BYTES = 400, PATH_BYTES = 128 };
+
+struct reading {
+    const char *file;
+    struct arena arena;
+    struct yaml_marks marks;
+    struct config *config;
+    struct err *err;
+};
+
+static int wrong(struct reading *r, const struct json *v, const char *expected)
+{
+    const struct yaml_mark *m = yaml_mark_of(&r->marks, v);
+    char name[80] = "";
+    if (v->key.n)
+        snprintf(name, sizeof name, "'%.*s': ", v->key.n > 60 ? 60 : (int)v->key.n, v->key.p);
+    return err_set(r->err, E_INVALID, "%s: line %u, column %u: %sexpected %s", r->file,
+                   m ? m->line : 0, m ? m->column : 0, name, expected);
+}
+
+/* The name of `row` within `object`; NULL when it is no member of it. */
+static const char *member_name(const struct config_key *object, const struct config_key *row)
+{
+    size_t n = strlen(object->path);
+    if (strncmp(row->path, object->path, n) != 0 || (n && row->path[n] != '.'))
+        return NULL;
+    const char *name = row->path + n + (n > 0);
+    return name[0] && !strpbrk(name, ".[") ? name : NULL;
+}
+
+/* The row for one part of an object, list or map; NULL: it has no such member. */
+static const struct config_key *row_within(const struct config_key *k, struct str key)
+{
+    size_t n = strlen(k->path);
+    for (const struct config_key *row = config_keys; row->path; row++) {
+        const char *name = member_name(k, row);
+        if (k->type == CONFIG_LIST
+                ? strncmp(row->path, k->path, n) == 0 && cstr_eq(row->path + n, "[]")
+                : name && (k->type == CONFIG_MAP || str_is(key, name)))
+            return row;
+    }
+    ASSERT(k->type == CONFIG_OBJECT);
+    return NULL;
+}
+
+static const char *expectation(const struct config_key *k, char words[WORDS_BYTES])
+{
+    static const char *const of_type[] = {
+        [CONFIG_OBJECT] = "keys with values",
+        [CONFIG_LIST] = "a list",
+        [CONFIG_MAP] = "names with values",
+        [CONFIG_TEXT] = "text",
+        [CONFIG_BOOL] = "true or false",
+        [CONFIG_INTEGER] = "a whole number",
+        [CONFIG_NUMBER] = "a number",
+        [CONFIG_BYTES] = "an amount like 512Mi",
+        [CONFIG_IP] = "an IP address",
+        [CONFIG_IP_PORT] = "ADDRESS:PORT",
+        [CONFIG_ANY] = "a value",
+    };
+    if (k->expected)
+        return k->expected;
+    int n = snprintf(words, WORDS_BYTES, "%s", of_type[k->type]);
+    if (k->least || k->type == CONFIG_INTEGER || k->type == CONFIG_NUMBER)
+        n += snprintf(words + n, WORDS_BYTES - n, ", at least %" PRId64, k->least);
+    if (k->most)
+        snprintf(words + n, WORDS_BYTES - n, ", at most %" PRId64, k->most);
+    return words;
+}
+
+static int unknown(struct reading *r, const struct config_key *object, const struct json *member)
+{
+    char words[WORDS_BYTES] = "";
+    for (const struct config_key *row = config_keys; row->path; row++) {
+        const char *name = member_name(object, row);
+        size_t n = strlen(words);
+        if (name)
+            snprintf(words + n, sizeof words - n, "%s %s", n ? "," : "one of", name);
+    }
+    return wrong(r, member, words);
+}
+
+static int check_required(struct reading *r, const struct config_key *object, const struct json *v)
+{
+    for (const struct config_key *row = config_keys; row->path; row++) {
+        const char *name = row->required ? member_name(object, row) : NULL;
+        char words[WORDS_BYTES], all[WORDS_BYTES + PATH_BYTES];
+        if (!name || !json_absent(json_get(v, name)))
+            continue;
+        snprintf(all, sizeof all, "the key '%s' with %s", name, expectation(row, words));
+        return wrong(r, v, all);
+    }
+    return 0;
+}
+
+static bool within(const struct config_key *k, double n)
+{
+    return n >= (double)k->least && n <= (double)(k->most ? k->most : INT64_MAX);
+}
+
+static bool text_fits(const struct config_key *k, struct str s)
+{
+    return s.n && !memchr(s.p, 0, s.n) && within(k, (double)s.n) && (!k->ok || k->ok(s));
+}
+
+/* Whether v has the row's type and bounds; a scalar goes to `member`, if there is one. */
+static bool take(const struct config_key *k, struct json *v, void *member)
+{
+    struct str text = json_str(v);
+    struct net_addr unused;
+    struct quantity q;
+    if (k->type == CONFIG_BYTES && text.n && quantity_parse(text, &q, NULL) == 0) {
+        v->type = JSON_INT;
+        v->i64 = quantity_value(&q);
+    }
+    switch (k->type) {
+    case CONFIG_OBJECT:
+        return json_is(v, JSON_OBJECT);
+    case CONFIG_LIST:
+        return json_is(v, JSON_ARRAY) && within(k, json_count(v));
+    case CONFIG_MAP:
+        return json_is(v, JSON_OBJECT) && within(k, json_count(v));
+    case CONFIG_TEXT:
+        return text_fits(k, text) && (!member || str_copy(member, k->size, text));
+    case CONFIG_BOOL:
+        if (member)
+            *(bool *)member = json_bool(v, false);
+        return json_is(v, JSON_BOOL);
+    case CONFIG_INTEGER:
+    case CONFIG_BYTES:
+        if (member)
+            *(uint64_t *)member = json_is(v, JSON_INT) ? (uint64_t)v->i64 : 0;
+        return json_is(v, JSON_INT) && within(k, (double)v->i64);
+    case CONFIG_NUMBER:
+        return json_is(v, JSON_INT) ? within(k, (double)v->i64)
+                                    : json_is(v, JSON_DOUBLE) && within(k, v->number);
+    case CONFIG_IP:
+    case CONFIG_IP_PORT:
+        return text_fits(k, text) &&
+               net_addr_parse(text, k->type == CONFIG_IP_PORT, member ? member : &unused) == 0;
+    case CONFIG_ANY:
+        break;
+    }
+    return true;
+}
+
+static int keep_json(struct reading *r, const struct json *v, char *to, size_t size)
+{
+    char words[WORDS_BYTES];
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, size);
+    json_write(&text, v);
+    bool fits = !text.failed && str_copy(to, size, buf_str(&text));
+    if (text.data)
+        mem_wipe(text.data, text.cap);
+    snprintf(words, sizeof words, "at most %zu KiB of settings", size / 1024);
+    return fits ? 0 : wrong(r, v, words);
+}
+
+static int read_value(struct reading *r, const struct config_key *k, struct json *v);
+
+static int read_parts(struct reading *r, const struct config_key *k, const struct json *v)
+{
+    char words[WORDS_BYTES];
+    for (struct json *part = json_first(v); part; part = part->next) {
+        const struct config_key *row = row_within(k, part->key);
+        if (!row)
+            return unknown(r, k, part);
+        if (k->type == CONFIG_MAP && k->ok && !k->ok(part->key))
+            return wrong(r, part, expectation(k, words));
+        int rc = k->type == CONFIG_OBJECT && json_absent(part) ? 0 : read_value(r, row, part);
+        if (rc < 0)
+            return rc;
+    }
+    return check_required(r, k, v);
+}
+
+static int read_value(struct reading *r, const struct config_key *k, struct json *v)
+{
+    char words[WORDS_BYTES], *member = k->size ? (char *)r->config + k->offset : NULL;
+    bool has_parts = k->type == CONFIG_OBJECT || k->type == CONFIG_LIST || k->type == CONFIG_MAP;
+    if (!take(k, v, member))
+        return wrong(r, v, expectation(k, words));
+    int rc = has_parts ? read_parts(r, k, v) : 0;
+    if (rc < 0)
+        return rc;
+    struct config_value value = {.json = v, .config = r->config};
+    const char *expected = k->check ? k->check(&value) : NULL;
+    if (expected)
+        return wrong(r, value.json ? value.json : v, expected);
+    /* A check may have filled the member in a form of its own. */
+    return has_parts && member && !member[0] ? keep_json(r, v, member, k->size) : 0;
+}
+
+/* What every role may see: no secret, and no key without a value. */
+static void make_public(const struct config_key *k, struct json *v)
+{
+    for (struct json *part = k->type == CONFIG_ANY ? NULL : json_first(v), *next; part;
+         part = next) {
+        const struct config_key *row = row_within(k, part->key);
+        next = part->next;
+        if (k->type == CONFIG_OBJECT && (row->secret || json_absent(part)))
+            json_remove_key(v, part->key);
+        else
+            make_public(row, part);
+    }
+}
+
+int config_parse(const char *file, struct str text, struct config *ret_config, struct err *err)
+{
+    CLEANUP_FREE struct config *c = mem_alloc(sizeof *c);
+    struct reading r = {.file = file, .config = c, .err = err};
+    struct json *root;
+    if (!c)
+        return err_set(err, E_NOMEM, "out of memory");
+    config_default(c);
+    arena_init(&r.arena, 16 * CONFIG_FILE_MOST);
+    int rc = yaml_parse(&r.arena, text, NULL, &root, &r.marks, err);
+    if (rc < 0) {
+        rc = err_wrap(err, rc, "%s", file);
+    } else if (!json_absent(root) && (rc = read_value(&r, config_keys, root)) == 0) {
+        make_public(config_keys, root);
+        rc = keep_json(&r, root, c->settings, sizeof c->settings);
+    }
+    arena_done(&r.arena);
+    if (rc == 0)
+        *ret_config = *c;
+    mem_wipe(c, sizeof *c);
+    return rc;
+}
