@@ -260,7 +260,7 @@ soak-power: image
 	@CUTS=$(or $(CUTS),200) SEED=$(SEED) BUILD=$(BUILD) tests/boot/cluster_test.py
 check-qemu: image
 	@$(RUN) -j 1 $(call SCRIPTS,boot)
-lint:
+lint: $(LIBRARIES)
 	@$(RUN) $(LINTS)
 
 fuzz: $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %/$(TARGET)_fuzz.c,$(FUZZ)))
@@ -278,7 +278,7 @@ bench: image $(BENCH_PROGS)
 
 # ---- odds and ends ----
 format:
-	@git ls-files '*.c' '*.h' | xargs clang-format -i
+	@git ls-files -co --exclude-standard '*.c' '*.h' | grep -vxFf tests/lint/unlinted | xargs clang-format-19 -i
 size: all
 	@size $(BUILD)/keelson.debug $(wildcard $(BUILD)/shim.elf)
 	@ls -l $(wildcard $(BUILD)/keelson $(BUILD)/keelson.efi $(BUILD)/keelson.img) | awk '{ printf "%10d %s\n", $$5, $$NF }'

@@ -105,7 +105,7 @@ def start(h: TwoLinks) -> None:
 
 
 def pods_meet(h: TwoLinks) -> None:
-    for client, server in ("ab", "ac", "cb"):
+    for client, server in (("a", "b"), ("a", "c"), ("c", "b")):
         becomes(lambda: h.ask(client, server), f"{server} {h.ips[client]}")
     for name, link in (("b", "eth0"), ("c", "keelson-vxlan")):
         way = h.inside("node1", "ip", "route", "get", h.ips[name]).stdout
