@@ -66,7 +66,7 @@ def counts(c):
     expect(of(after, "apiserver_current_inflight_requests", request_kind="readOnly") >= 1, "this very request")
     expect(of(after, "apiserver_longrunning_requests", verb="WATCH") > 3, "the controllers' watches")
     expect(not any("made" in str(labels) for _, labels in after), "clients do not make labels up")
-    expect(of(after, "kubernetes_build_info", major="1", minor="35") == 1, "the version")
+    expect(of(after, "kubernetes_build_info", major="1", minor="37") == 1, "the version")
     expect(1.7e9 < of(after, "process_start_time_seconds") < 4e9 and of(after, "process_cpu_seconds_total") > 0, "the process")
 
 

@@ -120,7 +120,7 @@ static void a_failing_list_is_tried_again_with_patience(void **state)
     (void)state;
     script_init(&s);
     assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &c), 0);
-    int64_t wait = 200;
+    int64_t wait = 25;
     for (int i = 0; i < 5; i++, wait *= 2) {
         script_turn(&s, wait);
         struct script_call *list = script_find(&s, "GET", "/api/v1/pods?");

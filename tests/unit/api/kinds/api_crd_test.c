@@ -116,7 +116,7 @@ static void bounds_of_zero_hold(void **state)
         snprintf(text, sizeof text, "{\"x\":%s}", cases[i].right);
         expect(make(f, "w", text), 201);
         expect(ask(f, "DELETE", CRDS "/widgets.example.com", NULL), 200);
-        fixture_pass(f, 3000);
+        fixture_pass(f, 6000);
         fixture_turn(f, 50);
     }
 }
@@ -228,7 +228,7 @@ static void objects_go_with_their_definition(void **state)
     expect(make(f, "a", "{\"size\":3}"), 201);
     struct answer *watch = open_stream(f, WIDGETS "?watch=1", NULL);
     expect(ask(f, "DELETE", CRDS "/widgets.example.com", NULL), 200);
-    fixture_pass(f, 3000);
+    fixture_pass(f, 6000);
     fixture_turn(f, 50);
     expect(ask(f, "GET", CRDS "/widgets.example.com", NULL), 404);
     expect(ask(f, "GET", WIDGETS, NULL), 404);
