@@ -6,7 +6,8 @@ struct claim {
     struct plan *plan;
     const struct ctl_claimant *who;
     struct ctl_list *list;
-    bool adopt;
+    struct selector selector;
+    bool adopted;
     int rc;
 };
 
@@ -36,9 +37,10 @@ void ctl_release(struct plan *p, const struct ctl_claimant *who, const struct ob
     patch_owner(p, who, o, gone);
 }
 
-static bool matches(const struct ctl_claimant *who, const struct object *o, const struct json *tree)
+static bool matches(const struct claim *c, const struct object *o, const struct json *tree)
 {
-    return ctl_selects(who->selector, json_path(tree, "metadata.labels")) && (!who->member || who->member(who->owner, o));
+    const struct ctl_claimant *who = c->who;
+    return selector_matches(&c->selector, json_path(tree, "metadata.labels")) && (!who->member || who->member(who->owner, o));
 }
 
 static bool claim_owned(void *ctx, struct object *o)
@@ -47,7 +49,7 @@ static bool claim_owned(void *ctx, struct object *o)
     c->rc = ctl_list_add(plan_arena(c->plan), c->list, o);
     if (c->rc < 0)
         return false;
-    if (matches(c->who, o, c->list->at[c->list->count - 1].tree))
+    if (matches(c, o, c->list->at[c->list->count - 1].tree))
         return true;
     c->list->count--;
     if (!o->deleting)
@@ -61,12 +63,13 @@ static bool claim_orphan(void *ctx, struct object *o)
     struct claim *c = ctx;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (o->deleting || !c->adopt)
+    if (o->deleting)
         return true;
     const struct json *tree = object_json(o, &a);
-    if (!tree || ctl_pod_finished(tree) || !matches(c->who, o, tree))
+    if (!tree || ctl_pod_finished(tree) || !matches(c, o, tree))
         return true;
     adopt(c->plan, c->who, o);
+    c->adopted = true;
     c->rc = c->list ? ctl_list_add(plan_arena(c->plan), c->list, o) : 0;
     return c->rc == 0;
 }
@@ -74,14 +77,17 @@ static bool claim_orphan(void *ctx, struct object *o)
 static int claim_orphans(struct claim *c)
 {
     const struct json *meta = json_get(c->who->owner, "metadata");
-    c->adopt = json_absent(json_get(meta, "deletionTimestamp"));
-    cache_index_each(c->who->cache, "orphan", json_path_cstr(meta, "namespace"), claim_orphan, c);
+    if (json_absent(json_get(meta, "deletionTimestamp")))
+        labels_candidates(c->who->cache, "orphan", json_path_cstr(meta, "namespace"), &c->selector, claim_orphan, c);
     return c->rc;
 }
 
 int ctl_claim(struct plan *p, const struct ctl_claimant *who, struct ctl_list *ret_list)
 {
     struct claim c = {.plan = p, .who = who, .list = ret_list};
+    int rc = selector_from_object(plan_arena(p), who->selector, &c.selector, NULL);
+    if (rc < 0)
+        return rc;
     *ret_list = (struct ctl_list){0};
     cache_index_each(who->cache, "controller", json_path_cstr(who->owner, "metadata.uid"), claim_owned, &c);
     return c.rc < 0 ? c.rc : claim_orphans(&c);
@@ -90,5 +96,8 @@ int ctl_claim(struct plan *p, const struct ctl_claimant *who, struct ctl_list *r
 int ctl_adopt_orphans(struct plan *p, const struct ctl_claimant *who)
 {
     struct claim c = {.plan = p, .who = who};
-    return claim_orphans(&c);
+    int rc = selector_from_object(plan_arena(p), who->selector, &c.selector, NULL);
+    if (rc == 0)
+        rc = claim_orphans(&c);
+    return rc < 0 ? rc : c.adopted;
 }

@@ -19,6 +19,8 @@ static const struct {
     {"scheduled-scaler", "scheduled-scaler-controller", scheduled_scaler_start},
     {"endpointslice", "endpointslice-controller", endpointslice_start},
     {"endpoints", "endpoint-controller", endpoints_start},
+    {"endpointslice-mirroring", "endpointslicemirroring-controller", mirroring_start},
+    {"storage-migration", "storage-version-migrator-controller", storage_migration_start},
     {"serviceaccount", "service-account-controller", serviceaccount_start},
     {"root-ca", "root-ca-cert-publisher", root_ca_start},
     {"namespace", "namespace-controller", namespace_start},

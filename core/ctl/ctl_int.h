@@ -6,6 +6,7 @@
 #include "base/prng.h"
 #include "client/controller.h"
 #include "ctl/ctl.h"
+#include "ctl/labels/labels.h"
 
 enum { CTL_CACHES = 8 };
 
@@ -57,9 +58,6 @@ void ctl_enqueue_self(void *unit, struct object *old, struct object *new);
 /* Index function: metadata.uid. */
 void ctl_index_uid(const struct json *tree, void (*emit)(void *, const char *), void *arg);
 
-/* Index function: the namespace of what has no controller. Under the name "orphan". */
-void ctl_index_orphan(const struct json *tree, void (*emit)(void *, const char *), void *arg);
-
 /* Index function: spec.nodeName, of what is bound. Under the name "node" on the cache of pods. */
 void ctl_index_pod_node(const struct json *tree, void (*emit)(void *, const char *), void *arg);
 
@@ -75,14 +73,14 @@ ctl_start_fn replicaset_start, replication_controller_start, deployment_start, e
     account_secrets_start, resource_quota_start, pvc_protection_start, pv_protection_start,
     vac_protection_start, service_cidr_start, members_start, node_ipam_start,
     taint_eviction_start, pod_gc_start, disruption_start, volume_binder_start, local_volumes_start, ephemeral_volumes_start;
-ctl_start_fn statefulset_start, daemonset_start;
+ctl_start_fn statefulset_start, daemonset_start, mirroring_start, storage_migration_start;
 ctl_start_fn job_start, cronjob_start, ttl_after_finished_start, hpa_start, scheduled_scaler_start;
 
 /* ---- util.c ---- */
-/* LabelSelector (matchLabels, matchExpressions) against labels; an absent selector matches nothing. */
-bool ctl_selects(const struct json *selector, const struct json *labels);
-/* A plain map selector (Service.spec.selector); empty matches nothing. */
-bool ctl_selects_map(const struct json *selector, const struct json *labels);
+const struct json *ctl_controller_of(const struct json *object); /* its ownerReference, or NULL */
+/* A tree as text to keep, for mem_free; and the way back. NULL: out of memory. */
+char *ctl_text(const struct json *tree);
+struct json *ctl_tree(struct arena *a, const char *text);
 bool ctl_pod_finished(const struct json *pod);
 bool ctl_pod_active(const struct json *pod); /* neither finished nor being deleted */
 bool ctl_pod_ready(const struct json *pod);
@@ -142,7 +140,8 @@ struct ctl_claimant {
 /* The objects that name the owner as controller and match, plus matching orphans, which are adopted;
  * those that no longer match are released (both through the plan). */
 int ctl_claim(struct plan *p, const struct ctl_claimant *who, struct ctl_list *ret_list) MUST_CHECK;
-/* The same one by one, for who keeps count of its objects itself. */
+/* The same one by one, for who keeps count of its objects itself. 1: some are being adopted, which its
+ * count does not have yet. */
 int ctl_adopt_orphans(struct plan *p, const struct ctl_claimant *who) MUST_CHECK;
 void ctl_release(struct plan *p, const struct ctl_claimant *who, const struct object *o);
 

@@ -5,53 +5,26 @@
 
 enum { POD_BYTES = 8 * 1024 * 1024 };
 
-static bool has_value(const struct json *values, struct str v)
+const struct json *ctl_controller_of(const struct json *object)
 {
-    for (struct json *it = json_first(values); it; it = it->next)
-        if (str_eq(json_str(it), v))
-            return true;
-    return false;
+    const struct json *r = json_first(json_path(object, "metadata.ownerReferences"));
+    while (r && !json_path_bool(r, "controller", false))
+        r = r->next;
+    return r;
 }
 
-static bool expression(const struct json *e, const struct json *labels)
+char *ctl_text(const struct json *tree)
 {
-    const struct json *label = json_get_str(labels, json_path_str(e, "key"));
-    const char *operator = json_path_cstr(e, "operator");
-    const struct json *values = json_get(e, "values");
-
-    if (cstr_eq(operator, "In"))
-        return label && has_value(values, json_str(label));
-    if (cstr_eq(operator, "NotIn"))
-        return !label || !has_value(values, json_str(label));
-    if (cstr_eq(operator, "Exists"))
-        return label != NULL;
-    return cstr_eq(operator, "DoesNotExist") && !label;
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, POD_BYTES);
+    json_write(&text, tree);
+    return text.failed ? NULL : mem_strdup(buf_cstr(&text));
 }
 
-static bool all_equal(const struct json *wanted, const struct json *labels)
+struct json *ctl_tree(struct arena *a, const char *text)
 {
-    for (struct json *m = json_first(wanted); m; m = m->next) {
-        const struct json *have = json_get_str(labels, m->key);
-        if (!have || !str_eq(json_str(have), json_str(m)))
-            return false;
-    }
-    return true;
-}
-
-bool ctl_selects(const struct json *selector, const struct json *labels)
-{
-    if (json_absent(selector) || !all_equal(json_get(selector, "matchLabels"), labels))
-        return false;
-    struct json *e = json_first(json_get(selector, "matchExpressions"));
-    for (; e; e = e->next)
-        if (!expression(e, labels))
-            return false;
-    return true;
-}
-
-bool ctl_selects_map(const struct json *selector, const struct json *labels)
-{
-    return json_count(selector) > 0 && all_equal(selector, labels);
+    struct json *tree;
+    return json_parse(a, str_of(text), NULL, &tree, NULL) == 0 ? tree : NULL;
 }
 
 bool ctl_pod_finished(const struct json *pod)
@@ -194,15 +167,6 @@ int ctl_list_add(struct arena *a, struct ctl_list *list, struct object *o)
         return -E_NOMEM;
     list->at[list->count++] = (struct ctl_item){.object = o, .tree = tree};
     return 0;
-}
-
-void ctl_index_orphan(const struct json *tree, void (*emit)(void *, const char *), void *arg)
-{
-    struct json *r = json_first(json_path(tree, "metadata.ownerReferences"));
-    while (r && !json_path_bool(r, "controller", false))
-        r = r->next;
-    if (!r)
-        emit(arg, json_path_cstr(tree, "metadata.namespace"));
 }
 
 void ctl_index_pod_node(const struct json *tree, void (*emit)(void *, const char *), void *arg)

@@ -146,6 +146,8 @@ const struct default_role default_roles_controllers[] = {
          "get list watch|machine.keelson.dev|backups\n"
          "patch update|machine.keelson.dev|backups/status\n" EVENTS),
     /* Ours: scaling by the clock. */
+    ROLE("storage-version-migrator-controller",
+         "list patch watch|*|*\nupdate|storagemigration.k8s.io|storageversionmigrations/status\n"),
     ROLE("scheduled-scaler-controller",
          READ "|machine.keelson.dev|scheduledscalers\n"
               "patch update|machine.keelson.dev|scheduledscalers/status\n" READ

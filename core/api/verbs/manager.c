@@ -1,5 +1,6 @@
 /* Field managers: who a write is by, what its resource leaves alone, and managedFields around it.
  */
+#include "api/crd/conversion.h"
 #include "api/crd/crd.h"
 #include "api/status.h"
 #include "api/verbs/write.h"
@@ -193,6 +194,14 @@ int manager_apply(struct write *w, const struct json *config)
     return fail_status(w->r, 500, NULL, NULL, "%s", err.text);
 }
 
+/* Any write moves a custom object to today's storage version: migrations rely on it. */
+static bool stored_as_older(struct write *w)
+{
+    const struct schema_resource *storage = conversion_storage(w->resource);
+    return crd_of(storage) &&
+           !str_ends(store_value_bytes(w->current), str_of(arena_printf(w->a, "/%s\"}", schema_resource_version(storage))));
+}
+
 /* Members in another order and other times in managedFields are no change. */
 bool manager_unchanged(struct write *w)
 {
@@ -207,5 +216,5 @@ bool manager_unchanged(struct write *w)
     same = managed_same_but_times(before, now) && json_equal(w->object, w->old);
     managed_attach(w->old, before);
     managed_attach(w->object, now);
-    return same;
+    return same && !stored_as_older(w);
 }

@@ -7,7 +7,7 @@
 #include "ctl/ctl_int.h"
 
 static const char group[] = "rbac.authorization.k8s.io";
-/* Indexes of the cache: roles by "KEY=VALUE" of each label, and those with a rule under "". */
+/* Indexes of the cache: roles by label, and those with a rule under "". */
 static const char by_label[] = "label", by_rule[] = "aggregation-rule";
 
 struct aggregation {
@@ -17,7 +17,7 @@ struct aggregation {
 
 struct gathering {
     struct arena *arena;
-    const struct json *selector;
+    struct selector selector;
     const char *self;
     struct ctl_list found;
     int rc;
@@ -34,28 +34,16 @@ static bool look(void *ctx, struct object *o)
     g->rc = ctl_list_add(g->arena, &g->found, o);
     if (g->rc < 0)
         return false;
-    if (!ctl_selects(g->selector, json_path(g->found.at[g->found.count - 1].tree, "metadata.labels")))
+    if (!selector_matches(&g->selector, json_path(g->found.at[g->found.count - 1].tree, "metadata.labels")))
         g->found.count--;
     return true;
 }
 
-static char *label_value(struct arena *a, const struct json *label)
-{
-    return arena_printf(a, STR_FMT "=%s", STR_ARG(label->key), json_cstr(label) ? json_cstr(label) : "");
-}
-
-/* Adds what the selector matches. With a label to go by only those that have it are looked at. */
 static void gather(struct aggregation *u, struct gathering *g, const struct json *selector)
 {
-    const struct json *label = json_first(json_get(selector, "matchLabels"));
-    char *value = label ? label_value(g->arena, label) : NULL;
-    g->selector = selector;
-    if (!label)
-        cache_each(u->roles, look, g);
-    else if (value)
-        cache_index_each(u->roles, by_label, value, look, g);
-    else
-        g->rc = -E_NOMEM;
+    g->rc = selector_from_object(g->arena, selector, &g->selector, NULL);
+    if (g->rc == 0)
+        labels_candidates(u->roles, by_label, "", &g->selector, look, g);
 }
 
 static int by_name(const void *x, const void *y)
@@ -110,17 +98,6 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     return 0;
 }
 
-static void index_labels(const struct json *tree, void (*emit)(void *, const char *), void *arg)
-{
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, 64 * 1024);
-    for (const struct json *l = json_first(json_path(tree, "metadata.labels")); l; l = l->next) {
-        const char *value = label_value(&a, l);
-        if (value)
-            emit(arg, value);
-    }
-}
-
 static void index_rule(const struct json *tree, void (*emit)(void *, const char *), void *arg)
 {
     if (json_count(json_path(tree, "aggregationRule.clusterRoleSelectors")))
@@ -151,7 +128,7 @@ int aggregation_start(struct ctl *c)
     if (rc == 0)
         rc = ctl_unit_cache(u, "/apis/rbac.authorization.k8s.io/v1/clusterroles", &g->roles);
     if (rc == 0)
-        rc = cache_index_add(g->roles, by_label, index_labels);
+        rc = cache_index_add(g->roles, by_label, labels_index);
     if (rc == 0)
         rc = cache_index_add(g->roles, by_rule, index_rule);
     return rc < 0 ? rc : ctl_unit_listen(u, "/apis/rbac.authorization.k8s.io/v1/clusterroles", changed, NULL);

@@ -99,6 +99,8 @@ int64_t job_delay_left(struct job_pass *j)
         if ((p->succeeded || p->failed) && p->tracked && map_set(&seen, str_of(p->item.object->uid), d, NULL) < 0)
             continue; /* it is counted once more, and the wait longer */
     }
+    if (d->last_s > plan_now_s(j->plan)) /* a clock that runs ahead must not stall the job */
+        d->last_s = plan_now_s(j->plan);
     map_done(&d->seen, NULL);
     d->seen = seen;
     return job_delay_of(j, d->failures, d->last_s);

@@ -3,19 +3,21 @@
  * that they tolerate it is over. A pod stays only as long as every such taint lets it. Source:
  * kubernetes.io, "Taints and Tolerations"; upstream's pkg/controller/tainteviction.
  */
+#include "base/limits.h"
 #include "codec/taint.h"
 #include "ctl/ctl_int.h"
 
-enum { CHECK_MS = 5000 }; /* pods that come to a tainted node are seen so */
+enum { LONGEST_WAIT_S = 60 }; /* the clock may be set meanwhile */
 
 struct eviction {
     struct ctl_unit unit;
     struct cache *nodes, *pods;
+    struct map tainted; /* name of a node with such taints -> JSON: since when it has each key */
 };
 
 /* Seconds until the pod must leave because of this taint: -1 never. Of several tolerations that fit
  * the shortest counts; one without an end is no limit. */
-static int64_t stays_for(const struct json *pod, const struct json *taint, int64_t now_s)
+static int64_t stays_for(const struct json *pod, const struct json *taint, int64_t since, int64_t now_s)
 {
     int64_t least = INT64_MAX;
     bool any = false;
@@ -31,8 +33,10 @@ static int64_t stays_for(const struct json *pod, const struct json *taint, int64
         return 0;
     if (least == INT64_MAX)
         return -1;
-    int64_t since = ctl_time(json_get(taint, "timeAdded"));
-    int64_t left = (since ? since : now_s) + least - now_s;
+    int64_t came = ctl_time(json_get(ctl_condition(pod, "PodScheduled"), "lastTransitionTime"));
+    came = came ? came : ctl_time(json_path(pod, "metadata.creationTimestamp"));
+    int64_t stayed = now_s - (came > since ? came : since);
+    int64_t left = least - (stayed > 0 ? stayed : 0);
     return left > 0 ? left : 0;
 }
 
@@ -40,7 +44,7 @@ struct evict {
     struct eviction *ctl;
     struct arena *arena;
     struct plan *plan;
-    const struct json *taints;
+    const struct json *taints, *since;
     struct leaving {
         struct leaving *next;
         struct object *object;
@@ -54,12 +58,13 @@ static bool look(void *ctx, struct object *o)
     struct json *pod = o->deleting ? NULL : object_json(o, e->arena);
     int64_t least = -1;
     for (struct json *t = pod ? json_first(e->taints) : NULL; t && least != 0; t = t->next) {
-        int64_t left = cstr_eq(json_path_cstr(t, "effect"), "NoExecute") ? stays_for(pod, t, plan_now_s(e->plan)) : -1;
+        int64_t since = json_i64(json_get(e->since, json_path_cstr(t, "key")), 0);
+        int64_t left = cstr_eq(json_path_cstr(t, "effect"), "NoExecute") ? stays_for(pod, t, since, plan_now_s(e->plan)) : -1;
         if (left >= 0 && (least < 0 || left < least))
             least = left;
     }
     if (least > 0)
-        plan_requeue(e->plan, least * 1000);
+        plan_requeue(e->plan, (least < LONGEST_WAIT_S ? least : LONGEST_WAIT_S) * 1000);
     struct leaving *l = least == 0 ? arena_alloc(e->arena, sizeof *l) : NULL;
     if (l) {
         *l = (struct leaving){e->leaving, o, pod};
@@ -84,6 +89,28 @@ static void send_away(struct evict *e)
     }
 }
 
+/* `kubectl taint` sets no timeAdded: such a taint counts from when it was first seen. */
+static int date_taints(struct evict *e, const char *node)
+{
+    CLEANUP_FREE char *noted = map_remove(&e->ctl->tainted, str_of(node));
+    const struct json *before = noted ? ctl_tree(e->arena, noted) : NULL;
+    struct json *since = json_new(e->arena, JSON_OBJECT);
+    for (struct json *t = json_first(e->taints); t; t = t->next) {
+        const char *key = json_path_cstr(t, "key");
+        int64_t added = ctl_time(json_get(t, "timeAdded"));
+        if (cstr_eq(json_path_cstr(t, "effect"), "NoExecute"))
+            json_set_i64(e->arena, since, key, added ? added : json_i64(json_get(before, key), plan_now_s(e->plan)));
+    }
+    e->since = since;
+    if (!json_count(since))
+        return 0;
+    char *text = ctl_text(since);
+    if (text && map_set(&e->ctl->tainted, str_of(node), text, NULL) == 0)
+        return 0;
+    mem_free(text);
+    return -E_NOMEM;
+}
+
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct eviction *ev = ctx;
@@ -94,23 +121,31 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct object *o = cache_get(ev->nodes, "", name);
     struct json *node = o ? object_json(o, a) : NULL;
     struct evict e = {.ctl = ev, .arena = a, .plan = p, .taints = json_path(node, "spec.taints")};
-    bool any = false;
-    for (struct json *t = json_first(e.taints); t; t = t->next)
-        any |= cstr_eq(json_path_cstr(t, "effect"), "NoExecute");
-    if (!any)
-        return 0;
-    plan_requeue(p, CHECK_MS);
+    rc = date_taints(&e, name);
+    if (rc < 0 || !json_count(e.since))
+        return rc;
     cache_index_each(ev->pods, "node", name, look, &e);
     if (e.leaving)
         send_away(&e);
     return 0;
 }
 
-static void node_changed(void *unit, struct object *old, struct object *new)
+static void pod_changed(void *unit, struct object *old, struct object *new)
 {
+    struct eviction *e = unit;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
     (void)old;
-    if (new)
-        controller_enqueue_object(((struct ctl_unit *)unit)->controller, new);
+    if (!new || new->deleting || !e->tainted.count)
+        return;
+    const struct object *node = cache_get(e->nodes, "", json_path_cstr(object_read(new, &a), "spec.nodeName"));
+    if (node && map_has(&e->tainted, str_of(node->name)))
+        controller_enqueue_object(e->unit.controller, node);
+}
+
+static void done(struct ctl_unit *u)
+{
+    map_done(&((struct eviction *)u)->tainted, mem_free);
 }
 
 int taint_eviction_start(struct ctl *c)
@@ -120,8 +155,9 @@ int taint_eviction_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct eviction *e = (struct eviction *)u;
-    rc = ctl_unit_listen(u, "/api/v1/nodes", node_changed, &e->nodes);
+    u->done = done;
+    rc = ctl_unit_listen(u, "/api/v1/nodes", ctl_enqueue_self, &e->nodes);
     if (rc == 0)
-        rc = ctl_unit_cache(u, "/api/v1/pods", &e->pods);
+        rc = ctl_unit_listen(u, "/api/v1/pods", pod_changed, &e->pods);
     return rc < 0 ? rc : cache_index_add(e->pods, "node", ctl_index_pod_node);
 }

@@ -7,10 +7,11 @@
  *
  * Source: kubernetes.io, "Garbage Collection", "Owners and Dependents".
  */
+#include "base/limits.h"
 #include "base/map.h"
 #include "ctl/objects/graph.h"
 
-enum { CONFIRM_MAX = 32, RETRY_MS = 500, ABSENT_MAX = 10 * 1000 };
+enum { CONFIRM_MAX = 32, ORPHANS_A_PASS = 250, RETRY_MS = 500, ABSENT_MAX = 10 * 1000 };
 
 #define FOREGROUND "foregroundDeletion"
 #define ORPHAN "orphan"
@@ -18,7 +19,8 @@ enum { CONFIRM_MAX = 32, RETRY_MS = 500, ABSENT_MAX = 10 * 1000 };
 struct garbage {
     struct ctl_unit unit; /* its controller performs plans; absent owners are confirmed first */
     struct graph graph;
-    struct map absent;  /* uids of owners that the API has confirmed to be gone; bounded */
+    struct map absent;  /* absent_key of owners that the API has confirmed to be gone; bounded */
+    struct map told;    /* of references that cannot be followed */
     struct map waiting; /* uids of owners whose deletion waits for dependents */
     struct list confirms;
 };
@@ -29,14 +31,28 @@ struct confirm {
     struct list link;
     struct garbage *garbage;
     struct client_call *call;
-    char *uid, *key;
+    char *uid, *key, *absent_key;
 };
+
+/* With the place where it was looked for: one wrong reference must not speak for the right ones. */
+static char *absent_key(struct arena *a, const struct graph_resource *r, const char *ns, const char *name, const char *uid)
+{
+    return arena_printf(a, "%s.%s/%s/%s/%s", r->plural, r->group, ns, name, uid);
+}
+
+static bool note_absent(struct garbage *g, const char *key)
+{
+    if (g->absent.count >= ABSENT_MAX)
+        map_done(&g->absent, NULL);
+    return key && map_set(&g->absent, str_of(key), g, NULL) == 0;
+}
 
 static void confirm_free(struct confirm *c)
 {
     list_remove(&c->link);
     mem_free(c->uid);
     mem_free(c->key);
+    mem_free(c->absent_key);
     mem_free(c);
 }
 
@@ -51,16 +67,14 @@ static void on_owner(void *ctx, const struct client_reply *r)
     arena_init(&a, (size_t)64 * 1024 * 1024);
     if (r->rc == 0 && json_parse(&a, r->body, NULL, &tree, NULL) == 0)
         gone = !cstr_eq(json_path_cstr(tree, "metadata.uid"), c->uid);
-    if (g->absent.count >= ABSENT_MAX)
-        map_done(&g->absent, NULL);
-    if (gone && map_set(&g->absent, str_of(c->uid), g, NULL) == 0)
+    if (gone && note_absent(g, c->absent_key))
         controller_enqueue(g->unit.controller, c->key);
     else
         controller_enqueue_after(g->unit.controller, c->key, RETRY_MS);
     confirm_free(c);
 }
 
-static int confirm(struct garbage *g, const char *key, const char *path, const char *uid)
+static int confirm(struct garbage *g, const char *key, const char *path, const char *uid, const char *absent)
 {
     struct client_request q = {.method = "GET", .path = path};
     struct confirm *c = mem_zalloc(sizeof *c);
@@ -70,7 +84,8 @@ static int confirm(struct garbage *g, const char *key, const char *path, const c
     c->garbage = g;
     c->uid = mem_strdup(uid);
     c->key = mem_strdup(key);
-    int rc = c->uid && c->key ? client_do(&g->unit.client, &q, on_owner, c, &c->call) : -E_NOMEM;
+    c->absent_key = mem_strdup(absent);
+    int rc = c->uid && c->key && c->absent_key ? client_do(&g->unit.client, &q, on_owner, c, &c->call) : -E_NOMEM;
     if (rc < 0)
         confirm_free(c);
     return rc;
@@ -86,7 +101,7 @@ static bool has_finalizer(const struct json *tree, const char *name)
     return false;
 }
 
-enum owner_state { OWNER_THERE, OWNER_WAITS, OWNER_GONE, OWNER_UNSURE };
+enum owner_state { OWNER_THERE, OWNER_WAITS, OWNER_GONE, OWNER_UNSURE, OWNER_NOWHERE };
 
 static enum owner_state owner_state(struct garbage *g, struct arena *a, const char *key,
                                     const char *ns, const struct json *ref)
@@ -96,26 +111,31 @@ static enum owner_state owner_state(struct garbage *g, struct arena *a, const ch
         graph_find(&g->graph, json_path_cstr(ref, "apiVersion"), json_path_cstr(ref, "kind"));
     if (!r)
         return OWNER_THERE; /* a kind that we do not know: never delete because of it */
+    if (r->namespaced && !ns[0])
+        return OWNER_NOWHERE;
     const char *owner_ns = r->namespaced ? ns : "";
     struct object *o = cache_get(r->cache, owner_ns, name);
     if (o && cstr_eq(o->uid, uid)) {
         struct json *tree = o->deleting ? object_json(o, a) : NULL;
         return tree && has_finalizer(tree, FOREGROUND) ? OWNER_WAITS : OWNER_THERE;
     }
-    if (map_has(&g->absent, str_of(uid)))
+    const char *absent = absent_key(a, r, owner_ns, name, uid);
+    if (absent && map_has(&g->absent, str_of(absent)))
         return OWNER_GONE;
     char *path = graph_path(a, r, owner_ns, name);
-    if (!path || confirm(g, key, path, uid) < 0)
+    if (!path || !absent || confirm(g, key, path, uid, absent) < 0)
         controller_enqueue_after(g->unit.controller, key, RETRY_MS);
     return OWNER_UNSURE;
 }
 
-static struct json *policy(struct arena *a, const char *propagation)
+/* Of the object as it was seen: it may have been orphaned or adopted since. */
+static struct json *policy(struct arena *a, const struct json *tree, const char *propagation)
 {
     struct json *o = json_new(a, JSON_OBJECT);
     json_set_cstr(a, o, "kind", "DeleteOptions");
     json_set_cstr(a, o, "apiVersion", "v1");
     json_set_cstr(a, o, "propagationPolicy", propagation);
+    json_set_path(a, o, "preconditions.resourceVersion", json_clone(a, json_path(tree, "metadata.resourceVersion")));
     return o;
 }
 
@@ -181,27 +201,46 @@ struct dependents {
     struct plan *plan;
     struct graph_resource *resource;
     const char *owner_uid;
-    bool orphan;
-    size_t blocking;
+    size_t found;
 };
 
-static bool on_dependent(void *ctx, struct object *o)
+static bool cut_loose(void *ctx, struct object *o)
 {
     struct dependents *d = ctx;
-    struct json *tree = object_json(o, d->arena);
-    char *key = graph_key(d->arena, &d->garbage->graph, d->resource, o);
-    if (!tree || !key)
+    if (d->found == ORPHANS_A_PASS)
         return false;
-    if (d->orphan) {
-        drop_references(d->arena, d->plan, d->resource, o, tree, &d->owner_uid, 1);
-        return true;
-    }
+    d->found++;
+    drop_references(d->arena, d->plan, d->resource, o, d->resource->definition ? object_json(o, d->arena) : NULL,
+                    &d->owner_uid, 1);
+    return true;
+}
+
+static bool find_blocking(void *ctx, struct object *o)
+{
+    struct dependents *d = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *tree = object_json(o, &a);
+    d->found += !tree;
     for (struct json *ref = json_first(json_path(tree, "metadata.ownerReferences")); ref; ref = ref->next)
-        if (cstr_eq(json_path_cstr(ref, "uid"), d->owner_uid) &&
-            json_path_bool(ref, "blockOwnerDeletion", false))
-            d->blocking++;
-    if (!o->deleting)
-        controller_enqueue(d->garbage->unit.controller, key);
+        d->found += cstr_eq(json_path_cstr(ref, "uid"), d->owner_uid) && json_path_bool(ref, "blockOwnerDeletion", false);
+    return !d->found;
+}
+
+static void enqueue(struct garbage *g, struct graph_resource *r, struct object *o)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, 8192);
+    char *key = graph_key(&a, &g->graph, r, o);
+    if (key)
+        controller_enqueue(g->unit.controller, key);
+}
+
+static bool enqueue_dependent(void *ctx, struct object *o)
+{
+    struct dependents *d = ctx;
+    d->found++;
+    enqueue(d->garbage, d->resource, o);
     return true;
 }
 
@@ -218,10 +257,10 @@ static void each_dependent(struct dependents *d, bool (*fn)(void *ctx, struct ob
 static bool on_waiting(void *ctx, struct object *o)
 {
     struct dependents *d = ctx;
-    struct json *tree = o->deleting ? object_json(o, d->arena) : NULL;
-    if (tree && has_finalizer(tree, FOREGROUND))
-        d->blocking++;
-    return true;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    d->found += o->deleting && has_finalizer(object_json(o, &a), FOREGROUND);
+    return !d->found;
 }
 
 /* Has it a dependent whose deletion waits for dependents of its own? */
@@ -229,7 +268,7 @@ static bool waited_for(struct garbage *g, struct arena *a, const struct object *
 {
     struct dependents d = {.garbage = g, .arena = a, .owner_uid = o->uid};
     each_dependent(&d, on_waiting);
-    return d.blocking != 0;
+    return d.found != 0;
 }
 
 /* Nobody waits for it any more. */
@@ -248,6 +287,19 @@ static void unblock(struct arena *a, struct plan *p, struct graph_resource *r,
                    PLAN_TOLERATE_NOT_FOUND);
 }
 
+static void tell_nowhere(struct garbage *g, struct plan *p, const struct graph_resource *r, const struct json *tree,
+                         const struct json *ref)
+{
+    struct arena *a = plan_arena(p);
+    struct json *about = json_clone(a, tree); /* it may be of a cache of metadata */
+    json_set_cstr(a, about, "kind", r->kind);
+    json_set_str(a, about, "apiVersion", str_of(arena_printf(a, "%s%s%s", r->group, r->group[0] ? "/" : "", r->version)));
+    ctl_tell_once(&g->told, p, about, "Warning", "OwnerRefInvalidNamespace", "garbage-collector-controller",
+                  arena_printf(a, "%s %s lies in a namespace and cannot own what lies in none, which is therefore never "
+                                  "collected: remove it from metadata.ownerReferences",
+                               json_path_cstr(ref, "kind"), json_path_cstr(ref, "name")));
+}
+
 /* As a dependent: are there owners left to live for? */
 static void as_dependent(struct garbage *g, struct arena *a, struct plan *p, const char *key,
                          struct graph_resource *r, struct object *o, const struct json *tree)
@@ -257,7 +309,11 @@ static void as_dependent(struct garbage *g, struct arena *a, struct plan *p, con
     bool blocks = false;
 
     struct json *refs = json_path(tree, "metadata.ownerReferences");
-    for (struct json *ref = json_first(refs); ref && all < CONFIRM_MAX; ref = ref->next, all++) {
+    for (struct json *ref = json_first(refs); ref; ref = ref->next, all++) {
+        if (gone_count == CONFIRM_MAX) { /* the rest is looked at when these are dropped */
+            there++;
+            break;
+        }
         switch (owner_state(g, a, key, o->namespace, ref)) {
         case OWNER_THERE: there++; break;
         case OWNER_WAITS:
@@ -267,6 +323,7 @@ static void as_dependent(struct garbage *g, struct arena *a, struct plan *p, con
             break;
         case OWNER_GONE: gone[gone_count++] = json_path_cstr(ref, "uid"); break;
         case OWNER_UNSURE: return;
+        case OWNER_NOWHERE: tell_nowhere(g, p, r, tree, ref); return;
         }
     }
     if (all == 0 || o->deleting || gone_count == 0)
@@ -282,7 +339,7 @@ static void as_dependent(struct garbage *g, struct arena *a, struct plan *p, con
     char *path = graph_path(a, r, o->namespace, o->name);
     const char *how = waits && blocks ? "Foreground" : propagation_of(tree);
     if (path)
-        plan_delete(p, path, o, policy(a, how), r->cache);
+        plan_delete(p, path, o, policy(a, tree, how), r->cache);
 }
 
 static void remove_finalizer(struct arena *a, struct plan *p, struct graph_resource *r,
@@ -310,12 +367,17 @@ static void as_owner(struct garbage *g, struct arena *a, struct plan *p, struct 
     if (!o->deleting)
         return;
     if (has_finalizer(tree, ORPHAN)) {
-        d.orphan = true;
-        each_dependent(&d, on_dependent);
-        remove_finalizer(a, p, r, o, tree, ORPHAN);
+        each_dependent(&d, cut_loose);
+        if (d.found < ORPHANS_A_PASS)
+            remove_finalizer(a, p, r, o, tree, ORPHAN);
+        else
+            plan_requeue(p, 1);
     } else if (has_finalizer(tree, FOREGROUND)) {
-        each_dependent(&d, on_dependent);
-        if (d.blocking == 0)
+        if (!map_has(&g->waiting, str_of(o->uid)))
+            each_dependent(&d, enqueue_dependent);
+        d.found = 0;
+        each_dependent(&d, find_blocking);
+        if (!d.found)
             remove_finalizer(a, p, r, o, tree, FOREGROUND);
         else if (map_set(&g->waiting, str_of(o->uid), g, NULL) < 0)
             plan_requeue(p, RETRY_MS);
@@ -346,30 +408,26 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 /* ---- wiring ---- */
 
-static void enqueue(struct garbage *g, struct graph_resource *r, struct object *o)
+static struct object *cached_owner(struct garbage *g, const char *ns, const struct json *ref, struct graph_resource **ret_resource)
 {
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, 8192);
-    char *key = graph_key(&a, &g->graph, r, o);
-    if (key)
-        controller_enqueue(g->unit.controller, key);
+    struct graph_resource *r = graph_find(&g->graph, json_path_cstr(ref, "apiVersion"), json_path_cstr(ref, "kind"));
+    struct object *o = r ? cache_get(r->cache, r->namespaced ? ns : "", json_path_cstr(ref, "name")) : NULL;
+    *ret_resource = r;
+    return o && cstr_eq(o->uid, json_path_cstr(ref, "uid")) ? o : NULL;
 }
 
-static bool enqueue_dependent(void *ctx, struct object *o)
+/* Nearly every change is of something whose owners are well. */
+static bool needs_look(struct garbage *g, const struct object *o, const struct json *tree)
 {
-    struct dependents *d = ctx;
-    enqueue(d->garbage, d->resource, o);
-    return true;
-}
-
-static void enqueue_dependents(struct garbage *g, const char *uid)
-{
-    struct dependents d = {.garbage = g, .owner_uid = uid};
-    for (size_t i = 0; i < g->graph.count; i++) {
-        d.resource = &g->graph.at[i];
-        if (g->graph.at[i].cache)
-            cache_index_each(g->graph.at[i].cache, "owner", uid, enqueue_dependent, &d);
+    if (o->deleting || !tree)
+        return !tree || json_count(json_path(tree, "metadata.finalizers"));
+    for (struct json *ref = json_first(json_path(tree, "metadata.ownerReferences")); ref; ref = ref->next) {
+        struct graph_resource *r;
+        const struct object *owner = cached_owner(g, o->namespace, ref, &r);
+        if (!owner || owner->deleting)
+            return true;
     }
+    return false;
 }
 
 static void enqueue_owners(struct garbage *g, struct object *o)
@@ -378,11 +436,8 @@ static void enqueue_owners(struct garbage *g, struct object *o)
     arena_init(&a, (size_t)64 * 1024 * 1024);
     struct json *refs = json_path(object_json(o, &a), "metadata.ownerReferences");
     for (struct json *ref = json_first(refs); ref; ref = ref->next) {
-        struct graph_resource *r =
-            graph_find(&g->graph, json_path_cstr(ref, "apiVersion"), json_path_cstr(ref, "kind"));
-        struct object *owner = r ? cache_get(r->cache, r->namespaced ? o->namespace : "",
-                                             json_path_cstr(ref, "name"))
-                                 : NULL;
+        struct graph_resource *r;
+        struct object *owner = cached_owner(g, o->namespace, ref, &r);
         if (owner && owner->deleting)
             enqueue(g, r, owner);
     }
@@ -391,19 +446,19 @@ static void enqueue_owners(struct garbage *g, struct object *o)
 static void changed(void *ctx, struct graph_resource *r, struct object *old, struct object *new)
 {
     struct garbage *g = ctx;
-    if (new) {
-        if (old && g->waiting.count) /* it may have been what an owner waits for, and be no more */
-            enqueue_owners(g, old);
-        struct arena a CLEANUP_ARENA;
-        arena_init(&a, (size_t)64 * 1024 * 1024);
-        const struct json *tree = object_read(new, &a);
-        if (new->deleting || json_count(json_path(tree, "metadata.ownerReferences")))
-            enqueue(g, r, new);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (old && g->waiting.count) /* it may have been what an owner waits for, and be no more */
+        enqueue_owners(g, old);
+    if (new && needs_look(g, new, object_read(new, &a)))
+        enqueue(g, r, new);
+    if (!old || (new && cstr_eq(old->uid, new->uid))) /* a new list may show another under the name */
         return;
-    }
-    enqueue_dependents(g, old->uid);
-    enqueue_owners(g, old); /* a foreground deletion may have waited for this one */
-    map_remove(&g->absent, str_of(old->uid));
+    struct dependents d = {.garbage = g, .owner_uid = old->uid};
+    each_dependent(&d, enqueue_dependent);
+    if (d.found) /* we saw it go: they need not ask, each for itself */
+        note_absent(g, absent_key(&a, r, old->namespace, old->name, old->uid));
+    map_remove(&g->told, str_of(old->uid));
     map_remove(&g->waiting, str_of(old->uid));
 }
 
@@ -418,6 +473,7 @@ static void done(struct ctl_unit *u)
     graph_done(&g->graph);
     map_done(&g->absent, NULL);
     map_done(&g->waiting, NULL);
+    map_done(&g->told, NULL);
 }
 
 int garbage_start(struct ctl *c)

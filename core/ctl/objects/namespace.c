@@ -8,16 +8,20 @@
  * unguarded meanwhile (CVE-2024-7598): first pods and what makes them, then all the rest.
  * Source: kubernetes.io, "Namespaces"; namespace lifecycle conditions as upstream.
  */
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/limits.h"
 #include "ctl/objects/graph.h"
 
-enum { AGAIN_MS = 200, GRACE_S = 5, REMAINS_MOST = 64, REMAINS_BYTES = 16 * 1024 };
+enum { AGAIN_MS = 200, RECHECK_MS = 10 * 1000, DELETES_A_PASS = 500, SURVEYED_A_MS = 10,
+       GRACE_S = 5, REMAINS_MOST = 64, REMAINS_BYTES = 16 * 1024 };
 
 struct namespaces {
     struct ctl_unit unit;
     struct graph graph;
     struct cache *namespaces;
+    int64_t pace_ms; /* how long changes are gathered: longer when much was left to survey */
 };
 
 struct remains { /* "pods. has 2 resource instances", by name */
@@ -33,42 +37,49 @@ struct sweep {
     struct arena *arena;
     struct plan *plan;
     struct graph_resource *resource;
-    size_t left;
+    size_t left, deleted;
     struct remains resources, finalizers; /* of what stays for a while */
 };
 
-static void note(struct remains *r, const char *what)
+static void note(struct arena *a, struct remains *r, const char *what)
 {
     size_t i = 0;
     while (i < r->count && !cstr_eq(r->at[i].what, what))
         i++;
     if (i == REMAINS_MOST || !what)
         return;
-    if (i == r->count)
+    if (i == r->count) {
+        what = arena_strdup(a, what);
+        if (!what)
+            return;
         r->at[r->count++] = (struct remain){what, 0};
+    }
     r->at[i].count++;
 }
 
-/* What goes at once when it is deleted is not worth telling. */
-static void note_remaining(struct sweep *s, struct object *o)
+static bool note_remaining(void *ctx, struct object *o)
 {
-    const struct json *list = json_path(object_json(o, s->arena), "metadata.finalizers");
-    if (!o->deleting && !json_count(list) && !cstr_eq(s->resource->plural, "pods"))
-        return;
-    note(&s->resources, arena_printf(s->arena, "%s.%s", s->resource->plural, s->resource->group));
-    for (const struct json *f = json_first(list); f; f = f->next)
-        note(&s->finalizers, json_cstr(f));
+    struct sweep *s = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    note(s->arena, &s->resources, arena_printf(&a, "%s.%s", s->resource->plural, s->resource->group));
+    for (const struct json *f = json_first(json_path(object_json(o, &a), "metadata.finalizers")); f; f = f->next)
+        note(s->arena, &s->finalizers, json_cstr(f));
+    return true;
 }
 
 static bool delete_one(void *ctx, struct object *o)
 {
     struct sweep *s = ctx;
-    char *path = graph_path(s->arena, s->resource, o->namespace, o->name);
     s->left++;
-    note_remaining(s, o);
-    if (path && !o->deleting)
-        plan_delete(s->plan, path, o, NULL, s->resource->cache);
-    return path != NULL;
+    if (o->deleting)
+        return true;
+    char *path = s->deleted < DELETES_A_PASS ? graph_path(s->arena, s->resource, o->namespace, o->name) : NULL;
+    if (!path)
+        return false;
+    plan_delete(s->plan, path, o, NULL, s->resource->cache);
+    s->deleted++;
+    return true;
 }
 
 /* Makes or runs pods: must be gone before what protects them. */
@@ -78,13 +89,13 @@ static bool runs_pods(const struct graph_resource *r)
            cstr_eq(r->group, "apps") || cstr_eq(r->group, "batch");
 }
 
-static void sweep(struct sweep *s, const char *ns, bool pods)
+static void sweep(struct sweep *s, const char *ns, bool pods, bool (*fn)(void *ctx, struct object *o))
 {
     struct graph *g = &s->ctl->graph;
     for (size_t i = 0; i < g->count; i++) {
         s->resource = &g->at[i];
         if (s->resource->cache && s->resource->namespaced && runs_pods(s->resource) == pods)
-            cache_index_each(s->resource->cache, "namespace", ns, delete_one, s);
+            cache_index_each(s->resource->cache, "namespace", ns, fn, s);
     }
 }
 
@@ -130,13 +141,15 @@ static void tell(struct sweep *s, struct json *tree)
 {
     struct arena *a = s->arena;
     struct json *list = json_array_at(a, json_object_at(a, tree, "status"), "conditions");
+    const char *refusal = plan_failure(s->plan, "DELETE");
     bool things = s->resources.count, held = s->finalizers.count;
     bool news = set_condition(s, list, "NamespaceDeletionDiscoveryFailure", false, "ResourcesDiscovered",
                               "All resources successfully discovered");
     news |= set_condition(s, list, "NamespaceDeletionGroupVersionParsingFailure", false, "ParsedGroupVersions",
                           "All legacy kube types successfully parsed");
-    news |= set_condition(s, list, "NamespaceDeletionContentFailure", false, "ContentDeleted",
-                          "All content successfully deleted, may be waiting on finalization");
+    news |= set_condition(s, list, "NamespaceDeletionContentFailure", refusal != NULL, refusal ? "ContentDeletionFailed" : "ContentDeleted",
+                          refusal ? arena_printf(a, "Failed to delete all resource types: %s", refusal)
+                                  : "All content successfully deleted, may be waiting on finalization");
     news |= set_condition(s, list, "NamespaceContentRemaining", things, things ? "SomeResourcesRemain" : "ContentRemoved",
                           things ? describe(a, &s->resources, "Some resources are remaining: ", "has")
                                  : "All content successfully removed");
@@ -195,18 +208,30 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         return 0;
     }
     struct sweep s = {.ctl = n, .arena = a, .plan = p};
-    sweep(&s, name, true);
-    if (s.left == 0)
-        sweep(&s, name, false);
-    if (s.left) {
+    sweep(&s, name, true, delete_one);
+    bool pods = s.left > 0;
+    if (!pods)
+        sweep(&s, name, false, delete_one);
+    if (s.left) /* a definition that goes takes its objects out of sight without a word */
+        plan_requeue(p, s.deleted ? 1 : RECHECK_MS);
+    if (s.left && (!s.deleted || plan_failure(p, "DELETE"))) { /* what goes at once is not worth telling */
+        sweep(&s, name, pods, note_remaining);
         tell(&s, tree);
-        plan_requeue(p, AGAIN_MS);
-        return 0;
+        n->pace_ms = (int64_t)s.left / SURVEYED_A_MS;
     }
+    if (s.left)
+        return 0;
     delete_events(a, p, name);
     plan_barrier(p);
     finalize(a, p, n, tree);
     return 0;
+}
+
+static void enqueue_paced(struct namespaces *n, const struct object *ns)
+{
+    char key[LABELS_VALUE];
+    snprintf(key, sizeof key, "/%s", ns->name);
+    controller_enqueue_after(n->unit.controller, key, n->pace_ms);
 }
 
 static void changed(void *ctx, struct graph_resource *r, struct object *old, struct object *new)
@@ -215,7 +240,14 @@ static void changed(void *ctx, struct graph_resource *r, struct object *old, str
     struct object *o = new ? new : old;
     struct object *ns = r->namespaced ? cache_get(n->namespaces, "", o->namespace) : NULL;
     if (ns && ns->deleting)
-        controller_enqueue_object(n->unit.controller, ns);
+        enqueue_paced(n, ns);
+}
+
+static void namespace_changed(void *unit, struct object *old, struct object *new)
+{
+    (void)old;
+    if (new && new->deleting)
+        enqueue_paced(unit, new);
 }
 
 static void done(struct ctl_unit *u)
@@ -231,6 +263,6 @@ int namespace_start(struct ctl *c)
         return rc;
     struct namespaces *n = (struct namespaces *)u;
     u->done = done;
-    rc = ctl_unit_listen(u, "/api/v1/namespaces", ctl_enqueue_self, &n->namespaces);
+    rc = ctl_unit_listen(u, "/api/v1/namespaces", namespace_changed, &n->namespaces);
     return rc < 0 ? rc : graph_init(&n->graph, u, changed, n);
 }

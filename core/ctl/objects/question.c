@@ -1,4 +1,5 @@
 #include "ctl/objects/question.h"
+#include "base/assert.h"
 #include "base/mem.h"
 #include "client/client.h"
 
@@ -11,6 +12,7 @@ void questions_init(struct questions *s, struct controller *controller)
 
 void question_free(struct question *q)
 {
+    ASSERT(!q->owner || q->owner->count > 0);
     list_remove(&q->link);
     if (q->owner)
         q->owner->count--;
@@ -76,5 +78,6 @@ bool question_take(struct question *q, int rc)
 
 void question_answered(struct question *q)
 {
+    ASSERT(q->owner && q->answered);
     controller_enqueue(q->owner->controller, q->key);
 }

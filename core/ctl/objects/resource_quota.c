@@ -364,13 +364,22 @@ static bool replenish_one(void *ctx, struct object *o)
     return true;
 }
 
+static bool note_any(void *any, struct object *o)
+{
+    *(bool *)any = o != NULL;
+    return false;
+}
+
 static void replenish(struct quota_unit *q, const char *group, const char *plural,
                       struct object *old, struct object *new)
 {
     struct arena a CLEANUP_ARENA;
     struct replenish w = {.unit = q, .group = group, .plural = plural, .arena = &a};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    if (!cache_count(q->quotas) || !old)
+    bool any = false;
+    if (old)
+        cache_index_each(q->quotas, "namespace", old->namespace, note_any, &any);
+    if (!any)
         return;
     w.old = new ? object_json(old, &a) : NULL;
     w.new = object_read(new, &a);

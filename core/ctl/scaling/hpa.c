@@ -33,7 +33,6 @@ struct selection {
     struct hpa_look *look;
     struct selector selector;
     const char *rival; /* another autoscaler of the same target */
-    struct str hint; /* text that each of them holds: spares reading the others */
     int rc;
 };
 
@@ -41,8 +40,6 @@ static bool take_pod(void *ctx, struct object *o)
 {
     struct selection *s = ctx;
     struct ctl_list *pods = &s->look->pods;
-    if (s->hint.n && str_find(o->json, s->hint) < 0)
-        return true;
     s->rc = ctl_list_add(s->look->arena, pods, o);
     if (s->rc == 0 && !selector_matches(&s->selector, json_path(pods->at[pods->count - 1].tree, "metadata.labels")))
         pods->count--;
@@ -62,7 +59,7 @@ static bool look_for_rival(void *ctx, struct object *o)
 static bool is_alone(struct selection *s, struct str selector)
 {
     struct hpa_look *l = s->look;
-    cache_index_each(l->ctl->hpas, "namespace", l->ns, look_for_rival, s);
+    scaling_each(l->ctl->hpas, l->hpa, look_for_rival, s);
     if (!s->rival)
         return true;
     const char *message = arena_printf(l->arena, "pods by selector " STR_FMT " are controlled by multiple HPAs: [%s/%s %s/%s]",
@@ -93,14 +90,7 @@ static bool select_pods(struct hpa_look *l)
     }
     if (!is_alone(&s, text))
         return false;
-    for (uint32_t i = 0; i < s.selector.term_count; i++) {
-        const struct selector_term *t = &s.selector.terms[i];
-        if (t->op != SELECTOR_IN || t->value_count != 1)
-            continue;
-        const char *hint = arena_printf(l->arena, "\"" STR_FMT "\":\"" STR_FMT "\"", STR_ARG(t->key), STR_ARG(t->values[0]));
-        s.hint = str_of(hint);
-    }
-    cache_index_each(l->ctl->pods, "namespace", l->ns, take_pod, &s);
+    labels_candidates(l->ctl->pods, "label", l->ns, &s.selector, take_pod, &s);
     return s.rc == 0;
 }
 
@@ -365,10 +355,10 @@ int hpa_start(struct ctl *c)
     u->done = done;
     rc = ctl_unit_listen(u, "/apis/autoscaling/v2/horizontalpodautoscalers", ctl_enqueue_self, &ctl->hpas);
     if (rc == 0)
-        rc = cache_index_add(ctl->hpas, "namespace", cache_index_namespace);
+        rc = cache_index_add(ctl->hpas, "target", scaling_index);
     if (rc == 0)
         rc = ctl_unit_cache(u, SCALING_DEFINITIONS, &ctl->definitions);
     if (rc == 0)
         rc = ctl_unit_cache(u, "/api/v1/pods", &ctl->pods);
-    return rc < 0 ? rc : cache_index_add(ctl->pods, "namespace", cache_index_namespace);
+    return rc < 0 ? rc : cache_index_add(ctl->pods, "label", labels_index);
 }

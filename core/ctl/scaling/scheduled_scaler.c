@@ -197,7 +197,7 @@ static void run(struct scaler_pass *s)
     }
     int64_t wanted = wanted_at(s, now, &window), next = next_change(s, now, wanted, &later);
     int64_t generation = json_path_i64(s->scaler, "metadata.generation", 0);
-    cache_index_each(s->ctl->hpas, "namespace", s->object->namespace, look_at_hpa, s);
+    scaling_each(s->ctl->hpas, s->scaler, look_at_hpa, s);
     if (json_path_i64(s->status, "replicas", -1) != wanted || json_path_i64(s->status, "observedGeneration", 0) != generation) {
         const char *target = rescale(s, wanted, &why);
         if (!target) {
@@ -258,5 +258,5 @@ int scheduled_scaler_start(struct ctl *c)
         rc = ctl_unit_cache(u, "/apis/autoscaling/v2/horizontalpodautoscalers", &ctl->hpas);
     if (rc == 0)
         rc = ctl_unit_cache(u, SCALING_DEFINITIONS, &ctl->definitions);
-    return rc < 0 ? rc : cache_index_add(ctl->hpas, "namespace", cache_index_namespace);
+    return rc < 0 ? rc : cache_index_add(ctl->hpas, "target", scaling_index);
 }

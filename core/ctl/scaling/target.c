@@ -70,3 +70,21 @@ char *scaling_resource(struct arena *a, const struct cache *definitions, const s
     search(&k, definitions, reference);
     return !k.version ? NULL : arena_printf(a, "%s%s" STR_FMT, k.plural, k.group.n ? "." : "", STR_ARG(k.group));
 }
+
+static const char *target_of(char to[LABELS_VALUE], const struct json *tree)
+{
+    return labels_value(to, json_path_cstr(tree, "metadata.namespace"), STR("name"),
+                        json_path_str(tree, "spec.scaleTargetRef.name"));
+}
+
+void scaling_index(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    char value[LABELS_VALUE];
+    emit(arg, target_of(value, tree));
+}
+
+void scaling_each(const struct cache *c, const struct json *scaler, bool (*fn)(void *ctx, struct object *o), void *ctx)
+{
+    char value[LABELS_VALUE];
+    cache_index_each(c, "target", target_of(value, scaler), fn, ctx);
+}

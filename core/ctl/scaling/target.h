@@ -13,5 +13,9 @@ char *scaling_path(struct arena *a, const struct cache *definitions, const char 
 char *scaling_resource(struct arena *a, const struct cache *definitions, const struct json *reference);
 /* Do two references (apiVersion, kind, name) name the same object, in whatever version? */
 bool scaling_same(const struct json *a, const struct json *b);
+/* Index function, under the name "target": namespace and name of spec.scaleTargetRef. */
+void scaling_index(const struct json *tree, void (*emit)(void *, const char *), void *arg);
+/* Of that index: those whose target is named like that of `scaler`. */
+void scaling_each(const struct cache *c, const struct json *scaler, bool (*fn)(void *ctx, struct object *o), void *ctx);
 
 #endif

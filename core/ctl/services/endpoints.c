@@ -2,9 +2,16 @@
  * Endpoints of each Service with a selector: the older form that some clients still read.
  * At most 1,000 addresses, as upstream. Source: kubernetes.io, "Endpoints".
  */
+#include <stdlib.h>
+
 #include "ctl/services/service_pods.h"
 
-enum { MAX_ADDRESSES = 1000 };
+#define OVER_CAPACITY "endpoints.kubernetes.io/over-capacity"
+
+struct addresses { /* the state of a selection */
+    size_t count;     /* of members with a backend */
+    int64_t verified; /* revision of the Endpoints that were found to say so; 0: none */
+};
 
 static struct json *address_of(struct arena *a, const struct json *service, const struct json *pod)
 {
@@ -39,27 +46,66 @@ static void drop_empty_names(struct json *ports)
             json_remove(p, "name");
 }
 
-static struct json *subsets_of(struct arena *a, const struct json *service,
-                               const struct ctl_list *pods)
+static int read_pod(void *service, struct arena *a, struct selection_member *m, const struct json *pod)
 {
-    struct json *subsets = json_new(a, JSON_ARRAY);
+    struct addresses *state = m->of->state;
+    struct backend *now = NULL;
     bool always = json_path_bool(service, "spec.publishNotReadyAddresses", false);
+    struct json *ports = service_ports(a, service, pod);
+    drop_empty_names(ports);
+    if (service_pod_serves(pod) && (always || ctl_pod_active(pod)) &&
+        (json_count(ports) || !json_count(json_path(service, "spec.ports")))) {
+        now = backend_new(address_of(a, service, pod), ports, always || ctl_pod_ready(pod));
+        if (!now)
+            return -E_NOMEM;
+    }
+    if (!backend_same(m->kept, now))
+        state->verified = 0;
+    state->count = state->count + (now != NULL) - (m->kept != NULL);
+    mem_free(m->kept);
+    m->kept = now;
+    return 0;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp((*(struct selection_member *const *)a)->name, (*(struct selection_member *const *)b)->name);
+}
+
+/* Where not all fit, the ready ones come first. */
+static struct json *subsets_of(struct arena *a, const struct selection *s)
+{
+    struct selection_member *chosen[SERVICE_ADDRESSES], *m;
+    struct json *subsets = json_new(a, JSON_ARRAY);
     size_t count = 0;
 
-    for (size_t i = 0; i < pods->count && count < MAX_ADDRESSES; i++) {
-        const struct json *pod = pods->at[i].tree;
-        if (!always && pods->at[i].object->deleting)
-            continue;
-        struct json *ports = service_ports(a, service, pod);
-        drop_empty_names(ports);
-        if (json_count(ports) == 0 && json_count(json_path(service, "spec.ports")))
-            continue;
-        struct json *s = subset_of(a, subsets, ports);
-        const char *list = always || ctl_pod_ready(pod) ? "addresses" : "notReadyAddresses";
-        json_append(a, json_array_at(a, s, list), address_of(a, service, pod));
-        count++;
+    for (int ready = 1; ready >= 0; ready--)
+        LIST_EACH(m, &s->members, link) {
+            const struct backend *b = m->kept;
+            if (count == SERVICE_ADDRESSES)
+                break;
+            if (b && b->ready == ready)
+                chosen[count++] = m;
+        }
+    qsort(chosen, count, sizeof chosen[0], by_name);
+    for (size_t i = 0; i < count; i++) {
+        const struct backend *b = chosen[i]->kept;
+        struct json *subset = subset_of(a, subsets, ctl_tree(a, b->ports));
+        json_append(a, json_array_at(a, subset, b->ready ? "addresses" : "notReadyAddresses"), ctl_tree(a, b->address));
     }
+    for (struct json *subset = json_first(subsets); subset; subset = subset->next)
+        if (!json_count(json_get(subset, "ports")))
+            json_remove(subset, "ports");
     return subsets;
+}
+
+/* True: the annotation changed. */
+static bool note_capacity(struct arena *a, struct json *meta, bool over)
+{
+    bool noted = json_remove(json_get(meta, "annotations"), OVER_CAPACITY);
+    if (over)
+        json_set_cstr(a, json_object_at(a, meta, "annotations"), OVER_CAPACITY, "truncated");
+    return noted != over;
 }
 
 static struct json *labels_of(struct arena *a, const struct json *service)
@@ -74,19 +120,25 @@ static struct json *labels_of(struct arena *a, const struct json *service)
 }
 
 static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
-                      const struct json *service, struct json *subsets)
+                      const struct json *service, const struct selection *s)
 {
+    struct addresses *state = s->state;
+    bool over = state->count > SERVICE_ADDRESSES;
     const char *ns = json_path_cstr(service, "metadata.namespace");
     const char *name = json_path_cstr(service, "metadata.name");
     struct json *labels = labels_of(a, service);
     struct object *o = cache_get(u->out, ns, name);
-    struct json *tree = object_json(o, a);
+    if (o && o->resource_version == state->verified)
+        return;
+    struct json *tree = object_json(o, a), *subsets = subsets_of(a, s);
 
     if (tree) {
         struct json *meta = json_get(tree, "metadata"), *have = json_get(tree, "subsets");
         bool same = have ? json_equal(have, subsets) : json_count(subsets) == 0;
-        if (same && json_equal(json_get(meta, "labels"), labels))
+        if (!note_capacity(a, meta, over) && same && json_equal(json_get(meta, "labels"), labels)) {
+            state->verified = o->resource_version;
             return;
+        }
         json_set(a, tree, "subsets", subsets);
         json_set(a, meta, "labels", labels);
         char *path = ctl_object_path(a, NULL, "v1", "endpoints", tree, NULL);
@@ -100,6 +152,7 @@ static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
     json_set_cstr(a, tree, "kind", "Endpoints");
     json_set_cstr(a, meta, "name", name);
     json_set_cstr(a, meta, "namespace", ns);
+    note_capacity(a, meta, over);
     json_set(a, meta, "labels", labels);
     json_set(a, tree, "subsets", subsets);
     char *path = client_path(a, NULL, "v1", ns, "endpoints", NULL, NULL);
@@ -110,7 +163,7 @@ static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct service_unit *u = ctx;
-    struct ctl_list pods;
+    struct selection *s;
     const char *ns, *name;
     int rc = controller_key(a, key, &ns, &name);
 
@@ -120,6 +173,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct json *service = object_json(o, a);
     if (!service && o)
         return -E_NOMEM;
+    if (!service_selects(service) || o->deleting)
+        selection_close(&u->selecting, key);
     if (!service || o->deleting) { /* Endpoints have no owner: they go with the service's name */
         struct object *out = cache_get(u->out, ns, name);
         char *path = client_path(a, NULL, "v1", ns, "endpoints", name, NULL);
@@ -129,18 +184,30 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
             plan_delete(p, path, out, NULL, u->out);
         return 0;
     }
-    if (json_count(json_path(service, "spec.selector")) == 0 ||
-        cstr_eq(json_path_cstr(service, "spec.type"), "ExternalName"))
+    if (!service_selects(service))
         return 0;
-    rc = service_pods(u, a, service, &pods);
-    if (rc < 0)
+    rc = selection_open(&u->selecting, key, service, true, (uint64_t)o->resource_version, &s);
+    if (rc == 0)
+        rc = selection_refresh(s, p, read_pod, service);
+    if (rc <= 0)
         return rc;
-    write_out(u, a, p, service, subsets_of(a, service, &pods));
+    write_out(u, a, p, service, s);
     return 0;
+}
+
+/* Our own write comes back here: it must not end the gathering. */
+static void endpoints_changed(void *unit, struct object *old, struct object *new)
+{
+    selecting_enqueue(unit, new ? new : old);
 }
 
 int endpoints_start(struct ctl *c)
 {
     struct service_unit *u;
-    return service_unit_start(c, "endpoints", reconcile, "/api/v1/endpoints", ctl_enqueue_self, &u);
+    int rc = service_unit_start(c, "endpoints", reconcile, &u);
+    if (rc < 0)
+        return rc;
+    u->selecting.state_size = sizeof(struct addresses);
+    u->selecting.gathers = true; /* each write has all addresses */
+    return ctl_unit_listen(&u->selecting.unit, "/api/v1/endpoints", endpoints_changed, &u->out);
 }

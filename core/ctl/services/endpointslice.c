@@ -1,19 +1,39 @@
 /*
  * EndpointSlices of each Service with a selector: at most 100 endpoints a slice, one group of
  * slices for each set of resolved ports. Source: kubernetes.io, "EndpointSlices"; KEP-752.
+ *
+ * A pod stays in the slice that it was put in, so its change writes that slice alone. What each slice
+ * should say is kept here, and it is written until the cache shows it so.
  */
+#include "base/assert.h"
+#include "base/limits.h"
 #include "ctl/services/service_pods.h"
+#include "ctl/services/slices.h"
 
-enum { SLICE_ENDPOINTS = 100 };
+enum { SLICE_ENDPOINTS = 100, SLICES_A_PASS = 32, NAME_SIZE = 254 };
 
-#define LABEL_SERVICE "kubernetes.io/service-name"
-#define LABEL_MANAGED "endpointslice.kubernetes.io/managed-by"
-#define MANAGER "endpointslice-controller.k8s.io"
-#define LABEL_HEADLESS "service.kubernetes.io/headless"
+struct slice {
+    struct slice *next;
+    struct list backends; /* all with the same ports, ordered by their text */
+    size_t count;
+    int64_t verified; /* revision of the object that was found to say so; 0: none */
+    char name[NAME_SIZE];
+};
 
-struct group { /* endpoints with the same ports */
-    struct group *next;
-    struct json *ports, *endpoints;
+struct layout { /* the state of a selection */
+    bool begun;
+    struct slice *slices;
+    struct map found; /* name of a pod -> the slice that had it at the beginning */
+};
+
+struct pass {
+    struct service_unit *unit;
+    struct arena *arena;
+    struct plan *plan;
+    const struct object *object;
+    const struct json *service;
+    struct layout *layout;
+    struct map wanted; /* names of slices */
 };
 
 static struct json *endpoint_of(struct arena *a, const struct json *service, const struct json *pod)
@@ -36,197 +56,223 @@ static struct json *endpoint_of(struct arena *a, const struct json *service, con
     return e;
 }
 
-static struct group *groups_of(struct arena *a, const struct json *service,
-                               const struct ctl_list *pods)
+/* ---- which pod is in which slice ---- */
+
+static struct slice *add_slice(struct layout *l, const char *name)
 {
-    struct group *first = NULL, **last = &first;
-    for (size_t i = 0; i < pods->count; i++) {
-        const struct json *pod = pods->at[i].tree;
-        struct json *ports = service_ports(a, service, pod);
-        struct group *g = first;
-        while (g && !json_equal(g->ports, ports))
-            g = g->next;
-        if (!g) {
-            g = arena_zalloc(a, sizeof *g);
-            if (!g)
-                return NULL;
-            g->ports = ports;
-            g->endpoints = json_new(a, JSON_ARRAY);
-            *last = g;
-            last = &g->next;
-        }
-        json_append(a, g->endpoints, endpoint_of(a, service, pod));
+    struct slice *s = mem_zalloc(sizeof *s);
+    if (!s)
+        return NULL;
+    list_init(&s->backends);
+    str_copy(s->name, sizeof s->name, str_of(name));
+    s->next = l->slices;
+    l->slices = s;
+    return s;
+}
+
+static void layout_done(void *state)
+{
+    struct layout *l = state;
+    for (struct slice *s = l->slices, *next; s; s = next) {
+        next = s->next;
+        mem_free(s);
     }
-    return first;
+    map_done(&l->found, NULL);
 }
 
-static struct json *labels_of(struct arena *a, const struct json *service)
+static bool is_ours(const struct pass *w, const struct object *slice)
 {
-    struct json *labels = json_clone(a, json_path(service, "metadata.labels"));
-    if (!labels)
-        labels = json_new(a, JSON_OBJECT);
-    json_set_str(a, labels, LABEL_SERVICE, json_path_str(service, "metadata.name"));
-    json_set_cstr(a, labels, LABEL_MANAGED, MANAGER);
-    if (cstr_eq(json_path_cstr(service, "spec.clusterIP"), "None"))
-        json_set_cstr(a, labels, LABEL_HEADLESS, "");
-    return labels;
+    return !slice->deleting && cstr_eq(slice->controller_uid, w->object->uid);
 }
 
-struct work {
-    struct service_unit *unit;
-    struct arena *arena;
-    struct plan *plan;
-    const struct json *service;
-    struct json *labels;
-    struct ctl_list have; /* our slices of this service */
-    size_t used;
-    int rc;
-};
-
-static bool ours(void *ctx, struct object *o)
+static bool take_over(void *ctx, struct object *o)
 {
-    struct work *w = ctx;
-    size_t before = w->have.count;
-    if (o->deleting)
+    struct pass *w = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *tree = is_ours(w, o) ? object_json(o, &a) : NULL;
+    if (!cstr_eq(json_path_cstr(tree, "addressType"), "IPv4"))
         return true;
-    w->rc = ctl_list_add(w->arena, &w->have, o);
-    if (w->rc == 0) {
-        struct json *labels = json_path(w->have.at[before].tree, "metadata.labels");
-        if (!cstr_eq(json_cstr(json_get(labels, LABEL_MANAGED)), MANAGER))
-            w->have.count = before;
-    }
-    return w->rc == 0;
+    struct slice *s = add_slice(w->layout, o->name);
+    for (const struct json *e = json_first(json_get(tree, "endpoints")); e && s; e = e->next)
+        if (map_set(&w->layout->found, json_path_str(e, "targetRef.name"), s, NULL) < 0)
+            return false; /* the others are laid out anew */
+    return true;
 }
 
-/* An empty list is stored as none. */
-static bool same_list(const struct json *a, const struct json *b)
+static const char *ports_of(const struct slice *s)
 {
-    return json_equal(a, b) || (!json_count(a) && !json_count(b));
+    return s->count ? LIST_OF(s->backends.next, struct backend, link)->ports : "[]";
 }
 
-/* One wanted slice: into the next existing one, or a new one. */
-static void write_slice(struct work *w, struct json *ports, struct json *endpoints)
+static bool fits(const struct slice *s, const struct backend *b)
+{
+    return s && (!s->count || (s->count < SLICE_ENDPOINTS && cstr_eq(ports_of(s), b->ports)));
+}
+
+static int place(struct layout *l, struct backend *b, struct slice *s)
+{
+    if (!fits(s, b))
+        s = l->slices;
+    while (s && !fits(s, b))
+        s = s->next;
+    s = s ? s : add_slice(l, "");
+    if (!s)
+        return -E_NOMEM;
+    struct list *before = s->backends.prev;
+    while (before != &s->backends && strcmp(LIST_OF(before, struct backend, link)->address, b->address) > 0)
+        before = before->prev;
+    list_add_after(before, &b->link);
+    b->slice = s;
+    s->verified = 0;
+    s->count++;
+    ASSERT(s->count <= SLICE_ENDPOINTS);
+    return 0;
+}
+
+static int read_pod(void *ctx, struct arena *a, struct selection_member *m, const struct json *pod)
+{
+    struct pass *w = ctx;
+    struct backend *was = m->kept, *now = NULL;
+    struct slice *home = was ? was->slice : map_get(&w->layout->found, str_of(m->name));
+    if (service_pod_serves(pod)) {
+        now = backend_new(endpoint_of(a, w->service, pod), service_ports(a, w->service, pod), ctl_pod_ready(pod));
+        if (!now)
+            return -E_NOMEM;
+    }
+    if (backend_same(was, now)) {
+        mem_free(now);
+        return 0;
+    }
+    if (was) {
+        ASSERT(home->count > 0);
+        list_remove(&was->link);
+        home->count--;
+        home->verified = 0;
+        mem_free(was);
+    }
+    m->kept = now;
+    return now ? place(w->layout, now, home) : 0;
+}
+
+/* One empty slice stays to say that there is nothing. */
+static int drop_empty(struct layout *l)
+{
+    map_done(&l->found, NULL);
+    for (struct slice **at = &l->slices; *at;) {
+        struct slice *s = *at;
+        if (s->count || !l->slices->next) {
+            at = &s->next;
+            continue;
+        }
+        *at = s->next;
+        mem_free(s);
+    }
+    return l->slices || add_slice(l, "") ? 0 : -E_NOMEM;
+}
+
+/* ---- writing ---- */
+
+/* False: nothing had to be looked at. */
+static bool settle(struct pass *w, struct slice *s)
 {
     struct arena *a = w->arena;
-    const char *ns = json_path_cstr(w->service, "metadata.namespace");
-    const char *name = json_path_cstr(w->service, "metadata.name");
-
-    if (w->used < w->have.count) {
-        struct json *tree = w->have.at[w->used++].tree;
-        struct json *meta = json_get(tree, "metadata");
-        if (same_list(json_get(tree, "ports"), ports) &&
-            same_list(json_get(tree, "endpoints"), endpoints) &&
-            json_equal(json_get(meta, "labels"), w->labels))
-            return;
-        json_set(a, tree, "ports", ports);
-        json_set(a, tree, "endpoints", endpoints);
-        json_set(a, meta, "labels", json_clone(a, w->labels));
-        char *path = ctl_object_path(a, "discovery.k8s.io", "v1", "endpointslices", tree, NULL);
-        if (path)
-            plan_update(w->plan, path, tree, w->unit->out);
-        return;
+    const struct object *o = cache_get(w->unit->out, w->object->namespace, s->name);
+    struct backend *b;
+    if (o && o->resource_version == s->verified)
+        return false;
+    while (!s->name[0] || (o && !is_ours(w, o))) {
+        const char *name = ctl_random_name(w->unit->selecting.unit.ctl, a, w->object->name);
+        if (!name)
+            return true;
+        str_copy(s->name, sizeof s->name, str_of(name));
+        o = cache_get(w->unit->out, w->object->namespace, name);
+        if (o || map_has(&w->wanted, str_of(name)))
+            s->name[0] = 0;
     }
-    struct json *slice = json_new(a, JSON_OBJECT), *meta = json_object_at(a, slice, "metadata");
-    char *slice_name = ctl_random_name(w->unit->unit.ctl, a, name);
-    char *prefix = arena_printf(a, "%s-", name);
-    char *path = client_path(a, "discovery.k8s.io", "v1", ns, "endpointslices", NULL, NULL);
-    if (!slice_name || !prefix || !path)
-        return;
-    json_set_cstr(a, slice, "apiVersion", "discovery.k8s.io/v1");
-    json_set_cstr(a, slice, "kind", "EndpointSlice");
-    json_set_cstr(a, meta, "name", slice_name);
-    json_set_cstr(a, meta, "generateName", prefix);
-    json_set_cstr(a, meta, "namespace", ns);
-    json_set(a, meta, "labels", json_clone(a, w->labels));
-    json_append(a, json_array_at(a, meta, "ownerReferences"),
-                ctl_owner_reference(a, "v1", "Service", name,
-                                    json_path_cstr(w->service, "metadata.uid")));
-    json_set_cstr(a, slice, "addressType", "IPv4");
-    json_set(a, slice, "endpoints", endpoints);
-    json_set(a, slice, "ports", ports);
-    plan_create(w->plan, path, slice, w->unit->out, PLAN_TOLERATE_NOTHING);
+    struct json *tree = slice_new(a, SLICES_OF_PODS, "Service", w->service, s->name, "IPv4");
+    struct json *endpoints = json_array_at(a, tree, "endpoints");
+    json_set(a, tree, "ports", ctl_tree(a, ports_of(s)));
+    LIST_EACH(b, &s->backends, link)
+        json_append(a, endpoints, ctl_tree(a, b->address));
+    if (!slice_write(w->plan, w->unit->out, tree) && o)
+        s->verified = o->resource_version;
+    return true;
 }
 
-static void write_group(struct work *w, struct group *g)
+static bool drop_unwanted(void *ctx, struct object *slice)
 {
-    struct arena *a = w->arena;
-    struct json *e = json_first(g->endpoints);
-    while (e) {
-        struct json *part = json_new(a, JSON_ARRAY);
-        for (int i = 0; i < SLICE_ENDPOINTS && e; i++, e = e->next)
-            json_append(a, part, json_clone(a, e));
-        write_slice(w, json_clone(a, g->ports), part);
+    struct pass *w = ctx;
+    if (!map_has(&w->wanted, str_of(slice->name)) && (w->layout || is_ours(w, slice)))
+        slice_delete(w->plan, w->unit->out, slice);
+    return true;
+}
+
+/* Slices that were looked at go to the end, so that busy ones do not keep the others waiting. */
+static void go_on_at(struct layout *l, struct slice *last_done)
+{
+    struct slice *end = last_done;
+    while (end->next)
+        end = end->next;
+    end->next = l->slices;
+    l->slices = last_done->next;
+    last_done->next = NULL;
+}
+
+static int write_slices(struct pass *w, const char *key)
+{
+    struct slice *last_done = NULL;
+    int rc = drop_empty(w->layout), left = SLICES_A_PASS;
+    for (struct slice *s = w->layout->slices; s && rc == 0; s = s->next) {
+        if (left && settle(w, s) && --left == 0)
+            last_done = s;
+        rc = map_set(&w->wanted, str_of(s->name), s, NULL);
     }
+    if (last_done) {
+        go_on_at(w->layout, last_done);
+        plan_requeue(w->plan, 1);
+    }
+    plan_barrier(w->plan);
+    cache_index_each(w->unit->out, SLICES_OF_PODS, key, drop_unwanted, w);
+    map_done(&w->wanted, NULL);
+    return rc;
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
-    struct work w = {.unit = ctx, .arena = a, .plan = p};
-    struct ctl_list pods;
+    struct pass w = {.unit = ctx, .arena = a, .plan = p};
+    struct selection *s;
     const char *ns, *name;
     int rc = controller_key(a, key, &ns, &name);
 
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
-    struct object *o = cache_get(w.unit->services, ns, name);
-    w.service = object_json(o, a);
-    if (!w.service)
-        return o ? -E_NOMEM : 0; /* the garbage collector takes the slices of a service that went */
-    if (o->deleting || json_count(json_path(w.service, "spec.selector")) == 0 ||
-        cstr_eq(json_path_cstr(w.service, "spec.type"), "ExternalName"))
+    w.object = cache_get(w.unit->services, ns, name);
+    w.service = object_json(w.object, a);
+    if (!service_selects(w.service) || w.object->deleting) {
+        selection_close(&w.unit->selecting, key);
+        if (w.service && !w.object->deleting) /* else they are the garbage collector's */
+            cache_index_each(w.unit->out, SLICES_OF_PODS, key, drop_unwanted, &w);
         return 0;
-    w.labels = labels_of(a, w.service);
-    cache_index_each(w.unit->out, "service", key, ours, &w);
-    rc = w.rc < 0 ? w.rc : service_pods(w.unit, a, w.service, &pods);
+    }
+    rc = selection_open(&w.unit->selecting, key, w.service, true, (uint64_t)w.object->resource_version, &s);
     if (rc < 0)
         return rc;
-    for (struct group *g = groups_of(a, w.service, &pods); g; g = g->next)
-        write_group(&w, g);
-    if (w.used == 0 && pods.count == 0) /* one empty slice says that there is nothing */
-        write_slice(&w, json_new(a, JSON_ARRAY), json_new(a, JSON_ARRAY));
-    for (size_t i = w.used; i < w.have.count; i++) {
-        char *path = ctl_object_path(a, "discovery.k8s.io", "v1", "endpointslices",
-                                     w.have.at[i].tree, NULL);
-        if (path)
-            plan_delete(p, path, w.have.at[i].object, NULL, w.unit->out);
-    }
-    return 0;
-}
-
-/* "ns/service" of a slice. */
-static void index_service(const struct json *tree, void (*emit)(void *, const char *), void *arg)
-{
-    char key[600];
-    struct json *labels = json_path(tree, "metadata.labels");
-    struct str service = json_str(json_get(labels, LABEL_SERVICE));
-    struct str ns = json_path_str(tree, "metadata.namespace");
-    if (service.n == 0 || service.n + ns.n + 2 > sizeof key)
-        return;
-    memcpy(key, ns.p, ns.n);
-    key[ns.n] = '/';
-    memcpy(key + ns.n + 1, service.p, service.n + 1);
-    emit(arg, key);
-}
-
-static void enqueue_key(void *unit, const char *key)
-{
-    struct ctl_unit *u = unit;
-    controller_enqueue(u->controller, key);
-}
-
-static void slice_changed(void *unit, struct object *old, struct object *new)
-{
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, (size_t)64 * 1024 * 1024);
-    const struct json *tree = object_read(new ? new : old, &a);
-    if (tree)
-        index_service(tree, enqueue_key, unit);
+    w.layout = s->state;
+    if (!w.layout->begun)
+        cache_index_each(w.unit->out, SLICES_OF_PODS, key, take_over, &w);
+    w.layout->begun = true;
+    rc = selection_refresh(s, p, read_pod, &w);
+    return rc <= 0 ? rc : write_slices(&w, key);
 }
 
 int endpointslice_start(struct ctl *c)
 {
     struct service_unit *u;
-    int rc = service_unit_start(c, "endpointslice", reconcile,
-                                "/apis/discovery.k8s.io/v1/endpointslices", slice_changed, &u);
-    return rc < 0 ? rc : cache_index_add(u->out, "service", index_service);
+    int rc = service_unit_start(c, "endpointslice", reconcile, &u);
+    if (rc < 0)
+        return rc;
+    u->selecting.state_size = sizeof(struct layout);
+    u->selecting.state_done = layout_done;
+    return slices_listen(&u->selecting.unit, SLICES_OF_PODS, &u->out);
 }

@@ -1,45 +1,7 @@
 /* Services and the pods that they select. See service_pods.h. */
 #include "ctl/services/service_pods.h"
 
-#include <stdlib.h>
-
-struct touched {
-    struct service_unit *unit;
-    struct arena *arena;
-    const struct json *labels[2];
-};
-
-static bool enqueue_if_selecting(void *ctx, struct object *service)
-{
-    struct touched *t = ctx;
-    struct json *tree = object_json(service, t->arena);
-    struct json *selector = json_path(tree, "spec.selector");
-    for (int i = 0; i < 2; i++)
-        if (t->labels[i] && ctl_selects_map(selector, t->labels[i])) {
-            controller_enqueue_object(t->unit->unit.controller, service);
-            break;
-        }
-    return true;
-}
-
-static void pod_changed(void *unit, struct object *old, struct object *new)
-{
-    struct arena a CLEANUP_ARENA;
-    struct touched t = {.unit = unit, .arena = &a};
-    struct object *any = new ? new : old;
-
-    arena_init(&a, (size_t)256 * 1024 * 1024);
-    if (old)
-        t.labels[0] = json_path(object_json(old, &a), "metadata.labels");
-    if (new)
-        t.labels[1] = json_path(object_read(new, &a), "metadata.labels");
-    if (t.labels[0] || t.labels[1])
-        cache_index_each(t.unit->services, "namespace", any->namespace, enqueue_if_selecting, &t);
-}
-
 int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn *reconcile,
-                       const char *out_path,
-                       void (*out_changed)(void *unit, struct object *old, struct object *new),
                        struct service_unit **ret_unit)
 {
     struct ctl_unit *u;
@@ -49,54 +11,43 @@ int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn 
     struct service_unit *s = (struct service_unit *)u;
     rc = ctl_unit_listen(u, "/api/v1/services", ctl_enqueue_self, &s->services);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/api/v1/pods", pod_changed, &s->pods);
-    if (rc == 0)
-        rc = ctl_unit_listen(u, out_path, out_changed, &s->out);
-    if (rc == 0)
-        rc = cache_index_add(s->services, "namespace", cache_index_namespace);
-    if (rc == 0)
-        rc = cache_index_add(s->pods, "namespace", cache_index_namespace);
+        rc = selecting_init(&s->selecting);
     if (rc == 0)
         *ret_unit = s;
     return rc;
 }
 
-struct select {
-    struct arena *arena;
-    const struct json *selector;
-    struct ctl_list *list;
-    int rc;
-};
-
-static bool select_one(void *ctx, struct object *o)
+bool service_selects(const struct json *service)
 {
-    struct select *s = ctx;
-    size_t before = s->list->count;
-    s->rc = ctl_list_add(s->arena, s->list, o);
-    if (s->rc < 0)
-        return false;
-    struct json *pod = s->list->at[before].tree;
-    if (!ctl_selects_map(s->selector, json_path(pod, "metadata.labels")) || ctl_pod_finished(pod) ||
-        !json_path_cstr(pod, "status.podIP")[0])
-        s->list->count = before;
-    return true;
+    return json_count(json_path(service, "spec.selector")) &&
+           !cstr_eq(json_path_cstr(service, "spec.type"), "ExternalName");
 }
 
-static int by_name(const void *a, const void *b)
+bool service_pod_serves(const struct json *pod)
 {
-    return strcmp(((const struct ctl_item *)a)->object->name,
-                  ((const struct ctl_item *)b)->object->name);
+    return json_path_cstr(pod, "status.podIP")[0] && !ctl_pod_finished(pod);
 }
 
-int service_pods(struct service_unit *u, struct arena *a, const struct json *service,
-                 struct ctl_list *ret_pods)
+struct backend *backend_new(const struct json *address, const struct json *ports, bool ready)
 {
-    struct select s = {a, json_path(service, "spec.selector"), ret_pods, 0};
-    *ret_pods = (struct ctl_list){0};
-    cache_index_each(u->pods, "namespace", json_path_cstr(service, "metadata.namespace"), select_one, &s);
-    if (s.rc == 0 && ret_pods->count)
-        qsort(ret_pods->at, ret_pods->count, sizeof ret_pods->at[0], by_name);
-    return s.rc;
+    CLEANUP_FREE char *first = ctl_text(address);
+    CLEANUP_FREE char *second = ctl_text(ports);
+    size_t n = str_of(first).n + 1, m = str_of(second).n + 1;
+    struct backend *b = first && second ? mem_zalloc(sizeof *b + n + m) : NULL;
+    if (!b)
+        return NULL;
+    list_init(&b->link);
+    b->ready = ready;
+    memcpy(b->address, first, n);
+    b->ports = memcpy(b->address + n, second, m);
+    return b;
+}
+
+bool backend_same(const struct backend *a, const struct backend *b)
+{
+    if (!a || !b)
+        return a == b;
+    return a->ready == b->ready && cstr_eq(a->address, b->address) && cstr_eq(a->ports, b->ports);
 }
 
 static int64_t named_port(const struct json *containers, const char *name, const char *protocol)

@@ -2,22 +2,33 @@
 #ifndef CTL_SERVICE_PODS_H
 #define CTL_SERVICE_PODS_H
 
-#include "ctl/ctl_int.h"
+#include "ctl/labels/selection.h"
+
+enum { SERVICE_ADDRESSES = 1000 }; /* of an Endpoints object, and of a mirrored subset */
 
 struct service_unit {
-    struct ctl_unit unit;
-    struct cache *services, *pods, *out; /* out: Endpoints or EndpointSlices */
+    struct selecting selecting;
+    struct cache *services, *out; /* out: Endpoints or EndpointSlices, set by the caller */
 };
 
-/* Wires services, pods and the output kind to the unit's keys ("ns/service"). */
+/* What is kept of a pod that serves, in one allocation. */
+struct backend {
+    struct list link;    /* in its slice */
+    struct slice *slice;
+    bool ready;
+    const char *ports; /* JSON, like the address */
+    char address[];
+};
+
+/* Wires services and their pods to the unit's keys ("ns/service"). */
 int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn *reconcile,
-                       const char *out_path,
-                       void (*out_changed)(void *unit, struct object *old, struct object *new),
                        struct service_unit **ret_unit) MUST_CHECK;
 
-/* Pods that the service selects and that have an address and are not finished, ordered by name. */
-int service_pods(struct service_unit *u, struct arena *a, const struct json *service,
-                 struct ctl_list *ret_pods) MUST_CHECK;
+bool service_selects(const struct json *service); /* are its endpoints those of pods? */
+bool service_pod_serves(const struct json *pod);  /* it has an address and has not finished */
+/* For mem_free. NULL: out of memory. */
+struct backend *backend_new(const struct json *address, const struct json *ports, bool ready);
+bool backend_same(const struct backend *a, const struct backend *b); /* either may be NULL */
 /* Ports of the service as this pod serves them, in the form of EndpointSlice.ports (name, port,
  * protocol, appProtocol), targetPort names resolved; a port that the pod does not have is left out. */
 struct json *service_ports(struct arena *a, const struct json *service, const struct json *pod);

@@ -232,8 +232,10 @@ static int perform(struct pass *s, const struct revisions *revisions)
     int64_t due;
     int left = BURST;
     int rc = ctl_adopt_orphans(s->plan, &who);
-    if (rc < 0)
-        return rc;
+    if (rc > 0) /* their nodes look empty until they are ours */
+        plan_requeue(s->plan, 1);
+    if (rc != 0)
+        return rc < 0 ? rc : 0;
     bool all = daemon_set_refresh(d, &s->want, LOOKS, &due);
     if (due)
         plan_requeue(s->plan, (due - s->want.now_s) * 1000);

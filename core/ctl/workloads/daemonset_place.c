@@ -61,9 +61,7 @@ const char *daemon_node(const struct json *pod)
 void daemon_index(const struct json *pod, void (*emit)(void *, const char *), void *arg)
 {
     char value[600];
-    struct json *owner = json_first(json_path(pod, "metadata.ownerReferences"));
-    while (owner && !json_path_bool(owner, "controller", false))
-        owner = owner->next;
+    const struct json *owner = ctl_controller_of(pod);
     if (!cstr_eq(json_path_cstr(owner, "kind"), "DaemonSet"))
         return;
     snprintf(value, sizeof value, "%s/%s", json_path_cstr(owner, "uid"), daemon_node(pod));

@@ -5,6 +5,7 @@
  * Invariant: counts are the sums of the places' facts, and each place is in those lists that its last
  * look put it in.
  */
+#include "base/assert.h"
 #include "base/limits.h"
 #include "ctl/workloads/daemonset.h"
 
@@ -78,6 +79,8 @@ static void set_facts(struct daemon_set *d, struct place *p, unsigned facts)
     for (unsigned i = 0; i < PLACE_FACTS; i++)
         d->counts[i] += (int64_t)(facts >> i & 1) - (int64_t)(p->facts >> i & 1);
     p->facts = facts;
+    ASSERT(d->counts[PLACE_SERVED] >= 0 && d->counts[PLACE_SERVED] <= d->counts[PLACE_DESIRED]);
+    ASSERT(d->counts[PLACE_DESIRED] + d->counts[PLACE_STRAY] <= (int64_t)d->places.count);
 }
 
 static void look(struct daemon_set *d, struct place *p, const struct daemon_want *w)

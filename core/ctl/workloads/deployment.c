@@ -6,6 +6,8 @@
 
 #include <stdlib.h>
 
+#include "base/limits.h"
+
 static int older(const void *pa, const void *pb)
 {
     const struct ctl_item *a = pa, *b = pb;
@@ -309,11 +311,14 @@ static bool enqueue_one(void *ctx, struct object *o)
 static void set_changed(void *unit, struct object *old, struct object *new)
 {
     struct deployment *d = unit;
-    struct object *o = new ? new : old;
-    if (o->controller_uid[0])
-        cache_index_each(d->deployments, "uid", o->controller_uid, enqueue_one, d);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (old && old->controller_uid[0])
+        cache_index_each(d->deployments, "uid", old->controller_uid, enqueue_one, d);
+    if (new && new->controller_uid[0])
+        cache_index_each(d->deployments, "uid", new->controller_uid, enqueue_one, d);
     else if (new)
-        cache_index_each(d->deployments, "namespace", o->namespace, enqueue_one, d);
+        labels_suitors(d->deployments, object_read(new, &a), enqueue_one, d);
 }
 
 static bool enqueue_owner_of(void *ctx, struct object *set)
@@ -352,12 +357,12 @@ int deployment_start(struct ctl *c)
     if (rc == 0)
         rc = cache_index_add(d->deployments, "uid", ctl_index_uid);
     if (rc == 0)
-        rc = cache_index_add(d->deployments, "namespace", cache_index_namespace);
+        rc = cache_index_add(d->deployments, "selects", labels_index_selects);
     if (rc == 0)
         rc = cache_index_add(d->sets, "controller", cache_index_controller);
     if (rc == 0)
         rc = cache_index_add(d->sets, "uid", ctl_index_uid);
     if (rc == 0)
-        rc = cache_index_add(d->sets, "orphan", ctl_index_orphan);
+        rc = cache_index_add(d->sets, "orphan", labels_index_orphan);
     return rc < 0 ? rc : cache_index_add(d->pods, "controller", cache_index_controller);
 }

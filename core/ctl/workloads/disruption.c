@@ -4,19 +4,23 @@
  * whenever pods or their controllers change.
  *
  * Percentages and maxUnavailable are of the pods that there should be: what the pods' controllers are
- * scaled to. ReplicaSets, ReplicationControllers and Deployments are known from caches, others are asked
- * for their scale.
+ * scaled to. The built-in ones are known from caches, others are asked for their scale.
  *
  * Source: kubernetes.io, "Specifying a Disruption Budget"; upstream's pkg/controller/disruption.
  */
+#include "base/assert.h"
+#include "base/limits.h"
 #include "ctl/objects/question.h"
 #include "ctl/scaling/target.h"
+#include "ctl/workloads/disruption_tally.h"
 
-enum { DELETION_S = 120, SCALE_BYTES = 64 * 1024, RETRY_MS = 1000 };
+#define COMPONENT "controllermanager"
+
+enum { DELETION_S = 120, CLOCKS_APART_S = 60, SCALE_BYTES = 64 * 1024, RETRY_MS = 1000 };
 
 struct disruption {
-    struct ctl_unit unit;
-    struct cache *budgets, *pods, *sets, *controllers, *deployments, *definitions;
+    struct selecting selecting;
+    struct cache *budgets, *sets, *statefuls, *controllers, *deployments, *definitions;
     struct questions questions; /* uid: of the controller whose scale is asked */
 };
 
@@ -27,25 +31,14 @@ struct look {
     struct plan *plan;
     const char *key, *ns;
     const struct json *budget;
-    struct ctl_list pods;
+    int64_t revision; /* of the budget */
+    struct tally *tally;
+    bool by_scale;  /* else it is about a number of pods, and nobody is asked */
+    int64_t scales; /* of the pods' controllers together */
     int64_t expected, wanted, healthy;
     bool waits;          /* for the answer to a question */
     const char *failure; /* why it cannot be said how many pods there should be; NULL: it can */
-    int rc;
 };
-
-/* ---- which pods ---- */
-
-static bool take_pod(void *ctx, struct object *o)
-{
-    struct look *l = ctx;
-    struct json *tree = object_json(o, l->a);
-    if (!tree)
-        l->rc = -E_NOMEM;
-    else if (ctl_selects(json_path(l->budget, "spec.selector"), json_path(tree, "metadata.labels")))
-        l->rc = ctl_list_add(l->a, &l->pods, o);
-    return l->rc == 0;
-}
 
 /* ---- how many there should be ---- */
 
@@ -72,7 +65,7 @@ static void ask_scale(struct look *l, const char *path, const char *uid)
     struct client_request get = {.method = "GET", .path = path};
     struct question *q = question_new(&l->unit->questions, l->key, uid, SCALE_BYTES);
     l->waits = true;
-    if (!q || client_do(&l->unit->unit.client, &get, on_scale, q, &q->call) < 0) {
+    if (!q || client_do(&l->unit->selecting.unit.client, &get, on_scale, q, &q->call) < 0) {
         if (q)
             question_free(q);
         plan_requeue(l->plan, RETRY_MS);
@@ -91,18 +84,10 @@ static int64_t asked_scale(struct look *l, const struct json *owner)
     }
     if (q && q->rc == 0 && !q->text.failed && json_parse(l->a, buf_str(&q->text), NULL, &scale, NULL) == 0)
         return json_path_i64(scale, "spec.replicas", 0);
-    char *path = q ? NULL : scaling_path(l->a, l->unit->definitions, l->ns, owner);
+    char *path = q || !l->by_scale ? NULL : scaling_path(l->a, l->unit->definitions, l->ns, owner);
     if (path)
         ask_scale(l, path, uid);
     return -1;
-}
-
-static const struct json *controller_of(const struct json *object)
-{
-    for (struct json *o = json_first(json_path(object, "metadata.ownerReferences")); o; o = o->next)
-        if (json_path_bool(o, "controller", false))
-            return o;
-    return NULL;
 }
 
 static const struct json *cached(struct look *l, const struct cache *cache, const struct json *owner)
@@ -118,9 +103,10 @@ static const char *scaled(struct look *l, const struct json *owner, int64_t *ret
     const char *kind = json_path_cstr(owner, "kind");
     bool is_set = cstr_eq(kind, "ReplicaSet");
     const struct json *o = is_set ? cached(l, d->sets, owner)
+                           : cstr_eq(kind, "StatefulSet")           ? cached(l, d->statefuls, owner)
                            : cstr_eq(kind, "ReplicationController") ? cached(l, d->controllers, owner)
                                                                     : NULL;
-    const struct json *above = is_set ? controller_of(o) : NULL;
+    const struct json *above = is_set ? ctl_controller_of(o) : NULL;
     const struct json *deployment =
         above && cstr_eq(json_path_cstr(above, "kind"), "Deployment") ? cached(l, d->deployments, above) : NULL;
     o = deployment ? deployment : o;
@@ -130,23 +116,20 @@ static const char *scaled(struct look *l, const struct json *owner, int64_t *ret
 
 static void sum_scales(struct look *l)
 {
-    const char **seen = arena_alloc(l->a, (l->pods.count + 1) * sizeof *seen);
-    size_t count = 0;
-    for (size_t i = 0; seen && i < l->pods.count; i++) {
-        const struct json *owner = controller_of(l->pods.at[i].tree);
+    struct json *seen = json_new(l->a, JSON_OBJECT);
+    struct map_iter it;
+    void *value;
+    map_iter_init(&l->tally->owners, &it);
+    while (map_iter_next(&l->tally->owners, &it, NULL, &value)) {
+        const struct tally_owner *owner = value;
         int64_t replicas = -1;
-        size_t at = 0;
-        if (!owner)
-            continue; /* counts for nothing, as upstream */
-        const char *uid = scaled(l, owner, &replicas);
-        while (at < count && !cstr_eq(seen[at], uid))
-            at++;
-        if (at < count)
+        const char *uid = scaled(l, ctl_tree(l->a, owner->reference), &replicas);
+        if (json_get(seen, uid))
             continue;
-        seen[count++] = uid;
-        if (replicas < 0 && !l->waits)
-            l->failure = arena_printf(l->a, "found no controllers for pod \"%s\"", l->pods.at[i].object->name);
-        l->expected += replicas < 0 ? 0 : replicas;
+        json_set_bool(l->a, seen, uid, true);
+        if (replicas < 0 && !l->waits && l->by_scale)
+            l->failure = arena_printf(l->a, "found no controllers for pod \"%s\"", tally_any_pod(owner));
+        l->scales += replicas < 0 ? 0 : replicas;
     }
 }
 
@@ -154,11 +137,9 @@ static void count_expected(struct look *l)
 {
     const struct json *spec = json_get(l->budget, "spec"), *max = json_get(spec, "maxUnavailable"),
                       *min = json_get(spec, "minAvailable");
-    bool whole = json_absent(max) && !json_is(min, JSON_STRING);
-    if (whole)
-        l->expected = (int64_t)l->pods.count;
-    else
-        sum_scales(l);
+    l->by_scale = !json_absent(max) || json_is(min, JSON_STRING);
+    sum_scales(l);
+    l->expected = l->by_scale ? l->scales : l->tally->pods;
     if (!json_absent(max))
         l->wanted = l->expected - ctl_int_or_percent(max, l->expected, true, 0);
     else
@@ -168,26 +149,63 @@ static void count_expected(struct look *l)
 
 /* ---- how many there are ---- */
 
-/* Pods that were evicted and still look alive are not counted, for two minutes. */
-static struct json *count_healthy(struct look *l)
+/* A StatefulSet's next pod has the name of the evicted one. */
+static bool is_successor(struct look *l, const char *name, int64_t evicted_s)
 {
-    const struct json *before = json_path(l->budget, "status.disruptedPods");
+    const struct object *o = cache_get(l->unit->selecting.pods, l->ns, name);
+    return o && o->resource_version > l->revision &&
+           ctl_time(json_path(object_json(o, l->a), "metadata.creationTimestamp")) >= evicted_s;
+}
+
+/* Pods that were evicted and still look alive are not counted, for two minutes. */
+static struct json *count_healthy(struct look *l, const struct selection *s)
+{
     struct json *disrupted = json_new(l->a, JSON_OBJECT);
-    int64_t now = plan_now_s(l->plan);
-    for (size_t i = 0; i < l->pods.count; i++) {
-        const struct object *o = l->pods.at[i].object;
-        const struct json *since = json_get(before, o->name);
-        int64_t left = since ? ctl_time(since) + DELETION_S - now : 0;
-        if (o->deleting)
+    l->healthy = l->tally->healthy;
+    for (const struct json *e = json_first(json_path(l->budget, "status.disruptedPods")); e; e = e->next) {
+        const struct tally_pod *pod = tally_find(s, e->key.p);
+        int64_t left = ctl_time(e) + DELETION_S - plan_now_s(l->plan);
+        bool wrong_clock = left > DELETION_S + CLOCKS_APART_S;
+        if (!pod || pod->deleting || left <= 0 || wrong_clock || is_successor(l, e->key.p, ctl_time(e)))
             continue;
-        if (left > 0) {
-            json_set_key(l->a, disrupted, str_of(o->name), json_clone(l->a, since));
-            plan_requeue(l->plan, left * 1000);
-        } else {
-            l->healthy += ctl_pod_ready(l->pods.at[i].tree);
-        }
+        json_set_key(l->a, disrupted, e->key, json_clone(l->a, e));
+        plan_requeue(l->plan, left * 1000);
+        l->healthy -= pod->healthy;
     }
+    ASSERT(l->healthy >= 0);
     return disrupted;
+}
+
+/* ---- what a drain would wait for without end ---- */
+
+static void tell(struct look *l, const char *type, const char *reason, const char *message)
+{
+    ctl_tell_once(&l->tally->told, l->plan, l->budget, type, reason, COMPONENT, message);
+}
+
+static void warn(struct look *l)
+{
+    struct tally *t = l->tally;
+    int64_t planned = l->scales + t->unmanaged, most = l->by_scale || planned > t->active ? planned : t->active;
+    const char *field = json_path(l->budget, "spec.maxUnavailable") ? "raise spec.maxUnavailable" : "lower spec.minAvailable";
+    if (t->rival && map_has(&l->unit->selecting.selections, str_of(t->rival)))
+        tell(l, "Warning", "DrainBlocked",
+             arena_printf(l->a, "Pods that budget %s selects too cannot be evicted: change spec.selector so that each "
+                                "pod has one budget", t->rival));
+    else if (!t->pods)
+        tell(l, "Normal", "NoPods", "No matching pods found");
+    else if (l->by_scale && t->unmanaged)
+        tell(l, "Warning", "UnmanagedPods",
+             "Pods without a controller count for nothing in a percentage or in spec.maxUnavailable: set "
+             "spec.minAvailable to a number, or leave them out of spec.selector");
+    else if (!l->failure && most > 0 && l->wanted >= most)
+        tell(l, "Warning", "DrainBlocked",
+             arena_printf(l->a, "%lld of %lld pods must stay, so none can ever be evicted and a drain of their nodes "
+                                "does not end: %s, or run more replicas", (long long)l->wanted, (long long)most, field));
+    else
+        map_done(&t->told, NULL);
+    mem_free(t->rival);
+    t->rival = NULL;
 }
 
 /* ---- status ---- */
@@ -211,9 +229,9 @@ static void set_condition(struct look *l, struct json *status, int64_t allowed, 
     json_set_i64(l->a, c, "observedGeneration", generation);
 }
 
-static void write_status(struct look *l)
+static void write_status(struct look *l, const struct selection *s)
 {
-    struct json *disrupted = count_healthy(l), *budget = json_clone(l->a, l->budget);
+    struct json *disrupted = count_healthy(l, s), *budget = json_clone(l->a, l->budget);
     struct json *status = json_object_at(l->a, budget, "status");
     const struct json *before = json_get(l->budget, "status");
     int64_t generation = json_path_i64(budget, "metadata.generation", 0);
@@ -232,11 +250,13 @@ static void write_status(struct look *l)
     }
     set_condition(l, status, allowed, generation);
     char *path = ctl_object_path(l->a, "policy", "v1", "poddisruptionbudgets", budget, "status");
-    if (!path || json_equal(before, status))
+    if (!path || json_equal(before, status)) {
+        warn(l);
         return;
+    }
     plan_update(l->plan, path, budget, l->unit->budgets);
     if (l->failure)
-        plan_event(l->plan, l->budget, "Warning", "CalculateExpectedPodCountFailed", "controllermanager",
+        plan_event(l->plan, l->budget, "Warning", "CalculateExpectedPodCountFailed", COMPONENT,
                    arena_printf(l->a, "Failed to calculate the number of expected pods: %s", l->failure));
 }
 
@@ -258,13 +278,21 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct object *o = cache_get(l.unit->budgets, l.ns, name);
     l.budget = o && !o->deleting ? object_json(o, a) : NULL;
     if (l.budget) {
-        cache_index_each(l.unit->pods, "namespace", l.ns, take_pod, &l);
-        if (l.rc < 0)
-            return l.rc;
+        struct selection *s;
+        uint64_t basis = str_hash(str_of(o->uid)) + (uint64_t)json_path_i64(l.budget, "metadata.generation", 0);
+        rc = selection_open(&l.unit->selecting, key, l.budget, false, basis, &s);
+        if (rc == 0)
+            rc = selection_refresh(s, p, tally_read, NULL);
+        if (rc <= 0)
+            return rc;
+        l.tally = s->state;
+        l.revision = o->resource_version;
         count_expected(&l);
         if (l.waits)
             return 0;
-        write_status(&l);
+        write_status(&l, s);
+    } else {
+        selection_close(&l.unit->selecting, key);
     }
     forget_answers(&l);
     return 0;
@@ -272,22 +300,43 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 /* ---- what changes them ---- */
 
-static bool enqueue_one(void *ctx, struct object *o)
+static bool enqueue_by_pod(void *ctx, struct object *pod)
 {
-    struct disruption *d = ctx;
-    controller_enqueue_object(d->unit.controller, o);
+    struct selecting *u = ctx;
+    for (struct selection_member *m = selecting_find(u, pod->namespace, pod->name); m; m = m->sibling)
+        controller_enqueue(u->unit.controller, m->of->key);
     return true;
 }
 
-static void neighbour_changed(void *unit, struct object *old, struct object *new)
+static bool enqueue_by_owner(void *ctx, struct object *owner)
+{
+    struct selecting *u = ctx;
+    cache_index_each(u->pods, "controller", owner->uid, enqueue_by_pod, u);
+    return true;
+}
+
+static bool same_scale(const struct object *old, const struct object *new)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return old && new && cstr_eq(old->uid, new->uid) && cstr_eq(old->controller_uid, new->controller_uid) &&
+           json_path_i64(object_json(old, &a), "spec.replicas", -1) == json_path_i64(object_read(new, &a), "spec.replicas", -2);
+}
+
+static void owner_changed(void *unit, struct object *old, struct object *new)
 {
     struct disruption *d = unit;
-    cache_index_each(d->budgets, "namespace", (new ? new : old)->namespace, enqueue_one, d);
+    struct object *o = new ? new : old;
+    if (!d->selecting.members.count || same_scale(old, new))
+        return;
+    enqueue_by_owner(d, o);
+    cache_index_each(d->sets, "controller", o->uid, enqueue_by_owner, d);
 }
 
 static void done(struct ctl_unit *u)
 {
     questions_done(&((struct disruption *)u)->questions, &u->client);
+    selecting_done(u);
 }
 
 int disruption_start(struct ctl *c)
@@ -298,19 +347,23 @@ int disruption_start(struct ctl *c)
         return rc;
     struct disruption *d = (struct disruption *)u;
     questions_init(&d->questions, u->controller);
+    d->selecting.state_size = sizeof(struct tally);
+    d->selecting.state_done = tally_done;
+    rc = selecting_init(&d->selecting);
     u->done = done;
-    rc = ctl_unit_listen(u, "/apis/policy/v1/poddisruptionbudgets", ctl_enqueue_self, &d->budgets);
     if (rc == 0)
-        rc = cache_index_add(d->budgets, "namespace", cache_index_namespace);
+        rc = ctl_unit_listen(u, "/apis/policy/v1/poddisruptionbudgets", ctl_enqueue_self, &d->budgets);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/api/v1/pods", neighbour_changed, &d->pods);
+        rc = cache_index_add(d->selecting.pods, "controller", cache_index_controller);
     if (rc == 0)
-        rc = cache_index_add(d->pods, "namespace", cache_index_namespace);
+        rc = ctl_unit_listen(u, "/apis/apps/v1/statefulsets", owner_changed, &d->statefuls);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/apis/apps/v1/replicasets", neighbour_changed, &d->sets);
+        rc = ctl_unit_listen(u, "/apis/apps/v1/replicasets", owner_changed, &d->sets);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/api/v1/replicationcontrollers", neighbour_changed, &d->controllers);
+        rc = cache_index_add(d->sets, "controller", cache_index_controller);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/apis/apps/v1/deployments", neighbour_changed, &d->deployments);
+        rc = ctl_unit_listen(u, "/api/v1/replicationcontrollers", owner_changed, &d->controllers);
+    if (rc == 0)
+        rc = ctl_unit_listen(u, "/apis/apps/v1/deployments", owner_changed, &d->deployments);
     return rc ? rc : ctl_unit_cache(u, SCALING_DEFINITIONS, &d->definitions);
 }

@@ -44,9 +44,9 @@ static void orphan_changed(struct workload *w, const struct object *pod)
 {
     struct orphan orphan = {.workload = w};
     arena_init(&orphan.arena, LIMIT_RECONCILE_ARENA);
-    orphan.labels = json_path(object_json(pod, &orphan.arena), "metadata.labels");
-    if (json_count(orphan.labels))
-        cache_index_each(w->owners, "namespace", pod->namespace, enqueue_who_selects, &orphan);
+    const struct json *tree = object_read(pod, &orphan.arena);
+    orphan.labels = json_path(tree, "metadata.labels");
+    labels_suitors(w->owners, tree, enqueue_who_selects, &orphan);
     arena_done(&orphan.arena);
 }
 
@@ -57,7 +57,7 @@ void workload_pod_changed(void *unit, struct object *old, struct object *new)
         cache_index_each(w->owners, "uid", old->controller_uid, enqueue_one, w);
     if (new && new->controller_uid[0])
         cache_index_each(w->owners, "uid", new->controller_uid, enqueue_one, w);
-    else if (new && !new->deleting)
+    else if (new && !new->deleting && cache_count(w->owners))
         orphan_changed(w, new);
 }
 
@@ -78,11 +78,11 @@ int workload_new(struct ctl *c, size_t size, const char *name, const struct work
     if (rc == 0)
         rc = cache_index_add(w->owners, "uid", ctl_index_uid);
     if (rc == 0)
-        rc = cache_index_add(w->owners, "namespace", cache_index_namespace);
+        rc = cache_index_add(w->owners, "selects", labels_index_selects);
     if (rc == 0)
         rc = cache_index_add(w->pods, "controller", cache_index_controller);
     if (rc == 0)
-        rc = cache_index_add(w->pods, "orphan", ctl_index_orphan);
+        rc = cache_index_add(w->pods, "orphan", labels_index_orphan);
     if (rc == 0)
         *ret_workload = w;
     return rc;

@@ -24,7 +24,7 @@ struct workload_kind {
 struct workload {
     struct ctl_unit unit;
     const struct workload_kind *kind;
-    struct cache *owners, *pods; /* indexes: "uid", "namespace"; "controller", "orphan" */
+    struct cache *owners, *pods; /* indexes: "uid", "selects"; "controller", "orphan" */
 };
 
 /* A unit that is told of its owners and of their pods: a pod's change enqueues its owner, and that of

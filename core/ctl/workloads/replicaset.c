@@ -228,7 +228,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     rc = r ? ctl_adopt_orphans(p, &who) : -E_NOMEM;
     if (rc < 0)
         return rc;
-    if (!roster_refresh(r, p, &who, READS, &due)) {
+    bool adopting = rc > 0;
+    if (!roster_refresh(r, p, &who, READS, &due) || adopting) {
         plan_requeue(p, 1);
         return 0;
     }

@@ -14,7 +14,7 @@ int revisions_open(struct workload *w, struct cache **ret_cache)
     if (rc == 0)
         rc = cache_index_add(cache, "controller", cache_index_controller);
     if (rc == 0)
-        rc = cache_index_add(cache, "orphan", ctl_index_orphan);
+        rc = cache_index_add(cache, "orphan", labels_index_orphan);
     if (rc == 0)
         *ret_cache = cache;
     return rc;

@@ -1,6 +1,7 @@
 /* See roster.h. */
 #include "ctl/workloads/roster.h"
 
+#include "base/assert.h"
 #include "base/limits.h"
 
 enum { BASIS_BYTES = 1024 * 1024, AGAIN_S = 1 };
@@ -68,6 +69,8 @@ static void set_facts(struct roster *r, struct roster_pod *m, unsigned facts)
     for (unsigned i = 0; i < ROSTER_FACTS; i++)
         r->counts[i] += (int64_t)(facts >> i & 1) - (int64_t)(m->facts >> i & 1);
     m->facts = facts;
+    ASSERT(r->counts[ROSTER_AVAILABLE] >= 0 && r->counts[ROSTER_AVAILABLE] <= r->counts[ROSTER_READY]);
+    ASSERT(r->counts[ROSTER_ACTIVE] + r->counts[ROSTER_TERMINATING] <= (int64_t)r->pods.count);
 }
 
 static bool labelled(const struct json *owner, const struct json *pod)
@@ -88,7 +91,8 @@ static unsigned judge(const struct json *owner, const struct json *pod, int64_t 
            (unsigned)ctl_pod_ready(pod) << ROSTER_READY | (unsigned)available << ROSTER_AVAILABLE;
 }
 
-static void read_pod(struct roster *r, struct roster_pod *m, struct plan *p, const struct ctl_claimant *who)
+static void read_pod(struct roster *r, struct roster_pod *m, struct plan *p, const struct ctl_claimant *who,
+                     const struct selector *selector)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
@@ -103,7 +107,7 @@ static void read_pod(struct roster *r, struct roster_pod *m, struct plan *p, con
         return;
     }
     const struct json *pod = object_json(o, &a);
-    bool ours = !pod || ctl_selects(who->selector, json_path(pod, "metadata.labels"));
+    bool ours = !pod || selector_matches(selector, json_path(pod, "metadata.labels"));
     set_facts(r, m, ours ? judge(who->owner, pod, plan_now_s(p), &wait) : 0);
     m->standing = workload_standing_of(pod, o->uid);
     m->node = m->standing.assigned ? str_hash(json_path_str(pod, "spec.nodeName")) : 0;
@@ -139,12 +143,15 @@ static void check_basis(struct roster *r, const struct ctl_claimant *who)
 bool roster_refresh(struct roster *r, struct plan *p, const struct ctl_claimant *who, int most, int64_t *ret_due_s)
 {
     struct roster_pod *m;
+    struct selector selector;
+    if (selector_from_object(plan_arena(p), who->selector, &selector, NULL) < 0)
+        return false;
     check_basis(r, who);
     LIST_EACH(m, &r->late, late)
         if (m->due_s <= plan_now_s(p))
             move(&m->dirty, &r->dirty);
     for (; most > 0 && !list_empty(&r->dirty); most--)
-        read_pod(r, LIST_FIRST(&r->dirty, struct roster_pod, dirty), p, who);
+        read_pod(r, LIST_FIRST(&r->dirty, struct roster_pod, dirty), p, who, &selector);
     *ret_due_s = 0;
     LIST_EACH(m, &r->late, late)
         if (!*ret_due_s || m->due_s < *ret_due_s)

@@ -88,11 +88,7 @@ static void create_claim(struct stateful_pass *s, const struct json *template, c
 /* Owned by an earlier pod of that name: it goes after it. */
 static bool left_by_pod(struct stateful_pass *s, const struct object *claim)
 {
-    struct json *owners = json_path(object_json(claim, s->arena), "metadata.ownerReferences");
-    for (struct json *o = json_first(owners); o; o = o->next)
-        if (json_path_bool(o, "controller", false))
-            return cstr_eq(json_path_cstr(o, "kind"), "Pod");
-    return false;
+    return cstr_eq(json_path_cstr(ctl_controller_of(object_json(claim, s->arena)), "kind"), "Pod");
 }
 
 bool stateful_claims(struct stateful_pass *s, int64_t ordinal)

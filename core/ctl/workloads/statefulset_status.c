@@ -25,7 +25,7 @@ void stateful_status(struct stateful_pass *s)
         updated += !m->going && cstr_eq(m->revision, next);
     }
     bool complete = updated == wanted && ready == wanted && (int64_t)s->count == wanted;
-    if (complete && cstr_eq(json_path_cstr(s->set, "spec.updateStrategy.type"), "RollingUpdate")) {
+    if (complete) {
         now = next;
         current = updated;
     }

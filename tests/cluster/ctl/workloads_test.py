@@ -93,7 +93,7 @@ def canary(c):
     c.k("set", "image", "statefulset/many", "c=registry/c:v2")
     expect("2 new pods" in rolled(c, "statefulset/many"), "a partition of two")
     expect(images(c, "many") == ["v1"] * 4 + ["v2"] * 2, images(c, "many"))
-    c.k("delete", "pod", "many-3")
+    c.k("delete", "pod", "many-3", "--wait=false")  # kubectl may take its successor for it
     eventually(lambda: names(c, "many")[0] == "many-3", "it comes back")
     expect(images(c, "many")[0] == "v1", "as it was")
     status = c.json("statefulset/many")["status"]

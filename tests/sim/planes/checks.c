@@ -1,6 +1,6 @@
 /*
- * What must hold once faults and users have ended: every Deployment has exactly its pods, they run and
- * none is bound twice or left over; nothing outlives its owner; quotas are exact; EndpointSlices name
+ * What must hold once faults and users have ended: every workload has exactly its pods, they run and
+ * none is bound twice or left over; nothing outlives its owner; quotas and budgets are exact; EndpointSlices name
  * exactly the ready pods; Jobs are complete and count each pod once; claims and volumes are bound one to one; and what each plane's API has told who watches it is what is stored.
  */
 #include "planes.h"
@@ -23,6 +23,10 @@ static const struct {
     [SEEN_CONFIGS] = {"/api/v1/configmaps", "/core/configmaps/", "/core/configmaps0"},
     [SEEN_CLAIMS] = {"/api/v1/persistentvolumeclaims", "/core/persistentvolumeclaims/", "/core/persistentvolumeclaims0"},
     [SEEN_JOBS] = {"/apis/batch/v1/jobs", "/batch/jobs/", "/batch/jobs0"},
+    [SEEN_STATEFULS] = {"/apis/apps/v1/statefulsets", "/apps/statefulsets/", "/apps/statefulsets0"},
+    [SEEN_DAEMONS] = {"/apis/apps/v1/daemonsets", "/apps/daemonsets/", "/apps/daemonsets0"},
+    [SEEN_BUDGETS] = {"/apis/policy/v1/poddisruptionbudgets", "/policy/poddisruptionbudgets/", "/policy/poddisruptionbudgets0"},
+    [SEEN_ENDPOINTS] = {"/api/v1/endpoints", "/core/endpoints/", "/core/endpoints0"},
     [SEEN_VOLUMES] = {"/api/v1/persistentvolumes", "/core/persistentvolumes/", "/core/persistentvolumes0"},
 };
 
@@ -158,8 +162,9 @@ static const struct json *orphan(struct picture *p, int kind, int owners)
         bool owned = !json_count(json_path(o, "metadata.ownerReferences"));
         for (size_t i = 0; i < p->of[owners].count && !owned; i++)
             owned = is_owned(o, p->of[owners].at[i]);
-        for (size_t i = 0; i < p->of[SEEN_JOBS].count && kind == SEEN_PODS && !owned; i++)
-            owned = is_owned(o, p->of[SEEN_JOBS].at[i]);
+        for (int others = SEEN_JOBS; others <= SEEN_DAEMONS && kind == SEEN_PODS; others++)
+            EACH(owner, p, others)
+                owned |= is_owned(o, owner);
         if (!owned)
             return o;
     }
@@ -177,17 +182,37 @@ static void check_owners(struct picture *p)
     }
 }
 
+static bool is_good(const struct json *pod, const struct json *workload)
+{
+    return pod_is_ready(pod) && json_path_cstr(pod, "spec.nodeName")[0] && !json_path(pod, "metadata.deletionTimestamp") &&
+           cstr_eq(json_path_cstr(pod, "metadata.annotations.version"),
+                   json_path_cstr(workload, "spec.template.metadata.annotations.version"));
+}
+
+/* A StatefulSet or DaemonSet has one pod for each digit that `place` (its name, or its node's) ends in. */
+static void check_set(struct picture *p, const struct json *set, int64_t wanted, const char *place, const char *said)
+{
+    int64_t pods = 0, places = 0;
+    EACH(pod, p, SEEN_PODS) {
+        struct str at = json_path_str(pod, place);
+        pods += cstr_eq(json_path_cstr(pod, "metadata.labels.app"), name_of(set));
+        if (is_owned(pod, set) && is_good(pod, set))
+            places |= 1 << (at.p[at.n - 1] - '0');
+    }
+    if (pods != wanted || places != (1 << wanted) - 1 || json_path_i64(set, said, 0) != wanted ||
+        !cstr_eq(json_path_cstr(set, "status.currentRevision"), json_path_cstr(set, "status.updateRevision")))
+        snprintf(p->why, sizeof p->why, "%s wants %lld pods, has %lld, good ones at %#llx, and says %lld", name_of(set),
+                 (long long)wanted, (long long)pods, (long long)places, (long long)json_path_i64(set, said, 0));
+}
+
 static void check_deployment(struct picture *p, const struct json *d)
 {
     int64_t wanted = json_path_i64(d, "spec.replicas", -1), pods = 0, good = 0;
     EACH(set, p, SEEN_SETS)
         EACH(pod, p, SEEN_PODS)
             if (is_owned(set, d) && is_owned(pod, set)) {
-                const char *version = json_path_cstr(json_path(pod, "metadata.annotations"), "version");
                 pods++;
-                good += pod_is_ready(pod) && json_path_cstr(pod, "spec.nodeName")[0] &&
-                        !json_path(pod, "metadata.deletionTimestamp") &&
-                        cstr_eq(version, json_path_cstr(json_path(d, "spec.template.metadata.annotations"), "version"));
+                good += is_good(pod, d);
             }
     if (pods != wanted || good != wanted || json_path_i64(d, "status.availableReplicas", 0) != wanted ||
         json_path_i64(d, "status.updatedReplicas", 0) != wanted)
@@ -263,6 +288,12 @@ static void check_service(struct picture *p, const struct json *service)
         if (!names_address(p, name_of(service), json_path_cstr(pod, "status.podIP"), &ready))
             snprintf(p->why, sizeof p->why, "no EndpointSlice of %s names pod %s", name_of(service), name_of(pod));
     }
+    size_t addresses = SIZE_MAX;
+    EACH(e, p, SEEN_ENDPOINTS)
+        if (cstr_eq(name_of(e), name_of(service)))
+            addresses = json_count(json_get(json_first(json_get(e, "subsets")), "addresses"));
+    if (pods != addresses)
+        snprintf(p->why, sizeof p->why, "Endpoints of %s name %zu ready pods of %zu", name_of(service), addresses, pods);
     if (pods != ready)
         snprintf(p->why, sizeof p->why, "EndpointSlices of %s name %zu ready pods of %zu", name_of(service), ready, pods);
 }
@@ -295,7 +326,7 @@ static void check_claims(struct picture *p)
         EACH(v, p, SEEN_VOLUMES)
             if (cstr_eq(name_of(v), json_path_cstr(c, "spec.volumeName")))
                 volume = v;
-        waiting += in_phase(c, "Pending");
+        waiting += in_phase(c, "Pending") && !json_path_str(c, "spec.storageClassName").n;
         if (!in_phase(c, "Bound"))
             continue;
         bound++;
@@ -334,6 +365,8 @@ const char *check_rest(struct world *w)
     const char *why;
     if (!formed(w))
         return "the planes are not all there";
+    if (!fleet_founded(w))
+        return "the fleet is not there";
     for (int i = 0; i < w->plane_count; i++)
         if ((why = check_copies(&w->planes[i], leader)))
             return why;
@@ -347,6 +380,13 @@ const char *check_rest(struct world *w)
     check_owners(&p);
     EACH(d, &p, SEEN_DEPLOYMENTS)
         check_deployment(&p, d);
+    EACH(b, &p, SEEN_BUDGETS)
+        if (json_path_i64(b, "status.disruptionsAllowed", 0) != 1 || json_path_i64(b, "status.currentHealthy", 0) != 3)
+            snprintf(p.why, sizeof p.why, "budget %s does not allow one of three pods to go", name_of(b));
+    EACH(s, &p, SEEN_STATEFULS)
+        check_set(&p, s, json_path_i64(s, "spec.replicas", 0), "metadata.name", "status.replicas");
+    EACH(d, &p, SEEN_DAEMONS)
+        check_set(&p, d, WORKERS, "spec.nodeName", "status.numberReady");
     EACH(j, &p, SEEN_JOBS)
         check_job(&p, j);
     EACH(s, &p, SEEN_SERVICES)

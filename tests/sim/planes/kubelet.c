@@ -39,10 +39,11 @@ static void register_node(struct kubelet *k)
 {
     char body[1024];
     snprintf(body, sizeof body,
-             "{\"apiVersion\":\"v1\",\"kind\":\"Node\",\"metadata\":{\"name\":\"%s\"},\"status\":{"
-             "\"capacity\":{\"cpu\":\"8\",\"memory\":\"32Gi\",\"pods\":\"110\"},"
-             "\"allocatable\":{\"cpu\":\"8\",\"memory\":\"32Gi\",\"pods\":\"110\"},"
-             "\"conditions\":[{\"type\":\"Ready\",\"status\":\"True\",\"reason\":\"KubeletReady\"}]}}", k->name);
+             "{\"apiVersion\":\"v1\",\"kind\":\"Node\",\"metadata\":{\"name\":\"%s\",\"labels\":{"
+             "\"kubernetes.io/hostname\":\"%s\"},\"annotations\":{\"machine.keelson.dev/volumes\":\"/v\"}},\"status\":{"
+             "\"capacity\":{\"cpu\":\"8\",\"memory\":\"32Gi\",\"pods\":\"110\",\"ephemeral-storage\":\"1Ti\"},"
+             "\"allocatable\":{\"cpu\":\"8\",\"memory\":\"32Gi\",\"pods\":\"110\",\"ephemeral-storage\":\"1Ti\"},"
+             "\"conditions\":[{\"type\":\"Ready\",\"status\":\"True\",\"reason\":\"KubeletReady\"}]}}", k->name, k->name);
     k->session.done = registered;
     session_call(&k->session, "POST", "/api/v1/nodes", NULL, body);
 }
@@ -98,6 +99,8 @@ static void ignored(void *ctx, const struct client_reply *r)
 static void let_go(struct kubelet *k, const struct object *pod)
 {
     char path[PATH], body[PATH];
+    if (cstr_eq(map_get(&k->world->running, str_of(pod->name)), pod->uid))
+        mem_free(map_remove(&k->world->running, str_of(pod->name)));
     snprintf(path, sizeof path, "/api/v1/namespaces/%s/pods/%s", pod->namespace, pod->name);
     snprintf(body, sizeof body, "{\"gracePeriodSeconds\":0,\"preconditions\":{\"uid\":\"%s\"}}", pod->uid);
     k->session.done = ignored;
@@ -113,7 +116,13 @@ static unsigned address_of(struct kubelet *k, const struct object *pod)
     if (elsewhere && elsewhere != k->name)
         fail(w, "pod %s is bound to %s and to %s", pod->name, elsewhere, k->name);
     if (!n) {
+        void *namesake = NULL;
         n = ++k->addresses;
+        if (cstr_eq(pod->namespace, "fleet") && map_set(&w->running, str_of(pod->name), mem_strdup(pod->uid), &namesake))
+            abort();
+        if (namesake)
+            fail(w, "two pods run under the name %s", pod->name);
+        mem_free(namesake);
         if (map_set(&k->started, str_of(pod->uid), (void *)n, NULL) ||
             map_set(&w->placed, str_of(pod->uid), k->name, NULL))
             abort();

@@ -492,6 +492,7 @@ void plane_turn(struct plane *p)
     p->wake_ns = INT64_MAX;
     if (loop_turn(p->loop, -1))
         fail(p->world, "plane %d: its loop failed", p->number);
+    check_revisions(p);
     if (control_failure(p->control, &err))
         stopped(p, err.text);
     else if (sim_disk_dead(p->disk))

@@ -39,7 +39,7 @@ struct session {
 
 /* What a plane's API tells who watches everything. */
 enum { SEEN_DEPLOYMENTS, SEEN_SETS, SEEN_PODS, SEEN_SERVICES, SEEN_SLICES, SEEN_QUOTAS, SEEN_CONFIGS, SEEN_CLAIMS,
-       SEEN_VOLUMES, SEEN_JOBS, SEEN_COUNT };
+       SEEN_VOLUMES, SEEN_JOBS, SEEN_STATEFULS, SEEN_DAEMONS, SEEN_BUDGETS, SEEN_ENDPOINTS, SEEN_COUNT };
 struct observer {
     struct session session;
     struct cache *caches[SEEN_COUNT];
@@ -94,6 +94,16 @@ struct user {
     uint64_t done, refused, unknown;
 };
 
+enum { SCRAMBLES = 24 };
+struct fleet { /* see fleet.c */
+    struct session session, scramblers[SCRAMBLES];
+    int64_t due_ns;
+    size_t step;
+    uint64_t version, evictions; /* evictions: still to be asked for in a row */
+    uint64_t losses;             /* of pods that served, each held against what must stay */
+    bool node_lost, scrambled;
+};
+
 struct world {
     uint64_t seed;
     int seconds, pace; /* of faults; by how much all that is drawn lies further apart */
@@ -106,6 +116,11 @@ struct world {
     struct plane planes[PLANES];
     struct kubelet kubelets[WORKERS];
     struct user users[USERS];
+    struct fleet fleet;
+    int64_t checked;    /* revision */
+    int64_t written_ns; /* when something else than a heartbeat was written last */
+    char written[PATH]; /* and its key */
+    struct map running; /* name of a pod that a kubelet has started and not stopped: its uid */
     struct session admin;
     enum { ADMIN_ADDS, ADMIN_LOOKS, ADMIN_REMOVES } admin_does;
     size_t admin_step;
@@ -145,9 +160,14 @@ void session_check(struct session *s);
 void kubelet_act(struct kubelet *k);
 void kubelet_done(struct kubelet *k);
 void user_act(struct user *u);
+void fleet_act(struct world *w);
+bool fleet_founded(const struct world *w);
+/* All at once: objects are deleted, orphaned, made up and given a false status. */
+void fleet_scramble(struct world *w);
 void observer_begin(struct plane *p);
 
-/* ---- what must hold (checks.c) ---- */
+/* ---- what must hold (invariants.c, checks.c) ---- */
+void check_revisions(struct plane *p); /* those that no plane had before */
 bool pod_is_ready(const struct json *pod);
 bool formed(struct world *w);
 /* Everything is as the users left it, on all planes; else why not. */

@@ -2,7 +2,9 @@
  * Three to five whole control planes, three kubelets and some users in one process under one seed. The
  * planes run the role control as it is: store, links, API, admission, controllers, scheduler. First
  * everything goes wrong that a clock, a disk and a network can make go wrong; then nothing does, and
- * the cluster must come to be what its users asked for (checks.c). With one seed in four that takes hours
+ * the cluster must come to be what its users asked for (checks.c). Then objects are scrambled, and it must
+ * come to that again and write nothing for a minute. All along invariants.c holds.
+ * With one seed in four that takes hours
  * instead of minutes: outages long enough for nodes to be given up, events that expire.
  *
  *   planes_sim [seed=N] [seeds=N] [planes=N] [seconds=N] [pace=N] [trace=1]
@@ -22,7 +24,7 @@
 #include "port/crypto.h"
 #include "random.h"
 
-enum { SECONDS = 60, TEST_SECONDS = 30, REST_S = 240, ADMIN_MS = 300 };
+enum { SECONDS = 60, TEST_SECONDS = 30, REST_S = 900, IDLE_S = 60, ADMIN_MS = 300 };
 
 /* ---- the seed, the story ---- */
 
@@ -286,6 +288,7 @@ static void advance(struct world *w)
         at = least(at, w->kubelets[i].due_ns);
     for (int i = 0; i < USERS; i++)
         at = least(at, w->users[i].due_ns);
+    at = least(at, w->fleet.due_ns);
     w->now_ns = at > w->now_ns ? at : w->now_ns;
     int first = (int)below(w, (uint64_t)w->plane_count);
     for (int i = 0; i < w->plane_count && !w->failure[0]; i++) {
@@ -301,6 +304,8 @@ static void advance(struct world *w)
     for (int i = 0; i < USERS; i++)
         if (w->users[i].due_ns <= w->now_ns)
             user_act(&w->users[i]);
+    if (w->fleet.due_ns <= w->now_ns)
+        fleet_act(w);
     if (w->admin_due_ns <= w->now_ns)
         admin_act(w);
     if (w->faults && w->fault_due_ns <= w->now_ns)
@@ -329,6 +334,7 @@ static void begin(struct world *w, uint64_t seed, int planes)
         abort();
     w->account_pem = buf_str(&pem);
     w->admin.world = w;
+    w->fleet.due_ns = INT64_MAX;
     for (int i = 0; i < planes; i++)
         w->planes[i] = (struct plane){
             .world = w, .number = i, .joins = i > 0, .disk = sim_disk_new(prng_next(&w->prng))};
@@ -350,21 +356,42 @@ static void end(struct world *w)
     for (int i = 0; i < WORKERS; i++)
         kubelet_done(&w->kubelets[i]);
     map_done(&w->placed, NULL);
+    map_done(&w->running, mem_free);
     streams_free(w->streams);
     crypto_key_free(w->account_key);
     mem_free((char *)w->account_pem.p);
 }
 
-static void settle(struct world *w)
+static void await_rest(struct world *w)
 {
     const char *why = "";
-    heal(w);
     for (int s = 0; s < REST_S && why && !w->failure[0]; s++) {
         run_to(w, w->now_ns + SECOND);
         why = w->failure[0] ? NULL : check_rest(w);
     }
     if (why)
         fail(w, "no rest within %d s without faults: %s", REST_S, why);
+}
+
+static void await_silence(struct world *w)
+{
+    int64_t end_ns = w->now_ns + REST_S * SECOND;
+    while (!w->failure[0] && w->now_ns < w->written_ns + IDLE_S * SECOND) {
+        run_to(w, w->now_ns + SECOND);
+        if (w->written_ns > end_ns)
+            fail(w, "no idle minute within %d s: %s is still written", REST_S, w->written);
+    }
+}
+
+static void settle(struct world *w)
+{
+    heal(w);
+    await_rest(w);
+    if (!w->failure[0])
+        fleet_scramble(w);
+    await_rest(w);
+    await_silence(w);
+    await_rest(w);
 }
 
 static double cpu_s(void)
@@ -383,9 +410,10 @@ static void report(struct world *w, double real)
         unknown += w->users[i].unknown;
     }
     printf("seed %llu: %d planes, %.1f s, %.0f times real time, %llu done, %llu refused, %llu unknown, "
-           "%zu pods, %llu events told, %llu crashes, %llu partitions, %llu wiped, story %016llx\n",
+           "%zu pods, %llu losses checked, %llu events told, %llu crashes, %llu partitions, %llu wiped, story %016llx\n",
            (unsigned long long)w->seed, w->plane_count, (double)w->now_ns / 1e9, (double)w->now_ns / 1e9 / real,
            (unsigned long long)done, (unsigned long long)refused, (unsigned long long)unknown, w->placed.count,
+           (unsigned long long)w->fleet.losses,
            (unsigned long long)w->events, (unsigned long long)w->crashes, (unsigned long long)w->cuts,
            (unsigned long long)w->wiped, (unsigned long long)w->story);
     if (w->failure[0])
@@ -414,6 +442,7 @@ static bool one_seed(uint64_t seed, const struct options *o, uint64_t *ret_story
         fail(w, "no cluster within 60 s");
     for (int i = 0; i < USERS; i++)
         w->users[i].due_ns = w->now_ns;
+    w->fleet.due_ns = w->now_ns;
     run_to(w, w->now_ns + 5 * SECOND);
     w->faults = true;
     w->fault_due_ns = w->now_ns;

@@ -50,6 +50,7 @@ static void begin(const char *spec, const char *status, const char *pods)
               "\"apiVersion\":\"apps/v1\",\"kind\":\"Deployment\",\"name\":\"d\",\"uid\":\"u-d\"}]},\"spec\":{\"replicas\":1}},"
               "{\"metadata\":{\"name\":\"r2\",\"namespace\":\"ns\",\"uid\":\"u-r2\",\"ownerReferences\":[{\"controller\":true,"
               "\"apiVersion\":\"apps/v1\",\"kind\":\"Deployment\",\"name\":\"d\",\"uid\":\"u-d\"}]},\"spec\":{\"replicas\":3}}");
+    unit_list(&f, "/apis/apps/v1/statefulsets", 100, "");
     unit_list(&f, "/api/v1/replicationcontrollers", 100, "");
     unit_list(&f, "/apis/apps/v1/deployments", 100,
               "{\"metadata\":{\"name\":\"d\",\"namespace\":\"ns\",\"uid\":\"u-d\"},\"spec\":{\"replicas\":4}}");

@@ -95,6 +95,7 @@ static void orphans_are_taken_in_and_strangers_let_go(void **state)
     add_pod(pods, "other", "r", "else", "a");
     add_pod(pods, "s-1", "s", "s", "b");
     begin(1, pods);
+    assert_null(unit_write(&f, "POST", PODS));
     answer("PATCH", PODS "/mine", "\"uid\":\"u-r\"", DONE);
     answer("PATCH", PODS "/other", "\"$patch\":\"delete\"", DONE);
 }

@@ -1,4 +1,4 @@
-/* StorageVersionMigrations, as upstream's pkg/apis/storagemigration; ctl/storage_migration.c acts on them. */
+/* StorageVersionMigrations, as upstream's pkg/apis/storagemigration; ctl/objects/storage_migration.c acts on them. */
 #include "api/kinds/kinds.h"
 
 static bool is_true(const struct json *object, const char *type)

@@ -1,0 +1,119 @@
+/* See labels.h. */
+#include "ctl/labels/labels.h"
+
+#include "base/limits.h"
+#include "ctl/ctl_int.h"
+
+bool ctl_selects(const struct json *selector, const struct json *labels)
+{
+    struct arena a CLEANUP_ARENA;
+    struct selector s;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return selector_from_object(&a, selector, &s, NULL) == 0 && selector_matches(&s, labels);
+}
+
+const char *labels_value(char to[LABELS_VALUE], const char *ns, struct str key, struct str value)
+{
+    const struct str parts[] = {str_of(ns), STR("/"), key, STR("="), value};
+    size_t n = 0;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        if (!str_copy(to + n, LABELS_VALUE - n, parts[i]))
+            break;
+        n += parts[i].n;
+    }
+    return to;
+}
+
+void labels_index(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    char value[LABELS_VALUE];
+    const char *ns = json_path_cstr(tree, "metadata.namespace");
+    emit(arg, labels_value(value, ns, STR(""), STR("")));
+    for (const struct json *l = json_first(json_path(tree, "metadata.labels")); l; l = l->next)
+        emit(arg, labels_value(value, ns, l->key, json_str(l)));
+}
+
+void labels_index_orphan(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    if (!ctl_controller_of(tree))
+        labels_index(tree, emit, arg);
+}
+
+static void each_with(const struct cache *c, const char *index, const char *ns,
+                      const struct selector_term *t, bool (*fn)(void *ctx, struct object *o),
+                      void *ctx)
+{
+    char value[LABELS_VALUE];
+    for (uint32_t i = 0; i < t->value_count; i++)
+        if (i == 0 || !str_eq(t->values[i], t->values[i - 1]))
+            cache_index_each(c, index, labels_value(value, ns, t->key, t->values[i]), fn, ctx);
+}
+
+static bool count_down(void *left, struct object *o)
+{
+    (void)o;
+    return --*(int64_t *)left > 0;
+}
+
+/* Counts in rounds that double, so that a label which everything has costs no more than the rarest.
+ */
+static const struct selector_term *rarest(const struct cache *c, const char *index, const char *ns,
+                                          const struct selector *s)
+{
+    bool any = true;
+    for (int64_t most = 2; any; most *= 2) {
+        any = false;
+        for (uint32_t i = 0; i < s->term_count; i++) {
+            int64_t left = most;
+            if (s->terms[i].op != SELECTOR_IN)
+                continue;
+            any = true;
+            each_with(c, index, ns, &s->terms[i], count_down, &left);
+            if (left > 0)
+                return &s->terms[i];
+        }
+    }
+    return NULL;
+}
+
+void labels_candidates(const struct cache *c, const char *index, const char *ns,
+                       const struct selector *s, bool (*fn)(void *ctx, struct object *o), void *ctx)
+{
+    char value[LABELS_VALUE];
+    const struct selector_term *t = rarest(c, index, ns, s);
+    if (t)
+        each_with(c, index, ns, t, fn, ctx);
+    else if (!s->nothing)
+        cache_index_each(c, index, labels_value(value, ns, STR(""), STR("")), fn, ctx);
+}
+
+/* The longest value is most often a name or a hash, which few share. */
+void labels_index_selects(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    char value[LABELS_VALUE];
+    const struct json *selector = json_path(tree, "spec.selector"), *best = NULL;
+    const struct json *labels = json_get(selector, "matchLabels");
+    for (const struct json *l = json_first(labels ? labels : selector); l; l = l->next)
+        if (json_str(l).n > json_str(best).n)
+            best = l;
+    emit(arg, labels_value(value, json_path_cstr(tree, "metadata.namespace"),
+                           best ? best->key : STR(""), json_str(best)));
+}
+
+struct suitors {
+    const struct cache *cache;
+    bool (*fn)(void *ctx, struct object *o);
+    void *ctx;
+};
+
+static void each_suitor(void *arg, const char *value)
+{
+    const struct suitors *s = arg;
+    cache_index_each(s->cache, "selects", value, s->fn, s->ctx);
+}
+
+void labels_suitors(const struct cache *c, const struct json *tree,
+                    bool (*fn)(void *ctx, struct object *o), void *ctx)
+{
+    labels_index(tree, each_suitor, &(struct suitors){c, fn, ctx});
+}

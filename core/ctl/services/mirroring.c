@@ -1,0 +1,136 @@
+/*
+ * Endpoints that somebody keeps for a Service without a selector are mirrored as EndpointSlices,
+ * which are what proxies and DNS read: one slice for each subset and address family, of at most
+ * 1,000 addresses. Source: kubernetes.io, "EndpointSlices", mirroring.
+ */
+#include "ctl/services/service_pods.h"
+#include "ctl/services/slices.h"
+
+#define COMPONENT "endpoint-slice-mirroring-controller"
+
+struct mirroring {
+    struct ctl_unit unit;
+    struct cache *services, *endpoints, *slices;
+};
+
+struct pass {
+    struct mirroring *unit;
+    struct arena *arena;
+    struct plan *plan;
+    const struct json *endpoints;
+    struct map wanted; /* names of slices */
+    size_t skipped;
+    bool wrote;
+};
+
+static void add_addresses(struct pass *s, struct json *to, const struct json *addresses, bool ready,
+                          bool v6)
+{
+    static const char *const taken[] = {"hostname", "nodeName", "targetRef"};
+    struct arena *a = s->arena;
+    for (const struct json *from = json_first(addresses); from; from = from->next) {
+        struct str ip = json_path_str(from, "ip");
+        if ((str_find_byte(ip, ':') >= 0) != v6)
+            continue;
+        if (json_count(to) == SERVICE_ADDRESSES) {
+            s->skipped++;
+            continue;
+        }
+        struct json *e = json_append(a, to, json_new(a, JSON_OBJECT));
+        json_append(a, json_array_at(a, e, "addresses"), json_new_str(a, ip));
+        json_set_path(a, e, "conditions.ready", json_new_bool(a, ready));
+        for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++)
+            json_set(a, e, taken[i], json_clone(a, json_get(from, taken[i])));
+    }
+}
+
+static int mirror(struct pass *s, const struct json *subset, unsigned number, bool v6)
+{
+    struct arena *a = s->arena;
+    const struct json *meta = json_get(s->endpoints, "metadata");
+    struct json *list = json_new(a, JSON_ARRAY);
+    add_addresses(s, list, json_get(subset, "addresses"), true, v6);
+    add_addresses(s, list, json_get(subset, "notReadyAddresses"), false, v6);
+    char *name = arena_printf(a, "%s-%.5s%u", json_path_cstr(meta, "name"),
+                              json_path_cstr(meta, "uid"), 2 * number + v6);
+    if (!name || !json_count(list))
+        return 0;
+    struct json *slice =
+        slice_new(a, SLICES_MIRRORED, "Endpoints", s->endpoints, name, v6 ? "IPv6" : "IPv4");
+    json_set(a, json_get(slice, "metadata"), "annotations",
+             json_clone(a, json_get(meta, "annotations")));
+    struct json *notes = json_object_at(a, json_get(slice, "metadata"), "annotations");
+    json_remove(notes, "kubectl.kubernetes.io/last-applied-configuration");
+    json_remove(notes, "endpoints.kubernetes.io/last-change-trigger-time");
+    json_set(a, slice, "endpoints", list);
+    json_set(a, slice, "ports", json_clone(a, json_get(subset, "ports")));
+    for (struct json *port = json_first(json_array_at(a, slice, "ports")); port; port = port->next)
+        json_set_str(a, port, "name",
+                     json_path_str(port, "name")); /* in a slice it is never absent */
+    if (slice_write(s->plan, s->unit->slices, slice)) {
+        plan_event_failed(s->plan, s->endpoints, "FailedToUpdateEndpointSlices", COMPONENT,
+                          "Error updating Endpoint Slices");
+        s->wrote = true;
+    }
+    return map_set(&s->wanted, str_of(name), s, NULL);
+}
+
+static bool drop_unwanted(void *ctx, struct object *slice)
+{
+    struct pass *s = ctx;
+    if (!map_has(&s->wanted, str_of(slice->name)))
+        slice_delete(s->plan, s->unit->slices, slice);
+    return true;
+}
+
+static bool opts_out(const struct json *endpoints)
+{
+    const struct json *meta = json_get(endpoints, "metadata");
+    return json_get(meta, "deletionTimestamp") ||
+           cstr_eq(json_cstr(json_get(json_get(meta, "labels"),
+                                      "endpointslice.kubernetes.io/skip-mirror")),
+                   "true") ||
+           json_get(json_get(meta, "annotations"), "control-plane.alpha.kubernetes.io/leader");
+}
+
+static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
+{
+    struct pass s = {.unit = ctx, .arena = a, .plan = p};
+    const char *ns, *name;
+    int rc = controller_key(a, key, &ns, &name);
+    if (rc < 0)
+        return err_set(err, -rc, "key: %s", err_text(rc));
+    const struct json *service = object_json(cache_get(s.unit->services, ns, name), a);
+    if (service && !json_count(json_path(service, "spec.selector")))
+        s.endpoints = object_json(cache_get(s.unit->endpoints, ns, name), a);
+    const struct json *subset =
+        opts_out(s.endpoints) ? NULL : json_first(json_get(s.endpoints, "subsets"));
+    for (unsigned i = 0; subset && rc == 0; subset = subset->next, i++) {
+        rc = mirror(&s, subset, i, false);
+        if (rc == 0)
+            rc = mirror(&s, subset, i, true);
+    }
+    plan_barrier(p);
+    cache_index_each(s.unit->slices, SLICES_MIRRORED, key, drop_unwanted, &s);
+    map_done(&s.wanted, NULL);
+    if (s.skipped && s.wrote)
+        plan_event(p, s.endpoints, "Warning", "TooManyAddressesToMirror", COMPONENT,
+                   arena_printf(a,
+                                "%zu addresses get no traffic: only %d of a subset are mirrored. "
+                                "Split subsets, or write EndpointSlices",
+                                s.skipped, SERVICE_ADDRESSES));
+    return rc;
+}
+
+int mirroring_start(struct ctl *c)
+{
+    struct ctl_unit *u;
+    int rc = ctl_unit_new(c, sizeof(struct mirroring), "endpointslice-mirroring", reconcile, &u);
+    if (rc < 0)
+        return rc;
+    struct mirroring *m = (struct mirroring *)u;
+    rc = ctl_unit_listen(u, "/api/v1/services", ctl_enqueue_self, &m->services);
+    if (rc == 0)
+        rc = ctl_unit_listen(u, "/api/v1/endpoints", ctl_enqueue_self, &m->endpoints);
+    return rc < 0 ? rc : slices_listen(u, SLICES_MIRRORED, &m->slices);
+}

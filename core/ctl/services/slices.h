@@ -1,0 +1,22 @@
+/* EndpointSlices as objects: what the controllers for selected pods and for mirrors share. */
+#ifndef CTL_SERVICES_SLICES_H
+#define CTL_SERVICES_SLICES_H
+
+#include "ctl/ctl_int.h"
+
+#define SLICES_OF_PODS  "endpointslice-controller.k8s.io"
+#define SLICES_MIRRORED "endpointslicemirroring-controller.k8s.io"
+
+/* The cache, with an index named as the manager (one of the two above) of its slices by
+ * "namespace/service". A change of one of them enqueues that key. */
+int slices_listen(struct ctl_unit *u, const char *manager, struct cache **ret_cache) MUST_CHECK;
+
+/* Without endpoints and ports yet; with the labels of its owner, a Service or Endpoints. */
+struct json *slice_new(struct arena *a, const char *manager, const char *owner_kind,
+                       const struct json *owner, const char *name, const char *address_type);
+/* Creates or updates it. Annotations are left alone unless it has that member. False: it is so
+ * already. */
+bool slice_write(struct plan *p, const struct cache *slices, const struct json *wanted);
+void slice_delete(struct plan *p, const struct cache *slices, const struct object *o);
+
+#endif
