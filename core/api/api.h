@@ -48,6 +48,8 @@ struct api_proxy_target {
     const char *server_name; /* for TLS verification; "": TLS without it; NULL: plain HTTP */
     const char *target;      /* path and query */
     const char *prefix;      /* of a proxy: the path under which its root is seen; else NULL */
+    bool gathered;           /* this kubelet and the next ones answer lists, which become one */
+    const struct api_proxy_target *next;
 };
 
 /* Among the headers of a watch's answer, for the transport, not for the client: what its events are for who gets

@@ -53,6 +53,7 @@ struct front_call {
     struct buf early;     /* of a held body: what had been read before it was to wait */
     struct conn *kubelet; /* being opened */
     struct http_call *fetch;
+    struct front_gather *gather;
     char *host, *target;
     char *prefix; /* of a proxy, or NULL: a kubelet's answer */
     char *uri;    /* under it what it asked for */
@@ -80,6 +81,10 @@ void front_proxy_body(struct front_call *c, struct str bytes);
 void front_proxy_complete(struct front_call *c);
 void front_proxy_drained(struct front_call *c); /* the client takes more */
 void front_proxy_stop(struct front_call *c);
+
+/* front_gather.c */
+void front_gather(struct front_call *c, const struct imsg_in *m); /* c may be gone after */
+void front_gather_free(struct front_gather *g); /* accepts NULL */
 
 /* front_socket.c: watches over WebSocket */
 int front_socket_ask(struct front_call *c, const struct http_head *head) MUST_CHECK;

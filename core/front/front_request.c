@@ -22,6 +22,7 @@ static struct str id_key(const uint32_t *id)
 void front_call_free(struct front_call *c)
 {
     front_proxy_stop(c);
+    front_gather_free(c->gather);
     front_socket_free(c->socket);
     map_remove(&c->front->streams, id_key(&c->id));
     list_remove(&c->link);
@@ -396,6 +397,9 @@ void front_control_message(struct front *f, struct imsg_in *m)
         break;
     case FRONT_PROXY:
         on_proxy(c, m);
+        break;
+    case FRONT_GATHER:
+        front_gather(c, m);
         break;
     case FRONT_END:
         if (c->socket) {

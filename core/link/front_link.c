@@ -149,17 +149,28 @@ void front_stream_abort(struct front_stream *s)
     stream_free(s);
 }
 
-void front_stream_proxy(struct front_stream *s, const struct front_place *at)
+static void send_place(struct front_stream *s, uint16_t type, const struct front_place *at, bool last)
 {
     struct imsg_out m;
-    begin(s, &m, FRONT_PROXY);
+    begin(s, &m, type);
     imsg_put_cstr(&m, FRONT_TAG_HOST, at->host);
     imsg_put_u64(&m, FRONT_TAG_VALUE, at->port);
     imsg_put_cstr(&m, FRONT_TAG_SERVER_NAME, at->server_name);
-    imsg_put_cstr(&m, FRONT_TAG_TARGET, at->target);
+    imsg_put_cstr(&m, FRONT_TAG_TARGET, last ? at->target : NULL);
     imsg_put_cstr(&m, FRONT_TAG_PREFIX, at->prefix);
     send_out(s, &m);
-    stream_free(s);
+    if (last)
+        stream_free(s);
+}
+
+void front_stream_proxy(struct front_stream *s, const struct front_place *at)
+{
+    send_place(s, FRONT_PROXY, at, true);
+}
+
+void front_stream_gather(struct front_stream *s, const struct front_place *at, bool last)
+{
+    send_place(s, FRONT_GATHER, at, last);
 }
 
 /* ---- requests ---- */

@@ -54,5 +54,7 @@ struct front_place { /* as struct api_proxy_target */
     const char *server_name, *target, *prefix;
 };
 void front_stream_proxy(struct front_stream *s, const struct front_place *at); /* s is gone after */
+/* One of the kubelets whose lists make the answer. s is gone after the last. */
+void front_stream_gather(struct front_stream *s, const struct front_place *at, bool last);
 
 #endif

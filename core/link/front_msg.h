@@ -22,6 +22,7 @@ enum front_msg_type {
     FRONT_END,
     FRONT_ABORT, /* the answer cannot be completed: the connection is closed */
     FRONT_PROXY, /* HOST, VALUE: port, [SERVER_NAME], TARGET, [PREFIX]: fetch the answer there */
+    FRONT_GATHER, /* HOST, VALUE, SERVER_NAME of a kubelet that has a part of it; the last: TARGET */
 };
 
 enum front_msg_tag {

@@ -25,6 +25,7 @@ struct facts { /* of the machine, for the Node object */
     struct utsname system;
     char boot_id[ID_BYTES], machine_id[ID_BYTES], system_uuid[ID_BYTES];
     int64_t cpu_milli, memory_bytes, storage_bytes;
+    int data_fd; /* the path to it may be closed to this role's user */
     bool no_cgroup_limits;
 };
 
@@ -82,7 +83,8 @@ static void learn(struct node_role *r)
     f->cpu_milli = sysconf(_SC_NPROCESSORS_ONLN) * 1000;
     if (sysinfo(&info) == 0)
         f->memory_bytes = (int64_t)info.totalram * info.mem_unit;
-    if (statvfs(r->env->start.data_dir, &fs) == 0)
+    f->data_fd = dup(r->env->sockets[ROLE_SOCKET_DIR]);
+    if (fstatvfs(f->data_fd, &fs) == 0)
         f->storage_bytes = (int64_t)fs.f_blocks * (int64_t)fs.f_frsize;
     f->no_cgroup_limits = !has_controllers();
     if (f->no_cgroup_limits)
@@ -143,6 +145,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .machine_id = f->machine_id,
         .system_uuid = f->system_uuid,
         .version = KUBERNETES_VERSION "+keelson",
+        .data_fd = f->data_fd,
         .volumes_dir = r->volumes_dir,
         .no_cgroup_limits = f->no_cgroup_limits,
         .pod_processes = json_path_i64(r->env->settings, "pods.processes", 0),

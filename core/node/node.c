@@ -18,6 +18,7 @@
 #include "node/network/network.h"
 #include "node/network/routes.h"
 #include "node/probes/action.h"
+#include "node/resources/machine.h"
 #include "node/server/server.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
@@ -61,6 +62,28 @@ void node_pods_wake(struct node *n)
 struct cache *node_services(const struct node *n)
 {
     return n->services;
+}
+
+int node_watch_open(struct node *n, struct node_watch *w, const char *path, const char *field_selector,
+                    const struct cache_handlers *handlers)
+{
+    if (w->cache)
+        return 0;
+    int rc = cache_new(n->client, path, field_selector, NULL, &w->cache);
+    if (rc == 0)
+        rc = cache_listen(w->cache, handlers, n, &w->listener);
+    if (rc < 0)
+        node_watch_close(w);
+    return rc;
+}
+
+void node_watch_close(struct node_watch *w)
+{
+    if (w->listener)
+        cache_unlisten(w->listener);
+    if (w->cache)
+        cache_free(w->cache);
+    *w = (struct node_watch){0};
 }
 
 bool node_ready(const struct node *n)
@@ -184,6 +207,14 @@ void node_recover(struct node *n)
         read_state(n);
 }
 
+static void look_at_machine(struct node *n)
+{
+    struct machine_reading reading;
+    int rc = machine_measure(n, &reading);
+    if (rc < 0 && !n->ticks)
+        log_warn("what the machine uses cannot be read from /proc: %s", err_text(rc));
+}
+
 static void on_tick(void *ctx)
 {
     struct node *n = ctx;
@@ -192,6 +223,7 @@ static void on_tick(void *ctx)
         pods_reconcile(n);
     if (++n->ticks % TICKS_A_LOOK == 0)
         node_pods_wake(n);
+    look_at_machine(n);
     if (!n->recovered)
         node_recover(n);
 }
@@ -294,6 +326,7 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
     }
     n->o.listen_fd = o->listen_fd;
     loop_timer_set(n->loop, &n->tick, TICK_MS);
+    look_at_machine(n);
     events_node(n, "Normal", "Starting", "Starting kubelet.");
     n->runtime->ops->listen(n->runtime->self, &events, n);
     *ret_node = n;
@@ -329,6 +362,8 @@ void node_free(struct node *n)
         cache_unlisten(n->services_listener);
     if (n->removed.next)
         free_pods(n);
+    node_watch_close(&n->trust_bundles);
+    node_watch_close(&n->certificate_requests);
     registration_free(n->registration);
     node_images_free(n->images);
     actions_free(n->actions);

@@ -37,6 +37,7 @@ struct volume {
     int64_t event_ms;      /* when FailedMount was last told; 0: never */
     uint64_t content_hash, applying_hash; /* of the files last applied, and under way */
     struct list tokens;    /* struct token */
+    struct list certificates; /* struct certificate */
     char *persistent, *path; /* of a claim (claims.c): its PersistentVolume, and where that lies on this machine */
     bool read_only, unmarked; /* unmarked: the volume does not say yet that its directory was made */
 };
@@ -174,6 +175,7 @@ struct pod {
     struct volume *volumes;
     size_t volume_count;
     bool volumes_stale; /* something that volumes are made of has changed */
+    bool uses_trust_bundles;
     struct list holds; /* struct hold: sources this pod looks at */
     struct loop_task work;
     struct loop_timer timer, retry;
@@ -197,6 +199,11 @@ struct pod {
 };
 
 /* ---- the node (node.c) ---- */
+struct node_watch { /* of what few pods need: opened by the first of them */
+    struct cache *cache;
+    struct cache_listener *listener;
+};
+
 struct node {
     struct node_options o;
     struct arena strings;
@@ -221,6 +228,8 @@ struct node {
     struct loop_task ports; /* hostports.c */
     struct tls_context *probe_tls; /* made when first needed */
     unsigned ticks;
+    struct usage_reading usage[2]; /* of the machine (machine.c): the one before the last, the last */
+    struct node_watch trust_bundles, certificate_requests;
     struct list removed; /* gone, but a call that is under way still refers to them */
 };
 
@@ -237,6 +246,10 @@ void node_pods_wake(struct node *n);
 bool node_ready(const struct node *n); /* pods of every kind can be begun */
 /* Tells whoever wants to know, the first time. */
 void node_reached(struct node *n, enum node_mark mark);
+/* Nothing when it is open. The handlers' ctx is the node. */
+int node_watch_open(struct node *n, struct node_watch *w, const char *path, const char *field_selector,
+                    const struct cache_handlers *handlers) MUST_CHECK;
+void node_watch_close(struct node_watch *w);
 int64_t node_now_s(struct node *n);
 void node_id_new(char ret_id[CONTAINER_ID_TEXT]);
 /* Replaces a string owned through *at; text NULL clears. On lack of memory it becomes NULL. */

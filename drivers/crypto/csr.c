@@ -8,6 +8,7 @@
 #include <mbedtls/x509_csr.h>
 
 #include "drivers/crypto/crypto_int.h"
+#include "drivers/crypto/ed25519.h"
 
 enum { PEM_BYTES = 16 * 1024, SERIAL_BYTES = 16, NAMES_MOST = 32, NAMES_BYTES = 4096 };
 
@@ -135,6 +136,18 @@ static int verify(mbedtls_pk_context *pk, const unsigned char *info, const unsig
     return rc ? rc : mbedtls_pk_verify(pk, md, hash, mbedtls_md_get_size(how), *p, n);
 }
 
+/* info: what is signed; key: from the key's place in it on; rest: what follows it. */
+static int ed25519_public_hash(struct str info, struct str key, struct str rest, uint8_t ret_digest[SHA256_BYTES],
+                               struct err *err)
+{
+    const struct str key_head = STR(ED25519_KEY_HEAD), head = STR(ED25519_ALGORITHM "\x03\x41\x00");
+    if (key.n < key_head.n + ED25519_BYTES || rest.n != head.n + ED25519_SIGNATURE_BYTES || !str_starts(rest, head) ||
+        !ed25519_verify((const uint8_t *)key.p + key_head.n, info, (const uint8_t *)rest.p + head.n))
+        return err_set(err, E_INVALID, "certificate request: its Ed25519 signature is wrong");
+    sha256_of(str_make(key.p, key_head.n + ED25519_BYTES), ret_digest);
+    return 0;
+}
+
 /* mbedTLS's own reader refuses an empty subject, which is what kubelets send. */
 int csr_public_hash(struct str der, uint8_t ret_digest[SHA256_BYTES], struct err *err)
 {
@@ -153,6 +166,10 @@ int csr_public_hash(struct str der, uint8_t ret_digest[SHA256_BYTES], struct err
     if (rc == 0 && (rc = mbedtls_asn1_get_tag(&p, end_of_info, &n, SEQUENCE)) == 0)
         p += n; /* the subject */
     key = after_key = p;
+    const struct str from_key = str_make(key, rc ? 0 : (size_t)(end_of_info - key));
+    if (str_starts(from_key, STR(ED25519_KEY_HEAD)))
+        return ed25519_public_hash(str_make(info, (size_t)(end_of_info - info)), from_key,
+                                   str_make(end_of_info, (size_t)(end - end_of_info)), ret_digest, err);
     rc = rc ? rc : mbedtls_pk_parse_subpubkey(&after_key, end_of_info, &pk);
     p = end_of_info;
     rc = rc ? rc : verify(&pk, info, end_of_info, &p, end);

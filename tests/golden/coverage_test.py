@@ -15,7 +15,7 @@ ELSEWHERE = {
     "selfsubjectreviews": "core/api/verbs/reviews.c", "tokenreviews": "core/api/verbs/reviews.c",
     "localsubjectaccessreviews": "core/api/verbs/reviews.c", "selfsubjectaccessreviews": "core/api/verbs/reviews.c",
     "selfsubjectrulesreviews": "core/api/verbs/reviews.c", "subjectaccessreviews": "core/api/verbs/reviews.c",
-    "metrics.k8s.io/nodes": "core/api/verbs/connect.c", "metrics.k8s.io/pods": "core/api/verbs/connect.c",
+    "metrics.k8s.io/nodes": "core/api/verbs/usage.c", "metrics.k8s.io/pods": "core/api/verbs/usage.c",
 }
 
 

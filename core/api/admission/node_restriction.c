@@ -68,11 +68,12 @@ static void note(void *ctx, enum node_reach what, struct str name)
     f->of[what] = true;
 }
 
-static bool has_trust_bundle(const struct json *pod)
+/* signer: NULL for any. */
+static bool projects(const struct json *pod, const char *kind, const char *signer)
 {
     for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next)
         for (const struct json *s = json_first(json_path(v, "projected.sources")); s; s = s->next)
-            if (json_get(s, "clusterTrustBundle"))
+            if (json_get(s, kind) && (!signer || str_is(json_path_str(json_get(s, kind), "signerName"), signer)))
                 return true;
     return false;
 }
@@ -96,8 +97,10 @@ static int create_pod(struct write *w, const char *node)
                        : f.of[NODE_CLAIM]          ? "persistentvolumeclaims"
                        : f.of[NODE_RESOURCE_CLAIM] ? "resourceclaims"
                                                    : NULL;
-    if (!what && has_trust_bundle(w->object))
+    if (!what && projects(w->object, "clusterTrustBundle", NULL))
         what = "clustertrustbundles";
+    if (!what && projects(w->object, "podCertificate", NULL))
+        what = "podcertificates";
     return what ? refuse(w, "node \"%s\" can not create pods that reference %s", node, what) : 0;
 }
 
@@ -296,6 +299,36 @@ static int take_token(struct write *w, const char *node)
     return 0;
 }
 
+/* Signers believe what a PodCertificateRequest says of pod, account and node: here it is made true. */
+static int request_certificate(struct write *w, const char *node)
+{
+    const struct json *spec = json_get(w->object, "spec");
+    if (!w->is_create)
+        return refuse(w, "node \"%s\" can only create PodCertificateRequests", node);
+    const struct json *pod = object_load(w->api, w->a, "", "pods", w->ns, json_path_str(spec, "podName"), NULL);
+    struct str account = json_path_str(pod, "spec.serviceAccountName");
+    if (!str_is(json_path_str(pod, "spec.nodeName"), node) ||
+        json_get(json_path(pod, "metadata.annotations"), "kubernetes.io/config.mirror"))
+        return refuse(w, "node \"%s\" can only request certificates for pods that are scheduled on it", node);
+    const struct json *self = object_load(w->api, w->a, "", "nodes", STR(""), str_of(node), NULL);
+    const struct json *owner = object_load(w->api, w->a, "", "serviceaccounts", w->ns, account, NULL);
+    const struct {
+        const char *field;
+        struct str value;
+    } facts[] = {{"nodeName", str_of(node)},
+                 {"nodeUID", json_path_str(self, "metadata.uid")},
+                 {"podUID", json_path_str(pod, "metadata.uid")},
+                 {"serviceAccountName", account},
+                 {"serviceAccountUID", json_path_str(owner, "metadata.uid")}};
+    for (size_t i = 0; i < sizeof facts / sizeof facts[0]; i++)
+        if (!str_eq(json_path_str(spec, facts[i].field), facts[i].value))
+            return refuse(w, "spec.%s must be \"" STR_FMT "\", as the running pod has it", facts[i].field,
+                          STR_ARG(facts[i].value));
+    if (!projects(pod, "podCertificate", json_path_cstr(spec, "signerName")))
+        return refuse(w, "spec.signerName: the pod has no podCertificate volume of this signer");
+    return 0;
+}
+
 int admit_node_restriction(struct write *w)
 {
     const char *node = node_of_user(&w->r->user);
@@ -316,6 +349,8 @@ int admit_node_restriction(struct write *w)
                    ? 0
                    : refuse(w, "can only %s ResourceSlice with the same NodeName as the requesting "
                                "node", w->is_create ? "create" : "delete");
+    if (cstr_eq(group, "certificates.k8s.io") && cstr_eq(plural, "podcertificaterequests"))
+        return request_certificate(w, node);
     if (group[0])
         return 0;
     if (cstr_eq(plural, "pods"))

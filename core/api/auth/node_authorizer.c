@@ -93,13 +93,13 @@ static bool allow_claim(struct api *api, const struct auth_ask *ask, const char 
     return reach(api, ask, node, NODE_CLAIM, reason);
 }
 
-/* Objects of the cluster that say themselves to whom they belong. */
+/* Objects that say themselves to whom they belong. */
 static bool field_is_node(struct api *api, const struct auth_ask *ask, const char *path,
                           const char *node)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *o = object_load(api, &a, ask->group, ask->resource, STR(""),
+    const struct json *o = object_load(api, &a, ask->group, ask->resource, str_of(ask->ns),
                                        str_of(ask->name), NULL);
     return o && str_is(json_path_str(o, path), node);
 }
@@ -146,6 +146,8 @@ static bool allow_volume(struct api *api, const struct auth_ask *ask, const char
 static bool allow_token(struct api *api, const struct auth_ask *ask, const char *node,
                         struct buf *reason)
 {
+    if (cstr_eq(ask->verb, "get") && !ask->subresource[0])
+        return reach(api, ask, node, NODE_ACCOUNT, reason);
     if (!cstr_eq(ask->verb, "create") || !ask->name[0])
         return refuse(reason, "can only create tokens for individual service accounts");
     if (!cstr_eq(ask->subresource, "token"))
@@ -189,6 +191,20 @@ static bool allow_slice(struct api *api, const struct auth_ask *ask, const char 
                refuse(reason, "can only list/watch/deletecollection resourceslices with nodeName "
                               "field selector");
     return field_is_node(api, ask, "spec.nodeName", node) || refuse_unrelated(reason, node);
+}
+
+static bool allow_certificate_request(struct api *api, const struct auth_ask *ask, const char *node,
+                                      struct buf *reason)
+{
+    if (ask->subresource[0])
+        return refuse(reason, "cannot authorize PodCertificateRequest subresources");
+    if (cstr_eq(ask->verb, "create"))
+        return true;
+    if (verb_in(ask, "list watch"))
+        return selects(ask, "spec.nodeName", node) ||
+               refuse(reason, "can only list/watch podcertificaterequests with nodeName field selector");
+    return get_only(ask, reason) &&
+           (field_is_node(api, ask, "spec.nodeName", node) || refuse_unrelated(reason, node));
 }
 
 static bool allow_node(const struct auth_ask *ask, const char *node, struct buf *reason)
@@ -278,6 +294,10 @@ static bool allow_other(struct api *api, const struct auth_ask *ask, const char 
         return get_only(ask, reason) && reach(api, ask, node, NODE_RESOURCE_CLAIM, reason);
     if (cstr_eq(group, "resource.k8s.io") && cstr_eq(resource, "resourceslices"))
         return allow_slice(api, ask, node, reason);
+    if (cstr_eq(group, "certificates.k8s.io") && cstr_eq(resource, "podcertificaterequests"))
+        return allow_certificate_request(api, ask, node, reason);
+    if (cstr_eq(group, "certificates.k8s.io") && cstr_eq(resource, "clustertrustbundles"))
+        return verb_in(ask, "get list watch");
     *ret_decided = false;
     return false;
 }

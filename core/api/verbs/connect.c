@@ -13,6 +13,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/connect.h"
 #include "api/verbs/write.h"
 #include "port/net.h"
 
@@ -40,52 +41,66 @@ static bool address_allowed(const struct api *api, struct str ip)
     return true;
 }
 
-/* Hands the request over; it ends here. */
-static void hand_over(struct api_request *r, struct str host, int64_t port, const char *server_name,
-                      const char *target, const char *prefix)
+void connect_hand_over(struct api_request *r, const struct api_proxy_target *to)
 {
-    const char *ip = arena_strndup(&r->arena, host.p, host.n);
-    if (!target || !ip) {
+    if (!to->target || !to->host) {
         fail_memory(r);
         return;
     }
-    if (!address_allowed(r->api, host) || port <= 0 || port > 65535) {
-        fail_bad_request(r, "address not allowed");
-        return;
-    }
-    struct api_proxy_target to = {ip, (uint16_t)port, server_name, target, prefix};
-    const struct api_reply_ops *ops = r->ops;
-    void *ctx = r->ctx;
     request_enter(r);
     r->ended = true;
     list_remove(&r->link);
-    ops->proxy(ctx, &to);
+    r->ops->proxy(r->ctx, to);
     request_leave(r);
 }
 
-static void to_kubelet(struct api_request *r, struct str node, const char *target, const char *prefix)
+static void hand_over(struct api_request *r, struct str host, int64_t port, const char *server_name,
+                      const char *target, const char *prefix)
 {
-    const struct json *n = object_load(r->api, &r->work, "", "nodes", STR(""), node, NULL);
+    const struct api_proxy_target to = {.host = arena_strndup(&r->arena, host.p, host.n), .port = (uint16_t)port,
+                                        .server_name = server_name, .target = target, .prefix = prefix};
+    if (!address_allowed(r->api, host) || port <= 0 || port > 65535)
+        fail_bad_request(r, "address not allowed");
+    else
+        connect_hand_over(r, &to);
+}
+
+int connect_find_kubelet(struct api_request *r, const struct json *node, struct api_proxy_target *ret_place)
+{
+    int64_t port = json_path_i64(node, "status.daemonEndpoints.kubeletEndpoint.Port", 0);
     struct str ip = STR("");
-    if (!n) {
-        fail_not_found(r, schema_resource_find(STR(""), STR("v1"), STR("nodes")), node);
-        return;
-    }
-    for (const struct json *m = json_first(json_path(n, "status.addresses")); m && !ip.n;
-         m = m->next)
+    for (const struct json *m = json_first(json_path(node, "status.addresses")); m && !ip.n; m = m->next)
         if (str_is(json_path_str(m, "type"), "InternalIP"))
             ip = json_path_str(m, "address");
-    if (!ip.n) {
+    if (!ip.n)
+        return -E_NOT_FOUND;
+    if (!address_allowed(r->api, ip) || port < 0 || port > 65535 ||
+        (str_is(ip, r->api->node_addr) && port == r->api->port)) /* CVE-2022-3294 */
+        return -E_FORBIDDEN;
+    const char *host = arena_strndup(&r->arena, ip.p, ip.n);
+    const char *name = arena_strdup(&r->arena, json_path_cstr(node, "metadata.name"));
+    if (!host || !name)
+        return -E_NOMEM;
+    *ret_place = (struct api_proxy_target){.host = host, .port = port ? (uint16_t)port : KUBELET_PORT,
+                                           .server_name = name};
+    return 0;
+}
+
+void connect_to_kubelet(struct api_request *r, struct str node, const char *target, const char *prefix)
+{
+    const struct json *n = object_load(r->api, &r->work, "", "nodes", STR(""), node, NULL);
+    struct api_proxy_target to = {0};
+    int rc = connect_find_kubelet(r, n, &to);
+    to.target = target;
+    to.prefix = prefix;
+    if (!n)
+        fail_not_found(r, schema_resource_find(STR(""), STR("v1"), STR("nodes")), node);
+    else if (rc == -E_NOT_FOUND)
         fail_elsewhere(r, "the node has no InternalIP yet");
-        return;
-    }
-    int64_t port = json_path_i64(n, "status.daemonEndpoints.kubeletEndpoint.Port", 0);
-    const char *name = arena_strndup(&r->arena, node.p, node.n);
-    if (str_is(ip, r->api->node_addr) && port == r->api->port) { /* CVE-2022-3294 */
+    else if (rc == -E_FORBIDDEN)
         fail_bad_request(r, "address not allowed");
-        return;
-    }
-    hand_over(r, ip, port ? port : KUBELET_PORT, name, target, prefix);
+    else
+        connect_hand_over(r, &to);
 }
 
 /* ---- containers ---- */
@@ -149,7 +164,7 @@ static void put_escaped(struct buf *out, struct str s)
     }
 }
 
-static void put_param(struct buf *out, const char *name, struct str value)
+void connect_put_param(struct buf *out, const char *name, struct str value)
 {
     bool first = str_find_byte(buf_str(out), '?') < 0;
     buf_printf(out, "%c%s=", first ? '?' : '&', name);
@@ -194,9 +209,9 @@ static void pod_log(struct api_request *r)
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++) {
         struct str v = url_param(&r->url, passed[i]);
         if (v.n)
-            put_param(&target, passed[i], v);
+            connect_put_param(&target, passed[i], v);
     }
-    to_kubelet(r, node, kept(r, &target), NULL);
+    connect_to_kubelet(r, node, kept(r, &target), NULL);
 }
 
 static void put_streams(struct api_request *r, struct buf *target)
@@ -206,10 +221,10 @@ static void put_streams(struct api_request *r, struct buf *target)
     } flags[] = {{"stdin", "input"}, {"stdout", "output"}, {"stderr", "error"}, {"tty", "tty"}};
     for (size_t i = 0; i < 4; i++)
         if (url_flag(&r->url, flags[i].own))
-            put_param(target, flags[i].kubelet, STR("1"));
+            connect_put_param(target, flags[i].kubelet, STR("1"));
     for (size_t i = 0; i < r->url.param_count; i++)
         if (str_is(r->url.params[i].name, "command"))
-            put_param(target, "command", r->url.params[i].value);
+            connect_put_param(target, "command", r->url.params[i].value);
 }
 
 static void pod_stream(struct api_request *r, const char *verb)
@@ -234,12 +249,12 @@ static void pod_stream(struct api_request *r, const char *verb)
     if (ports) {
         for (size_t i = 0; i < r->url.param_count; i++)
             if (str_is(r->url.params[i].name, "ports"))
-                put_param(&target, "port", r->url.params[i].value);
+                connect_put_param(&target, "port", r->url.params[i].value);
     } else {
         buf_printf(&target, "/" STR_FMT, STR_ARG(container));
         put_streams(r, &target);
     }
-    to_kubelet(r, node, kept(r, &target), NULL);
+    connect_to_kubelet(r, node, kept(r, &target), NULL);
 }
 
 /* ---- proxy ---- */
@@ -398,87 +413,6 @@ static void service_proxy(struct place *p)
         hand_over(r, b.ip, b.port, p->https ? "" : NULL, proxy_target(r), proxy_prefix(r));
 }
 
-/* ---- metrics.k8s.io ---- */
-
-struct hosts { /* nodes that have a kubelet to ask */
-    struct arena *a;
-    struct str name;
-    size_t count;
-};
-
-static bool look_at_node(void *ctx, struct store_value *v)
-{
-    struct hosts *h = ctx;
-    struct json *node;
-    if (json_parse(h->a, store_value_bytes(v), NULL, &node, NULL) == 0 &&
-        json_path(node, "status.addresses")) {
-        h->name = json_path_str(node, "metadata.name");
-        h->count++;
-    }
-    return true;
-}
-
-/* Lists of nodes and of pods without a name: the kubelet that has them. */
-static int only_node(struct api_request *r, struct str *ret_name)
-{
-    struct store_snapshot *snap;
-    struct hosts h = {.a = &r->work, .name = STR("")};
-    struct str from = object_key_of(&r->work, "", "nodes", STR(""), STR(""));
-    char *to = from.p ? arena_strndup(&r->work, from.p, from.n) : NULL;
-    if (!to || store_snapshot_take(r->api->store, &snap) < 0)
-        return fail_memory(r);
-    to[from.n - 1] = '/' + 1;
-    store_snapshot_range(snap, from, str_make(to, from.n), look_at_node, &h);
-    store_snapshot_release(snap);
-    if (h.count != 1)
-        return fail_elsewhere(r, h.count ? "metrics of several nodes are not put together: ask for one by name, "
-                                            "or for pods with --field-selector=spec.nodeName=NAME"
-                                 : "no node is ready to be asked");
-    *ret_name = h.name;
-    return 0;
-}
-
-/* "fieldSelector=spec.nodeName=NAME": the pods of one node. */
-static int node_selected(struct api_request *r, struct str *ret_name)
-{
-    struct selector_fields f;
-    struct err err = {0};
-    int rc = selector_fields_parse(&r->work, url_param(&r->url, "fieldSelector"), &f, &err);
-    if (rc == -E_NOMEM)
-        return fail_memory(r);
-    if (rc < 0 || f.count > 1 || (f.count && (!str_is(f.terms[0].field, "spec.nodeName") || !f.terms[0].equal)))
-        return fail_bad_request(r, "%s", rc < 0 ? err.text : "metrics of pods are selected by spec.nodeName=NAME alone");
-    if (f.count)
-        *ret_name = f.terms[0].value;
-    return 0;
-}
-
-void connect_metrics(struct api_request *r)
-{
-    bool nodes = cstr_eq(schema_resource_name(r->resource), "nodes");
-    const struct json *pod = NULL;
-    struct str node = nodes ? r->url.name : STR("");
-    struct buf target CLEANUP_BUF;
-    buf_init(&target, 16 * 1024);
-    if (!nodes && r->url.name.n) {
-        if (load_pod(r, &pod) != 0)
-            return;
-        node = json_path_str(pod, "spec.nodeName");
-    }
-    if (!nodes && !node.n && node_selected(r, &node) != 0)
-        return;
-    if (!node.n && only_node(r, &node) != 0)
-        return;
-    buf_puts(&target, nodes ? "/usage/nodes" : "/usage/pods");
-    if (r->url.ns.n)
-        put_param(&target, "namespace", r->url.ns);
-    if (r->url.name.n)
-        put_param(&target, "name", r->url.name);
-    if (url_param(&r->url, "labelSelector").n && !nodes)
-        put_param(&target, "labelSelector", url_param(&r->url, "labelSelector"));
-    to_kubelet(r, node, kept(r, &target), NULL);
-}
-
 static void connect_to(struct api_request *r)
 {
     const char *name = schema_resource_name(r->resource);
@@ -494,7 +428,7 @@ static void connect_to(struct api_request *r)
     else if (split_name(&p) != 0 || sent_to_root(r))
         return;
     else if (cstr_eq(name, "nodes/proxy"))
-        to_kubelet(r, p.name, proxy_target(r), proxy_prefix(r));
+        connect_to_kubelet(r, p.name, proxy_target(r), proxy_prefix(r));
     else if (cstr_eq(name, "pods/proxy"))
         pod_proxy(&p);
     else if (cstr_eq(name, "services/proxy"))

@@ -59,8 +59,13 @@ static void on_end(void *ctx)
 static void on_proxy(void *ctx, const struct api_proxy_target *to)
 {
     struct call *c = ctx;
-    struct front_place at = {to->host, to->port, to->server_name, to->target, to->prefix};
-    front_stream_proxy(c->stream, &at);
+    for (; to; to = to->next) {
+        struct front_place at = {to->host, to->port, to->server_name, to->target, to->prefix};
+        if (to->gathered)
+            front_stream_gather(c->stream, &at, !to->next);
+        else
+            front_stream_proxy(c->stream, &at);
+    }
     call_end(c);
 }
 

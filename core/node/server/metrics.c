@@ -1,11 +1,12 @@
 /*
- * NodeMetrics and PodMetrics of metrics.k8s.io/v1beta1: what each container uses now, for
+ * NodeMetrics and PodMetrics of metrics.k8s.io/v1beta1: what the machine and each container use now, for
  * `kubectl top` and autoscalers. Processor time is a rate over the time since the reading before, at
  * least ten seconds of it, or since the container's start when there is none.
  */
 #include "base/limits.h"
 #include "codec/selector.h"
 #include "codec/time.h"
+#include "node/resources/machine.h"
 #include "node/server/server_int.h"
 
 enum { SHORTEST_S = 10, DEFAULT_WINDOW_S = SHORTEST_S };
@@ -14,13 +15,12 @@ enum { SHORTEST_S = 10, DEFAULT_WINDOW_S = SHORTEST_S };
 struct reading {
     struct request *request;
     bool nodes; /* NodeMetrics, not PodMetrics */
-    bool memory_known;
     bool one; /* one object, not a list */
     unsigned waiting;
     struct arena a;
     struct json *items;
     struct selector selector;
-    int64_t cpu_nano, memory_bytes, window_s; /* of all */
+    struct selector_fields fields;
 };
 
 struct question { /* about one container */
@@ -86,15 +86,21 @@ static void answer(struct reading *m)
     }
 }
 
+static void look_at_node(struct reading *m, struct node *n)
+{
+    const struct object *self = cache_get(n->self, "", n->o.node_name);
+    struct machine_reading machine;
+    if (!self || machine_measure(n, &machine) < 0)
+        return;
+    struct json *o = new_item(m, "NodeMetrics", n->o.node_name, json_get(object_json(self, &m->a), "metadata"));
+    put_window(m, o, (machine.window_ns + SECOND_NS - 1) / SECOND_NS);
+    put_usage(m, o, machine.cpu_nano_cores, machine.working_set_bytes);
+    json_append(&m->a, m->items, o);
+}
+
 static void finish(struct reading *m)
 {
     struct request *q = m->request;
-    if (m->nodes) {
-        struct json *o = new_item(m, "NodeMetrics", q->server->node->o.node_name, NULL);
-        put_window(m, o, m->window_s ? m->window_s : DEFAULT_WINDOW_S);
-        put_usage(m, o, m->cpu_nano, m->memory_known ? m->memory_bytes : -1);
-        json_append(&m->a, m->items, o);
-    }
     q->busy = false;
     if (q->http)
         answer(m);
@@ -125,13 +131,6 @@ static void take(struct reading *m, struct question *k, struct container *c, con
     int64_t window_s = DEFAULT_WINDOW_S, now = loop_realtime_ns(k->pod->node->loop);
     int64_t cpu_nano = u->cpu_ns >= 0 ? rate(c, u->cpu_ns, now, &window_s) : -1;
     int64_t memory = u->working_set_bytes >= 0 ? u->working_set_bytes : u->memory_bytes;
-    m->cpu_nano += cpu_nano > 0 ? cpu_nano : 0;
-    m->memory_bytes += memory > 0 ? memory : 0;
-    m->memory_known |= memory >= 0;
-    if (window_s > m->window_s)
-        m->window_s = window_s;
-    if (!k->item)
-        return;
     struct json *o = json_new(&m->a, JSON_OBJECT);
     json_set_cstr(&m->a, o, "name", k->name);
     put_usage(m, o, cpu_nano, memory);
@@ -168,16 +167,13 @@ static void ask(struct reading *m, struct container *c, struct json *item)
 
 static void look_at(struct reading *m, struct pod *p, const char *namespace, const char *name)
 {
-    struct json *tree = pod_tree(p, &m->a), *item = NULL;
-    if ((namespace && !cstr_eq(p->namespace, namespace)) || (name && !cstr_eq(p->name, name)) || !tree)
+    if ((namespace && !cstr_eq(p->namespace, namespace)) || (name && !cstr_eq(p->name, name)))
         return;
-    if (!m->nodes) {
-        const struct json *metadata = json_get(tree, "metadata");
-        if (!pod_any_running(p) || !selector_matches(&m->selector, json_get(metadata, "labels")))
-            return;
-        item = new_item(m, "PodMetrics", p->name, metadata);
-        json_append(&m->a, m->items, item);
-    }
+    const struct json *tree = pod_tree(p, &m->a), *metadata = json_get(tree, "metadata");
+    if (!tree || !pod_any_running(p) || !selector_matches(&m->selector, json_get(metadata, "labels")) ||
+        !selector_fields_match(&m->fields, tree))
+        return;
+    struct json *item = json_append(&m->a, m->items, new_item(m, "PodMetrics", p->name, metadata));
     for (size_t i = 0; i < p->container_count; i++)
         if (container_alive(p->containers[i]) && p->containers[i]->now.id[0])
             ask(m, p->containers[i], item);
@@ -204,16 +200,19 @@ void metrics_read(struct request *q, bool nodes)
     *m = (struct reading){.request = q, .nodes = nodes, .one = param(q, "name") != NULL, .waiting = 1};
     arena_init(&m->a, LIMIT_REQUEST_ARENA);
     m->items = json_new(&m->a, JSON_ARRAY);
-    if (selector_parse(&m->a, url_query_get(&q->arena, q->query, "labelSelector"), &m->selector, &err) < 0) {
+    if (selector_parse(&m->a, url_query_get(&q->arena, q->query, "labelSelector"), &m->selector, &err) < 0 ||
+        selector_fields_parse(&m->a, url_query_get(&q->arena, q->query, "fieldSelector"), &m->fields, &err) < 0) {
         arena_done(&m->a);
         mem_free(m);
         request_fail(q, 400, "%s", err.text);
         return;
     }
     q->busy = true;
+    if (nodes)
+        look_at_node(m, n);
     map_iter_init(&n->pods, &it);
-    while (map_iter_next(&n->pods, &it, &key, &value))
-        look_at(m, value, nodes ? NULL : param(q, "namespace"), nodes ? NULL : param(q, "name"));
+    while (!nodes && map_iter_next(&n->pods, &it, &key, &value))
+        look_at(m, value, param(q, "namespace"), param(q, "name"));
     if (--m->waiting == 0)
         finish(m);
 }

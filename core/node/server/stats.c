@@ -4,6 +4,7 @@
  */
 #include "base/limits.h"
 #include "codec/time.h"
+#include "node/resources/machine.h"
 #include "node/server/server_int.h"
 
 /* ---- /pods ---- */
@@ -39,7 +40,6 @@ struct gather {
     bool metrics; /* Prometheus text instead of the summary */
     unsigned waiting;
     unsigned written;
-    int64_t cpu_ns, memory_bytes;
     struct buf text;
 };
 
@@ -54,14 +54,44 @@ static const char *now_text(struct gather *g, char text[TIME_TEXT])
     return text;
 }
 
+static void put_machine(struct buf *out, const struct machine_reading *m, const char *now)
+{
+    const struct machine_usage *u = &m->usage;
+    buf_printf(out, ",\"cpu\":{\"time\":\"%s\",\"usageNanoCores\":%lld,\"usageCoreNanoSeconds\":%lld}", now,
+               (long long)m->cpu_nano_cores, (long long)u->cpu_ns);
+    buf_printf(out, ",\"memory\":{\"time\":\"%s\",\"availableBytes\":%lld,\"usageBytes\":%lld,\"workingSetBytes\":%lld}",
+               now, (long long)u->memory_available_bytes, (long long)(u->memory_bytes - u->memory_free_bytes),
+               (long long)m->working_set_bytes);
+    buf_printf(out, ",\"fs\":{\"time\":\"%s\",\"availableBytes\":%lld,\"capacityBytes\":%lld,\"inodesFree\":%lld,"
+                    "\"inodes\":%lld}", now, (long long)u->disk_available_bytes, (long long)u->disk_bytes,
+               (long long)u->inodes_free, (long long)u->inodes);
+    buf_printf(out, ",\"rlimit\":{\"time\":\"%s\",\"maxpid\":%lld,\"curproc\":%lld}", now, (long long)u->pids,
+               (long long)(u->pids - u->pids_free));
+}
+
+static void put_node_metrics(struct gather *g, struct buf *out)
+{
+    struct machine_reading m;
+    if (machine_measure(g->request->server->node, &m) == 0)
+        buf_printf(out, "node_cpu_usage_seconds_total %lld.%09lld\nnode_memory_working_set_bytes %lld\n",
+                   (long long)m.usage.cpu_ns / 1000000000, (long long)m.usage.cpu_ns % 1000000000,
+                   (long long)m.working_set_bytes);
+    buf_append_str(out, buf_str(&g->text));
+}
+
 static void put_node_summary(struct gather *g, struct buf *out)
 {
     char now[TIME_TEXT];
     struct node *n = g->request->server->node;
-    now_text(g, now);
-    buf_printf(out, "{\"node\":{\"nodeName\":\"%s\",\"startTime\":\"%s\",\"cpu\":{\"time\":\"%s\",\"usageCoreNanoSeconds\":%lld},"
-                    "\"memory\":{\"time\":\"%s\",\"usageBytes\":%lld,\"workingSetBytes\":%lld}},\"pods\":[",
-               n->o.node_name, now, now, (long long)g->cpu_ns, now, (long long)g->memory_bytes, (long long)g->memory_bytes);
+    struct machine_reading m;
+    buf_printf(out, "{\"node\":{\"nodeName\":\"%s\"", n->o.node_name);
+    if (machine_measure(n, &m) == 0) {
+        char started[TIME_TEXT];
+        time_format((loop_realtime_ns(n->loop) - m.usage.up_ns) / 1000, started);
+        buf_printf(out, ",\"startTime\":\"%s\"", started);
+        put_machine(out, &m, now_text(g, now));
+    }
+    buf_puts(out, "},\"pods\":[");
     buf_append_str(out, buf_str(&g->text));
     buf_puts(out, "]}");
 }
@@ -72,7 +102,7 @@ static void finish(struct gather *g)
     struct buf out CLEANUP_BUF = {0};
     buf_init(&out, LIMIT_REQUEST_ARENA);
     if (g->metrics)
-        buf_append_str(&out, buf_str(&g->text));
+        put_node_metrics(g, &out);
     else
         put_node_summary(g, &out);
     q->busy = false;
@@ -119,10 +149,6 @@ static void used(void *ctx, const struct runtime_result *r, const struct runtime
     const struct runtime_usage unknown = {-1, -1, -1, -1};
     if (r->rc < 0 || !u)
         u = &unknown;
-    if (u->cpu_ns > 0)
-        g->cpu_ns += u->cpu_ns;
-    if (u->working_set_bytes > 0)
-        g->memory_bytes += u->working_set_bytes;
     if (g->metrics)
         put_metrics(g, a->pod, u);
     else

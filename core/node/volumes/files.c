@@ -132,28 +132,39 @@ static struct keyed keyed_of(const struct json *source, enum source_kind kind, c
                           .mode = json_path_i64(source, "defaultMode", mode)};
 }
 
-static int add_token(struct step *s, struct volume *v, const struct json *source, int64_t mode,
-                     struct file_list *l, struct err *err)
+/* For the pod's user alone, where there is one, or for its group. */
+static int add_private(struct step *s, struct file_list *l, const char *path, struct str content, int64_t mode,
+                       struct err *err)
 {
-    struct str token;
-    const char *path = json_path_cstr(source, "path");
-    int rc = check_path(path, err);
-    if (rc == 0)
-        rc = token_get(v, s->spec, source, &token, err);
-    /* A token is for the pod's user alone, where there is one, or for its group. */
     int64_t user = security_one_user(s->spec);
     if (user >= 0 || !json_absent(json_path(s->spec, "securityContext.fsGroup")))
         mode = 0600;
+    int rc = check_path(path, err);
     if (rc == 0)
-        rc = add(s->a, l, path, token, mode);
+        rc = add(s->a, l, path, content, mode);
     if (rc == 0 && user > 0)
         l->files[l->count - 1].uid = (uint32_t)user;
     return rc;
 }
 
-static int add_projected(struct step *s, struct volume *v, const struct json *source, int64_t mode,
+static int add_certificate(struct step *s, struct volume *v, size_t place, const struct json *source, int64_t mode,
+                           struct file_list *l, struct err *err)
+{
+    static const char *const paths[] = {"credentialBundlePath", "keyPath", "certificateChainPath"};
+    struct credential c = {0};
+    int rc = certificate_get(s, v, place, source, &c, err);
+    const struct str contents[] = {c.bundle, c.key, c.chain};
+    for (size_t i = 0; rc == 0 && i < sizeof paths / sizeof paths[0]; i++)
+        if (json_path_str(source, paths[i]).n)
+            rc = add_private(s, l, json_path_cstr(source, paths[i]), contents[i], mode, err);
+    return rc;
+}
+
+static int add_projected(struct step *s, struct volume *v, size_t place, const struct json *source, int64_t mode,
                          struct file_list *l, struct err *err)
 {
+    struct str text;
+    int rc;
     const struct json *one;
     if ((one = json_get(source, "configMap"))) {
         struct keyed k = keyed_of(one, SOURCE_CONFIG_MAP, "name", mode);
@@ -165,9 +176,31 @@ static int add_projected(struct step *s, struct volume *v, const struct json *so
     }
     if ((one = json_get(source, "downwardAPI")))
         return add_downward(s, json_get(one, "items"), mode, l, err);
+    if ((one = json_get(source, "podCertificate")))
+        return add_certificate(s, v, place, one, mode, l, err);
     if ((one = json_get(source, "serviceAccountToken")))
-        return add_token(s, v, one, mode, l, err);
-    return err_set(err, E_UNSUPPORTED, "a projected source of this kind is not supported");
+        rc = token_get(v, s->spec, one, &text, err);
+    else if ((one = json_get(source, "clusterTrustBundle")))
+        rc = trust_bundle_get(s, one, &text, err);
+    else
+        return json_count(source) ? err_set(err, E_UNSUPPORTED, "a projected source of this kind is not supported") : 0;
+    return rc < 0 ? rc : add_private(s, l, json_path_cstr(one, "path"), text, mode, err);
+}
+
+/* Every source is asked for, whatever becomes of the others; the first real failure is the one told. */
+static int add_sources(struct step *s, struct volume *v, const struct json *projected, struct file_list *l,
+                       struct err *err)
+{
+    int64_t mode = json_path_i64(projected, "defaultMode", DEFAULT_MODE);
+    size_t place = 0;
+    int worst = 0;
+    for (struct json *j = json_first(json_get(projected, "sources")); j; j = j->next) {
+        struct err one = {0};
+        int rc = add_projected(s, v, place++, j, mode, l, &one);
+        if (rc < 0 && (worst == 0 || worst == -E_AGAIN))
+            worst = err_set(err, -rc, "%s", one.text);
+    }
+    return worst;
 }
 
 bool files_is_source(const struct json *volume)
@@ -191,16 +224,7 @@ int files_collect(struct step *s, struct volume *v, const struct json *volume, s
     } else if ((source = json_get(volume, "downwardAPI"))) {
         rc = add_downward(s, json_get(source, "items"), json_path_i64(source, "defaultMode", DEFAULT_MODE), &l, err);
     } else {
-        source = json_get(volume, "projected");
-        int64_t mode = json_path_i64(source, "defaultMode", DEFAULT_MODE);
-        int waiting = 0; /* everything is asked for before the first answer is waited for */
-        for (struct json *j = json_first(json_get(source, "sources")); j && rc == 0; j = j->next) {
-            rc = add_projected(s, v, j, mode, &l, err);
-            if (rc == -E_AGAIN)
-                waiting = rc, rc = 0;
-        }
-        if (rc == 0)
-            rc = waiting;
+        rc = add_sources(s, v, json_get(volume, "projected"), &l, err);
     }
     if (rc == 0 && s->a->failed)
         rc = err_set(err, E_NOMEM, "out of memory");

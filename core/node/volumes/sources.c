@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/volumes/volumes.h"
 
 enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, KEY_BYTES = 560 };
 
@@ -38,6 +39,7 @@ struct sources {
 static const char *const kinds[] = {
     [SOURCE_CONFIG_MAP] = "configmap",
     [SOURCE_SECRET] = "secret",
+    [SOURCE_ACCOUNT] = "serviceaccount",
     [SOURCE_CLAIM] = "persistentvolumeclaim",
     [SOURCE_VOLUME] = "persistentvolume",
 };
@@ -91,10 +93,8 @@ static void fetch(struct source *s);
 static void tell(struct source *s)
 {
     struct hold *h;
-    LIST_EACH (h, &s->holds, source_link) {
-        h->pod->volumes_stale = true;
-        pod_wake(h->pod);
-    }
+    LIST_EACH (h, &s->holds, source_link)
+        volumes_changed(h->pod);
 }
 
 static void failed(struct source *s, int rc, const char *message)

@@ -48,18 +48,12 @@ void tokens_free(struct volume *v)
 
 /* ---- asking ---- */
 
-static void tell(struct token *t)
-{
-    t->volume->pod->volumes_stale = true;
-    pod_wake(t->volume->pod);
-}
-
 static void failed(struct token *t, const char *why)
 {
     node_text_set(&t->failure, why);
     loop_timer_set(t->volume->pod->node->loop, &t->timer, t->retry_ms);
     t->retry_ms = t->retry_ms * 2 < RETRY_LONGEST_MS ? t->retry_ms * 2 : RETRY_LONGEST_MS;
-    tell(t);
+    volumes_changed(t->volume->pod);
 }
 
 static void answered(void *ctx, const struct client_reply *r)
@@ -89,7 +83,7 @@ static void answered(void *ctx, const struct client_reply *r)
     loop_timer_set(n->loop, &t->timer, renew_ms > 1000 ? renew_ms : 1000);
     t->retry_ms = RETRY_FIRST_MS;
     node_text_set(&t->failure, NULL);
-    tell(t);
+    volumes_changed(t->volume->pod);
 }
 
 static void ask(void *ctx)

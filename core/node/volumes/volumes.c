@@ -12,11 +12,13 @@ void volume_init(struct volume *v, struct pod *p, const char *name)
 {
     *v = (struct volume){.pod = p, .name = mem_strdup(name)};
     list_init(&v->tokens);
+    list_init(&v->certificates);
 }
 
 void volume_done(struct volume *v)
 {
     tokens_free(v);
+    certificates_free(v);
     mem_free(v->name);
     mem_free(v->failure);
     mem_free(v->persistent);
@@ -142,6 +144,12 @@ static void set_up(struct step *s, struct volume *v, const struct json *volume)
         char *why = arena_printf(s->a, "volumes of kind %s are not supported", kind ? kind->key.p : "(none)");
         volume_fail(v, why ? why : "not supported");
     }
+}
+
+void volumes_changed(struct pod *p)
+{
+    p->volumes_stale = true;
+    pod_wake(p);
 }
 
 void volumes_forget(struct pod *p)

@@ -9,6 +9,7 @@ void volume_done(struct volume *v);
 /* Begins what is missing or has changed. True when all are there; else the pod is woken. What is
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
+void volumes_changed(struct pod *p); /* something that they are made of: the pod is woken */
 /* The sandbox is gone: all are set up again. */
 void volumes_forget(struct pod *p);
 
@@ -36,5 +37,20 @@ bool files_is_source(const struct json *volume); /* is it one of these kinds? */
 int token_get(struct volume *v, const struct json *spec, const struct json *source, struct str *ret_token,
               struct err *err) MUST_CHECK;
 void tokens_free(struct volume *v);
+
+/* ---- trust_bundle.c ---- */
+/* The certificates that a clusterTrustBundle source selects, each once, in the step's arena; the pod
+ * is woken when they change. -E_AGAIN; -E_NOT_FOUND: no bundle, and the source is not optional. */
+int trust_bundle_get(struct step *s, const struct json *source, struct str *ret_pem, struct err *err) MUST_CHECK;
+
+/* ---- certificate.c ---- */
+struct credential { /* PEM, in the step's arena */
+    struct str key, chain, bundle; /* bundle: the key, then the chain */
+};
+/* Of the podCertificate source at that place among the volume's sources. Takes the next step towards
+ * a first or a renewed one. Until the first is there: -E_AGAIN, or what the user should know. */
+int certificate_get(struct step *s, struct volume *v, size_t place, const struct json *source,
+                    struct credential *ret_credential, struct err *err) MUST_CHECK;
+void certificates_free(struct volume *v);
 
 #endif

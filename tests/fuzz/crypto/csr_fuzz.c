@@ -9,6 +9,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct csr_info info;
     struct err err = {0};
+    uint8_t hash[SHA256_BYTES];
+    if (csr_public_hash(str_make(data, size), hash, &err) < 0 && !err.text[0])
+        abort();
     if (csr_parse(str_make(data, size), &info, &err) < 0)
         return 0;
     if (info.org_count > CERT_MAX_ORGS || info.dns_count > CERT_MAX_NAMES ||

@@ -160,6 +160,9 @@ int world_connect(struct world *w)
 
 void world_init(struct world *w)
 {
+    fake_machine = (struct machine_usage){
+        .up_ns = 1, .memory_bytes = 8LL << 30, .memory_available_bytes = 6LL << 30, .disk_bytes = 100LL << 30,
+        .disk_available_bytes = 50LL << 30, .inodes = 1000000, .inodes_free = 900000, .pids = 30000, .pids_free = 29000};
     *w = (struct world){0};
     w->clock.now_ns = 1000000000;
     if (loop_new((struct poll){&poll_ops, &w->clock}, &w->clock.loop) < 0)

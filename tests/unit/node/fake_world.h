@@ -7,6 +7,7 @@
 #define TESTS_FAKE_WORLD_H
 
 #include "node/node_int.h"
+#include "port/machine_usage.h"
 
 /* ---- time ---- */
 enum { FAKE_FDS = 64 };
@@ -77,6 +78,8 @@ struct fake_runtime {
     bool dial_works;
     const char *log_text;
 };
+
+extern struct machine_usage fake_machine; /* world_init gives it room of every kind */
 
 struct world {
     struct fake_clock clock;

@@ -2,7 +2,7 @@
 #include "api/kinds/kinds.h"
 #include "api/status.h"
 #include "codec/names.h"
-#include "port/crypto.h"
+#include "port/pod_key.h"
 
 enum { BUNDLE_BYTES = 1 << 20 };
 
@@ -68,13 +68,13 @@ static bool next_block(struct str *rest, struct block *ret)
 }
 
 static const char *wrong_with(struct arena *a, const struct block *b, unsigned index,
-                              struct cert_info *info)
+                              struct cert_outline *info)
 {
     if (!str_is(b->type, "CERTIFICATE"))
         return arena_printf(a, "entry %u has bad block type: " STR_FMT, index, STR_ARG(b->type));
     if (b->headers)
         return arena_printf(a, "entry %u has PEM block headers", index);
-    if (cert_parse(b->text, info, NULL) < 0)
+    if (cert_outline(b->text, info) < 0)
         return arena_printf(a, "entry %u does not parse as X.509", index);
     if (!info->is_ca)
         return arena_printf(a, "entry %u does not have the CA bit set", index);
@@ -95,7 +95,7 @@ static void check_bundle(struct write *w)
     }
     map_init(&seen);
     for (; next_block(&rest, &block); index++) {
-        struct cert_info info;
+        struct cert_outline info;
         const char *why = wrong_with(w->a, &block, index, &info);
         if (why) {
             field_invalid_str(e, f, omitted, why);

@@ -7,7 +7,7 @@
 #include "api/status.h"
 #include "codec/names.h"
 #include "codec/time.h"
-#include "port/crypto.h"
+#include "port/pod_key.h"
 
 enum {
     SHORTEST_S = 3600,
@@ -138,19 +138,19 @@ static void check_issued(struct write *w)
     const struct field *f = FIELD(FIELD(NULL, "status"), "certificateChain");
     const struct json *status = json_get(w->object, "status"), *chain = json_get(status, "certificateChain");
     const struct json *refresh = json_get(status, "beginRefreshAt");
-    uint8_t wanted[SHA256_BYTES], got[SHA256_BYTES];
-    struct cert_info leaf;
+    uint8_t wanted[SHA256_BYTES];
+    struct cert_outline leaf;
     int64_t us;
     if (json_str(chain).n > CHAIN_BYTES) {
         field_too_long(&w->errors, f, CHAIN_BYTES);
         return;
     }
-    if (cert_parse(json_str(chain), &leaf, NULL) < 0) {
+    if (cert_outline(json_str(chain), &leaf) < 0) {
         field_invalid(&w->errors, f, chain, "issued certificate chain must begin with a valid certificate");
         return;
     }
     if (csr_public_hash(request_of(w, w->old), wanted, NULL) < 0 ||
-        cert_public_hash(json_str(chain), got, NULL) < 0 || memcmp(wanted, got, sizeof got) != 0)
+        memcmp(wanted, leaf.public_hash, sizeof wanted) != 0)
         field_invalid(&w->errors, f, chain, "leaf certificate was not issued to the requested public key");
     check_time(w, "notBefore", leaf.not_before_s);
     check_time(w, "notAfter", leaf.not_after_s);

@@ -1,0 +1,274 @@
+/*
+ * One list made of the lists of many kubelets (metrics.k8s.io). They are asked side by side; one
+ * that does not answer in time is left out and named in a warning. Only when none answers does the
+ * request fail.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "codec/json.h"
+#include "front/front_int.h"
+
+enum {
+    AT_ONCE = 32,
+    NODE_MS = 5 * 1000, /* to connect, and again to answer */
+    ALL_MS = 25 * 1000,
+    NODE_BYTES = 4 * 1024 * 1024,
+    ALL_BYTES = CONN_OUTPUT_MAX - CONN_HIGH,
+    TREE_BYTES = 16 * ALL_BYTES,
+    NAME_BYTES = 256,
+};
+
+struct kubelet {
+    struct list link;
+    struct front_gather *gather;
+    char name[NAME_BYTES];
+    struct net_addr addr;
+    struct http_call *call;
+    int status;
+    struct buf body;
+};
+
+struct front_gather {
+    struct front_call *call;
+    struct list waiting, asked; /* struct kubelet */
+    size_t count, under_way, answered;
+    struct arena arena;
+    const char *target;
+    struct json *list; /* the first answer, with the items of all */
+    char first_silent[NAME_BYTES];
+    struct loop_timer deadline;
+};
+
+static void kubelet_free(struct kubelet *k)
+{
+    list_remove(&k->link);
+    http_call_free(k->call);
+    buf_done(&k->body);
+    mem_free(k);
+}
+
+static void leave_out(struct kubelet *k)
+{
+    if (!k->gather->first_silent[0])
+        memcpy(k->gather->first_silent, k->name, NAME_BYTES);
+    kubelet_free(k);
+}
+
+static void leave_out_the_rest(struct front_gather *g)
+{
+    struct kubelet *k, *next;
+    LIST_EACH_SAFE(k, next, &g->asked, link)
+    leave_out(k);
+    LIST_EACH_SAFE(k, next, &g->waiting, link)
+    leave_out(k);
+}
+
+void front_gather_free(struct front_gather *g)
+{
+    if (!g)
+        return;
+    leave_out_the_rest(g);
+    loop_timer_cancel(g->call->front->loop, &g->deadline);
+    arena_done(&g->arena);
+    mem_free(g);
+}
+
+/* ---- the answer ---- */
+
+struct item {
+    const char *namespace, *name;
+    const struct json *tree;
+};
+
+static int by_name(const void *a, const void *b)
+{
+    const struct item *x = a, *y = b;
+    int order = strcmp(x->namespace, y->namespace);
+    return order ? order : strcmp(x->name, y->name);
+}
+
+static void write_list(struct front_gather *g, struct buf *out)
+{
+    const struct json *all = json_get(g->list, "items");
+    struct item *items = arena_alloc(&g->arena, (json_count(all) + 1) * sizeof *items);
+    size_t count = 0;
+    if (!items)
+        return;
+    for (const struct json *j = json_first(all); j; j = j->next)
+        items[count++] = (struct item){json_path_cstr(j, "metadata.namespace"),
+                                       json_path_cstr(j, "metadata.name"), j};
+    qsort(items, count, sizeof *items, by_name);
+    buf_puts(out, "{\"kind\":");
+    json_write_string(out, json_path_str(g->list, "kind"));
+    buf_puts(out, ",\"apiVersion\":");
+    json_write_string(out, json_path_str(g->list, "apiVersion"));
+    buf_puts(out, ",\"metadata\":{},\"items\":[");
+    for (size_t i = 0; i < count; i++) {
+        buf_puts(out, i ? "," : "");
+        json_write(out, items[i].tree);
+    }
+    buf_puts(out, "]}\n");
+}
+
+static void finish(void *ctx)
+{
+    struct front_gather *g = ctx;
+    struct front_call *c = g->call;
+    struct http_request *r = c->request;
+    char silent[NAME_BYTES + 128], warning[sizeof silent + 16];
+    struct buf out CLEANUP_BUF;
+    buf_init(&out, ALL_BYTES);
+    leave_out_the_rest(g);
+    snprintf(silent, sizeof silent, "%zu of %zu nodes did not tell their metrics, first of them %s",
+             g->count - g->answered, g->count, g->first_silent);
+    write_list(g, &out);
+    if (!g->answered || out.failed || g->arena.failed) {
+        front_refuse(c, 503, "ServiceUnavailable",
+                     g->answered ? "too many metrics for one answer: ask by namespace or label"
+                                 : silent);
+        return;
+    }
+    snprintf(warning, sizeof warning, "299 - \"%s\"", silent);
+    const struct http_header headers[] = {{STR("content-type"), STR("application/json")},
+                                          {STR("warning"), str_of(warning)}};
+    http_reply(r, 200, headers, g->answered < g->count ? 2 : 1, (int64_t)buf_len(&out));
+    http_reply_write(r, buf_str(&out));
+    c->request = NULL;
+    front_call_free(c);
+    http_reply_end(r);
+}
+
+/* ---- asking ---- */
+
+static void ask_more(struct front_gather *g);
+
+static void on_head(void *ctx, const struct http_head *head)
+{
+    ((struct kubelet *)ctx)->status = head->status;
+}
+
+static void on_body(void *ctx, struct str bytes)
+{
+    buf_append_str(&((struct kubelet *)ctx)->body, bytes);
+}
+
+static bool take(struct front_gather *g, struct str body)
+{
+    struct arena a CLEANUP_ARENA;
+    struct json *list = NULL;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (json_parse(&a, body, NULL, &list, NULL) < 0 ||
+        !json_is(json_get(list, "items"), JSON_ARRAY))
+        return false;
+    if (!g->list)
+        g->list = json_clone(&g->arena, list);
+    else
+        for (const struct json *j = json_first(json_get(list, "items")); j; j = j->next)
+            json_append(&g->arena, json_get(g->list, "items"), json_clone(&g->arena, j));
+    g->answered++;
+    return true;
+}
+
+static void on_end(void *ctx, int rc, const char *message)
+{
+    struct kubelet *k = ctx;
+    struct front_gather *g = k->gather;
+    (void)message;
+    if (rc == 0 && k->status == 200 && !k->body.failed && take(g, buf_str(&k->body)))
+        kubelet_free(k);
+    else
+        leave_out(k);
+    g->under_way--;
+    ask_more(g);
+}
+
+static int ask(struct kubelet *k)
+{
+    static const struct conn_handlers opening = {.closed = on_end};
+    static const struct http_call_handlers handlers = {on_head, on_body, on_end, NULL};
+    struct front *f = k->gather->call->front;
+    struct conn *conn = NULL;
+    const struct conn_options to = {.loop = f->loop,
+                                    .net = f->net,
+                                    .tls = f->kubelet_client,
+                                    .server_name = k->name,
+                                    .handshake_ms = NODE_MS,
+                                    .handlers = &opening,
+                                    .ctx = k};
+    const struct http_call_options get = {.loop = f->loop,
+                                          .method = "GET",
+                                          .target = k->gather->target,
+                                          .host = k->name,
+                                          .timeout_ms = 2 * NODE_MS,
+                                          .handlers = &handlers,
+                                          .ctx = k};
+    int rc = to.tls && get.target ? conn_connect(&to, &k->addr, &conn) : -E_UNAVAILABLE;
+    if (rc == 0)
+        rc = http_call_new(&get, conn, &k->call);
+    if (rc < 0)
+        conn_free(conn);
+    return rc;
+}
+
+static void ask_more(struct front_gather *g)
+{
+    struct kubelet *k, *next;
+    LIST_EACH_SAFE(k, next, &g->waiting, link)
+    {
+        if (g->under_way == AT_ONCE)
+            break;
+        list_remove(&k->link);
+        list_push_back(&g->asked, &k->link);
+        if (ask(k) == 0)
+            g->under_way++;
+        else
+            leave_out(k);
+    }
+    if (!g->under_way)
+        finish(g);
+}
+
+/* ---- what control says ---- */
+
+static struct front_gather *gather_new(struct front_call *c)
+{
+    struct front_gather *g = mem_zalloc(sizeof *g);
+    if (!g)
+        return NULL;
+    g->call = c;
+    list_init(&g->waiting);
+    list_init(&g->asked);
+    arena_init(&g->arena, TREE_BYTES);
+    loop_timer_init(&g->deadline, finish, g);
+    loop_timer_set(c->front->loop, &g->deadline, ALL_MS);
+    return g;
+}
+
+void front_gather(struct front_call *c, const struct imsg_in *m)
+{
+    struct str host, name, target;
+    uint64_t port = 0;
+    if (!c->gather)
+        c->gather = gather_new(c);
+    struct front_gather *g = c->gather;
+    struct kubelet *k = g ? mem_zalloc(sizeof *k) : NULL;
+    if (!k) {
+        front_refuse(c, 503, "ServiceUnavailable", "out of memory");
+        return;
+    }
+    k->gather = g;
+    buf_init(&k->body, NODE_BYTES);
+    list_push_back(&g->waiting, &k->link);
+    g->count++;
+    if (imsg_get(m, FRONT_TAG_SERVER_NAME, &name) && str_copy(k->name, sizeof k->name, name) &&
+        imsg_get(m, FRONT_TAG_HOST, &host) && net_addr_parse(host, false, &k->addr) == 0 &&
+        imsg_get_u64(m, FRONT_TAG_VALUE, &port))
+        k->addr.port = (uint16_t)port;
+    else
+        leave_out(k);
+    if (imsg_get(m, FRONT_TAG_TARGET, &target)) {
+        g->target = arena_strndup(&g->arena, target.p, target.n);
+        ask_more(g);
+    }
+}

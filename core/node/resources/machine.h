@@ -1,0 +1,17 @@
+/* What the whole machine uses: its pods, our own roles, the kernel, and on a host all the rest. */
+#ifndef NODE_RESOURCES_MACHINE_H
+#define NODE_RESOURCES_MACHINE_H
+
+#include "node/node_int.h"
+#include "port/machine_usage.h"
+
+struct machine_reading {
+    struct machine_usage usage;
+    int64_t working_set_bytes;
+    int64_t cpu_nano_cores, window_ns; /* the mean over that time: 10 to 20 s, less at the start */
+};
+
+/* Reads the machine now. The node's tick calls it too, which keeps the window short. */
+int machine_measure(struct node *n, struct machine_reading *ret_reading) MUST_CHECK;
+
+#endif
