@@ -6,6 +6,7 @@
 #include "api/audit/audit.h"
 #include "codec/names.h"
 #include "codec/pem.h"
+#include "codec/quantity.h"
 #include "etcd_store/datastore.h"
 #include "port/crypto.h"
 #include "wire/http/http_url.h"
@@ -123,6 +124,32 @@ bool config_https_ok(struct str text)
     struct http_url url;
     struct err err = {0};
     return http_url_parse(text, &url, &err) == 0 && url.https;
+}
+
+bool config_signal_ok(struct str text)
+{
+    return str_is(text, "memory.available") || str_is(text, "nodefs.available") ||
+           str_is(text, "nodefs.inodesFree") || str_is(text, "pid.available");
+}
+
+const char *config_check_threshold(struct config_value *v)
+{
+    struct str text = json_str(v->json);
+    bool percent = str_ends(text, STR("%"));
+    struct quantity q;
+    if (json_is(v->json, JSON_INT) && json_i64(v->json, -1) >= 0)
+        return NULL;
+    if (quantity_parse(str_make(text.p, text.n - percent), &q, NULL) < 0 || q.nano < 0 ||
+        (percent && quantity_milli(&q) >= 100 * 1000))
+        return "an amount like 500Mi, or a percentage below 100 like 10%";
+    return NULL;
+}
+
+const char *config_check_image_gc(struct config_value *v)
+{
+    if (json_path_i64(v->json, "low_percent", 0) < json_path_i64(v->json, "high_percent", 0))
+        return NULL;
+    return config_blame(v, "low_percent", "less than high_percent");
 }
 
 const char *config_check_audit(struct config_value *v)

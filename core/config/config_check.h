@@ -16,6 +16,7 @@ bool config_pem_ok(struct str text);
 bool config_interface_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);
+bool config_signal_ok(struct str text);
 bool config_https_ok(struct str text);
 bool config_loopback_ok(struct str text);
 bool config_etcd_endpoint_ok(struct str text);
@@ -28,6 +29,8 @@ const char *config_take_domain(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);
 const char *config_check_etcd(struct config_value *v);
+const char *config_check_threshold(struct config_value *v);
+const char *config_check_image_gc(struct config_value *v);
 const char *config_check_whole(struct config_value *v);
 
 #endif

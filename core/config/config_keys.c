@@ -9,6 +9,7 @@
 
 #define KEEP(member) \
     .offset = offsetof(struct config, member), .size = sizeof(((struct config *)0)->member)
+#define SIGNALS      "memory.available, nodefs.available, nodefs.inodesFree or pid.available"
 #define CERTIFICATES "certificates that can be read (PEM, whole and unchanged)"
 
 const struct config_key config_keys[] = {
@@ -159,6 +160,27 @@ const struct config_key config_keys[] = {
     {"pods.processes", .type = CONFIG_INTEGER, .most = 1 << 22, .preset = "4096",
      .expected = "a number of processes up to 4194304, like 8192, or 0 for no bound",
      .meaning = "most processes of one pod on this machine; 0 is no bound"},
+    {"pods.eviction", .type = CONFIG_OBJECT},
+    {"pods.eviction.hard", .type = CONFIG_MAP, .ok = config_signal_ok, .expected = SIGNALS,
+     .otherwise = "memory 100Mi; disk 10%, at most 2Gi; inodes 5%",
+     .meaning = "by signal, the amount or percentage below which pods are evicted at once; 0 turns "
+                "one off"},
+    {"pods.eviction.hard.*", .type = CONFIG_ANY, .check = config_check_threshold},
+    {"pods.eviction.soft", .type = CONFIG_MAP, .ok = config_signal_ok, .expected = SIGNALS,
+     .otherwise = "none",
+     .meaning = "the same for a shortage that has lasted; pods get up to 30 seconds to end"},
+    {"pods.eviction.soft.*", .type = CONFIG_ANY, .check = config_check_threshold},
+    {"pods.eviction.soft_grace_seconds", .type = CONFIG_INTEGER, .most = 86400, .otherwise = "`90`",
+     .meaning = "how long it must have lasted"},
+    {"pods.eviction.transition_seconds", .type = CONFIG_INTEGER, .most = 86400,
+     .otherwise = "`300`", .meaning = "how long the node's condition outlasts the shortage"},
+    {"pods.image_gc", .type = CONFIG_OBJECT, .check = config_check_image_gc},
+    {"pods.image_gc.high_percent", .type = CONFIG_INTEGER, .required = true, .most = 100,
+     .otherwise = "`85`",
+     .meaning = "unused images are removed when the disk is fuller than this; at 100 only under "
+                "disk pressure"},
+    {"pods.image_gc.low_percent", .type = CONFIG_INTEGER, .required = true, .most = 100,
+     .otherwise = "`80`", .meaning = "until it is this full. Give both or neither"},
 
     {0},
 };

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
@@ -54,6 +55,7 @@ static void start_next(void *ctx)
         return;
     }
     list_remove(&j->link);
+    ASSERT(im->waiting_count > 0);
     im->waiting_count--;
     im->active = j;
     image_job_start(j);
@@ -147,11 +149,12 @@ static void list_one(void *ctx, const struct image *i)
     struct listing *l = ctx;
     const char *names[2 * IMAGE_NAMES + 1] = {NULL};
     size_t count = 0;
-    for (size_t n = 0; i->repo_digests[n]; n++)
+    for (size_t n = 1; i->repo_digests[0] && i->repo_digests[n]; n++)
         names[count++] = i->repo_digests[n];
     for (size_t n = 0; i->names[n]; n++)
         names[count++] = i->names[n];
-    const struct runtime_image image = {.id = i->id, .repo_digest = "", .names = names, .size_bytes = i->size_bytes};
+    const struct runtime_image image = {.id = i->id, .repo_digest = repo_digest(i, NULL), .names = names,
+                                        .size_bytes = i->size_bytes};
     l->each(l->ctx, &(struct runtime_result){0, ""}, &image);
 }
 
@@ -165,12 +168,6 @@ void images_list(struct images *im, runtime_image_fn *each, runtime_done_fn *don
 int images_root(struct images *im, const char *id, struct buf *out, struct err *err)
 {
     return image_store_root(im->store, id, out, err);
-}
-
-void images_on_remove(struct images *im, images_in_use_fn *in_use, void *ctx)
-{
-    im->in_use = in_use;
-    im->in_use_ctx = ctx;
 }
 
 /* ---- removal: layers nobody has any more are emptied by a role of their own ---- */
@@ -234,8 +231,6 @@ void images_remove(struct images *im, const char *id, runtime_done_fn *done, voi
     struct err err = {0};
     const struct image *i = find(im, id);
     int rc = i ? 0 : err_set(&err, E_NOT_FOUND, "image \"%.300s\" is not present", id);
-    if (rc == 0 && im->in_use && im->in_use(im->in_use_ctx, i->id))
-        rc = err_set(&err, E_BUSY, "image \"%.300s\" is in use by a container", id);
     if (rc == 0 && im->active)
         rc = err_set(&err, E_BUSY, "another image is being pulled"); /* it may count on these layers */
     if (rc == 0)

@@ -33,8 +33,5 @@ void images_load(struct images *im, int fd, runtime_image_fn *done, void *ctx); 
 
 /* Layer directories of an image for overlayfs, uppermost first, joined by ':'. -E_NOT_FOUND. */
 int images_root(struct images *im, const char *id, struct buf *out, struct err *err) MUST_CHECK;
-/* An image's layers are in use (mounted) while held: images_remove answers -E_BUSY. */
-typedef bool images_in_use_fn(void *ctx, const char *id);
-void images_on_remove(struct images *im, images_in_use_fn *in_use, void *ctx);
 
 #endif

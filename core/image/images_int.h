@@ -66,8 +66,6 @@ struct images {
     struct image_child *sweeper; /* empties a removed layer */
     char sweeping[IMAGE_DIGEST_TEXT];
     struct list children;
-    images_in_use_fn *in_use;
-    void *in_use_ctx;
     bool closing;
     unsigned char buffer[LIMIT_IMSG_BYTES];
 };

@@ -296,6 +296,11 @@ static void op_pod_create(void *self, const struct runtime_pod *p, runtime_done_
     call_done(l, c, RUNTIME_POD_CREATE, done, ctx);
 }
 
+static void op_pod_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx)
+{
+    call_id(self, RUNTIME_POD_STOP, RT_ID, uid, done, ctx);
+}
+
 static void op_pod_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
 {
     call_id(self, RUNTIME_POD_REMOVE, RT_UID, uid, done, ctx);
@@ -523,6 +528,7 @@ static void op_routes_apply(void *self, const struct runtime_routes *routes, run
 
 static const struct runtime_ops ops = {
     .listen = op_listen, .state = op_state, .pod_create = op_pod_create, .pod_remove = op_pod_remove,
+    .pod_stop = op_pod_stop,
     .pod_file = op_pod_file, .container_create = op_container_create, .container_start = op_container_start,
     .container_kill = op_container_kill, .container_remove = op_container_remove,
     .container_update = op_container_update, .exec = op_exec, .attach = op_attach, .resize = op_resize,

@@ -404,21 +404,24 @@ void runtime_get_exit(const struct imsg_in *m, struct runtime_exit *ret_exit)
 
 void runtime_put_usage(struct buf *out, const struct runtime_usage *u)
 {
-    unsigned char p[32];
+    unsigned char p[48];
     put_le(p, (uint64_t)u->cpu_ns, 8);
     put_le(p + 8, (uint64_t)u->memory_bytes, 8);
     put_le(p + 16, (uint64_t)u->working_set_bytes, 8);
     put_le(p + 24, (uint64_t)u->fs_bytes, 8);
+    put_le(p + 32, (uint64_t)u->inodes, 8);
+    put_le(p + 40, (uint64_t)u->threads, 8);
     runtime_put(out, RT_USAGE, str_make(p, sizeof p));
 }
 
 void runtime_get_usage(const struct imsg_in *m, struct runtime_usage *ret_usage)
 {
     struct str b;
-    *ret_usage = (struct runtime_usage){-1, -1, -1, -1};
-    if (imsg_get(m, RT_USAGE, &b) && b.n == 32)
+    *ret_usage = RUNTIME_USAGE_UNKNOWN;
+    if (imsg_get(m, RT_USAGE, &b) && b.n == 48)
         *ret_usage = (struct runtime_usage){(int64_t)get_le(b.p, 8), (int64_t)get_le(b.p + 8, 8),
-                                            (int64_t)get_le(b.p + 16, 8), (int64_t)get_le(b.p + 24, 8)};
+                                            (int64_t)get_le(b.p + 16, 8), (int64_t)get_le(b.p + 24, 8),
+                                            (int64_t)get_le(b.p + 32, 8), (int64_t)get_le(b.p + 40, 8)};
 }
 
 void runtime_put_room(struct buf *out, const struct runtime_room *room)

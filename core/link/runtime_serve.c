@@ -228,6 +228,7 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     if (rc < 0)
         return rc;
     switch (m->type) {
+    case RUNTIME_POD_STOP: o->pod_stop(self, text, done, c); break;
     case RUNTIME_POD_REMOVE: o->pod_remove(self, text, done, c); break;
     case RUNTIME_CONTAINER_START: o->container_start(self, text, done, c); break;
     case RUNTIME_CONTAINER_KILL:

@@ -145,6 +145,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .machine_id = f->machine_id,
         .system_uuid = f->system_uuid,
         .version = KUBERNETES_VERSION "+keelson",
+        .settings = r->env->settings,
         .data_fd = f->data_fd,
         .volumes_dir = r->volumes_dir,
         .no_cgroup_limits = f->no_cgroup_limits,

@@ -1,6 +1,9 @@
 /* See admit.h; upstream's pkg/kubelet/lifecycle/predicate.go. */
 #include "node/admit.h"
 
+#include "node/qos.h"
+#include "node/resources/eviction.h"
+
 static bool counts(const struct pod *p)
 {
     return p->state > POD_ADMITTING && p->state < POD_ENDED;
@@ -16,11 +19,14 @@ static int check_amount(const char *resource, const char *reason, int64_t wanted
                    "used: %lld, capacity: %lld", resource, (long long)wanted, (long long)used, (long long)capacity);
 }
 
-static int check_resources(struct step *s, const char **ret_reason, struct err *err)
+struct taken {
+    int64_t cpu_milli, memory_bytes, pods;
+};
+
+static struct taken taken_by_others(struct step *s)
 {
     const struct node *n = s->pod->node;
-    const struct node_options *o = &n->o;
-    int64_t cpu = 0, memory = 0, pods = 0;
+    struct taken t = {0};
     struct map_iter it;
     struct str key;
     void *value;
@@ -29,16 +35,46 @@ static int check_resources(struct step *s, const char **ret_reason, struct err *
         const struct pod *p = value;
         if (p == s->pod || !counts(p))
             continue;
-        cpu += p->request_cpu_milli;
-        memory += p->request_memory_bytes;
-        pods++;
+        t.cpu_milli += p->request_cpu_milli;
+        t.memory_bytes += p->request_memory_bytes;
+        t.pods++;
     }
-    int rc = check_amount("pods", "OutOfpods", 1, pods, o->max_pods, ret_reason, err);
+    return t;
+}
+
+int admit_resize(struct step *s, struct err *err)
+{
+    static const char *const names[] = {"cpu", "memory"};
+    const struct node_options *o = &s->pod->node->o;
+    const long long has[] = {s->pod->request_cpu_milli, s->pod->request_memory_bytes};
+    const long long wants[] = {qos_pod_request(s->spec, "cpu", true), qos_pod_request(s->spec, "memory", false)};
+    const long long room[] = {o->cpu_milli - o->reserved_cpu_milli, o->memory_bytes - o->reserved_memory_bytes};
+    int rc = 0;
+    for (int i = 0; i < 2; i++) {
+        if (wants[i] <= has[i])
+            continue;
+        if (wants[i] > room[i])
+            return err_set(err, E_LIMIT, "Node didn't have enough capacity: %s, requested: %lld, capacity: %lld",
+                           names[i], wants[i], room[i]);
+        const struct taken t = taken_by_others(s);
+        const long long used[] = {t.cpu_milli, t.memory_bytes};
+        if (used[i] + wants[i] > room[i])
+            rc = err_set(err, E_AGAIN, "Node didn't have enough resource: %s, requested: %lld, used: %lld, "
+                         "capacity: %lld", names[i], wants[i], used[i], room[i]);
+    }
+    return rc;
+}
+
+static int check_resources(struct step *s, const char **ret_reason, struct err *err)
+{
+    const struct node_options *o = &s->pod->node->o;
+    const struct taken t = taken_by_others(s);
+    int rc = check_amount("pods", "OutOfpods", 1, t.pods, o->max_pods, ret_reason, err);
     if (rc == 0)
-        rc = check_amount("cpu", "OutOfcpu", s->pod->request_cpu_milli, cpu,
+        rc = check_amount("cpu", "OutOfcpu", s->pod->request_cpu_milli, t.cpu_milli,
                           o->cpu_milli - o->reserved_cpu_milli, ret_reason, err);
     if (rc == 0)
-        rc = check_amount("memory", "OutOfmemory", s->pod->request_memory_bytes, memory,
+        rc = check_amount("memory", "OutOfmemory", s->pod->request_memory_bytes, t.memory_bytes,
                           o->memory_bytes - o->reserved_memory_bytes, ret_reason, err);
     return rc;
 }
@@ -68,6 +104,10 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
     if (os[0] && !cstr_eq(os, "linux")) {
         *ret_reason = "PodOSNotSupported";
         return err_set(err, E_FORBIDDEN, "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS");
+    }
+    if (eviction_lets_in(s, err) < 0) {
+        *ret_reason = "Evicted";
+        return -E_FORBIDDEN;
     }
     int rc = check_selector(s, ret_reason, err);
     return rc < 0 ? rc : check_resources(s, ret_reason, err);

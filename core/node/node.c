@@ -18,6 +18,8 @@
 #include "node/network/network.h"
 #include "node/network/routes.h"
 #include "node/probes/action.h"
+#include "node/resources/eviction.h"
+#include "node/resources/image_gc.h"
 #include "node/resources/machine.h"
 #include "node/server/server.h"
 #include "node/status/events.h"
@@ -211,7 +213,9 @@ static void look_at_machine(struct node *n)
 {
     struct machine_reading reading;
     int rc = machine_measure(n, &reading);
-    if (rc < 0 && !n->ticks)
+    if (rc == 0)
+        eviction_look(n->eviction, &reading.usage);
+    else if (!n->ticks)
         log_warn("what the machine uses cannot be read from /proc: %s", err_text(rc));
 }
 
@@ -274,6 +278,10 @@ static int start_parts(struct node *n)
     static const struct cache_handlers services = {NULL, services_synced};
     char selector[320];
     int rc = events_new(n, &n->events);
+    if (rc == 0)
+        rc = eviction_new(n, json_path(n->o.settings, "pods.eviction"), &n->eviction);
+    if (rc == 0)
+        rc = image_gc_new(n, json_path(n->o.settings, "pods.image_gc"), &n->image_gc);
     if (rc == 0)
         rc = sources_new(n, &n->sources);
     if (rc == 0)
@@ -366,6 +374,8 @@ void node_free(struct node *n)
     node_watch_close(&n->certificate_requests);
     registration_free(n->registration);
     node_images_free(n->images);
+    eviction_free(n->eviction);
+    image_gc_free(n->image_gc);
     actions_free(n->actions);
     sources_free(n->sources);
     disks_free(n->disks);

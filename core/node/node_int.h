@@ -18,6 +18,8 @@ struct actions;
 struct container;
 struct disks;
 struct events;
+struct eviction;
+struct image_gc;
 struct network;
 struct node_images;
 struct pod;
@@ -101,11 +103,12 @@ struct container {
     char *image_name;
     char *repo_digest;
     char *image_config; /* JSON; only while creating */
-    char *resources;    /* JSON; those that its sandbox was made for, and holds to; NULL: not known */
+    char *resources;    /* JSON; those that it has been given (resize.h); NULL: not known */
     bool started;       /* the startup probe has passed, or there is none */
     bool ready;
     bool was_started, was_ready; /* as told to the API before this role restarted */
     bool never_ran; /* starting failed: exit code 128 */
+    bool replaced;  /* stopped to be started anew, whatever its restart policy says */
     int stop_signal;
     int64_t kill_at_ms;    /* end of the grace; in PULL_FAILED: time of the next try */
     bool kill_sent;        /* SIGKILL: nothing is sooner than that */
@@ -141,6 +144,16 @@ enum pod_event {
     POD_EV_REMOVED,
     POD_EV_FORGET, /* the API knows it no more */
     POD_EVENTS,
+};
+
+enum resize_state { RESIZE_NONE, RESIZE_DEFERRED, RESIZE_INFEASIBLE, RESIZE_IN_PROGRESS, RESIZE_ERROR, RESIZE_STATES };
+
+struct resize { /* resize.c */
+    enum resize_state state;
+    char *message;
+    char *limits;            /* JSON; those of the pod's cgroup; NULL: not known */
+    char **record, *writing; /* while a cgroup is written: where its success is noted, and as what */
+    int64_t again_ms;        /* after a failure: not before */
 };
 
 struct pod {
@@ -183,6 +196,12 @@ struct pod {
     bool call_busy; /* pod_create or pod_remove is under way */
     unsigned files_busy; /* pod_file calls under way */
     bool files_failed;
+    struct resize resize;
+    bool discard, discarded;   /* once it has ended, its files go without waiting for its deletion */
+    bool disrupted;            /* evicted for the node's sake, not for a fault of its own */
+    int64_t eviction_grace_ms; /* the most that it gets, while it stops with `discard` */
+    bool storage_limited;
+    unsigned counting; /* ephemeral.c: calls under way */
 
     /* status.c */
     uint64_t status_hash; /* of what the API has accepted; 0: nothing */
@@ -218,6 +237,8 @@ struct node {
     struct network *network;
     struct routes *routes;
     struct events *events;
+    struct eviction *eviction;
+    struct image_gc *image_gc;
     struct sources *sources;
     struct disks *disks;
     struct actions *actions;
@@ -265,6 +286,8 @@ void pod_retry_later(struct pod *p); /* a call failed: woken after a back-off */
 void pod_event(struct pod *p, enum pod_event e);
 /* Ends the pod: final phase Failed. Text is copied; reason "" for none. */
 void pod_fail(struct pod *p, const char *reason, const char *message);
+/* The same with reason Evicted, and what it has on the node is removed. Nothing once it has ended. */
+void pod_evict(struct pod *p, int64_t grace_ms, const char *message);
 struct container *pod_container(const struct pod *p, const char *name);
 struct container *pod_container_by_id(const struct pod *p, const char *id);
 bool pod_any_running(const struct pod *p);
@@ -273,8 +296,6 @@ const char *container_list(const struct container *c); /* of the spec: "containe
 /* The container's entry there. */
 struct json *container_spec(const struct json *spec, const struct container *c);
 const char *pod_state_name(enum pod_state s);
-/* Have the resources of a container been changed since the sandbox was made? They stay as they were. */
-bool pod_resize_pending(const struct step *s);
 
 /* pods.c */
 int pods_start(struct node *n) MUST_CHECK;
@@ -300,6 +321,9 @@ void container_begin(struct container *c);
 /* Stops it if it runs, within grace_ms; again with less: sooner. why: for the Killing event, or
  * NULL. */
 void container_stop(struct container *c, int64_t grace_ms, const char *why);
+/* If it runs: stops it within the pod's grace period, to be started again at once. */
+void container_replace(const struct step *s, struct container *c, const char *why);
+void container_enter(struct container *c, enum container_state state); /* asserts that it may */
 void container_ended(struct container *c, const struct runtime_exit *e);
 void container_lost(struct container *c); /* its sandbox died */
 /* After recovery: what the API remembers as running and the runtime does not know has ended. */

@@ -20,8 +20,10 @@
 #include "node/admit.h"
 #include "node/containers/containers.h"
 #include "node/network/hostports.h"
+#include "node/network/network.h"
 #include "node/node_int.h"
 #include "node/probes/probes.h"
+#include "node/resources/resize.h"
 #include "node/sandbox.h"
 #include "node/status/events.h"
 #include "node/status/status.h"
@@ -59,6 +61,8 @@ const char *pod_state_name(enum pod_state s)
 static void lose_sandbox(struct pod *p)
 {
     p->sandbox = p->sandbox_files = false;
+    if (p->state == POD_ENDED)
+        return;
     p->initialized = false;
     volumes_forget(p);
     for (size_t i = 0; i < p->container_count; i++)
@@ -71,6 +75,8 @@ void pod_event(struct pod *p, enum pod_event e)
     uint8_t to = table[p->state][e];
     if (!to)
         return;
+    ASSERT(e != POD_EV_STOPPED || !pod_any_running(p));
+    ASSERT(e != POD_EV_PREPARED || p->sandbox);
     if (e == POD_EV_LOST)
         lose_sandbox(p);
     if (p->state != (enum pod_state)(to - 1))
@@ -135,24 +141,6 @@ struct json *container_spec(const struct json *spec, const struct container *c)
     return NULL;
 }
 
-bool pod_resize_pending(const struct step *s)
-{
-    static const char *const parts[] = {"limits", "requests"};
-    for (size_t i = 0; i < s->pod->main_end; i++) {
-        const struct container *c = s->pod->containers[i];
-        const struct json *wanted = json_get(container_spec(s->spec, c), "resources");
-        struct json *have = NULL;
-        if (!c->resources || json_parse(s->a, str_of(c->resources), NULL, &have, NULL) < 0)
-            continue;
-        for (int k = 0; k < 2; k++) {
-            const struct json *a = json_get(wanted, parts[k]), *b = json_get(have, parts[k]);
-            if ((json_count(a) || json_count(b)) && !json_equal(a, b))
-                return true;
-        }
-    }
-    return false;
-}
-
 /* ---- the work of each state ---- */
 
 void pod_retry_later(struct pod *p)
@@ -169,6 +157,7 @@ static void work_admitting(struct step *s)
         p->phase = cstr_eq(phase, "Failed") ? "Failed" : "Succeeded";
         node_text_set(&p->reason, json_path_cstr(s->tree, "status.reason"));
         node_text_set(&p->message, json_path_cstr(s->tree, "status.message"));
+        p->discard = cstr_eq(p->reason, "Evicted");
         pod_event(p, p->sandbox ? POD_EV_STOP : POD_EV_REJECTED);
         return;
     }
@@ -224,6 +213,7 @@ static void work_running(struct step *s)
     if (s->pod->state != POD_RUNNING)
         return;
     volumes_work(s); /* sources that changed */
+    resize_work(s);
     if (!containers_work(s))
         pod_event(s->pod, POD_EV_STOP);
 }
@@ -233,11 +223,60 @@ static void work_stopping(struct step *s)
     struct pod *p = s->pod;
     if (!p->deleting)
         p->grace_ms = 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30);
+    if (p->discard && p->grace_ms > p->eviction_grace_ms)
+        p->grace_ms = p->eviction_grace_ms;
     int64_t left = p->stop_at_ms + p->grace_ms - loop_now_ms(p->node->loop);
     if (!containers_stop(s, left > 0 ? left : 0))
         pod_event(p, POD_EV_STOPPED);
 }
 
+/* Of pod_stop and pod_remove. */
+static bool sandbox_ended(struct pod *p, const struct runtime_result *r)
+{
+    ASSERT(p->call_busy && p->state >= POD_ENDED);
+    p->call_busy = false;
+    if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
+        if (r->rc != -E_AGAIN)
+            log_warn("pod %s/%s: clearing it away: %s", p->namespace, p->name, r->message);
+        pod_retry_later(p);
+        return false;
+    }
+    p->sandbox = p->sandbox_files = false;
+    network_return(p->node->network, p);
+    p->addr_count = 0;
+    pod_wake(p);
+    return true;
+}
+
+static void stopped(void *ctx, const struct runtime_result *r)
+{
+    sandbox_ended(ctx, r);
+    pod_unref(ctx);
+}
+
+static void removed(void *ctx, const struct runtime_result *r)
+{
+    struct pod *p = ctx;
+    p->discarded = sandbox_ended(p, r);
+    if (p->discarded)
+        pod_event(p, POD_EV_REMOVED);
+    pod_unref(p);
+}
+
+static void end_sandbox(struct pod *p, bool with_files)
+{
+    struct runtime *rt = p->node->runtime;
+    if (p->call_busy || loop_timer_armed(&p->retry))
+        return;
+    p->call_busy = true;
+    pod_ref(p);
+    if (with_files)
+        rt->ops->pod_remove(rt->self, p->uid, removed, p);
+    else
+        rt->ops->pod_stop(rt->self, p->uid, stopped, p);
+}
+
+/* Its logs stay, but its address is for others once the API knows that it has ended. */
 static void work_ended(struct step *s)
 {
     struct pod *p = s->pod;
@@ -245,30 +284,15 @@ static void work_ended(struct step *s)
         p->phase = containers_all_succeeded(s) ? "Succeeded" : "Failed";
     if (p->deleting || p->api_gone)
         pod_event(p, POD_EV_DELETE);
-}
-
-static void removed(void *ctx, const struct runtime_result *r)
-{
-    struct pod *p = ctx;
-    p->call_busy = false;
-    if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
-        log_warn("pod %s/%s: removing: %s", p->namespace, p->name, r->message);
-        pod_retry_later(p);
-    } else {
-        p->sandbox = p->sandbox_files = false;
-        pod_event(p, POD_EV_REMOVED);
-    }
-    pod_unref(p);
+    else if (p->discard && !p->discarded)
+        end_sandbox(p, true);
+    else if ((p->sandbox || p->addr_count) && cstr_eq(json_path_cstr(s->tree, "status.phase"), p->phase))
+        end_sandbox(p, false);
 }
 
 static void work_removing(struct step *s)
 {
-    struct pod *p = s->pod;
-    if (p->call_busy || loop_timer_armed(&p->retry))
-        return;
-    p->call_busy = true;
-    pod_ref(p);
-    p->node->runtime->ops->pod_remove(p->node->runtime->self, p->uid, removed, p);
+    end_sandbox(s->pod, true);
 }
 
 static void deleted(void *ctx, const struct client_reply *r)
@@ -402,4 +426,16 @@ void pod_fail(struct pod *p, const char *reason, const char *message)
     node_text_set(&p->reason, reason);
     node_text_set(&p->message, message);
     pod_event(p, POD_EV_STOP);
+}
+
+void pod_evict(struct pod *p, int64_t grace_ms, const char *message)
+{
+    if (p->discard || p->state >= POD_ENDED)
+        return;
+    p->discard = true;
+    p->eviction_grace_ms = grace_ms;
+    log_warn("pod %s/%s is evicted: %s", p->namespace, p->name, message);
+    events_pod(p, NULL, "Warning", "Evicted", "%s", message);
+    pod_fail(p, "Evicted", message);
+    pod_wake(p); /* it may be stopping already, with more time */
 }

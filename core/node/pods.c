@@ -4,12 +4,15 @@
  */
 #include <stdio.h>
 
+#include "base/assert.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
 #include "node/node_int.h"
 #include "node/qos.h"
+#include "node/resources/eviction.h"
+#include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/status.h"
 #include "node/volumes/sources.h"
@@ -80,6 +83,9 @@ void pods_free(struct pod *p)
     mem_free(p->name);
     mem_free(p->reason);
     mem_free(p->message);
+    mem_free(p->resize.message);
+    mem_free(p->resize.limits);
+    mem_free(p->resize.writing);
     mem_free(p);
 }
 
@@ -90,6 +96,7 @@ void pod_ref(struct pod *p)
 
 void pod_unref(struct pod *p)
 {
+    ASSERT(p->refs > 0);
     if (--p->refs == 0)
         pods_free(p);
 }
@@ -150,6 +157,7 @@ static int make_parts(struct pod *p, const struct json *spec)
     p->request_cpu_milli = qos_pod_request(spec, "cpu", true);
     p->request_memory_bytes = qos_pod_request(spec, "memory", false);
     qos_cgroup(qos_of(spec), p->uid, p->cgroup, sizeof p->cgroup);
+    p->storage_limited = ephemeral_is_limited(spec);
     p->host_network = json_path_bool(spec, "hostNetwork", false);
     return 0;
 }
@@ -184,6 +192,9 @@ struct pod *pods_add_orphan(struct node *n, const char *uid, const char *ns, con
 void pods_forget(struct pod *p)
 {
     struct node *n = p->node;
+    ASSERT(p->state == POD_GONE);
+    for (size_t i = 0; i < p->container_count; i++)
+        image_gc_used(n->image_gc, p->containers[i]->image_id);
     log_info("pod %s/%s is gone", p->namespace, p->name);
     network_return(n->network, p);
     hostports_forget(p);

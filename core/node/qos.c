@@ -78,6 +78,11 @@ enum qos qos_of(const struct json *spec)
     return guaranteed ? QOS_GUARANTEED : QOS_BURSTABLE;
 }
 
+bool qos_is_critical(const struct json *spec)
+{
+    return json_path_i64(spec, "priority", 0) >= PRIORITY_CRITICAL;
+}
+
 const char *qos_name(enum qos q)
 {
     static const char *const names[] = {[QOS_GUARANTEED] = "Guaranteed",
@@ -117,7 +122,7 @@ int64_t qos_pod_request(const struct json *spec, const char *resource, bool mill
 
 int qos_oom_score_adj(const struct json *spec, const struct json *container, int64_t capacity_bytes)
 {
-    if (json_path_i64(spec, "priority", 0) >= PRIORITY_CRITICAL)
+    if (qos_is_critical(spec))
         return SCORE_GUARANTEED;
     switch (qos_of(spec)) {
     case QOS_GUARANTEED:

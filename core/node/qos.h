@@ -8,6 +8,7 @@
 enum qos { QOS_GUARANTEED, QOS_BURSTABLE, QOS_BEST_EFFORT };
 
 enum qos qos_of(const struct json *spec);
+bool qos_is_critical(const struct json *spec); /* of a system priority class */
 const char *qos_name(enum qos q); /* "Guaranteed", "Burstable", "BestEffort" */
 /* "pod<uid>", "burstable/pod<uid>", "besteffort/pod<uid>". */
 void qos_cgroup(enum qos q, const char *uid, char *ret_path, size_t size);

@@ -4,7 +4,7 @@
 #include "base/limits.h"
 #include "node/containers/env.h"
 #include "node/network/network.h"
-#include "node/qos.h"
+#include "node/resources/resize.h"
 #include "node/status/events.h"
 #include "node/volumes/volumes.h"
 
@@ -16,6 +16,8 @@ const char *sandbox_hostname(struct step *s)
     struct pod *p = s->pod;
     if (p->host_network)
         return p->node->o.node_name;
+    if (json_path_str(s->spec, "hostnameOverride").n)
+        return json_path_cstr(s->spec, "hostnameOverride");
     if (!name[0])
         name = p->name;
     if (strlen(name) > HOSTNAME_BYTES) {
@@ -136,23 +138,6 @@ static bool take_address(struct pod *p)
     return false;
 }
 
-/* What the sandbox is made for holds as long as it does: nothing resizes it. */
-static void keep_resources(struct step *s)
-{
-    struct buf text CLEANUP_BUF = {0};
-    buf_init(&text, LIMIT_OBJECT_BYTES);
-    for (size_t i = 0; i < s->pod->main_end; i++) {
-        struct container *c = s->pod->containers[i];
-        const struct json *resources = json_get(container_spec(s->spec, c), "resources");
-        buf_clear(&text);
-        if (resources)
-            json_write(&text, resources);
-        else
-            buf_puts(&text, "{}");
-        node_text_set(&c->resources, text.failed ? NULL : buf_cstr(&text));
-    }
-}
-
 static void create(struct step *s)
 {
     struct pod *p = s->pod;
@@ -169,9 +154,7 @@ static void create(struct step *s)
     }
     memcpy(pod.addrs, p->addrs, p->addr_count * sizeof p->addrs[0]);
     pod.addr_count = p->host_network ? 0 : p->addr_count;
-    if (!p->node->o.no_cgroup_limits)
-        qos_pod_limits(s->spec, s->pod->node->o.pod_processes, &pod);
-    keep_resources(s);
+    resize_sandbox_limits(s, &pod);
     p->call_busy = true;
     pod_ref(p);
     rt->ops->pod_create(rt->self, &pod, create_done, p);

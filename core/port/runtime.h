@@ -106,8 +106,11 @@ struct runtime_image {
 typedef void runtime_image_fn(void *ctx, const struct runtime_result *r, const struct runtime_image *image);
 
 struct runtime_usage { /* of one container or pod; -1: unknown */
-    int64_t cpu_ns, memory_bytes, working_set_bytes, fs_bytes;
+    int64_t cpu_ns, memory_bytes, working_set_bytes;
+    int64_t fs_bytes, inodes; /* writable layers of running containers, logs, and of a pod its volumes on the disk */
+    int64_t threads;
 };
+#define RUNTIME_USAGE_UNKNOWN ((struct runtime_usage){-1, -1, -1, -1, -1, -1})
 struct runtime_room { /* of the file system, or the bounded tree, that a directory lies in */
     int64_t size_bytes, free_bytes, available_bytes, inodes, inodes_free;
 };
@@ -162,6 +165,9 @@ struct runtime_ops {
     void (*state)(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
 
     void (*pod_create)(void *self, const struct runtime_pod *p, runtime_done_fn *done, void *ctx);
+    /* Ends processes, network and cgroup and forgets the addresses; logs and exit codes stay. -E_AGAIN while
+     * somebody is attached. Idempotent. */
+    void (*pod_stop)(void *self, const char *uid, runtime_done_fn *done, void *ctx);
     /* Kills what is left, unmounts, removes network, cgroup, volumes, state. Idempotent. */
     void (*pod_remove)(void *self, const char *uid, runtime_done_fn *done, void *ctx);
     /* "hosts", "hostname", "resolv.conf" of the pod: bind-mounted from the pod's directory. */
@@ -172,6 +178,7 @@ struct runtime_ops {
     void (*container_start)(void *self, const char *id, runtime_done_fn *done, void *ctx);
     void (*container_kill)(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
     void (*container_remove)(void *self, const char *id, runtime_done_fn *done, void *ctx);
+    /* id may be a pod's uid, for its cgroup. -E_BUSY: a lower memory limit than what is in use. */
     void (*container_update)(void *self, const char *id, struct str linux_resources_json,
                              runtime_done_fn *done, void *ctx);
     void (*exec)(void *self, const struct runtime_exec *e, runtime_streams_fn *done, void *ctx);
@@ -203,7 +210,8 @@ struct runtime_ops {
      * or gzip). */
     void (*image_load)(void *self, int fd, runtime_image_fn *done, void *ctx);
 
-    void (*usage)(void *self, const char *container_id_or_pod_uid, runtime_usage_fn *done, void *ctx);
+    /* of: a container's id, a pod's uid, or "<uid>/<volume>" (the disk alone). */
+    void (*usage)(void *self, const char *of, runtime_usage_fn *done, void *ctx);
     /* Replaces or changes the service rules (port/rules.h) in one transaction. */
     void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
     /* Bridge, forwarding, masquerade. Idempotent. */

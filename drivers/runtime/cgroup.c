@@ -63,6 +63,14 @@ int64_t cgroup_read(int fd, const char *file, const char *key)
     return -1;
 }
 
+int64_t cgroup_working_set(int fd)
+{
+    int64_t all = cgroup_read(fd, "memory.current", NULL), inactive = cgroup_read(fd, "memory.stat", "inactive_file");
+    if (all < 0 || inactive < 0)
+        return all;
+    return all > inactive ? all - inactive : 0;
+}
+
 static bool has_controller(int fd, const char *name)
 {
     char text[256];

@@ -23,5 +23,7 @@ int cgroup_kill(int root_fd, const char *path) MUST_CHECK;
 int cgroup_remove(int root_fd, const char *path) MUST_CHECK;
 /* A number from a file: whole of it, or behind "key " of one line. -1: not there. */
 int64_t cgroup_read(int fd, const char *file, const char *key);
+/* Its memory without the cache that is not in use. -1: not counted here. */
+int64_t cgroup_working_set(int fd);
 
 #endif

@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
@@ -67,6 +68,7 @@ void container_exited(struct task *c, const struct runtime_exit *exit)
 {
     struct engine *e = c->pod->e;
     char path[ENGINE_PATH_BYTES];
+    ASSERT(c->state != RUNTIME_EXITED);
     c->state = RUNTIME_EXITED;
     c->exit = *exit;
     c->exit.oom = exit->signal == SIGKILL && out_of_memory(c);
@@ -261,24 +263,36 @@ void containers_kill(void *self, const char *id, int signal, runtime_done_fn *do
     }
 }
 
+/* The kernel would take such a limit, and kill what is beyond it. */
+static int check_shrinking(int fd, int64_t limit, struct err *err)
+{
+    int64_t before = cgroup_read(fd, "memory.max", NULL);
+    if (limit <= 0 || (before >= 0 && limit >= before) || cgroup_working_set(fd) < limit)
+        return 0;
+    return err_set(err, E_BUSY, "cannot decrease the memory limit to %lld bytes: more is in use", (long long)limit);
+}
+
 void containers_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
     struct task *c = engine_container(e, id);
+    struct sandbox *p = c ? c->pod : engine_pod(e, id);
     struct container_resources resources;
     struct arena a CLEANUP_ARENA;
     struct err err = {0};
     char path[ENGINE_PATH_BYTES];
-    int fd, rc = c ? 0 : err_set(&err, E_NOT_FOUND, "container %s: not found", id);
+    int fd, rc = p ? 0 : err_set(&err, E_NOT_FOUND, "container %s: not found", id);
     arena_init(&a, RESOURCES_BYTES);
     if (rc == 0)
         rc = e->o.decode_resources(&a, json, &resources, &err);
     if (rc == 0) {
-        container_cgroup_path(c, path);
+        pod_cgroup_path(p, c ? c->id : "", path);
         rc = cgroup_make(e->cgroup, path, &fd, &err);
     }
     if (rc == 0) {
-        rc = cgroup_apply(fd, &resources, &err);
+        rc = check_shrinking(fd, resources.memory_limit, &err);
+        if (rc == 0)
+            rc = cgroup_apply(fd, &resources, &err);
         close(fd);
     }
     engine_done(done, ctx, rc, &err);

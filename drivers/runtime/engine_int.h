@@ -91,6 +91,7 @@ void record_boot_id(char ret_id[40]);
 
 /* ---- pods.c ---- */
 void pods_create(void *self, const struct runtime_pod *p, runtime_done_fn *done, void *ctx);
+void pods_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx);
 void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx);
 void pods_file(void *self, const char *uid, const char *name, struct str content, runtime_done_fn *done, void *ctx);
 /* ---- dial.c ---- */
@@ -165,6 +166,8 @@ void files_log_rotate(void *self, const char *id, runtime_done_fn *done, void *c
 void files_termination_open(void *self, const char *id, runtime_streams_fn *done, void *ctx);
 void files_volume_set(void *self, const struct runtime_volume *v, runtime_done_fn *done, void *ctx);
 void files_host_path(void *self, const char *path, const char *type, runtime_done_fn *done, void *ctx);
-void files_usage(void *self, const char *id, runtime_usage_fn *done, void *ctx);
+
+/* ---- usage.c ---- */
+void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx);
 
 #endif

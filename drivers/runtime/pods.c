@@ -38,17 +38,25 @@ struct sandbox *pod_new(struct engine *e, const char *uid)
     return p;
 }
 
+/* Its socket closes before it has quite ended: then a later call gets it. */
+static void reap_shim(struct sandbox *p)
+{
+    int code, sig;
+    if (p->shim_pidfd < 0 || process_reap(p->shim_pidfd, &code, &sig) == PROCESS_RUNNING)
+        return;
+    close(p->shim_pidfd);
+    p->shim_pidfd = -1;
+}
+
 /* Back to a pod of which only the uid and the containers are known. */
 static void clear(struct sandbox *p)
 {
     struct shim_link *link = p->link;
     p->link = NULL;
     shim_link_free(link);
-    if (p->shim_pidfd >= 0) {
-        int code, sig;
-        process_reap(p->shim_pidfd, &code, &sig);
+    reap_shim(p);
+    if (p->shim_pidfd >= 0)
         close(p->shim_pidfd);
-    }
     if (p->dir >= 0)
         close(p->dir);
     if (p->run >= 0)
@@ -129,12 +137,7 @@ static void shim_closed(void *ctx)
             c->exit = (struct runtime_exit){.code = 137, .signal = SIGKILL, .started_ns = c->exit.started_ns,
                                             .finished_ns = loop_realtime_ns(p->e->loop)};
         }
-    if (p->shim_pidfd >= 0) {
-        int code, sig;
-        process_reap(p->shim_pidfd, &code, &sig);
-        close(p->shim_pidfd);
-        p->shim_pidfd = -1;
-    }
+    reap_shim(p);
     if (!p->removing && p->e->events)
         p->e->events->pod_died(p->e->events_ctx, p->uid);
 }
@@ -432,7 +435,7 @@ struct removal {
     struct engine *e;
     char uid[ENGINE_UID_BYTES], cgroup[ENGINE_PATH_BYTES], logs[ENGINE_PATH_BYTES];
     int pods_dir, run_dir, logs_dir, cgroup_root;
-    bool network;
+    bool network, keep_files;
     runtime_done_fn *done;
     void *ctx;
 };
@@ -476,6 +479,8 @@ static int remove_all(void *ctx, int64_t values[4])
     snprintf(shm, sizeof shm, "%s/shm", r->uid);
     unmount_below(r->run_dir, shm);
     unmount_volumes(r->pods_dir, r->uid);
+    if (r->keep_files)
+        return rc;
     int tree = path_remove_tree(r->run_dir, r->uid);
     if (tree == 0)
         tree = path_remove_tree(r->pods_dir, r->uid);
@@ -493,7 +498,12 @@ static void removed(void *ctx, const struct worker_result *w)
     int rc = w->rc;
     if (rc < 0)
         err_set(&err, -rc, "remove pod %s: %s", r->uid, err_text(rc));
-    if (p && rc == 0)
+    if (p && rc == 0 && r->keep_files) {
+        reap_shim(p);
+        p->addr_count = 0;
+        rc = record_pod_write(p, &err);
+    }
+    if (p && rc == 0 && !r->keep_files)
         pod_free(p);
     else if (p)
         p->removing = false; /* asked again, it goes on */
@@ -501,9 +511,8 @@ static void removed(void *ctx, const struct worker_result *w)
     mem_free(r);
 }
 
-void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
+static void take_down(struct engine *e, const char *uid, bool keep_files, runtime_done_fn *done, void *ctx)
 {
-    struct engine *e = self;
     struct sandbox *p = engine_pod(e, uid);
     struct removal *r = p ? mem_zalloc(sizeof *r) : NULL;
     if (!r) {
@@ -512,6 +521,7 @@ void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
     }
     *r = (struct removal){.e = e, .pods_dir = e->pods_dir, .run_dir = e->run_dir, .logs_dir = e->logs_dir,
                           .cgroup_root = e->cgroup, .network = !p->host_network && p->addr_count, .done = done, .ctx = ctx};
+    r->keep_files = keep_files;
     memcpy(r->uid, p->uid, sizeof r->uid);
     snprintf(r->logs, sizeof r->logs, "%s_%s_%s", p->namespace, p->name, p->uid);
     pod_cgroup_path(p, "", r->cgroup);
@@ -520,7 +530,8 @@ void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
     struct task *c;
     LIST_EACH(c, &p->containers, link) {
         sessions_of_gone(e, c->id);
-        log_links_remove(e->log_links, c->id);
+        if (!keep_files)
+            log_links_remove(e->log_links, c->id);
     }
     struct shim_link *link = p->link;
     p->link = NULL;
@@ -531,4 +542,24 @@ void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
         mem_free(r);
         engine_done(done, ctx, rc, NULL);
     }
+}
+
+void pods_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx)
+{
+    struct engine *e = self;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&e->sessions, &it); map_iter_next(&e->sessions, &it, NULL, &value);) {
+        const struct task *c = engine_container(e, ((struct session *)value)->container_id);
+        if (c && cstr_eq(c->pod->uid, uid)) { /* the shim may still hold output for it */
+            engine_done(done, ctx, -E_AGAIN, NULL);
+            return;
+        }
+    }
+    take_down(e, uid, true, done, ctx);
+}
+
+void pods_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
+{
+    take_down(self, uid, false, done, ctx);
 }

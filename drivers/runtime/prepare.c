@@ -189,6 +189,7 @@ static int open_log_dir(struct task *c, int *ret_fd, struct err *err)
     return *ret_fd < 0 ? err_set_errno(err, "log directory %s", path) : 0;
 }
 
+/* s NULL: its limits stay as they are, which an update may have made others than those of its start. */
 static int make_cgroup(struct task *c, const struct container_spec *s, int *ret_fd, struct err *err)
 {
     char path[ENGINE_PATH_BYTES];
@@ -197,7 +198,7 @@ static int make_cgroup(struct task *c, const struct container_spec *s, int *ret_
     if ((rc = cgroup_make(c->pod->e->cgroup, path, ret_fd, err)) < 0)
         return rc;
     cgroup_end_whole(*ret_fd);
-    if ((rc = cgroup_apply(*ret_fd, &s->resources, err)) < 0)
+    if (s && (rc = cgroup_apply(*ret_fd, &s->resources, err)) < 0)
         close(*ret_fd);
     return rc;
 }
@@ -311,7 +312,7 @@ int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *
     if (rc == 0)
         rc = seal(&w, err);
     if (rc == 0)
-        rc = keep(ret_p, make_cgroup(c, &s, &fd, err), &fd);
+        rc = keep(ret_p, make_cgroup(c, NULL, &fd, err), &fd);
     ret_p->has_cgroup = rc == 0;
     buf_done(&w.plan);
     return rc;

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
@@ -96,6 +97,7 @@ static void report(struct engine *e, const struct state_call *s)
 static void settle(struct engine *e)
 {
     struct state_call *s;
+    ASSERT(e->settling > 0);
     if (--e->settling)
         return;
     while ((s = LIST_FIRST(&e->waiting, struct state_call, link))) {

@@ -21,11 +21,12 @@ import cluster  # noqa: E402
 PODS = 20
 IDLE_SECONDS = 30
 CLOCK_READINGS = 7
-# A line a process of ours: name, resident and proportional KB, ticks. Others have another program.
-LOOK = """look() { for p in /proc/[0-9]*; do
+# A line a process of ours: name, resident and proportional KB, nanoseconds of CPU. Others have another program.
+LOOK = """look() { read -r up rest </proc/uptime; echo "PROC clock 0 0 ${up%.*}${up#*.}0000000"; for p in /proc/[0-9]*; do
   [ "$(readlink $p/exe)" = "$(readlink /proc/1/exe)" ] || continue
-  read -r stat < $p/stat; set -- ${stat##*) }
-  echo "PROC $(cat $p/comm) $(awk '/^Rss:/ { r = $2 } /^Pss:/ { s = $2 } END { print r + 0, s + 0 }' $p/smaps_rollup) $((${12} + ${13}))"
+  read -r stat < $p/stat; set -- ${stat##*) }; ns=$(((${12} + ${13}) * 10000000))
+  [ ! -e $p/schedstat ] || { ns=0; for t in $p/task/*; do read -r own rest < $t/schedstat; ns=$((ns + own)); done; }
+  echo "PROC $(cat $p/comm) $(awk '/^Rss:/ { r = $2 } /^Pss:/ { s = $2 } END { print r + 0, s + 0 }' $p/smaps_rollup) $ns"
 done; }; """
 DEPLOYMENT = """
 apiVersion: apps/v1
@@ -37,6 +38,7 @@ spec:
   template:
     metadata: {labels: {app: many}}
     spec:
+      terminationGracePeriodSeconds: 0
       containers:
       - name: many
         image: IMAGE
@@ -120,7 +122,7 @@ class Node:
 
     def times(self):
         """Host clock at: QEMU started, API answers, node Ready, first pod Running."""
-        pod = self.c.INSPECTOR.replace("IMAGE", f"{self.c.registry}/busybox:latest")
+        pod = self.c.INSPECTOR.replace("IMAGE", f"{self.c.registry}/busybox:latest\n    imagePullPolicy: IfNotPresent")
         nodes, pods = "/api/v1/nodes", "/api/v1/namespaces/default/pods"
         booting = threading.Thread(target=self.boot)
         booting.start()
@@ -163,22 +165,32 @@ class Node:
         return {k: int(v) for k, v in re.findall(r"(\w+) (\d+)", lines[-1])} if lines else {}
 
     def look(self, seconds=0):
-        """Per process: name, resident KB, proportional KB, ticks; with seconds, two looks so far apart."""
-        script = LOOK + (f"look; echo; sleep {seconds}; look" if seconds else "look")
+        """Per process: name, resident KB, proportional KB, nanoseconds; with seconds, two looks so far apart."""
+        script = LOOK + (f"sleep 1; a=$(look); sleep {seconds}; b=$(look); echo \"$a\"; echo; echo \"$b\"" if seconds else "look")
         looks = [{}]
         for line in self.inside(script, timeout=60 + seconds).splitlines():
             if not line.strip():
                 looks.append({})
             elif line.startswith("PROC "):
-                _, name, rss, pss, ticks = line.split()
+                _, name, rss, pss, ns = line.split()
                 old = looks[-1].get(name, (0, 0, 0, 0))
-                looks[-1][name] = tuple(a + int(b) for a, b in zip(old, (1, rss, pss, ticks)))
+                looks[-1][name] = tuple(a + int(b) for a, b in zip(old, (1, rss, pss, ns)))
         return looks
 
     def many_pods(self):
         self.c.kubectl("apply", "-f", "-", input=DEPLOYMENT.replace("COUNT", str(PODS - 1))
                        .replace("IMAGE", f"{self.c.registry}/busybox:latest"))
         self.c.kubectl("rollout", "status", "deployment/many", "--timeout=200s", timeout=220)
+
+    def boot_again(self):
+        """own_times of a boot with one pod whose image is there. Nobody asks the API meanwhile."""
+        self.c.kubectl("delete", "deployment/many", "--cascade=foreground", "--timeout=200s", timeout=220)
+        self.inside("sync")
+        self.c.kill()
+        before = len(self.c.console())
+        self.c.start(wait=False)
+        until(lambda: re.search(r"boot ms: .*Ready.*pod \d+\s", self.c.console()[before:]), 200, "the second boot", 0.5)
+        return self.own_times()
 
 
 def measure():
@@ -191,13 +203,16 @@ def measure():
             raise RuntimeError("the node has restarted by itself while it was measured")
         time.sleep(10)
         idle, later = n.look(IDLE_SECONDS)
-        ticks = sum(later[k][3] - idle[k][3] for k in idle if k in later)
+        passed = later.pop("clock")[3] - idle.pop("clock")[3]
+        cpu = {k: (later[k][3] - idle[k][3]) / passed * 100 for k in idle if k in later}
         began = time.time()
         n.many_pods()
         took = time.time() - began
         time.sleep(10)
-        return {"at": {k: v - start for k, v in at.items()}, "pid1": pid1, "own": n.own_times(), "idle": idle, "pods": n.look()[0],
-                "cpu": ticks / 100 / IDLE_SECONDS * 100, "pods_seconds": took}
+        own, pods = n.own_times(), n.look()[0]
+        del pods["clock"]
+        return {"at": {k: v - start for k, v in at.items()}, "pid1": pid1, "own": own, "idle": idle, "pods": pods,
+                "cpu": cpu, "pods_seconds": took, "again": n.boot_again()}
     except Exception:
         n.c.show_console()
         raise
@@ -209,17 +224,26 @@ def measure():
 
 
 def rows(t):
+    cpus = os.environ.setdefault("SMP", "1")
     f = measure()
     accel = os.environ.get("ACCEL", "tcg")
-    t.title(f"**A node in QEMU** ({accel}, 2 CPUs, 1 GiB, disk image, UEFI), seconds from kernel start (from PID 1; from PID 1 by the node's own clock)")
+    t.title(f"**A node in QEMU** ({accel}, CPUs: {cpus}, 1 GiB, disk image, UEFI), seconds from kernel start (from PID 1; from PID 1 by the node's own clock)")
     t.row("QEMU's start to kernel start: the firmware", f"{-f['at']['qemu']:.1f} s")
     t.row("kernel start to PID 1", f"{f['pid1']:.1f} s")
     for what, key, own in (("API answers", "api", "API"), ("node Ready", "ready", "Ready"),
                            ("first pod Running, its image pulled", "running", "pod")):
         told = f"; {f['own'][own] / 1000:.2f} s" if own in f["own"] else ""
         t.row(what, f"{f['at'][key]:.1f} s ({f['at'][key] - f['pid1']:.1f} s{told})")
+    t.row("first pod Running, its image present (second boot, own clock)", f"{f['again']['pod'] / 1000:.2f} s")
     t.row(f"{PODS - 1} more pods ready", f"{f['pods_seconds']:.1f} s")
-    t.row(f"CPU of all processes, idle for {IDLE_SECONDS} s", f"{f['cpu']:.2f} % of a core", f["cpu"], "control plane CPU, idle", True)
+    t.title("Steps of the start by the node's own clock, new disk / second boot")
+    for step in sorted(f["own"], key=f["own"].get):
+        t.row(step, f"{f['own'][step]} ms / {f['again'].get(step, '?')} ms")
+    t.title(f"CPU by role, idle for {IDLE_SECONDS} s")
+    for name, share in sorted(f["cpu"].items(), key=lambda pair: -pair[1]):
+        t.row(name, f"{share:.3f} % of a core")
+    cpu = sum(f["cpu"].values())
+    t.row("all", f"{cpu:.2f} % of a core", cpu, "control plane CPU, idle", True)
     t.title(f"Resident memory (shared pages once), 1 pod / {PODS} pods")
     for name in sorted(set(f["idle"]) | set(f["pods"])):
         a, b = (f[k].get(name, (0, 0, 0, 0)) for k in ("idle", "pods"))

@@ -58,6 +58,7 @@ def expect(truth, what):
 class Faults:
     def __init__(self):
         self.node = cluster.Cluster(os.path.join(BUILD, "test-faults"), disk="640M", options=["--power-loss"])
+        self.node.config = "pods: {eviction: {hard: {nodefs.available: 0}}}\n"  # the store is to meet a full disk
         self.k = self.node.kubectl
 
     def pod(self, name, command, restart="Never", limits="{}", grace=2, more=""):
@@ -139,6 +140,18 @@ class Faults:
         self.k("wait", "--for=condition=Ready", "pod/limited", "--timeout=60s", timeout=70)
         got = self.inside("cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max", "limited").split()
         expect(got == ["20000", "100000", str(64 << 20)], got)
+        def resize(memory):
+            amounts = {"cpu": "300m", "memory": memory}
+            container = {"name": "c", "resources": {"limits": amounts, "requests": amounts}}
+            self.k("patch", "pod", "limited", "--subresource=resize", "-p", json.dumps({"spec": {"containers": [container]}}))
+        resize("96Mi")
+        whole = f"cat /host/sys/fs/cgroup/kubepods/pod{self.get('limited')['metadata']['uid']}/memory.max"
+        self.until(lambda: int(self.inside(whole)) == 96 << 20, 60, "the pod's cgroup is resized")
+        self.inside("head -c 20000000 /dev/zero >/dev/shm/held", "limited")
+        resize("16Mi")
+        self.until(lambda: "more is in use" in str(self.get("limited")["status"]["conditions"]), 60, "too low a limit is told")
+        got = self.inside("cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max", "limited").split()
+        expect(got == ["30000", "100000", str(96 << 20)] and self.container("limited")["restartCount"] == 0, got)
         self.k("delete", "pod", "limited", "--force", "--grace-period=0")
 
     def fork_bomb(self):
@@ -339,7 +352,7 @@ def main():
         ("each killed role is back within a second, and pods have not noticed", t.roles_return),
         ("a killed shim ends its containers, and the pod follows its restartPolicy", t.shims_end_their_pods),
         ("a container beyond its memory is OOMKilled and restarts", t.out_of_memory),
-        ("limits are in the cgroup", t.limits),
+        ("limits are in the cgroup, and are resized in place", t.limits),
         ("a fork bomb leaves the node answering", t.fork_bomb),
         ("a flood of logs is bounded", t.log_flood),
         ("last words, exec into what ended, and a container deaf to SIGTERM", t.last_words),

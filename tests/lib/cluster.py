@@ -48,6 +48,7 @@ class Cluster:
         self.registry_process = None
         self.registry_port = None
         self.booted = False
+        self.config = ""  # more text for keelson.yaml
 
     # ---- the registry ----
     @property
@@ -82,7 +83,7 @@ class Cluster:
     def extra_config(self):
         path = self.dir + "-extra.yaml"
         with open(path, "w") as f:
-            f.write(f"registries:\n  - host: \"{self.registry}\"\n    plain_http: true\n")
+            f.write(f"registries:\n  - host: \"{self.registry}\"\n    plain_http: true\n{self.config}")
         return path
 
     def up(self):

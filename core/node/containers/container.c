@@ -33,6 +33,31 @@ enum {
 
 static void on_timer(void *ctx);
 
+#define FROM(state) (1u << CONTAINER_##state)
+#define FROM_ANY    (~0u) /* the runtime's word holds, whatever was thought here */
+
+static const unsigned entered[CONTAINER_STATES] = {
+    [CONTAINER_IDLE] = FROM(PULLING) | FROM(PULL_FAILED) | FROM(CREATING) | FROM(CREATE_FAILED) | FROM(EXITED) |
+                       FROM(BACKOFF),
+    [CONTAINER_PULLING] = FROM(IDLE),
+    [CONTAINER_PULL_FAILED] = FROM(PULLING),
+    [CONTAINER_CREATING] = FROM(PULLING),
+    [CONTAINER_CREATE_FAILED] = FROM(PULLING) | FROM(CREATING),
+    [CONTAINER_POST_START] = FROM(CREATING),
+    [CONTAINER_RUNNING] = FROM_ANY,
+    [CONTAINER_PRE_STOP] = FROM(POST_START) | FROM(RUNNING),
+    [CONTAINER_STOPPING] = FROM(POST_START) | FROM(RUNNING) | FROM(PRE_STOP) | FROM(STOPPING),
+    [CONTAINER_REAPING] = FROM_ANY,
+    [CONTAINER_EXITED] = FROM_ANY,
+    [CONTAINER_BACKOFF] = FROM(EXITED),
+};
+
+void container_enter(struct container *c, enum container_state state)
+{
+    ASSERT(state < CONTAINER_STATES && entered[state] >> c->state & 1);
+    c->state = state;
+}
+
 void container_init(struct container *c, struct pod *p, const char *name, enum container_kind kind)
 {
     *c = (struct container){.pod = p, .kind = kind, .name = mem_strdup(name)};
@@ -94,7 +119,7 @@ void container_wait_reason(struct container *c, const char *reason, const char *
 
 void container_wait_for(struct container *c, enum container_state state, int64_t delay_ms)
 {
-    c->state = state;
+    container_enter(c, state);
     loop_timer_set(c->pod->node->loop, &c->timer, delay_ms);
     pod_wake(c->pod);
 }
@@ -103,16 +128,15 @@ void container_wait_for(struct container *c, enum container_state state, int64_t
 
 void container_begin(struct container *c)
 {
-    ASSERT(c->state == CONTAINER_IDLE);
-    c->never_ran = false;
+    c->never_ran = c->replaced = false;
     c->started = c->ready = c->was_started = c->was_ready = false;
-    c->state = CONTAINER_PULLING;
+    container_enter(c, CONTAINER_PULLING);
     container_pull(c);
 }
 
 void container_now_running(struct container *c)
 {
-    c->state = CONTAINER_RUNNING;
+    container_enter(c, CONTAINER_RUNNING);
     probes_start(c);
     pod_wake(c->pod);
 }
@@ -122,7 +146,7 @@ void container_restart(struct container *c)
     struct node *n = c->pod->node;
     int64_t now_ns = loop_realtime_ns(n->loop);
     ASSERT(c->state == CONTAINER_EXITED);
-    if (c->now.finished_ns - c->now.started_ns >= CRASH_FORGET_MS * 1000000LL)
+    if (c->replaced || c->now.finished_ns - c->now.started_ns >= CRASH_FORGET_MS * 1000000LL)
         c->crash_delay_ms = 0;
     int64_t delay_ms = c->crash_delay_ms;
     c->crash_delay_ms = delay_ms ? delay_ms * 2 : CRASH_FIRST_MS;
@@ -132,7 +156,7 @@ void container_restart(struct container *c)
     if (left_ms > delay_ms)
         left_ms = delay_ms; /* the clock went back */
     if (left_ms <= 0) {
-        c->state = CONTAINER_IDLE;
+        container_enter(c, CONTAINER_IDLE);
         pod_wake(c->pod);
         return;
     }
@@ -165,7 +189,7 @@ static void send_signal(struct container *c, int signal)
 void container_signal_stop(struct container *c, int64_t grace_ms)
 {
     struct node *n = c->pod->node;
-    c->state = CONTAINER_STOPPING;
+    container_enter(c, CONTAINER_STOPPING);
     c->kill_sent = grace_ms <= 0;
     if (grace_ms <= 0) {
         send_signal(c, SIGKILL);
@@ -203,11 +227,20 @@ void container_stop(struct container *c, int64_t grace_ms, const char *why)
     c->hook = NULL;
     c->kill_at_ms = loop_now_ms(c->pod->node->loop) + grace_ms;
     if (grace_ms > 0 && lifecycle_pre_stop(c)) {
-        c->state = CONTAINER_PRE_STOP;
+        container_enter(c, CONTAINER_PRE_STOP);
         loop_timer_set(c->pod->node->loop, &c->timer, grace_ms);
         return;
     }
     container_signal_stop(c, grace_ms);
+}
+
+void container_replace(const struct step *s, struct container *c, const char *why)
+{
+    if (!container_running(c))
+        return;
+    c->replaced = true;
+    container_stop(c, 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30),
+                   arena_printf(s->a, "Container %s %s", c->name, why));
 }
 
 static void on_timer(void *ctx)
@@ -217,12 +250,12 @@ static void on_timer(void *ctx)
     case CONTAINER_PULL_FAILED:
         if (container_pull_backoff(c))
             break;
-        c->state = CONTAINER_IDLE;
+        container_enter(c, CONTAINER_IDLE);
         pod_wake(c->pod);
         break;
     case CONTAINER_CREATE_FAILED:
     case CONTAINER_BACKOFF:
-        c->state = CONTAINER_IDLE;
+        container_enter(c, CONTAINER_IDLE);
         pod_wake(c->pod);
         break;
     case CONTAINER_PRE_STOP: /* the hook took all of the grace */
@@ -242,7 +275,7 @@ static void on_timer(void *ctx)
 
 static void reaped(struct container *c)
 {
-    c->state = CONTAINER_EXITED;
+    container_enter(c, CONTAINER_EXITED);
     if (c->kind == CONTAINER_INIT)
         c->ready = c->now.exit_code == 0;
     pod_wake(c->pod);
@@ -282,7 +315,7 @@ void container_ended(struct container *c, const struct runtime_exit *e)
         return;
     }
     record_exit(c, e);
-    c->state = CONTAINER_REAPING;
+    container_enter(c, CONTAINER_REAPING);
     termination_read(c, reaped);
     pod_wake(c->pod);
 }
@@ -295,10 +328,10 @@ void container_lost(struct container *c)
     if (c->now.id[0] && !c->now.exited && c->state != CONTAINER_IDLE) {
         record_exit(c, &lost);
         if (c->state != CONTAINER_CREATING)
-            c->state = CONTAINER_EXITED;
+            container_enter(c, CONTAINER_EXITED);
     }
     if (c->kind == CONTAINER_INIT && c->state == CONTAINER_EXITED)
-        c->state = CONTAINER_IDLE; /* runs again in the new sandbox */
+        container_enter(c, CONTAINER_IDLE); /* runs again in the new sandbox */
 }
 
 /* ---- after a restart of this role, or of the runtime ---- */
@@ -315,7 +348,7 @@ void container_settle(struct container *c, bool sandbox)
         node_text_set(&c->now.message, "The container could not be located when the node came back");
     }
     if (c->kind != CONTAINER_INIT || sandbox)
-        c->state = CONTAINER_EXITED;
+        container_enter(c, CONTAINER_EXITED);
 }
 
 static void take_instance(struct container *c, const char *id, uint32_t attempt)
@@ -353,7 +386,7 @@ void container_adopt(struct container *c, const char *id, uint32_t attempt, cons
         const struct runtime_exit unknown = {.code = EXIT_LOST, .signal = SIGKILL};
         if (!c->now.exited) /* else the API has told how */
             record_exit(c, e ? e : &unknown);
-        c->state = CONTAINER_REAPING;
+        container_enter(c, CONTAINER_REAPING);
         termination_read(c, reaped);
         return;
     }

@@ -25,7 +25,7 @@ static bool restarts(const struct step *s, const struct container *c)
 {
     const struct json *own = container_spec(s->spec, c);
     const char *policy = json_path_cstr(own, "restartPolicy");
-    if (c->kind == CONTAINER_SIDECAR)
+    if (c->kind == CONTAINER_SIDECAR || c->replaced)
         return true;
     for (struct json *r = json_first(json_get(own, "restartPolicyRules")); r; r = r->next)
         if (rule_applies(r, c->now.exit_code))
@@ -39,9 +39,24 @@ static bool restarts(const struct step *s, const struct container *c)
     return true;
 }
 
+/* With another image in the spec, one that runs is replaced and one that backs off is tried at once. */
+static void follow_image(struct step *s, struct container *c)
+{
+    if (!c->image_name || cstr_eq(c->image_name, json_path_cstr(container_spec(s->spec, c), "image")))
+        return;
+    if (c->state == CONTAINER_PULL_FAILED || c->state == CONTAINER_BACKOFF) {
+        loop_timer_cancel(s->pod->node->loop, &c->timer);
+        c->pull_delay_ms = c->crash_delay_ms = 0;
+        container_enter(c, CONTAINER_IDLE);
+    } else if (c->kind != CONTAINER_INIT) {
+        container_replace(s, c, "definition changed, will be restarted");
+    }
+}
+
 /* Begins or restarts; true while it runs, is under way or will be. */
 static bool keep_up(struct step *s, struct container *c)
 {
+    follow_image(s, c);
     if (c->state == CONTAINER_IDLE) {
         container_begin(c);
     } else if (c->state == CONTAINER_EXITED) {

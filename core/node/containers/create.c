@@ -53,7 +53,7 @@ static void started(void *ctx, const struct runtime_result *r)
     if (r->rc < 0) {
         events_pod(c->pod, c, "Warning", "Failed", "Error: %s", r->message);
         const struct runtime_exit e = {.code = START_ERROR, .started_ns = now, .finished_ns = now};
-        c->state = CONTAINER_RUNNING;
+        container_enter(c, CONTAINER_RUNNING);
         container_ended(c, &e);
         c->now.reason = "StartError";
         c->never_ran = true;
@@ -69,10 +69,10 @@ static void started(void *ctx, const struct runtime_result *r)
                                  .oom = cstr_eq(c->now.reason, "OOMKilled"),
                                  .finished_ns = c->now.finished_ns};
         c->now.exited = false;
-        c->state = CONTAINER_RUNNING;
+        container_enter(c, CONTAINER_RUNNING);
         container_ended(c, &e);
     } else if (lifecycle_post_start(c)) {
-        c->state = CONTAINER_POST_START;
+        container_enter(c, CONTAINER_POST_START);
         pod_wake(c->pod);
     } else {
         container_now_running(c);
@@ -103,7 +103,7 @@ static void created(void *ctx, const struct runtime_result *r)
         if (r->rc == 0)
             rt->ops->container_remove(rt->self, m->id, ignore, NULL);
         if (c->state == CONTAINER_CREATING)
-            c->state = CONTAINER_IDLE;
+            container_enter(c, CONTAINER_IDLE);
         pod_wake(c->pod);
         making_free(m);
         return;
@@ -179,7 +179,7 @@ void container_create(struct container *c)
     }
     mem_free(c->image_config);
     c->image_config = NULL;
-    c->state = CONTAINER_CREATING;
+    container_enter(c, CONTAINER_CREATING);
     pod_ref(c->pod);
     rt->ops->container_create(rt->self, &container, created, m);
     pod_wake(c->pod);

@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "node/containers/credentials.h"
 #include "node/node_int.h"
+#include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
 
@@ -46,7 +47,7 @@ static bool still_wanted(struct container *c)
     if (c->pod->state == POD_RUNNING && c->state == CONTAINER_PULLING)
         return true;
     if (c->state == CONTAINER_PULLING)
-        c->state = CONTAINER_IDLE;
+        container_enter(c, CONTAINER_IDLE);
     return false;
 }
 
@@ -80,6 +81,7 @@ bool container_pull_backoff(struct container *c)
 
 static void take_image(struct container *c, const struct runtime_image *image)
 {
+    image_gc_used(c->pod->node->image_gc, image->id);
     node_text_set(&c->image_id, image->id);
     node_text_set(&c->repo_digest, image->repo_digest && image->repo_digest[0] ? image->repo_digest : NULL);
     mem_free(c->image_config);

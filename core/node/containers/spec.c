@@ -118,14 +118,11 @@ static int put_process(struct step *s, const struct json *container, const struc
 
 /* ---- linux ---- */
 
-static void put_resources(struct step *s, const struct json *container, struct json *section)
+struct json *spec_resources(struct arena *a, const struct json *container)
 {
-    struct arena *a = s->a;
     int64_t request = qos_cpu_milli(container, "requests"), limit = qos_cpu_milli(container, "limits");
     int64_t memory = qos_memory_bytes(container, "limits");
-    if (s->pod->node->o.no_cgroup_limits)
-        return;
-    struct json *resources = json_object_at(a, section, "resources");
+    struct json *resources = json_new(a, JSON_OBJECT);
     struct json *cpu = json_object_at(a, resources, "cpu");
     if (request < 0)
         request = limit > 0 ? limit : 0;
@@ -136,6 +133,7 @@ static void put_resources(struct step *s, const struct json *container, struct j
     }
     if (memory > 0)
         json_set_i64(a, json_object_at(a, resources, "memory"), "limit", memory);
+    return resources;
 }
 
 /* An ephemeral container may look at the processes of another one. */
@@ -169,7 +167,8 @@ static int put_linux(struct step *s, const struct json *container, struct json *
         json_set_cstr(a, one, "type", own[i]);
         json_append(a, namespaces, one);
     }
-    put_resources(s, container, section);
+    if (!s->pod->node->o.no_cgroup_limits)
+        json_set(s->a, section, "resources", spec_resources(s->a, container));
     security_paths(a, container, section);
     struct json *notes = json_object_at(a, root, "annotations");
     json_set_cstr(a, notes, "dev.keelson.seccomp", security_seccomp(a, s->spec, container));
@@ -186,6 +185,24 @@ static int put_linux(struct step *s, const struct json *container, struct json *
 
 /* ---- all ---- */
 
+/* What is asked for and cannot be done here, or NULL. Running without it would be a silent yes. */
+static const char *unsupported(const struct json *spec, const struct json *container)
+{
+    const struct json *armor = json_path(container, "securityContext.appArmorProfile");
+    if (!json_path_bool(spec, "hostUsers", true))
+        return "hostUsers: false";
+    if (str_is(json_path_str(armor ? armor : json_path(spec, "securityContext.appArmorProfile"), "type"), "Localhost"))
+        return "appArmorProfile of type Localhost";
+    if (json_count(json_get(container, "volumeDevices")))
+        return "volumeDevices";
+    if (json_count(json_path(container, "resources.claims")))
+        return "resources.claims";
+    for (const struct json *r = json_first(json_get(container, "restartPolicyRules")); r; r = r->next)
+        if (!str_is(json_path_str(r, "action"), "Restart"))
+            return "restartPolicyRules with an action other than Restart";
+    return NULL;
+}
+
 int spec_build(struct step *s, struct container *c, const struct json *image, struct str *ret_text,
                struct err *err)
 {
@@ -193,6 +210,9 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     const struct json *container = container_spec(s->spec, c);
     struct buf text CLEANUP_BUF = {0};
     struct env env;
+    const char *lacking = unsupported(s->spec, container);
+    if (lacking)
+        return err_set(err, E_UNSUPPORTED, "%s is not supported by this node: take it out of the pod", lacking);
     int rc = env_build(s, container, &env, err);
     if (rc < 0)
         return rc;

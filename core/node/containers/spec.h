@@ -24,6 +24,7 @@
  * fetched; any other failure is a configuration that cannot run. */
 int spec_build(struct step *s, struct container *c, const struct json *image, struct str *ret_text,
                struct err *err) MUST_CHECK;
+struct json *spec_resources(struct arena *a, const struct json *container); /* linux.resources */
 /* lifecycle.stopSignal or the image's StopSignal; SIGTERM when neither is known. */
 int spec_stop_signal(const struct json *image, const struct json *container);
 

@@ -146,7 +146,7 @@ static void used(void *ctx, const struct runtime_result *r, const struct runtime
 {
     struct asked *a = ctx;
     struct gather *g = a->gather;
-    const struct runtime_usage unknown = {-1, -1, -1, -1};
+    const struct runtime_usage unknown = RUNTIME_USAGE_UNKNOWN;
     if (r->rc < 0 || !u)
         u = &unknown;
     if (g->metrics)

@@ -6,6 +6,7 @@
 #include "codec/time.h"
 #include "node/network/network.h"
 #include "node/network/routes.h"
+#include "node/resources/eviction.h"
 #include "node/status/register.h"
 #include "storage/storage.h"
 
@@ -127,12 +128,11 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     put_addresses(n, a, status);
     put_capacity(n, a, status);
     struct json *conditions = json_array_at(a, status, "conditions");
-    put_condition(n, a, conditions, current, "MemoryPressure", false, "KubeletHasSufficientMemory",
-                  "kubelet has sufficient memory available");
-    put_condition(n, a, conditions, current, "DiskPressure", false, "KubeletHasNoDiskPressure",
-                  "kubelet has no disk pressure");
-    put_condition(n, a, conditions, current, "PIDPressure", false, "KubeletHasSufficientPID",
-                  "kubelet has sufficient PID available");
+    for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
+        const struct pressure_words *words = &pressure_words[i];
+        bool holds = eviction_condition(n->eviction, i);
+        put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], words->message[holds]);
+    }
     bool ready = node_ready(n);
     put_condition(n, a, conditions, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
                   ready          ? "kubelet is posting ready status"

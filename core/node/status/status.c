@@ -49,6 +49,10 @@ void status_recall(struct pod *p, const struct json *tree)
                 continue;
             p->condition[i] = cstr_eq(json_path_cstr(c, "status"), "True");
             p->condition_ns[i] = us * 1000;
+            if (i == CONDITION_RESIZE_PENDING) {
+                p->resize.state = str_is(json_path_str(c, "reason"), "Deferred") ? RESIZE_DEFERRED : RESIZE_INFEASIBLE;
+                node_text_set(&p->resize.message, json_path_cstr(c, "message"));
+            }
         }
     }
     p->scheduled = p->condition[CONDITION_SCHEDULED] == 1;
@@ -104,7 +108,8 @@ static void send(struct step *s, struct json *status, uint64_t hash)
 {
     struct pod *p = s->pod;
     struct json *body = json_new(s->a, JSON_OBJECT);
-    drop_old_addresses(s, status);
+    if (!p->phase) /* one that has ended keeps the address that it had */
+        drop_old_addresses(s, status);
     json_set_path(s->a, body, "metadata.uid", json_new_cstr(s->a, p->uid));
     json_set(s->a, body, "status", status);
     const char *path = client_path(s->a, NULL, "v1", p->namespace, "pods", p->name, "status");
@@ -118,7 +123,7 @@ static void send(struct step *s, struct json *status, uint64_t hash)
         return;
     }
     p->status_sending = hash;
-    p->status_running = cstr_eq(json_path_cstr(status, "phase"), "Running");
+    p->status_running = json_path(json_first(json_get(status, "containerStatuses")), "state.running") != NULL;
     p->status_busy = true;
 }
 

@@ -28,7 +28,9 @@ enum status_condition { /* order of struct pod's arrays */
     CONDITION_READY,
     CONDITION_CONTAINERS_READY,
     CONDITION_SCHEDULED,
-    CONDITION_RESIZE,
+    CONDITION_RESIZE_PENDING,
+    CONDITION_RESIZING,
+    CONDITION_DISRUPTED,
     CONDITIONS,
 };
 const char *status_condition_name(enum status_condition c);

@@ -62,7 +62,7 @@ static struct json *build_one(struct step *s, const struct container *c)
     const struct instance *shown = waiting && !c->now.exited ? &c->last : &c->now;
     const char *image = c->repo_digest ? c->repo_digest : c->image_id ? c->image_id : "";
     json_set_i64(a, o, "restartCount", shown->id[0] ? shown->attempt : 0);
-    json_set_cstr(a, o, "image", json_path_cstr(spec, "image"));
+    json_set_cstr(a, o, "image", c->image_name ? c->image_name : json_path_cstr(spec, "image"));
     json_set_cstr(a, o, "imageID", shown->id[0] ? image : "");
     if (shown->id[0])
         json_set_cstr(a, o, "containerID", arena_printf(a, "keelson://%s", shown->id));
@@ -155,6 +155,7 @@ static void recall_one(struct container *c, const struct json *o)
     c->was_started = json_path_bool(o, "started", false);
     c->was_ready = json_path_bool(o, "ready", false);
     node_text_set(&c->repo_digest, json_path_cstr(o, "imageID"));
+    node_text_set(&c->image_name, json_path_cstr(o, "image"));
     recall_resources(c, json_get(o, "resources"));
     if ((t = json_path(o, "state.terminated"))) {
         take_terminated(&c->now, t);

@@ -12,7 +12,9 @@ const char *status_condition_name(enum status_condition c)
         [CONDITION_READY] = "Ready",
         [CONDITION_CONTAINERS_READY] = "ContainersReady",
         [CONDITION_SCHEDULED] = "PodScheduled",
-        [CONDITION_RESIZE] = "PodResizePending",
+        [CONDITION_RESIZE_PENDING] = "PodResizePending",
+        [CONDITION_RESIZING] = "PodResizeInProgress",
+        [CONDITION_DISRUPTED] = "DisruptionTarget",
     };
     return names[c];
 }
@@ -22,6 +24,8 @@ const char *status_phase(struct step *s)
 {
     const struct pod *p = s->pod;
     size_t waiting = 0, running = 0, stopped = 0, succeeded = 0;
+    if (p->phase && pod_any_running(p) && str_is(json_path_str(s->tree, "status.phase"), "Running"))
+        return "Running"; /* a final phase tells controllers that its successor may begin */
     if (p->phase)
         return p->phase;
     if (!p->initialized && p->init_count)
@@ -147,20 +151,21 @@ static struct verdict ready(struct step *s, struct verdict containers)
 }
 
 /* It is there only as long as it is true: a list that merges by key keeps what is not taken out by name. */
-static void put_resize(struct step *s, struct json *list)
+static void put_resize(struct step *s, struct json *list, enum status_condition which, bool holds)
 {
-    const struct verdict infeasible = {true, "Infeasible",
-                                       "this node does not change the resources of a pod that is there: they hold for a new one"};
+    static const char *const reasons[RESIZE_STATES] = {[RESIZE_DEFERRED] = "Deferred", [RESIZE_INFEASIBLE] = "Infeasible",
+                                                       [RESIZE_IN_PROGRESS] = "", [RESIZE_ERROR] = "Error"};
     struct pod *p = s->pod;
-    if (!p->phase && pod_resize_pending(s)) {
-        put_condition(s, list, CONDITION_RESIZE, infeasible);
+    const struct resize *r = &p->resize;
+    if (!p->phase && r->state != RESIZE_NONE && holds) {
+        put_condition(s, list, which, (struct verdict){true, reasons[r->state], r->message ? r->message : ""});
         return;
     }
-    p->condition[CONDITION_RESIZE] = -1;
+    p->condition[which] = -1;
     for (struct json *c = json_first(json_path(s->tree, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), status_condition_name(CONDITION_RESIZE))) {
+        if (cstr_eq(json_path_cstr(c, "type"), status_condition_name(which))) {
             struct json *drop = json_append(s->a, list, json_new(s->a, JSON_OBJECT));
-            json_set_cstr(s->a, drop, "type", status_condition_name(CONDITION_RESIZE));
+            json_set_cstr(s->a, drop, "type", status_condition_name(which));
             json_set_cstr(s->a, drop, "$patch", "delete");
         }
 }
@@ -176,7 +181,10 @@ static void put_conditions(struct step *s, struct json *status, const char *phas
     put_condition(s, list, CONDITION_CONTAINERS_READY, containers);
     if (!s->pod->scheduled)
         put_condition(s, list, CONDITION_SCHEDULED, yes); /* bound without the scheduler */
-    put_resize(s, list);
+    put_resize(s, list, CONDITION_RESIZE_PENDING, s->pod->resize.state < RESIZE_IN_PROGRESS);
+    put_resize(s, list, CONDITION_RESIZING, s->pod->resize.state >= RESIZE_IN_PROGRESS);
+    if (s->pod->disrupted && s->pod->message)
+        put_condition(s, list, CONDITION_DISRUPTED, (struct verdict){true, "TerminationByKubelet", s->pod->message});
 }
 
 /* ---- addresses ---- */

@@ -141,7 +141,7 @@ def what_a_node_may_ask(h: hosts.Hosts) -> None:
     spoilt = base64.b64encode(base64.b64decode(foreign).replace(b"\x0c\x01x", b"\x0c\x01y")).decode()
     for node, change, words in (("node2", {"stubPKCS10Request": foreign}, "created"),
                                 ("node2", {"stubPKCS10Request": spoilt}, "signature is wrong"),
-                                ("node1", {}, "pods that are scheduled on it"),
+                                ("node1", {"nodeName": "node1"}, "pods that are scheduled on it"),
                                 ("node2", {"serviceAccountName": "admin"}, "spec.serviceAccountName must be"),
                                 ("node2", {"podUID": "1"}, "spec.podUID must be"),
                                 ("node2", {"signerName": "example.com/other"}, "no podCertificate volume")):

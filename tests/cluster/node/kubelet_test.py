@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # timeout: 400
-"""What people expect of a node, seen through kubectl on a control plane and a worker."""
+"""What people expect of a node, seen through kubectl on a control plane and two workers."""
 
+import json
 import os
+import shutil
 import subprocess
 import sys
 
@@ -12,12 +14,19 @@ from control import expect  # noqa: E402
 from pods import apply, boot, get, inside, kubectl, pod, until, wait_ready  # noqa: E402
 
 IMAGE = ("--image=busybox:latest", "--image-pull-policy=Never")
+SPILL = "head -c 2000000 /dev/zero >"
 
 
 def begin(h: hosts.Hosts) -> None:
+    os.makedirs(h.host("node3").data)
+    h.small_disk("node3", 64)
     boot(h)
     apply(h, pod("near", nodeName="node1", securityContext={"seccompProfile": {"type": "Unconfined"}}),
-          pod("far", securityContext={"runAsUser": 1000}),
+          pod("fills", "cat /dev/zero >/v/all; sleep 10000", {"emptyDir": {}}, nodeName="node3"),
+          pod("spills", SPILL + "/v/x; sleep 10000", {"emptyDir": {"sizeLimit": "1Mi"}}),
+          pod("writes", SPILL + "/x; sleep 10000", container={"resources": {"limits": {"ephemeral-storage": "1Mi"}}}),
+          pod("far", hostnameOverride="other.example", container={"resources": {"requests": {"cpu": "10m"}}},
+              securityContext={"runAsUser": 1000}),
           pod("fails", "printf 'one\\ntwo'; exit 1", restartPolicy="Never",
               container={"terminationMessagePolicy": "FallbackToLogsOnError"}),
           pod("waits", container={"image": "absent"}))
@@ -43,12 +52,42 @@ def surroundings(h: hosts.Hosts) -> None:
     said = subprocess.run(["script", "-qec", command, "/dev/null"], capture_output=True, text=True, timeout=60,
                           stdin=subprocess.DEVNULL).stdout
     expect("TERM=xterm" in said, said)
+    expect(inside(h, "far", "hostname") == "other.example\n", "hostnameOverride")
     modes = [inside(h, name, "grep Seccomp: /proc/self/status").split()[1] for name in ("far", "near")]
     expect(modes[0] == "2", "the filter is on where no profile is named")
     with open("/proc/self/status") as own:
         expect(f"Seccomp:\t{modes[1]}" in own.read(), "and Unconfined adds none")
     kubectl(h, "debug", "far", "--target=c", "-c", "look", "--profile=baseline", *IMAGE, "--", "ps")
     until(lambda: kubectl(h, "logs", "far", "-c", "look"), lambda text: "sleep 10000" in text)
+
+
+def resize(h: hosts.Hosts) -> None:
+    def ask(cpu: str) -> None:
+        patch = {"spec": {"containers": [{"name": "c", "resources": {"requests": {"cpu": cpu}}}]}}
+        kubectl(h, "patch", "pod", "far", "--subresource=resize", "-p", json.dumps(patch))
+    ask("5000")
+    until(lambda: get(h, "pod", "far")["status"], lambda s: "Infeasible" in str(s))
+    ask("20m")
+    one = until(lambda: get(h, "pod", "far")["status"], lambda s: "PodResize" not in str(s))["containerStatuses"][0]
+    expect((one["resources"]["requests"], one["restartCount"]) == ({"cpu": "20m"}, 0), str(one))
+
+
+def evictions(h: hosts.Hosts) -> None:
+    for name, words in (("spills", 'EmptyDir volume "v" exceeds the limit "1Mi"'), ("writes", "limit of containers 1Mi"),
+                        ("fills", "The node was low on resource: ephemeral-storage")):
+        status = until(lambda: get(h, "pod", name)["status"], lambda s: s["phase"] == "Failed")
+        expect(status["reason"] == "Evicted" and words in status["message"], str(status))
+    until(lambda: shutil.disk_usage(h.host("node3").data).free, lambda free: free > 32 << 20)
+    node = until(lambda: get(h, "node", "node3"), lambda n: "disk-pressure" in str(n["spec"]))
+    expect(node["status"]["capacity"]["ephemeral-storage"] == "64Mi", str(node["status"]))
+    expect("web:v1" in str(node["status"]["images"]), "an image that was loaded stays")
+
+
+def ended_pods(h: hosts.Hosts) -> None:
+    """Of node2's pods only far and waits still have a network."""
+    links = ["nsenter", f"--net=/proc/{h.host('node2').anchor.pid}/ns/net", "ip", "-o", "link", "show", "type", "veth"]
+    until(lambda: subprocess.check_output(links, text=True), lambda text: text.count(" master ") == 2)
+    expect(kubectl(h, "logs", "fails") == "one\ntwo" and get(h, "pod", "fails")["status"]["podIP"], "log and status stay")
 
 
 def top(h: hosts.Hosts, *words: str) -> dict[str, list[str]]:
@@ -60,7 +99,7 @@ def top_of_all(h: hosts.Hosts) -> None:
     def apart() -> list[int]:
         """The nodes share this machine: each must tell what all of it uses."""
         nodes = top(h, "nodes")
-        expect(list(nodes) == ["node1", "node2"] and all(row[0] != "0m" for row in nodes.values()), str(nodes))
+        expect(list(nodes) == list(h.hosts) and all(row[0] != "0m" for row in nodes.values()), str(nodes))
         with open("/proc/meminfo") as f:
             total, _, available = (int(f.readline().split()[1]) // 1024 for _ in range(3))
         return [abs(int(row[2].removesuffix("Mi")) - (total - available)) for row in nodes.values()]
@@ -76,17 +115,20 @@ def top_of_all(h: hosts.Hosts) -> None:
 def top_without_one(h: hosts.Hosts) -> None:
     h.kill("node2")
     said = kubectl(h, "top", "nodes", "--no-headers", check=False)
-    expect("Mi" in said.splitlines()[0] and "<unknown>" in said.splitlines()[1], said)
-    expect("1 of 2 nodes did not tell their metrics, first of them node2" in said, said)
+    expect([line.split()[0] for line in said.splitlines() if "Mi " in line] == ["node1", "node3"], said)
+    expect("1 of 3 nodes did not tell their metrics, first of them node2" in said, said)
 
 
 if __name__ == "__main__":
     hosts.enter_namespace()
-    sys.exit(hosts.run(hosts.Hosts(2, control=1), [
-        ("pods run on a control plane and a worker", begin),
+    sys.exit(hosts.run(hosts.Hosts(3, control=1), [
+        ("pods run on a control plane and two workers", begin),
         ("what follows the last newline reaches log, termination message and kubectl run", last_words),
         ("logs of a waiting container say why there are none", waiting_logs),
         ("TERM, the default filter of system calls, and a debugger's target", surroundings),
+        ("a pod is resized in place, or told why not", resize),
+        ("pods that exceed their storage or fill the disk are evicted, which frees it", evictions),
+        ("a pod that has ended gives its network back", ended_pods),
         ("kubectl top: whole machines, and the pods of all nodes", top_of_all),
         ("kubectl top names a node that is off, and shows the others", top_without_one),
     ]))

@@ -187,6 +187,7 @@ static void on_listed(void *ctx, const struct runtime_result *r, const struct ru
 {
     struct buf *b = ctx;
     (void)r;
+    buf_printf(b, "%s ", i->repo_digest);
     for (size_t n = 0; i->names[n]; n++)
         buf_printf(b, "%s ", i->names[n]);
 }

@@ -53,7 +53,7 @@ static void deliver(void *ctx)
         a->done(a->ctx, &r);
     if (a->image) {
         const char *names[] = {a->name, NULL};
-        struct runtime_image image = {.id = "sha256:feed", .repo_digest = "reg/img@sha256:beef", .names = names,
+        struct runtime_image image = {.id = rt->pulled ? a->name : "sha256:feed", .repo_digest = "reg/img@sha256:beef", .names = names,
                                       .size_bytes = 4096, .config_json = str_of(rt->image_config)};
         a->image(a->ctx, &r, a->rc == 0 ? &image : NULL);
     }
@@ -105,7 +105,7 @@ static void state(void *self, const struct runtime_state_fns *fns, runtime_done_
     struct fake_container *c;
     LIST_EACH (p, &rt->pods, link)
         if (!p->removed)
-            fns->pod(ctx, p->uid, p->namespace, p->name, p->addrs, p->addr_count, true);
+            fns->pod(ctx, p->uid, p->namespace, p->name, p->addrs, p->stopped ? 0 : p->addr_count, !p->stopped);
     LIST_EACH (c, &rt->containers, link) {
         struct runtime_exit e = {.code = c->code, .started_ns = 1, .finished_ns = 2};
         if (!c->removed)
@@ -133,6 +133,15 @@ static void pod_create(void *self, const struct runtime_pod *p, runtime_done_fn 
         list_push_back(&rt->pods, &f->link);
     }
     done_later(rt, done, ctx, rt->pod_error);
+}
+
+static void pod_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx)
+{
+    struct fake_pod *p;
+    note(of(self), "pod_stop %s", uid);
+    LIST_EACH (p, &of(self)->pods, link)
+        p->stopped |= !strcmp(p->uid, uid);
+    done_later(of(self), done, ctx, NULL);
 }
 
 static void pod_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
@@ -226,8 +235,9 @@ static void container_remove(void *self, const char *id, runtime_done_fn *done, 
 
 static void container_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx)
 {
-    (void)id, (void)json;
-    done_later(of(self), done, ctx, NULL);
+    struct fake_container *c = by_id(of(self), id);
+    note(of(self), "update %s " STR_FMT, c ? c->name : id, STR_ARG(json));
+    done_later(of(self), done, ctx, of(self)->update_error);
 }
 
 /* ---- sessions and files ---- */
@@ -409,12 +419,14 @@ static void image_list(void *self, runtime_image_fn *each, runtime_done_fn *done
     struct runtime_result r = {0, ""};
     struct runtime_image image = {.id = "sha256:feed", .repo_digest = "", .names = names, .size_bytes = 4096};
     each(ctx, &r, &image);
+    for (const char *const *id = of(self)->pulled; id && *id; id++)
+        each(ctx, &r, &(struct runtime_image){.id = *id, .repo_digest = "reg/x@sha256:1", .size_bytes = 4LL << 30});
     done_later(of(self), done, ctx, NULL);
 }
 
 static void image_remove(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
-    (void)id;
+    note(of(self), "image_remove %s", id);
     done_later(of(self), done, ctx, NULL);
 }
 
@@ -427,8 +439,11 @@ static void image_load(void *self, int fd, runtime_image_fn *done, void *ctx)
 static void usage(void *self, const char *id, runtime_usage_fn *done, void *ctx)
 {
     struct runtime_result r = {0, ""};
-    struct runtime_usage u = {-1, -1, -1, -1};
-    (void)self, (void)id;
+    struct runtime_usage u = RUNTIME_USAGE_UNKNOWN;
+    const struct fake_container *c = by_id(of(self), id);
+    for (const struct fake_usage *f = of(self)->usages; f && f->of; f++)
+        if (!strcmp(f->of, c ? c->name : id))
+            u = f->usage;
     done(ctx, &r, &u);
 }
 
@@ -460,7 +475,7 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
 void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
 {
     static const struct runtime_ops ops = {
-        listen_events, state, pod_create, pod_remove, pod_file, do_container_create, container_start,
+        listen_events, state, pod_create, pod_stop, pod_remove, pod_file, do_container_create, container_start,
         container_kill, container_remove, container_update, exec, attach, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, usage, rules_apply, network_setup, routes_apply};

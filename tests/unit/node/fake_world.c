@@ -191,7 +191,7 @@ void world_start_node(struct world *w)
         abort();
     struct node_options o = {
         .loop = w->clock.loop, .net = {&net_ops, w}, .client = &w->api.client, .runtime = &w->rt.runtime,
-        .node_name = "n1", .addr_count = 1, .cluster_domain = "cluster.local",
+        .settings = w->settings, .node_name = "n1", .addr_count = 1, .cluster_domain = "cluster.local",
         .host_ports = told_host_ports, .ctx = w, .listen_fd = w->listener[0], .serving = (struct tls_context *)&context, .cpu_milli = 4000, .memory_bytes = 8LL << 30, .storage_bytes = 100LL << 30};
     if (net_addr_parse(STR("192.168.1.5"), false, &o.addrs[0]) < 0 ||
         net_prefix_parse(STR("10.244.0.0/16"), &o.pod_range) < 0 ||
@@ -224,4 +224,13 @@ void world_run(struct world *w, int64_t ms)
         if (loop_turn(w->clock.loop, (int)left) < 0)
             abort();
     }
+}
+
+void api_replace(struct world *w, struct arena *a, const char *resource, const char *ns, const char *name,
+                 const char *old, const char *new)
+{
+    const char *have = api_get(w, resource, ns, name), *at = strstr(have, old);
+    if (!at)
+        abort();
+    api_put(w, resource, ns, name, arena_printf(a, "%.*s%s%s", (int)(at - have), have, new, at + strlen(old)));
 }

@@ -53,7 +53,11 @@ struct fake_pod {
     char *uid, *name, *namespace, *cgroup;
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
-    bool removed;
+    bool stopped, removed;
+};
+struct fake_usage {
+    const char *of; /* as the runtime is asked, but a container by its name; NULL ends a list */
+    struct runtime_usage usage;
 };
 struct fake_runtime {
     struct loop *loop;
@@ -64,6 +68,9 @@ struct fake_runtime {
     struct buf log; /* one call a line */
     bool image_missing, hold_pulls;
     const char *pull_error, *start_error, *create_error, *pod_error, *routes_error;
+    const char *update_error;
+    const struct fake_usage *usages;
+    const char *const *pulled; /* images of 4 GiB whose names are their ids; NULL ends them */
     int exec_code;
     const char *exec_error; /* why none can begin; NULL: they can */
     bool ignore_term; /* containers end only by SIGKILL */
@@ -86,6 +93,7 @@ struct world {
     struct fake_api api;
     struct fake_runtime rt;
     struct node *node;
+    const struct json *settings; /* of the next node that starts */
     int listener[2]; /* what the node listens on, and the end that announces a connection */
     int pending_fd;
     bool accepts; /* pods' ports answer connections: the other end is `connected` */
@@ -106,6 +114,9 @@ void world_run(struct world *w, int64_t ms); /* that much time passes */
 /* The node controller gives the node a block of addresses, and to a new Node object too. */
 void api_give_range(struct world *w, const char *range);
 void api_put(struct world *w, const char *resource, const char *ns, const char *name, const char *json);
+/* The first `old` in the text of an object. */
+void api_replace(struct world *w, struct arena *a, const char *resource, const char *ns, const char *name,
+                 const char *old, const char *new);
 void api_remove(struct world *w, const char *resource, const char *ns, const char *name);
 const char *api_get(struct world *w, const char *resource, const char *ns, const char *name); /* or NULL */
 unsigned api_count(struct world *w, const char *method, const char *path_part);

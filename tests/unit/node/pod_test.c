@@ -55,13 +55,6 @@ static void registers_the_node_and_renews_its_lease(void **state)
 }
 
 /* What the API has of an object, with one text in it replaced. */
-static void replace(const char *resource, const char *ns, const char *name, const char *old, const char *new)
-{
-    const char *have = api_get(&w, resource, ns, name), *at = strstr(have, old);
-    assert_non_null(at);
-    api_put(&w, resource, ns, name, arena_printf(&a, "%.*s%s%s", (int)(at - have), have, new, at + strlen(old)));
-}
-
 static void after_a_silence_node_and_pods_are_ready_again(void **state)
 {
     (void)state;
@@ -72,8 +65,8 @@ static void after_a_silence_node_and_pods_are_ready_again(void **state)
     const char *since = STATUS("p1", "conditions.2.lastTransitionTime");
     unsigned before = api_count(&w, "PATCH", "/pods/p1/status");
     /* The control plane, which did not hear this node, marks both. */
-    replace("nodes", "", "n1", "\"type\":\"Ready\",\"status\":\"True\"", "\"type\":\"Ready\",\"status\":\"Unknown\"");
-    replace("pods", "default", "p1", "\"type\":\"Ready\",\"status\":\"True\"",
+    api_replace(&w, &a, "nodes", "", "n1", "\"type\":\"Ready\",\"status\":\"True\"", "\"type\":\"Ready\",\"status\":\"Unknown\"");
+    api_replace(&w, &a, "pods", "default", "p1", "\"type\":\"Ready\",\"status\":\"True\"",
             "\"type\":\"Ready\",\"status\":\"False\"");
     world_run(&w, 12 * 1000);
     assert_string_equal(api_text(&w, &a, "nodes", "", "n1", "status.conditions.3.status"), "True");
@@ -339,28 +332,59 @@ static void a_pod_s_own_resources_bound_it(void **state)
     assert_string_equal(STATUS("p2", "reason"), "OutOfcpu");
 }
 
-static void a_resize_is_not_done_in_silence(void **state)
+static void another_image_replaces_the_container(void **state)
 {
-    static const char spec[] = "\"restartPolicy\":\"Always\",\"containers\":[{\"name\":\"app\",\"image\":\"i\",\"resources\":"
-                               "{\"requests\":{\"cpu\":\"100m\"},\"limits\":{\"cpu\":\"200m\"}}}]";
     (void)state;
-    api_put_pod(&w, "p1", spec);
-    world_run(&w, 1000);
-    assert_string_equal(STATUS("p1", "containerStatuses.0.resources.limits.cpu"), "200m");
-    assert_string_equal(STATUS("p1", "containerStatuses.0.allocatedResources.cpu"), "100m");
-    assert_null(strstr(api_get(&w, "pods", "default", "p1"), "PodResizePending"));
-    replace("pods", "default", "p1", "\"limits\":{\"cpu\":\"200m\"}", "\"limits\":{\"cpu\":\"3\"}"); /* of the spec */
+    api_put_pod(&w, "p1", one);
     world_run(&w, 1000);
     world_restart_node(&w);
     world_run(&w, 1000);
-    assert_string_equal(STATUS("p1", "conditions.5.type"), "PodResizePending");
-    assert_string_equal(STATUS("p1", "conditions.5.reason"), "Infeasible");
-    rt_exit(&w, "app", 1);
+    assert_int_equal(rt_count(&w, "container_kill"), 0);
+    w.rt.image_missing = true;
+    w.rt.pull_error = "no such tag";
+    api_replace(&w, &a, "pods", "default", "p1", "reg/img:1", "reg/img:typo");
+    world_run(&w, 100 * 1000);
+    assert_string_equal(STATUS("p1", "containerStatuses.0.state.waiting.reason"), "ImagePullBackOff");
+    w.rt.pull_error = NULL;
+    api_replace(&w, &a, "pods", "default", "p1", "reg/img:typo", "reg/img:2");
     world_run(&w, 1000);
-    assert_non_null(strstr(rt_container(&w, "app")->spec, "\"quota\":20000"));
-    replace("pods", "default", "p1", "\"limits\":{\"cpu\":\"3\"}", "\"limits\":{\"cpu\":\"200m\"}");
+    assert_string_equal(STATUS("p1", "containerStatuses.0.image"), "reg/img:2");
+    assert_int_equal(rt_count(&w, "container_start app"), 2);
+}
+
+static void more_pods_may_end_than_there_are_addresses(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 260; i++) {
+        api_put_pod(&w, arena_printf(&a, "j%d", i), arena_printf(&a, "\"restartPolicy\":\"Never\",%s", one));
+        world_run(&w, 50);
+        assert_true(rt_container(&w, "app")->running);
+        rt_exit(&w, "app", 0);
+    }
     world_run(&w, 1000);
-    assert_null(strstr(api_get(&w, "pods", "default", "p1"), "PodResizePending"));
+    world_restart_node(&w);
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("j0", "podIPs.0.ip"), "10.244.0.2");
+    assert_string_equal(STATUS("j0", "containerStatuses.0.state.terminated.reason"), "Completed");
+    assert_int_equal(rt_count(&w, "pod_remove"), 0);
+}
+
+static void what_cannot_be_done_is_refused_by_name(void **state)
+{
+    static const char *const cases[][3] = {
+        {"hostUsers", "\"hostUsers\":false,", ""},
+        {"appArmorProfile", "\"securityContext\":{\"appArmorProfile\":{\"type\":\"Localhost\"}},", ""},
+        {"volumeDevices", "", ",\"volumeDevices\":[{\"name\":\"v\"}]"},
+        {"claims", "", ",\"resources\":{\"claims\":[{\"name\":\"gpu\"}]}"},
+        {"restartPolicyRules", "", ",\"restartPolicyRules\":[{\"action\":\"RestartAllContainers\"}]"}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        api_put_pod(&w, cases[i][0],
+                    arena_printf(&a, "%s\"containers\":[{\"name\":\"app\",\"image\":\"i\"%s}]", cases[i][1], cases[i][2]));
+        world_run(&w, 1000);
+        assert_non_null(strstr(STATUS(cases[i][0], "containerStatuses.0.state.waiting.message"), cases[i][0]));
+    }
+    assert_int_equal(rt_count(&w, "container_create"), 0);
 }
 
 static void init_containers_run_in_order_before_the_others(void **state)
@@ -702,7 +726,9 @@ int main(void)
         T(on_failure_restarts_only_failures),
         T(a_container_s_own_policy_and_rules_come_before_the_pod_s),
         T(a_pod_s_own_resources_bound_it),
-        T(a_resize_is_not_done_in_silence),
+        T(another_image_replaces_the_container),
+        T(more_pods_may_end_than_there_are_addresses),
+        T(what_cannot_be_done_is_refused_by_name),
         T(init_containers_run_in_order_before_the_others),
         T(a_failed_init_container_with_never_fails_the_pod),
         T(sidecars_start_first_and_stop_last),

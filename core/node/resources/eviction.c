@@ -1,0 +1,211 @@
+/* See eviction.h. */
+#include "node/resources/eviction.h"
+
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "base/limits.h"
+#include "codec/quantity.h"
+#include "codec/taint.h"
+#include "node/qos.h"
+#include "node/resources/image_gc.h"
+#include "node/status/events.h"
+#include "node/status/register.h"
+
+enum {
+    SOFT_POD_GRACE_MS = 30 * 1000,
+    CLEARING_MS = 30 * 1000, /* a pod that will not go does not hold up the next for longer */
+    RANKS = 3,
+};
+
+struct candidate {
+    char uid[UID_TEXT];
+    int64_t used, request;
+    int64_t rank[RANKS]; /* the higher goes first; the earlier counts more */
+};
+
+struct eviction {
+    struct node *node;
+    struct pressure pressure;
+    struct shortage shortage; /* that the pods are being measured for */
+    unsigned waiting;         /* for so many of them */
+    struct candidate worst;   /* so far; afterwards the victim */
+    int64_t clearing_until_ms;
+};
+
+int eviction_new(struct node *n, const struct json *settings, struct eviction **ret_eviction)
+{
+    struct eviction *e = mem_zalloc(sizeof *e);
+    if (!e)
+        return -E_NOMEM;
+    e->node = n;
+    pressure_init(&e->pressure, settings);
+    *ret_eviction = e;
+    return 0;
+}
+
+void eviction_free(struct eviction *e)
+{
+    mem_free(e);
+}
+
+bool eviction_condition(const struct eviction *e, enum pressure_condition condition)
+{
+    return e->pressure.conditions[condition];
+}
+
+int eviction_lets_in(struct step *s, struct err *err)
+{
+    struct json *taint = json_new(s->a, JSON_OBJECT);
+    json_set_cstr(s->a, taint, "key", "node.kubernetes.io/memory-pressure");
+    json_set_cstr(s->a, taint, "effect", "NoSchedule");
+    for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
+        if (!eviction_condition(s->pod->node->eviction, i) || qos_is_critical(s->spec))
+            continue;
+        if (i != MEMORY_PRESSURE || (qos_of(s->spec) == QOS_BEST_EFFORT &&
+                                     !taint_tolerated(json_get(s->spec, "tolerations"), taint)))
+            return err_set(err, E_FORBIDDEN, "Pod was rejected: The node had condition: [%s]. ",
+                           pressure_words[i].type);
+    }
+    return 0;
+}
+
+/* ---- choosing ---- */
+
+static const char *spelled(int64_t amount, char text[QUANTITY_TEXT])
+{
+    struct quantity q = quantity_from_i64(amount, QUANTITY_BINARY_SI);
+    quantity_format(&q, text);
+    return text;
+}
+
+static void evict_worst(struct eviction *e)
+{
+    const struct shortage *s = &e->shortage;
+    struct pod *p = pods_get(e->node, e->worst.uid);
+    char message[EVENTS_MESSAGE_BYTES], amounts[4][QUANTITY_TEXT];
+    int64_t grace_ms = s->hard ? 0 : SOFT_POD_GRACE_MS;
+    if (!p)
+        return;
+    snprintf(message, sizeof message,
+             "The node was low on resource: %s. Threshold quantity: %s, available: %s. "
+             "The pod was using %s, request is %s.",
+             pressure_resource(s->signal), spelled(s->threshold, amounts[0]),
+             spelled(s->available, amounts[1]), spelled(e->worst.used, amounts[2]),
+             spelled(e->worst.request, amounts[3]));
+    e->clearing_until_ms = loop_now_ms(e->node->loop) + grace_ms + CLEARING_MS;
+    p->disrupted = !p->phase;
+    pod_evict(p, grace_ms, message);
+}
+
+/* First who uses more than it asked for, then the lower priority, then the larger excess. */
+static void consider(struct eviction *e, const struct pod *p, const struct runtime_usage *u)
+{
+    const int64_t used[PRESSURE_SIGNALS] = {u->working_set_bytes, u->fs_bytes, u->inodes,
+                                            u->threads};
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *spec = json_get(pod_tree(p, &a), "spec");
+    if (!spec || qos_is_critical(spec))
+        return;
+    struct candidate c = {.used = used[e->shortage.signal],
+                          .request =
+                              qos_pod_request(spec, pressure_resource(e->shortage.signal), false)};
+    bool countless = c.used < 0; /* more files than could be walked in time */
+    c.rank[0] = countless || c.used > c.request;
+    c.rank[1] = -json_path_i64(spec, "priority", 0);
+    c.rank[2] = countless ? INT64_MAX : c.used - c.request;
+    str_copy(c.uid, sizeof c.uid, str_of(p->uid));
+    size_t i = 0;
+    while (i < RANKS - 1 && c.rank[i] == e->worst.rank[i])
+        i++;
+    if (!e->worst.uid[0] || c.rank[i] > e->worst.rank[i])
+        e->worst = c;
+}
+
+static void measured(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
+{
+    struct pod *p = ctx;
+    struct eviction *e = p->node->eviction;
+    ASSERT(e->waiting > 0);
+    if (r->rc == 0 && u)
+        consider(e, p, u);
+    pod_unref(p);
+    if (--e->waiting == 0)
+        evict_worst(e);
+}
+
+static void measure_pods(struct eviction *e)
+{
+    struct node *n = e->node;
+    struct map_iter it;
+    void *value;
+    e->worst = (struct candidate){0};
+    e->waiting = 1; /* this function's own */
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        if (!p->sandbox || p->state >= POD_ENDED || p->discard)
+            continue;
+        e->waiting++;
+        pod_ref(p);
+        n->runtime->ops->usage(n->runtime->self, p->uid, measured, p);
+    }
+    if (--e->waiting == 0)
+        evict_worst(e);
+}
+
+/* ---- each tick ---- */
+
+/* True when it has begun to free something. */
+static bool reclaim_disk(struct node *n)
+{
+    struct map_iter it;
+    void *value;
+    bool any = false;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        if (p->state == POD_ENDED && p->sandbox_once && !p->discard) {
+            any = p->discard = true;
+            pod_wake(p);
+        }
+    }
+    return image_gc_all(n->image_gc) || any;
+}
+
+static void tell_changes(struct eviction *e, const struct pressure *before)
+{
+    for (size_t i = 0; i < PRESSURE_CONDITIONS; i++) {
+        const char *event = pressure_words[i].event[e->pressure.conditions[i]];
+        if (e->pressure.conditions[i] == before->conditions[i])
+            continue;
+        events_node(e->node, "Normal", event, "Node %s status is now: %s", e->node->o.node_name,
+                    event);
+        registration_refresh(e->node->registration);
+    }
+}
+
+void eviction_look(struct eviction *e, const struct machine_usage *u)
+{
+    struct node *n = e->node;
+    const struct pressure before = e->pressure;
+    const struct pod *victim = pods_get(n, e->worst.uid);
+    int64_t now_ms = loop_now_ms(n->loop);
+    struct shortage s;
+    struct map_iter it;
+    void *value;
+    bool is_short = pressure_observe(&e->pressure, u, now_ms, &s);
+    tell_changes(e, &before);
+    if (!n->recovered)
+        return;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);)
+        ephemeral_check(value);
+    if (!is_short)
+        image_gc_look(n->image_gc, u);
+    if (!is_short || e->waiting || (victim && !victim->discarded && now_ms < e->clearing_until_ms))
+        return;
+    e->shortage = s;
+    events_node(n, "Warning", "EvictionThresholdMet", "Attempting to reclaim %s",
+                pressure_resource(s.signal));
+    if ((s.signal != PRESSURE_DISK && s.signal != PRESSURE_INODES) || !reclaim_disk(n))
+        measure_pods(e);
+}

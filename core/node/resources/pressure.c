@@ -1,0 +1,96 @@
+/* See pressure.h. */
+#include "node/resources/pressure.h"
+
+#include "codec/quantity.h"
+
+enum { SOFT_GRACE_S = 90, TRANSITION_S = 300, WHOLE = 100 * 1000 };
+
+const struct pressure_words pressure_words[PRESSURE_CONDITIONS] = {
+    [MEMORY_PRESSURE] = {"MemoryPressure",
+                         {"KubeletHasSufficientMemory", "KubeletHasInsufficientMemory"},
+                         {"kubelet has sufficient memory available",
+                          "kubelet has insufficient memory available"},
+                         {"NodeHasSufficientMemory", "NodeHasInsufficientMemory"}},
+    [DISK_PRESSURE] = {"DiskPressure",
+                       {"KubeletHasNoDiskPressure", "KubeletHasDiskPressure"},
+                       {"kubelet has no disk pressure", "kubelet has disk pressure"},
+                       {"NodeHasNoDiskPressure", "NodeHasDiskPressure"}},
+    [PID_PRESSURE] = {"PIDPressure",
+                      {"KubeletHasSufficientPID", "KubeletHasInsufficientPID"},
+                      {"kubelet has sufficient PID available",
+                       "kubelet has insufficient PID available"},
+                      {"NodeHasSufficientPID", "NodeHasInsufficientPID"}},
+};
+
+static const struct {
+    const char *name, *resource;
+    enum pressure_condition condition;
+    struct threshold hard;
+} signals[PRESSURE_SIGNALS] = {
+    [PRESSURE_MEMORY] = {"memory.available", "memory", MEMORY_PRESSURE, {100 << 20, 0}},
+    /* A tenth of a large disk, which on a host others fill too, is no shortage. */
+    [PRESSURE_DISK] = {"nodefs.available", "ephemeral-storage", DISK_PRESSURE, {2LL << 30, 10000}},
+    [PRESSURE_INODES] = {"nodefs.inodesFree", "inodes", DISK_PRESSURE, {0, 5000}},
+    [PRESSURE_PIDS] = {"pid.available", "pids", PID_PRESSURE, {0, 0}},
+};
+
+const char *pressure_resource(enum pressure_signal signal)
+{
+    return signals[signal].resource;
+}
+
+static struct threshold threshold_of(const struct json *value)
+{
+    struct str text = json_str(value);
+    if (str_ends(text, STR("%")))
+        return (struct threshold){.milli_percent =
+                                      quantity_text_milli(str_make(text.p, text.n - 1))};
+    return (struct threshold){.amount = json_i64(value, quantity_text_value(text))};
+}
+
+void pressure_init(struct pressure *p, const struct json *settings)
+{
+    *p = (struct pressure){
+        .soft_grace_ms = json_path_i64(settings, "soft_grace_seconds", SOFT_GRACE_S) * 1000,
+        .transition_ms = json_path_i64(settings, "transition_seconds", TRANSITION_S) * 1000,
+    };
+    for (size_t i = 0; i < PRESSURE_SIGNALS; i++) {
+        const struct json *hard = json_get(json_get(settings, "hard"), signals[i].name);
+        p->hard[i] = hard ? threshold_of(hard) : signals[i].hard;
+        p->soft[i] = threshold_of(json_get(json_get(settings, "soft"), signals[i].name));
+    }
+}
+
+static int64_t least_of(struct threshold t, int64_t capacity)
+{
+    int64_t share = (int64_t)((__int128)capacity * t.milli_percent / WHOLE);
+    if (!capacity) /* not counted on this machine */
+        return 0;
+    return t.amount && (!share || t.amount < share) ? t.amount : share;
+}
+
+bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
+                      struct shortage *ret_shortage)
+{
+    const int64_t capacity[PRESSURE_SIGNALS] = {u->memory_bytes, u->disk_bytes, u->inodes, u->pids};
+    const int64_t left[PRESSURE_SIGNALS] = {u->memory_available_bytes, u->disk_available_bytes,
+                                            u->inodes_free, u->pids_free};
+    bool found = false;
+    for (enum pressure_signal i = 0; i < PRESSURE_SIGNALS; i++) {
+        int64_t hard = least_of(p->hard[i], capacity[i]), soft = least_of(p->soft[i], capacity[i]);
+        bool below_hard = hard && left[i] < hard, below_soft = soft && left[i] < soft;
+        if (!below_soft)
+            p->soft_due_ms[i] = 0;
+        else if (!p->soft_due_ms[i])
+            p->soft_due_ms[i] = now_ms + p->soft_grace_ms;
+        if (below_hard || below_soft)
+            p->until_ms[signals[i].condition] = now_ms + p->transition_ms + 1;
+        if (!found && (below_hard || (below_soft && now_ms >= p->soft_due_ms[i]))) {
+            *ret_shortage = (struct shortage){i, below_hard, below_hard ? hard : soft, left[i]};
+            found = true;
+        }
+    }
+    for (size_t i = 0; i < PRESSURE_CONDITIONS; i++)
+        p->conditions[i] = now_ms < p->until_ms[i];
+    return found;
+}

@@ -1,0 +1,51 @@
+/*
+ * Is the machine short of memory, disk, inodes or process ids? Signals and thresholds as in
+ * upstream's "Node-pressure Eviction". Decides only; eviction.h acts on it.
+ */
+#ifndef NODE_RESOURCES_PRESSURE_H
+#define NODE_RESOURCES_PRESSURE_H
+
+#include "codec/json.h"
+#include "port/machine_usage.h"
+
+enum pressure_signal { /* the most urgent first */
+                       PRESSURE_MEMORY,
+                       PRESSURE_DISK,
+                       PRESSURE_INODES,
+                       PRESSURE_PIDS,
+                       PRESSURE_SIGNALS,
+};
+
+enum pressure_condition { MEMORY_PRESSURE, DISK_PRESSURE, PID_PRESSURE, PRESSURE_CONDITIONS };
+
+struct threshold { /* the smaller of those that are not 0; both 0: none */
+    int64_t amount, milli_percent;
+};
+
+struct pressure {
+    struct threshold hard[PRESSURE_SIGNALS], soft[PRESSURE_SIGNALS];
+    int64_t soft_grace_ms, transition_ms;
+    int64_t soft_due_ms[PRESSURE_SIGNALS]; /* 0: not below it */
+    int64_t until_ms[PRESSURE_CONDITIONS];
+    bool conditions[PRESSURE_CONDITIONS];
+};
+
+struct shortage {
+    enum pressure_signal signal;
+    bool hard;
+    int64_t threshold, available;
+};
+
+/* settings: `pods.eviction` of keelson.yaml, checked; or NULL. */
+void pressure_init(struct pressure *p, const struct json *settings);
+/* Brings the conditions up to date. True when something must be given up now. */
+bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
+                      struct shortage *ret_shortage);
+const char *pressure_resource(enum pressure_signal signal); /* "memory", "ephemeral-storage" ... */
+
+struct pressure_words { /* of the Node; [0] without the pressure, [1] with it */
+    const char *type, *reason[2], *message[2], *event[2];
+};
+extern const struct pressure_words pressure_words[PRESSURE_CONDITIONS];
+
+#endif

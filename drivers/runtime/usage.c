@@ -1,0 +1,163 @@
+/* What a pod, a container or a volume uses. Directories are walked beside the loop. See engine.h.
+ */
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "drivers/runtime/cgroup.h"
+#include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/worker.h"
+#include "kernel-glue/abi/path.h"
+
+enum { DEADLINE_MS = 20000, WALK_DEPTH = 256, LOG_PATH_BYTES = 512 };
+enum { DISK_BYTES, INODES, RESIDENT_BYTES, THREADS }; /* the worker's values */
+
+struct usage_call {
+    /* Valid in the worker's copy of the process only. */
+    const struct sandbox *pod;
+    const struct task *task;
+    const char *volume;
+
+    struct runtime_usage usage;
+    runtime_usage_fn *done;
+    void *ctx;
+};
+
+/* Hard links are counted once each, other mounts are left out. */
+static void walk(int parent, const char *path, int depth, int64_t values[4])
+{
+    struct stat own, st;
+    int fd = -1;
+    if (depth > WALK_DEPTH || path_open_plain(parent, path, O_RDONLY | O_DIRECTORY, true, &fd) < 0)
+        return;
+    DIR *d = fstat(fd, &own) == 0 ? fdopendir(fd) : NULL;
+    if (!d) {
+        close(fd);
+        return;
+    }
+    for (const struct dirent *e = readdir(d); e; e = readdir(d)) {
+        if (cstr_eq(e->d_name, ".") || cstr_eq(e->d_name, "..") ||
+            fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_dev != own.st_dev)
+            continue;
+        int64_t names = S_ISDIR(st.st_mode) || st.st_nlink < 1 ? 1 : (int64_t)st.st_nlink;
+        values[DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
+        values[INODES]++;
+        if (S_ISDIR(st.st_mode))
+            walk(fd, e->d_name, depth + 1, values);
+    }
+    closedir(d);
+}
+
+static int64_t proc_number(long pid, const char *file, const char *key)
+{
+    char path[64], line[256];
+    int64_t number = 0;
+    snprintf(path, sizeof path, "/proc/%ld/%s", pid, file);
+    FILE *f = fopen(path, "re");
+    if (!f)
+        return 0;
+    while (fgets(line, sizeof line, f))
+        if (str_starts(str_of(line), str_of(key)))
+            number = strtoll(line + strlen(key), NULL, 10);
+    fclose(f);
+    return number;
+}
+
+/* For a host that keeps the controllers to itself. What processes share is counted in parts. */
+static void ask_processes(const struct task *c, int64_t values[4])
+{
+    char cgroup[ENGINE_PATH_BYTES], path[ENGINE_PATH_BYTES + 16], line[32];
+    int fd = -1;
+    container_cgroup_path(c, cgroup);
+    snprintf(path, sizeof path, "%s/cgroup.procs", cgroup);
+    FILE *list =
+        path_open_plain(c->pod->e->cgroup, path, O_RDONLY, true, &fd) == 0 ? fdopen(fd, "r") : NULL;
+    if (!list)
+        return;
+    while (fgets(line, sizeof line, list)) {
+        long pid = strtol(line, NULL, 10);
+        values[RESIDENT_BYTES] += proc_number(pid, "smaps_rollup", "Pss:") * 1024;
+        values[THREADS] += proc_number(pid, "status", "Threads:");
+    }
+    fclose(list);
+}
+
+static int count_in_child(void *ctx, int64_t values[4])
+{
+    const struct usage_call *u = ctx;
+    const struct sandbox *p = u->pod;
+    char path[LOG_PATH_BYTES];
+    struct task *c;
+    snprintf(path, sizeof path, "volumes/%s", u->volume ? u->volume : ".");
+    if (!u->task)
+        walk(p->dir, path, 0, values);
+    if (u->volume)
+        return 0;
+    snprintf(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
+             u->task ? u->task->name : ".");
+    walk(p->e->logs_dir, path, 0, values);
+    LIST_EACH(c, &p->containers, link)
+    {
+        if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
+            continue;
+        walk(c->dir, "upper", 0, values);
+        if (u->usage.memory_bytes < 0 || u->usage.threads < 0)
+            ask_processes(c, values);
+    }
+    return 0;
+}
+
+static void counted(void *ctx, const struct worker_result *w)
+{
+    struct usage_call *u = ctx;
+    if (w->rc == 0) {
+        u->usage.fs_bytes = w->values[DISK_BYTES];
+        u->usage.inodes = w->values[INODES];
+        if (u->usage.memory_bytes < 0)
+            u->usage.memory_bytes = u->usage.working_set_bytes = w->values[RESIDENT_BYTES];
+        if (u->usage.threads < 0)
+            u->usage.threads = w->values[THREADS];
+    }
+    u->done(u->ctx, &(struct runtime_result){0, ""}, &u->usage);
+    mem_free(u);
+}
+
+static void read_cgroup(struct usage_call *u)
+{
+    char path[ENGINE_PATH_BYTES];
+    int fd = -1;
+    pod_cgroup_path(u->pod, u->task ? u->task->id : "", path);
+    if (path_open_plain(u->pod->e->cgroup, path, O_RDONLY | O_DIRECTORY, true, &fd) < 0)
+        return;
+    int64_t usec = cgroup_read(fd, "cpu.stat", "usage_usec");
+    u->usage.cpu_ns = usec >= 0 ? usec * 1000 : -1;
+    u->usage.memory_bytes = cgroup_read(fd, "memory.current", NULL);
+    u->usage.working_set_bytes = cgroup_working_set(fd);
+    u->usage.threads = cgroup_read(fd, "pids.current", NULL);
+    close(fd);
+}
+
+void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx)
+{
+    struct engine *e = self;
+    const char *slash = strchr(id, '/');
+    const struct task *c = engine_container(e, id);
+    const struct sandbox *p = c ? c->pod : map_get(&e->pods, str_make(id, strcspn(id, "/")));
+    if (!p || (slash && !record_name_ok(slash + 1, ENGINE_UID_BYTES))) {
+        done(ctx, &(struct runtime_result){-E_NOT_FOUND, "no such pod, container or volume"}, NULL);
+        return;
+    }
+    struct usage_call *u = mem_alloc(sizeof *u);
+    if (!u) {
+        done(ctx, &(struct runtime_result){-E_NOMEM, "out of memory"}, NULL);
+        return;
+    }
+    *u = (struct usage_call){p, c, slash ? slash + 1 : NULL, RUNTIME_USAGE_UNKNOWN, done, ctx};
+    if (!slash)
+        read_cgroup(u);
+    if (worker_run(e->loop, DEADLINE_MS, count_in_child, u, counted, u) < 0)
+        counted(u, &(struct worker_result){.rc = -E_INTERNAL});
+}

@@ -1,0 +1,267 @@
+/* A node that is short of something, and pods that want more or less. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "fake_world.h"
+
+#define TICK_MS           10000LL
+#define MIB               (1LL << 20)
+#define GIB               (1LL << 30)
+#define T(f)              cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define STATUS(pod, path) api_text(&w, &a, "pods", "default", pod, "status." path)
+#define NODE(path)        api_text(&w, &a, "nodes", "", "n1", "status." path)
+
+static struct world w;
+static struct arena a;
+
+static int setup(void **state)
+{
+    (void)state;
+    world_init(&w);
+    arena_init(&a, 1 << 26);
+    world_start_node(&w);
+    world_run(&w, 2000);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    world_done(&w);
+    arena_done(&a);
+    return mem_live_count() == 0 ? 0 : -1;
+}
+
+/* JSON is written with ' here. */
+static const char *quoted(const char *text)
+{
+    char *copy = arena_strdup(&a, text);
+    for (char *at = strchr(copy, '\''); at; at = strchr(at, '\''))
+        *at = '"';
+    return copy;
+}
+
+/* Pod, container and image have the one name. */
+static void run(const char *name, const char *spec, const char *container)
+{
+    api_put_pod(&w, name,
+                quoted(arena_printf(&a, "%s'containers':[{'name':'%s','image':'%s'%s}]", spec, name,
+                                    name, container)));
+    world_run(&w, 200);
+}
+
+static void change(const char *name, const char *old, const char *new)
+{
+    api_replace(&w, &a, "pods", "default", name, old, new);
+    world_run(&w, 500);
+}
+
+static bool says(const char *name, const char *text)
+{
+    return strstr(api_get(&w, "pods", "default", name), text) != NULL;
+}
+
+static void memory_goes_by_excess_then_priority_then_use(void **state)
+{
+    static const char *const order[] = {"large", "small", "important", "modest"};
+    static const struct fake_usage usages[] = {{"uid-small", {.working_set_bytes = MIB}},
+                                               {"uid-large", {.working_set_bytes = 9 * MIB}},
+                                               {"uid-important", {.working_set_bytes = GIB}},
+                                               {"uid-modest", {.working_set_bytes = GIB}},
+                                               {"uid-critical", {.working_set_bytes = 4 * GIB}},
+                                               {0}};
+    (void)state;
+    w.rt.usages = usages;
+    w.rt.ignore_term = true;
+    run("small", "", "");
+    run("large", "", "");
+    run("important", "'priority':10,", "");
+    run("modest", "", ",'resources':{'requests':{'memory':'2Gi'}}");
+    run("critical", "'priority':2000001000,", "");
+    fake_machine.memory_available_bytes = 99 * MIB;
+    for (size_t i = 0; i < 4; i++) {
+        world_run(&w, TICK_MS);
+        assert_string_equal(STATUS(order[i], "phase"), "Failed");
+        assert_int_equal(rt_count(&w, "pod_remove"), i + 1);
+    }
+    world_run(&w, 6 * TICK_MS);
+    assert_string_equal(STATUS("critical", "phase"), "Running");
+    assert_true(says("large", "memory. Threshold quantity: 100Mi, available: 99Mi."));
+    world_restart_node(&w);
+    world_run(&w, 1000);
+    assert_true(says("large", "TerminationByKubelet"));
+    assert_string_equal(STATUS("large", "containerStatuses.0.state.terminated.exitCode"), "137");
+}
+
+static void a_pressure_keeps_new_pods_out_and_ends_slowly(void **state)
+{
+    (void)state;
+    fake_machine.memory_available_bytes = MIB;
+    world_run(&w, TICK_MS);
+    fake_machine.memory_available_bytes = GIB;
+    run("plain", "", "");
+    run("asks", "", ",'resources':{'requests':{'memory':'1Mi'}}");
+    run("tolerates", "'tolerations':[{'operator':'Exists'}],", "");
+    assert_true(says("plain", "The node had condition: [MemoryPressure]"));
+    world_run(&w, 29 * TICK_MS);
+    assert_string_equal(STATUS("asks", "phase"), "Running");
+    assert_string_equal(STATUS("tolerates", "phase"), "Running");
+    assert_string_equal(NODE("conditions.0.status"), "True");
+    world_run(&w, 3 * TICK_MS);
+    assert_string_equal(NODE("conditions.0.status"), "False");
+}
+
+static void a_soft_threshold_waits_and_gives_grace(void **state)
+{
+    static const struct fake_usage usages[] = {
+        {"uid-few", {.threads = 2}}, {"uid-many", {.threads = 900}}, {0}};
+    struct json *settings = NULL;
+    (void)state;
+    const char *text = quoted("{'pods':{'eviction':{'soft':{'pid.available':'7.5%'}}}}");
+    assert_int_equal(json_parse(&a, str_of(text), NULL, &settings, NULL), 0);
+    w.settings = settings;
+    w.rt.usages = usages;
+    w.rt.ignore_term = true;
+    world_restart_node(&w);
+    run("few", "", "");
+    run("many", "", "");
+    change("many", "Seconds\":30", "Seconds\":600");
+    fake_machine.pids_free = 2249;
+    world_run(&w, 9 * TICK_MS);
+    assert_string_equal(NODE("conditions.2.status"), "True");
+    assert_int_equal(rt_count(&w, "container_kill"), 0);
+    world_run(&w, 3 * TICK_MS);
+    assert_int_equal(rt_count(&w, "container_kill"), 1);
+    assert_string_equal(STATUS("many", "phase"), "Running");
+    fake_machine.pids_free = 2250;
+    world_run(&w, 3 * TICK_MS);
+    assert_string_equal(STATUS("many", "phase"), "Failed");
+    assert_true(rt_container(&w, "few")->running);
+}
+
+static void ended_pods_and_images_go_before_running_pods(void **state)
+{
+    static const char *const pulled[] = {"runs", "unused", NULL};
+    (void)state;
+    w.rt.pulled = pulled;
+    run("runs", "", "");
+    run("ended", "'restartPolicy':'Never',", "");
+    rt_exit(&w, "ended", 0);
+    fake_machine.inodes_free = 100;
+    world_run(&w, TICK_MS);
+    assert_string_equal(NODE("conditions.1.reason"), "KubeletHasDiskPressure");
+    assert_int_equal(rt_count(&w, "pod_remove uid-ended"), 1);
+    assert_int_equal(rt_count(&w, "image_remove unused"), 1);
+    assert_int_equal(rt_count(&w, "image_remove"), 1);
+    assert_string_equal(STATUS("runs", "phase"), "Running");
+    world_run(&w, TICK_MS);
+    assert_true(says("runs", "low on resource: inodes"));
+    assert_string_equal(STATUS("ended", "phase"), "Succeeded");
+}
+
+static void images_unused_for_longest_go_down_to_the_low_mark(void **state)
+{
+    static const char *const pulled[] = {"runs", "recent", "old", "never", NULL};
+    (void)state;
+    w.rt.pulled = pulled;
+    run("runs", "", "");
+    run("recent", "", "");
+    run("old", "", "");
+    api_delete_pod(&w, "old", 0);
+    world_run(&w, TICK_MS);
+    api_delete_pod(&w, "recent", 0);
+    fake_machine.disk_available_bytes = 16 * GIB;
+    world_run(&w, 40 * TICK_MS);
+    assert_int_equal(rt_count(&w, "image_remove"), 0);
+    fake_machine.disk_available_bytes = 14 * GIB;
+    world_run(&w, TICK_MS);
+    assert_int_equal(rt_count(&w, "image_remove never\nimage_remove old\n"), 1);
+    assert_int_equal(rt_count(&w, "image_remove"), 2);
+}
+
+static void a_pod_keeps_to_its_own_limits_of_storage(void **state)
+{
+    static const char limit[] = ",'resources':{'limits':{'ephemeral-storage':'2Mi'}}";
+    static const char volume[] = "'volumes':[{'name':'v','emptyDir':{'sizeLimit':'2Mi'}}],";
+    static const struct fake_usage usages[] = {
+        {"uid-whole", {.fs_bytes = 3 * MIB}},  {"uid-part", {.fs_bytes = 3 * MIB}},
+        {"part", {.fs_bytes = 3 * MIB}},       {"uid-full", {.fs_bytes = 3 * MIB}},
+        {"uid-full/v", {.fs_bytes = 3 * MIB}}, {"uid-fits", {.fs_bytes = 3 * MIB}},
+        {"uid-fits/v", {.fs_bytes = 2 * MIB}}, {0}};
+    (void)state;
+    w.rt.usages = usages;
+    run("whole", "", limit);
+    run("part", "", arena_printf(&a, "%s},{'name':'other','image':'i'%s", limit, limit));
+    run("full", volume, "");
+    run("fits", volume, "");
+    world_run(&w, TICK_MS);
+    assert_true(says("whole", "total limit of containers 2Mi"));
+    assert_true(says("part", "Container part exceeded"));
+    assert_true(says("full", "Usage of EmptyDir volume"));
+    assert_false(says("full", "DisruptionTarget"));
+    assert_string_equal(STATUS("fits", "phase"), "Running");
+}
+
+static void a_resize_reaches_both_cgroups_or_says_why_not(void **state)
+{
+    (void)state;
+    run("p", "",
+        ",'resources':{'limits':{'cpu':'200m','memory':'64Mi'}},"
+        "'resizePolicy':[{'resourceName':'memory','restartPolicy':'RestartContainer'}]");
+    assert_int_equal(rt_count(&w, "update"), 0);
+    w.rt.update_error = "the kernel says no";
+    change("p", "200m", "300m");
+    assert_string_equal(STATUS("p", "conditions.5.type"), "PodResizeInProgress");
+    assert_string_equal(STATUS("p", "conditions.5.message"), "the kernel says no");
+    assert_string_equal(STATUS("p", "containerStatuses.0.resources.limits.cpu"), "200m");
+    w.rt.update_error = NULL;
+    world_run(&w, TICK_MS);
+    assert_int_equal(rt_count(&w, quoted("update p {'cpu':{'shares':307,'quota':30000")), 2);
+    assert_int_equal(rt_count(&w, quoted("update uid-p {'cpu':{'shares':307,'quota':30000")), 1);
+    assert_string_equal(STATUS("p", "containerStatuses.0.resources.limits.cpu"), "300m");
+    assert_int_equal(rt_count(&w, "container_kill"), 0);
+    change("p", "64Mi", "32Mi");
+    assert_string_equal(STATUS("p", "containerStatuses.0.restartCount"), "1");
+    assert_non_null(strstr(rt_container(&w, "p")->spec, "\"limit\":33554432"));
+    assert_false(says("p", "PodResize"));
+}
+
+static void a_resize_that_does_not_fit_waits_and_takes_no_room(void **state)
+{
+    (void)state;
+    run("p", "", ",'resources':{'requests':{'cpu':'100m'}}");
+    change("p", "100m", "9500m");
+    world_restart_node(&w);
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("p", "conditions.5.reason"), "Infeasible");
+    rt_kill_pod(&w, "uid-p");
+    run("other", "", ",'resources':{'requests':{'cpu':'3'}}");
+    assert_non_null(strstr(rt_container(&w, "p")->spec, "\"shares\":102"));
+    change("p", "9500m", "2500m");
+    assert_string_equal(STATUS("p", "conditions.5.reason"), "Deferred");
+    api_delete_pod(&w, "other", 0);
+    world_run(&w, TICK_MS);
+    assert_string_equal(STATUS("p", "containerStatuses.0.allocatedResources.cpu"), "2500m");
+    assert_false(says("p", "PodResize"));
+    run("late", "", ",'resources':{'requests':{'cpu':'3'}}");
+    assert_string_equal(STATUS("late", "reason"), "OutOfcpu");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        T(memory_goes_by_excess_then_priority_then_use),
+        T(a_pressure_keeps_new_pods_out_and_ends_slowly),
+        T(a_soft_threshold_waits_and_gives_grace),
+        T(ended_pods_and_images_go_before_running_pods),
+        T(images_unused_for_longest_go_down_to_the_low_mark),
+        T(a_pod_keeps_to_its_own_limits_of_storage),
+        T(a_resize_reaches_both_cgroups_or_says_why_not),
+        T(a_resize_that_does_not_fit_waits_and_takes_no_room),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
