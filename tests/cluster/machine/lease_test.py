@@ -26,7 +26,7 @@ def enumerators(*sources):
     """What messages and their fields are numbered, as the program's own sources have it."""
     known = {}
     for source in sources:
-        with open(os.path.join(TOP, "core", "main", source)) as f:
+        with open(os.path.join(TOP, "core", source)) as f:
             text = re.sub(r"/\*.*?\*/", "", f.read(), flags=re.S)
         for body in re.findall(r"enum[ \w]*{([^}]*)}", text):
             value = -1
@@ -36,7 +36,7 @@ def enumerators(*sources):
     return known
 
 
-NUMBERS = enumerators("start_msg.h", "config/config_msg.c")
+NUMBERS = enumerators("link/start_msg.h")
 START, STOP, LEASE, CLOCK, DONE = (NUMBERS["MSG_" + n] for n in ("START", "STOP", "LEASE", "CLOCK", "DONE"))
 VALUE, NODE_NAME, LISTEN, API, FLAGS, RESTARTS, INTERFACE, ADDRESS, GATEWAY, NTP, DOMAINS, MTU, ROUTE, VIA = (
     NUMBERS["TAG_" + n] for n in ("VALUE", "NODE_NAME", "LISTEN", "API", "FLAGS", "RESTARTS", "INTERFACE", "ADDRESS", "GATEWAY", "NTP",

@@ -196,6 +196,7 @@ def compaction(c):
 
 def leases(c):
     lease = e("lease", "grant", "2").split()[1]
+    keep = subprocess.Popen(argv("lease", "keep-alive", lease), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     e("put", "l/1", "v", f"--lease={lease}")
     e("put", "l/2", "v", f"--lease={lease}")
     e("put", "l/3", "v", f"--lease={lease}")
@@ -203,7 +204,6 @@ def leases(c):
     expect(lease in e("lease", "list"), "listed")
     text = e("lease", "timetolive", lease, "--keys")
     expect("granted with TTL(2s)" in text and "l/1" in text and "l/3" not in text, f"its keys: {text}")
-    keep = subprocess.Popen(argv("lease", "keep-alive", lease), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     time.sleep(4)
     same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/1", "l/2", "l/3"], "kept alive")
     keep.kill()
