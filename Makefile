@@ -220,7 +220,7 @@ check: all $(CHECK_PROGS)
 test:
 	@image/prerequisites test
 	@$(MAKE) --no-print-directory all image $(CHECK_PROGS) $(BUILD)/sim/cluster_sim
-	@$(RUN) -j 2 $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden sim) $(call SCRIPTS,oci cluster) -j 1 $(call SCRIPTS,fault boot)
+	@$(RUN) -j 2 $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden sim) -j 4 $(call SCRIPTS,oci cluster) -j 2 $(call SCRIPTS,boot)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j 2 $^
 # Whole replicas in one process; optimised for many seeds, with the sanitizers among the tests.
@@ -259,7 +259,7 @@ check-mutants: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim $(BUILD)/sim/exh
 soak-power: image
 	@CUTS=$(or $(CUTS),200) SEED=$(SEED) BUILD=$(BUILD) tests/boot/cluster_test.py
 check-qemu: image
-	@$(RUN) -j 1 $(call SCRIPTS,boot)
+	@$(RUN) -j 2 $(call SCRIPTS,boot)
 lint: $(LIBRARIES)
 	@$(RUN) $(LINTS)
 

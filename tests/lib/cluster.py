@@ -10,12 +10,23 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 IMAGES = os.path.join(TOP, "tests", "lib", "images")
 HOST = "10.0.2.2"  # the host, as QEMU's user network shows it to the guest
+os.environ.setdefault("SMP", "1")  # emulated guests with two processors panic now and then (docs/hacking.md)
 
 
 def free_port():
     with socket.socket() as s:
         s.bind(("127.0.0.1", 0))
         return s.getsockname()[1]
+
+
+def claim_ports():
+    """The first of 200 ports, and the socket that keeps other tests away from them, also while a guest is off."""
+    for base in range(18443, 26243, 200):
+        try:
+            return base, socket.create_server(("127.0.0.1", base - 1))
+        except OSError:
+            continue
+    raise RuntimeError("no free block of ports between 18443 and 26243")
 
 
 def own_address():
@@ -43,6 +54,7 @@ class Cluster:
         self.dir = directory
         self.nodes = [f"node{i + 1}" for i in range(nodes)]
         self.options = ["--nodes", str(nodes), "--control", str(control), *options]
+        self.port, self.port_claim = claim_ports()
         self.memory = memory
         self.disk = disk
         self.registry_process = None
@@ -75,7 +87,7 @@ class Cluster:
     def tool(self, *words, timeout=400, env=None):
         argv = [os.path.join(TOP, "qemu", "cluster"), *words, "--dir", self.dir]
         r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, stdin=subprocess.DEVNULL,
-                           env=dict(os.environ, EXTRA_CONFIG=self.extra_config(), DISK=self.disk, **(env or {})))
+                           env=dict(os.environ, EXTRA_CONFIG=self.extra_config(), DISK=self.disk, PORT=str(self.port), **(env or {})))
         if r.returncode:
             raise RuntimeError(f"{' '.join(words)}: {r.stdout[-1500:]}{r.stderr[-1500:]}")
         return r.stdout
