@@ -131,7 +131,7 @@ def keys_turn_under_load_and_nothing_is_lost(c):
     killed(c)
     expect_unseen(c, "after new keys")
     c.start()
-    names = {o["metadata"]["name"] for o in c.json("configmaps")["items"]}
+    names = {o["metadata"]["name"] for o in json.loads(c.request("GET", "/api/v1/namespaces/default/configmaps")[2])["items"]}
     expect(names.issuperset(done[0] + done[1]), "every acknowledged write is there")
     expect(canary(c) == CANARY, "and what was sealed with former keys")
     print(f"# {len(done[0]) + len(done[1])} writes, 3 changes of keys", flush=True)

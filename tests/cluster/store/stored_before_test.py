@@ -24,6 +24,8 @@ def unpack_and_start(c):
         subprocess.run(["chown", "-R", "65534:65534", c.data + "/keys", c.data + "/store"], check=True, timeout=30)
     with open(os.path.join(c.data, "answers.json")) as f:
         ANSWERS.update(json.load(f))
+    # Its controller removes a request that nobody has answered for a day.
+    del ANSWERS["/apis/certificates.k8s.io/v1/certificatesigningrequests/it"]
     c.start()
 
 

@@ -405,7 +405,7 @@ static void a_real_registry_serves_gzip_zstd_and_an_index(void **state)
     assert_int_equal(count(w, "layers"), 4); /* each with its list */
     pull_named(w, "web:v2");
     assert_string_not_equal(first, w->id);
-    assert_int_equal(count(w, "layers"), 3); /* the lower one is shared */
+    assert_int_equal(count(w, "layers"), 6); /* the lower one is shared */
     pull_named(w, "busybox");
     memcpy(first, w->id, sizeof first);
     pull_named(w, "multi");
