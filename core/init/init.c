@@ -39,15 +39,6 @@ enum {
 static const int64_t built_s = 1793491200;
 static const char state_dir[] = "/state";
 
-enum need {
-    NEED_CONFIG = 1,
-    NEED_STATE = 2,
-    NEED_CONTAINERS = 4,
-    NEED_ADDRESS = 8,
-    NEED_DATA = 16, /* configuration and state, and into the latter no backup has to go any more */
-    NEED_SPACE = 32, /* the state partition has all of its disk: images and backups need it */
-};
-
 /* Where the API is this machine's own, those that wait for something leave the processors to those that
  * make it: node to the API, the others, which pods need, to the node. */
 enum { WAITING_WEIGHT = 5, WEIGHT = 100 };
@@ -56,29 +47,13 @@ static const struct {
     enum boot_mark until;
 } waiting[] = {{ROLE_NODE, BOOT_API}, {ROLE_DNS, BOOT_READY}, {ROLE_MDNS, BOOT_READY}};
 
-static const struct {
-    enum role_id role;
-    unsigned needs;
-} needs[] = {
-    {ROLE_LEASE, NEED_CONFIG},
-    {ROLE_JOURNAL, NEED_STATE},
-    {ROLE_KEYS, NEED_DATA},
-    {ROLE_RUNTIME, NEED_CONFIG | NEED_STATE | NEED_CONTAINERS | NEED_SPACE},
-    {ROLE_CONTROL, NEED_DATA | NEED_ADDRESS},
-    {ROLE_FRONT, NEED_DATA | NEED_ADDRESS},
-    {ROLE_NODE, NEED_DATA | NEED_ADDRESS | NEED_SPACE},
-    {ROLE_DNS, NEED_DATA | NEED_ADDRESS},
-    {ROLE_MDNS, NEED_DATA | NEED_ADDRESS},
-    {ROLE_VIP, NEED_DATA | NEED_ADDRESS},
-};
-
 struct init {
     struct supervisor sup;
     struct console console;
     struct boot_times times;
     struct loop *loop;
     struct role_start start;
-    unsigned met; /* enum need */
+    unsigned met; /* enum role_need */
     int watchdog_fd, uevent_fd, button_fd;
     struct loop_fd uevents, button;
     struct loop_timer feed, address_wait, devices, config_again;
@@ -90,14 +65,6 @@ struct init {
     char address_text[CONFIG_ADDRS * (NET_ADDR_TEXT + 5)], gateway_text[NET_ADDR_TEXT];
     char mtu_text[8], routes_text[CONFIG_ROUTES * (2 * NET_ADDR_TEXT + 6)];
 };
-
-/* Of fronts as many as are wanted. */
-static void start_role(struct init *i, enum role_id role)
-{
-    supervisor_start(&i->sup, role);
-    for (unsigned n = 1; role == ROLE_FRONT && n < i->sup.start.fronts; n++)
-        supervisor_start(&i->sup, role_front(n));
-}
 
 static void meet(struct init *i, unsigned need)
 {
@@ -112,9 +79,7 @@ static void meet(struct init *i, unsigned need)
         if (marks[n].need & need)
             boot_times_reached(&i->times, marks[n].mark);
     i->met |= need;
-    for (size_t n = 0; n < sizeof needs / sizeof needs[0]; n++)
-        if ((i->met & needs[n].needs) == needs[n].needs)
-            start_role(i, needs[n].role);
+    supervisor_start(&i->sup, i->met);
 }
 
 static void weigh_waiting(unsigned weight, enum boot_mark until)

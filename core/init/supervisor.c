@@ -20,14 +20,17 @@
 
 enum { BACKOFF_FIRST_MS = 50, BACKOFF_MOST_MS = 10000, LIVED_LONG_MS = 10000, STOP_LIMIT_MS = 5000 };
 
-/* Who stops together, and after whom: those who ask stop before those who answer. */
-static const uint32_t stop_order[] = {
-    1u << ROLE_FRONT | 1u << ROLE_FRONT2 | 1u << ROLE_FRONT3 | 1u << ROLE_FRONT4 | 1u << ROLE_DNS | 1u << ROLE_LEASE |
-        1u << ROLE_MDNS | 1u << ROLE_VIP,
-    1u << ROLE_NODE, 1u << ROLE_RUNTIME,
-    1u << ROLE_CONTROL, 1u << ROLE_KEYS, 1u << ROLE_JOURNAL,
+enum event {
+    EVENT_NEEDS_MET,
+    EVENT_UNWANTED, /* this machine has no use for it */
+    EVENT_READY,    /* it says so */
+    EVENT_EXIT,     /* its process is reaped */
+    EVENT_TIMER,
+    EVENT_STOP, /* its stage has come */
+    EVENT__COUNT
 };
-enum { STOP_STAGES = sizeof stop_order / sizeof stop_order[0] };
+
+static void happen(struct supervised *r, enum event event);
 
 const char *role_state_text(enum role_state state)
 {
@@ -37,11 +40,6 @@ const char *role_state_text(enum role_state state)
         [ROLE_STOPPED] = "stopped",
     };
     return text[state];
-}
-
-bool supervisor_has(const struct supervisor *s, enum role_id id)
-{
-    return s->roles[id].state != ROLE_ABSENT;
 }
 
 static void changed(struct supervisor *s)
@@ -154,14 +152,7 @@ static void hear(struct supervised *r, struct imsg_in *m)
 {
     struct supervisor *s = r->owner;
     switch (m->type) {
-    case MSG_READY:
-        if (r->state == ROLE_STARTING) {
-            r->state = ROLE_RUNNING;
-            r->status[0] = 0;
-            log_debug("%s is ready", role_get(r->id)->name);
-            changed(s);
-        }
-        break;
+    case MSG_READY: happen(r, EVENT_READY); break;
     case MSG_STATUS: set_status(r, m); break;
     default:
         if (s->o.message)
@@ -202,7 +193,7 @@ static void drop_control(struct supervised *r)
     r->control_fd = -1;
 }
 
-static void later(struct supervised *r)
+static enum role_state back_off(struct supervised *r)
 {
     struct supervisor *s = r->owner;
     if (loop_now_ms(s->o.loop) - r->started_ms >= LIVED_LONG_MS)
@@ -210,9 +201,9 @@ static void later(struct supervised *r)
     r->delay_ms = r->delay_ms ? r->delay_ms * 2 : BACKOFF_FIRST_MS;
     if (r->delay_ms > BACKOFF_MOST_MS)
         r->delay_ms = BACKOFF_MOST_MS;
-    r->state = ROLE_WAITING;
     r->restarts++;
     loop_timer_set(s->o.loop, &r->timer, r->delay_ms);
+    return ROLE_WAITING;
 }
 
 static int launch(struct supervised *r, struct err *err)
@@ -246,77 +237,116 @@ static int launch(struct supervised *r, struct err *err)
     return 0;
 }
 
-static void start_now(void *ctx)
+static enum role_state start(struct supervised *r)
 {
-    struct supervised *r = ctx;
     struct err err = {0};
-    if (r->owner->stopping || r->pid)
-        return;
+    if (r->owner->stopping)
+        return ROLE_STOPPED;
     r->started_ms = loop_now_ms(r->owner->o.loop);
-    r->state = ROLE_STARTING;
     if (launch(r, &err) < 0) {
         log_err("start of %s: %s", role_get(r->id)->name, err.text);
         str_copy(r->status, sizeof r->status, str_of(err.text));
-        if (!r->pid)
-            later(r);
-    } else {
-        send_sockets(r->owner, r);
-        send_links(r->owner, r);
-        send_start(r->owner, r);
+        return r->pid ? ROLE_STARTING : back_off(r); /* a process was killed: its exit follows */
     }
+    send_sockets(r->owner, r);
+    send_links(r->owner, r);
+    send_start(r->owner, r);
+    return ROLE_STARTING;
+}
+
+static enum role_state leave_out(struct supervised *r)
+{
+    (void)r;
+    return ROLE_ABSENT;
+}
+
+static enum role_state ready(struct supervised *r)
+{
+    r->status[0] = 0;
+    log_debug("%s is ready", role_get(r->id)->name);
+    return ROLE_RUNNING;
+}
+
+static enum role_state stopped(struct supervised *r)
+{
+    loop_timer_cancel(r->owner->o.loop, &r->timer);
+    return ROLE_STOPPED;
+}
+
+static enum role_state died(struct supervised *r)
+{
+    bool killed = WIFSIGNALED(r->wait_status);
+    int number = killed ? WTERMSIG(r->wait_status) : WEXITSTATUS(r->wait_status);
+    if (r->owner->stopping)
+        return stopped(r);
+    log_warn("%s %s %d", role_get(r->id)->name, killed ? "was killed by signal" : "ended with status", number);
+    if (!r->status[0])
+        snprintf(r->status, sizeof r->status, "%s %d", killed ? "killed by signal" : "exit status", number);
+    return back_off(r);
+}
+
+static enum role_state ask_to_stop(struct supervised *r)
+{
+    struct supervisor *s = r->owner;
+    struct imsg_out m;
+    imsg_begin(&m, s->out, sizeof s->out, MSG_STOP, 0);
+    supervisor_send(s, r->id, &m);
+    loop_timer_set(s->o.loop, &r->timer, STOP_LIMIT_MS);
+    return ROLE_STOPPING;
+}
+
+static enum role_state kill_slow(struct supervised *r)
+{
+    log_warn("%s takes too long to stop: killed", role_get(r->id)->name);
+    spawn_signal(r->pid, SIGKILL);
+    return ROLE_STOPPING;
+}
+
+/* Each action returns the next state. An event without one changes nothing. */
+static enum role_state (*const life[][EVENT__COUNT])(struct supervised *r) = {
+    [ROLE_ABSENT] = {0},
+    [ROLE_HELD] = {[EVENT_NEEDS_MET] = start, [EVENT_UNWANTED] = leave_out, [EVENT_STOP] = stopped},
+    [ROLE_STARTING] = {[EVENT_READY] = ready, [EVENT_EXIT] = died, [EVENT_STOP] = ask_to_stop},
+    [ROLE_RUNNING] = {[EVENT_EXIT] = died, [EVENT_STOP] = ask_to_stop},
+    [ROLE_WAITING] = {[EVENT_TIMER] = start, [EVENT_STOP] = stopped},
+    [ROLE_STOPPING] = {[EVENT_TIMER] = kill_slow, [EVENT_EXIT] = stopped},
+    [ROLE_STOPPED] = {0},
+};
+_Static_assert(sizeof life / sizeof life[0] == ROLE_STOPPED + 1, "a row for each state");
+
+static void happen(struct supervised *r, enum event event)
+{
+    if (!life[r->state][event])
+        return;
+    r->state = life[r->state][event](r);
+    bool lives = r->state == ROLE_STARTING || r->state == ROLE_RUNNING || r->state == ROLE_STOPPING;
+    ASSERT(lives == (r->pid != 0));
+    ASSERT(lives || r->control_fd < 0);
     changed(r->owner);
 }
 
-void supervisor_start(struct supervisor *s, enum role_id id)
+void supervisor_start(struct supervisor *s, unsigned met)
 {
-    if (s->roles[id].state != ROLE_HELD)
-        return;
-    if (role_wanted(id, &s->start))
-        start_now(&s->roles[id]);
-    else
-        s->roles[id].state = ROLE_ABSENT;
-}
-
-static void kill_slow(void *ctx)
-{
-    struct supervised *r = ctx;
-    if (r->state == ROLE_STOPPING && r->pid) {
-        log_warn("%s takes too long to stop: killed", role_get(r->id)->name);
-        spawn_signal(r->pid, SIGKILL);
+    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
+        const struct role *role = role_get(id);
+        if ((role->needs & met) == role->needs)
+            happen(&s->roles[id], !role->wanted || role->wanted(id, &s->start) ? EVENT_NEEDS_MET : EVENT_UNWANTED);
     }
 }
 
 static void timer_due(void *ctx)
 {
-    struct supervised *r = ctx;
-    if (r->state == ROLE_STOPPING)
-        kill_slow(r);
-    else
-        start_now(r);
+    happen(ctx, EVENT_TIMER);
 }
 
 static void role_ended(struct supervised *r, int status)
 {
-    struct supervisor *s = r->owner;
-    const char *name = role_get(r->id)->name;
     if (r->control_fd >= 0)
         role_readable(r, POLL_IN); /* its last words */
     drop_control(r);
     r->pid = 0;
-    if (r->state == ROLE_STOPPING || s->stopping) {
-        loop_timer_cancel(s->o.loop, &r->timer);
-        r->state = ROLE_STOPPED;
-    } else {
-        if (WIFSIGNALED(status))
-            log_warn("%s was killed by signal %d", name, WTERMSIG(status));
-        else
-            log_warn("%s ended with status %d", name, WEXITSTATUS(status));
-        if (!r->status[0])
-            snprintf(r->status, sizeof r->status, WIFSIGNALED(status) ? "killed by signal %d" : "exit status %d",
-                     WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-        later(r);
-    }
-    changed(s);
+    r->wait_status = status;
+    happen(r, EVENT_EXIT);
 }
 
 static void reap(struct supervisor *s)
@@ -361,32 +391,18 @@ static void signalled(void *ctx, unsigned events)
 void supervisor_stop(struct supervisor *s)
 {
     s->stopping = true;
-    for (; s->stop_stage < STOP_STAGES; s->stop_stage++) {
+    for (; s->stop_stage <= STOPS_LAST; s->stop_stage++) {
         bool waiting = false;
-        for (int i = 1; i < ROLE__COUNT; i++) {
-            struct supervised *r = &s->roles[i];
-            if (!(stop_order[s->stop_stage] >> i & 1) || r->state == ROLE_ABSENT)
+        for (enum role_id id = 1; id < ROLE__COUNT; id++) {
+            if ((int)role_get(id)->stops != s->stop_stage)
                 continue;
-            if (!r->pid) {
-                loop_timer_cancel(s->o.loop, &r->timer);
-                r->state = ROLE_STOPPED;
-                continue;
-            }
-            waiting = true;
-            if (r->state == ROLE_STOPPING)
-                continue;
-            struct imsg_out m;
-            r->state = ROLE_STOPPING;
-            imsg_begin(&m, s->out, sizeof s->out, MSG_STOP, 0);
-            supervisor_send(s, r->id, &m);
-            loop_timer_set(s->o.loop, &r->timer, STOP_LIMIT_MS);
+            happen(&s->roles[id], EVENT_STOP);
+            waiting |= s->roles[id].state == ROLE_STOPPING;
         }
-        if (waiting) {
-            changed(s);
+        if (waiting)
             return;
-        }
     }
-    if (s->stop_stage == STOP_STAGES) {
+    if (s->stop_stage == STOPS_LAST + 1) {
         s->stop_stage++; /* once */
         if (s->o.stopped)
             s->o.stopped(s->o.ctx);
@@ -414,8 +430,8 @@ void supervisor_limit(struct supervisor *s, unsigned on)
     unsigned wanted = 0;
     s->o.on = on;
     for (int i = 1; i < ROLE__COUNT; i++) {
-        if (s->roles[i].state == ROLE_HELD && !(role_get((enum role_id)i)->on & on))
-            s->roles[i].state = ROLE_ABSENT;
+        if (!(role_get((enum role_id)i)->on & on))
+            happen(&s->roles[i], EVENT_UNWANTED);
         if (s->roles[i].state != ROLE_ABSENT)
             wanted |= role_get((enum role_id)i)->sockets;
     }

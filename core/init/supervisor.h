@@ -7,7 +7,9 @@
  *    ^                  |  exit              ^                     | back-off is over
  *    |                  v                    |                     v
  *    |               WAITING                 +------------------ STARTING
- *   (init decides when a role's needs are met)      stop: any -> STOPPING -> STOPPED
+ *   (start: its needs are met; not wanted: ABSENT)   stop: any -> STOPPING -> STOPPED
+ *
+ * The table `life` in supervisor.c has every transition.
  *
  * Back-off: 50 ms after the first death, doubling to 10 s, back to 50 ms once a role has lived 10 s.
  *
@@ -33,6 +35,7 @@ struct supervised {
     enum role_id id;
     enum role_state state;
     pid_t pid; /* 0: no process */
+    int wait_status; /* of its last process */
     int control_fd;
     struct loop_fd control;
     struct loop_timer timer; /* restart, or the kill when stopping takes too long */
@@ -105,9 +108,8 @@ void supervisor_give_socket(struct supervisor *s, enum role_socket which, int fd
 /* Only now is it known what this machine is: roles that are held and not of it become absent; sockets
  * that nobody present wants are closed. */
 void supervisor_limit(struct supervisor *s, unsigned on);
-/* Lets a role that is held run; one that is not wanted becomes absent. */
-void supervisor_start(struct supervisor *s, enum role_id id);
-bool supervisor_has(const struct supervisor *s, enum role_id id);
+/* Starts each held role whose needs are among `met` (enum role_need); one that is not wanted becomes absent. */
+void supervisor_start(struct supervisor *s, unsigned met);
 /* The machine's addresses changed: kept for roles yet to start, told to those that run. */
 void supervisor_set_net(struct supervisor *s, const struct machine_net *net);
 /* Sends once more, e.g. a descriptor for one role. Failure: the role is killed. */

@@ -3,7 +3,8 @@
  * table is the architecture; the supervisor only carries it out.
  *
  * A role is this same program started again with argv[0] "keelson: NAME" and a control socket
- * (link/imsg, core/link/start_msg.h) on descriptor 3.
+ * (link/imsg, core/link/start_msg.h) on descriptor 3. A new one is its id here and its row in
+ * core/main/role.c.
  */
 #ifndef LINK_ROLE_H
 #define LINK_ROLE_H
@@ -17,7 +18,7 @@ enum role_id {
     ROLE_NONE,
     ROLE_INIT,    /* PID 1, or the supervisor on an ordinary host */
     ROLE_SETUP,   /* one-shot children of init: modules, mounts, configuration, addresses */
-    ROLE_JOURNAL, /* the kernel's and the roles' messages into a bounded log */
+    ROLE_LOG,     /* the kernel's and the roles' messages into a bounded log */
     ROLE_KEYS,
     ROLE_CONTROL,
     ROLE_FRONT,
@@ -65,6 +66,20 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET__COUNT
 };
 
+/* What the machine must have before a role starts. An ordinary host has all of it at once. */
+enum role_need {
+    NEED_CONFIG = 1,
+    NEED_STATE = 2,
+    NEED_CONTAINERS = 4, /* the kernel's modules for them */
+    NEED_ADDRESS = 8,
+    NEED_DATA = 16,  /* configuration and state, and no backup is left to restore */
+    NEED_SPACE = 32, /* the state partition has all of its disk: images and backups need it */
+    NEED_ALL = 63,
+};
+
+/* Roles stop in stages, each when the one before has ended: a role stops before those that it asks. */
+enum role_stage { STOPS_FIRST, STOPS_WITH_NODE, STOPS_WITH_RUNTIME, STOPS_WITH_STORE, STOPS_WITH_KEYS, STOPS_LAST };
+
 struct role_env;
 struct role_start;
 
@@ -73,12 +88,17 @@ struct role {
     uint32_t uid;           /* and gid; 0: root */
     uint64_t capabilities;  /* kept by a role that is not root: bits by CAP_ number */
     unsigned on;            /* ROLE_ON_* */
+    /* Is there anything for it to do, as this machine is configured? NULL: always. */
+    bool (*wanted)(enum role_id id, const struct role_start *start);
+    unsigned needs;         /* enum role_need */
+    enum role_stage stops;
     uint32_t links;         /* peers by 1 << role_id; the link exists when either names the other */
     unsigned sockets;       /* 1 << role_socket */
     const char *dir;        /* below the data directory, made with mode 0700 for uid; NULL: none */
     int oom_score_adj;
     uint64_t memory_min_bytes; /* cgroup memory.min; 0: none */
     bool syscall_filter; /* confined by the seccomp list of kernel-glue/boot/confine.h */
+    bool secret;         /* holds keys: see confine.secret */
     /* Supervised roles: sets up and runs env->loop until told to stop; 0 or -E_*. */
     int (*run)(struct role_env *env, struct err *err);
     /* Roles that somebody else starts, with arguments of their own: exit status. */
@@ -87,8 +107,6 @@ struct role {
 
 /* NULL for ROLE_NONE. `run` and `main` are both NULL when this build lacks the role. */
 const struct role *role_get(enum role_id id);
-/* Is there anything for it to do on this machine, as it is configured? */
-bool role_wanted(enum role_id id, const struct role_start *start);
 enum role_id role_find(const char *name); /* ROLE_NONE when unknown */
 /* The other end of a link, whoever of the two names it. */
 bool role_linked(enum role_id a, enum role_id b);

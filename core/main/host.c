@@ -156,12 +156,7 @@ static void want_address(struct host *h)
 
 static void start_roles(struct host *h)
 {
-    static const enum role_id order[] = {ROLE_KEYS, ROLE_CONTROL, ROLE_FRONT, ROLE_RUNTIME, ROLE_NODE, ROLE_DNS,
-                                         ROLE_MDNS, ROLE_VIP};
-    for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
-        supervisor_start(&h->sup, order[i]);
-    for (unsigned n = 1; n < h->start.fronts; n++)
-        supervisor_start(&h->sup, role_front(n));
+    supervisor_start(&h->sup, NEED_ALL);
     want_address(h);
 }
 

@@ -74,7 +74,7 @@ static void readable(void *ctx, unsigned events)
     }
 }
 
-int journal_run(struct role_env *env, struct err *err)
+int log_role_run(struct role_env *env, struct err *err)
 {
     struct journal j = {.env = env, .file_fd = -1, .kmsg_fd = -1};
     j.dir_fd = role_env_socket(env, ROLE_SOCKET_DIR);

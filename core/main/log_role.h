@@ -5,6 +5,6 @@
 
 #include "link/role_env.h"
 
-int journal_run(struct role_env *env, struct err *err);
+int log_role_run(struct role_env *env, struct err *err);
 
 #endif

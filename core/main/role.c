@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "init/setup/setup.h"
 #include "kernel-glue/boot/confine.h"
@@ -21,50 +22,143 @@
 #include "main/unpack_role.h"
 #include "main/vip_role.h"
 
-#define LINK(peer) (1u << ROLE_##peer)
+#define LINK(peer)    (1u << ROLE_##peer)
 #define SOCKET(which) (1u << ROLE_SOCKET_##which)
-enum { UID_FIRST = 2000000000 }; /* far from what images use */
+enum { UID_FIRST = 2000000000 };                       /* far from what images use */
 enum { CAP_NET_ADMIN_BIT = 12, CAP_NET_RAW_BIT = 13 }; /* linux/capability.h */
 
-#define FRONT(role_name, number)                                                                         \
-    {                                                                                                    \
-        .name = role_name, .uid = UID_FIRST + (number), .on = ROLE_ON_CONTROL,                           \
-        .links = LINK(KEYS) | LINK(CONTROL), .sockets = SOCKET(API), .oom_score_adj = -900,              \
-        .syscall_filter = true, .run = front_run                                                         \
-    }
+static bool front_wanted(enum role_id id, const struct role_start *start)
+{
+    return id == ROLE_FRONT || (uint64_t)(id - ROLE_FRONT2) + 1 < start->fronts;
+}
+
+static bool mdns_wanted(enum role_id id, const struct role_start *start)
+{
+    (void)id;
+    return !start->network.mdns_off && !(start->listen.family == 4 && start->listen.ip[0] == 127);
+}
+
+static bool vip_wanted(enum role_id id, const struct role_start *start)
+{
+    (void)id;
+    return start->network.virtual_addr.family != 0;
+}
+
+#define FRONT(role_name, number)          \
+    {.name = role_name,                   \
+     .uid = UID_FIRST + (number),         \
+     .on = ROLE_ON_CONTROL,               \
+     .links = LINK(KEYS) | LINK(CONTROL), \
+     .sockets = SOCKET(API),              \
+     .oom_score_adj = -900,               \
+     .syscall_filter = true,              \
+     .needs = NEED_DATA | NEED_ADDRESS,   \
+     .wanted = front_wanted,              \
+     .run = front_run}
+
+_Static_assert(ROLE__COUNT <= 32 && ROLE_SOCKET__COUNT <= 32, "links and sockets are bits");
 
 static const struct role roles[ROLE__COUNT] = {
-    [ROLE_INIT] = {.name = "init", .on = ROLE_ON_CONTROL | ROLE_ON_NODE | ROLE_ON_WORKER, .oom_score_adj = -1000},
+    [ROLE_INIT] = {.name = "init",
+                   .on = ROLE_ON_CONTROL | ROLE_ON_NODE | ROLE_ON_WORKER,
+                   .oom_score_adj = -1000},
     [ROLE_SETUP] = {.name = "setup", .on = ROLE_ON_APPLIANCE, .main = setup_main},
-    [ROLE_JOURNAL] = {.name = "journal", .on = ROLE_ON_APPLIANCE, .sockets = SOCKET(DIR), .dir = "journal",
-                      .oom_score_adj = -900, .run = journal_run},
-    [ROLE_KEYS] = {.name = "keys", .uid = UID_FIRST + 1, .on = ROLE_ON_CONTROL | ROLE_ON_NODE,
-                   .sockets = SOCKET(DIR) | SOCKET(CA) | SOCKET(PASSPHRASE) | SOCKET(TPM), .dir = "keys", .oom_score_adj = -900, .syscall_filter = true,
+    [ROLE_LOG] = {.name = "journal",
+                  .on = ROLE_ON_APPLIANCE,
+                  .sockets = SOCKET(DIR),
+                  .dir = "journal",
+                  .oom_score_adj = -900,
+                  .needs = NEED_STATE,
+                  .stops = STOPS_LAST,
+                  .run = log_role_run},
+    [ROLE_KEYS] = {.name = "keys",
+                   .uid = UID_FIRST + 1,
+                   .on = ROLE_ON_CONTROL | ROLE_ON_NODE,
+                   .sockets = SOCKET(DIR) | SOCKET(CA) | SOCKET(PASSPHRASE) | SOCKET(TPM),
+                   .dir = "keys",
+                   .oom_score_adj = -900,
+                   .syscall_filter = true,
+                   .needs = NEED_DATA,
+                   .stops = STOPS_WITH_KEYS,
+                   .secret = true,
                    .run = keys_run},
-    [ROLE_CONTROL] = {.name = "control", .uid = UID_FIRST + 2, .on = ROLE_ON_CONTROL, .links = LINK(KEYS),
-                      .sockets = SOCKET(DIR) | SOCKET(PEERS) | SOCKET(TOKEN) | SOCKET(ETCD) | SOCKET(DATASTORE), .dir = "store", .oom_score_adj = -900,
-                      .memory_min_bytes = 64 * 1024 * 1024, .syscall_filter = true, .run = control_run},
+    [ROLE_CONTROL] = {.name = "control",
+                      .uid = UID_FIRST + 2,
+                      .on = ROLE_ON_CONTROL,
+                      .links = LINK(KEYS),
+                      .sockets = SOCKET(DIR) | SOCKET(PEERS) | SOCKET(TOKEN) | SOCKET(ETCD) |
+                                 SOCKET(DATASTORE),
+                      .dir = "store",
+                      .oom_score_adj = -900,
+                      .memory_min_bytes = 64 * 1024 * 1024,
+                      .syscall_filter = true,
+                      .needs = NEED_DATA | NEED_ADDRESS,
+                      .stops = STOPS_WITH_STORE,
+                      .run = control_run},
     [ROLE_FRONT] = FRONT("front", 3),
     [ROLE_FRONT2] = FRONT("front2", 8),
     [ROLE_FRONT3] = FRONT("front3", 9),
     [ROLE_FRONT4] = FRONT("front4", 10),
-    [ROLE_RUNTIME] = {.name = "runtime", .on = ROLE_ON_NODE | ROLE_ON_WORKER, .links = LINK(NODE), .oom_score_adj = -999,
-                      .sockets = SOCKET(REGISTRIES), .run = runtime_role_run},
-    [ROLE_NODE] = {.name = "node", .uid = UID_FIRST + 4, .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+    [ROLE_RUNTIME] = {.name = "runtime",
+                      .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                      .links = LINK(NODE),
+                      .oom_score_adj = -999,
+                      .sockets = SOCKET(REGISTRIES),
+                      .needs = NEED_CONFIG | NEED_STATE | NEED_CONTAINERS | NEED_SPACE,
+                      .stops = STOPS_WITH_RUNTIME,
+                      .run = runtime_role_run},
+    [ROLE_NODE] = {.name = "node",
+                   .uid = UID_FIRST + 4,
+                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                    .links = LINK(KEYS) | LINK(RUNTIME) | LINK(DNS),
-                   .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR), .dir = "node", .oom_score_adj = -999, .syscall_filter = true, .run = node_role_run},
-    [ROLE_DNS] = {.name = "dns", .uid = UID_FIRST + 5, .on = ROLE_ON_NODE | ROLE_ON_WORKER, .links = LINK(KEYS),
-                  .sockets = SOCKET(DNS_UDP) | SOCKET(DNS_TCP), .oom_score_adj = -900, .syscall_filter = true,
+                   .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR),
+                   .dir = "node",
+                   .oom_score_adj = -999,
+                   .syscall_filter = true,
+                   .needs = NEED_DATA | NEED_ADDRESS | NEED_SPACE,
+                   .stops = STOPS_WITH_NODE,
+                   .run = node_role_run},
+    [ROLE_DNS] = {.name = "dns",
+                  .uid = UID_FIRST + 5,
+                  .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                  .links = LINK(KEYS),
+                  .sockets = SOCKET(DNS_UDP) | SOCKET(DNS_TCP),
+                  .oom_score_adj = -900,
+                  .syscall_filter = true,
+                  .needs = NEED_DATA | NEED_ADDRESS,
                   .run = dns_role_run},
-    [ROLE_LEASE] = {.name = "lease", .uid = UID_FIRST + 6, .capabilities = 1u << CAP_NET_RAW_BIT,
-                    .on = ROLE_ON_APPLIANCE, .oom_score_adj = -900, .run = lease_role_run},
-    [ROLE_MDNS] = {.name = "mdns", .uid = UID_FIRST + 11, .on = ROLE_ON_CONTROL, .links = LINK(CONTROL), .syscall_filter = true,
+    [ROLE_LEASE] = {.name = "lease",
+                    .uid = UID_FIRST + 6,
+                    .capabilities = 1u << CAP_NET_RAW_BIT,
+                    .on = ROLE_ON_APPLIANCE,
+                    .oom_score_adj = -900,
+                    .needs = NEED_CONFIG,
+                    .run = lease_role_run},
+    [ROLE_MDNS] = {.name = "mdns",
+                   .uid = UID_FIRST + 11,
+                   .on = ROLE_ON_CONTROL,
+                   .links = LINK(CONTROL),
+                   .syscall_filter = true,
+                   .needs = NEED_DATA | NEED_ADDRESS,
+                   .wanted = mdns_wanted,
                    .run = mdns_role_run},
-    [ROLE_VIP] = {.name = "vip", .uid = UID_FIRST + 12, .capabilities = 1u << CAP_NET_ADMIN_BIT | 1u << CAP_NET_RAW_BIT,
-                  .on = ROLE_ON_CONTROL, .links = LINK(CONTROL), .oom_score_adj = -900, .syscall_filter = true,
+    [ROLE_VIP] = {.name = "vip",
+                  .uid = UID_FIRST + 12,
+                  .capabilities = 1u << CAP_NET_ADMIN_BIT | 1u << CAP_NET_RAW_BIT,
+                  .on = ROLE_ON_CONTROL,
+                  .links = LINK(CONTROL),
+                  .oom_score_adj = -900,
+                  .syscall_filter = true,
+                  .needs = NEED_DATA | NEED_ADDRESS,
+                  .wanted = vip_wanted,
                   .run = vip_role_run},
-    [ROLE_PULL] = {.name = "pull", .uid = UID_FIRST + 7, .on = ROLE_ON_NODE | ROLE_ON_WORKER, .main = pull_role_main},
-    [ROLE_UNPACK] = {.name = "unpack", .on = ROLE_ON_NODE | ROLE_ON_WORKER, .main = unpack_role_main},
+    [ROLE_PULL] = {.name = "pull",
+                   .uid = UID_FIRST + 7,
+                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                   .main = pull_role_main},
+    [ROLE_UNPACK] = {.name = "unpack",
+                     .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                     .main = unpack_role_main},
 };
 
 const struct role *role_get(enum role_id id)
@@ -80,16 +174,9 @@ enum role_id role_find(const char *name)
     return ROLE_NONE;
 }
 
-bool role_wanted(enum role_id id, const struct role_start *start)
-{
-    bool local = start->listen.family == 4 && start->listen.ip[0] == 127;
-    if (id == ROLE_VIP)
-        return start->network.virtual_addr.family != 0;
-    return id != ROLE_MDNS || !(start->network.mdns_off || local);
-}
-
 enum role_id role_front(unsigned n)
 {
+    ASSERT(n < ROLE_FRONTS);
     return n == 0 ? ROLE_FRONT : (enum role_id)(ROLE_FRONT2 + n - 1);
 }
 
@@ -114,7 +201,7 @@ static int run(enum role_id id)
         .files = 65536,
         .keep_root = r->uid == 0,
         .syscall_filter = r->syscall_filter,
-        .secret = id == ROLE_KEYS,
+        .secret = r->secret,
         .name = r->name,
     };
     log_init(r->name, 2, LOG_INFO);

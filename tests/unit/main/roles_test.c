@@ -27,6 +27,20 @@ static void no_two_roles_share_a_user_and_links_are_mutual(void **state)
     assert_false(role_linked(ROLE_LEASE, ROLE_KEYS));
 }
 
+static void a_role_waits_for_what_it_uses_and_stops_before_keys(void **state)
+{
+    static const struct role_start two = {.fronts = 2};
+    (void)state;
+    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
+        const struct role *r = role_get(id);
+        assert_true(!r->dir || (r->needs & (NEED_STATE | NEED_DATA)));
+        assert_true(!r->wanted || (r->needs & (NEED_CONFIG | NEED_DATA)));
+        assert_true(!role_linked(id, ROLE_KEYS) || r->stops < role_get(ROLE_KEYS)->stops);
+    }
+    for (unsigned n = 0; n < ROLE_FRONTS; n++)
+        assert_int_equal(role_get(role_front(n))->wanted(role_front(n), &two), n < 2);
+}
+
 static void only_those_who_may_get_a_profile(void **state)
 {
     unsigned allowed = 0;
@@ -145,6 +159,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_two_roles_share_a_user_and_links_are_mutual),
+        cmocka_unit_test(a_role_waits_for_what_it_uses_and_stops_before_keys),
         cmocka_unit_test(only_those_who_may_get_a_profile),
         cmocka_unit_test(the_start_arrives_as_sent),
         cmocka_unit_test(too_many_or_malformed_addresses_are_refused),
