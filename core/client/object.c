@@ -1,6 +1,7 @@
 /* Objects as bytes in one allocation. See object.h. */
 #include "client/object.h"
 
+#include "base/assert.h"
 #include "base/limits.h"
 
 static const char *controller_of(const struct json *meta)
@@ -79,6 +80,7 @@ int object_new(const struct json *tree, struct object **ret_object)
 
 struct object *object_ref(struct object *o)
 {
+    ASSERT(!o || o->refs > 0);
     if (o)
         o->refs++;
     return o;
@@ -86,6 +88,7 @@ struct object *object_ref(struct object *o)
 
 void object_unref(struct object *o)
 {
+    ASSERT(!o || o->refs > 0);
     if (o && --o->refs == 0)
         mem_free(o);
 }

@@ -4,6 +4,7 @@
  */
 #include "client/queue.h"
 
+#include "base/assert.h"
 #include "base/map.h"
 #include "base/mem.h"
 
@@ -158,6 +159,7 @@ void queue_done(struct queue *q, const char *key, int rc)
     if (!it || !it->out)
         return;
     it->out = false;
+    ASSERT(q->busy > 0);
     q->busy--;
     if (rc < 0) {
         int64_t wait = it->failures < 18 ? (int64_t)FIRST_DELAY_MS << it->failures : LONGEST_DELAY_MS;

@@ -1,4 +1,5 @@
 /* The rules of network:. See config_check.h. */
+#include "base/assert.h"
 #include "codec/names.h"
 #include "config/config_check.h"
 
@@ -107,6 +108,7 @@ const char *config_take_address(struct config_value *v)
         str_to_u64(str_make(s.p + slash + 1, s.n - (size_t)slash - 1), &bits) < 0 ||
         bits > (a.family == 6 ? 128 : 32))
         return "an address with its prefix length, like 192.0.2.10/24";
+    ASSERT(n->addr_count < CONFIG_ADDRS);
     n->prefix_lens[n->addr_count] = (uint8_t)bits;
     n->addrs[n->addr_count++] = a;
     return NULL;

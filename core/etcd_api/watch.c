@@ -1,6 +1,8 @@
 /* See watch.h. */
 #include "etcd_api/watch.h"
 
+#include "base/assert.h"
+
 enum {
     QUEUE_MAX = 14 * 1024 * 1024,     /* one watcher's, of one revision: it goes into one message */
     QUEUES_MAX = 64 * 1024 * 1024,    /* of all watchers */
@@ -109,6 +111,7 @@ static void watcher_free(struct watcher *w)
     queue_drop(w);
     list_remove(&w->link);
     list_remove(&w->dirty);
+    ASSERT(w->stream->count > 0 && w->stream->etcd->watcher_count > 0);
     w->stream->count--;
     w->stream->etcd->watcher_count--;
     mem_free(w);

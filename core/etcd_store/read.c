@@ -3,6 +3,7 @@
  * when the store has that revision. Where nothing changed below the prefix no event says so: the watch is
  * asked how far it is.
  */
+#include "base/assert.h"
 #include "etcd_store/mirror_int.h"
 
 enum { READERS_MAX = 65536 };
@@ -34,6 +35,7 @@ static void finish(struct mirror *m, struct reader *r, int rc)
     store_ready_fn *ready = r->ready;
     void *ctx = r->ctx;
     list_remove(&r->link);
+    ASSERT(m->read_count > 0);
     m->read_count--;
     mem_free(r);
     ready(ctx, rc);

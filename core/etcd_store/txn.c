@@ -42,6 +42,7 @@ static void finish(struct mirror *m, struct txn *t, const struct store_result *r
     store_done_fn *done = t->done;
     void *ctx = t->ctx;
     list_remove(&t->link);
+    ASSERT(m->txn_count > 0 && m->txn_bytes >= t->size);
     m->txn_count--;
     m->txn_bytes -= t->size;
     mem_free(t);
@@ -52,6 +53,7 @@ static void finish(struct mirror *m, struct txn *t, const struct store_result *r
 static void answer(struct txn *t, int rc, int64_t revision)
 {
     struct mirror *m = t->mirror;
+    ASSERT(t->state != ANSWERED && !t->call);
     t->state = ANSWERED;
     t->result.rc = rc;
     t->result.failed_compare = -1;
@@ -206,6 +208,7 @@ static void send_one(struct txn *t)
     static const struct grpc_client_handlers handlers = {on_answer, on_end};
     struct mirror *m = t->mirror;
     struct buf out;
+    ASSERT(t->state == WAITS && !t->call);
     buf_init(&out, GRPC_CLIENT_SENDING_MAX - 16);
     int rc = put_request(t, &out);
     if (rc) {

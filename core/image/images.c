@@ -79,6 +79,7 @@ static struct image_job *enqueue(struct images *im, runtime_image_fn *done, void
 static void drop(struct images *im, struct image_job *j)
 {
     list_remove(&j->link);
+    ASSERT(im->waiting_count > 0);
     im->waiting_count--;
     image_job_free(j);
 }

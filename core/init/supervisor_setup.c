@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
@@ -88,6 +89,7 @@ static int launch(struct setup_child *c, struct err *err)
 {
     const char *argv[SETUP_ARGS + 2] = {"keelson: setup"};
     int pair[2];
+    ASSERT(!c->pid && c->control_fd < 0);
     for (int i = 0; i < SETUP_ARGS && c->step.argv[i]; i++)
         argv[i + 1] = c->step.argv[i];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) < 0)

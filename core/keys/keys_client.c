@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "keys/keys_backup.h"
 
@@ -160,6 +161,7 @@ static void signed_now(struct keys_client *k, uint32_t id, int rc, struct str an
     if (!s)
         return;
     list_remove(&s->link);
+    ASSERT(k->sign_count > 0);
     k->sign_count--;
     sign_end(s, rc, answer, why);
 }

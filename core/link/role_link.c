@@ -7,6 +7,7 @@
 
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/field.h"
 
 enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64 };
@@ -28,6 +29,7 @@ struct role_link {
 
 static void destroy(struct role_link *k)
 {
+    ASSERT(!k->inside);
     mem_free(k->buffer);
     mem_free(k->batch);
     mem_free(k);
@@ -83,6 +85,7 @@ static struct imsg_out gather(struct role_link *k, size_t *ret_taken)
             break;
         taken += FIELD_HEAD + size;
     }
+    ASSERT(count > 0 && taken <= all.n);
     *ret_taken = taken;
     imsg_begin(&m, k->batch, LIMIT_IMSG_BYTES, BATCH, 0);
     if (count == 1)

@@ -129,6 +129,7 @@ void loop_fd_remove(struct loop *l, struct loop_fd *f)
 
 static void heap_put(struct loop *l, uint32_t at, struct loop_timer *t)
 {
+    ASSERT(at >= 1 && at < l->heap_size);
     l->heap[at] = t;
     t->heap_at = at;
 }
@@ -208,6 +209,7 @@ void loop_timer_cancel(struct loop *l, struct loop_timer *t)
         l->overflow = NULL;
     if (!at)
         return;
+    ASSERT(at <= l->heap_count && l->heap[at] == t);
     struct loop_timer *last = l->heap[l->heap_count--];
     t->heap_at = 0;
     if (last == t)

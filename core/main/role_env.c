@@ -1,4 +1,5 @@
 /* See role_env.h. */
+#include "base/assert.h"
 #include "link/role_env.h"
 
 #include <poll.h>
@@ -172,6 +173,7 @@ int role_env_loop(struct role_env *env, struct err *err)
 
 int role_env_socket(struct role_env *env, enum role_socket which)
 {
+    ASSERT(which < ROLE_SOCKET__COUNT);
     int fd = env->sockets[which];
     env->sockets[which] = -1;
     return fd;
@@ -179,6 +181,7 @@ int role_env_socket(struct role_env *env, enum role_socket which)
 
 void role_env_on_link(struct role_env *env, enum role_id peer, void (*fn)(void *ctx, int fd), void *ctx)
 {
+    ASSERT(peer < ROLE__COUNT);
     env->links[peer].fn = fn;
     env->links[peer].ctx = ctx;
     loop_defer(env->loop, &env->deliver);
