@@ -1,4 +1,4 @@
-/* What plan.c (collecting writes) and controller.c (performing them) share. */
+/* What write_plan.c (collecting writes) and controller.c (performing them) share. */
 #ifndef CLIENT_PLAN_INT_H
 #define CLIENT_PLAN_INT_H
 

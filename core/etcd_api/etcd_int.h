@@ -63,7 +63,7 @@ void work_begin(struct etcd *e, struct grpc_call *c, enum msg_op_kind kind, stru
 void work_gone(struct etcd *e, struct grpc_call *c);
 void works_leave(struct etcd *e);
 
-/* ---- plan.c ---- */
+/* ---- to_command.c ---- */
 /* What is wrong with the request whatever the state is. */
 struct etcd_problem plan_check(const struct work *w);
 /*

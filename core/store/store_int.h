@@ -3,7 +3,7 @@
  *   store.c    the public face
  *   open.c     recovery from the disk, closing
  *   replica.c  Raft's actions performed: disk jobs, messages, applying
- *   forward.c  commands and reads of this replica on their way to the leader and back
+ *   to_leader.c commands and reads of this replica on their way to the leader and back
  *   stream.c   the whole state on its way to another replica
  *   removal.c  members that are none any more
  *   admit.c    whether there is room for a command
@@ -202,7 +202,7 @@ void removal_doubt(struct store *s, const struct raft_message *m); /* before it 
 void removal_receive(struct store *s, const struct peer_msg *m);
 void removal_check(struct store *s); /* after a job: is it durable? */
 
-/* ---- forward.c ---- */
+/* ---- to_leader.c ---- */
 void forward_add(struct store *s, struct pending *p);
 /* When an answer is given up that begins to be waited for now. */
 int64_t forward_deadline(const struct store *s);

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "config/config.h"
-#include "image/esp.h"
+#include "config/disk_image/esp.h"
 #include "main/commands/args.h"
 #include "port/disk_dir.h"
 #include "port/file.h"

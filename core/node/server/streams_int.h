@@ -1,4 +1,4 @@
-/* What streams.c (framing, exec and attach) and forward.c (port-forward) share. */
+/* What streams.c (framing, exec and attach) and port_forward.c (port-forward) share. */
 #ifndef NODE_SERVER_STREAMS_INT_H
 #define NODE_SERVER_STREAMS_INT_H
 
@@ -45,7 +45,7 @@ size_t stream_send(struct stream *s, uint32_t id, struct str bytes, bool fin); /
 void stream_flush(struct stream *s);
 bool stream_full(const struct stream *s); /* enough waits to be sent */
 
-/* forward.c */
+/* port_forward.c */
 extern const struct spdy_handlers forward_handlers; /* ctx: struct stream */
 /* Numbered streams: 2i carries the data of port i, 2i + 1 its errors. */
 int forward_ports(struct stream *s, const uint16_t *ports, size_t count) MUST_CHECK;

@@ -4,7 +4,7 @@
  * sector, names the new chain; 3. the old chain is overwritten and freed. Each step is durable before the
  * next: an interruption costs free space at most, which any fsck gives back.
  */
-#include "image/fat.h"
+#include "config/disk_image/fat.h"
 
 #include <string.h>
 #include <time.h>

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "image/fat.h"
+#include "config/disk_image/fat.h"
 #include "tests/unit/store/sim_disk.c" /* a disk that forgets */
 
 /* Sectors; a cluster is one. Each of two FATs has one, for 126 clusters from the third entry on. */

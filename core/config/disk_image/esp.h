@@ -1,8 +1,8 @@
 /* Where a disk image has its EFI system partition (UEFI specification 2.10, chapter 5). */
-#ifndef IMAGE_ESP_H
-#define IMAGE_ESP_H
+#ifndef CONFIG_DISK_IMAGE_ESP_H
+#define CONFIG_DISK_IMAGE_ESP_H
 
-#include "image/fat.h"
+#include "config/disk_image/fat.h"
 
 /* For a GPT in sectors of 512 bytes. Fills at and size_bytes of a place whose disk and file are set, within the
  * file; -E_NOT_FOUND: there is none; -E_CORRUPT: it ends behind the file. */

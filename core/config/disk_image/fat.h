@@ -2,8 +2,8 @@
  * One file in the root directory of a FAT32 volume, written without mounting it: how a machine's
  * keelson.yaml gets into a disk image (Microsoft's FAT specification 1.03; UEFI 2.10, 13.3).
  */
-#ifndef IMAGE_FAT_H
-#define IMAGE_FAT_H
+#ifndef CONFIG_DISK_IMAGE_FAT_H
+#define CONFIG_DISK_IMAGE_FAT_H
 
 #include "base/str.h"
 #include "port/disk.h"

@@ -1,5 +1,5 @@
 /* See esp.h. The table's checksums are firmware's business: a wrong place is found out by its contents. */
-#include "image/esp.h"
+#include "config/disk_image/esp.h"
 
 #include <string.h>
 
