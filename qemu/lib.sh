@@ -168,7 +168,7 @@ new_config() {
 # blank_disk DIR NAME: as the node finds it when it boots for the first time
 blank_disk() {
     rm -f "$1/$2/vars.fd"
-    cp --sparse=always "$build/keelson.img" "$1/$2/disk.img"
+    cp --sparse=always "${DISK_IMAGE:-$build/keelson.img}" "$1/$2/disk.img"
     # The state partition is grown by the node itself on first boot.
     truncate -s "${DISK:-4G}" "$1/$2/disk.img"
     "$build/keelson" config put --image "$1/$2/disk.img" "$1/$2/keelson.yaml" >/dev/null

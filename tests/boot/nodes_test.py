@@ -9,6 +9,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
+import released_disk  # noqa: E402
 
 NODES = ("node1", "node2", "node3")
 
@@ -40,6 +41,7 @@ def answers(c, node):
 
 
 def up(c):
+    released_disk.use()
     c.up()
     expect(c.status() == (dict.fromkeys(NODES, "running"), []), c.status())
     uids = {c.kubectl("get", "ns", "kube-system", "-o", "jsonpath={.metadata.uid}", node=n) for n in NODES}
@@ -124,6 +126,7 @@ def down(c):
 STEPS = (
     ("three nodes are up, each its own cluster", up),
     ("a pod on each, whose image comes over the switch", inspectors),
+    ("the state partition of a released image is mounted and grown", released_disk.check),
     ("cut a node from the others, heal", cut_one),
     ("cut pairs and directions, heal", cut_pair),
     ("cut the host from a node", cut_outside),
