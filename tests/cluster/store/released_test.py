@@ -1,0 +1,160 @@
+#!/usr/bin/env python3
+# timeout: 180
+"""What a released version wrote is opened by this one. released-0.1.0.tar.xz is the data directory of a whole node
+(on the appliance, the content of its state partition) as a power cut leaves it: keys, a store with snapshot and log, an
+image, a running pod with its volume and log, a stored backup. Beside it lie a sealed and a plain backup. Its keys open
+nothing else. To pack another release:  KEELSON=ITS_PROGRAM released_test.py --write FILE.tar.xz"""
+
+import glob
+import hashlib
+import io
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import uuid
+from pathlib import Path
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
+import cluster
+import host_node
+from control import Control, expect, run
+from host_node import HostNode
+
+BACKUPS = "/apis/machine.keelson.dev/v1alpha1/backups"
+CONFIG = "name: released\nbackup: {passphrase: a passphrase for tests}\n"
+MARKS = ("in-snapshot", "in-log")
+# The image holds one text; the program is the host's.
+POD = """
+apiVersion: v1
+kind: Pod
+metadata: {name: kept}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: main
+    image: example.test/word:1
+    imagePullPolicy: Never
+    command: [/busybox, sh, -c, "/busybox cat /word >>/data/starts; /busybox cat /data/starts; exec /busybox sleep 600"]
+    volumeMounts: [{name: program, mountPath: /busybox, readOnly: true}, {name: data, mountPath: /data}]
+  volumes: [{name: program, hostPath: {path: /bin/busybox}}, {name: data, emptyDir: {}}]
+"""
+
+
+def tar_of(files: dict[str, bytes]) -> bytes:
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w") as tar:
+        for name, data in files.items():
+            info = tarfile.TarInfo(name)
+            info.size = len(data)
+            tar.addfile(info, io.BytesIO(data))
+    return out.getvalue()
+
+
+def load_image(c: HostNode) -> None:
+    layer = tar_of({"word": b"word\n"})
+    config = {"architecture": "amd64", "os": "linux", "config": {},
+              "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]}}
+    manifest = [{"Config": "config.json", "RepoTags": ["example.test/word:1"], "Layers": ["layer.tar"]}]
+    archive = Path(c.data, "image.tar")
+    archive.write_bytes(tar_of({"layer.tar": layer, "config.json": json.dumps(config).encode(),
+                                "manifest.json": json.dumps(manifest).encode()}))
+    subprocess.run([c.binary, "image", "load", "--kubeconfig", c.data + "/admin.kubeconfig", archive], check=True)
+
+
+def create(c: Control, kind: str, name: str) -> None:
+    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": kind, "metadata": {"name": name}}))
+
+
+def fetch(c: Control, path: str) -> bytes:
+    status, _, body = c.request("GET", f"{BACKUPS}/{path}")
+    expect(status == 200, f"{path}: {status} {body[:300]}")
+    return body
+
+
+def says(c: Control, text: str, *options: str) -> None:
+    cluster.retry(lambda: expect((said := c.k("logs", "kept", *options)) == text, f"the pod says {said!r}"), 60)
+
+
+def write(c: HostNode) -> None:
+    c.start()
+    c.k("create", "secret", "generic", MARKS[0], "--from-literal=word=" + MARKS[0])
+    # A restored store begins with a snapshot; otherwise that takes 16 MiB of log.
+    Path(c.data, "first.backup").write_bytes(fetch(c, "now/content"))
+    c.stop()
+    shutil.rmtree(c.data + "/node")
+    Path(c.data, "keelson.yaml").write_text(f"{CONFIG}restore: {c.data}/first.backup\n")
+    c.start()
+    create(c, "KeyRotation", "once")
+    load_image(c)
+    c.k("create", "-f", "-", input=POD)
+    says(c, "word\n")
+    c.k("create", "secret", "generic", MARKS[1], "--from-literal=word=" + MARKS[1])
+    create(c, "Backup", "stored")
+    c.k("wait", "backups/stored", "--for=jsonpath={.status.phase}=Ready")
+    Path(c.data, "plain.backup").write_bytes(fetch(c, "now/content?plain=true"))
+    Path(c.data, "sealed.backup").write_bytes(fetch(c, "stored/content"))
+    Control.stop(c)  # the pod runs on
+    subprocess.run(["tar", "-C", c.data, "--numeric-owner", "--one-file-system", "--exclude=node/run", "-cJf",
+                    os.path.abspath(sys.argv[2]), "node", "plain.backup", "sealed.backup"], check=True)
+    c.start()
+    the_pod_is_removed(c)
+
+
+def has_the_marks(c: Control) -> None:
+    for name in MARKS:
+        expect(c.k("get", "secret", name, "-o=go-template={{base64decode .data.word}}") == name, f"{name} is another")
+
+
+def keys_snapshot_and_log_open(c: HostNode) -> None:
+    subprocess.run(["tar", "-C", c.data, "--numeric-owner", "-xpJf", os.path.join(HERE, "released-0.1.0.tar.xz")], check=True)
+    expect(glob.glob(c.data + "/node/store/snap*"), "the data set has no snapshot")
+    # After a power cut the boot is another, also on the machine that packed it: its process ids mean nothing.
+    for record in Path(c.data).glob("node/pods/*/pod.json"):
+        record.write_text(json.dumps({**json.loads(record.read_text()), "boot": str(uuid.uuid4())}))
+    ca = Path(c.data, "node/keys/ca.crt").read_text()
+    c.start()
+    has_the_marks(c)
+    expect(Path(c.certificates()[2]).read_text() == ca, "the CA is another")
+
+
+def the_pod_starts_again_with_its_image_volume_and_log(c: HostNode) -> None:
+    says(c, "word\nword\n")
+    says(c, "word\n", "--previous")
+
+
+def the_stored_backup_is_given_out(c: HostNode) -> None:
+    expect(fetch(c, "stored/content") == Path(c.data, "sealed.backup").read_bytes(), "it has other bytes")
+
+
+def both_backups_are_restored(c: HostNode) -> None:
+    for name in ("plain.backup", "sealed.backup"):
+        restored = Control(*c.options, "--restore", os.path.join(c.data, name))
+        try:
+            restored.start()
+            has_the_marks(restored)
+            same_ca = Path(restored.certificates()[2]).read_text() == Path(c.certificates()[2]).read_text()
+            expect(same_ca == (name == "sealed.backup"), f"{name}: only a sealed one brings the CA")
+        finally:
+            restored.stop()
+            restored.log.close()
+            shutil.rmtree(restored.data)
+
+
+def the_pod_is_removed(c: HostNode) -> None:
+    c.k("delete", "pod", "kept")
+    cluster.retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"), 30)
+
+
+if __name__ == "__main__":
+    host_node.enter_namespace()
+    node = HostNode()
+    Path(node.data, "keelson.yaml").write_text(CONFIG)
+    node.options = ("--config", node.data + "/keelson.yaml")
+    steps = [write] if sys.argv[1:2] == ["--write"] else [
+        keys_snapshot_and_log_open, the_pod_starts_again_with_its_image_volume_and_log, the_stored_backup_is_given_out,
+        both_backups_are_restored, the_pod_is_removed]
+    run(node, [(step.__name__.replace("_", " "), step) for step in steps])
