@@ -10,6 +10,7 @@
 #include "api/machine/machine.h"
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
+#include "api/figures/figures.h"
 #include "api/flow/dangling.h"
 #include "api/flow/ensure.h"
 #include "api/flow/flow.h"
@@ -74,6 +75,8 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->backups = o->backups;
     api->replicas = o->replicas;
     api->zones = o->zones;
+    api->prices = o->prices;
+    list_init(&api->measuring);
     list_init(&api->requests);
     list_init(&api->snapshots);
     loop_timer_init(&api->watch_timer, on_tick, api);
@@ -499,6 +502,14 @@ static void dispatch_current(struct api_request *r)
     }
     if (str_is(r->url.path, "/metrics")) {
         metrics_handle(r);
+        return;
+    }
+    if (str_is(r->url.path, "/metrics/state")) {
+        figures_state(r);
+        return;
+    }
+    if (str_is(r->url.path, "/metrics/costs")) {
+        figures_costs(r);
         return;
     }
     if (!issuer_handle(r) && !discovery_handle(r))

@@ -14,6 +14,7 @@
 #include "store/store.h"
 
 struct api;
+struct client;
 struct api_request; /* one request being answered */
 
 /* Who asks, as the transport knows it. */
@@ -122,6 +123,7 @@ struct api_options {
     struct net net;              /* for webhooks; without ops their calls fail */
     struct api_backups backups;
     struct api_replicas replicas;
+    const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */
     struct zone_files zones; /* of time zones; without read only UTC and Etc/ are known */
     /* Signs a JWT's "header.payload" (ES256) by the role keys; done is called once, from the loop.
      */
@@ -138,6 +140,8 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err) 
 void api_free(struct api *api);
 /* What other API servers know this one by (client certificate "front-proxy-client"), from now on. */
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem);
+/* Through whom costs learn what pods use (metrics.k8s.io). NULL, before it is closed: nobody. */
+void api_front(struct api *api, struct client *front);
 /* Others take the place of service_account_public_pem. -E_SYNTAX, -E_NOMEM: as it was. */
 int api_account_keys(struct api *api, struct str public_pem, struct err *err) MUST_CHECK;
 /* The keys of options.oidc's issuer, a JWK set (RFC 7517); until then its tokens are refused. */

@@ -415,3 +415,22 @@ int form_list_item(struct api_request *r, struct buf *out, const struct schema_r
     json_write(out, row);
     return out->failed ? -E_NOMEM : 0;
 }
+
+void reply_made_list(struct api_request *r, struct buf *list)
+{
+    struct json *tree;
+    struct list_meta meta = {0, NULL, -1};
+    if (r->accept.media != MEDIA_PROTOBUF)
+        buf_puts(list, "]}\n");
+    struct str items = buf_str(list);
+    if (list->failed)
+        fail_memory(r);
+    else if (r->accept.media == MEDIA_PROTOBUF)
+        protobuf_reply_list(r, r->resource, &meta, items);
+    else if (r->accept.media == MEDIA_JSON && !r->accept.pretty)
+        reply_bytes(r, 200, reply_content_type(r), items);
+    else if (json_parse(&r->work, items, NULL, &tree, NULL) < 0)
+        fail_memory(r);
+    else
+        reply_tree(r, 200, tree);
+}

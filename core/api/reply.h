@@ -25,6 +25,8 @@ int form_list_head(struct api_request *r, struct buf *out, const struct schema_r
 /* One item of it (without a comma). */
 int form_list_item(struct api_request *r, struct buf *out, const struct schema_resource *res,
                    struct str stored, int64_t revision);
+/* Closes and sends a list of what is not stored: its head (none in protobuf) and items. Ends. */
+void reply_made_list(struct api_request *r, struct buf *list);
 /* Text that names the form, for caching what was written: "json", "table/v1/None" ... */
 const char *form_name(const struct api_request *r);
 

@@ -6,6 +6,7 @@
  *   verbs/         what a request does to objects: write, patch, delete, list, watch; subresources,
  *                  evictions, tokens, reviews; connect.c: what ends at a kubelet
  *   about/         what the server says of itself: discovery, OpenAPI, health, metrics
+ *   figures/       metrics of objects, and costs
  *   kinds/         the rules of each kind
  *   admission/     what changes or refuses writes from outside the kind
  *   auth/          who asks, and may they
@@ -67,6 +68,9 @@ struct api {
     struct api_backups backups;
     struct api_replicas replicas;
     struct zone_files zones;
+    const struct json *prices;
+    struct client *front;  /* of api_front */
+    struct list measuring; /* requests for costs that wait for it */
     struct list requests;
     struct list snapshots; /* kept for the next chunks of lists; newest last */
     size_t snapshot_count;

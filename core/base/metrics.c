@@ -75,7 +75,7 @@ struct metric *metrics_add(struct metrics *m, const struct metric_spec *spec)
 
 /* ---- series ---- */
 
-static void put_value(struct buf *out, struct str value)
+void metrics_escape(struct buf *out, struct str value)
 {
     for (size_t i = 0; i < value.n; i++)
         if (value.p[i] == '\\' || value.p[i] == '"')
@@ -93,7 +93,7 @@ static struct series *series_new(struct metric *m, struct str key, const struct 
     buf_init(&text, 4 * KEY_BYTES);
     for (size_t i = 0; m->spec->labels && m->spec->labels[i]; i++) {
         buf_printf(&text, "%s%s=\"", i ? "," : "", m->spec->labels[i]);
-        put_value(&text, values[i]);
+        metrics_escape(&text, values[i]);
         buf_putc(&text, '"');
     }
     struct series *s = text.failed ? NULL : mem_zalloc(sizeof *s + counts + buf_len(&text));

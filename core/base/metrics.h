@@ -41,5 +41,7 @@ void metric_clear(struct metric *m);
 
 /* All of them, in the order in which they were added. */
 void metrics_write(const struct metrics *m, struct buf *out);
+/* A label's value as it stands between its quotes. */
+void metrics_escape(struct buf *out, struct str value);
 
 #endif

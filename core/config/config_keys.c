@@ -125,6 +125,22 @@ const struct config_key config_keys[] = {
      .meaning = "a Policy of `audit.k8s.io/v1` without its kind. The log is read with `kubectl get "
                 "--raw /logs/audit.log`"},
 
+    {"costs", .type = CONFIG_OBJECT},
+    {"costs.cpu", .type = CONFIG_NUMBER, .most = 1000000000, .preset = "0.031611",
+     .meaning = "the price of a core for an hour"},
+    {"costs.memory", .type = CONFIG_NUMBER, .most = 1000000000, .preset = "0.004237",
+     .meaning = "the price of a GiB of memory for an hour"},
+    {"costs.gpu", .type = CONFIG_NUMBER, .most = 1000000000, .preset = "0.95",
+     .meaning = "the price of a GPU for an hour"},
+    {"costs.storage", .type = CONFIG_NUMBER, .most = 1000000000, .preset = "0.00005479452",
+     .meaning = "the price of a GiB of a volume for an hour"},
+    {"costs.overhead", .type = CONFIG_NUMBER, .most = 1000000000, .preset = "0",
+     .meaning = "what else the cluster costs an hour; it is shared"},
+    {"costs.shared_namespaces", .type = CONFIG_LIST, .most = 64, .otherwise = "none",
+     .meaning = "up to 64 namespaces whose costs the others share"},
+    {"costs.shared_namespaces[]", .type = CONFIG_TEXT, .ok = config_name_ok,
+     .expected = "the name of a namespace"},
+
     {"store", .type = CONFIG_OBJECT},
     {"store.quota", .type = CONFIG_BYTES, KEEP(quota_bytes), .least = 8 << 20,
      .expected = "an amount of memory of at least 8Mi, like 512Mi or 2Gi",

@@ -103,6 +103,7 @@ const struct default_role default_roles_plain[] = {
     {NULL, "system:aggregate-to-edit", edit_rules, "edit", NULL},
     {NULL, "system:aggregate-to-view", view_rules, "view", NULL},
     {NULL, "keelson:edit-scalers", WRITE "|machine.keelson.dev|scheduledscalers\n", "edit", NULL},
+    {NULL, "keelson:figures", "get|/metrics/costs /metrics/state\nlist|machine.keelson.dev|costs\n", NULL, NULL},
     {NULL, "keelson:view-scalers", READ "|machine.keelson.dev|scheduledscalers scheduledscalers/status\n", "view", NULL},
     {NULL, "system:discovery",
      "get|/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version "

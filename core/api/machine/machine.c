@@ -1,6 +1,7 @@
 /* Which requests of the group are more than objects. See machine.h. */
 #include "api/machine/machine.h"
 
+#include "api/figures/figures.h"
 #include "api/machine/quorum.h"
 
 static const struct {
@@ -8,6 +9,7 @@ static const struct {
     void (*handle)(struct api_request *r);
 } special[] = {
     {"backups", "content", backup_content},
+    {"costs", "", figures_costs},
     {"members", "recover", quorum_recover},
 };
 

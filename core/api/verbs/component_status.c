@@ -47,20 +47,6 @@ static struct str describe(struct api_request *r, const struct component *c)
                                problem ? problem : "ok"));
 }
 
-static void send_list(struct api_request *r, struct str items)
-{
-    struct json *tree;
-    struct list_meta meta = {0, NULL, -1};
-    if (r->accept.media == MEDIA_PROTOBUF)
-        protobuf_reply_list(r, r->resource, &meta, items);
-    else if (r->accept.media == MEDIA_JSON && !r->accept.pretty)
-        reply_bytes(r, 200, reply_content_type(r), items);
-    else if (json_parse(&r->work, items, NULL, &tree, NULL) < 0)
-        fail_memory(r);
-    else
-        reply_tree(r, 200, tree);
-}
-
 static void list(struct api_request *r)
 {
     struct selection s;
@@ -81,12 +67,10 @@ static void list(struct api_request *r)
         first = false;
         rc = form_list_item(r, &out, r->resource, stored, 0);
     }
-    if (text)
-        buf_puts(&out, "]}\n");
-    if (rc < 0 || out.failed)
+    if (rc < 0)
         fail_memory(r);
     else
-        send_list(r, buf_str(&out));
+        reply_made_list(r, &out);
 }
 
 void component_status_handle(struct api_request *r)

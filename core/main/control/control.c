@@ -297,8 +297,11 @@ static void scaler_identified(void *ctx, const struct keys_identity *id)
         c->lead = NULL;
         loop_defer(c->env->loop, &c->lead_task);
     }
+    api_front(c->api, NULL);
     if (own_front_open(&c->front, c->env, id, &err) < 0)
         log_err("autoscalers get no figures of pods: %s", err.text);
+    else
+        api_front(c->api, &c->front.client);
 }
 
 /* A replica that joins knows its own membership once the leader has sent it the state. */
@@ -338,6 +341,7 @@ static void start_api(struct control *c)
         .sign = keys_client_sign,
         .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
         .zones = zone_dir,
+        .prices = json_get(c->env->settings, "costs"),
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,
     };
@@ -477,6 +481,8 @@ void control_free(struct control *c)
     loop_timer_cancel(c->env->loop, &c->look);
     control_reach_free(c->reach);
     control_lead_free(c->lead);
+    if (c->api)
+        api_front(c->api, NULL);
     own_front_close(&c->front);
     backups_stop(c->backups);
     for (unsigned n = 0; n < ROLE_FRONTS; n++)

@@ -452,6 +452,16 @@ static void member_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, "status.message");
 }
 
+static void cost_cells(struct printers_row *row, const struct json *o)
+{
+    static const char *const parts[] = {"cpu", "memory", "gpu", "storage", "shared", "idle", "total"};
+    printers_put_name(row, o);
+    printers_put_int(row, json_path_i64(o, "pods", 0));
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        printers_put(row, json_path_cstr(json_get(o, "hourly"), parts[i]));
+    printers_put(row, json_path_cstr(o, "monthly"));
+}
+
 static void scheduled_scaler_cells(struct printers_row *row, const struct json *o)
 {
     const struct json *target = json_path(o, "spec.scaleTargetRef"), *now = json_path(o, "status.replicas"),
@@ -549,6 +559,7 @@ const struct printers_kind printers_others[] = {
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Age|Message+", backup_cells},
     {"machine.keelson.dev", "scheduledscalers",
      "Name|Target|Time Zone|Replicas|Window|Next|Next Replicas|Age|Message+", scheduled_scaler_cells},
+    {"machine.keelson.dev", "costs", "Name|#Pods|CPU|Memory|GPU|Storage|Shared|Idle|Hourly|Monthly", cost_cells},
     {"machine.keelson.dev", "members", "Name|ID|Address|Role|Connected|Age|Message+", member_cells},
     {"resource.k8s.io", "resourceclaims", "Name|State|Age", resource_claim_cells},
     {"resource.k8s.io", "resourceslices", "Name|Node|Driver|Pool|Age", resource_slice_cells},

@@ -23,7 +23,7 @@ ONE_WAY = "create get list watch update patch delete deletecollection".split()
 ELSEWHERE = {"v1/bindings", "v1/componentstatuses", "authentication.k8s.io/v1/selfsubjectreviews", "authentication.k8s.io/v1/tokenreviews",
              "authorization.k8s.io/v1/localsubjectaccessreviews", "authorization.k8s.io/v1/selfsubjectaccessreviews",
              "authorization.k8s.io/v1/selfsubjectrulesreviews", "authorization.k8s.io/v1/subjectaccessreviews",
-             "metrics.k8s.io/v1beta1/nodes", "metrics.k8s.io/v1beta1/pods"}
+             "metrics.k8s.io/v1beta1/nodes", "metrics.k8s.io/v1beta1/pods", "machine.keelson.dev/v1alpha1/costs"}
 
 
 def request_pem():

@@ -342,6 +342,8 @@ def top(c):
     expect(set(used) == {"works", "idles"} and used["works"] > 100 and used["idles"] < 50, str(lines))
     expect({line.split()[0] for line in c.k("top", "pods", "--no-headers").splitlines()} >= {"busy", "web"}, "all pods")
     expect(int(c.k("top", "nodes", "--no-headers").split()[1].rstrip("m")) > 100, "the node")
+    charged = c.json("costs", "-l", "app=busy")["items"][0]["hourly"]
+    expect(float(charged["cpu"]) > 0 and float(charged["memory"]) > 0, f"use without requests costs: {charged}")
     one = json.loads(c.k("get", "--raw", "/apis/metrics.k8s.io/v1beta1/namespaces/default/pods/busy"))
     expect(all(int(x["usage"]["memory"].rstrip("Ki")) > 0 for x in one["containers"]), str(one))
     expect(one["kind"] == "PodMetrics" and len(one["containers"]) == 2 and one["window"].endswith("s"), str(one))
