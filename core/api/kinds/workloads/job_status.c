@@ -136,7 +136,7 @@ static void check_times(const struct change *c)
     if (json_absent(start))
         field_required(c->e, FIELD(c->f, "startTime"),
                        "startTime cannot be removed for unsuspended job");
-    else
+    else if (json_path(c->w->object, "spec.managedBy")) /* clients older than that field do it */
         refuse(c, "startTime", "startTime cannot be updated for unsuspended job");
 }
 

@@ -153,10 +153,19 @@ static void where_pods_of_a_suspended_job_run_may_change(void **state)
            422);
 }
 
-static void a_job_that_is_resumed_starts_anew(void **state)
+static void the_start_of_a_plain_job_may_move_but_not_go(void **state)
 {
     struct fixture *f = *state;
     expect(ask(f, "POST", JOBS, JOB()), 201);
+    expect(ask(f, "PATCH", JOBS "/j/status", J({"status" : {"startTime" : "2026-11-23T10:00:00Z"}})), 200);
+    expect(ask(f, "PATCH", JOBS "/j/status", J({"status" : {"startTime" : "2026-11-23T11:00:00Z"}})), 200);
+    expect(ask(f, "PATCH", JOBS "/j/status", J({"status" : {"startTime" : null}})), 422);
+}
+
+static void a_job_that_is_resumed_starts_anew(void **state)
+{
+    struct fixture *f = *state;
+    expect(ask(f, "POST", JOBS, JOB("managedBy" : "example.com/queue")), 201);
     expect(ask(f, "PATCH", JOBS "/j/status",
                J({"status" : {"startTime" : "2026-11-23T10:00:00Z",
                               "conditions" : [ {"type" : "Suspended", "status" : "True"} ]}})),
@@ -212,6 +221,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(jobs, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(where_pods_of_a_suspended_job_run_may_change,
                                         fixture_setup_boot, fixture_teardown),
+        cmocka_unit_test_setup_teardown(the_start_of_a_plain_job_may_move_but_not_go, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(a_job_that_is_resumed_starts_anew, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(cron_jobs, fixture_setup_boot, fixture_teardown),
     };
