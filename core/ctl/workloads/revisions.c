@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "codec/json_sort.h"
 #include "ctl/workloads/template.h"
 
 enum { NAME_PART = 223 }; /* of the owner's name in a revision's */
@@ -37,13 +38,16 @@ static int older(const void *pa, const void *pb)
     return x != y ? (x > y) - (x < y) : strcmp(a->object->name, b->object->name);
 }
 
-/* As it is stored: a strategic merge patch that replaces the template. */
+/* As it is stored: a strategic merge patch that replaces the template. Clients find the current
+ * revision by writing this patch themselves and comparing bytes: keys in order, and the null that
+ * their libraries up to 1.33 write for a time that is not set. */
 static struct json *data_of(struct arena *a, const struct json *owner)
 {
     struct json *data = json_new(a, JSON_OBJECT), *spec = json_object_at(a, data, "spec");
     struct json *template = json_set(a, spec, "template", json_clone(a, json_path(owner, "spec.template")));
-    json_remove(json_get(template, "metadata"), "creationTimestamp");
+    json_set_path(a, template, "metadata.creationTimestamp", json_new(a, JSON_NULL));
     json_set_cstr(a, template, "$patch", "replace");
+    json_sort(data);
     return data;
 }
 

@@ -1,6 +1,5 @@
 /* Sets of places: FieldsV1, elements in canonical spelling, and paths for people. */
-#include <stdlib.h>
-
+#include "codec/json_sort.h"
 #include "schema/apply/fieldset.h"
 
 enum { ELEMENT_BYTES = 64 * 1024, KEYS_MOST = 32 };
@@ -33,29 +32,6 @@ struct str fieldset_value(struct arena *a, const struct json *value)
 
 /* ---- reading ---- */
 
-static int compare_members(const void *x, const void *y)
-{
-    const struct json *const *a = x, *const *b = y;
-    return str_cmp((*a)->key, (*b)->key);
-}
-
-/* Members of a key by name. */
-static int sort_members(struct json *object)
-{
-    struct json *sorted[KEYS_MOST];
-    uint32_t n = 0;
-    if (json_count(object) > KEYS_MOST)
-        return -E_LIMIT;
-    for (struct json *m = json_first(object); m; m = m->next)
-        sorted[n++] = m;
-    qsort(sorted, n, sizeof sorted[0], compare_members);
-    for (uint32_t i = 0; i < n; i++)
-        sorted[i]->next = i + 1 < n ? sorted[i + 1] : NULL;
-    object->list.first = n ? sorted[0] : NULL;
-    object->list.last = n ? sorted[n - 1] : NULL;
-    return 0;
-}
-
 static int fail_element(struct err *err, struct str text)
 {
     return err_set(err, E_SYNTAX, "\"%.*s\" is no path element", (int)(text.n < 120 ? text.n : 120),
@@ -81,8 +57,9 @@ static int read_element(struct arena *a, struct str text, struct str *ret, struc
         return rc;
     if (rc || (kind == 'k') != (j->type == JSON_OBJECT) || j->type == JSON_ARRAY)
         return fail_element(err, text);
-    if (kind == 'k' && sort_members(j))
+    if (json_count(j) > KEYS_MOST)
         return fail_element(err, text);
+    json_sort(j);
     *ret = spell(a, kind, j);
     return ret->p ? 0 : err_set(err, E_NOMEM, "out of memory while reading managed fields");
 }

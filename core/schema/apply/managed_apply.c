@@ -1,5 +1,6 @@
 /* Server-side apply: one manager's configuration laid over an object. */
 #include "base/limits.h"
+#include "codec/json_sort.h"
 #include "schema/apply/apply_int.h"
 #include "schema/apply/managed_int.h"
 
@@ -281,48 +282,6 @@ static int allowed_conflicts(struct apply *p, struct fieldset *ret)
     return rc == -E_NOMEM ? rc : rc ? -E_NOT_FOUND : 0;
 }
 
-static void write_sorted(struct arena *a, struct buf *out, const struct json *j);
-
-static void write_sorted_members(struct arena *a, struct buf *out, const struct json *object)
-{
-    struct fieldset names = {.member = false};
-    struct apply_index members;
-    apply_index_members(a, object, &members);
-    for (const struct json *m = json_first(object); m; m = m->next) {
-        struct fieldset one = {.element = fieldset_name(a, m->key), .member = true};
-        if (!one.element.p || fieldset_add(a, &names, &one))
-            return;
-    }
-    fieldset_sort(&names);
-    buf_putc(out, '{');
-    for (uint32_t i = 0; i < names.count; i++) {
-        struct str key = names.children[i].element;
-        key = str_make(key.p + 2, key.n - 2);
-        buf_puts(out, i ? "," : "");
-        json_write_string(out, key);
-        buf_putc(out, ':');
-        write_sorted(a, out, apply_index_member(&members, key));
-    }
-    buf_putc(out, '}');
-}
-
-/* Go writes maps in the order of their keys. */
-static void write_sorted(struct arena *a, struct buf *out, const struct json *j)
-{
-    if (json_is(j, JSON_OBJECT)) {
-        write_sorted_members(a, out, j);
-    } else if (json_is(j, JSON_ARRAY)) {
-        buf_putc(out, '[');
-        for (const struct json *e = json_first(j); e; e = e->next) {
-            buf_puts(out, e == json_first(j) ? "" : ",");
-            write_sorted(a, out, e);
-        }
-        buf_putc(out, ']');
-    } else {
-        json_write(out, j);
-    }
-}
-
 /* An object that client-side apply has known goes on to carry what was applied. */
 static int note_last_applied(struct apply *p, struct json *object)
 {
@@ -334,7 +293,8 @@ static int note_last_applied(struct apply *p, struct json *object)
     config = json_clone(p->arena, p->config);
     if (last_applied(config))
         json_remove(json_path(config, "metadata.annotations"), LAST_APPLIED);
-    write_sorted(p->arena, &b, config);
+    json_sort(config);
+    json_write(&b, config);
     buf_putc(&b, '\n');
     if (b.failed || p->arena->failed)
         return -E_NOMEM;

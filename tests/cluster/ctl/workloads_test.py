@@ -112,6 +112,11 @@ def daemons(c):
     c.k("rollout", "undo", "daemonset/agent", "--to-revision=1")
     rolled(c, "daemonset/agent")
     expect(images(c, "agent") == ["v1"] * 3, images(c, "agent"))
+    # Clients know the current revision by its bytes.
+    template = {**c.json("daemonset/agent")["spec"]["template"], "$patch": "replace"}
+    template["metadata"]["creationTimestamp"] = None
+    revisions = c.k("get", "--raw", "/apis/apps/v1/controllerrevisions")
+    expect(json.dumps({"spec": {"template": template}}, sort_keys=True, separators=(",", ":")) in revisions, revisions)
     c.k("rollout", "restart", "daemonset/agent")
     rolled(c, "daemonset/agent")
     expect(len(c.k("rollout", "history", "daemonset/agent").strip().splitlines()) == 5, c.k("rollout", "history", "daemonset/agent"))

@@ -1,0 +1,11 @@
+/* One order of members, for JSON that is compared as text. */
+#ifndef CODEC_JSON_SORT_H
+#define CODEC_JSON_SORT_H
+
+#include "codec/json.h"
+
+/* Puts the members of every object in j in the order of their keys' bytes, as Go writes a map.
+ * Arrays keep their order. Takes no memory; accepts NULL. */
+void json_sort(struct json *j);
+
+#endif
