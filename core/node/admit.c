@@ -1,12 +1,15 @@
 /* See admit.h; upstream's pkg/kubelet/lifecycle/predicate.go. */
 #include "node/admit.h"
 
+#include "base/limits.h"
+#include "codec/node_selector.h"
 #include "node/qos.h"
 #include "node/resources/eviction.h"
 
+/* What a pod had that was deleted by force, the scheduler has given away already. */
 static bool counts(const struct pod *p)
 {
-    return p->state > POD_ADMITTING && p->state < POD_ENDED;
+    return !p->api_gone && p->state > POD_ADMITTING && p->state < POD_ENDED;
 }
 
 static int check_amount(const char *resource, const char *reason, int64_t wanted, int64_t used,
@@ -79,23 +82,84 @@ static int check_resources(struct step *s, const char **ret_reason, struct err *
     return rc;
 }
 
-static int check_selector(struct step *s, const char **ret_reason, struct err *err)
+static bool selects_this_node(struct step *s)
 {
     const struct node *n = s->pod->node;
     const struct json *selector = json_get(s->spec, "nodeSelector");
+    const struct json *affinity =
+        json_path(s->spec, "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution");
     struct object *o = cache_get(n->self, "", n->o.node_name);
-    if (!o || json_count(selector) == 0)
-        return 0;
+    if (!o || (json_count(selector) == 0 && !affinity))
+        return true;
     const struct json *labels = json_path(object_json(o, s->a), "metadata.labels");
     for (struct json *m = json_first(selector); m; m = m->next) {
         const struct json *label = json_get_str(labels, m->key);
-        if (label && str_eq(json_str(label), json_str(m)))
-            continue;
-        *ret_reason = "NodeAffinity";
-        return err_set(err, E_FORBIDDEN, "Pod was rejected: Predicate NodeAffinity failed: node(s) didn't "
-                       "match Pod's node affinity/selector");
+        if (!label || !str_eq(json_str(label), json_str(m)))
+            return false;
     }
-    return 0;
+    return !affinity || node_selector_matches(affinity, n->o.node_name, labels);
+}
+
+/* Those that a pod holds as long as it runs: an array of v1.ContainerPort. */
+static struct json *host_ports(struct arena *a, const struct pod *p, const struct json *spec)
+{
+    struct json *all = json_new(a, JSON_ARRAY);
+    for (size_t i = 0; i < p->main_end; i++) {
+        const struct container *c = p->containers[i];
+        if (c->kind != CONTAINER_MAIN && c->kind != CONTAINER_SIDECAR)
+            continue;
+        const struct json *ports = json_get(container_spec(spec, c), "ports");
+        for (struct json *port = json_first(ports); port; port = port->next)
+            if (json_path_i64(port, "hostPort", 0))
+                json_append(a, all, json_clone(a, port));
+    }
+    return all;
+}
+
+static bool on_every_address(const struct json *port)
+{
+    struct str ip = json_path_str(port, "hostIP");
+    return !ip.n || str_is(ip, "0.0.0.0") || str_is(ip, "::");
+}
+
+static bool ports_clash(const struct json *x, const struct json *y)
+{
+    return json_path_i64(x, "hostPort", 0) == json_path_i64(y, "hostPort", 0) &&
+           str_eq(json_path_str(x, "protocol"), json_path_str(y, "protocol")) &&
+           (on_every_address(x) || on_every_address(y) ||
+            str_eq(json_path_str(x, "hostIP"), json_path_str(y, "hostIP")));
+}
+
+static bool holds_any(const struct pod *p, const struct json *wanted)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *held = host_ports(&a, p, json_get(pod_tree(p, &a), "spec"));
+    for (struct json *x = json_first(held); x; x = x->next)
+        for (struct json *y = json_first(wanted); y; y = y->next)
+            if (ports_clash(x, y))
+                return true;
+    return false;
+}
+
+static bool ports_are_free(struct step *s)
+{
+    const struct node *n = s->pod->node;
+    const struct json *wanted = host_ports(s->a, s->pod, s->spec);
+    struct map_iter it;
+    struct str key;
+    void *other;
+    map_iter_init(&n->pods, &it);
+    while (json_count(wanted) && map_iter_next(&n->pods, &it, &key, &other))
+        if (counts(other) && holds_any(other, wanted))
+            return false;
+    return true;
+}
+
+static int reject(const char *predicate, const char *why, const char **ret_reason, struct err *err)
+{
+    *ret_reason = predicate;
+    return err_set(err, E_FORBIDDEN, "Pod was rejected: Predicate %s failed: %s", predicate, why);
 }
 
 int admit_check(struct step *s, const char **ret_reason, struct err *err)
@@ -109,6 +173,11 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
         *ret_reason = "Evicted";
         return -E_FORBIDDEN;
     }
-    int rc = check_selector(s, ret_reason, err);
-    return rc < 0 ? rc : check_resources(s, ret_reason, err);
+    if (!selects_this_node(s))
+        return reject("NodeAffinity", "node(s) didn't match Pod's node affinity/selector",
+                      ret_reason, err);
+    if (!ports_are_free(s))
+        return reject("NodePorts", "node(s) didn't have free ports for the requested pod ports",
+                      ret_reason, err);
+    return check_resources(s, ret_reason, err);
 }

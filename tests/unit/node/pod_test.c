@@ -583,6 +583,45 @@ static void what_does_not_fit_is_refused(void **state)
     assert_null(api_get(&w, "pods", "default", "p2"));
 }
 
+static void put_with_port(const char *name, int port, const char *protocol, const char *ip)
+{
+    api_put_pod(&w, name, arena_printf(&a, "\"containers\":[{\"name\":\"%s\",\"image\":\"i\",\"ports\":[{\"containerPort\":1,"
+                                           "\"hostPort\":%d,\"protocol\":\"%s\",\"hostIP\":\"%s\"}]}]", name, port, protocol, ip));
+    world_run(&w, 1000);
+}
+
+static void a_host_port_is_given_once(void **state)
+{
+    (void)state;
+    put_with_port("first", 80, "TCP", "192.0.2.1");
+    put_with_port("address", 80, "TCP", "192.0.2.2");
+    put_with_port("protocol", 80, "UDP", "");
+    put_with_port("number", 81, "TCP", "");
+    assert_int_equal(rt_count(&w, "pod_create"), 4);
+    put_with_port("same", 80, "TCP", "192.0.2.1");
+    put_with_port("wider", 80, "TCP", "0.0.0.0");
+    put_with_port("narrower", 81, "TCP", "192.0.2.1");
+    assert_int_equal(rt_count(&w, "pod_create"), 4);
+    assert_string_equal(STATUS("same", "reason"), "NodePorts");
+    api_remove(&w, "pods", "default", "first");
+    put_with_port("next", 80, "TCP", "192.0.2.1");
+    assert_string_equal(STATUS("next", "phase"), "Running");
+}
+
+static void required_affinity_holds_without_the_scheduler(void **state)
+{
+#define DISK(operator)                                                                             \
+    "\"affinity\":{\"nodeAffinity\":{\"requiredDuringSchedulingIgnoredDuringExecution\":{"         \
+    "\"nodeSelectorTerms\":[{\"matchExpressions\":[{\"key\":\"disk\",\"operator\":\"" operator     \
+    "\"}]}]}}},\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]"
+    (void)state;
+    api_put_pod(&w, "p1", DISK("Exists"));
+    api_put_pod(&w, "p2", DISK("DoesNotExist"));
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("p1", "reason"), "NodeAffinity");
+    assert_string_equal(STATUS("p2", "phase"), "Running");
+}
+
 static void a_restart_of_the_role_is_not_noticed_by_pods(void **state)
 {
     (void)state;
@@ -742,6 +781,8 @@ int main(void)
         T(a_dead_sandbox_is_made_anew_with_all_its_containers),
         T(an_active_deadline_fails_the_pod),
         T(what_does_not_fit_is_refused),
+        T(a_host_port_is_given_once),
+        T(required_affinity_holds_without_the_scheduler),
         T(a_restart_of_the_role_is_not_noticed_by_pods),
         T(an_exit_while_the_role_was_away_is_seen),
         T(after_a_reboot_pods_run_again),
