@@ -170,6 +170,15 @@ void workload_delete(const struct workload *w, struct plan *p, const struct json
     plan_event_failed(p, owner, "FailedDelete", w->kind->component, "Error deleting");
 }
 
+bool workload_pauses(struct plan *p, int64_t made_s, int64_t pause_s)
+{
+    int64_t age_s = plan_now_s(p) - made_s;
+    if (age_s >= pause_s || age_s <= -pause_s) /* a clock that is far ahead holds nothing up */
+        return false;
+    plan_requeue(p, (pause_s - age_s) * 1000);
+    return true;
+}
+
 void workload_pace(struct plan *p, int64_t i)
 {
     if (i > 0 && (i & (i + 1)) == 0)

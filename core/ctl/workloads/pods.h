@@ -53,6 +53,9 @@ void workload_delete(const struct workload *w, struct plan *p, const struct json
 /* Call before the i-th (from 0) of many creates: they go in batches of 1, 2, 4, ..., so that what the
  * API refuses for all is refused a few times only. */
 void workload_pace(struct plan *p, int64_t i);
+/* A node may reject each pod at once. True: the successor of one that was made at made_s and has
+ * ended waits until pause_s after that, when the key comes back. */
+bool workload_pauses(struct plan *p, int64_t made_s, int64_t pause_s);
 
 /* What speaks for a pod, the weightiest first; of two pods the one with less goes first. */
 struct workload_standing {

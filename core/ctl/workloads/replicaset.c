@@ -6,7 +6,7 @@
 
 #include "ctl/workloads/roster.h"
 
-enum { BURST = 500, READS = 1000 };
+enum { BURST = 500, READS = 1000, LONGEST_PAUSE_S = 60 };
 
 static const struct workload_kind replica_set = {
     .group = "apps",
@@ -239,6 +239,9 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     write_status(w, p, set, r->counts, diff);
     if (diff > 0)
         return give_up(ctl, p, set, o, r, diff);
+    int64_t ended = r->counts[ROSTER_ENDED]; /* a second for each */
+    if (diff && workload_pauses(p, r->ended_made_s, ended < LONGEST_PAUSE_S ? ended : LONGEST_PAUSE_S))
+        return 0;
     for (int64_t i = 0; i < -diff && i < BURST; i++) {
         workload_pace(p, i);
         workload_create(w, p, set, workload_pod(w, p, set, json_path(set, "spec.template")));

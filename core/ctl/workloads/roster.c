@@ -85,7 +85,7 @@ static bool labelled(const struct json *owner, const struct json *pod)
 static unsigned judge(const struct json *owner, const struct json *pod, int64_t now_s, int64_t *ret_wait_s)
 {
     if (!ctl_pod_active(pod))
-        return ctl_pod_finished(pod) ? 0 : 1u << ROSTER_TERMINATING;
+        return ctl_pod_finished(pod) ? 1u << ROSTER_ENDED : 1u << ROSTER_TERMINATING;
     bool available = ctl_pod_available(pod, json_path_i64(owner, "spec.minReadySeconds", 0), now_s, ret_wait_s);
     return 1u << ROSTER_ACTIVE | (unsigned)labelled(owner, pod) << ROSTER_LABELLED |
            (unsigned)ctl_pod_ready(pod) << ROSTER_READY | (unsigned)available << ROSTER_AVAILABLE;
@@ -110,6 +110,8 @@ static void read_pod(struct roster *r, struct roster_pod *m, struct plan *p, con
     bool ours = !pod || selector_matches(selector, json_path(pod, "metadata.labels"));
     set_facts(r, m, ours ? judge(who->owner, pod, plan_now_s(p), &wait) : 0);
     m->standing = workload_standing_of(pod, o->uid);
+    if (m->facts >> ROSTER_ENDED & 1 && !o->deleting && m->standing.created > r->ended_made_s)
+        r->ended_made_s = m->standing.created;
     m->node = m->standing.assigned ? str_hash(json_path_str(pod, "spec.nodeName")) : 0;
     if (!ours && !o->deleting) {
         ctl_release(p, who, o);

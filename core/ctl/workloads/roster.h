@@ -14,6 +14,7 @@ enum roster_fact { /* each is counted */
     ROSTER_READY,
     ROSTER_AVAILABLE,
     ROSTER_TERMINATING,
+    ROSTER_ENDED,
     ROSTER_FACTS
 };
 
@@ -32,6 +33,7 @@ struct roster {
     struct map pods;       /* name -> struct roster_pod */
     struct list dirty, late;
     int64_t counts[ROSTER_FACTS];
+    int64_t ended_made_s; /* when the youngest pod that has ended was made */
 };
 
 struct roster *roster_new(const struct object *owner);

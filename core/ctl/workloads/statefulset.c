@@ -15,7 +15,7 @@
 
 #include <stdlib.h>
 
-enum { BURST = 500 };
+enum { BURST = 500, PAUSE_S = 3 };
 
 static bool is_member(const struct json *set, const struct object *pod)
 {
@@ -135,7 +135,8 @@ static bool hopeless(const struct stateful_pass *s, const struct member *m)
 static void recreate(struct stateful_pass *s, const struct member *m)
 {
     bool failed = cstr_eq(json_path_cstr(m->item.tree, "status.phase"), "Failed");
-    if (m->going)
+    int64_t made_s = ctl_time(json_path(m->item.tree, "metadata.creationTimestamp"));
+    if (m->going || workload_pauses(s->plan, made_s, PAUSE_S))
         return;
     stateful_delete(s, m);
     char *text = arena_printf(s->arena, "StatefulSet %s/%s is recreating %s Pod %s", s->object->namespace,

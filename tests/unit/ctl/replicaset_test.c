@@ -100,6 +100,25 @@ static void orphans_are_taken_in_and_strangers_let_go(void **state)
     answer("PATCH", PODS "/other", "\"$patch\":\"delete\"", DONE);
 }
 
+#define REJECTED(name)                                                                             \
+    "{\"metadata\":{\"name\":\"" name "\",\"namespace\":\"ns\",\"uid\":\"" name "\",\"labels\":{"  \
+    "\"app\":\"r\"},\"creationTimestamp\":\"2023-11-14T22:13:20Z\",\"ownerReferences\":[{"         \
+    "\"controller\":true,\"kind\":\"ReplicaSet\",\"name\":\"r\",\"uid\":\"u-r\"}]},"               \
+    "\"status\":{\"phase\":\"Failed\"}}"
+
+static void pods_that_fail_at_once_are_replaced_after_a_pause(void **state)
+{
+    char pods[8192] = REJECTED("r-1") "," REJECTED("r-2") "," REJECTED("r-3");
+    (void)state;
+    add_pod(pods, "s-1", "s", "s", "n");
+    begin(1, pods);
+    answer("PUT", STATUS, "\"replicas\":0", DONE);
+    assert_null(unit_write(&f, "POST", PODS));
+    unit_pass(&f, 3000);
+    answer("PUT", STATUS, "\"replicas\":0", DONE);
+    answer("POST", PODS, "r-", DONE);
+}
+
 #define T(fn) cmocka_unit_test_teardown(fn, teardown)
 
 int main(void)
@@ -107,6 +126,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(each_pod_that_is_made_or_refused_is_told_of),
         T(the_pod_beside_most_others_goes_first),
+        T(pods_that_fail_at_once_are_replaced_after_a_pause),
         T(orphans_are_taken_in_and_strangers_let_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

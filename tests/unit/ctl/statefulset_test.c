@@ -168,6 +168,20 @@ static void a_pod_of_another_name_is_none_of_the_set(void **state)
     answer("POST", PODS, "\"name\":\"web-1\"");
 }
 
+static void a_pod_that_fails_at_once_is_replaced_after_a_pause(void **state)
+{
+    (void)state;
+    begin("", "web-1", revision("web-1", "now", 1),
+          "{\"metadata\":{\"name\":\"web-0\",\"namespace\":\"ns\",\"uid\":\"p\",\"labels\":{\"app\":\"a\"},"
+          "\"creationTimestamp\":\"2023-11-14T22:13:20Z\",\"ownerReferences\":[{\"controller\":true,"
+          "\"kind\":\"StatefulSet\",\"name\":\"web\",\"uid\":\"set\"}]},\"status\":{\"phase\":\"Failed\"}}");
+    status_written();
+    assert_null(unit_write(&f, "DELETE", PODS));
+    unit_pass(&f, 3000);
+    status_written();
+    assert_non_null(unit_write(&f, "DELETE", PODS "/web-0"));
+}
+
 #define T(fn) cmocka_unit_test_teardown(fn, teardown)
 
 int main(void)
@@ -175,6 +189,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_claim_is_made_before_its_pod_and_one_pod_at_a_time),
         T(a_name_that_is_still_in_use_is_waited_for),
+        T(a_pod_that_fails_at_once_is_replaced_after_a_pause),
         T(the_last_pod_is_updated_first),
         T(a_pod_that_was_ready_once_is_waited_for),
         T(a_pod_that_crashes_is_not_waited_for),
