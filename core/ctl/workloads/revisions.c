@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "codec/json_sort.h"
 #include "ctl/workloads/template.h"
+#include "schema/json_sort.h"
 
 enum { NAME_PART = 223 }; /* of the owner's name in a revision's */
 

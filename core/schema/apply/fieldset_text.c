@@ -1,6 +1,6 @@
 /* Sets of places: FieldsV1, elements in canonical spelling, and paths for people. */
-#include "codec/json_sort.h"
 #include "schema/apply/fieldset.h"
+#include "schema/json_sort.h"
 
 enum { ELEMENT_BYTES = 64 * 1024, KEYS_MOST = 32 };
 

@@ -1,8 +1,8 @@
 /* Server-side apply: one manager's configuration laid over an object. */
 #include "base/limits.h"
-#include "codec/json_sort.h"
 #include "schema/apply/apply_int.h"
 #include "schema/apply/managed_int.h"
+#include "schema/json_sort.h"
 
 struct apply {
     const struct managed_context *c;

@@ -1,5 +1,5 @@
 /* See json_sort.h. A merge sort of each object's list of members. */
-#include "codec/json_sort.h"
+#include "schema/json_sort.h"
 
 static struct json *merge(struct json *x, struct json *y)
 {

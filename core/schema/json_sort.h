@@ -1,6 +1,6 @@
 /* One order of members, for JSON that is compared as text. */
-#ifndef CODEC_JSON_SORT_H
-#define CODEC_JSON_SORT_H
+#ifndef SCHEMA_JSON_SORT_H
+#define SCHEMA_JSON_SORT_H
 
 #include "codec/json.h"
 
