@@ -166,7 +166,7 @@ class Faults:
 
     def log_flood(self):
         self.pod("flood", "yes 0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789",
-                 limits="{cpu: '1'}")
+                 limits="{cpu: 800m}")
         self.k("wait", "--for=condition=Ready", "pod/flood", "--timeout=60s", timeout=70)
         uid = self.get("flood")["metadata"]["uid"]
         size = f"du -ck /host/state/logs/pods/*{uid}* | tail -n 1 | cut -f 1"
