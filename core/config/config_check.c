@@ -9,6 +9,7 @@
 #include "codec/quantity.h"
 #include "etcd_store/datastore.h"
 #include "port/crypto.h"
+#include "port/net_prefix.h"
 #include "wire/http/http_url.h"
 
 const char *config_blame(struct config_value *v, const char *path, const char *expected)
@@ -172,6 +173,12 @@ bool config_etcd_ok(struct str text, struct net_addr *ret_addr)
         return false;
     *ret_addr = a;
     return true;
+}
+
+bool config_ipv6_range_ok(struct str text)
+{
+    struct net_prefix p;
+    return net_prefix_parse(text, &p) == 0 && p.addr.family == 6 && p.bits >= 48 && p.bits < 64;
 }
 
 bool config_loopback_ok(struct str text)

@@ -18,6 +18,7 @@ bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);
 bool config_signal_ok(struct str text);
 bool config_https_ok(struct str text);
+bool config_ipv6_range_ok(struct str text);
 bool config_loopback_ok(struct str text);
 bool config_etcd_endpoint_ok(struct str text);
 bool config_etcd_prefix_ok(struct str text);

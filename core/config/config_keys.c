@@ -173,6 +173,11 @@ const struct config_key config_keys[] = {
      .meaning = "what its keys begin with. Secrets lie there as they are, not sealed"},
 
     {"pods", .type = CONFIG_OBJECT},
+    {"pods.ipv6_range", .type = CONFIG_TEXT, .ok = config_ipv6_range_ok, .otherwise = "none",
+     .expected = "an IPv6 range from /48 to /63, like fd00:244::/56",
+     .meaning =
+         "each new Node gets a /64 of it as the second of its `podCIDRs`, for network plugins on "
+         "other kubelets; pods on Keelson's nodes stay IPv4. The same on each control plane"},
     {"pods.processes", .type = CONFIG_INTEGER, .most = 1 << 22, .preset = "4096",
      .expected = "a number of processes up to 4194304, like 8192, or 0 for no bound",
      .meaning = "most processes of one pod on this machine; 0 is no bound"},

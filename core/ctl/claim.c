@@ -89,7 +89,8 @@ int ctl_claim(struct plan *p, const struct ctl_claimant *who, struct ctl_list *r
     if (rc < 0)
         return rc;
     *ret_list = (struct ctl_list){0};
-    cache_index_each(who->cache, "controller", json_path_cstr(who->owner, "metadata.uid"), claim_owned, &c);
+    cache_index_each(who->cache, who->index ? who->index : "controller",
+                     json_path_cstr(who->owner, "metadata.uid"), claim_owned, &c);
     return c.rc < 0 ? c.rc : claim_orphans(&c);
 }
 

@@ -141,6 +141,7 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     c->replicas = o->replicas;
     c->ca_pem = o->ca_pem;
     c->pod_range = o->pod_range;
+    c->pod_range6 = o->pod_range6;
     memcpy(c->api_addrs, o->api_addrs, sizeof c->api_addrs);
     c->pod_block_bits = o->pod_block_bits;
     c->client_as = o->client_as;

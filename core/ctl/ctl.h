@@ -80,6 +80,7 @@ struct ctl_options {
     /* Each node gets a block of pod_block_bits of it for its pods; family 0: none does. */
     struct net_prefix pod_range;
     unsigned pod_block_bits;
+    struct net_prefix pod_range6; /* and a /64 of this as its second; family 0: no second */
     struct net_addr api_addrs[CTL_API_ADDRS]; /* no node gets a certificate for them */
 };
 

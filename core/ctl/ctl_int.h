@@ -25,7 +25,7 @@ struct ctl {
     struct prng prng;
     struct zone_files zones;
     struct client *front;
-    struct net_prefix pod_range;
+    struct net_prefix pod_range, pod_range6;
     struct net_addr api_addrs[CTL_API_ADDRS];
     unsigned pod_block_bits;
     struct list units;
@@ -130,6 +130,7 @@ int ctl_list_add(struct arena *a, struct ctl_list *list, struct object *o) MUST_
 /* ---- claim.c: whose is what. Source: KEP of controller references, "ControllerRef" ---- */
 struct ctl_claimant {
     struct cache *cache; /* of what is claimed; needs the indexes "controller" and "orphan" */
+    const char *index;   /* to read in place of "controller", where that has more than matters; or NULL */
     const char *group, *resource;
     const struct json *owner;
     const char *api_version, *kind; /* the owner's */

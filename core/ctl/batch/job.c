@@ -28,11 +28,9 @@ static void index_tracked(const struct json *pod, void (*emit)(void *, const cha
 {
     struct arena a = {0};
     const struct json *f = json_first(json_path(pod, "metadata.finalizers")),
-                      *owner = json_first(json_path(pod, "metadata.ownerReferences"));
+                      *owner = ctl_controller_of(pod);
     while (f && !str_is(json_str(f), JOB_FINALIZER))
         f = f->next;
-    while (owner && !json_path_bool(owner, "controller", false))
-        owner = owner->next;
     if (!f)
         return;
     arena_init(&a, LIMIT_REQUEST_ARENA);
@@ -287,5 +285,7 @@ int job_start(struct ctl *c)
         return rc;
     w->unit.done = done;
     rc = ctl_unit_listen(&w->unit, kind.collection, job_gone, NULL);
+    if (rc == 0)
+        rc = cache_index_add(w->pods, "job-open", job_index_open);
     return rc < 0 ? rc : cache_index_add(w->pods, "job-tracked", index_tracked);
 }

@@ -63,6 +63,8 @@ struct job_pass {
 
 /* ---- job_pods.c ---- */
 int job_look(struct job_pass *j) MUST_CHECK;
+/* Index function, "job-open": uid of the Job of a pod that has not ended, or is not counted yet. */
+void job_index_open(const struct json *pod, void (*emit)(void *, const char *), void *arg);
 struct job_pod *job_pod_find(const struct job_pass *j, struct str uid);
 /* Does the failure count of the pod's index stand nowhere else yet? Then it is not let go. */
 bool job_pod_held(const struct job_pass *j, const struct job_pod *p);

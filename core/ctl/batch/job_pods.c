@@ -8,6 +8,8 @@
 #define IGNORED_FAILURES "batch.kubernetes.io/job-index-ignored-failure-count"
 #define INDEX_VARIABLE   "JOB_COMPLETION_INDEX"
 
+enum { COUNTED_READ_MOST = 16 };
+
 /* ---- what is there ---- */
 
 static bool tracked(const struct json *pod)
@@ -109,10 +111,21 @@ static int look_at_indexes(struct job_pass *j)
     return 0;
 }
 
+void job_index_open(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+{
+    const struct json *owner = ctl_controller_of(pod);
+    if (cstr_eq(json_path_cstr(owner, "kind"), "Job") && (tracked(pod) || !ctl_pod_finished(pod)))
+        emit(arg, json_path_cstr(owner, "uid"));
+}
+
+/* Pods that are counted tell only a new leader how long to back off: not worth reading when they are many. */
 int job_look(struct job_pass *j)
 {
     struct ctl_list pods;
-    int rc = workload_claim(&j->ctl->workload, j->plan, j->job, &pods);
+    struct ctl_claimant who = workload_claimant(&j->ctl->workload, j->plan, j->job);
+    if (json_path_i64(j->status, "succeeded", 0) + json_path_i64(j->status, "failed", 0) >= COUNTED_READ_MOST)
+        who.index = "job-open";
+    int rc = ctl_claim(j->plan, &who, &pods);
     if (rc < 0)
         return rc;
     j->pods = arena_zalloc(j->arena, (pods.count + 1) * sizeof *j->pods);

@@ -1,23 +1,29 @@
 /*
- * Node IPAM: every node gets a block of the cluster's pod range in spec.podCIDR, the lowest that is
+ * Node IPAM: every node gets a block of each of the cluster's pod ranges in spec.podCIDRs, the lowest that is
  * free. One key for all nodes: blocks are given in one reconcile after the other, each of which has
  * seen what the one before wrote. A patch names the version that was looked at, so a node that
  * changed meanwhile is looked at again. Source: upstream's pkg/controller/nodeipam, range allocator.
  */
 #include <stdio.h>
 
+#include "base/assert.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "ctl/ctl_int.h"
 
-enum { BLOCKS_MOST = 65536, BATCH = 64, AGAIN_MS = 5 * 60 * 1000, EVENTS_MOST = 16 };
+enum { FAMILIES = 2, IPV6_BLOCK_BITS = 64, BATCH = 64, AGAIN_MS = 5 * 60 * 1000, EVENTS_MOST = 16 };
+
+struct pool {
+    struct net_prefix range;
+    unsigned block_bits, count, free; /* free: blocks that no node has */
+    uint32_t *used; /* how many nodes each block is given to, wholly or in part */
+};
 
 struct node_ipam {
     struct ctl_unit unit;
     struct cache *nodes;
-    struct net_prefix range;
-    unsigned block_bits, count, free; /* free: blocks that no node has */
-    uint32_t *used; /* how many nodes each block is given to, wholly or in part */
+    struct pool pools[FAMILIES];
+    size_t pool_count;
     int64_t told_s; /* that there are no more */
 };
 
@@ -37,7 +43,7 @@ static uint32_t bits_between(const struct net_addr *a, unsigned from, unsigned t
     return v;
 }
 
-static const char *block_text(const struct node_ipam *u, struct arena *a, uint32_t block)
+static const char *block_text(const struct pool *u, struct arena *a, uint32_t block)
 {
     char text[NET_ADDR_TEXT];
     struct net_addr at = net_prefix_base(&u->range);
@@ -47,7 +53,7 @@ static const char *block_text(const struct node_ipam *u, struct arena *a, uint32
 }
 
 /* A range that somebody gave by hand may cover several blocks, or a part of one. */
-static void count_range(struct node_ipam *u, struct str text, int by)
+static void count_range(struct pool *u, struct str text, int by)
 {
     struct net_prefix p;
     if (net_prefix_parse(text, &p) < 0 || p.addr.family != u->range.addr.family)
@@ -58,6 +64,7 @@ static void count_range(struct node_ipam *u, struct str text, int by)
         return;
     uint32_t first = inside ? bits_between(&base, u->range.bits, u->block_bits) : 0;
     uint32_t n = !inside ? u->count : p.bits >= u->block_bits ? 1 : 1u << (u->block_bits - p.bits);
+    ASSERT(first + n <= u->count);
     for (uint32_t i = first; i < first + n; i++) {
         u->free -= by > 0 && u->used[i] == 0;
         u->used[i] += (uint32_t)by;
@@ -71,7 +78,8 @@ static void count_node(struct node_ipam *u, const struct object *o, int by)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *ranges = json_path(object_read(o, &a), "spec.podCIDRs");
     for (const struct json *r = json_first(ranges); r; r = r->next)
-        count_range(u, json_str(r), by);
+        for (size_t i = 0; i < u->pool_count; i++)
+            count_range(&u->pools[i], json_str(r), by);
 }
 
 /* ---- giving ---- */
@@ -80,26 +88,28 @@ struct giving {
     struct node_ipam *unit;
     struct arena *arena;
     struct plan *plan;
-    uint32_t next; /* no block below it is free */
+    uint32_t next[FAMILIES]; /* no block below it is free */
+    const struct pool *full;
     unsigned given, refused;
 };
 
 static void give(struct giving *g, const struct object *o, const struct json *node)
 {
     struct arena *a = g->arena;
-    const char *range = block_text(g->unit, a, g->next++);
     struct json *body = json_new(a, JSON_OBJECT), *spec = json_object_at(a, body, "spec");
     char *path = ctl_object_path(a, NULL, "v1", "nodes", node, NULL);
     json_set_path(a, body, "metadata.resourceVersion",
                   json_clone(a, json_path(node, "metadata.resourceVersion")));
     json_set_path(a, body, "metadata.uid", json_new_cstr(a, o->uid));
+    for (size_t i = 0; i < g->unit->pool_count; i++)
+        json_append(a, json_array_at(a, spec, "podCIDRs"), json_new_cstr(a, block_text(&g->unit->pools[i], a, g->next[i]++)));
+    const char *range = json_cstr(json_first(json_get(spec, "podCIDRs")));
     json_set_cstr(a, spec, "podCIDR", range);
-    json_append(a, json_array_at(a, spec, "podCIDRs"), json_new_cstr(a, range));
     if (path)
         plan_patch(g->plan, path, "application/merge-patch+json", body, g->unit->nodes,
                    PLAN_TOLERATE_NOT_FOUND);
     g->given++;
-    log_info("node %s: pods get addresses of %s", o->name, range ? range : "");
+    log_info("node %s: pods get addresses of %s", o->name, range);
 }
 
 static bool serve(void *ctx, struct object *o)
@@ -109,9 +119,13 @@ static bool serve(void *ctx, struct object *o)
     struct json *node = o->deleting ? NULL : object_json(o, g->arena);
     if (!node)
         return true;
-    while (g->next < u->count && u->used[g->next])
-        g->next++;
-    if (g->next < u->count) {
+    for (size_t i = 0; i < u->pool_count; i++) {
+        while (g->next[i] < u->pools[i].count && u->pools[i].used[g->next[i]])
+            g->next[i]++;
+        if (g->next[i] == u->pools[i].count)
+            g->full = &u->pools[i];
+    }
+    if (!g->full) { /* all or none: what a node has cannot be added to */
         give(g, o, node);
         return g->given < BATCH;
     }
@@ -127,7 +141,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     char text[NET_ADDR_TEXT];
     (void)key;
     (void)err;
-    int64_t quiet_ms = u->free ? 0 : (u->told_s - plan_now_s(p)) * 1000 + AGAIN_MS;
+    bool room = u->pools[0].free && u->pools[u->pool_count - 1].free;
+    int64_t quiet_ms = room ? 0 : (u->told_s - plan_now_s(p)) * 1000 + AGAIN_MS;
     if (u->told_s && quiet_ms > 0) { /* sooner when a node goes */
         plan_requeue(p, quiet_ms);
         return 0;
@@ -139,7 +154,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!g.refused)
         return 0;
     log_warn("pod range %s/%u is used up: nodes that come get no block until others go",
-             net_addr_format(&u->range.addr, false, text), u->range.bits);
+             net_addr_format(&g.full->range.addr, false, text), g.full->range.bits);
     plan_requeue(p, AGAIN_MS);
     return 0;
 }
@@ -164,11 +179,12 @@ static void node_changed(void *unit, struct object *old, struct object *new)
 
 static void done(struct ctl_unit *unit)
 {
-    mem_free(((struct node_ipam *)unit)->used);
+    for (size_t i = 0; i < FAMILIES; i++)
+        mem_free(((struct node_ipam *)unit)->pools[i].used);
 }
 
 /* Half of the addresses at most may be a node's: two nodes are the least that a range is for. */
-static int set_range(struct node_ipam *u, const struct net_prefix *range, unsigned block_bits)
+static int set_range(struct pool *u, const struct net_prefix *range, unsigned block_bits)
 {
     unsigned bits = bits_of(&range->addr);
     if (block_bits <= range->bits || block_bits > bits - 2 || block_bits - range->bits > 16)
@@ -191,7 +207,9 @@ int node_ipam_start(struct ctl *c)
         return rc;
     struct node_ipam *u = (struct node_ipam *)unit;
     unit->done = done;
-    rc = set_range(u, &c->pod_range, c->pod_block_bits);
+    rc = set_range(&u->pools[u->pool_count++], &c->pod_range, c->pod_block_bits);
+    if (rc == 0 && c->pod_range6.addr.family)
+        rc = set_range(&u->pools[u->pool_count++], &c->pod_range6, IPV6_BLOCK_BITS);
     if (rc == 0)
         rc = ctl_unit_listen(unit, "/api/v1/nodes", node_changed, &u->nodes);
     return rc < 0 ? rc : cache_index_add(u->nodes, "without-range", index_without);

@@ -5,13 +5,16 @@
  * Counting asks the API itself, not the caches: a list is at least as new as the quota that was
  * read before it, and the status is written only if the quota is still the same. Every charge
  * changes the quota, so a count that misses an object is never written. One count of a quota is
- * under way at a time.
+ * under way at a time. Pods are taken from a running sum instead whenever their cache is as new as the
+ * quota, for a pod and its charge have one revision.
  *
  * Source: kubernetes.io, "Resource Quotas".
  */
+#include <stdio.h>
+
 #include "base/limits.h"
 #include "ctl/objects/graph.h"
-#include "quota/quota.h"
+#include "ctl/objects/quota_ledger.h"
 
 #define METADATA "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
@@ -27,7 +30,8 @@ enum {
 struct quota_unit {
     struct ctl_unit unit;
     struct cache *quotas;
-    struct cache *whole[WHOLE]; /* caches of resources whose objects are looked into */
+    struct cache *pods;
+    struct map ledgers; /* key -> struct quota_ledger */
     struct graph graph;
     struct list counts;
     unsigned count_count;
@@ -161,11 +165,33 @@ static void on_list(void *ctx, const struct client_reply *reply)
     next_list(c);
 }
 
+/* False: the resource must be listed. */
+static bool add_ledger(struct count *c, const struct graph_resource *r)
+{
+    struct quota_unit *q = c->owner;
+    if (r->group[0] || !cstr_eq(r->plural, "pods") || cache_revision(q->pods) < c->revision ||
+        !cache_get(q->quotas, c->ns, c->key + strlen(c->ns) + 1))
+        return false;
+    struct quota_ledger *l = map_get(&q->ledgers, str_of(c->key));
+    int64_t age_s = l ? now_s(q) - l->made_s : -1;
+    if (age_s < 0 || age_s >= RESYNC_MS / 1000 || l->broken || !json_equal(l->spec, c->spec)) {
+        quota_ledger_free(map_remove(&q->ledgers, str_of(c->key)));
+        l = quota_ledger_new(q->pods, c->ns, c->spec, now_s(q));
+        if (!l || l->broken || map_set(&q->ledgers, str_of(c->key), l, NULL) < 0) {
+            quota_ledger_free(l);
+            return false;
+        }
+    }
+    amounts_add(&c->used, &l->used);
+    return true;
+}
+
 static void next_list(struct count *c)
 {
     struct graph *g = &c->owner->graph;
     while (!c->more && c->at < g->count &&
-           !(g->at[c->at].cache && g->at[c->at].namespaced && is_counted(&g->at[c->at], &c->hard)))
+           (!(g->at[c->at].cache && g->at[c->at].namespaced && is_counted(&g->at[c->at], &c->hard)) ||
+            add_ledger(c, &g->at[c->at])))
         c->at++;
     if (c->at == g->count) {
         count_end(c, c->arena.failed ? -E_NOMEM : 0);
@@ -314,6 +340,8 @@ static void quota_changed(void *unit, struct object *old, struct object *new)
     struct quota_unit *q = unit;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!new) /* it is told of no pod from now on */
+        quota_ledger_free(map_remove(&q->ledgers, str_of(arena_printf(&a, "%s/%s", old->namespace, old->name))));
     if (old && new) {
         const struct json *was = object_json(old, &a), *now = object_read(new, &a);
         /* Charges change what is used, and nothing else. */
@@ -393,8 +421,26 @@ static void any_changed(void *ctx, struct graph_resource *r, struct object *old,
         replenish(ctx, r->group, r->plural, old, new);
 }
 
+struct pod_change {
+    struct quota_unit *unit;
+    const struct object *old, *new;
+};
+
+static bool tell_ledger(void *ctx, struct object *quota)
+{
+    const struct pod_change *c = ctx;
+    char key[LABELS_VALUE];
+    snprintf(key, sizeof key, "%s/%s", quota->namespace, quota->name);
+    struct quota_ledger *l = map_get(&c->unit->ledgers, str_of(key));
+    if (l)
+        quota_ledger_change(l, c->old, c->new);
+    return true;
+}
+
 static void pod_changed(void *unit, struct object *old, struct object *new)
 {
+    struct pod_change c = {unit, old, new};
+    cache_index_each(c.unit->quotas, "namespace", (new ? new : old)->namespace, tell_ledger, &c);
     replenish(unit, "", "pods", old, new);
 }
 
@@ -420,6 +466,7 @@ static void done(struct ctl_unit *u)
     struct quota_unit *q = (struct quota_unit *)u;
     while (!list_empty(&q->counts))
         count_free(LIST_FIRST(&q->counts, struct count, link));
+    map_done(&q->ledgers, quota_ledger_free);
     graph_done(&q->graph);
 }
 
@@ -444,6 +491,10 @@ int resource_quota_start(struct ctl *c)
     if (rc == 0)
         rc = cache_index_add(q->quotas, "namespace", cache_index_namespace);
     for (size_t i = 0; i < WHOLE && rc == 0; i++)
-        rc = ctl_unit_listen(u, whole[i].path, whole[i].changed, &q->whole[i]);
+        rc = ctl_unit_listen(u, whole[i].path, whole[i].changed, NULL);
+    if (rc == 0)
+        rc = ctl_unit_cache(u, "/api/v1/pods", &q->pods);
+    if (rc == 0)
+        rc = cache_index_add(q->pods, "namespace", cache_index_namespace);
     return rc < 0 ? rc : graph_init(&q->graph, u, any_changed, q);
 }

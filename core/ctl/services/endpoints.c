@@ -128,7 +128,7 @@ static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
     const char *name = json_path_cstr(service, "metadata.name");
     struct json *labels = labels_of(a, service);
     struct object *o = cache_get(u->out, ns, name);
-    if (o && o->resource_version == state->verified)
+    if (o ? o->resource_version == state->verified : !service_may_create(u, ns))
         return;
     struct json *tree = object_json(o, a), *subsets = subsets_of(a, s);
 

@@ -179,7 +179,7 @@ static bool settle(struct pass *w, struct slice *s)
     struct arena *a = w->arena;
     const struct object *o = cache_get(w->unit->out, w->object->namespace, s->name);
     struct backend *b;
-    if (o && o->resource_version == s->verified)
+    if (o ? o->resource_version == s->verified : !service_may_create(w->unit, w->object->namespace))
         return false;
     while (!s->name[0] || (o && !is_ours(w, o))) {
         const char *name = ctl_random_name(w->unit->selecting.unit.ctl, a, w->object->name);

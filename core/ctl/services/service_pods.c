@@ -11,10 +11,18 @@ int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn 
     struct service_unit *s = (struct service_unit *)u;
     rc = ctl_unit_listen(u, "/api/v1/services", ctl_enqueue_self, &s->services);
     if (rc == 0)
+        rc = ctl_unit_cache(u, "/api/v1/namespaces", &s->namespaces);
+    if (rc == 0)
         rc = selecting_init(&s->selecting);
     if (rc == 0)
         *ret_unit = s;
     return rc;
+}
+
+bool service_may_create(const struct service_unit *u, const char *ns)
+{
+    const struct object *o = cache_get(u->namespaces, "", ns);
+    return !o || !o->deleting;
 }
 
 bool service_selects(const struct json *service)

@@ -8,7 +8,7 @@ enum { SERVICE_ADDRESSES = 1000 }; /* of an Endpoints object, and of a mirrored 
 
 struct service_unit {
     struct selecting selecting;
-    struct cache *services, *out; /* out: Endpoints or EndpointSlices, set by the caller */
+    struct cache *namespaces, *services, *out; /* out: Endpoints or EndpointSlices, set by the caller */
 };
 
 /* What is kept of a pod that serves, in one allocation. */
@@ -24,6 +24,8 @@ struct backend {
 int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn *reconcile,
                        struct service_unit **ret_unit) MUST_CHECK;
 
+/* Nothing can be created in a namespace that is being deleted. */
+bool service_may_create(const struct service_unit *u, const char *ns);
 bool service_selects(const struct json *service); /* are its endpoints those of pods? */
 bool service_pod_serves(const struct json *pod);  /* it has an address and has not finished */
 /* For mem_free. NULL: out of memory. */

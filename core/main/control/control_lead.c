@@ -155,6 +155,8 @@ static int start_clients(struct control_lead *l, struct err *err)
     if ((rc = cache_set_new(&l->client, &l->caches)) < 0)
         return err_set(err, -rc, "caches: %s", err_text(rc));
     o.caches = l->caches;
+    if (net_prefix_parse(json_path_str(l->o.env->settings, "pods.ipv6_range"), &o.pod_range6) < 0)
+        o.pod_range6.addr.family = 0;
     set_api_addrs(&l->o.env->start, &o);
     set_replicas(l);
     o.replicas = l->o.peers ? &l->replicas : NULL;

@@ -69,10 +69,20 @@ def workload(c: Plane, plural: str, app: str, pod: Any = None, **spec: Any) -> N
 
 
 def up(c: Plane) -> None:
+    config = os.path.join(c.data, "keelson.yaml")
+    with open(config, "w") as f:
+        f.write("pods: {ipv6_range: 'fd00:244::/63'}\n")
+    c.options = ("--config", config)
     c.start()
-    c.hollow = Hollow(c)
     c.make(MIGRATIONS, "unknown", spec={"resource": {"group": "apps", "resource": "nothings"}})
     until(lambda: bool(c.get(CORE + "serviceaccounts/default")))
+    c.hollow = Hollow(c)
+
+
+def two_families(c: Plane) -> None:
+    until(lambda: bool(c.told("n3", "CIDRNotAvailable")))
+    until(lambda: [n["spec"].get("podCIDRs") for n in c.get("/api/v1/nodes")["items"]],
+          [["10.244.0.0/24", "fd00:244::/64"], ["10.244.1.0/24", "fd00:244:0:1::/64"], None])
 
 
 def mirrors(c: Plane) -> None:
@@ -208,6 +218,36 @@ def jobs(c: Plane) -> None:
     until(lambda: c.get(JOBS + "/held"), None)
 
 
+def job_policies(c: Plane) -> None:
+    done = template("done", "done", restartPolicy="Never")
+    c.make(JOBS, "others", spec={"managedBy": "example.com/queue", "template": done})
+    c.make(JOBS, "long", spec={"completions": 40, "parallelism": 10, "template": template("long", "done", restartPolicy="Never")})
+    c.make(JOBS, "enough", spec={"completionMode": "Indexed", "completions": 5, "template": done,
+                                 "successPolicy": {"rules": [{"succeededIndexes": "0-1"}]}})
+    c.k("wait", "--for=condition=Complete", "job/enough", "job/long", "--timeout=25s")
+    expect(c.get(JOBS + "/long")["status"]["succeeded"] == len(c.pods("long", "Succeeded")) == 40, "each pod once")
+    status = c.get(JOBS + "/enough")["status"]
+    expect(status["succeeded"] == 2 and status["conditions"][-1]["reason"] == "SuccessPolicy", status)
+    expect(not c.get(JOBS + "/others").get("status"), "left to its manager")
+
+
+def stuck_rollouts(c: Plane) -> None:
+    workload(c, "deployments", "stuck", {"image": "broken"}, progressDeadlineSeconds=1)
+    expect("exceeded its progress deadline" in c.k("rollout", "status", "deployment/stuck", check=False), "the deadline")
+    taken = c.get(APPS + "replicasets?labelSelector=app=stuck")["items"][0]["metadata"]["name"]
+    c.patch(f"{APPS}replicasets/{taken}", spec=ROLL)
+    until(lambda: c.get(APPS + "deployments/stuck")["status"].get("collisionCount"), 1)
+    until(lambda: len(c.get(APPS + "replicasets?labelSelector=app=stuck")["items"]), 2)
+    workload(c, "daemonsets", "waits", updateStrategy={"type": "OnDelete"})
+    until(lambda: len(c.pods("waits")), 3)
+    before = c.pods("waits")
+    c.patch(APPS + "daemonsets/waits", spec=ROLL)
+    until(lambda: c.get(APPS + "daemonsets/waits")["status"]["observedGeneration"], 2)
+    c.ask("DELETE", f"{CORE}pods/{before[0]}")
+    until(lambda: c.get(APPS + "daemonsets/waits")["status"].get("updatedNumberScheduled"), 1)
+    expect(set(before[1:]) <= set(c.pods("waits")), "the others stay")
+
+
 def affinity(kind: str, app: str) -> dict[str, Any]:
     term = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": "kubernetes.io/hostname"}
     return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
@@ -246,6 +286,7 @@ def tolerations(c: Plane) -> None:
 
 run(Plane(), (
     ("the control plane and its nodes are there", up),
+    ("a node gets a block of both families, or none", two_families),
     ("Endpoints made by hand are mirrored", mirrors),
     ("no slice is stale when a selector goes or comes (118376, 105987)", selector_comes_and_goes),
     ("a budget that would block a drain for ever says so", drain),
@@ -254,6 +295,8 @@ run(Plane(), (
     ("Recreate does not wait for an evicted pod (60162, 106410)", recreate),
     ("orphans are adopted in place of new pods", adoption),
     ("no pod keeps its Job from ending or going (109429)", jobs),
+    ("Jobs end by their success policy, count many pods, or are another's", job_policies),
+    ("a roll-out times out, finds its name taken, or waits for deletions", stuck_rollouts),
     ("a pod that wants to be near its kind starts when the last has gone (141354)", self_affinity),
     ("pods that waited for one node stay apart (138546)", anti_affinity),
     ("a taint without a time is tolerated as long as the pod says now (109226)", tolerations),

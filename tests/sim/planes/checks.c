@@ -301,15 +301,17 @@ static void check_service(struct picture *p, const struct json *service)
 static void check_quota(struct world *w, struct picture *p, const struct json *quota)
 {
     int64_t count = 0, used, hard;
-    EACH(c, p, SEEN_CONFIGS)
+    bool pods = json_path(quota, "spec.hard.count/pods");
+    const char *what = pods ? "count/pods" : "configmaps";
+    EACH(c, p, pods ? SEEN_PODS : SEEN_CONFIGS)
         count += cstr_eq(json_path_cstr(c, "metadata.namespace"), json_path_cstr(quota, "metadata.namespace"));
-    if (str_to_i64(json_path_str(quota, "status.used.configmaps"), &used) ||
-        str_to_i64(json_path_str(quota, "status.hard.configmaps"), &hard))
+    if (str_to_i64(json_path_str(json_path(quota, "status.used"), what), &used) ||
+        str_to_i64(json_path_str(json_path(quota, "status.hard"), what), &hard))
         used = hard = -1;
     if (count != used)
-        snprintf(p->why, sizeof p->why, "the quota says %lld ConfigMaps, there are %lld", (long long)used, (long long)count);
+        snprintf(p->why, sizeof p->why, "the quota says %lld %s, there are %lld", (long long)used, what, (long long)count);
     if (count > hard && hard >= 0)
-        fail(w, "%lld ConfigMaps are more than the quota allows", (long long)count);
+        fail(w, "%lld %s are more than the quota allows", (long long)count, what);
 }
 
 static bool in_phase(const struct json *o, const char *phase)

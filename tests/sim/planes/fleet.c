@@ -139,6 +139,19 @@ static bool connected(struct world *w, struct session *s)
     return session_open(s, NULL, "operator", masters);
 }
 
+/* A roll-out can keep only what was available when it began. */
+static bool was_whole(struct fleet *f)
+{
+    struct arena a CLEANUP_ARENA;
+    struct cache *const *seen = f->session.plane->observer.caches;
+    arena_init(&a, 1 << 20);
+    const struct json *web = object_json(cache_get(seen[SEEN_DEPLOYMENTS], "fleet", "web"), &a);
+    const struct json *agent = object_json(cache_get(seen[SEEN_DAEMONS], "fleet", "agent"), &a);
+    f->whole |= json_path_i64(web, "status.availableReplicas", 0) == 4 &&
+                json_path_i64(agent, "status.numberAvailable", 0) == WORKERS;
+    return f->whole;
+}
+
 void fleet_act(struct world *w)
 {
     struct fleet *f = &w->fleet;
@@ -153,7 +166,7 @@ void fleet_act(struct world *w)
         perform(&f->session, &evict, --f->evictions, "");
     else if (chance(w, 3))
         f->evictions = 3;
-    else if (chance(w, 4))
+    else if (chance(w, 4) || !was_whole(f))
         perform(&f->session, &scale, below(w, 4), "");
     else
         perform(&f->session, &rolls[below(w, sizeof rolls / sizeof rolls[0])], ++f->version, "");
@@ -173,17 +186,17 @@ static bool draw_one(void *ctx, struct object *o)
     return true;
 }
 
-void fleet_scramble(struct world *w)
+void fleet_scramble(struct world *w, size_t acts)
 {
     w->fleet.scrambled = true;
-    for (size_t i = 0; i < SCRAMBLES; i++) {
+    for (size_t i = 0; i < acts; i++) {
         const struct act *act = &mischief[below(w, sizeof mischief / sizeof mischief[0])];
         int kind = strstr(act->path, "/pods")          ? SEEN_PODS
                    : strstr(act->path, "/replicasets") ? SEEN_SETS
                                                        : SEEN_SLICES;
         struct session *s = &w->fleet.scramblers[i];
         struct draw d = {.world = w, .name = "none"};
-        if (!connected(w, s))
+        if (s->call || !connected(w, s))
             continue;
         cache_each(s->plane->observer.caches[kind], draw_one, &d);
         perform(s, act, below(w, 4), d.name);

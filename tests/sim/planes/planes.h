@@ -101,7 +101,7 @@ struct fleet { /* see fleet.c */
     size_t step;
     uint64_t version, evictions; /* evictions: still to be asked for in a row */
     uint64_t losses;             /* of pods that served, each held against what must stay */
-    bool node_lost, scrambled;
+    bool whole, node_lost, scrambled;
 };
 
 struct world {
@@ -163,7 +163,7 @@ void user_act(struct user *u);
 void fleet_act(struct world *w);
 bool fleet_founded(const struct world *w);
 /* All at once: objects are deleted, orphaned, made up and given a false status. */
-void fleet_scramble(struct world *w);
+void fleet_scramble(struct world *w, size_t acts); /* at most SCRAMBLES */
 void observer_begin(struct plane *p);
 
 /* ---- what must hold (invariants.c, checks.c) ---- */

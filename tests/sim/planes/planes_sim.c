@@ -24,7 +24,7 @@
 #include "port/crypto.h"
 #include "random.h"
 
-enum { SECONDS = 60, TEST_SECONDS = 30, REST_S = 900, IDLE_S = 60, ADMIN_MS = 300 };
+enum { SECONDS = 60, TEST_SECONDS = 30, REST_S = 900, IDLE_S = 60, LONE_ACTS = 6, ADMIN_MS = 300 };
 
 /* ---- the seed, the story ---- */
 
@@ -75,6 +75,7 @@ static const struct {
     {"/api/v1/namespaces", "{\"metadata\":{\"name\":\"shop0\"}}"},
     {"/api/v1/namespaces", "{\"metadata\":{\"name\":\"shop1\"}}"},
     {"/api/v1/namespaces", "{\"metadata\":{\"name\":\"counted\"}}"},
+    {"/api/v1/namespaces/shop0/resourcequotas", "{\"metadata\":{\"name\":\"many\"},\"spec\":{\"hard\":{\"count/pods\":\"900\"}}}"},
     {"/api/v1/namespaces/counted/resourcequotas",
      "{\"metadata\":{\"name\":\"few\"},\"spec\":{\"hard\":{\"configmaps\":\"8\"}}}"},
 };
@@ -387,9 +388,10 @@ static void settle(struct world *w)
 {
     heal(w);
     await_rest(w);
-    if (!w->failure[0])
-        fleet_scramble(w);
-    await_rest(w);
+    for (int i = 0; i <= LONE_ACTS && !w->failure[0]; i++) { /* among many, one wakes whom another should have */
+        fleet_scramble(w, i < LONE_ACTS ? 1 : SCRAMBLES);
+        await_rest(w);
+    }
     await_silence(w);
     await_rest(w);
 }

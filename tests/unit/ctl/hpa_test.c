@@ -108,6 +108,17 @@ static void pods_follow_their_use(void **state)
     assert_non_null(unit_write(&f, "GET", SCALE));
 }
 
+static void one_container_can_be_the_measure(void **state)
+{
+    (void)state;
+    begin("\"metrics\":[{\"type\":\"ContainerResource\",\"containerResource\":{\"name\":\"cpu\",\"container\":\"c\","
+          "\"target\":{\"type\":\"Utilization\",\"averageUtilization\":50}}}]", 2);
+    scale_is(2);
+    use_is(2, 90);
+    expect_write(SCALE, "\"spec\":{\"replicas\":4}");
+    expect_write(STATUS, "\"averageUtilization\":90");
+}
+
 static void small_differences_are_tolerated(void **state)
 {
     (void)state;
@@ -208,7 +219,8 @@ int main(void)
 {
 #define T(x) cmocka_unit_test_teardown(x, teardown)
     const struct CMUnitTest tests[] = {
-        T(pods_follow_their_use),      T(small_differences_are_tolerated),
+        T(pods_follow_their_use),
+        T(one_container_can_be_the_measure),      T(small_differences_are_tolerated),
         T(pods_without_figures_make_the_change_smaller), T(fewer_pods_are_wanted_for_a_while_first),
         T(policies_limit_the_pace),    T(other_metrics_are_asked_where_they_are),
         T(what_cannot_be_known_is_told),

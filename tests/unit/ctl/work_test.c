@@ -27,7 +27,7 @@ static struct {
     struct ctl *ctl;
     struct list asked, watches;
     long revision;
-    size_t bytes, deletes;
+    size_t bytes, deletes, lists;
     char deleted[512];
 } api;
 
@@ -109,6 +109,7 @@ static void answer(struct call *c)
         return;
     }
     int parts = rest ? sscanf(rest, "/namespaces/ns/%63[^/]/%255[^/]", resource, name) : 0;
+    api.lists += cstr_eq(c->method, "GET");
     if (parts == 2 && cstr_eq(c->method, "DELETE")) {
         change(resource, "DELETED", "{'metadata':{'namespace':'ns','name':'%s'}}", name);
         str_copy(api.deleted, sizeof api.deleted, str_of(name));
@@ -214,6 +215,19 @@ static void budget(int n)
         n, api.revision, n);
 }
 
+static void ended_pod(int n)
+{
+    change("pods", "MODIFIED",
+           NAMED("done%d") OWNED("batch/v1", "Job",
+                                 "job") ",'labels':{'job':'x'}},'status':{'phase':'Succeeded'}}",
+           n);
+}
+
+static void gone_pod(int n)
+{
+    change("pods", "DELETED", NAMED("bare%d") "}}", n);
+}
+
 static void unready_pod(int app)
 {
     pod(app, 0, "False");
@@ -222,9 +236,13 @@ static void unready_pod(int app)
 static const struct {
     const char *what;
     void (*make)(int n);
-} changes[] = {{"a node", node},      {"a pod without owner", bare_pod},
-               {"a ReplicaSet", set}, {"a Service", service},
-               {"a budget", budget},  {"a pod's readiness", unready_pod}};
+} changes[] = {{"a node", node},
+               {"a pod without owner", bare_pod},
+               {"a ReplicaSet", set},
+               {"a Service", service},
+               {"a budget", budget},
+               {"a pod of a long Job", ended_pod},
+               {"a pod's readiness", unready_pod}};
 enum { CHANGES = sizeof changes / sizeof changes[0] };
 
 static size_t cost(void (*make)(int n), int n)
@@ -235,9 +253,13 @@ static size_t cost(void (*make)(int n), int n)
     return api.bytes;
 }
 
-static void measure(int apps, size_t ret_costs[CHANGES + 1])
+static void measure(int apps, size_t ret_costs[CHANGES + 2])
 {
     begin();
+    change("jobs", "ADDED",
+           NAMED("job") "},'spec':{'completions':999,'parallelism':0,'selector':{'matchLabels':{'"
+                        "job':'x'}}},'status':{'succeeded':%d}}",
+           apps);
     for (int app = 0; app < apps; app++) {
         for (size_t i = 0; i < CHANGES; i++)
             changes[i].make(app);
@@ -252,6 +274,15 @@ static void measure(int apps, size_t ret_costs[CHANGES + 1])
     settle(0);
     settle(1000);
     ret_costs[CHANGES] = cost(unready_pod, 2); /* the Endpoints, of 1,000 at most, follow later */
+    change("resourcequotas", "ADDED", NAMED("q") "},'spec':{'hard':{'pods':'9999'}}}");
+    settle(0);
+    for (int n = 0; n < 4; n++) { /* the first ones begin the sum */
+        api.lists = 0;
+        cost(gone_pod, n);
+        settle(1000);
+    }
+    assert_int_equal(api.lists, 0);
+    ret_costs[CHANGES + 1] = api.bytes;
     end();
 }
 
@@ -264,10 +295,11 @@ static void expect_alike(const char *what, size_t small, size_t large)
 
 static void a_change_costs_the_same_at_ten_times_the_size(void **state)
 {
-    size_t small[CHANGES + 1], large[CHANGES + 1];
+    size_t small[CHANGES + 2], large[CHANGES + 2];
     (void)state;
     measure(SMALL, small);
     measure(LARGE, large);
+    expect_alike("a pod under a quota", small[CHANGES + 1], large[CHANGES + 1]);
     for (size_t i = 0; i <= CHANGES; i++)
         expect_alike(i < CHANGES ? changes[i].what : "a pod of a Service for all", small[i],
                      large[i]);
