@@ -22,6 +22,7 @@ static const struct {
     {"endpointslice-mirroring", "endpointslicemirroring-controller", mirroring_start},
     {"storage-migration", "storage-version-migrator-controller", storage_migration_start},
     {"serviceaccount", "service-account-controller", serviceaccount_start},
+    {"pod-certificate-cleaner", "podcertificaterequestcleaner", pod_certificate_cleaner_start},
     {"root-ca", "root-ca-cert-publisher", root_ca_start},
     {"namespace", "namespace-controller", namespace_start},
     {"garbage-collector", "generic-garbage-collector", garbage_start},

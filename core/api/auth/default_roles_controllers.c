@@ -84,6 +84,7 @@ const struct default_role default_roles_controllers[] = {
          "update|core|persistentvolumeclaims/status\ncreate delete get list watch|core|pods\n" READ
          "|storage.k8s.io|storageclasses\nlist watch|core|nodes\nwatch|core|events\n"
          "get|core|services\n" EVENTS),
+    ROLE("podcertificaterequestcleaner", "delete " READ "|certificates.k8s.io|podcertificaterequests\n"),
     ROLE("pod-garbage-collector",
          "delete list watch|core|pods\n" READ "|core|nodes\npatch|core|pods/status\n"),
     ROLE("replicaset-controller",

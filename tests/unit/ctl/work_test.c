@@ -351,12 +351,26 @@ static void of_too_many_ended_pods_the_oldest_goes(void **state)
     end();
 }
 
+static void requests_for_pod_certificates_do_not_pile_up(void **state)
+{
+    (void)state;
+    begin();
+    change("podcertificaterequests", "ADDED",
+           NAMED("r") ",'creationTimestamp':'2023-11-14T22:13:20Z'}}");
+    settle(1790000);
+    assert_int_equal(api.deletes, 0);
+    settle(20000);
+    assert_int_equal(api.deletes, 1);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_change_costs_the_same_at_ten_times_the_size),
         cmocka_unit_test(deleting_many_costs_the_same_for_each),
         cmocka_unit_test(of_too_many_ended_pods_the_oldest_goes),
+        cmocka_unit_test(requests_for_pod_certificates_do_not_pile_up),
     };
     __sanitizer_install_malloc_and_free_hooks(on_malloc, on_free);
     return cmocka_run_group_tests(tests, NULL, NULL);
