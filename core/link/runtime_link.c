@@ -334,7 +334,7 @@ static void op_container_kill(void *self, const char *id, int signal, runtime_do
     struct runtime_link *l = self;
     struct call *c = begin(l, CALL_DONE, ctx);
     runtime_put_cstr(&l->body, RT_ID, id);
-    runtime_put_u64(&l->body, RT_SIGNAL, (uint64_t)signal);
+    field_put_u64(&l->body, RT_SIGNAL, (uint64_t)signal);
     call_done(l, c, RUNTIME_CONTAINER_KILL, done, ctx);
 }
 
@@ -376,9 +376,9 @@ static void op_resize(void *self, uint64_t session, uint16_t columns, uint16_t r
 {
     struct runtime_link *l = self;
     buf_clear(&l->body);
-    runtime_put_u64(&l->body, RT_SESSION, session);
-    runtime_put_u64(&l->body, RT_COLUMNS, columns);
-    runtime_put_u64(&l->body, RT_ROWS, rows);
+    field_put_u64(&l->body, RT_SESSION, session);
+    field_put_u64(&l->body, RT_COLUMNS, columns);
+    field_put_u64(&l->body, RT_ROWS, rows);
     send_word(l, RUNTIME_RESIZE);
 }
 
@@ -386,7 +386,7 @@ static void op_session_close(void *self, uint64_t session)
 {
     struct runtime_link *l = self;
     buf_clear(&l->body);
-    runtime_put_u64(&l->body, RT_SESSION, session);
+    field_put_u64(&l->body, RT_SESSION, session);
     send_word(l, RUNTIME_SESSION_CLOSE);
 }
 
@@ -395,7 +395,7 @@ static void op_dial(void *self, const char *uid, uint16_t port, runtime_streams_
     struct runtime_link *l = self;
     struct call *c = begin(l, CALL_STREAMS, ctx);
     runtime_put_cstr(&l->body, RT_UID, uid);
-    runtime_put_u64(&l->body, RT_PORT, port);
+    field_put_u64(&l->body, RT_PORT, port);
     call_streams(l, c, RUNTIME_DIAL, done, ctx);
 }
 

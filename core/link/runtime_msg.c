@@ -1,8 +1,6 @@
 /* See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
-#include "base/field.h"
-
 enum { ADDR_BYTES = 24 };
 enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4 };
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
@@ -14,23 +12,13 @@ enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4 };
 
 void runtime_put(struct buf *out, uint8_t tag, struct str bytes)
 {
-    unsigned char head[FIELD_HEAD] = {tag};
-    put_le(head + 1, bytes.n, 4);
-    buf_append(out, head, sizeof head);
-    buf_append_str(out, bytes);
+    field_put(out, tag, bytes);
 }
 
 void runtime_put_cstr(struct buf *out, uint8_t tag, const char *s)
 {
     if (s)
         runtime_put(out, tag, str_of(s));
-}
-
-void runtime_put_u64(struct buf *out, uint8_t tag, uint64_t v)
-{
-    unsigned char p[8];
-    put_le(p, v, 8);
-    runtime_put(out, tag, str_make(p, sizeof p));
 }
 
 static void addr_bytes(unsigned char *p, const struct net_addr *a)
@@ -112,11 +100,6 @@ static int optional(struct arena *a, const struct imsg_in *m, uint8_t tag, const
     return text(a, b, ret_text);
 }
 
-uint64_t runtime_u64(struct str b)
-{
-    return b.n == 8 ? get_le(b.p, 8) : 0;
-}
-
 uint64_t runtime_get_u64(const struct imsg_in *m, uint8_t tag, uint64_t otherwise)
 {
     uint64_t v;
@@ -167,15 +150,15 @@ void runtime_put_pod(struct buf *out, const struct runtime_pod *p)
     runtime_put_cstr(out, RT_NAME, p->name);
     runtime_put_cstr(out, RT_HOSTNAME, p->hostname);
     runtime_put_cstr(out, RT_CGROUP, p->cgroup);
-    runtime_put_u64(out, RT_FLAGS, (p->host_network ? POD_HOST_NETWORK : 0) | (p->host_pid ? POD_HOST_PID : 0) |
+    field_put_u64(out, RT_FLAGS, (p->host_network ? POD_HOST_NETWORK : 0) | (p->host_pid ? POD_HOST_PID : 0) |
                                        (p->host_ipc ? POD_HOST_IPC : 0));
     for (size_t i = 0; i < p->addr_count; i++)
         runtime_put_addr(out, RT_ADDR, &p->addrs[i]);
     put_texts(out, RT_SYSCTL, p->sysctls);
-    runtime_put_u64(out, RT_MEMORY, (uint64_t)p->memory_limit_bytes);
-    runtime_put_u64(out, RT_CPU_QUOTA, (uint64_t)p->cpu_quota_us);
-    runtime_put_u64(out, RT_CPU_SHARES, (uint64_t)p->cpu_shares);
-    runtime_put_u64(out, RT_PIDS, (uint64_t)p->pids_limit);
+    field_put_u64(out, RT_MEMORY, (uint64_t)p->memory_limit_bytes);
+    field_put_u64(out, RT_CPU_QUOTA, (uint64_t)p->cpu_quota_us);
+    field_put_u64(out, RT_CPU_SHARES, (uint64_t)p->cpu_shares);
+    field_put_u64(out, RT_PIDS, (uint64_t)p->pids_limit);
 }
 
 int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod *ret_pod)
@@ -218,11 +201,11 @@ void runtime_put_container(struct buf *out, const struct runtime_container *c)
     runtime_put_cstr(out, RT_UID, c->pod_uid);
     runtime_put_cstr(out, RT_ID, c->id);
     runtime_put_cstr(out, RT_NAME, c->name);
-    runtime_put_u64(out, RT_ATTEMPT, c->attempt);
+    field_put_u64(out, RT_ATTEMPT, c->attempt);
     runtime_put_cstr(out, RT_IMAGE, c->image_id);
     runtime_put(out, RT_SPEC, c->oci_spec_json);
     runtime_put_cstr(out, RT_LOG_PATH, c->log_path);
-    runtime_put_u64(out, RT_FLAGS, (c->read_only_root ? CONTAINER_READ_ONLY : 0) | (c->tty ? CONTAINER_TTY : 0) |
+    field_put_u64(out, RT_FLAGS, (c->read_only_root ? CONTAINER_READ_ONLY : 0) | (c->tty ? CONTAINER_TTY : 0) |
                                        (c->stdin_open ? CONTAINER_STDIN : 0) |
                                        (c->stdin_once ? CONTAINER_STDIN_ONCE : 0));
 }
@@ -255,9 +238,9 @@ void runtime_put_exec(struct buf *out, const struct runtime_exec *x)
 {
     runtime_put_cstr(out, RT_ID, x->container_id);
     put_texts(out, RT_ARG, x->args);
-    runtime_put_u64(out, RT_FLAGS, (x->tty ? EXEC_TTY : 0) | (x->in ? EXEC_IN : 0) | (x->out ? EXEC_OUT : 0) |
+    field_put_u64(out, RT_FLAGS, (x->tty ? EXEC_TTY : 0) | (x->in ? EXEC_IN : 0) | (x->out ? EXEC_OUT : 0) |
                                        (x->error ? EXEC_ERROR : 0));
-    runtime_put_u64(out, RT_TIMEOUT, x->timeout_ms);
+    field_put_u64(out, RT_TIMEOUT, x->timeout_ms);
 }
 
 int runtime_get_exec(struct arena *a, const struct imsg_in *m, struct runtime_exec *ret_exec)
@@ -282,16 +265,16 @@ void runtime_put_volume(struct buf *out, const struct runtime_volume *v)
 {
     runtime_put_cstr(out, RT_UID, v->pod_uid);
     runtime_put_cstr(out, RT_NAME, v->name);
-    runtime_put_u64(out, RT_KIND, v->kind);
-    runtime_put_u64(out, RT_SIZE, (uint64_t)v->size_limit_bytes);
-    runtime_put_u64(out, RT_GROUP, (uint64_t)v->fs_group);
+    field_put_u64(out, RT_KIND, v->kind);
+    field_put_u64(out, RT_SIZE, (uint64_t)v->size_limit_bytes);
+    field_put_u64(out, RT_GROUP, (uint64_t)v->fs_group);
     runtime_put_cstr(out, RT_PATH, v->path);
-    runtime_put_u64(out, RT_FLAGS, (v->make ? VOLUME_MAKE : 0) | (v->group_once ? VOLUME_GROUP_ONCE : 0));
+    field_put_u64(out, RT_FLAGS, (v->make ? VOLUME_MAKE : 0) | (v->group_once ? VOLUME_GROUP_ONCE : 0));
     for (size_t i = 0; i < v->file_count; i++) {
         runtime_put_cstr(out, RT_FILE, v->files[i].path);
-        runtime_put_u64(out, RT_MODE, v->files[i].mode);
+        field_put_u64(out, RT_MODE, v->files[i].mode);
         if (v->files[i].uid)
-            runtime_put_u64(out, RT_OWNER, v->files[i].uid);
+            field_put_u64(out, RT_OWNER, v->files[i].uid);
         runtime_put(out, RT_CONTENT, v->files[i].content);
     }
 }
@@ -310,9 +293,9 @@ static int get_files(struct arena *a, const struct imsg_in *m, struct runtime_vo
         else if ((tag == RT_MODE || tag == RT_OWNER || tag == RT_CONTENT) && !v->file_count)
             rc = -E_SYNTAX;
         else if (tag == RT_MODE)
-            files[v->file_count - 1].mode = (uint32_t)runtime_u64(b);
+            files[v->file_count - 1].mode = (uint32_t)field_u64(b);
         else if (tag == RT_OWNER)
-            files[v->file_count - 1].uid = (uint32_t)runtime_u64(b);
+            files[v->file_count - 1].uid = (uint32_t)field_u64(b);
         else if (tag == RT_CONTENT)
             files[v->file_count - 1].content = b;
     }
@@ -364,7 +347,7 @@ void runtime_put_image(struct buf *out, const struct runtime_image *i)
     runtime_put_cstr(out, RT_ID, i->id);
     runtime_put_cstr(out, RT_DIGEST, i->repo_digest);
     put_texts(out, RT_NAME, i->names);
-    runtime_put_u64(out, RT_SIZE, (uint64_t)i->size_bytes);
+    field_put_u64(out, RT_SIZE, (uint64_t)i->size_bytes);
     runtime_put(out, RT_CONTENT, i->config_json);
 }
 
@@ -386,11 +369,11 @@ int runtime_get_image(struct arena *a, const struct imsg_in *m, struct runtime_i
 
 void runtime_put_exit(struct buf *out, const struct runtime_exit *e)
 {
-    runtime_put_u64(out, RT_CODE, (uint64_t)(int64_t)e->code);
-    runtime_put_u64(out, RT_SIGNAL, (uint64_t)e->signal);
-    runtime_put_u64(out, RT_FLAGS, e->oom);
-    runtime_put_u64(out, RT_STARTED, (uint64_t)e->started_ns);
-    runtime_put_u64(out, RT_FINISHED, (uint64_t)e->finished_ns);
+    field_put_u64(out, RT_CODE, (uint64_t)(int64_t)e->code);
+    field_put_u64(out, RT_SIGNAL, (uint64_t)e->signal);
+    field_put_u64(out, RT_FLAGS, e->oom);
+    field_put_u64(out, RT_STARTED, (uint64_t)e->started_ns);
+    field_put_u64(out, RT_FINISHED, (uint64_t)e->finished_ns);
 }
 
 void runtime_get_exit(const struct imsg_in *m, struct runtime_exit *ret_exit)
@@ -460,7 +443,7 @@ void runtime_put_rules(struct buf *out, const struct rules_table *t)
     runtime_put_prefix(out, RT_PODS, &t->pods);
     runtime_put_prefix(out, RT_CLUSTER, &t->cluster);
     if (t->partial) /* so many of the services, the first ones, are former ones */
-        runtime_put_u64(out, RT_PARTIAL, t->former_count);
+        field_put_u64(out, RT_PARTIAL, t->former_count);
     for (size_t i = 0; i < t->former_count + t->service_count; i++) {
         const struct rules_service *s = i < t->former_count ? &t->former[i] : &t->services[i - t->former_count];
         addr_bytes(p, &s->vip);
@@ -538,7 +521,7 @@ int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_tab
         }
     }
     t.partial = imsg_get(m, RT_PARTIAL, &b);
-    t.former_count = t.partial ? runtime_u64(b) : 0;
+    t.former_count = t.partial ? field_u64(b) : 0;
     if (rc < 0 || t.former_count > t.service_count)
         return rc < 0 ? rc : -E_SYNTAX;
     t.former = services;
@@ -575,7 +558,7 @@ int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_net
 void runtime_put_routes(struct buf *out, const struct runtime_routes *routes)
 {
     runtime_put_prefix(out, RT_PODS, &routes->pods);
-    runtime_put_u64(out, RT_PARTIAL, routes->partial);
+    field_put_u64(out, RT_PARTIAL, routes->partial);
     for (size_t i = 0; i < routes->count; i++) {
         runtime_put_prefix(out, RT_ROUTE, &routes->at[i].to);
         runtime_put_addr(out, RT_VIA, &routes->at[i].via);

@@ -8,7 +8,7 @@
 #define LINK_RUNTIME_MSG_H
 
 #include "base/arena.h"
-#include "base/buf.h"
+#include "base/field.h"
 #include "link/imsg.h"
 #include "port/rules.h"
 #include "port/runtime.h"
@@ -42,7 +42,6 @@ enum runtime_msg_tag {
 /* ---- fields in a growing buffer, as link/imsg lays them out ---- */
 void runtime_put(struct buf *out, uint8_t tag, struct str bytes);
 void runtime_put_cstr(struct buf *out, uint8_t tag, const char *s); /* NULL: nothing */
-void runtime_put_u64(struct buf *out, uint8_t tag, uint64_t v);
 void runtime_put_addr(struct buf *out, uint8_t tag, const struct net_addr *a);
 void runtime_put_prefix(struct buf *out, uint8_t tag, const struct net_prefix *p); /* family 0: nothing */
 /* Decoding: of a message whose fields may come from a peer without rights. */
@@ -50,7 +49,6 @@ int runtime_get_cstr(struct arena *a, const struct imsg_in *m, uint8_t tag, cons
 uint64_t runtime_get_u64(const struct imsg_in *m, uint8_t tag, uint64_t otherwise);
 int runtime_get_addr(struct str bytes, struct net_addr *ret_addr) MUST_CHECK;
 int runtime_get_prefix(struct str bytes, struct net_prefix *ret_prefix) MUST_CHECK;
-uint64_t runtime_u64(struct str bytes); /* 0 unless 8 bytes */
 
 /* ---- the structs ---- */
 void runtime_put_pod(struct buf *out, const struct runtime_pod *p);

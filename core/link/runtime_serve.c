@@ -56,7 +56,7 @@ static void send_body(struct runtime_serve *s, uint16_t type, uint32_t id, const
 static struct buf *begin_answer(struct call *c, const struct runtime_result *r)
 {
     struct buf *b = begin_body(c->s);
-    runtime_put_u64(b, RT_RC, (uint64_t)(r->rc < 0 ? -r->rc : r->rc));
+    field_put_u64(b, RT_RC, (uint64_t)(r->rc < 0 ? -r->rc : r->rc));
     runtime_put_cstr(b, RT_TEXT, r->message);
     return b;
 }
@@ -84,8 +84,8 @@ static void streams_done(void *ctx, const struct runtime_result *r, const struct
         }
     if (current(c)) {
         struct buf *b = begin_answer(c, r);
-        runtime_put_u64(b, RT_STREAMS, which);
-        runtime_put_u64(b, RT_SESSION, s ? s->session : 0);
+        field_put_u64(b, RT_STREAMS, which);
+        field_put_u64(b, RT_SESSION, s ? s->session : 0);
         send_body(c->s, RUNTIME_ANSWER, c->id, fds, n);
     } else if (s && s->session)
         c->s->rt.ops->session_close(c->s->rt.self, s->session);
@@ -150,7 +150,7 @@ static void state_pod(void *ctx, const char *uid, const char *ns, const char *na
     memcpy(p.addrs, addrs, count * sizeof *addrs);
     struct buf *b = begin_body(c->s);
     runtime_put_pod(b, &p);
-    runtime_put_u64(b, RT_STATE, alive);
+    field_put_u64(b, RT_STATE, alive);
     send_body(c->s, RUNTIME_PART_POD, c->id, NULL, 0);
 }
 
@@ -164,9 +164,9 @@ static void state_container(void *ctx, const char *uid, const char *id, const ch
     runtime_put_cstr(b, RT_UID, uid);
     runtime_put_cstr(b, RT_ID, id);
     runtime_put_cstr(b, RT_NAME, name);
-    runtime_put_u64(b, RT_ATTEMPT, attempt);
+    field_put_u64(b, RT_ATTEMPT, attempt);
     runtime_put_cstr(b, RT_IMAGE, image);
-    runtime_put_u64(b, RT_STATE, state);
+    field_put_u64(b, RT_STATE, state);
     if (exit)
         runtime_put_exit(b, exit);
     send_body(c->s, RUNTIME_PART_CONTAINER, c->id, NULL, 0);
@@ -197,7 +197,7 @@ static void on_exec_exited(void *ctx, uint64_t session, const struct runtime_exi
 {
     struct runtime_serve *s = ctx;
     struct buf *b = begin_body(s);
-    runtime_put_u64(b, RT_SESSION, session);
+    field_put_u64(b, RT_SESSION, session);
     runtime_put_exit(b, e);
     send_body(s, RUNTIME_EVENT_EXEC_EXITED, 0, NULL, 0);
 }
