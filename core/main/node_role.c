@@ -15,6 +15,7 @@
 #include "link/runtime_link.h"
 #include "main/cluster_net.h"
 #include "node/node.h"
+#include "node/resources/pressure.h"
 #include "port/file.h"
 #include "port/tls.h"
 #include "proxy/proxy.h"
@@ -121,6 +122,8 @@ static void fill(struct node_role *r, struct node_options *o)
 {
     const struct role_start *s = &r->env->start;
     const struct facts *f = &r->facts;
+    const struct json *eviction = json_path(r->env->settings, "pods.eviction");
+    int64_t kept_memory = RESERVED_MEMORY + pressure_reserve(eviction, PRESSURE_MEMORY, f->memory_bytes);
     snprintf(r->volumes_dir, sizeof r->volumes_dir, "%s/volumes", s->data_dir);
     *o = (struct node_options){
         .loop = r->env->loop,
@@ -138,7 +141,8 @@ static void fill(struct node_role *r, struct node_options *o)
         .memory_bytes = f->memory_bytes,
         .storage_bytes = f->storage_bytes,
         .reserved_cpu_milli = RESERVED_CPU_MILLI,
-        .reserved_memory_bytes = RESERVED_MEMORY,
+        .reserved_memory_bytes = kept_memory < f->memory_bytes ? kept_memory : f->memory_bytes,
+        .reserved_storage_bytes = pressure_reserve(eviction, PRESSURE_DISK, f->storage_bytes),
         .kernel_version = f->system.release,
         .os_image = "Keelson " KEELSON_VERSION,
         .boot_id = f->boot_id,

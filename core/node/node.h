@@ -45,7 +45,7 @@ struct node_options {
     uint16_t kubelet_port;       /* as reported; 0: 10250 */
 
     int64_t cpu_milli, memory_bytes, storage_bytes; /* capacity */
-    int64_t reserved_cpu_milli, reserved_memory_bytes; /* not allocatable to pods */
+    int64_t reserved_cpu_milli, reserved_memory_bytes, reserved_storage_bytes; /* not allocatable to pods */
     unsigned max_pods; /* 0: LIMIT_PODS_PER_NODE */
     const struct json *settings; /* keelson.yaml, checked; read by node_new only; or NULL */
     int data_fd; /* a directory on the file system of images and pods; outlives the node */

@@ -1,6 +1,7 @@
 /* See port/machine_usage.h; proc(5). */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -62,4 +63,16 @@ int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
         .pids_free = pids - threads,
     };
     return 0;
+}
+
+int machine_stall_read(const char *resource, const char *who, struct machine_stall *ret_stall)
+{
+    int64_t n[10] = {0}; /* "avg10=1.23" is three numbers; three of those, then the total */
+    char path[64];
+    snprintf(path, sizeof path, "/proc/pressure/%s", resource);
+    int rc = read_numbers(path, who, sizeof n / sizeof n[0], n);
+    if (rc == 0)
+        *ret_stall =
+            (struct machine_stall){{n[1] * 100 + n[2], n[4] * 100 + n[5], n[7] * 100 + n[8]}, n[9]};
+    return rc;
 }

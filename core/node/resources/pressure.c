@@ -69,6 +69,14 @@ static int64_t least_of(struct threshold t, int64_t capacity)
     return t.amount && (!share || t.amount < share) ? t.amount : share;
 }
 
+int64_t pressure_reserve(const struct json *settings, enum pressure_signal signal, int64_t capacity)
+{
+    struct pressure p;
+    pressure_init(&p, settings);
+    int64_t least = least_of(p.hard[signal], capacity);
+    return least < capacity ? least : capacity;
+}
+
 bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
                       struct shortage *ret_shortage)
 {

@@ -54,14 +54,30 @@ static const char *now_text(struct gather *g, char text[TIME_TEXT])
     return text;
 }
 
+/* The last member of a resource's object, and the end of that. */
+static void put_stalls(struct buf *out, const char *resource)
+{
+    struct machine_stall s[2];
+    bool known = machine_stall_read(resource, "some", &s[0]) == 0 && machine_stall_read(resource, "full", &s[1]) == 0;
+    for (int i = 0; known && i < 2; i++)
+        buf_printf(out, ",%s:{\"total\":%lld,\"avg10\":%.2f,\"avg60\":%.2f,\"avg300\":%.2f}",
+                   i ? "\"full\"" : "\"psi\":{\"some\"", (long long)s[i].total_us, (double)s[i].average[0] / 100,
+                   (double)s[i].average[1] / 100, (double)s[i].average[2] / 100);
+    buf_puts(out, known ? "}}" : "}");
+}
+
 static void put_machine(struct buf *out, const struct machine_reading *m, const char *now)
 {
     const struct machine_usage *u = &m->usage;
-    buf_printf(out, ",\"cpu\":{\"time\":\"%s\",\"usageNanoCores\":%lld,\"usageCoreNanoSeconds\":%lld}", now,
+    buf_printf(out, ",\"cpu\":{\"time\":\"%s\",\"usageNanoCores\":%lld,\"usageCoreNanoSeconds\":%lld", now,
                (long long)m->cpu_nano_cores, (long long)u->cpu_ns);
-    buf_printf(out, ",\"memory\":{\"time\":\"%s\",\"availableBytes\":%lld,\"usageBytes\":%lld,\"workingSetBytes\":%lld}",
+    put_stalls(out, "cpu");
+    buf_printf(out, ",\"memory\":{\"time\":\"%s\",\"availableBytes\":%lld,\"usageBytes\":%lld,\"workingSetBytes\":%lld",
                now, (long long)u->memory_available_bytes, (long long)(u->memory_bytes - u->memory_free_bytes),
                (long long)m->working_set_bytes);
+    put_stalls(out, "memory");
+    buf_printf(out, ",\"io\":{\"time\":\"%s\"", now);
+    put_stalls(out, "io");
     buf_printf(out, ",\"fs\":{\"time\":\"%s\",\"availableBytes\":%lld,\"capacityBytes\":%lld,\"inodesFree\":%lld,"
                     "\"inodes\":%lld}", now, (long long)u->disk_available_bytes, (long long)u->disk_bytes,
                (long long)u->inodes_free, (long long)u->inodes);

@@ -63,7 +63,7 @@ static void put_capacity(struct node *n, struct arena *a, struct json *status)
     json_set_cstr(a, all, "pods", pods);
     ours = json_object_at(a, status, "allocatable");
     put_cpu(a, ours, n->o.cpu_milli - n->o.reserved_cpu_milli);
-    put_amount(a, ours, "ephemeral-storage", n->o.storage_bytes);
+    put_amount(a, ours, "ephemeral-storage", n->o.storage_bytes - n->o.reserved_storage_bytes);
     put_amount(a, ours, "memory", n->o.memory_bytes - n->o.reserved_memory_bytes);
     json_set_cstr(a, ours, "pods", pods);
 }

@@ -32,6 +32,7 @@ struct registration {
     bool created, status_busy, lease_busy, status_again;
     bool reported_ready; /* the status under way or taken last says so */
     uint64_t reported_hash;
+    int64_t agreed_version; /* of the Node object that was found to say what we do; 0 after a change here */
     int64_t reported_ms, status_retry_ms, lease_retry_ms, renewed_ms;
     char *uid; /* of the Node object */
     struct client_call *status_call, *lease_call;
@@ -139,11 +140,18 @@ static void report(struct registration *r)
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct object *o = cache_get(n->self, "", n->o.node_name);
+    int64_t now = loop_now_ms(n->loop);
+    if (o && o->resource_version == r->agreed_version && r->reported_ready && node_ready(n) &&
+        now - r->reported_ms < REPORT_MS) {
+        status_later(r, STATUS_MS);
+        return;
+    }
+    r->agreed_version = 0;
     struct json *current = o ? object_json(o, &a) : NULL;
     struct json *body = json_new(&a, JSON_OBJECT), *status = node_status(n, &a, current);
     uint64_t hash = status_hash(&a, status);
-    int64_t now = loop_now_ms(n->loop);
     if (hash == r->reported_hash && now - r->reported_ms < REPORT_MS && !contradicted(current, status)) {
+        r->agreed_version = o ? o->resource_version : 0;
         status_later(r, STATUS_MS);
         return;
     }
@@ -355,6 +363,7 @@ void registration_refresh(struct registration *r)
 {
     if (!r)
         return;
+    r->agreed_version = 0;
     if (r->status_busy)
         r->status_again = true;
     else

@@ -5,6 +5,7 @@
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 
@@ -80,6 +81,7 @@ def evictions(h: hosts.Hosts) -> None:
     until(lambda: shutil.disk_usage(h.host("node3").data).free, lambda free: free > 32 << 20)
     node = until(lambda: get(h, "node", "node3"), lambda n: "disk-pressure" in str(n["spec"]))
     expect(node["status"]["capacity"]["ephemeral-storage"] == "64Mi", str(node["status"]))
+    expect(node["status"]["allocatable"]["ephemeral-storage"] == "60397978", "nine tenths are for pods")
     expect("web:v1" in str(node["status"]["images"]), "an image that was loaded stays")
 
 
@@ -87,7 +89,14 @@ def ended_pods(h: hosts.Hosts) -> None:
     """Of node2's pods only far and waits still have a network."""
     links = ["nsenter", f"--net=/proc/{h.host('node2').anchor.pid}/ns/net", "ip", "-o", "link", "show", "type", "veth"]
     until(lambda: subprocess.check_output(links, text=True), lambda text: text.count(" master ") == 2)
-    expect(kubectl(h, "logs", "fails") == "one\ntwo" and get(h, "pod", "fails")["status"]["podIP"], "log and status stay")
+    before = until(lambda: get(h, "pod", "fails")["status"], lambda s: s["podIP"])
+    roles = h.roles("node2")
+    for role in ("runtime", "node"):
+        os.kill(roles[role], signal.SIGKILL)
+    until(lambda: inside(h, "far", "echo back"), bool)
+    until(lambda: kubectl(h, "logs", "fails"), lambda text: text == "one\ntwo")
+    until(lambda: get(h, "pod", "fails")["status"],
+          lambda s: all(s[key] == before[key] for key in ("phase", "podIP", "containerStatuses")))
 
 
 def top(h: hosts.Hosts, *words: str) -> dict[str, list[str]]:
@@ -110,6 +119,10 @@ def top_of_all(h: hosts.Hosts) -> None:
                          (("pods", "--field-selector=spec.nodeName=node2"), ["far"]), (("pods", "-n", "kube-public"), [])):
         expect(list(top(h, *words)) == names, f"top {words}")
     expect(len(get(h, "pods.metrics.k8s.io", "-A")["items"]) == 2, "of all namespaces")
+    node = json.loads(kubectl(h, "get", "--raw", "/api/v1/nodes/node3/proxy/stats/summary"))["node"]
+    expect(node["fs"]["capacityBytes"] == 64 << 20, str(node))
+    counted = subprocess.run(["cat", "/proc/pressure/cpu"], capture_output=True, text=True).stdout.split()
+    expect(not counted or 0 < node["cpu"]["psi"]["some"]["total"] <= int(counted[4].split("=")[1]), str(node))
 
 
 def top_without_one(h: hosts.Hosts) -> None:
@@ -128,7 +141,7 @@ if __name__ == "__main__":
         ("TERM, the default filter of system calls, and a debugger's target", surroundings),
         ("a pod is resized in place, or told why not", resize),
         ("pods that exceed their storage or fill the disk are evicted, which frees it", evictions),
-        ("a pod that has ended gives its network back", ended_pods),
+        ("a pod that has ended gives its network back; its log and status outlast a restart", ended_pods),
         ("kubectl top: whole machines, and the pods of all nodes", top_of_all),
         ("kubectl top names a node that is off, and shows the others", top_without_one),
     ]))
