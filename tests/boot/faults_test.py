@@ -146,7 +146,7 @@ class Faults:
         resize("96Mi")
         whole = f"cat /host/sys/fs/cgroup/kubepods/pod{self.get('limited')['metadata']['uid']}/memory.max"
         self.until(lambda: int(self.inside(whole)) == 96 << 20, 60, "the pod's cgroup is resized")
-        self.inside("head -c 20000000 /dev/zero >/dev/shm/held", "limited")
+        self.inside("dd if=/dev/zero of=/dev/shm/held bs=1M count=20", "limited")
         resize("16Mi")
         self.until(lambda: "more is in use" in str(self.get("limited")["status"]["conditions"]), 60, "too low a limit is told")
         got = self.inside("cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max", "limited").split()
