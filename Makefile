@@ -273,6 +273,7 @@ $(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/
 BENCH_PROGS := $(BENCH:tests/bench/%.c=$(BUILD)/bench/%)
 $(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(below_ship)
 	@mkdir -p $(@D) && $(call LINK_ship,$^)
+$(BUILD)/bench/hollow_bench: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/bench/hollow/*.c))
 bench: image $(BENCH_PROGS)
 	@BUILD=$(BUILD) KEELSON=$(BUILD)/keelson PARTS="$(PARTS)" tests/bench/bench
 

@@ -49,20 +49,24 @@ def ticks(pid):
 
 
 class ControlPlane:
-    def __init__(self, name):
+    def __init__(self, name, *options, config="", seconds=30):
         self.dir = os.path.join(BUILD, f"bench-{name}.{os.getpid()}")
         self.kubeconfig = os.path.join(self.dir, "admin.kubeconfig")
         os.makedirs(self.dir)
-        port = free_port()
+        self.port = port = free_port()
+        if config:
+            options += ("--config", os.path.join(self.dir, "keelson.yaml"))
+            with open(options[-1], "w") as f:
+                f.write(config)
         self.log = open(os.path.join(BUILD, f"bench-{name}.log"), "w")
         began = time.monotonic()
         self.process = subprocess.Popen(
-            [KEELSON, "run", "--data", self.dir, "--role", "control", "--listen", f"127.0.0.1:{port}"],
+            [KEELSON, "run", "--data", self.dir, "--role", "control", "--listen", f"127.0.0.1:{port}", *options],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, preexec_fn=dies_with_us)
         while not os.path.exists(self.kubeconfig) or "ok" not in self.kubectl("get", "--raw", "/readyz"):
-            if self.process.poll() is not None or time.monotonic() > began + 30:
+            if self.process.poll() is not None or time.monotonic() > began + seconds:
                 raise RuntimeError(f"the control plane does not start: see {self.log.name}")
-            time.sleep(0.02)
+            time.sleep(max(0.02, (time.monotonic() - began) / 10))
         self.ready_seconds = time.monotonic() - began
         self.kubectl("wait", "--for=create", "namespace/kube-public", "--timeout=20s")
         self.kubectl("-n", "default", "wait", "--for=create", "serviceaccount/default", "--timeout=20s")

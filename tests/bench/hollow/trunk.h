@@ -1,0 +1,25 @@
+/* One HTTP/2 connection to the API that several hollow nodes share, each under its own name by
+ * impersonation: a connection for each watch of 5,000 nodes is more than one process may have.
+ * Connects when needed. Requests have no time limit. */
+#ifndef BENCH_HOLLOW_TRUNK_H
+#define BENCH_HOLLOW_TRUNK_H
+
+#include "client/client.h"
+#include "wire/conn.h"
+
+struct trunk {
+    struct loop *loop;
+    struct tls_context *tls;
+    const struct net_addr *server; /* read at each connect */
+    struct conn *conn;
+    struct nghttp2_session *session;
+    struct list calls;
+    struct loop_timer flush;
+};
+
+void trunk_init(struct trunk *t, struct loop *loop, struct tls_context *tls, const struct net_addr *server);
+/* As client_transport_ops. A request that is NULL is not sent, and answered with 201. */
+int trunk_send(struct trunk *t, const char *user, const struct client_request *r, const struct client_handlers *h, void *ctx, struct client_call **ret_call) MUST_CHECK;
+void trunk_cancel(void *self, struct client_call *call);
+
+#endif
