@@ -19,6 +19,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/node_pods.h"
 #include "api/verbs/write.h"
 #include "codec/time.h"
 
@@ -123,6 +124,7 @@ void api_free(struct api *api)
     loop_timer_cancel(api->loop, &api->watch_timer);
     snapshots_expire(api, true);
     frames_free(api);
+    node_pods_free(api);
     expiry_free(api->expiry);
     quota_flights_free(api);
     discovery_free(api->discovery);

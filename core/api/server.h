@@ -59,6 +59,7 @@ struct api {
     struct seen *seen;        /* service-account tokens whose signature was good */
     struct rbac *rbac;
     struct node_graph *node_graph;
+    struct node_pods *node_pods;
     struct oidc *oidc; /* NULL: none is configured */
     struct arena rules_arena;
     struct rules node_rules; /* of system:node */

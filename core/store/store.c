@@ -271,6 +271,26 @@ int store_snapshot_take_at(struct store *s, int64_t revision, struct store_snaps
     return 0;
 }
 
+int store_snapshot_part(struct store_snapshot *snap, const struct map *keys, struct store_snapshot **ret_part)
+{
+    struct store_snapshot *part = mem_alloc(sizeof(*part));
+    struct map_iter it;
+    struct str key;
+    void *unused;
+    if (!part)
+        return -E_NOMEM;
+    *part = (struct store_snapshot){1, snap->revision, NULL};
+    for (map_iter_init(keys, &it); map_iter_next(keys, &it, &key, &unused);) {
+        struct store_value *v = tree_get(snap->root, key), *old = NULL;
+        if (v && tree_put(&part->root, v, &old) < 0) {
+            store_snapshot_release(part);
+            return -E_NOMEM;
+        }
+    }
+    *ret_part = part;
+    return 0;
+}
+
 struct store_snapshot *store_snapshot_ref(struct store_snapshot *snap)
 {
     snap->refs++;

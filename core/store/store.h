@@ -187,6 +187,9 @@ int store_snapshot_take(struct store *s, struct store_snapshot **ret_snap) MUST_
 /* As it was after that revision, made from the history that watches resume from: some microseconds for
  * each change since. -E_EXPIRED, -E_BAD_REQUEST: as store_watch_new. */
 int store_snapshot_take_at(struct store *s, int64_t revision, struct store_snapshot **ret_snap) MUST_CHECK;
+/* The same revision with only those values whose keys the map has. */
+struct map;
+int store_snapshot_part(struct store_snapshot *snap, const struct map *keys, struct store_snapshot **ret_part) MUST_CHECK;
 struct store_snapshot *store_snapshot_ref(struct store_snapshot *snap);
 void store_snapshot_release(struct store_snapshot *snap);
 int64_t store_snapshot_revision(const struct store_snapshot *snap);
@@ -253,6 +256,10 @@ struct store_watch;
 int store_watch_new(struct store *s, struct str prefix, int64_t after,
                     void (*fn)(void *ctx, const struct store_event *e), void *ctx,
                     struct store_watch **ret_watch) MUST_CHECK;
+/* A new watch needs only changes of values whose facet is or was this one: others cost it nothing,
+ * though it may still be told of some. All watches of one prefix give the same function and ctx. */
+typedef int store_facet_fn(const void *ctx, struct store_value *v, struct str *ret_facet);
+void store_watch_narrow(struct store_watch *w, store_facet_fn *fn, const void *ctx, struct str facet);
 void store_watch_free(struct store_watch *w); /* also from within fn */
 /* fn for every change after revision `after` that is still known, in order, from within the call;
  * those of the newest revision always are. -E_EXPIRED, -E_BAD_REQUEST: as store_watch_new. */

@@ -6,8 +6,17 @@
 #include "base/assert.h"
 #include "base/mem.h"
 
+struct watch_facet {
+    struct list watches; /* store_watch.facet_link */
+    size_t size;
+    char text[];
+};
+
 struct watch_group {
-    struct list watches;
+    struct list watches, narrowed;
+    struct map facets; /* of the narrowed ones: text -> struct watch_facet */
+    store_facet_fn *facet_of;
+    const void *facet_ctx;
     size_t prefix_size;
     char prefix[];
 };
@@ -17,6 +26,8 @@ struct store_watch {
     struct list catch; /* of catching; self-linked when live */
     struct watch_index *index;
     struct watch_group *group;
+    struct watch_facet *facet; /* NULL: not narrowed */
+    struct list facet_link;
     uint64_t next;
     bool dead;
     void (*fn)(void *ctx, const struct store_event *e);
@@ -89,10 +100,11 @@ static void length_drop(struct watch_index *x, size_t length)
 
 static int group_new(struct watch_index *x, struct str prefix, struct watch_group **ret_group)
 {
-    struct watch_group *g = mem_alloc(sizeof(*g) + prefix.n);
+    struct watch_group *g = mem_zalloc(sizeof(*g) + prefix.n);
     if (!g)
         return -E_NOMEM;
     list_init(&g->watches);
+    list_init(&g->narrowed);
     g->prefix_size = prefix.n;
     if (prefix.n)
         memcpy(g->prefix, prefix.p, prefix.n);
@@ -113,8 +125,9 @@ static int group_new(struct watch_index *x, struct str prefix, struct watch_grou
 
 static void group_drop_if_empty(struct watch_index *x, struct watch_group *g)
 {
-    if (!list_empty(&g->watches))
+    if (!list_empty(&g->watches) || !list_empty(&g->narrowed))
         return;
+    map_done(&g->facets, NULL);
     map_remove(&x->groups, group_prefix(g));
     length_drop(x, g->prefix_size);
     mem_free(g);
@@ -144,12 +157,44 @@ int watch_add(struct watch_index *x, struct str prefix, uint64_t next,
     return 0;
 }
 
+void store_watch_narrow(struct store_watch *w, store_facet_fn *fn, const void *ctx, struct str facet)
+{
+    struct watch_group *g = w->group;
+    struct watch_facet *f = map_get(&g->facets, facet);
+    if (!f) {
+        f = mem_alloc(sizeof(*f) + facet.n);
+        if (!f || map_set(&g->facets, facet, f, NULL) < 0) {
+            mem_free(f);
+            return; /* it is told of everything */
+        }
+        list_init(&f->watches);
+        f->size = facet.n;
+        memcpy(f->text, facet.p, facet.n);
+    }
+    g->facet_of = fn;
+    g->facet_ctx = ctx;
+    w->facet = f;
+    list_push_back(&f->watches, &w->facet_link);
+    list_remove(&w->link);
+    list_push_back(&g->narrowed, &w->link);
+}
+
+static void leave_group(struct store_watch *w)
+{
+    list_remove(&w->link);
+    if (!w->facet)
+        return;
+    list_remove(&w->facet_link);
+    if (list_empty(&w->facet->watches))
+        mem_free(map_remove(&w->group->facets, str_make(w->facet->text, w->facet->size)));
+}
+
 static void reap(struct watch_index *x)
 {
     while (x->depth == 0 && !list_empty(&x->dead)) {
         struct store_watch *w = LIST_FIRST(&x->dead, struct store_watch, catch);
         list_remove(&w->catch);
-        list_remove(&w->link);
+        leave_group(w);
         group_drop_if_empty(x, w->group);
         mem_free(w);
     }
@@ -174,27 +219,53 @@ void watch_index_done(struct watch_index *x)
     map_iter_init(&x->groups, &it);
     while (map_iter_next(&x->groups, &it, &prefix, &value)) {
         struct watch_group *g = value;
-        while (!list_empty(&g->watches)) {
-            struct store_watch *w = LIST_FIRST(&g->watches, struct store_watch, link);
-            list_remove(&w->link);
+        struct store_watch *w;
+        while ((w = LIST_FIRST(&g->watches, struct store_watch, link)) ||
+               (w = LIST_FIRST(&g->narrowed, struct store_watch, link))) {
+            leave_group(w);
             mem_free(w);
         }
+        map_done(&g->facets, NULL);
         mem_free(g);
     }
     map_done(&x->groups, NULL);
     mem_free(x->lengths);
 }
 
+static void tell(struct store_watch *w, uint64_t sequence, const struct store_event *e)
+{
+    /* Not those that catch up, nor those made by a callback for what comes later, nor twice. */
+    if (w->dead || w->next > sequence || !list_empty(&w->catch))
+        return;
+    w->next = sequence + 1;
+    w->fn(w->ctx, e);
+}
+
+static void facet_tell(struct watch_group *g, struct store_value *v, uint64_t sequence,
+                       const struct store_event *e)
+{
+    struct store_watch *w;
+    struct str text;
+    if (!v || list_empty(&g->narrowed))
+        return;
+    if (g->facet_of(g->facet_ctx, v, &text) < 0) {
+        LIST_EACH(w, &g->narrowed, link)
+            tell(w, sequence, e);
+        return;
+    }
+    struct watch_facet *f = map_get(&g->facets, text);
+    if (f)
+        LIST_EACH(w, &f->watches, facet_link)
+            tell(w, sequence, e);
+}
+
 static void group_tell(struct watch_group *g, uint64_t sequence, const struct store_event *e)
 {
     struct store_watch *w;
-    LIST_EACH(w, &g->watches, link) {
-        /* Not those that catch up, nor those made by a callback for what comes later. */
-        if (w->dead || w->next > sequence || !list_empty(&w->catch))
-            continue;
-        w->next = sequence + 1;
-        w->fn(w->ctx, e);
-    }
+    LIST_EACH(w, &g->watches, link)
+        tell(w, sequence, e);
+    facet_tell(g, e->previous, sequence, e);
+    facet_tell(g, e->value, sequence, e);
 }
 
 void watch_dispatch(struct watch_index *x, uint64_t from, uint64_t to)

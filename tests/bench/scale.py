@@ -76,21 +76,25 @@ def settle(c: Cluster, namespace: str, numbers: range, cpu: str = "100m") -> str
 
 def bind(c: Cluster, case: str) -> Row:
     count = min(c.nodes * 4 // 5, 1000)
-    paths = [c.namespace("bind")]
+    name = f"bind-{c.nodes}-{list(CASES).index(case)}"
+    paths = [c.namespace(name)]
     pods = [pod(f"p-{i}", **CASES[case]) for i in range(count)]
     if case == PREEMPTION:
-        paths.append(settle(c, "victims", range(c.nodes), cpu="20"))
+        paths.append(settle(c, f"victims-{c.nodes}", range(c.nodes), cpu="20"))
     if case == UNSCHEDULABLE:
         pods = [p for i, fits in enumerate(pods) for p in (pod(f"huge-{i}", cpu="64"), fits)]
-    bound = Count(c, "bind", BOUND)
+    bound = Count(c, name, BOUND)
     if case == HELD:
         c.hollow.send_signal(signal.SIGSTOP)
     read = stopwatch(c)
     c.create(paths[0] + "/pods", pods)
     text = read(count, bound.reach(count))
     c.hollow.send_signal(signal.SIGCONT)
+    Count(c, name, RUNNING).reach(count)
     for path in paths:
-        c.remove(path)
+        for resource in ("pods?gracePeriodSeconds=0", "events"):
+            c.planes[0].kubectl("delete", "--raw", f"{path}/{resource}")
+        c.wait(f"the end of the pods of {path}", lambda: '"items":[]' in c.planes[0].kubectl("get", "--raw", path + "/pods?limit=1"))
     return f"{count:,} pods made and bound, {c.nodes:,} nodes: {case}", text
 
 
@@ -176,7 +180,7 @@ def leader(c: Cluster) -> Row:
     steps: dict[str, Callable[[], object]] = {
         "a pod is made": lambda: c.ask("POST", path, pod("after"))[0] in (201, 409),
         "bound": lambda: c.ask("GET", path + "/after")[1].get("spec", {}).get("nodeName"),
-        "Running": lambda: "'phase': 'Running'" in str(c.ask("GET", path + "/after")[1])}
+        "Running": lambda: Count(c, "leader", RUNNING).reach(1)}
     for what, done in steps.items():
         c.wait(what, done)
         marks.append(f"{what} after {time.monotonic() - began:.1f} s")

@@ -59,7 +59,7 @@ class Connection:
 
 
 class Count(threading.Thread):
-    """How many pods have come to match a field selector since it was made."""
+    """How many pods match a field selector or come to."""
 
     def __init__(self, c: "Cluster", namespace: str, selector: str) -> None:
         super().__init__(daemon=True)

@@ -12,6 +12,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/node_pods.h"
 #include "codec/yaml/yaml.h"
 
 enum {
@@ -399,6 +400,8 @@ static int begin(struct api_request *r, struct list_state *l)
 {
     const char *next = NULL;
     int64_t remaining = -1;
+    /* Only a list of one chunk: a snapshot that is kept for the next serves other lists too. */
+    node_pods_narrow(r->api, &l->selection, (size_t)l->limit, &l->snap);
     if (l->limit > 0) {
         store_snapshot_range(l->snap, l->from, l->to, find_end, l);
         if (l->rc < 0)

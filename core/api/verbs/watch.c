@@ -16,6 +16,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/node_pods.h"
 
 enum {
     FRAME_SLOTS = 64,
@@ -297,7 +298,10 @@ static void go_live(struct api_request *r, int64_t after)
 {
     struct watch_state *w = r->state;
     char text[100];
+    struct str node = node_pods_selected(&w->selection);
     int rc = store_watch_new(r->api->store, w->prefix, after, on_event, r, &w->watch);
+    if (rc == 0 && node.n)
+        store_watch_narrow(w->watch, node_pods_facet, w->selection.kind, node);
     if (rc == 0)
         return;
     if (rc == -E_EXPIRED) {
@@ -482,6 +486,12 @@ static bool make_range(struct api_request *r)
     to[w->prefix.n - 1] = '/' + 1;
     w->from = w->prefix;
     w->to = str_make(to, w->prefix.n);
+    if (w->selection.key_name.n && (!w->selection.namespaced || r->url.ns.n)) {
+        /* One object: changes of the others need not be looked at. */
+        struct str key = object_key(&r->arena, r->resource, r->url.ns, w->selection.key_name);
+        if (key.p && key.n <= STORE_KEY_MAX)
+            w->prefix = key;
+    }
     return str_copy(w->form, sizeof w->form, str_of(form_name(r)));
 }
 
@@ -516,6 +526,7 @@ void rest_watch(struct api_request *r)
         go_live(r, after ? after : store_revision(r->api->store));
         return;
     }
+    node_pods_narrow(r->api, &w->selection, 0, &w->snap);
     r->on_drained = pump_initial;
     pump_initial(r);
 }

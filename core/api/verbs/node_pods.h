@@ -1,0 +1,18 @@
+/* The pods of each node, so that a kubelet's list costs what its own pods do and not what the
+ * cluster's do. Made at the first such list, and kept up by a watch. */
+#ifndef API_VERBS_NODE_PODS_H
+#define API_VERBS_NODE_PODS_H
+
+#include "api/object.h"
+
+/* The node whose pods alone are selected; empty for any other selection. */
+struct str node_pods_selected(const struct selection *s);
+/* The node of a stored pod: a store_facet_fn whose ctx is the pods' kind. */
+int node_pods_facet(const void *ctx, struct store_value *pod, struct str *ret_node);
+
+/* Replaces a snapshot of the newest revision by one that holds only the selected node's pods, if
+ * they are at most `most` (0: any number). Otherwise, and without memory, it stays as it is. */
+void node_pods_narrow(struct api *api, const struct selection *s, size_t most, struct store_snapshot **snap);
+void node_pods_free(struct api *api);
+
+#endif
