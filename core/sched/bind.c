@@ -13,6 +13,7 @@ struct binding {
     struct arena cycle_arena;
     struct sched_pod pod;      /* with a reference to its class */
     char *node;
+    struct extender_call *call;
     size_t reserved; /* parts before this one have reserved */
     size_t preparing;
 };
@@ -34,6 +35,7 @@ static void give_back(struct binding *g)
 static void binding_free(struct binding *g)
 {
     list_remove(&g->link);
+    extender_cancel(g->call);
     sched_class_unref(g->binder->state, g->pod.class);
     arena_done(&g->cycle_arena);
     arena_done(&g->arena);
@@ -56,7 +58,7 @@ static void finish(struct binding *g, int rc, const char *message)
         log_warn("pod %s/%s on %s: %s", g->pod.namespace, g->pod.name, g->node, message);
         give_back(g);
     }
-    b->done(b->ctx, &g->pod, g->node, rc);
+    b->done(b->ctx, &g->pod, g->node, rc == 0 ? NULL : message ? message : err_text(rc));
     binding_free(g);
 }
 
@@ -84,6 +86,25 @@ static int post(struct binding *g)
     return a.failed ? -E_NOMEM : report_send(g->binder->reports, "POST", path, NULL, o, on_bound, g);
 }
 
+static void on_bound_by_extender(void *ctx, const struct json *answer, const char *failure)
+{
+    struct binding *g = ctx;
+    g->call = NULL;
+    finish(g, answer ? 0 : -E_UNAVAILABLE, failure);
+}
+
+static int delegate(struct binding *g, const struct json *extender)
+{
+    struct json *o = json_new(&g->arena, JSON_OBJECT);
+    json_set_cstr(&g->arena, o, "PodName", g->pod.name);
+    json_set_cstr(&g->arena, o, "PodNamespace", g->pod.namespace);
+    json_set_cstr(&g->arena, o, "PodUID", g->pod.uid);
+    json_set_cstr(&g->arena, o, "Node", g->node);
+    if (!g->arena.failed)
+        g->call = extender_call(g->binder->extenders, extender, "bindVerb", o, on_bound_by_extender, g);
+    return g->call ? 0 : -E_NOMEM;
+}
+
 /* The next plugin that has something to prepare; after the last one the pod is bound. */
 static void prepare(struct binding *g)
 {
@@ -95,7 +116,8 @@ static void prepare(struct binding *g)
             return; /* sched_part_done goes on */
         }
     }
-    int rc = post(g);
+    const struct json *extender = extender_next(json_first(g->binder->extenders->list), "bindVerb", g->pod.class);
+    int rc = extender ? delegate(g, extender) : post(g);
     if (rc < 0)
         finish(g, rc, err_text(rc));
 }

@@ -6,14 +6,16 @@
 #define SCHED_BIND_H
 
 #include "sched/cycle.h"
+#include "sched/extenders/call.h"
 #include "sched/report.h"
 
 struct binder {
     struct reports *reports;
     struct sched_state *state;
+    const struct extenders *extenders; /* one of them may bind in our place */
     struct list under_way;
-    /* The pod is bound (rc 0) or comes back. node: its name. */
-    void (*done)(void *ctx, const struct sched_pod *pod, const char *node, int rc);
+    /* The pod is bound (failure NULL) or comes back. node: its name. */
+    void (*done)(void *ctx, const struct sched_pod *pod, const char *node, const char *failure);
     void *ctx;
 };
 

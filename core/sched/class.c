@@ -195,6 +195,16 @@ static int compile_terms(struct sched_state *s, struct sched_class *c)
     return rc;
 }
 
+int sched_spread_read(struct sched_state *s, const struct json *t, struct sched_spread *p)
+{
+    p->max_skew = json_path_i64(t, "maxSkew", 1);
+    p->min_domains = json_path_i64(t, "minDomains", 1);
+    p->hard = cstr_eq(json_path_cstr(t, "whenUnsatisfiable"), "DoNotSchedule");
+    p->any_affinity = cstr_eq(json_path_cstr(t, "nodeAffinityPolicy"), "Ignore");
+    p->honours_taints = cstr_eq(json_path_cstr(t, "nodeTaintsPolicy"), "Honor");
+    return sched_topology_ref(s, json_path_str(t, "topologyKey"), &p->topology);
+}
+
 static int compile_spread(struct sched_state *s, struct sched_class *c)
 {
     const struct json *list = json_path(c->tree, "spec.topologySpreadConstraints");
@@ -206,12 +216,7 @@ static int compile_spread(struct sched_state *s, struct sched_class *c)
     for (struct json *t = json_first(list); t; t = t->next) {
         struct sched_spread *p = &c->spread[c->spread_count];
         compile_selector(c, t, &p->selector);
-        p->max_skew = json_path_i64(t, "maxSkew", 1);
-        p->min_domains = json_path_i64(t, "minDomains", 1);
-        p->hard = cstr_eq(json_path_cstr(t, "whenUnsatisfiable"), "DoNotSchedule");
-        p->any_affinity = cstr_eq(json_path_cstr(t, "nodeAffinityPolicy"), "Ignore");
-        p->honours_taints = cstr_eq(json_path_cstr(t, "nodeTaintsPolicy"), "Honor");
-        int rc = sched_topology_ref(s, json_path_str(t, "topologyKey"), &p->topology);
+        int rc = sched_spread_read(s, t, p);
         if (rc < 0)
             return rc;
         c->spread_count++;

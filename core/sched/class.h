@@ -43,6 +43,9 @@ struct sched_spread {
     bool any_affinity, honours_taints;     /* node inclusion policies that are not the default */
 };
 
+/* All of a constraint but its selector. Takes a reference to its topology. -E_NOMEM. */
+int sched_spread_read(struct sched_state *s, const struct json *t, struct sched_spread *p) MUST_CHECK;
+
 struct sched_namespace {
     char *name;
     struct list classes; /* sched_class.link */
@@ -74,6 +77,9 @@ struct sched_class {
     size_t spread_count;
     struct list asks_link; /* on sched_state.asking: has any terms at all */
     struct list shares;    /* sched_share.class_link: where its pods are */
+    size_t share_count;
+    struct sched_crowd *crowd;   /* queue.c: where its pod that was refused last waits, or NULL */
+    struct sched_census *census; /* census.h */
 };
 
 /* The class of a pod, with a reference; NULL: out of memory. */

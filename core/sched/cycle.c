@@ -66,6 +66,7 @@ void sched_cycle_init(struct sched_cycle *c, const struct sched_profile *profile
                       const struct sched_pod *pod, struct arena *arena)
 {
     *c = (struct sched_cycle){.state = state, .pod = *pod, .arena = arena, .part_count = profile->count};
+    c->percent = profile->percent;
     for (size_t i = 0; i < profile->count; i++)
         c->parts[i] = (struct sched_part){.plugin = profile->at[i].plugin,
                                           .self = profile->at[i].self,
@@ -172,6 +173,52 @@ enum sched_verdict sched_fits(struct sched_cycle *c, struct sched_node *node)
     return v == SCHED_YES ? filter(c, node) : v;
 }
 
+/* ---- extenders ---- */
+
+struct sched_opinion *sched_opinion(struct sched_advice *a, const struct sched_node *node)
+{
+    struct sched_opinion *o = map_get(&a->by_node, str_of(node->name));
+    if (o)
+        return o;
+    o = arena_zalloc(&a->arena, sizeof *o);
+    if (!o || !(o->node = arena_strdup(&a->arena, node->name)) || map_set(&a->by_node, str_of(o->node), o, NULL) < 0) {
+        a->arena.failed = true;
+        return NULL;
+    }
+    list_push_back(&a->opinions, &o->link);
+    return o;
+}
+
+static bool nodes_are(const struct sched_cycle *c, enum sched_question state)
+{
+    return c->advice && c->advice->nodes == state;
+}
+
+static void ask_about(struct sched_advice *a, const struct sched_node *node)
+{
+    struct sched_opinion *o = sched_opinion(a, node);
+    if (o)
+        o->fits = true;
+    a->nodes = SCHED_ASKING;
+}
+
+/* The plugins' verdict, then the extenders'. */
+static enum sched_verdict judge(struct sched_cycle *c, struct sched_node *node)
+{
+    enum sched_verdict v = sched_fits(c, node);
+    if (!list_empty(&node->nominated))
+        sched_state_settle(node);
+    if (v != SCHED_YES || !nodes_are(c, SCHED_ANSWERED))
+        return v;
+    const struct sched_opinion *o = map_get(&c->advice->by_node, str_of(node->name));
+    if (o && o->fits)
+        return SCHED_YES;
+    c->advice->refused = true;
+    if (o && c->reasons)
+        count_reason(c->reasons, o->reason ? o->reason : "node(s) were refused by an extender");
+    return SCHED_NEVER;
+}
+
 /* ---- scores ---- */
 
 void sched_normalise(int64_t *scores, size_t count, bool lower_is_better)
@@ -211,6 +258,8 @@ static struct sched_node *best_of(struct sched_cycle *c, struct sched_node *cons
         if (p->scores)
             add_scores(p, nodes, count, scores, totals);
     }
+    for (size_t i = 0; i < count && nodes_are(c, SCHED_ANSWERED); i++)
+        totals[i] += sched_opinion(c->advice, nodes[i])->score;
     for (size_t i = 1; i < count; i++)
         if (totals[i] > totals[best] ||
             (totals[i] == totals[best] && nodes[i]->requested.pods < nodes[best]->requested.pods))
@@ -220,9 +269,10 @@ static struct sched_node *best_of(struct sched_cycle *c, struct sched_node *cons
 
 /* ---- the choice ---- */
 
-static size_t enough(size_t nodes)
+static size_t enough(size_t nodes, size_t percent)
 {
-    size_t percent = nodes / 125 < 50 - LEAST_PERCENT ? 50 - nodes / 125 : LEAST_PERCENT;
+    if (!percent)
+        percent = nodes / 125 < 50 - LEAST_PERCENT ? 50 - nodes / 125 : LEAST_PERCENT;
     size_t n = nodes * percent / 100;
     return nodes < ALWAYS_NODES ? nodes : n < ALWAYS_NODES ? ALWAYS_NODES : n;
 }
@@ -248,12 +298,10 @@ static size_t find(struct sched_cycle *c, struct sched_node **fit, struct sched_
     struct sched_state *s = c->state;
     struct sched_node *const *among = c->narrowed_by ? c->only : s->known;
     size_t total = c->narrowed_by ? c->only_count : s->known_count, count = 0, seen = 0;
-    size_t wanted = enough(s->known_count), start = c->narrowed_by ? 0 : s->next_node;
+    size_t wanted = enough(s->known_count, c->percent), start = c->narrowed_by ? 0 : s->next_node;
     for (; seen < total && count < wanted; seen++) {
-        struct sched_node *n = among[(start + seen) % total];
-        enum sched_verdict v = sched_fits(c, n);
-        if (!list_empty(&n->nominated))
-            sched_state_settle(n);
+        struct sched_node *n = among[start + seen < total ? start + seen : (start + seen) % total];
+        enum sched_verdict v = judge(c, n);
         if (v == SCHED_YES)
             fit[count++] = n;
         else if (v == SCHED_NO)
@@ -284,17 +332,19 @@ void sched_choose(struct sched_cycle *c, const char *nominated, struct sched_cho
         return;
     }
     struct sched_node *n = nominated && nominated[0] ? map_get(&s->nodes, str_of(nominated)) : NULL;
-    if (n && n->known) {
-        v = sched_fits(c, n);
-        sched_state_settle(n);
-        if (v == SCHED_YES) {
+    bool asks = nodes_are(c, SCHED_TO_ASK);
+    if (n && n->known && judge(c, n) == SCHED_YES) {
+        if (!asks) {
             ret_choice->node = n;
             return;
         }
+        ask_about(c->advice, n);
     }
     c->reasons = &ret_choice->reasons;
     size_t count = find(c, fit, ret_choice);
     c->reasons = NULL;
-    if (count)
+    for (size_t i = 0; asks && i < count; i++)
+        ask_about(c->advice, fit[i]);
+    if (count && !asks)
         ret_choice->node = best_of(c, fit, count);
 }

@@ -38,6 +38,9 @@ enum sched_verdict sched_fits(struct sched_cycle *c, struct sched_node *node);
 int sched_cycle_pretend(struct sched_cycle *c, struct sched_class *class, struct sched_node *node, int by,
                         bool ending) MUST_CHECK;
 
+/* The advice's entry for a node, made when missing; NULL: its arena has failed. */
+struct sched_opinion *sched_opinion(struct sched_advice *a, const struct sched_node *node);
+
 /* "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) ...". */
 void sched_explain(const struct sched_cycle *c, const struct sched_reasons *r, size_t nodes, struct buf *out);
 

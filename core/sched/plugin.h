@@ -43,6 +43,8 @@ struct sched_plugin;
 struct sched_host {
     struct client *client;
     struct cache_set *caches;
+    struct sched_state *state;
+    const struct json *extenders; /* as configured, or NULL */
     /* Something changed outside of nodes and pods: what this plugin refused is tried again. */
     void (*retry)(struct sched_host *host, const struct sched_plugin *plugin);
 };
@@ -63,6 +65,29 @@ struct sched_part {
     bool filters, scores;
 };
 
+/* What the extenders say of one node for one pod. */
+struct sched_opinion {
+    struct list link;
+    const char *node;
+    bool fits;
+    const char *reason;         /* why not, or NULL */
+    const struct json *kept_by; /* the last extender that let it pass */
+    int64_t score;
+    struct json *victims; /* uids; NULL: no room is to be made here */
+    size_t violations;    /* of budgets, by them */
+};
+
+/* A cycle that comes to a question that is TO_ASK writes it down, makes it ASKING and decides nothing. */
+enum sched_question { SCHED_NO_SAY, SCHED_TO_ASK, SCHED_ASKING, SCHED_ANSWERED };
+
+struct sched_advice {
+    enum sched_question nodes, victims;
+    struct arena arena;
+    struct list opinions;
+    struct map by_node;
+    bool refused; /* a node that would have done was turned down, or not asked about */
+};
+
 /* One try to place one pod. Lives until the pod is bound or has come back. */
 struct sched_cycle {
     struct sched_state *state;
@@ -74,6 +99,8 @@ struct sched_cycle {
     struct sched_node **only;      /* when narrowed: the nodes worth a look */
     size_t only_count;
     uint32_t narrowed_by;
+    size_t percent;                /* of its profile */
+    struct sched_advice *advice;   /* NULL: no extender has a say */
     struct binding *binding;       /* once a node is chosen */
     struct sched_part parts[SCHED_PLUGINS];
     size_t part_count;

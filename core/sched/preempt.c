@@ -164,6 +164,50 @@ static enum sched_verdict try_node(struct sched_cycle *c, struct budgets *all, s
     return v;
 }
 
+/* ---- extenders ---- */
+
+static void ask_about(struct sched_advice *a, const struct candidate *one)
+{
+    struct sched_opinion *o = sched_opinion(a, one->node);
+    a->victims = SCHED_ASKING;
+    if (!o)
+        return;
+    o->violations = one->violations;
+    o->victims = json_new(&a->arena, JSON_ARRAY);
+    for (size_t i = 0; i < one->count; i++)
+        json_append(&a->arena, o->victims, json_new_cstr(&a->arena, one->victims[i]->uid));
+}
+
+/* Whether the node stays a candidate. Extenders may choose other victims, among the less important pods there. */
+static bool advised(struct sched_cycle *c, struct candidate *one)
+{
+    struct sched_advice *a = c->advice;
+    struct sched_placed *p;
+    if (!a || a->victims == SCHED_NO_SAY)
+        return true;
+    if (a->victims != SCHED_ANSWERED) {
+        ask_about(a, one);
+        return true;
+    }
+    const struct sched_opinion *o = map_get(&a->by_node, str_of(one->node->name));
+    one->count = 0;
+    one->priority_sum = 0;
+    LIST_EACH(p, &one->node->pods, link)
+    {
+        const struct json *uid = o ? json_first(o->victims) : NULL;
+        while (uid && !str_is(json_str(uid), p->uid))
+            uid = uid->next;
+        if (uid && p->class->priority < c->pod.class->priority)
+            one->victims[one->count++] = p;
+    }
+    measure(one);
+    if (one->count)
+        return true;
+    a->refused = true;
+    sched_reason(&c->parts[0], "node(s) were refused by an extender");
+    return false;
+}
+
 /* ---- the best of them ---- */
 
 static int64_t highest(const struct candidate *c)
@@ -239,7 +283,7 @@ void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, con
         enum sched_verdict v = try_node(c, &all, choice->hopeful[looked], &one);
         if (v == SCHED_SKIP)
             sched_reason(&c->parts[0], "No preemption victims found for incoming pod");
-        if (v != SCHED_YES)
+        if (v != SCHED_YES || !advised(c, &one))
             continue;
         if (!found++ || better(&one, &best))
             best = one;

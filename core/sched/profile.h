@@ -12,11 +12,14 @@ struct sched_profile {
         int64_t weight;
     } at[SCHED_PLUGINS];
     size_t count;
+    size_t percent; /* percentageOfNodesToScore; 0: by the size of the cluster */
 };
 
-/* The default plugins with upstream's weights. */
-int sched_profile_init(struct sched_profile *p, const char *name, struct sched_host *host,
+/* config: an element of scheduler.profiles, checked; NULL: the default profile. */
+int sched_profile_init(struct sched_profile *p, const struct json *config, struct sched_host *host,
                        struct err *err) MUST_CHECK;
 void sched_profile_done(struct sched_profile *p);
+/* The plugin's bit in refused_by; 0: the profile is without it. */
+uint32_t sched_profile_bit(const struct sched_profile *p, const struct sched_plugin *plugin);
 
 #endif

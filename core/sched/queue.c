@@ -63,6 +63,48 @@ static bool due_earlier(const struct sched_item *a, const struct sched_item *b)
     return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->order < b->order;
 }
 
+/* ---- crowds ---- */
+
+/* Refused pods of one class and for one reason; never empty. */
+struct sched_crowd {
+    struct list link, items;
+};
+
+static struct sched_item *first_of(const struct sched_crowd *c)
+{
+    return LIST_FIRST(&c->items, struct sched_item, crowd_link);
+}
+
+static bool crowd_join(struct sched_queue *q, struct sched_item *it)
+{
+    struct sched_crowd *c = it->class->crowd;
+    if (!c || first_of(c)->refused_by != it->refused_by) {
+        c = mem_alloc(sizeof *c);
+        if (!c)
+            return false;
+        list_init(&c->items);
+        list_push_back(&q->crowds, &c->link);
+    }
+    it->crowd = it->class->crowd = c;
+    list_push_back(&c->items, &it->crowd_link);
+    return true;
+}
+
+static void crowd_leave(struct sched_item *it)
+{
+    struct sched_crowd *c = it->crowd;
+    if (!c)
+        return;
+    it->crowd = NULL;
+    list_remove(&it->crowd_link);
+    if (!list_empty(&c->items))
+        return;
+    if (it->class->crowd == c)
+        it->class->crowd = NULL;
+    list_remove(&c->link);
+    mem_free(c);
+}
+
 /* ---- items ---- */
 
 static struct sched_heap *heap_of(struct sched_queue *q, enum sched_wait wait)
@@ -78,6 +120,7 @@ static void leave(struct sched_queue *q, struct sched_item *it)
     if (h)
         heap_remove(h, it);
     list_remove(&it->link);
+    crowd_leave(it);
 }
 
 static void enter(struct sched_queue *q, struct sched_item *it, enum sched_wait wait)
@@ -96,6 +139,7 @@ static void enter(struct sched_queue *q, struct sched_item *it, enum sched_wait 
 
 static void item_free(struct sched_queue *q, struct sched_item *it)
 {
+    crowd_leave(it);
     sched_class_unref(q->state, it->class);
     mem_free(it->namespace);
     mem_free(it->name);
@@ -110,6 +154,7 @@ void sched_queue_init(struct sched_queue *q, struct loop *l, struct sched_state 
     q->active.before = more_important;
     q->backoff.before = q->errors.before = due_earlier;
     list_init(&q->unschedulable);
+    list_init(&q->crowds);
     list_init(&q->aside);
 }
 
@@ -225,6 +270,8 @@ void sched_queue_refused(struct sched_queue *q, struct sched_item *it, uint32_t 
     it->refused_by = by;
     it->flush_ms = loop_now_ms(q->loop) + UNSCHEDULABLE_MS;
     enter(q, it, SCHED_UNSCHEDULABLE);
+    if (!crowd_join(q, it))
+        enter(q, it, SCHED_ERROR);
 }
 
 void sched_queue_failed(struct sched_queue *q, struct sched_item *it)
@@ -255,32 +302,32 @@ static bool helps(const struct sched_item *it, const struct sched_event *e)
     return false;
 }
 
+/* The crowd goes with its last pod. */
+static void crowd_again(struct sched_queue *q, struct sched_crowd *c)
+{
+    for (bool last = false; !last;) {
+        last = c->items.next == c->items.prev;
+        sched_queue_again(q, first_of(c));
+    }
+}
+
 void sched_queue_event(struct sched_queue *q, const struct sched_event *event)
 {
-    struct sched_item *it, *next;
-    struct sched_class *asked = NULL; /* pods that are alike come one after another, and have one answer */
-    uint32_t refused_by = 0;
-    bool answer = false;
-    LIST_EACH_SAFE(it, next, &q->unschedulable, link)
-    {
-        if (it->class != asked || it->refused_by != refused_by)
-            answer = helps(it, event);
-        asked = it->class;
-        refused_by = it->refused_by;
-        if (answer)
-            sched_queue_again(q, it);
-    }
+    struct sched_crowd *c, *next;
+    LIST_EACH_SAFE(c, next, &q->crowds, link)
+        if (helps(first_of(c), event))
+            crowd_again(q, c);
 }
 
 void sched_queue_retry(struct sched_queue *q, const struct sched_plugin *plugin)
 {
-    struct sched_item *it, *next;
-    LIST_EACH_SAFE(it, next, &q->unschedulable, link)
-        for (size_t i = 0; i < it->profile->count; i++)
-            if (it->refused_by & 1u << i && it->profile->at[i].plugin == plugin) {
-                sched_queue_again(q, it);
-                break;
-            }
+    struct sched_crowd *c, *next;
+    LIST_EACH_SAFE(c, next, &q->crowds, link)
+    {
+        const struct sched_item *it = first_of(c);
+        if (it->refused_by & sched_profile_bit(it->profile, plugin))
+            crowd_again(q, c);
+    }
 }
 
 int64_t sched_queue_wait(const struct sched_queue *q, int64_t now_ms)

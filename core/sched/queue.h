@@ -18,6 +18,8 @@ enum sched_wait {
 
 struct sched_item {
     struct list link; /* when unschedulable, gated or taken */
+    struct sched_crowd *crowd; /* when unschedulable */
+    struct list crowd_link;
     size_t at;        /* in its heap else */
     enum sched_wait wait;
     int64_t due_ms;   /* end of back-off */
@@ -43,6 +45,7 @@ struct sched_queue {
     struct map items;          /* uid -> struct sched_item */
     struct sched_heap active, backoff, errors;
     struct list unschedulable; /* in the order in which they are flushed */
+    struct list crowds;        /* the same pods, those together that any event means the same for */
     struct list aside;         /* gated, taken */
     uint64_t next_order;
 };

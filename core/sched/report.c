@@ -102,6 +102,45 @@ void report_event(struct reports *r, const struct report_event *e)
         (void)!report_send(r, "POST", path, NULL, o, NULL, NULL);
 }
 
+static const struct json *scheduled_condition(const struct json *pod)
+{
+    for (struct json *c = json_first(json_path(pod, "status.conditions")); c; c = c->next)
+        if (cstr_eq(json_path_cstr(c, "type"), "PodScheduled"))
+            return c;
+    return NULL;
+}
+
+void report_unscheduled(struct reports *r, const struct object *o, const char *scheduler, const char *reason,
+                        const char *message, const char *nominated)
+{
+    char now[TIME_TEXT];
+    struct arena a CLEANUP_ARENA;
+    struct report_about about = {o->namespace, o->name, o->uid};
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct json *pod = object_json(o, &a);
+    const struct json *said = scheduled_condition(pod);
+    if (!pod || (cstr_eq(json_path_cstr(said, "message"), message) &&
+                 cstr_eq(json_path_cstr(pod, "status.nominatedNodeName"), nominated)))
+        return;
+    struct json *patch = json_new(&a, JSON_OBJECT), *c = json_new(&a, JSON_OBJECT);
+    struct json *status = json_object_at(&a, patch, "status");
+    bool was = cstr_eq(json_path_cstr(said, "status"), "False");
+    time_format(loop_realtime_ns(r->client->loop) / 1000, now);
+    if (!cstr_eq(reason, "Unschedulable")) /* a binding that seemed to fail may have been made */
+        json_set_path(&a, patch, "metadata.resourceVersion", json_clone(&a, json_path(pod, "metadata.resourceVersion")));
+    json_set_cstr(&a, c, "type", "PodScheduled");
+    json_set_cstr(&a, c, "status", "False");
+    json_set_cstr(&a, c, "reason", reason);
+    json_set_cstr(&a, c, "message", message);
+    json_set_cstr(&a, c, "lastTransitionTime", was ? json_path_cstr(said, "lastTransitionTime") : now);
+    json_append(&a, json_array_at(&a, status, "conditions"), c);
+    json_set(&a, status, "nominatedNodeName", nominated[0] ? json_new_cstr(&a, nominated) : json_new(&a, JSON_NULL));
+    if (a.failed || report_send(r, "PATCH", report_pod_path(&a, &about, "status"),
+                                "application/strategic-merge-patch+json", patch, NULL, NULL) < 0)
+        return;
+    report_event(r, &(struct report_event){about, NULL, scheduler, "Warning", "FailedScheduling", "Scheduling", message});
+}
+
 char *report_pod_path(struct arena *a, const struct report_about *pod, const char *subresource)
 {
     return client_path(a, NULL, "v1", pod->namespace, "pods", pod->name, subresource);

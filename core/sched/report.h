@@ -32,6 +32,11 @@ struct report_event {
 /* Best effort. */
 void report_event(struct reports *r, const struct report_event *e);
 
+/* PodScheduled=False with the node for which room was made ("": none), and the event beside it; nothing
+ * when the pod says so already. */
+void report_unscheduled(struct reports *r, const struct object *o, const char *scheduler, const char *reason,
+                        const char *message, const char *nominated);
+
 /* "/api/v1/namespaces/NS/pods/NAME/SUBRESOURCE"; NULL: the arena is full. */
 char *report_pod_path(struct arena *a, const struct report_about *pod, const char *subresource);
 

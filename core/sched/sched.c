@@ -5,9 +5,10 @@
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "codec/time.h"
 #include "sched/bind.h"
 #include "sched/evict.h"
+#include "sched/extenders/consult.h"
+#include "sched/plugins/plugins.h"
 #include "sched/preempt.h"
 #include "sched/queue.h"
 
@@ -19,7 +20,8 @@ struct sched {
     struct cache_listener *listeners[3];
     struct sched_state state;
     struct sched_queue queue;
-    struct sched_profile profile;
+    struct extenders extenders;
+    struct consult consult; /* while it has a pod, no other is tried */
     struct reports reports;
     struct binder binder;
     struct loop_task task;
@@ -30,6 +32,8 @@ struct sched {
         uint32_t by;
         char message[SCHED_MESSAGE];
     } refusal;
+    size_t profile_count;
+    struct sched_profile profiles[];
 };
 
 static struct loop *loop_of(struct sched *s)
@@ -46,7 +50,10 @@ static void wake(struct sched *s)
 
 static const struct sched_profile *profile_of(const struct sched *s, const struct json *pod)
 {
-    return cstr_eq(json_path_cstr(pod, "spec.schedulerName"), s->profile.name) ? &s->profile : NULL;
+    for (size_t i = 0; i < s->profile_count; i++)
+        if (cstr_eq(json_path_cstr(pod, "spec.schedulerName"), s->profiles[i].name))
+            return &s->profiles[i];
+    return NULL;
 }
 
 static bool gated(const struct sched_profile *p, const struct json *pod)
@@ -136,64 +143,38 @@ static void retry(struct sched_host *host, const struct sched_plugin *plugin)
 
 /* ---- what comes of a try ---- */
 
-static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, int rc)
+static void say(struct sched *s, const struct sched_item *it, const char *reason, const char *message)
+{
+    const struct object *pod = cache_get(s->pods, it->namespace, it->name);
+    if (pod)
+        report_unscheduled(&s->reports, pod, it->profile->name, reason, message, it->nominated ? it->nominated : "");
+}
+
+static void fail(struct sched *s, struct sched_item *it, const char *message)
+{
+    say(s, it, "SchedulerError", message);
+    sched_queue_failed(&s->queue, it);
+}
+
+static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, const char *failure)
 {
     struct sched *s = ctx;
     struct sched_item *it = sched_queue_find(&s->queue, pod->uid);
-    if (rc == 0) {
+    if (!failure) {
+        const char *scheduler = json_path_cstr(pod->class->tree, "spec.schedulerName");
         char note[SCHED_MESSAGE];
         snprintf(note, sizeof note, "Successfully assigned %s/%s to %s", pod->namespace, pod->name, node);
         sched_queue_remove(&s->queue, pod->uid);
         report_event(&s->reports, &(struct report_event){{pod->namespace, pod->name, pod->uid}, NULL,
-                                                         s->profile.name, "Normal", "Scheduled", "Binding", note});
+                                                         scheduler, "Normal", "Scheduled", "Binding", note});
         return;
     }
     const struct sched_node *n = sched_state_forget(&s->state, pod->uid);
     if (n)
         sched_queue_event(&s->queue, &(struct sched_event){SCHED_POD_REMOVED, n, pod->class});
     if (it)
-        sched_queue_failed(&s->queue, it);
+        fail(s, it, failure);
     wake(s);
-}
-
-static const struct json *scheduled_condition(const struct json *pod)
-{
-    for (struct json *c = json_first(json_path(pod, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), "PodScheduled"))
-            return c;
-    return NULL;
-}
-
-/* PodScheduled=False with the reason and the node for which room was made, once for each different message, and
- * the event beside it. */
-static void say_refused(struct sched *s, const struct sched_item *it, const char *message)
-{
-    char now[TIME_TEXT];
-    struct arena a CLEANUP_ARENA;
-    struct report_about about = {it->namespace, it->name, it->uid};
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    struct json *pod = object_json(cache_get(s->pods, it->namespace, it->name), &a);
-    const struct json *said = scheduled_condition(pod);
-    const char *nominated = it->nominated ? it->nominated : "";
-    if (!pod || (cstr_eq(json_path_cstr(said, "message"), message) &&
-                 cstr_eq(json_path_cstr(pod, "status.nominatedNodeName"), nominated)))
-        return;
-    struct json *patch = json_new(&a, JSON_OBJECT), *c = json_new(&a, JSON_OBJECT);
-    struct json *status = json_object_at(&a, patch, "status");
-    bool was = cstr_eq(json_path_cstr(said, "status"), "False");
-    time_format(loop_realtime_ns(loop_of(s)) / 1000, now);
-    json_set_cstr(&a, c, "type", "PodScheduled");
-    json_set_cstr(&a, c, "status", "False");
-    json_set_cstr(&a, c, "reason", "Unschedulable");
-    json_set_cstr(&a, c, "message", message);
-    json_set_cstr(&a, c, "lastTransitionTime", was ? json_path_cstr(said, "lastTransitionTime") : now);
-    json_append(&a, json_array_at(&a, status, "conditions"), c);
-    json_set(&a, status, "nominatedNodeName", nominated[0] ? json_new_cstr(&a, nominated) : json_new(&a, JSON_NULL));
-    if (a.failed || report_send(&s->reports, "PATCH", report_pod_path(&a, &about, "status"),
-                                "application/strategic-merge-patch+json", patch, NULL, NULL) < 0)
-        return;
-    report_event(&s->reports, &(struct report_event){about, NULL, s->profile.name, "Warning", "FailedScheduling",
-                                                     "Scheduling", message});
 }
 
 /* Less important pods that were to have this node look again. */
@@ -219,6 +200,11 @@ static void nominate(struct sched *s, struct sched_item *it, struct sched_node *
     sched_state_nominate(&s->state, it->uid, it->class, it->nominated);
 }
 
+static bool asking(const struct sched_advice *a)
+{
+    return a && (a->nodes == SCHED_ASKING || a->victims == SCHED_ASKING);
+}
+
 /* No node will do. */
 static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c, const struct sched_choice *choice)
 {
@@ -227,24 +213,29 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
     buf_init(&message, SCHED_MESSAGE * 2);
     buf_init(&why, SCHED_MESSAGE);
     sched_explain(c, &choice->reasons, s->state.known_count, &message);
-    if (s->state.known_count)
+    if (s->state.known_count && sched_profile_bit(it->profile, &sched_default_preemption))
         sched_preempt(c, choice, s->budgets, it->nominated ? it->nominated : "", &p, &why);
+    if (asking(c->advice))
+        return;
     if (buf_len(&why))
         buf_printf(&message, " preemption: %s", buf_cstr(&why));
     const char *text = message.failed ? "no node will do" : buf_cstr(&message);
     if (p.node) {
         displace(s, p.node, it->class);
         nominate(s, it, p.node);
-        evict_all(&s->reports, &c->pod, s->profile.name, &p);
+        evict_all(&s->reports, &c->pod, it->profile->name, &p);
     } else if (!p.undecided) {
         nominate(s, it, NULL);
     }
-    s->refusal.class = p.node ? 0 : it->class->id;
+    s->refusal.class = p.node || c->advice ? 0 : it->class->id;
     s->refusal.generation = s->state.generation;
     s->refusal.by = c->refused_by;
     str_copy(s->refusal.message, sizeof s->refusal.message, str_of(text));
-    say_refused(s, it, text);
-    sched_queue_refused(&s->queue, it, c->refused_by);
+    say(s, it, "Unschedulable", text);
+    if (c->advice && c->advice->refused) /* nothing tells when an extender changes its mind */
+        sched_queue_failed(&s->queue, it);
+    else
+        sched_queue_refused(&s->queue, it, c->refused_by);
 }
 
 /* ---- the cycle ---- */
@@ -269,12 +260,12 @@ static int place(struct sched *s, struct sched_item *it, struct sched_cycle *c, 
     if (why.count) { /* a plugin found at the last moment that it will not do */
         buf_init(&message, SCHED_MESSAGE * 2);
         sched_explain(c, &why, 1, &message);
-        say_refused(s, it, buf_cstr(&message));
+        say(s, it, "Unschedulable", buf_cstr(&message));
     }
     return rc;
 }
 
-static void try_pod(struct sched *s, struct sched_item *it)
+static void run_cycle(struct sched *s, struct sched_item *it, struct sched_advice *advice)
 {
     struct arena a CLEANUP_ARENA;
     struct sched_choice choice;
@@ -282,7 +273,7 @@ static void try_pod(struct sched *s, struct sched_item *it)
 
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     if (s->refusal.class == it->class->id && s->refusal.generation == s->state.generation && !it->nominated) {
-        say_refused(s, it, s->refusal.message);
+        say(s, it, "Unschedulable", s->refusal.message);
         sched_queue_refused(&s->queue, it, s->refusal.by);
         return;
     }
@@ -290,7 +281,10 @@ static void try_pod(struct sched *s, struct sched_item *it)
     int rc = -E_NOMEM;
     if (c) {
         sched_cycle_init(c, it->profile, &s->state, &pod, &a);
+        c->advice = advice;
         sched_choose(c, it->nominated, &choice);
+        if (asking(advice))
+            return;
         if (!choice.node && !a.failed) {
             refuse(s, it, c, &choice);
             return;
@@ -303,6 +297,29 @@ static void try_pod(struct sched *s, struct sched_item *it)
     }
 }
 
+static void try_pod(struct sched *s, struct sched_item *it, struct sched_advice *advice)
+{
+    run_cycle(s, it, advice);
+    if (asking(advice))
+        consult_ask(&s->consult);
+    else
+        consult_end(&s->consult);
+}
+
+static void on_advice(void *ctx, const char *failure)
+{
+    struct sched *s = ctx;
+    struct sched_item *it = sched_queue_find(&s->queue, s->consult.pod->uid);
+    wake(s);
+    if (it && !failure && it->class == s->consult.class) {
+        try_pod(s, it, &s->consult.advice);
+        return;
+    }
+    if (it)
+        fail(s, it, failure ? failure : "the pod changed while extenders were asked about it");
+    consult_end(&s->consult);
+}
+
 static void run(void *ctx)
 {
     struct sched *s = ctx;
@@ -311,9 +328,9 @@ static void run(void *ctx)
 
     if (!cache_synced(s->pods) || !cache_synced(s->nodes) || !cache_synced(s->namespaces))
         return; /* the caches' synced wakes us */
-    for (int i = 0; i < TURN_PODS && (it = sched_queue_take(&s->queue, now)); i++)
-        try_pod(s, it);
-    int64_t wait = sched_queue_wait(&s->queue, now);
+    for (int i = 0; i < TURN_PODS && !s->consult.pod && (it = sched_queue_take(&s->queue, now)); i++)
+        try_pod(s, it, consult_begin(&s->consult, cache_get(s->pods, it->namespace, it->name), it->class));
+    int64_t wait = s->consult.pod ? INT64_MAX : sched_queue_wait(&s->queue, now);
     loop_timer_set(loop_of(s), &s->timer, wait < EXPIRE_EVERY_MS ? wait : EXPIRE_EVERY_MS);
 }
 
@@ -346,14 +363,20 @@ static int listen(struct sched *s, struct cache_set *caches)
     return rc;
 }
 
-int sched_new(struct client *c, struct cache_set *caches, struct sched **ret_sched, struct err *err)
+int sched_new(const struct sched_options *o, struct sched **ret_sched, struct err *err)
 {
-    struct sched *s = mem_zalloc(sizeof *s);
+    struct client *c = o->client;
+    const struct json *profiles = json_get(o->config, "profiles");
+    uint32_t count = json_count(profiles) ? json_count(profiles) : 1;
+    struct sched *s = mem_zalloc(sizeof *s + count * sizeof s->profiles[0]);
     if (!s)
         return err_set(err, E_NOMEM, "out of memory");
-    s->host = (struct sched_host){.client = c, .caches = caches, .retry = retry};
+    s->extenders = (struct extenders){json_get(o->config, "extenders"), c->loop, o->net, o->machine};
+    s->host = (struct sched_host){
+        .client = c, .caches = o->caches, .state = &s->state, .extenders = s->extenders.list, .retry = retry};
     reports_init(&s->reports, c);
-    s->binder = (struct binder){.reports = &s->reports, .state = &s->state, .done = on_bound, .ctx = s};
+    s->binder = (struct binder){
+        .reports = &s->reports, .state = &s->state, .extenders = &s->extenders, .done = on_bound, .ctx = s};
     binder_init(&s->binder);
     sched_queue_init(&s->queue, c->loop, &s->state);
     loop_task_init(&s->task, run, s);
@@ -361,14 +384,16 @@ int sched_new(struct client *c, struct cache_set *caches, struct sched **ret_sch
     int rc = sched_state_init(&s->state);
     if (rc < 0)
         err_set(err, -rc, "%s", err_text(rc));
-    if (rc == 0)
-        rc = sched_profile_init(&s->profile, "default-scheduler", &s->host, err);
-    if (rc == 0 && (rc = listen(s, caches)) < 0)
+    for (uint32_t i = 0; rc == 0 && i < count; i++)
+        rc = sched_profile_init(&s->profiles[s->profile_count++], json_at(profiles, i), &s->host, err);
+    if (rc == 0 && (rc = listen(s, o->caches)) < 0)
         err_set(err, -rc, "caches: %s", err_text(rc));
     if (rc < 0) {
         sched_free(s);
         return rc;
     }
+    s->consult = (struct consult){
+        .extenders = &s->extenders, .pods = s->pods, .nodes = s->nodes, .state = &s->state, .done = on_advice, .ctx = s};
     *ret_sched = s;
     return 0;
 }
@@ -377,6 +402,7 @@ void sched_free(struct sched *s)
 {
     if (!s)
         return;
+    consult_end(&s->consult);
     reports_done(&s->reports);
     binder_done(&s->binder);
     for (size_t i = 0; i < sizeof s->listeners / sizeof s->listeners[0]; i++)
@@ -384,7 +410,8 @@ void sched_free(struct sched *s)
     loop_task_cancel(&s->task);
     loop_timer_cancel(loop_of(s), &s->timer);
     sched_queue_done(&s->queue);
-    sched_profile_done(&s->profile);
+    while (s->profile_count)
+        sched_profile_done(&s->profiles[--s->profile_count]);
     sched_state_done(&s->state);
     mem_free(s);
 }

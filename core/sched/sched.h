@@ -20,11 +20,19 @@
 #define SCHED_SCHED_H
 
 #include "client/cache.h"
+#include "link/start_msg.h"
 
 struct sched;
 
-/* Uses caches from the set, which outlives the scheduler. */
-int sched_new(struct client *c, struct cache_set *caches, struct sched **ret_sched, struct err *err) MUST_CHECK;
+struct sched_options { /* all of it outlives the scheduler */
+    struct client *client;
+    struct cache_set *caches;
+    const struct json *config; /* `scheduler` of keelson.yaml, checked; NULL: the default profile */
+    struct net net;            /* to reach extenders */
+    const struct machine_net *machine;
+};
+
+int sched_new(const struct sched_options *o, struct sched **ret_sched, struct err *err) MUST_CHECK;
 void sched_free(struct sched *s);
 
 #endif

@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "codec/time.h"
+#include "sched/census.h"
 
 /* ---- nodes ---- */
 
@@ -65,6 +66,7 @@ static int node_known(struct sched_state *s, struct sched_node *n)
     n->index = s->known_count;
     s->known[s->known_count++] = n;
     n->known = true;
+    s->layout++;
     return 0;
 }
 
@@ -81,6 +83,7 @@ static void node_gone(struct sched_state *s, struct sched_node *n)
     s->known[n->index] = last;
     last->index = n->index;
     n->known = false;
+    s->layout++;
 }
 
 static bool alike(const struct json *a, const struct json *b)
@@ -149,6 +152,7 @@ static struct sched_share *share_of(struct sched_class *class, struct sched_node
         return NULL;
     share->class = class;
     share->node = node;
+    class->share_count++;
     list_push_back(&class->shares, &share->class_link);
     list_push_back(&node->shares, &share->node_link);
     return share;
@@ -158,6 +162,8 @@ static void share_settle(struct sched_share *share)
 {
     if (share->count)
         return;
+    if (--share->class->share_count == 0)
+        sched_census_forget(share->class);
     list_remove(&share->class_link);
     list_remove(&share->node_link);
     mem_free(share);
@@ -168,7 +174,7 @@ int sched_state_pretend(struct sched_state *s, struct sched_class *class, struct
     struct sched_share *share = share_of(class, node);
     if (!share)
         return -E_NOMEM;
-    (void)s;
+    sched_census_moved(s, share, by, 0);
     share->count += (uint32_t)by;
     (by > 0 ? resources_add : resources_subtract)(&node->requested, &class->requests);
     node->scored_cpu_milli += by * class->scored_cpu_milli;
@@ -191,13 +197,14 @@ static bool finished(const struct json *pod)
     return cstr_eq(phase, "Succeeded") || cstr_eq(phase, "Failed");
 }
 
-static void set_ending(struct sched_placed *p, bool ending)
+static void set_ending(const struct sched_state *s, struct sched_placed *p, bool ending)
 {
     if (p->ending == ending)
         return;
     struct sched_share *share = share_of(p->class, p->node);
     ASSERT(share);
     share->ending += ending ? 1u : (uint32_t)-1;
+    sched_census_moved(s, share, 0, ending ? 1 : -1);
     p->ending = ending;
 }
 
@@ -227,7 +234,7 @@ static struct sched_placed *place(struct sched_state *s, const char *name, const
 static void unplace(struct sched_state *s, struct sched_placed *p)
 {
     struct sched_node *n = p->node;
-    set_ending(p, false);
+    set_ending(s, p, false);
     int rc = sched_state_pretend(s, p->class, n, -1);
     ASSERT(rc == 0);
     sched_state_settle(n);
@@ -283,7 +290,7 @@ struct sched_moved sched_state_pod(struct sched_state *s, const struct json *pod
     p->assumed_until_ms = 0;
     list_remove(&p->assumed_link);
     p->started_s = started_s(pod);
-    set_ending(p, !json_absent(json_path(pod, "metadata.deletionTimestamp")));
+    set_ending(s, p, !json_absent(json_path(pod, "metadata.deletionTimestamp")));
     p->preempted = p->ending && preempted(pod);
     return moved;
 }

@@ -68,6 +68,7 @@ struct sched_topology {
     struct map domains; /* value -> struct sched_domain */
     uint32_t *unused;   /* numbers to give again */
     uint32_t unused_count, unused_size;
+    size_t nodes; /* that have the label */
     uint32_t top; /* every number is below */
 };
 
@@ -88,6 +89,7 @@ struct sched_state {
     uint32_t topology_count;
     uint64_t last_class; /* id */
     size_t next_node;    /* in known: where the next pod begins to look */
+    uint64_t layout;     /* goes up when nodes come or go or their domains change */
     uint64_t generation; /* goes up with each change of any of this */
 };
 

@@ -31,12 +31,14 @@ static uint32_t domain_enter(struct sched_topology *t, struct str value)
         d->number = number_take(t);
     }
     d->nodes++;
+    t->nodes++;
     return d->number;
 }
 
 static void domain_leave(struct sched_topology *t, struct str value)
 {
     struct sched_domain *d = map_get(&t->domains, value);
+    t->nodes -= d != NULL;
     if (!d || --d->nodes)
         return;
     map_remove(&t->domains, value);
@@ -110,6 +112,7 @@ int sched_topology_ref(struct sched_state *s, struct str key, uint32_t *ret_topo
         if (rc < 0)
             return rc;
         struct sched_topology *t = &s->topologies[unused];
+        s->layout++;
         t->top = SCHED_NO_DOMAIN + 1;
         t->key = mem_strndup(key.p ? key.p : "", key.n);
         if (!t->key || topology_fill(s, unused) < 0) {
@@ -154,6 +157,7 @@ int sched_topology_node(struct sched_state *s, struct sched_node *n, const struc
         bool had = domains[i] != SCHED_NO_DOMAIN;
         if (had && is && str_eq(json_str(was), json_str(is)))
             continue;
+        s->layout += had || is;
         domains[i] = is ? domain_enter(t, json_str(is)) : SCHED_NO_DOMAIN;
         if (had)
             domain_leave(t, json_str(was));

@@ -163,7 +163,9 @@ static int start_clients(struct control_lead *l, struct err *err)
     crypto_random(&o.seed, sizeof o.seed);
     if ((rc = ctl_new(&o, &l->ctl, err)) < 0)
         return err_wrap(err, rc, "controllers");
-    if ((rc = sched_new(&l->sched_client, l->caches, &l->sched, err)) < 0)
+    struct sched_options sched = {.client = &l->sched_client, .caches = l->caches, .net = l->o.env->net,
+                                  .machine = &l->o.env->start.net, .config = json_get(l->o.env->settings, "scheduler")};
+    if ((rc = sched_new(&sched, &l->sched, err)) < 0)
         return err_wrap(err, rc, "scheduler");
     if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, &l->alarm)) < 0)
         return err_set(err, -rc, "alarm of the store: %s", err_text(rc));

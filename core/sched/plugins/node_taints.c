@@ -22,7 +22,7 @@ static const struct json *spec_of(const struct sched_class *c)
 static enum sched_verdict taint_filter(struct sched_part *p, const struct sched_node *node)
 {
     char reason[SCHED_REASON];
-    const struct json *t = sched_untolerated(spec_of(p->cycle->pod.class), node);
+    const struct json *t = node->taints ? sched_untolerated(spec_of(p->cycle->pod.class), node) : NULL;
     if (!t)
         return SCHED_YES;
     snprintf(reason, sizeof reason, "node(s) had untolerated taint {%.60s: %.40s}", json_path_cstr(t, "key"),

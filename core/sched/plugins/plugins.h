@@ -8,6 +8,10 @@ extern const struct sched_plugin sched_gates, sched_unschedulable, sched_taints,
     sched_node_ports, sched_resources_fit, sched_topology_spread, sched_pod_affinity, sched_balanced,
     sched_image_locality, sched_volume_binding, sched_volume_restrictions;
 
+extern const struct sched_plugin sched_volume_limits;
+/* Has no functions: a profile that has it makes room (preempt.h). */
+extern const struct sched_plugin sched_default_preemption;
+
 /* spec.nodeSelector and required node affinity. */
 bool sched_selects_node(const struct json *spec, const struct sched_node *node);
 /* The first taint of the node that keeps the pod off, or NULL. */

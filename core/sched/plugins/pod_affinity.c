@@ -3,6 +3,7 @@
  * directions: those of the pod, and the anti-affinity of the pods that are there. Preferred ones score, also in
  * both directions. Source: kubernetes.io, "Inter-pod affinity and anti-affinity".
  */
+#include "sched/census.h"
 #include "sched/plugins/plugins.h"
 
 /* Pods that a term is about, by domain. */
@@ -22,10 +23,10 @@ struct filter_data {
 /* ---- counting ---- */
 
 static void each_class(const struct sched_cycle *c, const struct sched_term *t,
-                       void (*fn)(void *ctx, const struct sched_class *), void *ctx)
+                       void (*fn)(void *ctx, struct sched_class *), void *ctx)
 {
     const struct sched_namespace *own = c->pod.class->namespace;
-    const struct sched_class *class;
+    struct sched_class *class;
     struct map_iter it;
     void *value;
     if (!t->namespaces && !t->selects_namespaces) {
@@ -52,30 +53,23 @@ static bool meets_all(const struct sched_class *own, const struct sched_class *o
     return own->affinity.count > 0;
 }
 
-static void add(int32_t *counts, uint32_t topology, const struct sched_class *class, int32_t by)
-{
-    const struct sched_share *share;
-    LIST_EACH(share, &class->shares, class_link)
-        if (share->node->known)
-            counts[share->node->domains[topology]] += (int32_t)share->count * by;
-}
-
 struct counting {
+    const struct sched_state *state;
     struct filter_data *d;
     const struct sched_class *own;
     struct tally *apart; /* NULL: counting for affinity */
 };
 
-static void count_class(void *ctx, const struct sched_class *class)
+static void count_class(void *ctx, struct sched_class *class)
 {
     struct counting *k = ctx;
     if (k->apart) {
-        add(k->apart->counts, k->apart->term->topology, class, 1);
+        sched_census_add(k->state, class, k->apart->term->topology, false, k->apart->counts);
         return;
     }
     if (meets_all(k->own, class))
         for (size_t i = 0; i < k->own->affinity.count; i++)
-            add(k->d->near[i].counts, k->d->near[i].term->topology, class, 1);
+            sched_census_add(k->state, class, k->d->near[i].term->topology, false, k->d->near[i].counts);
 }
 
 static int32_t *counts_new(const struct sched_cycle *c, uint32_t topology)
@@ -104,7 +98,7 @@ static bool repels(const struct sched_class *there, const struct sched_term *t, 
 /* Anti-affinity of the pods that are there, against this one. */
 static int count_repelled(const struct sched_cycle *c, struct filter_data *d)
 {
-    const struct sched_class *there;
+    struct sched_class *there;
     LIST_EACH(there, &c->state->asking, asks_link)
         for (size_t i = 0; i < there->anti_affinity.count && !list_empty(&there->shares); i++) {
             const struct sched_term *t = &there->anti_affinity.at[i];
@@ -114,7 +108,7 @@ static int count_repelled(const struct sched_cycle *c, struct filter_data *d)
                 d->repelled[t->topology] = counts_new(c, t->topology);
             if (!d->repelled[t->topology])
                 return -E_NOMEM;
-            add(d->repelled[t->topology], t->topology, there, 1);
+            sched_census_add(c->state, there, t->topology, false, d->repelled[t->topology]);
         }
     return 0;
 }
@@ -146,7 +140,7 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         sched_reason(p, "out of memory");
         return SCHED_NEVER;
     }
-    struct counting k = {d, own, NULL};
+    struct counting k = {c->state, d, own, NULL};
     if (own->affinity.count)
         each_class(c, &own->affinity.at[0], count_class, &k);
     for (size_t i = 0; i < own->anti_affinity.count; i++) {
@@ -240,6 +234,8 @@ static void moved(struct sched_part *p, const struct sched_class *class, const s
 
 enum { HARD_WEIGHT = 1 }; /* of affinity that pods there require of this one: hardPodAffinityWeight */
 
+enum { SHARE_COST = 8 };  /* visiting a share, in elements of an array */
+
 struct score_data {
     int64_t **by_topology; /* then by domain; NULL: none */
 };
@@ -251,7 +247,7 @@ struct scoring {
     bool any, failed;
 };
 
-static void weigh(struct scoring *s, const struct sched_class *class, uint32_t topology, int64_t weight)
+static void weigh(struct scoring *s, struct sched_class *class, uint32_t topology, int64_t weight)
 {
     const struct sched_share *share;
     const struct sched_cycle *c = s->cycle;
@@ -261,6 +257,16 @@ static void weigh(struct scoring *s, const struct sched_class *class, uint32_t t
         s->d->by_topology[topology] = arena_zalloc(c->arena, c->state->topologies[topology].top * sizeof(int64_t));
     int64_t *at = s->d->by_topology[topology];
     s->failed |= !at;
+    uint32_t domains = c->state->topologies[topology].top;
+    int32_t *counts = at && class->share_count * SHARE_COST > domains ? counts_new(c, topology) : NULL;
+    if (counts) {
+        sched_census_add(c->state, class, topology, false, counts);
+        for (uint32_t i = SCHED_NO_DOMAIN + 1; i < domains; i++) {
+            at[i] += weight * counts[i];
+            s->any |= counts[i] != 0;
+        }
+        return;
+    }
     LIST_EACH(share, &class->shares, class_link)
     {
         if (!at || !share->node->known || share->node->domains[topology] == SCHED_NO_DOMAIN)
@@ -270,7 +276,7 @@ static void weigh(struct scoring *s, const struct sched_class *class, uint32_t t
     }
 }
 
-static void weigh_class(void *ctx, const struct sched_class *class)
+static void weigh_class(void *ctx, struct sched_class *class)
 {
     struct scoring *s = ctx;
     weigh(s, class, s->term->topology, s->term->weight);
@@ -279,7 +285,8 @@ static void weigh_class(void *ctx, const struct sched_class *class)
 static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *const *nodes, size_t count)
 {
     struct sched_cycle *c = p->cycle;
-    const struct sched_class *own = c->pod.class, *there;
+    const struct sched_class *own = c->pod.class;
+    struct sched_class *there;
     struct score_data *d = arena_zalloc(c->arena, sizeof *d);
     struct scoring s = {.cycle = c, .d = d};
     (void)nodes, (void)count;

@@ -3,9 +3,26 @@
  * strategies. NodeResourcesBalancedAllocation: nodes of which all resources are taken alike.
  */
 #include <math.h>
-#include <stdio.h>
 
+#include "sched/extenders/call.h"
 #include "sched/plugins/plugins.h"
+
+enum { STRATEGY_RESOURCES = 16, SHAPE_POINTS = 32 };
+
+enum resource { CPU, MEMORY, OTHER };
+
+struct strategy {
+    enum { LEAST, MOST, SHAPE } type;
+    const struct json *extenders; /* some resources are theirs to count */
+    size_t count;
+    struct {
+        char name[RESOURCES_NAME];
+        enum resource which;
+        int64_t weight;
+    } resources[STRATEGY_RESOURCES];
+    size_t points; /* of SHAPE: score at each utilization, both from 0 to 100 */
+    int64_t utilization[SHAPE_POINTS], score[SHAPE_POINTS];
+};
 
 /* ---- does it fit ---- */
 
@@ -16,6 +33,7 @@ struct fit {
 
 static void check(struct fit *f, const char *what, int64_t asked, int64_t taken, int64_t allocatable)
 {
+    static const char lacking[] = "Insufficient ";
     char reason[SCHED_REASON];
     if (asked == 0 || asked <= allocatable - taken)
         return;
@@ -25,11 +43,12 @@ static void check(struct fit *f, const char *what, int64_t asked, int64_t taken,
         f->verdict = SCHED_NO;
     if (!f->part || !f->part->cycle->reasons)
         return;
-    snprintf(reason, sizeof reason, "Insufficient %s", what);
+    memcpy(reason, lacking, sizeof lacking); /* for each node that is full: too often for snprintf */
+    str_copy(reason + strlen(lacking), sizeof reason - strlen(lacking), str_of(what));
     sched_reason(f->part, reason);
 }
 
-static enum sched_verdict fits(struct sched_part *part, const struct sched_class *class,
+static enum sched_verdict fits(const struct strategy *s, struct sched_part *part, const struct sched_class *class,
                                const struct sched_node *node, const struct resources *taken)
 {
     const struct resources *ask = &class->requests, *have = &node->allocatable;
@@ -44,6 +63,8 @@ static enum sched_verdict fits(struct sched_part *part, const struct sched_class
     check(&f, "ephemeral-storage", ask->storage_bytes, taken->storage_bytes, have->storage_bytes);
     for (size_t i = 0; i < RESOURCES_EXTENDED && ask->extended[i].name[0]; i++) {
         const char *name = ask->extended[i].name;
+        if (extenders_count(s->extenders, name))
+            continue;
         check(&f, name, ask->extended[i].amount, resources_extended(taken, name), resources_extended(have, name));
     }
     return f.verdict;
@@ -51,30 +72,16 @@ static enum sched_verdict fits(struct sched_part *part, const struct sched_class
 
 static enum sched_verdict filter(struct sched_part *p, const struct sched_node *node)
 {
-    return fits(p, p->cycle->pod.class, node, &node->requested);
+    return fits(p->self, p, p->cycle->pod.class, node, &node->requested);
 }
 
 static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
-    (void)self;
     return event->change == SCHED_POD_CHANGED ||
-           fits(NULL, waiting, event->node, &event->node->requested) == SCHED_YES;
+           fits(self, NULL, waiting, event->node, &event->node->requested) == SCHED_YES;
 }
 
 /* ---- scores ---- */
-
-enum { STRATEGY_RESOURCES = 16, SHAPE_POINTS = 32 };
-
-struct strategy {
-    enum { LEAST, MOST, SHAPE } type;
-    size_t count;
-    struct {
-        char name[RESOURCES_NAME];
-        int64_t weight;
-    } resources[STRATEGY_RESOURCES];
-    size_t points; /* of SHAPE: score at each utilization, both from 0 to 100 */
-    int64_t utilization[SHAPE_POINTS], score[SHAPE_POINTS];
-};
 
 static int64_t shape(const struct strategy *s, int64_t utilization)
 {
@@ -94,20 +101,22 @@ static int64_t strategy_score(const struct strategy *s, int64_t wanted, int64_t 
         return wanted > allocatable ? shape(s, SCHED_SCORE_MAX) : shape(s, wanted * SCHED_SCORE_MAX / allocatable);
     if (wanted > allocatable) /* what says nothing counts, so that this can be */
         return s->type == MOST ? SCHED_SCORE_MAX : 0;
-    __int128 share = s->type == MOST ? wanted : allocatable - wanted;
-    return (int64_t)(share * SCHED_SCORE_MAX / allocatable);
+    int64_t share = s->type == MOST ? wanted : allocatable - wanted;
+    if (share <= INT64_MAX / SCHED_SCORE_MAX) /* dividing 128 bits takes several times as long */
+        return share * SCHED_SCORE_MAX / allocatable;
+    return (int64_t)((__int128)share * SCHED_SCORE_MAX / allocatable);
 }
 
 /* What would be taken of a resource with the pod there; `scored`: what says nothing counts a little. */
-static int64_t amounts(const struct sched_class *c, const struct sched_node *n, const char *name, bool scored,
-                       int64_t *ret_allocatable)
+static int64_t amounts(const struct sched_class *c, const struct sched_node *n, enum resource which,
+                       const char *name, bool scored, int64_t *ret_allocatable)
 {
     const struct resources *ask = &c->requests, *taken = &n->requested, *have = &n->allocatable;
-    if (cstr_eq(name, "cpu")) {
+    if (which == CPU) {
         *ret_allocatable = have->cpu_milli;
         return scored ? c->scored_cpu_milli + n->scored_cpu_milli : ask->cpu_milli + taken->cpu_milli;
     }
-    if (cstr_eq(name, "memory")) {
+    if (which == MEMORY) {
         *ret_allocatable = have->memory_bytes;
         return scored ? c->scored_memory_bytes + n->scored_memory_bytes : ask->memory_bytes + taken->memory_bytes;
     }
@@ -125,7 +134,8 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
     const struct strategy *s = p->self;
     int64_t sum = 0, weights = 0;
     for (size_t i = 0; i < s->count; i++) {
-        int64_t allocatable, wanted = amounts(p->cycle->pod.class, node, s->resources[i].name, true, &allocatable);
+        int64_t allocatable;
+        int64_t wanted = amounts(p->cycle->pod.class, node, s->resources[i].which, s->resources[i].name, true, &allocatable);
         if (allocatable == 0)
             continue;
         int64_t one = strategy_score(s, wanted, allocatable);
@@ -202,13 +212,18 @@ static int read_strategy(struct strategy *s, const struct json *args, struct err
 static int start(struct sched_host *host, const struct json *args, void **ret_self, struct err *err)
 {
     struct strategy *s = mem_zalloc(sizeof *s);
-    (void)host;
     int rc = s ? read_strategy(s, args, err) : err_set(err, E_NOMEM, "out of memory");
-    if (rc < 0)
+    if (rc < 0) {
         mem_free(s);
-    else
-        *ret_self = s;
-    return rc;
+        return rc;
+    }
+    s->extenders = host->extenders;
+    for (size_t i = 0; i < s->count; i++) {
+        const char *name = s->resources[i].name;
+        s->resources[i].which = cstr_eq(name, "cpu") ? CPU : cstr_eq(name, "memory") ? MEMORY : OTHER;
+    }
+    *ret_self = s;
+    return 0;
 }
 
 const struct sched_plugin sched_resources_fit = {
@@ -239,8 +254,8 @@ static double taken_share(int64_t wanted, int64_t allocatable)
 static int64_t balanced_score(struct sched_part *p, const struct sched_node *node)
 {
     int64_t cpu_have, memory_have;
-    int64_t cpu = amounts(p->cycle->pod.class, node, "cpu", false, &cpu_have);
-    int64_t memory = amounts(p->cycle->pod.class, node, "memory", false, &memory_have);
+    int64_t cpu = amounts(p->cycle->pod.class, node, CPU, NULL, false, &cpu_have);
+    int64_t memory = amounts(p->cycle->pod.class, node, MEMORY, NULL, false, &memory_have);
     if (!cpu_have || !memory_have)
         return SCHED_SCORE_MAX;
     double deviation = fabs((taken_share(cpu, cpu_have) - taken_share(memory, memory_have)) / 2);

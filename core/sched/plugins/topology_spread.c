@@ -4,8 +4,18 @@
  */
 #include <math.h>
 
+#include "sched/census.h"
 #include "sched/plugins/plugins.h"
 #include "sched/plugins/spread_default.h"
+
+/* For pods without constraints of their own. */
+struct defaults {
+    struct spread_default *by;
+    struct sched_state *state;
+    bool listed; /* by the profile; else the usual ones */
+    size_t count;
+    struct sched_spread at[];
+};
 
 struct rule {
     const struct selector *selectors; /* all must match */
@@ -50,20 +60,32 @@ static bool included(const struct spread_data *d, const struct rule *r, const st
            (!r->spread->honours_taints || !sched_untolerated(d->spec, n));
 }
 
-/* Calls once for each node with pods that match. */
-static void each_share(const struct sched_cycle *c, struct rule *r,
-                       void (*fn)(const struct sched_cycle *, struct rule *, const struct sched_share *, void *),
-                       void *ctx)
+/* Whether no node is left out of a rule, so that none need be looked at. */
+static bool all_count(const struct sched_state *s, const struct spread_data *d, const struct rule *r)
+{
+    for (size_t i = 0; d->all_labels && i < d->count; i++)
+        if (s->topologies[d->rules[i].spread->topology].nodes != s->known_count)
+            return false;
+    return (r->spread->any_affinity || !d->selective) && !r->spread->honours_taints;
+}
+
+/* Hosts (SCHED_BY_NODE) are counted each by itself, whatever the policies say. */
+static void count_pods(const struct sched_cycle *c, const struct spread_data *d, struct rule *r, uint32_t topology)
 {
     struct sched_class *class;
-    struct sched_share *share;
+    const struct sched_share *share;
+    bool all = topology == SCHED_BY_NODE || all_count(c->state, d, r);
     LIST_EACH(class, &c->pod.class->namespace->classes, link)
     {
         if (list_empty(&class->shares) || !matches(r, class))
             continue;
+        if (all) {
+            sched_census_add(c->state, class, topology, true, r->counts);
+            continue;
+        }
         LIST_EACH(share, &class->shares, class_link)
-            if (share->node->known)
-                fn(c, r, share, ctx);
+            if (share->node->known && has_labels(d, share->node) && included(d, r, share->node))
+                r->counts[share->node->domains[topology]] += (int32_t)(share->count - share->ending);
     }
 }
 
@@ -78,57 +100,69 @@ static int rule_init(struct sched_cycle *c, struct rule *r, const struct sched_s
     return r->counts && r->present ? 0 : -E_NOMEM;
 }
 
+/* The pod's constraints of one kind, or else the profile's. NULL: none, or the arena has failed. */
 static struct spread_data *data_new(struct sched_part *p, bool hard)
 {
     const struct sched_class *class = p->cycle->pod.class;
+    const struct defaults *defaults = class->spread_count ? NULL : p->self;
+    const struct sched_spread *spread = defaults ? defaults->at : class->spread;
+    const struct selector *selectors = NULL;
+    size_t count = defaults ? defaults->count : class->spread_count, wanted = 0, selector_count = 0;
+    for (size_t i = 0; i < count; i++)
+        wanted += spread[i].hard == hard;
+    if (!wanted || (defaults && !(selector_count = spread_default_selectors(defaults->by, class, &selectors))))
+        return NULL;
     struct spread_data *d = arena_zalloc(p->cycle->arena, sizeof *d);
-    if (!d)
+    if (!d || !(d->rules = arena_zalloc(p->cycle->arena, wanted * sizeof *d->rules)))
         return NULL;
     d->spec = json_get(class->tree, "spec");
     d->selective = json_get(d->spec, "nodeSelector") || json_path(d->spec, "affinity.nodeAffinity");
-    d->all_labels = true;
-    d->rules = arena_zalloc(p->cycle->arena, (class->spread_count + 1) * sizeof *d->rules);
-    for (size_t i = 0; d->rules && i < class->spread_count; i++)
-        if (class->spread[i].hard == hard && rule_init(p->cycle, &d->rules[d->count++], &class->spread[i]) < 0)
+    d->all_labels = !defaults || defaults->listed; /* else hosts without a zone are spread over, too */
+    for (size_t i = 0; i < count; i++) {
+        if (spread[i].hard != hard)
+            continue;
+        struct rule *r = &d->rules[d->count++];
+        if (rule_init(p->cycle, r, &spread[i]) < 0)
             return NULL;
-    return d->rules ? d : NULL;
+        if (defaults) {
+            r->selectors = selectors;
+            r->selector_count = selector_count;
+        }
+    }
+    return d;
 }
 
 /* ---- hard ---- */
 
-static void add_hard(const struct sched_cycle *c, struct rule *r, const struct sched_share *share, void *ctx)
+static void find_domains(const struct sched_state *s, const struct spread_data *d, struct rule *r)
 {
-    const struct spread_data *d = ctx;
-    (void)c;
-    if (has_labels(d, share->node) && included(d, r, share->node))
-        r->counts[share->node->domains[r->spread->topology]] += (int32_t)(share->count - share->ending);
+    const struct sched_topology *t = &s->topologies[r->spread->topology];
+    if (all_count(s, d, r) && t->domains.count + t->unused_count + 1 == t->top) {
+        memset(r->present + 1, true, t->top - 1);
+        for (uint32_t i = 0; i < t->unused_count; i++)
+            r->present[t->unused[i]] = false;
+        return;
+    }
+    for (size_t i = 0; i < s->known_count; i++)
+        if (has_labels(d, s->known[i]) && included(d, r, s->known[i]))
+            r->present[s->known[i]->domains[r->spread->topology]] = true;
 }
 
 static enum sched_verdict pre_filter(struct sched_part *p)
 {
-    const struct sched_class *class = p->cycle->pod.class;
-    const struct sched_state *s = p->cycle->state;
-    size_t hard = 0;
-    for (size_t i = 0; i < class->spread_count; i++)
-        hard += class->spread[i].hard;
-    if (!hard)
-        return SCHED_SKIP;
-    struct spread_data *d = data_new(p, true);
-    if (!d) {
+    struct spread_data *d = p->data = data_new(p, true);
+    if (p->cycle->arena->failed) {
         sched_reason(p, "out of memory");
         return SCHED_NEVER;
     }
-    p->data = d;
-    for (size_t k = 0; k < d->count; k++) {
+    for (size_t k = 0; d && k < d->count; k++) {
         struct rule *r = &d->rules[k];
-        for (size_t i = 0; i < s->known_count; i++)
-            if (has_labels(d, s->known[i]) && included(d, r, s->known[i]))
-                r->present[s->known[i]->domains[r->spread->topology]] = true;
-        each_share(p->cycle, r, add_hard, d);
-        r->own = matches(r, class);
+        find_domains(p->cycle->state, d, r);
+        count_pods(p->cycle, d, r, r->spread->topology);
+        r->own = matches(r, p->cycle->pod.class);
         r->least = -1;
     }
-    return SCHED_YES;
+    return d ? SCHED_YES : SCHED_SKIP;
 }
 
 static int64_t least(struct rule *r)
@@ -180,43 +214,6 @@ static void moved(struct sched_part *p, const struct sched_class *class, const s
 
 /* ---- soft ---- */
 
-static const struct sched_spread defaults[] = {{.topology = SCHED_HOSTNAME, .max_skew = 3},
-                                               {.topology = SCHED_ZONE, .max_skew = 5}};
-
-static int add_defaults(struct sched_part *p, struct spread_data *d)
-{
-    const struct selector *selectors;
-    size_t count = p->self ? spread_default_selectors(p->self, p->cycle->pod.class, &selectors) : 0;
-    if (count == 0)
-        return 0;
-    d->all_labels = false; /* hosts without a zone are spread over, too */
-    d->rules = arena_zalloc(p->cycle->arena, 2 * sizeof *d->rules);
-    if (!d->rules)
-        return -E_NOMEM;
-    for (size_t i = 0; i < 2; i++) {
-        struct rule *r = &d->rules[d->count++];
-        int rc = rule_init(p->cycle, r, &defaults[i]);
-        if (rc < 0)
-            return rc;
-        r->selectors = selectors;
-        r->selector_count = count;
-    }
-    return 0;
-}
-
-/* Hosts are counted each by itself, whatever the policies say. */
-static void add_soft(const struct sched_cycle *c, struct rule *r, const struct sched_share *share, void *ctx)
-{
-    const struct spread_data *d = ctx;
-    int32_t count = (int32_t)(share->count - share->ending);
-    uint32_t domain = share->node->domains[r->spread->topology];
-    (void)c;
-    if (r->spread->topology == SCHED_HOSTNAME)
-        r->counts[share->node->index] += count;
-    else if (r->present[domain] && has_labels(d, share->node) && included(d, r, share->node))
-        r->counts[domain] += count;
-}
-
 static int prepare_soft(struct sched_part *p, struct spread_data *d, struct rule *r,
                         struct sched_node *const *nodes, size_t count)
 {
@@ -234,15 +231,14 @@ static int prepare_soft(struct sched_part *p, struct spread_data *d, struct rule
         r->present[domain] = true;
     }
     r->weight = log((double)size + 2); /* few domains must not drown in many */
-    each_share(p->cycle, r, add_soft, d);
+    count_pods(p->cycle, d, r, hosts ? SCHED_BY_NODE : r->spread->topology);
     return 0;
 }
 
 static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *const *nodes, size_t count)
 {
     struct spread_data *d = data_new(p, false);
-    int rc = !d ? -E_NOMEM : p->cycle->pod.class->spread_count == 0 ? add_defaults(p, d) : 0;
-    if (rc < 0 || d->count == 0)
+    if (!d)
         return SCHED_SKIP;
     for (size_t i = 0; i < d->count; i++)
         if (prepare_soft(p, d, &d->rules[i], nodes, count) < 0)
@@ -284,18 +280,41 @@ static void normalise(struct sched_part *p, struct sched_node *const *nodes, int
 
 /* ---- life ---- */
 
-static int start(struct sched_host *host, const struct json *args, void **ret_self, struct err *err)
-{
-    struct spread_default *d = NULL;
-    (void)args;
-    int rc = host->caches ? spread_default_new(host->caches, &d) : 0;
-    *ret_self = d;
-    return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
-}
-
 static void stop(void *self)
 {
-    spread_default_free(self);
+    struct defaults *d = self;
+    if (!d)
+        return;
+    while (d->listed && d->count)
+        sched_topology_unref(d->state, d->at[--d->count].topology);
+    spread_default_free(d->by);
+    mem_free(d);
+}
+
+static int start(struct sched_host *host, const struct json *args, void **ret_self, struct err *err)
+{
+    static const struct sched_spread usual[] = {{.topology = SCHED_HOSTNAME, .max_skew = 3},
+                                                {.topology = SCHED_ZONE, .max_skew = 5}};
+    const struct json *list = json_get(args, "defaultConstraints");
+    if (!host->caches)
+        return 0;
+    struct defaults *d = mem_zalloc(sizeof *d + sizeof usual + json_count(list) * sizeof usual[0]);
+    if (!d)
+        return err_set(err, E_NOMEM, "out of memory");
+    d->state = host->state;
+    d->listed = cstr_eq(json_path_cstr(args, "defaultingType"), "List");
+    for (; !d->listed && d->count < sizeof usual / sizeof usual[0]; d->count++)
+        d->at[d->count] = usual[d->count];
+    int rc = spread_default_new(host->caches, &d->by);
+    for (const struct json *c = json_first(list); rc == 0 && d->listed && c; c = c->next)
+        if ((rc = sched_spread_read(d->state, c, &d->at[d->count])) == 0)
+            d->count++;
+    if (rc < 0) {
+        stop(d);
+        return err_set(err, -rc, "%s", err_text(rc));
+    }
+    *ret_self = d;
+    return 0;
 }
 
 const struct sched_plugin sched_topology_spread = {

@@ -97,10 +97,11 @@ static void open_with(struct fixture *f, const char *nodes, const char *volumes,
     script_init(&f->s);
     f->s.now_ns = 1700000000LL * 1000000000;
     assert_int_equal(cache_set_new(&f->s.client, &f->caches), 0);
-    assert_int_equal(sched_new(&f->s.client, f->caches, &f->sched, &err), 0);
+    assert_int_equal(sched_new(&(struct sched_options){.client = &f->s.client, .caches = f->caches}, &f->sched, &err), 0);
     pass(f, 1);
     list(f, "/apis/storage.k8s.io/v1/storageclasses", CLASSES);
     list(f, "/apis/policy/v1/poddisruptionbudgets", "");
+    list(f, "/apis/storage.k8s.io/v1/csinodes", "");
     list(f, VOLUMES, volumes);
     list(f, CLAIMS, claims);
     list(f, "/api/v1/namespaces", "{\"metadata\":{\"name\":\"x\",\"resourceVersion\":\"1\"}}");

@@ -12,7 +12,7 @@ void world_init(struct world *w)
     *w = (struct world){0};
     arena_init(&w->arena, 1 << 30);
     assert_int_equal(sched_state_init(&w->state), 0);
-    assert_int_equal(sched_profile_init(&w->profile, "default-scheduler", &w->host, &err), 0);
+    assert_int_equal(sched_profile_init(&w->profile, NULL, &w->host, &err), 0);
 }
 
 void world_done(struct world *w)

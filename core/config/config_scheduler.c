@@ -1,0 +1,112 @@
+/* See config_scheduler.h. */
+#include "config/config_scheduler.h"
+
+#include "codec/time.h"
+#include "config/config_check.h"
+#include "wire/http/http_url.h"
+
+/* Those of sched/profile.c, which this folder may not include. */
+#define PLUGINS "SchedulingGates NodeUnschedulable TaintToleration NodeAffinity NodePorts NodeResourcesFit VolumeRestrictions NodeVolumeLimits VolumeBinding PodTopologySpread InterPodAffinity DynamicResources NodeResourcesBalancedAllocation ImageLocality DefaultPreemption"
+
+static bool one_of(struct str text, const char *words)
+{
+    struct str rest = str_of(words), word;
+    while (str_split(&rest, ' ', &word))
+        if (str_eq(word, text))
+            return true;
+    return false;
+}
+
+bool config_strategy_ok(struct str text)
+{
+    return one_of(text, "LeastAllocated MostAllocated RequestedToCapacityRatio");
+}
+
+bool config_unsatisfiable_ok(struct str text)
+{
+    return one_of(text, "DoNotSchedule ScheduleAnyway");
+}
+
+bool config_url_ok(struct str text)
+{
+    struct http_url url;
+    struct err err = {0};
+    return http_url_parse(text, &url, &err) == 0;
+}
+
+bool config_timeout_ok(struct str text)
+{
+    int64_t ns;
+    return duration_parse(text, &ns, NULL) == 0 && ns >= 1000000 && ns <= 60LL * 1000000000;
+}
+
+/* Blames the first element of the list whose member an earlier one has too. */
+static bool repeats(struct config_value *v, const struct json *list, const char *member)
+{
+    for (const struct json *e = json_first(list); e; e = e->next)
+        for (const struct json *before = json_first(list); before != e; before = before->next)
+            if (json_equal(json_get(e, member), json_get(before, member))) {
+                v->json = json_get(e, member);
+                return true;
+            }
+    return false;
+}
+
+const char *config_check_profiles(struct config_value *v)
+{
+    for (const struct json *p = json_first(v->json); p; p = p->next)
+        if (repeats(v, json_get(p, "pluginConfig"), "name"))
+            return "each plugin's arguments once";
+    return repeats(v, v->json, "schedulerName") ? "a name that no other profile has" : NULL;
+}
+
+const char *config_check_plugin(struct config_value *v)
+{
+    return one_of(json_str(v->json), PLUGINS) ? NULL : "one of " PLUGINS;
+}
+
+const char *config_check_disabled(struct config_value *v)
+{
+    return str_is(json_str(v->json), "*") ? NULL : config_check_plugin(v);
+}
+
+const char *config_check_plugin_args(struct config_value *v)
+{
+    struct str name = json_path_str(v->json, "name"), type = json_path_str(v->json, "args.defaultingType");
+    if (!one_of(name, "NodeResourcesFit PodTopologySpread"))
+        return config_blame(v, "name", "NodeResourcesFit or PodTopologySpread: no other plugin takes arguments");
+    for (const struct json *a = json_first(json_get(v->json, "args")); a; a = a->next)
+        if (str_is(a->key, "scoringStrategy") != str_is(name, "NodeResourcesFit"))
+            return config_blame(v, "args", "scoringStrategy for NodeResourcesFit, the others for PodTopologySpread");
+    if (type.n && !one_of(type, "System List"))
+        return config_blame(v, "args.defaultingType", "System or List");
+    if (json_count(json_path(v->json, "args.defaultConstraints")) && !str_is(type, "List"))
+        return config_blame(v, "args", "defaultingType: List beside defaultConstraints");
+    return NULL;
+}
+
+const char *config_check_scoring(struct config_value *v)
+{
+    const struct json *point = json_first(json_path(v->json, "requestedToCapacityRatio.shape"));
+    if (str_is(json_path_str(v->json, "type"), "RequestedToCapacityRatio") != (point != NULL))
+        return "requestedToCapacityRatio.shape with the type RequestedToCapacityRatio, and only with it";
+    for (; point && point->next; point = point->next)
+        if (json_path_i64(point->next, "utilization", 0) <= json_path_i64(point, "utilization", 0)) {
+            v->json = point->next;
+            return "a utilization above that of the point before";
+        }
+    return NULL;
+}
+
+const char *config_check_extenders(struct config_value *v)
+{
+    unsigned binders = 0;
+    for (const struct json *e = json_first(v->json); e; e = e->next) {
+        v->json = e;
+        if (json_path_str(e, "bindVerb").n && ++binders > 1)
+            return config_blame(v, "bindVerb", "only one extender that binds");
+        if (config_https_ok(json_path_str(e, "urlPrefix")) != (json_path_str(e, "ca").n > 0))
+            return config_blame(v, "urlPrefix", "https with ca, or http without");
+    }
+    return NULL;
+}

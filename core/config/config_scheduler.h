@@ -1,0 +1,19 @@
+/* The rules of `scheduler:` that the rows of config_keys.c cannot express. The scheduler relies on them. */
+#ifndef CONFIG_CONFIG_SCHEDULER_H
+#define CONFIG_CONFIG_SCHEDULER_H
+
+#include "config/config_keys.h"
+
+bool config_strategy_ok(struct str text);
+bool config_unsatisfiable_ok(struct str text);
+bool config_url_ok(struct str text);
+bool config_timeout_ok(struct str text);
+
+const char *config_check_profiles(struct config_value *v);
+const char *config_check_plugin(struct config_value *v);
+const char *config_check_disabled(struct config_value *v); /* a plugin, or "*" */
+const char *config_check_plugin_args(struct config_value *v);
+const char *config_check_scoring(struct config_value *v);
+const char *config_check_extenders(struct config_value *v);
+
+#endif

@@ -1,0 +1,168 @@
+/* NodeVolumeLimits: a node takes no more volumes of a CSI driver than its CSINode says. A claim counts
+ * once however many pods use it. Source: kubernetes.io, "Node-specific Volume Limits". */
+#include "base/limits.h"
+#include "sched/plugins/volumes.h"
+
+struct limits {
+    struct sched_host *host;
+    struct cache *nodes, *claims, *volumes, *classes;
+    struct cache_listener *listener;
+};
+
+/* The volumes of one driver on one node. */
+struct attached {
+    const struct limits *limits;
+    struct arena *arena;
+    struct str driver;
+    struct map claims; /* by uid */
+    int64_t count;
+};
+
+static const struct json *first_volume(const struct sched_class *class)
+{
+    return json_first(json_path(class->tree, "spec.volumes"));
+}
+
+/* That of its volume, or of whoever will make one. */
+static struct str driver_of(const struct limits *l, struct arena *a, const struct json *claim)
+{
+    struct object *volume = cache_get(l->volumes, "", json_path_cstr(claim, "spec.volumeName"));
+    if (volume)
+        return json_path_str(object_json(volume, a), "spec.csi.driver");
+    struct str name = storage_class_of(claim);
+    struct object *class = name.n ? cache_get(l->classes, "", name.p) : NULL;
+    return json_path_str(object_json(class, a), "provisioner");
+}
+
+/* Of so many pods of a class. The claims made for the one that is named stand for those of the
+ * others; without a name their template does. */
+static void count_pods(struct attached *t, const struct sched_class *class, const char *pod, uint32_t pods)
+{
+    for (const struct json *v = first_volume(class); v && pods; v = v->next) {
+        const struct json *template = json_path(v, "ephemeral.volumeClaimTemplate");
+        const char *name = template ? arena_printf(t->arena, "%s-%s", pod, json_path_cstr(v, "name")) : json_path_cstr(v, "persistentVolumeClaim.claimName");
+        struct object *o = name ? cache_get(t->limits->claims, class->namespace->name, name) : NULL;
+        const struct json *claim = o ? object_json(o, t->arena) : template;
+        if (!claim || !str_eq(driver_of(t->limits, t->arena, claim), t->driver) || (o && map_has(&t->claims, str_of(o->uid))))
+            continue;
+        t->count += template ? pods : 1;
+        if (o)
+            (void)!map_set(&t->claims, str_of(o->uid), o, NULL); /* at worst counted twice */
+    }
+}
+
+static const char *one_pod(const struct sched_share *share)
+{
+    const struct sched_placed *p;
+    LIST_EACH (p, &share->node->pods, link)
+        if (p->class == share->class)
+            return p->name;
+    return "";
+}
+
+static bool exceeds(struct sched_part *p, struct arena *a, const struct sched_node *node, struct str driver, int64_t most)
+{
+    struct attached t = {.limits = p->self, .arena = a, .driver = driver};
+    const struct sched_share *share;
+    LIST_EACH (share, &node->shares, node_link)
+        if (first_volume(share->class))
+            count_pods(&t, share->class, one_pod(share), share->count);
+    int64_t before = t.count;
+    count_pods(&t, p->cycle->pod.class, p->cycle->pod.name, 1);
+    map_done(&t.claims, NULL);
+    return a->failed || (t.count > before && t.count > most);
+}
+
+/* Of whatever driver, and each as often as it is used: most nodes need no closer look. */
+static int64_t volumes_at_most(const struct sched_class *class, const struct sched_node *node)
+{
+    const struct sched_share *share;
+    int64_t count = json_count(json_path(class->tree, "spec.volumes"));
+    LIST_EACH (share, &node->shares, node_link)
+        count += (int64_t)share->count * json_count(json_path(share->class->tree, "spec.volumes"));
+    return count;
+}
+
+static enum sched_verdict pre_filter(struct sched_part *p)
+{
+    const struct limits *l = p->self;
+    if (!l || !first_volume(p->cycle->pod.class))
+        return SCHED_SKIP;
+    if (cache_synced(l->nodes))
+        return cache_count(l->nodes) ? SCHED_YES : SCHED_SKIP;
+    sched_reason(p, "the nodes' volume limits are not known yet");
+    return SCHED_NEVER;
+}
+
+static enum sched_verdict filter(struct sched_part *p, const struct sched_node *node)
+{
+    const struct limits *l = p->self;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *csi = object_json(cache_get(l->nodes, "", node->name), &a);
+    for (const struct json *d = json_first(json_path(csi, "spec.drivers")); d; d = d->next) {
+        int64_t most = json_path_i64(d, "allocatable.count", INT64_MAX);
+        if (volumes_at_most(p->cycle->pod.class, node) > most && exceeds(p, &a, node, json_path_str(d, "name"), most)) {
+            sched_reason(p, "node(s) exceed max volume count");
+            return SCHED_NO;
+        }
+    }
+    return SCHED_YES;
+}
+
+static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
+{
+    (void)self, (void)waiting;
+    return event->change != SCHED_POD_REMOVED || first_volume(event->class);
+}
+
+static void retry(void *ctx)
+{
+    struct limits *l = ctx;
+    l->host->retry(l->host, &sched_volume_limits);
+}
+
+static void changed(void *ctx, struct object *old, struct object *new)
+{
+    (void)old, (void)new;
+    retry(ctx);
+}
+
+static void stop(void *self)
+{
+    struct limits *l = self;
+    if (l)
+        cache_unlisten(l->listener);
+    mem_free(l);
+}
+
+static int start(struct sched_host *host, const struct json *args, void **ret_self, struct err *err)
+{
+    static const struct cache_handlers handlers = {changed, retry};
+    struct cache_set *set = host->caches;
+    (void)args;
+    if (!set)
+        return 0;
+    struct limits *l = mem_zalloc(sizeof *l);
+    if (!l || cache_set_get(set, "/apis/storage.k8s.io/v1/csinodes", &l->nodes) < 0 ||
+        cache_set_get(set, "/apis/storage.k8s.io/v1/storageclasses", &l->classes) < 0 ||
+        cache_set_get(set, "/api/v1/persistentvolumeclaims", &l->claims) < 0 ||
+        cache_set_get(set, "/api/v1/persistentvolumes", &l->volumes) < 0 ||
+        cache_listen(l->nodes, &handlers, l, &l->listener) < 0) {
+        stop(l);
+        return err_set(err, E_NOMEM, "out of memory");
+    }
+    l->host = host;
+    *ret_self = l;
+    return 0;
+}
+
+const struct sched_plugin sched_volume_limits = {
+    .name = "NodeVolumeLimits",
+    .changes = SCHED_NODE_CHANGED | SCHED_POD_REMOVED,
+    .start = start,
+    .stop = stop,
+    .pre_filter = pre_filter,
+    .filter = filter,
+    .helps = helps,
+};
