@@ -1,5 +1,5 @@
 /*
- * memcpy, memmove and memcmp of the shipped program. musl's are short: a string instruction with a slow
+ * memcpy, memmove, memcmp, memchr and strlen of the shipped program. musl's are short: a string instruction with a slow
  * start, and byte after byte. Keys are compared and small pieces are copied all day here, and that was a
  * seventh of the time of a put. Where another libc is used, its own are.
  *
@@ -113,6 +113,31 @@ int memcmp(const void *a, const void *b, size_t n)
         if (*x != *y)
             return *x - *y;
     return 0;
+}
+
+typedef char lane __attribute__((vector_size(16), may_alias));
+
+/* Offset of the first c; n or more when the first n bytes (at least one) have none. Reads whole aligned
+ * lanes, which never reach into another page. */
+static inline size_t offset_of(const char *p, char c, size_t n)
+{
+    size_t before = (uintptr_t)p % sizeof(lane), at = 0;
+    const lane *next = (const lane *)(p - before);
+    unsigned hits = (unsigned)__builtin_ia32_pmovmskb128((lane)(*next == c)) >> before;
+    while (!hits && (at = (size_t)((const char *)++next - p)) < n)
+        hits = (unsigned)__builtin_ia32_pmovmskb128((lane)(*next == c));
+    return hits ? at + (size_t)__builtin_ctz(hits) : n;
+}
+
+void *memchr(const void *p, int c, size_t n)
+{
+    size_t at = n ? offset_of(p, (char)c, n) : 0;
+    return at < n ? (char *)p + at : NULL;
+}
+
+size_t strlen(const char *s)
+{
+    return offset_of(s, 0, SIZE_MAX);
 }
 
 #endif

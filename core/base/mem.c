@@ -16,11 +16,13 @@
 
 #include "base/slab.h"
 
-enum { CLASSES = 31, KEPT_A_CLASS = 64, KEPT_BYTES = 2048 * 1024 /* a thread, all classes */ };
+enum { CLASSES = 31, KEPT_BYTES = 2048 * 1024 /* a thread, all classes */ };
+/* A process that holds a large cluster has hundreds of requests under way, and keeps more. */
+enum { LARGE_LIVE = 150 * 1000, LARGE_KEPT_BYTES = 32 * 1024 * 1024, KEPT_A_CLASS = 64 };
 
 struct kept {
-    void *blocks[CLASSES][KEPT_A_CLASS];
-    unsigned char count[CLASSES];
+    void *blocks[CLASSES]; /* each holds the next */
+    unsigned count[CLASSES];
     size_t bytes;
 };
 
@@ -96,17 +98,25 @@ static void *take(size_t *size)
     if (!kept.count[class])
         return NULL;
     kept.bytes -= *size;
-    return kept.blocks[class][--kept.count[class]];
+    kept.count[class]--;
+    void *p = kept.blocks[class];
+    kept.blocks[class] = *(void **)p;
+    return p;
 }
 
 static bool keep(void *p)
 {
     size_t size = malloc_usable_size(p);
     unsigned class = size > bytes_of(0) ? class_of(size) : CLASSES;
-    if (class == CLASSES || bytes_of(class) != size || kept.count[class] == KEPT_A_CLASS ||
-        kept.bytes + size > KEPT_BYTES)
+    if (class == CLASSES || bytes_of(class) != size)
         return false;
-    kept.blocks[class][kept.count[class]++] = p;
+    if ((int64_t)live > LARGE_LIVE
+            ? kept.count[class] * size > LARGE_KEPT_BYTES / 4 || kept.bytes + size > LARGE_KEPT_BYTES
+            : kept.count[class] >= KEPT_A_CLASS || kept.bytes + size > KEPT_BYTES)
+        return false;
+    *(void **)p = kept.blocks[class];
+    kept.blocks[class] = p;
+    kept.count[class]++;
     kept.bytes += size;
     return true;
 }

@@ -3,8 +3,6 @@
  *
  * Invariant: an entry's references into index buckets are those of its present object.
  */
-#include <stdio.h>
-
 #include "base/limits.h"
 #include "client/cache_int.h"
 
@@ -43,7 +41,11 @@ struct cache_listener {
 
 static const char *key_of(char *dst, size_t size, const char *ns, const char *name)
 {
-    snprintf(dst, size, "%s/%s", ns ? ns : "", name);
+    size_t first = ns ? strnlen(ns, size - 2) : 0, second = name ? strnlen(name, size - 2 - first) : 0;
+    memcpy(dst, first ? ns : "", first);
+    dst[first] = '/';
+    memcpy(dst + first + 1, second ? name : "", second);
+    dst[first + 1 + second] = 0;
     return dst;
 }
 

@@ -123,11 +123,32 @@ static int read_escape(struct reader *r, char **out)
     return 0;
 }
 
+/* Passes over ordinary characters sixteen at a time, where the processor can. */
+#if defined(__SSE2__)
+static const char *skip_ordinary(const char *p, const char *end)
+{
+    typedef char lane __attribute__((vector_size(16)));
+    for (lane v; end - p >= (ptrdiff_t)sizeof v; p += sizeof v) {
+        memcpy(&v, p, sizeof v); /* signed: bytes beyond ASCII are below the space too */
+        int special = __builtin_ia32_pmovmskb128((lane)((v == '"') | (v == '\\') | (v < ' ')));
+        if (special)
+            return p + __builtin_ctz((unsigned)special);
+    }
+    return p;
+}
+#else
+static const char *skip_ordinary(const char *p, const char *end)
+{
+    (void)end;
+    return p;
+}
+#endif
+
 /* End of the raw string that starts at p (its closing quote), or NULL. */
 static const char *string_end(const char *p, const char *end, bool *ret_plain)
 {
     bool plain = true;
-    for (; p < end; p++) {
+    for (p = skip_ordinary(p, end); p < end; p++) {
         unsigned char c = (unsigned char)*p;
         if (c == '"') {
             *ret_plain = plain;
@@ -374,9 +395,10 @@ static int new_node(struct reader *r, struct json **ret)
 {
     if (++r->nodes > r->max_nodes)
         return fail(r, E_LIMIT, r->at, "more than %u values in one document", r->max_nodes);
-    struct json *j = arena_zalloc(r->arena, sizeof(*j));
+    struct json *j = arena_alloc(r->arena, sizeof(*j));
     if (!j)
         return fail_memory(r);
+    *j = (struct json){.list = {0}};
     if (r->depth > 0) {
         struct json *top = r->stack[r->depth - 1];
         if (top->type == JSON_OBJECT && top->list.count >= JSON_OBJECT_MEMBERS)

@@ -26,11 +26,31 @@ static void write_escape(struct buf *out, unsigned char c)
 
 static bool is_plain(unsigned char c)
 {
-    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&';
+    static const bool special[256] = {[0 ... 0x1f] = true, ['"'] = true,  ['&'] = true,          ['<'] = true,
+                                      ['>'] = true,        ['\\'] = true, [0x80 ... 0xff] = true};
+    return !special[c];
+}
+
+/* Most strings need no escape and find room: they are copied as they are looked at. */
+static bool write_plain(struct buf *out, struct str s)
+{
+    if (out->failed || out->cap - out->len < s.n + 2)
+        return false;
+    char *to = out->data + out->len;
+    for (size_t i = 0; i < s.n; i++) {
+        if (!is_plain((unsigned char)s.p[i]))
+            return false;
+        to[i + 1] = s.p[i];
+    }
+    to[0] = to[s.n + 1] = '"';
+    out->len += s.n + 2;
+    return true;
 }
 
 void json_write_string(struct buf *out, struct str s)
 {
+    if (write_plain(out, s))
+        return;
     buf_putc(out, '"');
     for (size_t at = 0; at < s.n;) {
         size_t run = at;

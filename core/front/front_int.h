@@ -22,6 +22,7 @@ struct front {
     struct tls_context *any_server; /* verifies nobody: https of pods and services; made when needed */
     struct map streams; /* id -> struct front_call, those that control answers */
     struct list calls;  /* all */
+    bool choked;        /* some call may be */
     uint32_t next_id;
     unsigned char *buffer;
     struct err failure; /* the role ends for it */

@@ -243,7 +243,7 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
         bytes.n -= n;
     }
     if (c->front->control && role_link_queued(c->front->control) > FRONT_QUEUE_BODIES) {
-        c->choked = true;
+        c->choked = c->front->choked = true;
         http_request_pause(r, true);
     }
 }
@@ -427,6 +427,9 @@ void front_control_message(struct front *f, struct imsg_in *m)
 void front_control_drained(struct front *f)
 {
     struct front_call *c;
+    if (!f->choked)
+        return;
+    f->choked = false;
     LIST_EACH(c, &f->calls, link)
     if (c->choked && c->request) {
         c->choked = false;

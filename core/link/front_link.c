@@ -18,6 +18,7 @@ enum { LINK_HIGH = 4 * 1024 * 1024 };
 
 struct front_stream {
     struct list link;
+    struct list waiting_link; /* while `waiting` holds something */
     struct front_link *owner;
     uint32_t id;
     void *ctx;
@@ -33,7 +34,7 @@ struct front_link {
     struct role_link *link;
     const struct front_link_handlers *handlers;
     void *ctx;
-    struct list streams;
+    struct list streams, waiting;
     struct map by_id;
     size_t body_bytes; /* of requests that are not complete yet */
     unsigned char *buffer;
@@ -49,6 +50,7 @@ static void stream_free(struct front_stream *s)
     s->owner->body_bytes -= s->body_bytes;
     map_remove(&s->owner->by_id, id_key(&s->id));
     list_remove(&s->link);
+    list_remove(&s->waiting_link);
     buf_done(&s->request);
     buf_done(&s->waiting);
     mem_free(s);
@@ -130,6 +132,8 @@ int64_t front_stream_body(struct front_stream *s, struct str bytes)
         front_stream_abort(s);
         return -1;
     }
+    if (bytes.n && list_empty(&s->waiting_link))
+        list_push_back(&s->owner->waiting, &s->waiting_link);
     return (int64_t)(buf_len(&s->waiting) + s->on_the_way);
 }
 
@@ -192,6 +196,7 @@ static void on_request(struct front_link *k, struct imsg_in *in)
     }
     s->owner = k;
     s->id = in->id;
+    list_init(&s->waiting_link);
     list_push_back(&k->streams, &s->link);
     buf_init(&s->request, (size_t)LIMIT_BODY_BYTES + LIMIT_IMSG_BYTES);
     buf_init(&s->waiting, WAITING_MAX);
@@ -323,6 +328,7 @@ static void go_on(struct front_stream *s)
         if (buf_len(&s->waiting))
             return;
         buf_done(&s->waiting);
+        list_remove(&s->waiting_link);
     }
     if (s->ended) {
         send_simple(s, FRONT_END);
@@ -344,12 +350,11 @@ static void on_link_drained(void *ctx)
 {
     struct front_link *k = ctx;
     struct front_stream *s, *next;
-    LIST_EACH_SAFE(s, next, &k->streams, link)
+    LIST_EACH_SAFE(s, next, &k->waiting, waiting_link)
     {
         if (role_link_queued(k->link) >= LINK_HIGH)
             return;
-        if (buf_len(&s->waiting))
-            go_on(s); /* ends no stream but s */
+        go_on(s); /* ends no stream but s */
     }
 }
 
@@ -411,6 +416,7 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
     k->handlers = handlers;
     k->ctx = ctx;
     list_init(&k->streams);
+    list_init(&k->waiting);
     k->buffer = mem_alloc(LIMIT_IMSG_BYTES);
     int rc = k->buffer ? role_link_new(l, fd, &link_handlers, k, &k->link) : -E_NOMEM;
     if (rc < 0) {

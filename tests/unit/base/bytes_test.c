@@ -1,4 +1,4 @@
-/* The shipped program's own memcpy, memmove and memcmp, under other names, against plain loops. */
+/* The shipped program's own memcpy, memcmp and their like, under other names, against plain loops. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,6 +13,10 @@
 #define memcpy own_copy
 #define memmove own_move
 #define memcmp own_compare
+#define memchr own_find
+#define strlen own_length
+void *own_find(const void *p, int c, size_t n);
+size_t own_length(const char *s);
 void *own_copy(void *restrict to, const void *restrict from, size_t n);
 void *own_move(void *to, const void *from, size_t n);
 int own_compare(const void *a, const void *b, size_t n);
@@ -20,6 +24,8 @@ int own_compare(const void *a, const void *b, size_t n);
 #undef memcpy
 #undef memmove
 #undef memcmp
+#undef memchr
+#undef strlen
 
 enum { AREA = 5000, ROUNDS = 60 * 1000 };
 
@@ -73,11 +79,27 @@ static void copies_are_equal_and_order_is_that_of_the_first_difference(void **st
     }
 }
 
+static void a_byte_is_found_from_any_start_and_never_past_the_end(void **state)
+{
+    _Alignas(16) char text[96];
+    (void)state;
+    for (size_t from = 0; from < 32; from++)
+        for (size_t at = 0; at < 50; at++) {
+            memset(text, 0, sizeof text);
+            memset(text + from, 0xe4, at);
+            assert_int_equal(own_length(text + from), at);
+            assert_ptr_equal(own_find(text, 0xe4, sizeof text), at ? text + from : NULL);
+            for (size_t n = 0; n < 60; n++)
+                assert_ptr_equal(own_find(text + from, 0, n), at < n ? text + from + at : NULL);
+        }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bytes_move_as_if_one_by_one),
         cmocka_unit_test(copies_are_equal_and_order_is_that_of_the_first_difference),
+        cmocka_unit_test(a_byte_is_found_from_any_start_and_never_past_the_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
