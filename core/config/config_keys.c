@@ -3,6 +3,7 @@
 #include "config/config_keys.h"
 
 #include "config/config_check.h"
+#include "config/config_scheduler.h"
 #include "etcd_store/datastore.h"
 #include "pull/pull.h"
 #include "store/backup/backup.h"
@@ -10,6 +11,10 @@
 #define KEEP(member) \
     .offset = offsetof(struct config, member), .size = sizeof(((struct config *)0)->member)
 #define SIGNALS      "memory.available, nodefs.available, nodefs.inodesFree or pid.available"
+#define PROFILE      "scheduler.profiles[]."
+#define ARGS         PROFILE "pluginConfig[].args"
+#define SCORING      ARGS ".scoringStrategy"
+#define EXTENDER     "scheduler.extenders[]."
 #define CERTIFICATES "certificates that can be read (PEM, whole and unchanged)"
 
 const struct config_key config_keys[] = {
@@ -171,6 +176,83 @@ const struct config_key config_keys[] = {
      .expected = "a key like /keelson, at most 100 characters, without a '/' at its end",
      .otherwise = "`/keelson`",
      .meaning = "what its keys begin with. Secrets lie there as they are, not sealed"},
+
+    {"scheduler", .type = CONFIG_OBJECT},
+    {"scheduler.profiles", .type = CONFIG_LIST, .most = 16, .check = config_check_profiles,
+     .otherwise = "`default-scheduler` alone",
+     .meaning = "up to 16 [profiles](scheduling.md#profiles), as in a KubeSchedulerConfiguration"},
+    {"scheduler.profiles[]", .type = CONFIG_OBJECT},
+    {PROFILE "schedulerName", .type = CONFIG_TEXT, .required = true, .most = 63},
+    {PROFILE "percentageOfNodesToScore", .type = CONFIG_INTEGER, .most = 100},
+    {PROFILE "plugins", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.multiPoint", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.multiPoint.enabled", .type = CONFIG_LIST},
+    {PROFILE "plugins.multiPoint.enabled[]", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.multiPoint.enabled[].name", .type = CONFIG_TEXT, .required = true,
+     .check = config_check_plugin},
+    {PROFILE "plugins.multiPoint.enabled[].weight", .type = CONFIG_INTEGER, .least = 1,
+     .most = 10000},
+    {PROFILE "plugins.multiPoint.disabled", .type = CONFIG_LIST},
+    {PROFILE "plugins.multiPoint.disabled[]", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.multiPoint.disabled[].name", .type = CONFIG_TEXT, .required = true,
+     .check = config_check_disabled},
+    {PROFILE "plugins.score", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.score.enabled", .type = CONFIG_LIST},
+    {PROFILE "plugins.score.enabled[]", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.score.enabled[].name", .type = CONFIG_TEXT, .required = true,
+     .check = config_check_plugin},
+    {PROFILE "plugins.score.enabled[].weight", .type = CONFIG_INTEGER, .least = 1, .most = 10000},
+    {PROFILE "plugins.score.disabled", .type = CONFIG_LIST},
+    {PROFILE "plugins.score.disabled[]", .type = CONFIG_OBJECT},
+    {PROFILE "plugins.score.disabled[].name", .type = CONFIG_TEXT, .required = true,
+     .check = config_check_disabled},
+    {PROFILE "pluginConfig", .type = CONFIG_LIST, .most = 16},
+    {PROFILE "pluginConfig[]", .type = CONFIG_OBJECT, .check = config_check_plugin_args},
+    {PROFILE "pluginConfig[].name", .type = CONFIG_TEXT, .required = true},
+    {ARGS, .type = CONFIG_OBJECT},
+    {ARGS ".defaultingType", .type = CONFIG_TEXT},
+    {ARGS ".defaultConstraints", .type = CONFIG_LIST, .most = 8},
+    {ARGS ".defaultConstraints[]", .type = CONFIG_OBJECT},
+    {ARGS ".defaultConstraints[].topologyKey", .type = CONFIG_TEXT, .required = true},
+    {ARGS ".defaultConstraints[].maxSkew", .type = CONFIG_INTEGER, .required = true, .least = 1,
+     .most = INT32_MAX},
+    {ARGS ".defaultConstraints[].whenUnsatisfiable", .type = CONFIG_TEXT, .required = true,
+     .ok = config_unsatisfiable_ok, .expected = "DoNotSchedule or ScheduleAnyway"},
+    {SCORING, .type = CONFIG_OBJECT, .check = config_check_scoring},
+    {SCORING ".type", .type = CONFIG_TEXT, .ok = config_strategy_ok,
+     .expected = "LeastAllocated, MostAllocated or RequestedToCapacityRatio"},
+    {SCORING ".resources", .type = CONFIG_LIST, .most = 16},
+    {SCORING ".resources[]", .type = CONFIG_OBJECT},
+    {SCORING ".resources[].name", .type = CONFIG_TEXT, .required = true, .most = 63},
+    {SCORING ".resources[].weight", .type = CONFIG_INTEGER, .least = 1, .most = 100},
+    {SCORING ".requestedToCapacityRatio", .type = CONFIG_OBJECT},
+    {SCORING ".requestedToCapacityRatio.shape", .type = CONFIG_LIST, .most = 32},
+    {SCORING ".requestedToCapacityRatio.shape[]", .type = CONFIG_OBJECT},
+    {SCORING ".requestedToCapacityRatio.shape[].utilization", .type = CONFIG_INTEGER,
+     .required = true, .most = 100},
+    {SCORING ".requestedToCapacityRatio.shape[].score", .type = CONFIG_INTEGER, .required = true,
+     .most = 10},
+    {"scheduler.extenders", .type = CONFIG_LIST, .most = 8, .check = config_check_extenders,
+     .otherwise = "none",
+     .meaning = "up to 8 [extenders](scheduling.md#extenders): HTTP services that have a say in "
+                "where pods go"},
+    {"scheduler.extenders[]", .type = CONFIG_OBJECT},
+    {EXTENDER "urlPrefix", .type = CONFIG_TEXT, .required = true, .ok = config_url_ok,
+     .expected = "an http or https URL"},
+    {EXTENDER "ca", .type = CONFIG_TEXT, .ok = config_certificates_ok, .expected = CERTIFICATES},
+    {EXTENDER "filterVerb", .type = CONFIG_TEXT},
+    {EXTENDER "prioritizeVerb", .type = CONFIG_TEXT},
+    {EXTENDER "preemptVerb", .type = CONFIG_TEXT},
+    {EXTENDER "bindVerb", .type = CONFIG_TEXT},
+    {EXTENDER "weight", .type = CONFIG_INTEGER, .least = 1, .most = 10000},
+    {EXTENDER "httpTimeout", .type = CONFIG_TEXT, .ok = config_timeout_ok,
+     .expected = "a time from 1ms to 1m, like 5s"},
+    {EXTENDER "nodeCacheCapable", .type = CONFIG_BOOL},
+    {EXTENDER "ignorable", .type = CONFIG_BOOL},
+    {EXTENDER "managedResources", .type = CONFIG_LIST},
+    {EXTENDER "managedResources[]", .type = CONFIG_OBJECT},
+    {EXTENDER "managedResources[].name", .type = CONFIG_TEXT, .required = true, .most = 63},
+    {EXTENDER "managedResources[].ignoredByScheduler", .type = CONFIG_BOOL},
 
     {"pods", .type = CONFIG_OBJECT},
     {"pods.ipv6_range", .type = CONFIG_TEXT, .ok = config_ipv6_range_ok, .otherwise = "none",

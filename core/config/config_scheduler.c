@@ -6,7 +6,10 @@
 #include "wire/http/http_url.h"
 
 /* Those of sched/profile.c, which this folder may not include. */
-#define PLUGINS "SchedulingGates NodeUnschedulable TaintToleration NodeAffinity NodePorts NodeResourcesFit VolumeRestrictions NodeVolumeLimits VolumeBinding PodTopologySpread InterPodAffinity DynamicResources NodeResourcesBalancedAllocation ImageLocality DefaultPreemption"
+#define PLUGINS                                                                                  \
+    "SchedulingGates NodeUnschedulable TaintToleration NodeAffinity NodePorts NodeResourcesFit " \
+    "VolumeRestrictions NodeVolumeLimits VolumeBinding PodTopologySpread InterPodAffinity "      \
+    "DynamicResources NodeResourcesBalancedAllocation ImageLocality DefaultPreemption"
 
 static bool one_of(struct str text, const char *words)
 {
@@ -72,12 +75,16 @@ const char *config_check_disabled(struct config_value *v)
 
 const char *config_check_plugin_args(struct config_value *v)
 {
-    struct str name = json_path_str(v->json, "name"), type = json_path_str(v->json, "args.defaultingType");
+    struct str name = json_path_str(v->json, "name"),
+               type = json_path_str(v->json, "args.defaultingType");
     if (!one_of(name, "NodeResourcesFit PodTopologySpread"))
-        return config_blame(v, "name", "NodeResourcesFit or PodTopologySpread: no other plugin takes arguments");
+        return config_blame(
+            v, "name", "NodeResourcesFit or PodTopologySpread: no other plugin takes arguments");
     for (const struct json *a = json_first(json_get(v->json, "args")); a; a = a->next)
         if (str_is(a->key, "scoringStrategy") != str_is(name, "NodeResourcesFit"))
-            return config_blame(v, "args", "scoringStrategy for NodeResourcesFit, the others for PodTopologySpread");
+            return config_blame(
+                v, "args",
+                "scoringStrategy for NodeResourcesFit, the others for PodTopologySpread");
     if (type.n && !one_of(type, "System List"))
         return config_blame(v, "args.defaultingType", "System or List");
     if (json_count(json_path(v->json, "args.defaultConstraints")) && !str_is(type, "List"))
@@ -89,9 +96,11 @@ const char *config_check_scoring(struct config_value *v)
 {
     const struct json *point = json_first(json_path(v->json, "requestedToCapacityRatio.shape"));
     if (str_is(json_path_str(v->json, "type"), "RequestedToCapacityRatio") != (point != NULL))
-        return "requestedToCapacityRatio.shape with the type RequestedToCapacityRatio, and only with it";
+        return "requestedToCapacityRatio.shape with the type RequestedToCapacityRatio, and only "
+               "with it";
     for (; point && point->next; point = point->next)
-        if (json_path_i64(point->next, "utilization", 0) <= json_path_i64(point, "utilization", 0)) {
+        if (json_path_i64(point->next, "utilization", 0) <=
+            json_path_i64(point, "utilization", 0)) {
             v->json = point->next;
             return "a utilization above that of the point before";
         }

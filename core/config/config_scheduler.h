@@ -1,4 +1,5 @@
-/* The rules of `scheduler:` that the rows of config_keys.c cannot express. The scheduler relies on them. */
+/* The rules of `scheduler:` that the rows of config_keys.c cannot express. The scheduler relies on
+ * them. */
 #ifndef CONFIG_CONFIG_SCHEDULER_H
 #define CONFIG_CONFIG_SCHEDULER_H
 

@@ -1,4 +1,5 @@
-/* See census.h. What is kept holds for one sched_state.layout, and is dropped when met in another. */
+/* See census.h. What is kept holds for one sched_state.layout, and is dropped when met in another.
+ */
 #include "sched/census.h"
 
 enum { DOMAINS_A_SHARE = 64 }; /* with more, walking the shares is cheaper than keeping counts */
@@ -32,7 +33,8 @@ static struct sched_census *kept(const struct sched_state *s, struct sched_class
     return class->census;
 }
 
-void sched_census_moved(const struct sched_state *s, const struct sched_share *share, int count, int ending)
+void sched_census_moved(const struct sched_state *s, const struct sched_share *share, int count,
+                        int ending)
 {
     for (struct sched_census *c = kept(s, share->class); c && share->node->known; c = c->next)
         c->counts[domain_of(share->node, c->topology)] += count - (c->staying ? ending : 0);
@@ -41,12 +43,14 @@ void sched_census_moved(const struct sched_state *s, const struct sched_share *s
 static void walk(const struct sched_class *class, uint32_t topology, bool staying, int32_t *counts)
 {
     const struct sched_share *share;
-    LIST_EACH (share, &class->shares, class_link)
-        if (share->node->known)
-            counts[domain_of(share->node, topology)] += (int32_t)(share->count - (staying ? share->ending : 0));
+    LIST_EACH(share, &class->shares, class_link)
+    if (share->node->known)
+        counts[domain_of(share->node, topology)] +=
+            (int32_t)(share->count - (staying ? share->ending : 0));
 }
 
-void sched_census_add(const struct sched_state *s, struct sched_class *class, uint32_t topology, bool staying, int32_t *counts)
+void sched_census_add(const struct sched_state *s, struct sched_class *class, uint32_t topology,
+                      bool staying, int32_t *counts)
 {
     size_t domains = topology == SCHED_BY_NODE ? s->known_count : s->topologies[topology].top;
     struct sched_census *c = kept(s, class);

@@ -18,7 +18,9 @@ static void member(struct buf *b, const char *key, const struct json *value, boo
 {
     if (json_absent(value))
         return;
-    buf_printf(b, "%s\"%s\":", *first ? "" : ",", key);
+    buf_puts(b, *first ? "\"" : ",\"");
+    buf_puts(b, key);
+    buf_puts(b, "\":");
     json_write(b, value);
     *first = false;
 }

@@ -1,7 +1,8 @@
 /*
  * Hollow nodes: many real kubelets in one process, each over a runtime that runs nothing.
  *
- *   hollow_bench CERT KEY CA      of the administrator; orders come on standard input, one at a time
+ *   hollow_bench CERT KEY CA      of the administrator; orders come on standard input, one at a
+ * time
  *
  *   port N      the API is at 127.0.0.1:N for connections from now on
  *   nodes N     hollow-0 to hollow-(N-1) run; answered when all are Ready
@@ -43,7 +44,8 @@ struct hollow {
     char name[32], user[48];
 };
 
-static int send_as_node(void *self, const struct client_request *r, const struct client_handlers *h, void *ctx, struct client_call **ret_call)
+static int send_as_node(void *self, const struct client_request *r, const struct client_handlers *h,
+                        void *ctx, struct client_call **ret_call)
 {
     struct hollow *n = self;
     struct client_request q = *r;
@@ -143,7 +145,11 @@ static int open_tls(char **paths, struct tls_context **ret_tls, struct err *err)
         if (rc < 0)
             return rc;
     }
-    struct tls_config c = {.cert_chain_pem = str_make(pem[0], size[0]), .key_pem = str_make(pem[1], size[1]), .trust_pem = str_make(pem[2], size[2]), .alpn = protocols, .peer = TLS_PEER_REQUIRED};
+    struct tls_config c = {.cert_chain_pem = str_make(pem[0], size[0]),
+                           .key_pem = str_make(pem[1], size[1]),
+                           .trust_pem = str_make(pem[2], size[2]),
+                           .alpn = protocols,
+                           .peer = TLS_PEER_REQUIRED};
     return tls_context_new(&c, ret_tls, err);
 }
 

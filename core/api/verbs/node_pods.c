@@ -1,4 +1,5 @@
-/* See node_pods.h. An index that has missed a pod for lack of memory is made anew when next asked. */
+/* See node_pods.h. An index that has missed a pod for lack of memory is made anew when next asked.
+ */
 #include "api/verbs/node_pods.h"
 
 #include "api/server.h"
@@ -20,7 +21,8 @@ static int node_field(const struct kind *pods)
 
 struct str node_pods_selected(const struct selection *s)
 {
-    bool pods = s->fields.count && cstr_eq(s->kind->resource, "pods") && cstr_eq(s->kind->group, "");
+    bool pods =
+        s->fields.count && cstr_eq(s->kind->resource, "pods") && cstr_eq(s->kind->group, "");
     for (uint32_t i = 0; pods && i < s->fields.count; i++)
         if (s->field_at[i] == node_field(s->kind) && s->fields.terms[i].equal)
             return s->fields.terms[i].value;
@@ -95,11 +97,13 @@ static void build(struct api *api, const struct kind *kind, struct store_snapsho
         return;
     x->kind = kind;
     store_snapshot_range(snap, STR("/core/pods/"), STR("/core/pods0"), add, x);
-    if (store_watch_new(api->store, STR("/core/pods/"), store_snapshot_revision(snap), changed, x, &x->watch) < 0)
+    if (store_watch_new(api->store, STR("/core/pods/"), store_snapshot_revision(snap), changed, x,
+                        &x->watch) < 0)
         x->incomplete = true;
 }
 
-void node_pods_narrow(struct api *api, const struct selection *s, size_t most, struct store_snapshot **snap)
+void node_pods_narrow(struct api *api, const struct selection *s, size_t most,
+                      struct store_snapshot **snap)
 {
     static const struct map none;
     struct str node = node_pods_selected(s);
@@ -112,7 +116,8 @@ void node_pods_narrow(struct api *api, const struct selection *s, size_t most, s
     if (!x || x->incomplete || !store_watch_live(x->watch))
         return;
     const struct map *keys = map_get(&x->nodes, node);
-    if ((keys && most && keys->count > most) || store_snapshot_part(*snap, keys ? keys : &none, &part) < 0)
+    if ((keys && most && keys->count > most) ||
+        store_snapshot_part(*snap, keys ? keys : &none, &part) < 0)
         return;
     store_snapshot_release(*snap);
     *snap = part;

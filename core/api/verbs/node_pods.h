@@ -12,7 +12,8 @@ int node_pods_facet(const void *ctx, struct store_value *pod, struct str *ret_no
 
 /* Replaces a snapshot of the newest revision by one that holds only the selected node's pods, if
  * they are at most `most` (0: any number). Otherwise, and without memory, it stays as it is. */
-void node_pods_narrow(struct api *api, const struct selection *s, size_t most, struct store_snapshot **snap);
+void node_pods_narrow(struct api *api, const struct selection *s, size_t most,
+                      struct store_snapshot **snap);
 void node_pods_free(struct api *api);
 
 #endif

@@ -36,7 +36,8 @@ static bool cares(const struct json *extender, const struct sched_class *class)
     return json_count(managed) == 0;
 }
 
-const struct json *extender_next(const struct json *from, const char *verb, const struct sched_class *class)
+const struct json *extender_next(const struct json *from, const char *verb,
+                                 const struct sched_class *class)
 {
     while (from && !(json_path_str(from, verb).n && cares(from, class)))
         from = from->next;
@@ -47,7 +48,8 @@ bool extenders_count(const struct json *list, const char *resource)
 {
     for (const struct json *e = json_first(list); e; e = e->next)
         for (const struct json *r = json_first(json_get(e, "managedResources")); r; r = r->next)
-            if (json_path_bool(r, "ignoredByScheduler", false) && cstr_eq(json_path_cstr(r, "name"), resource))
+            if (json_path_bool(r, "ignoredByScheduler", false) &&
+                cstr_eq(json_path_cstr(r, "name"), resource))
                 return true;
     return false;
 }
@@ -116,8 +118,14 @@ static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t 
         return;
     }
     http_url_host(&c->url, host);
-    struct client_https_options o = {.loop = c->all->loop, .net = c->all->net, .tls = c->tls, .server = addrs[0], .server_name = c->url.host, .host = host};
-    struct client_request r = {.method = "POST", .path = c->url.target, .body = buf_str(&c->body), .timeout_ms = -1};
+    struct client_https_options o = {.loop = c->all->loop,
+                                     .net = c->all->net,
+                                     .tls = c->tls,
+                                     .server = addrs[0],
+                                     .server_name = c->url.host,
+                                     .host = host};
+    struct client_request r = {
+        .method = "POST", .path = c->url.target, .body = buf_str(&c->body), .timeout_ms = -1};
     rc = client_https_new(&o, &c->client);
     if (rc == 0)
         rc = client_do(&c->client, &r, on_reply, c, &c->request);
@@ -128,10 +136,13 @@ static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t 
 static int begin(struct extender_call *c, const struct json *extender, struct err *err)
 {
     const struct machine_net *m = c->all->machine;
-    struct resolve_options o = {.loop = c->all->loop, .net = c->all->net, .done = on_resolved, .ctx = c};
-    struct tls_config trust = {.trust_pem = json_path_str(extender, "ca"), .peer = TLS_PEER_REQUIRED};
+    struct resolve_options o = {
+        .loop = c->all->loop, .net = c->all->net, .done = on_resolved, .ctx = c};
+    struct tls_config trust = {.trust_pem = json_path_str(extender, "ca"),
+                               .peer = TLS_PEER_REQUIRED};
     if (c->body.failed)
-        return err_set(err, E_TOO_LARGE, "the nodes are too much for one request: set nodeCacheCapable");
+        return err_set(err, E_TOO_LARGE,
+                       "the nodes are too much for one request: set nodeCacheCapable");
     int rc = http_url_parse(str_of(c->address), &c->url, err);
     if (rc == 0 && c->url.https)
         rc = tls_context_new(&trust, &c->tls, err);
@@ -143,7 +154,9 @@ static int begin(struct extender_call *c, const struct json *extender, struct er
     return rc < 0 ? err_set(err, -rc, "resolving its host: %s", err_text(rc)) : 0;
 }
 
-struct extender_call *extender_call(const struct extenders *all, const struct json *extender, const char *verb, const struct json *body, extender_done_fn *done, void *ctx)
+struct extender_call *extender_call(const struct extenders *all, const struct json *extender,
+                                    const char *verb, const struct json *body,
+                                    extender_done_fn *done, void *ctx)
 {
     struct extender_call *c = mem_alloc(sizeof *c);
     struct str prefix = json_path_str(extender, "urlPrefix");
@@ -157,7 +170,8 @@ struct extender_call *extender_call(const struct extenders *all, const struct js
     json_write(&c->body, body);
     loop_timer_init(&c->end, on_end, c);
     prefix.n -= str_ends(prefix, STR("/"));
-    c->address = arena_printf(&c->arena, STR_FMT "/%s", STR_ARG(prefix), json_path_cstr(extender, verb));
+    c->address =
+        arena_printf(&c->arena, STR_FMT "/%s", STR_ARG(prefix), json_path_cstr(extender, verb));
     if (!c->address) {
         extender_cancel(c);
         return NULL;

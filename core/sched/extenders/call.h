@@ -16,7 +16,8 @@ struct extenders {
 
 /* From this element of the list on, the first that has the verb ("filterVerb") and cares about such
  * pods; NULL: none. */
-const struct json *extender_next(const struct json *from, const char *verb, const struct sched_class *class);
+const struct json *extender_next(const struct json *from, const char *verb,
+                                 const struct sched_class *class);
 /* Whether an extender counts this resource in the scheduler's place. */
 bool extenders_count(const struct json *list, const char *resource);
 
@@ -27,7 +28,9 @@ struct extender_call;
 /* Either an answer or why there is none, which names the extender; both last for the call. */
 typedef void extender_done_fn(void *ctx, const struct json *answer, const char *failure);
 /* done runs once, from the loop, unless cancelled. NULL: out of memory. */
-struct extender_call *extender_call(const struct extenders *all, const struct json *extender, const char *verb, const struct json *body, extender_done_fn *done, void *ctx);
+struct extender_call *extender_call(const struct extenders *all, const struct json *extender,
+                                    const char *verb, const struct json *body,
+                                    extender_done_fn *done, void *ctx);
 void extender_cancel(struct extender_call *c); /* accepts NULL */
 
 #endif

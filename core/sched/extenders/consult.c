@@ -22,8 +22,11 @@ static struct sched_opinion *opinion_of(const struct consult *c, struct str node
 static bool write_nodes(const struct consult *c, struct arena *a, struct json *body)
 {
     const struct sched_opinion *o;
-    struct json *list = knows_nodes(c) ? json_array_at(a, body, "NodeNames") : json_array_at(a, json_object_at(a, body, "Nodes"), "items");
-    LIST_EACH (o, &c->advice.opinions, link) {
+    struct json *list = knows_nodes(c)
+                            ? json_array_at(a, body, "NodeNames")
+                            : json_array_at(a, json_object_at(a, body, "Nodes"), "items");
+    LIST_EACH(o, &c->advice.opinions, link)
+    {
         const struct object *node = o->fits ? cache_get(c->nodes, "", o->node) : NULL;
         if (node)
             json_append(a, list, knows_nodes(c) ? json_new_cstr(a, o->node) : object_json(node, a));
@@ -52,12 +55,13 @@ static void read_filter(struct consult *c, const struct json *answer)
     struct sched_opinion *o;
     for (const struct json *n = json_first(extender_member(answer, "NodeNames")); n; n = n->next)
         keep(c, json_str(n));
-    for (const struct json *n = json_first(json_get(extender_member(answer, "Nodes"), "items")); n; n = n->next)
+    for (const struct json *n = json_first(json_get(extender_member(answer, "Nodes"), "items")); n;
+         n = n->next)
         keep(c, json_path_str(n, "metadata.name"));
     read_reasons(c, extender_member(answer, "FailedNodes"));
     read_reasons(c, extender_member(answer, "FailedAndUnresolvableNodes"));
-    LIST_EACH (o, &c->advice.opinions, link)
-        o->fits = o->fits && o->kept_by == c->asked;
+    LIST_EACH(o, &c->advice.opinions, link)
+    o->fits = o->fits && o->kept_by == c->asked;
 }
 
 static void read_scores(struct consult *c, const struct json *answer)
@@ -65,7 +69,8 @@ static void read_scores(struct consult *c, const struct json *answer)
     int64_t weight = json_path_i64(c->asked, "weight", 1) * (SCHED_SCORE_MAX / EXTENDER_SCORE_MAX);
     for (const struct json *s = json_first(answer); s; s = s->next) {
         struct sched_opinion *o = opinion_of(c, json_str(extender_member(s, "Host")));
-        /* Scores above the maximum are common, and count; the cast keeps the sum from overflowing. */
+        /* Scores above the maximum are common, and count; the cast keeps the sum from overflowing.
+         */
         if (o)
             o->score += weight * (int32_t)json_i64(extender_member(s, "Score"), 0);
     }
@@ -73,7 +78,8 @@ static void read_scores(struct consult *c, const struct json *answer)
 
 /* ---- preempt ---- */
 
-static void write_victim(const struct consult *c, struct arena *a, struct json *pods, struct str uid)
+static void write_victim(const struct consult *c, struct arena *a, struct json *pods,
+                         struct str uid)
 {
     const struct sched_placed *p = map_get(&c->state->placed, uid);
     const struct object *pod = p ? cache_get(c->pods, p->class->namespace->name, p->name) : NULL;
@@ -86,11 +92,14 @@ static void write_victim(const struct consult *c, struct arena *a, struct json *
 static bool write_victims(const struct consult *c, struct arena *a, struct json *body)
 {
     const struct sched_opinion *o;
-    struct json *nodes = json_object_at(a, body, knows_nodes(c) ? "NodeNameToMetaVictims" : "NodeNameToVictims");
-    LIST_EACH (o, &c->advice.opinions, link) {
+    struct json *nodes =
+        json_object_at(a, body, knows_nodes(c) ? "NodeNameToMetaVictims" : "NodeNameToVictims");
+    LIST_EACH(o, &c->advice.opinions, link)
+    {
         if (!o->victims)
             continue;
-        struct json *node = json_object_at(a, nodes, o->node), *pods = json_array_at(a, node, "Pods");
+        struct json *node = json_object_at(a, nodes, o->node),
+                    *pods = json_array_at(a, node, "Pods");
         json_set_i64(a, node, "NumPDBViolations", (int64_t)o->violations);
         for (const struct json *uid = json_first(o->victims); uid; uid = uid->next)
             write_victim(c, a, pods, json_str(uid));
@@ -103,8 +112,10 @@ static void read_victims(struct consult *c, const struct json *answer)
     const struct json *nodes = extender_member(answer, "NodeNameToMetaVictims");
     struct arena *a = &c->advice.arena;
     struct sched_opinion *o;
-    LIST_EACH (o, &c->advice.opinions, link) {
-        const struct json *pods = o->victims ? extender_member(json_get(nodes, o->node), "Pods") : NULL;
+    LIST_EACH(o, &c->advice.opinions, link)
+    {
+        const struct json *pods =
+            o->victims ? extender_member(json_get(nodes, o->node), "Pods") : NULL;
         o->victims = json_count(pods) ? json_new(a, JSON_ARRAY) : NULL;
         for (const struct json *p = json_first(pods); p; p = p->next)
             json_append(a, o->victims, json_new_str(a, json_str(extender_member(p, "UID"))));
@@ -117,7 +128,8 @@ enum { FILTER, PRIORITIZE, PREEMPT };
 
 static const struct {
     const char *verb;
-    bool (*write)(const struct consult *c, struct arena *a, struct json *body); /* false: nothing to ask */
+    bool (*write)(const struct consult *c, struct arena *a,
+                  struct json *body); /* false: nothing to ask */
     void (*read)(struct consult *c, const struct json *answer);
 } steps[] = {
     [FILTER] = {"filterVerb", write_nodes, read_filter},
@@ -125,7 +137,8 @@ static const struct {
     [PREEMPT] = {"preemptVerb", write_victims, read_victims},
 };
 
-static const struct json *first_for(const struct consult *c, size_t step, const struct sched_class *class)
+static const struct json *first_for(const struct consult *c, size_t step,
+                                    const struct sched_class *class)
 {
     return extender_next(json_first(c->extenders->list), steps[step].verb, class);
 }
@@ -180,7 +193,8 @@ struct sched_advice *consult_begin(struct consult *c, struct object *pod, struct
         return NULL;
     c->pod = object_ref(pod);
     c->class = sched_class_ref(class);
-    c->advice = (struct sched_advice){.nodes = nodes ? SCHED_TO_ASK : SCHED_NO_SAY, .victims = victims ? SCHED_TO_ASK : SCHED_NO_SAY};
+    c->advice = (struct sched_advice){.nodes = nodes ? SCHED_TO_ASK : SCHED_NO_SAY,
+                                      .victims = victims ? SCHED_TO_ASK : SCHED_NO_SAY};
     arena_init(&c->advice.arena, LIMIT_REQUEST_ARENA);
     list_init(&c->advice.opinions);
     return &c->advice;

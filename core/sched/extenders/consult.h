@@ -26,7 +26,8 @@ struct consult {
 };
 
 /* The advice for this pod's cycles until consult_end; NULL: no extender has a say in its place. */
-struct sched_advice *consult_begin(struct consult *c, struct object *pod, struct sched_class *class);
+struct sched_advice *consult_begin(struct consult *c, struct object *pod,
+                                   struct sched_class *class);
 /* Asks what the advice has as SCHED_ASKING. done runs once, perhaps before this returns. */
 void consult_ask(struct consult *c);
 void consult_end(struct consult *c); /* cancels; harmless twice */

@@ -1,5 +1,5 @@
-/* NodeVolumeLimits: a node takes no more volumes of a CSI driver than its CSINode says. A claim counts
- * once however many pods use it. Source: kubernetes.io, "Node-specific Volume Limits". */
+/* NodeVolumeLimits: a node takes no more volumes of a CSI driver than its CSINode says. A claim
+ * counts once however many pods use it. Source: kubernetes.io, "Node-specific Volume Limits". */
 #include "base/limits.h"
 #include "sched/plugins/volumes.h"
 
@@ -36,14 +36,18 @@ static struct str driver_of(const struct limits *l, struct arena *a, const struc
 
 /* Of so many pods of a class. The claims made for the one that is named stand for those of the
  * others; without a name their template does. */
-static void count_pods(struct attached *t, const struct sched_class *class, const char *pod, uint32_t pods)
+static void count_pods(struct attached *t, const struct sched_class *class, const char *pod,
+                       uint32_t pods)
 {
     for (const struct json *v = first_volume(class); v && pods; v = v->next) {
         const struct json *template = json_path(v, "ephemeral.volumeClaimTemplate");
-        const char *name = template ? arena_printf(t->arena, "%s-%s", pod, json_path_cstr(v, "name")) : json_path_cstr(v, "persistentVolumeClaim.claimName");
+        const char *name = template
+                               ? arena_printf(t->arena, "%s-%s", pod, json_path_cstr(v, "name"))
+                               : json_path_cstr(v, "persistentVolumeClaim.claimName");
         struct object *o = name ? cache_get(t->limits->claims, class->namespace->name, name) : NULL;
         const struct json *claim = o ? object_json(o, t->arena) : template;
-        if (!claim || !str_eq(driver_of(t->limits, t->arena, claim), t->driver) || (o && map_has(&t->claims, str_of(o->uid))))
+        if (!claim || !str_eq(driver_of(t->limits, t->arena, claim), t->driver) ||
+            (o && map_has(&t->claims, str_of(o->uid))))
             continue;
         t->count += template ? pods : 1;
         if (o)
@@ -54,19 +58,20 @@ static void count_pods(struct attached *t, const struct sched_class *class, cons
 static const char *one_pod(const struct sched_share *share)
 {
     const struct sched_placed *p;
-    LIST_EACH (p, &share->node->pods, link)
-        if (p->class == share->class)
-            return p->name;
+    LIST_EACH(p, &share->node->pods, link)
+    if (p->class == share->class)
+        return p->name;
     return "";
 }
 
-static bool exceeds(struct sched_part *p, struct arena *a, const struct sched_node *node, struct str driver, int64_t most)
+static bool exceeds(struct sched_part *p, struct arena *a, const struct sched_node *node,
+                    struct str driver, int64_t most)
 {
     struct attached t = {.limits = p->self, .arena = a, .driver = driver};
     const struct sched_share *share;
-    LIST_EACH (share, &node->shares, node_link)
-        if (first_volume(share->class))
-            count_pods(&t, share->class, one_pod(share), share->count);
+    LIST_EACH(share, &node->shares, node_link)
+    if (first_volume(share->class))
+        count_pods(&t, share->class, one_pod(share), share->count);
     int64_t before = t.count;
     count_pods(&t, p->cycle->pod.class, p->cycle->pod.name, 1);
     map_done(&t.claims, NULL);
@@ -78,8 +83,8 @@ static int64_t volumes_at_most(const struct sched_class *class, const struct sch
 {
     const struct sched_share *share;
     int64_t count = json_count(json_path(class->tree, "spec.volumes"));
-    LIST_EACH (share, &node->shares, node_link)
-        count += (int64_t)share->count * json_count(json_path(share->class->tree, "spec.volumes"));
+    LIST_EACH(share, &node->shares, node_link)
+    count += (int64_t)share->count * json_count(json_path(share->class->tree, "spec.volumes"));
     return count;
 }
 
@@ -102,7 +107,8 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     const struct json *csi = object_json(cache_get(l->nodes, "", node->name), &a);
     for (const struct json *d = json_first(json_path(csi, "spec.drivers")); d; d = d->next) {
         int64_t most = json_path_i64(d, "allocatable.count", INT64_MAX);
-        if (volumes_at_most(p->cycle->pod.class, node) > most && exceeds(p, &a, node, json_path_str(d, "name"), most)) {
+        if (volumes_at_most(p->cycle->pod.class, node) > most &&
+            exceeds(p, &a, node, json_path_str(d, "name"), most)) {
             sched_reason(p, "node(s) exceed max volume count");
             return SCHED_NO;
         }

@@ -82,27 +82,31 @@ static void by_id(void *self, const char *id, runtime_done_fn *done, void *ctx)
     later(self, ctx)->done = done;
 }
 
-static void pod_file(void *self, const char *uid, const char *name, struct str content, runtime_done_fn *done, void *ctx)
+static void pod_file(void *self, const char *uid, const char *name, struct str content,
+                     runtime_done_fn *done, void *ctx)
 {
     (void)uid, (void)name, (void)content;
     later(self, ctx)->done = done;
 }
 
-static void volume_set(void *self, const struct runtime_volume *volume, runtime_done_fn *done, void *ctx)
+static void volume_set(void *self, const struct runtime_volume *volume, runtime_done_fn *done,
+                       void *ctx)
 {
     (void)volume;
     later(self, ctx)->done = done;
 }
 
-static void network_setup(void *self, const struct runtime_network *network, runtime_done_fn *done, void *ctx)
+static void network_setup(void *self, const struct runtime_network *network, runtime_done_fn *done,
+                          void *ctx)
 {
     (void)network;
     later(self, ctx)->done = done;
 }
 
-static void routes_apply(void *self, const struct runtime_route *routes, size_t count, runtime_done_fn *done, void *ctx)
+static void routes_apply(void *self, const struct runtime_routes *routes, runtime_done_fn *done,
+                         void *ctx)
 {
-    (void)routes, (void)count;
+    (void)routes;
     later(self, ctx)->done = done;
 }
 
@@ -112,7 +116,8 @@ static void image_list(void *self, runtime_image_fn *each, runtime_done_fn *done
     later(self, ctx)->done = done;
 }
 
-static void container_create(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx)
+static void container_create(void *self, const struct runtime_container *c, runtime_done_fn *done,
+                             void *ctx)
 {
     struct hollow_runtime *r = self;
     int rc = map_set(&r->containers, str_of(c->id), mem_strdup(c->pod_uid), NULL);

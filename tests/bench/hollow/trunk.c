@@ -27,7 +27,8 @@ static void call_end(struct client_call *c, int rc)
     mem_free(c);
 }
 
-static int on_header(nghttp2_session *s, const nghttp2_frame *frame, const uint8_t *name, size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *ctx)
+static int on_header(nghttp2_session *s, const nghttp2_frame *frame, const uint8_t *name,
+                     size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *ctx)
 {
     struct client_call *c = nghttp2_session_get_stream_user_data(s, frame->hd.stream_id);
     int64_t status;
@@ -38,7 +39,8 @@ static int on_header(nghttp2_session *s, const nghttp2_frame *frame, const uint8
     return 0;
 }
 
-static int on_chunk(nghttp2_session *s, uint8_t flags, int32_t stream, const uint8_t *bytes, size_t size, void *ctx)
+static int on_chunk(nghttp2_session *s, uint8_t flags, int32_t stream, const uint8_t *bytes,
+                    size_t size, void *ctx)
 {
     struct client_call *c = nghttp2_session_get_stream_user_data(s, stream);
     (void)flags, (void)ctx;
@@ -56,7 +58,8 @@ static int on_stream_close(nghttp2_session *s, int32_t stream, uint32_t error, v
     return 0;
 }
 
-static ssize_t read_body(nghttp2_session *s, int32_t stream, uint8_t *to, size_t room, uint32_t *flags, nghttp2_data_source *source, void *ctx)
+static ssize_t read_body(nghttp2_session *s, int32_t stream, uint8_t *to, size_t room,
+                         uint32_t *flags, nghttp2_data_source *source, void *ctx)
 {
     struct client_call *c = source->ptr;
     size_t size = c->size - c->sent < room ? c->size - c->sent : room;
@@ -77,8 +80,8 @@ static void on_closed(void *ctx, int rc, const char *message)
     nghttp2_session_del(t->session);
     t->conn = NULL;
     t->session = NULL;
-    LIST_EACH (c, &t->calls, link)
-        c->stream = 0; /* those that their handlers add are of the next connection */
+    LIST_EACH(c, &t->calls, link)
+    c->stream = 0; /* those that their handlers add are of the next connection */
     while ((c = LIST_FIRST(&t->calls, struct client_call, link)) && !c->stream)
         call_end(c, -E_CLOSED);
 }
@@ -109,9 +112,16 @@ static void on_data(void *ctx, struct str bytes)
 
 static int open_session(struct trunk *t)
 {
-    static const struct conn_handlers handlers = {.opened = flush, .data = on_data, .closed = on_closed};
-    static const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_BYTES};
-    struct conn_options o = {.loop = t->loop, .net = net_socket(), .tls = t->tls, .server_name = "127.0.0.1", .handlers = &handlers, .ctx = t};
+    static const struct conn_handlers handlers = {
+        .opened = flush, .data = on_data, .closed = on_closed};
+    static const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
+                                                  WINDOW_BYTES};
+    struct conn_options o = {.loop = t->loop,
+                             .net = net_socket(),
+                             .tls = t->tls,
+                             .server_name = "127.0.0.1",
+                             .handlers = &handlers,
+                             .ctx = t};
     nghttp2_session_callbacks *callbacks;
     int rc = conn_connect(&o, t->server, &t->conn);
     if (rc < 0)
@@ -154,7 +164,8 @@ static int submit(struct client_call *c, const char *user, const struct client_r
         return rc;
     if (c->size)
         memcpy(c->body, r->body.p, c->size);
-    c->stream = nghttp2_submit_request(t->session, NULL, headers, sizeof headers / sizeof headers[0], c->size ? &body : NULL, c);
+    c->stream = nghttp2_submit_request(
+        t->session, NULL, headers, sizeof headers / sizeof headers[0], c->size ? &body : NULL, c);
     if (c->stream < 0)
         return -E_CLOSED;
     list_push_back(&t->calls, &c->link);
@@ -170,7 +181,8 @@ static void answer_unsent(void *ctx)
     call_end(c, 0);
 }
 
-int trunk_send(struct trunk *t, const char *user, const struct client_request *r, const struct client_handlers *h, void *ctx, struct client_call **ret_call)
+int trunk_send(struct trunk *t, const char *user, const struct client_request *r,
+               const struct client_handlers *h, void *ctx, struct client_call **ret_call)
 {
     size_t size = r ? r->body.n : 0;
     struct client_call *c = mem_alloc(sizeof *c + size);
@@ -200,7 +212,8 @@ void trunk_cancel(void *self, struct client_call *call)
     loop_timer_set(t->loop, &t->flush, 0);
 }
 
-void trunk_init(struct trunk *t, struct loop *loop, struct tls_context *tls, const struct net_addr *server)
+void trunk_init(struct trunk *t, struct loop *loop, struct tls_context *tls,
+                const struct net_addr *server)
 {
     *t = (struct trunk){.loop = loop, .tls = tls, .server = server};
     list_init(&t->calls);

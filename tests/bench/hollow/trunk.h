@@ -17,9 +17,12 @@ struct trunk {
     struct loop_timer flush;
 };
 
-void trunk_init(struct trunk *t, struct loop *loop, struct tls_context *tls, const struct net_addr *server);
+void trunk_init(struct trunk *t, struct loop *loop, struct tls_context *tls,
+                const struct net_addr *server);
 /* As client_transport_ops. A request that is NULL is not sent, and answered with 201. */
-int trunk_send(struct trunk *t, const char *user, const struct client_request *r, const struct client_handlers *h, void *ctx, struct client_call **ret_call) MUST_CHECK;
+int trunk_send(struct trunk *t, const char *user, const struct client_request *r,
+               const struct client_handlers *h, void *ctx,
+               struct client_call **ret_call) MUST_CHECK;
 void trunk_cancel(void *self, struct client_call *call);
 
 #endif

@@ -116,10 +116,27 @@ def preempts(c):
     expect([e["message"] for e in events] == [f"Preempted by pod {uid} on node {victim_on}"], events)
 
 
+def lists_by_node(c):
+    def same():
+        everywhere = c.json("pods")["items"]
+        for on, chunk in (("n1", 500), ("n1", 1), ("n2", 0), ("nowhere", 500)):
+            got = c.json("pods", "-A", f"--field-selector=spec.nodeName={on}", f"--chunk-size={chunk}")["items"]
+            want = [p["metadata"]["uid"] for p in everywhere if p["spec"].get("nodeName") == on]
+            expect([p["metadata"]["uid"] for p in got] == want, f"{on}: {got}")
+    empty(c)
+    apply(c, pod("a", nodeName="n1"), pod("b", nodeName="n1"))
+    same()
+    c.k("delete", "pod", "a", "--force")
+    apply(c, pod("a", nodeName="n2"), pod("c", nodeSelector={"kubernetes.io/hostname": "n1"}))
+    placed(c, "c")
+    same()
+
+
 if __name__ == "__main__":
     run(Control(), [
         ("pods are spread over zones", spreads),
         ("pods keep apart; the one too many says why, and goes where a taint goes away", keeps_apart),
         ("a pod with gates waits for their end", gates),
         ("an important pod takes the place that costs least", preempts),
+        ("the list of a node's pods follows those that come and go", lists_by_node),
     ])

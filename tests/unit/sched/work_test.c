@@ -14,10 +14,14 @@
 
 enum { WINDOW = 100 }; /* the fewest nodes that a pod chooses among */
 
-#define LABELS "\"labels\":{\"app\":\"a\"}"
+#define LABELS     "\"labels\":{\"app\":\"a\"}"
 #define OVER_ZONES "\"labelSelector\":{\"matchLabels\":{\"app\":\"a\"}},\"topologyKey\":\"zone\""
-#define SPREAD(skew) "\"topologySpreadConstraints\":[{" OVER_ZONES ",\"maxSkew\":" #skew ",\"whenUnsatisfiable\":\"DoNotSchedule\"}]"
-#define NEAR "\"affinity\":{\"podAffinity\":{\"requiredDuringSchedulingIgnoredDuringExecution\":[{" OVER_ZONES "}]}}"
+#define SPREAD(skew)                                                    \
+    "\"topologySpreadConstraints\":[{" OVER_ZONES ",\"maxSkew\":" #skew \
+    ",\"whenUnsatisfiable\":\"DoNotSchedule\"}]"
+#define NEAR                                                                              \
+    "\"affinity\":{\"podAffinity\":{\"requiredDuringSchedulingIgnoredDuringExecution\":[" \
+    "{" OVER_ZONES "}]}}"
 
 static enum sched_verdict count_filter(struct sched_part *p, const struct sched_node *node)
 {
@@ -33,7 +37,8 @@ static bool count_hint(void *self, const struct sched_class *waiting, const stru
     return false;
 }
 
-static const struct sched_plugin counter = {.name = "Counter", .changes = SCHED_POD_PLACED, .filter = count_filter, .helps = count_hint};
+static const struct sched_plugin counter = {
+    .name = "Counter", .changes = SCHED_POD_PLACED, .filter = count_filter, .helps = count_hint};
 
 static void counted_world(struct world *w, unsigned *calls)
 {
@@ -45,7 +50,10 @@ static void counted_world(struct world *w, unsigned *calls)
 
 static void node(struct world *w, unsigned number, unsigned zone)
 {
-    world_node(w, "{\"metadata\":{\"name\":\"n%u\",\"labels\":{\"zone\":\"z%u\"}},\"status\":{\"allocatable\":{\"pods\":\"9\"}}}", number, zone);
+    world_node(w,
+               "{\"metadata\":{\"name\":\"n%u\",\"labels\":{\"zone\":\"z%u\"}},\"status\":{"
+               "\"allocatable\":{\"pods\":\"9\"}}}",
+               number, zone);
 }
 
 static void one_more_pod_looks_at_a_window_of_nodes(void **state)
@@ -108,9 +116,11 @@ static void an_event_asks_once_for_each_class_that_waits(void **state)
     sched_queue_init(&q, s.client.loop, &w.state);
     for (unsigned i = 0; i < PODS; i++) {
         struct object pod = {.namespace = "default", .name = name, .uid = name};
-        struct sched_class *class = sched_class_get(&w.state, world_json(&w, "{\"spec\":{\"priority\":%u}}", i % CLASSES));
+        struct sched_class *class =
+            sched_class_get(&w.state, world_json(&w, "{\"spec\":{\"priority\":%u}}", i % CLASSES));
         snprintf(name, sizeof name, "p%u", i);
-        sched_queue_refused(&q, sched_queue_add(&q, &pod, class, &w.profile, false), sched_profile_bit(&w.profile, &counter));
+        sched_queue_refused(&q, sched_queue_add(&q, &pod, class, &w.profile, false),
+                            sched_profile_bit(&w.profile, &counter));
         sched_class_unref(&w.state, class);
     }
     sched_queue_event(&q, &(struct sched_event){.change = SCHED_POD_PLACED});

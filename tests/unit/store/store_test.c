@@ -247,6 +247,34 @@ static void a_watch_tells_history_then_live_without_gap(void **state)
                      -E_BAD_REQUEST);
 }
 
+static int whole_value(const void *ctx, struct store_value *v, struct str *ret_facet)
+{
+    (void)ctx;
+    *ret_facet = store_value_bytes(v);
+    return str_is(*ret_facet, "unknown") ? -E_NOMEM : 0;
+}
+
+static void a_narrowed_watch_is_told_only_of_its_facet(void **state)
+{
+    struct fixture *f = *state;
+    struct sim_node *n = &f->node;
+    struct collected told[2] = {0};
+    struct store_watch *w;
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(store_watch_new(n->store, STR("/"), 1, collect_event, &told[i], &w), 0);
+        store_watch_narrow(w, whole_value, NULL, i ? STR("y") : STR("x"));
+    }
+    node_put(n, "/1", "x");
+    node_put(n, "/1", "x");
+    node_put(n, "/1", "y");
+    node_delete(n, "/1");
+    node_put(n, "/2", "unknown");
+    store_watch_free(w);
+    node_put(n, "/3", "y");
+    assert_string_equal(told[0].text, "2+/1 3~/1 4~/1 6+/2 ");
+    assert_string_equal(told[1].text, "4~/1 5-/1 6+/2 ");
+}
+
 static void history_is_bounded_and_past_it_a_watch_is_expired(void **state)
 {
     struct fixture *f = *state;
@@ -593,6 +621,7 @@ int main(void)
         T(a_snapshot_does_not_change),
         T(a_snapshot_may_be_of_an_earlier_revision),
         T(a_watch_tells_history_then_live_without_gap),
+        T(a_narrowed_watch_is_told_only_of_its_facet),
         T(history_is_bounded_and_past_it_a_watch_is_expired),
         T(what_a_watch_still_has_to_read_is_not_dropped),
         T(watches_may_come_and_go_within_a_callback),

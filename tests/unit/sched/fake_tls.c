@@ -1,0 +1,1 @@
+#include "../node/fake_tls.c" // NOLINT(bugprone-suspicious-include)
