@@ -3,15 +3,26 @@
 """The scheduler as users of kubectl see it: where pods go, what a pod that fits nowhere says, who makes room for
 whom. The nodes are only objects."""
 
+import contextlib
 import json
 import os
 import sys
+import threading
 import time
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+
+
+def renew(c, name):
+    """However long the test takes, the node is not given up."""
+    while True:
+        time.sleep(10)
+        spec = {"renewTime": time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime())}
+        with contextlib.suppress(Exception):
+            c.k("-n", "kube-node-lease", "patch", "lease", name, "-p", json.dumps({"spec": spec}))
 
 
 def node(c, name, cpu="2", zone="a", **spec):
@@ -27,6 +38,7 @@ def node(c, name, cpu="2", zone="a", **spec):
     c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": [lease, o]}))
     c.k("patch", "node", name, "--subresource=status", "--type=merge", "-p",
         json.dumps({"status": {"allocatable": room, "capacity": room, "conditions": [ready]}}))
+    threading.Thread(target=renew, args=(c, name), daemon=True).start()
 
 
 def pod(name, cpu="100m", labels=None, **spec):

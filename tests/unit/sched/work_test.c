@@ -1,6 +1,5 @@
 /* The work for one change does not grow with the cluster. Calls are counted by a plugin; what is to
  * be left alone is poisoned, so that the sanitizer ends the test when it is read. */
-#include <sanitizer/asan_interface.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -11,6 +10,10 @@
 #include "../client/script.h"
 #include "sched/queue.h"
 #include "world.h"
+
+/* The sanitizer's own; not every compiler brings their header. */
+void poison(const void *at, size_t size) __asm__("__asan_poison_memory_region");
+void unpoison(const void *at, size_t size) __asm__("__asan_unpoison_memory_region");
 
 enum { WINDOW = 100 }; /* the fewest nodes that a pod chooses among */
 
@@ -71,7 +74,7 @@ static void one_more_pod_looks_at_a_window_of_nodes(void **state)
         }
         assert_non_null(world_choose(&w, LABELS, SPREAD(5) "," NEAR, NULL));
         for (unsigned i = 2 * WINDOW; i < nodes; i++)
-            ASAN_POISON_MEMORY_REGION(w.state.known[i], sizeof(struct sched_node));
+            poison(w.state.known[i], sizeof(struct sched_node));
         calls = 0;
         world_pod(&w, "one more", "n0", LABELS, SPREAD(5) "," NEAR);
         world_pod_gone(&w, "n1");
@@ -80,7 +83,7 @@ static void one_more_pod_looks_at_a_window_of_nodes(void **state)
         assert_int_equal(calls, WINDOW);
         node(&w, nodes, 0);
         for (unsigned i = 0; i < nodes; i++)
-            ASAN_UNPOISON_MEMORY_REGION(w.state.known[i], sizeof(struct sched_node));
+            unpoison(w.state.known[i], sizeof(struct sched_node));
         world_done(&w);
     }
 }

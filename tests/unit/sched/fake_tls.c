@@ -1,1 +1,0 @@
-#include "../node/fake_tls.c" // NOLINT(bugprone-suspicious-include)
