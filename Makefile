@@ -190,7 +190,7 @@ run:
 folder_of = $(word 3,$(subst /, ,$(1)))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
-    $(BUILD)/asan/crypto.a,$(below_asan))
+    $(BUILD)/asan/crypto.a $(if $(filter sched,$(call folder_of,$(1))),$(BUILD)/asan/tls.a),$(below_asan))
 main_of = $(if $(filter main backup config front image keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))

@@ -9,7 +9,7 @@
 #define PLUGINS                                                                                  \
     "SchedulingGates NodeUnschedulable TaintToleration NodeAffinity NodePorts NodeResourcesFit " \
     "VolumeRestrictions NodeVolumeLimits VolumeBinding PodTopologySpread InterPodAffinity "      \
-    "DynamicResources NodeResourcesBalancedAllocation ImageLocality DefaultPreemption"
+    "NodeResourcesBalancedAllocation ImageLocality DefaultPreemption"
 
 static bool one_of(struct str text, const char *words)
 {

@@ -95,6 +95,7 @@ static void start_node(struct fleet *f, int number)
         .addrs = {{.family = 4, .ip = {127, 1, (uint8_t)(number >> 8), (uint8_t)number}}},
         .addr_count = 1,
         .listen_fd = -1,
+        .data_fd = -1,
         .cpu_milli = CPU_MILLI,
         .memory_bytes = (int64_t)128 << 30,
         .storage_bytes = (int64_t)512 << 30,

@@ -151,6 +151,7 @@ void hollow_runtime_init(struct hollow_runtime *r, struct loop *loop)
         .listen = set_events,
         .state = state,
         .pod_create = pod_create,
+        .pod_stop = by_id,
         .pod_remove = by_id,
         .pod_file = pod_file,
         .container_create = container_create,
