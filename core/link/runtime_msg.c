@@ -586,3 +586,39 @@ int runtime_get_routes(struct arena *a, const struct imsg_in *m, struct runtime_
         *ret_routes = (struct runtime_routes){pods, routes, n, runtime_get_u64(m, RT_PARTIAL, 0) != 0};
     return rc;
 }
+
+/* ---- network policies ---- */
+
+enum { ENTRY_BYTES = 2 + 2 * ADDR_BYTES };
+
+void runtime_put_policy(struct buf *out, const struct policy_table *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        unsigned char p[ENTRY_BYTES] = {(unsigned char)t->at[i].kind, (unsigned char)t->at[i].protocol};
+        addr_bytes(p + 2, &t->at[i].first);
+        addr_bytes(p + 2 + ADDR_BYTES, &t->at[i].last);
+        runtime_put(out, RT_ENTRY, str_make(p, sizeof p));
+    }
+}
+
+int runtime_get_policy(struct arena *a, const struct imsg_in *m, struct policy_table *ret_table)
+{
+    struct policy_entry *all = arena_zalloc(a, (count(m, RT_ENTRY) + 1) * sizeof *all), *e = all;
+    struct imsg_cursor at = {0};
+    uint8_t tag;
+    struct str b;
+    if (!all)
+        return -E_NOMEM;
+    while (imsg_next(m, &at, &tag, &b)) {
+        if (tag != RT_ENTRY)
+            continue;
+        if (b.n != ENTRY_BYTES || (unsigned char)b.p[0] >= POLICY_KINDS ||
+            runtime_get_addr(str_make(b.p + 2, ADDR_BYTES), &e->first) < 0 ||
+            runtime_get_addr(str_make(b.p + 2 + ADDR_BYTES, ADDR_BYTES), &e->last) < 0)
+            return -E_SYNTAX;
+        e->kind = (unsigned char)b.p[0];
+        e++->protocol = (unsigned char)b.p[1];
+    }
+    *ret_table = (struct policy_table){all, (size_t)(e - all)};
+    return 0;
+}

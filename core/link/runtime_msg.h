@@ -10,6 +10,7 @@
 #include "base/arena.h"
 #include "base/field.h"
 #include "link/imsg.h"
+#include "port/policy.h"
 #include "port/rules.h"
 #include "port/runtime.h"
 
@@ -23,6 +24,7 @@ enum runtime_msg_type {
     RUNTIME_IMAGE_GET, RUNTIME_IMAGE_LIST, RUNTIME_IMAGE_REMOVE, RUNTIME_IMAGE_LOAD, RUNTIME_USAGE,
     RUNTIME_RULES_APPLY, RUNTIME_NETWORK_SETUP, RUNTIME_ROUTES_APPLY, RUNTIME_VOLUME_REMOVE, RUNTIME_VOLUME_ROOM,
     RUNTIME_POD_STOP,
+    RUNTIME_POLICY_APPLY,
     /* runtime -> node: parts of an answer, answers */
     RUNTIME_PART_POD = 64, RUNTIME_PART_CONTAINER, RUNTIME_PART_IMAGE, RUNTIME_ANSWER,
     /* events, id 0 */
@@ -35,7 +37,7 @@ enum runtime_msg_tag {
     RT_TIMEOUT, RT_SESSION, RT_KIND, RT_SIZE, RT_GROUP, RT_FILE, RT_MODE, RT_CONTENT, RT_AUTH, RT_DIGEST,
     RT_STATE, RT_CODE, RT_SIGNAL, RT_STARTED, RT_FINISHED, RT_SERVICE, RT_BACKEND, RT_FREE, RT_DNS,
     RT_PORT, RT_COLUMNS, RT_ROWS, RT_PATH, RT_TYPE, RT_STREAMS, RT_USAGE,
-    RT_PODS, RT_CLUSTER, RT_ROUTE, RT_VIA, RT_INSIDE, RT_SOURCE, RT_PARTIAL, RT_OWNER,
+    RT_PODS, RT_CLUSTER, RT_ROUTE, RT_VIA, RT_INSIDE, RT_SOURCE, RT_PARTIAL, RT_ENTRY, RT_OWNER,
     RT_BULK = 255, /* the fields are in the descriptor that comes along; u64: how many bytes */
 };
 
@@ -74,6 +76,8 @@ void runtime_put_network(struct buf *out, const struct runtime_network *n);
 int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_network) MUST_CHECK;
 void runtime_put_routes(struct buf *out, const struct runtime_routes *routes);
 int runtime_get_routes(struct arena *a, const struct imsg_in *m, struct runtime_routes *ret_routes) MUST_CHECK;
+void runtime_put_policy(struct buf *out, const struct policy_table *t);
+int runtime_get_policy(struct arena *a, const struct imsg_in *m, struct policy_table *ret_table) MUST_CHECK;
 int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_table *ret_table) MUST_CHECK;
 
 #endif

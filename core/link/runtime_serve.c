@@ -303,6 +303,15 @@ static int routes_apply(struct runtime_serve *s, struct imsg_in *m, struct call 
     return rc;
 }
 
+static int policy_apply(struct runtime_serve *s, struct imsg_in *m, struct call *c)
+{
+    struct policy_table t;
+    int rc = runtime_get_policy(&s->arena, m, &t);
+    if (rc == 0)
+        s->rt.ops->policy_apply(s->rt.self, &t, done, c);
+    return rc;
+}
+
 static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *c)
 {
     const struct runtime_ops *o = s->rt.ops;
@@ -353,6 +362,7 @@ static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_CONTAINER_UPDATE: return container_update(s, m, c);
     case RUNTIME_HOST_PATH: return host_path(s, m, c);
     case RUNTIME_NETWORK_SETUP: return network_setup(s, m, c);
+    case RUNTIME_POLICY_APPLY: return policy_apply(s, m, c);
     case RUNTIME_ROUTES_APPLY: return routes_apply(s, m, c);
     default: return simple_call(s, m, c);
     }

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/network/policies.h"
 #include "node/network/routes.h"
 #include "node/probes/action.h"
 #include "node/resources/eviction.h"
@@ -298,6 +299,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = network_new(n, &n->network);
     if (rc == 0)
+        rc = policies_new(n, &n->policies);
+    if (rc == 0)
         rc = routes_new(n, &n->routes);
     if (rc == 0)
         rc = pods_start(n);
@@ -380,6 +383,7 @@ void node_free(struct node *n)
     sources_free(n->sources);
     disks_free(n->disks);
     events_free(n->events);
+    policies_free(n->policies);
     routes_free(n->routes);
     network_free(n->network);
     if (n->pods_cache)

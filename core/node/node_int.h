@@ -23,6 +23,7 @@ struct image_gc;
 struct network;
 struct node_images;
 struct pod;
+struct policies;
 struct registration;
 struct routes;
 struct server;
@@ -236,6 +237,7 @@ struct node {
     bool reached[NODE_MARKS];
     struct network *network;
     struct routes *routes;
+    struct policies *policies;
     struct events *events;
     struct eviction *eviction;
     struct image_gc *image_gc;

@@ -21,6 +21,7 @@
 #include "node/containers/containers.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/network/policies.h"
 #include "node/node_int.h"
 #include "node/probes/probes.h"
 #include "node/resources/resize.h"
@@ -385,6 +386,7 @@ static void work(void *ctx)
     notice_deletion(&s);
     works[p->state](&s);
     hostports_look(&s);
+    policies_look(&s);
     if (p->state != POD_GONE)
         status_update(&s);
     pod_unref(p);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/network/policies.h"
 #include "node/node_int.h"
 #include "node/qos.h"
 #include "node/resources/eviction.h"
@@ -198,6 +199,7 @@ void pods_forget(struct pod *p)
     log_info("pod %s/%s is gone", p->namespace, p->name);
     network_return(n->network, p);
     hostports_forget(p);
+    policies_forget(p);
     sources_drop(p);
     loop_timer_cancel(n->loop, &p->timer);
     loop_timer_cancel(n->loop, &p->retry);

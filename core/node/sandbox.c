@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "node/containers/env.h"
 #include "node/network/network.h"
+#include "node/network/policies.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
 #include "node/volumes/volumes.h"
@@ -152,6 +153,8 @@ static void create(struct step *s)
         pod_retry_later(p);
         return;
     }
+    if (!policies_enforced(s))
+        return;
     memcpy(pod.addrs, p->addrs, p->addr_count * sizeof p->addrs[0]);
     pod.addr_count = p->host_network ? 0 : p->addr_count;
     resize_sandbox_limits(s, &pod);

@@ -9,6 +9,12 @@
 
 enum rules_protocol { RULES_TCP = 6, RULES_UDP = 17, RULES_SCTP = 132 };
 
+/* Of the API's name for it; TCP where there is none. */
+static inline enum rules_protocol rules_protocol_of(const char *name)
+{
+    return cstr_eq(name, "UDP") ? RULES_UDP : cstr_eq(name, "SCTP") ? RULES_SCTP : RULES_TCP;
+}
+
 struct rules_service {
     enum rules_protocol protocol;
     struct net_addr vip;      /* cluster, external or load-balancer address and port */

@@ -141,6 +141,7 @@ struct runtime_events {
     void (*connected)(void *ctx); /* the runtime (re)started: call state */
 };
 
+struct policy_table;
 struct rules_table;
 
 struct runtime_network {
@@ -219,6 +220,8 @@ struct runtime_ops {
     /* Replaces or changes the routes to other nodes' pods. Those whose `via` cannot be reached are
      * left out, and the answer is -E_UNAVAILABLE with what they are. */
     void (*routes_apply)(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx);
+    /* Replaces all network policies (port/policy.h). After a failure the former ones hold. */
+    void (*policy_apply)(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx);
 };
 
 struct runtime {

@@ -99,12 +99,6 @@ static int collect(const struct context *c, uint8_t family, bool local_only, str
     return rc;
 }
 
-static enum rules_protocol protocol_of(const struct json *port)
-{
-    const char *name = json_path_cstr(port, "protocol");
-    return cstr_eq(name, "UDP") ? RULES_UDP : cstr_eq(name, "SCTP") ? RULES_SCTP : RULES_TCP;
-}
-
 /* ---- rules ---- */
 
 static int append(struct table_input *in, const struct rules_service *rule)
@@ -160,7 +154,7 @@ static int add_rule(const struct context *c, const struct net_addr *vip, bool no
     bool sticky = cstr_eq(json_path_cstr(spec, "sessionAffinity"), "ClientIP"), local = cstr_eq(policy, "Local");
     struct backends b, inside = {0};
     struct rules_service rule = {
-        .protocol = protocol_of(c->port),
+        .protocol = rules_protocol_of(json_path_cstr(c->port, "protocol")),
         .vip = *vip,
         .node_port = node_port,
         .masquerade = reach != REACH_CLUSTER && !local,

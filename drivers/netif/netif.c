@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "drivers/netif/tunnel.h"
+#include "drivers/rules/guard.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
 
@@ -156,6 +158,19 @@ static uint32_t pod_mtu(int fd)
     return route_default_mtu(fd, &mtu, &none) < 0 || (tunnel.mtu && tunnel.mtu < mtu) ? tunnel.mtu : mtu;
 }
 
+static int guard(const char *name, int inside, int eth, const struct net_addr *addrs, size_t count, struct err *err)
+{
+    struct err why = {0};
+    uint8_t mac[6];
+    netif_mac(&addrs[0], mac);
+    int rc = guard_set(name, mac, addrs, count, &why);
+    if (rc == -E_UNSUPPORTED)
+        log_warn("the pod on %s can speak with others' addresses: %s", name, why.text);
+    else if (rc < 0)
+        return err_set(err, -rc, "filter of %s: %s", name, why.text);
+    return route_link_mac(inside, eth, mac, err);
+}
+
 static int plug(const char *name, int fd, int inside, int namespace_fd, const struct net_addr *addrs, size_t count,
                 struct err *err)
 {
@@ -173,9 +188,13 @@ static int plug(const char *name, int fd, int inside, int namespace_fd, const st
     if (rc == 0)
         rc = route_link_master(fd, host, bridge, err);
     if (rc == 0)
+        rc = route_link_isolate(fd, host, err);
+    if (rc == 0)
         rc = route_link_up(fd, host, err);
     if (rc == 0)
         rc = route_link_index(inside, "eth0", &eth, err);
+    if (rc == 0)
+        rc = guard(name, inside, eth, addrs, count, err);
     if (rc == 0)
         rc = configure_inside(inside, eth, addrs, count, gateways, err);
     return rc;
@@ -213,5 +232,5 @@ int netif_pod_detach(const char *uid, struct err *err)
     netif_pod_name(uid, name);
     rc = route_link_delete(fd, name, err);
     close(fd);
-    return rc;
+    return rc < 0 ? rc : guard_remove(name, err);
 }

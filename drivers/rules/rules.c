@@ -169,7 +169,7 @@ static int apply_family(const struct family *f, const struct rules_table *t, str
     int rc = clients_collect(&clients, f->number, TABLE, t, err);
     nft_begin(&n, f->number, TABLE);
     if (anew)
-        nft_table_clear(&n, true);
+        nft_table_clear(&n, make);
     if (anew && make) {
         put_hooks(&n);
         services_put_frame(&n, f);

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "drivers/netif/netif.h"
+#include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
@@ -132,6 +133,13 @@ static void rules_apply_call(void *self, const struct rules_table *t, runtime_do
     engine_done(done, ctx, rules_apply(t, &err), &err);
 }
 
+static void policy_apply_call(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx)
+{
+    struct err err = {0};
+    (void)self;
+    engine_done(done, ctx, policy_apply(t, &err), &err);
+}
+
 static void network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
 {
     struct err err = {0};
@@ -183,6 +191,7 @@ static const struct runtime_ops ops = {
     .rules_apply = rules_apply_call,
     .network_setup = network_setup,
     .routes_apply = routes_apply,
+    .policy_apply = policy_apply_call,
 };
 
 struct runtime engine_runtime(struct engine *e)

@@ -31,6 +31,7 @@ static void flush_elements(struct nft *n)
 size_t nft_message(struct nft *n, uint16_t type, uint16_t flags)
 {
     flush_elements(n);
+    n->last_message = buf_len(&n->out);
     struct nfgenmsg g = {.nfgen_family = nft_protocol_family(n), .version = NFNETLINK_V0};
     return netlink_begin(&n->out, (uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | type), NLM_F_REQUEST | flags, ++n->seq, &g,
                          sizeof g);
@@ -54,14 +55,16 @@ void nft_done(struct nft *n)
     buf_done(&n->out);
 }
 
-/* The last change asks for an acknowledgement: a chain that is there already is asked for again. */
+/* Only failures are answered, and the last change, which asks for it. */
 int nft_commit(struct nft *n, struct err *err)
 {
+    const uint32_t last = n->seq;
     int fd, rc;
-    size_t at = nft_message(n, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_ACK);
-    uint32_t last = n->seq;
-    netlink_put_cstr(&n->out, NFTA_TABLE_NAME, n->table);
-    netlink_end(&n->out, at);
+    flush_elements(n);
+    if (!n->last_message)
+        return n->out.failed ? err_set(err, E_NOMEM, "nftables: out of memory") : 0;
+    if (!n->out.failed)
+        ((struct nlmsghdr *)(void *)(n->out.data + n->last_message))->nlmsg_flags |= NLM_F_ACK;
     mark_batch(n, NFNL_MSG_BATCH_END);
     if ((rc = netlink_open(NETLINK_NETFILTER_FAMILY, -1, &fd, err)) < 0)
         return rc;
@@ -77,6 +80,11 @@ static void table(struct nft *n, uint16_t type, uint16_t flags)
     size_t at = nft_message(n, type, flags);
     netlink_put_cstr(&n->out, NFTA_TABLE_NAME, n->table);
     netlink_end(&n->out, at);
+}
+
+void nft_table(struct nft *n)
+{
+    table(n, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 }
 
 void nft_table_clear(struct nft *n, bool make)

@@ -20,6 +20,7 @@ struct nft {
     uint32_t seq, set_id;
     uint8_t family; /* 4, 6 or NFT_BRIDGE */
     const char *table;
+    size_t last_message;
     size_t message, expressions; /* open rule */
     size_t elements_message, elements; /* open list of elements; 0: none */
     uint16_t elements_type;
@@ -31,7 +32,8 @@ void nft_begin(struct nft *n, uint8_t family, const char *table);
 int nft_commit(struct nft *n, struct err *err) MUST_CHECK;
 void nft_done(struct nft *n);
 
-/* Empties the table if there is one, and makes it (again). */
+void nft_table(struct nft *n); /* made unless it is there */
+/* Removes the table if there is one, and with `make` makes an empty one. */
 void nft_table_clear(struct nft *n, bool make);
 void nft_chain(struct nft *n, const char *name);
 /* With its rules. It must be there, and nothing may lead to it any more. */

@@ -149,6 +149,9 @@ const struct default_role default_roles_controllers[] = {
     /* Ours: scaling by the clock. */
     ROLE("storage-version-migrator-controller",
          "list patch watch|*|*\nupdate|storagemigration.k8s.io|storageversionmigrations/status\n"),
+    ROLE("address-group-controller",
+         READ "|core|namespaces pods\n" READ "|networking.k8s.io|networkpolicies\n"
+              "create delete get list update watch|machine.keelson.dev|addressgroups\n"),
     ROLE("scheduled-scaler-controller",
          READ "|machine.keelson.dev|scheduledscalers\n"
               "patch update|machine.keelson.dev|scheduledscalers/status\n" READ

@@ -131,6 +131,8 @@ const struct default_role default_roles_plain[] = {
      "list watch|discovery.k8s.io|endpointslices\n",
      NULL, NULL},
     {NULL, "keelson:node-dns", "list watch|core|namespaces\n", NULL, NULL},
+    {NULL, "keelson:node-network",
+     "list watch|networking.k8s.io|networkpolicies\nlist watch|machine.keelson.dev|addressgroups\n", NULL, NULL},
     {NULL, "system:kubelet-api-admin",
      READ "|core|nodes\n"
           "proxy|core|nodes\n"
@@ -231,6 +233,8 @@ const struct default_binding default_bindings[] = {
      "Group:system:bootstrappers:keelson:control-plane"},
     {"kube-public", "keelson:cluster-info", "Role", "keelson:cluster-info",
      "Group:system:bootstrappers Group:system:unauthenticated"},
+    /* Ours: nodes enforce NetworkPolicies. */
+    {NULL, "keelson:node-network", "ClusterRole", "keelson:node-network", "Group:system:nodes"},
     /* Ours: cluster DNS of a worker speaks as its node. */
     {NULL, "keelson:node-dns", "ClusterRole", "keelson:node-dns", "Group:system:nodes"},
     {NULL, "keelson:kubelet-client", "ClusterRole", "system:kubelet-api-admin",

@@ -4,12 +4,6 @@
 #include "base/log.h"
 #include "port/rules.h"
 
-static enum rules_protocol protocol_of(const struct json *port)
-{
-    const char *name = json_path_cstr(port, "protocol");
-    return cstr_eq(name, "UDP") ? RULES_UDP : cstr_eq(name, "SCTP") ? RULES_SCTP : RULES_TCP;
-}
-
 static const struct net_addr *pod_addr(const struct pod *p, uint8_t family)
 {
     for (size_t i = 0; i < p->addr_count; i++)
@@ -30,7 +24,8 @@ static bool read_port(const struct pod *p, const struct json *port, struct rules
     const struct net_addr *to = pod_addr(p, at.family);
     if (!to)
         return false;
-    *ret_port = (struct rules_host_port){protocol_of(port), memcmp(at.ip, any, sizeof any) ? at : (struct net_addr){0}, *to};
+    *ret_port = (struct rules_host_port){rules_protocol_of(json_path_cstr(port, "protocol")),
+                                         memcmp(at.ip, any, sizeof any) ? at : (struct net_addr){0}, *to};
     ret_port->at.port = number;
     ret_port->to.port = (uint16_t)json_path_i64(port, "containerPort", 0);
     return true;

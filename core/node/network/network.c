@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/network/ipam.h"
+#include "node/network/policies.h"
 #include "node/network/routes.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
@@ -44,6 +45,7 @@ static void done(void *ctx, const struct runtime_result *r)
     if (!w->told)
         events_node(n, "Normal", "NodeReady", "Node %s status is now: NodeReady", n->o.node_name);
     w->told = true;
+    policies_start(n->policies);
     routes_start(n->routes);
     registration_refresh(n->registration);
     node_pods_wake(n);

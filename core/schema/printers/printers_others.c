@@ -462,6 +462,17 @@ static void cost_cells(struct printers_row *row, const struct json *o)
     printers_put(row, json_path_cstr(o, "monthly"));
 }
 
+static void address_group_cells(struct printers_row *row, const struct json *o)
+{
+    const struct json *namespaces = json_path(o, "spec.namespaceSelector");
+    printers_put_name(row, o);
+    printers_put_selector(row, namespaces, json_absent(namespaces) ? "<own>" : "<all>");
+    printers_put_selector(row, json_path(o, "spec.podSelector"), "<all>");
+    printers_put_or(row, json_path_cstr(o, "spec.port"), "<none>");
+    printers_put_int(row, json_count(json_get(o, "addresses")));
+    printers_put_created(row, o);
+}
+
 static void scheduled_scaler_cells(struct printers_row *row, const struct json *o)
 {
     const struct json *target = json_path(o, "spec.scaleTargetRef"), *now = json_path(o, "status.replicas"),
@@ -557,6 +568,7 @@ const struct printers_kind printers_others[] = {
      "Name|Type|NominalConcurrencyShares|Queues|HandSize|QueueLengthLimit|Age",
      priority_level_cells},
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Age|Message+", backup_cells},
+    {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
     {"machine.keelson.dev", "scheduledscalers",
      "Name|Target|Time Zone|Replicas|Window|Next|Next Replicas|Age|Message+", scheduled_scaler_cells},
     {"machine.keelson.dev", "costs", "Name|#Pods|CPU|Memory|GPU|Storage|Shared|Idle|Hourly|Monthly", cost_cells},

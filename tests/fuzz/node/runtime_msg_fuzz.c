@@ -42,6 +42,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
     if (runtime_get_routes(&a, &m, &routes) == 0)
         for (size_t i = 0; i < routes.count; i++)
             ASSERT(routes.at[i].to.bits <= 128);
+    struct policy_table policy;
+    if (runtime_get_policy(&a, &m, &policy) == 0)
+        for (size_t i = 0; i < policy.count; i++)
+            ASSERT(policy.at[i].kind < POLICY_KINDS);
     if (runtime_get_rules(&a, &m, &rules) == 0)
         for (size_t i = 0; i < rules.service_count; i++)
             for (size_t k = 0; k < rules.services[i].backend_count; k++)

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "fake_world.h"
+#include "port/policy.h"
 
 struct answer {
     struct list link;
@@ -453,6 +454,15 @@ static void rules_apply(void *self, const struct rules_table *t, runtime_done_fn
     done_later(of(self), done, ctx, NULL);
 }
 
+static void policy_apply(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx)
+{
+    unsigned count[POLICY_KINDS] = {0};
+    for (size_t i = 0; i < t->count; i++)
+        count[t->at[i].kind]++;
+    note(of(self), "policy_apply %u pods", count[POLICY_POD]);
+    done_later(of(self), done, ctx, of(self)->policy_error);
+}
+
 static void network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
 {
     char text[NET_ADDR_TEXT];
@@ -478,7 +488,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
         listen_events, state, pod_create, pod_stop, pod_remove, pod_file, do_container_create, container_start,
         container_kill, container_remove, container_update, exec, attach, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, volume_room, volume_remove, host_path, image_pull, image_get,
-        image_list, image_remove, image_load, usage, rules_apply, network_setup, routes_apply};
+        image_list, image_remove, image_load, usage, rules_apply, network_setup, routes_apply, policy_apply};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"
                        "\"WorkingDir\":\"/srv\",\"User\":\"app\"}}";

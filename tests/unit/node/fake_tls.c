@@ -24,12 +24,6 @@ void tls_context_free(struct tls_context *ctx)
     (void)ctx;
 }
 
-/* Only so that handshakes have some answer: its value is wire's test to check. */
-void sha1_of(struct str s, uint8_t ret_digest[20])
-{
-    memset(ret_digest, (int)s.n, 20);
-}
-
 int tls_new(struct tls_context *ctx, const char *server_name, struct tls **ret_tls)
 {
     struct tls *t = mem_zalloc(sizeof *t);

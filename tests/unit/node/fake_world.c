@@ -75,16 +75,6 @@ static void close_poll(void *ctx)
 
 static const struct poll_ops poll_ops = {monotonic, realtime, set_fd, wait_time, close_poll};
 
-/* The ports that the node links and these tests do not reach. */
-void crypto_random(void *p, size_t n)
-{
-    static uint64_t counter;
-    unsigned char *bytes = p;
-    counter++;
-    for (size_t i = 0; i < n; i++)
-        bytes[i] = (unsigned char)(counter >> (i % 8 * 8));
-}
-
 /* What connects reaches the test's end of a pair, or is refused. */
 static int connect_pair(void *ctx, const struct net_addr *to, int *ret_fd)
 {

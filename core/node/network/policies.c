@@ -1,0 +1,362 @@
+/*
+ * Works in rounds. Each reads the policies of the namespaces that have pods here, and gives the
+ * runtime the whole table if it differs. See policies.h.
+ */
+#include "node/network/policies.h"
+
+#include "base/limits.h"
+#include "base/log.h"
+#include "client/address_group.h"
+#include "node/network/network.h"
+#include "node/network/policy_table.h"
+#include "node/status/events.h"
+
+enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
+enum { ENTRIES_MOST = 300000, ROUND_BYTES = 256 * 1024 * 1024 };
+
+struct subject { /* a pod with an address */
+    struct pod *pod;
+    uint64_t seen;    /* hash of its labels and its address */
+    uint64_t awaited; /* the round that its sandbox waits for; 0: none */
+    char *isolation;  /* what its event says; NULL: no policy selects it */
+    bool untold;
+};
+
+struct policies {
+    struct node *node;
+    struct cache *policies, *groups; /* groups: NULL until one is needed */
+    struct map subjects;             /* by uid */
+    struct loop_timer timer;
+    int64_t asked_ms;
+    uint64_t begun, enforced; /* rounds */
+    uint64_t given;           /* hash of the runtime's table; 0: not known */
+    bool asking, again;
+};
+
+static struct subject *next_subject(struct policies *w, struct map_iter *it)
+{
+    struct str uid;
+    void *value;
+    return map_iter_next(&w->subjects, it, &uid, &value) ? value : NULL;
+}
+
+static void schedule(void *ctx)
+{
+    struct policies *w = ctx;
+    const int64_t since = loop_now_ms(w->node->loop) - w->asked_ms;
+    w->again = w->asking;
+    if (!w->asking && !loop_timer_armed(&w->timer))
+        loop_timer_set(w->node->loop, &w->timer, since > APART_MS ? GATHER_MS : APART_MS - since);
+}
+
+static void changed(void *ctx, struct object *old, struct object *new)
+{
+    struct policies *w = ctx;
+    struct map_iter it;
+    map_iter_init(&w->subjects, &it);
+    for (const struct subject *s; (s = next_subject(w, &it));)
+        if (cstr_eq(s->pod->namespace, (new ? new : old)->namespace))
+            schedule(w);
+}
+
+static int watch(struct policies *w, const char *path, struct cache **ret_cache)
+{
+    static const struct cache_handlers handlers = {changed, schedule};
+    struct cache_listener *listener;
+    struct cache *c;
+    int rc = cache_new(w->node->client, path, NULL, NULL, &c);
+    if (rc == 0 && (rc = cache_listen(c, &handlers, w, &listener)) < 0)
+        cache_free(c);
+    if (rc == 0)
+        *ret_cache = c;
+    return rc;
+}
+
+/* ---- pods ---- */
+
+static void subject_free(void *value)
+{
+    struct subject *s = value;
+    mem_free(s->isolation);
+    mem_free(s);
+}
+
+static bool has_network(const struct pod *p)
+{
+    return !p->host_network && p->addr_count > 0 && p->state != POD_GONE;
+}
+
+/* NULL: out of memory. */
+static struct subject *subject_of(struct pod *p)
+{
+    struct policies *w = p->node->policies;
+    struct subject *s = map_get(&w->subjects, str_of(p->uid));
+    if (!s &&
+        (!(s = mem_zalloc(sizeof *s)) || map_set(&w->subjects, str_of(p->uid), s, NULL) < 0)) {
+        mem_free(s);
+        return NULL;
+    }
+    s->pod = p;
+    return s;
+}
+
+static uint64_t hash_addr(uint64_t h, const struct net_addr *a)
+{
+    return (h * 31 + str_hash(str_make(a->ip, a->family == 6 ? 16 : 4))) * 65599 + a->port;
+}
+
+void policies_look(struct step *s)
+{
+    if (!has_network(s->pod))
+        return;
+    struct subject *subject = subject_of(s->pod);
+    uint64_t seen = hash_addr(1, &s->pod->addrs[0]);
+    for (const struct json *j = json_first(json_path(s->tree, "metadata.labels")); j; j = j->next)
+        seen = (seen * 31 + str_hash(j->key)) * 31 + str_hash(json_str(j));
+    if (!subject || subject->seen != seen)
+        schedule(s->pod->node->policies);
+    if (subject)
+        subject->seen = seen;
+}
+
+void policies_forget(struct pod *p)
+{
+    struct subject *s = map_remove(&p->node->policies->subjects, str_of(p->uid));
+    if (!s)
+        return;
+    subject_free(s);
+    schedule(p->node->policies);
+}
+
+struct search {
+    const struct json *pod;
+    bool found;
+};
+
+static bool find_selecting(void *ctx, struct object *policy)
+{
+    struct search *s = ctx;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    s->found = policy_selects(&a, object_read(policy, &a), s->pod);
+    return !s->found;
+}
+
+bool policies_enforced(struct step *s)
+{
+    struct policies *w = s->pod->node->policies;
+    struct search search = {.pod = s->tree};
+    if (!has_network(s->pod))
+        return true;
+    struct subject *subject = subject_of(s->pod);
+    if (!subject) {
+        pod_retry_later(s->pod);
+        return false;
+    }
+    cache_index_each(w->policies, "namespace", s->pod->namespace, find_selecting, &search);
+    if ((cache_synced(w->policies) && !search.found) ||
+        (subject->awaited && subject->awaited <= w->enforced)) {
+        subject->awaited = 0;
+        return true;
+    }
+    if (!subject->awaited) {
+        subject->awaited = w->begun + 1;
+        schedule(w);
+    }
+    return false;
+}
+
+/* ---- a round ---- */
+
+struct round {
+    struct policies *w;
+    struct arena arena;
+    struct policy_input in;
+    struct json *namespaces; /* that have pods here and policies */
+    struct json *groups;     /* uid -> addresses, of those that were read */
+};
+
+static const struct json *read_group(void *ctx, const char *namespace, const struct json *spec)
+{
+    struct round *r = ctx;
+    if (!r->w->groups && watch(r->w, ADDRESS_GROUPS_PATH, &r->w->groups) < 0)
+        r->arena.failed = true;
+    const char *name = address_group_name(&r->arena, spec);
+    const struct object *o = r->arena.failed ? NULL : cache_get(r->w->groups, namespace, name);
+    if (o && !json_get(r->groups, o->uid))
+        json_set(&r->arena, r->groups, o->uid, object_json(o, &r->arena));
+    return o ? json_get(json_get(r->groups, o->uid), "addresses") : NULL;
+}
+
+static bool note_namespace(void *ctx, struct object *policy)
+{
+    struct round *r = ctx;
+    json_set_bool(&r->arena, r->namespaces, policy->namespace, true);
+    return false;
+}
+
+static bool add_policy(void *ctx, struct object *policy)
+{
+    struct round *r = ctx;
+    policy_table_add(&r->in, object_json(policy, &r->arena));
+    return !r->arena.failed;
+}
+
+/* Those that run since before this role started may not have been looked at yet. */
+static bool find_subjects(struct node *n)
+{
+    struct map_iter it;
+    struct str uid;
+    void *pod;
+    map_iter_init(&n->pods, &it);
+    while (map_iter_next(&n->pods, &it, &uid, &pod))
+        if (has_network(pod) && !subject_of(pod))
+            return false;
+    return true;
+}
+
+static void note_isolation(struct arena *a, struct subject *s, const struct policy_pod *pod)
+{
+    const char *in = pod->isolated_by[POLICY_INGRESS], *out = pod->isolated_by[POLICY_EGRESS];
+    const char *text =
+        in || out ? arena_printf(a, "Ingress is %s%s; egress is %s%s", in ? "limited by " : "open",
+                                 in ? in : "", out ? "limited by " : "open", out ? out : "")
+                  : NULL;
+    s->untold |= !cstr_eq(text ? text : "", s->isolation ? s->isolation : "");
+    node_text_set(&s->isolation, text);
+}
+
+static bool make_table(struct round *r)
+{
+    struct policies *w = r->w;
+    struct map_iter it;
+    struct subject *s;
+    if (!find_subjects(w->node))
+        return false;
+    r->namespaces = json_new(&r->arena, JSON_OBJECT);
+    r->groups = json_new(&r->arena, JSON_OBJECT);
+    r->in.pods = arena_zalloc(&r->arena, (w->subjects.count + 1) * sizeof *r->in.pods);
+    for (map_iter_init(&w->subjects, &it); !r->arena.failed && (s = next_subject(w, &it));) {
+        const struct pod *p = s->pod;
+        cache_index_each(w->policies, "namespace", p->namespace, note_namespace, r);
+        const struct json *tree =
+            json_get(r->namespaces, p->namespace) ? pod_tree(p, &r->arena) : NULL;
+        /* One that has ended may still name an address that is another's by now. */
+        r->in.pods[r->in.pod_count++] =
+            (struct policy_pod){p->namespace,
+                                tree,
+                                p->addrs,
+                                p->sandbox || p->state < POD_ENDED ? p->addr_count : 0,
+                                {NULL, NULL}};
+    }
+    for (const struct json *j = json_first(r->namespaces); j; j = j->next)
+        cache_index_each(w->policies, "namespace", j->key.p, add_policy, r);
+    const struct policy_pod *pod = r->in.pods;
+    for (map_iter_init(&w->subjects, &it); !r->arena.failed && (s = next_subject(w, &it));)
+        note_isolation(&r->arena, s, pod++);
+    return !r->arena.failed && !r->in.entries.failed;
+}
+
+static void done(void *ctx, const struct runtime_result *r)
+{
+    struct policies *w = ctx;
+    struct map_iter it;
+    struct subject *s;
+    w->asking = false;
+    if (r->rc < 0) {
+        log_err("network policies: %s", r->message);
+        w->given = 0;
+        loop_timer_set(w->node->loop, &w->timer, RETRY_MS);
+    } else {
+        w->enforced = w->begun;
+    }
+    for (map_iter_init(&w->subjects, &it); (s = next_subject(w, &it));) {
+        if (r->rc < 0 && s->isolation)
+            events_pod(s->pod, NULL, "Warning", "FailedNetworkPolicy", "%s", r->message);
+        else if (r->rc == 0 && s->untold)
+            events_pod(s->pod, NULL, "Normal", "NetworkPolicy", "%s",
+                       s->isolation ? s->isolation : "Ingress and egress are open");
+        s->untold &= r->rc < 0;
+        if (s->awaited)
+            pod_wake(s->pod);
+    }
+    if (w->again)
+        schedule(w);
+}
+
+static void give(struct policies *w, const struct policy_table *t)
+{
+    struct runtime *rt = w->node->runtime;
+    uint64_t hash = 1;
+    for (size_t i = 0; i < t->count; i++)
+        hash = hash_addr(
+            hash_addr((hash * 31 + t->at[i].kind) * 257 + t->at[i].protocol, &t->at[i].first),
+            &t->at[i].last);
+    w->begun++;
+    if (hash == w->given) {
+        done(w, &(struct runtime_result){0, ""});
+        return;
+    }
+    w->given = hash;
+    w->asking = true;
+    w->asked_ms = loop_now_ms(w->node->loop);
+    rt->ops->policy_apply(rt->self, t, done, w);
+}
+
+/* Until all is known, the kernel keeps what it has from before this role started. */
+static void run_round(void *ctx)
+{
+    struct policies *w = ctx;
+    struct round r = {.w = w, .in = {.arena = &r.arena, .group = read_group, .ctx = &r}};
+    if (!network_up(w->node->network) || !cache_synced(w->policies))
+        return;
+    arena_init(&r.arena, ROUND_BYTES);
+    buf_init(&r.in.entries, ENTRIES_MOST * sizeof(struct policy_entry));
+    if (!make_table(&r)) {
+        done(w,
+             &(struct runtime_result){-E_LIMIT, "memory ran out, or the policies of this node's "
+                                                "pods have more than 300,000 addresses and ports"});
+    } else if (!w->groups || cache_synced(w->groups)) {
+        const struct policy_table t = policy_table_of(&r.in);
+        give(w, &t);
+    }
+    buf_done(&r.in.entries);
+    arena_done(&r.arena);
+}
+
+/* ---- life ---- */
+
+int policies_new(struct node *n, struct policies **ret_policies)
+{
+    struct policies *w = mem_zalloc(sizeof *w);
+    if (!w)
+        return -E_NOMEM;
+    w->node = n;
+    loop_timer_init(&w->timer, run_round, w);
+    int rc = watch(w, NETWORK_POLICIES_PATH, &w->policies);
+    if (rc < 0 || (rc = cache_index_add(w->policies, "namespace", cache_index_namespace)) < 0) {
+        policies_free(w);
+        return rc;
+    }
+    *ret_policies = w;
+    return 0;
+}
+
+void policies_free(struct policies *w)
+{
+    if (!w)
+        return;
+    loop_timer_cancel(w->node->loop, &w->timer);
+    cache_free(w->policies);
+    cache_free(w->groups);
+    map_done(&w->subjects, subject_free);
+    mem_free(w);
+}
+
+void policies_start(struct policies *w)
+{
+    w->asking = false; /* a former runtime answers no more */
+    w->given = 0;
+    loop_timer_cancel(w->node->loop, &w->timer);
+    schedule(w);
+}

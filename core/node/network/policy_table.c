@@ -1,0 +1,247 @@
+/* See policy_table.h. */
+#include "node/network/policy_table.h"
+
+#include <stdlib.h>
+
+#include "client/address_group.h"
+
+enum { NAMES_BYTES = 200 }; /* of isolated_by, about */
+
+static const struct direction {
+    const char *type, *rules, *peers;
+} directions[] = {
+    [POLICY_INGRESS] = {"Ingress", "spec.ingress", "from"},
+    [POLICY_EGRESS] = {"Egress", "spec.egress", "to"},
+};
+
+struct context {
+    struct policy_input *in;
+    const char *namespace;
+    enum policy_kind direction;
+    const bool *selected; /* by pod */
+};
+
+static void put(struct buf *to, struct policy_entry e)
+{
+    buf_append(to, &e, sizeof e);
+}
+
+/* ---- ranges of addresses ---- */
+
+static unsigned bytes_of(const struct net_addr *a)
+{
+    return a->family == 6 ? 16 : 4;
+}
+
+static int compare(const struct net_addr *a, const struct net_addr *b)
+{
+    return a->family != b->family ? a->family - b->family : memcmp(a->ip, b->ip, bytes_of(a));
+}
+
+/* To the next address (+1) or the one before (-1). False: there is none. */
+static bool step(struct net_addr *a, int by)
+{
+    for (unsigned i = bytes_of(a); i-- > 0;) {
+        a->ip[i] = (uint8_t)(a->ip[i] + by);
+        if (a->ip[i] != (by > 0 ? 0 : 0xff))
+            return true;
+    }
+    return false;
+}
+
+static bool read_range(struct str cidr, struct policy_entry *ret_range)
+{
+    struct net_prefix p;
+    if (net_prefix_parse(cidr, &p) < 0)
+        return false;
+    *ret_range =
+        (struct policy_entry){.kind = POLICY_PEERS, .first = net_prefix_base(&p), .last = p.addr};
+    for (unsigned bit = p.bits; bit < 8 * bytes_of(&p.addr); bit++)
+        ret_range->last.ip[bit / 8] |= (uint8_t)(0x80 >> bit % 8);
+    return true;
+}
+
+static int by_first(const void *a, const void *b)
+{
+    const struct policy_entry *x = a, *y = b;
+    return compare(&x->first, &y->first);
+}
+
+/* Sorts, and joins those that overlap or touch. Returns how many are left. */
+static size_t merge(struct buf *ranges)
+{
+    struct policy_entry *at = (void *)ranges->data;
+    const size_t count = buf_len(ranges) / sizeof *at;
+    size_t last = 0;
+    if (!count)
+        return 0;
+    qsort(at, count, sizeof *at, by_first);
+    for (size_t i = 1; i < count; i++) {
+        struct net_addr behind = at[last].last;
+        if (behind.family != at[i].first.family ||
+            (step(&behind, 1) && compare(&behind, &at[i].first) < 0))
+            at[++last] = at[i];
+        else if (compare(&at[last].last, &at[i].last) < 0)
+            at[last].last = at[i].last;
+    }
+    buf_truncate(ranges, (last + 1) * sizeof *at);
+    return last + 1;
+}
+
+/* The API lets only exceptions through that lie in the block. One that cannot be read closes it. */
+static void add_block(struct buf *ranges, struct str cidr, const struct json *except)
+{
+    struct buf holes CLEANUP_BUF = {0};
+    struct policy_entry rest, hole;
+    buf_init(&holes, ranges->max_bytes);
+    if (!read_range(cidr, &rest))
+        return;
+    for (const struct json *j = json_first(except); j; j = j->next) {
+        if (!read_range(json_str(j), &hole))
+            return;
+        put(&holes, hole);
+    }
+    ranges->failed |= holes.failed;
+    const struct policy_entry *at = (const void *)holes.data;
+    for (size_t i = 0, count = merge(&holes); i < count; i++) {
+        struct policy_entry before = {
+            .kind = POLICY_PEERS, .first = rest.first, .last = at[i].first};
+        if (step(&before.last, -1) && compare(&before.first, &before.last) <= 0)
+            put(ranges, before);
+        rest.first = at[i].last;
+        if (!step(&rest.first, 1) || compare(&rest.first, &rest.last) > 0)
+            return;
+    }
+    put(ranges, rest);
+}
+
+/* ---- rules ---- */
+
+static void add_group(const struct context *c, const struct json *spec, struct policy_entry e,
+                      struct buf *to)
+{
+    for (const struct json *j = json_first(c->in->group(c->in->ctx, c->namespace, spec)); j;
+         j = j->next) {
+        if (net_addr_parse(json_str(j), e.kind == POLICY_TARGET, &e.first) < 0)
+            continue;
+        e.last = e.first;
+        put(to, e);
+    }
+}
+
+static void add_peers(const struct context *c, const struct json *peers)
+{
+    struct buf ranges CLEANUP_BUF = {0};
+    buf_init(&ranges, c->in->entries.max_bytes);
+    if (!json_count(peers)) {
+        add_block(&ranges, STR("0.0.0.0/0"), NULL);
+        add_block(&ranges, STR("::/0"), NULL);
+    }
+    for (const struct json *j = json_first(peers); j; j = j->next) {
+        const struct json *spec = address_group_of_peer(j);
+        if (spec)
+            add_group(c, spec, (struct policy_entry){.kind = POLICY_PEERS}, &ranges);
+        else
+            add_block(&ranges, json_path_str(j, "ipBlock.cidr"), json_path(j, "ipBlock.except"));
+    }
+    merge(&ranges);
+    c->in->entries.failed |= ranges.failed;
+    buf_append_str(&c->in->entries, buf_str(&ranges));
+}
+
+/* An entry for each address of each selected pod; with a named port, of those that have it. */
+static void add_selected(const struct context *c, struct policy_entry e, const struct json *port)
+{
+    for (size_t i = 0; i < c->in->pod_count; i++) {
+        const struct policy_pod *pod = &c->in->pods[i];
+        for (size_t k = 0; c->selected[i] && k < pod->addr_count; k++) {
+            e.first = pod->addrs[k];
+            e.first.port = port ? address_group_port(pod->tree, port) : 0;
+            if (e.first.port || !port)
+                put(&c->in->entries, e);
+        }
+    }
+}
+
+static void add_port(const struct context *c, const struct json *port)
+{
+    const struct json *named = address_group_of_port(c->in->arena, port);
+    struct policy_entry e = {.kind = named ? POLICY_TARGET : POLICY_PORTS,
+                             .protocol = rules_protocol_of(json_path_cstr(port, "protocol"))};
+    if (named && c->direction == POLICY_INGRESS) {
+        add_selected(c, e, port);
+    } else if (named) {
+        add_group(c, named, e, &c->in->entries);
+    } else {
+        e.first.port = (uint16_t)json_path_i64(port, "port", 0);
+        e.last.port =
+            (uint16_t)json_path_i64(port, "endPort", e.first.port ? e.first.port : UINT16_MAX);
+        put(&c->in->entries, e);
+    }
+}
+
+static void add_direction(const struct context *c, const struct json *policy)
+{
+    const struct direction *d = &directions[c->direction];
+    const char *name = json_path_cstr(policy, "metadata.name");
+    put(&c->in->entries, (struct policy_entry){.kind = c->direction});
+    add_selected(c, (struct policy_entry){.kind = POLICY_POD}, NULL);
+    for (const struct json *rule = json_first(json_path(policy, d->rules)); rule;
+         rule = rule->next) {
+        const struct json *port = json_first(json_get(rule, "ports"));
+        put(&c->in->entries, (struct policy_entry){.kind = POLICY_RULE});
+        add_peers(c, json_get(rule, d->peers));
+        if (!port)
+            put(&c->in->entries, (struct policy_entry){.kind = POLICY_PORTS});
+        for (; port; port = port->next)
+            add_port(c, port);
+    }
+    for (size_t i = 0; i < c->in->pod_count; i++) {
+        const char **by = &c->in->pods[i].isolated_by[c->direction];
+        if (!c->selected[i] || (*by && strstr(*by, "...")))
+            continue;
+        *by = *by ? arena_printf(c->in->arena, "%s, %s", *by,
+                                 strlen(*by) < NAMES_BYTES ? name : "...")
+                  : name;
+    }
+}
+
+/* ---- policies ---- */
+
+static struct selector selector_of(struct arena *a, const struct json *policy)
+{
+    struct address_group g;
+    return address_group_init(&g, a, "", json_get(policy, "spec")) < 0 ? (struct selector){0}
+                                                                       : g.pods;
+}
+
+bool policy_selects(struct arena *a, const struct json *policy, const struct json *pod)
+{
+    const struct selector s = selector_of(a, policy);
+    return selector_matches(&s, json_path(pod, "metadata.labels"));
+}
+
+void policy_table_add(struct policy_input *in, const struct json *policy)
+{
+    const struct selector s = selector_of(in->arena, policy);
+    bool *selected = arena_zalloc(in->arena, in->pod_count + 1), any = false;
+    struct context c = {
+        .in = in, .namespace = json_path_cstr(policy, "metadata.namespace"), .selected = selected};
+    for (size_t i = 0; selected && i < in->pod_count; i++) {
+        selected[i] = cstr_eq(in->pods[i].namespace, c.namespace) &&
+                      selector_matches(&s, json_path(in->pods[i].tree, "metadata.labels"));
+        any |= selected[i];
+    }
+    for (const struct json *j = json_first(json_path(policy, "spec.policyTypes")); j && any;
+         j = j->next) {
+        c.direction =
+            cstr_eq(json_cstr(j), directions[POLICY_EGRESS].type) ? POLICY_EGRESS : POLICY_INGRESS;
+        add_direction(&c, policy);
+    }
+}
+
+struct policy_table policy_table_of(const struct policy_input *in)
+{
+    return (struct policy_table){(const void *)in->entries.data,
+                                 buf_len(&in->entries) / sizeof(struct policy_entry)};
+}

@@ -1,0 +1,17 @@
+/*
+ * A pod speaks only as itself. What enters the bridge from its link must have its hardware address
+ * and be IP from one of its addresses, or ARP that tells the truth; all else is dropped. The
+ * content of IPv6 neighbour discovery is not looked at.
+ */
+#ifndef DRIVERS_RULES_GUARD_H
+#define DRIVERS_RULES_GUARD_H
+
+#include "base/err.h"
+#include "port/net.h"
+
+/* link: the pod's on the node. -E_UNSUPPORTED: the kernel cannot filter on a bridge. */
+int guard_set(const char *link, const uint8_t mac[6], const struct net_addr *addrs, size_t count,
+              struct err *err) MUST_CHECK;
+int guard_remove(const char *link, struct err *err) MUST_CHECK; /* 0 when there is none */
+
+#endif
