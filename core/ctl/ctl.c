@@ -16,6 +16,7 @@ static const struct {
     {"cronjob", "cronjob-controller", cronjob_start},
     {"ttl-after-finished", "ttl-after-finished-controller", ttl_after_finished_start},
     {"hpa", "horizontal-pod-autoscaler", hpa_start},
+    {"load-balancer", "load-balancer-controller", load_balancer_start},
     {"address-group", "address-group-controller", address_groups_start},
     {"scheduled-scaler", "scheduled-scaler-controller", scheduled_scaler_start},
     {"endpointslice", "endpointslice-controller", endpointslice_start},

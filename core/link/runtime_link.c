@@ -517,6 +517,11 @@ static void op_policy_apply(void *self, const struct policy_table *t, runtime_do
     call_done(l, c, RUNTIME_POLICY_APPLY, done, ctx);
 }
 
+static void op_announcer_open(void *self, const char *link, runtime_streams_fn *done, void *ctx)
+{
+    call_id_streams(self, RUNTIME_ANNOUNCER_OPEN, RT_ID, link, done, ctx);
+}
+
 static void op_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
@@ -547,7 +552,7 @@ static const struct runtime_ops ops = {
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
     .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage,
     .rules_apply = op_rules_apply, .network_setup = op_network_setup, .routes_apply = op_routes_apply,
-    .policy_apply = op_policy_apply,
+    .policy_apply = op_policy_apply, .announcer_open = op_announcer_open,
 };
 
 /* ---- life ---- */

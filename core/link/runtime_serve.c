@@ -237,6 +237,7 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_CONTAINER_REMOVE: o->container_remove(self, text, done, c); break;
     case RUNTIME_ATTACH: o->attach(self, text, streams_done, c); break;
     case RUNTIME_DIAL: o->dial(self, text, (uint16_t)runtime_get_u64(m, RT_PORT, 0), streams_done, c); break;
+    case RUNTIME_ANNOUNCER_OPEN: o->announcer_open(self, text, streams_done, c); break;
     case RUNTIME_LOG_OPEN: o->log_open(self, text, streams_done, c); break;
     case RUNTIME_LOG_ROTATE: o->log_rotate(self, text, done, c); break;
     case RUNTIME_TERMINATION_OPEN: o->termination_open(self, text, streams_done, c); break;

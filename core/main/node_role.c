@@ -10,8 +10,10 @@
 
 #include "base/kubernetes.h"
 #include "base/log.h"
+#include "init/machine.h"
 #include "join/api_client.h"
 #include "keelson_version.h"
+#include "kernel-glue/boot/packet.h"
 #include "link/runtime_link.h"
 #include "main/cluster_net.h"
 #include "node/node.h"
@@ -118,6 +120,15 @@ static void host_ports(void *ctx, const struct rules_host_port *ports, size_t co
         give_up(r, "ports of the node", -E_NOMEM, NULL);
 }
 
+static bool link_of(const struct net_addr *addr, struct proxy_link *ret_link)
+{
+    struct packet_card card;
+    if (!machine_link_of(addr, ret_link->name) || !packet_card_of(ret_link->name, &card))
+        return false;
+    memcpy(ret_link->mac, card.mac, sizeof card.mac);
+    return true;
+}
+
 static void fill(struct node_role *r, struct node_options *o)
 {
     const struct role_start *s = &r->env->start;
@@ -181,6 +192,8 @@ static void start_when_ready(struct node_role *r)
     }
     struct proxy_options p = {
         .client = r->client,
+        .net = r->env->net,
+        .link_of = link_of,
         .services = node_services(r->node),
         .runtime = &r->runtime,
         .node_name = r->env->start.node_name,

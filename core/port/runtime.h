@@ -222,6 +222,8 @@ struct runtime_ops {
     void (*routes_apply)(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx);
     /* Replaces all network policies (port/policy.h). After a failure the former ones hold. */
     void (*policy_apply)(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx);
+    /* In streams->out, a socket on a link of the node for the frames of wire/announcer.h. */
+    void (*announcer_open)(void *self, const char *link, runtime_streams_fn *done, void *ctx);
 };
 
 struct runtime {

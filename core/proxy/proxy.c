@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "client/controller.h"
+#include "proxy/balancers.h"
 #include "proxy/claims.h"
 #include "proxy/table.h"
 
@@ -29,6 +30,7 @@ struct proxy {
     struct claims claims;    /* owners: "ns/service", and HOST_PORTS */
     struct map stale;        /* "ns/service": to be read again */
     bool all_stale;          /* also those that are not in `stale` */
+    struct balancers balancers;
     bool host_ports_known;
     bool in_step; /* the kernel has what was last taken of the claims */
     bool dirty, applying;
@@ -139,17 +141,16 @@ static int read_service(struct proxy *p, struct str owner)
     if (!key || controller_key(&a, key, &namespace, &name) < 0)
         return -E_NOMEM;
     const struct object *o = cache_get(p->o.services, namespace, name);
-    if (!o)
-        return claims_set(&p->claims, owner, "", NULL, 0);
-    const struct json *service = object_json(o, &a);
+    const struct json *service = o ? object_json(o, &a) : NULL; /* none has no rules */
     const char *rank =
         arena_printf(&a, "%s %s", json_path_cstr(service, "metadata.creationTimestamp"), key);
     buf_init(&slices.trees, TABLE_BYTES);
     cache_index_each(p->slices, "service", key, take_slice, &slices);
-    int rc = a.failed || slices.trees.failed ? -E_NOMEM : 0;
+    const struct json *const *trees = (const struct json *const *)slices.trees.data;
+    const size_t count = buf_len(&slices.trees) / sizeof(void *);
+    int rc = a.failed || slices.trees.failed ? -E_NOMEM : table_add(&in, service, trees, count);
     if (rc == 0)
-        rc = table_add(&in, service, (const void *)slices.trees.data,
-                       buf_len(&slices.trees) / sizeof(void *));
+        rc = balancers_set(&p->balancers, owner, service, trees, count);
     buf_done(&slices.trees);
     return rc < 0 ? rc : claims_set(&p->claims, owner, rank, in.services, in.service_count);
 }
@@ -249,6 +250,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     if (!p)
         return -E_NOMEM;
     p->o = *o;
+    p->balancers.o = &p->o;
     claims_init(&p->claims);
     loop_timer_init(&p->timer, apply, p);
     int rc =
@@ -275,6 +277,7 @@ void proxy_free(struct proxy *p)
     if (p->service_listener)
         cache_unlisten(p->service_listener);
     cache_free(p->slices);
+    balancers_done(&p->balancers);
     claims_done(&p->claims);
     map_done(&p->stale, NULL);
     mem_free(p);

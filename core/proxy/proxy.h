@@ -14,10 +14,18 @@
 
 struct proxy;
 
+struct proxy_link {
+    char name[16];
+    uint8_t mac[6];
+};
+
 struct proxy_options {
     struct client *client;   /* outlives the proxy, as do services and runtime */
     struct cache *services;  /* of all namespaces */
     struct runtime *runtime;
+    struct net net;
+    /* The link of this node in whose network an address lies. False: there is none. */
+    bool (*link_of)(const struct net_addr *addr, struct proxy_link *ret_link);
     const char *node_name;
     struct net_prefix pod_range; /* all nodes' pods */
     struct net_addr dns_addr; /* served on this node itself: left out of the rules */

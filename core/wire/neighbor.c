@@ -4,7 +4,8 @@
 enum {
     ETHERNET = 14, TYPE_ARP = 0x0806, TYPE_IPV6 = 0x86dd,
     /* ARP, from its beginning */
-    ARP = 28, ARP_SENDER_MAC = 8, ARP_SENDER_IP = 14, ARP_TARGET_IP = 24,
+    ARP = 28, ARP_SENDER_MAC = 8, ARP_SENDER_IP = 14, ARP_TARGET_MAC = 18, ARP_TARGET_IP = 24,
+    ARP_OPERATION = 6, ARP_REQUEST = 1, ARP_REPLY = 2,
     /* IPv6 and what follows it */
     IPV6 = 40, ICMPV6 = 58, SOLICITATION = 135, ADVERTISEMENT = 136, ND = 24, ND_TARGET = 8, ND_OPTION = 8,
 };
@@ -120,4 +121,29 @@ int neighbor_read(struct str frame, const struct net_addr *addr, uint8_t ret_mac
     if (said)
         memcpy(ret_mac, f + 6, NEIGHBOR_MAC);
     return said;
+}
+
+bool neighbor_asks(struct str frame, struct net_addr *ret_addr)
+{
+    const uint8_t *f = (const uint8_t *)frame.p;
+    if (frame.n < ETHERNET + ARP || get16(f + 12) != TYPE_ARP)
+        return false;
+    const uint8_t *arp = f + ETHERNET;
+    if (get16(arp + ARP_OPERATION) != ARP_REQUEST || memcmp(arp + ARP_SENDER_IP, arp + ARP_TARGET_IP, 4) == 0)
+        return false;
+    *ret_addr = (struct net_addr){.family = 4};
+    memcpy(ret_addr->ip, arp + ARP_TARGET_IP, 4);
+    return true;
+}
+
+size_t neighbor_reply(struct str request, const uint8_t mac[NEIGHBOR_MAC], uint8_t ret_frame[NEIGHBOR_FRAME])
+{
+    const char *asked = request.p + ETHERNET;
+    struct net_addr addr = {.family = 4};
+    memcpy(addr.ip, asked + ARP_TARGET_IP, 4);
+    const size_t size = neighbor_frame(NEIGHBOR_ANNOUNCEMENT, mac, &addr, ret_frame);
+    memcpy(ret_frame, asked + ARP_SENDER_MAC, NEIGHBOR_MAC);
+    put16(ret_frame + ETHERNET + ARP_OPERATION, ARP_REPLY);
+    memcpy(ret_frame + ETHERNET + ARP_TARGET_MAC, asked + ARP_SENDER_MAC, NEIGHBOR_MAC + 4);
+    return size;
 }

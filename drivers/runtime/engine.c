@@ -15,6 +15,7 @@
 #include "drivers/runtime/log_links.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
+#include "kernel-glue/boot/packet.h"
 
 /* ---- answers ---- */
 
@@ -140,6 +141,19 @@ static void policy_apply_call(void *self, const struct policy_table *t, runtime_
     engine_done(done, ctx, policy_apply(t, &err), &err);
 }
 
+static void announcer_open(void *self, const char *link, runtime_streams_fn *done, void *ctx)
+{
+    struct runtime_streams s = {0, -1, -1, -1};
+    struct packet_card card;
+    struct err err = {0};
+    int rc = packet_open(link, PACKET_ARP_AND_CLAIMS, &s.out, &card, &err);
+    (void)self;
+    if (rc < 0)
+        engine_streams_failed(done, ctx, rc, err.text);
+    else
+        done(ctx, &(struct runtime_result){0, ""}, &s);
+}
+
 static void network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
 {
     struct err err = {0};
@@ -192,6 +206,7 @@ static const struct runtime_ops ops = {
     .network_setup = network_setup,
     .routes_apply = routes_apply,
     .policy_apply = policy_apply_call,
+    .announcer_open = announcer_open,
 };
 
 struct runtime engine_runtime(struct engine *e)

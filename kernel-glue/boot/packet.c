@@ -42,6 +42,17 @@ static const struct sock_filter neighbors_filter[] = {
     BPF_STMT(BPF_RET | BPF_K, 0),
 };
 
+/* A socket for all protocols also sees the frames of the card's VLANs, which are other links. */
+static const struct sock_filter claims_filter[] = {
+    BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 12), /* EtherType */
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_ARP, 1, 0),
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETH_P_802_EX1, 0, 3),
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT)),
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 0, 1),
+    BPF_STMT(BPF_RET | BPF_K, WHOLE),
+    BPF_STMT(BPF_RET | BPF_K, 0),
+};
+
 static const struct sock_filter any_filter[] = {BPF_STMT(BPF_RET | BPF_K, WHOLE)};
 
 #define FILTER(f) {.len = sizeof(f) / sizeof(f)[0], .filter = (struct sock_filter *)(f)}
@@ -51,6 +62,7 @@ static const struct {
 } uses[] = {
     [PACKET_LEASE] = {ETH_P_ALL, FILTER(lease_filter)},
     [PACKET_ARP] = {ETH_P_ARP, FILTER(any_filter)},
+    [PACKET_ARP_AND_CLAIMS] = {ETH_P_ALL, FILTER(claims_filter)},
     [PACKET_IPV6_NEIGHBORS] = {ETH_P_IPV6, FILTER(neighbors_filter)},
 };
 
@@ -68,6 +80,16 @@ static int card_facts(int fd, const char *card, struct packet_card *facts, int *
         return -1;
     facts->mtu = (uint16_t)r.ifr_mtu;
     return 0;
+}
+
+bool packet_card_of(const char *card, struct packet_card *ret_card)
+{
+    int index, fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return false;
+    const bool found = card_facts(fd, card, ret_card, &index) == 0;
+    close(fd);
+    return found;
 }
 
 int packet_open(const char *card, enum packet_use use, int *ret_fd, struct packet_card *ret_card, struct err *err)

@@ -6,6 +6,7 @@
 #ifndef KERNEL_GLUE_BOOT_PACKET_H
 #define KERNEL_GLUE_BOOT_PACKET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -19,9 +20,11 @@ struct packet_card {
 enum packet_use {
     PACKET_LEASE,  /* what lwIP wants: ARP, UDP to the port of DHCP clients (68) and from that of time servers (123) */
     PACKET_ARP,
+    PACKET_ARP_AND_CLAIMS, /* of wire/announcer.h */
     PACKET_IPV6_NEIGHBORS, /* neighbour solicitations and advertisements */
 };
 
+bool packet_card_of(const char *card, struct packet_card *ret_card); /* needs no rights */
 /* Non-blocking. Needs CAP_NET_RAW. */
 int packet_open(const char *card, enum packet_use use, int *ret_fd, struct packet_card *ret_card, struct err *err) MUST_CHECK;
 /* One frame; its whole length, which may be more than room; -1 when there is none. The checksum of

@@ -149,6 +149,8 @@ const struct default_role default_roles_controllers[] = {
     /* Ours: scaling by the clock. */
     ROLE("storage-version-migrator-controller",
          "list patch watch|*|*\nupdate|storagemigration.k8s.io|storageversionmigrations/status\n"),
+    ROLE("load-balancer-controller",
+         READ "|core|services\nupdate|core|services/status\n" READ "|machine.keelson.dev|addresspools\n" EVENTS),
     ROLE("address-group-controller",
          READ "|core|namespaces pods\n" READ "|networking.k8s.io|networkpolicies\n"
               "create delete get list update watch|machine.keelson.dev|addressgroups\n"),

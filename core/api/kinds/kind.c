@@ -71,6 +71,7 @@ static const struct kind *const own[] = {
     &kind_backup,
     &kind_member,
     &kind_scheduled_scaler,
+    &kind_address_pool,
 };
 
 static const struct kind generic = {.group = "", .resource = ""};

@@ -1,6 +1,7 @@
 /*
  * machine.keelson.dev: what the machines of the cluster themselves are told and tell. The resources
  * are lines of core/schema/machine-api.tsv; each has a file of its own here:
+ *   address_pool.c     the kind AddressPool; core/ctl/services/load_balancer.c gives its addresses out
  *   backups.c          the kind Backup; backup_content.c: its subresource `content`
  *   member.c           the kind Member: a replica of the store, that is a control-plane node. Creating one
  *                      is asking to join; the controller of that name (core/ctl/members.c) makes the
@@ -17,7 +18,7 @@
 
 #define MACHINE_GROUP "machine.keelson.dev"
 
-extern const struct kind kind_backup, kind_member, kind_scheduled_scaler;
+extern const struct kind kind_address_pool, kind_backup, kind_member, kind_scheduled_scaler;
 
 /* What is no plain reading or writing of objects; false: it is that. */
 bool machine_handle(struct api_request *r);

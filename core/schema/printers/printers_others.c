@@ -462,6 +462,14 @@ static void cost_cells(struct printers_row *row, const struct json *o)
     printers_put(row, json_path_cstr(o, "monthly"));
 }
 
+static void address_pool_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    printers_put_joined(row, json_path(o, "spec.addresses"), "", "<none>");
+    printers_put_bool(row, json_path(o, "spec.onRequest"), "false");
+    printers_put_created(row, o);
+}
+
 static void address_group_cells(struct printers_row *row, const struct json *o)
 {
     const struct json *namespaces = json_path(o, "spec.namespaceSelector");
@@ -569,6 +577,7 @@ const struct printers_kind printers_others[] = {
      priority_level_cells},
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Age|Message+", backup_cells},
     {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
+    {"machine.keelson.dev", "addresspools", "Name|Addresses|On Request|Age", address_pool_cells},
     {"machine.keelson.dev", "scheduledscalers",
      "Name|Target|Time Zone|Replicas|Window|Next|Next Replicas|Age|Message+", scheduled_scaler_cells},
     {"machine.keelson.dev", "costs", "Name|#Pods|CPU|Memory|GPU|Storage|Shared|Idle|Hourly|Monthly", cost_cells},

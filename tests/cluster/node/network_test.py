@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from typing import Any
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
@@ -64,9 +65,9 @@ def get(ip: str, port: int, path: str) -> str:
     return f"printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' | nc -w 1 {ip} {port}"
 
 
-def from_outside(ip: str, port: int | str, path: str = "/cgi-bin/who") -> str:
-    return subprocess.run(["curl", "-s", "--noproxy", "*", "--connect-timeout", "1", "-m", "20", f"http://{ip}:{port}{path}"],
-                          capture_output=True, text=True, check=False).stdout.strip()
+def from_outside(ip: str, port: int | str, path: str = "/cgi-bin/who", *more: str) -> str:
+    return subprocess.run(["curl", "-s", "--noproxy", "*", "--connect-timeout", "0.3", "-m", "20", *more,
+                           f"http://{ip}:{port}{path}"], capture_output=True, text=True, check=False).stdout.strip()
 
 
 def becomes(look: Any, wanted: object) -> None:
@@ -185,6 +186,62 @@ def egress(h: TwoLinks) -> None:
     becomes(lambda: h.field("addressgroups", ".items"), "[]")
 
 
+def pool(name: str, *addresses: str, **spec: object) -> Object:
+    return {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "AddressPool", "metadata": {"name": name},
+            "spec": {"addresses": addresses, **spec}}
+
+
+def lan(number: int) -> str:
+    return f"{hosts.NETWORK}.{number}"
+
+
+def pools(h: TwoLinks) -> None:
+    def given(what: str) -> list[str]:
+        return sorted(h.field(what, "..ingress[0].ip").split())
+
+    said = h.kubectl("node1", "apply", "-f", "-", check=False,
+                     input=json.dumps(pool("bad", "10.0.0.9-10.0.0.1", "10.0.0.5/24", "fd00::/64", "127.0.0.1")))
+    expect(all(f"spec.addresses[{i}]" in said for i in range(4)), said)
+    h.apply(*(service(f"lb{i}", "a", type="LoadBalancer") for i in range(3)),
+            service("foreign", "a", type="LoadBalancer", loadBalancerClass="example.com/other"),
+            pool("kept", f"{lan(208)}/30", onRequest=True), pool("lan", f"{lan(200)}-{lan(202)}"))
+    becomes(lambda: given("services"), [lan(200), lan(201), lan(202)])
+    for ip in given("services"):
+        becomes(lambda: from_outside(ip, 8080)[:1], "a")
+    h.apply(service("late", "b", type="LoadBalancer"))
+    becomes(lambda: "has a free address" in h.k("describe", "service", "late"), True)
+    freed = given("service/lb0")
+    h.apply(service("lb0", "a", type="ClusterIP"))
+    becomes(lambda: given("service/late"), freed)
+    becomes(lambda: from_outside(freed[0], 8080)[:1], "b")
+    h.k("annotate", "service", "late", "machine.keelson.dev/address-pool=kept")
+    h.k("delete", "addresspool", "lan")
+    becomes(lambda: given("services"), [lan(208)])
+
+
+def local_balancer(h: TwoLinks) -> None:
+    def health(node: str) -> tuple[str, int]:
+        text = from_outside(h.host(node).address, port, "/healthz", "-i")
+        return text.split()[1], json.loads(text.splitlines()[-1])["localEndpoints"]
+
+    for backend, node, other in (("b", "node2", "node1"), ("a", "node1", "node2")):
+        h.apply(service("local", backend, type="LoadBalancer", loadBalancerIP=lan(210), externalTrafficPolicy="Local"))
+        port = int(h.field("service/local", ".spec.healthCheckNodePort"))
+        becomes(lambda: from_outside(lan(210), 8080), f"{backend} {lan(1)}")
+        becomes(lambda: (health(node), health(other)), (("200", 1), ("503", 0)))
+    h.k("label", "pod", "b", "app=a", "--overwrite")
+    becomes(lambda: health("node2"), ("200", 1))
+
+
+def holder_dies(h: TwoLinks) -> None:
+    """As a rule that is node1, the only control plane."""
+    holder, heir = ("node1", "b") if from_outside(lan(210), 8080)[:1] == "a" else ("node2", "a")
+    began = time.monotonic()
+    h.kill(holder)
+    becomes(lambda: from_outside(lan(210), 8080)[:1], heir)
+    print(f"# answered again {time.monotonic() - began:.1f} s after {holder} was killed")
+
+
 STEPS = [
     ("three nodes on two links run a pod each", start),
     ("pods meet under their own addresses, by a tunnel only across the router", pods_meet),
@@ -193,6 +250,9 @@ STEPS = [
     ("tunnel and services outlive the roles that made them", restarts),
     ("a policy for ingress follows the labels of pods and namespaces", ingress),
     ("a policy for egress holds from a pod's first packet on", egress),
+    ("load balancers get addresses of pools, which the LAN finds by ARP", pools),
+    ("with the local policy the address and the health check follow the backend", local_balancer),
+    ("the address moves when its node dies", holder_dies),
 ]
 
 if __name__ == "__main__":

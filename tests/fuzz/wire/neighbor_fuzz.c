@@ -2,7 +2,27 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "wire/announcer.h"
 #include "wire/vip.h"
+
+static void check_sent(void *ctx, struct str frame)
+{
+    if (frame.n > 1514 || memcmp(frame.p + NEIGHBOR_MAC, ctx, NEIGHBOR_MAC) != 0)
+        __builtin_trap();
+}
+
+static void announce(const struct net_addr *addr, struct str frame)
+{
+    struct announcer a = {.mac = {2}, .send = check_sent, .ctx = a.mac};
+    if (announcer_add(&a, addr, 0) < 0)
+        return;
+    for (int64_t now_ms = 0; now_ms < 3000; now_ms += 1000) {
+        if (announcer_step(&a, now_ms) <= 0)
+            __builtin_trap();
+        announcer_hear(&a, frame, now_ms);
+    }
+    announcer_done(&a);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -21,5 +41,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 __builtin_trap();
         }
     }
+    announce(&addrs[0], str_make(data, size));
     return 0;
 }

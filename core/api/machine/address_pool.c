@@ -1,0 +1,38 @@
+/* AddressPools: addresses for Services of the type LoadBalancer. See machine.h. */
+#include "port/address_pool.h"
+
+#include "api/machine/machine.h"
+
+enum { RANGES_MOST = 256, LOOPBACK_NET = 127, MULTICAST_NET = 224 };
+
+static const char *fault_of(struct str text)
+{
+    struct address_range r;
+    if (address_range_parse(text, &r) < 0)
+        return "must be IPv4: an address (192.0.2.7), a network (192.0.2.16/28) or a range "
+               "(192.0.2.10-192.0.2.20)";
+    const uint32_t first = r.first >> 24, last = r.last >> 24;
+    if (first == 0 || last >= MULTICAST_NET || (first <= LOOPBACK_NET && last >= LOOPBACK_NET))
+        return "may not include unspecified, loopback or multicast addresses";
+    return NULL;
+}
+
+static void validate(struct write *w)
+{
+    const struct field *f = FIELD(FIELD(NULL, "spec"), "addresses");
+    const struct json *list = json_path(w->object, "spec.addresses");
+    int64_t i = 0;
+    if (!json_count(list))
+        field_required(&w->errors, f, "at least one address, network or range");
+    if (json_count(list) > RANGES_MOST)
+        field_too_many(&w->errors, f, json_count(list), RANGES_MOST);
+    for (const struct json *j = json_first(list); j && i < RANGES_MOST; j = j->next, i++)
+        field_faults(&w->errors, FIELD_AT(f, i), json_str(j), fault_of(json_str(j)));
+}
+
+const struct kind kind_address_pool = {
+    .group = MACHINE_GROUP,
+    .resource = "addresspools",
+    .flags = KIND_GENERATION,
+    .validate = validate,
+};

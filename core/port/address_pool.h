@@ -1,0 +1,17 @@
+/* What the API, the controller and the nodes share of AddressPools. */
+#ifndef PORT_ADDRESS_POOL_H
+#define PORT_ADDRESS_POOL_H
+
+#include "port/net.h"
+
+/* The condition of a Service that is true while its balancer's address is from a pool. */
+#define ADDRESS_POOL_CONDITION "machine.keelson.dev/AddressAssigned"
+
+struct address_range { /* IPv4 in host order; both ends belong to it */
+    uint32_t first, last;
+};
+
+/* "192.0.2.7", "192.0.2.16/28" or "192.0.2.10-192.0.2.20". -E_SYNTAX. */
+int address_range_parse(struct str text, struct address_range *ret_range) MUST_CHECK;
+
+#endif

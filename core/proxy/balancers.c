@@ -1,0 +1,199 @@
+/* See balancers.h. */
+#include "proxy/balancers.h"
+
+#include <stdio.h>
+
+#include "base/log.h"
+#include "port/address_pool.h"
+#include "proxy/segment.h"
+#include "wire/http/http_server.h"
+
+enum { RETRY_MS = 1000, BACKLOG = 64, NAME_BYTES = 64, ANSWER_BYTES = 1024 };
+
+struct balancer {
+    const struct proxy_options *o;
+    char namespace[NAME_BYTES], name[NAME_BYTES];
+    size_t local_endpoints;
+    struct net_addr offered; /* family 0: none */
+    struct segment *segment; /* where; NULL: on no link of this node */
+    uint16_t health_port;    /* 0: none */
+    struct http_server *health;
+    struct loop_timer listen;
+    bool told; /* that the port is not to be had */
+};
+
+/* ---- the health check ---- */
+
+static void request_begins(void *ctx, struct http_request *r, const struct http_head *head)
+{
+    (void)head;
+    http_request_set_ctx(r, ctx);
+}
+
+static void request_body(void *ctx, struct http_request *r, struct str bytes)
+{
+    (void)ctx, (void)r, (void)bytes;
+}
+
+static void request_aborted(void *ctx, struct http_request *r)
+{
+    (void)ctx, (void)r;
+}
+
+/* At any path, in the form of kube-proxy. */
+static void answer(void *ctx, struct http_request *r)
+{
+    const struct balancer *b = ctx;
+    struct buf body CLEANUP_BUF = {0};
+    char count[24];
+    snprintf(count, sizeof count, "%zu", b->local_endpoints);
+    const struct http_header headers[] = {
+        {STR("content-type"), STR("application/json")},
+        {STR("x-load-balancing-endpoint-weight"), str_of(count)},
+    };
+    buf_init(&body, ANSWER_BYTES);
+    buf_puts(&body, "{\"service\":{\"namespace\":");
+    json_write_string(&body, str_of(b->namespace));
+    buf_puts(&body, ",\"name\":");
+    json_write_string(&body, str_of(b->name));
+    buf_printf(&body, "},\"localEndpoints\":%s}\n", count);
+    http_request_close_after(r);
+    http_reply(r, b->local_endpoints ? 200 : 503, headers, sizeof headers / sizeof headers[0],
+               (int64_t)buf_len(&body));
+    http_reply_write(r, buf_str(&body));
+    http_reply_end(r);
+}
+
+static void start_listening(void *ctx)
+{
+    static const struct http_server_handlers handlers = {.begin = request_begins,
+                                                         .body = request_body,
+                                                         .complete = answer,
+                                                         .aborted = request_aborted};
+    struct balancer *b = ctx;
+    struct http_server_options o = {
+        .loop = b->o->client->loop, .net = b->o->net, .handlers = &handlers, .ctx = b};
+    const struct net_addr any = {.family = 4, .port = b->health_port};
+    int rc = o.net.ops->listen(o.net.ctx, &any, BACKLOG, &o.listen_fd);
+    if (rc == 0 && (rc = http_server_new(&o, &b->health)) < 0)
+        o.net.ops->close(o.net.ctx, o.listen_fd);
+    if (rc < 0 && !b->told)
+        log_err("service %s/%s: healthCheckNodePort %u: %s; tried until it is free", b->namespace,
+                b->name, b->health_port, err_text(rc));
+    b->told = rc < 0;
+    if (rc < 0)
+        loop_timer_set(o.loop, &b->listen, RETRY_MS);
+}
+
+static void set_health_port(struct balancer *b, uint16_t port)
+{
+    if (port == b->health_port)
+        return;
+    loop_timer_cancel(b->o->client->loop, &b->listen);
+    if (b->health)
+        http_server_free(b->health);
+    b->health = NULL;
+    b->health_port = port;
+    if (port) /* later, since a service that had the port may go in this same turn */
+        loop_timer_set(b->o->client->loop, &b->listen, 0);
+}
+
+/* ---- the address ---- */
+
+static struct net_addr pool_address(const struct json *service)
+{
+    const struct json *ingress = json_first(json_path(service, "status.loadBalancer.ingress"));
+    struct net_addr addr;
+    for (const struct json *c = json_first(json_path(service, "status.conditions")); c; c = c->next)
+        if (cstr_eq(json_path_cstr(c, "type"), ADDRESS_POOL_CONDITION) &&
+            cstr_eq(json_path_cstr(c, "status"), "True") &&
+            net_addr_parse(json_path_str(ingress, "ip"), false, &addr) == 0 && addr.family == 4)
+            return addr;
+    return (struct net_addr){0};
+}
+
+static void withdraw(struct balancer *b)
+{
+    if (b->segment)
+        segment_withdraw(b->segment, &b->offered);
+    b->segment = NULL;
+    b->offered = (struct net_addr){0};
+}
+
+static int offer(struct balancers *all, struct balancer *b, struct net_addr addr)
+{
+    char text[NET_ADDR_TEXT];
+    if (net_addr_same_ip(&addr, &b->offered))
+        return 0;
+    withdraw(b);
+    int rc = addr.family ? segment_offer(&all->segments, all->o, &addr, &b->segment) : 0;
+    if (rc == -E_NOT_FOUND)
+        log_info("service %s/%s: %s is in no network of this node, which does not announce it",
+                 b->namespace, b->name, net_addr_format(&addr, false, text));
+    else if (rc < 0)
+        return rc;
+    b->offered = addr;
+    return 0;
+}
+
+/* ---- services ---- */
+
+/* An endpoint may be in several slices. */
+static int count_local(struct balancer *b, const struct json *const *slices, size_t count)
+{
+    struct map seen = {0};
+    int rc = 0;
+    for (size_t i = 0; i < count; i++)
+        for (const struct json *e = json_first(json_get(slices[i], "endpoints")); e && rc == 0;
+             e = e->next)
+            if (cstr_eq(json_path_cstr(e, "nodeName"), b->o->node_name) &&
+                json_path_bool(e, "conditions.ready", true))
+                rc = map_set(&seen, json_str(json_first(json_get(e, "addresses"))), b, NULL);
+    if (rc == 0)
+        b->local_endpoints = seen.count;
+    map_done(&seen, NULL);
+    return rc;
+}
+
+static void balancer_free(void *value)
+{
+    if (!value)
+        return;
+    set_health_port(value, 0);
+    withdraw(value);
+    mem_free(value);
+}
+
+int balancers_set(struct balancers *all, struct str key, const struct json *service,
+                  const struct json *const *slices, size_t slice_count)
+{
+    if (!cstr_eq(json_path_cstr(service, "spec.type"), "LoadBalancer")) {
+        balancer_free(map_remove(&all->by_service, key));
+        return 0;
+    }
+    struct balancer *b = map_get(&all->by_service, key);
+    if (!b) {
+        b = mem_zalloc(sizeof *b);
+        if (!b || map_set(&all->by_service, key, b, NULL) < 0) {
+            mem_free(b);
+            return -E_NOMEM;
+        }
+        b->o = all->o;
+        str_copy(b->namespace, sizeof b->namespace, json_path_str(service, "metadata.namespace"));
+        str_copy(b->name, sizeof b->name, json_path_str(service, "metadata.name"));
+        loop_timer_init(&b->listen, start_listening, b);
+    }
+    int rc = count_local(b, slices, slice_count);
+    if (rc < 0)
+        return rc;
+    set_health_port(b, (uint16_t)json_path_i64(service, "spec.healthCheckNodePort", 0));
+    const bool serves = b->local_endpoints ||
+                        !cstr_eq(json_path_cstr(service, "spec.externalTrafficPolicy"), "Local");
+    return offer(all, b, serves ? pool_address(service) : (struct net_addr){0});
+}
+
+void balancers_done(struct balancers *all)
+{
+    map_done(&all->by_service, balancer_free);
+    map_done(&all->segments, segment_free);
+}

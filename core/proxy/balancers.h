@@ -1,0 +1,23 @@
+/*
+ * What a node does for Services of the type LoadBalancer beside their rules. It offers to answer
+ * ARP for an address that is from a pool, and on the healthCheckNodePort it tells balancers outside
+ * whether it has ready endpoints. With externalTrafficPolicy: Local it offers only while it has
+ * some.
+ */
+#ifndef PROXY_BALANCERS_H
+#define PROXY_BALANCERS_H
+
+#include "base/map.h"
+#include "proxy/proxy.h"
+
+struct balancers { /* the caller sets o, and zeroes the rest */
+    const struct proxy_options *o;
+    struct map by_service, segments;
+};
+
+/* For a Service of any type; NULL: it is gone. 0, -E_NOMEM. */
+int balancers_set(struct balancers *all, struct str key, const struct json *service,
+                  const struct json *const *slices, size_t slice_count) MUST_CHECK;
+void balancers_done(struct balancers *all);
+
+#endif

@@ -1,0 +1,40 @@
+/*
+ * Which of the nodes on one link answers ARP for an IPv4 address that each of them could serve.
+ * They settle it among themselves, so it needs no control plane. Sans-I/O; the caller tells the
+ * time.
+ *
+ *              no claim for 600 ms, and up to 200 more by rank
+ *   WAITING ---------------------------------------------------> HELD
+ *           <---------------------------------------------------
+ *              a claim of a node with a better rank
+ *
+ * Five times a second a node broadcasts a claim of all that it holds: EtherType 0x88b5 (IEEE 802,
+ * local experimental), "klb1", a count in one byte, the addresses. It is no ARP, since switches
+ * limit that. A rank is a hash of node and address, which spreads addresses over nodes. A node that
+ * comes later takes nothing away.
+ */
+#ifndef WIRE_ANNOUNCER_H
+#define WIRE_ANNOUNCER_H
+
+#include "base/map.h"
+#include "wire/neighbor.h"
+
+struct announcer { /* the caller sets the first three, and zeroes the rest */
+    uint8_t mac[NEIGHBOR_MAC];
+    void (*send)(void *ctx, struct str frame);
+    void *ctx;
+    struct map addresses;
+    int64_t claim_ms; /* when the next is due */
+};
+
+void announcer_done(struct announcer *a);
+/* This node can serve the address, until it is removed as often as it was added. 0, -E_NOMEM. */
+int announcer_add(struct announcer *a, const struct net_addr *addr, int64_t now_ms) MUST_CHECK;
+void announcer_remove(struct announcer *a, const struct net_addr *addr);
+/* The node has been deaf: it holds nothing, and listens before it takes anything. */
+void announcer_restart(struct announcer *a, int64_t now_ms);
+void announcer_hear(struct announcer *a, struct str frame, int64_t now_ms);
+/* To be called after adding, and again in as many ms as it returns; -1: it has no addresses. */
+int64_t announcer_step(struct announcer *a, int64_t now_ms);
+
+#endif
