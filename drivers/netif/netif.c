@@ -158,23 +158,25 @@ static uint32_t pod_mtu(int fd)
     return route_default_mtu(fd, &mtu, &none) < 0 || (tunnel.mtu && tunnel.mtu < mtu) ? tunnel.mtu : mtu;
 }
 
-static int guard(const char *name, int inside, int eth, const struct net_addr *addrs, size_t count, struct err *err)
+/* The port is isolated only where the guard does not keep pods apart: should somebody turn br_netfilter
+ * on, what a service leads to a neighbour is bridged, and would be lost. */
+static int guard(const char *name, int fd, int port, const struct guard_macs *macs, const struct net_addr *addrs,
+                 size_t count, struct err *err)
 {
     struct err why = {0};
-    uint8_t mac[6];
-    netif_mac(&addrs[0], mac);
-    int rc = guard_set(name, mac, addrs, count, &why);
+    int rc = guard_set(name, macs, addrs, count, &why);
     if (rc == -E_UNSUPPORTED)
         log_warn("the pod on %s can speak with others' addresses: %s", name, why.text);
     else if (rc < 0)
         return err_set(err, -rc, "filter of %s: %s", name, why.text);
-    return route_link_mac(inside, eth, mac, err);
+    return rc == 0 && count == 1 && addrs[0].family == 4 ? 0 : route_link_isolate(fd, port, err);
 }
 
 static int plug(const char *name, int fd, int inside, int namespace_fd, const struct net_addr *addrs, size_t count,
                 struct err *err)
 {
     struct net_addr gateways[8];
+    struct guard_macs macs;
     int bridge, host, eth, rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);
     if (count > sizeof gateways / sizeof gateways[0])
         return err_set(err, E_LIMIT, "too many addresses");
@@ -187,14 +189,17 @@ static int plug(const char *name, int fd, int inside, int namespace_fd, const st
         rc = route_link_index(fd, name, &host, err);
     if (rc == 0)
         rc = route_link_master(fd, host, bridge, err);
-    if (rc == 0)
-        rc = route_link_isolate(fd, host, err);
+    if (rc == 0) {
+        netif_mac(&addrs[0], macs.pod);
+        netif_mac(&gateways[0], macs.gateway);
+        rc = guard(name, fd, host, &macs, addrs, count, err);
+    }
     if (rc == 0)
         rc = route_link_up(fd, host, err);
     if (rc == 0)
         rc = route_link_index(inside, "eth0", &eth, err);
     if (rc == 0)
-        rc = guard(name, inside, eth, addrs, count, err);
+        rc = route_link_mac(inside, eth, macs.pod, err);
     if (rc == 0)
         rc = configure_inside(inside, eth, addrs, count, gateways, err);
     return rc;

@@ -2,7 +2,7 @@
  * The pods' network of one node: a bridge, a veth pair a pod, and routes. Pods have their address
  * with a full-length prefix and a route through the bridge for everything, so that all their
  * traffic, also to their neighbours, passes the node's routing, where the service rules and the
- * policies are. The bridge passes nothing from pod to pod, and a pod speaks only as itself (guard.h).
+ * policies are. The bridge passes no IP from pod to pod, and a pod speaks only as itself (guard.h).
  */
 #ifndef DRIVERS_NETIF_NETIF_H
 #define DRIVERS_NETIF_NETIF_H

@@ -5,7 +5,13 @@
 
 #define TABLE "keelson"
 enum { MAC_BYTES = 6, LINK_NAME_BYTES = 16 };
-enum { FRAME_SOURCE = 6, FRAME_TYPE = 12, ARP_SENDER_MAC = 8, ARP_SENDER_IP = 14 };
+enum {
+    FRAME_DESTINATION = 0,
+    FRAME_SOURCE = 6,
+    FRAME_TYPE = 12,
+    ARP_SENDER_MAC = 8,
+    ARP_SENDER_IP = 14
+};
 enum { ETHER_IPV4 = 0x0800, ETHER_ARP = 0x0806, ETHER_IPV6 = 0x86dd };
 
 static int finish(struct nft *n, struct err *err)
@@ -34,19 +40,22 @@ static int make_table(struct err *err)
                              why.text);
 }
 
-static void allow(struct nft *n, const char *link, uint16_t type, const uint8_t *mac,
+static void allow(struct nft *n, const char *link, uint16_t type, const struct guard_macs *macs,
                   const struct net_addr *addr)
 {
     const struct family *f = &match_families[addr->family == 6];
     const uint8_t type_bytes[] = {(uint8_t)(type >> 8), (uint8_t)type};
     nft_rule(n, link);
     nft_load_frame(n, REG_KEY, FRAME_SOURCE, MAC_BYTES);
-    nft_compare(n, REG_KEY, true, mac, MAC_BYTES);
+    nft_compare(n, REG_KEY, true, macs->pod, MAC_BYTES);
     nft_load_frame(n, REG_KEY, FRAME_TYPE, sizeof type_bytes);
     nft_compare(n, REG_KEY, true, type_bytes, sizeof type_bytes);
-    if (type == ETHER_ARP) {
+    if (type == ETHER_IPV4) {
+        nft_load_frame(n, REG_KEY, FRAME_DESTINATION, MAC_BYTES);
+        nft_compare(n, REG_KEY, true, macs->gateway, MAC_BYTES);
+    } else if (type == ETHER_ARP) {
         nft_load_network(n, REG_KEY, ARP_SENDER_MAC, MAC_BYTES);
-        nft_compare(n, REG_KEY, true, mac, MAC_BYTES);
+        nft_compare(n, REG_KEY, true, macs->pod, MAC_BYTES);
     }
     nft_load_network(n, REG_KEY, type == ETHER_ARP ? ARP_SENDER_IP : f->source, f->n);
     nft_compare(n, REG_KEY, true, addr->ip, f->n);
@@ -54,8 +63,8 @@ static void allow(struct nft *n, const char *link, uint16_t type, const uint8_t 
     nft_rule_end(n);
 }
 
-int guard_set(const char *link, const uint8_t mac[6], const struct net_addr *addrs, size_t count,
-              struct err *err)
+int guard_set(const char *link, const struct guard_macs *macs, const struct net_addr *addrs,
+              size_t count, struct err *err)
 {
     struct nft n;
     char key[LINK_NAME_BYTES] = {0};
@@ -67,9 +76,9 @@ int guard_set(const char *link, const uint8_t mac[6], const struct net_addr *add
     nft_begin(&n, NFT_BRIDGE, TABLE);
     nft_chain(&n, link);
     for (size_t i = 0; i < count; i++) {
-        allow(&n, link, addrs[i].family == 6 ? ETHER_IPV6 : ETHER_IPV4, mac, &addrs[i]);
+        allow(&n, link, addrs[i].family == 6 ? ETHER_IPV6 : ETHER_IPV4, macs, &addrs[i]);
         if (addrs[i].family == 4)
-            allow(&n, link, ETHER_ARP, mac, &addrs[i]);
+            allow(&n, link, ETHER_ARP, macs, &addrs[i]);
     }
     match_all_drop(&n, link);
     nft_element(&n, "pods", key, sizeof key, NULL, 0, link);

@@ -1,6 +1,7 @@
 /*
  * A pod speaks only as itself. What enters the bridge from its link must have its hardware address
- * and be IP from one of its addresses, or ARP that tells the truth; all else is dropped. The
+ * and be IP from one of its addresses, or ARP that tells the truth; all else is dropped. IPv4 must
+ * be sent to the gateway, where the policies are. The
  * content of IPv6 neighbour discovery is not looked at.
  */
 #ifndef DRIVERS_RULES_GUARD_H
@@ -9,9 +10,13 @@
 #include "base/err.h"
 #include "port/net.h"
 
+struct guard_macs {
+    uint8_t pod[6], gateway[6];
+};
+
 /* link: the pod's on the node. -E_UNSUPPORTED: the kernel cannot filter on a bridge. */
-int guard_set(const char *link, const uint8_t mac[6], const struct net_addr *addrs, size_t count,
-              struct err *err) MUST_CHECK;
+int guard_set(const char *link, const struct guard_macs *macs, const struct net_addr *addrs,
+              size_t count, struct err *err) MUST_CHECK;
 int guard_remove(const char *link, struct err *err) MUST_CHECK; /* 0 when there is none */
 
 #endif

@@ -81,8 +81,6 @@ void early_limits(void)
         {"/proc/sys/net/ipv4/neigh/default/gc_thresh2", "4096"},
         {"/proc/sys/net/ipv4/neigh/default/gc_thresh3", "8192"},
         {"/proc/sys/net/netfilter/nf_conntrack_max", "262144"},
-        {"/proc/sys/net/bridge/bridge-nf-call-iptables", "1"},
-        {"/proc/sys/net/bridge/bridge-nf-call-ip6tables", "1"},
         {"/sys/fs/cgroup/cgroup.subtree_control", "+cpu +memory +pids +io +cpuset +hugetlb"},
     };
     for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {

@@ -146,14 +146,15 @@ const struct default_role default_roles_controllers[] = {
     ROLE("backup-controller",
          "get list watch|machine.keelson.dev|backups\n"
          "patch update|machine.keelson.dev|backups/status\n" EVENTS),
-    /* Ours: scaling by the clock. */
     ROLE("storage-version-migrator-controller",
          "list patch watch|*|*\nupdate|storagemigration.k8s.io|storageversionmigrations/status\n"),
+    /* Ours: the pods' network. */
     ROLE("load-balancer-controller",
          READ "|core|services\nupdate|core|services/status\n" READ "|machine.keelson.dev|addresspools\n" EVENTS),
     ROLE("address-group-controller",
          READ "|core|namespaces pods\n" READ "|networking.k8s.io|networkpolicies\n"
               "create delete get list update watch|machine.keelson.dev|addressgroups\n"),
+    /* Ours: scaling by the clock. */
     ROLE("scheduled-scaler-controller",
          READ "|machine.keelson.dev|scheduledscalers\n"
               "patch update|machine.keelson.dev|scheduledscalers/status\n" READ

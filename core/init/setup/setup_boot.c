@@ -25,7 +25,7 @@ enum { SEED_BYTES = 256, FIND_DISK_MS = 10000 };
  * are pods: sticky services, IPv6 ones, flows to forget. */
 static const char *const container_modules[] = {
     "bridge",  "nf_tables",  "nft_chain_nat", "nft_masq", "nft_nat",     "nft_numgen", "nft_reject_ipv4",
-    "nft_fib_ipv4", "veth", "overlay",  "br_netfilter", NULL,
+    "nft_fib_ipv4", "veth", "overlay", NULL,
 };
 static const char *const later_modules[] = {
     "nf_conntrack_netlink", "nft_hash", "nft_reject_ipv6", "nft_fib_ipv6", NULL,

@@ -107,8 +107,10 @@ static uint64_t hash_addr(uint64_t h, const struct net_addr *a)
 
 void policies_look(struct step *s)
 {
-    if (!has_network(s->pod))
+    if (!has_network(s->pod)) {
+        policies_forget(s->pod);
         return;
+    }
     struct subject *subject = subject_of(s->pod);
     uint64_t seen = hash_addr(1, &s->pod->addrs[0]);
     for (const struct json *j = json_first(json_path(s->tree, "metadata.labels")); j; j = j->next)

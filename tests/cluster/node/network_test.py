@@ -181,8 +181,12 @@ def egress(h: TwoLinks) -> None:
     becomes(lambda: h.k("logs", "d"), "first:nc: timed out\n")
     becomes(lambda: h.ask("d", "web")[:1], "a")  # the backend counts, not the service's address
     becomes(lambda: h.ips["web"] in h.shell("d", "nslookup -type=a web.default.svc.cluster.local"), True)
+    # As Docker does on a host: now what a service leads to a neighbour is bridged.
+    h.inside("node2", "sh", "-c", "echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables", check=False)
+    h.apply(service("web", "b", type="NodePort"))
+    becomes(lambda: h.ask("d", "web"), "")
     h.k("delete", "networkpolicies", "--all")
-    becomes(lambda: h.ask("d", "b")[:1], "b")
+    becomes(lambda: h.ask("d", "web")[:1], "b")
     becomes(lambda: h.field("addressgroups", ".items"), "[]")
 
 

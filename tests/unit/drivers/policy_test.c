@@ -260,9 +260,10 @@ static void the_kernel_agrees_with_the_reference(void **state)
 
 /* ---- who a pod says it is ---- */
 
-struct frame { /* from the first pod to everybody; whose addresses it has */
+struct frame { /* from the first pod; whose addresses it has */
     uint16_t type;
     int mac, ip, arp_mac;
+    bool past_gateway;
 };
 
 static void send_frame(struct frame f, int number)
@@ -277,6 +278,8 @@ static void send_frame(struct frame f, int number)
     } else if (f.type == ETH_P_IPV6) {
         memcpy(header + 8, ends[f.ip].addrs[1].ip, 16);
     } else {
+        if (!f.past_gateway)
+            netif_mac(&ends[NODE].addrs[0], bytes);
         memcpy(header + 12, ends[f.ip].addrs[0].ip, 4);
     }
     memcpy(bytes + sizeof bytes - 4, magic, sizeof magic);
@@ -287,9 +290,12 @@ static void send_frame(struct frame f, int number)
 static void a_pod_speaks_only_as_itself_and_only_to_the_node(void **state)
 {
     static const struct frame frames[] = {
-        {ETH_P_IP, 0, 0, 0},  {ETH_P_ARP, 0, 0, 0},    {ETH_P_IPV6, 0, 0, 0}, /* true */
-        {ETH_P_IP, 1, 0, 0},  {ETH_P_IP, 0, 1, 0},     {ETH_P_IPV6, 0, 1, 0},  {ETH_P_ARP, 0, 1, 0},
-        {ETH_P_ARP, 0, 0, 1}, {ETH_P_ARP, 0, NODE, 0}, {ETH_P_8021Q, 0, 0, 0},
+        {ETH_P_IP, 0, 0, 0, false},   {ETH_P_ARP, 0, 0, 0, false},
+        {ETH_P_IPV6, 0, 0, 0, false}, /* true */
+        {ETH_P_IP, 1, 0, 0, false},   {ETH_P_IP, 0, 1, 0, false},
+        {ETH_P_IPV6, 0, 1, 0, false}, {ETH_P_ARP, 0, 1, 0, false},
+        {ETH_P_ARP, 0, 0, 1, false},  {ETH_P_ARP, 0, NODE, 0, false},
+        {ETH_P_IP, 0, 0, 0, true},    {ETH_P_8021Q, 0, 0, 0, false},
     };
     struct err err = {0};
     (void)state;
