@@ -110,6 +110,13 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
     later(self, ctx)->done = done;
 }
 
+static void policy_apply(void *self, const struct policy_table *table, runtime_done_fn *done,
+                         void *ctx)
+{
+    (void)table;
+    later(self, ctx)->done = done;
+}
+
 static void image_list(void *self, runtime_image_fn *each, runtime_done_fn *done, void *ctx)
 {
     (void)each;
@@ -165,6 +172,7 @@ void hollow_runtime_init(struct hollow_runtime *r, struct loop *loop)
         .image_list = image_list,
         .network_setup = network_setup,
         .routes_apply = routes_apply,
+        .policy_apply = policy_apply,
     };
     *r = (struct hollow_runtime){.port = {&ops, r}, .loop = loop};
 }
