@@ -1,6 +1,8 @@
 /* The families of pods and their containers. See state.h. */
 #include "api/figures/state.h"
 
+#include "storage/storage.h"
+
 static void with_creator(const struct state_item *at, const struct json *owners)
 {
     const struct json *o = json_first(owners);
@@ -48,14 +50,29 @@ static void with_family(const struct state_item *at, const struct json *ip)
     state_sample_with(at, "ip_family", strchr(json_cstr(ip), ':') ? STR("6") : STR("4"), 1);
 }
 
-static void read_only(const struct state_item *at, const struct json *claim)
+/* Sets the labels of a volume's claim; false: it has none. */
+static bool label_claim(const struct state_item *at, const struct json *volume)
 {
-    if (claim)
-        state_count(at, json_get(claim, "readOnly"));
+    struct str claim = storage_claim_name(&at->survey->scratch, at->object, volume);
+    survey_label(at->survey, STR("persistentvolumeclaim"), claim);
+    survey_label(at->survey, STR("ephemeral"),
+                 json_get(volume, "ephemeral") ? STR("true") : STR("false"));
+    return claim.n > 0;
+}
+
+static void with_claim(const struct state_item *at, const struct json *volume)
+{
+    if (label_claim(at, volume))
+        state_sample(at, 1);
+}
+
+static void read_only(const struct state_item *at, const struct json *volume)
+{
+    if (label_claim(at, volume))
+        state_count(at, json_path(volume, "persistentVolumeClaim.readOnly"));
 }
 
 #define NAMED "container=name"
-#define CLAIM "volume=name persistentvolumeclaim=persistentVolumeClaim.claimName"
 #define REASON(name, place, statuses) \
     FAMILY(name, state_info, place, NAMED " reason=" place ".reason", statuses)
 #define CONTAINERS(p, specs, statuses)                                                           \
@@ -90,10 +107,10 @@ const struct state_family state_pods[] = {
            "runtimeclass_name=spec.runtimeClassName"),
     FAMILY("overhead_cpu_cores", state_number, "spec.overhead.cpu"),
     FAMILY("overhead_memory_bytes", state_number, "spec.overhead.memory"),
-    FAMILY("spec_volumes_persistentvolumeclaims_info", state_info, "persistentVolumeClaim", CLAIM,
+    FAMILY("spec_volumes_persistentvolumeclaims_info", with_claim, "", "volume=name",
            "spec.volumes"),
-    FAMILY("spec_volumes_persistentvolumeclaims_readonly", read_only, "persistentVolumeClaim",
-           CLAIM, "spec.volumes"),
+    FAMILY("spec_volumes_persistentvolumeclaims_readonly", read_only, "", "volume=name",
+           "spec.volumes"),
     FAMILY("status_phase", state_one_of, "status.phase",
            .states = "phase Pending Succeeded Failed Unknown Running"),
     FAMILY("status_qos_class", state_one_of, "status.qosClass",

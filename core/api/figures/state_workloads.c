@@ -62,6 +62,7 @@ const struct state_family state_stateful_sets[] = {
     GENERATIONS,
     REPLICAS,
     FAMILY("replicas", state_number, "spec.replicas"),
+    FAMILY("deletion_timestamp", state_time, "metadata.deletionTimestamp"),
     FAMILY("ordinals_start", state_number, "spec.ordinals.start"),
     FAMILY("status_replicas_current", state_count, "status.currentReplicas"),
     FAMILY("status_current_revision", state_info, "", "revision=status.currentRevision"),

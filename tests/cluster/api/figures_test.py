@@ -76,6 +76,7 @@ def state(c: Control) -> None:
     has(samples, {
         'kube_pod_status_phase{namespace="shop".*phase="Running"': [1, 0],
         'kube_pod_container_status_waiting_reason{.*container="c",reason="CrashLoopBackOff"': [1],
+        'kube_pod_spec_volumes_persistentvolumeclaims_info{.*persistentvolumeclaim="data",ephemeral="false"': [1, 1],
         "kube_pod_container_status_restarts_total": [7],
         'kube_pod_container_resource_requests{.*container="c",node="n1",resource="cpu",unit="core"': [0.5, 0.5],
         'kube_pod_info{.*node="n2".*host_network="false",created_by_kind="Job",created_by_name="sum"': [1],
