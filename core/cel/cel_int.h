@@ -185,6 +185,7 @@ struct cel_map {
     uint32_t count, room;
     uint32_t *slots; /* entry + 1 by hash; NULL while few */
     uint32_t slot_count;
+    const struct cel_map *otherwise; /* what indexing gives for any other key; or NULL */
 };
 
 struct cel_opaque { /* what a library's values begin with */
@@ -377,5 +378,9 @@ bool cel_type_same(const struct cel_type *a, const struct cel_type *b);
 bool cel_signature(struct cel_checker *c, const struct cel_function *f,
                    const struct cel_type *args[CEL_ARGS], unsigned *ret_count,
                    const struct cel_type **ret_result);
+
+/* As quantity(text) and semver(text). */
+int cel_quantity_of(struct cel_call *call, struct str text, struct cel_value *ret) MUST_CHECK;
+int cel_semver_of(struct cel_call *call, struct str text, struct cel_value *ret) MUST_CHECK;
 
 #endif

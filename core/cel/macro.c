@@ -282,6 +282,15 @@ static struct cel_expr *expand_sort_by(const struct expansion *x, bool two)
     return bind(x, STR(TARGET), x->target, sorted);
 }
 
+static struct cel_expr *expand_bind(const struct expansion *x, bool two)
+{
+    struct str name;
+    (void)two;
+    if (!variable(x, 0, "cel.bind() variable names must be simple identifiers", &name))
+        return NULL;
+    return bind(x, name, x->args[1], x->args[2]);
+}
+
 struct macro {
     const char *name;
     uint32_t count; /* of arguments */
@@ -308,6 +317,7 @@ static const struct macro macros[] = {
     {"transformMap", 4, true, true, expand_transform_map},
     {"transformMapEntry", 3, true, true, expand_transform_entry},
     {"transformMapEntry", 4, true, true, expand_transform_entry},
+    {"bind", 3, true, false, expand_bind},
     {"sortBy", 2, true, false, expand_sort_by},
     {"optMap", 2, true, false, expand_opt_map},
     {"optFlatMap", 2, true, false, expand_opt_flat_map},
@@ -321,6 +331,8 @@ struct cel_expr *cel_macro(struct cel_parser *p, size_t at, struct str name,
     for (size_t i = 0; i < sizeof macros / sizeof *macros; i++) {
         const struct macro *m = &macros[i];
         if (m->count != count || m->member != (target != NULL) || !str_is(name, m->name))
+            continue;
+        if (m->expand == expand_bind && !(target->kind == EXPR_IDENT && str_is(target->name, "cel")))
             continue;
         *ret_known = true;
         return m->expand(&x, m->two);

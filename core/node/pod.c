@@ -190,6 +190,14 @@ static void work_preparing(struct step *s)
         pod_event(p, POD_EV_STOP);
         return;
     }
+    const struct json *claim = json_first(json_get(s->spec, "resourceClaims"));
+    if (claim && !p->sandbox_once) { /* it waits: a pod that failed would be replaced without end */
+        events_pod(p, NULL, "Warning", "FailedPrepareDynamicResources",
+                   "Failed to prepare dynamic resources: claim \"%s\": this kubelet does not support DRA "
+                   "drivers; remove spec.resourceClaims or use another node", json_path_cstr(claim, "name"));
+        pod_wake_after(p, 5 * 60 * 1000); /* events expire */
+        return;
+    }
     if (sandbox_work(s) && volumes_work(s))
         pod_event(p, POD_EV_PREPARED);
 }

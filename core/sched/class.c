@@ -102,6 +102,11 @@ static void write_key(struct buf *b, const struct json *pod)
     write_containers(b, "containers", json_get(spec, "containers"), &first);
     write_containers(b, "initContainers", json_get(spec, "initContainers"), &first);
     write_volumes(b, json_get(spec, "volumes"), &first);
+    const struct json *claims = json_path(pod, "status.resourceClaimStatuses");
+    if (claims) {
+        buf_puts(b, "},\"status\":{\"resourceClaimStatuses\":");
+        json_write(b, claims);
+    }
     buf_puts(b, "}}");
 }
 

@@ -62,7 +62,8 @@ struct sched_class {
     struct arena arena;
     struct str key; /* the text of `tree` */
     /* The pod, cut down to metadata.{namespace, labels}, its controller in metadata.ownerReferences, and
-     * those members of spec that matter for placing it; volumes that are not about a node are left out. */
+     * those members of spec that matter for placing it; volumes that are not about a node are left out.
+     * Of status, resourceClaimStatuses. */
     const struct json *tree;
     const struct json *labels;
     struct resources requests;

@@ -47,6 +47,7 @@ struct sched_host {
     const struct json *extenders; /* as configured, or NULL */
     /* Something changed outside of nodes and pods: what this plugin refused is tried again. */
     void (*retry)(struct sched_host *host, const struct sched_plugin *plugin);
+    struct inventory *devices; /* devices/inventory.h keeps it here for all profiles */
 };
 
 struct sched_pod {

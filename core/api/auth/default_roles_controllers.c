@@ -61,6 +61,10 @@ const struct default_role default_roles_controllers[] = {
               "create delete get list watch|resource.k8s.io|resourceclaims\n"
               "patch update|resource.k8s.io|resourceclaims resourceclaims/status\n"
               "patch update|core|pods/status\n" EVENTS),
+    ROLE("device-taint-eviction-controller",
+         "delete get list watch|core|pods\npatch update|core|pods/status\n" READ
+         "|resource.k8s.io|deviceclasses devicetaintrules resourceclaims resourceslices\n"
+         "patch update|resource.k8s.io|devicetaintrules/status\n" EVENTS),
     ROLE("generic-garbage-collector", "delete get list patch update watch|*|*\n" EVENTS),
     ROLE("horizontal-pod-autoscaler",
          READ "|autoscaling|horizontalpodautoscalers\n"

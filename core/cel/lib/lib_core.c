@@ -245,6 +245,13 @@ int cel_index(struct cel_call *call, const struct cel_value *of, const struct ce
               struct cel_value *ret, bool *ret_found)
 {
     int64_t at;
+    if (of->kind == CEL_MAP && !of->json && of->map && of->map->otherwise) {
+        struct cel_value value = cel_map_value(of->map->otherwise);
+        int rc = cel_map_find(call->run, of, index, &value, ret_found, call->err);
+        *ret = value;
+        *ret_found = true;
+        return rc;
+    }
     if (of->kind == CEL_MAP || of->kind == CEL_HOST)
         return cel_map_find(call->run, of, index, ret, ret_found, call->err);
     if (of->kind != CEL_LIST)

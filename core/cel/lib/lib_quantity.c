@@ -66,6 +66,12 @@ static int parse(struct cel_call *call, const struct cel_value *args, unsigned c
     return give(call, &q, ret);
 }
 
+int cel_quantity_of(struct cel_call *call, struct str text, struct cel_value *ret)
+{
+    struct cel_value arg = cel_of_str(text);
+    return parse(call, &arg, 1, ret);
+}
+
 static int is_quantity(struct cel_call *call, const struct cel_value *args, unsigned count,
                        struct cel_value *ret)
 {

@@ -151,6 +151,12 @@ static int parse(struct cel_call *call, const struct cel_value *args, unsigned c
     return read_version(call, args[0].string, count > 1 && args[1].boolean, v);
 }
 
+int cel_semver_of(struct cel_call *call, struct str text, struct cel_value *ret)
+{
+    struct cel_value arg = cel_of_str(text);
+    return parse(call, &arg, 1, ret);
+}
+
 static int is_semver(struct cel_call *call, const struct cel_value *args, unsigned count,
                      struct cel_value *ret)
 {

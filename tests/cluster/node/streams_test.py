@@ -333,6 +333,14 @@ spec:
 """
 
 
+def claim_waits(c):
+    spec = {"nodeName": c.json("nodes")["items"][0]["metadata"]["name"], "resourceClaims": [{"name": "gpu", "resourceClaimName": "g"}]}
+    c.k("run", "claims", "--image=busybox:latest", "--image-pull-policy=IfNotPresent", "--overrides", json.dumps({"spec": spec}))
+    cluster.retry(lambda: expect('claim "gpu": this kubelet does not support DRA' in c.k("describe", "pod", "claims"), "an event"), 20)
+    expect(c.json("pod", "claims")["status"]["phase"] == "Pending", "it waits")
+    c.k("delete", "pod", "claims")
+
+
 def top(c):
     c.k("apply", "-f", "-", input=BUSY)
     c.k("wait", "--for=condition=Ready", "pod/busy", "--timeout=20s")
@@ -394,6 +402,7 @@ STEPS = [
     ("a node's address is checked", addresses),
     ("kubectl proxy", kubectl_proxy),
     ("kubectl debug: ephemeral containers", debug),
+    ("a pod with a ResourceClaim is not started without its device", claim_waits),
     ("kubectl top: what containers and the node use", top),
     ("output without end to a client that does not read", endless_output),
 ]

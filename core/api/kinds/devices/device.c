@@ -3,7 +3,7 @@
 
 #include "api/kinds/storage/volume_source.h"
 #include "api/kinds/unique.h"
-#include "cel/cel.h"
+#include "cel/device.h"
 #include "codec/names.h"
 
 enum { ID_MOST = 32, POOL_MOST = 253, EXPRESSION_MOST = 10 * 1024, BINDING_MOST = 4 };
@@ -117,26 +117,8 @@ void device_qualified_validate(struct field_errors *e, const struct field *f, st
 
 /* ---- selectors ---- */
 
-static const struct cel_type by_name = {
-    .kind = CEL_T_MAP, .key = &cel_string, .element = &cel_dyn};
-static const struct cel_type by_domain = {
-    .kind = CEL_T_MAP, .key = &cel_string, .element = &by_name};
-static const struct cel_field device_fields[] = {
-    {{"driver", 6}, &cel_string},
-    {{"attributes", 10}, &by_domain},
-    {{"capacity", 8}, &by_domain},
-    {{"allowMultipleAllocations", 24}, &cel_bool},
-};
-static const struct cel_type device_type = {
-    .kind = CEL_T_OBJECT,
-    .name = "kubernetes.DRADevice",
-    .fields = device_fields,
-    .field_count = sizeof device_fields / sizeof device_fields[0]};
-
 static void check_expression(struct field_errors *e, const struct field *f, const struct json *text)
 {
-    static const struct cel_variable variables[] = {{"device", &device_type}};
-    struct cel_env env = {.variables = variables, .variable_count = 1};
     struct cel_program *program;
     struct cel_problem problem = {0};
     struct err err = {0};
@@ -146,7 +128,7 @@ static void check_expression(struct field_errors *e, const struct field *f, cons
         field_too_long(e, f, EXPRESSION_MOST);
         return;
     }
-    if (cel_compile(e->arena, &env, json_str(text), NULL, &program, &problem, &err) < 0) {
+    if (cel_compile(e->arena, &cel_device_env, json_str(text), NULL, &program, &problem, &err) < 0) {
         field_invalid(e, f, text,
                       arena_printf(e->arena, "compilation failed: " STR_FMT,
                                    STR_ARG(problem.text.n ? problem.text : str_of(err.text))));

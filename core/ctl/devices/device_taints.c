@@ -1,0 +1,254 @@
+/*
+ * Evicts the pods of a claim when one of its devices has a NoExecute taint, in its ResourceSlice or
+ * by a DeviceTaintRule, for longer than the claim tolerates; a rule's status says how many are
+ * left. Keys with a namespace are claims, the others rules. Source: KEP-5055.
+ */
+#include "base/limits.h"
+#include "codec/taint.h"
+#include "ctl/ctl_int.h"
+#include "devices/devices.h"
+
+#define NEVER INT64_MAX
+
+enum { GATHER_MS = 1000, LONGEST_WAIT_S = 3600 };
+
+struct device_taints {
+    struct ctl_unit unit;
+    struct cache *pods, *claims, *slices, *rules;
+};
+
+/* When the taint ends the use of an allocated device, in Unix seconds. */
+static int64_t due_s(const struct json *taint, const struct json *result)
+{
+    int64_t shortest_s = NEVER;
+    bool tolerated = false;
+    if (!str_is(json_path_str(taint, "effect"), "NoExecute"))
+        return NEVER;
+    for (const struct json *t = json_first(json_get(result, "tolerations")); t; t = t->next) {
+        int64_t seconds = json_path_i64(t, "tolerationSeconds", NEVER);
+        if (!taint_tolerates(t, taint))
+            continue;
+        tolerated = true;
+        if (seconds < shortest_s)
+            shortest_s = seconds;
+    }
+    if (!tolerated || shortest_s <= 0)
+        return 0;
+    return shortest_s > INT32_MAX ? NEVER : ctl_time(json_get(taint, "timeAdded")) + shortest_s;
+}
+
+/* The pod of an entry of reservedFor, unless it is on its way out. */
+static const struct object *user_of(const struct device_taints *u, const struct object *claim,
+                                    const struct json *entry)
+{
+    const struct object *o = cache_get(u->pods, claim->namespace, json_path_cstr(entry, "name"));
+    return o && !o->deleting && cstr_eq(o->uid, json_path_cstr(entry, "uid")) ? o : NULL;
+}
+
+/* ---- claims ---- */
+
+struct verdict {
+    const struct json *result;
+    int64_t generation, due_s;
+};
+
+static void weigh(struct verdict *v, const struct json *taint)
+{
+    int64_t at_s = due_s(taint, v->result);
+    if (at_s < v->due_s)
+        v->due_s = at_s;
+}
+
+static bool weigh_slice(void *ctx, struct object *o)
+{
+    struct verdict *v = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *spec = json_get(object_json(o, &a), "spec"),
+                      *d = json_first(json_get(spec, "devices"));
+    int64_t generation = json_path_i64(spec, "pool.generation", 0);
+    if (generation > v->generation)
+        *v = (struct verdict){v->result, generation, NEVER};
+    while (d && !str_eq(json_path_str(d, "name"), json_path_str(v->result, "device")))
+        d = d->next;
+    for (const struct json *t = json_first(json_get(d, "taints")); t && generation == v->generation;
+         t = t->next)
+        weigh(v, t);
+    return true;
+}
+
+static bool weigh_rule(void *ctx, struct object *o)
+{
+    struct verdict *v = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *rule = object_json(o, &a);
+    if (device_rule_selects(rule, device_of_result(v->result)))
+        weigh(v, json_path(rule, "spec.taint"));
+    return true;
+}
+
+static void evict(struct device_taints *u, struct plan *p, const struct object *o)
+{
+    struct json *pod = o ? object_json(o, plan_arena(p)) : NULL;
+    char *path = pod ? ctl_object_path(plan_arena(p), NULL, "v1", "pods", pod, NULL) : NULL;
+    if (!path || ctl_pod_finished(pod))
+        return;
+    ctl_pod_disrupt(p, u->pods, o, pod, "DeletionByDeviceTaintManager",
+                    "Device Taint manager: deleting due to NoExecute taint", false);
+    plan_barrier(p);
+    plan_delete(p, path, o, NULL, u->pods);
+    plan_event_done(p, pod, "DeviceTaintManagerEviction", "device-taint-eviction",
+                    "Marking for deletion");
+}
+
+static void settle_claim(struct device_taints *u, struct plan *p, const struct object *o)
+{
+    const struct json *claim = object_json(o, plan_arena(p));
+    int64_t first_s = NEVER;
+    char pool[DEVICES_KEY];
+    for (const struct json *r = devices_first_result(claim); r; r = r->next) {
+        struct verdict v = {r, 0, NEVER};
+        cache_index_each(u->slices, "pool", device_pool_key(device_of_result(r), pool), weigh_slice,
+                         &v);
+        cache_each(u->rules, weigh_rule, &v);
+        if (v.due_s < first_s)
+            first_s = v.due_s;
+    }
+    int64_t left_s = first_s - plan_now_s(p);
+    if (first_s != NEVER && left_s > 0)
+        plan_requeue(p, 1000 * (left_s < LONGEST_WAIT_S ? left_s : LONGEST_WAIT_S));
+    for (const struct json *r = json_first(json_path(claim, "status.reservedFor"));
+         r && left_s <= 0; r = r->next)
+        evict(u, p, user_of(u, o, r));
+}
+
+/* ---- rules ---- */
+
+struct tally {
+    const struct json *rule, *taint;
+    struct map pods;
+};
+
+static bool count_users(void *ctx, struct object *o)
+{
+    struct tally *t = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *claim = object_json(o, &a), *hit = devices_first_result(claim);
+    while (hit &&
+           !(device_rule_selects(t->rule, device_of_result(hit)) && due_s(t->taint, hit) != NEVER))
+        hit = hit->next;
+    for (const struct json *r = json_first(json_path(claim, "status.reservedFor")); r && hit;
+         r = r->next)
+        if (map_set(&t->pods, json_path_str(r, "uid"), t, NULL) < 0)
+            return false;
+    return true;
+}
+
+static void settle_rule(struct device_taints *u, struct plan *p, const struct object *o)
+{
+    struct arena *a = plan_arena(p);
+    struct json *rule = object_json(o, a), *taint = json_clone(a, json_path(rule, "spec.taint"));
+    struct tally t = {.rule = rule, .taint = taint};
+    bool evicts = str_is(json_path_str(taint, "effect"), "NoExecute");
+    json_set_cstr(a, taint, "effect", "NoExecute");
+    cache_each(u->claims, count_users, &t);
+    size_t pods = t.pods.count;
+    map_done(&t.pods, NULL);
+    struct json *conditions = json_array_at(a, json_object_at(a, rule, "status"), "conditions");
+    char *message =
+        arena_printf(a, "%zu pod(s) %s.", pods,
+                     evicts ? "have yet to go" : "would be evicted with the effect NoExecute");
+    char *path = client_path(a, DEVICES_GROUP, "v1", NULL, "devicetaintrules", o->name, "status");
+    const char *reason = !evicts ? "NoEffect" : pods ? "PodsPendingEviction" : "Completed";
+    if (!a->failed &&
+        ctl_condition_put(a, conditions, "EvictionInProgress", evicts && pods ? "True" : "False",
+                          reason, message, plan_now_text(p)))
+        plan_update(p, path, rule, u->rules);
+}
+
+static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
+{
+    struct device_taints *u = ctx;
+    const char *ns, *name;
+    const struct object *o = controller_key(a, key, &ns, &name) == 0
+                                 ? cache_get(ns[0] ? u->claims : u->rules, ns, name)
+                                 : NULL;
+    if (o)
+        (ns[0] ? settle_claim : settle_rule)(u, p, o);
+    return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+/* ---- what wakes it ---- */
+
+static bool enqueue(void *unit, struct object *o)
+{
+    ctl_enqueue_self(unit, NULL, o);
+    return true;
+}
+
+static bool enqueue_rule(void *unit, struct object *o)
+{
+    char key[DEVICES_KEY] = "/";
+    str_copy(key + 1, sizeof key - 1, str_of(o->name));
+    controller_enqueue_after(((struct ctl_unit *)unit)->controller, key, GATHER_MS);
+    return true;
+}
+
+static void enqueue_pool(void *unit, const char *pool)
+{
+    cache_index_each(((struct device_taints *)unit)->claims, "pool", pool, enqueue, unit);
+}
+
+static void claim_changed(void *unit, struct object *old, struct object *new)
+{
+    ctl_enqueue_self(unit, old, new);
+    cache_each(((struct device_taints *)unit)->rules, enqueue_rule, unit);
+}
+
+static void slice_changed(void *unit, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    devices_index_pool(object_read(new ? new : old, &a), enqueue_pool, unit);
+}
+
+static void rule_changed(void *unit, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!new)
+        return;
+    enqueue_rule(unit, new);
+    if (!old ||
+        !json_equal(json_get(object_read(old, &a), "spec"), json_get(object_read(new, &a), "spec")))
+        cache_each(((struct device_taints *)unit)->claims, enqueue, unit);
+}
+
+static void index_pools(const struct json *claim, void (*emit)(void *, const char *), void *arg)
+{
+    char key[DEVICES_KEY];
+    for (const struct json *r = devices_first_result(claim); r; r = r->next)
+        emit(arg, device_pool_key(device_of_result(r), key));
+}
+
+int device_taints_start(struct ctl *c)
+{
+    struct ctl_unit *unit;
+    int rc =
+        ctl_unit_new(c, sizeof(struct device_taints), "device-taint-eviction", reconcile, &unit);
+    if (rc < 0)
+        return rc;
+    struct device_taints *u = (struct device_taints *)unit;
+    rc = ctl_unit_cache(unit, "/api/v1/pods", &u->pods);
+    if (rc == 0)
+        rc = ctl_unit_listen(unit, DEVICES_API "resourceclaims", claim_changed, &u->claims);
+    if (rc == 0)
+        rc = ctl_unit_listen(unit, DEVICES_API "resourceslices", slice_changed, &u->slices);
+    if (rc == 0)
+        rc = ctl_unit_listen(unit, DEVICES_API "devicetaintrules", rule_changed, &u->rules);
+    if (rc == 0)
+        rc = cache_index_add(u->claims, "pool", index_pools);
+    return rc < 0 ? rc : cache_index_add(u->slices, "pool", devices_index_pool);
+}

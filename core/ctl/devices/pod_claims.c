@@ -1,0 +1,187 @@
+/*
+ * What a pod needs of ResourceClaims: one from each template that it names, noted in its status;
+ * and a reservation when it came to its node without the scheduler.
+ */
+#include <stdio.h>
+
+#include "base/limits.h"
+#include "ctl/ctl_int.h"
+#include "devices/devices.h"
+
+#define COMPONENT        "resource_claim"
+#define ENTRY_ANNOTATION "resource.kubernetes.io/pod-claim-name"
+#define FAILED           "FailedResourceClaimCreation"
+
+struct pod_claims {
+    struct ctl_unit unit;
+    struct cache *pods, *claims, *templates;
+    struct map told;
+};
+
+struct made {
+    struct arena *arena;
+    const char *entry, *claim;
+};
+
+static bool find_made(void *ctx, struct object *o)
+{
+    struct made *m = ctx;
+    const struct json *notes = json_path(object_json(o, m->arena), "metadata.annotations");
+    if (cstr_eq(json_cstr(json_get(notes, ENTRY_ANNOTATION)), m->entry))
+        m->claim = o->name;
+    return !m->claim;
+}
+
+static void make_claim(struct pod_claims *u, struct plan *p, const struct object *o,
+                       const struct json *pod, const struct json *entry)
+{
+    struct arena *a = plan_arena(p);
+    const char *name = json_path_cstr(entry, "name"),
+               *from = json_path_cstr(entry, "resourceClaimTemplateName");
+    const struct object *template = cache_get(u->templates, o->namespace, from);
+    char *about = arena_printf(a, "PodResourceClaim %s: resource claim template \"%s\"%s", name,
+                               from, template ? "" : ": not found");
+    char *prefix = arena_printf(a, "%.36s-%.20s-", o->name, name);
+    char *path = client_path(a, DEVICES_GROUP, "v1", o->namespace, "resourceclaims", NULL, NULL);
+    if (a->failed)
+        return;
+    if (!template) {
+        ctl_tell_once(&u->told, p, pod, "Warning", FAILED, COMPONENT, about);
+        return;
+    }
+    char *cut = strstr(prefix, ".-"); /* no part of a name begins with a dash */
+    if (cut)
+        *cut = '-';
+    struct json *claim = json_get(object_json(template, a), "spec"),
+                *metadata = json_object_at(a, claim, "metadata");
+    json_set_cstr(a, claim, "apiVersion", DEVICES_GROUP "/v1");
+    json_set_cstr(a, claim, "kind", "ResourceClaim");
+    json_set_cstr(a, metadata, "generateName", prefix);
+    json_set_cstr(a, json_object_at(a, metadata, "annotations"), ENTRY_ANNOTATION, name);
+    json_append(a, json_array_at(a, metadata, "ownerReferences"),
+                ctl_owner_reference(a, "v1", "Pod", o->name, o->uid));
+    plan_create(p, path, claim, u->claims, PLAN_TOLERATE_NOTHING);
+    plan_event_failed(p, pod, FAILED, COMPONENT, about);
+    plan_requeue(p, 1); /* to note its name */
+}
+
+static void note_claim(struct arena *a, struct json *patch, const struct made *m)
+{
+    struct json *list =
+        json_array_at(a, json_object_at(a, patch, "status"), "resourceClaimStatuses");
+    struct json *s = json_append(a, list, json_new(a, JSON_OBJECT));
+    json_set_cstr(a, s, "name", m->entry);
+    json_set_cstr(a, s, "resourceClaimName", m->claim);
+}
+
+static void reserve(struct pod_claims *u, struct plan *p, const struct object *pod,
+                    const struct object *o)
+{
+    struct arena *a = plan_arena(p);
+    struct json *claim = object_json(o, a);
+    if (o->deleting || !devices_allocated(claim) || devices_reserved_for(claim, pod->uid))
+        return;
+    devices_reserve(a, claim, pod->name, pod->uid);
+    char *path = ctl_object_path(a, DEVICES_GROUP, "v1", "resourceclaims", claim, "status");
+    if (path)
+        plan_update(p, path, claim, u->claims);
+}
+
+static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
+{
+    struct pod_claims *u = ctx;
+    const char *ns, *name;
+    const struct object *o =
+        controller_key(a, key, &ns, &name) == 0 ? cache_get(u->pods, ns, name) : NULL;
+    struct json *pod = o && !o->deleting ? object_json(o, a) : NULL,
+                *patch = json_new(a, JSON_OBJECT);
+    for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims"));
+         pod && e && !ctl_pod_finished(pod); e = e->next) {
+        const char *known = devices_claim_name(pod, e);
+        const struct object *claim = known ? cache_get(u->claims, ns, known) : NULL;
+        struct made m = {a, json_path_cstr(e, "name"), NULL};
+        if (claim && json_path_str(pod, "spec.nodeName").n)
+            reserve(u, p, o, claim);
+        if (claim || cstr_eq(known, "") || !json_path_str(e, "resourceClaimTemplateName").n)
+            continue;
+        cache_index_each(u->claims, "controller", o->uid, find_made, &m);
+        if (m.claim)
+            note_claim(a, patch, &m);
+        else
+            make_claim(u, p, o, pod, e);
+    }
+    char *path =
+        pod && json_count(patch) ? ctl_object_path(a, NULL, "v1", "pods", pod, "status") : NULL;
+    if (path) {
+        json_set_path(a, patch, "metadata.uid", json_new_cstr(a, o->uid));
+        plan_patch(p, path, "application/strategic-merge-patch+json", patch, u->pods,
+                   PLAN_TOLERATE_NOT_FOUND);
+    }
+    return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+/* "NAMESPACE/NAME" of a pod's claims and templates. */
+static void index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+{
+    char key[DEVICES_KEY];
+    for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims")); e; e = e->next) {
+        const char *names[] = {devices_claim_name(pod, e),
+                               json_path_cstr(e, "resourceClaimTemplateName")};
+        for (size_t i = 0; i < 2; i++)
+            if (names[i] && names[i][0]) {
+                snprintf(key, sizeof key, "%s/%s", json_path_cstr(pod, "metadata.namespace"),
+                         names[i]);
+                emit(arg, key);
+            }
+    }
+}
+
+static bool enqueue(void *unit, struct object *o)
+{
+    ctl_enqueue_self(unit, NULL, o);
+    return true;
+}
+
+static void need_changed(void *unit, struct object *old, struct object *new)
+{
+    struct pod_claims *u = unit;
+    const struct object *o = new ? new : old;
+    char key[DEVICES_KEY];
+    snprintf(key, sizeof key, "%s/%s", o->namespace, o->name);
+    cache_index_each(u->pods, "resource-claim", key, enqueue, u);
+}
+
+static void pod_changed(void *unit, struct object *old, struct object *new)
+{
+    struct pod_claims *u = unit;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!new)
+        map_remove(&u->told, str_of(old->uid));
+    else if (json_path(object_read(new, &a), "spec.resourceClaims"))
+        enqueue(u, new);
+}
+
+static void done(struct ctl_unit *u)
+{
+    map_done(&((struct pod_claims *)u)->told, NULL);
+}
+
+int pod_claims_start(struct ctl *c)
+{
+    struct ctl_unit *unit;
+    int rc = ctl_unit_new(c, sizeof(struct pod_claims), "pod-resource-claims", reconcile, &unit);
+    if (rc < 0)
+        return rc;
+    struct pod_claims *u = (struct pod_claims *)unit;
+    unit->done = done;
+    rc = ctl_unit_listen(unit, "/api/v1/pods", pod_changed, &u->pods);
+    if (rc == 0)
+        rc = ctl_unit_listen(unit, DEVICES_API "resourceclaims", need_changed, &u->claims);
+    if (rc == 0)
+        rc = ctl_unit_listen(unit, DEVICES_API "resourceclaimtemplates", need_changed,
+                             &u->templates);
+    if (rc == 0)
+        rc = cache_index_add(u->claims, "controller", cache_index_controller);
+    return rc < 0 ? rc : cache_index_add(u->pods, "resource-claim", index_needs);
+}

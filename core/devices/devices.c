@@ -1,0 +1,91 @@
+/* See devices.h. */
+#include "devices/devices.h"
+
+#include <stdio.h>
+
+struct device_id device_of_result(const struct json *result)
+{
+    return (struct device_id){json_path_cstr(result, "driver"), json_path_cstr(result, "pool"),
+                              json_path_cstr(result, "device")};
+}
+
+struct device_id device_of_slice(const struct json *slice_spec, const struct json *device)
+{
+    return (struct device_id){json_path_cstr(slice_spec, "driver"),
+                              json_path_cstr(slice_spec, "pool.name"),
+                              json_path_cstr(device, "name")};
+}
+
+const char *device_key(struct device_id id, char out[DEVICES_KEY])
+{
+    snprintf(out, DEVICES_KEY, "%s/%s/%s", id.driver, id.pool, id.device);
+    return out;
+}
+
+const char *device_pool_key(struct device_id id, char out[DEVICES_KEY])
+{
+    snprintf(out, DEVICES_KEY, "%s/%s", id.driver, id.pool);
+    return out;
+}
+
+bool device_rule_selects(const struct json *taint_rule, struct device_id id)
+{
+    const struct json *selector = json_path(taint_rule, "spec.deviceSelector");
+    struct device_id s = device_of_result(selector);
+    return !json_absent(selector) && (!s.driver[0] || cstr_eq(s.driver, id.driver)) &&
+           (!s.pool[0] || cstr_eq(s.pool, id.pool)) &&
+           (!s.device[0] || cstr_eq(s.device, id.device));
+}
+
+const char *devices_claim_name(const struct json *pod, const struct json *entry)
+{
+    const struct json *s = json_first(json_path(pod, "status.resourceClaimStatuses"));
+    if (json_path_str(entry, "resourceClaimName").n)
+        return json_path_cstr(entry, "resourceClaimName");
+    while (s && !str_eq(json_path_str(s, "name"), json_path_str(entry, "name")))
+        s = s->next;
+    return s ? json_path_cstr(s, "resourceClaimName") : NULL;
+}
+
+const struct json *devices_first_result(const struct json *claim)
+{
+    return json_first(json_path(claim, "status.allocation.devices.results"));
+}
+
+bool devices_allocated(const struct json *claim)
+{
+    return !json_absent(json_path(claim, "status.allocation"));
+}
+
+bool devices_reserved_for(const struct json *claim, const char *uid)
+{
+    for (const struct json *r = json_first(json_path(claim, "status.reservedFor")); r; r = r->next)
+        if (cstr_eq(json_path_cstr(r, "uid"), uid))
+            return true;
+    return false;
+}
+
+void devices_reserve(struct arena *a, struct json *claim, const char *pod, const char *uid)
+{
+    struct json *list = json_array_at(a, json_object_at(a, claim, "status"), "reservedFor");
+    struct json *r = json_append(a, list, json_new(a, JSON_OBJECT));
+    json_set_cstr(a, r, "resource", "pods");
+    json_set_cstr(a, r, "name", pod);
+    json_set_cstr(a, r, "uid", uid);
+}
+
+int devices_finalizer_at(const struct json *claim)
+{
+    int at = 0;
+    for (const struct json *f = json_first(json_path(claim, "metadata.finalizers")); f;
+         f = f->next, at++)
+        if (cstr_eq(json_cstr(f), DEVICES_FINALIZER))
+            return at;
+    return -1;
+}
+
+void devices_index_pool(const struct json *slice, void (*emit)(void *, const char *), void *arg)
+{
+    char key[DEVICES_KEY];
+    emit(arg, device_pool_key(device_of_slice(json_get(slice, "spec"), NULL), key));
+}

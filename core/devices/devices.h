@@ -1,0 +1,38 @@
+/*
+ * Rules of dynamic resource allocation that scheduler and controllers share.
+ * Source: kubernetes.io, "Dynamic Resource Allocation".
+ */
+#ifndef DEVICES_DEVICES_H
+#define DEVICES_DEVICES_H
+
+#include "codec/json.h"
+
+#define DEVICES_GROUP     "resource.k8s.io"
+#define DEVICES_API       "/apis/" DEVICES_GROUP "/v1/"
+#define DEVICES_FINALIZER "resource.kubernetes.io/delete-protection"
+
+enum { DEVICES_KEY = 400, DEVICES_CONSUMERS = 256 };
+
+struct device_id {
+    const char *driver, *pool, *device;
+};
+
+struct device_id device_of_result(const struct json *result);
+struct device_id device_of_slice(const struct json *slice_spec, const struct json *device);
+/* "DRIVER/POOL/DEVICE" and "DRIVER/POOL"; both return out. */
+const char *device_key(struct device_id id, char out[DEVICES_KEY]);
+const char *device_pool_key(struct device_id id, char out[DEVICES_KEY]);
+bool device_rule_selects(const struct json *taint_rule, struct device_id id);
+
+/* The claim of an entry of a pod's spec.resourceClaims. NULL: not made yet; "": none is needed. */
+const char *devices_claim_name(const struct json *pod, const struct json *entry);
+const struct json *devices_first_result(const struct json *claim);
+bool devices_allocated(const struct json *claim);
+bool devices_reserved_for(const struct json *claim, const char *uid);
+void devices_reserve(struct arena *a, struct json *claim, const char *pod, const char *uid);
+int devices_finalizer_at(const struct json *claim); /* -1: it has none */
+
+/* For the index "pool" of a cache of ResourceSlices. */
+void devices_index_pool(const struct json *slice, void (*emit)(void *, const char *), void *arg);
+
+#endif

@@ -1,0 +1,260 @@
+/* See inventory.h. */
+#include "sched/devices/inventory.h"
+
+#include "base/limits.h"
+#include "codec/node_selector.h"
+#include "codec/taint.h"
+#include "sched/devices/reservation.h"
+#include "sched/plugins/plugins.h"
+
+#define MANY_NODES "*"
+
+struct decoded {
+    struct arena arena;
+    const struct json *tree;
+};
+
+static void decoded_free(void *value)
+{
+    struct decoded *d = value;
+    if (d)
+        arena_done(&d->arena);
+    mem_free(d);
+}
+
+/* NULL: out of memory. */
+static const struct json *tree_of(struct inventory *v, const struct object *o)
+{
+    struct decoded *d = map_get(&v->decoded, str_of(o->uid));
+    if (d)
+        return d->tree;
+    d = mem_zalloc(sizeof *d);
+    if (!d)
+        return NULL;
+    arena_init(&d->arena, LIMIT_RECONCILE_ARENA);
+    d->tree = object_json(o, &d->arena);
+    if (d->tree && map_set(&v->decoded, str_of(o->uid), d, NULL) == 0)
+        return d->tree;
+    decoded_free(d);
+    return NULL;
+}
+
+/* ---- offers ---- */
+
+struct gathering {
+    struct inventory *inventory;
+    struct arena *arena;
+    struct gathered {
+        struct gathered *next;
+        const struct object *object;
+    } *slices;
+    int64_t generation, peers; /* of the slice that is looked at */
+    bool outdated;
+};
+
+static bool gather(void *ctx, struct object *o)
+{
+    struct gathering *g = ctx;
+    struct gathered *new = arena_alloc(g->arena, sizeof *new), **at = &g->slices;
+    if (!new)
+        return false;
+    while (*at && strcmp((*at)->object->name, o->name) < 0)
+        at = &(*at)->next;
+    *new = (struct gathered){*at, o};
+    *at = new;
+    return true;
+}
+
+static bool count_peer(void *ctx, struct object *o)
+{
+    struct gathering *g = ctx;
+    int64_t generation = json_path_i64(tree_of(g->inventory, o), "spec.pool.generation", 0);
+    g->outdated |= generation > g->generation;
+    g->peers += generation == g->generation;
+    return true;
+}
+
+static bool found(void *ctx, struct object *o)
+{
+    *(bool *)ctx = o != NULL;
+    return false;
+}
+
+static bool reaches(const struct json *reach, const struct sched_node *node)
+{
+    const struct json *selector = json_get(reach, "nodeSelector");
+    if (!json_absent(selector))
+        return node_selector_matches(selector, node->name, node->labels);
+    return json_path_bool(reach, "allNodes", false) ||
+           cstr_eq(json_path_cstr(reach, "nodeName"), node->name);
+}
+
+/* Returns the new end of the list. */
+static struct offer **add_offers(struct gathering *g, const struct json *spec,
+                                 const struct sched_node *node, struct offer **end)
+{
+    struct inventory *v = g->inventory;
+    bool each = json_path_bool(spec, "perDeviceNodeSelection", false);
+    char key[DEVICES_KEY];
+    if (!each && !reaches(spec, node))
+        return end;
+    g->generation = json_path_i64(spec, "pool.generation", 0);
+    g->peers = 0;
+    g->outdated = false;
+    cache_index_each(v->slices, "pool", device_pool_key(device_of_slice(spec, NULL), key),
+                     count_peer, g);
+    for (const struct json *d = json_first(json_get(spec, "devices")); d && !g->outdated;
+         d = d->next) {
+        struct offer *o = !each || reaches(d, node) ? arena_alloc(g->arena, sizeof *o) : NULL;
+        if (!o)
+            continue;
+        *o = (struct offer){.id = device_of_slice(spec, d), .device = d, .reach = each ? d : spec};
+        o->incomplete = g->peers != json_path_i64(spec, "pool.resourceSliceCount", 0);
+        o->taken = map_has(&v->promised, str_of(device_key(o->id, key)));
+        cache_index_each(v->claims, "device", key, found, &o->taken);
+        *end = o;
+        end = &o->next;
+    }
+    return end;
+}
+
+struct offer *inventory_offers(struct inventory *v, struct arena *a, const struct sched_node *node)
+{
+    struct gathering g = {.inventory = v, .arena = a};
+    struct offer *first = NULL, **end = &first;
+    cache_index_each(v->slices, "node", node->name, gather, &g);
+    cache_index_each(v->slices, "node", MANY_NODES, gather, &g);
+    for (const struct gathered *s = g.slices; s; s = s->next) {
+        const struct json *slice = tree_of(v, s->object);
+        a->failed |= !slice;
+        end = add_offers(&g, json_get(slice, "spec"), node, end);
+    }
+    return first;
+}
+
+/* ---- taints ---- */
+
+struct tolerance {
+    struct inventory *inventory;
+    struct device_id id;
+    const struct json *tolerations;
+    bool holds;
+};
+
+static bool repels(const struct json *taint, const struct json *tolerations)
+{
+    struct str effect = json_path_str(taint, "effect");
+    return (str_is(effect, "NoSchedule") || str_is(effect, "NoExecute")) &&
+           !taint_tolerated(tolerations, taint);
+}
+
+static bool try_rule(void *ctx, struct object *o)
+{
+    struct tolerance *t = ctx;
+    const struct json *rule = tree_of(t->inventory, o);
+    t->holds = rule && !(device_rule_selects(rule, t->id) &&
+                         repels(json_path(rule, "spec.taint"), t->tolerations));
+    return t->holds;
+}
+
+bool inventory_tolerated(struct inventory *v, const struct offer *o, const struct json *tolerations)
+{
+    struct tolerance t = {v, o->id, tolerations, true};
+    for (const struct json *own = json_first(json_get(o->device, "taints")); own; own = own->next)
+        if (repels(own, tolerations))
+            return false;
+    cache_each(v->rules, try_rule, &t);
+    return t.holds;
+}
+
+/* ---- caches ---- */
+
+static void index_node(const struct json *slice, void (*emit)(void *, const char *), void *arg)
+{
+    const char *node = json_path_cstr(slice, "spec.nodeName");
+    emit(arg, node[0] ? node : MANY_NODES);
+}
+
+static void index_device(const struct json *claim, void (*emit)(void *, const char *), void *arg)
+{
+    char key[DEVICES_KEY];
+    for (const struct json *r = devices_first_result(claim); r; r = r->next)
+        if (!json_path_bool(r, "adminAccess", false))
+            emit(arg, device_key(device_of_result(r), key));
+}
+
+static void retry(void *ctx)
+{
+    struct inventory *v = ctx;
+    v->host->retry(v->host, &sched_dynamic_resources);
+}
+
+static void changed(void *ctx, struct object *old, struct object *new)
+{
+    struct inventory *v = ctx;
+    if (old)
+        decoded_free(map_remove(&v->decoded, str_of(old->uid)));
+    reservations_wake(v, (old ? old : new)->uid);
+    retry(v);
+}
+
+bool inventory_synced(const struct inventory *v)
+{
+    return v->rules && cache_synced(v->claims) && cache_synced(v->slices) &&
+           cache_synced(v->classes) && cache_synced(v->rules);
+}
+
+static int open_caches(struct inventory *v)
+{
+    static const struct cache_handlers handlers = {.changed = changed, .synced = retry};
+    static const char *const paths[] = {DEVICES_API "resourceclaims", DEVICES_API "resourceslices",
+                                        DEVICES_API "deviceclasses",
+                                        DEVICES_API "devicetaintrules"};
+    struct cache **caches[] = {&v->claims, &v->slices, &v->classes, &v->rules};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < sizeof paths / sizeof paths[0]; i++) {
+        rc = cache_set_get(v->host->caches, paths[i], caches[i]);
+        if (rc == 0)
+            rc = cache_listen(*caches[i], &handlers, v, &v->listeners[i]);
+    }
+    if (rc == 0)
+        rc = cache_index_add(v->claims, "device", index_device);
+    if (rc == 0)
+        rc = cache_index_add(v->slices, "node", index_node);
+    return rc < 0 ? rc : cache_index_add(v->slices, "pool", devices_index_pool);
+}
+
+int inventory_start(struct sched_host *host, const struct json *args, void **ret_self,
+                    struct err *err)
+{
+    struct inventory *v = host->devices ? host->devices : mem_zalloc(sizeof *v);
+    int rc = 0;
+    (void)args;
+    if (!v)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (v->refs++ == 0) {
+        host->devices = v;
+        v->host = host;
+        list_init(&v->reservations);
+        rc = host->caches ? open_caches(v) : 0;
+    }
+    if (rc < 0) {
+        inventory_stop(v);
+        return err_set(err, -rc, "caches: %s", err_text(rc));
+    }
+    *ret_self = v;
+    return 0;
+}
+
+void inventory_stop(void *self)
+{
+    struct inventory *v = self;
+    if (--v->refs)
+        return;
+    for (size_t i = 0; i < sizeof v->listeners / sizeof v->listeners[0]; i++)
+        cache_unlisten(v->listeners[i]);
+    map_done(&v->decoded, decoded_free);
+    map_done(&v->promised, NULL);
+    v->host->devices = NULL;
+    mem_free(v);
+}

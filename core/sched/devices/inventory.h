@@ -1,0 +1,46 @@
+/* Which devices there are and which are taken. All profiles share one, or two would give a device
+ * twice. */
+#ifndef SCHED_DEVICES_INVENTORY_H
+#define SCHED_DEVICES_INVENTORY_H
+
+#include "cel/cel.h"
+#include "devices/devices.h"
+#include "sched/plugin.h"
+
+struct inventory {
+    unsigned refs;
+    struct sched_host *host;
+    struct cache *claims, *slices, *classes, *rules; /* NULL without the host's caches */
+    struct cache_listener *listeners[4];
+    struct map decoded; /* slices and rules that were needed, by uid */
+    struct map
+        promised; /* keys of devices, and uids of claims, whose allocation is being written */
+    struct list reservations; /* see reservation.h */
+};
+
+/* A device that a node can reach. Valid until a cache changes. */
+struct offer {
+    struct offer *next;
+    struct device_id id;
+    const struct json *device;
+    const struct json
+        *reach; /* who has its nodeName, nodeSelector or allNodes: it or its slice's spec */
+    bool taken;
+    bool incomplete;        /* slices of its pool are missing */
+    struct cel_value value; /* null until a selector needs it */
+};
+
+/* A plugin's start and stop. */
+int inventory_start(struct sched_host *host, const struct json *args, void **ret_self,
+                    struct err *err) MUST_CHECK;
+void inventory_stop(void *self);
+
+bool inventory_synced(const struct inventory *v);
+/* Those of the newest generation of each pool, by name of slice. Out of memory sets a->failed. */
+struct offer *inventory_offers(struct inventory *v, struct arena *a, const struct sched_node *node);
+/* Whether no taint of its own or of a DeviceTaintRule keeps a request with these tolerations off.
+ */
+bool inventory_tolerated(struct inventory *v, const struct offer *o,
+                         const struct json *tolerations);
+
+#endif
