@@ -59,15 +59,24 @@ class ControlPlane:
             with open(options[-1], "w") as f:
                 f.write(config)
         self.log = open(os.path.join(BUILD, f"bench-{name}.log"), "w")
+        commands = self.commands(port)
+        commands[-1] += options
         began = time.monotonic()
-        self.process = subprocess.Popen(
-            [KEELSON, "run", "--data", self.dir, "--role", "control", "--listen", f"127.0.0.1:{port}", *options],
-            stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, preexec_fn=dies_with_us)
+        self.processes = [subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log,
+                                           preexec_fn=dies_with_us) for words in commands]
+        self.process = self.processes[-1]
         while not os.path.exists(self.kubeconfig) or "ok" not in self.kubectl("get", "--raw", "/readyz"):
             if self.process.poll() is not None or time.monotonic() > began + seconds:
                 raise RuntimeError(f"the control plane does not start: see {self.log.name}")
             time.sleep(max(0.02, (time.monotonic() - began) / 10))
         self.ready_seconds = time.monotonic() - began
+        self.settle()
+
+    def commands(self, port):
+        """The last one serves the API."""
+        return [[KEELSON, "run", "--data", self.dir, "--role", "control", "--listen", f"127.0.0.1:{port}"]]
+
+    def settle(self):
         self.kubectl("wait", "--for=create", "namespace/kube-public", "--timeout=20s")
         self.kubectl("-n", "default", "wait", "--for=create", "serviceaccount/default", "--timeout=20s")
 
@@ -78,7 +87,7 @@ class ControlPlane:
 
     def pids(self):
         out = subprocess.run(["ps", "-o", "pid=", "--ppid", str(self.process.pid)], capture_output=True, text=True)
-        return [self.process.pid] + [int(p) for p in out.stdout.split()]
+        return [p.pid for p in self.processes] + [int(p) for p in out.stdout.split()]
 
     def memory_kb(self):
         """Resident, and resident with shared pages counted once."""
@@ -107,12 +116,13 @@ class ControlPlane:
         return {name: {k: statistics.median(v) for k, v in one.items()} for name, one in found.items()}
 
     def stop(self):
-        self.process.send_signal(signal.SIGTERM)
-        try:
-            self.process.wait(20)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
+        for process in reversed(self.processes):
+            process.send_signal(signal.SIGTERM)
+            try:
+                process.wait(20)
+            except subprocess.TimeoutExpired:
+                process.kill()
+                process.wait()
         self.log.close()
         shutil.rmtree(self.dir, ignore_errors=True)
 
