@@ -1,4 +1,4 @@
-/* Creation, dispatch, and the life of a request. See api_int.h. */
+/* Creation, dispatch, and the life of a request. See request.h. */
 #include <stdio.h>
 
 #include "api/about/metrics.h"
@@ -21,6 +21,7 @@
 #include "api/status.h"
 #include "api/verbs/node_pods.h"
 #include "api/verbs/write.h"
+#include "base/assert.h"
 #include "codec/time.h"
 
 enum {
@@ -176,6 +177,7 @@ static void request_free(struct api_request *r)
 /* Lets go of all that the verb holds; the request itself lives on while it is entered. */
 static void request_release(struct api_request *r)
 {
+    ASSERT(!r->ended);
     r->ended = true;
     loop_timer_cancel(r->api->loop, &r->deadline);
     flow_end(r);
@@ -202,6 +204,7 @@ void request_enter(struct api_request *r)
 
 void request_leave(struct api_request *r)
 {
+    ASSERT(r->entered > 0);
     if (--r->entered == 0 && r->ended && !r->in_store)
         request_free(r);
 }
@@ -268,6 +271,7 @@ void request_warn(struct api_request *r, const char *fmt, ...)
 static void on_store_done(void *ctx, const struct store_result *result)
 {
     struct api_request *r = ctx;
+    ASSERT(r->in_store);
     request_enter(r);
     r->in_store = false;
     if (r->ended)
@@ -281,6 +285,7 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
                 const struct store_op *ops, size_t op_count,
                 void (*on_stored)(struct api_request *r, const struct store_result *result))
 {
+    ASSERT(!r->in_store);
     r->on_stored = on_stored;
     r->in_store = true;
     int rc = store_txn(r->api->store, compares, compare_count, ops, op_count, on_store_done, r);
@@ -521,6 +526,7 @@ static void dispatch_current(struct api_request *r)
 static void on_current(void *ctx, int rc)
 {
     struct api_request *r = ctx;
+    ASSERT(r->in_store);
     request_enter(r);
     r->in_store = false;
     if (r->ended)
@@ -569,7 +575,7 @@ static void dispatch(struct api_request *r, const struct api_peer *peer)
     audit_begin(r, peer);
     if (auth_impersonate(r) != 0)
         return;
-    if (flow_admit(r, dispatch_admitted) == 1)
+    if (flow_admit(r, dispatch_admitted) == 0)
         dispatch_admitted(r);
 }
 

@@ -1,4 +1,4 @@
-/* The stored form of objects and what is kept decoded beside it. See api_int.h. */
+/* The stored form of objects and what is kept decoded beside it. See object.h. */
 #include "api/crd/conversion.h"
 #include "api/object.h"
 #include "api/server.h"
@@ -235,4 +235,14 @@ const struct companion *companion_of(const struct kind *kind, struct store_value
     if (!v->attached)
         v->attached = companion_parse(kind, store_value_bytes(v));
     return v->attached;
+}
+
+bool companion_label(const struct companion *c, struct str key, struct str *ret_value)
+{
+    for (uint32_t i = 0; i < c->label_count; i++)
+        if (str_eq(c->pairs[2 * i], key)) {
+            *ret_value = c->pairs[2 * i + 1];
+            return true;
+        }
+    return false;
 }

@@ -69,6 +69,7 @@ struct companion { /* beside a stored value: what selectors ask for */
 /* Made when missing; NULL: out of memory. */
 const struct companion *companion_of(const struct kind *kind, struct store_value *v);
 struct companion *companion_new(const struct kind *kind, const struct json *object);
+bool companion_label(const struct companion *c, struct str key, struct str *ret_value);
 
 /* Key of an object, or with an empty name the prefix of a namespace's, or of all. */
 struct str object_key(struct arena *a, const struct schema_resource *res, struct str ns,

@@ -5,6 +5,12 @@
  * client). request_leave frees a request that has ended once the last entry is left, so no function
  * on the stack ever sees a freed one. A request that waits for the store holds in_store and is
  * freed by the store's answer.
+ *
+ * A step of a request (authentication, flow control, admission, conversion) returns one of:
+ *   0              it goes on
+ *   REQUEST_WAITS  the step calls back from the loop, unless the request ends first
+ *   -E_*           it was answered (status.h)
+ * After anything but 0 the caller returns.
  */
 #ifndef API_REQUEST_H
 #define API_REQUEST_H
@@ -13,6 +19,8 @@
 #include "base/arena.h"
 #include "base/limits.h"
 #include "schema/schema.h"
+
+enum { REQUEST_WAITS = 1 };
 
 /* A command to execute has a parameter for each word. */
 enum { URL_PARAMS = 4096, WRITE_RETRIES = 8, WARNINGS_MOST = 16 };

@@ -57,13 +57,7 @@ bool selection_any(const struct selection *s)
 
 static bool label_get(const void *ctx, struct str key, struct str *ret_value)
 {
-    const struct companion *c = ctx;
-    for (uint32_t i = 0; i < c->label_count; i++)
-        if (str_eq(c->pairs[2 * i], key)) {
-            *ret_value = c->pairs[2 * i + 1];
-            return true;
-        }
-    return false;
+    return companion_label(ctx, key, ret_value);
 }
 
 int selection_matches(const struct selection *s, struct store_value *v)

@@ -4,46 +4,13 @@
  * so that no two spellings of a path can mean different objects to different parts of the server.
  */
 #include "api/request.h"
+#include "codec/percent.h"
 
 enum { SEGMENTS = 16 };
 
-static int hex_value(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* In a query a plus is a space. */
-static int decode(struct arena *a, struct str s, bool query, struct str *ret)
-{
-    char *p = arena_alloc(a, s.n + 1);
-    size_t n = 0;
-    if (!p)
-        return -E_NOMEM;
-    for (size_t i = 0; i < s.n; i++) {
-        char c = s.p[i];
-        if (c == '%') {
-            int high = i + 2 < s.n ? hex_value(s.p[i + 1]) : -1;
-            int low = i + 2 < s.n ? hex_value(s.p[i + 2]) : -1;
-            if (high < 0 || low < 0)
-                return -E_BAD_REQUEST;
-            c = (char)(high << 4 | low);
-            i += 2;
-        } else if (query && c == '+') {
-            c = ' ';
-        }
-        p[n++] = c;
-    }
-    p[n] = 0;
-    *ret = str_make(p, n);
-    return 0;
-}
-
 static int decode_segment(struct arena *a, struct str raw, struct str *ret, struct err *err)
 {
-    int rc = decode(a, raw, false, ret);
+    int rc = percent_decode(a, raw, false, ret);
     if (rc < 0)
         return err_set(err, E_BAD_REQUEST, "malformed escape in the path");
     if (str_is(*ret, ".") || str_is(*ret, "..") || str_find_byte(*ret, '/') >= 0 ||
@@ -72,7 +39,7 @@ static int parse_query(struct arena *a, struct url *u, struct err *err)
         struct str name = eq < 0 ? part : str_make(part.p, (size_t)eq);
         struct str value = eq < 0 ? STR("") : str_make(part.p + eq + 1, part.n - (size_t)eq - 1);
         struct url_param *p = &u->params[u->param_count++];
-        if (decode(a, name, true, &p->name) < 0 || decode(a, value, true, &p->value) < 0)
+        if (percent_decode(a, name, true, &p->name) < 0 || percent_decode(a, value, true, &p->value) < 0)
             return err_set(err, E_BAD_REQUEST, "malformed escape in the query");
     }
     return 0;

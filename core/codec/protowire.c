@@ -1,7 +1,7 @@
 /* See protowire.h. */
 #include "codec/protowire.h"
 
-static bool take_varint(struct str *rest, uint64_t *ret)
+bool protowire_take_varint(struct str *rest, uint64_t *ret)
 {
     uint64_t v = 0;
     for (unsigned shift = 0; shift < 64 && rest->n; shift += 7) {
@@ -16,7 +16,7 @@ static bool take_varint(struct str *rest, uint64_t *ret)
     return false;
 }
 
-static bool take_fixed(struct str *rest, size_t n, uint64_t *ret)
+bool protowire_take_fixed(struct str *rest, size_t n, uint64_t *ret)
 {
     uint64_t v = 0;
     if (rest->n < n)
@@ -31,7 +31,7 @@ static bool take_fixed(struct str *rest, size_t n, uint64_t *ret)
 static bool take_bytes(struct str *rest, struct str *ret)
 {
     uint64_t n;
-    if (!take_varint(rest, &n) || n > rest->n)
+    if (!protowire_take_varint(rest, &n) || n > rest->n)
         return false;
     *ret = str_make(rest->p, (size_t)n);
     *rest = str_make(rest->p + n, rest->n - (size_t)n);
@@ -46,22 +46,22 @@ int protowire_next(struct str *rest, struct protowire_field *ret_field)
     bool ok = false;
     if (left.n == 0)
         return 0;
-    if (!take_varint(&left, &tag) || tag >> 3 == 0 || tag >> 3 > 0x1fffffff)
+    if (!protowire_take_varint(&left, &tag) || tag >> 3 == 0 || tag >> 3 > 0x1fffffff)
         return -E_SYNTAX;
     f.number = (uint32_t)(tag >> 3);
     f.wire = (enum protowire)(tag & 7);
     switch (f.wire) {
     case PROTOWIRE_VARINT:
-        ok = take_varint(&left, &f.value);
+        ok = protowire_take_varint(&left, &f.value);
         break;
     case PROTOWIRE_FIXED64:
-        ok = take_fixed(&left, 8, &f.value);
+        ok = protowire_take_fixed(&left, 8, &f.value);
         break;
     case PROTOWIRE_BYTES:
         ok = take_bytes(&left, &f.bytes);
         break;
     case PROTOWIRE_FIXED32:
-        ok = take_fixed(&left, 4, &f.value);
+        ok = protowire_take_fixed(&left, 4, &f.value);
         break;
     }
     if (!ok)
@@ -73,12 +73,8 @@ int protowire_next(struct str *rest, struct protowire_field *ret_field)
 
 void protowire_put_varint(struct buf *out, uint64_t v)
 {
-    char text[10];
-    size_t n = 0;
-    for (; v > 0x7f; v >>= 7)
-        text[n++] = (char)(v | 0x80);
-    text[n++] = (char)v;
-    buf_append(out, text, n);
+    char text[PROTOWIRE_VARINT_MAX];
+    buf_append(out, text, protowire_varint(v, text));
 }
 
 void protowire_put_u64(struct buf *out, uint32_t number, uint64_t v)

@@ -18,6 +18,20 @@ struct protowire_field {
 
 /* Takes the next field from the front of *rest. 1, 0 at the end, -E_SYNTAX. */
 int protowire_next(struct str *rest, struct protowire_field *ret_field) MUST_CHECK;
+/* Bare values, as packed lists hold them. false: malformed. */
+bool protowire_take_varint(struct str *rest, uint64_t *ret);
+bool protowire_take_fixed(struct str *rest, size_t n, uint64_t *ret);
+
+enum { PROTOWIRE_VARINT_MAX = 10 };
+/* Returns how many bytes it wrote. */
+static inline size_t protowire_varint(uint64_t v, char ret[PROTOWIRE_VARINT_MAX])
+{
+    size_t n = 0;
+    for (; v > 0x7f; v >>= 7)
+        ret[n++] = (char)(v | 0x80);
+    ret[n++] = (char)v;
+    return n;
+}
 
 /* Writers leave out what is 0 or empty, as proto3 does; the _always ones do not. */
 void protowire_put_varint(struct buf *out, uint64_t v); /* bare */

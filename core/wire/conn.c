@@ -46,6 +46,7 @@ struct conn {
 
 static void destroy(struct conn *c)
 {
+    ASSERT(c->state == CLOSED && c->depth == 0);
     mem_free(c);
 }
 
@@ -56,6 +57,7 @@ static void enter(struct conn *c)
 
 static void leave(struct conn *c)
 {
+    ASSERT(c->depth > 0);
     if (--c->depth == 0 && c->freed)
         destroy(c);
 }
@@ -359,6 +361,7 @@ static void read_some(struct conn *c)
 
 static void connected(struct conn *c)
 {
+    ASSERT(c->state == CONNECTING);
     int rc = c->net.ops->connect_result(c->net.ctx, c->fd.fd);
     if (rc < 0) {
         end(c, rc, NULL);

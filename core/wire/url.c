@@ -1,42 +1,15 @@
 /* See url.h. */
 #include "wire/url.h"
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F')
-        return c - 'A' + 10;
-    return -1;
-}
+#include "codec/percent.h"
 
 struct str url_decode(struct arena *a, struct str s, bool plus)
 {
-    const struct str none = {NULL, 0};
-    char *out = arena_alloc(a, s.n + 1);
-    size_t n = 0;
-    if (!out)
-        return none;
-    for (size_t i = 0; i < s.n; i++) {
-        char c = s.p[i];
-        if (c == '%') {
-            int high = i + 2 < s.n ? hex_digit(s.p[i + 1]) : -1;
-            int low = i + 2 < s.n ? hex_digit(s.p[i + 2]) : -1;
-            if (high < 0 || low < 0)
-                return none;
-            c = (char)(high << 4 | low);
-            i += 2;
-        } else if (c == '+' && plus) {
-            c = ' ';
-        }
-        if (c == '\0')
-            return none; /* it would end the text early for somebody behind us */
-        out[n++] = c;
-    }
-    out[n] = '\0';
-    return str_make(out, n);
+    struct str text;
+    /* A NUL would end the text early for somebody behind us. */
+    if (percent_decode(a, s, plus, &text) < 0 || str_find_byte(text, 0) >= 0)
+        return str_make(NULL, 0);
+    return text;
 }
 
 struct str url_decode_segment(struct arena *a, struct str segment)

@@ -1,4 +1,5 @@
 #include "api/aggregate/aggregate.h"
+#include "api/endpoint.h"
 #include "api/object.h"
 #include "api/server.h"
 
@@ -20,63 +21,20 @@ struct outbound {
 
 /* ---- where to ---- */
 
-struct search {
-    struct aggregate *g;
-    struct arena *a;
-    const struct json *port;
-    struct str ip;
-    int64_t number;
-    size_t slices, seen;
-};
-
-static bool look_at_slice(void *ctx, struct store_value *v)
+static int explain_no_endpoint(const struct aggregate *g, const struct json *port, int rc,
+                               const char **ret_reason, struct err *err)
 {
-    struct search *s = ctx;
-    struct json *slice;
-    int64_t number = 0;
-    if (json_parse(s->a, store_value_bytes(v), NULL, &slice, NULL) < 0 ||
-        !str_eq(json_str(json_get(json_path(slice, "metadata.labels"), "kubernetes.io/service-name")),
-                s->g->service))
-        return true;
-    s->slices++;
-    for (const struct json *m = json_first(json_get(slice, "ports")); m; m = m->next)
-        if (str_eq(json_path_str(m, "name"), json_path_str(s->port, "name")))
-            number = json_path_i64(m, "port", 0);
-    for (const struct json *e = json_first(json_get(slice, "endpoints")); e && number; e = e->next) {
-        struct str ip = json_str(json_first(json_get(e, "addresses")));
-        if (json_path_bool(e, "conditions.ready", true) && ip.n &&
-            prng_below(&aggregate_api(s->g)->prng, ++s->seen) == 0) {
-            s->ip = ip;
-            s->number = number;
-        }
-    }
-    return true;
-}
-
-static int search_endpoints(struct search *s, struct net_addr *ret, const char **ret_reason,
-                            struct err *err)
-{
-    struct aggregate *g = s->g;
-    struct store_snapshot *snap;
-    struct str from = object_key_of(s->a, "discovery.k8s.io", "endpointslices", g->ns, STR(""));
-    char *end = from.p ? arena_strndup(s->a, from.p, from.n) : NULL;
-    if (!end || store_snapshot_take(aggregate_api(g)->store, &snap) < 0)
+    if (rc == -E_NOMEM)
         return err_set(err, E_NOMEM, "out of memory");
-    end[from.n - 1] = '/' + 1;
-    store_snapshot_range(snap, from, str_make(end, from.n), look_at_slice, s);
-    store_snapshot_release(snap);
-    *ret_reason = s->slices ? "MissingEndpoints" : "EndpointsNotFound";
-    if (!s->slices)
+    *ret_reason = rc == -E_NOT_FOUND ? "EndpointsNotFound" : "MissingEndpoints";
+    if (rc == -E_NOT_FOUND)
         return err_set(err, E_UNAVAILABLE,
                        "cannot find endpointslices for service/" STR_FMT " in \"" STR_FMT "\"",
                        STR_ARG(g->service), STR_ARG(g->ns));
-    if (!s->ip.n || net_addr_parse(s->ip, false, ret) < 0)
-        return err_set(err, E_UNAVAILABLE,
-                       "endpointslices for service/" STR_FMT " in \"" STR_FMT
-                       "\" have no addresses with port name \"%s\"",
-                       STR_ARG(g->service), STR_ARG(g->ns), json_path_cstr(s->port, "name"));
-    ret->port = (uint16_t)s->number;
-    return 0;
+    return err_set(err, E_UNAVAILABLE,
+                   "endpointslices for service/" STR_FMT " in \"" STR_FMT
+                   "\" have no addresses with port name \"%s\"",
+                   STR_ARG(g->service), STR_ARG(g->ns), json_path_cstr(port, "name"));
 }
 
 int aggregate_place(struct aggregate *g, struct net_addr *ret, const char **ret_reason,
@@ -85,21 +43,23 @@ int aggregate_place(struct aggregate *g, struct net_addr *ret, const char **ret_
     struct api *api = aggregate_api(g);
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *service = object_load(api, &a, "", "services", g->ns, g->service, NULL), *m;
+    const struct json *service = object_load(api, &a, "", "services", g->ns, g->service, NULL);
     *ret_reason = "ServiceNotFound";
     if (!service)
         return err_set(err, E_UNAVAILABLE, "service/" STR_FMT " in \"" STR_FMT "\" is not present",
                        STR_ARG(g->service), STR_ARG(g->ns));
-    for (m = json_first(json_path(service, "spec.ports")); m; m = m->next)
-        if (json_path_i64(m, "port", 0) == g->port)
-            break;
+    const struct json *m = endpoint_service_port(service, g->port);
     *ret_reason = "ServicePortError";
     if (!m)
         return err_set(err, E_UNAVAILABLE,
                        "service/" STR_FMT " in \"" STR_FMT "\" is not listening on port %lld",
                        STR_ARG(g->service), STR_ARG(g->ns), (long long)g->port);
-    struct search s = {.g = g, .a = &a, .port = m};
-    return search_endpoints(&s, ret, ret_reason, err);
+    struct endpoint chosen;
+    int rc = endpoint_choose(api, &a, service, m, &chosen);
+    if (rc < 0)
+        return explain_no_endpoint(g, m, rc, ret_reason, err);
+    *ret = chosen.addr;
+    return 0;
 }
 
 struct tls_context *aggregate_tls(struct aggregate *g, struct err *err)

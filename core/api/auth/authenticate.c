@@ -7,6 +7,7 @@
 #include "api/auth/tokens.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "codec/percent.h"
 
 static const char *const open_paths[] = {"/healthz", "/livez", "/readyz", "/version"};
 
@@ -205,27 +206,17 @@ int auth_impersonate(struct api_request *r)
     return 0;
 }
 
-/* The key of an extra is percent-encoded. */
+/* The key of an extra is percent-encoded; a malformed one is taken as it stands. */
 static void read_extra(struct arena *a, struct user *as, struct str encoded, const char *value)
 {
-    char *key = arena_alloc(a, encoded.n + 1);
-    size_t n = 0;
-    for (size_t i = 0; key && i < encoded.n; i++) {
-        uint8_t byte;
-        if (encoded.p[i] == '%' && i + 2 < encoded.n &&
-            hex_decode(&byte, 1, str_make(encoded.p + i + 1, 2)) == 0) {
-            key[n++] = (char)byte;
-            i += 2;
-        } else {
-            key[n++] = encoded.p[i];
-        }
-    }
-    if (!key || !n)
+    struct str key;
+    if (percent_decode(a, encoded, false, &key) < 0)
+        key = arena_str(a, encoded);
+    if (!key.n)
         return;
-    key[n] = 0;
     if (!as->extra)
         as->extra = json_new(a, JSON_OBJECT);
-    json_append(a, json_array_at(a, as->extra, key), json_new_cstr(a, value));
+    json_append(a, json_array_at(a, as->extra, key.p), json_new_cstr(a, value));
 }
 
 /* Names are in lower case. Without memory the request ends when it is authorized. */

@@ -1,6 +1,7 @@
 #include "api/crd/conversion.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "base/assert.h"
 
 struct conversions { /* api->conversions */
     struct api *api;
@@ -278,6 +279,7 @@ void conversions_free(struct api *api)
 
 static void job_free(struct conversion_job *j)
 {
+    ASSERT(list_empty(&j->waiters));
     list_remove(&j->link);
     conversion_review_free(j->review);
     for (size_t i = 0; i < j->count; i++)
@@ -388,6 +390,7 @@ static int begin(struct conversion_job *j, struct conversion_wait *w, const stru
         job_free(j);
         return rc;
     }
+    ASSERT(!w->job);
     w->job = j;
     list_push_back(&j->waiters, &w->link);
     return 0;
@@ -482,14 +485,14 @@ int conversion_prepare(struct api_request *r, const struct schema_resource *res,
     if (!w)
         return fail_memory(r);
     if (w->job) /* what it waits for brings it back */
-        return -E_AGAIN;
+        return REQUEST_WAITS;
     w->again = again;
     w->failed = failed;
     struct conversion_job *j = count == 1 ? job_for(c, to, values[0]) : NULL;
     if (j) {
         w->job = j;
         list_push_back(&j->waiters, &w->link);
-        return -E_AGAIN;
+        return REQUEST_WAITS;
     }
     struct arena a CLEANUP_ARENA;
     struct json *objects;
@@ -504,7 +507,7 @@ int conversion_prepare(struct api_request *r, const struct schema_resource *res,
     rc = begin(j, w, objects, &err);
     if (rc < 0)
         take_failure(w, err.text);
-    return -E_AGAIN;
+    return rc < 0 ? rc : REQUEST_WAITS;
 }
 
 /* ---- objects for the store ---- */
@@ -529,5 +532,5 @@ int conversion_for_store(struct write *w, void (*go_on)(struct write *w))
     wait->go_on = go_on;
     wait->failed = NULL;
     int rc = begin(j, wait, objects, &err);
-    return rc < 0 ? fail_conversion(w->r, err.text) : -E_AGAIN;
+    return rc < 0 ? fail_conversion(w->r, err.text) : REQUEST_WAITS;
 }

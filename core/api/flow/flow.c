@@ -8,6 +8,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "base/assert.h"
 
 enum { LEND_TICKS = 10, TOGETHER_MS = 20, RETRY_MS = 1000 };
 
@@ -238,9 +239,10 @@ static struct flow_entry *entry_new(struct api_request *r, const struct flow_cla
 int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r))
 {
     struct flow *f = r->api->flow;
+    ASSERT(!r->flow);
     const struct flow_class *c = resource_connects(r->resource) ? NULL : classify(f, r);
     if (!c)
-        return 1;
+        return 0;
     struct flow_tier *l = c->place;
     uint64_t flow = flow_class_flow(c, r);
     struct flow_entry *e = entry_new(r, c);
@@ -255,13 +257,13 @@ int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r))
         return refused_at_once(r, e, "queue-full");
     case FLOW_WAITS:
         r->flow = e;
-        return 0;
+        return REQUEST_WAITS;
     case FLOW_RUNS:
         break;
     }
     r->flow = e;
     count_dispatched(f, e);
-    return 1;
+    return 0;
 }
 
 /* A watch has begun, or a request ended. */

@@ -29,8 +29,7 @@ int flow_new(struct api *api) MUST_CHECK; /* api->flow */
 void flow_free(struct api *api);
 void flow_tick(struct api *api); /* each second */
 
-/* The user is known. 1: it goes on now; 0: it waits, go_on will be called from the loop; -E_*: it was
- * answered. */
+/* A step (request.h), once the user is known. go_on follows REQUEST_WAITS. */
 int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r)) MUST_CHECK;
 /* A watch has begun. */
 void flow_begun(struct api_request *r);

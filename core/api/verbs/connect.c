@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "api/admission/webhook/webhook.h"
+#include "api/endpoint.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -337,41 +338,6 @@ static void pod_proxy(struct place *p)
         hand_over(p->r, ip, port ? port : 80, p->https ? "" : NULL, proxy_target(p->r), proxy_prefix(p->r));
 }
 
-struct backend {
-    struct place *p;
-    const struct json *service_port;
-    struct str ip;
-    int64_t port;
-    size_t seen;
-};
-
-/* One of the ready addresses of the service's slices, each with the same chance. */
-static bool look_at_slice(void *ctx, struct store_value *v)
-{
-    struct backend *b = ctx;
-    struct json *slice;
-    if (json_parse(b->p->a, store_value_bytes(v), NULL, &slice, NULL) < 0)
-        return true;
-    struct str service =
-        json_str(json_get(json_path(slice, "metadata.labels"), "kubernetes.io/service-name"));
-    if (!str_eq(service, b->p->name))
-        return true;
-    int64_t port = 0;
-    for (const struct json *m = json_first(json_get(slice, "ports")); m; m = m->next)
-        if (str_eq(json_path_str(m, "name"), json_path_str(b->service_port, "name")))
-            port = json_path_i64(m, "port", 0);
-    for (const struct json *e = json_first(json_get(slice, "endpoints")); e && port; e = e->next) {
-        struct str ip = json_str(json_first(json_get(e, "addresses")));
-        if (!json_path_bool(e, "conditions.ready", true) || !ip.n)
-            continue;
-        if (prng_below(&b->p->r->api->prng, ++b->seen) == 0) {
-            b->ip = ip;
-            b->port = port;
-        }
-    }
-    return true;
-}
-
 static const struct json *find_port(const struct place *p)
 {
     int64_t number = 0;
@@ -389,28 +355,22 @@ static const struct json *find_port(const struct place *p)
 static void service_proxy(struct place *p)
 {
     struct api_request *r = p->r;
-    struct store_snapshot *snap;
+    struct endpoint chosen;
     if (load(p, "services") != 0)
         return;
-    struct backend b = {.p = p, .service_port = find_port(p), .ip = STR("")};
-    if (!b.service_port) {
+    const struct json *port = find_port(p);
+    if (!port) {
         fail_elsewhere(r, "no service port found for the name or number asked for");
         return;
     }
-    struct str from = object_key_of(p->a, "discovery.k8s.io", "endpointslices", r->url.ns, STR(""));
-    char *to = from.p ? arena_strndup(p->a, from.p, from.n) : NULL;
-    if (!to || store_snapshot_take(r->api->store, &snap) < 0) {
+    int rc = endpoint_choose(r->api, p->a, p->object, port, &chosen);
+    if (rc == -E_NOMEM)
         fail_memory(r);
-        return;
-    }
-    to[from.n - 1] = '/' + 1;
-    store_snapshot_range(snap, from, str_make(to, from.n), look_at_slice, &b);
-    store_snapshot_release(snap);
-    if (!b.ip.n)
+    else if (rc < 0)
         fail_elsewhere(r, arena_printf(&r->arena, "no endpoints available for service \"" STR_FMT "\"",
                                STR_ARG(p->name)));
     else
-        hand_over(r, b.ip, b.port, p->https ? "" : NULL, proxy_target(r), proxy_prefix(r));
+        hand_over(r, chosen.ip, chosen.addr.port, p->https ? "" : NULL, proxy_target(r), proxy_prefix(r));
 }
 
 static void connect_to(struct api_request *r)

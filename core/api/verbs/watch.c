@@ -17,6 +17,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/node_pods.h"
+#include "base/assert.h"
 
 enum {
     FRAME_SLOTS = 64,
@@ -77,6 +78,7 @@ struct queued {
 static void queued_free(struct watch_state *w, struct queued *q)
 {
     list_remove(&q->link);
+    ASSERT(w->queued > 0);
     w->queued--;
     store_value_unref(q->value);
     mem_free(q);
@@ -299,6 +301,7 @@ static void go_live(struct api_request *r, int64_t after)
     struct watch_state *w = r->state;
     char text[100];
     struct str node = node_pods_selected(&w->selection);
+    ASSERT(!w->watch && !w->snap);
     int rc = store_watch_new(r->api->store, w->prefix, after, on_event, r, &w->watch);
     if (rc == 0 && node.n)
         store_watch_narrow(w->watch, node_pods_facet, w->selection.kind, node);

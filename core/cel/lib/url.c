@@ -1,6 +1,8 @@
 /* Written after the behaviour of net/url: what it takes, what it refuses, what it escapes. */
 #include "cel/lib/url.h"
 
+#include "codec/percent.h"
+
 static bool is_letter(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
@@ -21,47 +23,9 @@ static bool is_unreserved(char c)
     return is_letter(c) || is_digit(c) || one_of(c, "-_.~");
 }
 
-static int hex_digit(char c)
-{
-    if (is_digit(c))
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* The byte behind '%' at p, or -1. */
-static int escaped_byte(struct str s, size_t at)
-{
-    if (at + 2 >= s.n || hex_digit(s.p[at + 1]) < 0 || hex_digit(s.p[at + 2]) < 0)
-        return -1;
-    return hex_digit(s.p[at + 1]) << 4 | hex_digit(s.p[at + 2]);
-}
-
-static int unescape(struct arena *a, struct str s, bool plus, struct str *ret)
-{
-    char *out = arena_alloc(a, s.n + 1);
-    size_t n = 0;
-    if (!out)
-        return -E_NOMEM;
-    for (size_t i = 0; i < s.n; i++) {
-        int byte = (unsigned char)s.p[i];
-        if (s.p[i] == '%') {
-            if ((byte = escaped_byte(s, i)) < 0)
-                return -E_SYNTAX;
-            i += 2;
-        } else if (plus && byte == '+') {
-            byte = ' ';
-        }
-        out[n++] = (char)byte;
-    }
-    out[n] = 0;
-    *ret = str_make(out, n);
-    return 0;
-}
-
 int url_unescape_query(struct arena *a, struct str s, struct str *ret)
 {
-    return unescape(a, s, true, ret);
+    return percent_decode(a, s, true, ret);
 }
 
 /* As it is when it is well escaped already, else decoded and escaped anew. */
@@ -70,7 +34,7 @@ static int escape_path(struct arena *a, struct str path, struct str *ret)
     static const char hex[] = "0123456789ABCDEF";
     bool valid = true;
     struct str plain;
-    int rc = unescape(a, path, false, &plain);
+    int rc = percent_decode(a, path, false, &plain);
     if (rc < 0)
         return rc;
     for (size_t i = 0; i < path.n; i++)
@@ -124,7 +88,7 @@ static const char *check_host(struct str host)
 {
     for (size_t i = 0; i < host.n; i++) {
         char c = host.p[i];
-        if (c == '%' && escaped_byte(host, i) < 0x80 &&
+        if (c == '%' && percent_byte(host, i) < 0x80 &&
             !str_starts(str_make(host.p + i, host.n - i), STR("%25")))
             return "invalid URL escape";
         if (!((unsigned char)c >= 0x80 || is_unreserved(c) || one_of(c, "!$&'()*+,;=:[]<>\"%")))

@@ -3,30 +3,20 @@
  * swagger document. Field numbers stand beside their JSON names in the tables below; nested
  * messages are written into a buffer of their own first, as protobuf wants their length in front.
  */
+#include "codec/protowire.h"
 #include "schema/openapi/openapi_int.h"
 
 enum { MESSAGE_BYTES = 4 * 1024 * 1024 };
 
-static void put_varint(struct buf *out, uint64_t v)
-{
-    while (v >= 0x80) {
-        buf_putc(out, (char)(v | 0x80));
-        v >>= 7;
-    }
-    buf_putc(out, (char)v);
-}
-
 void openapi_proto_bytes(struct buf *out, unsigned field, struct str bytes)
 {
-    put_varint(out, field << 3 | 2);
-    put_varint(out, bytes.n);
-    buf_append_str(out, bytes);
+    protowire_put_bytes_always(out, field, bytes);
 }
 
 static void put_bool(struct buf *out, unsigned field, bool value)
 {
-    put_varint(out, field << 3);
-    put_varint(out, value);
+    protowire_put_varint(out, field << 3);
+    protowire_put_varint(out, value);
 }
 
 typedef void put_message(struct buf *out, const struct json *j);

@@ -5,18 +5,10 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "codec/protowire.h"
 #include "codec/time.h"
 #include "codec/utf8.h"
 #include "schema/protobuf/protobuf_int.h"
-
-enum wire { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
-
-struct item { /* one field of a message */
-    uint32_t number;
-    enum wire wire;
-    uint64_t value;   /* of VARINT, FIXED32 and FIXED64 */
-    struct str bytes; /* of BYTES */
-};
 
 struct decode {
     struct arena *arena;
@@ -58,62 +50,16 @@ static int no_memory(struct decode *d)
 
 /* ---- the wire ---- */
 
-static bool take_varint(struct str *rest, uint64_t *ret)
+static bool take_item(struct str *rest, struct protowire_field *ret)
 {
-    uint64_t v = 0;
-    for (unsigned shift = 0; shift < 64 && rest->n; shift += 7) {
-        uint8_t byte = (uint8_t)rest->p[0];
-        *rest = str_make(rest->p + 1, rest->n - 1);
-        v |= (uint64_t)(byte & 0x7f) << shift;
-        if (!(byte & 0x80)) {
-            *ret = v;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool take_fixed(struct str *rest, size_t n, uint64_t *ret)
-{
-    uint64_t v = 0;
-    if (rest->n < n)
-        return false;
-    for (size_t i = n; i-- > 0;)
-        v = v << 8 | (uint8_t)rest->p[i];
-    *rest = str_make(rest->p + n, rest->n - n);
-    *ret = v;
-    return true;
-}
-
-static bool take_item(struct str *rest, struct item *ret)
-{
-    uint64_t key, size;
-    if (!take_varint(rest, &key) || key >> 3 == 0 || key >> 3 > UINT32_MAX)
-        return false;
-    *ret = (struct item){.number = (uint32_t)(key >> 3), .wire = (enum wire)(key & 7)};
-    switch (ret->wire) {
-    case WIRE_VARINT:
-        return take_varint(rest, &ret->value);
-    case WIRE_FIXED64:
-        return take_fixed(rest, 8, &ret->value);
-    case WIRE_FIXED32:
-        return take_fixed(rest, 4, &ret->value);
-    case WIRE_BYTES:
-        if (!take_varint(rest, &size) || size > rest->n)
-            return false;
-        ret->bytes = str_make(rest->p, (size_t)size);
-        *rest = str_make(rest->p + size, rest->n - (size_t)size);
-        return true;
-    default:
-        return false;
-    }
+    return protowire_next(rest, ret) == 1;
 }
 
 /* The last field of that number; false: malformed. */
-static bool find_item(struct str message, uint32_t number, struct item *ret)
+static bool find_item(struct str message, uint32_t number, struct protowire_field *ret)
 {
-    struct item one;
-    *ret = (struct item){.number = 0};
+    struct protowire_field one;
+    *ret = (struct protowire_field){.number = 0};
     while (message.n) {
         if (!take_item(&message, &one))
             return false;
@@ -148,7 +94,7 @@ static int put_bytes(struct decode *d, struct str s, struct json **ret)
 /* A zero time is an empty message: no member at all. */
 static int put_time(struct decode *d, struct str message, bool micro, struct json **ret)
 {
-    struct item seconds, nanos;
+    struct protowire_field seconds, nanos;
     char text[TIME_TEXT];
     *ret = NULL;
     if (!find_item(message, 1, &seconds) || !find_item(message, 2, &nanos))
@@ -169,7 +115,7 @@ static int put_time(struct decode *d, struct str message, bool micro, struct jso
 
 static int put_int_or_string(struct decode *d, struct str message, struct json **ret)
 {
-    struct item kind, number, text;
+    struct protowire_field kind, number, text;
     if (!find_item(message, 1, &kind) || !find_item(message, 2, &number) ||
         !find_item(message, 3, &text))
         return malformed(d, "an int-or-string");
@@ -192,7 +138,7 @@ static int put_choice(struct decode *d, enum protobuf_choice choice, struct str 
     uint32_t schema_number = choice == CHOICE_BOOL ? 2 : 1;
     struct json *list = json_new(d->arena, JSON_ARRAY), *schema = NULL, *element;
     bool allows = false;
-    struct item item;
+    struct protowire_field item;
     int rc = 0;
     while (message.n && rc == 0) {
         if (!take_item(&message, &item))
@@ -200,7 +146,7 @@ static int put_choice(struct decode *d, enum protobuf_choice choice, struct str 
         if (item.number != 1 && item.number != 2)
             continue;
         bool number = choice == CHOICE_BOOL && item.number == 1;
-        if (number != (item.wire == WIRE_VARINT) || (!number && item.wire != WIRE_BYTES))
+        if (number != (item.wire == PROTOWIRE_VARINT) || (!number && item.wire != PROTOWIRE_BYTES))
             return malformed(d, "a field of the wrong wire type");
         if (number) {
             allows = item.value != 0;
@@ -225,7 +171,7 @@ static int put_choice(struct decode *d, enum protobuf_choice choice, struct str 
 static int put_raw(struct decode *d, const struct schema_field *f, struct str message,
                    struct json **ret)
 {
-    struct item raw;
+    struct protowire_field raw;
     *ret = NULL;
     /* CustomResourceSubresourceStatus: a message without fields, whose presence says all. */
     if (!message.n && schema_field_shape(f) == SCHEMA_OBJECT &&
@@ -233,7 +179,7 @@ static int put_raw(struct decode *d, const struct schema_field *f, struct str me
         *ret = json_new(d->arena, JSON_OBJECT);
         return *ret ? 0 : no_memory(d);
     }
-    if (!find_item(message, 1, &raw) || (raw.number && raw.wire != WIRE_BYTES))
+    if (!find_item(message, 1, &raw) || (raw.number && raw.wire != PROTOWIRE_BYTES))
         return malformed(d, "a raw value");
     return raw.bytes.n ? json_parse(d->arena, raw.bytes, NULL, ret, d->err) : 0;
 }
@@ -256,7 +202,7 @@ static int put_double(struct decode *d, uint64_t bits, struct json **ret)
     return *ret ? 0 : no_memory(d);
 }
 
-static int put_number(struct decode *d, enum schema_shape shape, const struct item *item,
+static int put_number(struct decode *d, enum schema_shape shape, const struct protowire_field *item,
                       struct json **ret)
 {
     if (shape == SCHEMA_DOUBLE)
@@ -277,17 +223,17 @@ static bool is_number(enum schema_shape shape)
            shape == SCHEMA_DOUBLE;
 }
 
-static enum wire wire_of(enum schema_shape shape)
+static enum protowire wire_of(enum schema_shape shape)
 {
-    return shape == SCHEMA_DOUBLE ? WIRE_FIXED64 : is_number(shape) ? WIRE_VARINT : WIRE_BYTES;
+    return shape == SCHEMA_DOUBLE ? PROTOWIRE_FIXED64 : is_number(shape) ? PROTOWIRE_VARINT : PROTOWIRE_BYTES;
 }
 
 /* One value of the innermost shape; *ret is NULL when it counts as absent. */
-static int put_value(struct decode *d, const struct schema_field *f, const struct item *item,
+static int put_value(struct decode *d, const struct schema_field *f, const struct protowire_field *item,
                      struct json **ret)
 {
     enum schema_shape shape = schema_field_shape(f);
-    struct item text;
+    struct protowire_field text;
     if (item->wire != wire_of(shape))
         return malformed(d, "a field of the wrong wire type");
     switch (shape) {
@@ -298,7 +244,7 @@ static int put_value(struct decode *d, const struct schema_field *f, const struc
     case SCHEMA_INT_OR_STRING:
         return put_int_or_string(d, item->bytes, ret);
     case SCHEMA_QUANTITY:
-        if (!find_item(item->bytes, 1, &text) || (text.number && text.wire != WIRE_BYTES))
+        if (!find_item(item->bytes, 1, &text) || (text.number && text.wire != PROTOWIRE_BYTES))
             return malformed(d, "a quantity");
         return put_text(d, text.bytes.n ? text.bytes : STR("0"), ret);
     case SCHEMA_TIME:
@@ -316,23 +262,23 @@ static int put_value(struct decode *d, const struct schema_field *f, const struc
 }
 
 /* Numbers may come packed into one field. */
-static int put_element(struct decode *d, const struct schema_field *f, const struct item *item,
+static int put_element(struct decode *d, const struct schema_field *f, const struct protowire_field *item,
                        struct json *list)
 {
     struct json *value;
     struct str rest = item->bytes;
-    struct item one = {.number = item->number, .wire = wire_of(schema_field_shape(f))};
+    struct protowire_field one = {.number = item->number, .wire = wire_of(schema_field_shape(f))};
     int rc = 0;
     enter_index(d, json_count(list));
-    if (item->wire != WIRE_BYTES || !is_number(schema_field_shape(f))) {
+    if (item->wire != PROTOWIRE_BYTES || !is_number(schema_field_shape(f))) {
         rc = put_value(d, f, item, &value);
         if (rc == 0 && value)
             json_append(d->arena, list, value);
         return rc;
     }
     while (rest.n && rc == 0) {
-        if (one.wire == WIRE_VARINT ? !take_varint(&rest, &one.value)
-                                    : !take_fixed(&rest, 8, &one.value))
+        if (one.wire == PROTOWIRE_VARINT ? !protowire_take_varint(&rest, &one.value)
+                                    : !protowire_take_fixed(&rest, 8, &one.value))
             return malformed(d, "a packed list");
         rc = put_value(d, f, &one, &value);
         if (rc == 0)
@@ -344,10 +290,10 @@ static int put_element(struct decode *d, const struct schema_field *f, const str
 /* The values of map:[]string are messages of their own (ExtraValue). */
 static int put_strings(struct decode *d, struct str message, struct json *list)
 {
-    struct item item;
+    struct protowire_field item;
     while (message.n) {
         struct json *text;
-        if (!take_item(&message, &item) || item.wire != WIRE_BYTES)
+        if (!take_item(&message, &item) || item.wire != PROTOWIRE_BYTES)
             return malformed(d, "a list of strings");
         int rc = put_text(d, item.bytes, &text);
         if (rc < 0)
@@ -360,7 +306,7 @@ static int put_strings(struct decode *d, struct str message, struct json *list)
 static int put_entry(struct decode *d, const struct schema_field *f, struct str entry,
                      struct json *map)
 {
-    struct item key, value;
+    struct protowire_field key, value;
     struct json *j = NULL;
     int rc;
     if (!find_item(entry, 1, &key) || !find_item(entry, 2, &value) || !utf8_valid(key.bytes))
@@ -373,7 +319,7 @@ static int put_entry(struct decode *d, const struct schema_field *f, struct str 
     enter(d, "[", key.bytes, "]");
     if (!value.number) /* left out when empty */
         value =
-            (struct item){.number = 2, .wire = wire_of(schema_field_shape(f)), .bytes = STR("")};
+            (struct protowire_field){.number = 2, .wire = wire_of(schema_field_shape(f)), .bytes = STR("")};
     if (schema_field_wrap(f) == SCHEMA_MAP_OF_ARRAY) {
         j = json_new(d->arena, JSON_ARRAY);
         rc = j ? put_strings(d, value.bytes, j) : no_memory(d);
@@ -387,7 +333,7 @@ static int put_entry(struct decode *d, const struct schema_field *f, struct str 
 
 /* ---- messages ---- */
 
-static int put_field(struct decode *d, const struct schema_field *f, const struct item *item,
+static int put_field(struct decode *d, const struct schema_field *f, const struct protowire_field *item,
                      struct json *object)
 {
     const char *name = schema_field_name(f);
@@ -402,7 +348,7 @@ static int put_field(struct decode *d, const struct schema_field *f, const struc
         break;
     case SCHEMA_MAP:
     case SCHEMA_MAP_OF_ARRAY:
-        if (item->wire != WIRE_BYTES)
+        if (item->wire != PROTOWIRE_BYTES)
             return malformed(d, "a map");
         value = json_object_at(d->arena, object, name);
         rc = value ? put_entry(d, f, item->bytes, value) : no_memory(d);
@@ -430,14 +376,14 @@ static const struct schema_field *field_of(const struct schema_type *type, uint3
 static int decode_embedded(struct decode *d, const struct schema_type *type,
                            const struct protobuf_embedded *e, struct str message, struct json *object)
 {
-    struct item item;
+    struct protowire_field item;
     int rc = 0;
     while (message.n && rc == 0) {
         if (!take_item(&message, &item))
             return malformed(d, e->type);
         const struct protobuf_embedded *inner = e->message ? protobuf_embedded_of(e->message, item.number) : NULL;
         const struct schema_field *f = protobuf_embedded_field(type, e, item.number);
-        if (inner && item.wire == WIRE_BYTES)
+        if (inner && item.wire == PROTOWIRE_BYTES)
             rc = decode_embedded(d, type, inner, item.bytes, object);
         else if (f)
             rc = put_field(d, f, &item, object);
@@ -448,7 +394,7 @@ static int decode_embedded(struct decode *d, const struct schema_type *type,
 static int decode_struct(struct decode *d, const struct schema_type *type, struct str message,
                          struct json *object)
 {
-    struct item item;
+    struct protowire_field item;
     int rc = 0;
     if (++d->depth > LIMIT_JSON_DEPTH)
         return err_set(d->err, E_LIMIT, "nested more than %d deep", LIMIT_JSON_DEPTH);
@@ -457,7 +403,7 @@ static int decode_struct(struct decode *d, const struct schema_type *type, struc
             return malformed(d, schema_type_short_name(type));
         const struct protobuf_embedded *e = protobuf_embedded_of(schema_type_short_name(type), item.number);
         const struct schema_field *f = e ? NULL : field_of(type, item.number);
-        if (e && item.wire == WIRE_BYTES)
+        if (e && item.wire == PROTOWIRE_BYTES)
             rc = decode_embedded(d, type, e, item.bytes, object);
         else if (f)
             rc = put_field(d, f, &item, object);
@@ -483,13 +429,13 @@ static const struct schema_type *find_type(struct str version, struct str kind)
 int protobuf_decode(struct arena *a, struct str body, struct json **ret_object, struct err *err)
 {
     struct decode d = {.arena = a, .err = err};
-    struct item meta, raw, version, kind;
+    struct protowire_field meta, raw, version, kind;
     if (!str_starts(body, str_make("k8s", 4)))
         return malformed(&d, "the body does not begin with k8s");
     struct str unknown = str_make(body.p + 4, body.n - 4);
     if (!find_item(unknown, 1, &meta) || !find_item(unknown, 2, &raw) ||
         !find_item(meta.bytes, 1, &version) || !find_item(meta.bytes, 2, &kind) ||
-        (raw.number && raw.wire != WIRE_BYTES))
+        (raw.number && raw.wire != PROTOWIRE_BYTES))
         return malformed(&d, "the envelope");
     const struct schema_type *type = find_type(version.bytes, kind.bytes);
     if (!type)

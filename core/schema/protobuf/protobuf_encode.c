@@ -9,11 +9,11 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "codec/protowire.h"
 #include "codec/time.h"
 #include "schema/protobuf/protobuf.h"
 #include "schema/protobuf/protobuf_int.h"
 
-enum wire { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2 };
 enum { NUMBERS = 256, FIRST_BYTES = 1024 };
 
 struct encode {
@@ -57,15 +57,11 @@ static void push(struct encode *e, struct str s)
 
 static void push_varint(struct encode *e, uint64_t v)
 {
-    char text[10];
-    size_t n = 0;
-    for (; v >= 0x80; v >>= 7)
-        text[n++] = (char)(v | 0x80);
-    text[n++] = (char)v;
-    push(e, str_make(text, n));
+    char text[PROTOWIRE_VARINT_MAX];
+    push(e, str_make(text, protowire_varint(v, text)));
 }
 
-static void push_key(struct encode *e, uint32_t number, enum wire wire)
+static void push_key(struct encode *e, uint32_t number, enum protowire wire)
 {
     push_varint(e, (uint64_t)number << 3 | wire);
 }
@@ -74,20 +70,20 @@ static void push_key(struct encode *e, uint32_t number, enum wire wire)
 static void close_message(struct encode *e, uint32_t number, size_t end)
 {
     push_varint(e, e->used - end);
-    push_key(e, number, WIRE_BYTES);
+    push_key(e, number, PROTOWIRE_BYTES);
 }
 
 static void push_text(struct encode *e, uint32_t number, struct str s)
 {
     push(e, s);
     push_varint(e, s.n);
-    push_key(e, number, WIRE_BYTES);
+    push_key(e, number, PROTOWIRE_BYTES);
 }
 
 static void push_int(struct encode *e, uint32_t number, int64_t v)
 {
     push_varint(e, (uint64_t)v);
-    push_key(e, number, WIRE_VARINT);
+    push_key(e, number, PROTOWIRE_VARINT);
 }
 
 /* ---- values ---- */
@@ -147,7 +143,7 @@ static void push_double(struct encode *e, uint32_t number, const struct json *j)
     for (size_t i = 0; i < sizeof text; i++)
         text[i] = (char)(bits >> (8 * i));
     push(e, str_make(text, sizeof text));
-    push_key(e, number, WIRE_FIXED64);
+    push_key(e, number, PROTOWIRE_FIXED64);
 }
 
 /* Elements of a list as field `number`, from the last to the first. */

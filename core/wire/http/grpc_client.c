@@ -11,6 +11,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "base/list.h"
+#include "codec/percent.h"
 #include "wire/conn.h"
 #include "wire/http/http2_mem.h"
 
@@ -114,9 +115,9 @@ static void decode(struct str value, char *to)
 {
     size_t n = 0;
     for (size_t i = 0; i < value.n && n + 1 < TEXT; i++) {
-        char c = value.p[i];
-        if (c == '%' && value.n - i > 2 && hex_decode(&c, 1, str_make(value.p + i + 1, 2)) == 0)
-            i += 2;
+        int escaped = percent_byte(value, i);
+        char c = escaped < 0 ? value.p[i] : (char)escaped;
+        i += escaped < 0 ? 0 : 2;
         to[n++] = c >= 0 && c < ' ' ? ' ' : c;
     }
     to[n] = 0;

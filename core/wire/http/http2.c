@@ -9,6 +9,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "wire/http/http2_mem.h"
 
@@ -67,6 +68,7 @@ static void upload(struct http2 *h, struct http_request *r, bool wanted)
 {
     if (r->upgrading == wanted) /* never an upgrade: says that it is counted */
         return;
+    ASSERT(wanted || h->uploading > 0);
     r->upgrading = wanted;
     h->uploading += wanted ? 1 : (size_t)-1;
     deadline(h);
@@ -87,6 +89,7 @@ static void stream_free(struct http2 *h, struct http_request *r)
     bool active = r->active;
     upload(h, r, false);
     list_remove(&r->link);
+    ASSERT(h->count > 0);
     h->count--;
     r->active = false;
     if (active)

@@ -3,6 +3,7 @@
  * know any. A service is found by the API server itself: one of its ready endpoints.
  */
 #include "api/admission/webhook/webhook.h"
+#include "api/endpoint.h"
 #include "api/object.h"
 #include "api/server.h"
 
@@ -30,65 +31,26 @@ struct place { /* where to */
 
 /* ---- clientConfig.service ---- */
 
-struct search {
-    struct api *api;
-    struct arena *a;
-    const struct json *port; /* of the service */
-    struct str name, ip;
-    int64_t number;
-    size_t seen;
-};
-
-static bool look_at_slice(void *ctx, struct store_value *v)
-{
-    struct search *s = ctx;
-    struct json *slice;
-    if (json_parse(s->a, store_value_bytes(v), NULL, &slice, NULL) < 0 ||
-        !str_eq(json_str(json_get(json_path(slice, "metadata.labels"), "kubernetes.io/service-name")),
-                s->name))
-        return true;
-    int64_t number = 0;
-    for (const struct json *m = json_first(json_get(slice, "ports")); m; m = m->next)
-        if (str_eq(json_path_str(m, "name"), json_path_str(s->port, "name")))
-            number = json_path_i64(m, "port", 0);
-    for (const struct json *e = json_first(json_get(slice, "endpoints")); e && number; e = e->next) {
-        struct str ip = json_str(json_first(json_get(e, "addresses")));
-        if (json_path_bool(e, "conditions.ready", true) && ip.n &&
-            prng_below(&s->api->prng, ++s->seen) == 0) {
-            s->ip = ip;
-            s->number = number;
-        }
-    }
-    return true;
-}
-
 static int find_service(struct api *api, struct arena *a, const struct json *to, struct place *p,
                         struct err *err)
 {
     struct str ns = json_path_str(to, "namespace"), name = json_path_str(to, "name");
     int64_t port = json_path_i64(to, "port", 443);
-    struct store_snapshot *snap;
-    const struct json *service = object_load(api, a, "", "services", ns, name, NULL), *m;
+    struct endpoint chosen;
+    const struct json *service = object_load(api, a, "", "services", ns, name, NULL);
     if (!service)
         return err_set(err, E_NOT_FOUND, "service \"" STR_FMT "\" not found", STR_ARG(name));
-    for (m = json_first(json_path(service, "spec.ports")); m; m = m->next)
-        if (json_path_i64(m, "port", 0) == port)
-            break;
+    const struct json *m = endpoint_service_port(service, port);
     if (!m)
         return err_set(err, E_NOT_FOUND, "no service port %lld found for service \"" STR_FMT "\"",
                        (long long)port, STR_ARG(name));
-    struct search s = {.api = api, .a = a, .port = m, .name = name};
-    struct str from = object_key_of(a, "discovery.k8s.io", "endpointslices", ns, STR(""));
-    char *end = from.p ? arena_strndup(a, from.p, from.n) : NULL;
-    if (!end || store_snapshot_take(api->store, &snap) < 0)
+    int rc = endpoint_choose(api, a, service, m, &chosen);
+    if (rc == -E_NOMEM)
         return err_set(err, E_NOMEM, "out of memory");
-    end[from.n - 1] = '/' + 1;
-    store_snapshot_range(snap, from, str_make(end, from.n), look_at_slice, &s);
-    store_snapshot_release(snap);
-    if (!s.ip.n || net_addr_parse(s.ip, false, &p->addr) < 0)
+    if (rc < 0)
         return err_set(err, E_UNAVAILABLE, "no endpoints available for service \"" STR_FMT "\"",
                        STR_ARG(name));
-    p->addr.port = (uint16_t)s.number;
+    p->addr = chosen.addr;
     snprintf(p->name, sizeof p->name, STR_FMT "." STR_FMT ".svc", STR_ARG(name), STR_ARG(ns));
     snprintf(p->host, sizeof p->host, "%.240s:%lld", p->name, (long long)port);
     p->path = json_path_str(to, "path");
