@@ -217,7 +217,7 @@ struct companion *companion_new(const struct kind *kind, const struct json *obje
     return c;
 }
 
-static struct companion *companion_parse(const struct kind *kind, struct str stored)
+struct companion *companion_parse(const struct kind *kind, struct str stored)
 {
     struct arena a CLEANUP_ARENA;
     struct json *o;

@@ -69,6 +69,7 @@ struct companion { /* beside a stored value: what selectors ask for */
 /* Made when missing; NULL: out of memory. */
 const struct companion *companion_of(const struct kind *kind, struct store_value *v);
 struct companion *companion_new(const struct kind *kind, const struct json *object);
+struct companion *companion_parse(const struct kind *kind, struct str stored);
 bool companion_label(const struct companion *c, struct str key, struct str *ret_value);
 
 /* Key of an object, or with an empty name the prefix of a namespace's, or of all. */
@@ -108,10 +109,11 @@ struct selection {
     struct selector_fields fields;
     int field_at[8];     /* index in the kind's fields; -1 name, -2 namespace */
     struct str key_name; /* metadata.name=x as an equality, or empty */
+    const struct schema_resource *converts; /* whose fields a webhook has to make first, or NULL */
 };
 int selection_parse(struct api_request *r, struct selection *ret); /* nonzero: answered */
 bool selection_any(const struct selection *s);
-/* 1, 0, or -E_NOMEM */
+/* 1, 0, or -E_NOMEM. With s->converts, 1 means "perhaps" until the value is converted: ask again. */
 int selection_matches(const struct selection *s, struct store_value *v);
 
 #endif

@@ -8,7 +8,7 @@
  *
  * A step of a request (authentication, flow control, admission, conversion) returns one of:
  *   0              it goes on
- *   REQUEST_WAITS  the step calls back from the loop, unless the request ends first
+ *   REQUEST_WAITS  the step goes on by its callback, unless the request ends first
  *   -E_*           it was answered (status.h)
  * After anything but 0 the caller returns.
  */

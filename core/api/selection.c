@@ -1,4 +1,5 @@
 /* Label and field selectors of a request, matched against companions without parsing objects. */
+#include "api/crd/conversion.h"
 #include "api/object.h"
 #include "api/request.h"
 #include "api/status.h"
@@ -43,6 +44,8 @@ int selection_parse(struct api_request *r, struct selection *ret)
             return fail_bad_request(r, "field label not supported: " STR_FMT, STR_ARG(f->field));
         if (s->field_at[i] == FIELD_NAME && f->equal)
             s->key_name = f->value;
+        if (s->field_at[i] >= 0 && r->crd && r->crd->webhook)
+            s->converts = r->resource;
     }
     /* The name in the path of a watch is a selector. */
     if (r->url.name.n)
@@ -60,6 +63,23 @@ static bool label_get(const void *ctx, struct str key, struct str *ret_value)
     return companion_label(ctx, key, ret_value);
 }
 
+/* c NULL: the kind's own fields are not known, and their terms pass. */
+static bool fields_match(const struct selection *s, struct str ns, struct str name,
+                         const struct companion *c)
+{
+    for (uint32_t i = 0; i < s->fields.count; i++) {
+        int at = s->field_at[i];
+        if (at >= 0 && !c)
+            continue;
+        struct str value = at == FIELD_NAME        ? name
+                           : at == FIELD_NAMESPACE ? ns
+                                                   : c->pairs[2 * c->label_count + (uint32_t)at];
+        if (str_eq(value, s->fields.terms[i].value) != s->fields.terms[i].equal)
+            return false;
+    }
+    return true;
+}
+
 int selection_matches(const struct selection *s, struct store_value *v)
 {
     struct str ns, name;
@@ -71,13 +91,15 @@ int selection_matches(const struct selection *s, struct store_value *v)
     const struct companion *c = companion_of(s->kind, v);
     if (!c)
         return -E_NOMEM;
-    for (uint32_t i = 0; i < s->fields.count; i++) {
-        int at = s->field_at[i];
-        struct str value = at == FIELD_NAME        ? name
-                           : at == FIELD_NAMESPACE ? ns
-                                                   : c->pairs[2 * c->label_count + (uint32_t)at];
-        if (str_eq(value, s->fields.terms[i].value) != s->fields.terms[i].equal)
-            return 0;
-    }
-    return selector_matches_by(&s->labels, label_get, c);
+    if (!selector_matches_by(&s->labels, label_get, c))
+        return 0;
+    struct str stored = store_value_bytes(v), seen = stored;
+    if (s->converts && conversion_find(crd_of(s->converts), stored, &seen) < 0)
+        return fields_match(s, ns, name, NULL);
+    if (seen.p == stored.p)
+        return fields_match(s, ns, name, c);
+    struct companion *converted = companion_parse(s->kind, seen);
+    int rc = converted ? fields_match(s, ns, name, converted) : -E_NOMEM;
+    mem_free(converted);
+    return rc;
 }

@@ -8,7 +8,7 @@
  * held by the requests that asked for it, and found by object_decode.
  *
  * Metadata alone never asks the webhook: the garbage collector and the end of a namespace must not
- * depend on it. Selectors look at labels and fields as stored.
+ * depend on it. Labels are selected as stored, fields as the request's version has them.
  *
  *   conversion.c         values for readers, objects for the store
  *   conversion_review.c  ConversionReview: one call for several objects

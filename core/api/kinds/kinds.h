@@ -67,6 +67,10 @@ void policy_binding_validate(struct write *w);
 void signer_validate(struct field_errors *e, const struct field *f, struct str signer);
 /* The verb "approve", "sign" or "attest" on the signer itself or on all of its domain. */
 bool signer_allows(struct write *w, const char *verb, const char *signer);
+/* Of a PodCertificateRequest, and of the projected volume that it is made for. */
+int64_t pod_certificate_longest_s(struct str signer);
+void pod_certificate_annotations_validate(struct field_errors *e, const struct field *f,
+                                          const struct json *map);
 
 /* A list of metav1.Condition. most: negative for any number. */
 void conditions_validate(struct field_errors *e, const struct field *f, const struct json *list,

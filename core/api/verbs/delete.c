@@ -28,6 +28,7 @@ struct delete_state {
     struct store_value **found; /* of a collection, as they were */
     size_t count, room, at;
     bool collection;
+    struct selection selection; /* of a collection */
     int64_t revision;
 };
 
@@ -413,7 +414,14 @@ static bool attempt_one(struct api_request *r, struct str ns, struct str name)
         return true;
     w->is_delete = true;
     w->again = attempt;
-    if (write_load(w) != 0 || check_preconditions(w, &d->options) != 0)
+    if (write_load(w) != 0)
+        return true;
+    int selected = d->selection.converts ? selection_matches(&d->selection, w->current) : 1;
+    if (selected < 0)
+        fail_memory(r);
+    if (selected <= 0)
+        return selected < 0;
+    if (check_preconditions(w, &d->options) != 0)
         return true;
     if (admit_node_restriction(w) != 0)
         return true;
@@ -461,7 +469,6 @@ void rest_delete(struct api_request *r)
 
 struct collect {
     struct delete_state *d;
-    const struct selection *selection;
     int rc;
 };
 
@@ -469,7 +476,7 @@ static bool collect_one(void *ctx, struct store_value *v)
 {
     struct collect *c = ctx;
     struct delete_state *d = c->d;
-    int matches = selection_matches(c->selection, v);
+    int matches = selection_matches(&d->selection, v);
     if (matches <= 0) {
         c->rc = matches;
         return matches == 0;
@@ -490,12 +497,9 @@ static bool collect_one(void *ctx, struct store_value *v)
 
 void rest_delete_collection(struct api_request *r)
 {
-    struct selection selection;
     struct store_snapshot *snap;
-    if (selection_parse(r, &selection) != 0)
-        return;
     struct delete_state *d = start(r);
-    if (!d)
+    if (!d || selection_parse(r, &d->selection) != 0)
         return;
     d->collection = true;
     struct str from = object_key(&r->arena, r->resource, r->url.ns, STR(""));
@@ -505,7 +509,7 @@ void rest_delete_collection(struct api_request *r)
         return;
     }
     to[from.n - 1] = '/' + 1;
-    struct collect c = {d, &selection, 0};
+    struct collect c = {d, 0};
     d->revision = store_revision(r->api->store);
     store_snapshot_range(snap, from, str_make(to, from.n), collect_one, &c);
     store_snapshot_release(snap);

@@ -439,11 +439,11 @@ void rest_list(struct api_request *r)
     r->on_cancel = list_free;
     l->first = true;
     l->shaped = r->accept.pretty || r->accept.media != MEDIA_JSON;
-    l->collects = conversion_asks(r, r->resource);
-    buf_init(&l->out,
-             l->shaped || l->collects ? LIMIT_REQUEST_ARENA : 4 * LIMIT_OBJECT_BYTES);
     if (selection_parse(r, &l->selection) != 0)
         return;
+    l->collects = l->selection.converts || conversion_asks(r, r->resource);
+    buf_init(&l->out,
+             l->shaped || l->collects ? LIMIT_REQUEST_ARENA : 4 * LIMIT_OBJECT_BYTES);
     if (limit.n && (str_to_i64(limit, &l->limit) < 0 || l->limit < 0)) {
         fail_bad_request(r, "limit: Invalid value: \"" STR_FMT "\": must be a non-negative integer",
                          STR_ARG(limit));

@@ -68,10 +68,12 @@ void frames_free(struct api *api)
     api->frames = NULL;
 }
 
+enum { BEFORE, AFTER, SIDES };
+
 struct queued {
     struct list link;
-    enum event_type type;
-    struct store_value *value;
+    struct store_value *sides[SIDES]; /* NULL: there is none, or it is not selected */
+    size_t judged;                    /* so many sides are known to be selected or not */
     int64_t revision;
 };
 
@@ -80,7 +82,8 @@ static void queued_free(struct watch_state *w, struct queued *q)
     list_remove(&q->link);
     ASSERT(w->queued > 0);
     w->queued--;
-    store_value_unref(q->value);
+    store_value_unref(q->sides[BEFORE]);
+    store_value_unref(q->sides[AFTER]);
     mem_free(q);
 }
 
@@ -244,21 +247,54 @@ static void conversion_failed(struct api_request *r, const char *message)
     send_error(r, 500, "InternalError", message);
 }
 
+static enum event_type type_of(bool was, bool is)
+{
+    return is && was ? EVENT_MODIFIED : is ? EVENT_ADDED : EVENT_DELETED;
+}
+
+static void send_queued(struct api_request *r);
+
+/* A step: drops the sides of a change that the selector refuses once they are converted. */
+static int judge(struct api_request *r, struct queued *q)
+{
+    struct watch_state *w = r->state;
+    for (; w->selection.converts && q->judged < SIDES; q->judged++) {
+        struct store_value **v = &q->sides[q->judged];
+        int rc = *v ? conversion_prepare(r, r->resource, v, 1, send_queued, conversion_failed) : 0;
+        if (rc != 0)
+            return rc;
+        rc = matches(w, *v);
+        if (rc < 0) {
+            request_end(r);
+            return rc;
+        }
+        if (rc == 0) {
+            store_value_unref(*v);
+            *v = NULL;
+        }
+    }
+    return 0;
+}
+
 /* Events in their order, until one has to be converted. */
 static void send_queued(struct api_request *r)
 {
     struct watch_state *w = r->state;
     while (!r->ended && !list_empty(&w->queue)) {
         struct queued *q = LIST_FIRST(&w->queue, struct queued, link);
-        if (conversion_prepare(r, r->resource, &q->value, 1, send_queued, conversion_failed) != 0)
+        if (judge(r, q) != 0)
             return;
-        send_frame(r, frame_get(r, q->type, q->value, q->revision));
+        struct store_value *v = q->sides[AFTER] ? q->sides[AFTER] : q->sides[BEFORE];
+        if (v && conversion_prepare(r, r->resource, &v, 1, send_queued, conversion_failed) != 0)
+            return;
+        if (v)
+            send_frame(r, frame_get(r, type_of(q->sides[BEFORE], q->sides[AFTER]), v, q->revision));
         if (!r->ended)
             queued_free(w, q);
     }
 }
 
-static void enqueue(struct api_request *r, enum event_type type, struct store_value *v,
+static void enqueue(struct api_request *r, struct store_value *before, struct store_value *after,
                     int64_t revision)
 {
     struct watch_state *w = r->state;
@@ -268,7 +304,9 @@ static void enqueue(struct api_request *r, enum event_type type, struct store_va
         send_error(r, 410, "Expired", "the conversion webhook is too slow for this watch");
         return;
     }
-    *q = (struct queued){.type = type, .value = store_value_ref(v), .revision = revision};
+    q->sides[BEFORE] = before ? store_value_ref(before) : NULL;
+    q->sides[AFTER] = after ? store_value_ref(after) : NULL;
+    q->revision = revision;
     list_push_back(&w->queue, &q->link);
     w->queued++;
     if (idle)
@@ -283,16 +321,12 @@ static void on_event(void *ctx, const struct store_event *e)
     if (is == 0 && was == 0)
         return;
     request_enter(r);
-    if (is < 0 || was < 0) {
+    if (is < 0 || was < 0)
         request_end(r);
-    } else {
-        enum event_type type = is && was ? EVENT_MODIFIED : is ? EVENT_ADDED : EVENT_DELETED;
-        struct store_value *v = is ? e->value : e->previous;
-        if (w->converts)
-            enqueue(r, type, v, e->revision);
-        else
-            send_frame(r, frame_get(r, type, v, e->revision));
-    }
+    else if (w->converts)
+        enqueue(r, was ? e->previous : NULL, is ? e->value : NULL, e->revision);
+    else
+        send_frame(r, frame_get(r, type_of(was, is), is ? e->value : e->previous, e->revision));
     request_leave(r);
 }
 
@@ -508,7 +542,6 @@ void rest_watch(struct api_request *r)
         return;
     }
     list_init(&w->queue);
-    w->converts = conversion_asks(r, r->resource);
     r->state = w;
     r->watching = true;
     flow_begun(r);
@@ -519,6 +552,7 @@ void rest_watch(struct api_request *r)
     r->accept.pretty = false;
     if (selection_parse(r, &w->selection) != 0 || parse_options(r, &after, &initial) != 0)
         return;
+    w->converts = w->selection.converts || conversion_asks(r, r->resource);
     if (!make_range(r) || (initial && store_snapshot_take(r->api->store, &w->snap) < 0)) {
         fail_memory(r);
         return;

@@ -3,6 +3,7 @@
 """Custom resources whose versions a webhook converts: read, written, listed and watched in either, stored in
 one; with a real TLS backend that also fails and lies. v1 has `host: "a:1"`, v2 has `host: a` and `port: "1"`."""
 
+import http.client
 import json
 import os
 import sys
@@ -68,6 +69,7 @@ def definition(storage="v1", client=None, plural="crontabs", kind="CronTab"):
         rules = [{"rule": "!has(self.port) || self.port != '0'", "message": "port 0 is nobody's"},
                  {"rule": "!has(oldSelf.port) || has(self.port)", "message": "a port stays"}] if name == "v2" else []
         return {"name": name, "served": True, "storage": name == storage, "subresources": {"status": {}},
+                "selectableFields": [{"jsonPath": f".{field}"} for field in properties],
                 "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-validations": rules, "properties": {
                     **properties, "replicas": {"type": "integer", "default": 1}, "status": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}}}
 
@@ -220,6 +222,33 @@ def watches(c):
     expect(revisions == sorted(revisions), revisions)
 
 
+def selected_fields(c):
+    """Stored as v2, selected by what only v1 says."""
+    chosen = path("v1") + "?fieldSelector=host%3Ds:1"
+    for name, port in (("a", "1"), ("b", "2"), ("c", "1")):
+        make(c, "v2", name, host="s", port=port)
+
+    def names(where, **headers):
+        return [o["metadata"]["name"] for o in ask(c, "GET", where, **headers)["items"]]
+
+    expect(names(chosen) == ["a", "c"], names(chosen))
+    expect(names(chosen, accept="application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1") == ["a", "c"], "as metadata")
+    paged = c.k("get", f"crontabs.v1.{GROUP}", "--field-selector=host=s:1", "--chunk-size=1", "-o", "jsonpath={..metadata.name}")
+    expect(paged == "a c", paged)
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=30)
+    h.request("GET", chosen + "&watch=1")
+    stream = h.getresponse()
+    for name, change in (("b", {"port": "3"}), ("a", {"port": "2"}), ("b", {"port": "1"}), ("c", {"replicas": 2})):
+        ask(c, "PATCH", path("v2", name), change, kind="application/merge-patch+json")
+    ask(c, "DELETE", chosen)
+    for wanted in ("ADDED a", "ADDED c", "DELETED a", "ADDED b", "MODIFIED c", "DELETED b", "DELETED c"):
+        e = json.loads(stream.readline())
+        expect(f"{e['type']} {e['object']['metadata']['name']}" == wanted and e["object"]["host"] == "s:1", f"{wanted}: {e}")
+    h.close()
+    expect(names(path("v2")) == ["a"], "what was not selected stays")
+    ask(c, "DELETE", path("v2", "a"))
+
+
 def lies(c):
     make(c, "v2", "kept", host="k", port="1")
     before = f"conversion webhook for {GROUP}/v2, Kind=CronTab "
@@ -274,6 +303,7 @@ run(Control(), (
     ("rules of the version that is applied", rules),
     ("lists of objects stored in several versions", lists),
     ("watches convert, in order", watches),
+    ("field selectors see the version that is asked for", selected_fields),
     ("a webhook that lies is not believed", lies),
     ("a webhook that is gone blocks only what needs it", gone),
     ("a service that is not there is named", a_service),

@@ -399,10 +399,10 @@ int hooks_mutate(const struct hook_request *q, const struct hook_ops *ops)
     if ((rc = run_new(q, ops, index, true, &run)) != 0)
         return rc;
     if (go_through(run) != 1)
-        return -E_AGAIN;
+        return REQUEST_WAITS;
     if (run->changed) { /* by policies, which wait for nobody */
         finish(run);
-        return -E_AGAIN;
+        return REQUEST_WAITS;
     }
     hooks_release(q->w);
     return 0;
@@ -425,7 +425,7 @@ int hooks_validate(const struct hook_request *q, const struct hook_ops *ops)
             run->failure = f;
     }
     if (run->waiting)
-        return -E_AGAIN;
+        return REQUEST_WAITS;
     if (run->failure.http)
         return answer(run, &run->failure);
     hooks_release(q->w);

@@ -31,13 +31,17 @@ static void check_uid(struct write *w, const struct field *f, struct str uid)
         field_too_long(&w->errors, f, UID_BYTES);
 }
 
-static void check_seconds(struct write *w, const struct field *f, int64_t seconds)
+int64_t pod_certificate_longest_s(struct str signer)
 {
-    struct str signer = json_path_str(w->object, "spec.signerName");
     ptrdiff_t slash = str_find_byte(signer, '/');
     struct str domain = str_make(signer.p, slash < 0 ? 0 : (size_t)slash);
     bool own = str_is(domain, "kubernetes.io") || str_ends(domain, STR(".kubernetes.io"));
-    int64_t most = own ? LONGEST_OWN_S : LONGEST_S;
+    return own ? LONGEST_OWN_S : LONGEST_S;
+}
+
+static void check_seconds(struct write *w, const struct field *f, int64_t seconds)
+{
+    int64_t most = pod_certificate_longest_s(json_path_str(w->object, "spec.signerName"));
     const char *why = arena_printf(w->a, "must be in the range [%d, %lld]", SHORTEST_S, (long long)most);
     if (seconds < SHORTEST_S || seconds > most)
         field_invalid_int(&w->errors, f, seconds, why ? why : "");
@@ -52,17 +56,18 @@ static struct str request_of(struct write *w, const struct json *object)
     return to && base64_decode(to, &n, text) == 0 ? str_make(to, n) : STR("");
 }
 
-static void check_annotations(struct write *w, const struct field *f, const struct json *map)
+void pod_certificate_annotations_validate(struct field_errors *e, const struct field *f,
+                                          const struct json *map)
 {
     size_t bytes = 0;
-    meta_validate_annotations(&w->errors, f, map);
+    meta_validate_annotations(e, f, map);
     for (const struct json *m = json_first(map); m; m = m->next) {
         bytes += m->key.n + json_str(m).n;
         if (str_find_byte(m->key, '/') < 0)
-            field_invalid_str(&w->errors, FIELD_KEY(f, m->key), m->key, "must be a domain-prefixed key");
+            field_invalid_str(e, FIELD_KEY(f, m->key), m->key, "must be a domain-prefixed key");
     }
     if (bytes > ANNOTATIONS_BYTES)
-        field_too_long(&w->errors, f, ANNOTATIONS_BYTES);
+        field_too_long(e, f, ANNOTATIONS_BYTES);
 }
 
 static void validate_new(struct write *w)
@@ -82,7 +87,8 @@ static void validate_new(struct write *w)
                      names_dns1123_subdomain);
     check_uid(w, FIELD(f, "nodeUID"), json_path_str(spec, "nodeUID"));
     check_seconds(w, FIELD(f, "maxExpirationSeconds"), json_path_i64(spec, "maxExpirationSeconds", 0));
-    check_annotations(w, FIELD(f, "unverifiedUserAnnotations"), json_get(spec, "unverifiedUserAnnotations"));
+    pod_certificate_annotations_validate(&w->errors, FIELD(f, "unverifiedUserAnnotations"),
+                                         json_get(spec, "unverifiedUserAnnotations"));
     if (csr_public_hash(request_of(w, w->object), key, &err) < 0)
         field_invalid_str(&w->errors, FIELD(f, "stubPKCS10Request"), STR("<value omitted>"),
                           arena_strdup(w->a, err.text));

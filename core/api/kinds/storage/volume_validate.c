@@ -60,15 +60,21 @@ static void check_downward(struct field_errors *e, const struct field *f, const 
 
 /* ---- projected volumes ---- */
 
+static void note_path(struct field_errors *e, const struct field *f, struct str path,
+                      struct str shown, struct map *seen)
+{
+    if (path.n && map_has(seen, path))
+        field_invalid_str(e, f, shown, "conflicting duplicate paths");
+    else if (path.n && map_set(seen, path, (void *)path.p, NULL) < 0)
+        field_forbidden(e, f, "out of memory");
+}
+
 static void note_paths(struct field_errors *e, const struct field *f, const struct json *source,
                        struct map *seen)
 {
     for (const struct json *m = json_first(json_get(source, "items")); m; m = m->next) {
         struct str path = json_path_str(m, "path"), name = json_path_str(source, "name");
-        if (path.n && map_has(seen, path))
-            field_invalid_str(e, f, name.n ? name : path, "conflicting duplicate paths");
-        else if (path.n && map_set(seen, path, (void *)m, NULL) < 0)
-            field_forbidden(e, f, "out of memory");
+        note_path(e, f, path, name.n ? name : path, seen);
     }
 }
 
@@ -80,6 +86,61 @@ static void check_token(struct field_errors *e, const struct field *f, const str
         field_invalid(e, at, seconds, "may not specify a duration less than 10 minutes");
     if (json_i64(seconds, 3600) > INT64_C(1) << 32)
         field_invalid(e, at, seconds, "may not specify a duration larger than 2^32 seconds");
+}
+
+static void check_trust_bundle(struct field_errors *e, const struct field *f, const struct json *bundle)
+{
+    const struct json *name = json_get(bundle, "name"), *signer = json_get(bundle, "signerName"),
+                      *selector = json_get(bundle, "labelSelector");
+    if (name && signer) {
+        field_invalid(e, f, bundle, "only one of name and signerName may be used");
+    } else if (name) {
+        struct str rest = json_str(name), last = rest;
+        while (str_split(&rest, ':', &last)) /* the signer stands before the last colon */
+            continue;
+        if (!json_str(name).n)
+            field_required(e, FIELD(f, "name"), "must be a valid object name");
+        field_faults(e, FIELD(f, "name"), json_str(name), names_dns1123_subdomain(last));
+        if (selector)
+            field_invalid(e, FIELD(f, "labelSelector"), selector,
+                          "labelSelector must be unset if name is specified");
+    } else if (signer) {
+        signer_validate(e, FIELD(f, "signerName"), json_str(signer));
+        field_check_label_selector(e, FIELD(f, "labelSelector"), selector);
+    } else {
+        field_required(e, f, "either name or signerName must be specified");
+    }
+    check_path(e, FIELD(f, "path"), json_path_str(bundle, "path"));
+}
+
+static void check_certificate(struct field_errors *e, const struct field *volume, const struct field *f,
+                              const struct json *source, struct map *seen)
+{
+    static const char *const key_types[] = {"RSA3072",   "RSA4096", "ECDSAP256", "ECDSAP384",
+                                            "ECDSAP521", "ED25519", NULL};
+    static const char *const files[] = {"credentialBundlePath", "keyPath", "certificateChainPath"};
+    struct str signer = json_path_str(source, "signerName");
+    const struct json *seconds = json_get(source, "maxExpirationSeconds");
+    int64_t longest = pod_certificate_longest_s(signer);
+    bool any = false;
+    signer_validate(e, FIELD(f, "signerName"), signer);
+    pod_certificate_annotations_validate(e, FIELD(f, "userAnnotations"), json_get(source, "userAnnotations"));
+    field_check_enum(e, FIELD(f, "keyType"), json_get(source, "keyType"), key_types);
+    if (seconds && json_i64(seconds, 0) < 3600)
+        field_invalid(e, FIELD(f, "maxExpirationSeconds"), seconds, "if provided, maxExpirationSeconds must be >= 3600");
+    if (json_i64(seconds, 0) > longest)
+        field_invalid(e, FIELD(f, "maxExpirationSeconds"), seconds,
+                      arena_printf(e->arena, "if provided, maxExpirationSeconds must be <= %lld", (long long)longest));
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        struct str path = json_path_str(source, files[i]);
+        if (!path.n)
+            continue;
+        any = true;
+        check_path(e, FIELD(f, files[i]), path);
+        note_path(e, volume, path, path, seen);
+    }
+    if (!any)
+        field_required(e, f, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath");
 }
 
 static void check_projected(struct field_errors *e, const struct field *f,
@@ -110,6 +171,13 @@ static void check_projected(struct field_errors *e, const struct field *f,
             check_token(e, at, token);
             check_path(e, FIELD(f, "path"), json_path_str(token, "path"));
         }
+        if (json_get(s, "clusterTrustBundle")) {
+            struct str path = json_path_str(s, "clusterTrustBundle.path");
+            check_trust_bundle(e, FIELD(at, "clusterTrustBundle"), json_get(s, "clusterTrustBundle"));
+            note_path(e, f, path, path, &seen);
+        }
+        if (json_get(s, "podCertificate"))
+            check_certificate(e, f, FIELD(at, "podCertificate"), json_get(s, "podCertificate"), &seen);
         if (json_count(s) > 1)
             field_forbidden(e, at, "may not specify more than 1 volume type per source");
     }

@@ -248,6 +248,18 @@ static const struct invalid_case volumes[] = {
      "Invalid spec.volumes[3].nfs.path: Invalid value: \"p\": must be an absolute path\n"
      "Required spec.volumes[4].persistentVolumeClaim.claimName: Required value"},
     {POD("volumes" : [ {"name" : "p", "projected" : {"sources" : [
+             {"podCertificate" : {"signerName" : "a.io/b", "keyType" : "ED25519", "keyPath" : "k", "maxExpirationSeconds" : 3599}},
+             {"podCertificate" : {"signerName" : "a.io/b", "keyType" : "ED25519", "keyPath" : "l", "maxExpirationSeconds" : 7862401}},
+             {"clusterTrustBundle" : {"name" : "a.io:b:c", "path" : "m"}},
+             {"clusterTrustBundle" : {"signerName" : "a.io/b", "path" : "n"}},
+             {"clusterTrustBundle" : {"path" : "k"}} ]}} ]),
+     "Invalid spec.volumes[0].projected.sources[0].podCertificate.maxExpirationSeconds: Invalid value: 3599: "
+     "if provided, maxExpirationSeconds must be >= 3600\n"
+     "Invalid spec.volumes[0].projected.sources[1].podCertificate.maxExpirationSeconds: Invalid value: 7862401: "
+     "if provided, maxExpirationSeconds must be <= 7862400\n"
+     "Required spec.volumes[0].projected.sources[4].clusterTrustBundle: Required value: either name or signerName must be specified\n"
+     "Invalid spec.volumes[0].projected: Invalid value: \"k\": conflicting duplicate paths"},
+    {POD("volumes" : [ {"name" : "p", "projected" : {"sources" : [
              {"serviceAccountToken" : {"expirationSeconds" : 5}, "secret" : {}},
              {"configMap" : {"name" : "m", "items" : [ {"key" : "k", "path" : "x"},
                                                        {"key" : "l", "path" : "x"} ]}},
