@@ -1,10 +1,10 @@
 /* Creation, dispatch, and the life of a request. See request.h. */
 #include <stdio.h>
 
-#include "api/about/metrics.h"
+#include "api/metrics.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/admission/quota_flight.h"
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/aggregate/aggregate.h"
 #include "api/audit/audit.h"
 #include "api/machine/machine.h"
@@ -20,7 +20,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/node_pods.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "base/assert.h"
 #include "codec/time.h"
 

@@ -1,5 +1,5 @@
 /* The stored form of objects and what is kept decoded beside it. See object.h. */
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "base/assert.h"

@@ -114,7 +114,7 @@ struct api_request {
     void (*on_stored)(struct api_request *r, const struct store_result *result);
     void *state;   /* what the verb keeps from one callback to the next; on_cancel frees it */
     bool watching; /* it is a watch, whose head is or will be sent */
-    struct conversion_wait *conversion; /* crd/conversion.h */
+    struct conversion_wait *conversion; /* conversion/conversion.h */
     void (*on_cancel)(struct api_request *r); /* frees what the verb holds */
     void (*on_drained)(struct api_request *r);
 };

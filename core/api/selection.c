@@ -1,5 +1,5 @@
 /* Label and field selectors of a request, matched against companions without parsing objects. */
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/object.h"
 #include "api/request.h"
 #include "api/status.h"

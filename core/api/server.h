@@ -3,14 +3,17 @@
  *   api.c          creation, dispatch, life of a request; request.h, url.c: what a request is
  *   object.h       the stored form and back, companions, kinds; selection.c: what selectors choose
  *   reply.h        objects in the form asked for; status.h: errors; field.h: what validation finds
+ *   write.h        one write while it is decided; metrics.h: what is counted
+ *   catalog.h      all resources there are; endpoint.h: where a Service is reached
  *   verbs/         what a request does to objects: write, patch, delete, list, watch; subresources,
  *                  evictions, tokens, reviews; connect.c: what ends at a kubelet
- *   about/         what the server says of itself: discovery, OpenAPI, health, metrics
+ *   about/         what the server says of itself: discovery, OpenAPI, health
  *   figures/       metrics of objects, and costs
  *   kinds/         the rules of each kind
  *   admission/     what changes or refuses writes from outside the kind
  *   auth/          who asks, and may they
  *   crd/           resources that clients defined
+ *   conversion/    objects between versions, built in or by a webhook
  *   aggregate/     other API servers
  *   flow/          priority and fairness: who goes first, who waits
  *   audit/         who asked for what

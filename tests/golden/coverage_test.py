@@ -51,7 +51,7 @@ def resources():
 def rules():
     """(group, resource) -> the file with its own defaults and validation."""
     found = {}
-    for path, text in list(sources("core", "api", "kinds")) + [("core/api/crd/definition.c", read("core", "api", "crd", "definition.c"))]:
+    for path, text in sources("core", "api", "kinds"):
         for m in re.finditer(r"const struct kind kind_\w+ = \{(.*?)\};", text, re.S):
             body = m.group(1)
             group = re.search(r'\.group = (?:"([^"]*)"|(\w+))', body)

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "api/about/discovery.h"
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"

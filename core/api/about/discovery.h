@@ -2,6 +2,7 @@
 #ifndef API_ABOUT_DISCOVERY_H
 #define API_ABOUT_DISCOVERY_H
 
+#include "api/catalog.h"
 #include "api/crd/crd.h"
 #include "api/request.h"
 

@@ -1,5 +1,5 @@
 /* The order of admission; each may change the object or answer the request. */
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 /* As upstream's: what changes the object comes before what only judges it. */
 static int (*const steps[])(struct write *w) = {

@@ -2,7 +2,7 @@
 #ifndef API_ADMISSION_DEFAULT_CLASS_H
 #define API_ADMISSION_DEFAULT_CLASS_H
 
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 /* The newest object (of equals the first by name) that has one of these annotations, which end with
  * NULL, at "true"; NULL in *ret: there is none. nonzero: answered. */

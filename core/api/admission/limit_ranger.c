@@ -9,7 +9,7 @@
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/quantity.h"
 
 static const char *const container_lists[] = {"initContainers", "containers"};

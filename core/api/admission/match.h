@@ -5,7 +5,7 @@
 #ifndef API_ADMISSION_MATCH_H
 #define API_ADMISSION_MATCH_H
 
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "cel/cel.h"
 
 struct hook_request {

@@ -1,7 +1,7 @@
 /* NamespaceLifecycle: nothing is created in a namespace that is not there or is going. */
 #include "api/object.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 static int fail_terminating(struct write *w)
 {

@@ -9,7 +9,7 @@
 #include "api/auth/node_graph.h"
 #include "api/object.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "storage/storage.h"
 
 static int refuse(struct write *w, const char *fmt, ...) PRINTF_LIKE(2, 3);

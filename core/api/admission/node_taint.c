@@ -1,7 +1,7 @@
 /* TaintNodesByCondition: nothing is scheduled to a new node before it is known to be ready. The
  * node lifecycle controller takes the taint away (plugin/pkg/admission/nodetaint). */
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 #define NOT_READY "node.kubernetes.io/not-ready"
 

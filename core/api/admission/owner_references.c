@@ -4,9 +4,10 @@
  * the deletion of an owner has to be allowed to set that owner's finalizers.
  */
 #include "api/auth/auth.h"
+#include "api/catalog.h"
 #include "api/crd/crd.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 static struct auth_ask ask_of(struct write *w, const char *verb, const struct schema_resource *res,
                               const char *subresource, const char *ns, const char *name)

@@ -4,7 +4,7 @@
  */
 #include "api/object.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/quantity.h"
 
 #define BETA_CLASS "volume.beta.kubernetes.io/storage-class"

@@ -2,7 +2,7 @@
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 struct find {
     struct arena *a;

@@ -8,7 +8,7 @@
 #define API_ADMISSION_QUOTA_FLIGHT_H
 
 #include "api/request.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 struct quota_charge { /* of one quota, by one write; in its work arena */
     struct quota_charge *next;

@@ -4,7 +4,7 @@
  */
 #include "api/object.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 enum { COMPARED_MOST = 500 };
 

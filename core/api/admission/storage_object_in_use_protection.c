@@ -4,7 +4,7 @@
  * when nothing uses them.
  */
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 static const struct {
     const char *group, *resource, *finalizer;

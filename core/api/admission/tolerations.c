@@ -1,7 +1,7 @@
 /* DefaultTolerationSeconds: a pod stays five minutes on a node that is not ready or not reachable.
  */
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 enum { SECONDS = 300 };
 

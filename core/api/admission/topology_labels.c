@@ -2,7 +2,7 @@
  * (plugin/pkg/admission/podtopologylabels). */
 #include "api/object.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 /* What `to` does not say itself. True: something was added. */
 static bool copy_labels(struct write *w, struct json *to, struct str node_name)

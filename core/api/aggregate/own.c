@@ -4,7 +4,8 @@
  * controller). They say who serves a group; nothing here reads them.
  */
 #include "api/aggregate/aggregate.h"
-#include "api/crd/crd.h"
+#include "api/catalog.h"
+#include "api/object.h"
 #include "api/server.h"
 #include "codec/time.h"
 

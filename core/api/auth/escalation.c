@@ -8,7 +8,7 @@
 #include "api/auth/auth.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 enum { TEXT_BYTES = 64 * 1024 };
 

@@ -1,5 +1,6 @@
 /* Definitions from the store. See crd.h. */
-#include "api/crd/conversion.h"
+#include "api/catalog.h"
+#include "api/crd/crd.h"
 #include "api/crd/node.h"
 
 #include <stdio.h>
@@ -26,7 +27,8 @@ void crd_unref(struct crd *c)
 {
     if (!c || --c->refs)
         return;
-    conversion_hook_drop(c->hook);
+    if (c->hook)
+        c->drop_hook(c->hook);
     arena_done(&c->arena);
     mem_free(c);
 }

@@ -5,19 +5,18 @@
  * is served and what was just deleted is not.
  *
  * A map of the folder
- *   crd.c          definitions from the store; catalog.c: all resources there are
- *   definition.c   the kind CustomResourceDefinition; names.c: its conditions
+ *   crd.c          definitions from the store
+ *   names.c        conditions of a definition, whose kind is kinds/definition.c
  *   schema_check.c what a schema must be; node.h, node.c: a schema made ready for use
  *   value.c        objects against schemas; prune.c: unknown fields and defaults
  *   object.c       the behaviour of custom objects
- *   conversion.c   versions that a webhook converts
  *   cleanup.c      what follows when definitions change or go
  */
 #ifndef API_CRD_CRD_H
 #define API_CRD_CRD_H
 
 #include "api/object.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "schema/apply/apply.h"
 #include "schema/openapi/openapi.h"
 #include "schema/runtime.h"
@@ -54,6 +53,7 @@ struct crd {
     const char *name, *group, *uid;
     const struct json *webhook;   /* spec.conversion.webhook; NULL: versions differ by name only */
     struct conversion_hook *hook; /* once it was called */
+    void (*drop_hook)(struct conversion_hook *h);
     bool established, terminating, namespaced, preserves_unknown;
     struct crd_version versions[CRD_VERSIONS];
     size_t version_count, storage; /* storage: index */
@@ -100,19 +100,6 @@ int crd_check(struct arena *a, const struct schema_resource *res, struct json *o
 int crd_from_stored(struct arena *a, const struct schema_resource *res,
                     struct json *object) MUST_CHECK;
 struct apply_node crd_apply_node(const struct schema_resource *res);
-
-/* ---- catalog.c: resources of the tables, then those of definitions ---- */
-struct catalog {
-    const struct schema_group_version *versions;
-    size_t version_count;
-    const struct schema_resource *const *resources;
-    size_t resource_count;
-};
-/* In the arena; the resources live until the end of this turn of the loop. -E_NOMEM. */
-int catalog_make(struct api *api, struct arena *a, struct catalog *ret) MUST_CHECK;
-
-/* Upstream's order, the better one first: v2, v1, v1beta1, then others by name. */
-int catalog_compare_versions(struct str x, struct str y);
 
 /* ---- cleanup.c ---- */
 int crd_cleanup_new(struct api *api) MUST_CHECK;

@@ -3,6 +3,7 @@
  * Upstream's controllers write this a moment later; here it is part of the write itself, so that a
  * resource is served as soon as its definition is answered.
  */
+#include "api/catalog.h"
 #include "api/crd/definition.h"
 
 #include "codec/time.h"

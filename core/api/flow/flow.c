@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "api/about/metrics.h"
+#include "api/metrics.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/server.h"

@@ -2,7 +2,6 @@
 #include "api/kinds/kinds.h"
 
 #include "api/crd/crd.h"
-#include "api/machine/machine.h"
 #include "codec/names.h"
 
 static const struct kind *const own[] = {

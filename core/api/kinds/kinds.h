@@ -4,7 +4,7 @@
 
 #include "api/kinds/storage.h"
 #include "api/object.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "base/map.h"
 #include "cel/cel.h"
 
@@ -20,6 +20,7 @@ extern const struct kind kind_mutating_policy, kind_mutating_binding, kind_trust
     kind_pod_certificate, kind_storage_migration, kind_device_taint_rule;
 extern const struct kind kind_autoscaler, kind_disruption_budget, kind_controller_revision,
     kind_pod_template;
+extern const struct kind kind_address_pool, kind_backup, kind_member, kind_scheduled_scaler; /* in machine/ */
 
 /* ---- pod specs, also of templates ---- */
 void pod_spec_default(struct arena *a, struct json *spec);

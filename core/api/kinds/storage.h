@@ -3,7 +3,7 @@
 #define API_KINDS_STORAGE_H
 
 #include "api/object.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 extern const struct kind kind_flow_schema, kind_priority_level, kind_storage_class,
     kind_persistent_volume, kind_persistent_volume_claim, kind_ingress, kind_ingress_class,

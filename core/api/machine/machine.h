@@ -18,8 +18,6 @@
 
 #define MACHINE_GROUP "machine.keelson.dev"
 
-extern const struct kind kind_address_pool, kind_backup, kind_member, kind_scheduled_scaler;
-
 /* What is no plain reading or writing of objects; false: it is that. */
 bool machine_handle(struct api_request *r);
 

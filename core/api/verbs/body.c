@@ -1,7 +1,7 @@
 /* Bodies: JSON or YAML, read strictly and brought into the form of their kind. */
 #include "api/crd/crd.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/yaml/yaml.h"
 #include "schema/protobuf/protobuf.h"
 

@@ -15,7 +15,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/connect.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "port/net.h"
 
 enum { KUBELET_PORT = 10250 };

@@ -9,11 +9,11 @@
 #include <stdio.h>
 
 #include "api/admission/webhook/webhook.h"
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/time.h"
 
 struct delete_options {

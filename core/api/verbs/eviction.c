@@ -9,7 +9,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/time.h"
 
 enum { DISRUPTED_MOST = 2000, RETRY_S = 10 };

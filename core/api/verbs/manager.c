@@ -3,7 +3,7 @@
 #include "api/crd/conversion.h"
 #include "api/crd/crd.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/utf8.h"
 #include "schema/apply/managed.h"
 

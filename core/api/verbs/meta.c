@@ -4,7 +4,7 @@
 #include "api/crd/crd.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/names.h"
 
 enum { ANNOTATIONS_BYTES = 256 * 1024, GENERATED_BASE = 58, SUFFIX = 5 };

@@ -4,7 +4,7 @@
  * nothing is written that was to be tried only.
  */
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 enum { MANAGER_MOST = 128 };
 

@@ -1,7 +1,7 @@
 /* PATCH: JSON patch, merge patch and strategic merge patch over the current object, and what an
  * apply patch holds (manager.c applies it). */
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/patch.h"
 #include "api/crd/crd.h"
 #include "codec/yaml/yaml.h"

@@ -5,7 +5,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 /* ---- binding: the scheduler's word ---- */
 

@@ -8,7 +8,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/connect.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "codec/selector.h"
 
 enum { TARGET_BYTES = 16 * 1024 };

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "api/flow/flow.h"
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/request.h"

@@ -1,6 +1,6 @@
 /* What a webhook answers: a patch only from those that may, and a refusal always has a status. */
 #include "api/admission/webhook/webhook.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -13,7 +13,7 @@
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 #define LABEL "pod-security.kubernetes.io/"
 

@@ -1,5 +1,6 @@
 /* Which objects a binding's policy is evaluated with; as upstream's generic.CollectParams. */
 #include "api/admission/policy/policy.h"
+#include "api/catalog.h"
 #include "api/crd/crd.h"
 #include "api/server.h"
 

@@ -3,7 +3,7 @@
  * those before it made, and those that ask for it once more when something changed after them;
  * validating ones all at once. As upstream's plugin/webhook/{mutating,validating}/dispatcher.go.
  */
-#include "api/about/metrics.h"
+#include "api/metrics.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/crd/crd.h"
 #include "api/server.h"

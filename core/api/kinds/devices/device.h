@@ -2,7 +2,7 @@
 #ifndef API_KINDS_DEVICES_DEVICE_H
 #define API_KINDS_DEVICES_DEVICE_H
 
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 enum { DEVICES_LIST_MOST = 32, DEVICE_OPAQUE_BYTES = 10 * 1024 };
 

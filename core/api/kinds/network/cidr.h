@@ -2,7 +2,7 @@
 #ifndef API_KINDS_NETWORK_CIDR_H
 #define API_KINDS_NETWORK_CIDR_H
 
-#include "api/verbs/write.h"
+#include "api/write.h"
 #include "port/net_prefix.h"
 
 /* What upstream says of fields that hold one in any form. */

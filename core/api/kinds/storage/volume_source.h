@@ -3,7 +3,7 @@
 #define API_KINDS_STORAGE_VOLUME_SOURCE_H
 
 #include "api/request.h"
-#include "api/verbs/write.h"
+#include "api/write.h"
 
 void volume_source_default(struct arena *a, struct json *spec);
 /* f: of the spec; volume: the name of the PersistentVolume. */

@@ -2,7 +2,7 @@
  * HorizontalPodAutoscalers (pkg/apis/autoscaling, pkg/registry/autoscaling). Both versions are
  * judged as v2.
  */
-#include "api/convert_autoscaler.h"
+#include "api/conversion/convert_autoscaler.h"
 #include "api/kinds/workloads/workload.h"
 
 #include "codec/names.h"

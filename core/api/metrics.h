@@ -1,7 +1,7 @@
 /* What the API server counts, under upstream's names (k8s.io/apiserver/pkg/endpoints/metrics), and
  * /metrics. */
-#ifndef API_ABOUT_METRICS_H
-#define API_ABOUT_METRICS_H
+#ifndef API_METRICS_H
+#define API_METRICS_H
 
 #include "api/request.h"
 #include "base/metrics.h"

@@ -1,5 +1,5 @@
 /* ConversionReview: what a definition's webhook is asked and what it may answer. */
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "port/crypto.h"
 
 struct conversion_review {

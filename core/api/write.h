@@ -2,8 +2,8 @@
  * One create or update while it is decided: what kinds and admission see. Everything lives in the
  * request's work arena.
  */
-#ifndef API_VERBS_WRITE_H
-#define API_VERBS_WRITE_H
+#ifndef API_WRITE_H
+#define API_WRITE_H
 
 #include "api/field.h"
 #include "api/request.h"

@@ -1,4 +1,4 @@
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "base/assert.h"
@@ -215,10 +215,8 @@ static void bury(void *ctx)
 }
 
 /* Maybe within a callback of one of its own connections: those are closed by the loop. */
-void conversion_hook_drop(struct conversion_hook *h)
+static void drop_hook(struct conversion_hook *h)
 {
-    if (!h)
-        return;
     list_remove(&h->link);
     if (!h->owner) {
         mem_free(h);
@@ -239,6 +237,7 @@ static struct conversion_hook *hook_of(struct conversions *c, struct crd *crd)
     h->hook = (struct webhook){.name = crd->name, .spec = crd->webhook, .timeout_s = CONVERSION_TIMEOUT_S};
     list_push_back(&c->hooks, &h->link);
     crd->hook = h;
+    crd->drop_hook = drop_hook;
     return h;
 }
 

@@ -4,6 +4,7 @@
  * group's versions come by upstream's order (v2, v1, v1beta1, then others by name).
  */
 #include "api/aggregate/aggregate.h"
+#include "api/catalog.h"
 #include "api/crd/crd.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "api/about/metrics.h"
+#include "api/metrics.h"
 #include "api/flow/flow.h"
 #include "api/reply.h"
 #include "api/server.h"

@@ -13,8 +13,8 @@
  *   conversion.c         values for readers, objects for the store
  *   conversion_review.c  ConversionReview: one call for several objects
  */
-#ifndef API_CRD_CONVERSION_H
-#define API_CRD_CONVERSION_H
+#ifndef API_CONVERSION_CONVERSION_H
+#define API_CONVERSION_CONVERSION_H
 
 #include "api/admission/webhook/webhook.h"
 #include "api/crd/crd.h"
@@ -58,7 +58,6 @@ struct conversion_hook {
     struct list link;          /* of the owner's; its dead ones until the loop has freed them */
     struct webhook hook;
 };
-void conversion_hook_drop(struct conversion_hook *h); /* accepts NULL */
 
 /* ---- conversion_review.c ---- */
 struct conversion_review;

@@ -3,8 +3,8 @@
  * one number for the processor; every other metric, what was measured, the conditions and the
  * behavior travel in annotations that autoscaling/v2 and the stored form never show.
  */
-#ifndef API_CONVERT_AUTOSCALER_H
-#define API_CONVERT_AUTOSCALER_H
+#ifndef API_CONVERSION_CONVERT_AUTOSCALER_H
+#define API_CONVERSION_CONVERT_AUTOSCALER_H
 
 #include "codec/json.h"
 

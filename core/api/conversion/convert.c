@@ -3,7 +3,7 @@
  * events.k8s.io (stored as core), HorizontalPodAutoscalers v1 and v2 (stored as v2).
  */
 #include "api/crd/crd.h"
-#include "api/convert_autoscaler.h"
+#include "api/conversion/convert_autoscaler.h"
 #include "api/object.h"
 
 struct rename {

@@ -1,5 +1,5 @@
 /* See convert_autoscaler.h. */
-#include "api/convert_autoscaler.h"
+#include "api/conversion/convert_autoscaler.h"
 
 #include "schema/schema.h"
 

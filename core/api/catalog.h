@@ -1,0 +1,19 @@
+/* All resources there are: of the tables, of definitions and of other API servers. */
+#ifndef API_CATALOG_H
+#define API_CATALOG_H
+
+#include "api/request.h"
+
+struct catalog {
+    const struct schema_group_version *versions;
+    size_t version_count;
+    const struct schema_resource *const *resources;
+    size_t resource_count;
+};
+/* In the arena; the resources live until the end of this turn of the loop. -E_NOMEM. */
+int catalog_make(struct api *api, struct arena *a, struct catalog *ret) MUST_CHECK;
+
+/* Upstream's order, the better one first: v2, v1, v1beta1, then others by name. */
+int catalog_compare_versions(struct str x, struct str y);
+
+#endif
