@@ -6,13 +6,16 @@
  *   create:CLIENTS   1 KB ConfigMaps       get:CLIENTS     of the first OBJECTS of them
  *   patch:CLIENTS    merge patches of them  apply:CLIENTS  server-side apply of objects of its own
  *   list:PATH        one client            pods:COUNT      creates so many, 32 clients
- *   watch:CLIENTS    one change to all     sync:FILE       bare pwrite + fdatasync of 1 KB
+ *   protobuf:PATH    that list as Go's clients ask for it
+ *   watch:COUNT/EACH one change to all, so many on each HTTP/2 connection
+ *   sync:FILE       bare pwrite + fdatasync of 1 KB
  *   encrypt:BYTES    by the TLS library alone
  *   serial:N         objects are named from N on
  *
  * A line is `ROUND` and pairs of name and number, separated by tabs. tests/bench/bench reads them.
  */
 #include <fcntl.h>
+#include <nghttp2/nghttp2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -24,9 +27,10 @@
 #include "drivers/net/socket/socket.h"
 #include "port/crypto.h"
 #include "port/file.h"
+#include "wire/conn.h"
 
 enum { MAX_SAMPLES = 4 * 1000 * 1000, OBJECT_BYTES = 1000, OBJECTS = 1000, TEXT = 65536, OPENING = 16, BURST_CLIENTS = 8 };
-enum { ROUND_MS = 3000, QUIET_EVENTS = 30, BURST_EVENTS = 200, EVENTS_MAX = QUIET_EVENTS + BURST_EVENTS };
+enum { ROUND_MS = 2000, QUIET_EVENTS = 20, BURST_EVENTS = 40, EVENTS_MAX = QUIET_EVENTS + BURST_EVENTS };
 
 #define WATCHED "/api/v1/namespaces/kube-public/configmaps"
 
@@ -34,13 +38,13 @@ enum kind { CREATE, GET, LIST, POD, CHANGE, PATCH, APPLY };
 
 struct bench {
     struct loop *loop;
-    struct tls_context *tls;
+    struct tls_context *tls, *tls_h2;
     struct tls_config identity;
     struct net_addr server;
     struct worker *workers; /* worker_count, kept between rounds */
     struct watcher *watchers;
-    size_t worker_count, watcher_count;
-    const char *pids, *list_path;
+    size_t worker_count, watcher_count, watchers_each;
+    const char *pids, *list_path, *accept;
     int64_t until_ns;
     uint64_t left; /* requests to begin; UINT64_MAX: until the time is over */
     int64_t *samples;
@@ -57,12 +61,18 @@ struct worker {
     struct client client;
     enum kind kind;
     int64_t began_ns;
+    int status;
 };
 
 struct watcher {
-    struct bench *bench;
-    struct client client;
     size_t seen;
+};
+
+struct line { /* a connection of watchers */
+    struct bench *bench;
+    struct conn *conn;
+    nghttp2_session *session;
+    size_t opening;
 };
 
 static void die(const char *what, const char *why)
@@ -125,16 +135,28 @@ static double own_cpu(void)
 
 static void next(struct worker *w);
 
-static void on_reply(void *ctx, const struct client_reply *r)
+static void on_head(void *ctx, int status)
+{
+    struct worker *w = ctx;
+    w->status = status;
+}
+
+/* Counted and dropped: keeping a list would cost this side more than sending it costs the server. */
+static void on_body(void *ctx, struct str bytes)
+{
+    struct worker *w = ctx;
+    w->bench->bytes += bytes.n;
+}
+
+static void on_end(void *ctx, int rc, const char *message)
 {
     struct worker *w = ctx;
     struct bench *b = w->bench;
-    if (r->rc < 0) {
+    if (rc < 0 || w->status >= 300) {
         if (b->failures++ == 0)
-            fprintf(stderr, "api_bench: a request failed: %s\n", r->message);
+            fprintf(stderr, "api_bench: a request failed: %d %s\n", w->status, rc < 0 ? message : "");
     } else if (w->kind != CHANGE && b->sample_count < MAX_SAMPLES) {
         b->samples[b->sample_count++] = now_ns(b) - w->began_ns;
-        b->bytes += r->body.n;
     }
     next(w);
 }
@@ -217,9 +239,12 @@ static void next(struct worker *w)
                      (unsigned long long)(b->reads++ % OBJECTS));
         else
             r.path = b->list_path;
+        r.accept = b->accept;
     }
     r.body = buf_str(&body);
-    if (client_do(&w->client, &r, on_reply, w, NULL) < 0)
+    static const struct client_handlers handlers = {on_head, on_body, on_end};
+    struct client_call *call;
+    if (w->client.ops->send(w->client.self, &r, &handlers, w, &call) < 0)
         die("request", "out of memory");
 }
 
@@ -267,53 +292,89 @@ static void run_round(struct bench *b, const char *name, enum kind kind, size_t 
 
 /* ---- watchers ---- */
 
-static void open_watcher(struct bench *b);
+static void open_line(struct bench *b);
 
-static void on_watch_head(void *ctx, int status)
+static int on_watch_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
-    struct watcher *w = ctx;
-    struct bench *b = w->bench;
-    if (status != 200)
-        die("watch", "refused");
-    b->open++;
-    if (b->watcher_count < b->wanted)
-        open_watcher(b);
-    else if (b->open == b->wanted)
+    struct line *l = ctx;
+    struct bench *b = l->bench;
+    (void)session;
+    if (frame->hd.type == NGHTTP2_RST_STREAM || (frame->hd.stream_id && frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
+        die("watch", "refused or ended");
+    if (frame->hd.type != NGHTTP2_HEADERS)
+        return 0;
+    if (++b->open == b->wanted)
         loop_stop(b->loop);
+    else if (--l->opening == 0 && b->watcher_count < b->wanted)
+        open_line(b);
+    return 0;
 }
 
-static void on_watch_data(void *ctx, struct str bytes)
+static int on_watch_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *bytes, size_t n, void *ctx)
 {
-    struct watcher *w = ctx;
-    struct bench *b = w->bench;
+    struct watcher *w = nghttp2_session_get_stream_user_data(session, id);
+    struct bench *b = ((struct line *)ctx)->bench;
+    (void)flags;
     int64_t now = now_ns(b);
-    for (const char *p = bytes.p, *end = bytes.p + bytes.n; (p = memchr(p, '\n', (size_t)(end - p))); p++) {
+    for (const uint8_t *p = bytes, *end = bytes + n; (p = memchr(p, '\n', (size_t)(end - p))); p++) {
         if (w->seen < b->changes && b->sample_count < MAX_SAMPLES)
             b->samples[b->sample_count++] = now - b->sent_ns[w->seen];
         w->seen++;
         if (++b->delivered == b->wanted && b->running == 0)
             loop_stop(b->loop);
     }
-    b->bytes += bytes.n;
+    return 0;
 }
 
-static void on_watch_end(void *ctx, int rc, const char *message)
+static void line_send(void *ctx)
+{
+    struct line *l = ctx;
+    const uint8_t *bytes;
+    for (nghttp2_ssize n; (n = nghttp2_session_mem_send2(l->session, &bytes)) != 0;)
+        if (n < 0 || conn_write(l->conn, str_make(bytes, (size_t)n)) < 0)
+            die("watch", "cannot send");
+}
+
+static void on_line_data(void *ctx, struct str bytes)
+{
+    struct line *l = ctx;
+    if (nghttp2_session_mem_recv2(l->session, (const uint8_t *)bytes.p, bytes.n) < 0)
+        die("watch", "no HTTP/2");
+    line_send(l);
+}
+
+static void on_line_closed(void *ctx, int rc, const char *message)
 {
     (void)ctx;
     (void)rc;
     die("a watch ended", message);
 }
 
-static void open_watcher(struct bench *b)
+#define FIELD(name, value) {(uint8_t *)(name), (uint8_t *)(value), sizeof(name) - 1, sizeof(value) - 1, 0}
+
+/* With the windows of Go's client. It lasts as long as the program. */
+static void open_line(struct bench *b)
 {
-    static const struct client_handlers handlers = {on_watch_head, on_watch_data, on_watch_end};
-    struct watcher *w = &b->watchers[b->watcher_count++];
-    struct client_request r = {.method = "GET", .path = WATCHED "?watch=1", .timeout_ms = -1};
-    struct client_call *call;
-    w->bench = b;
-    w->client = new_client(b);
-    if (w->client.ops->send(w->client.self, &r, &handlers, w, &call) < 0)
+    static const struct conn_handlers handlers = {line_send, on_line_data, NULL, on_line_closed};
+    static const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 4 << 20};
+    const nghttp2_nv head[] = {FIELD(":method", "GET"), FIELD(":scheme", "https"), FIELD(":authority", "127.0.0.1"),
+                               FIELD(":path", WATCHED "?watch=1&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")};
+    nghttp2_session_callbacks *calls;
+    struct line *l = mem_zalloc(sizeof *l);
+    struct conn_options o = {.loop = b->loop, .net = net_socket(), .tls = b->tls_h2, .server_name = "127.0.0.1",
+                             .handlers = &handlers, .ctx = l};
+    if (!l || nghttp2_session_callbacks_new(&calls) < 0)
         die("watch", "out of memory");
+    l->bench = b;
+    nghttp2_session_callbacks_set_on_frame_recv_callback(calls, on_watch_frame);
+    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(calls, on_watch_data);
+    if (nghttp2_session_client_new(&l->session, calls, l) < 0 || nghttp2_submit_settings(l->session, 0, &window, 1) < 0 ||
+        nghttp2_session_set_local_window_size(l->session, 0, 0, 1 << 30) < 0 || conn_connect(&o, &b->server, &l->conn) < 0)
+        die("watch", "cannot connect");
+    nghttp2_session_callbacks_del(calls);
+    for (; l->opening < b->watchers_each && b->watcher_count < b->wanted; l->opening++)
+        if (nghttp2_submit_request2(l->session, NULL, head, 4, NULL, &b->watchers[b->watcher_count++]) < 0)
+            die("watch", "out of memory");
 }
 
 static void deliver_changes(struct bench *b, size_t clients, uint64_t count)
@@ -346,12 +407,12 @@ static void watch_round(struct bench *b, const char *name, size_t count)
     if (!b->watchers)
         die(name, "out of memory");
     b->wanted = count;
-    for (size_t i = 0; i < OPENING && i < count; i++)
-        open_watcher(b);
+    b->watchers_each = strchr(name, '/') ? strtoul(strchr(name, '/') + 1, NULL, 10) : 1;
+    for (size_t i = 0; i < OPENING && b->watcher_count < count; i++)
+        open_line(b);
     if (loop_run(b->loop) < 0)
         die(name, "the loop failed");
-    b->delivered = b->wanted = 0;
-    start(b, CHANGE, BURST_CLIENTS, BURST_CLIENTS); /* connects */
+    deliver_changes(b, BURST_CLIENTS, BURST_CLIENTS); /* connects */
     settle(b);
     for (int i = 0; i < QUIET_EVENTS; i++) {
         deliver_changes(b, 1, 1);
@@ -487,7 +548,10 @@ static void read_config(struct bench *b, struct arena *a, const char *kubeconfig
                                       .key_pem = decoded(a, user, "client-key-data"),
                                       .trust_pem = decoded(a, cluster, "certificate-authority-data"),
                                       .peer = TLS_PEER_REQUIRED};
-    if (tls_context_new(&b->identity, &b->tls, &err) < 0)
+    static const char *const h2[] = {"h2", NULL};
+    struct tls_config with_h2 = b->identity;
+    with_h2.alpn = h2;
+    if (tls_context_new(&b->identity, &b->tls, &err) < 0 || tls_context_new(&with_h2, &b->tls_h2, &err) < 0)
         die(kubeconfig, err.text);
 }
 
@@ -496,6 +560,7 @@ static void one_round(struct bench *b, const char *name)
     const char *value = strchr(name, ':') ? strchr(name, ':') + 1 : "1";
     size_t n = (size_t)strtoul(value, NULL, 10);
     b->list_path = value;
+    b->accept = strncmp(name, "protobuf:", 9) == 0 ? "application/vnd.kubernetes.protobuf" : NULL;
     alarm(180); /* a server that does not answer ends the bench */
     if (strncmp(name, "create:", 7) == 0)
         run_round(b, name, CREATE, n, UINT64_MAX);
@@ -505,7 +570,7 @@ static void one_round(struct bench *b, const char *name)
         run_round(b, name, PATCH, n, UINT64_MAX);
     else if (strncmp(name, "apply:", 6) == 0)
         run_round(b, name, APPLY, n, UINT64_MAX);
-    else if (strncmp(name, "list:", 5) == 0)
+    else if (strncmp(name, "list:", 5) == 0 || b->accept)
         run_round(b, name, LIST, 1, UINT64_MAX);
     else if (strncmp(name, "pods:", 5) == 0)
         run_round(b, name, POD, 32, n);

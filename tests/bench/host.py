@@ -12,11 +12,13 @@ import time
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 KEELSON = os.environ.get("KEELSON", os.path.join(BUILD, "keelson"))
-IDLE_SECONDS = 20
+IDLE_SECONDS = 10
 REPEATS = 3
 LIST_1000 = "list:/api/v1/namespaces/default/configmaps?limit=1000"
 POD_COUNTS = [int(n) for n in os.environ.get("PODS", "1000 5000 10000").split()]
 LIST_5000 = "list:/api/v1/pods?limit=5000"
+PROTOBUF_5000 = "protobuf:/api/v1/pods?limit=5000"
+WATCH_SHARED = "watch:10000/100"
 
 
 def dies_with_us():
@@ -127,8 +129,8 @@ class ControlPlane:
         shutil.rmtree(self.dir, ignore_errors=True)
 
 
-def with_config_maps():
-    c = ControlPlane("objects")
+def with_config_maps(server):
+    c = server("objects")
     try:
         time.sleep(3)
         figures = {"ready_s": c.ready_seconds, "idle_kb": c.memory_kb(), "idle_cpu": c.idle_cpu()}
@@ -143,23 +145,26 @@ def with_config_maps():
     return figures
 
 
-def with_pods(watchers):
-    c = ControlPlane("pods")
+def with_pods(server, counts, watchers):
+    c = server("pods")
     try:
         time.sleep(3)
         figures = {"empty_kb": c.memory_kb()}
         have = 0
-        for count in POD_COUNTS:
+        for count in counts:
             # names go on where the last round ended
             figures["pods"] = c.load(f"serial:{have}", f"pods:{count - have}")[f"pods:{count - have}"]
             have = count
             time.sleep(2)
             figures[f"pods_{count}_kb"] = c.memory_kb()
+            if count == 1000:
+                figures["list_1000_pods"] = c.load(*[LIST_5000] * REPEATS)[LIST_5000]
             if count == 5000:
-                figures.update(c.load(*[LIST_5000] * REPEATS))
+                figures.update(c.load(*[LIST_5000, PROTOBUF_5000] * REPEATS))
                 size = int(figures[LIST_5000]["bytes"])
                 figures["encrypt_5000"] = c.load(f"encrypt:{size}")[f"encrypt:{size}"]
         figures["watch"] = c.load(f"watch:{watchers}")[f"watch:{watchers}"]
+        figures[WATCH_SHARED] = c.load("serial:1000", WATCH_SHARED)[WATCH_SHARED]
     finally:
         c.stop()
     return figures
