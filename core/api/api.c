@@ -420,6 +420,7 @@ static void warn_deprecated(struct api_request *r)
 static void dispatch_resource(struct api_request *r)
 {
     warn_deprecated(r);
+    r->path_warnings = r->warning_count;
     if (!verb_served(r) ||
         (cstr_eq(r->url.verb, "create") && r->url.name.n && !r->url.subresource.n) ||
         ((cstr_eq(r->url.verb, "update") || cstr_eq(r->url.verb, "patch")) && !r->url.name.n)) {
@@ -429,7 +430,8 @@ static void dispatch_resource(struct api_request *r)
     bool reads = cstr_eq(r->url.verb, "get") || cstr_eq(r->url.verb, "list") || cstr_eq(r->url.verb, "watch");
     if (!reads && !resource_connects(r->resource) && options_check_query(r) != 0)
         return;
-    dispatch_verb(r);
+    if (accept_check_table(r) == 0)
+        dispatch_verb(r);
 }
 
 /* Streams last as long as they like. nonzero: answered. */
@@ -479,7 +481,8 @@ static void dispatch_current(struct api_request *r)
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
         fail_status(
             r, 406, "NotAcceptable", NULL,
-            "only the following media types are accepted: application/json, application/yaml");
+            "only the following media types are accepted: application/json, application/yaml, "
+            "application/vnd.kubernetes.protobuf");
         return;
     }
     int rc = auth_authorize(r);

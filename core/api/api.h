@@ -56,6 +56,8 @@ struct api_proxy_target {
 /* Among the headers of a watch's answer, for the transport, not for the client: what its events are for who gets
  * them one by one. "text": each ends with a line feed; "binary": each begins with its size, 32 bits, big-endian. */
 #define API_HEADER_WATCH ":watch"
+/* Likewise for the caller alone: the answer is large enough for gzip to pay. */
+#define API_HEADER_LARGE "x-keelson-large"
 
 /* The answer; each returns false when the caller went away (the api then forgets the request). */
 struct api_reply_ops {

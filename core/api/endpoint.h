@@ -1,4 +1,5 @@
-/* Where the API server reaches a Service: for webhooks, aggregated servers and the service proxy. */
+/* Where the API server reaches a Service: for webhooks, aggregated servers and the service proxy.
+ */
 #ifndef API_ENDPOINT_H
 #define API_ENDPOINT_H
 

@@ -4,6 +4,7 @@
  * objects also as protobuf (reply_protobuf.c).
  */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "api/audit/audit.h"
 #include "api/object.h"
@@ -83,22 +84,44 @@ static bool is_pretty(const struct api_request *r)
     return false;
 }
 
+/* RFC 9110, section 12.4.2. */
+static double weight_of(struct str entry)
+{
+    struct str part;
+    char text[16];
+    while (str_split(&entry, ';', &part))
+        if (str_starts(str_trim(part), STR("q=")) && str_copy(text, sizeof text, str_trim(part)))
+            return strtod(text + 2, NULL);
+    return 1;
+}
+
 bool accept_parse(struct api_request *r, bool is_resource)
 {
     struct str rest = str_trim(r->accept_header), entry;
     bool pretty = is_pretty(r);
     bool found = !rest.n;
     r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, pretty, STR(""), STR("")};
-    while (!found && str_split(&rest, ',', &entry)) {
+    for (double best = -1; best < 1 && str_split(&rest, ',', &entry);) {
         struct accept one;
-        found = parse_one(entry, &one) && form_allowed(r, &one, is_resource) &&
-                (one.media != MEDIA_PROTOBUF || (is_resource && (one.form == FORM_PARTIAL || schema_resource_type(r->resource))));
-        if (found)
+        if (weight_of(entry) > best && parse_one(entry, &one) && form_allowed(r, &one, is_resource) &&
+            (one.media != MEDIA_PROTOBUF || (is_resource && (one.form == FORM_PARTIAL || schema_resource_type(r->resource))))) {
             r->accept = one;
+            best = weight_of(entry);
+            found = true;
+        }
     }
     r->accept.pretty = pretty;
     /* Documents that are no objects choose their own media type, and so does who is behind a proxy. */
     return found || !is_resource || resource_connects(r->resource);
+}
+
+int accept_check_table(struct api_request *r)
+{
+    struct str include = r->accept.form == FORM_TABLE ? url_param(&r->url, "includeObject") : STR("");
+    if (!include.n || str_is(include, "None") || str_is(include, "Metadata") || str_is(include, "Object"))
+        return 0;
+    return fail_bad_request(r, "Unable to convert to Table as requested: includeObject: Invalid value: \"" STR_FMT
+                               "\": must be 'Metadata', 'Object', 'None', or empty", STR_ARG(include));
 }
 
 const char *reply_content_type(const struct api_request *r)
@@ -152,6 +175,8 @@ bool reply_head(struct api_request *r, int status, const char *content_type, int
     }
     if (r->watching && status == 200)
         headers[n++] = (struct api_header){STR(API_HEADER_WATCH), r->accept.media == MEDIA_JSON ? STR("text") : STR("binary")};
+    if (length >= REPLY_LARGE_BYTES || length == REPLY_LENGTH_LARGE)
+        headers[n++] = (struct api_header){STR(API_HEADER_LARGE), STR("1")};
     if (r->flow_schema_uid) {
         headers[n++] =
             (struct api_header){STR("x-kubernetes-pf-flowschema-uid"), str_of(r->flow_schema_uid)};
@@ -303,6 +328,8 @@ static int write_parsed(struct api_request *r, struct buf *out, const struct sch
     if (o && r->accept.form == FORM_TABLE) {
         struct printers_options options = table_options(r);
         o = printers_table(&a, main_of(res), o, &options);
+        if (o && str_is(r->accept.version, "v1beta1"))
+            json_set_cstr(&a, o, "apiVersion", "meta.k8s.io/v1beta1");
     }
     if (!o)
         return -E_NOMEM;
@@ -355,6 +382,17 @@ void reply_stored(struct api_request *r, int status, const struct schema_resourc
         fail_memory(r);
     else
         reply_bytes(r, status, reply_content_type(r), buf_str(&out));
+}
+
+void reply_view(struct api_request *r, const struct json *view)
+{
+    struct printers_options options = table_options(r);
+    if (r->accept.form == FORM_TABLE)
+        view = printers_table(&r->arena, r->resource, view, &options);
+    if (view)
+        reply_tree(r, 200, view);
+    else
+        fail_memory(r);
 }
 
 /* ---- lists ---- */

@@ -6,11 +6,16 @@
 
 /* Sets r->accept; false: nothing acceptable. */
 bool accept_parse(struct api_request *r, bool is_resource);
+int accept_check_table(struct api_request *r); /* its option includeObject; nonzero: answered */
+enum { REPLY_LARGE_BYTES = 128 * 1024, REPLY_LENGTH_LARGE = -2 };
+/* length -1: not known; REPLY_LENGTH_LARGE: only that it is REPLY_LARGE_BYTES or more. */
 bool reply_head(struct api_request *r, int status, const char *content_type, int64_t length);
 void reply_bytes(struct api_request *r, int status, const char *content_type,
                  struct str bytes); /* and ends */
 void reply_tree(struct api_request *r, int status,
                 const struct json *tree); /* JSON, YAML or pretty; ends */
+/* An object of the path's resource that is not stored (a Scale), as itself or as a Table; ends. */
+void reply_view(struct api_request *r, const struct json *view);
 /* An object in stored form at a revision, as the client asked for it; ends. */
 void reply_stored(struct api_request *r, int status, const struct schema_resource *res,
                   struct str stored, int64_t revision);

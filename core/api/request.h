@@ -23,7 +23,9 @@
 enum { REQUEST_WAITS = 1 };
 
 /* A command to execute has a parameter for each word. */
-enum { URL_PARAMS = 4096, WRITE_RETRIES = 8, WARNINGS_MOST = 16 };
+enum { URL_PARAMS = 4096, WARNINGS_MOST = 16 };
+/* Of those that patch one object at once, one gets through in each attempt. */
+enum { WRITE_RETRIES = 256 };
 
 /* ---- url.c ---- */
 struct url_param {
@@ -45,7 +47,7 @@ struct url {
 int url_parse(struct arena *a, const char *method, struct str target, struct url *ret,
               struct err *err) MUST_CHECK;
 struct str url_param(const struct url *u, const char *name); /* first one, or {NULL, 0} */
-bool url_flag(const struct url *u, const char *name);        /* "1", "true" ... */
+bool url_flag(const struct url *u, const char *name);        /* there, and not "0" or "false" */
 /* Does a request of it end at a kubelet or a pod (exec, log, proxy ...)? NULL: no. */
 bool resource_connects(const struct schema_resource *res);
 
@@ -98,7 +100,7 @@ struct api_request {
     struct crd *crd;                        /* that made the resource, or NULL */
     const struct kind *kind;
     const char *warnings[WARNINGS_MOST];
-    size_t warning_count;
+    size_t warning_count, path_warnings; /* the first ones are of the path: no attempt drops them */
     unsigned attempts;
     bool dry_run;
     struct flow_entry *flow; /* waits, or holds seats; flow/flow.h */

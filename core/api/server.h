@@ -135,6 +135,8 @@ void frames_free(struct api *api);
 void snapshots_expire(struct api *api, bool all);
 /* list_options.c: nonzero, and answered, where the options contradict each other. */
 int list_options_check(struct api_request *r, bool watch);
+int options_number(struct api_request *r, const char *name, int64_t *value); /* absent: it stays */
+int options_revision(struct api_request *r, int64_t *ret); /* 0: any; refused if it is yet to come */
 void watch_tick(struct api *api);
 /* expire.c: old events */
 void expiry_tick(struct api *api);

@@ -4,7 +4,7 @@
  * so that no two spellings of a path can mean different objects to different parts of the server.
  */
 #include "api/request.h"
-#include "codec/percent.h"
+#include "codec/url/percent.h"
 
 enum { SEGMENTS = 16 };
 
@@ -56,8 +56,7 @@ struct str url_param(const struct url *u, const char *name)
 bool url_flag(const struct url *u, const char *name)
 {
     struct str v = url_param(u, name);
-    return v.p && (v.n == 0 || str_is(v, "1") || str_is(v, "t") || str_is(v, "T") ||
-                   str_is(v, "true") || str_is(v, "TRUE") || str_is(v, "True"));
+    return v.p && !str_is(v, "0") && !str_eq_nocase(v, STR("false"));
 }
 
 struct segments {

@@ -125,10 +125,12 @@ int admit_resource_quota(struct write *w);
 
 /* meta.c */
 void meta_prepare_create(struct write *w);
+int meta_check_uid(struct write *w);      /* that it is the object meant; nonzero: answered */
 int meta_prepare_update(struct write *w); /* nonzero: answered */
 void meta_validate(struct write *w);
 void meta_validate_annotations(struct field_errors *e, const struct field *f,
                                const struct json *annotations);
+void meta_validate_finalizers(struct write *w, const struct field *f, const struct json *finalizers);
 void meta_validate_update(struct write *w);
 
 /* eviction.c: a request that delete.c carries out */

@@ -24,6 +24,8 @@ struct front {
     struct list calls;  /* all */
     bool choked;        /* some call may be */
     uint32_t next_id;
+    int64_t gzip_paid_us; /* when the budget has made up for all that was compressed */
+    size_t gzip_streams;
     unsigned char *buffer;
     struct err failure; /* the role ends for it */
 };
@@ -45,6 +47,8 @@ struct front_call {
     bool answered; /* a head has been sent to the client */
     bool upgrade;
     bool has_body;
+    bool takes_gzip;
+    struct deflate *gzip; /* NULL: the answer goes as it is */
     int64_t body_length; /* -1: not said */
     size_t owed; /* bytes of the answer that the client has not taken yet, for the window */
     /* what a proxied request is sent on with */
@@ -75,6 +79,12 @@ void front_call_free(struct front_call *c); /* the answer has ended or was given
 void front_refuse(struct front_call *c, int status, const char *reason, const char *message);
 void front_call_gone(struct front_call *c); /* the client went away: control is told, c is gone */
 void front_pay(struct front_call *c); /* gives control room back for what the client has taken */
+
+/* front_gzip.c */
+bool front_gzip_accepted(const struct http_head *head);
+bool front_gzip_begin(struct front_call *c); /* false: the answer goes as it is */
+int front_gzip_write(struct front_call *c, struct str bytes) MUST_CHECK; /* no bytes: the end */
+void front_gzip_stop(struct front_call *c);
 
 /* front_proxy.c */
 void front_proxy(struct front_call *c, const struct front_place *to);

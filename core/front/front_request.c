@@ -23,6 +23,7 @@ void front_call_free(struct front_call *c)
 {
     front_proxy_stop(c);
     front_gather_free(c->gather);
+    front_gzip_stop(c);
     front_socket_free(c->socket);
     map_remove(&c->front->streams, id_key(&c->id));
     list_remove(&c->link);
@@ -185,6 +186,7 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     c->request = r;
     c->id = ++f->next_id;
     c->held = api_target_connects(head->target);
+    c->takes_gzip = front_gzip_accepted(head);
     buf_init(&c->head, 0);
     buf_init(&c->early, CONN_HIGH);
     list_push_back(&f->calls, &c->link);
@@ -318,7 +320,7 @@ static struct str take_header(struct http_header *headers, size_t *count, const 
 
 static void on_head(struct front_call *c, struct imsg_in *m)
 {
-    struct http_header headers[FRONT_HEADERS];
+    struct http_header headers[FRONT_HEADERS + 2];
     size_t count = 0;
     uint64_t status = 500;
     int64_t length = -1;
@@ -337,6 +339,11 @@ static void on_head(struct front_call *c, struct imsg_in *m)
     struct str framing = take_header(headers, &count, API_HEADER_WATCH);
     if (!size.n || str_to_i64(size, &length) < 0)
         length = -1;
+    if (take_header(headers, &count, API_HEADER_LARGE).n && !framing.n && front_gzip_begin(c)) {
+        headers[count++] = (struct http_header){STR("content-encoding"), STR("gzip")};
+        headers[count++] = (struct http_header){STR("vary"), STR("Accept-Encoding")};
+        length = -1;
+    }
     c->answered = true;
     if (framing.n && c->socket_accept[0])
         front_socket_open(c, framing);
@@ -354,7 +361,13 @@ static void on_data(struct front_call *c, struct imsg_in *m)
         front_socket_data(c, bytes);
         return;
     }
-    http_reply_write(c->request, bytes);
+    if (!c->gzip) {
+        http_reply_write(c->request, bytes);
+    } else if (front_gzip_write(c, bytes) < 0) {
+        send_simple(c, FRONT_CANCEL);
+        front_refuse(c, 500, "InternalError", "out of memory");
+        return;
+    }
     front_pay(c);
 }
 
@@ -404,6 +417,10 @@ void front_control_message(struct front *f, struct imsg_in *m)
     case FRONT_END:
         if (c->socket) {
             front_socket_end(c);
+            break;
+        }
+        if (c->gzip && front_gzip_write(c, STR("")) < 0) {
+            front_refuse(c, 500, "InternalError", "out of memory");
             break;
         }
         r = c->request;

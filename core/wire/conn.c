@@ -21,6 +21,8 @@ enum {
     READ_STEP = 16 * 1024,
     READS_A_TURN = 4,
     SEND_NOW = CONN_LOW,
+    RECORD_BYTES = 16 * 1024,
+    BULK_BYTES = 64 * 1024,
     HANDSHAKE_MS = 10 * 1000,
     LINGER_MS = 10 * 1000
 };
@@ -194,10 +196,34 @@ static void after_output(struct conn *c)
         update_events(c);
 }
 
+/* Bulk is encrypted from where the caller has it, as long as the socket keeps up. What is left of it
+ * stays in *bytes; a failure shows again when that is flushed. */
+static void seal_bulk(struct conn *c, struct str *bytes)
+{
+    struct buf *sealed = tls_output(c->tls);
+    while (bytes->n >= RECORD_BYTES && !buf_len(sealed)) {
+        if (!buf_reserve(sealed, BULK_BYTES)) { /* at once, not by doubling */
+            buf_done(sealed);
+            return;
+        }
+        struct str before = buf_str(&c->out);
+        ssize_t n = before.n ? tls_write(c->tls, before.p, before.n) : 0;
+        buf_consume(&c->out, n > 0 ? (size_t)n : 0);
+        n = buf_len(&c->out) ? 0 : tls_write(c->tls, bytes->p, bytes->n);
+        if (n <= 0)
+            return;
+        *bytes = str_make(bytes->p + n, bytes->n - (size_t)n);
+        if (write_buf(c, sealed) < 0)
+            return;
+    }
+}
+
 int conn_write(struct conn *c, struct str bytes)
 {
     if (c->state == CLOSED || c->state == FINISHING)
         return -E_CLOSED;
+    if (c->tls && c->state == OPEN && buf_len(&c->out) + bytes.n >= SEND_NOW)
+        seal_bulk(c, &bytes);
     buf_append_str(&c->out, bytes);
     if (c->out.failed)
         return -E_TOO_LARGE;

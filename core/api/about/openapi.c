@@ -157,10 +157,11 @@ static void reply_defined(struct api_request *r, enum openapi_document document,
     struct api_header headers[] = {{STR("content-type"), str_of(content_type)},
                                    {STR("etag"), str_of(quoted)},
                                    {STR("vary"), STR("Accept")},
-                                   {STR("cache-control"), STR("public")}};
+                                   {STR("cache-control"), STR("public")},
+                                   {STR(API_HEADER_LARGE), STR("1")}};
     r->head_sent = true;
     r->status = same ? 304 : 200;
-    if (!r->ops->head(r->ctx, r->status, headers, 4)) {
+    if (!r->ops->head(r->ctx, r->status, headers, same ? 4 : 5)) {
         request_gone(r);
     } else if (same) {
         request_end(r);

@@ -126,7 +126,7 @@ const struct default_role default_roles_plain[] = {
     {NULL, "system:kube-controller-manager", manager_rules, NULL, NULL},
     {NULL, "system:kube-scheduler", scheduler_rules, NULL, NULL},
     {NULL, "system:kube-dns", "list watch|core|endpoints services\n", NULL, NULL},
-    {NULL, "system:coredns",
+    {NULL, "keelson:dns",
      "list watch|core|endpoints namespaces pods services\n"
      "list watch|discovery.k8s.io|endpointslices\n",
      NULL, NULL},
@@ -210,7 +210,7 @@ const struct default_binding default_bindings[] = {
     {NULL, "system:kube-controller-manager", "ClusterRole", "system:kube-controller-manager",
      "User:system:kube-controller-manager"},
     {NULL, "system:kube-dns", "ClusterRole", "system:kube-dns", "ServiceAccount:kube-dns"},
-    {NULL, "system:coredns", "ClusterRole", "system:coredns", "User:system:coredns"},
+    {NULL, "keelson:dns", "ClusterRole", "keelson:dns", "User:system:coredns"},
     {NULL, "system:kube-scheduler", "ClusterRole", "system:kube-scheduler",
      "User:system:kube-scheduler"},
     {NULL, "system:volume-scheduler", "ClusterRole", "system:volume-scheduler",

@@ -77,6 +77,9 @@ void pod_certificate_annotations_validate(struct field_errors *e, const struct f
 void conditions_validate(struct field_errors *e, const struct field *f, const struct json *list,
                          int64_t most);
 
+/* status.loadBalancer of a Service or an Ingress, when the status is written. */
+void load_balancer_status_validate(struct write *w);
+
 /* clientConfig of a webhook. */
 void hook_client_validate(struct field_errors *e, const struct field *f, const struct json *config);
 

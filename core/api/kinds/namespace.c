@@ -40,6 +40,23 @@ static void prepare_update(struct write *w)
     set_label(w);
 }
 
+static void validate(struct write *w)
+{
+    const struct json *finalizers = json_path(w->object, "spec.finalizers");
+    if (json_count(finalizers) > json_count(json_path(w->old, "spec.finalizers")))
+        meta_validate_finalizers(w, FIELD(FIELD(NULL, "spec"), "finalizers"), finalizers);
+}
+
+static void validate_update(struct write *w)
+{
+    bool ends = !json_absent(json_path(w->old, "metadata.deletionTimestamp"));
+    struct str phase = json_path_str(w->object, "status.phase");
+    if (cstr_eq(w->subresource, "status") && phase.n && !str_is(phase, ends ? "Terminating" : "Active"))
+        field_invalid_str(&w->errors, FIELD(FIELD(NULL, "status"), "Phase"), phase,
+                          ends ? "may only be 'Terminating' if `deletionTimestamp` is not empty"
+                               : "may only be 'Active' if `deletionTimestamp` is empty");
+}
+
 const struct kind kind_namespace = {
     .group = "",
     .resource = "namespaces",
@@ -49,4 +66,6 @@ const struct kind kind_namespace = {
     .set_defaults = set_label,
     .prepare_create = prepare_create,
     .prepare_update = prepare_update,
+    .validate = validate,
+    .validate_update = validate_update,
 };

@@ -96,7 +96,7 @@ static void validate(struct write *w)
     const struct json *spec = json_get(w->object, "spec");
     check_taints(&w->errors, json_get(spec, "taints"));
     check_resources(&w->errors, json_get(w->object, "status"));
-    if (w->is_create)
+    if (!json_count(json_path(w->old, "spec.podCIDRs")))
         check_ranges(&w->errors, json_get(spec, "podCIDRs"));
 }
 

@@ -56,7 +56,7 @@ static void validate_update(struct write *w)
 const struct kind kind_runtime_class = {
     .group = "node.k8s.io",
     .resource = "runtimeclasses",
-    .flags = KIND_CONDITIONAL,
+    .flags = KIND_CONDITIONAL | KIND_CREATE_ON_UPDATE,
     .validate = validate,
     .validate_update = validate_update,
 };

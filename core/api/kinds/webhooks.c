@@ -476,6 +476,8 @@ void policy_binding_validate(struct write *w)
     const struct field *f = FIELD(NULL, "spec");
     if (!json_path_str(spec, "policyName").n)
         field_required(e, FIELD(f, "policyName"), NULL);
+    else
+        field_check_name(e, FIELD(f, "policyName"), json_path_str(spec, "policyName"), names_dns1123_subdomain);
     if (!json_absent(json_get(spec, "paramRef")))
         check_param(e, FIELD(f, "paramRef"), json_get(spec, "paramRef"));
     check_resources(e, FIELD(f, "matchResources"), json_get(spec, "matchResources"));

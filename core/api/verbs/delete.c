@@ -64,7 +64,9 @@ static int read_body(struct api_request *r, struct json **ret)
 static int read_conditions(struct api_request *r, struct delete_options *o, const struct json *body)
 {
     struct str revision = json_path_str(body, "preconditions.resourceVersion");
-    o->uid = json_path_str(body, "preconditions.uid");
+    o->uid = body ? json_path_str(body, "preconditions.uid") : url_param(&r->url, "uid");
+    if (!body && r->url.name.n)
+        revision = url_param(&r->url, "resourceVersion");
     if (revision.n && str_to_i64(revision, &o->revision) < 0)
         return fail_bad_request(r, "preconditions.resourceVersion: Invalid value: \"" STR_FMT "\"",
                                 STR_ARG(revision));
@@ -75,6 +77,10 @@ static int read_propagation(struct api_request *r, struct delete_options *o, con
 {
     struct str policy = url_param(&r->url, "propagationPolicy");
     const struct json *orphan = json_get(body, "orphanDependents");
+    if (!orphan && url_param(&r->url, "orphanDependents").p)
+        orphan = json_new_bool(&r->arena, url_flag(&r->url, "orphanDependents"));
+    if (r->arena.failed)
+        return fail_memory(r);
     o->propagation = policy.n ? policy : json_path_str(body, "propagationPolicy");
     if (o->propagation.n && json_is(orphan, JSON_BOOL))
         return fail_option(r, "propagationPolicy", "FieldValueInvalid",
@@ -89,16 +95,13 @@ static int read_options(struct api_request *r, struct delete_options *ret)
 {
     struct delete_options *o = ret;
     struct json *body = NULL;
-    struct str grace = url_param(&r->url, "gracePeriodSeconds");
     int rc = r->body.n ? read_body(r, &body) : 0;
     if (rc != 0)
         return rc;
-    *o = (struct delete_options){.grace_seconds = json_path_i64(body, "gracePeriodSeconds", -1)};
-    if (grace.n && (str_to_i64(grace, &o->grace_seconds) < 0 || o->grace_seconds < 0))
-        return fail_bad_request(
-            r, "gracePeriodSeconds: Invalid value: \"" STR_FMT "\": must be a non-negative integer",
-            STR_ARG(grace));
-    rc = read_conditions(r, o, body);
+    int64_t grace = json_path_i64(body, "gracePeriodSeconds", INT64_MIN);
+    rc = options_number(r, "gracePeriodSeconds", &grace);
+    *o = (struct delete_options){.grace_seconds = grace == INT64_MIN ? -1 : grace < 0 ? 1 : grace};
+    rc = rc ? rc : read_conditions(r, o, body);
     rc = rc ? rc : read_propagation(r, o, body);
     return rc ? rc : options_take_dry_run(r, json_get(body, "dryRun"));
 }
@@ -153,7 +156,9 @@ static void set_propagation(struct write *w, const struct delete_options *o)
 {
     struct json *meta = json_get(w->object, "metadata");
     struct str policy = o->propagation;
-    if (!policy.n && (w->kind->flags & KIND_ORPHANS))
+    if (cstr_eq(schema_resource_plural(w->resource), "events") && !w->r->crd)
+        return; /* the garbage collector does not look at them */
+    if (!policy.n && (w->kind->flags & KIND_ORPHANS) && !list_has(json_get(meta, "finalizers"), "foregroundDeletion"))
         policy = STR("Orphan");
     /* Without a policy, finalizers that are already there decide. */
     if (!policy.n)
@@ -264,6 +269,15 @@ static void answer(struct write *w, struct str stored, int64_t revision)
         reply_stored(r, 200, w->resource, stored, revision);
 }
 
+/* As it would be marked. */
+static void answer_dry_run(struct write *w)
+{
+    if (object_encode(w->a, w->resource, w->object, &w->stored) < 0)
+        fail_memory(w->r);
+    else
+        answer(w, buf_str(&w->stored), w->current->mod_revision);
+}
+
 /* On to the next object of a collection. */
 static void advance(struct api_request *r)
 {
@@ -349,6 +363,10 @@ static bool remove_one(struct write *w)
     if ((w->kind->before_delete && w->kind->before_delete(w) != 0) ||
         (eviction_is(r) && eviction_admit(w) != 0))
         return true;
+    if (!d->options.propagation.n && cstr_eq(schema_resource_group(w->resource), "batch") &&
+        (w->kind->flags & KIND_ORPHANS))
+        request_warn(r, "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background "
+                        "to remove them or set propagationPolicy=Orphan to suppress this warning");
     bool change = decide(w, &d->options);
     if (eviction_is(r) && change && !w->removes)
         eviction_mark(w);
@@ -358,6 +376,8 @@ static bool remove_one(struct write *w)
         submit(w);
     else if (d->collection)
         return false;
+    else if (change && !w->removes)
+        answer_dry_run(w);
     else
         answer(w, store_value_bytes(w->current), w->current->mod_revision);
     return true;
@@ -469,6 +489,7 @@ void rest_delete(struct api_request *r)
 
 struct collect {
     struct delete_state *d;
+    int64_t limit; /* 0: all */
     int rc;
 };
 
@@ -492,14 +513,15 @@ static bool collect_one(void *ctx, struct store_value *v)
         d->room = room;
     }
     d->found[d->count++] = store_value_ref(v);
-    return true;
+    return (int64_t)d->count != c->limit;
 }
 
 void rest_delete_collection(struct api_request *r)
 {
     struct store_snapshot *snap;
     struct delete_state *d = start(r);
-    if (!d || selection_parse(r, &d->selection) != 0)
+    struct collect c = {.d = d};
+    if (!d || selection_parse(r, &d->selection) != 0 || options_number(r, "limit", &c.limit) != 0)
         return;
     d->collection = true;
     struct str from = object_key(&r->arena, r->resource, r->url.ns, STR(""));
@@ -509,7 +531,6 @@ void rest_delete_collection(struct api_request *r)
         return;
     }
     to[from.n - 1] = '/' + 1;
-    struct collect c = {d, 0};
     d->revision = store_revision(r->api->store);
     store_snapshot_range(snap, from, str_make(to, from.n), collect_one, &c);
     store_snapshot_release(snap);

@@ -16,7 +16,7 @@
 #include "codec/yaml/yaml.h"
 
 enum {
-    PIECE_BYTES = 48 * 1024,
+    PIECE_BYTES = 40 * 1024, /* with the object that passes it, mostly one message to front */
     UNSENT_BYTES = 192 * 1024, /* of one caller, then the list waits: less than the way to front holds, so that nothing piles up here */
     SNAPSHOTS_KEPT = 32,
     SNAPSHOT_MS = 5 * 60 * 1000,
@@ -150,17 +150,6 @@ static int fail_expired(struct api_request *r, struct str start)
     return -E_EXPIRED;
 }
 
-static int fail_future(struct api_request *r, int64_t wanted)
-{
-    struct json *d = json_new(&r->arena, JSON_OBJECT), *cause = json_new(&r->arena, JSON_OBJECT);
-    json_set_cstr(&r->arena, cause, "reason", "ResourceVersionTooLarge");
-    json_set_cstr(&r->arena, cause, "message", "Too large resource version");
-    json_append(&r->arena, json_array_at(&r->arena, d, "causes"), cause);
-    json_set_i64(&r->arena, d, "retryAfterSeconds", 1);
-    return fail_status(r, 504, "Timeout", d, "Too large resource version: %lld, current: %lld",
-                       (long long)wanted, (long long)store_revision(r->api->store));
-}
-
 static int take_snapshot(struct api_request *r, int64_t revision, struct store_snapshot **ret)
 {
     struct kept_snapshot *k = revision > 0 ? find_kept(r->api, revision) : NULL;
@@ -173,19 +162,15 @@ static int take_snapshot(struct api_request *r, int64_t revision, struct store_s
 
 static int parse_revision(struct api_request *r, struct str continued, bool limited, int64_t *ret_exact)
 {
-    struct str text = url_param(&r->url, "resourceVersion"),
-               match = url_param(&r->url, "resourceVersionMatch");
+    struct str match = url_param(&r->url, "resourceVersionMatch");
     int64_t revision = 0;
     int rc = list_options_check(r, false);
+    rc = rc ? rc : options_revision(r, &revision);
     if (rc != 0)
         return rc;
-    if (text.n && (str_to_i64(text, &revision) < 0 || revision < 0))
-        return fail_bad_request(r, "invalid resource version \"" STR_FMT "\"", STR_ARG(text));
     if (continued.n && revision > 0)
         return fail_bad_request(r,
                                 "specifying resource version is not allowed when using continue");
-    if (revision > store_revision(r->api->store))
-        return fail_future(r, revision);
     /* A limit makes it exact unless told otherwise: the chunks behind the first are, too. */
     *ret_exact = str_is(match, "Exact") || (!match.n && limited) ? revision : 0;
     return 0;
@@ -281,7 +266,9 @@ static bool write_item(void *ctx, struct store_value *v)
         l->rc = matches;
         return false;
     }
-    if (buf_len(&l->out) < PIECE_BYTES || l->shaped || l->collects)
+    /* The head waits for the first piece: it tells whether the answer is large. */
+    size_t enough = p->r->head_sent ? PIECE_BYTES : REPLY_LARGE_BYTES;
+    if (buf_len(&l->out) < enough || l->shaped || l->collects)
         return true;
     stop_at(l, v, true);
     return false;
@@ -325,7 +312,9 @@ static void finish_shaped(struct api_request *r, struct list_state *l)
     struct json_options options = {.max_nodes = 16 * LIMIT_JSON_NODES};
     int rc =
         l->out.failed ? -E_NOMEM : json_parse(&r->work, buf_str(&l->out), &options, &tree, NULL);
-    if (rc < 0)
+    if (rc < 0 && !l->out.failed && r->accept.media == MEDIA_JSON) /* too large to be indented */
+        reply_bytes(r, 200, reply_content_type(r), buf_str(&l->out));
+    else if (rc < 0)
         fail_status(r, 413, "RequestEntityTooLarge", NULL,
                     "the list is too large for this form: use a limit");
     else
@@ -358,6 +347,8 @@ static void pump(struct api_request *r)
             reply_bytes(r, 200, reply_content_type(r), buf_str(&l->out));
             return;
         }
+        if (!r->head_sent && !reply_head(r, 200, reply_content_type(r), l->whole ? -1 : REPLY_LENGTH_LARGE))
+            return;
         int64_t waiting = r->ops->body(r->ctx, buf_str(&l->out));
         buf_clear(&l->out);
         if (waiting < 0)
@@ -424,13 +415,12 @@ static int begin(struct api_request *r, struct list_state *l)
     if (r->accept.media != MEDIA_PROTOBUF &&
         form_list_head(r, &l->out, r->resource, l->meta.revision, next, remaining) < 0)
         return fail_memory(r);
-    return l->shaped || l->collects || reply_head(r, 200, reply_content_type(r), -1) ? 0 : -E_CLOSED;
+    return 0;
 }
 
 void rest_list(struct api_request *r)
 {
     struct list_state *l = mem_zalloc(sizeof *l);
-    struct str limit = url_param(&r->url, "limit");
     if (!l) {
         fail_memory(r);
         return;
@@ -444,11 +434,8 @@ void rest_list(struct api_request *r)
     l->collects = l->selection.converts || conversion_asks(r, r->resource);
     buf_init(&l->out,
              l->shaped || l->collects ? LIMIT_REQUEST_ARENA : 4 * LIMIT_OBJECT_BYTES);
-    if (limit.n && (str_to_i64(limit, &l->limit) < 0 || l->limit < 0)) {
-        fail_bad_request(r, "limit: Invalid value: \"" STR_FMT "\": must be a non-negative integer",
-                         STR_ARG(limit));
+    if (options_number(r, "limit", &l->limit) != 0)
         return;
-    }
     l->any = selection_any(&l->selection);
     if (make_range(r, l) != 0 || open_snapshot(r, l) != 0 || begin(r, l) != 0)
         return;

@@ -56,10 +56,42 @@ static void check_watch(struct api_request *r, struct field_errors *e, const str
         field_forbidden(e, match_at, "resourceVersionMatch is forbidden when continue is provided");
 }
 
+int options_number(struct api_request *r, const char *name, int64_t *value)
+{
+    struct str text = url_param(&r->url, name);
+    if (text.n && str_to_i64(text, value) < 0)
+        return fail_bad_request(r, "%s: Invalid value: \"" STR_FMT "\": must be an integer", name, STR_ARG(text));
+    return 0;
+}
+
+static int fail_future(struct api_request *r, int64_t wanted)
+{
+    struct json *d = json_new(&r->arena, JSON_OBJECT), *cause = json_new(&r->arena, JSON_OBJECT);
+    json_set_cstr(&r->arena, cause, "reason", "ResourceVersionTooLarge");
+    json_set_cstr(&r->arena, cause, "message", "Too large resource version");
+    json_append(&r->arena, json_array_at(&r->arena, d, "causes"), cause);
+    json_set_i64(&r->arena, d, "retryAfterSeconds", 1);
+    return fail_status(r, 504, "Timeout", d, "Too large resource version: %lld, current: %lld",
+                       (long long)wanted, (long long)store_revision(r->api->store));
+}
+
+int options_revision(struct api_request *r, int64_t *ret)
+{
+    struct str text = url_param(&r->url, "resourceVersion");
+    int64_t revision = 0;
+    if (text.n && (str_to_i64(text, &revision) < 0 || revision < 0))
+        return fail_bad_request(r, "invalid resource version \"" STR_FMT "\"", STR_ARG(text));
+    if (revision > store_revision(r->api->store))
+        return fail_future(r, revision);
+    *ret = revision;
+    return 0;
+}
+
 int list_options_check(struct api_request *r, bool watch)
 {
+    int64_t seconds;
     struct field_errors errors = {.arena = &r->arena};
     const struct field *match_at = FIELD(NULL, "resourceVersionMatch");
     (watch ? check_watch : check_list)(r, &errors, match_at, url_param(&r->url, "resourceVersionMatch"));
-    return errors.count ? fail_options(r, &errors) : 0;
+    return errors.count ? fail_options(r, &errors) : options_number(r, "timeoutSeconds", &seconds);
 }

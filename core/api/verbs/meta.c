@@ -59,6 +59,22 @@ static void keep_old(struct write *w, struct json *meta, const struct json *old,
         json_remove(meta, name);
 }
 
+static void refuse_set(struct write *w, const struct json *meta, const char *name)
+{
+    if (!json_absent(json_get(meta, name)))
+        field_invalid(&w->errors, FIELD(FIELD(NULL, "metadata"), name), json_get(meta, name), "field is immutable");
+}
+
+int meta_check_uid(struct write *w)
+{
+    struct str uid = json_path_str(w->object, "metadata.uid"), was = json_path_str(w->old, "metadata.uid");
+    if (!uid.n || str_eq(uid, was))
+        return 0;
+    const char *why = arena_printf(w->a, "Precondition failed: UID in precondition: " STR_FMT
+                                         ", UID in object meta: " STR_FMT, STR_ARG(uid), STR_ARG(was));
+    return fail_conflict(w->r, w->resource, w->name, why ? why : "");
+}
+
 int meta_prepare_update(struct write *w)
 {
     static const char *const kept[] = {"name",
@@ -70,13 +86,9 @@ int meta_prepare_update(struct write *w)
                                        "generation"};
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     const struct json *old = json_get(w->old, "metadata");
-    struct str uid = json_path_str(meta, "uid"), was = json_path_str(old, "uid");
-    if (uid.n && !str_eq(uid, was)) {
-        const char *why = arena_printf(w->a,
-                                       "Precondition failed: UID in precondition: " STR_FMT
-                                       ", UID in object meta: " STR_FMT,
-                                       STR_ARG(uid), STR_ARG(was));
-        return fail_conflict(w->r, w->resource, w->name, why ? why : "");
+    if (json_absent(json_get(old, "deletionTimestamp"))) { /* only a DELETE begins that */
+        refuse_set(w, meta, "deletionTimestamp");
+        refuse_set(w, meta, "deletionGracePeriodSeconds");
     }
     for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++)
         keep_old(w, meta, old, kept[i]);
@@ -133,8 +145,15 @@ static bool knows_finalizers(const struct write *w)
            (str_find_byte(group, '.') < 0 || str_ends(group, STR(".k8s.io")));
 }
 
-static void validate_finalizers(struct write *w, const struct field *f,
-                                const struct json *finalizers)
+static bool holds(const struct json *list, struct str s)
+{
+    for (const struct json *m = json_first(list); m; m = m->next)
+        if (str_eq(json_str(m), s))
+            return true;
+    return false;
+}
+
+void meta_validate_finalizers(struct write *w, const struct field *f, const struct json *finalizers)
 {
     static const char *const known[] = {"kubernetes", "orphan", "foregroundDeletion"};
     int64_t i = 0;
@@ -147,7 +166,13 @@ static void validate_finalizers(struct write *w, const struct field *f,
         if (k == 3 && str_find_byte(name, '/') < 0 && knows_finalizers(w))
             field_invalid(&w->errors, FIELD_AT(f, i), m,
                           "name is neither a standard finalizer name nor is it fully qualified");
+        else if (k == 3 && str_find_byte(name, '/') < 0 && crd_of(w->resource) &&
+                 !holds(json_path(w->old, "metadata.finalizers"), name))
+            request_warn(w->r, "metadata.finalizers: \"" STR_FMT "\": prefer a domain-qualified finalizer name to "
+                               "avoid accidental conflicts with other finalizer writers", STR_ARG(name));
     }
+    if (holds(finalizers, STR("orphan")) && holds(finalizers, STR("foregroundDeletion")))
+        field_invalid(&w->errors, f, finalizers, "finalizer orphan and foregroundDeletion cannot be both set");
 }
 
 static void validate_name(struct write *w, const struct field *meta)
@@ -155,12 +180,13 @@ static void validate_name(struct write *w, const struct field *meta)
     const char *(*rule)(struct str) =
         w->kind->name_rule ? w->kind->name_rule : names_dns1123_subdomain;
     struct str base = json_path_str(w->object, "metadata.generateName");
-    if (base.n && w->generated_name) {
+    if (base.n) {
         /* A trailing dash becomes part of a longer name. */
         char probe[300];
         snprintf(probe, sizeof probe, STR_FMT "a", (int)(base.n < 250 ? base.n : 250), base.p);
         field_check_name(&w->errors, FIELD(meta, "generateName"), str_of(probe), rule);
-        return;
+        if (w->generated_name)
+            return;
     }
     if (!w->name.n)
         field_required(&w->errors, FIELD(meta, "name"), "name or generateName is required");
@@ -177,15 +203,7 @@ void meta_validate(struct write *w)
     field_check_labels(&w->errors, FIELD(meta, "labels"), json_get(m, "labels"));
     meta_validate_annotations(&w->errors, FIELD(meta, "annotations"), json_get(m, "annotations"));
     validate_owners(&w->errors, FIELD(meta, "ownerReferences"), json_get(m, "ownerReferences"));
-    validate_finalizers(w, FIELD(meta, "finalizers"), json_get(m, "finalizers"));
-}
-
-static bool holds(const struct json *list, struct str s)
-{
-    for (const struct json *m = json_first(list); m; m = m->next)
-        if (str_eq(json_str(m), s))
-            return true;
-    return false;
+    meta_validate_finalizers(w, FIELD(meta, "finalizers"), json_get(m, "finalizers"));
 }
 
 void meta_validate_update(struct write *w)

@@ -228,6 +228,12 @@ static const char *shown_as(struct arena *a, enum patch_kind kind, const struct 
     return text ? text : "";
 }
 
+static bool changed(const struct json *before, const struct json *after, const char *name)
+{
+    struct str now = json_str(json_get(after, name));
+    return now.n && !str_eq(now, json_str(json_get(before, name)));
+}
+
 int patch_apply(struct api_request *r, struct arena *a, const struct schema_resource *res,
                 const struct json *current, struct json **ret)
 {
@@ -249,6 +255,8 @@ int patch_apply(struct api_request *r, struct arena *a, const struct schema_reso
         return rc;
     if (!json_is(object, JSON_OBJECT))
         return fail_bad_request(r, "the patch leaves no object behind");
+    if (kind != PATCH_STRATEGIC && (changed(current, object, "kind") || changed(current, object, "apiVersion")))
+        return fail_result(r, shown_as(a, kind, asked, object), "kind and apiVersion cannot be changed");
     body_keep_reset(a, object);
     struct json *result = mode == SCHEMA_STRICT ? json_clone(a, object) : object;
     const struct schema_type *type = schema_resource_type(res);

@@ -174,7 +174,7 @@ static void scale_answer(struct write *w, struct str stored, int64_t revision)
     if (json_parse(w->a, stored, NULL, &o, NULL) == 0)
         s = scale_of(w, o, revision);
     if (s)
-        reply_tree(w->r, 200, s);
+        reply_view(w->r, s);
     else
         fail_memory(w->r);
 }

@@ -482,26 +482,15 @@ static void pump_initial(struct api_request *r)
 static int parse_options(struct api_request *r, int64_t *ret_after, bool *ret_initial)
 {
     struct watch_state *w = r->state;
-    struct str version = url_param(&r->url, "resourceVersion"),
-               timeout = url_param(&r->url, "timeoutSeconds");
     bool initial = url_flag(&r->url, "sendInitialEvents");
     int64_t after = 0, seconds = 0;
     w->bookmarks = url_flag(&r->url, "allowWatchBookmarks");
-    if (version.n && (str_to_i64(version, &after) < 0 || after < 0))
-        return fail_bad_request(r, "invalid resource version \"" STR_FMT "\"", STR_ARG(version));
-    if (timeout.n && (str_to_i64(timeout, &seconds) < 0 || seconds < 0))
-        return fail_bad_request(r, "timeoutSeconds: Invalid value: \"" STR_FMT "\"",
-                                STR_ARG(timeout));
     int rc = list_options_check(r, true);
+    rc = rc ? rc : options_revision(r, &after);
+    rc = rc ? rc : options_number(r, "timeoutSeconds", &seconds);
     if (rc != 0)
         return rc;
-    if (after > store_revision(r->api->store)) {
-        struct json *d = json_new(&r->arena, JSON_OBJECT);
-        json_set_i64(&r->arena, d, "retryAfterSeconds", 1);
-        return fail_status(r, 504, "Timeout", d, "Too large resource version: %lld, current: %lld",
-                           (long long)after, (long long)store_revision(r->api->store));
-    }
-    if (!seconds)
+    if (seconds <= 0)
         seconds = TIMEOUT_LEAST_S + (int64_t)prng_below(&r->api->prng, TIMEOUT_LEAST_S);
     int64_t now = loop_now_ms(r->api->loop);
     w->deadline_ms = now + (seconds < 1000000 ? seconds : 1000000) * 1000;

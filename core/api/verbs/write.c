@@ -556,6 +556,9 @@ static int check_names(struct write *w)
         return rc;
     if (w->is_create && !w->applied)
         w->name = name;
+    else if (!name.n && !w->applied && !w->subresource[0])
+        return fail_bad_request(w->r, "the name of the object (" STR_FMT " based on URL) was undeterminable: "
+                                      "name must be provided", STR_ARG(w->name));
     else if (!name.n)
         json_set_path(w->a, w->object, "metadata.name", json_new_str(w->a, w->name));
     return 0;
@@ -608,6 +611,7 @@ static int start_update(struct write *w)
         return 0;
     }
     rc = write_load(w);
+    rc = rc ? rc : meta_check_uid(w);
     return rc != 0 ? rc : check_revision(w);
 }
 
@@ -656,7 +660,7 @@ static int start_patch(struct write *w)
     }
     if (rc == 0)
         rc = check_names(w);
-    if (rc != 0 || w->is_create)
+    if (rc != 0 || w->is_create || (rc = meta_check_uid(w)) != 0)
         return rc;
     /* The revision that was there before the patch is no condition; another one is. */
     struct str now = json_path_str(w->object, "metadata.resourceVersion");
@@ -670,7 +674,7 @@ static void attempt(struct api_request *r)
     struct write *w = write_new(r, resource_main(r->resource), r->url.ns, r->url.name);
     if (!w)
         return;
-    r->warning_count = 0;
+    r->warning_count = r->path_warnings;
     w->subresource = schema_resource_subresource(r->resource);
     w->on_done = answer;
     w->again = attempt;
@@ -691,6 +695,9 @@ void rest_write(struct api_request *r)
 
 void rest_get(struct api_request *r)
 {
+    int64_t oldest;
+    if (options_revision(r, &oldest) != 0)
+        return;
     const struct schema_resource *res = resource_main(r->resource);
     struct str key = object_key(&r->arena, res, r->url.ns, r->url.name);
     struct store_value *v = key.p ? store_get(r->api->store, key) : NULL;

@@ -26,18 +26,34 @@ static void z_free(void *ctx, void *p)
     mem_free(p);
 }
 
-int deflate_new(struct str dictionary, struct deflate **ret_deflate)
+static int make(int window_bits, int memory_level, struct deflate **ret_deflate)
 {
     struct deflate *d = mem_zalloc(sizeof *d);
     if (!d)
         return -E_NOMEM;
     d->z.zalloc = z_alloc;
     d->z.zfree = z_free;
-    if (deflateInit2(&d->z, Z_BEST_SPEED, Z_DEFLATED, WINDOW_BITS, MEMORY_LEVEL,
+    if (deflateInit2(&d->z, Z_BEST_SPEED, Z_DEFLATED, window_bits, memory_level,
                      Z_DEFAULT_STRATEGY) != Z_OK) {
         mem_free(d);
         return -E_NOMEM;
     }
+    *ret_deflate = d;
+    return 0;
+}
+
+int deflate_new_gzip(struct deflate **ret_deflate)
+{
+    enum { GZIP_FRAMING = 16, DEFAULT_MEMORY_LEVEL = 8 };
+    return make(MAX_WBITS + GZIP_FRAMING, DEFAULT_MEMORY_LEVEL, ret_deflate);
+}
+
+int deflate_new(struct str dictionary, struct deflate **ret_deflate)
+{
+    struct deflate *d;
+    int rc = make(WINDOW_BITS, MEMORY_LEVEL, &d);
+    if (rc < 0)
+        return rc;
     if (deflateSetDictionary(&d->z, (const Bytef *)dictionary.p, (uInt)dictionary.n) != Z_OK) {
         deflate_free(d);
         return -E_BAD_REQUEST;
@@ -54,7 +70,7 @@ void deflate_free(struct deflate *d)
     mem_free(d);
 }
 
-int deflate_piece(struct deflate *d, struct str piece, struct buf *out)
+static int squeeze(struct deflate *d, struct str piece, int flush, struct buf *out)
 {
     d->z.next_in = (Bytef *)piece.p;
     d->z.avail_in = (uInt)piece.n;
@@ -64,12 +80,22 @@ int deflate_piece(struct deflate *d, struct str piece, struct buf *out)
             return -E_NOMEM;
         d->z.next_out = (Bytef *)to;
         d->z.avail_out = STEP;
-        int rc = deflate(&d->z, Z_SYNC_FLUSH);
-        if (rc != Z_OK && rc != Z_BUF_ERROR)
+        int rc = deflate(&d->z, flush);
+        if (rc != Z_OK && rc != Z_STREAM_END && rc != Z_BUF_ERROR)
             return -E_INTERNAL;
         buf_commit(out, STEP - d->z.avail_out);
     } while (d->z.avail_out == 0);
     return 0;
+}
+
+int deflate_piece(struct deflate *d, struct str piece, struct buf *out)
+{
+    return squeeze(d, piece, Z_SYNC_FLUSH, out);
+}
+
+int deflate_end(struct deflate *d, struct buf *out)
+{
+    return squeeze(d, STR(""), Z_FINISH, out);
 }
 
 int inflate_new(struct str dictionary, struct inflate **ret_inflate)

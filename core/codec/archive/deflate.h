@@ -1,6 +1,7 @@
 /*
  * zlib streams (RFC 1950) in both directions with a preset dictionary, kept open over many pieces:
- * what SPDY's header blocks need. Each piece ends with a sync flush.
+ * what SPDY's header blocks need. And gzip (RFC 1952), for answers.
+ * Each piece ends with a sync flush.
  */
 #ifndef CODEC_ARCHIVE_DEFLATE_H
 #define CODEC_ARCHIVE_DEFLATE_H
@@ -12,9 +13,11 @@ struct inflate; /* decompressing */
 
 int deflate_new(struct str dictionary,
                 struct deflate **ret_deflate) MUST_CHECK; /* dictionary is kept */
+int deflate_new_gzip(struct deflate **ret_deflate) MUST_CHECK;
 void deflate_free(struct deflate *d);
 /* Compresses one piece onto out. -E_NOMEM. */
 int deflate_piece(struct deflate *d, struct str piece, struct buf *out) MUST_CHECK;
+int deflate_end(struct deflate *d, struct buf *out) MUST_CHECK; /* behind the last piece */
 
 int inflate_new(struct str dictionary,
                 struct inflate **ret_inflate) MUST_CHECK; /* dictionary is kept */

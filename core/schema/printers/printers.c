@@ -167,9 +167,9 @@ void printers_put_access_modes(struct printers_row *row, const struct json *mode
     printers_put(row, text);
 }
 
-void printers_put_bool(struct printers_row *row, const struct json *j, const char *when_absent)
+void printers_put_bool(struct printers_row *row, const struct json *j, bool when_absent)
 {
-    printers_put(row, json_absent(j) ? when_absent : json_bool(j, false) ? "true" : "false");
+    json_append(row->arena, row->cells, json_new_bool(row->arena, json_bool(j, when_absent)));
 }
 
 const struct json *printers_condition(const struct json *object, const char *type)
@@ -215,11 +215,14 @@ static const struct printers_kind *kind_of(const struct schema_resource *r)
 static struct json *column(struct arena *a, struct str text)
 {
     struct json *c = json_new(a, JSON_OBJECT);
-    bool integer = str_starts(text, STR("#")), wide = str_ends(text, STR("+"));
-    struct str name = str_make(text.p + integer, text.n - integer - wide);
+    static const char marks[] = "#?@";
+    static const char *const types[] = {"integer", "boolean", "date"};
+    const char *mark = strchr(marks, text.p[0]);
+    bool typed = mark != NULL, wide = str_ends(text, STR("+"));
+    struct str name = str_make(text.p + typed, text.n - typed - wide);
     json_set_str(a, c, "name", name);
-    json_set_cstr(a, c, "type", integer ? "integer" : "string");
-    json_set_cstr(a, c, "format", str_is(name, "Name") && !wide ? "name" : "");
+    json_set_cstr(a, c, "type", typed ? types[mark - marks] : "string");
+    json_set_cstr(a, c, "format", str_is(name, "Name") ? "name" : "");
     json_set(a, c, "description", json_new_str(a, name));
     json_set_i64(a, c, "priority", wide);
     return c;

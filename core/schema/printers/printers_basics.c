@@ -8,10 +8,11 @@
 
 enum { LISTED_MOST = 3, TEXT_MOST = 4 * 1024 * 1024 };
 
-static void name_age_cells(struct printers_row *row, const struct json *o)
+static void pod_template_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
-    printers_put_created(row, o);
+    printers_put_containers(row, json_path(o, "template.spec"));
+    printers_put_labels(row, json_path(o, "template.metadata.labels"));
 }
 
 /* "a,b,c + 2 more..." of what was counted; b holds the first three. */
@@ -299,7 +300,7 @@ static void event_cells(struct printers_row *row, const struct json *o)
 }
 
 #define EVENT_COLUMNS \
-    "Last Seen|Type|Reason|Object|Subobject+|Source+|Message|First Seen+|#Count+|Name+"
+    "Last Seen|Type|Reason|Object|Subobject+|Source+|Message|First Seen+|Count+|Name+"
 
 const struct printers_kind printers_basics[] = {
     {"", "services", "Name|Type|Cluster-IP|External-IP|Port(s)|Age|Selector+", service_cells},
@@ -311,14 +312,14 @@ const struct printers_kind printers_basics[] = {
      "Runtime+",
      node_cells},
     {"", "namespaces", "Name|Status|Age", namespace_cells},
-    {"", "configmaps", "Name|#Data|Age", config_map_cells},
-    {"", "secrets", "Name|Type|#Data|Age", secret_cells},
-    {"", "serviceaccounts", "Name|#Secrets|Age", service_account_cells},
-    {"", "limitranges", "Name|Created At", created_at_cells},
+    {"", "configmaps", "Name|Data|Age", config_map_cells},
+    {"", "secrets", "Name|Type|Data|Age", secret_cells},
+    {"", "serviceaccounts", "Name|Secrets|Age", service_account_cells},
+    {"", "limitranges", "Name|@Created At", created_at_cells},
     {"", "resourcequotas", "Name|Request|Limit|Age", resource_quota_cells},
     {"", "componentstatuses", "Name|Status|Message|Error", component_status_cells},
     {"", "events", EVENT_COLUMNS, event_cells},
     {"events.k8s.io", "events", EVENT_COLUMNS, event_cells},
-    {"", "podtemplates", "Name|Age", name_age_cells},
+    {"", "podtemplates", "Name|Containers|Images|Pod Labels", pod_template_cells},
     {NULL, NULL, NULL, NULL},
 };

@@ -11,7 +11,8 @@ struct printers_row {
 };
 
 /*
- * One kind. Columns are one text, parts separated by '|': "Name", "Ready", "#Data" (integer),
+ * One kind. Columns are one text, parts separated by '|': "Name", "Ready", "#Desired" (integer),
+ * "?Attached" (boolean), "@Created At" (date),
  * "IP+" (priority 1: only `-o wide` shows it). The function writes one cell for each.
  */
 struct printers_kind {
@@ -49,7 +50,7 @@ void printers_put_containers(struct printers_row *row,
 void printers_put_joined(struct printers_row *row, const struct json *list, const char *member,
                          const char *when_empty);
 void printers_put_access_modes(struct printers_row *row, const struct json *modes);
-void printers_put_bool(struct printers_row *row, const struct json *j, const char *when_absent);
+void printers_put_bool(struct printers_row *row, const struct json *j, bool when_absent);
 /* The age of a timestamp in text form: "<unknown>" when it is none. */
 void printers_since(const struct printers_row *row, const struct json *time, char out[16]);
 /* The condition of a type within status.conditions, or NULL. */

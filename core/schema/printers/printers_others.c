@@ -69,7 +69,7 @@ static void storage_class_cells(struct printers_row *row, const struct json *o)
     printers_put(row, json_cstr(json_get(o, "provisioner")));
     printers_put_or(row, reclaim, "Delete");
     printers_put_or(row, json_cstr(json_get(o, "volumeBindingMode")), "<unset>");
-    printers_put_bool(row, json_get(o, "allowVolumeExpansion"), "false");
+    printers_put_bool(row, json_get(o, "allowVolumeExpansion"), false);
     printers_put_created(row, o);
 }
 
@@ -79,18 +79,18 @@ static void attachment_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, "spec.attacher");
     put_path(row, o, "spec.source.persistentVolumeName");
     put_path(row, o, "spec.nodeName");
-    printers_put_bool(row, json_path(o, "status.attached"), "false");
+    printers_put_bool(row, json_path(o, "status.attached"), false);
     printers_put_created(row, o);
 }
 
 static void csi_driver_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
-    printers_put_bool(row, json_path(o, "spec.attachRequired"), "true");
-    printers_put_bool(row, json_path(o, "spec.podInfoOnMount"), "false");
-    printers_put_bool(row, json_path(o, "spec.storageCapacity"), "false");
+    printers_put_bool(row, json_path(o, "spec.attachRequired"), true);
+    printers_put_bool(row, json_path(o, "spec.podInfoOnMount"), false);
+    printers_put_bool(row, json_path(o, "spec.storageCapacity"), false);
     printers_put_joined(row, json_path(o, "spec.tokenRequests"), "audience", "<unset>");
-    printers_put_bool(row, json_path(o, "spec.requiresRepublish"), "false");
+    printers_put_bool(row, json_path(o, "spec.requiresRepublish"), false);
     printers_put_joined(row, json_path(o, "spec.volumeLifecycleModes"), "", "<none>");
     printers_put_created(row, o);
 }
@@ -99,6 +99,13 @@ static void csi_node_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
     printers_put_int(row, json_count(json_path(o, "spec.drivers")));
+    printers_put_created(row, o);
+}
+
+static void attributes_class_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    printers_put(row, json_path_cstr(o, "driverName"));
     printers_put_created(row, o);
 }
 
@@ -203,7 +210,7 @@ static void priority_class_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
     printers_put_int(row, json_i64(json_get(o, "value"), 0));
-    printers_put_bool(row, json_get(o, "globalDefault"), "false");
+    printers_put_bool(row, json_get(o, "globalDefault"), false);
     printers_put_created(row, o);
     printers_put(row, json_cstr(json_get(o, "preemptionPolicy")));
 }
@@ -507,7 +514,7 @@ static void backup_cells(struct printers_row *row, const struct json *o)
     int64_t size = json_path_i64(o, "status.sizeBytes", -1);
     printers_put_name(row, o);
     printers_put_or(row, json_path_cstr(o, "spec.schedule"), "<once>");
-    printers_put_bool(row, json_path(o, "spec.suspend"), "False");
+    printers_put(row, json_path_bool(o, "spec.suspend", false) ? "True" : "False");
     put_path(row, o, "status.phase");
     printers_put_since(row, json_path(o, "status.time"), "<none>");
     if (size < 0)
@@ -537,12 +544,13 @@ const struct printers_kind printers_others[] = {
     {STORAGE, "storageclasses",
      "Name|Provisioner|ReclaimPolicy|VolumeBindingMode|AllowVolumeExpansion|Age",
      storage_class_cells},
-    {STORAGE, "volumeattachments", "Name|Attacher|PV|Node|Attached|Age", attachment_cells},
+    {STORAGE, "volumeattachments", "Name|Attacher|PV|Node|?Attached|Age", attachment_cells},
     {STORAGE, "csidrivers",
-     "Name|AttachRequired|PodInfoOnMount|StorageCapacity|TokenRequests|RequiresRepublish|Modes|Age",
+     "Name|?AttachRequired|?PodInfoOnMount|?StorageCapacity|TokenRequests|?RequiresRepublish|Modes|Age",
      csi_driver_cells},
     {STORAGE, "csinodes", "Name|#Drivers|Age", csi_node_cells},
     {STORAGE, "csistoragecapacities", "Name|StorageClassName|Capacity|Age", capacity_cells},
+    {STORAGE, "volumeattributesclasses", "Name|DriverName|Age", attributes_class_cells},
     {NETWORKING, "ingresses", "Name|Class|Hosts|Address|Ports|Age", ingress_cells},
     {NETWORKING, "ingressclasses", "Name|Controller|Parameters|Age", ingress_class_cells},
     {NETWORKING, "networkpolicies", "Name|Pod-Selector|Age", network_policy_cells},
@@ -550,15 +558,15 @@ const struct printers_kind printers_others[] = {
     {NETWORKING, "servicecidrs", "Name|CIDRs|Age", service_cidr_cells},
     {"policy", "poddisruptionbudgets",
      "Name|Min Available|Max Unavailable|#Allowed Disruptions|Age", disruption_budget_cells},
-    {"scheduling.k8s.io", "priorityclasses", "Name|#Value|Global-Default|Age|PreemptionPolicy",
+    {"scheduling.k8s.io", "priorityclasses", "Name|#Value|?Global-Default|Age|PreemptionPolicy",
      priority_class_cells},
     {"node.k8s.io", "runtimeclasses", "Name|Handler|Age", runtime_class_cells},
     {"autoscaling", "horizontalpodautoscalers",
-     "Name|Reference|Targets|MinPods|#MaxPods|#Replicas|Age", autoscaler_cells},
+     "Name|Reference|Targets|MinPods|MaxPods|Replicas|Age", autoscaler_cells},
     {RBAC, "rolebindings", BINDING_COLUMNS, binding_cells},
     {RBAC, "clusterrolebindings", BINDING_COLUMNS, binding_cells},
-    {RBAC, "roles", "Name|Created At", created_at_cells},
-    {RBAC, "clusterroles", "Name|Created At", created_at_cells},
+    {RBAC, "roles", "Name|@Created At", created_at_cells},
+    {RBAC, "clusterroles", "Name|@Created At", created_at_cells},
     {"certificates.k8s.io", "certificatesigningrequests",
      "Name|Age|SignerName|Requestor|RequestedDuration|Condition", signing_request_cells},
     {"coordination.k8s.io", "leases", "Name|Holder|Age", lease_cells},
@@ -568,10 +576,10 @@ const struct printers_kind printers_others[] = {
      admission_policy_cells},
     {ADMISSION, "validatingadmissionpolicybindings", "Name|PolicyName|ParamRef|Age",
      admission_binding_cells},
-    {"apiextensions.k8s.io", "customresourcedefinitions", "Name|Created At", created_at_cells},
+    {"apiextensions.k8s.io", "customresourcedefinitions", "Name|@Created At", created_at_cells},
     {"apiregistration.k8s.io", "apiservices", "Name|Service|Available|Age", api_service_cells},
     {"flowcontrol.apiserver.k8s.io", "flowschemas",
-     "Name|PriorityLevel|#MatchingPrecedence|DistinguisherMethod|Age|MissingPL", flow_schema_cells},
+     "Name|PriorityLevel|MatchingPrecedence|DistinguisherMethod|Age|MissingPL", flow_schema_cells},
     {"flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations",
      "Name|Type|NominalConcurrencyShares|Queues|HandSize|QueueLengthLimit|Age",
      priority_level_cells},

@@ -3,6 +3,7 @@
 """What clients may ask for: protobuf as client-go's typed clients do (objects, lists, watches, errors, and the
 same bytes sent back), beside JSON and YAML."""
 
+import gzip
 import json
 import os
 import struct
@@ -157,6 +158,18 @@ def others(c):
     expect(body.startswith(b'{\n  "kind": "ConfigMap",\n  "apiVersion": "v1",'), body)
 
 
+def compressed(c):
+    expect("content-encoding" not in c.request("GET", MAPS, accept_encoding="gzip")[1], "a small list goes as it is")
+    text = os.urandom(300_000).hex()
+    c.k("create", "configmap", "large", "--from-file=a=/dev/stdin", input=text)
+    for where in (MAPS, MAPS + "/large"):
+        _, headers, body = c.request("GET", where, accept_encoding="br, gzip")
+        expect(headers["content-encoding"] == "gzip" and len(body) < 400_000 and text.encode() in gzip.decompress(body), headers)
+        _, headers, body = c.request("GET", where)
+        expect("content-encoding" not in headers and "keelson" not in str(headers) and text.encode() in body, headers)
+    expect(text in c.k("get", "configmaps", "-o", "json"), "kubectl asks for it, over HTTP/2")
+
+
 run(Control(), (
     ("the control plane starts", lambda c: c.start()),
     ("an object in protobuf, and sent back", objects),
@@ -166,4 +179,5 @@ run(Control(), (
     ("watches", watches),
     ("errors are in the form that was asked for", errors),
     ("YAML, and indented JSON", others),
+    ("large answers are compressed for those who ask", compressed),
 ))

@@ -152,7 +152,8 @@ static void check_address(struct write *w, const struct field *f, struct str typ
         common_ip_validate(&w->errors, f, address);
 }
 
-static void check_hints(struct field_errors *e, const struct field *f, const struct json *zones)
+static void check_hints(struct field_errors *e, const struct field *f, const struct json *zones,
+                        const char *(*rule)(struct str))
 {
     int64_t i = 0;
     if (json_count(zones) > HINTS_MOST) {
@@ -167,7 +168,7 @@ static void check_hints(struct field_errors *e, const struct field *f, const str
             o = o->next;
         if (o != z)
             field_duplicate(e, at, name);
-        field_check_name(e, at, name, names_label_value);
+        field_check_name(e, at, name, rule);
     }
 }
 
@@ -191,7 +192,8 @@ static void check_endpoint(struct write *w, const struct field *f, struct str ty
     field_check_labels(e, FIELD(f, "deprecatedTopology"), topology);
     if (!json_absent(host))
         field_check_name(e, FIELD(f, "hostname"), json_str(host), names_dns1123_label);
-    check_hints(e, FIELD(FIELD(f, "hints"), "forZones"), json_path(p, "hints.forZones"));
+    check_hints(e, FIELD(FIELD(f, "hints"), "forZones"), json_path(p, "hints.forZones"), names_label_value);
+    check_hints(e, FIELD(FIELD(f, "hints"), "forNodes"), json_path(p, "hints.forNodes"), names_dns1123_subdomain);
 }
 
 static void check_slice_ports(struct field_errors *e, const struct field *f, const struct json *ports)

@@ -167,7 +167,7 @@ static void validate(struct write *w)
     check_class(w, class);
 }
 
-static void validate_update(struct write *w)
+void load_balancer_status_validate(struct write *w)
 {
     const struct field *f = FIELD(FIELD(FIELD(NULL, "status"), "loadBalancer"), "ingress");
     uint32_t i = 0;
@@ -179,6 +179,10 @@ static void validate_update(struct write *w)
         const struct field *at = FIELD_AT(f, i);
         if (ip.n)
             field_check_name(&w->errors, FIELD(at, "ip"), ip, names_ip);
+        field_check_choice(&w->errors, FIELD(at, "ipMode"), json_get(g, "ipMode"),
+                           (const char *const[]){"Proxy", "VIP", NULL});
+        if (!ip.n && json_get(g, "ipMode"))
+            field_forbidden(&w->errors, FIELD(at, "ipMode"), "may not be specified when `ip` is not set");
         if (!host.n)
             continue;
         field_check_name(&w->errors, FIELD(at, "hostname"), host, names_dns1123_subdomain);
@@ -193,5 +197,5 @@ const struct kind kind_ingress = {
     .resource = "ingresses",
     .flags = KIND_STATUS | KIND_GENERATION,
     .validate = validate,
-    .validate_update = validate_update,
+    .validate_update = load_balancer_status_validate,
 };

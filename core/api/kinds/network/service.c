@@ -77,8 +77,12 @@ static void set_defaults(struct write *w)
         set_missing(a, spec, "externalTrafficPolicy", "Cluster");
     if (str_is(type, "ClusterIP") || str_is(type, "NodePort") || str_is(type, "LoadBalancer"))
         set_missing(a, spec, "internalTrafficPolicy", "Cluster");
-    if (str_is(type, "LoadBalancer"))
-        set_missing_bool(a, spec, "allocateLoadBalancerNodePorts", true);
+    if (!str_is(type, "LoadBalancer"))
+        return;
+    set_missing_bool(a, spec, "allocateLoadBalancerNodePorts", true);
+    for (struct json *g = json_first(json_path(w->object, "status.loadBalancer.ingress")); g; g = g->next)
+        if (json_path_str(g, "ip").n)
+            set_missing(a, g, "ipMode", "VIP");
 }
 
 static void prepare_create(struct write *w)
@@ -136,6 +140,8 @@ static void prepare_update(struct write *w)
     service_address_settle(w);
     keep_node_ports(w, spec, old);
     drop_of_type(spec, old);
+    if (str_is(json_path_str(old, "type"), "LoadBalancer") && !str_is(json_path_str(spec, "type"), "LoadBalancer"))
+        json_set_path(w->a, w->object, "status.loadBalancer", json_new(w->a, JSON_OBJECT));
     if (service_health_checked(old) && service_health_checked(spec))
         set_missing_i64(w->a, spec, "healthCheckNodePort",
                         json_path_i64(old, "healthCheckNodePort", 0));
@@ -166,6 +172,7 @@ static void validate_update(struct write *w)
     const struct json *now = json_get(w->object, "spec"), *was = json_get(w->old, "spec");
     const struct json *port = json_get(now, "healthCheckNodePort");
     struct str ip = json_path_str(now, "clusterIP"), old_ip = json_path_str(was, "clusterIP");
+    load_balancer_status_validate(w);
     if (cstr_eq(w->subresource, "status"))
         return;
     if (service_health_checked(was) && service_health_checked(now) &&
@@ -185,7 +192,7 @@ static void validate_update(struct write *w)
 const struct kind kind_service = {
     .group = "",
     .resource = "services",
-    .flags = KIND_STATUS | KIND_RETURN_DELETED,
+    .flags = KIND_STATUS | KIND_RETURN_DELETED | KIND_CREATE_ON_UPDATE,
     .name_rule = names_dns1035_label,
     .fields = fields,
     .set_defaults = set_defaults,

@@ -1,5 +1,6 @@
 /* What a pod's spec must be (pkg/apis/core/validation), also in the templates of workloads. */
 #include "api/kinds/pods/pod_parts.h"
+#include "api/kinds/unique.h"
 #include "codec/names.h"
 
 static bool check_restart(struct field_errors *e, const struct field *f, const struct json *c)
@@ -166,6 +167,32 @@ static void check_rest(struct field_errors *e, const struct field *f, const stru
     pod_os_validate(e, f, spec);
 }
 
+static void check_resource_claims(struct field_errors *e, const struct field *f, const struct json *claims)
+{
+    static const char *const sources[] = {"resourceClaimName", "resourceClaimTemplateName"};
+    struct unique names CLEANUP_UNIQUE = {0};
+    int64_t i = 0;
+    for (const struct json *c = json_first(claims); c; c = c->next, i++) {
+        const struct field *at = FIELD_AT(f, i);
+        struct str name = json_path_str(c, "name");
+        unsigned given = 0;
+        if (!name.n)
+            field_required(e, FIELD(at, "name"), NULL);
+        else if (!unique_add(&names, name))
+            field_duplicate(e, FIELD(at, "name"), name);
+        else
+            field_check_name(e, FIELD(at, "name"), name, names_dns1123_label);
+        for (size_t k = 0; k < 2; k++)
+            if (json_get(c, sources[k])) {
+                given++;
+                field_check_name(e, FIELD(at, sources[k]), json_path_str(c, sources[k]), names_dns1123_subdomain);
+            }
+        if (given != 1)
+            field_invalid(e, at, c, given ? "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
+                                          : "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`");
+    }
+}
+
 void pod_spec_validate(struct field_errors *e, const struct field *f, const struct json *spec)
 {
     struct map volumes, names;
@@ -173,6 +200,10 @@ void pod_spec_validate(struct field_errors *e, const struct field *f, const stru
     map_init(&names);
     volumes_validate(e, FIELD(f, "volumes"), json_get(spec, "volumes"), &volumes);
     containers_validate(e, f, spec, &volumes, &names);
+    check_resource_claims(e, FIELD(f, "resourceClaims"), json_get(spec, "resourceClaims"));
+    resources_validate(e, FIELD(f, "resources"), json_get(spec, "resources"));
+    if (json_count(json_path(spec, "resources.claims")))
+        field_forbidden(e, FIELD(FIELD(f, "resources"), "claims"), "claims may not be set for Resources at pod-level");
     host_ports_validate(e, FIELD(f, "containers"), json_get(spec, "containers"));
     host_network_validate(e, f, spec);
     check_policies(e, f, spec);

@@ -73,6 +73,9 @@ void pod_status_validate(struct write *w)
                      json_get(was, "containerStatuses"), policy);
     check_containers(e, "ephemeralContainerStatuses", json_get(now, "ephemeralContainerStatuses"),
                      json_get(was, "ephemeralContainerStatuses"), STR("Never"));
+    field_check_not_negative(e, FIELD(&status, "observedGeneration"), json_get(now, "observedGeneration"));
+    if (json_path_str(now, "podIP").n && !json_count(json_get(now, "podIPs")))
+        field_check_name(e, FIELD_AT(FIELD(&status, "podIPs"), 0), json_path_str(now, "podIP"), names_ip);
     check_addresses(e, "podIPs", json_get(now, "podIPs"));
     if (json_count(hosts)) {
         struct str first = json_path_str(json_first(hosts), "ip");

@@ -37,7 +37,11 @@ static void set_generation(struct write *w, uint64_t n)
 
 static void prepare_create(struct write *w)
 {
-    uint64_t n = generation_of(w->object);
+    const struct json *given = json_get(json_path(w->object, "metadata.annotations"), generation);
+    uint64_t n = 0;
+    if (json_str(given).n && str_to_u64(json_str(given), &n) < 0)
+        field_invalid(&w->errors, FIELD_KEY(FIELD(FIELD(NULL, "metadata"), "annotations"), str_of(generation)), given,
+                      "must be a non-negative integer");
     set_generation(w, n < 1 ? 1 : n);
 }
 

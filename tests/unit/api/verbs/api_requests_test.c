@@ -1,7 +1,7 @@
 /* What a path, its query and the options of a write mean, before any object is looked at. */
 #include <stdio.h>
 
-#include "../api_fixture.h"
+#include "../cases.h"
 
 #define MAPS "/api/v1/namespaces/default/configmaps"
 #define CRDS "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -216,6 +216,71 @@ static void evictions_spend_what_the_budget_allows(void **state)
     expect(ask(f, "POST", PODS "/p2/eviction", EVICT("p2", "")), 500);
 }
 
+#define SERVICES "/api/v1/namespaces/default/services"
+#define TABLE    "application/json;as=Table;g=meta.k8s.io;v=v1"
+
+/* In their order. Each status is what kube-apiserver answers. */
+static void options_and_metadata_mean_what_they_do_upstream(void **state)
+{
+    static const struct {
+        const char *method, *path, *body;
+        int status;
+        const char *field, *value;
+    } cases[] = {
+        {"GET", MAPS "?limit=-1", NULL, 200, "kind", "ConfigMapList"},
+        {"GET", MAPS "?timeoutSeconds=x", NULL, 400, "reason", "BadRequest"},
+        {"GET", MAPS "/a?resourceVersion=99999", NULL, 504, "reason", "Timeout"},
+        {"PUT", MAPS "/a", "{}", 400, "reason", "BadRequest"},
+        {"PATCH", MAPS "/a", J({"kind":"Pod"}), 422, "reason", "Invalid"},
+        {"PATCH", MAPS "/a", J({"metadata":{"deletionTimestamp":"2020-01-01T00:00:00Z"}}), 422, "reason", "Invalid"},
+        {"PATCH", MAPS "/a", J({"metadata":{"finalizers":["orphan","foregroundDeletion"]}}), 422, "reason", "Invalid"},
+        {"POST", MAPS, J({"metadata":{"name":"n","generateName":"B!"}}), 422, "reason", "Invalid"},
+        {"DELETE", MAPS "/a?uid=other", NULL, 409, "reason", "Conflict"},
+        {"DELETE", MAPS "/a?orphanDependents=true&dryRun=All", NULL, 200, "kind", "ConfigMap"},
+        {"DELETE", MAPS "?limit=1", NULL, 200, "kind", "ConfigMapList"},
+        {"GET", MAPS "/a", NULL, 404, "reason", "NotFound"},
+        {"DELETE", MAPS "/b?gracePeriodSeconds=-1", NULL, 200, "status", "Success"},
+        {"PUT", SERVICES "/s", J({"metadata":{"name":"s"},"spec":{"type":"LoadBalancer","ports":[{"port":1}]}}), 201, "kind", "Service"},
+        {"PATCH", SERVICES "/s/status", J({"status":{"loadBalancer":{"ingress":[{"ip":"x"}]}}}), 422, "reason", "Invalid"},
+        {"PATCH", "/api/v1/namespaces/default/status", J({"status":{"phase":"Terminating"}}), 422, "reason", "Invalid"},
+        {"POST", "/api/v1/namespaces", J({"metadata":{"name":"n"},"spec":{"finalizers":["x"]}}), 422, "reason", "Invalid"},
+        {"POST", "/api/v1/nodes", J({"metadata":{"name":"bare"}}), 201, "kind", "Node"},
+        {"PATCH", "/api/v1/nodes/bare", J({"spec":{"podCIDR":"x"}}), 422, "reason", "Invalid"},
+        {"POST", PODS, J({"metadata":{"name":"p"},"spec":{"containers":[{"name":"c","image":"i"}],
+                          "resourceClaims":[{"name":"c"}]}}), 422, "reason", "Invalid"},
+    };
+    struct fixture *f = *state;
+    make_map(f, "a");
+    make_map(f, "b");
+    assert_true(at(ask(f, "DELETE", MAPS "/a?propagationPolicy=Foreground&dryRun=All", NULL), "metadata.deletionTimestamp")[0]);
+    expect(ask_with(f, NULL, "GET", MAPS "?includeObject=x", NULL, TABLE, NULL), 400);
+    assert_string_equal(ask_with(f, NULL, "GET", MAPS, NULL, "application/yaml;q=0.1,application/json", NULL)->type,
+                        "application/json");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct answer *a = ask(f, cases[i].method, cases[i].path, cases[i].body);
+        expect(a, cases[i].status);
+        assert_string_equal(at(a, cases[i].field), cases[i].value);
+    }
+    struct answer *a = ask(f, "POST", "/api/v1/namespaces/default/endpoints", J({"metadata":{"name":"e"}}));
+    assert_non_null(strstr(a->warning, "deprecated"));
+}
+
+static void many_patches_of_one_object_all_get_through(void **state)
+{
+    enum { CLIENTS = 32 };
+    struct fixture *f = *state;
+    struct answer *all[CLIENTS];
+    make_map(f, "a");
+    for (int i = 0; i < CLIENTS; i++)
+        all[i] = begin(f, "PATCH", MAPS "/a", arena_printf(&f->arena, "{\"data\":{\"k%d\":\"v\"}}", i));
+    fixture_turn(f, 20 * CLIENTS);
+    for (int i = 0; i < CLIENTS; i++) {
+        expect(all[i], 200);
+        answer_free(all[i]);
+    }
+    assert_int_equal(json_count(json_get(ask(f, "GET", MAPS "/a", NULL)->json, "data")), CLIENTS);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
@@ -223,6 +288,8 @@ int main(void)
         T(across_namespaces_objects_are_only_read),
         T(connections_are_told_by_their_resource),
         T(options_that_are_not_understood_write_nothing),
+        T(options_and_metadata_mean_what_they_do_upstream),
+        T(many_patches_of_one_object_all_get_through),
         T(evictions_spend_what_the_budget_allows),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

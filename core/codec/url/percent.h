@@ -1,6 +1,7 @@
-/* Percent-decoding (RFC 3986, section 2.1). What a decoded text may hold is for the caller to say. */
-#ifndef CODEC_PERCENT_H
-#define CODEC_PERCENT_H
+/* Percent-decoding (RFC 3986, section 2.1). What a decoded text may hold is for the caller to say.
+ */
+#ifndef CODEC_URL_PERCENT_H
+#define CODEC_URL_PERCENT_H
 
 #include "base/arena.h"
 

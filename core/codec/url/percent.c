@@ -1,5 +1,5 @@
 /* See percent.h. */
-#include "codec/percent.h"
+#include "codec/url/percent.h"
 
 int percent_byte(struct str s, size_t at)
 {
