@@ -19,6 +19,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/list_items.h"
 #include "api/verbs/node_pods.h"
 #include "api/write.h"
 #include "base/assert.h"
@@ -33,6 +34,7 @@ static void on_tick(void *ctx)
 {
     struct api *api = ctx;
     snapshots_expire(api, false);
+    list_items_expire(api, false);
     watch_tick(api);
     aggregates_tick(api);
     flow_tick(api);
@@ -124,6 +126,7 @@ void api_free(struct api *api)
     request_gone(r);
     loop_timer_cancel(api->loop, &api->watch_timer);
     snapshots_expire(api, true);
+    list_items_expire(api, true);
     frames_free(api);
     node_pods_free(api);
     expiry_free(api->expiry);

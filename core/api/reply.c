@@ -464,7 +464,7 @@ void reply_made_list(struct api_request *r, struct buf *list)
     if (list->failed)
         fail_memory(r);
     else if (r->accept.media == MEDIA_PROTOBUF)
-        protobuf_reply_list(r, r->resource, &meta, items);
+        protobuf_reply_list(r, &meta, items);
     else if (r->accept.media == MEDIA_JSON && !r->accept.pretty)
         reply_bytes(r, 200, reply_content_type(r), items);
     else if (json_parse(&r->work, items, NULL, &tree, NULL) < 0)

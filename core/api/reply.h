@@ -48,8 +48,9 @@ int protobuf_put_stored(const struct api_request *r, struct buf *out,
 int protobuf_put_item(const struct api_request *r, struct buf *out,
                       const struct schema_resource *res, struct str stored,
                       int64_t revision) MUST_CHECK;
-void protobuf_reply_list(struct api_request *r, const struct schema_resource *res,
-                         const struct list_meta *meta, struct str items);
+int protobuf_put_list_head(struct api_request *r, struct buf *out, const struct list_meta *meta,
+                           size_t item_bytes) MUST_CHECK;
+void protobuf_reply_list(struct api_request *r, const struct list_meta *meta, struct str items);
 int protobuf_put_event(struct buf *out, const char *type, const struct json *tree) MUST_CHECK;
 int protobuf_put_stored_event(const struct api_request *r, struct buf *out, const char *type,
                               const struct schema_resource *res, struct str stored,

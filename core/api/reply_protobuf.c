@@ -55,14 +55,13 @@ int protobuf_put_item(const struct api_request *r, struct buf *out,
     return put_stored(r, out, res, stored, revision, protobuf_encode_item);
 }
 
-void protobuf_reply_list(struct api_request *r, const struct schema_resource *res,
-                         const struct list_meta *meta, struct str items)
+int protobuf_put_list_head(struct api_request *r, struct buf *out, const struct list_meta *meta,
+                           size_t item_bytes)
 {
-    struct buf out CLEANUP_BUF;
+    const struct schema_resource *res = r->resource;
     struct arena *a = &r->arena;
     const char *group = schema_resource_group(res);
     struct json *m = json_new(a, JSON_OBJECT);
-    buf_init(&out, LIMIT_REQUEST_ARENA + LIMIT_OBJECT_BYTES);
     json_set_cstr(a, m, "resourceVersion", arena_printf(a, "%lld", (long long)meta->revision));
     if (meta->next)
         json_set_cstr(a, m, "continue", meta->next);
@@ -75,7 +74,17 @@ void protobuf_reply_list(struct api_request *r, const struct schema_resource *re
         version = "meta.k8s.io/v1";
         kind = "PartialObjectMetadataList";
     }
-    if (a->failed || protobuf_encode_list(str_of(version), str_of(kind), m, items, &out) < 0)
+    return a->failed ? -E_NOMEM : protobuf_encode_list_head(str_of(version), str_of(kind), m, item_bytes, out);
+}
+
+void protobuf_reply_list(struct api_request *r, const struct list_meta *meta, struct str items)
+{
+    struct buf out CLEANUP_BUF;
+    buf_init(&out, LIMIT_REQUEST_ARENA);
+    int rc = protobuf_put_list_head(r, &out, meta, items.n);
+    buf_append_str(&out, items);
+    protobuf_encode_list_end(&out);
+    if (rc < 0 || out.failed)
         fail_memory(r);
     else
         reply_bytes(r, 200, reply_content_type(r), buf_str(&out));

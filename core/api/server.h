@@ -78,6 +78,7 @@ struct api {
     struct list requests;
     struct list snapshots; /* kept for the next chunks of lists; newest last */
     size_t snapshot_count;
+    struct list_items *list_items; /* verbs/list_items.h; NULL: none are kept */
     struct frame_slot *frames; /* watch events as last written */
     struct discovery *discovery;
     struct crds *crds;

@@ -28,6 +28,8 @@ struct front {
     size_t gzip_streams;
     unsigned char *buffer;
     struct err failure; /* the role ends for it */
+    size_t last_size;
+    char last[FRONT_AGAIN_BYTES]; /* for FRONT_DATA_AGAIN */
 };
 
 /* Queued towards control: bodies wait above the first mark, new requests are refused above the

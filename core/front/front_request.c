@@ -351,11 +351,21 @@ static void on_head(struct front_call *c, struct imsg_in *m)
         http_reply(c->request, (int)status, headers, count, length);
 }
 
-static void on_data(struct front_call *c, struct imsg_in *m)
+/* Also of a call that has gone: others may be sent the same again. */
+static struct str data_of(struct front *f, const struct imsg_in *m)
 {
-    struct str bytes;
-    if (!imsg_get(m, FRONT_TAG_BYTES, &bytes))
-        return;
+    struct str bytes = STR("");
+    if (m->type == FRONT_DATA_AGAIN)
+        return str_make(f->last, f->last_size);
+    if (m->type == FRONT_DATA && imsg_get(m, FRONT_TAG_BYTES, &bytes) && bytes.n <= sizeof f->last) {
+        memcpy(f->last, bytes.p, bytes.n);
+        f->last_size = bytes.n;
+    }
+    return bytes;
+}
+
+static void on_data(struct front_call *c, struct str bytes)
+{
     c->owed += bytes.n;
     if (c->socket) {
         front_socket_data(c, bytes);
@@ -399,6 +409,7 @@ void front_control_message(struct front *f, struct imsg_in *m)
 {
     struct front_call *c = map_get(&f->streams, id_key(&m->id));
     struct http_request *r;
+    struct str data = data_of(f, m);
     if (!c || (!c->request && !c->socket))
         return;
     switch (m->type) {
@@ -406,7 +417,8 @@ void front_control_message(struct front *f, struct imsg_in *m)
         on_head(c, m);
         break;
     case FRONT_DATA:
-        on_data(c, m);
+    case FRONT_DATA_AGAIN:
+        on_data(c, data);
         break;
     case FRONT_PROXY:
         on_proxy(c, m);

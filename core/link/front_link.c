@@ -38,6 +38,8 @@ struct front_link {
     struct map by_id;
     size_t body_bytes; /* of requests that are not complete yet */
     unsigned char *buffer;
+    size_t last_size;
+    char last[FRONT_AGAIN_BYTES];
 };
 
 static struct str id_key(const uint32_t *id)
@@ -95,8 +97,15 @@ void front_stream_head(struct front_stream *s, int status, const struct http_hea
 static void send_data(struct front_stream *s, struct str bytes)
 {
     struct imsg_out m;
-    begin(s, &m, FRONT_DATA);
-    imsg_put(&m, FRONT_TAG_BYTES, bytes);
+    struct front_link *k = s->owner;
+    bool again = str_eq(bytes, str_make(k->last, k->last_size));
+    begin(s, &m, again ? FRONT_DATA_AGAIN : FRONT_DATA);
+    if (!again)
+        imsg_put(&m, FRONT_TAG_BYTES, bytes);
+    if (!again && bytes.n <= sizeof k->last) {
+        memcpy(k->last, bytes.p, bytes.n);
+        k->last_size = bytes.n;
+    }
     s->on_the_way += bytes.n;
     send_out(s, &m);
 }

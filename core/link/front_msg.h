@@ -23,6 +23,9 @@ enum front_msg_type {
     FRONT_ABORT, /* the answer cannot be completed: the connection is closed */
     FRONT_PROXY, /* HOST, VALUE: port, [SERVER_NAME], TARGET, [PREFIX]: fetch the answer there */
     FRONT_GATHER, /* HOST, VALUE, SERVER_NAME of a kubelet that has a part of it; the last: TARGET */
+    /* DATA with the bytes of the link's last DATA of at most FRONT_AGAIN_BYTES, whatever stream that was
+     * for: an event crosses the link once for all its watchers. */
+    FRONT_DATA_AGAIN,
 };
 
 enum front_msg_tag {
@@ -45,6 +48,7 @@ enum front_msg_tag {
 enum {
     FRONT_WINDOW_BYTES = 240 * 1024, /* with its framing it fits into a buffer of 256 KB */
     FRONT_CHUNK_BYTES = 48 * 1024,
+    FRONT_AGAIN_BYTES = 32 * 1024,
     FRONT_HEADERS = 64,
     FRONT_GROUPS = 8
 };

@@ -32,6 +32,23 @@ static void on_duplicate(void *ctx, const char *path)
     schema_problem_add(d->arena, d->problems, "duplicate field \"%s\"", path);
 }
 
+static void note_duplicate(void *ctx, const char *path)
+{
+    (void)path;
+    *(bool *)ctx = true;
+}
+
+/* What programs apply is JSON, which is read much faster as that. */
+static int parse_yaml(struct arena *a, struct str body, const struct json_options *options, struct json **ret,
+                      struct err *err)
+{
+    bool twice = false;
+    struct json_options plain = {.duplicate = note_duplicate, .ctx = &twice};
+    if (str_starts(body, STR("{\"")) && json_parse(a, body, &plain, ret, NULL) == 0 && !twice)
+        return 0;
+    return yaml_parse(a, body, options, ret, NULL, err);
+}
+
 int body_parse(struct api_request *r, struct arena *a, struct str body,
                struct schema_problems *problems, struct json **ret)
 {
@@ -43,7 +60,7 @@ int body_parse(struct api_request *r, struct arena *a, struct str body,
     if (str_eq_nocase(type, STR("application/vnd.kubernetes.protobuf")))
         rc = protobuf_decode(a, body, ret, &err);
     else if (str_eq_nocase(type, STR("application/yaml")) || str_ends(type, STR("+yaml")))
-        rc = yaml_parse(a, body, &options, ret, NULL, &err);
+        rc = parse_yaml(a, body, &options, ret, &err);
     else if (!type.n || str_eq_nocase(type, STR("application/json")) ||
              str_ends(type, STR("+json")) || str_is(type, "*/*"))
         rc = json_parse(a, body, &options, ret, &err);

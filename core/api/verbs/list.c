@@ -12,8 +12,10 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/list_items.h"
 #include "api/verbs/node_pods.h"
 #include "codec/yaml/yaml.h"
+#include "schema/protobuf/protobuf.h"
 
 enum {
     PIECE_BYTES = 40 * 1024, /* with the object that passes it, mostly one message to front */
@@ -37,13 +39,14 @@ struct list_state {
     char resume_bytes[STORE_KEY_MAX + 1];
     struct buf out;
     bool any, whole, first, done;
-    bool shaped;   /* YAML, pretty or protobuf: collected first */
+    bool shaped;   /* YAML or indented: collected first */
     bool collects; /* a webhook converts: so is JSON, since it may fail */
     bool stopped;  /* at a value that is not converted yet */
     struct list_meta meta;
     int rc;
     int64_t limit;
     int64_t matched;
+    size_t item_bytes; /* in protobuf */
 };
 
 /* ---- snapshots of lists that may be continued ---- */
@@ -245,6 +248,16 @@ static void stop_at(struct list_state *l, struct store_value *v, bool behind)
     l->whole = false;
 }
 
+static bool measure_item(void *ctx, struct store_value *v)
+{
+    struct piece *p = ctx;
+    struct str item = STR("");
+    int matches = selection_matches(&p->l->selection, v);
+    p->l->rc = matches > 0 ? list_item_encode(p->r, v, &item) : matches;
+    p->l->item_bytes += item.n;
+    return p->l->rc == 0;
+}
+
 static bool write_item(void *ctx, struct store_value *v)
 {
     struct piece *p = ctx;
@@ -255,8 +268,12 @@ static bool write_item(void *ctx, struct store_value *v)
         l->stopped = true;
         return false;
     }
-    if (matches > 0) {
-        if (!l->first && p->r->accept.media != MEDIA_PROTOBUF)
+    if (matches > 0 && p->r->accept.media == MEDIA_PROTOBUF) {
+        struct str item = STR("");
+        matches = list_item_encode(p->r, v, &item);
+        buf_append_str(&l->out, item);
+    } else if (matches > 0) {
+        if (!l->first)
             buf_putc(&l->out, ',');
         l->first = false;
         matches = form_list_item(p->r, &l->out, p->r->resource, store_value_bytes(v),
@@ -305,10 +322,6 @@ static bool convert_next(struct api_request *r)
 static void finish_shaped(struct api_request *r, struct list_state *l)
 {
     struct json *tree;
-    if (r->accept.media == MEDIA_PROTOBUF) {
-        protobuf_reply_list(r, r->resource, &l->meta, buf_str(&l->out));
-        return;
-    }
     struct json_options options = {.max_nodes = 16 * LIMIT_JSON_NODES};
     int rc =
         l->out.failed ? -E_NOMEM : json_parse(&r->work, buf_str(&l->out), &options, &tree, NULL);
@@ -337,7 +350,13 @@ static void pump(struct api_request *r)
         }
         if (l->stopped)
             continue;
-        if (l->whole && r->accept.media != MEDIA_PROTOBUF)
+        if (l->collects && r->accept.media == MEDIA_PROTOBUF) {
+            protobuf_reply_list(r, &l->meta, buf_str(&l->out));
+            return;
+        }
+        if (l->whole && r->accept.media == MEDIA_PROTOBUF)
+            protobuf_encode_list_end(&l->out);
+        else if (l->whole)
             buf_puts(&l->out, "]}\n");
         if (l->shaped) {
             finish_shaped(r, l);
@@ -412,6 +431,12 @@ static int begin(struct api_request *r, struct list_state *l)
         keep_snapshot(r->api, l->snap, !url_param(&r->url, "continue").n);
     }
     l->meta = (struct list_meta){store_snapshot_revision(l->snap), next, remaining};
+    if (r->accept.media == MEDIA_PROTOBUF && !l->collects) {
+        struct piece p = {r, l};
+        store_snapshot_range(l->snap, l->from, l->to, measure_item, &p);
+        if (l->rc < 0 || protobuf_put_list_head(r, &l->out, &l->meta, l->item_bytes) < 0)
+            return fail_memory(r);
+    }
     if (r->accept.media != MEDIA_PROTOBUF &&
         form_list_head(r, &l->out, r->resource, l->meta.revision, next, remaining) < 0)
         return fail_memory(r);
@@ -428,7 +453,7 @@ void rest_list(struct api_request *r)
     r->state = l;
     r->on_cancel = list_free;
     l->first = true;
-    l->shaped = r->accept.pretty || r->accept.media != MEDIA_JSON;
+    l->shaped = r->accept.media == MEDIA_YAML || (r->accept.pretty && r->accept.media == MEDIA_JSON);
     if (selection_parse(r, &l->selection) != 0)
         return;
     l->collects = l->selection.converts || conversion_asks(r, r->resource);

@@ -1,6 +1,6 @@
 /* Field managers: who a write is by, what its resource leaves alone, and managedFields around it.
  */
-#include "api/crd/conversion.h"
+#include "api/conversion/conversion.h"
 #include "api/crd/crd.h"
 #include "api/status.h"
 #include "api/write.h"

@@ -26,12 +26,13 @@ int protobuf_decode(struct arena *a, struct str body, struct json **ret_object,
  */
 int protobuf_encode(const struct schema_type *type, const struct json *object,
                     struct buf *out) MUST_CHECK;
-/* One of a list's items; protobuf_encode_list puts them all into their list. */
+/* A list is its head, its items and its end. */
 int protobuf_encode_item(const struct schema_type *type, const struct json *object,
                          struct buf *out) MUST_CHECK;
-/* metadata: the list's, a ListMeta. */
-int protobuf_encode_list(struct str version, struct str kind, const struct json *metadata,
-                         struct str items, struct buf *out) MUST_CHECK;
+/* metadata: the list's, a ListMeta. item_bytes: of all items together. */
+int protobuf_encode_list_head(struct str version, struct str kind, const struct json *metadata,
+                              size_t item_bytes, struct buf *out) MUST_CHECK;
+void protobuf_encode_list_end(struct buf *out);
 /* A frame of a watch: a length of four bytes and a meta.v1.WatchEvent. object: as protobuf_encode
  * wrote it. */
 int protobuf_encode_event(const char *type, struct str object, struct buf *out) MUST_CHECK;

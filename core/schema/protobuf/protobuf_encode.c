@@ -14,7 +14,7 @@
 #include "schema/protobuf/protobuf.h"
 #include "schema/protobuf/protobuf_int.h"
 
-enum { NUMBERS = 256, FIRST_BYTES = 1024 };
+enum { NUMBERS = 256, FIRST_BYTES = 4096 };
 
 struct encode {
     struct arena scratch;
@@ -314,7 +314,7 @@ static void push_embedded(struct encode *e, const struct schema_type *type,
                           const struct protobuf_embedded *m, uint32_t number, const struct json *o)
 {
     size_t end = e->used;
-    for (uint32_t n = NUMBERS - 1; n > 0; n--) {
+    for (uint32_t n = PROTOBUF_EMBEDDED_NUMBERS - 1; n > 0; n--) {
         const struct schema_field *f = protobuf_embedded_field(type, m, n);
         const struct protobuf_embedded *inner =
             m->message ? protobuf_embedded_of(m->message, n) : NULL;
@@ -386,10 +386,11 @@ static int done(struct encode *e, struct buf *out)
     return failed || out->failed ? -E_NOMEM : 0;
 }
 
-/* What was pushed behind the tail is the object. */
-static void push_envelope(struct encode *e, struct str version, struct str kind)
+/* What stands before an object of that size. */
+static void push_envelope(struct encode *e, size_t size, struct str version, struct str kind)
 {
-    close_message(e, 2, sizeof tail);
+    push_varint(e, size);
+    push_key(e, 2, PROTOWIRE_BYTES);
     size_t end = e->used;
     push_text(e, 2, kind);
     push_text(e, 1, version);
@@ -403,7 +404,8 @@ int protobuf_encode(const struct schema_type *type, const struct json *object, s
     start(&e);
     push(&e, str_make(tail, sizeof tail));
     push_object(&e, type, object);
-    push_envelope(&e, json_str(json_get(object, "apiVersion")), json_str(json_get(object, "kind")));
+    push_envelope(&e, e.used - sizeof tail, json_str(json_get(object, "apiVersion")),
+                  json_str(json_get(object, "kind")));
     return done(&e, out);
 }
 
@@ -417,19 +419,22 @@ int protobuf_encode_item(const struct schema_type *type, const struct json *obje
     return done(&e, out);
 }
 
-int protobuf_encode_list(struct str version, struct str kind, const struct json *metadata,
-                         struct str items, struct buf *out)
+int protobuf_encode_list_head(struct str version, struct str kind, const struct json *metadata,
+                              size_t item_bytes, struct buf *out)
 {
     static const char list_meta[] = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta";
     struct encode e;
     start(&e);
-    push(&e, str_make(tail, sizeof tail));
-    push(&e, items);
     size_t end = e.used;
     push_struct(&e, schema_type_find(str_of(list_meta)), metadata);
     close_message(&e, 1, end);
-    push_envelope(&e, version, kind);
+    push_envelope(&e, e.used + item_bytes, version, kind);
     return done(&e, out);
+}
+
+void protobuf_encode_list_end(struct buf *out)
+{
+    buf_append(out, tail, sizeof tail);
 }
 
 int protobuf_encode_event(const char *type, struct str object, struct buf *out)

@@ -4,11 +4,13 @@
 
 #include "schema/schema_int.h"
 
-/* A message inside another whose fields JSON shows as the outer one's own: "number:name ...". */
+enum { PROTOBUF_EMBEDDED_NUMBERS = 32 };
+
+/* A message inside another whose fields JSON shows as the outer one's own. */
 struct protobuf_embedded {
     const char *type;
     uint32_t number;
-    const char *fields;
+    const char *fields[PROTOBUF_EMBEDDED_NUMBERS]; /* their names, by number */
     const char *message; /* its own type, where that embeds a further message */
 };
 

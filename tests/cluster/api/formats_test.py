@@ -167,6 +167,10 @@ def compressed(c):
         expect(headers["content-encoding"] == "gzip" and len(body) < 400_000 and text.encode() in gzip.decompress(body), headers)
         _, headers, body = c.request("GET", where)
         expect("content-encoding" not in headers and "keelson" not in str(headers) and text.encode() in body, headers)
+    for mark in ("first-mark", "second-mark"):  # in pieces, and never an item that has changed since
+        c.k("label", "--overwrite", "configmap", "large", f"mark={mark}")
+        body = c.request("GET", MAPS, accept=PROTOBUF)[2]
+        expect(text.encode() in body and mark.encode() in body, "the list in protobuf")
     expect(text in c.k("get", "configmaps", "-o", "json"), "kubectl asks for it, over HTTP/2")
 
 
