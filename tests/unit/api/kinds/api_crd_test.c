@@ -58,7 +58,7 @@ static void a_definition_serves_its_objects(void **state)
     assert_int_equal(json_count(json_get(a->json, "items")), 1);
     a = ask(f, "GET", WIDGETS "?fieldSelector=spec.color%3Dblue", NULL);
     assert_int_equal(json_count(json_get(a->json, "items")), 0);
-    expect_message(ask(f, "PUT", WIDGETS "/a", "{\"spec\":{\"size\":4}}"), 422,
+    expect_message(ask(f, "PUT", WIDGETS "/a", "{\"metadata\":{\"name\":\"a\"},\"spec\":{\"size\":4}}"), 422,
                    "widgets.example.com \"a\" is invalid: metadata.resourceVersion: Invalid value: 0: must be "
                    "specified for an update");
     expect(ask(f, "GET", "/apis/example.com/v2/namespaces/default/widgets", NULL), 404);

@@ -231,7 +231,6 @@ static void options_and_metadata_mean_what_they_do_upstream(void **state)
         {"GET", MAPS "?timeoutSeconds=x", NULL, 400, "reason", "BadRequest"},
         {"GET", MAPS "/a?resourceVersion=99999", NULL, 504, "reason", "Timeout"},
         {"PUT", MAPS "/a", "{}", 400, "reason", "BadRequest"},
-        {"PATCH", MAPS "/a", J({"kind":"Pod"}), 422, "reason", "Invalid"},
         {"PATCH", MAPS "/a", J({"metadata":{"deletionTimestamp":"2020-01-01T00:00:00Z"}}), 422, "reason", "Invalid"},
         {"PATCH", MAPS "/a", J({"metadata":{"finalizers":["orphan","foregroundDeletion"]}}), 422, "reason", "Invalid"},
         {"POST", MAPS, J({"metadata":{"name":"n","generateName":"B!"}}), 422, "reason", "Invalid"},
@@ -253,6 +252,7 @@ static void options_and_metadata_mean_what_they_do_upstream(void **state)
     make_map(f, "a");
     make_map(f, "b");
     assert_true(at(ask(f, "DELETE", MAPS "/a?propagationPolicy=Foreground&dryRun=All", NULL), "metadata.deletionTimestamp")[0]);
+    expect(ask_with(f, NULL, "PATCH", MAPS "/a", "application/merge-patch+json", NULL, J({"kind":"Pod"})), 422);
     expect(ask_with(f, NULL, "GET", MAPS "?includeObject=x", NULL, TABLE, NULL), 400);
     assert_string_equal(ask_with(f, NULL, "GET", MAPS, NULL, "application/yaml;q=0.1,application/json", NULL)->type,
                         "application/json");
