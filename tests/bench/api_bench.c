@@ -412,7 +412,8 @@ static void watch_round(struct bench *b, const char *name, size_t count)
         open_line(b);
     if (loop_run(b->loop) < 0)
         die(name, "the loop failed");
-    deliver_changes(b, BURST_CLIENTS, BURST_CLIENTS); /* connects */
+    size_t writers = b->watchers_each == 1 ? BURST_CLIENTS : 1;
+    deliver_changes(b, writers, writers); /* connects */
     settle(b);
     for (int i = 0; i < QUIET_EVENTS; i++) {
         deliver_changes(b, 1, 1);
@@ -424,7 +425,10 @@ static void watch_round(struct bench *b, const char *name, size_t count)
     double p50 = quantile_ms(b, 0.5), p99 = quantile_ms(b, 0.99), cpu = server_cpu(b);
     int64_t began = now_ns(b);
     b->sample_count = 0;
-    deliver_changes(b, BURST_CLIENTS, BURST_EVENTS);
+    if (writers > 1)
+        deliver_changes(b, writers, BURST_EVENTS);
+    for (int i = 0; writers == 1 && i < BURST_EVENTS; i++) /* a server drops watchers that fall behind */
+        deliver_changes(b, 1, 1);
     double seconds = (double)(now_ns(b) - began) / 1e9, events = (double)count * BURST_EVENTS;
     printf("%s\tp50_ms\t%.3f\tp99_ms\t%.3f\tall_ms\t%.3f\trate\t%.0f\tserver_cpu_us\t%.2f\n", name, p50, p99,
            sum / QUIET_EVENTS, events / seconds, (server_cpu(b) - cpu) / events * 1e6);

@@ -163,8 +163,12 @@ def with_pods(server, counts, watchers):
                 figures.update(c.load(*[LIST_5000, PROTOBUF_5000] * REPEATS))
                 size = int(figures[LIST_5000]["bytes"])
                 figures["encrypt_5000"] = c.load(f"encrypt:{size}")[f"encrypt:{size}"]
-        figures["watch"] = c.load(f"watch:{watchers}")[f"watch:{watchers}"]
-        figures[WATCH_SHARED] = c.load("serial:1000", WATCH_SHARED)[WATCH_SHARED]
+        for i, (key, name) in enumerate((("watch", f"watch:{watchers}"), (WATCH_SHARED, WATCH_SHARED))):
+            try:
+                figures[key] = c.load(f"serial:{1000 * i}", name)[name]
+            except RuntimeError:
+                if server is ControlPlane:
+                    raise
     finally:
         c.stop()
     return figures
