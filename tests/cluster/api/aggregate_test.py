@@ -69,7 +69,7 @@ class Wardle(Backend):
         path, _, query = h.path.partition("?")
         self.asked.append((h.command, h.path, user, h.headers["Authorization"]))
         if self.refuses and self.refuses < 400 and path != APIS:
-            self.answer(h, self.refuses, b"", Location="https://169.254.169.254/latest")
+            self.answer(h, self.refuses, b"", Location=f"https://{h.headers['Host']}/elsewhere")
         elif self.refuses and self.refuses >= 400:
             self.answer(h, self.refuses, {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": "I am unwell", "code": self.refuses})
         elif path == APIS:

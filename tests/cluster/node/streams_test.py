@@ -168,7 +168,7 @@ class Backend(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         self.server.seen.append((self.command, self.path, dict((k.lower(), v) for k, v in self.headers.items()), body))
         to = {"/away": "http://127.0.0.1:10250/", "/here": "/there", "/self": f"http://{self.headers['host']}/there",
-              "/link-local": "http://169.254.169.254/latest"}.get(self.path.split("?")[0])
+              "/link-local": "http://169.254.7.7/latest"}.get(self.path.split("?")[0])
         self.send_response(302 if to else 200)
         if to:
             self.send_header("location", to)
@@ -241,7 +241,7 @@ def proxies(c):
 
 def redirects(c):
     own = "/api/v1/namespaces/default/services/outside:plain/proxy"
-    for path, seen in (("/away", "http://127.0.0.1:10250/"), ("/link-local", "http://169.254.169.254/latest"),
+    for path, seen in (("/away", "http://127.0.0.1:10250/"), ("/link-local", "http://169.254.7.7/latest"),
                        ("/here", own + "/there"), ("/self", own + "/there")):
         before = len(c.plain.seen)
         status, headers, body = c.request("GET", own + path)
@@ -272,7 +272,7 @@ def addresses(c):
     """CVE-2022-3294, CVE-2020-8555: objects that others write lead nowhere near this machine's own services."""
     name = c.json("nodes")["items"][0]["metadata"]["name"]
     status = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}], "daemonEndpoints": {"kubeletEndpoint": {"Port": 6443}}}
-    for address in ("127.0.0.1", "169.254.169.254", "::1", host_node.LINK):
+    for address in ("127.0.0.1", "169.254.7.7", "::1", host_node.LINK):
         status["addresses"][0]["address"] = address
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "false"}}
         c.k("apply", "-f", "-", input=json.dumps(node))
