@@ -27,7 +27,7 @@ enum { URL_PARAMS = 4096, WARNINGS_MOST = 16 };
 /* Of those that patch one object at once, one gets through in each attempt. */
 enum { WRITE_RETRIES = 256 };
 
-/* ---- url.c ---- */
+/* ---- request_info.c ---- */
 struct url_param {
     struct str name, value; /* decoded */
 };

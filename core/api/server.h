@@ -1,6 +1,6 @@
 /*
  * The API server itself, and where its parts stand:
- *   api.c          creation, dispatch, life of a request; request.h, url.c: what a request is
+ *   api.c          creation, dispatch, life of a request; request.h, request_info.c: what a request is
  *   object.h       the stored form and back, companions, kinds; selection.c: what selectors choose
  *   reply.h        objects in the form asked for; status.h: errors; field.h: what validation finds
  *   write.h        one write while it is decided; metrics.h: what is counted

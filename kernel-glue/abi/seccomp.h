@@ -2,7 +2,8 @@
  * The default system call filter of containers, as Docker and containerd choose it: what is known
  * to be harmless is allowed, a few calls when the container has the capability for them, all else
  * fails with EPERM (clone3 with ENOSYS, so that libc falls back to clone, whose flags a filter can
- * see). Built here as classic BPF for x86-64; other ABIs of the machine are refused.
+ * see). Built here as classic BPF for x86-64 and i386; x32 is refused. The lists are small and fixed,
+ * which is why libseccomp is not linked.
  */
 #ifndef KERNEL_GLUE_ABI_SECCOMP_H
 #define KERNEL_GLUE_ABI_SECCOMP_H
