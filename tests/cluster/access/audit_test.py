@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 90
 """The audit log: which requests the policy asks for, how much of each, and where it is read."""
 
 import json

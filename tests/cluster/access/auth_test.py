@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 300
 """Who may do what, with the real kubectl: users with certificates from the certificates API,
 service-account tokens, impersonation, roles, access reviews, bootstrap tokens, the issuer's documents."""
 

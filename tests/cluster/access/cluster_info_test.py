@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 60
 """kube-public/cluster-info: whoever asks reads where the cluster is and what its CA is, and who holds a
 bootstrap token can tell by the token's signature that it is so. By hand: tests/cluster/access/cluster_info_test.py
 (with build/keelson made)."""

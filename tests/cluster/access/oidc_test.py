@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """ID tokens of an OpenID Connect issuer, a real one over HTTPS: its keys are fetched, its users are let
 in with prefixed groups, roles decide what they may, and other tokens are refused."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """An API server beside ours: found through its APIService, asked over TLS with a certificate that it verifies, told
 who asks; a small one here keeps Flunders in memory and serves discovery, CRUD and watches."""
 

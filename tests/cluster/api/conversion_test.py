@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Custom resources whose versions a webhook converts: read, written, listed and watched in either, stored in
 one; with a real TLS backend that also fails and lies. v1 has `host: "a:1"`, v2 has `host: a` and `port: "1"`."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 300
 """Custom resources with the real kubectl against the control plane on the host: definitions, every verb, schemas,
 subresources, columns, selectors, versions, discovery, explain, and what deleting a definition does."""
 

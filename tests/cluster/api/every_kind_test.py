@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Every resource that discovery names, through every verb that it names: create, get, list, watch, update, the
 four patches, status, tables, metadata, dry run, deletecollection. kinds.json has a small object for each; a
 resource without one is an error, so none is forgotten."""

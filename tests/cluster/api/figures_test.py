@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """Metrics of objects as promtool reads them, and costs as kubectl shows them. Nodes are only objects."""
 
 import json

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 60
 """What clients may ask for: protobuf as client-go's typed clients do (objects, lists, watches, errors, and the
 same bytes sent back), beside JSON and YAML."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 300
 """A tour of kubectl: every verb that needs no running container, each with what upstream prints for it. Lines
 of tour.txt are a command and what its output must match: `=` exactly, `~` a regular expression somewhere, `!`
 the same for a command that must fail. Text between <<< and >>> is the command's standard input."""

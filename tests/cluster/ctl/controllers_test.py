@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 200
 """Mirrors, migrations and budgets, and what was reported of upstream's controllers and scheduler (numbers are of
 github.com/kubernetes/kubernetes), on a control plane whose nodes run nothing."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 240
 """ResourceClaims from template to release. Nodes and their drivers' slices are only objects."""
 
 import json

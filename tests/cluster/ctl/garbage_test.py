@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Owners and dependents with the real kubectl: circles, owners that wait, and a ReplicationController's pods."""
 
 import json

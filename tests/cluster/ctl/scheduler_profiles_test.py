@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """`scheduler:` of keelson.yaml as users of kubectl see it: profiles and extenders; and limits of volumes."""
 
 import http.server

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """The scheduler as users of kubectl see it: where pods go, what a pod that fits nowhere says, who makes room for
 whom. The nodes are only objects."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 200
 """What people deploy, driven by kubectl on a control plane whose nodes run nothing (tests/lib/hollow.py):
 StatefulSets, DaemonSets and Deployments are rolled out, broken, taken back, scaled and deleted."""
 

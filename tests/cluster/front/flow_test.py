@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Priority and fairness: a flood is turned away while leases of nodes are renewed, and what answers say of it."""
 
 import http.client

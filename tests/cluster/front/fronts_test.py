@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 60
 """Several fronts share the listening socket: connections spread over them, and one that is killed takes only its own."""
 
 import http.client

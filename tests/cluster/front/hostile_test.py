@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Clients that mean harm, or behave as if: watchers that never read, bodies that grow when they are understood, lists
 of everything. Others go on being served, memory stays bounded, the answer says what was wrong."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """HTTP/2 at the API's port: a real client (curl with nghttp2), and a client of our own that writes frames
 by hand to flood, to trickle and to lie. After each attack the API still answers others."""
 

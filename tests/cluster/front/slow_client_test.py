@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 90
 """Clients that take their time: silent TLS, heads and bodies byte by byte. Each is let go, others are served."""
 
 import os

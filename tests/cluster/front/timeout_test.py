@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 60
 """How long a request may take: ?timeout=, what is answered after it, and what goes on for longer."""
 
 import json

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 240
 """Three control planes, each in namespaces of its own, under the faults that an operator's machines have: a
 client writes and another watches all the while. After each fault nothing that was acknowledged is missing
 anywhere, no revision went back, no watch has a gap, and no first process has restarted. Needs root."""

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 300
 """The control plane alone on the host, without root's rights, driven by the real kubectl: what a user
 does to objects, what is refused and how, and that killed roles come back with nothing lost."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """The verbs of tests/lib/hosts.py on three nodes that know nothing of each other. Needs root."""
 
 import os

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Installed on an ordinary Linux, without the checkout: from the package, and from a clone by `make install`. Its
 systemd starts the service, the node becomes Ready, and kubectl is answered. Needs root."""
 

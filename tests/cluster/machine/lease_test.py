@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 60
 """The lease role and init's address step, as processes of the binary, on a veth pair between two
 network namespaces. Debian's dnsmasq leases; a time server of our own answers. The role's control
 socket is this program's: what it tells is put into the kernel by the address step, as init does it.

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 60
 """What operators watch: /metrics in Prometheus' text form, and the named checks of /healthz, /livez, /readyz."""
 
 import json

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 300
 """docs/operations.md on whole nodes: three control planes and a worker live through what the page is for, and are
 mended with the very commands that it gives. Needs root."""
 

@@ -1,5 +1,4 @@
 #!/bin/sh
-# timeout: 120
 # Each role of a control plane on this host is killed: it is back within a second, the API answers
 # again, what was written is still there, nobody else has restarted. Then everything ends in order.
 # By hand: tests/cluster/machine/roles_test.sh (with build/keelson made).

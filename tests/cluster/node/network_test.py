@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 300
 """The pods' network by its effect on packets. node1 and node2 share a link; node3 is on another one,
 behind a router that knows nothing of pods. Needs root."""
 

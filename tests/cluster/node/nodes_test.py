@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 120
 """Several nodes as one real one sees them: blocks of addresses for their pods, and the real node's own."""
 
 import json

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 240
 """How machines find the cluster and reach it whoever leads: two clusters on one LAN, a machine that knows
 only a token, somebody who announces what is not his. Needs root."""
 

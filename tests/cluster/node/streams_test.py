@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 240
 """Streams of a real node on the host: exec, attach, port-forward and logs as kubectl asks for them,
 over WebSocket and over SPDY; the proxies; cp, debug, top."""
 

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """Persistent volumes on a whole node: claims find a place, data outlives pods and restarts, and goes with its claim."""
 
 import os

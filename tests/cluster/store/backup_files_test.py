@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """Backup objects: files at once and on schedule, kept, fetched with kubectl, restored by a fresh node, gone with their object."""
 
 import json

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """Backups of a working cluster through its API: one moment of it, read back by other means and by a fresh node."""
 
 import base64

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """etcd's v3 API over our store, driven by etcd's own client, Debian's etcdctl."""
 
 import json

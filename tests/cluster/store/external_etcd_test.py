@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """Control planes whose state is in an external etcd cluster: Debian's, three members on loopback."""
 
 import json

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 180
 """What a released version wrote is opened by this one. released-0.1.0.tar.xz is the data directory of a whole node
 (on the appliance, the content of its state partition) as a power cut leaves it: keys, a store with snapshot and log, an
 image, a running pod with its volume and log, a stored backup. Beside it lie a sealed and a plain backup. Its keys open

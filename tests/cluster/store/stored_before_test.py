@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 90
 """A store of an earlier version opens unchanged. stored-1.35.tar.xz is the data directory of a control plane that
 served 1.35, with an object of each kind (those of kinds.json), a CustomResourceDefinition, one of its objects and a
 policy; answers.json in it is what that version answered to GET for each. Its keys open nothing else."""
