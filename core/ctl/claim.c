@@ -2,6 +2,8 @@
 #include "base/limits.h"
 #include "ctl/ctl_int.h"
 
+enum { ADOPTION_CHECK_MS = 1000 };
+
 struct claim {
     struct plan *plan;
     const struct ctl_claimant *who;
@@ -27,6 +29,8 @@ static void adopt(struct plan *p, const struct ctl_claimant *who, const struct o
     const struct json *meta = json_get(who->owner, "metadata");
     patch_owner(p, who, o, ctl_owner_reference(plan_arena(p), who->api_version, who->kind, json_path_cstr(meta, "name"),
                                                json_path_cstr(meta, "uid")));
+    /* The orphan is counted from here on. If it is gone already, no change will tell its suitor. */
+    plan_requeue(p, ADOPTION_CHECK_MS);
 }
 
 void ctl_release(struct plan *p, const struct ctl_claimant *who, const struct object *o)
