@@ -68,6 +68,16 @@ static void the_last_missed_time_is_made_up_for(void **state)
     assert_null(unit_write(&f, "PUT", STATUS));
 }
 
+static void a_time_is_made_up_for_only_within_the_deadline(void **state)
+{
+    (void)state;
+    begin("\"schedule\":\"*/10 * * * *\",\"startingDeadlineSeconds\":190", "", ""); /* 200 s late */
+    assert_null(unit_write(&f, "POST", OWN));
+    unit_close(&f);
+    begin("\"schedule\":\"*/10 * * * *\",\"startingDeadlineSeconds\":210", "", "");
+    made("\"name\":\"c-28333330\"");
+}
+
 static void a_job_that_is_there_is_not_made_again(void **state)
 {
     (void)state;
@@ -156,6 +166,7 @@ int main(void)
         T(the_last_missed_time_is_made_up_for), T(a_job_that_is_there_is_not_made_again),
         T(jobs_begin_when_their_time_comes),    T(policies_decide_who_gives_way),
         T(what_ended_is_told_and_kept_up_to_the_limit), T(finished_jobs_go_after_their_time),
+        T(a_time_is_made_up_for_only_within_the_deadline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
