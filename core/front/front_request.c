@@ -55,6 +55,7 @@ static void status_body(struct buf *b, int status, const char *reason, const cha
 static void refuse(struct front_call *c, int status, const char *reason, const char *message, bool again)
 {
     static const struct http_header headers[] = {{{"Content-Type", 12}, {"application/json", 16}},
+                                                 {{"Cache-Control", 13}, {"no-store", 8}},
                                                  {{"Retry-After", 11}, {"1", 1}}};
     struct http_request *r = c->request;
     struct buf b CLEANUP_BUF;
@@ -66,7 +67,7 @@ static void refuse(struct front_call *c, int status, const char *reason, const c
     else if (c->answered)
         http_reply_abort(r);
     else {
-        http_reply(r, status, headers, again ? 2 : 1, (int64_t)buf_len(&b));
+        http_reply(r, status, headers, again ? 3 : 2, (int64_t)buf_len(&b));
         http_reply_write(r, buf_str(&b));
         http_reply_end(r);
     }

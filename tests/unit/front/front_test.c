@@ -416,6 +416,8 @@ static void without_control_clients_get_a_status(void **state)
     put(late, HEAD("GET", "/b") "\r\n");
     gather(late, p, sizeof p, "\"code\":503", &closed);
     assert_int_equal(strncmp(p, "HTTP/1.1 503 ", 13), 0);
+    assert_non_null(strcasestr(p, "\r\nRetry-After: 1\r\n"));
+    assert_non_null(strcasestr(p, "\r\nCache-Control: no-store\r\n"));
     close(fd);
     close(late);
     turns(5);
