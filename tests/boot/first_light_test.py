@@ -324,6 +324,8 @@ class FirstLight:
         assert len(uids) >= 3
         self.node.inspect(f"{self.node.registry}/web:v1")
         assert self.node.leftovers(uids), "the inspector sees pods while they are there"
+        journal = self.k("exec", "inspector", "--", "sh", "-c", "grep -h ' runtime: ' /host/state/journal/*")
+        assert "CONFIG_" not in journal, f"the image's kernel lacks something: {journal}"
         self.k("delete", "statefulset/db", "pvc/data-db-0", "deployment/web", "service/web", "configmap/web-config", "pod/client",
                "--timeout=120s", timeout=130)
         cluster.retry(lambda: self.expect(not self.pods(), "no pods"), 90)
