@@ -134,6 +134,8 @@ class History:
         """All that was acknowledged before this call is at that node, and its revision is not behind."""
         with self.lock:
             revision, wanted = self.revision, {p: set(n) for p, n in self.names.items() if places is None or p in places}
+        # A connection that was begun before the guest had its network may hang for its whole time-out.
+        cluster.retry(lambda: Api(self.c, node, timeout=3).ask("GET", "/version"), seconds)
         api = Api(self.c, node, timeout=20)
         for place, names in wanted.items():
             status, answer = cluster.retry(lambda place=place: self.listed(api, place), seconds)
