@@ -4,6 +4,7 @@
  * when they are added.
  */
 #include "node/containers/containers.h"
+#include "node/status/status.h"
 
 static bool failed(const struct container *c)
 {
@@ -48,7 +49,8 @@ static void follow_image(struct step *s, struct container *c)
         loop_timer_cancel(s->pod->node->loop, &c->timer);
         c->pull_delay_ms = c->crash_delay_ms = 0;
         container_enter(c, CONTAINER_IDLE);
-    } else if (c->kind != CONTAINER_INIT) {
+    } else if (c->kind != CONTAINER_INIT && container_running(c)) {
+        status_gather(s->pod); /* as upstream, which stops and starts it between two reports */
         container_replace(s, c, "definition changed, will be restarted");
     }
 }

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "codec/time.h"
 
-enum { RETRY_FIRST_MS = 200, RETRY_LONGEST_MS = 10 * 1000 };
+enum { RETRY_FIRST_MS = 200, RETRY_LONGEST_MS = 10 * 1000, GATHER_MS = 1000 };
 
 static void on_timer(void *ctx)
 {
@@ -29,6 +29,12 @@ void status_done(struct pod *p)
         client_cancel(p->node->client, p->status_call);
     p->status_call = NULL;
     p->status_busy = false;
+}
+
+void status_gather(struct pod *p)
+{
+    if (!loop_timer_armed(&p->status_timer))
+        loop_timer_set(p->node->loop, &p->status_timer, GATHER_MS);
 }
 
 bool status_pending(const struct pod *p)

@@ -10,6 +10,8 @@
 
 void status_init(struct pod *p);
 void status_done(struct pod *p);
+/* What changes in the next second is reported at its end, as one change. */
+void status_gather(struct pod *p);
 /* What the API knows of a pod that this role did not see before: start time, transitions, restarts,
  * the containers' last states. */
 void status_recall(struct pod *p, const struct json *tree);

@@ -343,6 +343,9 @@ static void another_image_replaces_the_container(void **state)
     w.rt.image_missing = true;
     w.rt.pull_error = "no such tag";
     api_replace(&w, &a, "pods", "default", "p1", "reg/img:1", "reg/img:typo");
+    world_run(&w, 500); /* it is stopped at once, and reported with what follows */
+    assert_true(rt_count(&w, "container_kill") > 0);
+    assert_string_equal(STATUS("p1", "containerStatuses.0.ready"), "true");
     world_run(&w, 100 * 1000);
     assert_string_equal(STATUS("p1", "containerStatuses.0.state.waiting.reason"), "ImagePullBackOff");
     w.rt.pull_error = NULL;
