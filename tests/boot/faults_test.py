@@ -177,7 +177,8 @@ class Faults:
             sizes.append(int(self.inside(size).split()[0]))
         print(f"# log size in KiB: {sizes}")
         expect(max(sizes) < 62 * 1024, f"at most five files of 10 MiB and one in change: {sizes}")
-        expect(self.k("logs", "flood", "--tail=1").startswith("0123"), "and its end can be read")
+        # The file may just have been rotated.
+        self.until(lambda: self.k("logs", "flood", "--tail=1").startswith("0123"), 120, "and its end can be read")
         self.k("delete", "pod", "flood", "--force", "--grace-period=0")
 
     def last_words(self):
