@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "config/config.h"
+#include "drivers/net/socket/socket.h"
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/spawn.h"
@@ -23,6 +24,7 @@ enum { BACKOFF_FIRST_MS = 50, BACKOFF_MOST_MS = 10000, LIVED_LONG_MS = 10000, ST
 enum event {
     EVENT_NEEDS_MET,
     EVENT_UNWANTED, /* this machine has no use for it */
+    EVENT_DEMANDED,
     EVENT_READY,    /* it says so */
     EVENT_EXIT,     /* its process is reaped */
     EVENT_TIMER,
@@ -148,12 +150,51 @@ static void set_status(struct supervised *r, const struct imsg_in *m)
     changed(r->owner);
 }
 
+static void demand(struct supervised *asker, const struct imsg_in *m)
+{
+    struct supervisor *s = asker->owner;
+    struct imsg_out stop;
+    uint64_t id, wanted;
+    if (!imsg_get_u64(m, TAG_PEER, &id) || !imsg_get_u64(m, TAG_VALUE, &wanted) || !id || id >= ROLE__COUNT ||
+        role_get((enum role_id)id)->asked_by != asker->id)
+        return;
+    s->roles[id].demanded = wanted;
+    if (wanted) {
+        happen(&s->roles[id], EVENT_DEMANDED);
+        return;
+    }
+    imsg_begin(&stop, s->out, sizeof s->out, MSG_STOP, 0);
+    supervisor_send(s, (enum role_id)id, &stop);
+}
+
+static void listen_for(struct supervised *r, const struct imsg_in *m)
+{
+    const struct net net = net_socket();
+    struct imsg_out answer;
+    struct net_addr at;
+    struct str bytes;
+    int fd = -1;
+    if (!role_get(r->id)->listens || !imsg_get(m, TAG_LISTEN, &bytes) || !start_msg_get_addr(bytes, &at))
+        return;
+    imsg_begin(&answer, r->owner->out, sizeof r->owner->out, MSG_LISTEN, 0);
+    start_msg_put_addr(&answer, TAG_LISTEN, &at);
+    if (net.ops->listen(net.ctx, &at, LIMIT_CONNECTIONS, &fd) < 0)
+        imsg_put_cstr(&answer, TAG_TEXT, strerror(errno));
+    else
+        imsg_put_fd(&answer, fd);
+    supervisor_send(r->owner, r->id, &answer);
+    if (fd >= 0)
+        close(fd);
+}
+
 static void hear(struct supervised *r, struct imsg_in *m)
 {
     struct supervisor *s = r->owner;
     switch (m->type) {
     case MSG_READY: happen(r, EVENT_READY); break;
     case MSG_STATUS: set_status(r, m); break;
+    case MSG_DEMAND: demand(r, m); break;
+    case MSG_LISTEN: listen_for(r, m); break;
     default:
         if (s->o.message)
             s->o.message(s->o.ctx, r->id, m);
@@ -237,11 +278,18 @@ static int launch(struct supervised *r, struct err *err)
     return 0;
 }
 
+static bool undemanded(const struct supervised *r)
+{
+    return role_get(r->id)->asked_by && !r->demanded;
+}
+
 static enum role_state start(struct supervised *r)
 {
     struct err err = {0};
     if (r->owner->stopping)
         return ROLE_STOPPED;
+    if (undemanded(r))
+        return ROLE_ABSENT;
     r->started_ms = loop_now_ms(r->owner->o.loop);
     if (launch(r, &err) < 0) {
         log_err("start of %s: %s", role_get(r->id)->name, err.text);
@@ -279,6 +327,8 @@ static enum role_state died(struct supervised *r)
     int number = killed ? WTERMSIG(r->wait_status) : WEXITSTATUS(r->wait_status);
     if (r->owner->stopping)
         return stopped(r);
+    if (undemanded(r))
+        return ROLE_ABSENT;
     log_warn("%s %s %d", role_get(r->id)->name, killed ? "was killed by signal" : "ended with status", number);
     if (!r->status[0])
         snprintf(r->status, sizeof r->status, "%s %d", killed ? "killed by signal" : "exit status", number);
@@ -304,7 +354,7 @@ static enum role_state kill_slow(struct supervised *r)
 
 /* Each action returns the next state. An event without one changes nothing. */
 static enum role_state (*const life[][EVENT__COUNT])(struct supervised *r) = {
-    [ROLE_ABSENT] = {0},
+    [ROLE_ABSENT] = {[EVENT_DEMANDED] = start},
     [ROLE_HELD] = {[EVENT_NEEDS_MET] = start, [EVENT_UNWANTED] = leave_out, [EVENT_STOP] = stopped},
     [ROLE_STARTING] = {[EVENT_READY] = ready, [EVENT_EXIT] = died, [EVENT_STOP] = ask_to_stop},
     [ROLE_RUNNING] = {[EVENT_EXIT] = died, [EVENT_STOP] = ask_to_stop},

@@ -9,6 +9,7 @@
  *    |               WAITING                 +------------------ STARTING
  *   (start: its needs are met; not wanted: ABSENT)   stop: any -> STOPPING -> STOPPED
  *
+ * A role with `asked_by` is ABSENT until it is demanded, and again once it has ended undemanded.
  * The table `life` in supervisor.c has every transition.
  *
  * Back-off: 50 ms after the first death, doubling to 10 s, back to 50 ms once a role has lived 10 s.
@@ -34,6 +35,7 @@ struct supervised {
     struct supervisor *owner;
     enum role_id id;
     enum role_state state;
+    bool demanded; /* by the role that is its `asked_by` */
     pid_t pid; /* 0: no process */
     int wait_status; /* of its last process */
     int control_fd;

@@ -90,6 +90,8 @@ struct role {
     unsigned on;            /* ROLE_ON_* */
     /* Is there anything for it to do, as this machine is configured? NULL: always. */
     bool (*wanted)(enum role_id id, const struct role_start *start);
+    enum role_id asked_by;  /* it runs only while that role demands it (MSG_DEMAND); or ROLE_NONE */
+    bool listens;           /* may ask for listening sockets (MSG_LISTEN) */
     unsigned needs;         /* enum role_need */
     enum role_stage stops;
     uint32_t links;         /* peers by 1 << role_id; the link exists when either names the other */

@@ -29,6 +29,8 @@ enum start_msg_type {
     MSG_CLOCK,  /* lease: VALUE: nanoseconds since 1970, as time servers tell */
     MSG_REACHED, /* node: VALUE: 0 the node is Ready, 1 its first pod runs; each once */
     MSG_DONE,   /* setup: the step's result: VALUE 0 or E_*, TEXT, STEP fields */
+    MSG_DEMAND, /* PEER: a role whose `asked_by` the sender is; VALUE: 1 it is to run, 0 to stop */
+    MSG_LISTEN, /* LISTEN: a TCP address. Answered alike, with the descriptor or with TEXT: why not */
 };
 
 enum { MACHINE_MAX_ADDRS = 8, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 256 };
