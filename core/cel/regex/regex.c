@@ -8,6 +8,7 @@ struct emitter {
     struct arena *arena;
     struct regex_inst *program;
     uint32_t count, room;
+    bool groups;
     int rc;
 };
 
@@ -94,6 +95,15 @@ static void emit_choice(struct emitter *e, const struct regex_node *n)
     }
 }
 
+static void emit_edge(struct emitter *e, enum regex_op op, uint32_t group)
+{
+    if (!e->groups || !group)
+        return;
+    uint32_t at = emit(e, op);
+    if (e->rc == 0)
+        e->program[at].low = group;
+}
+
 static void emit_node(struct emitter *e, const struct regex_node *n)
 {
     uint32_t at;
@@ -120,7 +130,9 @@ static void emit_node(struct emitter *e, const struct regex_node *n)
             emit_node(e, part);
         break;
     case NODE_CHOICE:
+        emit_edge(e, RE_OPEN, n->group);
         emit_choice(e, n);
+        emit_edge(e, RE_CLOSE, n->group);
         break;
     case NODE_REPEAT:
         emit_repeat(e, n);
@@ -128,9 +140,9 @@ static void emit_node(struct emitter *e, const struct regex_node *n)
     }
 }
 
-int regex_compile(struct arena *a, struct str pattern, struct regex **ret, struct err *err)
+static int compile(struct arena *a, struct str pattern, bool groups, struct regex **ret, struct err *err)
 {
-    struct emitter e = {.arena = a};
+    struct emitter e = {.arena = a, .groups = groups};
     struct regex_node *root;
     struct regex *r = arena_alloc(a, sizeof *r);
     int rc = regex_parse(a, pattern, &root, err);
@@ -147,11 +159,30 @@ int regex_compile(struct arena *a, struct str pattern, struct regex **ret, struc
     return 0;
 }
 
+int regex_compile(struct arena *a, struct str pattern, struct regex **ret, struct err *err)
+{
+    return compile(a, pattern, false, ret, err);
+}
+
+int regex_compile_groups(struct arena *a, struct str pattern, struct regex **ret, struct err *err)
+{
+    return compile(a, pattern, true, ret, err);
+}
+
 /* ---- threads ---- */
+
+struct span { /* of the one group that is asked for; of the match, only its start */
+    uint32_t start, end;
+};
+
+struct thread {
+    uint32_t pc;
+    struct span span;
+};
 
 struct threads { /* a set that keeps the order of insertion, which is the order of preference */
     uint32_t *dense, *sparse;
-    size_t *starts; /* by place in dense */
+    struct span *spans; /* by place in dense */
     uint32_t count;
 };
 
@@ -159,7 +190,8 @@ struct machine {
     const struct regex *regex;
     struct str text;
     struct threads now, next;
-    uint32_t *stack;
+    struct thread *stack;
+    uint32_t group; /* 0: the whole match */
     uint64_t steps;
     size_t at;             /* of the current character */
     uint32_t before, here; /* characters around `at`; NONE at the ends */
@@ -194,25 +226,30 @@ static bool in_set(const struct threads *t, uint32_t pc)
 }
 
 /* Adds a thread and all it reaches without a character, the preferred first. */
-static void add(struct machine *m, struct threads *t, uint32_t pc, size_t start)
+static void add(struct machine *m, struct threads *t, uint32_t pc, struct span span)
 {
     uint32_t depth = 0;
-    m->stack[depth++] = pc;
+    m->stack[depth++] = (struct thread){pc, span};
     while (depth > 0) {
-        pc = m->stack[--depth];
+        pc = m->stack[--depth].pc;
+        span = m->stack[depth].span;
         const struct regex_inst *inst = &m->regex->program[pc];
         if (in_set(t, pc))
             continue;
         m->steps++;
         t->sparse[pc] = t->count;
         t->dense[t->count] = pc;
-        t->starts[t->count++] = start;
+        t->spans[t->count++] = span;
+        if (inst->op == RE_OPEN && inst->low == m->group)
+            span.start = (uint32_t)m->at;
+        if (inst->op == RE_CLOSE && inst->low == m->group)
+            span.end = (uint32_t)m->at;
         if (inst->op == RE_SPLIT) {
-            m->stack[depth++] = inst->other;
-            m->stack[depth++] = inst->next;
-        } else if (inst->op == RE_JUMP ||
+            m->stack[depth++] = (struct thread){inst->other, span};
+            m->stack[depth++] = (struct thread){inst->next, span};
+        } else if (inst->op == RE_JUMP || inst->op == RE_OPEN || inst->op == RE_CLOSE ||
                    (inst->op == RE_ASSERT && holds(m, (enum regex_assertion)inst->assertion))) {
-            m->stack[depth++] = inst->next;
+            m->stack[depth++] = (struct thread){inst->next, span};
         }
     }
 }
@@ -262,8 +299,8 @@ static void turn(struct machine *m, size_t length, struct regex_match *match)
         m->steps++;
         if (inst->op == RE_MATCH) {
             match->found = true;
-            match->start = m->now.starts[i];
-            match->end = at;
+            match->start = m->now.spans[i].start;
+            match->end = m->group ? m->now.spans[i].end : at;
             break;
         }
         if (c == NONE || !accepts(inst, c))
@@ -272,7 +309,7 @@ static void turn(struct machine *m, size_t length, struct regex_match *match)
         m->at = at + length;
         m->before = c;
         m->here = character(m->text, m->at, &after);
-        add(m, &m->next, inst->next, m->now.starts[i]);
+        add(m, &m->next, inst->next, m->now.spans[i]);
         m->at = at;
         m->before = before;
         m->here = c;
@@ -285,7 +322,7 @@ static int search(struct machine *m, bool any, uint64_t max_steps, struct regex_
     m->here = character(m->text, m->at, &length);
     for (;;) {
         if (!match->found)
-            add(m, &m->now, 0, m->at);
+            add(m, &m->now, 0, (struct span){(uint32_t)m->at, (uint32_t)m->at});
         turn(m, length, match);
         if ((match->found && (any || m->next.count == 0)) || m->here == NONE)
             break;
@@ -304,19 +341,19 @@ static int search(struct machine *m, bool any, uint64_t max_steps, struct regex_
 
 static void set_up(struct threads *t, char *memory, uint32_t n)
 {
-    t->starts = (void *)memory;
-    t->dense = (void *)(memory + n * sizeof *t->starts);
+    t->spans = (void *)memory;
+    t->dense = (void *)(memory + n * sizeof *t->spans);
     t->sparse = t->dense + n;
 }
 
-int regex_find(const struct regex *r, struct str text, size_t from, bool any, uint64_t max_steps,
-               struct regex_match *ret)
+static int find(const struct regex *r, struct str text, size_t from, bool any, unsigned group, uint64_t max_steps,
+                struct regex_match *ret)
 {
-    size_t one = r->count * (sizeof(size_t) + 2 * sizeof(uint32_t)), previous = from, length;
-    CLEANUP_FREE char *memory = mem_zalloc(2 * one + (2 * r->count + 2) * sizeof(uint32_t));
+    size_t one = r->count * (sizeof(struct span) + 2 * sizeof(uint32_t)), previous = from, length;
+    CLEANUP_FREE char *memory = mem_zalloc(2 * one + (2 * r->count + 2) * sizeof(struct thread));
     /* Setting up takes time too. */
     struct machine m = {
-        .regex = r, .text = text, .at = from, .before = NONE, .steps = r->count / 8};
+        .regex = r, .text = text, .at = from, .group = group, .before = NONE, .steps = r->count / 8};
     struct regex_match match = {0};
     if (!memory)
         return -E_NOMEM;
@@ -330,5 +367,20 @@ int regex_find(const struct regex *r, struct str text, size_t from, bool any, ui
     int rc = search(&m, any, max_steps, &match);
     if (rc == 0)
         *ret = match;
+    return rc;
+}
+
+int regex_find(const struct regex *r, struct str text, size_t from, bool any, uint64_t max_steps,
+               struct regex_match *ret)
+{
+    return find(r, text, from, any, 0, max_steps, ret);
+}
+
+int regex_find_group(const struct regex *r, struct str text, unsigned group, uint64_t max_steps, struct str *ret)
+{
+    struct regex_match match;
+    int rc = find(r, text, 0, false, group, max_steps, &match);
+    if (rc == 0)
+        *ret = str_make(text.p + match.start, match.end - match.start);
     return rc;
 }

@@ -23,6 +23,10 @@ struct regex;
 int regex_compile(struct arena *a, struct str pattern, struct regex **ret,
                   struct err *err) MUST_CHECK;
 
+/* The same, for regex_find_group too. */
+int regex_compile_groups(struct arena *a, struct str pattern, struct regex **ret,
+                         struct err *err) MUST_CHECK;
+
 struct regex_match {
     bool found;
     size_t start, end; /* bytes */
@@ -35,5 +39,8 @@ struct regex_match {
  */
 int regex_find(const struct regex *r, struct str text, size_t from, bool any, uint64_t max_steps,
                struct regex_match *ret) MUST_CHECK;
+/* What the nth pair of parentheses, from 1 on, holds in the leftmost match; empty where it holds nothing. */
+int regex_find_group(const struct regex *r, struct str text, unsigned group, uint64_t max_steps,
+                     struct str *ret) MUST_CHECK;
 
 #endif

@@ -14,6 +14,8 @@ enum regex_op {
     RE_SPLIT, /* next, then other */
     RE_JUMP,
     RE_ASSERT, /* assertion */
+    RE_OPEN,   /* the group `low` */
+    RE_CLOSE,
     RE_MATCH,
 };
 
@@ -47,6 +49,7 @@ struct regex_node {
     uint8_t kind;
     uint8_t assertion;
     bool lazy;
+    uint32_t group;           /* NODE_CHOICE: its number, if it captures */
     int min, max;             /* NODE_REPEAT; max -1: no end */
     struct regex_node *first; /* parts */
     struct regex_node *last;

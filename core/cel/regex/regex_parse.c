@@ -13,7 +13,7 @@ struct reader {
     size_t at;
     struct flags flags;
     bool quoting; /* between \Q and \E */
-    unsigned depth;
+    unsigned depth, groups;
     int rc;
 };
 
@@ -384,6 +384,7 @@ static struct regex_node *parse_group(struct reader *r)
     size_t start = r->at++;
     struct flags outer = r->flags;
     bool named = looking_at(r, "?P<") || looking_at(r, "?<");
+    unsigned group = named || peek(r, 0) != '?' ? ++r->groups : 0;
     if (named) {
         r->at += peek(r, 1) == 'P' ? 3 : 2;
         if (!read_name(r)) {
@@ -407,6 +408,8 @@ static struct regex_node *parse_group(struct reader *r)
         return NULL;
     }
     struct regex_node *n = parse_choice(r);
+    if (n)
+        n->group = group;
     r->depth--;
     r->flags = outer;
     if (peek(r, 0) != ')')
