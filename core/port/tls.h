@@ -33,6 +33,7 @@ struct tls_config {
 
 int tls_context_new(const struct tls_config *c, struct tls_context **ret_ctx, struct err *err) MUST_CHECK;
 void tls_context_free(struct tls_context *ctx); /* refused by assertion while connections live */
+void tls_context_release(struct tls_context *ctx); /* freed with its last connection; accepts NULL */
 
 /* server_name: for a client, what is verified and sent as SNI (a name or an IP); with TLS_PEER_NONE
  * it may be "", and nothing is sent. */

@@ -44,6 +44,7 @@ struct conn {
     enum state state;
     bool paused, high, freed, shut, peer_ended;
     unsigned depth;
+    int linger_ms;
 };
 
 static void destroy(struct conn *c)
@@ -267,11 +268,11 @@ void conn_finish(struct conn *c)
         return;
     c->state = FINISHING;
     c->paused = false;
-    loop_timer_set(c->loop, &c->timer, LINGER_MS);
+    loop_timer_set(c->loop, &c->timer, c->linger_ms);
     if (flush(c) < 0)
         loop_timer_set(c->loop, &c->timer, 0);
     if (c->peer_ended)
-        loop_timer_set(c->loop, &c->timer, pending(c) ? LINGER_MS : 0);
+        loop_timer_set(c->loop, &c->timer, pending(c) ? c->linger_ms : 0);
     update_events(c);
 }
 
@@ -452,6 +453,8 @@ static void on_again(void *ctx)
             end(c, -E_NOMEM, NULL);
         mem_free(bytes);
     }
+    if (c->state == HANDSHAKE)
+        shake(c);
     if (c->tls && c->state != CLOSED && c->state >= OPEN)
         drain_tls(c);
     update_events(c);
@@ -490,6 +493,7 @@ static int make(const struct conn_options *o, struct conn **ret_conn)
     c->net = o->net;
     c->handlers = o->handlers;
     c->ctx = o->ctx;
+    c->linger_ms = o->linger_ms ? o->linger_ms : LINGER_MS;
     buf_init(&c->out, CONN_OUTPUT_MAX);
     buf_init(&c->unread, CONN_OUTPUT_MAX);
     loop_fd_init(&c->fd, on_fd, c);
@@ -551,6 +555,18 @@ int conn_adopt(const struct conn_options *o, int fd, struct conn **ret_conn)
     if (rc == 0)
         *ret_conn = c;
     return rc;
+}
+
+int conn_accept_tls(struct conn *c, struct tls_context *tls, struct str hello)
+{
+    ASSERT(c->state == OPEN && !c->tls);
+    int rc = tls_new(tls, NULL, &c->tls);
+    if (rc < 0)
+        return rc;
+    c->state = HANDSHAKE;
+    loop_timer_set(c->loop, &c->timer, HANDSHAKE_MS);
+    loop_defer(c->loop, &c->again);
+    return tls_feed(c->tls, hello);
 }
 
 void conn_set_handlers(struct conn *c, const struct conn_handlers *handlers, void *ctx)

@@ -32,6 +32,7 @@ struct conn_options {
     struct tls_context *tls;              /* NULL: plain; outlives the connection */
     const char *server_name;              /* TLS client: verified name */
     int handshake_ms;                     /* connect and handshake together; 0: 10 s */
+    int linger_ms;                        /* of conn_finish; 0: 10 s */
     const struct conn_handlers *handlers; /* kept */
     void *ctx;
 };
@@ -42,6 +43,9 @@ int conn_connect(const struct conn_options *o, const struct net_addr *to,
 int conn_adopt(const struct conn_options *o, int fd, struct conn **ret_conn) MUST_CHECK;
 void conn_free(struct conn *c); /* closes at once; accepts NULL */
 
+/* A plain connection on which nothing was written becomes a TLS server's. hello: what was read of it
+ * already. `opened` follows. */
+int conn_accept_tls(struct conn *c, struct tls_context *tls, struct str hello) MUST_CHECK;
 void conn_set_handlers(struct conn *c, const struct conn_handlers *handlers, void *ctx);
 /* Queues bytes. -E_TOO_LARGE past CONN_OUTPUT_MAX (the caller ignored back-pressure), -E_CLOSED. */
 int conn_write(struct conn *c, struct str bytes) MUST_CHECK;
@@ -50,7 +54,7 @@ void conn_pause(struct conn *c, bool paused); /* stops reading: the peer feels i
 /* Bytes that were read too far: delivered again first, in a later turn of the loop. */
 int conn_unread(struct conn *c, struct str bytes) MUST_CHECK;
 /* Sends what is queued, then closes our side; `closed` comes when the peer has closed too, or
- * after 10 s. */
+ * after linger_ms. */
 void conn_finish(struct conn *c);
 /* Ends the connection with -E_TIMEOUT after ms without being set again; 0: none. */
 void conn_deadline(struct conn *c, int ms);

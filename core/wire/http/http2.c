@@ -20,9 +20,10 @@ enum {
     IDLE_MS = 180 * 1000,
     BODY_MS = 10 * 1000, /* for each BODY_STEP of all bodies together */
     BODY_STEP = 4096,
+    PSEUDO_FIELDS = 3, /* that become no header: method, scheme, path */
     METHOD_MAX = 32,
-    ANSWER_HEADERS = 64,
-    TRAILERS = 8,
+    ANSWER_HEADERS = 2 * LIMIT_HEADER_COUNT,
+    TRAILERS = LIMIT_HEADER_COUNT,
 };
 
 struct field {
@@ -214,7 +215,7 @@ static void begin(struct http2 *h, int32_t id, bool has_body)
         struct str name = str_make(text + f->name, f->name_n), value = str_make(text + f->value, f->value_n);
         put_field(&head, name, str_starts(name, STR(":")) ? value : str_trim(value), &method);
     }
-    if (h->text.failed || h->too_large) {
+    if (h->text.failed || h->too_large || h->field_count > LIMIT_HEADER_COUNT + PSEUDO_FIELDS) {
         r->active = true;
         http_reply_whole(r, 431, "text/plain", STR("the headers are too large\n"));
         return;

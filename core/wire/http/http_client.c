@@ -163,7 +163,9 @@ static void on_timer(void *ctx)
 
 static void put_request(struct buf *b, const struct http_call_options *o)
 {
-    buf_printf(b, "%s %s HTTP/1.1\r\nHost: %s\r\n", o->method, o->target, o->host);
+    const char *const start[] = {o->method, " ", o->target, " HTTP/1.1\r\nHost: ", o->host, "\r\n"};
+    for (size_t i = 0; i < sizeof start / sizeof start[0]; i++)
+        buf_puts(b, start[i]);
     for (size_t i = 0; i < o->header_count; i++) {
         buf_append_str(b, o->headers[i].name);
         buf_puts(b, ": ");

@@ -16,7 +16,11 @@ static void put_header(struct buf *b, const char *name, const char *value)
 
 static void put_status(struct buf *b, int status)
 {
-    buf_printf(b, "HTTP/1.1 %d %s\r\n", status, http_status_text(status));
+    buf_puts(b, "HTTP/1.1 ");
+    buf_put_i64(b, status);
+    buf_putc(b, ' ');
+    buf_puts(b, http_status_text(status));
+    buf_puts(b, "\r\n");
 }
 
 /* A value that came from elsewhere must not end its line. */
@@ -51,7 +55,9 @@ static void put_framing(struct http_request *r, struct buf *b, int status, int64
         return;
     r->left = length;
     if (length >= 0) {
-        buf_printf(b, "Content-Length: %lld\r\n", (long long)length);
+        buf_puts(b, "Content-Length: ");
+        buf_put_i64(b, length);
+        buf_puts(b, "\r\n");
     } else if (r->http10) {
         r->close = true;
     } else if (!r->bodiless) {
@@ -205,6 +211,11 @@ struct conn *http_request_upgrade(struct http_request *r, const struct http_head
     }
     send(r, buf_str(&b));
     return http_request_take(r, handlers, ctx);
+}
+
+void http_request_head_only(struct http_request *r)
+{
+    r->head_only |= r->stream != 0;
 }
 
 void http_request_close_after(struct http_request *r)

@@ -273,34 +273,36 @@ void http_request_pause(struct http_request *r, bool paused)
 
 /* ---- accepting ---- */
 
-static int adopt(struct http_server *s, int fd, const struct net_addr *peer)
+int http_server_take(struct http_server *s, struct conn *c, const struct net_addr *peer, bool http2)
 {
     struct http_request *r = mem_zalloc(sizeof *r);
-    if (!r)
+    if (!r || http1_new(true, &parser_handlers, r, &r->parser) < 0) {
+        mem_free(r);
         return -E_NOMEM;
+    }
     r->server = s;
     r->peer = *peer;
-    int rc = http1_new(true, &parser_handlers, r, &r->parser);
-    struct conn_options o = {.loop = s->loop,
-                             .net = s->net,
-                             .tls = s->tls,
-                             .handshake_ms = HEAD_MS,
-                             .handlers = &handlers,
-                             .ctx = r};
-    if (rc == 0)
-        rc = conn_adopt(&o, fd, &r->conn);
-    if (rc < 0) {
-        http1_free(r->parser);
-        mem_free(r);
-        return rc;
-    }
+    r->conn = c;
+    conn_set_handlers(c, &handlers, r);
     list_push_back(&s->requests, &r->link);
     s->count++;
-    if (!s->tls)
-        conn_deadline(r->conn, HEAD_MS);
-    if (s->http2 && http2_new(r, &r->h2) < 0)
+    conn_deadline(c, HEAD_MS);
+    if (http2 && http2_new(r, &r->h2) < 0)
         drop(r);
     return 0;
+}
+
+/* Takes fd over in every case. */
+static int adopt(struct http_server *s, int fd, const struct net_addr *peer)
+{
+    struct conn_options o = {.loop = s->loop, .net = s->net, .tls = s->tls, .handshake_ms = HEAD_MS};
+    struct conn *c;
+    int rc = conn_adopt(&o, fd, &c);
+    if (rc < 0)
+        s->net.ops->close(s->net.ctx, fd);
+    else if ((rc = http_server_take(s, c, peer, s->http2)) < 0)
+        conn_free(c);
+    return rc;
 }
 
 /* Out of descriptors or memory: the backlog waits, and the loop does not spin. */
@@ -330,7 +332,6 @@ static void on_listener(void *ctx, unsigned events)
             return;
         }
         if (rc == 0 && adopt(s, fd, &peer) < 0) {
-            s->net.ops->close(s->net.ctx, fd);
             rest(s);
             return;
         }
@@ -359,7 +360,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **re
     list_init(&s->requests);
     loop_fd_init(&s->listener, on_listener, s);
     loop_timer_init(&s->retry, on_retry, s);
-    int rc = loop_fd_add(s->loop, &s->listener, o->listen_fd, POLL_IN);
+    int rc = o->listen_fd < 0 ? 0 : loop_fd_add(s->loop, &s->listener, o->listen_fd, POLL_IN);
     if (rc < 0) {
         mem_free(s);
         return rc;
@@ -375,7 +376,8 @@ void http_server_free(struct http_server *s)
     int fd = s->listener.fd;
     loop_fd_remove(s->loop, &s->listener);
     loop_timer_cancel(s->loop, &s->retry);
-    s->net.ops->close(s->net.ctx, fd);
+    if (fd >= 0)
+        s->net.ops->close(s->net.ctx, fd);
     s->full = false;
     while (!list_empty(&s->requests)) {
         struct http_request *r = LIST_FIRST(&s->requests, struct http_request, link);

@@ -30,7 +30,7 @@ struct http_server_options {
     struct tls_context *tls;                     /* NULL: plain */
     bool http2;         /* plain connections speak HTTP/2 from their first byte on */
     uint32_t streams;   /* of one HTTP/2 connection at once; 0: 250 */
-    int listen_fd;                               /* taken over on success; non-blocking */
+    int listen_fd;                               /* taken over on success; non-blocking; -1: none */
     const struct http_server_handlers *handlers; /* kept */
     void *ctx;
 };
@@ -38,6 +38,9 @@ struct http_server_options {
 int http_server_new(const struct http_server_options *o,
                     struct http_server **ret_server) MUST_CHECK;
 void http_server_free(struct http_server *s); /* aborts what is under way */
+/* Serves a connection that the caller has accepted; takes it over on success. http2: as the option. */
+int http_server_take(struct http_server *s, struct conn *c, const struct net_addr *peer,
+                     bool http2) MUST_CHECK;
 /* Connections accepted from now on use this context. */
 void http_server_set_tls(struct http_server *s, struct tls_context *tls);
 size_t http_server_connections(const struct http_server *s);
@@ -63,6 +66,8 @@ void http_reply_end(struct http_request *r); /* r is gone after this call */
 /* All at once, with a content type. r is gone after. */
 void http_reply_whole(struct http_request *r, int status, const char *content_type,
                       struct str body);
+/* The head is the whole answer: it ends an HTTP/2 stream itself. Before http_reply. */
+void http_request_head_only(struct http_request *r);
 /* The connection is closed after this answer. Before http_reply. */
 void http_request_close_after(struct http_request *r);
 /*

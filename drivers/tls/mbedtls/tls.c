@@ -40,6 +40,7 @@ struct tls_context {
     bool server;
     enum tls_peer_auth peer;
     unsigned connections;
+    bool released;
     struct known_cert known[KNOWN_CERTS];
     unsigned known_next;
 };
@@ -208,6 +209,14 @@ void tls_context_free(struct tls_context *c)
     mem_free(c);
 }
 
+void tls_context_release(struct tls_context *c)
+{
+    if (c && c->connections)
+        c->released = true;
+    else
+        tls_context_free(c);
+}
+
 /* ---- connections ---- */
 
 int tls_new(struct tls_context *ctx, const char *server_name, struct tls **ret_tls)
@@ -245,7 +254,8 @@ void tls_free(struct tls *t)
     records_free(t->records);
     buf_done(&t->in);
     buf_done(&t->out);
-    t->ctx->connections--;
+    if (--t->ctx->connections == 0 && t->ctx->released)
+        tls_context_free(t->ctx);
     mem_free(t);
 }
 
