@@ -1,0 +1,79 @@
+"""The one list of checks of the network, each by its effect on packets. tests/cluster/node/network_test.py
+runs it on hosts made of namespaces, tests/boot/network_test.py on appliances. Both need root, and take
+the names of modules to run only those.
+
+A module has STEPS, a list of (sentence, function of the testbed). It may have PROGRAMS, which go into the
+pods' image, and settings(node), which is merged into that node's keelson.yaml. It finds the pods a, b and c,
+and no Service or policy; it leaves those pods running. A step that raises hosts.Unsupported is skipped on a
+host and fails on an appliance."""
+
+import importlib
+import json
+import sys
+import time
+from typing import Callable
+
+import hosts
+import peers
+from testbed import Testbed, merge, pod
+
+MODULES = [
+    "links",
+    "services",
+    "policies",
+    "balancers",  # last: it kills a node
+]
+PODS = {"a": "node1", "b": "node2", "c": "node3"}
+
+
+def start(h: Testbed, programs: set[str]) -> None:
+    peers.write(f"{h.dir}/image.tar", programs)
+    h.up()
+    h.k("wait", "--for=condition=PodRoutesReady", "node", "--all")
+    h.load(f"{h.dir}/image.tar")
+    h.run(*(pod(name, node) for name, node in PODS.items()))
+
+
+def tidy(h: Testbed) -> None:
+    others = ",".join(f"metadata.name!={name}" for name in ("kubernetes", *PODS, *h.hosts))
+    h.k("delete", "pods,services,networkpolicies", "--field-selector", others, "--wait=false")
+    for one in json.loads(h.k("get", "pods", *PODS, "-o", "json"))["items"]:
+        name = one["metadata"]["name"]
+        if one["metadata"].get("labels") != {"app": name}:
+            h.k("patch", "pod", name, "-p", json.dumps({"metadata": {"labels": {"$patch": "replace", "app": name}}}))
+
+
+def passes(h: Testbed, name: str, step: Callable[[Testbed], None]) -> bool:
+    began = time.monotonic()
+    try:
+        step(h)
+        print(f"ok {name}\n# {time.monotonic() - began:.1f} s", flush=True)
+    except Exception as e:
+        if h.appliance or not isinstance(e, hosts.Unsupported):
+            print(f"not ok {name}: {str(e)[:1500]} {getattr(e, 'stderr', '')}", flush=True)
+            return False
+        print(f"ok {name} # SKIP {e}", flush=True)
+    return True
+
+
+def main(testbed: type[Testbed]) -> int:
+    hosts.enter_namespace()
+    modules = [importlib.import_module(name) for name in sys.argv[1:] or MODULES]
+    programs = {name for m in modules for name in getattr(m, "PROGRAMS", ())}
+    h, good = testbed(), False
+    for node, settings in h.settings.items():
+        settings["pods"] = {"ipv6_range": "fd00:244::/56"}
+        for m in modules:
+            merge(settings, m.settings(node) if hasattr(m, "settings") else {})
+    try:
+        good = passes(h, "three nodes on two links run a pod each", lambda h: start(h, programs))
+        for m in modules if good else ():
+            if m is not modules[0]:
+                tidy(h)
+            for name, step in m.STEPS:
+                good &= passes(h, name, step)
+        for node in () if good else h.hosts:
+            print(f"# {node}\n" + "".join(f"# {line}\n" for line in h.log(node).splitlines()))
+    finally:
+        h.down()
+    return 0 if good else 1

@@ -1,0 +1,54 @@
+"""NetworkPolicy."""
+
+from control import expect
+from testbed import Object, Testbed, becomes, get, pod, restart_roles, service
+
+
+def policy(name: str, app: str, **spec: object) -> Object:
+    return {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name},
+            "spec": {"podSelector": {"matchLabels": {"app": app}}, **spec}}
+
+
+def ingress(h: Testbed) -> None:
+    friends = {"matchLabels": {"friend": "yes"}}
+    h.apply(policy("friends", "c", ingress=[{"from": [{"podSelector": friends}, {"namespaceSelector": friends}],
+                                             "ports": [{"port": "web"}]}]))
+    h.k("label", "pod", "a", "friend=yes")
+    becomes(lambda: h.ask("b", "c"), "")
+    becomes(lambda: h.ask("a", "c")[:1], "c")
+    expect(h.ask("a", "c", 8081) == "", "another port is open")
+    becomes(lambda: h.ask("c", "b")[:1], "b")  # answers pass
+    becomes(lambda: "Ingress is limited by friends; egress is open" in h.k("describe", "pod", "c"), True)
+    h.k("label", "pod", "a", "friend-")
+    becomes(lambda: h.ask("a", "c"), "")
+    restart_roles(h, "node3")
+    expect(h.ask("b", "c") == "", "open after a restart")
+    h.k("label", "namespace", "default", "friend=yes")
+    becomes(lambda: h.ask("b", "c")[:1], "c")
+    h.k("label", "pod", "c", "app=free", "--overwrite")
+    becomes(lambda: h.ask("a", "c", 8081)[:1], "c")
+
+
+def egress(h: Testbed) -> None:
+    h.apply(service("web", "a", type="NodePort"))
+    h.ips["web"] = h.field("service/web", ".spec.clusterIP")
+    to_a = {"to": [{"podSelector": {"matchLabels": {"app": "a"}}}], "ports": [{"port": "web"}]}
+    h.apply(policy("only-a", "d", egress=[to_a]))
+    becomes(lambda: f"{h.ips['a']}:8080" in h.field("addressgroups", "..addresses"), True)
+    h.apply(pod("d", "node2", f"echo first:$({get(h.ips['b'], 8080, '/')} 2>&1); exec sleep 1000"))
+    becomes(lambda: h.k("logs", "d"), "first:nc: timed out\n")
+    becomes(lambda: h.ask("d", "web")[:1], "a")  # the backend counts, not the service's address
+    becomes(lambda: h.ips["web"] in h.shell("d", "nslookup -type=a web.default.svc.cluster.local"), True)
+    # As Docker does on a host: now what a service leads to a neighbour is bridged.
+    h.on("node2", "echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables || true")
+    h.apply(service("web", "b", type="NodePort"))
+    becomes(lambda: h.ask("d", "web"), "")
+    h.k("delete", "networkpolicies", "--all")
+    becomes(lambda: h.ask("d", "web")[:1], "b")
+    becomes(lambda: h.field("addressgroups", ".items"), "[]")
+
+
+STEPS = [
+    ("a policy for ingress follows the labels of pods and namespaces", ingress),
+    ("a policy for egress holds from a pod's first packet on", egress),
+]
