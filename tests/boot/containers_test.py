@@ -1,0 +1,44 @@
+#!/usr/bin/env python3
+# timeout: 900
+"""What only a real kernel shows of pods, in one boot: containers_test.py [MODULE...]
+
+Each file of containers/ has STEPS, pairs of a name and a function of the Guest, and deletes its pods. It may
+have configure(guest), called before the boot, and ORDER: those with a higher one run later."""
+import glob
+import importlib
+import os
+import sys
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "lib"))
+from guest import Guest  # noqa: E402
+
+
+def main() -> int:
+    names = sys.argv[1:] or sorted(os.path.basename(path)[:-3] for path in glob.glob(f"{HERE}/containers/*.py"))
+    modules = sorted((importlib.import_module(f"containers.{name}") for name in names), key=lambda m: getattr(m, "ORDER", 0))
+    guest, failed = Guest(), False
+    for module in modules:
+        if hasattr(module, "configure"):
+            module.configure(guest)
+    try:
+        for name, step in [("the node boots", Guest.boot), *(step for module in modules for step in module.STEPS)]:
+            began = time.time()
+            try:
+                step(guest)
+                print(f"ok {name}\n# {time.time() - began:.1f} s", flush=True)
+            except Exception as e:
+                failed = True
+                print(f"not ok {name}: {e!r:.2500}", flush=True)
+                if step is Guest.boot:
+                    break
+        if failed:
+            guest.node.show_console()
+    finally:
+        guest.node.down()
+    return int(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
