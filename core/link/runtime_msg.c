@@ -6,7 +6,8 @@ enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4 };
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
 enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8 };
 enum { VOLUME_MAKE = 1, VOLUME_GROUP_ONCE = 2 };
-enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4 };
+enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4, SERVICE_FOREIGN = 8, SERVICE_IPVS = 16,
+       SERVICE_SILENT = 32 };
 
 /* ---- fields ---- */
 
@@ -440,8 +441,11 @@ static int get_optional_prefix(const struct imsg_in *m, uint8_t tag, struct net_
 void runtime_put_rules(struct buf *out, const struct rules_table *t)
 {
     unsigned char p[ADDR_BYTES + 8];
-    runtime_put_prefix(out, RT_PODS, &t->pods);
-    runtime_put_prefix(out, RT_CLUSTER, &t->cluster);
+    for (int six = 0; six < 2; six++) {
+        runtime_put_prefix(out, RT_PODS, &t->pods[six]);
+        runtime_put_prefix(out, RT_CLUSTER, &t->cluster[six]);
+    }
+    runtime_put_cstr(out, RT_NAME, t->scheduler);
     if (t->partial) /* so many of the services, the first ones, are former ones */
         field_put_u64(out, RT_PARTIAL, t->former_count);
     for (size_t i = 0; i < t->former_count + t->service_count; i++) {
@@ -450,6 +454,8 @@ void runtime_put_rules(struct buf *out, const struct rules_table *t)
         p[ADDR_BYTES] = (unsigned char)s->protocol;
         p[ADDR_BYTES + 1] = (unsigned char)((s->node_port ? SERVICE_NODE_PORT : 0) |
                                             (s->masquerade ? SERVICE_MASQUERADE : 0) |
+                                            (s->masquerade_foreign ? SERVICE_FOREIGN : 0) |
+                                            (s->ipvs ? SERVICE_IPVS : 0) | (s->silent ? SERVICE_SILENT : 0) |
                                             (s->local ? SERVICE_LOCAL : 0));
         put_le(p + ADDR_BYTES + 2, 0, 2);
         put_le(p + ADDR_BYTES + 4, s->affinity_s, 4);
@@ -471,6 +477,9 @@ static int get_service(struct str b, struct rules_service *s)
     s->node_port = b.p[ADDR_BYTES + 1] & SERVICE_NODE_PORT;
     s->masquerade = b.p[ADDR_BYTES + 1] & SERVICE_MASQUERADE;
     s->local = b.p[ADDR_BYTES + 1] & SERVICE_LOCAL;
+    s->masquerade_foreign = b.p[ADDR_BYTES + 1] & SERVICE_FOREIGN;
+    s->ipvs = b.p[ADDR_BYTES + 1] & SERVICE_IPVS;
+    s->silent = b.p[ADDR_BYTES + 1] & SERVICE_SILENT;
     s->affinity_s = (uint32_t)get_le(b.p + ADDR_BYTES + 4, 4);
     return s->protocol == RULES_TCP || s->protocol == RULES_UDP || s->protocol == RULES_SCTP ? 0 : -E_SYNTAX;
 }
@@ -505,12 +514,13 @@ int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_tab
     uint8_t tag;
     struct str b;
     int rc = a->failed ? -E_NOMEM : 0;
-    if (rc == 0)
-        rc = get_optional_prefix(m, RT_PODS, &t.pods);
-    if (rc == 0)
-        rc = get_optional_prefix(m, RT_CLUSTER, &t.cluster);
     while (rc == 0 && imsg_next(m, &at, &tag, &b)) {
-        if (tag == RT_SERVICE) {
+        struct net_prefix range;
+        if ((tag == RT_PODS || tag == RT_CLUSTER) && (rc = runtime_get_prefix(b, &range)) == 0) {
+            (tag == RT_PODS ? t.pods : t.cluster)[range.addr.family == 6] = range;
+        } else if (tag == RT_NAME) {
+            str_copy(t.scheduler, sizeof t.scheduler, b);
+        } else if (tag == RT_SERVICE) {
             struct rules_service *s = &services[t.service_count++];
             rc = get_service(b, s);
             s->backends = l.backends;
@@ -589,14 +599,18 @@ int runtime_get_routes(struct arena *a, const struct imsg_in *m, struct runtime_
 
 /* ---- network policies ---- */
 
-enum { ENTRY_BYTES = 2 + 2 * ADDR_BYTES };
+enum { ENTRY_NUMBER_AT = 2 + 2 * ADDR_BYTES, ENTRY_BYTES = ENTRY_NUMBER_AT + 8 };
 
 void runtime_put_policy(struct buf *out, const struct policy_table *t)
 {
-    for (size_t i = 0; i < t->count; i++) {
-        unsigned char p[ENTRY_BYTES] = {(unsigned char)t->at[i].kind, (unsigned char)t->at[i].protocol};
-        addr_bytes(p + 2, &t->at[i].first);
-        addr_bytes(p + 2 + ADDR_BYTES, &t->at[i].last);
+    if (t->partial) /* so many of the entries, the first ones, are former ones */
+        field_put_u64(out, RT_PARTIAL, t->former_count);
+    for (size_t i = 0; i < t->former_count + t->count; i++) {
+        const struct policy_entry *e = i < t->former_count ? &t->former[i] : &t->at[i - t->former_count];
+        unsigned char p[ENTRY_BYTES] = {(unsigned char)e->kind, (unsigned char)e->protocol};
+        addr_bytes(p + 2, &e->first);
+        addr_bytes(p + 2 + ADDR_BYTES, &e->last);
+        put_le(p + ENTRY_NUMBER_AT, e->number, 8);
         runtime_put(out, RT_ENTRY, str_make(p, sizeof p));
     }
 }
@@ -617,8 +631,13 @@ int runtime_get_policy(struct arena *a, const struct imsg_in *m, struct policy_t
             runtime_get_addr(str_make(b.p + 2 + ADDR_BYTES, ADDR_BYTES), &e->last) < 0)
             return -E_SYNTAX;
         e->kind = (unsigned char)b.p[0];
+        e->number = get_le(b.p + ENTRY_NUMBER_AT, 8);
         e++->protocol = (unsigned char)b.p[1];
     }
-    *ret_table = (struct policy_table){all, (size_t)(e - all)};
+    const bool partial = imsg_get(m, RT_PARTIAL, &b);
+    const size_t total = (size_t)(e - all), former = partial ? field_u64(b) : 0;
+    if (former > total)
+        return -E_SYNTAX;
+    *ret_table = (struct policy_table){all + former, total - former, partial, all, former};
     return 0;
 }

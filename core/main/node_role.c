@@ -195,6 +195,8 @@ static void start_when_ready(struct node_role *r)
         .net = r->env->net,
         .link_of = link_of,
         .services = node_services(r->node),
+        .self = node_self(r->node),
+        .settings = json_get(r->env->settings, "services"),
         .runtime = &r->runtime,
         .node_name = r->env->start.node_name,
         .pod_range = CLUSTER_POD_RANGE,

@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
-#include "node/network/policies.h"
+#include "node/policy/policies.h"
 #include "node/network/routes.h"
 #include "node/probes/action.h"
 #include "node/resources/eviction.h"
@@ -60,6 +60,11 @@ void node_pods_wake(struct node *n)
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value))
         pod_wake(value);
+}
+
+struct cache *node_self(const struct node *n)
+{
+    return n->self;
 }
 
 struct cache *node_services(const struct node *n)

@@ -71,6 +71,7 @@ void node_free(struct node *n);
 
 /* All Services, for others in this process who need them. The node's own. */
 struct cache *node_services(const struct node *n);
+struct cache *node_self(const struct node *n); /* the same for its own Node */
 
 /* The machine's addresses changed. */
 void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count);

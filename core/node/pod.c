@@ -21,7 +21,7 @@
 #include "node/containers/containers.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
-#include "node/network/policies.h"
+#include "node/policy/policies.h"
 #include "node/node_int.h"
 #include "node/probes/probes.h"
 #include "node/resources/resize.h"

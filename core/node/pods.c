@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
-#include "node/network/policies.h"
+#include "node/policy/policies.h"
 #include "node/node_int.h"
 #include "node/qos.h"
 #include "node/resources/eviction.h"

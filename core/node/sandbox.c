@@ -4,7 +4,7 @@
 #include "base/limits.h"
 #include "node/containers/env.h"
 #include "node/network/network.h"
-#include "node/network/policies.h"
+#include "node/policy/policies.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
 #include "node/volumes/volumes.h"

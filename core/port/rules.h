@@ -8,6 +8,7 @@
 #include "port/net_prefix.h"
 
 enum rules_protocol { RULES_TCP = 6, RULES_UDP = 17, RULES_SCTP = 132 };
+enum { RULES_SCHEDULER_BYTES = 8 };
 
 /* Of the API's name for it; TCP where there is none. */
 static inline enum rules_protocol rules_protocol_of(const char *name)
@@ -18,10 +19,13 @@ static inline enum rules_protocol rules_protocol_of(const char *name)
 struct rules_service {
     enum rules_protocol protocol;
     struct net_addr vip;      /* cluster, external or load-balancer address and port */
-    bool node_port;           /* vip.port on any address of the node; vip.ip is not used */
+    bool node_port;           /* vip.port on any of the node's addresses of vip's family */
     uint32_t affinity_s;      /* ClientIP affinity timeout; 0: none */
     bool masquerade;          /* source is rewritten (externalTrafficPolicy: Cluster from outside) */
-    const struct net_addr *backends; /* none: connections are rejected */
+    bool masquerade_foreign;  /* that of clients only which are neither pods nor this node */
+    bool ipvs;                /* IPVS chooses among `backends`; not with node_port */
+    bool silent;              /* without backends, connections are dropped and not rejected */
+    const struct net_addr *backends; /* a change costs those whose place in the list changes */
     size_t backend_count;
     /* externalTrafficPolicy: Local. This node and its pods are given one of `inside`; for everybody else
      * there are only `backends`, and without them silence, as balancers want it. */
@@ -32,10 +36,15 @@ struct rules_service {
     size_t source_count;
 };
 
+static inline uint8_t rules_family(const struct rules_service *s)
+{
+    return s->vip.family == 6 ? 6 : 4;
+}
+
 /* A port of the node that leads to one pod. */
 struct rules_host_port {
     enum rules_protocol protocol;
-    struct net_addr at; /* family 0: its port on any address of the node */
+    struct net_addr at; /* family 0: its port on any of the node's addresses of the family of `to` */
     struct net_addr to;
 };
 
@@ -43,13 +52,15 @@ struct rules_table {
     const struct rules_service *services;
     size_t service_count;
     /* What leaves `pods` (of this node) for outside of it and of `cluster` (all nodes' pods) is
-     * masqueraded. Family 0: none. */
-    struct net_prefix pods, cluster;
+     * masqueraded. IPv4, then IPv6; family 0: none. */
+    struct net_prefix pods[2], cluster[2];
     /* A change: `former`, exactly as they were given, go; `services` come; all else stays. After a
      * failure only a whole table will do. */
     bool partial;
     const struct rules_service *former;
     size_t former_count;
+    /* Of IPVS, which is not used without one. The answer is -E_UNSUPPORTED if the kernel lacks it. */
+    char scheduler[RULES_SCHEDULER_BYTES];
 };
 
 #endif

@@ -1,6 +1,8 @@
 /* See claims.h. */
 #include "proxy/claims.h"
 
+#include <stdlib.h>
+
 enum { KEY_BYTES = 20 };
 
 struct target {
@@ -59,8 +61,9 @@ static bool same_backends(const struct net_addr *a, const struct net_addr *b, si
 static bool same_rule(const struct rules_service *a, const struct rules_service *b)
 {
     if (a->affinity_s != b->affinity_s || a->masquerade != b->masquerade || a->local != b->local ||
-        a->backend_count != b->backend_count || a->inside_count != b->inside_count ||
-        a->source_count != b->source_count)
+        a->masquerade_foreign != b->masquerade_foreign || a->ipvs != b->ipvs ||
+        a->silent != b->silent || a->backend_count != b->backend_count ||
+        a->inside_count != b->inside_count || a->source_count != b->source_count)
         return false;
     for (size_t i = 0; i < a->source_count; i++)
         if (a->sources[i].bits != b->sources[i].bits ||
@@ -68,6 +71,50 @@ static bool same_rule(const struct rules_service *a, const struct rules_service 
             return false;
     return same_backends(a->backends, b->backends, a->backend_count) &&
            same_backends(a->inside, b->inside, a->inside_count);
+}
+
+int claims_compare_backends(const void *a, const void *b)
+{
+    const struct net_addr *x = a, *y = b;
+    int order = memcmp(x->ip, y->ip, sizeof x->ip);
+    return order ? order : x->port - y->port;
+}
+
+/* The list, in which those that the kernel has keep their places. */
+static const struct net_addr *keep_places(struct arena *a, const struct net_addr *sorted,
+                                          size_t count, const struct net_addr *given,
+                                          size_t given_count)
+{
+    if (!count || !given_count)
+        return sorted;
+    struct net_addr *places = arena_zalloc(a, count * sizeof *places);
+    bool *placed = arena_zalloc(a, count);
+    if (!places || !placed)
+        return sorted;
+    for (size_t i = 0; i < count && i < given_count; i++) {
+        const struct net_addr *found =
+            bsearch(&given[i], sorted, count, sizeof *sorted, claims_compare_backends);
+        if (found) {
+            places[i] = *found;
+            placed[found - sorted] = true;
+        }
+    }
+    for (size_t i = 0, next = 0; i < count; i++) {
+        if (places[i].family)
+            continue;
+        while (placed[next])
+            next++;
+        places[i] = sorted[next++];
+    }
+    return places;
+}
+
+static struct rules_service arranged(struct arena *a, struct rules_service s,
+                                     const struct rules_service *given)
+{
+    s.backends = keep_places(a, s.backends, s.backend_count, given->backends, given->backend_count);
+    s.inside = keep_places(a, s.inside, s.inside_count, given->inside, given->inside_count);
+    return s;
 }
 
 /* ---- claiming ---- */
@@ -82,10 +129,9 @@ static struct target *target_of(struct claims *c, const struct rules_service *s)
 {
     uint8_t key[KEY_BYTES] = {(uint8_t)s->protocol, (uint8_t)(s->vip.port >> 8),
                               (uint8_t)s->vip.port};
-    if (!s->node_port) {
-        key[3] = s->vip.family;
+    key[3] = rules_family(s);
+    if (!s->node_port)
         memcpy(key + 4, s->vip.ip, s->vip.family == 6 ? 16 : 4);
-    }
     struct target *t = map_get(&c->targets, str_make(key, sizeof key));
     if (t)
         return t;
@@ -190,8 +236,13 @@ int claims_take(struct claims *c, struct arena *a, struct rules_table *t)
     {
         const struct rules_service *now = winner(target), *before = target->given;
         list_remove(&target->changed);
-        if (now && before && same_rule(now, before))
-            continue;
+        struct rules_service moved;
+        if (now && before) {
+            moved = arranged(a, *now, before);
+            now = &moved;
+            if (same_rule(now, before))
+                continue;
+        }
         if (before && !(before = rule_copy(before, a)))
             return -E_NOMEM;
         if (before)

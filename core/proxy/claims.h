@@ -18,6 +18,8 @@ struct claims {
 
 void claims_init(struct claims *c);
 void claims_done(struct claims *c);
+/* The order, for qsort, that the backends of a rule must be in. None may be there twice. */
+int claims_compare_backends(const void *a, const void *b);
 /* All rules of one owner, copied; none: it is gone. After -E_NOMEM it has only some of them. */
 int claims_set(struct claims *c, struct str owner, const char *rank,
                const struct rules_service *rules, size_t count) MUST_CHECK;

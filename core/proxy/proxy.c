@@ -1,7 +1,7 @@
 /*
- * Keeps the rules in step with the objects. Changes are gathered for a moment, so that a rollout
- * costs a few transactions and not one for each event; while the runtime works on one table the
- * next one waits. Only the Services that changed are read again. See proxy.h.
+ * Keeps the rules in step with the objects. A change is passed on at once; those that follow it are
+ * gathered for a moment, so that a rollout costs a few transactions and not one for each event.
+ * Only the Services that changed are read again. See proxy.h.
  */
 #include "proxy/proxy.h"
 
@@ -14,8 +14,7 @@
 #include "proxy/table.h"
 
 enum {
-    GATHER_MS = 20,
-    APART_MS = 100,
+    APART_MS = 50,
     RETRY_MS = 1000,
     KEY_BYTES = 1024,
     TABLE_BYTES = 256 * 1024 * 1024
@@ -24,9 +23,11 @@ enum {
 struct proxy {
     struct proxy_options o;
     struct cache *slices;
-    struct cache_listener *service_listener, *slice_listener;
+    struct cache_listener *service_listener, *slice_listener, *self_listener;
+    struct table_node node;
+    const char *scheduler; /* of IPVS; NULL: it is not used */
     struct loop_timer timer;
-    struct net_prefix range; /* family 0: not known yet */
+    struct net_prefix ranges[2]; /* IPv4, IPv6; family 0: not known */
     struct claims claims;    /* owners: "ns/service", and HOST_PORTS */
     struct map stale;        /* "ns/service": to be read again */
     bool all_stale;          /* also those that are not in `stale` */
@@ -46,7 +47,7 @@ static void schedule(struct proxy *p)
     p->dirty = true;
     if (!p->applying && !loop_timer_armed(&p->timer))
         loop_timer_set(p->o.client->loop, &p->timer,
-                       since > APART_MS ? GATHER_MS : APART_MS - since);
+                       since > APART_MS ? 0 : APART_MS - since);
 }
 
 static void synced(void *ctx)
@@ -114,6 +115,23 @@ static void slice_changed(void *ctx, struct object *old, struct object *new)
     schedule(p);
 }
 
+static void self_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct proxy *p = ctx;
+    struct arena a CLEANUP_ARENA = {0};
+    struct table_node now;
+    (void)old;
+    arena_init(&a, TABLE_BYTES);
+    table_node_read(new ? object_read(new, &a) : NULL, &now);
+    if (a.failed || (cstr_eq(now.zone, p->node.zone) &&
+                     !claims_compare_backends(&now.addrs[0], &p->node.addrs[0]) &&
+                     !claims_compare_backends(&now.addrs[1], &p->node.addrs[1])))
+        return;
+    p->node = now;
+    p->all_stale = true;
+    schedule(p);
+}
+
 /* ---- from objects to claims ---- */
 
 struct slices {
@@ -133,7 +151,8 @@ static bool take_slice(void *ctx, struct object *o)
 static int read_service(struct proxy *p, struct str owner)
 {
     struct arena a CLEANUP_ARENA = {0};
-    struct table_input in = {.arena = &a, .node_name = p->o.node_name, .dns_addr = p->o.dns_addr};
+    struct table_input in = {
+        .arena = &a, .node_name = p->o.node_name, .node = p->node, .ipvs = p->scheduler, .dns_addr = p->o.dns_addr};
     struct slices slices = {.arena = &a};
     const char *namespace, *name;
     arena_init(&a, TABLE_BYTES);
@@ -186,19 +205,27 @@ static void on_applied(void *ctx, const struct runtime_result *r)
 {
     struct proxy *p = ctx;
     p->applying = false;
-    if (r->rc < 0)
+    if (r->rc == -E_UNSUPPORTED && p->scheduler) {
+        log_err("services.mode is ipvs, but %s: nftables chooses the backends on this node", r->message);
+        p->scheduler = NULL;
+        p->all_stale = true;
+        proxy_resync(p);
+    } else if (r->rc < 0) {
         failed(p, r->message);
-    else if (p->dirty)
+    } else if (p->dirty) {
         schedule(p);
+    }
 }
 
 static void apply(void *ctx)
 {
     struct proxy *p = ctx;
     struct arena a CLEANUP_ARENA = {0};
-    struct rules_table t = {.pods = p->range, .cluster = p->o.pod_range, .partial = p->in_step};
+    struct rules_table t = {.pods = {p->ranges[0], p->ranges[1]},
+                            .cluster = {p->o.pod_range, p->o.pod_range6},
+                            .partial = p->in_step};
     if (!cache_synced(p->o.services) || !cache_synced(p->slices) || p->applying ||
-        !p->host_ports_known)
+        !p->host_ports_known || (p->o.self && !cache_synced(p->o.self)))
         return; /* synced, on_applied and proxy_set_host_ports come back here */
     arena_init(&a, TABLE_BYTES);
     int rc = read_stale(p);
@@ -209,6 +236,7 @@ static void apply(void *ctx)
     p->dirty = false;
     if (t.partial && !t.service_count && !t.former_count)
         return;
+    str_copy(t.scheduler, sizeof t.scheduler, str_of(p->scheduler ? p->scheduler : ""));
     p->applying = p->in_step = true;
     p->last_ms = loop_now_ms(p->o.client->loop);
     p->o.runtime->ops->rules_apply(p->o.runtime->self, &t, on_applied, p);
@@ -222,7 +250,7 @@ void proxy_resync(struct proxy *p)
 
 void proxy_set_range(struct proxy *p, const struct net_prefix *range)
 {
-    p->range = *range;
+    p->ranges[range->addr.family == 6] = *range;
     p->in_step = false;
     schedule(p);
 }
@@ -245,12 +273,14 @@ int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, s
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
 {
     static const struct cache_handlers services = {service_changed, synced},
-                                       slices = {slice_changed, synced};
+                                       slices = {slice_changed, synced}, self = {self_changed, synced};
     struct proxy *p = mem_zalloc(sizeof *p);
     if (!p)
         return -E_NOMEM;
     p->o = *o;
     p->balancers.o = &p->o;
+    if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs"))
+        p->scheduler = json_path_cstr(o->settings, "scheduler");
     claims_init(&p->claims);
     loop_timer_init(&p->timer, apply, p);
     int rc =
@@ -261,6 +291,8 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
         rc = cache_listen(o->services, &services, p, &p->service_listener);
     if (rc == 0)
         rc = cache_listen(p->slices, &slices, p, &p->slice_listener);
+    if (rc == 0 && o->self)
+        rc = cache_listen(o->self, &self, p, &p->self_listener);
     if (rc < 0) {
         proxy_free(p);
         return rc;
@@ -276,6 +308,8 @@ void proxy_free(struct proxy *p)
     loop_timer_cancel(p->o.client->loop, &p->timer);
     if (p->service_listener)
         cache_unlisten(p->service_listener);
+    if (p->self_listener)
+        cache_unlisten(p->self_listener);
     cache_free(p->slices);
     balancers_done(&p->balancers);
     claims_done(&p->claims);

@@ -22,12 +22,14 @@ struct proxy_link {
 struct proxy_options {
     struct client *client;   /* outlives the proxy, as do services and runtime */
     struct cache *services;  /* of all namespaces */
+    struct cache *self;      /* has this node's Node; may be NULL */
+    const struct json *settings; /* `services` of keelson.yaml */
     struct runtime *runtime;
     struct net net;
     /* The link of this node in whose network an address lies. False: there is none. */
     bool (*link_of)(const struct net_addr *addr, struct proxy_link *ret_link);
     const char *node_name;
-    struct net_prefix pod_range; /* all nodes' pods */
+    struct net_prefix pod_range, pod_range6; /* all nodes' pods; family 0: none */
     struct net_addr dns_addr; /* served on this node itself: left out of the rules */
 };
 
@@ -37,7 +39,7 @@ void proxy_free(struct proxy *p);
 void proxy_resync(struct proxy *p);
 /* The ports of the node that lead to pods, all of them, copied. No rules are made before this was called. */
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count) MUST_CHECK;
-/* The node's pods have addresses of this range, and the runtime has made its network anew. */
+/* The node's pods have addresses of this range (one a family), and the runtime has made its network anew. */
 void proxy_set_range(struct proxy *p, const struct net_prefix *range);
 
 #endif

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "proxy/claims.h"
+
 struct backends {
     struct net_addr *at;
     size_t count, size;
@@ -49,30 +51,41 @@ static uint16_t port_in_slice(const struct json *slice, const struct json *port)
     return 0;
 }
 
-static int collect_from(const struct context *c, const struct json *slice, uint8_t family,
-                        bool local_only, bool terminating, struct backends *out)
+struct choice {
+    uint8_t family;
+    bool local, terminating;
+    const char *hints, *name; /* only endpoints whose list of hints has the name; NULL: all */
+};
+
+static bool has_name(const struct json *hints, const char *name)
+{
+    for (const struct json *j = json_first(hints); j; j = j->next)
+        if (cstr_eq(json_path_cstr(j, "name"), name))
+            return true;
+    return false;
+}
+
+/* -E_NOT_FOUND: an endpoint lacks the hints, so those of the others do not count. */
+static int collect_from(const struct context *c, const struct json *slice, const struct choice *by,
+                        struct backends *out)
 {
     uint16_t number = port_in_slice(slice, c->port);
     struct json *e = number ? json_first(json_get(slice, "endpoints")) : NULL;
     int rc = 0;
     for (; e && rc == 0; e = e->next) {
         struct net_addr addr;
-        if (!usable(e, terminating) ||
-            (local_only && !cstr_eq(json_path_cstr(e, "nodeName"), c->in->node_name)) ||
+        if (!usable(e, by->terminating) ||
+            (by->local && !cstr_eq(json_path_cstr(e, "nodeName"), c->in->node_name)) ||
             net_addr_parse(json_str(json_first(json_get(e, "addresses"))), false, &addr) < 0 ||
-            addr.family != family)
+            addr.family != by->family)
             continue;
         addr.port = number;
-        rc = add_backend(c->in->arena, out, &addr);
+        if (by->hints && !json_count(json_path(e, by->hints)))
+            rc = -E_NOT_FOUND;
+        else if (!by->hints || has_name(json_path(e, by->hints), by->name))
+            rc = add_backend(c->in->arena, out, &addr);
     }
     return rc;
-}
-
-static int by_address(const void *a, const void *b)
-{
-    const struct net_addr *x = a, *y = b;
-    int order = memcmp(x->ip, y->ip, sizeof x->ip);
-    return order ? order : x->port - y->port;
 }
 
 /* An endpoint may be in two slices for a while, and slices come in any order. */
@@ -80,23 +93,45 @@ static void sort_unique(struct backends *b)
 {
     size_t kept = 0;
     if (b->count)
-        qsort(b->at, b->count, sizeof *b->at, by_address);
+        qsort(b->at, b->count, sizeof *b->at, claims_compare_backends);
     for (size_t i = 0; i < b->count; i++)
-        if (!kept || by_address(&b->at[kept - 1], &b->at[i]))
+        if (!kept || claims_compare_backends(&b->at[kept - 1], &b->at[i]))
             b->at[kept++] = b->at[i];
     b->count = kept;
 }
 
-/* Ready endpoints; when there is none, those that terminate but still serve (KEP-1669). */
-static int collect(const struct context *c, uint8_t family, bool local_only, struct backends *out)
+/* The first of these that there are: ready endpoints that are meant for this node, for its zone (KEP-3015,
+ * KEP-2433), any ready ones, those that terminate but still serve (KEP-1669). A local policy knows no hints. */
+static int collect(const struct context *c, uint8_t family, bool local, struct backends *out)
 {
-    int rc = 0;
+    const struct choice choices[] = {{family, false, false, "hints.forNodes", c->in->node_name},
+                                     {family, false, false, "hints.forZones", c->in->node.zone},
+                                     {family, local, false, NULL, NULL},
+                                     {family, local, true, NULL, NULL}};
     *out = (struct backends){0};
-    for (int terminating = 0; terminating < 2 && out->count == 0; terminating++)
-        for (size_t i = 0; i < c->slice_count && rc == 0; i++)
-            rc = collect_from(c, c->slices[i], family, local_only, terminating, out);
+    for (size_t k = 0; k < sizeof choices / sizeof choices[0] && !out->count; k++) {
+        int rc = 0;
+        for (size_t i = 0; i < c->slice_count && rc == 0 && choices[k].local == local; i++)
+            rc = collect_from(c, c->slices[i], &choices[k], out);
+        if (rc == -E_NOT_FOUND)
+            out->count = 0;
+        else if (rc < 0)
+            return rc;
+    }
     sort_unique(out);
-    return rc;
+    return 0;
+}
+
+void table_node_read(const struct json *node, struct table_node *ret_node)
+{
+    struct net_addr addr;
+    *ret_node = (struct table_node){0};
+    str_copy(ret_node->zone, sizeof ret_node->zone,
+             json_str(json_get(json_path(node, "metadata.labels"), "topology.kubernetes.io/zone")));
+    for (const struct json *j = json_first(json_path(node, "status.addresses")); j; j = j->next)
+        if (cstr_eq(json_path_cstr(j, "type"), "InternalIP") &&
+            net_addr_parse(json_path_str(j, "address"), false, &addr) == 0 && !ret_node->addrs[addr.family == 6].family)
+            ret_node->addrs[addr.family == 6] = addr;
 }
 
 /* ---- rules ---- */
@@ -122,8 +157,10 @@ int table_add_host_port(struct table_input *in, const struct rules_host_port *po
     struct net_addr *to = arena_alloc(in->arena, sizeof *to);
     if (!to)
         return -E_NOMEM;
+    struct net_addr at = port->at;
+    at.family = port->to.family;
     *to = port->to;
-    return append(in, &(struct rules_service){.protocol = port->protocol, .vip = port->at, .node_port = !port->at.family,
+    return append(in, &(struct rules_service){.protocol = port->protocol, .vip = at, .node_port = !port->at.family,
                                               .backends = to, .backend_count = 1});
 }
 
@@ -158,25 +195,39 @@ static int add_rule(const struct context *c, const struct net_addr *vip, bool no
         .vip = *vip,
         .node_port = node_port,
         .masquerade = reach != REACH_CLUSTER && !local,
+        .masquerade_foreign = reach == REACH_CLUSTER && !local,
+        .ipvs = c->in->ipvs && !node_port,
         .local = reach != REACH_CLUSTER && local,
         .affinity_s = sticky ? (uint32_t)json_path_i64(spec, "sessionAffinityConfig.clientIP.timeoutSeconds", 10800) : 0,
     };
     int rc = collect(c, vip->family, local, &b);
-    if (rc == 0 && rule.local)
+    if (rc == 0 && (rule.local || (local && !b.count)))
         rc = collect(c, vip->family, false, &inside);
     if (rc == 0 && reach == REACH_BALANCER)
         rc = read_sources(c, &rule);
     rule.backends = b.at;
     rule.backend_count = b.count;
     rule.inside = inside.at;
-    rule.inside_count = inside.count;
+    rule.inside_count = rule.local ? inside.count : 0;
+    rule.silent = !b.count && inside.count;
     return rc < 0 ? rc : append(c->in, &rule);
+}
+
+/* A Service without the list is of IPv4. */
+static bool has_family(const struct json *service, uint8_t family)
+{
+    const struct json *list = json_path(service, "spec.ipFamilies");
+    for (const struct json *j = json_first(list); j; j = j->next)
+        if (cstr_eq(json_cstr(j), family == 6 ? "IPv6" : "IPv4"))
+            return true;
+    return !json_count(list) && family == 4;
 }
 
 static int add_vip(const struct context *c, struct str ip, enum reach reach)
 {
     struct net_addr vip;
-    if (net_addr_parse(ip, false, &vip) < 0 || net_addr_same_ip(&vip, &c->in->dns_addr))
+    if (net_addr_parse(ip, false, &vip) < 0 || net_addr_same_ip(&vip, &c->in->dns_addr) ||
+        !has_family(c->service, vip.family))
         return 0;
     if (net_addr_same_ip(&vip, &(struct net_addr){.family = vip.family}))
         return 0; /* no packet goes there, and in the kernel's maps it stands for the node's ports */
@@ -197,10 +248,21 @@ static int add_balancers(const struct context *c)
     return rc;
 }
 
+/* IPVS needs an address, so it has the port on the InternalIP only, and the packet filter on the others. */
+static int add_node_port(const struct context *c, uint8_t family)
+{
+    const struct net_addr any = {.family = family, .port = (uint16_t)json_path_i64(c->port, "nodePort", 0)};
+    struct net_addr own = c->in->node.addrs[family == 6];
+    if (!any.port || !has_family(c->service, family))
+        return 0;
+    own.port = any.port;
+    int rc = add_rule(c, &any, true, REACH_OUTSIDE);
+    return rc == 0 && c->in->ipvs && own.family ? add_rule(c, &own, false, REACH_OUTSIDE) : rc;
+}
+
 static int add_port(struct context *c)
 {
     const struct json *spec = json_get(c->service, "spec");
-    const struct net_addr node = {.family = 4, .port = (uint16_t)json_path_i64(c->port, "nodePort", 0)};
     int rc = 0;
 
     struct json *ip = json_first(json_get(spec, "clusterIPs"));
@@ -212,7 +274,9 @@ static int add_port(struct context *c)
         rc = add_balancers(c); /* first: an address that is both keeps its source ranges */
     for (ip = json_first(json_get(spec, "externalIPs")); ip && rc == 0; ip = ip->next)
         rc = add_vip(c, json_str(ip), REACH_OUTSIDE);
-    return rc < 0 || !node.port ? rc : add_rule(c, &node, true, REACH_OUTSIDE);
+    if (rc == 0)
+        rc = add_node_port(c, 4);
+    return rc < 0 ? rc : add_node_port(c, 6);
 }
 
 int table_add(struct table_input *in, const struct json *service, const struct json *const *slices,
@@ -221,7 +285,8 @@ int table_add(struct table_input *in, const struct json *service, const struct j
     struct context c = {.in = in, .service = service, .slices = slices, .slice_count = slice_count};
     int rc = 0;
     if (cstr_eq(json_path_cstr(service, "spec.type"), "ExternalName") ||
-        cstr_eq(json_path_cstr(service, "spec.clusterIP"), "None"))
+        cstr_eq(json_path_cstr(service, "spec.clusterIP"), "None") ||
+        json_get(json_path(service, "metadata.labels"), "service.kubernetes.io/service-proxy-name"))
         return 0;
     for (struct json *p = json_first(json_path(service, "spec.ports")); p && rc == 0; p = p->next) {
         c.port = p;

@@ -5,9 +5,18 @@
 #include "codec/json.h"
 #include "port/rules.h"
 
+struct table_node { /* what rules depend on of this node's Node */
+    char zone[64];
+    struct net_addr addrs[2]; /* its first InternalIP of IPv4 and of IPv6; family 0: none */
+};
+
+void table_node_read(const struct json *node, struct table_node *ret_node);
+
 struct table_input {
     struct arena *arena; /* the table lives in it */
     const char *node_name;
+    struct table_node node;
+    bool ipvs;
     struct net_addr dns_addr;
     size_t service_count, service_size;
     struct rules_service *services;

@@ -3,149 +3,149 @@
 
 #include <ifaddrs.h>
 #include <netinet/in.h>
-#include <unistd.h>
 
-#include "base/mem.h"
+#include "base/map.h"
 #include "kernel-glue/netlink/conntrack.h"
-#include "kernel-glue/netlink/netlink.h"
 
-enum { BATCH = 256 };
-
-enum { MOST_ADDRS = 256 };
-
-struct stale {
-    struct conntrack_flow flows[BATCH];
-    char original[BATCH][128]; /* the kernel's bytes, kept past the dump */
-    size_t count;
+struct survey {
+    const struct family *f;
     const struct rules_table *t;
-    struct net_addr own[MOST_ADDRS]; /* of this node */
-    size_t own_count;
+    struct map now, before; /* keys of targets, and of each with each of its backends */
+    struct map own;         /* addresses of this node */
+    struct conntrack_filter filter;
+    bool needed, failed;
 };
 
-static bool among(const struct net_addr *at, size_t count, const struct conntrack_flow *f)
+struct key {
+    uint8_t bytes[2 * MATCH_TARGET_BYTES];
+};
+
+static struct str key_of(const struct survey *v, struct key *k, const struct net_addr *to,
+                         bool node_port, const struct net_addr *backend)
 {
-    for (size_t i = 0; i < count; i++)
-        if (at[i].port == f->answers_port && memcmp(at[i].ip, f->answers_from, f->family == 6 ? 16 : 4) == 0)
-            return true;
-    return false;
+    size_t size = match_target_key(v->f, v->filter.protocol, to, node_port, k->bytes);
+    if (backend)
+        size += match_target_key(v->f, v->filter.protocol, backend, false, k->bytes + size);
+    return str_make(k->bytes, size);
 }
 
-static bool redirected(const struct conntrack_flow *f)
+static const struct net_addr *backend_at(const struct rules_service *s, size_t i)
 {
-    return memcmp(f->to, f->answers_from, f->family == 6 ? 16 : 4) != 0;
+    return i < s->backend_count ? &s->backends[i] : &s->inside[i - s->backend_count];
 }
 
-static bool is_own(const struct stale *s, const struct conntrack_flow *f)
+/* Widens the filter to the flows of this service. */
+static void look_at(struct survey *v, const struct rules_service *s)
 {
-    struct net_addr to = {.family = f->family};
-    memcpy(to.ip, f->to, sizeof to.ip);
-    for (size_t i = 0; i < s->own_count; i++)
-        if (net_addr_same_ip(&s->own[i], &to))
-            return true;
-    return false;
+    struct net_addr *to = &v->filter.to;
+    if (!v->needed)
+        *to = s->vip;
+    v->needed = true;
+    if (s->node_port || !net_addr_same_ip(to, &s->vip))
+        to->family = 0;
+    if (to->port != s->vip.port)
+        to->port = 0;
 }
 
-static bool addressed(const struct stale *all, const struct rules_service *s, const struct conntrack_flow *f)
+static bool concerns(const struct survey *v, const struct rules_service *s)
 {
-    if (s->protocol != RULES_UDP || s->vip.port != f->to_port)
-        return false;
-    if (s->node_port)
-        return is_own(all, f);
-    return s->vip.family == f->family && memcmp(s->vip.ip, f->to, f->family == 6 ? 16 : 4) == 0;
+    return s->protocol == v->filter.protocol && rules_family(s) == v->f->number;
 }
 
-/* The service is gone, or its port: the flow would go to whoever gets the pod's address next. */
-static bool abandoned(const struct rules_table *t, const struct conntrack_flow *f)
+static void note(struct survey *v, struct map *to, const struct rules_service *s)
 {
-    const struct net_prefix *pods = t->cluster.addr.family ? &t->cluster : &t->pods;
-    struct net_addr from = {.family = f->family};
-    memcpy(from.ip, f->answers_from, sizeof from.ip);
-    return redirected(f) && pods->addr.family == f->family && net_prefix_contains(pods, &from);
+    struct key k;
+    if (!concerns(v, s))
+        return;
+    v->failed |= map_set(to, key_of(v, &k, &s->vip, s->node_port, NULL), v, NULL) < 0;
+    for (size_t i = 0; i < s->backend_count + s->inside_count; i++) {
+        const struct str key = key_of(v, &k, &s->vip, s->node_port, backend_at(s, i));
+        if (to == &v->now)
+            v->failed |= map_set(to, key, v, NULL) < 0;
+        else if (s->protocol == RULES_UDP && !map_has(&v->now, key))
+            look_at(v, s);
+    }
 }
 
-static bool is_stale(const struct stale *s, const struct conntrack_flow *f)
+static void note_changes(struct survey *v)
 {
-    const struct rules_table *t = s->t;
+    const struct rules_table *t = v->t;
+    struct key k;
     for (size_t i = 0; i < t->service_count; i++)
-        if (addressed(s, &t->services[i], f))
-            return !among(t->services[i].backends, t->services[i].backend_count, f) &&
-                   !among(t->services[i].inside, t->services[i].inside_count, f);
+        note(v, &v->now, &t->services[i]);
     for (size_t i = 0; i < t->former_count; i++)
-        if (addressed(s, &t->former[i], f))
-            return redirected(f);
-    return !t->partial && abandoned(t, f);
+        note(v, &v->before, &t->former[i]);
+    for (size_t i = 0; i < t->service_count; i++) {
+        const struct rules_service *s = &t->services[i];
+        if (concerns(v, s) && !map_has(&v->before, key_of(v, &k, &s->vip, s->node_port, NULL)))
+            look_at(v, s);
+    }
 }
 
-static int collect(void *ctx, const struct conntrack_flow *f)
-{
-    struct stale *s = ctx;
-    if (f->protocol != RULES_UDP || s->count == BATCH || f->original.n > sizeof s->original[0])
-        return 0;
-    if (!is_stale(s, f))
-        return 0;
-    memcpy(s->original[s->count], f->original.p, f->original.n);
-    s->flows[s->count] = *f;
-    s->flows[s->count].original.p = s->original[s->count];
-    s->count++;
-    return 0;
-}
-
-static void learn_own(struct stale *s)
+static void note_own(struct survey *v)
 {
     struct ifaddrs *list = NULL;
-    if (getifaddrs(&list) < 0)
+    if (getifaddrs(&list) < 0) {
+        v->failed = true;
         return;
-    for (struct ifaddrs *i = list; i && s->own_count < MOST_ADDRS; i = i->ifa_next) {
-        struct net_addr a = {0};
-        if (i->ifa_addr && i->ifa_addr->sa_family == AF_INET) {
-            a.family = 4;
-            memcpy(a.ip, &((const struct sockaddr_in *)(const void *)i->ifa_addr)->sin_addr, 4);
-        } else if (i->ifa_addr && i->ifa_addr->sa_family == AF_INET6) {
-            a.family = 6;
-            memcpy(a.ip, &((const struct sockaddr_in6 *)(const void *)i->ifa_addr)->sin6_addr, 16);
-        }
-        if (a.family)
-            s->own[s->own_count++] = a;
+    }
+    for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
+        const void *a = i->ifa_addr;
+        if (!a || i->ifa_addr->sa_family != (v->f->number == 6 ? AF_INET6 : AF_INET))
+            continue;
+        const void *ip = &((const struct sockaddr_in *)a)->sin_addr;
+        if (v->f->number == 6)
+            ip = &((const struct sockaddr_in6 *)a)->sin6_addr;
+        v->failed |= map_set(&v->own, str_make(ip, v->f->n), v, NULL) < 0;
     }
     freeifaddrs(list);
 }
 
-static int flush_family(int fd, uint8_t family, struct stale *s, struct err *err)
+static bool is_stale(void *ctx, const struct conntrack_flow *flow)
 {
-    int rc;
-    do { /* as long as there are more than fit at once */
-        s->count = 0;
-        rc = conntrack_each(fd, family, collect, s, err);
-        for (size_t i = 0; i < s->count && rc == 0; i++)
-            rc = conntrack_forget(fd, &s->flows[i], err);
-    } while (rc == 0 && s->count == BATCH);
-    return rc == -E_UNSUPPORTED ? 0 : rc;
-}
-
-static bool any_udp(const struct rules_service *at, size_t count)
-{
-    for (size_t i = 0; i < count; i++)
-        if (at[i].protocol == RULES_UDP)
-            return true;
-    return false;
-}
-
-int conntrack_flush_stale(const struct rules_table *t, struct err *err)
-{
-    struct stale *s;
-    int fd, rc;
-    if (t->partial && !any_udp(t->services, t->service_count) && !any_udp(t->former, t->former_count))
-        return 0;
-    if (!(s = mem_zalloc(sizeof *s)))
-        return err_set(err, E_NOMEM, "out of memory");
-    s->t = t;
-    learn_own(s);
-    if ((rc = netlink_open(NETLINK_NETFILTER_FAMILY, -1, &fd, err)) == 0) {
-        rc = flush_family(fd, 4, s, err);
-        if (rc == 0)
-            rc = flush_family(fd, 6, s, err);
-        close(fd);
+    const struct survey *v = ctx;
+    const struct net_prefix *cluster = &v->t->cluster[v->f->number == 6];
+    const bool own = map_has(&v->own, str_make(flow->to.ip, v->f->n));
+    const bool led = !net_addr_same_ip(&flow->to, &flow->answers_from) ||
+                     flow->to.port != flow->answers_from.port;
+    struct key k;
+    if (flow->protocol != v->filter.protocol || (led && flow->protocol != RULES_UDP))
+        return false;
+    for (int node_port = 0; node_port <= (int)own; node_port++) {
+        const struct str target = key_of(v, &k, &flow->to, node_port, NULL);
+        if (map_has(&v->now, target))
+            return !map_has(&v->now, key_of(v, &k, &flow->to, node_port, &flow->answers_from));
+        if (map_has(&v->before, target))
+            return led;
     }
-    mem_free(s);
+    /* Its service is gone: it would go to whoever gets the pod's address next. */
+    return !v->t->partial && led && cluster->addr.family &&
+           net_prefix_contains(cluster, &flow->answers_from);
+}
+
+static int flush(const struct family *f, enum rules_protocol protocol, const struct rules_table *t,
+                 struct err *err)
+{
+    struct survey v = {.f = f,
+                       .t = t,
+                       .filter = {.family = f->number, .protocol = (uint8_t)protocol},
+                       .needed = !t->partial && protocol == RULES_UDP};
+    int rc = 0;
+    note_changes(&v);
+    if (v.needed && !v.filter.to.family)
+        note_own(&v);
+    if (v.failed)
+        rc = err_set(err, E_NOMEM, "flows to former backends: out of memory");
+    else if (v.needed)
+        rc = conntrack_forget(&v.filter, is_stale, &v, err);
+    map_done(&v.now, NULL);
+    map_done(&v.before, NULL);
+    map_done(&v.own, NULL);
     return rc;
+}
+
+int conntrack_flush_stale(const struct family *f, const struct rules_table *t, struct err *err)
+{
+    int rc = flush(f, RULES_UDP, t, err);
+    return rc < 0 ? rc : flush(f, RULES_SCTP, t, err);
 }

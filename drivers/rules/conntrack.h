@@ -1,12 +1,17 @@
-/* UDP flows remember where they were sent for as long as packets come. Forgotten, so that the next packet is
- * dispatched anew: those whose backend is no longer one of the service's, those to a port that was nobody's
- * when they began, and those to pods by way of a service or port that is gone. */
+/*
+ * UDP and SCTP flows remember where they were sent for as long as packets come. Forgotten, so that
+ * the next packet is dispatched anew: those to a port that was nobody's when they began, and of UDP
+ * those whose backend is no longer one of the service's or whose service is gone.
+ *
+ * A change that takes no backend away asks the kernel nothing. Otherwise it is asked once for each
+ * family and protocol, for the flows to the changed port if that is only one.
+ */
 #ifndef DRIVERS_RULES_CONNTRACK_H
 #define DRIVERS_RULES_CONNTRACK_H
 
-#include "base/err.h"
-#include "port/rules.h"
+#include "drivers/rules/match.h"
 
-int conntrack_flush_stale(const struct rules_table *t, struct err *err) MUST_CHECK;
+int conntrack_flush_stale(const struct family *f, const struct rules_table *t,
+                          struct err *err) MUST_CHECK;
 
 #endif

@@ -21,6 +21,19 @@ size_t match_target_key(const struct family *f, enum rules_protocol protocol,
     return f->n + 8;
 }
 
+bool match_target_read(const struct family *f, struct str key, uint8_t *ret_protocol,
+                       struct net_addr *ret_to)
+{
+    const uint8_t *at = (const uint8_t *)key.p;
+    if (key.n != f->n + 8)
+        return false;
+    *ret_protocol = at[f->n];
+    *ret_to = (struct net_addr){.family = f->number,
+                                .port = (uint16_t)(at[f->n + 4] << 8 | at[f->n + 5])};
+    memcpy(ret_to->ip, at, f->n);
+    return true;
+}
+
 void match_target_load(struct nft *n, const struct family *f, bool any_address)
 {
     static const uint8_t none[16];
@@ -38,15 +51,21 @@ static void prefix_mask(unsigned len, uint8_t mask[16])
         mask[i] = (uint8_t)(len >= 8 * (i + 1) ? 0xff : len > 8 * i ? 0xff00 >> (len - 8 * i) : 0);
 }
 
-void match_prefix(struct nft *n, const struct family *f, uint32_t offset,
-                  const struct net_prefix *p, bool inside)
+void match_network_load(struct nft *n, const struct family *f, int reg, uint32_t offset,
+                        unsigned bits)
 {
     static const uint8_t none[16];
     uint8_t mask[16];
-    struct net_addr base = net_prefix_base(p);
-    prefix_mask(p->bits, mask);
-    nft_load_network(n, REG_KEY, offset, f->n);
-    nft_mask(n, REG_KEY, mask, none, f->n);
+    prefix_mask(bits, mask);
+    nft_load_network(n, reg, offset, f->n);
+    nft_mask(n, reg, mask, none, f->n);
+}
+
+void match_prefix(struct nft *n, const struct family *f, uint32_t offset,
+                  const struct net_prefix *p, bool inside)
+{
+    const struct net_addr base = net_prefix_base(p);
+    match_network_load(n, f, REG_KEY, offset, p->bits);
     nft_compare(n, REG_KEY, inside, base.ip, f->n);
 }
 
@@ -57,11 +76,34 @@ void match_protocol(struct nft *n, enum rules_protocol protocol)
     nft_compare(n, REG_KEY, true, &number, sizeof number);
 }
 
+static const uint32_t local = 2; /* RTN_LOCAL */
+
 void match_own_address(struct nft *n, bool source)
 {
-    static const uint32_t local = 2; /* RTN_LOCAL */
     nft_load_address_type(n, REG_KEY, source);
     nft_compare(n, REG_KEY, true, &local, sizeof local);
+}
+
+void match_foreign_source(struct nft *n)
+{
+    nft_load_address_type(n, REG_KEY, true);
+    nft_compare(n, REG_KEY, false, &local, sizeof local);
+}
+
+void match_mark(struct nft *n, uint32_t bit)
+{
+    static const uint32_t none = 0;
+    nft_load_mark(n, REG_KEY);
+    nft_mask(n, REG_KEY, &bit, &none, sizeof bit);
+    nft_compare(n, REG_KEY, false, &none, sizeof none);
+}
+
+void match_change_mark(struct nft *n, uint32_t bit, bool set)
+{
+    const uint32_t others = ~bit, flip = set ? bit : 0;
+    nft_load_mark(n, REG_KEY);
+    nft_mask(n, REG_KEY, &others, &flip, sizeof others);
+    nft_set_mark(n, REG_KEY);
 }
 
 void match_all_jump(struct nft *n, const char *chain, const char *to)

@@ -30,6 +30,8 @@ extern const struct family match_families[MATCH_FAMILIES];
 uint32_t match_target_type(const struct family *f);
 size_t match_target_key(const struct family *f, enum rules_protocol protocol,
                         const struct net_addr *to, bool any_address, uint8_t *ret_key);
+bool match_target_read(const struct family *f, struct str key, uint8_t *ret_protocol,
+                       struct net_addr *ret_to);
 
 /* Parts of the open rule. They overwrite the registers from REG_KEY on. */
 void match_target_load(struct nft *n, const struct family *f, bool any_address);
@@ -37,6 +39,12 @@ void match_prefix(struct nft *n, const struct family *f, uint32_t offset,
                   const struct net_prefix *p, bool inside);
 void match_protocol(struct nft *n, enum rules_protocol protocol);
 void match_own_address(struct nft *n, bool source); /* or the destination: is one of this node */
+void match_foreign_source(struct nft *n);
+void match_mark(struct nft *n, uint32_t bit);
+void match_change_mark(struct nft *n, uint32_t bit, bool set);
+/* The first bits of an address, into `reg`. */
+void match_network_load(struct nft *n, const struct family *f, int reg, uint32_t offset,
+                        unsigned bits);
 
 /* Whole rules, for every packet that comes so far. */
 void match_all_jump(struct nft *n, const char *chain, const char *to);

@@ -2,169 +2,88 @@
  * Pods' packets are all routed, so they pass the forward hook, after services have chosen a
  * backend.
  *
- *   egress, ingress (forward)   established: accept; the pod's address -> egress-IP, ingress-IP
- *   egress-IP, ingress-IP       the pod itself: accept; each policy-N of the pod; drop
- *   policy-N                    the other end in peers-M -> rule-M
- *   rule-M                      ports, or the target in targets-M: accept
+ *   egress, ingress (forward)   established: accept; the pod's address -> policy_chains.c
+ *   ipvs-egress, ipvs-ingress   the same for what IPVS forwards, which passes the output hook
+ *   members, member-ports       the addresses of all groups: what changes with other nodes' pods
  *
- * Two tables take turns, and the new one is there before the old one goes: a packet that is under
- * way while its table is deleted finds empty maps, and would pass.
+ * A change is made in place. Whole tables take turns under two names, and the new one is there
+ * before the old one goes: a packet that is under way while its table is deleted finds empty maps,
+ * and would pass.
  */
 #include "drivers/rules/policy.h"
 
-#include <stdio.h>
-
-#include "base/map.h"
-#include "drivers/rules/match.h"
+#include "drivers/rules/elements.h"
+#include "drivers/rules/policy_chains.h"
+#include "drivers/rules/virtual.h"
 #include "kernel-glue/boot/modules.h"
+#include "kernel-glue/netlink/conntrack.h"
 
 static const char *const tables[] = {"keelson-policy-a", "keelson-policy-b"};
-static const char *const directions[] = {[POLICY_INGRESS] = "ingress", [POLICY_EGRESS] = "egress"};
 
-struct batch {
-    struct nft n;
-    const struct family *f;
-    enum policy_kind direction;
-    char policy[NFT_NAME_BYTES], rule[NFT_NAME_BYTES], peers[NFT_NAME_BYTES];
-    char targets[NFT_NAME_BYTES]; /* "": the rule has none yet */
-    struct map pods;              /* names of their chains, terminated */
-};
-
-static void put_hook(struct batch *b, enum policy_kind direction)
+static void put_hook(struct nft *n, const struct family *f, enum policy_kind direction, bool ipvs)
 {
-    const char *name = directions[direction];
-    nft_set(&b->n, name, b->f->type, b->f->n, 0, -1);
-    nft_base_chain(&b->n, name, "filter", NFT_HOOK_FORWARD, 1);
-    nft_rule(&b->n, name);
-    nft_established(&b->n, REG_KEY);
-    nft_accept(&b->n);
-    nft_rule_end(&b->n);
-    nft_rule(&b->n, name);
-    nft_load_network(&b->n, REG_KEY, direction == POLICY_EGRESS ? b->f->source : b->f->destination,
-                     b->f->n);
-    nft_lookup(&b->n, name, REG_KEY, NFT_VERDICT);
-    nft_rule_end(&b->n);
+    static const char *const ipvs_hooks[] = {
+        [POLICY_INGRESS] = "ipvs-ingress", [POLICY_EGRESS] = "ipvs-egress"};
+    const char *name = ipvs ? ipvs_hooks[direction] : policy_directions[direction];
+    nft_base_chain(n, name, "filter", ipvs ? NFT_HOOK_OUTPUT : NFT_HOOK_FORWARD,
+                   ipvs ? VIRTUAL_UNMARK_PRIORITY - 1 : 1);
+    nft_rule(n, name);
+    nft_established(n, REG_KEY);
+    nft_accept(n);
+    nft_rule_end(n);
+    nft_rule(n, name);
+    if (ipvs)
+        match_mark(n, VIRTUAL_MARK);
+    nft_load_network(n, REG_KEY, direction == POLICY_EGRESS ? f->source : f->destination, f->n);
+    nft_lookup(n, policy_directions[direction], REG_KEY, NFT_VERDICT);
+    nft_rule_end(n);
 }
 
-static void load_peer(struct batch *b)
+static void put_frame(struct nft *n, const struct family *f)
 {
-    nft_load_network(&b->n, REG_KEY,
-                     b->direction == POLICY_EGRESS ? b->f->destination : b->f->source, b->f->n);
-}
-
-static void put_pod(struct batch *b, const struct net_addr *pod)
-{
-    char chain[NFT_NAME_BYTES], ip[NET_ADDR_TEXT];
-    snprintf(chain, sizeof chain, "%s-%s", directions[b->direction],
-             net_addr_format(pod, false, ip));
-    const struct str key = str_make(chain, strlen(chain) + 1);
-    if (!map_has(&b->pods, key)) {
-        b->n.out.failed |= map_set(&b->pods, key, b, NULL) < 0;
-        nft_chain(&b->n, chain);
-        nft_element(&b->n, directions[b->direction], pod->ip, b->f->n, NULL, 0, chain);
-        nft_rule(&b->n, chain);
-        load_peer(b);
-        nft_compare(&b->n, REG_KEY, true, pod->ip, b->f->n);
-        nft_accept(&b->n);
-        nft_rule_end(&b->n);
+    nft_table(n);
+    nft_set(n, "members", f->type << TYPE_BITS | TYPE_MARK, f->n + 4, 0, 0);
+    nft_set(n, "member-ports", (f->type << TYPE_BITS | TYPE_SERVICE) << TYPE_BITS | TYPE_MARK,
+            f->n + 8, 0, 0);
+    for (enum policy_kind direction = POLICY_INGRESS; direction <= POLICY_EGRESS; direction++) {
+        nft_set(n, policy_directions[direction], f->type, f->n, 0, -1);
+        put_hook(n, f, direction, false);
+        put_hook(n, f, direction, true);
     }
-    match_all_jump(&b->n, chain, b->policy);
 }
 
-static void put_rule(struct batch *b, size_t number)
+static void put_member(struct elements *to, const struct family *f, const struct policy_entry *e)
 {
-    snprintf(b->rule, sizeof b->rule, "rule-%zu", number);
-    snprintf(b->peers, sizeof b->peers, "peers-%zu", number);
-    b->targets[0] = 0;
-    nft_chain(&b->n, b->rule);
-    nft_intervals(&b->n, b->peers, b->f->type, b->f->n);
-    nft_rule(&b->n, b->policy);
-    load_peer(b);
-    nft_lookup(&b->n, b->peers, REG_KEY, NFT_MEMBER);
-    nft_jump(&b->n, b->rule);
-    nft_rule_end(&b->n);
-}
-
-static void put_ports(struct batch *b, const struct policy_entry *e)
-{
-    const uint8_t first[] = {(uint8_t)(e->first.port >> 8), (uint8_t)e->first.port};
-    const uint8_t last[] = {(uint8_t)(e->last.port >> 8), (uint8_t)e->last.port};
-    nft_rule(&b->n, b->rule);
-    if (e->protocol) {
-        match_protocol(&b->n, e->protocol);
-        nft_load_transport(&b->n, REG_KEY, 2, sizeof first);
-        nft_between(&b->n, REG_KEY, first, last, sizeof first);
-    }
-    nft_accept(&b->n);
-    nft_rule_end(&b->n);
-}
-
-static void put_target(struct batch *b, const struct policy_entry *e, size_t number)
-{
-    uint8_t key[MATCH_TARGET_BYTES];
-    const size_t size = match_target_key(b->f, e->protocol, &e->first, false, key);
-    if (!b->targets[0]) {
-        snprintf(b->targets, sizeof b->targets, "targets-%zu", number);
-        nft_set(&b->n, b->targets, match_target_type(b->f), (uint32_t)size, 0, 0);
-        nft_rule(&b->n, b->rule);
-        match_target_load(&b->n, b->f, false);
-        nft_lookup(&b->n, b->targets, REG_KEY, NFT_MEMBER);
-        nft_accept(&b->n);
-        nft_rule_end(&b->n);
-    }
-    nft_element(&b->n, b->targets, key, size, NULL, 0, NULL);
-}
-
-static void put_entry(struct batch *b, const struct policy_entry *e, size_t number)
-{
-    if (e->first.family && e->first.family != b->f->number)
+    const uint32_t number = (uint32_t)e->number;
+    const size_t number_at = f->n + (e->first.port ? 4 : 0);
+    uint8_t key[ELEMENT_BYTES] = {0};
+    if (e->kind != POLICY_MEMBER || e->first.family != f->number)
         return;
-    switch (e->kind) {
-    case POLICY_INGRESS:
-    case POLICY_EGRESS:
-        b->direction = e->kind;
-        snprintf(b->policy, sizeof b->policy, "policy-%zu", number);
-        nft_chain(&b->n, b->policy);
-        break;
-    case POLICY_POD:
-        put_pod(b, &e->first);
-        break;
-    case POLICY_RULE:
-        put_rule(b, number);
-        break;
-    case POLICY_PEERS:
-        nft_interval(&b->n, b->peers, e->first.ip, e->last.ip, b->f->n);
-        break;
-    case POLICY_PORTS:
-        put_ports(b, e);
-        break;
-    case POLICY_TARGET:
-        put_target(b, e, number);
-        break;
-    case POLICY_KINDS:
-        break;
-    }
+    memcpy(key, e->first.ip, f->n);
+    key[f->n] = (uint8_t)(e->first.port >> 8);
+    key[f->n + 1] = (uint8_t)e->first.port;
+    memcpy(key + number_at, &number, sizeof number);
+    elements_put(to, e->first.port ? "member-ports" : "members",
+                 str_make(key, number_at + sizeof number), STR(""));
 }
 
-static int make_table(const struct family *f, const char *name, const struct policy_table *t,
-                      struct err *err)
+static int put_table(const struct family *f, const char *name, const struct policy_table *t,
+                     struct err *err)
 {
-    struct batch b = {.f = f};
-    struct map_iter it;
-    struct str chain;
-    void *value;
-    nft_begin(&b.n, f->number, name);
-    nft_table(&b.n);
-    put_hook(&b, POLICY_EGRESS);
-    put_hook(&b, POLICY_INGRESS);
+    struct nft n;
+    struct elements members = {.n = &n, .former = true};
+    nft_begin(&n, f->number, name);
+    if (!t->partial)
+        put_frame(&n, f);
+    policy_chains_put(&n, f, t);
+    for (size_t i = 0; i < t->former_count; i++)
+        put_member(&members, f, &t->former[i]);
+    members.former = false;
     for (size_t i = 0; i < t->count; i++)
-        put_entry(&b, &t->at[i], i);
-    map_iter_init(&b.pods, &it);
-    while (map_iter_next(&b.pods, &it, &chain, &value))
-        match_all_drop(&b.n, chain.p);
-    int rc = nft_commit(&b.n, err);
-    nft_done(&b.n);
-    map_done(&b.pods, NULL);
+        put_member(&members, f, &t->at[i]);
+    elements_finish(&members);
+    int rc = nft_commit(&n, err);
+    nft_done(&n);
     return rc < 0 ? err_wrap(err, rc, "the kernel, which needs CONFIG_NFT_CT, took no policies")
                   : 0;
 }
@@ -181,23 +100,48 @@ static int remove_table(const struct family *f, const char *name, struct err *er
 
 static int apply_family(const struct family *f, const struct policy_table *t, struct err *err)
 {
-    const bool a = nft_chain_exists(f->number, tables[0], directions[0]);
-    const bool b = nft_chain_exists(f->number, tables[1], directions[0]);
-    bool needed = false;
-    for (size_t i = 0; i < t->count && !needed; i++)
-        needed = t->at[i].kind == POLICY_POD && t->at[i].first.family == f->number;
+    const bool a = nft_chain_exists(f->number, tables[0], policy_directions[0]);
+    const bool b = nft_chain_exists(f->number, tables[1], policy_directions[0]);
+    const bool needed = policy_entries_isolate(t->at, t->count, f->number);
+    if (t->partial && needed && !a && !b)
+        return err_set(err, E_NOT_FOUND, "another program has removed the table of policies");
+    if (t->partial)
+        return a || b ? put_table(f, tables[b], t, err) : 0;
     if (needed && !a && !b)
         modules_want("nft_ct");
     int rc = a && b ? remove_table(f, tables[1], err) : 0; /* the last change was cut short */
     if (rc == 0 && needed)
-        rc = make_table(f, tables[a], t, err);
+        rc = put_table(f, tables[a], t, err);
     return rc == 0 && (a || b) ? remove_table(f, tables[!a], err) : rc;
+}
+
+static bool is_of(void *addrs, const struct conntrack_flow *flow)
+{
+    const size_t size = flow->from.family == 6 ? 16 : 4;
+    return map_has(addrs, str_make(flow->from.ip, size)) ||
+           map_has(addrs, str_make(flow->answers_from.ip, size));
+}
+
+/* Being established, they would pass the new pod's policies. */
+static int forget_inherited(const struct family *f, const struct policy_table *t, struct err *err)
+{
+    struct map addrs = {0};
+    int rc = 0;
+    for (size_t i = 0; i < t->count && rc == 0; i++)
+        if (t->at[i].kind == POLICY_FRESH && t->at[i].first.family == f->number &&
+            map_set(&addrs, str_make(t->at[i].first.ip, f->n), &addrs, NULL) < 0)
+            rc = err_set(err, E_NOMEM, "out of memory");
+    if (rc == 0 && addrs.count)
+        rc = conntrack_forget(&(struct conntrack_filter){.family = f->number}, is_of, &addrs, err);
+    map_done(&addrs, NULL);
+    return rc;
 }
 
 int policy_apply(const struct policy_table *t, struct err *err)
 {
     int rc = 0;
     for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
-        rc = apply_family(&match_families[i], t, err);
+        if ((rc = apply_family(&match_families[i], t, err)) == 0)
+            rc = forget_inherited(&match_families[i], t, err);
     return rc;
 }

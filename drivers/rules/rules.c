@@ -5,14 +5,17 @@
  *   prerouting, output (nat)   -> dispatch (services.c)
  *   postrouting (nat)          masquerade: what is marked; pods that reach themselves through a
  *                              service; what comes from loopback; pods' traffic to elsewhere
- *   input, forward, output     -> check (services.c)
+ *   input, forward, output     -> check: pods' packets to the tunnel are dropped
  */
 #include "drivers/rules/rules.h"
 
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/clients.h"
 #include "drivers/rules/conntrack.h"
+#include "drivers/rules/picks.h"
 #include "drivers/rules/services.h"
+#include "drivers/rules/virtual.h"
+#include "kernel-glue/boot/modules.h"
 
 #define TABLE "keelson"
 enum { LOOPBACK = 1 /* index of lo */ };
@@ -71,6 +74,7 @@ static void put_dispatch(struct nft *n, const struct family *f)
     static const char *const filters[] = {"filter-input", "filter-forward", "filter-output"};
     if (f->number == 4)
         put_guard(n);
+    nft_chain(n, "check");
     match_all_jump(n, "prerouting", "dispatch");
     match_all_jump(n, "output", "dispatch");
     for (size_t i = 0; i < sizeof filters / sizeof filters[0]; i++)
@@ -90,15 +94,11 @@ static void put_loopback(struct nft *n)
 
 static void put_postrouting(struct nft *n, const struct family *f, const struct rules_table *t)
 {
-    static const uint32_t mark = SERVICES_MARK, others = ~(uint32_t)SERVICES_MARK, none = 0;
-    static const uint8_t multicast_mask[4] = {0xf0}, multicast[4] = {0xe0}, zero[4] = {0};
+    static const struct net_prefix multicast[] = {{{.family = 4, .ip = {224}}, 4}, {{.family = 6, .ip = {0xff}}, 8}};
+    const bool six = f->number == 6;
     nft_rule(n, "postrouting");
-    nft_load_mark(n, REG_KEY);
-    nft_mask(n, REG_KEY, &mark, &none, sizeof mark);
-    nft_compare(n, REG_KEY, false, &none, sizeof none);
-    nft_load_mark(n, REG_KEY); /* cleared: the packet of a tunnel around this one would inherit it */
-    nft_mask(n, REG_KEY, &others, &none, sizeof others);
-    nft_set_mark(n, REG_KEY);
+    match_mark(n, PICKS_MARK);
+    match_change_mark(n, PICKS_MARK, false); /* the packet of a tunnel around this one would inherit it */
     nft_masquerade(n);
     nft_rule_end(n);
     nft_rule(n, "postrouting");
@@ -109,18 +109,14 @@ static void put_postrouting(struct nft *n, const struct family *f, const struct 
     nft_rule_end(n);
     if (f->number == 4)
         put_loopback(n);
-    if (t->pods.addr.family != f->number)
+    if (t->pods[six].addr.family != f->number)
         return;
     nft_rule(n, "postrouting");
-    match_prefix(n, f, f->source, &t->pods, true);
-    match_prefix(n, f, f->destination, &t->pods, false);
-    if (t->cluster.addr.family == f->number) /* pods of other nodes see who asks */
-        match_prefix(n, f, f->destination, &t->cluster, false);
-    if (f->number == 4) {
-        nft_load_network(n, REG_KEY, f->destination, 4);
-        nft_mask(n, REG_KEY, multicast_mask, zero, 4);
-        nft_compare(n, REG_KEY, false, multicast, 4);
-    }
+    match_prefix(n, f, f->source, &t->pods[six], true);
+    match_prefix(n, f, f->destination, &t->pods[six], false);
+    if (t->cluster[six].addr.family == f->number) /* pods of other nodes see who asks */
+        match_prefix(n, f, f->destination, &t->cluster[six], false);
+    match_prefix(n, f, f->destination, &multicast[six], false);
     nft_masquerade(n);
     nft_rule_end(n);
 }
@@ -129,18 +125,18 @@ static void put_postrouting(struct nft *n, const struct family *f, const struct 
 
 static bool needed(const struct family *f, const struct rules_table *t)
 {
-    bool any = !t->partial && (f->number == 4 || t->pods.addr.family == f->number);
+    bool any = !t->partial && (f->number == 4 || t->pods[1].addr.family == f->number);
     for (size_t i = 0; i < t->service_count && !any; i++)
-        any = services_family(&t->services[i]) == f->number;
+        any = rules_family(&t->services[i]) == f->number;
     for (size_t i = 0; i < t->former_count && !any; i++)
-        any = services_family(&t->former[i]) == f->number;
+        any = rules_family(&t->former[i]) == f->number;
     return any;
 }
 
 static bool one_family(const struct rules_service *s, const struct net_addr *at, size_t count)
 {
     for (size_t k = 0; k < count; k++)
-        if (at[k].family != at[0].family || (!s->node_port && at[k].family != s->vip.family))
+        if (at[k].family != rules_family(s))
             return false;
     return true;
 }
@@ -151,42 +147,46 @@ static int check(const struct rules_table *t, struct err *err)
         const struct rules_service *s = &t->services[i];
         if (!one_family(s, s->backends, s->backend_count) || !one_family(s, s->inside, s->inside_count))
             return err_set(err, E_INVALID, "service %zu: backends of another address family", i);
-        if (s->backend_count && s->inside_count && s->backends[0].family != s->inside[0].family)
-            return err_set(err, E_INVALID, "service %zu: backends of two address families", i);
     }
     return 0;
+}
+
+static int put_frame(struct nft *n, const struct family *f, const struct rules_table *t, struct err *err)
+{
+    const struct net_prefix *pods = &t->pods[f->number == 6];
+    if (f->number == 6) {
+        modules_want("nft_fib_ipv6");
+        modules_want("nft_reject_ipv6");
+    }
+    put_hooks(n);
+    services_put_frame(n, f, pods);
+    put_dispatch(n, f);
+    put_tunnel_guard(n, f, pods);
+    put_postrouting(n, f, t);
+    return clients_put(n, f, err);
 }
 
 static int apply_family(const struct family *f, const struct rules_table *t, struct err *err)
 {
     struct nft n;
-    struct clients clients;
     const bool make = needed(f, t);
     if (!make && (t->partial || !nft_chain_exists(f->number, TABLE, "dispatch")))
         return 0;
-    /* IPv6 has a table only from its first service on. */
+    /* IPv6 has a table only from its first pod range or service on. */
     const bool anew = !t->partial || (f->number == 6 && !nft_chain_exists(6, TABLE, "dispatch"));
-    int rc = clients_collect(&clients, f->number, TABLE, t, err);
     nft_begin(&n, f->number, TABLE);
     if (anew)
         nft_table_clear(&n, make);
-    if (anew && make) {
-        put_hooks(&n);
-        services_put_frame(&n, f);
-        clients_put(&clients, &n);
-        put_dispatch(&n, f);
-        put_tunnel_guard(&n, f, &t->pods);
-        put_postrouting(&n, f, t);
-    } else if (!anew) {
-        clients_remove(&clients, &n);
-    }
-    if (rc == 0 && (rc = services_put(&n, f, t, anew)) < 0)
-        rc = err_set(err, -rc, "%s", err_text(rc));
+    int rc = anew && make ? put_frame(&n, f, t, err) : 0;
     if (rc == 0)
-        rc = nft_commit(&n, err);
+        rc = virtual_prepare(&n, f, t, anew && make, err);
+    services_put(&n, f, t, anew);
+    if (rc == 0 && (rc = nft_commit(&n, err)) == -E_UNSUPPORTED)
+        rc = -E_IO; /* that code stands for IPVS */
     nft_done(&n);
-    clients_done(&clients);
-    return rc;
+    if (rc == 0)
+        rc = virtual_apply(f, t, err);
+    return rc < 0 ? rc : conntrack_flush_stale(f, t, err);
 }
 
 int rules_apply(const struct rules_table *t, struct err *err)
@@ -194,13 +194,14 @@ int rules_apply(const struct rules_table *t, struct err *err)
     int rc = check(t, err);
     for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
         rc = apply_family(&match_families[i], t, err);
-    if (rc == 0)
-        rc = conntrack_flush_stale(t, err);
     return rc;
 }
 
 int rules_begin(const struct net_prefix *pods, const struct net_prefix *cluster, struct err *err)
 {
-    const struct rules_table empty = {.pods = *pods, .cluster = *cluster};
-    return nft_chain_exists(4, TABLE, "dispatch") ? 0 : rules_apply(&empty, err);
+    const bool six = pods->addr.family == 6;
+    struct rules_table empty = {0};
+    empty.pods[six] = *pods;
+    empty.cluster[six] = *cluster;
+    return nft_chain_exists(pods->addr.family, TABLE, "dispatch") ? 0 : apply_family(&match_families[six], &empty, err);
 }

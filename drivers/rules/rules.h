@@ -9,7 +9,7 @@
 #include "port/rules.h"
 
 int rules_apply(const struct rules_table *t, struct err *err) MUST_CHECK;
-/* A table without services, so that pods are masqueraded at once. One that is there stays: its
+/* A table without services for the family of `pods`, so that pods are masqueraded at once. One that is there stays: its
  * services go on working while the roles start again. */
 int rules_begin(const struct net_prefix *pods, const struct net_prefix *cluster, struct err *err) MUST_CHECK;
 

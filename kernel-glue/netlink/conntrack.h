@@ -1,22 +1,25 @@
-/* The table of tracked connections, by netlink: a dump of UDP flows, and forgetting one. */
+/* The table of tracked connections, by netlink: forgetting flows. */
 #ifndef KERNEL_GLUE_NETLINK_CONNTRACK_H
 #define KERNEL_GLUE_NETLINK_CONNTRACK_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "base/str.h"
+#include "base/err.h"
+#include "port/net.h"
 
 struct conntrack_flow {
-    uint8_t family, protocol;
-    uint8_t to[16], answers_from[16]; /* destination as sent; who really answers */
-    uint16_t to_port, answers_port;   /* host order */
-    struct str original; /* the kernel's attribute, for conntrack_forget */
+    uint8_t protocol;
+    struct net_addr from, to, answers_from; /* as sent; who really answers */
 };
 
-/* fn: 0 goes on. -E_UNSUPPORTED: the kernel tracks no connections. */
-int conntrack_each(int fd, uint8_t family, int (*fn)(void *ctx, const struct conntrack_flow *f), void *ctx,
-                   struct err *err) MUST_CHECK;
-int conntrack_forget(int fd, const struct conntrack_flow *f, struct err *err) MUST_CHECK;
+/* Spares the reading of other flows, as far as the kernel can. */
+struct conntrack_filter {
+    uint8_t family;
+    uint8_t protocol;   /* 0: all flows of the family */
+    struct net_addr to; /* family 0: any address; port 0: any port */
+};
+
+/* Forgets the flows that `stale` says so of. 0 also where the kernel tracks no connections. */
+int conntrack_forget(const struct conntrack_filter *filter,
+                     bool (*stale)(void *ctx, const struct conntrack_flow *f), void *ctx,
+                     struct err *err) MUST_CHECK;
 
 #endif

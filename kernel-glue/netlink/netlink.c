@@ -2,6 +2,7 @@
 #include "kernel-glue/netlink/netlink.h"
 
 #include <errno.h>
+#include <linux/genetlink.h>
 #include <linux/netlink.h>
 #include <poll.h>
 #include <sched.h>
@@ -133,6 +134,16 @@ bool netlink_next_attribute(struct str *in, uint16_t *ret_type, struct str *ret_
     return true;
 }
 
+struct str netlink_attribute(struct str payload, size_t fixed_bytes, uint16_t type)
+{
+    struct str value, rest = payload.n > fixed_bytes ? str_make(payload.p + fixed_bytes, payload.n - fixed_bytes) : STR("");
+    uint16_t found;
+    while (netlink_next_attribute(&rest, &found, &value))
+        if (found == type)
+            return value;
+    return STR("");
+}
+
 /* ---- the socket ---- */
 
 int netlink_socket_in(int namespace_fd, int domain, int type, int protocol, int *ret_fd)
@@ -175,6 +186,34 @@ int netlink_open(int family, int namespace_fd, int *ret_fd, struct err *err)
     }
     *ret_fd = fd;
     return 0;
+}
+
+static int take_family(void *id, uint16_t type, struct str payload)
+{
+    const struct str value = netlink_attribute(payload, GENL_HDRLEN, CTRL_ATTR_FAMILY_ID);
+    if (type == GENL_ID_CTRL && value.n == sizeof(uint16_t))
+        memcpy(id, value.p, value.n);
+    return 0;
+}
+
+int netlink_generic_open(const char *name, int *ret_fd, uint16_t *ret_id, struct err *err)
+{
+    const struct genlmsghdr g = {.cmd = CTRL_CMD_GETFAMILY, .version = 1};
+    struct buf out;
+    int fd = -1, rc = netlink_open(NETLINK_GENERIC, -1, &fd, err);
+    if (rc < 0)
+        return rc;
+    buf_init(&out, RECEIVE_BYTES);
+    size_t at = netlink_begin(&out, GENL_ID_CTRL, NLM_F_REQUEST | NLM_F_ACK, 1, &g, sizeof g);
+    netlink_put_cstr(&out, CTRL_ATTR_FAMILY_NAME, name);
+    netlink_end(&out, at);
+    rc = netlink_dump(fd, &out, take_family, ret_id, err);
+    buf_done(&out);
+    if (rc < 0)
+        close(fd);
+    else
+        *ret_fd = fd;
+    return rc;
 }
 
 static int send_all(int fd, const struct buf *out, struct err *err)

@@ -31,10 +31,14 @@ void netlink_nest_end(struct buf *out, size_t at);
 bool netlink_next(struct str *in, uint16_t *ret_type, struct str *ret_payload);
 /* The next attribute (type without its flag bits). */
 bool netlink_next_attribute(struct str *in, uint16_t *ret_type, struct str *ret_value);
+/* The first attribute of a type behind a fixed part of so many bytes; empty if there is none. */
+struct str netlink_attribute(struct str payload, size_t fixed_bytes, uint16_t type);
 
 /* ---- the socket ---- */
 /* namespace_fd: -1, or a network namespace in which the socket is made. */
 int netlink_open(int family, int namespace_fd, int *ret_fd, struct err *err) MUST_CHECK;
+/* A socket of generic netlink and the id of a family. -E_NOT_FOUND: the kernel has none of that name. */
+int netlink_generic_open(const char *name, int *ret_fd, uint16_t *ret_id, struct err *err) MUST_CHECK;
 /* Any socket made in another network namespace; the caller stays where it is. */
 int netlink_socket_in(int namespace_fd, int domain, int type, int protocol, int *ret_fd) MUST_CHECK;
 /* Sends what is in `out` (one message that asks for an acknowledgement, or a batch of which only

@@ -108,6 +108,14 @@ void nft_chain(struct nft *n, const char *name)
     netlink_end(&n->out, chain(n, name));
 }
 
+void nft_chain_clear(struct nft *n, const char *name)
+{
+    size_t at = nft_message(n, NFT_MSG_DELRULE, 0);
+    netlink_put_cstr(&n->out, NFTA_RULE_TABLE, n->table);
+    netlink_put_cstr(&n->out, NFTA_RULE_CHAIN, name);
+    netlink_end(&n->out, at);
+}
+
 void nft_chain_remove(struct nft *n, const char *name)
 {
     size_t at = nft_message(n, NFT_MSG_DELCHAIN, 0);
@@ -186,9 +194,19 @@ void nft_intervals(struct nft *n, const char *name, uint32_t key_type, uint32_t 
     netlink_end(&n->out, at);
 }
 
-void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len)
+void nft_set_remove(struct nft *n, const char *name)
 {
-    size_t at = set(n, name, NFT_SET_TIMEOUT | NFT_SET_EVAL, key_type, key_len);
+    size_t at = nft_message(n, NFT_MSG_DELSET, 0);
+    netlink_put_cstr(&n->out, NFTA_SET_TABLE, n->table);
+    netlink_put_cstr(&n->out, NFTA_SET_NAME, name);
+    netlink_end(&n->out, at);
+}
+
+void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len, uint32_t data_type)
+{
+    size_t at = set(n, name, NFT_SET_MAP | NFT_SET_TIMEOUT | NFT_SET_EVAL, key_type, key_len);
+    netlink_put_be32(&n->out, NFTA_SET_DATA_TYPE, data_type);
+    netlink_put_be32(&n->out, NFTA_SET_DATA_LEN, sizeof(uint32_t));
     size_t nest = netlink_nest(&n->out, NFTA_SET_DESC);
     netlink_put_be32(&n->out, NFTA_SET_DESC_SIZE, MEMORY_ELEMENTS);
     netlink_nest_end(&n->out, nest);
@@ -264,10 +282,10 @@ void nft_interval(struct nft *n, const char *set, const void *first, const void 
     netlink_nest_end(&n->out, at);
 }
 
-void nft_memory_put(struct nft *n, const char *name, const struct nft_memory *m)
+void nft_memory_put(struct nft *n, const char *name, const struct nft_element *e)
 {
-    size_t at = element(n, NFT_MSG_NEWSETELEM, name, m->key.p, m->key.n);
-    netlink_put_be64(&n->out, NFTA_SET_ELEM_TIMEOUT, m->timeout_ms);
-    netlink_put_be64(&n->out, NFTA_SET_ELEM_EXPIRATION, m->left_ms);
+    size_t at = element(n, NFT_MSG_NEWSETELEM, name, e->key.p, e->key.n);
+    nft_put_value(n, NFTA_SET_ELEM_DATA, e->data.p, e->data.n);
+    netlink_put_be64(&n->out, NFTA_SET_ELEM_TIMEOUT, e->left_ms);
     netlink_nest_end(&n->out, at);
 }

@@ -36,6 +36,7 @@ void nft_table(struct nft *n); /* made unless it is there */
 /* Removes the table if there is one, and with `make` makes an empty one. */
 void nft_table_clear(struct nft *n, bool make);
 void nft_chain(struct nft *n, const char *name);
+void nft_chain_clear(struct nft *n, const char *name);
 /* With its rules. It must be there, and nothing may lead to it any more. */
 void nft_chain_remove(struct nft *n, const char *name);
 /* Asks the kernel now; false also when it cannot be asked. */
@@ -52,17 +53,19 @@ void nft_element_remove(struct nft *n, const char *set, const void *key, size_t 
 void nft_intervals(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len);
 void nft_interval(struct nft *n, const char *set, const void *first, const void *last, size_t key_len);
 
-/* A set that rules write to (nft_remember): its elements go once their time is over. */
-void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len);
-struct nft_memory {
-    struct str key;
-    uint64_t timeout_ms, left_ms;
+void nft_set_remove(struct nft *n, const char *name); /* no rule may use it any more */
+
+struct nft_element {
+    struct str key, data;
+    uint64_t left_ms; /* in a memory */
 };
-/* What such a set of the table holds now; nothing where there is no such table or set. */
-int nft_memory_each(uint8_t family, const char *table, const char *name,
-                    int (*fn)(void *ctx, const struct nft_memory *m), void *ctx,
-                    struct err *err) MUST_CHECK;
-void nft_memory_put(struct nft *n, const char *name, const struct nft_memory *m);
+/* What a set or map holds now; nothing where there is no such table or set. */
+int nft_element_each(uint8_t family, const char *table, const char *name,
+                     int (*fn)(void *ctx, const struct nft_element *e), void *ctx, struct err *err) MUST_CHECK;
+
+/* A map to four bytes that rules write to (nft_remember): its elements go once their time is over. */
+void nft_memory(struct nft *n, const char *name, uint32_t key_type, uint32_t key_len, uint32_t data_type);
+void nft_memory_put(struct nft *n, const char *name, const struct nft_element *e);
 
 void nft_rule(struct nft *n, const char *chain);
 void nft_rule_end(struct nft *n);
@@ -86,12 +89,14 @@ void nft_random(struct nft *n, int reg, uint32_t modulus);
 void nft_hash(struct nft *n, int reg, int from, uint32_t len, uint32_t modulus);
 void nft_lookup(struct nft *n, const char *set, int from, int to); /* to: register, NFT_VERDICT, NFT_MEMBER */
 /* The element begins its time anew, or is made. The rule ends where the memory is full. */
-void nft_remember(struct nft *n, const char *name, int key, uint64_t timeout_ms);
+void nft_remember(struct nft *n, const char *name, int key, int data, uint64_t timeout_ms);
+void nft_forget(struct nft *n, const char *name, int key, int data);
 void nft_dnat(struct nft *n, int address, int port);
-void nft_masquerade(struct nft *n);
+void nft_masquerade(struct nft *n); /* to a random port: neighbours that count up race for the same */
 void nft_reject(struct nft *n, bool tcp_reset);
 void nft_jump(struct nft *n, const char *chain);
 void nft_goto(struct nft *n, const char *chain);
+void nft_return(struct nft *n);
 void nft_drop(struct nft *n);
 void nft_accept(struct nft *n);
 

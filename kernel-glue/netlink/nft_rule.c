@@ -1,6 +1,7 @@
 /* Rules and their expressions. See nft.h. */
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netlink.h>
 
@@ -196,14 +197,27 @@ void nft_lookup(struct nft *n, const char *set, int from, int to)
     expression_end(n, e);
 }
 
-void nft_remember(struct nft *n, const char *name, int key, uint64_t timeout_ms)
+static struct expression change_memory(struct nft *n, const char *name, uint32_t op, int key,
+                                       int data)
 {
     struct expression e = expression(n, "dynset");
     netlink_put_cstr(&n->out, NFTA_DYNSET_SET_NAME, name);
-    netlink_put_be32(&n->out, NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+    netlink_put_be32(&n->out, NFTA_DYNSET_OP, op);
     netlink_put_be32(&n->out, NFTA_DYNSET_SREG_KEY, register_of(key));
+    netlink_put_be32(&n->out, NFTA_DYNSET_SREG_DATA, register_of(data));
+    return e;
+}
+
+void nft_remember(struct nft *n, const char *name, int key, int data, uint64_t timeout_ms)
+{
+    struct expression e = change_memory(n, name, NFT_DYNSET_OP_UPDATE, key, data);
     netlink_put_be64(&n->out, NFTA_DYNSET_TIMEOUT, timeout_ms);
     expression_end(n, e);
+}
+
+void nft_forget(struct nft *n, const char *name, int key, int data)
+{
+    expression_end(n, change_memory(n, name, NFT_DYNSET_OP_DELETE, key, data));
 }
 
 void nft_dnat(struct nft *n, int address, int port)
@@ -218,7 +232,9 @@ void nft_dnat(struct nft *n, int address, int port)
 
 void nft_masquerade(struct nft *n)
 {
-    expression_end(n, expression(n, "masq"));
+    struct expression e = expression(n, "masq");
+    netlink_put_be32(&n->out, NFTA_MASQ_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+    expression_end(n, e);
 }
 
 void nft_reject(struct nft *n, bool tcp_reset)
@@ -248,6 +264,11 @@ void nft_jump(struct nft *n, const char *name)
 void nft_goto(struct nft *n, const char *name)
 {
     verdict(n, NFT_GOTO, name);
+}
+
+void nft_return(struct nft *n)
+{
+    verdict(n, NFT_RETURN, NULL);
 }
 
 void nft_drop(struct nft *n)

@@ -18,7 +18,7 @@ def ingress(h: Testbed) -> None:
     becomes(lambda: h.ask("a", "c")[:1], "c")
     expect(h.ask("a", "c", 8081) == "", "another port is open")
     becomes(lambda: h.ask("c", "b")[:1], "b")  # answers pass
-    becomes(lambda: "Ingress is limited by friends; egress is open" in h.k("describe", "pod", "c"), True)
+    becomes(lambda: "Ingress is limited by friends (from pods friend=yes of this namespace or" in h.k("describe", "pod", "c"), True)
     h.k("label", "pod", "a", "friend-")
     becomes(lambda: h.ask("a", "c"), "")
     restart_roles(h, "node3")

@@ -4,16 +4,8 @@
 #include "base/log.h"
 #include "port/rules.h"
 
-static const struct net_addr *pod_addr(const struct pod *p, uint8_t family)
-{
-    for (size_t i = 0; i < p->addr_count; i++)
-        if (!family || p->addrs[i].family == family)
-            return &p->addrs[i];
-    return NULL;
-}
-
-/* hostIP: "", "0.0.0.0" and "::" are all of the node's addresses. */
-static bool read_port(const struct pod *p, const struct json *port, struct rules_host_port *ret_port)
+/* hostIP: "" is all of the node's addresses, "0.0.0.0" and "::" are all of one family. */
+static bool read_port(const struct net_addr *to, const struct json *port, struct rules_host_port *ret_port)
 {
     static const uint8_t any[16];
     struct str ip = json_path_str(port, "hostIP");
@@ -21,8 +13,7 @@ static bool read_port(const struct pod *p, const struct json *port, struct rules
     struct net_addr at = {0};
     if (!number || (ip.n && net_addr_parse(ip, false, &at) < 0))
         return false;
-    const struct net_addr *to = pod_addr(p, at.family);
-    if (!to)
+    if (at.family && at.family != to->family)
         return false;
     *ret_port = (struct rules_host_port){rules_protocol_of(json_path_cstr(port, "protocol")),
                                          memcmp(at.ip, any, sizeof any) ? at : (struct net_addr){0}, *to};
@@ -42,7 +33,9 @@ static size_t read_ports(const struct step *s, struct rules_host_port *to)
             continue;
         const struct json *ports = json_get(container_spec(s->spec, p->containers[i]), "ports");
         for (struct json *j = json_first(ports); j; j = j->next)
-            if (read_port(p, j, &one)) {
+            for (size_t k = 0; k < p->addr_count; k++) {
+                if (!read_port(&p->addrs[k], j, &one))
+                    continue;
                 if (to)
                     to[count] = one;
                 count++;

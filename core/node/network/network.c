@@ -4,7 +4,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/network/ipam.h"
-#include "node/network/policies.h"
+#include "node/policy/policies.h"
 #include "node/network/routes.h"
 #include "node/status/events.h"
 #include "node/status/register.h"

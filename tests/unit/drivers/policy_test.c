@@ -25,7 +25,7 @@
 #include "client/address_group.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
-#include "node/network/policy_table.h"
+#include "node/policy/policy_table.h"
 #include "policy_reference.h"
 
 enum {
@@ -190,7 +190,10 @@ static int compare_all(const struct ref_world *w, bool open, const char *story)
 
 /* ---- policies ---- */
 
-static const struct json *find_group(void *world, const char *namespace, const struct json *spec)
+static struct buf members, given;
+static uint32_t groups;
+
+static uint32_t find_group(void *world, const char *namespace, const struct json *spec)
 {
     struct json *addresses = json_new(&arena, JSON_ARRAY);
     struct address_group g;
@@ -200,10 +203,16 @@ static const struct json *find_group(void *world, const char *namespace, const s
             &g, &arena, pod,
             json_get(json_get(world, "namespaces"), json_path_cstr(pod, "metadata.namespace")),
             addresses);
-    return addresses;
+    struct policy_entry e = {.kind = POLICY_MEMBER, .number = ++groups};
+    for (const struct json *j = json_first(addresses); j; j = j->next) {
+        assert_int_equal(net_addr_parse(json_str(j), json_get(spec, "port"), &e.first), 0);
+        buf_append(&members, &e, sizeof e);
+    }
+    return groups;
 }
 
-static void enforce(struct str text)
+/* As a change of the world before, unless it is to be or has to be whole. */
+static void enforce(struct str text, bool whole)
 {
     struct policy_pod pods[REF_PODS];
     struct json *world;
@@ -217,13 +226,22 @@ static void enforce(struct str text)
         pods[i] = (struct policy_pod){
             json_path_cstr(pod, "metadata.namespace"), pod, ends[i].addrs, 2, {0}};
     }
-    for (const struct json *j = json_first(json_get(world, "policies")); j; j = j->next)
+    buf_init(&members, 1 << 24);
+    groups = 0;
+    int number = 0;
+    for (struct json *j = json_first(json_get(world, "policies")); j; j = j->next) {
+        json_set_cstr(&arena, json_get(j, "metadata"), "uid", arena_printf(&arena, "%d", number++));
         policy_table_add(&in, j);
-    const struct policy_table t = policy_table_of(&in);
+    }
+    buf_append_str(&in.entries, buf_str(&members));
+    whole |= !buf_len(&given) || !buf_len(&in.entries);
+    const struct policy_table t = policy_table_of(&in.entries, whole ? NULL : &given);
     enter(NODE);
     if (policy_apply(&t, &err) < 0)
         fail_msg("%s", err.text);
-    buf_done(&in.entries);
+    buf_done(&members);
+    buf_done(&given);
+    given = in.entries;
     arena_done(&arena);
 }
 
@@ -247,13 +265,14 @@ static void the_kernel_agrees_with_the_reference(void **state)
         buf_init(&text, 1 << 20);
         ref_draw(&w, seed);
         ref_write(&w, &text);
-        enforce(buf_str(&text));
-        buf_printf(&text, "\nagain: SEED=%lu build/asan/tests/unit/drivers/policy_test", seed);
+        enforce(buf_str(&text), seed % 5 == 0);
+        must(NODE, "nft list ruleset >/dev/null");
+        buf_printf(&text, "\nagain: SEED=%lu SEEDS=5 build/asan/tests/unit/drivers/policy_test",
+                   seed - seed % 5);
         passed += (unsigned long)compare_all(&w, false, buf_cstr(&text));
     }
     printf("# %lu of %lu packets passed\n", passed, each * seeds);
-    must(NODE, "nft list ruleset >/dev/null");
-    enforce(STR("{}"));
+    enforce(STR("{}"), true);
     compare_all(&none, false, "no policies any more");
     must(NODE, "! nft list tables | grep policy");
 }

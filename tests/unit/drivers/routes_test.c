@@ -98,7 +98,7 @@ static void make_node(int node)
     snprintf(pods, sizeof pods, "10.244.%d.0/24", node + 1);
     struct net_prefix p = prefix(pods);
     struct net_addr none = {0}, in = p.addr;
-    struct rules_table t = {.pods = p, .cluster = prefix("10.244.0.0/16")};
+    struct rules_table t = {.pods = {p}, .cluster = {prefix("10.244.0.0/16")}};
     in.ip[3] = 2;
     assert_int_equal(netif_node_setup(&p, &none, &err), 0);
     assert_int_equal(rules_apply(&t, &err), 0);
@@ -158,11 +158,11 @@ static void pods_of_two_nodes_reach_each_other_under_their_own_addresses(void **
     assert_string_equal(seen_from(), "10.244.1.2");
     assert_string_equal(ask(0, "ip -o route show proto 107"), "10.244.2.0/24 via 192.0.2.2 dev eth0 metric 700");
     /* Outside of the cluster's range the node's address is what others see. */
-    struct rules_table alone = {.pods = prefix("10.244.1.0/24")};
+    struct rules_table alone = {.pods = {prefix("10.244.1.0/24")}};
     enter(0);
     assert_int_equal(rules_apply(&alone, &err), 0);
     assert_string_equal(seen_from(), "192.0.2.1");
-    alone.cluster = prefix("10.244.0.0/16");
+    alone.cluster[0] = prefix("10.244.0.0/16");
     enter(0);
     assert_int_equal(rules_apply(&alone, &err), 0);
     assert_string_equal(seen_from(), "10.244.1.2");

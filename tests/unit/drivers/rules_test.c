@@ -41,8 +41,8 @@ static struct net_addr addr(const char *ip, uint16_t port)
 
 static void apply(struct fixture *f, const struct rules_service *services, size_t count)
 {
-    struct rules_table t = {.services = services, .service_count = count, .pods = {addr("10.244.0.0", 0), 24},
-                            .cluster = {addr("10.244.0.0", 0), 16}};
+    struct rules_table t = {.services = services, .service_count = count, .pods = {{addr("10.244.0.0", 0), 24}},
+                            .cluster = {{addr("10.244.0.0", 0), 16}}};
     f->answered = false;
     f->rt.ops->rules_apply(f->rt.self, &t, fixture_done, f);
     fixture_wait(f, &f->answered);

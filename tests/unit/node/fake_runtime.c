@@ -459,7 +459,7 @@ static void policy_apply(void *self, const struct policy_table *t, runtime_done_
     unsigned count[POLICY_KINDS] = {0};
     for (size_t i = 0; i < t->count; i++)
         count[t->at[i].kind]++;
-    note(of(self), "policy_apply %u pods", count[POLICY_POD]);
+    note(of(self), "policy_apply %u pods, %zu entries for %zu", count[POLICY_POD], t->count, t->former_count);
     done_later(of(self), done, ctx, of(self)->policy_error);
 }
 

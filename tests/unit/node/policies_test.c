@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "client/address_group.h"
 #include "fake_world.h"
 
 static struct world w;
@@ -39,7 +40,8 @@ static void a_pod_is_isolated_before_it_has_a_link_and_through_a_restart(void **
     world_run(&w, 2000);
     const char *isolated = strstr(buf_cstr(&w.rt.log), "policy_apply 1 pods");
     assert_true(isolated && strstr(isolated, "pod_create"));
-    assert_true(api_has_event(&w, "NetworkPolicy", "Ingress is open; egress is limited by deny"));
+    assert_true(api_has_event(&w, "NetworkPolicy",
+                              "Ingress is open; egress is limited by deny (allows nothing)"));
     api_put_pod(&w, "open", one);
     world_run(&w, 2000);
     assert_int_equal(rt_count(&w, "policy_apply"), 1);
@@ -65,12 +67,73 @@ static void where_the_kernel_cannot_only_selected_pods_wait_and_say_why(void **s
     assert_int_equal(rt_count(&w, "pod_create"), 2);
 }
 
+#define PEER "{\"podSelector\":{\"matchLabels\":{\"app\":\"web\"}}}"
+
+static void put_group(int first, int count)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    struct buf text CLEANUP_BUF = {0};
+    struct json *peer;
+    arena_init(&a, 1 << 20);
+    buf_init(&text, 1 << 20);
+    assert_int_equal(json_parse(&a, STR(PEER), NULL, &peer, &(struct err){0}), 0);
+    const char *name = address_group_name(&a, peer);
+    buf_printf(&text, "{\"metadata\":{\"name\":\"%s\",\"namespace\":\"default\"},\"addresses\":[",
+               name);
+    for (int i = first; i < first + count; i++)
+        buf_printf(&text, "%s\"10.1.%d.%d\"", i > first ? "," : "", i / 256, i % 256);
+    buf_puts(&text, "]}");
+    api_put(&w, "addressgroups", "default", name, buf_cstr(&text));
+    world_run(&w, 2000);
+}
+
+static void put_friends(void)
+{
+    api_put(
+        &w, "networkpolicies", "default", "friends",
+        "{\"metadata\":{\"name\":\"friends\",\"namespace\":\"default\",\"uid\":\"f\"},\"spec\":{"
+        "\"podSelector\":{},\"policyTypes\":[\"Ingress\",\"Ingress\"],\"ingress\":[{\"from\":[" PEER
+        ",{\"ipBlock\":{\"cidr\":\"10.0.0.0/8\",\"except\":[\"10.0.0.0/9\"]}}],"
+        "\"ports\":[{\"protocol\":\"TCP\",\"port\":80,\"endPort\":90}]}]}}");
+    api_put_pod(&w, "one", one);
+    world_run(&w, 2000);
+}
+
+static void a_change_does_not_give_two_thousand_peers_again(void **state)
+{
+    (void)state;
+    put_friends();
+    put_group(0, 2000);
+    assert_int_equal(rt_count(&w, "policy_apply 0 pods, 2000 entries for 0"), 1);
+    put_group(1, 2000);
+    assert_int_equal(rt_count(&w, "policy_apply 0 pods, 1 entries for 1"), 1);
+    api_put_pod(&w, "two", one);
+    world_run(&w, 2000);
+    assert_int_equal(rt_count(&w, "policy_apply 2 pods, 8 entries for 6"), 1);
+    w.rt.policy_error = "refused";
+    put_group(2, 2000);
+    w.rt.policy_error = NULL;
+    world_run(&w, 6000);
+    assert_int_equal(rt_count(&w, "policy_apply 2 pods, 2007 entries for 0"), 1);
+}
+
+static void a_pod_is_told_what_its_policies_allow(void **state)
+{
+    (void)state;
+    put_friends();
+    assert_true(api_has_event(&w, "NetworkPolicy",
+                              "Ingress is limited by friends (from pods app=web of this namespace "
+                              "or 10.0.0.0/8 except 10.0.0.0/9 on TCP 80-90); egress is open"));
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_pod_is_isolated_before_it_has_a_link_and_through_a_restart),
         T(where_the_kernel_cannot_only_selected_pods_wait_and_say_why),
+        T(a_change_does_not_give_two_thousand_peers_again),
+        T(a_pod_is_told_what_its_policies_allow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -112,6 +112,34 @@ static void what_has_no_rules_gets_none(void **state)
     assert_int_equal(in.services[0].affinity_s, 10800);
 }
 
+#define HINTED(last, zone, node)                                                                   \
+    "{\"addresses\":[\"10.244.0." last "\"],\"hints\":{\"forZones\":[{\"name\":\"" zone "\"}],"    \
+    "\"forNodes\":[{\"name\":\"" node "\"}]}}"
+#define THREE HINTED("1", "a", "n1") "," HINTED("2", "a", "n2") "," HINTED("3", "b", "n3")
+
+static void hints_count_if_all_ready_endpoints_have_them_and_one_is_for_here(void **state)
+{
+    static const struct {
+        const char *node, *zone, *endpoints;
+        size_t chosen;
+    } cases[] = {
+        {"n1", "a", THREE, 1},
+        {"n4", "a", THREE, 2},
+        {"n4", "c", THREE, 3},
+        {"n4", "", THREE, 3},
+        {"n1", "a", THREE ",{\"addresses\":[\"10.244.0.4\"]}", 4},
+        {"n1", "a", THREE ",{\"addresses\":[\"10.244.0.4\"],\"conditions\":{\"ready\":false}}", 1},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        in.node_name = cases[i].node;
+        str_copy(in.node.zone, sizeof in.node.zone, str_of(cases[i].zone));
+        add("{\"spec\":{\"clusterIP\":\"10.96.3.4\",\"ports\":[{\"port\":80}]}}",
+            arena_printf(&arena, "{\"ports\":[{\"port\":1}],\"endpoints\":[%s]}", cases[i].endpoints));
+        assert_int_equal(in.services[i].backend_count, cases[i].chosen);
+    }
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
@@ -120,6 +148,7 @@ int main(void)
         T(local_policy_keeps_to_this_node_and_the_client_s_address),
         T(a_balancer_s_address_has_its_source_ranges_also_as_an_external_one),
         T(serving_endpoints_that_terminate_are_the_last_resort),
+        T(hints_count_if_all_ready_endpoints_have_them_and_one_is_for_here),
         T(what_has_no_rules_gets_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

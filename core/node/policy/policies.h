@@ -1,10 +1,10 @@
 /*
  * NetworkPolicies for this node's pods. Which of them a policy selects is decided here, so that a
  * pod is isolated before it has a link; who their peers are is read from AddressGroups
- * (client/address_group.h). Events of each pod say which policies isolate it.
+ * (client/address_group.h). Events of each pod say which policies isolate it, and what they allow.
  */
-#ifndef NODE_NETWORK_POLICIES_H
-#define NODE_NETWORK_POLICIES_H
+#ifndef NODE_POLICY_POLICIES_H
+#define NODE_POLICY_POLICIES_H
 
 #include "node/node_int.h"
 

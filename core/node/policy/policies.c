@@ -1,17 +1,20 @@
 /*
- * Works in rounds. Each reads the policies of the namespaces that have pods here, and gives the
- * runtime the whole table if it differs. See policies.h.
+ * Works in rounds, each of which gives the runtime what differs from the last. The policies of the
+ * namespaces that have pods here are read when one of them or of those pods has changed; pods of
+ * other nodes change only the members of groups. See policies.h.
  */
-#include "node/network/policies.h"
+#include "node/policy/policies.h"
 
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/address_group.h"
 #include "node/network/network.h"
-#include "node/network/policy_table.h"
+#include "node/policy/members.h"
+#include "node/policy/policy_table.h"
 #include "node/status/events.h"
 
 enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
+enum { RETELL_MS = 30 * 60 * 1000 }; /* events last an hour */
 enum { ENTRIES_MOST = 300000, ROUND_BYTES = 256 * 1024 * 1024 };
 
 struct subject { /* a pod with an address */
@@ -26,10 +29,13 @@ struct policies {
     struct node *node;
     struct cache *policies, *groups; /* groups: NULL until one is needed */
     struct map subjects;             /* by uid */
-    struct loop_timer timer;
+    struct loop_timer timer, retell;
     int64_t asked_ms;
     uint64_t begun, enforced; /* rounds */
-    uint64_t given;           /* hash of the runtime's table; 0: not known */
+    struct members members;
+    struct buf given; /* the entries of the policies */
+    bool in_step;     /* the runtime has them, and the members */
+    bool stale;       /* they are to be read again */
     bool asking, again;
 };
 
@@ -49,23 +55,38 @@ static void schedule(void *ctx)
         loop_timer_set(w->node->loop, &w->timer, since > APART_MS ? GATHER_MS : APART_MS - since);
 }
 
-static void changed(void *ctx, struct object *old, struct object *new)
+static void reread(void *ctx)
+{
+    ((struct policies *)ctx)->stale = true;
+    schedule(ctx);
+}
+
+static void group_changed(void *ctx, struct object *old, struct object *new)
+{
+    if (members_uses(&((struct policies *)ctx)->members, new ? new : old))
+        schedule(ctx);
+}
+
+static void policy_changed(void *ctx, struct object *old, struct object *new)
 {
     struct policies *w = ctx;
     struct map_iter it;
     map_iter_init(&w->subjects, &it);
     for (const struct subject *s; (s = next_subject(w, &it));)
         if (cstr_eq(s->pod->namespace, (new ? new : old)->namespace))
-            schedule(w);
+            reread(w);
 }
 
-static int watch(struct policies *w, const char *path, struct cache **ret_cache)
+static const struct cache_handlers of_policies = {policy_changed, reread},
+                                   of_groups = {group_changed, schedule};
+
+static int watch(struct policies *w, const char *path, const struct cache_handlers *handlers,
+                 struct cache **ret_cache)
 {
-    static const struct cache_handlers handlers = {changed, schedule};
     struct cache_listener *listener;
     struct cache *c;
     int rc = cache_new(w->node->client, path, NULL, NULL, &c);
-    if (rc == 0 && (rc = cache_listen(c, &handlers, w, &listener)) < 0)
+    if (rc == 0 && (rc = cache_listen(c, handlers, w, &listener)) < 0)
         cache_free(c);
     if (rc == 0)
         *ret_cache = c;
@@ -100,6 +121,12 @@ static struct subject *subject_of(struct pod *p)
     return s;
 }
 
+/* One that has ended may still name an address that is another's by now. */
+static size_t held_addrs(const struct pod *p)
+{
+    return p->sandbox || p->state < POD_ENDED ? p->addr_count : 0;
+}
+
 static uint64_t hash_addr(uint64_t h, const struct net_addr *a)
 {
     return (h * 31 + str_hash(str_make(a->ip, a->family == 6 ? 16 : 4))) * 65599 + a->port;
@@ -112,11 +139,11 @@ void policies_look(struct step *s)
         return;
     }
     struct subject *subject = subject_of(s->pod);
-    uint64_t seen = hash_addr(1, &s->pod->addrs[0]);
+    uint64_t seen = hash_addr(held_addrs(s->pod), &s->pod->addrs[0]);
     for (const struct json *j = json_first(json_path(s->tree, "metadata.labels")); j; j = j->next)
         seen = (seen * 31 + str_hash(j->key)) * 31 + str_hash(json_str(j));
     if (!subject || subject->seen != seen)
-        schedule(s->pod->node->policies);
+        reread(s->pod->node->policies);
     if (subject)
         subject->seen = seen;
 }
@@ -127,7 +154,7 @@ void policies_forget(struct pod *p)
     if (!s)
         return;
     subject_free(s);
-    schedule(p->node->policies);
+    reread(p->node->policies);
 }
 
 struct search {
@@ -163,7 +190,7 @@ bool policies_enforced(struct step *s)
     }
     if (!subject->awaited) {
         subject->awaited = w->begun + 1;
-        schedule(w);
+        reread(w);
     }
     return false;
 }
@@ -175,19 +202,18 @@ struct round {
     struct arena arena;
     struct policy_input in;
     struct json *namespaces; /* that have pods here and policies */
-    struct json *groups;     /* uid -> addresses, of those that were read */
+    struct buf former;
 };
 
-static const struct json *read_group(void *ctx, const char *namespace, const struct json *spec)
+static uint32_t use_group(void *ctx, const char *namespace, const struct json *spec)
 {
     struct round *r = ctx;
-    if (!r->w->groups && watch(r->w, ADDRESS_GROUPS_PATH, &r->w->groups) < 0)
+    if (!r->w->groups && watch(r->w, ADDRESS_GROUPS_PATH, &of_groups, &r->w->groups) < 0)
         r->arena.failed = true;
     const char *name = address_group_name(&r->arena, spec);
-    const struct object *o = r->arena.failed ? NULL : cache_get(r->w->groups, namespace, name);
-    if (o && !json_get(r->groups, o->uid))
-        json_set(&r->arena, r->groups, o->uid, object_json(o, &r->arena));
-    return o ? json_get(json_get(r->groups, o->uid), "addresses") : NULL;
+    const uint32_t number = r->arena.failed ? 0 : members_use(&r->w->members, namespace, name);
+    r->arena.failed |= !number;
+    return number;
 }
 
 static bool note_namespace(void *ctx, struct object *policy)
@@ -236,20 +262,15 @@ static bool make_table(struct round *r)
     if (!find_subjects(w->node))
         return false;
     r->namespaces = json_new(&r->arena, JSON_OBJECT);
-    r->groups = json_new(&r->arena, JSON_OBJECT);
+    members_unuse(&w->members);
     r->in.pods = arena_zalloc(&r->arena, (w->subjects.count + 1) * sizeof *r->in.pods);
     for (map_iter_init(&w->subjects, &it); !r->arena.failed && (s = next_subject(w, &it));) {
         const struct pod *p = s->pod;
         cache_index_each(w->policies, "namespace", p->namespace, note_namespace, r);
         const struct json *tree =
             json_get(r->namespaces, p->namespace) ? pod_tree(p, &r->arena) : NULL;
-        /* One that has ended may still name an address that is another's by now. */
         r->in.pods[r->in.pod_count++] =
-            (struct policy_pod){p->namespace,
-                                tree,
-                                p->addrs,
-                                p->sandbox || p->state < POD_ENDED ? p->addr_count : 0,
-                                {NULL, NULL}};
+            (struct policy_pod){p->namespace, tree, p->addrs, held_addrs(p), {NULL, NULL}};
     }
     for (const struct json *j = json_first(r->namespaces); j; j = j->next)
         cache_index_each(w->policies, "namespace", j->key.p, add_policy, r);
@@ -257,6 +278,24 @@ static bool make_table(struct round *r)
     for (map_iter_init(&w->subjects, &it); !r->arena.failed && (s = next_subject(w, &it));)
         note_isolation(&r->arena, s, pod++);
     return !r->arena.failed && !r->in.entries.failed;
+}
+
+static void tell(struct policies *w, const struct subject *s)
+{
+    events_pod(s->pod, NULL, "Normal", "NetworkPolicy", "%s",
+               s->isolation ? s->isolation : "Ingress and egress are open");
+    if (s->isolation && !loop_timer_armed(&w->retell))
+        loop_timer_set(w->node->loop, &w->retell, RETELL_MS);
+}
+
+static void retell(void *ctx)
+{
+    struct policies *w = ctx;
+    struct map_iter it;
+    map_iter_init(&w->subjects, &it);
+    for (const struct subject *s; (s = next_subject(w, &it));)
+        if (s->isolation && !s->untold)
+            tell(w, s);
 }
 
 static void done(void *ctx, const struct runtime_result *r)
@@ -267,7 +306,7 @@ static void done(void *ctx, const struct runtime_result *r)
     w->asking = false;
     if (r->rc < 0) {
         log_err("network policies: %s", r->message);
-        w->given = 0;
+        w->in_step = false;
         loop_timer_set(w->node->loop, &w->timer, RETRY_MS);
     } else {
         w->enforced = w->begun;
@@ -276,8 +315,7 @@ static void done(void *ctx, const struct runtime_result *r)
         if (r->rc < 0 && s->isolation)
             events_pod(s->pod, NULL, "Warning", "FailedNetworkPolicy", "%s", r->message);
         else if (r->rc == 0 && s->untold)
-            events_pod(s->pod, NULL, "Normal", "NetworkPolicy", "%s",
-                       s->isolation ? s->isolation : "Ingress and egress are open");
+            tell(w, s);
         s->untold &= r->rc < 0;
         if (s->awaited)
             pod_wake(s->pod);
@@ -286,42 +324,90 @@ static void done(void *ctx, const struct runtime_result *r)
         schedule(w);
 }
 
-static void give(struct policies *w, const struct policy_table *t)
+/* Leaves the policies in both lists if they have changed, else in neither. False: a family has got
+ * its first or lost its last pod. */
+static bool compare_policies(struct round *r)
 {
-    struct runtime *rt = w->node->runtime;
-    uint64_t hash = 1;
-    for (size_t i = 0; i < t->count; i++)
-        hash = hash_addr(
-            hash_addr((hash * 31 + t->at[i].kind) * 257 + t->at[i].protocol, &t->at[i].first),
-            &t->at[i].last);
-    w->begun++;
-    if (hash == w->given) {
-        done(w, &(struct runtime_result){0, ""});
-        return;
+    struct policies *w = r->w;
+    const struct policy_table t = policy_table_of(&r->in.entries, &w->given);
+    if (w->in_step && t.count == t.former_count && policy_entries_equal(t.at, t.former, t.count)) {
+        buf_clear(&r->in.entries);
+        return true;
     }
-    w->given = hash;
-    w->asking = true;
+    for (uint8_t family = 4; family <= 6 && w->in_step; family += 2)
+        if (policy_entries_isolate(t.at, t.count, family) !=
+            policy_entries_isolate(t.former, t.former_count, family))
+            return false;
+    buf_done(&r->former);
+    r->former = w->given;
+    buf_init(&w->given, r->former.max_bytes);
+    buf_append_str(&w->given, buf_str(&r->in.entries));
+    return true;
+}
+
+static void add_fresh(struct round *r)
+{
+    struct map_iter it;
+    map_iter_init(&r->w->subjects, &it);
+    for (const struct subject *s; (s = next_subject(r->w, &it));) {
+        const bool fresh = s->isolation && s->awaited > r->w->enforced && !s->pod->sandbox;
+        for (size_t i = 0; fresh && i < s->pod->addr_count; i++) {
+            const struct policy_entry e = {.kind = POLICY_FRESH, .first = s->pod->addrs[i]};
+            buf_append(&r->in.entries, &e, sizeof e);
+        }
+    }
+}
+
+/* False: out of memory, or too many entries. */
+static bool give(struct round *r)
+{
+    struct policies *w = r->w;
+    if (w->stale && !make_table(r))
+        return false;
+    if (w->groups && !cache_synced(w->groups))
+        return true;
+    if (w->stale && !compare_policies(r)) {
+        w->in_step = false;
+        loop_timer_set(w->node->loop, &w->timer, 0);
+        return true;
+    }
+    members_take(&w->members, w->groups, &r->former, &r->in.entries);
+    add_fresh(r);
+    if (w->given.failed || r->former.failed || r->in.entries.failed ||
+        w->members.count + policy_table_of(&w->given, NULL).count > ENTRIES_MOST)
+        return false;
+    const struct policy_table t = policy_table_of(&r->in.entries, w->in_step ? &r->former : NULL);
+    w->begun++;
+    w->stale = false;
+    if (t.partial && !t.count && !t.former_count) {
+        done(w, &(struct runtime_result){0, ""});
+        return true;
+    }
+    w->asking = w->in_step = true;
     w->asked_ms = loop_now_ms(w->node->loop);
-    rt->ops->policy_apply(rt->self, t, done, w);
+    w->node->runtime->ops->policy_apply(w->node->runtime->self, &t, done, w);
+    return true;
 }
 
 /* Until all is known, the kernel keeps what it has from before this role started. */
 static void run_round(void *ctx)
 {
     struct policies *w = ctx;
-    struct round r = {.w = w, .in = {.arena = &r.arena, .group = read_group, .ctx = &r}};
+    struct round r = {.w = w, .in = {.arena = &r.arena, .group = use_group, .ctx = &r}};
     if (!network_up(w->node->network) || !cache_synced(w->policies))
         return;
+    if (!w->in_step) {
+        members_clear(&w->members);
+        w->stale = true;
+    }
     arena_init(&r.arena, ROUND_BYTES);
-    buf_init(&r.in.entries, ENTRIES_MOST * sizeof(struct policy_entry));
-    if (!make_table(&r)) {
+    buf_init(&r.in.entries, w->given.max_bytes);
+    buf_init(&r.former, w->given.max_bytes);
+    if (!give(&r))
         done(w,
              &(struct runtime_result){-E_LIMIT, "memory ran out, or the policies of this node's "
                                                 "pods have more than 300,000 addresses and ports"});
-    } else if (!w->groups || cache_synced(w->groups)) {
-        const struct policy_table t = policy_table_of(&r.in);
-        give(w, &t);
-    }
+    buf_done(&r.former);
     buf_done(&r.in.entries);
     arena_done(&r.arena);
 }
@@ -335,7 +421,9 @@ int policies_new(struct node *n, struct policies **ret_policies)
         return -E_NOMEM;
     w->node = n;
     loop_timer_init(&w->timer, run_round, w);
-    int rc = watch(w, NETWORK_POLICIES_PATH, &w->policies);
+    loop_timer_init(&w->retell, retell, w);
+    buf_init(&w->given, ENTRIES_MOST * sizeof(struct policy_entry));
+    int rc = watch(w, NETWORK_POLICIES_PATH, &of_policies, &w->policies);
     if (rc < 0 || (rc = cache_index_add(w->policies, "namespace", cache_index_namespace)) < 0) {
         policies_free(w);
         return rc;
@@ -349,6 +437,9 @@ void policies_free(struct policies *w)
     if (!w)
         return;
     loop_timer_cancel(w->node->loop, &w->timer);
+    loop_timer_cancel(w->node->loop, &w->retell);
+    members_clear(&w->members);
+    buf_done(&w->given);
     cache_free(w->policies);
     cache_free(w->groups);
     map_done(&w->subjects, subject_free);
@@ -358,7 +449,7 @@ void policies_free(struct policies *w)
 void policies_start(struct policies *w)
 {
     w->asking = false; /* a former runtime answers no more */
-    w->given = 0;
+    w->in_step = false;
     loop_timer_cancel(w->node->loop, &w->timer);
     schedule(w);
 }

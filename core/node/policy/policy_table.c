@@ -1,11 +1,12 @@
 /* See policy_table.h. */
-#include "node/network/policy_table.h"
+#include "node/policy/policy_table.h"
 
 #include <stdlib.h>
 
 #include "client/address_group.h"
+#include "node/policy/explain.h"
 
-enum { NAMES_BYTES = 200 }; /* of isolated_by, about */
+enum { EXPLAINED_BYTES = 350, NAMED_BYTES = 460 }; /* of isolated_by; an event holds two */
 
 static const struct direction {
     const char *type, *rules, *peers;
@@ -117,16 +118,10 @@ static void add_block(struct buf *ranges, struct str cidr, const struct json *ex
 
 /* ---- rules ---- */
 
-static void add_group(const struct context *c, const struct json *spec, struct policy_entry e,
-                      struct buf *to)
+static void add_group(const struct context *c, const struct json *spec, struct policy_entry e)
 {
-    for (const struct json *j = json_first(c->in->group(c->in->ctx, c->namespace, spec)); j;
-         j = j->next) {
-        if (net_addr_parse(json_str(j), e.kind == POLICY_TARGET, &e.first) < 0)
-            continue;
-        e.last = e.first;
-        put(to, e);
-    }
+    e.number = c->in->group(c->in->ctx, c->namespace, spec);
+    put(&c->in->entries, e);
 }
 
 static void add_peers(const struct context *c, const struct json *peers)
@@ -140,7 +135,7 @@ static void add_peers(const struct context *c, const struct json *peers)
     for (const struct json *j = json_first(peers); j; j = j->next) {
         const struct json *spec = address_group_of_peer(j);
         if (spec)
-            add_group(c, spec, (struct policy_entry){.kind = POLICY_PEERS}, &ranges);
+            add_group(c, spec, (struct policy_entry){.kind = POLICY_GROUP});
         else
             add_block(&ranges, json_path_str(j, "ipBlock.cidr"), json_path(j, "ipBlock.except"));
     }
@@ -171,7 +166,8 @@ static void add_port(const struct context *c, const struct json *port)
     if (named && c->direction == POLICY_INGRESS) {
         add_selected(c, e, port);
     } else if (named) {
-        add_group(c, named, e, &c->in->entries);
+        e.kind = POLICY_GROUP_PORTS;
+        add_group(c, named, e);
     } else {
         e.first.port = (uint16_t)json_path_i64(port, "port", 0);
         e.last.port =
@@ -180,11 +176,25 @@ static void add_port(const struct context *c, const struct json *port)
     }
 }
 
+/* As far as there is room: with its rules, by its name, or not at all. */
+static const char *mention(struct arena *a, const char *others, const char *name, const char *rules)
+{
+    const char *before = others ? others : "", *comma = others ? ", " : "";
+    const size_t length = strlen(before) + strlen(name);
+    if (str_ends(str_of(before), STR("...")))
+        return others;
+    if (rules && length + strlen(rules) < EXPLAINED_BYTES)
+        return arena_printf(a, "%s%s%s (%s)", before, comma, name, rules);
+    return arena_printf(a, "%s%s%s", before, comma, length < NAMED_BYTES ? name : "...");
+}
+
 static void add_direction(const struct context *c, const struct json *policy)
 {
     const struct direction *d = &directions[c->direction];
     const char *name = json_path_cstr(policy, "metadata.name");
-    put(&c->in->entries, (struct policy_entry){.kind = c->direction});
+    const char *rules = explain_rules(c->in->arena, json_path(policy, d->rules), d->peers);
+    const uint64_t number = str_hash(json_path_str(policy, "metadata.uid"));
+    put(&c->in->entries, (struct policy_entry){.kind = c->direction, .number = number});
     add_selected(c, (struct policy_entry){.kind = POLICY_POD}, NULL);
     for (const struct json *rule = json_first(json_path(policy, d->rules)); rule;
          rule = rule->next) {
@@ -198,11 +208,8 @@ static void add_direction(const struct context *c, const struct json *policy)
     }
     for (size_t i = 0; i < c->in->pod_count; i++) {
         const char **by = &c->in->pods[i].isolated_by[c->direction];
-        if (!c->selected[i] || (*by && strstr(*by, "...")))
-            continue;
-        *by = *by ? arena_printf(c->in->arena, "%s, %s", *by,
-                                 strlen(*by) < NAMES_BYTES ? name : "...")
-                  : name;
+        if (c->selected[i])
+            *by = mention(c->in->arena, *by, name, rules);
     }
 }
 
@@ -232,16 +239,23 @@ void policy_table_add(struct policy_input *in, const struct json *policy)
                       selector_matches(&s, json_path(in->pods[i].tree, "metadata.labels"));
         any |= selected[i];
     }
-    for (const struct json *j = json_first(json_path(policy, "spec.policyTypes")); j && any;
-         j = j->next) {
-        c.direction =
-            cstr_eq(json_cstr(j), directions[POLICY_EGRESS].type) ? POLICY_EGRESS : POLICY_INGRESS;
-        add_direction(&c, policy);
+    for (c.direction = POLICY_INGRESS; c.direction <= POLICY_EGRESS && any; c.direction++) {
+        const struct json *type = json_first(json_path(policy, "spec.policyTypes"));
+        while (type && !cstr_eq(json_cstr(type), directions[c.direction].type))
+            type = type->next;
+        if (type)
+            add_direction(&c, policy);
     }
 }
 
-struct policy_table policy_table_of(const struct policy_input *in)
+struct policy_table policy_table_of(const struct buf *entries, const struct buf *former)
 {
-    return (struct policy_table){(const void *)in->entries.data,
-                                 buf_len(&in->entries) / sizeof(struct policy_entry)};
+    struct policy_table t = {.at = (const void *)entries->data,
+                             .count = buf_len(entries) / sizeof *t.at,
+                             .partial = former};
+    if (former) {
+        t.former = (const void *)former->data;
+        t.former_count = buf_len(former) / sizeof *t.at;
+    }
+    return t;
 }

@@ -1,4 +1,4 @@
-/* What rules have written into a set. See nft.h. */
+/* What a set holds. See nft.h. */
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
@@ -12,7 +12,7 @@
 enum { REQUEST_BYTES = 1024 };
 
 struct walk {
-    int (*fn)(void *ctx, const struct nft_memory *m);
+    int (*fn)(void *ctx, const struct nft_element *e);
     void *ctx;
 };
 
@@ -24,30 +24,13 @@ static uint64_t be64_of(struct str v)
     return n;
 }
 
-static struct str value_of(struct str nest)
-{
-    struct str value;
-    uint16_t type;
-    while (netlink_next_attribute(&nest, &type, &value))
-        if (type == NFTA_DATA_VALUE)
-            return value;
-    return (struct str){0};
-}
-
 static int one_element(struct walk *w, struct str element)
 {
-    struct nft_memory m = {0};
-    struct str value;
-    uint16_t type;
-    while (netlink_next_attribute(&element, &type, &value)) {
-        if (type == NFTA_SET_ELEM_KEY)
-            m.key = value_of(value);
-        else if (type == NFTA_SET_ELEM_TIMEOUT)
-            m.timeout_ms = be64_of(value);
-        else if (type == NFTA_SET_ELEM_EXPIRATION)
-            m.left_ms = be64_of(value);
-    }
-    return m.key.n && m.left_ms ? w->fn(w->ctx, &m) : 0;
+    const struct nft_element e = {
+        netlink_attribute(netlink_attribute(element, 0, NFTA_SET_ELEM_KEY), 0, NFTA_DATA_VALUE),
+        netlink_attribute(netlink_attribute(element, 0, NFTA_SET_ELEM_DATA), 0, NFTA_DATA_VALUE),
+        be64_of(netlink_attribute(element, 0, NFTA_SET_ELEM_EXPIRATION))};
+    return w->fn(w->ctx, &e);
 }
 
 static int one_message(void *ctx, uint16_t message, struct str payload)
@@ -66,8 +49,8 @@ static int one_message(void *ctx, uint16_t message, struct str payload)
     return rc;
 }
 
-int nft_memory_each(uint8_t family, const char *table, const char *name,
-                    int (*fn)(void *ctx, const struct nft_memory *m), void *ctx, struct err *err)
+int nft_element_each(uint8_t family, const char *table, const char *name,
+                    int (*fn)(void *ctx, const struct nft_element *e), void *ctx, struct err *err)
 {
     struct nfgenmsg g = {.nfgen_family = family == 6 ? NFPROTO_IPV6 : NFPROTO_IPV4, .version = NFNETLINK_V0};
     struct walk w = {fn, ctx};

@@ -2,8 +2,8 @@
  * From NetworkPolicies to what the kernel gets (port/policy.h). Pure.
  * Source: kubernetes.io, "Network Policies".
  */
-#ifndef NODE_NETWORK_POLICY_TABLE_H
-#define NODE_NETWORK_POLICY_TABLE_H
+#ifndef NODE_POLICY_POLICY_TABLE_H
+#define NODE_POLICY_POLICY_TABLE_H
 
 #include "codec/json.h"
 #include "port/policy.h"
@@ -13,15 +13,15 @@ struct policy_pod { /* of this node */
     const struct json *tree;
     const struct net_addr *addrs;
     size_t addr_count;
-    const char *isolated_by[2]; /* a result, by direction: "one, two"; NULL: by no policy */
+    const char *isolated_by[2]; /* a result, by direction: names and rules; NULL: by no policy */
 };
 
 struct policy_input {
     struct arena *arena;
     struct policy_pod *pods;
     size_t pod_count;
-    /* The addresses of the AddressGroup with this spec; NULL: none. */
-    const struct json *(*group)(void *ctx, const char *namespace, const struct json *spec);
+    /* The number of the AddressGroup with this spec. */
+    uint32_t (*group)(void *ctx, const char *namespace, const struct json *spec);
     void *ctx;
     struct buf entries; /* the result: struct policy_entry */
 };
@@ -31,6 +31,7 @@ bool policy_selects(struct arena *a, const struct json *policy, const struct jso
 /* Adds nothing for a policy that selects none of the pods. The result is worthless once the arena
  * or the buffer has failed. */
 void policy_table_add(struct policy_input *in, const struct json *policy);
-struct policy_table policy_table_of(const struct policy_input *in);
+/* Of buffers of entries. former: NULL for a whole table. */
+struct policy_table policy_table_of(const struct buf *entries, const struct buf *former);
 
 #endif

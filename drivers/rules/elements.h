@@ -1,0 +1,25 @@
+/*
+ * Elements of sets and maps, of which the kernel is told only the difference. The code that puts
+ * them runs twice: for what the kernel has (with `former` set), then for what it is to have. A lack
+ * of memory fails the batch.
+ */
+#ifndef DRIVERS_RULES_ELEMENTS_H
+#define DRIVERS_RULES_ELEMENTS_H
+
+#include "base/map.h"
+#include "kernel-glue/netlink/nft.h"
+
+enum { ELEMENT_BYTES = 64 }; /* of a key, and of data */
+
+struct elements {
+    struct nft *n;
+    bool former;
+    struct map had;
+};
+
+/* set: static text. True if the kernel is told of the element. */
+bool elements_put(struct elements *e, const char *set, struct str key, struct str data);
+/* Removes the former ones that were not put again, and frees. */
+void elements_finish(struct elements *e);
+
+#endif

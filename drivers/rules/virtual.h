@@ -1,0 +1,25 @@
+/*
+ * Services whose backend IPVS chooses. The packet filter still says who may connect, refuses and
+ * masquerades. IPVS sees only what is delivered to the node, so packets to its targets are marked,
+ * and a routing rule delivers what is marked. No service's address is put on a link: the node
+ * answers no ARP for it, and its own ports are not open there.
+ *
+ * The set VIRTUAL_SET says which services of IPVS are ours. So that a crash leaves none behind, the
+ * order is virtual_prepare, the commit of the table, virtual_apply.
+ */
+#ifndef DRIVERS_RULES_VIRTUAL_H
+#define DRIVERS_RULES_VIRTUAL_H
+
+#include "drivers/rules/match.h"
+
+#define VIRTUAL_SET "virtual"
+/* What IPVS forwards passes the output hook, and has the mark there until this priority. */
+enum { VIRTUAL_MARK = 0x2000, VIRTUAL_UNMARK_PRIORITY = -140 };
+
+/* Removes the services that go. With `anew` and a scheduler, sets the kernel up and puts the set
+ * and its chains into the batch. Both calls: -E_UNSUPPORTED without IPVS or the scheduler. */
+int virtual_prepare(struct nft *n, const struct family *f, const struct rules_table *t, bool anew,
+                    struct err *err) MUST_CHECK;
+int virtual_apply(const struct family *f, const struct rules_table *t, struct err *err) MUST_CHECK;
+
+#endif
