@@ -2,8 +2,8 @@
  * What clients take for granted, made at the first start and mended at every later one: namespaces,
  * priority classes, the accounts and CA bundles of the first namespaces, Services
  * default/kubernetes and kube-system/kube-dns, ServiceCIDR kubernetes, StorageClass local, the default
- * roles, and the default flow schemas and priority levels. All of it goes through the API as anybody's would, one
- * request after the other; an object that is there already is left alone, except the endpoints of
+ * roles, and the default flow schemas and priority levels. All of it goes through the API as anybody's would: first
+ * all that has no namespace, then the rest, so that each lot takes one sync of the disk. An object that is there already is left alone, except the endpoints of
  * default/kubernetes, which follow the address of this machine.
  *
  * kube-dns has no pods: every node's dns role answers on 10.96.0.10 itself (the address lies on its
@@ -26,16 +26,18 @@ struct step {
     const char *path, *name; /* collection; name for a PUT over what is there */
     const char *unless; /* not made when this object is there; or NULL */
     char *body;
+    struct bootstrap *owner; /* NULL: not begun */
+    unsigned failures;
+    bool replacing, asked; /* asked: `unless` is not there */
+    struct client_call *call;
+    struct loop_timer timer;
 };
 
 struct bootstrap {
     struct api *api;
     struct client client;
     struct step steps[STEPS];
-    size_t count, at;
-    unsigned failures;
-    bool replacing, asked; /* asked: `unless` is not there */
-    struct client_call *call;
+    size_t count, open; /* open: begun and not done */
     struct seed *seed; /* default roles, behind the steps */
     struct loop_timer timer;
     void (*done)(void *ctx, int rc, const char *message);
@@ -46,15 +48,17 @@ static const char *const groups[] = {"system:masters", NULL};
 static const char *const namespaces[] = {"default", "kube-system", "kube-public",
                                          "kube-node-lease"};
 
-static void run(void *ctx);
-
 void bootstrap_free(struct bootstrap *b)
 {
     if (!b)
         return;
     loop_timer_cancel(b->api->loop, &b->timer);
-    if (b->call)
-        client_cancel(&b->client, b->call);
+    for (struct step *s = b->steps; s < b->steps + b->count; s++) {
+        if (s->owner)
+            loop_timer_cancel(b->api->loop, &s->timer);
+        if (s->call)
+            client_cancel(&b->client, s->call);
+    }
     seed_free(b->seed);
     if (b->client.ops)
         b->client.ops->close(b->client.self);
@@ -76,30 +80,23 @@ static void finish(struct bootstrap *b, int rc, const char *message)
         done(ctx, rc, text);
 }
 
-static void next(struct bootstrap *b)
-{
-    b->at++;
-    b->failures = 0;
-    b->replacing = b->asked = false;
-    loop_timer_set(b->api->loop, &b->timer, 0);
-}
-
 static void on_reply(void *ctx, const struct client_reply *r)
 {
-    struct bootstrap *b = ctx;
-    const struct step *s = &b->steps[b->at];
+    struct step *s = ctx;
+    struct bootstrap *b = s->owner;
     char text[600];
-    b->call = NULL;
-    if (s->unless && !b->asked && r->rc == -E_NOT_FOUND) {
-        b->asked = true;
-        loop_timer_set(b->api->loop, &b->timer, 0);
+    s->call = NULL;
+    if (s->unless && !s->asked && r->rc == -E_NOT_FOUND) {
+        s->asked = true;
+        loop_timer_set(b->api->loop, &s->timer, 0);
     } else if (r->rc == 0 || (r->rc == -E_EXISTS && !s->name)) {
-        next(b);
+        if (--b->open == 0)
+            loop_timer_set(b->api->loop, &b->timer, 0);
     } else if (r->rc == -E_EXISTS) {
-        b->replacing = true;
-        loop_timer_set(b->api->loop, &b->timer, 0);
-    } else if (++b->failures < RETRIES) {
-        loop_timer_set(b->api->loop, &b->timer, RETRY_MS);
+        s->replacing = true;
+        loop_timer_set(b->api->loop, &s->timer, 0);
+    } else if (++s->failures < RETRIES) {
+        loop_timer_set(b->api->loop, &s->timer, RETRY_MS);
     } else {
         snprintf(text, sizeof text, "POST %s: %s", s->path, r->message);
         finish(b, r->rc, text);
@@ -123,24 +120,41 @@ static void seeded(void *ctx, int rc, const char *message)
     finish(b, rc, rc < 0 && !message[0] ? err_text(rc) : message);
 }
 
+static void send_step(void *ctx)
+{
+    struct step *s = ctx;
+    char path[200];
+    snprintf(path, sizeof path, "%s%s%s", s->path, s->replacing ? "/" : "",
+             s->replacing ? s->name : "");
+    struct client_request r = {
+        .method = s->replacing ? "PUT" : "POST", .path = path, .body = str_of(s->body)};
+    if (s->unless && !s->asked)
+        r = (struct client_request){.method = "GET", .path = s->unless};
+    int rc = client_do(&s->owner->client, &r, on_reply, s, &s->call);
+    if (rc < 0)
+        finish(s->owner, rc, err_text(rc));
+}
+
+/* false: none of these was left. */
+static bool begin_steps(struct bootstrap *b, bool namespaced)
+{
+    for (struct step *s = b->steps; s < b->steps + b->count; s++) {
+        if (s->owner || namespaced != (strstr(s->path, "/namespaces/") != NULL))
+            continue;
+        s->owner = b;
+        b->open++;
+        loop_timer_init(&s->timer, send_step, s);
+        loop_timer_set(b->api->loop, &s->timer, 0);
+    }
+    return b->open > 0;
+}
+
 static void run(void *ctx)
 {
     struct bootstrap *b = ctx;
-    if (b->at == b->count) {
-        int rc = seed_start(b->api, &b->client, seeded, b, &b->seed);
-        if (rc < 0)
-            finish(b, rc, err_text(rc));
+    if (begin_steps(b, false) || begin_steps(b, true))
         return;
-    }
-    const struct step *s = &b->steps[b->at];
-    char path[200];
-    snprintf(path, sizeof path, "%s%s%s", s->path, b->replacing ? "/" : "",
-             b->replacing ? s->name : "");
-    struct client_request r = {
-        .method = b->replacing ? "PUT" : "POST", .path = path, .body = str_of(s->body)};
-    if (s->unless && !b->asked)
-        r = (struct client_request){.method = "GET", .path = s->unless};
-    int rc = client_do(&b->client, &r, on_reply, b, &b->call);
+    int rc = seed_start(b->api, &b->client, seeded, b, &b->seed);
     if (rc < 0)
         finish(b, rc, err_text(rc));
 }

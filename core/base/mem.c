@@ -223,9 +223,8 @@ void mem_free(void *p)
 
 void mem_wipe(void *p, size_t size_bytes)
 {
-    volatile unsigned char *v = p;
-    while (size_bytes--)
-        *v++ = 0;
+    if (size_bytes)
+        explicit_bzero(p, size_bytes);
 }
 
 void mem_free_secret(void *p, size_t size_bytes)

@@ -26,6 +26,7 @@
 enum {
     STEP_LIMIT_MS = 60000,
     ADDRESS_WAIT_MS = 15000, /* then the cluster starts without an address: DHCP may come later */
+    CALM_MS = 4000,          /* roles that give way to the start wait no longer */
     WATCHDOG_S = 30,
     WATCHDOG_FEED_MS = 10000,
     CONFIG_AGAIN_MS = 5000,  /* a keelson.yaml that is wrong is read again */
@@ -39,13 +40,8 @@ enum {
 static const int64_t built_s = 1793491200;
 static const char state_dir[] = "/state";
 
-/* Where the API is this machine's own, those that wait for something leave the processors to those that
- * make it: node to the API, the others, which pods need, to the node. */
-enum { WAITING_WEIGHT = 5, WEIGHT = 100 };
-static const struct {
-    enum role_id role;
-    enum boot_mark until;
-} waiting[] = {{ROLE_NODE, BOOT_API}, {ROLE_DNS, BOOT_READY}, {ROLE_MDNS, BOOT_READY}};
+/* Where the API is this machine's own, the roles that wait for it leave the processors to those that make it. */
+enum { WAITING_WEIGHT = 1, WEIGHT = 100 };
 
 struct init {
     struct supervisor sup;
@@ -56,7 +52,7 @@ struct init {
     unsigned met; /* enum role_need */
     int watchdog_fd, uevent_fd, button_fd;
     struct loop_fd uevents, button;
-    struct loop_timer feed, address_wait, devices, config_again;
+    struct loop_timer feed, address_wait, devices, config_again, calm;
     bool devices_held; /* until the first pod runs: only virtio's are loaded, the rest would slow it */
     bool devices_running, devices_again, restart;
     struct config_network lease;
@@ -82,11 +78,16 @@ static void meet(struct init *i, unsigned need)
     supervisor_start(&i->sup, i->met);
 }
 
-static void weigh_waiting(unsigned weight, enum boot_mark until)
+static void weigh_waiting(unsigned weight)
 {
-    for (size_t n = 0; n < sizeof waiting / sizeof waiting[0]; n++)
-        if (waiting[n].until == until)
-            early_cgroup_weight(role_get(waiting[n].role)->name, weight);
+    early_cgroup_weight(role_get(ROLE_NODE)->name, weight);
+    early_cgroup_weight(role_get(ROLE_RUNTIME)->name, weight);
+}
+
+static void calm(void *ctx)
+{
+    weigh_waiting(WEIGHT);
+    meet(ctx, NEED_CALM);
 }
 
 static void step(struct init *i, struct setup_step s)
@@ -326,8 +327,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         supervisor_limit(&i->sup, ROLE_ON_WORKER | ROLE_ON_APPLIANCE);
         i->sup.start.with_control = false;
     } else {
-        weigh_waiting(WAITING_WEIGHT, BOOT_API);
-        weigh_waiting(WAITING_WEIGHT, BOOT_READY);
+        weigh_waiting(WAITING_WEIGHT);
     }
     early_host_name(i->sup.start.node_name);
     console_changed(&i->console);
@@ -335,6 +335,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
     if (i->met & NEED_STATE)
         restore_or_go_on(i);
     loop_timer_set(i->loop, &i->address_wait, ADDRESS_WAIT_MS);
+    loop_timer_set(i->loop, &i->calm, CALM_MS);
 }
 
 static void read_config(void *ctx)
@@ -439,7 +440,7 @@ static void told_ca(struct init *i, struct imsg_in *m)
 static void node_reached(struct init *i, uint64_t mark)
 {
     boot_times_reached(&i->times, mark ? BOOT_POD : BOOT_READY);
-    weigh_waiting(WEIGHT, BOOT_READY);
+    calm(i);
     if (!i->devices_held || i->devices_running)
         return;
     if (mark)
@@ -468,7 +469,7 @@ static void api_reached(struct init *i)
     if (i->times.ms[BOOT_API])
         return;
     boot_times_reached(&i->times, BOOT_API);
-    weigh_waiting(WEIGHT, BOOT_API);
+    weigh_waiting(WEIGHT);
 }
 
 static void changed(void *ctx)
@@ -609,11 +610,14 @@ static void init_timers(struct init *i)
     loop_timer_init(&i->address_wait, no_address, i);
     loop_timer_init(&i->devices, load_devices, i);
     loop_timer_init(&i->config_again, read_config, i);
+    loop_timer_init(&i->calm, calm, i);
     loop_timer_set(i->loop, &i->feed, WATCHDOG_FEED_MS);
     /* Armed and disarmed once, so that the loop has room for them. */
     loop_timer_set(i->loop, &i->address_wait, ADDRESS_WAIT_MS);
     loop_timer_set(i->loop, &i->devices, DEVICE_DELAY_MS);
     loop_timer_set(i->loop, &i->config_again, CONFIG_AGAIN_MS);
+    loop_timer_set(i->loop, &i->calm, CALM_MS);
+    loop_timer_cancel(i->loop, &i->calm);
     loop_timer_cancel(i->loop, &i->address_wait);
     loop_timer_cancel(i->loop, &i->devices);
     loop_timer_cancel(i->loop, &i->config_again);

@@ -9,13 +9,16 @@
 
 enum { SCALAR = 32, COORDINATE = 32, UNCOMPRESSED = 4 };
 
-static int mul_p256(mbedtls_ecp_point *R, const unsigned char scalar[SCALAR], const mbedtls_ecp_point *P)
+/* For the generator there is a table, which is quicker. */
+static int mul_p256(mbedtls_ecp_point *R, const unsigned char scalar[SCALAR], const mbedtls_ecp_point *P, bool generator)
 {
     unsigned char point[1 + 2 * COORDINATE] = {UNCOMPRESSED};
     int rc = mbedtls_mpi_write_binary(&P->MBEDTLS_PRIVATE(X), point + 1, COORDINATE);
     if (rc == 0)
         rc = mbedtls_mpi_write_binary(&P->MBEDTLS_PRIVATE(Y), point + 1 + COORDINATE, COORDINATE);
-    if (rc == 0 && !br_ec_p256_m31.mul(point, sizeof point, scalar, SCALAR, BR_EC_secp256r1))
+    if (generator)
+        br_ec_p256_m31.mulgen(point, scalar, SCALAR, BR_EC_secp256r1);
+    else if (rc == 0 && !br_ec_p256_m31.mul(point, sizeof point, scalar, SCALAR, BR_EC_secp256r1))
         rc = MBEDTLS_ERR_ECP_INVALID_KEY;
     if (rc == 0)
         rc = mbedtls_mpi_read_binary(&R->MBEDTLS_PRIVATE(X), point + 1, COORDINATE);
@@ -47,7 +50,7 @@ int ecp_fast_mul(const mbedtls_ecp_group *grp, mbedtls_ecp_point *R, const mbedt
     int rc = p256 ? mbedtls_mpi_write_binary(m, scalar, sizeof scalar)
                   : mbedtls_mpi_write_binary_le(m, scalar, sizeof scalar);
     if (rc == 0)
-        rc = p256 ? mul_p256(R, scalar, P) : mul_x25519(R, scalar, P);
+        rc = p256 ? mul_p256(R, scalar, P, mbedtls_ecp_point_cmp(P, &grp->G) == 0) : mul_x25519(R, scalar, P);
     if (rc == 0)
         rc = mbedtls_mpi_lset(&R->MBEDTLS_PRIVATE(Z), 1);
     mbedtls_platform_zeroize(scalar, sizeof scalar);

@@ -62,6 +62,8 @@ void early_limits(void)
     } settings[] = {
         /* First, for what is logged meanwhile; the kernel takes the word only with its line end. */
         {"/proc/sys/kernel/printk_devkmsg", "on\n"},
+        /* Else each session has a share of its own, and no step of the start gives way to another. */
+        {"/proc/sys/kernel/sched_autogroup_enabled", "0"},
         {"/proc/sys/fs/file-max", "1048576"},
         {"/proc/sys/fs/nr_open", "1048576"},
         {"/proc/sys/fs/inotify/max_user_instances", "8192"},

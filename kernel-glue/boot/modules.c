@@ -135,8 +135,6 @@ int modules_open(struct modules *m, struct err *err)
         return 0;
     }
     int rc = each_line(m, "/lib/modules/modules.dep", add_module, err);
-    if (rc == 0)
-        rc = each_line(m, "/lib/modules/modules.alias", add_alias, err);
     if (rc < 0)
         modules_close(m);
     else
@@ -294,6 +292,9 @@ static unsigned walk(struct modules *m, int dir_fd, bool virtio_only, int depth)
 
 static unsigned load_round(struct modules *m, const char *where, bool virtio_only)
 {
+    struct err err = {0};
+    if (!m->none && !m->aliases && each_line(m, "/lib/modules/modules.alias", add_alias, &err) < 0)
+        log_warn("%s", err.text);
     int fd = open(where, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return fd < 0 ? 0 : walk(m, fd, virtio_only, 0);
 }

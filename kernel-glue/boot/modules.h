@@ -11,7 +11,7 @@
 struct modules {
     struct arena arena;
     struct map by_name;            /* name with '_' -> struct module */
-    struct module_alias *aliases;  /* newest first */
+    struct module_alias *aliases;  /* newest first; read when devices are first looked at */
     bool none;                     /* a kernel without modules */
 };
 

@@ -12,6 +12,7 @@
 #define MANAGER "api-priority-and-fairness-config-consumer-v1"
 
 enum { PASS_BYTES = 8 * 1024 * 1024, BODY_BYTES = 16 * 1024, RETRY_MS = 1000 };
+enum { FIRST_MS = 2000 }; /* the defaults' conditions can wait for the rest of the start */
 
 struct flow_dangling {
     struct api *api;
@@ -173,7 +174,7 @@ int flow_dangling_start(struct api *api, struct flow_dangling **ret)
         flow_dangling_free(d);
         return rc;
     }
-    loop_timer_set(api->loop, &d->timer, 0);
+    loop_timer_set(api->loop, &d->timer, FIRST_MS);
     *ret = d;
     return 0;
 }

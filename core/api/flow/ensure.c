@@ -12,13 +12,18 @@
 #define MANAGER "api-priority-and-fairness-config-producer-v1"
 
 enum { PASS_BYTES = 4 * 1024 * 1024, BODY_BYTES = 64 * 1024, EACH_MS = 60 * 1000, KINDS = 2 };
+enum { AT_ONCE = 24 }; /* requests, which share a sync of the disk */
 
 static const char *const resources[KINDS] = {"flowschemas", "prioritylevelconfigurations"};
 
 struct flow_ensure {
     struct api *api;
     struct client client;
-    struct client_call *call;
+    struct slot {
+        struct flow_ensure *owner;
+        struct client_call *call; /* NULL: answered */
+    } slots[AT_ONCE];
+    size_t sent, answered;
     struct arena arena; /* of a pass */
     size_t kind, at;    /* which default is next; KINDS: what is unwanted */
     struct json *unwanted;
@@ -27,13 +32,20 @@ struct flow_ensure {
     void *ctx;
 };
 
+static void cancel_all(struct flow_ensure *f)
+{
+    for (size_t i = 0; i < f->sent; i++)
+        if (f->slots[i].call)
+            client_cancel(&f->client, f->slots[i].call);
+    f->sent = f->answered = 0;
+}
+
 void flow_ensure_free(struct flow_ensure *f)
 {
     if (!f)
         return;
     loop_timer_cancel(f->api->loop, &f->timer);
-    if (f->call)
-        client_cancel(&f->client, f->call);
+    cancel_all(f);
     if (f->client.ops)
         f->client.ops->close(f->client.self);
     arena_done(&f->arena);
@@ -43,6 +55,7 @@ void flow_ensure_free(struct flow_ensure *f)
 static void pass_over(struct flow_ensure *f, int rc, const char *message)
 {
     void (*done)(void *, int, const char *) = f->done;
+    cancel_all(f);
     arena_clear(&f->arena);
     f->kind = f->at = 0;
     f->unwanted = NULL;
@@ -131,10 +144,12 @@ static int send(struct flow_ensure *f, const char *method, const char *resource,
     if (text.failed || f->arena.failed)
         return -E_NOMEM;
     struct client_request r = {.method = method, .path = path, .body = buf_str(&text)};
-    return client_do(&f->client, &r, on_reply, f, &f->call);
+    struct slot *slot = &f->slots[f->sent++];
+    *slot = (struct slot){.owner = f};
+    return client_do(&f->client, &r, on_reply, slot, &slot->call);
 }
 
-/* Sends what the default needs. 1: sent, 0: it is right as it is. */
+/* Sends what the default needs, if anything. */
 static int ensure_one(struct flow_ensure *f, const char *name, struct json *spec, bool mandatory)
 {
     struct arena *a = &f->arena;
@@ -200,7 +215,7 @@ static int remove_next(struct flow_ensure *f)
     return 0;
 }
 
-/* Until a request is under way, or nothing is left to do. */
+/* Until requests are under way, or nothing is left to do. */
 static void go_on(void *ctx)
 {
     struct flow_ensure *f = ctx;
@@ -211,13 +226,15 @@ static void go_on(void *ctx)
         bool mandatory;
         if (default_at(f, &name, &spec, &mandatory)) {
             rc = ensure_one(f, name, spec, mandatory);
-            rc = rc == 0 && f->call ? 1 : rc;
+            rc = rc == 0 && f->sent == AT_ONCE ? 1 : rc;
             f->at++;
         } else {
             f->kind++;
             f->at = 0;
         }
     }
+    if (rc == 0 && f->sent)
+        return;
     if (rc == 0 && !f->unwanted)
         rc = find_unwanted(f);
     if (rc == 0)
@@ -228,11 +245,15 @@ static void go_on(void *ctx)
 
 static void on_reply(void *ctx, const struct client_reply *r)
 {
-    struct flow_ensure *f = ctx;
+    struct slot *slot = ctx;
+    struct flow_ensure *f = slot->owner;
     char text[600];
-    f->call = NULL;
+    slot->call = NULL;
     /* Somebody else was at it: the next pass looks again. */
     if (r->rc == 0 || r->rc == -E_EXISTS || r->rc == -E_CONFLICT || r->rc == -E_NOT_FOUND) {
+        if (++f->answered < f->sent)
+            return;
+        f->sent = f->answered = 0;
         loop_timer_set(f->api->loop, &f->timer, 0);
         return;
     }
