@@ -404,6 +404,11 @@ static void op_log_open(void *self, const char *path, runtime_streams_fn *done, 
     call_id_streams(self, RUNTIME_LOG_OPEN, RT_LOG_PATH, path, done, ctx);
 }
 
+static void op_counters(void *self, bool disks, runtime_streams_fn *done, void *ctx)
+{
+    call_id_streams(self, RUNTIME_COUNTERS, RT_ID, disks ? "disks" : "groups", done, ctx);
+}
+
 static void op_log_rotate(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
     call_id(self, RUNTIME_LOG_ROTATE, RT_ID, id, done, ctx);
@@ -550,7 +555,7 @@ static const struct runtime_ops ops = {
     .volume_remove = op_volume_remove,
     .host_path = op_host_path,
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
-    .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage,
+    .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage, .counters = op_counters,
     .rules_apply = op_rules_apply, .network_setup = op_network_setup, .routes_apply = op_routes_apply,
     .policy_apply = op_policy_apply, .announcer_open = op_announcer_open,
 };

@@ -245,6 +245,7 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_VOLUME_ROOM: o->volume_room(self, text, room_done, c); break;
     case RUNTIME_VOLUME_REMOVE: o->volume_remove(self, text, done, c); break;
     case RUNTIME_IMAGE_REMOVE: o->image_remove(self, text, done, c); break;
+    case RUNTIME_COUNTERS: o->counters(self, cstr_eq(text, "disks"), streams_done, c); break;
     case RUNTIME_USAGE: o->usage(self, text, usage_done, c); break;
     default: return -E_UNSUPPORTED;
     }

@@ -14,6 +14,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/metrics/tally.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
 #include "node/policy/policies.h"
@@ -388,6 +389,7 @@ void node_free(struct node *n)
     sources_free(n->sources);
     disks_free(n->disks);
     events_free(n->events);
+    tally_free(n->tally);
     policies_free(n->policies);
     routes_free(n->routes);
     network_free(n->network);

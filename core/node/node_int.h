@@ -47,6 +47,7 @@ struct volume {
 
 /* ---- probes (probes.c) ---- */
 enum probe_kind { PROBE_STARTUP, PROBE_LIVENESS, PROBE_READINESS, PROBE_KINDS };
+enum probe_result { PROBE_PASSED, PROBE_FAILED, PROBE_UNKNOWN, PROBE_RESULTS };
 
 struct probe {
     struct container *container;
@@ -116,7 +117,9 @@ struct container {
     int64_t pull_delay_ms; /* next back-off of the image */
     int64_t crash_delay_ms;
     struct loop_timer timer;
-    struct usage_reading usage[2]; /* metrics.c: the one before the last, the last */
+    struct usage_reading usage[2]; /* survey.c: the one before the last, the last */
+    int64_t entered_ms;            /* its state */
+    unsigned probed[PROBE_KINDS][PROBE_RESULTS];
     struct action *hook;
     struct probe probes[PROBE_KINDS];
 };
@@ -209,6 +212,7 @@ struct pod {
     uint64_t status_sending;
     int64_t status_seen; /* version of the object that was compared with it last */
     bool status_busy, status_dirty;
+    bool tallied;        /* as started */
     bool status_running; /* what is being sent, or was last, says Running */
     struct client_call *status_call, *delete_call;
     int64_t status_retry_ms;
@@ -239,6 +243,7 @@ struct node {
     struct routes *routes;
     struct policies *policies;
     struct events *events;
+    struct tally *tally; /* made when first needed */
     struct eviction *eviction;
     struct image_gc *image_gc;
     struct sources *sources;

@@ -18,13 +18,4 @@ struct machine_usage {
 /* The disk is the file system of dir_fd. Needs no rights. -E_SYNTAX, or what reading gave. */
 int machine_usage_read(int dir_fd, struct machine_usage *ret_usage) MUST_CHECK;
 
-struct machine_stall {  /* how long tasks waited for a resource: the kernel's PSI */
-    int64_t average[3]; /* hundredths of a percent, over 10, 60 and 300 s */
-    int64_t total_us;
-};
-
-/* resource: "cpu", "memory", "io"; who: "some", "full". Fails where the kernel does not count. */
-int machine_stall_read(const char *resource, const char *who,
-                       struct machine_stall *ret_stall) MUST_CHECK;
-
 #endif

@@ -213,6 +213,11 @@ struct runtime_ops {
 
     /* of: a container's id, a pod's uid, or "<uid>/<volume>" (the disk alone). */
     void (*usage)(void *self, const char *of, runtime_usage_fn *done, void *ctx);
+    /* `out` is a file of JSON: {"groups": [the machine, all pods, each class of them], "pods": {UID: {…,
+     * "containers": {ID: {…}}}}}. Each has its cgroup's path as "id" and its files by the parts of their names
+     * (cpu.stat.usage_usec; "max" is 0). Machine and pods have "links", the rows of /proc/net/dev. With disks,
+     * "rootfs", "logs", "volumesOnDisk" and each of "volumes" have "bytes" and "inodes". */
+    void (*counters)(void *self, bool disks, runtime_streams_fn *done, void *ctx);
     /* Replaces or changes the service rules (port/rules.h) in one transaction. */
     void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
     /* Bridge, forwarding, masquerade. Idempotent. */

@@ -202,6 +202,7 @@ static const struct runtime_ops ops = {
     .image_remove = image_remove,
     .image_load = image_load,
     .usage = usage_measure,
+    .counters = counters_read,
     .rules_apply = rules_apply_call,
     .network_setup = network_setup,
     .routes_apply = routes_apply,

@@ -169,5 +169,7 @@ void files_host_path(void *self, const char *path, const char *type, runtime_don
 
 /* ---- usage.c ---- */
 void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx);
+/* ---- counters.c ---- */
+void counters_read(void *self, bool disks, runtime_streams_fn *done, void *ctx);
 
 #endif

@@ -8,12 +8,11 @@
 #include <unistd.h>
 
 #include "drivers/runtime/cgroup.h"
-#include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/path.h"
 
 enum { DEADLINE_MS = 20000, WALK_DEPTH = 256, LOG_PATH_BYTES = 512 };
-enum { DISK_BYTES, INODES, RESIDENT_BYTES, THREADS }; /* the worker's values */
 
 struct usage_call {
     /* Valid in the worker's copy of the process only. */
@@ -26,7 +25,6 @@ struct usage_call {
     void *ctx;
 };
 
-/* Hard links are counted once each, other mounts are left out. */
 static void walk(int parent, const char *path, int depth, int64_t values[4])
 {
     struct stat own, st;
@@ -43,12 +41,17 @@ static void walk(int parent, const char *path, int depth, int64_t values[4])
             fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_dev != own.st_dev)
             continue;
         int64_t names = S_ISDIR(st.st_mode) || st.st_nlink < 1 ? 1 : (int64_t)st.st_nlink;
-        values[DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
-        values[INODES]++;
+        values[USAGE_DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
+        values[USAGE_INODES]++;
         if (S_ISDIR(st.st_mode))
             walk(fd, e->d_name, depth + 1, values);
     }
     closedir(d);
+}
+
+void usage_of_tree(int parent, const char *path, int64_t values[4])
+{
+    walk(parent, path, 0, values);
 }
 
 static int64_t proc_number(long pid, const char *file, const char *key)
@@ -66,8 +69,7 @@ static int64_t proc_number(long pid, const char *file, const char *key)
     return number;
 }
 
-/* For a host that keeps the controllers to itself. What processes share is counted in parts. */
-static void ask_processes(const struct task *c, int64_t values[4])
+void usage_of_processes(const struct task *c, int64_t values[4])
 {
     char cgroup[ENGINE_PATH_BYTES], path[ENGINE_PATH_BYTES + 16], line[32];
     int fd = -1;
@@ -79,8 +81,8 @@ static void ask_processes(const struct task *c, int64_t values[4])
         return;
     while (fgets(line, sizeof line, list)) {
         long pid = strtol(line, NULL, 10);
-        values[RESIDENT_BYTES] += proc_number(pid, "smaps_rollup", "Pss:") * 1024;
-        values[THREADS] += proc_number(pid, "status", "Threads:");
+        values[USAGE_RESIDENT_BYTES] += proc_number(pid, "smaps_rollup", "Pss:") * 1024;
+        values[USAGE_THREADS] += proc_number(pid, "status", "Threads:");
     }
     fclose(list);
 }
@@ -93,19 +95,19 @@ static int count_in_child(void *ctx, int64_t values[4])
     struct task *c;
     snprintf(path, sizeof path, "volumes/%s", u->volume ? u->volume : ".");
     if (!u->task)
-        walk(p->dir, path, 0, values);
+        usage_of_tree(p->dir, path, values);
     if (u->volume)
         return 0;
     snprintf(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
              u->task ? u->task->name : ".");
-    walk(p->e->logs_dir, path, 0, values);
+    usage_of_tree(p->e->logs_dir, path, values);
     LIST_EACH(c, &p->containers, link)
     {
         if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
             continue;
-        walk(c->dir, "upper", 0, values);
+        usage_of_tree(c->dir, "upper", values);
         if (u->usage.memory_bytes < 0 || u->usage.threads < 0)
-            ask_processes(c, values);
+            usage_of_processes(c, values);
     }
     return 0;
 }
@@ -114,12 +116,12 @@ static void counted(void *ctx, const struct worker_result *w)
 {
     struct usage_call *u = ctx;
     if (w->rc == 0) {
-        u->usage.fs_bytes = w->values[DISK_BYTES];
-        u->usage.inodes = w->values[INODES];
+        u->usage.fs_bytes = w->values[USAGE_DISK_BYTES];
+        u->usage.inodes = w->values[USAGE_INODES];
         if (u->usage.memory_bytes < 0)
-            u->usage.memory_bytes = u->usage.working_set_bytes = w->values[RESIDENT_BYTES];
+            u->usage.memory_bytes = u->usage.working_set_bytes = w->values[USAGE_RESIDENT_BYTES];
         if (u->usage.threads < 0)
-            u->usage.threads = w->values[THREADS];
+            u->usage.threads = w->values[USAGE_THREADS];
     }
     u->done(u->ctx, &(struct runtime_result){0, ""}, &u->usage);
     mem_free(u);

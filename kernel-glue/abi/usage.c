@@ -64,15 +64,3 @@ int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
     };
     return 0;
 }
-
-int machine_stall_read(const char *resource, const char *who, struct machine_stall *ret_stall)
-{
-    int64_t n[10] = {0}; /* "avg10=1.23" is three numbers; three of those, then the total */
-    char path[64];
-    snprintf(path, sizeof path, "/proc/pressure/%s", resource);
-    int rc = read_numbers(path, who, sizeof n / sizeof n[0], n);
-    if (rc == 0)
-        *ret_stall =
-            (struct machine_stall){{n[1] * 100 + n[2], n[4] * 100 + n[5], n[7] * 100 + n[8]}, n[9]};
-    return rc;
-}

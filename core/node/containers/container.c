@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "node/containers/lifecycle.h"
+#include "node/metrics/tally.h"
 #include "node/node_int.h"
 #include "node/probes/action.h"
 #include "node/probes/probes.h"
@@ -55,6 +56,7 @@ static const unsigned entered[CONTAINER_STATES] = {
 void container_enter(struct container *c, enum container_state state)
 {
     ASSERT(state < CONTAINER_STATES && entered[state] >> c->state & 1);
+    tally_container(c, state);
     c->state = state;
 }
 

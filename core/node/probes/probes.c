@@ -133,6 +133,7 @@ static void probed(void *ctx, enum action_result result, const char *message)
     p->action = NULL;
     if (!p->active || !lives(c))
         return;
+    c->probed[p->kind][ok ? PROBE_PASSED : result == ACTION_ERROR ? PROBE_UNKNOWN : PROBE_FAILED]++;
     if (result == ACTION_ERROR) {
         events_pod(c->pod, c, "Warning", "Unhealthy", "%s probe errored and resulted in unknown state: %s",
                    names[p->kind], message);

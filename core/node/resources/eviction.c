@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "codec/quantity.h"
 #include "codec/taint.h"
+#include "node/metrics/tally.h"
 #include "node/qos.h"
 #include "node/resources/image_gc.h"
 #include "node/status/events.h"
@@ -94,6 +95,7 @@ static void evict_worst(struct eviction *e)
              spelled(s->available, amounts[1]), spelled(e->worst.used, amounts[2]),
              spelled(e->worst.request, amounts[3]));
     e->clearing_until_ms = loop_now_ms(e->node->loop) + grace_ms + CLEARING_MS;
+    tally_eviction(e->node, pressure_signal_name(s->signal));
     p->disrupted = !p->phase;
     pod_evict(p, grace_ms, message);
 }

@@ -34,6 +34,11 @@ static const struct {
     [PRESSURE_PIDS] = {"pid.available", "pids", PID_PRESSURE, {0, 0}},
 };
 
+const char *pressure_signal_name(enum pressure_signal signal)
+{
+    return signals[signal].name;
+}
+
 const char *pressure_resource(enum pressure_signal signal)
 {
     return signals[signal].resource;

@@ -44,6 +44,7 @@ bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t
 /* What must stay free of that capacity, and so is not for pods to request. */
 int64_t pressure_reserve(const struct json *settings, enum pressure_signal signal,
                          int64_t capacity);
+const char *pressure_signal_name(enum pressure_signal signal);
 const char *pressure_resource(enum pressure_signal signal); /* "memory", "ephemeral-storage" ... */
 
 struct pressure_words { /* of the Node; [0] without the pressure, [1] with it */

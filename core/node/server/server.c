@@ -16,6 +16,7 @@ void request_free(struct request *q)
     if (q->busy)
         return;
     load_forget(q);
+    review_forget(q);
     logread_free(q->logread);
     log_socket_free(q->log_socket);
     if (q->pod)
@@ -52,15 +53,10 @@ void request_fail(struct request *q, int status, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
-    if (q->http)
+    if (q->http) {
+        http_request_set_ctx(q->http, NULL); /* its body may still come */
         reply_status(q->http, status, text);
-    q->http = NULL;
-    request_free(q);
-}
-
-static void reply_ok(struct request *q)
-{
-    http_reply_whole(q->http, 200, "text/plain; charset=utf-8", STR("ok"));
+    }
     q->http = NULL;
     request_free(q);
 }
@@ -150,16 +146,10 @@ static void route(struct request *q)
     const char *verb = count ? parts[0] : "";
     if (q->arena.failed)
         request_fail(q, 500, "out of memory");
-    else if (cstr_eq(verb, "healthz"))
-        reply_ok(q);
-    else if (cstr_eq(verb, "pods") && count == 1)
-        stats_pods(q);
-    else if (cstr_eq(verb, "stats") && count == 2 && cstr_eq(parts[1], "summary"))
-        stats_summary(q);
-    else if (cstr_eq(verb, "metrics") && count == 2 && cstr_eq(parts[1], "resource"))
-        stats_metrics(q);
-    else if (cstr_eq(verb, "metrics") && count == 1)
-        volume_stats(q);
+    else if (q->stranger)
+        review_begin(q);
+    else if (stats_subresource(q->path))
+        stats_answer(q);
     else if (cstr_eq(verb, "usage") && count == 2)
         metrics_read(q, cstr_eq(parts[1], "nodes"));
     else if (cstr_eq(verb, "containerLogs") || is_stream(verb))
@@ -194,12 +184,10 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     struct err err = {0};
     struct str path, query;
     int rc = authorize(r, &err);
-    struct request *q = rc == 0 ? mem_zalloc(sizeof *q) : NULL;
+    struct request *q = mem_zalloc(sizeof *q);
     http_request_set_ctx(r, q);
     if (!q) {
-        if (rc == 0)
-            err_set(&err, E_NOMEM, "out of memory");
-        reply_status(r, err_http_status(err.code), err.text);
+        reply_status(r, 500, "out of memory");
         return;
     }
     q->server = s;
@@ -210,9 +198,13 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     q->method = arena_strdup(&q->arena, head->method);
     q->path = arena_strndup(&q->arena, path.p, path.n);
     q->query = arena_str(&q->arena, query);
+    q->stranger = rc < 0;
+    q->authorization = arena_str(&q->arena, http_header_get(head, "authorization"));
     take_upgrade(q, head);
     if (q->arena.failed)
         request_fail(q, 500, "out of memory");
+    else if (q->stranger && !(cstr_eq(q->method, "GET") && stats_subresource(q->path)))
+        request_fail(q, err_http_status(err.code), "%s", err.text);
     else if (cstr_eq(q->method, "POST") && cstr_eq(q->path, "/images/load"))
         load_begin(q);
 }

@@ -13,6 +13,7 @@ struct server {
     struct http_server *http;
     struct list requests; /* struct request */
     struct list upgrades; /* struct upgrade */
+    unsigned reviews;     /* under way */
 };
 
 /* One request, from its head to the end of its answer. */
@@ -23,6 +24,9 @@ struct request {
     struct arena arena;
     char *method, *path;
     struct str query;
+    bool stranger; /* not the API server: RBAC decides */
+    struct str authorization;
+    struct client_call *review;
     bool websocket, spdy; /* what the client asks to upgrade to */
     struct str websocket_key, protocols;
     struct pod *pod; /* referenced */
@@ -61,12 +65,16 @@ void load_complete(struct request *q);
 void load_forget(struct request *q);
 
 /* stats.c */
-void stats_pods(struct request *q);
-void stats_summary(struct request *q);
-void stats_metrics(struct request *q);
+struct survey;
+const char *stats_subresource(const char *path); /* of nodes, as RBAC names it; NULL: none of its paths */
+void stats_answer(struct request *q);            /* for one of its paths */
+/* The request is busy until done, which ends with stats_reply. */
+void stats_survey(struct request *q, unsigned parts, void (*done)(void *q, struct survey *s));
+void stats_reply(struct request *q, const struct survey *s, const char *type, const struct buf *text);
 
-/* volume_stats.c: /metrics */
-void volume_stats(struct request *q);
+/* review.c: ends in stats_answer, or refuses. */
+void review_begin(struct request *q);
+void review_forget(struct request *q);
 
 /* metrics.c: /usage/nodes, /usage/pods[?namespace=&name=&labelSelector=] */
 void metrics_read(struct request *q, bool nodes);

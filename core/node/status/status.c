@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/metrics/tally.h"
 
 enum { RETRY_FIRST_MS = 200, RETRY_LONGEST_MS = 10 * 1000, GATHER_MS = 1000 };
 
@@ -83,8 +84,10 @@ static void answered(void *ctx, const struct client_reply *r)
             log_warn("pod %s/%s: its status was refused: %s", p->namespace, p->name, r->message);
         p->status_hash = p->status_sending;
         p->status_retry_ms = RETRY_FIRST_MS;
-        if (r->rc == 0 && p->status_running)
+        if (r->rc == 0 && p->status_running) {
+            tally_pod_running(p);
             node_reached(p->node, NODE_FIRST_POD);
+        }
         pod_wake(p); /* for what has changed meanwhile */
     } else {
         loop_timer_set(p->node->loop, &p->status_timer, p->status_retry_ms);

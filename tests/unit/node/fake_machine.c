@@ -12,12 +12,6 @@ int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
     return 0;
 }
 
-int machine_stall_read(const char *resource, const char *who, struct machine_stall *ret_stall)
-{
-    (void)resource, (void)who, (void)ret_stall;
-    return -E_NOT_FOUND;
-}
-
 int pod_key_new(const char *type, struct pod_key **ret_key)
 {
     (void)type, (void)ret_key;

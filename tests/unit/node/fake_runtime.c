@@ -448,6 +448,15 @@ static void usage(void *self, const char *id, runtime_usage_fn *done, void *ctx)
     done(ctx, &r, &u);
 }
 
+static void counters(void *self, bool disks, runtime_streams_fn *done, void *ctx)
+{
+    struct answer *a = later(of(self), ctx, 0, NULL);
+    (void)disks;
+    a->streams = done;
+    a->fd = text_fd("{\"groups\":[{}],\"pods\":{\"gone\":{},\"uid-p1\":{\"memory\":{\"current\":900,\"max\":1000,"
+                    "\"stat\":{\"inactive_file\":200}}}}}");
+}
+
 static void rules_apply(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
 {
     (void)t;
@@ -488,7 +497,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
         listen_events, state, pod_create, pod_stop, pod_remove, pod_file, do_container_create, container_start,
         container_kill, container_remove, container_update, exec, attach, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, volume_room, volume_remove, host_path, image_pull, image_get,
-        image_list, image_remove, image_load, usage, rules_apply, network_setup, routes_apply, policy_apply, NULL};
+        image_list, image_remove, image_load, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"
                        "\"WorkingDir\":\"/srv\",\"User\":\"app\"}}";

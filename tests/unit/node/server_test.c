@@ -109,9 +109,19 @@ static void masters_may_ask(void **state)
     assert_true(has(ask("GET", "/nothing", ""), "HTTP/1.1 404 "));
     assert_true(has(ask("GET", "/pods", ""), "\"uid\":\"uid-p1\""));
     assert_true(has(ask("GET", "/stats/summary", ""), "\"podRef\":{\"name\":\"p1\""));
+    assert_true(has(ask("GET", "/stats/summary", ""), "\"workingSetBytes\":700,\"availableBytes\":300"));
 }
 
 /* ---- logs ---- */
+
+static void a_line_that_is_being_written_is_not_the_tail(void **state)
+{
+    (void)state;
+    w.rt.log_text = "2026-01-01T00:00:00Z stdout F one\n2026-01-01T00:00:00Z stdout F two\n2026-01-01T00:00:00Z std";
+    const char *answer = ask("GET", "/containerLogs/default/p1/app?tailLines=1", "");
+    assert_true(has(answer, "two\n"));
+    assert_false(has(answer, "one\n"));
+}
 
 static void logs_are_given_without_their_times(void **state)
 {
@@ -533,6 +543,7 @@ int main(void)
         T(a_server_certificate_is_no_client),
         T(masters_may_ask),
         T(logs_are_given_without_their_times),
+        T(a_line_that_is_being_written_is_not_the_tail),
         T(logs_can_be_cut),
         T(followed_logs_end_with_the_container),
         T(previous_logs_are_those_of_the_run_before),

@@ -1,0 +1,110 @@
+/* /metrics and /metrics/probes: what the kubelet has and does, under upstream's names. */
+#include <time.h>
+
+#include "node/metrics/survey.h"
+#include "node/metrics/tally.h"
+
+static const char *const of_volumes[][2] = {
+    {"kubelet_volume_stats_capacity_bytes", "Size of the volume."},
+    {"kubelet_volume_stats_available_bytes", "What a pod may still write to the volume."},
+    {"kubelet_volume_stats_used_bytes", "What is taken of the volume."},
+    {"kubelet_volume_stats_inodes", "Files that the volume can hold."},
+    {"kubelet_volume_stats_inodes_free", "Files that the volume can still take."},
+    {"kubelet_volume_stats_inodes_used", "Files in the volume."}};
+
+/* A claim that several pods use is told once. */
+static bool comes_again(const struct survey_claim *c)
+{
+    for (const struct survey_claim *o = c->next; o; o = o->next)
+        if (o->known && cstr_eq(o->name, c->name) && cstr_eq(o->namespace, c->namespace))
+            return true;
+    return false;
+}
+
+static void put_volumes(const struct survey *s, struct buf *out)
+{
+    for (size_t i = 0; i < sizeof of_volumes / sizeof of_volumes[0]; i++) {
+        survey_write_head(out, of_volumes[i][0], of_volumes[i][1]);
+        for (const struct survey_claim *c = s->claims; c; c = c->next) {
+            const struct runtime_room *r = &c->room;
+            const long long values[] = {
+                r->size_bytes, r->available_bytes, r->size_bytes - r->free_bytes,
+                r->inodes,     r->inodes_free,     r->inodes - r->inodes_free};
+            if (c->known && !comes_again(c))
+                buf_printf(out, "%s{namespace=\"%s\",persistentvolumeclaim=\"%s\"} %lld\n",
+                           of_volumes[i][0], c->namespace, c->name, values[i]);
+        }
+    }
+}
+
+static void put_pods(struct node *n, struct buf *out)
+{
+    size_t pods = 0, running = 0, exited = 0, volumes = 0, mounted = 0;
+    struct map_iter it;
+    void *value;
+    map_iter_init(&n->pods, &it);
+    while (map_iter_next(&n->pods, &it, NULL, &value)) {
+        const struct pod *p = value;
+        pods += pod_any_running(p);
+        for (size_t i = 0; i < p->container_count; i++) {
+            running += container_running(p->containers[i]);
+            exited += p->containers[i]->now.exited;
+        }
+        volumes += p->volume_count;
+        for (size_t i = 0; i < p->volume_count; i++)
+            mounted += p->volumes[i].ready;
+    }
+    survey_write_head(out, "kubelet_running_pods", "Pods in which something runs.");
+    buf_printf(out, "kubelet_running_pods %zu\n", pods);
+    survey_write_head(out, "kubelet_running_containers", "Containers by state.");
+    buf_printf(out, "kubelet_running_containers{container_state=\"running\"} %zu\n", running);
+    buf_printf(out, "kubelet_running_containers{container_state=\"exited\"} %zu\n", exited);
+    survey_write_head(out, "volume_manager_total_volumes", "Volumes that pods want, and have.");
+    buf_printf(out, "volume_manager_total_volumes{state=\"desired_state_of_world\"} %zu\n",
+               volumes);
+    buf_printf(out, "volume_manager_total_volumes{state=\"actual_state_of_world\"} %zu\n", mounted);
+}
+
+void survey_write_kubelet(struct survey *s, struct buf *out)
+{
+    struct node *n = s->node;
+    survey_write_head(out, "kubelet_node_name", "The node's name, as a constant 1.");
+    buf_printf(out, "kubelet_node_name{node=\"%s\"} 1\n", n->o.node_name);
+    survey_write_head(out, "kubernetes_build_info", "Which version this is, as a constant 1.");
+    buf_printf(out, "kubernetes_build_info{git_version=\"%s\"} 1\n", n->o.version);
+    survey_write_head(out, "process_cpu_seconds_total", "CPU time of the node role.");
+    buf_printf(out, "process_cpu_seconds_total %.3f\n", (double)clock() / CLOCKS_PER_SEC);
+    put_pods(n, out);
+    put_volumes(s, out);
+    tally_write(n->tally, out);
+}
+
+static void put_probe(struct buf *out, const struct container *c, enum probe_kind kind)
+{
+    static const char *const kinds[] = {[PROBE_STARTUP] = "Startup",
+                                        [PROBE_LIVENESS] = "Liveness",
+                                        [PROBE_READINESS] = "Readiness"};
+    static const char *const results[] = {
+        [PROBE_PASSED] = "successful", [PROBE_FAILED] = "failed", [PROBE_UNKNOWN] = "unknown"};
+    for (size_t r = 0; r < PROBE_RESULTS; r++)
+        if (c->probed[kind][r])
+            buf_printf(out,
+                       "prober_probe_total{container=\"%s\",namespace=\"%s\",pod=\"%s\",pod_uid=\"%"
+                       "s\",probe_type=\"%s\",result=\"%s\"} %u\n",
+                       c->name, c->pod->namespace, c->pod->name, c->pod->uid, kinds[kind],
+                       results[r], c->probed[kind][r]);
+}
+
+void survey_write_probes(struct survey *s, struct buf *out)
+{
+    struct map_iter it;
+    void *value;
+    survey_write_head(out, "prober_probe_total", "Probes by their result.");
+    map_iter_init(&s->node->pods, &it);
+    while (map_iter_next(&s->node->pods, &it, NULL, &value)) {
+        const struct pod *p = value;
+        for (size_t i = 0; i < p->container_count; i++)
+            for (enum probe_kind kind = 0; kind < PROBE_KINDS; kind++)
+                put_probe(out, p->containers[i], kind);
+    }
+}

@@ -1,0 +1,16 @@
+/* What the kubelet counts of its own work, for /metrics. Lack of memory costs figures, no more. */
+#ifndef NODE_METRICS_TALLY_H
+#define NODE_METRICS_TALLY_H
+
+#include "node/node_int.h"
+
+/* Before the container's state becomes `next`. */
+void tally_container(struct container *c, enum container_state next);
+/* The API knows that it runs. Counted once, and not for pods that ran before this role. */
+void tally_pod_running(struct pod *p);
+void tally_eviction(struct node *n, const char *signal);
+
+void tally_write(const struct tally *t, struct buf *out); /* accepts NULL */
+void tally_free(struct tally *t);                         /* accepts NULL */
+
+#endif
