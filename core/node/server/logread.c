@@ -24,7 +24,7 @@ struct logread {
     struct logread_options o;
     const struct logread_handlers *h;
     void *ctx;
-    off_t at;
+    off_t at, end; /* end: of the file when it was asked for; only who follows reads on */
     struct buf input; /* an unfinished line */
     int64_t given_bytes;
     bool paused, asking, freed, last_round;
@@ -57,11 +57,11 @@ void logread_free(struct logread *r)
 /* ---- tail ---- */
 
 /* Where the last `lines` lines of the file begin. */
-static off_t tail_start(int fd, int64_t lines)
+static off_t tail_start(int fd, off_t end, int64_t lines)
 {
     char block[CHUNK_BYTES];
-    off_t end = lseek(fd, 0, SEEK_END), at = end;
-    int64_t seen = 0;
+    off_t at = end;
+    int64_t seen = -1; /* the last end of line begins nothing, or what is still being written */
     if (lines == 0)
         return end > 0 ? end : 0;
     while (at > 0) {
@@ -70,7 +70,7 @@ static off_t tail_start(int fd, int64_t lines)
         if (pread(fd, block, n, at) != (ssize_t)n)
             return 0;
         for (size_t i = n; i-- > 0;)
-            if (block[i] == '\n' && at + (off_t)i + 1 != end && ++seen == lines)
+            if (block[i] == '\n' && ++seen == lines)
                 return at + (off_t)i + 1;
     }
     return 0;
@@ -187,7 +187,8 @@ static void on_timer(void *ctx)
     char *p = buf_reserve(&r->input, CHUNK_BYTES);
     if (r->paused)
         return;
-    ssize_t n = p ? pread(r->fd, p, CHUNK_BYTES, r->at) : -1;
+    size_t most = r->o.follow || r->end - r->at > CHUNK_BYTES ? CHUNK_BYTES : (size_t)(r->end - r->at);
+    ssize_t n = p ? pread(r->fd, p, most, r->at) : -1;
     if (n <= 0) {
         at_end(r);
         return;
@@ -230,8 +231,9 @@ int logread_new(struct node *n, int fd, const char *path, const struct logread_o
     r->ctx = ctx;
     buf_init(&r->input, LINE_BYTES + CHUNK_BYTES);
     loop_timer_init(&r->timer, on_timer, r);
+    r->end = lseek(fd, 0, SEEK_END);
     if (o->tail_lines >= 0)
-        r->at = tail_start(fd, o->tail_lines);
+        r->at = tail_start(fd, r->end, o->tail_lines);
     loop_timer_set(n->loop, &r->timer, 0);
     *ret_reader = r;
     return 0;
