@@ -13,6 +13,7 @@ struct aggregates {
     struct list all, dead;
     struct store_watch *watch, *definitions; /* APIServices; CustomResourceDefinitions */
     bool stale, unregistered, has_client;
+    bool was_ready; /* at the tick before: our own APIServices leave the first second to the node */
     struct client client;
     struct loop_timer bury;
 };
@@ -249,10 +250,11 @@ void aggregates_tick(struct api *api)
     refresh(api->aggregates);
     LIST_EACH_SAFE(g, next, &api->aggregates->all, link)
         check_due(g, now);
-    if (api->aggregates->unregistered && api->ready) {
+    if (api->aggregates->unregistered && api->aggregates->was_ready) {
         api->aggregates->unregistered = false;
         own_register(api);
     }
+    api->aggregates->was_ready = api->ready;
 }
 
 /* For the others of this folder, which know an aggregate and not its owner. */

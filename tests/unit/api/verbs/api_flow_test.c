@@ -183,6 +183,7 @@ static const struct json *dangling(const struct answer *a)
 static void schemas_tell_whether_their_level_is_there(void **state)
 {
     struct fixture *f = *state;
+    fixture_pass(f, 2000);
     fixture_turn(f, 500);
     struct answer *a = ask(f, "GET", SCHEMAS "/global-default", NULL);
     assert_string_equal(json_path_cstr(dangling(a), "status"), "False");
