@@ -18,6 +18,17 @@ const char *config_blame(struct config_value *v, const char *path, const char *e
     return expected;
 }
 
+bool config_repeats(struct config_value *v, const char *member)
+{
+    for (const struct json *a = json_first(v->json); a; a = a->next)
+        for (const struct json *b = a->next; b; b = b->next)
+            if (json_equal(json_get(a, member), json_get(b, member))) {
+                v->json = json_get(b, member);
+                return true;
+            }
+    return false;
+}
+
 bool config_name_ok(struct str name)
 {
     return name.n > 0 && name.n < START_NAME && !names_dns1123_label(name);

@@ -7,12 +7,17 @@
 
 /* For a check: blames the member at `path` of the value, and returns `expected`. */
 const char *config_blame(struct config_value *v, const char *path, const char *expected);
+/* For the check of a list: do two elements have the same `member`? The second is then blamed. */
+bool config_repeats(struct config_value *v, const char *member);
 
 /* Could a machine on a network be reached at this address? */
 bool config_host_address_ok(const struct net_addr *a);
 /* PEM text with at least one certificate that can be read, and no others. */
 bool config_certificates_ok(struct str pem);
 bool config_pem_ok(struct str text);
+bool config_server_ok(struct str text); /* IP or IP:PORT */
+bool config_forwarded_domain_ok(struct str text);
+bool config_name_pattern_ok(struct str text);
 bool config_interface_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);
@@ -29,6 +34,8 @@ const char *config_take_address(struct config_value *v);
 const char *config_take_domain(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);
+const char *config_check_forward(struct config_value *v);
+const char *config_check_rewrite(struct config_value *v);
 const char *config_check_etcd(struct config_value *v);
 const char *config_check_threshold(struct config_value *v);
 const char *config_check_image_gc(struct config_value *v);

@@ -1,379 +1,233 @@
 /*
- * The server: questions from UDP and TCP, answers from the zone or through the forwarder. A
- * question of the zone that comes before the caches have synced is answered SERVFAIL, so that
- * nobody caches a wrong "no such name". See dns.h.
+ * The server's sockets: datagrams in batches, and streams with any number of questions at once. The
+ * sockets outlive this process, so what is asked while it starts waits in them until the zone is
+ * known. See dns.h.
  */
 #include "dns/dns.h"
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "dns/forward.h"
-#include "dns/reply.h"
+#include "dns/resolver.h"
+#include "port/sockets.h"
 
-enum { UDP_BATCH = 32, MAX_STREAMS = 128, STREAM_IDLE_MS = 10 * 1000, MAX_WAITING = 1024, TCP_ANSWER = 65535 };
+enum {
+    MOST_STREAMS = 128,
+    STREAM_IDLE_MS = 10 * 1000,
+    SYNC_PATIENCE_MS = 3000,
+    QUERY_BYTES = 1024
+};
 
 struct dns {
     struct dns_options o;
+    struct loop *loop;
     struct zone zone;
     struct forward *forward;
+    struct resolver *resolver;
     struct loop_fd udp, tcp;
-    struct list streams, waiting;
-    size_t stream_count, waiting_count;
-    char domain[DNS_NAME_TEXT];
+    struct loop_timer patience;
+    struct loop_task flush;
+    struct list streams; /* the longest silent first */
+    size_t stream_count;
+    struct datagram out[SOCKETS_BATCH];
+    size_t out_count, out_size;
+    char out_bytes[2 * LIMIT_DNS_MESSAGE];
 };
 
-/* A TCP client: one question at a time. */
 struct stream {
     struct list link;
     struct dns *dns;
-    struct loop_fd fd;
-    struct loop_timer idle;
-    struct buf in, out;
-    struct waiting *waiting;
+    struct conn *conn;
+    struct buf in;
 };
 
-/* A question given to the forwarder, or one of which a part was: what an external name leads to. */
-struct waiting {
-    struct list link;
-    struct dns *dns;
-    struct stream *stream; /* NULL: from UDP */
-    struct net_addr from;
-    struct forward_call *call;
-    struct dns_query query; /* question bytes are in bytes */
-    bool in_zone;
-    char question[DNS_NAME_TEXT + 8];
-};
+/* ---- UDP ---- */
 
-static void stream_free(struct stream *s);
-static void stream_flush(struct stream *s);
-static void stream_read(struct stream *s);
-
-/* ---- answering ---- */
-
-static void send_answer(struct dns *d, struct stream *s, const struct net_addr *to, struct str bytes)
+static void flush(void *ctx)
 {
-    if (!s) {
-        d->o.net.ops->send_to(d->o.net.ctx, d->udp.fd, bytes.p, bytes.n, to);
+    struct dns *d = ctx;
+    sockets_send(d->udp.fd, d->out, d->out_count);
+    d->out_count = d->out_size = 0;
+}
+
+static void send_answer(void *ctx, const struct resolver_client *to, struct str answer)
+{
+    struct dns *d = ctx;
+    struct stream *s = to->stream;
+    if (s) { /* who does not read his answers gets no more */
+        if (conn_unsent(s->conn) > CONN_HIGH || message_send(s->conn, answer) < 0)
+            conn_finish(s->conn);
         return;
     }
-    char head[2] = {(char)(bytes.n >> 8), (char)bytes.n};
-    buf_append(&s->out, head, 2);
-    buf_append_str(&s->out, bytes);
-    stream_flush(s);
-}
-
-static void send_rcode(struct dns *d, struct stream *s, const struct net_addr *to,
-                       const struct dns_query *q, enum dns_rcode rcode)
-{
-    struct buf out CLEANUP_BUF;
-    struct dns_answer a = {.rcode = rcode, .recursion_available = true};
-    buf_init(&out, LIMIT_DNS_MESSAGE);
-    dns_answer_write(&out, q, &a, LIMIT_DNS_MESSAGE);
-    if (!out.failed)
-        send_answer(d, s, to, buf_str(&out));
-}
-
-static void to_forwarder(struct dns *d, struct stream *s, const struct net_addr *from, struct str message,
-                         const struct dns_query *asked, const struct dns_query *q);
-
-/* The client's question is q; the forwarder is asked another one. */
-static void ask_missing(struct dns *d, struct stream *s, const struct net_addr *to, const struct dns_query *q,
-                        const struct reply_missing *missing)
-{
-    struct buf message CLEANUP_BUF;
-    struct dns_query asked;
-    buf_init(&message, LIMIT_DNS_MESSAGE);
-    if (dns_query_write(&message, q->id, missing->name, q->type) < 0 || dns_query_parse(buf_str(&message), &asked) < 0)
-        send_rcode(d, s, to, q, DNS_SERVFAIL);
-    else
-        to_forwarder(d, s, to, buf_str(&message), &asked, q);
-}
-
-/* outside: what the forwarder was told, or {NULL, 0}. */
-static void from_zone(struct dns *d, struct stream *s, const struct net_addr *to, const struct dns_query *q,
-                      struct str outside)
-{
-    struct buf out CLEANUP_BUF;
-    struct reply_missing missing;
-    int rc = -E_UNAVAILABLE;
-
-    buf_init(&out, TCP_ANSWER + 1024);
-    if (cache_synced(d->zone.services) && cache_synced(d->zone.slices) && cache_synced(d->zone.namespaces))
-        rc = reply_write(&d->zone, q, outside, s ? TCP_ANSWER : q->udp_size, &out, &missing);
-    if (rc == 1)
-        ask_missing(d, s, to, q, &missing);
-    else if (rc < 0)
-        send_rcode(d, s, to, q, DNS_SERVFAIL);
-    else
-        send_answer(d, s, to, buf_str(&out));
-}
-
-static void waiting_free(struct waiting *w)
-{
-    list_remove(&w->link);
-    w->dns->waiting_count--;
-    if (w->stream)
-        w->stream->waiting = NULL;
-    mem_free(w);
-}
-
-static void on_forwarded(void *ctx, int rc, struct str answer)
-{
-    struct waiting *w = ctx;
-    struct dns *d = w->dns;
-    struct stream *s = w->stream;
-    struct net_addr to = w->from;
-    struct dns_query q = w->query;
-    char question[sizeof w->question];
-    bool in_zone = w->in_zone;
-
-    memcpy(question, w->question, sizeof question);
-    q.question.p = question;
-    waiting_free(w);
-    if (rc < 0) {
-        send_rcode(d, s, &to, &q, DNS_SERVFAIL);
-    } else if (in_zone) {
-        from_zone(d, s, &to, &q, answer);
-    } else if (!s && answer.n > q.udp_size) {
-        struct buf out CLEANUP_BUF; /* does not fit: the asker comes again over TCP */
-        struct dns_record none = {.type = DNS_TXT, .text = ""};
-        struct dns_answer cut = {.recursion_available = true, .records = &none, .record_count = 1};
-        buf_init(&out, LIMIT_DNS_MESSAGE);
-        dns_answer_write(&out, &q, &cut, 12 + q.question.n + (q.edns ? 11 : 0));
-        if (!out.failed)
-            send_answer(d, s, &to, buf_str(&out));
-    } else {
-        send_answer(d, s, &to, answer);
-    }
-}
-
-static void to_forwarder(struct dns *d, struct stream *s, const struct net_addr *from, struct str message,
-                         const struct dns_query *asked, const struct dns_query *q)
-{
-    struct waiting *w = d->waiting_count < MAX_WAITING ? mem_zalloc(sizeof *w) : NULL;
-    if (!w || q->question.n > sizeof w->question) {
-        mem_free(w);
-        send_rcode(d, s, from, q, DNS_SERVFAIL);
-        return;
-    }
-    w->dns = d;
-    w->stream = s;
-    w->query = *q;
-    w->in_zone = asked != q;
-    memcpy(w->question, q->question.p, q->question.n);
-    w->query.question.p = w->question;
-    if (from)
-        w->from = *from;
-    if (s)
-        s->waiting = w;
-    list_push_back(&d->waiting, &w->link);
-    d->waiting_count++;
-    struct forward_call *call = forward_ask(d->forward, message, asked, s != NULL, on_forwarded, w);
-    if (call)
-        w->call = call; /* else w is gone already */
-}
-
-static void question(struct dns *d, struct stream *s, const struct net_addr *from, struct str message)
-{
-    struct dns_query q;
-    int rc = dns_query_parse(message, &q);
-    if (rc == -E_BAD_REQUEST || message.n < 12)
-        return; /* an answer, or noise: answering it could make a loop */
-    if (rc < 0)
-        send_rcode(d, s, from, &q, DNS_FORMERR);
-    else if (q.opcode != 0)
-        send_rcode(d, s, from, &q, DNS_NOTIMP);
-    else if (q.class != 1)
-        send_rcode(d, s, from, &q, DNS_REFUSED);
-    else if (zone_owns(&d->zone, &q))
-        from_zone(d, s, from, &q, str_make(NULL, 0));
-    else
-        to_forwarder(d, s, from, message, &q, &q);
+    if (d->out_count == SOCKETS_BATCH || d->out_size + answer.n > sizeof d->out_bytes)
+        flush(d);
+    char *copy = memcpy(d->out_bytes + d->out_size, answer.p, answer.n);
+    d->out[d->out_count++] = (struct datagram){copy, answer.n, to->addr};
+    d->out_size += answer.n;
+    loop_defer(d->loop, &d->flush);
 }
 
 static void on_udp(void *ctx, unsigned events)
 {
     struct dns *d = ctx;
-    char bytes[LIMIT_DNS_MESSAGE];
-    struct net_addr from;
+    char bytes[SOCKETS_BATCH][QUERY_BYTES];
+    struct datagram in[SOCKETS_BATCH];
     (void)events;
-    for (int i = 0; i < UDP_BATCH; i++) {
-        ssize_t n = d->o.net.ops->recv_from(d->o.net.ctx, d->udp.fd, bytes, sizeof bytes, &from);
-        if (n == -E_AGAIN)
-            return;
-        if (n > 0)
-            question(d, NULL, &from, str_make(bytes, (size_t)n));
-    }
+    for (size_t i = 0; i < SOCKETS_BATCH; i++)
+        in[i].bytes = bytes[i];
+    const size_t count = sockets_receive(d->udp.fd, in, QUERY_BYTES);
+    for (size_t i = 0; i < count; i++)
+        resolver_ask(d->resolver, &(struct resolver_client){.addr = in[i].peer},
+                     str_make(in[i].bytes, in[i].size));
 }
 
 /* ---- TCP ---- */
 
 static void stream_free(struct stream *s)
 {
-    struct dns *d = s->dns;
-    int fd = s->fd.fd;
-    if (s->waiting) {
-        forward_cancel(s->waiting->call);
-        waiting_free(s->waiting);
-    }
-    loop_fd_remove(d->o.client->loop, &s->fd);
-    d->o.net.ops->close(d->o.net.ctx, fd);
-    loop_timer_cancel(d->o.client->loop, &s->idle);
+    resolver_forget(s->dns->resolver, s);
+    conn_free(s->conn);
     list_remove(&s->link);
-    d->stream_count--;
+    s->dns->stream_count--;
     buf_done(&s->in);
-    buf_done(&s->out);
     mem_free(s);
 }
 
-/* Writes what it can; an error shows at the next event of the descriptor. */
-static void stream_flush(struct stream *s)
+static void stream_closed(void *ctx, int rc, const char *message)
 {
-    struct dns *d = s->dns;
-    while (buf_len(&s->out)) {
-        struct str left = buf_str(&s->out);
-        ssize_t n = d->o.net.ops->write(d->o.net.ctx, s->fd.fd, left.p, left.n);
-        if (n <= 0)
-            break;
-        buf_consume(&s->out, (size_t)n);
-    }
-    loop_fd_set(d->o.client->loop, &s->fd, buf_len(&s->out) ? POLL_IN | POLL_OUT : POLL_IN);
+    (void)rc, (void)message;
+    stream_free(ctx);
 }
 
-/* One question at a time: the next one is read when this one is answered. */
-static void stream_read(struct stream *s)
-{
-    struct str have = buf_str(&s->in);
-    if (s->waiting || have.n < 2)
-        return;
-    size_t size = (size_t)(unsigned char)have.p[0] << 8 | (unsigned char)have.p[1];
-    if (have.n - 2 < size)
-        return;
-    char message[LIMIT_DNS_MESSAGE];
-    bool fits = size <= sizeof message;
-    if (fits)
-        memcpy(message, have.p + 2, size);
-    buf_consume(&s->in, size + 2);
-    loop_timer_set(s->dns->o.client->loop, &s->idle, STREAM_IDLE_MS);
-    if (fits)
-        question(s->dns, s, NULL, str_make(message, size));
-}
-
-static void on_stream(void *ctx, unsigned events)
+static void stream_data(void *ctx, struct str bytes)
 {
     struct stream *s = ctx;
-    struct dns *d = s->dns;
-    if (events & POLL_OUT)
-        stream_flush(s);
-    if (events & (POLL_IN | POLL_ERR)) {
-        char *to = buf_reserve(&s->in, 2048);
-        ssize_t n = to ? d->o.net.ops->read(d->o.net.ctx, s->fd.fd, to, 2048) : -E_TOO_LARGE;
-        if (n == 0 || (n < 0 && n != -E_AGAIN)) {
-            stream_free(s);
-            return;
-        }
-        if (n > 0)
-            buf_commit(&s->in, (size_t)n);
+    buf_append_str(&s->in, bytes);
+    struct str rest = buf_str(&s->in), message;
+    while (conn_is_open(s->conn) && message_unframe(&rest, &message)) {
+        conn_deadline(s->conn, STREAM_IDLE_MS);
+        list_remove(&s->link);
+        list_push_back(&s->dns->streams, &s->link);
+        resolver_ask(s->dns->resolver, &(struct resolver_client){.stream = s}, message);
     }
-    stream_read(s);
-}
-
-static void on_idle(void *ctx)
-{
-    stream_free(ctx);
+    buf_consume(&s->in, buf_len(&s->in) - rest.n);
+    if (s->in.failed)
+        stream_free(s);
 }
 
 static void on_tcp(void *ctx, unsigned events)
 {
+    static const struct conn_handlers handlers = {.data = stream_data, .closed = stream_closed};
     struct dns *d = ctx;
     struct net_addr peer;
     int fd;
     (void)events;
     if (d->o.net.ops->accept(d->o.net.ctx, d->tcp.fd, &fd, &peer) < 0)
         return;
-    if (d->stream_count >= MAX_STREAMS) /* the oldest gives way */
+    if (d->stream_count >= MOST_STREAMS)
         stream_free(LIST_FIRST(&d->streams, struct stream, link));
     struct stream *s = mem_zalloc(sizeof *s);
-    if (!s) {
-        d->o.net.ops->close(d->o.net.ctx, fd);
-        return;
-    }
-    s->dns = d;
-    buf_init(&s->in, 2 * LIMIT_DNS_MESSAGE + 4096);
-    buf_init(&s->out, 2 * TCP_ANSWER);
-    loop_fd_init(&s->fd, on_stream, s);
-    loop_timer_init(&s->idle, on_idle, s);
-    if (loop_fd_add(d->o.client->loop, &s->fd, fd, POLL_IN) < 0) {
+    const struct conn_options o = {
+        .loop = d->loop, .net = d->o.net, .handlers = &handlers, .ctx = s};
+    if (!s || conn_adopt(&o, fd, &s->conn) < 0) {
         d->o.net.ops->close(d->o.net.ctx, fd);
         mem_free(s);
         return;
     }
+    s->dns = d;
+    buf_init(&s->in, MESSAGE_MOST);
     list_push_back(&d->streams, &s->link);
     d->stream_count++;
-    loop_timer_set(d->o.client->loop, &s->idle, STREAM_IDLE_MS);
+    conn_deadline(s->conn, STREAM_IDLE_MS);
 }
 
 /* ---- life ---- */
 
-void dns_set_resolvers(struct dns *d, const struct net_addr *resolvers, size_t count)
+static void begin_reading(void *ctx)
 {
-    forward_set_resolvers(d->forward, resolvers, count);
+    struct dns *d = ctx;
+    loop_timer_cancel(d->loop, &d->patience);
+    loop_fd_set(d->loop, &d->udp, POLL_IN);
+    loop_fd_set(d->loop, &d->tcp, POLL_IN);
 }
 
-static int open_caches(struct dns *d)
+static void synced(void *ctx)
 {
+    if (zone_synced(&((struct dns *)ctx)->zone))
+        begin_reading(ctx);
+}
+
+static void changed(void *ctx, struct object *old, struct object *new)
+{
+    (void)old, (void)new;
+    resolver_zone_changed(((struct dns *)ctx)->resolver);
+}
+
+static int open_zone(struct dns *d)
+{
+    static const struct cache_handlers handlers = {changed, synced};
     struct client *c = d->o.client;
+    struct cache_listener *listener; /* goes with its cache */
     int rc = cache_new(c, "/api/v1/services", NULL, NULL, &d->zone.services);
     if (rc == 0)
         rc = cache_new(c, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &d->zone.slices);
     if (rc == 0)
         rc = cache_new_metadata(c, "/api/v1/namespaces", &d->zone.namespaces);
+    struct cache *const all[] = {d->zone.services, d->zone.slices, d->zone.namespaces};
+    for (size_t i = 0; i < sizeof all / sizeof all[0] && rc == 0; i++)
+        rc = cache_listen(all[i], &handlers, d, &listener);
     return rc < 0 ? rc : zone_init(&d->zone);
 }
 
 static void release(struct dns *d)
 {
-    struct loop *l = d->o.client->loop;
     while (!list_empty(&d->streams))
         stream_free(LIST_FIRST(&d->streams, struct stream, link));
+    resolver_free(d->resolver);
     forward_free(d->forward);
-    while (!list_empty(&d->waiting))
-        waiting_free(LIST_FIRST(&d->waiting, struct waiting, link));
-    loop_fd_remove(l, &d->udp);
-    loop_fd_remove(l, &d->tcp);
+    loop_task_cancel(&d->flush);
+    loop_timer_cancel(d->loop, &d->patience);
+    loop_fd_remove(d->loop, &d->udp);
+    loop_fd_remove(d->loop, &d->tcp);
     cache_free(d->zone.services);
     cache_free(d->zone.slices);
     cache_free(d->zone.namespaces);
     mem_free(d);
 }
 
-int dns_new(const struct dns_options *o, struct dns **ret_dns)
+void dns_set_resolvers(struct dns *d, const struct net_addr *resolvers, size_t count)
 {
+    forward_set_resolvers(d->forward, resolvers, count);
+}
+
+int dns_new(const struct dns_options *o, struct dns **ret_dns, struct err *err)
+{
+    const struct forward_options f = {
+        .loop = o->client->loop, .net = o->net, .self = o->self, .settings = o->settings};
     struct dns *d = mem_zalloc(sizeof *d);
-    struct forward_options f = {.loop = o->client->loop, .net = o->net, .self = o->self};
     if (!d)
-        return -E_NOMEM;
+        return err_set(err, E_NOMEM, "out of memory");
     d->o = *o;
+    d->loop = f.loop;
+    d->zone = (struct zone){.domain = o->domain, .self = o->self};
     list_init(&d->streams);
-    list_init(&d->waiting);
-    str_copy(d->domain, sizeof d->domain, str_of(o->domain));
-    d->zone.domain = d->domain;
-    d->zone.self = o->self;
     loop_fd_init(&d->udp, on_udp, d);
     loop_fd_init(&d->tcp, on_tcp, d);
-    int rc = forward_new(&f, &d->forward);
-    if (rc == 0)
-        rc = open_caches(d);
-    if (rc == 0)
-        rc = loop_fd_add(o->client->loop, &d->udp, o->udp_fd, POLL_IN);
-    if (rc == 0)
-        rc = loop_fd_add(o->client->loop, &d->tcp, o->tcp_fd, POLL_IN);
-    if (rc < 0) {
+    loop_task_init(&d->flush, flush, d);
+    loop_timer_init(&d->patience, begin_reading, d);
+    loop_timer_set(d->loop, &d->patience, SYNC_PATIENCE_MS);
+    int rc = forward_new(&f, &d->forward, err);
+    const struct resolver_options r = {.zone = &d->zone,
+                                       .forward = d->forward,
+                                       .rewrites = json_get(o->settings, "rewrites"),
+                                       .send = send_answer,
+                                       .ctx = d};
+    if (rc < 0 || (rc = resolver_new(&r, &d->resolver)) < 0 || (rc = open_zone(d)) < 0 ||
+        (rc = loop_fd_add(d->loop, &d->udp, o->udp_fd, 0)) < 0 ||
+        (rc = loop_fd_add(d->loop, &d->tcp, o->tcp_fd, 0)) < 0) {
         release(d);
-        return rc;
+        return err->code ? rc : err_set(err, -rc, "cluster DNS: %s", err_text(rc));
     }
-    forward_set_resolvers(d->forward, o->resolvers, o->resolver_count);
-    log_info("answering %s", d->domain);
+    log_info("answering %s", o->domain);
     *ret_dns = d;
     return 0;
 }
@@ -382,9 +236,8 @@ void dns_free(struct dns *d)
 {
     if (!d)
         return;
-    int udp = d->udp.fd, tcp = d->tcp.fd;
-    struct net net = d->o.net;
+    const struct dns_options o = d->o;
     release(d);
-    net.ops->close(net.ctx, udp);
-    net.ops->close(net.ctx, tcp);
+    o.net.ops->close(o.net.ctx, o.udp_fd);
+    o.net.ops->close(o.net.ctx, o.tcp_fd);
 }

@@ -13,20 +13,18 @@
 
 struct dns;
 
-enum { DNS_MAX_RESOLVERS = 4 };
-
-struct dns_options {
+struct dns_options { /* all is kept */
     struct client *client;
     struct net net;
-    const char *domain;  /* "cluster.local" */
-    int udp_fd, tcp_fd;  /* taken over on success */
-    struct net_addr resolvers[DNS_MAX_RESOLVERS]; /* for all other names; port 0 means 53 */
-    size_t resolver_count;
-    struct net_addr self; /* our own address: never forwarded to */
+    const char *domain;          /* "cluster.local" */
+    int udp_fd, tcp_fd;          /* taken over on success */
+    struct net_addr self;        /* our own address: never forwarded to */
+    const struct json *settings; /* `dns` of keelson.yaml, checked */
 };
 
-int dns_new(const struct dns_options *o, struct dns **ret_dns) MUST_CHECK;
+int dns_new(const struct dns_options *o, struct dns **ret_dns, struct err *err) MUST_CHECK;
 void dns_free(struct dns *d);
+/* The machine's, for all other names; port 0 means 53. */
 void dns_set_resolvers(struct dns *d, const struct net_addr *resolvers, size_t count);
 
 #endif

@@ -1,381 +1,223 @@
-/*
- * One question:  ask resolver over UDP --answer--> done
- *                   |  timeout: next resolver     \--truncated, asker is on TCP--> ask over TCP
- * See forward.h.
- */
+/* See forward.h. */
 #include "dns/forward.h"
 
-#include <stdio.h>
+#include "dns/answers.h"
+#include "port/file.h"
+#include "port/image_confine.h"
 
-#include "base/limits.h"
-#include "base/map.h"
-#include "port/crypto.h"
+enum { AUTHORITIES_BYTES = 1024 * 1024 };
 
-enum {
-    MAX_CALLS = 512,
-    TRY_MS = 1500, /* all tries end before the 5 s that libcs wait */
-    TRIES = 3,
-    CACHE_ENTRIES = 1024,
-    CACHE_MAX_TTL_S = 30,
-    CACHE_MAX_BYTES = 1232,
-    TCP_BYTES = 65535,
-};
-
-struct cached {
-    struct list link; /* oldest first */
-    int64_t until_ms;
-    size_t size;
-    char *key;
-    char bytes[];
+struct domain {
+    struct upstream *upstream;
+    struct tls_context *tls; /* NULL: none of its own */
 };
 
 struct forward {
     struct forward_options o;
-    struct net_addr resolvers[DNS_MAX_RESOLVERS];
-    size_t resolver_count;
-    struct list calls;
-    size_t call_count;
-    struct map cache;
-    struct list cache_order;
+    struct upstream *machine;
+    struct tls_context *public_tls; /* made when a domain needs it */
+    struct map domains;             /* by name; the root is "" */
+    struct map flights;             /* by key */
+    struct answers answers;
+    int64_t most_s;
 };
 
-struct forward_call {
-    struct list link;
+struct flight {
     struct forward *forward;
-    void (*done)(void *ctx, int rc, struct str answer);
-    void *ctx;
-    struct loop_fd fd;
-    struct loop_timer timer;
-    struct buf query, answer; /* over TCP both with the length in front */
-    size_t sent;
-    struct net_addr to;
-    unsigned tries;
-    uint16_t client_id;
-    bool over_tcp, tcp;
-    char key[DNS_NAME_TEXT + 32];
+    struct list waiters;
+    struct str key;
+    char key_bytes[MESSAGE_KEY];
 };
 
-/* ---- cache ---- */
+/* ---- asking ---- */
 
-static void cached_free(struct forward *f, struct cached *c)
+static struct upstream *upstream_of(const struct forward *f, const char *name)
 {
-    map_remove(&f->cache, str_of(c->key));
-    list_remove(&c->link);
-    mem_free(c->key);
-    mem_free(c);
-}
-
-static struct cached *cached_get(struct forward *f, const char *key)
-{
-    struct cached *c = map_get(&f->cache, str_of(key));
-    if (c && c->until_ms <= loop_now_ms(f->o.loop)) {
-        cached_free(f, c);
-        return NULL;
+    for (;;) {
+        const struct domain *d = map_get(&f->domains, str_of(name));
+        if (d || !*name)
+            return d ? d->upstream : f->machine;
+        const char *dot = strchr(name, '.');
+        name = dot ? dot + 1 : "";
     }
-    return c;
 }
 
-static void cached_put(struct forward *f, const char *key, struct str answer,
-                       const struct dns_summary *s)
+static void landed(void *ctx, struct str answer)
 {
-    if (s->truncated || answer.n > CACHE_MAX_BYTES || s->ttl_s == 0 ||
-        (s->rcode != DNS_NOERROR && s->rcode != DNS_NXDOMAIN))
-        return;
-    struct cached *old = map_get(&f->cache, str_of(key));
-    if (old)
-        cached_free(f, old);
-    if (f->cache.count >= CACHE_ENTRIES)
-        cached_free(f, LIST_FIRST(&f->cache_order, struct cached, link));
-    struct cached *c = mem_alloc(sizeof *c + answer.n);
-    char *copy = c ? mem_strdup(key) : NULL;
-    if (!copy || map_set(&f->cache, str_of(key), c, NULL) < 0) {
-        mem_free(copy);
-        mem_free(c);
-        return;
+    struct flight *flight = ctx;
+    struct forward *f = flight->forward;
+    const int64_t said_s = message_lifetime_s(answer);
+    const int64_t life_ms = 1000 * (said_s < f->most_s ? said_s : f->most_s);
+    struct answer *kept = life_ms ? answers_put(&f->answers, flight->key, answer) : NULL;
+    if (kept) {
+        kept->until_ms = loop_now_ms(f->o.loop) + life_ms;
+        kept->refresh_ms = kept->until_ms - life_ms / 5;
     }
-    uint32_t ttl = s->ttl_s < CACHE_MAX_TTL_S ? s->ttl_s : CACHE_MAX_TTL_S;
-    c->until_ms = loop_now_ms(f->o.loop) + (int64_t)ttl * 1000;
-    c->size = answer.n;
-    c->key = copy;
-    memcpy(c->bytes, answer.p, answer.n);
-    list_push_back(&f->cache_order, &c->link);
-}
-
-static void set_id(char *message, uint16_t id)
-{
-    message[0] = (char)(id >> 8);
-    message[1] = (char)id;
-}
-
-/* An answer for one client: all would go to the first address if it stayed in front. */
-static void make_own(char *message, size_t n, uint16_t id)
-{
-    uint64_t seed;
-    crypto_random(&seed, sizeof seed);
-    set_id(message, id);
-    dns_shuffle(message, n, seed);
-}
-
-/* ---- one question ---- */
-
-static void close_socket(struct forward_call *c)
-{
-    struct forward *f = c->forward;
-    int fd = c->fd.fd;
-    loop_fd_remove(f->o.loop, &c->fd);
-    if (fd >= 0)
-        f->o.net.ops->close(f->o.net.ctx, fd);
-}
-
-void forward_cancel(struct forward_call *c)
-{
-    if (!c)
-        return;
-    close_socket(c);
-    loop_timer_cancel(c->forward->o.loop, &c->timer);
-    list_remove(&c->link);
-    c->forward->call_count--;
-    buf_done(&c->query);
-    buf_done(&c->answer);
-    mem_free(c);
-}
-
-static void finish(struct forward_call *c, int rc, struct str answer)
-{
-    void (*done)(void *, int, struct str) = c->done;
-    void *ctx = c->ctx;
-    CLEANUP_FREE char *copy = rc == 0 ? mem_dup(answer.p, answer.n) : NULL;
-    if (rc == 0 && !copy)
-        rc = -E_NOMEM;
-    if (rc == 0)
-        make_own(copy, answer.n, c->client_id);
-    forward_cancel(c);
-    done(ctx, rc, str_make(copy, rc == 0 ? answer.n : 0));
-}
-
-static void next_try(struct forward_call *c);
-
-/* The right answer to the question: hand it on, or ask again over TCP for the rest of it. */
-static void answered(struct forward_call *c, struct str answer)
-{
-    struct dns_summary s;
-    if (dns_summary(answer, &s) < 0) {
-        next_try(c);
-        return;
+    map_remove(&f->flights, flight->key);
+    for (struct forward_waiter *w;
+         (w = LIST_FIRST(&flight->waiters, struct forward_waiter, link));) {
+        list_remove(&w->link);
+        w->done(w->ctx, answer);
     }
-    if (s.truncated && c->over_tcp && !c->tcp) {
-        c->tcp = true;
-        c->tries--;
-        next_try(c);
-        return;
-    }
-    if ((s.rcode == DNS_SERVFAIL || s.rcode == DNS_REFUSED) && c->tries < TRIES &&
-        c->forward->resolver_count > 1) {
-        next_try(c);
-        return;
-    }
-    cached_put(c->forward, c->key, answer, &s);
-    finish(c, 0, answer);
+    mem_free(flight);
 }
 
-static void on_datagram(struct forward_call *c)
+static int flight_of(struct forward *f, const struct dns_query *q, struct flight **ret_flight)
 {
-    char bytes[LIMIT_DNS_MESSAGE];
-    struct net_addr from;
-    const struct net *net = &c->forward->o.net;
-    for (int i = 0; i < 8; i++) { /* a forged answer must not shut the real one out */
-        ssize_t n = net->ops->recv_from(net->ctx, c->fd.fd, bytes, sizeof bytes, &from);
-        if (n == -E_AGAIN)
-            return;
-        if (n < 0) {
-            next_try(c);
-            return;
-        }
-        struct str answer = str_make(bytes, (size_t)n);
-        if (net_addr_same_ip(&from, &c->to) && from.port == c->to.port &&
-            dns_answers(answer, buf_str(&c->query))) {
-            answered(c, answer);
-            return;
+    char key[MESSAGE_KEY];
+    struct flight *flight = map_get(&f->flights, message_key(q, key));
+    if (!flight) {
+        if (!(flight = mem_alloc(sizeof *flight)))
+            return -E_NOMEM;
+        flight->forward = f;
+        flight->key = message_key(q, flight->key_bytes);
+        list_init(&flight->waiters);
+        int rc = map_set(&f->flights, flight->key, flight, NULL);
+        if (rc < 0 || (rc = upstream_ask(upstream_of(f, q->name), q, landed, flight)) < 0) {
+            map_remove(&f->flights, flight->key);
+            mem_free(flight);
+            return rc;
         }
     }
-}
-
-static void on_stream(struct forward_call *c, unsigned events)
-{
-    const struct net *net = &c->forward->o.net;
-    if (events & POLL_OUT && c->sent < buf_len(&c->query) + 2) {
-        char head[2] = {(char)(buf_len(&c->query) >> 8), (char)buf_len(&c->query)};
-        struct buf all CLEANUP_BUF;
-        buf_init(&all, TCP_BYTES);
-        buf_append(&all, head, 2);
-        buf_append_str(&all, buf_str(&c->query));
-        struct str left = buf_str(&all);
-        ssize_t n = all.failed ? -E_NOMEM
-                               : net->ops->write(net->ctx, c->fd.fd, left.p + c->sent, left.n - c->sent);
-        if (n < 0 && n != -E_AGAIN) {
-            next_try(c);
-            return;
-        }
-        c->sent += n > 0 ? (size_t)n : 0;
-        if (c->sent == left.n)
-            loop_fd_set(c->forward->o.loop, &c->fd, POLL_IN);
-    }
-    if (!(events & POLL_IN))
-        return;
-    char *to = buf_reserve(&c->answer, 4096);
-    ssize_t n = to ? net->ops->read(net->ctx, c->fd.fd, to, 4096) : -E_NOMEM;
-    if (n == -E_AGAIN)
-        return;
-    if (n <= 0) {
-        next_try(c);
-        return;
-    }
-    buf_commit(&c->answer, (size_t)n);
-    struct str have = buf_str(&c->answer);
-    if (have.n < 2)
-        return;
-    size_t size = (size_t)(unsigned char)have.p[0] << 8 | (unsigned char)have.p[1];
-    if (have.n - 2 < size)
-        return;
-    struct str answer = str_make(have.p + 2, size);
-    if (dns_answers(answer, buf_str(&c->query)))
-        answered(c, answer);
-    else
-        next_try(c);
-}
-
-static void on_fd(void *ctx, unsigned events)
-{
-    struct forward_call *c = ctx;
-    if (c->tcp)
-        on_stream(c, events);
-    else
-        on_datagram(c);
-}
-
-static void on_timeout(void *ctx)
-{
-    next_try(ctx);
-}
-
-static int open_try(struct forward_call *c)
-{
-    struct forward *f = c->forward;
-    const struct net *net = &f->o.net;
-    struct net_addr any = {.family = c->to.family};
-    uint16_t id;
-    int fd = -1, rc;
-
-    crypto_random(&id, sizeof id);
-    set_id(c->query.data + c->query.head, id);
-    buf_clear(&c->answer);
-    c->sent = 0;
-    rc = c->tcp ? net->ops->connect(net->ctx, &c->to, &fd) : net->ops->udp_open(net->ctx, &any, &fd);
-    if (rc < 0)
-        return rc;
-    rc = loop_fd_add(f->o.loop, &c->fd, fd, c->tcp ? POLL_IN | POLL_OUT : POLL_IN);
-    if (rc < 0) {
-        net->ops->close(net->ctx, fd);
-        return rc;
-    }
-    if (!c->tcp) {
-        struct str q = buf_str(&c->query);
-        ssize_t n = net->ops->send_to(net->ctx, fd, q.p, q.n, &c->to);
-        if (n < 0 && n != -E_AGAIN)
-            return (int)n;
-    }
+    *ret_flight = flight;
     return 0;
 }
 
-static void next_try(struct forward_call *c)
+int forward_ask(struct forward *f, const struct dns_query *q, struct forward_waiter *w)
 {
-    struct forward *f = c->forward;
-    while (c->tries < TRIES && f->resolver_count) {
-        close_socket(c);
-        c->to = f->resolvers[c->tries++ % f->resolver_count];
-        if (open_try(c) == 0) {
-            loop_timer_set(f->o.loop, &c->timer, TRY_MS);
-            return;
-        }
-    }
-    finish(c, -E_UNAVAILABLE, str_make(NULL, 0));
+    struct flight *flight;
+    const int rc = flight_of(f, q, &flight);
+    if (rc == 0)
+        list_push_back(&flight->waiters, &w->link);
+    return rc;
 }
 
-struct forward_call *forward_ask(struct forward *f, struct str message, const struct dns_query *q,
-                                 bool over_tcp, void (*done)(void *ctx, int rc, struct str answer),
-                                 void *ctx)
+struct str forward_recall(struct forward *f, const struct dns_query *q, uint32_t *ret_left_s)
 {
-    char key[DNS_NAME_TEXT + 32];
-    snprintf(key, sizeof key, "%u %u %d%d %s", q->type, q->class, q->dnssec_ok, q->edns, q->name);
-    struct cached *hit = cached_get(f, key);
-    CLEANUP_FREE char *copy = hit ? mem_dup(hit->bytes, hit->size) : NULL;
-    if (copy && hit->size >= 12 + q->question.n) {
-        make_own(copy, hit->size, q->id);
-        memcpy(copy + 12, q->question.p, q->question.n); /* the asker's spelling */
-        done(ctx, 0, str_make(copy, hit->size));
-        return NULL;
+    char key[MESSAGE_KEY];
+    struct flight *flight;
+    struct answer *a = answers_get(&f->answers, message_key(q, key));
+    const int64_t now_ms = loop_now_ms(f->o.loop);
+    if (!a || a->until_ms <= now_ms)
+        return (struct str){0};
+    if (a->refresh_ms <= now_ms && flight_of(f, q, &flight) == 0)
+        a->refresh_ms = a->until_ms;
+    *ret_left_s = (uint32_t)((a->until_ms - now_ms) / 1000);
+    return a->message;
+}
+
+/* ---- servers ---- */
+
+static void set_servers(const struct forward *f, struct upstream *u, const struct net_addr *all,
+                        size_t count)
+{
+    struct net_addr others[UPSTREAM_SERVERS];
+    size_t n = 0;
+    for (size_t i = 0; i < count && n < UPSTREAM_SERVERS; i++)
+        if (!net_addr_same_ip(&all[i], &f->o.self))
+            others[n++] = all[i];
+    upstream_set_servers(u, others, n);
+}
+
+void forward_set_resolvers(struct forward *f, const struct net_addr *resolvers, size_t count)
+{
+    set_servers(f, f->machine, resolvers, count);
+}
+
+static int trust(struct str pem, struct tls_context **ret_tls, struct err *err)
+{
+    const struct tls_config c = {.trust_pem = pem, .peer = TLS_PEER_REQUIRED};
+    return tls_context_new(&c, ret_tls, err);
+}
+
+static int trust_public(struct forward *f, struct err *err)
+{
+    size_t n;
+    int fd;
+    if (f->public_tls)
+        return 0;
+    CLEANUP_FREE char *pem = mem_alloc(AUTHORITIES_BYTES);
+    if (!pem)
+        return -E_NOMEM;
+    if (image_authorities_open(&fd) < 0)
+        return err_set(err, E_NOT_FOUND,
+                       "dns.forward: this machine knows no public authorities: "
+                       "install ca-certificates, or give tls.ca");
+    const int rc = file_read_fd(fd, pem, AUTHORITIES_BYTES, &n, err);
+    f->o.net.ops->close(f->o.net.ctx, fd);
+    return rc < 0 ? rc : trust(str_make(pem, n), &f->public_tls, err);
+}
+
+static int add_domain(struct forward *f, const struct json *given, struct err *err)
+{
+    const char *name = json_path_cstr(given, "domain");
+    const struct str ca = json_path_str(given, "tls.ca");
+    struct upstream_options o = {.loop = f->o.loop,
+                                 .net = f->o.net,
+                                 .domain = cstr_eq(name, ".") ? "" : name,
+                                 .tls_name = json_path_cstr(given, "tls.name")};
+    struct net_addr servers[UPSTREAM_SERVERS];
+    size_t n = 0;
+    int rc = 0;
+    struct domain *d = mem_zalloc(sizeof *d);
+    if (!d || map_set(&f->domains, str_of(o.domain), d, NULL) < 0) {
+        mem_free(d);
+        return -E_NOMEM;
     }
-    struct forward_call *c = f->call_count < MAX_CALLS ? mem_zalloc(sizeof *c) : NULL;
-    if (!c) {
-        done(ctx, -E_TOO_MANY, str_make(NULL, 0));
-        return NULL;
+    if (*o.tls_name) {
+        rc = ca.n ? trust(ca, &d->tls, err) : trust_public(f, err);
+        o.tls = ca.n ? d->tls : f->public_tls;
     }
-    c->forward = f;
-    c->done = done;
-    c->ctx = ctx;
-    c->client_id = q->id;
-    c->over_tcp = over_tcp;
-    memcpy(c->key, key, sizeof key);
-    loop_fd_init(&c->fd, on_fd, c);
-    loop_timer_init(&c->timer, on_timeout, c);
-    buf_init(&c->query, TCP_BYTES);
-    buf_init(&c->answer, TCP_BYTES + 4096);
-    buf_append_str(&c->query, message);
-    list_push_back(&f->calls, &c->link);
-    f->call_count++;
-    if (c->query.failed || message.n < 12) {
-        finish(c, -E_NOMEM, str_make(NULL, 0));
-        return NULL;
-    }
-    loop_timer_set(f->o.loop, &c->timer, 0); /* begins with the first try, in the next turn */
-    return c;
+    if (rc < 0 || (rc = upstream_new(&o, &d->upstream)) < 0)
+        return rc;
+    for (const struct json *j = json_first(json_get(given, "servers")); j && n < UPSTREAM_SERVERS;
+         j = j->next)
+        n += net_addr_parse(json_str(j), false, &servers[n]) == 0 ||
+             net_addr_parse(json_str(j), true, &servers[n]) == 0;
+    set_servers(f, d->upstream, servers, n);
+    return 0;
 }
 
 /* ---- life ---- */
 
-void forward_set_resolvers(struct forward *f, const struct net_addr *resolvers, size_t count)
+int forward_new(const struct forward_options *o, struct forward **ret_forward, struct err *err)
 {
-    f->resolver_count = 0;
-    for (size_t i = 0; i < count && f->resolver_count < DNS_MAX_RESOLVERS; i++) {
-        if (net_addr_same_ip(&resolvers[i], &f->o.self))
-            continue; /* would ask ourselves for ever */
-        f->resolvers[f->resolver_count] = resolvers[i];
-        if (!resolvers[i].port)
-            f->resolvers[f->resolver_count].port = 53;
-        f->resolver_count++;
-    }
-}
-
-int forward_new(const struct forward_options *o, struct forward **ret_forward)
-{
+    const struct upstream_options plain = {.loop = o->loop, .net = o->net, .domain = ""};
     struct forward *f = mem_zalloc(sizeof *f);
     if (!f)
         return -E_NOMEM;
     f->o = *o;
-    list_init(&f->calls);
-    list_init(&f->cache_order);
-    *ret_forward = f;
-    return 0;
+    f->most_s = json_path_i64(o->settings, "cache_seconds", 0);
+    answers_init(&f->answers);
+    int rc = upstream_new(&plain, &f->machine);
+    for (const struct json *j = json_first(json_get(o->settings, "forward")); j && rc == 0;
+         j = j->next)
+        rc = add_domain(f, j, err);
+    if (rc < 0)
+        forward_free(f);
+    else
+        *ret_forward = f;
+    return rc;
+}
+
+static void domain_free(void *value)
+{
+    struct domain *d = value;
+    upstream_free(d->upstream);
+    if (d->tls)
+        tls_context_free(d->tls);
+    mem_free(d);
 }
 
 void forward_free(struct forward *f)
 {
     if (!f)
         return;
-    while (!list_empty(&f->calls))
-        forward_cancel(LIST_FIRST(&f->calls, struct forward_call, link));
-    while (!list_empty(&f->cache_order))
-        cached_free(f, LIST_FIRST(&f->cache_order, struct cached, link));
-    map_done(&f->cache, NULL);
+    upstream_free(f->machine);
+    map_done(&f->domains, domain_free);
+    map_done(&f->flights, mem_free);
+    if (f->public_tls)
+        tls_context_free(f->public_tls);
+    answers_clear(&f->answers);
     mem_free(f);
 }

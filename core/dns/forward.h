@@ -1,35 +1,38 @@
 /*
- * Forwarding of names that are not ours: one fresh socket with a random port and a random id for
- * each question, the answer checked against both and against the question; a bounded cache.
+ * Names that are not ours: which servers are asked, and what is remembered of their answers. Equal
+ * questions wait for one exchange, so a forger has one port and one id to hit however many ask
+ * (RFC 5452, 5). An answer that is used in the last fifth of its life is fetched anew meanwhile.
  */
 #ifndef DNS_FORWARD_H
 #define DNS_FORWARD_H
 
-#include "dns/dns.h"
-#include "wire/dns.h"
+#include "codec/json.h"
+#include "dns/upstream.h"
 
 struct forward;
-struct forward_call;
 
 struct forward_options {
     struct loop *loop;
     struct net net;
-    struct net_addr self; /* never asked: it would be ourselves */
+    struct net_addr self;        /* never asked */
+    const struct json *settings; /* `dns` of keelson.yaml, checked; kept */
 };
 
-int forward_new(const struct forward_options *o, struct forward **ret_forward) MUST_CHECK;
-void forward_free(struct forward *f); /* questions under way are dropped: done is not called */
+struct forward_waiter { /* the caller's; list_remove ends the wait */
+    struct list link;
+    upstream_fn *done;
+    void *ctx;
+};
+
+int forward_new(const struct forward_options *o, struct forward **ret_forward,
+                struct err *err) MUST_CHECK;
+void forward_free(struct forward *f); /* when nobody waits any more */
+/* The machine's: for the names that the settings say nothing of. */
 void forward_set_resolvers(struct forward *f, const struct net_addr *resolvers, size_t count);
 
-/*
- * Asks for what the client's message asks. over_tcp: a truncated answer is asked for again over
- * TCP. done runs once, later or (from the cache) at once, with the answer under the client's id;
- * -E_UNAVAILABLE: no resolver answered; -E_TOO_MANY: too many under way.
- * Returns the call for cancelling, or NULL when done has already run.
- */
-struct forward_call *forward_ask(struct forward *f, struct str message, const struct dns_query *q,
-                                 bool over_tcp, void (*done)(void *ctx, int rc, struct str answer),
-                                 void *ctx);
-void forward_cancel(struct forward_call *c);
+/* A remembered answer, valid in this turn, with the seconds that it has left; n 0: none. */
+struct str forward_recall(struct forward *f, const struct dns_query *q, uint32_t *ret_left_s);
+/* As upstream_ask. */
+int forward_ask(struct forward *f, const struct dns_query *q, struct forward_waiter *w) MUST_CHECK;
 
 #endif

@@ -1,32 +1,7 @@
 /* See reply.h. */
 #include "dns/reply.h"
 
-#include "base/prng.h"
-#include "port/crypto.h"
-
 enum { ARENA_BYTES = 64 * 1024 * 1024, MOST_OUTSIDE = 256 };
-
-static bool is_addr(const struct dns_record *r)
-{
-    return r->type == DNS_A || r->type == DNS_AAAA;
-}
-
-/* Addresses change places with each other only: names that lead to them stay in front. */
-static void shuffle(struct dns_record *at, size_t count)
-{
-    struct prng random;
-    uint64_t seed;
-    crypto_random(&seed, sizeof seed);
-    prng_init(&random, seed);
-    for (size_t i = 0; i + 1 < count; i++) {
-        size_t k = i + (size_t)prng_below(&random, count - i);
-        if (!is_addr(&at[i]) || !is_addr(&at[k]))
-            continue;
-        struct dns_record one = at[i];
-        at[i] = at[k];
-        at[k] = one;
-    }
-}
 
 /* A record of another resolver's answer, as one of ours. False: of a kind that nobody asked for. */
 static bool take(struct arena *a, struct str message, const struct dns_entry *e, uint16_t wanted, struct dns_record *ret)
@@ -89,7 +64,6 @@ int reply_write(const struct zone *z, const struct dns_query *q, struct str outs
     answer.records = all;
     if (elsewhere && (rc = add_outside(&a, outside, elsewhere, q->type, all, &answer)) < 0)
         return rc;
-    shuffle(all, answer.record_count);
     dns_answer_write(out, q, &answer, max_bytes);
     return a.failed || out->failed ? -E_NOMEM : 0;
 }

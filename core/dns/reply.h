@@ -1,7 +1,6 @@
 /*
- * Answers of the cluster's zone as messages. Addresses come in a new order each time, so that clients who
- * take the first one spread; where an external name leads out of the cluster, what it leads to is put
- * behind it, because a C library asks once and follows nothing by itself.
+ * Answers of the cluster's zone as messages. Where an external name leads out of the cluster, what it leads
+ * to is put behind it, because a C library asks once and follows nothing by itself.
  */
 #ifndef DNS_REPLY_H
 #define DNS_REPLY_H

@@ -84,6 +84,11 @@ int zone_init(struct zone *z)
     return rc < 0 ? rc : cache_index_add(z->services, "ip", index_service_ip);
 }
 
+bool zone_synced(const struct zone *z)
+{
+    return cache_synced(z->services) && cache_synced(z->slices) && cache_synced(z->namespaces);
+}
+
 /* ---- records ---- */
 
 static struct dns_record *add(struct records *r, enum dns_type type)

@@ -13,6 +13,7 @@ struct zone {
 
 /* Adds the indexes that zone_answer needs. */
 int zone_init(struct zone *z) MUST_CHECK;
+bool zone_synced(const struct zone *z);
 /* Is the name ours (the domain, or the reverse name of an address that we know)? */
 bool zone_owns(const struct zone *z, const struct dns_query *q);
 /* The answer lives in the arena. An external name may lead out of the cluster: *ret_elsewhere is the name

@@ -31,16 +31,13 @@ static void connected(void *ctx, struct client *client)
         .udp_fd = role_env_socket(env, ROLE_SOCKET_DNS_UDP),
         .tcp_fd = role_env_socket(env, ROLE_SOCKET_DNS_TCP),
         .self = {.family = 4, .ip = {10, 96, 0, 10}, .port = 53},
-        .resolver_count = env->start.net.resolver_count,
+        .settings = json_get(env->settings, "dns"),
     };
-    for (size_t i = 0; i < o.resolver_count && i < DNS_MAX_RESOLVERS; i++)
-        o.resolvers[i] = env->start.net.resolvers[i];
-    int rc = dns_new(&o, &r->dns);
-    if (rc < 0) {
-        err_set(&r->failure, -rc, "cluster DNS: %s", err_text(rc));
+    if (dns_new(&o, &r->dns, &r->failure) < 0) {
         loop_stop(env->loop);
         return;
     }
+    set_resolvers(r);
     role_env_ready(env);
 }
 

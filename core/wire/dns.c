@@ -8,18 +8,9 @@
 
 #include "base/limits.h"
 #include "base/prng.h"
+#include "wire/octets.h"
 
-enum { HEADER = 12, FLAG_QR = 0x8000, FLAG_AA = 0x0400, FLAG_TC = 0x0200, FLAG_RD = 0x0100, FLAG_RA = 0x0080, FLAG_CD = 0x0010 };
-
-static uint16_t u16(const char *p)
-{
-    return (uint16_t)((unsigned char)p[0] << 8 | (unsigned char)p[1]);
-}
-
-static uint32_t u32(const char *p)
-{
-    return (uint32_t)u16(p) << 16 | u16(p + 2);
-}
+enum { HEADER = 12, FLAG_QR = 0x8000, FLAG_AA = 0x0400, FLAG_TC = 0x0200, FLAG_RD = 0x0100, FLAG_RA = 0x0080, FLAG_AD = 0x0020, FLAG_CD = 0x0010 };
 
 static bool label_byte(unsigned char c)
 {
@@ -38,7 +29,7 @@ int dns_name_read(struct str m, size_t *at, char ret_name[DNS_NAME_TEXT])
         if (len >= 0xc0) {
             if (pos + 2 > m.n)
                 return -E_SYNTAX;
-            size_t to = u16(m.p + pos) & 0x3fff;
+            size_t to = octets_get16(m.p + pos) & 0x3fff;
             if (to >= bound)
                 return -E_SYNTAX;
             if (!end)
@@ -85,16 +76,15 @@ static int record_read(struct str m, size_t *at, struct record_view *ret)
     if (*at + 10 > m.n)
         return -E_SYNTAX;
     const char *p = m.p + *at;
-    size_t size = u16(p + 8);
+    size_t size = octets_get16(p + 8);
     if (*at + 10 + size > m.n)
         return -E_SYNTAX;
-    *ret = (struct record_view){u16(p), u16(p + 2), u32(p + 4), str_make(p + 10, size)};
+    *ret = (struct record_view){octets_get16(p), octets_get16(p + 2), octets_get32(p + 4), str_make(p + 10, size)};
     *at += 10 + size;
     return 0;
 }
 
-/* Over a name that may hold bytes which we take for none. */
-static int name_skip(struct str m, size_t *at)
+int dns_name_skip(struct str m, size_t *at)
 {
     for (size_t pos = *at; pos < m.n;) {
         unsigned len = (unsigned char)m.p[pos];
@@ -113,8 +103,8 @@ int dns_reader_open(struct str m, struct dns_reader *ret_reader)
 {
     if (m.n < HEADER)
         return -E_SYNTAX;
-    *ret_reader = (struct dns_reader){m, HEADER, u16(m.p), u16(m.p + 2), u16(m.p + 4), u16(m.p + 6), u16(m.p + 8),
-                                      u16(m.p + 10)};
+    *ret_reader = (struct dns_reader){m, HEADER, octets_get16(m.p), octets_get16(m.p + 2), octets_get16(m.p + 4), octets_get16(m.p + 6), octets_get16(m.p + 8),
+                                      octets_get16(m.p + 10)};
     return 0;
 }
 
@@ -124,18 +114,18 @@ int dns_reader_next(struct dns_reader *r, struct dns_entry *e)
     size_t fixed = r->questions ? 4 : 10, name_at = r->at;
     if (!*left)
         return 0;
-    if (name_skip(r->message, &r->at) < 0 || r->at + fixed > r->message.n)
+    if (dns_name_skip(r->message, &r->at) < 0 || r->at + fixed > r->message.n)
         return -E_SYNTAX;
     if (dns_name_read(r->message, &name_at, e->name) < 0)
         e->name[0] = 0;
     const char *p = r->message.p + r->at;
-    e->type = u16(p);
-    e->class = u16(p + 2);
-    size_t size = fixed == 10 ? u16(p + 8) : 0;
+    e->type = octets_get16(p);
+    e->class = octets_get16(p + 2);
+    size_t size = fixed == 10 ? octets_get16(p + 8) : 0;
     r->at += fixed;
     if (r->at + size > r->message.n)
         return -E_SYNTAX;
-    e->ttl_s = fixed == 10 ? u32(p + 4) : 0;
+    e->ttl_s = fixed == 10 ? octets_get32(p + 4) : 0;
     e->data = str_make(r->message.p + r->at, size);
     e->data_at = r->at;
     r->at += size;
@@ -148,23 +138,26 @@ int dns_query_parse(struct str m, struct dns_query *ret_query)
     struct dns_query *q = ret_query;
     *q = (struct dns_query){.udp_size = DNS_UDP_PLAIN};
     if (m.n >= 2)
-        q->id = u16(m.p);
+        q->id = octets_get16(m.p);
     if (m.n < HEADER)
         return -E_SYNTAX;
-    unsigned flags = u16(m.p + 2);
+    unsigned flags = octets_get16(m.p + 2);
     if (flags & FLAG_QR)
         return -E_BAD_REQUEST;
     q->opcode = flags >> 11 & 15;
     q->recursion_desired = flags & FLAG_RD;
+    q->authentic_data = flags & FLAG_AD;
     q->checking_disabled = flags & FLAG_CD;
-    size_t extra = (size_t)u16(m.p + 6) + u16(m.p + 8) + u16(m.p + 10), at = HEADER;
-    if (u16(m.p + 4) != 1 || extra > 16)
+    size_t extra = (size_t)octets_get16(m.p + 6) + octets_get16(m.p + 8) + octets_get16(m.p + 10), at = HEADER;
+    if (octets_get16(m.p + 4) != 1 || extra > 16)
         return -E_SYNTAX;
     int rc = dns_name_read(m, &at, q->name);
     if (rc < 0 || at + 4 > m.n)
         return -E_SYNTAX;
-    q->type = u16(m.p + at);
-    q->class = u16(m.p + at + 2);
+    if (at - HEADER != (q->name[0] ? strlen(q->name) + 2 : 1)) /* it points into the header */
+        return -E_SYNTAX;
+    q->type = octets_get16(m.p + at);
+    q->class = octets_get16(m.p + at + 2);
     at += 4;
     q->question = str_make(m.p + HEADER, at - HEADER);
     for (; extra; extra--) {
@@ -183,18 +176,6 @@ int dns_query_parse(struct str m, struct dns_query *ret_query)
 }
 
 /* ---- writing ---- */
-
-static void put16(struct buf *b, unsigned v)
-{
-    char p[2] = {(char)(v >> 8), (char)v};
-    buf_append(b, p, 2);
-}
-
-static void put32(struct buf *b, uint32_t v)
-{
-    put16(b, v >> 16);
-    put16(b, v & 0xffff);
-}
 
 static void put_name(struct buf *b, const char *name)
 {
@@ -220,9 +201,9 @@ static void put_data(struct buf *b, const struct dns_record *r)
     case DNS_A: buf_append(b, r->addr.ip, 4); break;
     case DNS_AAAA: buf_append(b, r->addr.ip, 16); break;
     case DNS_SRV:
-        put16(b, r->priority);
-        put16(b, r->weight);
-        put16(b, r->port);
+        octets_put16(b, r->priority);
+        octets_put16(b, r->weight);
+        octets_put16(b, r->port);
         put_name(b, r->target);
         break;
     case DNS_TXT:
@@ -232,11 +213,11 @@ static void put_data(struct buf *b, const struct dns_record *r)
     case DNS_SOA:
         put_name(b, r->target);
         put_name(b, r->mail);
-        put32(b, r->serial);
-        put32(b, 7200);
-        put32(b, 1800);
-        put32(b, 86400);
-        put32(b, r->minimum_s);
+        octets_put32(b, r->serial);
+        octets_put32(b, 7200);
+        octets_put32(b, 1800);
+        octets_put32(b, 86400);
+        octets_put32(b, r->minimum_s);
         break;
     default: put_name(b, r->target); break;
     }
@@ -249,12 +230,12 @@ static bool put_record(struct buf *b, size_t start, size_t max, const struct dns
     if (r->owner)
         put_name(b, r->owner);
     else
-        put16(b, 0xc000 | HEADER);
-    put16(b, r->type);
-    put16(b, r->unique ? 0x8001 : 1);
-    put32(b, r->ttl_s);
+        octets_put16(b, 0xc000 | HEADER);
+    octets_put16(b, r->type);
+    octets_put16(b, r->unique ? 0x8001 : 1);
+    octets_put32(b, r->ttl_s);
     size_t size_at = buf_len(b);
-    put16(b, 0);
+    octets_put16(b, 0);
     put_data(b, r);
     if (b->failed || buf_len(b) - start > max) {
         buf_truncate(b, before);
@@ -288,11 +269,11 @@ void dns_answer_write(struct buf *b, const struct dns_query *q, const struct dns
         flags |= FLAG_RA;
     if (a->truncated)
         flags |= FLAG_TC;
-    put16(b, q->id);
-    put16(b, 0);
-    put16(b, q->question.n ? 1 : 0);
-    put16(b, 0);
-    put32(b, 0);
+    octets_put16(b, q->id);
+    octets_put16(b, 0);
+    octets_put16(b, q->question.n ? 1 : 0);
+    octets_put16(b, 0);
+    octets_put32(b, 0);
     buf_append_str(b, q->question);
     while (answers < a->record_count && put_record(b, start, room, &a->records[answers]))
         answers++;
@@ -307,10 +288,10 @@ void dns_answer_write(struct buf *b, const struct dns_query *q, const struct dns
         return;
     if (q->edns) {
         buf_putc(b, 0);
-        put16(b, DNS_OPT);
-        put16(b, 1232);
-        put32(b, 0);
-        put16(b, 0);
+        octets_put16(b, DNS_OPT);
+        octets_put16(b, 1232);
+        octets_put32(b, 0);
+        octets_put16(b, 0);
     }
     if (b->failed)
         return;
@@ -322,17 +303,17 @@ void dns_answer_write(struct buf *b, const struct dns_query *q, const struct dns
 
 void dns_header_write(struct buf *b, uint16_t id, unsigned flags, const unsigned counts[4])
 {
-    put16(b, id);
-    put16(b, flags);
+    octets_put16(b, id);
+    octets_put16(b, flags);
     for (int i = 0; i < 4; i++)
-        put16(b, counts[i]);
+        octets_put16(b, counts[i]);
 }
 
 void dns_question_write(struct buf *b, const char *name, uint16_t type, uint16_t class)
 {
     put_name(b, name);
-    put16(b, type);
-    put16(b, class);
+    octets_put16(b, type);
+    octets_put16(b, class);
 }
 
 void dns_record_write(struct buf *b, const struct dns_record *r)
@@ -350,10 +331,10 @@ int dns_query_write(struct buf *b, uint16_t id, const char *name, uint16_t type)
     dns_header_write(b, id, FLAG_RD, counts);
     dns_question_write(b, name, type, 1);
     buf_putc(b, 0);
-    put16(b, DNS_OPT);
-    put16(b, 1232);
-    put32(b, 0);
-    put16(b, 0);
+    octets_put16(b, DNS_OPT);
+    octets_put16(b, 1232);
+    octets_put32(b, 0);
+    octets_put16(b, 0);
     return b->failed ? -E_SYNTAX : 0;
 }
 
@@ -362,7 +343,7 @@ static size_t question_size(struct str m)
 {
     char name[DNS_NAME_TEXT];
     size_t at = HEADER;
-    if (m.n < HEADER || u16(m.p + 4) != 1 || dns_name_read(m, &at, name) < 0 || at + 4 > m.n)
+    if (m.n < HEADER || octets_get16(m.p + 4) != 1 || dns_name_read(m, &at, name) < 0 || at + 4 > m.n)
         return 0;
     return at + 4 - HEADER;
 }
@@ -370,8 +351,8 @@ static size_t question_size(struct str m)
 bool dns_answers(struct str answer, struct str query)
 {
     size_t n = question_size(query);
-    return n && question_size(answer) == n && u16(answer.p) == u16(query.p) &&
-           (u16(answer.p + 2) & FLAG_QR) && (u16(answer.p + 2) >> 11 & 15) == 0 &&
+    return n && question_size(answer) == n && octets_get16(answer.p) == octets_get16(query.p) &&
+           (octets_get16(answer.p + 2) & FLAG_QR) && (octets_get16(answer.p + 2) >> 11 & 15) == 0 &&
            memcmp(answer.p + HEADER, query.p + HEADER, n) == 0;
 }
 
@@ -381,10 +362,10 @@ int dns_summary(struct str m, struct dns_summary *ret_summary)
     struct dns_summary s = {.ttl_s = 86400};
     if (!n)
         return -E_SYNTAX;
-    s.rcode = u16(m.p + 2) & 15;
-    s.truncated = u16(m.p + 2) & FLAG_TC;
-    s.answers = u16(m.p + 6);
-    size_t records = s.answers + u16(m.p + 8) + u16(m.p + 10);
+    s.rcode = octets_get16(m.p + 2) & 15;
+    s.truncated = octets_get16(m.p + 2) & FLAG_TC;
+    s.answers = octets_get16(m.p + 6);
+    size_t records = s.answers + octets_get16(m.p + 8) + octets_get16(m.p + 10);
     for (size_t i = 0; i < records; i++) {
         struct record_view r;
         if (record_read(m, &at, &r) < 0)
@@ -416,9 +397,9 @@ void dns_shuffle(char *message, size_t n, uint64_t seed)
     uint16_t type = 0;
     size_t last = 0, size = 0;
     uint64_t run = 0;
-    prng_init(&random, seed);
-    if (dns_reader_open(str_make(message, n), &r) < 0)
+    if (dns_reader_open(str_make(message, n), &r) < 0 || r.answers < 2)
         return;
+    prng_init(&random, seed);
     while ((r.questions || r.answers) && dns_reader_next(&r, &e) > 0) {
         bool addr = !r.questions && (e.type == DNS_A || e.type == DNS_AAAA) && e.data.n == (e.type == DNS_A ? 4 : 16);
         bool goes_on = addr && run && e.type == type && cstr_eq(e.name, name) && (run == 1 || e.data_at - last == size);
@@ -437,7 +418,7 @@ void dns_shuffle(char *message, size_t n, uint64_t seed)
 int dns_first_addr(struct str m, struct net_addr *ret_addr)
 {
     size_t n = question_size(m), at = HEADER + n;
-    for (unsigned i = 0; n && i < u16(m.p + 6); i++) {
+    for (unsigned i = 0; n && i < octets_get16(m.p + 6); i++) {
         struct record_view r;
         if (record_read(m, &at, &r) < 0)
             return -E_SYNTAX;

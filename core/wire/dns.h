@@ -25,7 +25,7 @@ enum dns_rcode { DNS_NOERROR = 0, DNS_FORMERR = 1, DNS_SERVFAIL = 2, DNS_NXDOMAI
 struct dns_query {
     uint16_t id, type, class;
     uint8_t opcode;
-    bool recursion_desired, checking_disabled;
+    bool recursion_desired, checking_disabled, authentic_data;
     bool edns, dnssec_ok;
     uint16_t udp_size; /* what the asker takes; at least DNS_UDP_PLAIN */
     char name[DNS_NAME_TEXT];
@@ -106,5 +106,7 @@ void dns_record_write(struct buf *out, const struct dns_record *r); /* owner is 
 
 /* Reads a possibly compressed name at *at; *at moves behind it. Pointers only lead backwards. */
 int dns_name_read(struct str message, size_t *at, char ret_name[DNS_NAME_TEXT]) MUST_CHECK;
+/* Moves over a name, whatever bytes it has. */
+int dns_name_skip(struct str message, size_t *at) MUST_CHECK;
 
 #endif

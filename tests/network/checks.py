@@ -21,6 +21,7 @@ MODULES = [
     "links",
     "services",
     "policies",
+    "names",
     "balancers",  # last: it kills a node
 ]
 PODS = {"a": "node1", "b": "node2", "c": "node3"}

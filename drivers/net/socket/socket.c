@@ -7,6 +7,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/assert.h"
+#include "kernel-glue/abi/sendmmsg.h"
+#include "port/sockets.h"
+
 union address {
     struct sockaddr any;
     struct sockaddr_in in4;
@@ -222,4 +226,74 @@ struct net net_socket(void)
                                        .local_addr = net_local_addr,
                                        .close = net_close};
     return (struct net){&ops, NULL};
+}
+
+/* ---- port/sockets.h ---- */
+
+struct batch {
+    struct mmsghdr heads[SOCKETS_BATCH];
+    struct iovec parts[SOCKETS_BATCH];
+    union address peers[SOCKETS_BATCH];
+};
+
+static void batch_set(struct batch *b, size_t i, char *bytes, size_t size, socklen_t peer_size)
+{
+    b->parts[i] = (struct iovec){bytes, size};
+    b->heads[i] = (struct mmsghdr){.msg_hdr = {.msg_name = &b->peers[i],
+                                               .msg_namelen = peer_size,
+                                               .msg_iov = &b->parts[i],
+                                               .msg_iovlen = 1}};
+}
+
+size_t sockets_receive(int fd, struct datagram batch[SOCKETS_BATCH], size_t room_bytes)
+{
+    struct batch b;
+    for (size_t i = 0; i < SOCKETS_BATCH; i++)
+        batch_set(&b, i, batch[i].bytes, room_bytes, sizeof b.peers[i]);
+    const int count = recvmmsg(fd, b.heads, SOCKETS_BATCH, 0, NULL);
+    for (int i = 0; i < count; i++) {
+        batch[i].size = b.heads[i].msg_len;
+        from_kernel(&b.peers[i], &batch[i].peer);
+    }
+    return count > 0 ? (size_t)count : 0;
+}
+
+void sockets_send(int fd, const struct datagram *batch, size_t count)
+{
+    struct batch b;
+    for (size_t i = 0; i < count; i++)
+        batch_set(&b, i, batch[i].bytes, batch[i].size, to_kernel(&batch[i].peer, &b.peers[i]));
+    for (size_t at = 0; at < count;) {
+        const long sent = sendmmsg_at_once(fd, b.heads + at, count - at);
+        at += sent > 0 ? (size_t)sent : 1;
+    }
+}
+
+int sockets_connect_guarded(const struct net_addr *to, const struct socket_guard *guard, int *ret_fd,
+                            struct err *err)
+{
+    union address k;
+    const socklen_t size = to_kernel(to, &k);
+    const bool six = to->family == 6;
+    const int level = six ? IPPROTO_IPV6 : IPPROTO_IP, fd = open_socket(to, SOCK_STREAM);
+    struct tcp_md5sig key = {.tcpm_keylen = (uint16_t)guard->md5_key.n};
+    int rc = 0;
+    ASSERT(guard->md5_key.n <= sizeof key.tcpm_key);
+    if (fd < 0)
+        return err_set_errno(err, "socket");
+    memcpy(&key.tcpm_addr, &k, size);
+    memcpy(key.tcpm_key, guard->md5_key.p, guard->md5_key.n);
+    set_option(fd, IPPROTO_TCP, TCP_NODELAY);
+    if (key.tcpm_keylen && setsockopt(fd, IPPROTO_TCP, TCP_MD5SIG, &key, sizeof key) < 0)
+        rc = err_set_errno(err, "a password needs a kernel with CONFIG_TCP_MD5SIG");
+    else if (setsockopt(fd, level, six ? IPV6_UNICAST_HOPS : IP_TTL, &guard->ttl, sizeof(int)) < 0 ||
+             setsockopt(fd, level, six ? IPV6_MINHOPCOUNT : IP_MINTTL, &guard->least_ttl, sizeof(int)) < 0)
+        rc = err_set_errno(err, "limiting the hops");
+    else if (connect(fd, &k.any, size) < 0 && errno != EINPROGRESS)
+        rc = err_set_errno(err, "connecting");
+    if (rc < 0)
+        close(fd);
+    else
+        *ret_fd = fd;
+    return rc;
 }

@@ -10,20 +10,9 @@
 
 #include "../client/script.h"
 #include "dns/reply.h"
-#include "port/crypto.h"
 
 static struct script script;
 static struct zone zone = {.domain = "cluster.local", .self = {.family = 4, .ip = {10, 96, 0, 10}}};
-
-/* Not random: the tests see every order anyhow. */
-void crypto_random(void *p, size_t n)
-{
-    static uint64_t counter;
-    unsigned char *bytes = p;
-    counter++;
-    for (size_t i = 0; i < n; i++)
-        bytes[i] = (unsigned char)(counter * 0x9e3779b97f4a7c15 >> (i % 8 * 8));
-}
 
 static void list(const char *path, const char *items)
 {
@@ -134,6 +123,8 @@ static const char *look(const char *name, uint16_t type)
         return "not ours";
     int rc = reply_write(&zone, &q, str_make(NULL, 0), 4096, &out, &missing);
     static char text[300];
+    static uint64_t seed;
+    dns_shuffle(out.data, buf_len(&out), seed++);
     snprintf(text, sizeof text, "ask %s", missing.name);
     return rc == 1 ? text : rc < 0 ? err_text(rc) : answer_text(buf_str(&out));
 }

@@ -1,0 +1,36 @@
+/*
+ * From a client's message to its answer, whatever carries them:
+ *
+ *   rewrite --> zone ------------------------------------> name put back, shuffled, cut
+ *          \      \ an external name leads outside     /
+ *           `------`--> remembered, or forwarded -----'
+ */
+#ifndef DNS_RESOLVER_H
+#define DNS_RESOLVER_H
+
+#include "dns/forward.h"
+#include "dns/zone.h"
+
+struct resolver;
+
+struct resolver_client {
+    void *stream; /* the caller's; NULL: UDP */
+    struct net_addr addr;
+};
+
+struct resolver_options { /* all is kept */
+    const struct zone *zone;
+    struct forward *forward;
+    const struct json *rewrites; /* dns.rewrites of keelson.yaml, checked */
+    void (*send)(void *ctx, const struct resolver_client *to, struct str answer);
+    void *ctx;
+};
+
+int resolver_new(const struct resolver_options *o, struct resolver **ret_resolver) MUST_CHECK;
+void resolver_free(struct resolver *r);
+/* The answer is sent at once or later; to what is no question, never. */
+void resolver_ask(struct resolver *r, const struct resolver_client *from, struct str message);
+void resolver_forget(struct resolver *r, const void *stream); /* nothing more is sent there */
+void resolver_zone_changed(struct resolver *r);
+
+#endif

@@ -1,0 +1,38 @@
+/*
+ * Name servers that stand in for each other. Over UDP each try has a fresh socket with a random
+ * port and a random id, and the answer is checked against both and against the question. Over TCP,
+ * for what was truncated, and over TLS (RFC 7858) all questions to a server share one connection.
+ *
+ * The server that answered last is asked first. One that was silent is sent a random name: if that
+ * comes back as a question, the server forwards to us, and is passed over for a while.
+ */
+#ifndef DNS_UPSTREAM_H
+#define DNS_UPSTREAM_H
+
+#include "dns/message.h"
+
+enum { UPSTREAM_SERVERS = 4 };
+
+struct upstream;
+
+struct upstream_options { /* all is kept */
+    struct loop *loop;
+    struct net net;
+    const char *domain;      /* that they are asked about; "": any */
+    struct tls_context *tls; /* NULL: plain */
+    const char *tls_name;
+};
+
+/* answer.n 0: no server gave one. */
+typedef void upstream_fn(void *ctx, struct str answer);
+
+int upstream_new(const struct upstream_options *o, struct upstream **ret_upstream) MUST_CHECK;
+void upstream_free(struct upstream *u); /* questions under way end without a call */
+/* Port 0 is the usual one. */
+void upstream_set_servers(struct upstream *u, const struct net_addr *servers, size_t count);
+/* done runs once, from the loop, within the 5 s that C libraries wait. Never after -E_TOO_MANY,
+ * -E_NOMEM, or -E_UNAVAILABLE: it is our own question that has come back. */
+int upstream_ask(struct upstream *u, const struct dns_query *q, upstream_fn *done,
+                 void *ctx) MUST_CHECK;
+
+#endif
