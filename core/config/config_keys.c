@@ -74,6 +74,8 @@ const struct config_key config_keys[] = {
     {"network.search", .type = CONFIG_LIST, .otherwise = "DHCP's",
      .meaning = "domains that short names are tried in"},
     {"network.search[]", .type = CONFIG_TEXT, .check = config_take_domain},
+    {"network.way_back", .type = CONFIG_BOOL, .otherwise = "where it finds NAT",
+     .meaning = "a worker keeps [a way open](nat.md) for API servers that cannot dial it"},
     {"network.mdns", .type = CONFIG_BOOL, .otherwise = "`true`",
      .meaning = "a control-plane node announces its API on the LAN, so that others can join with a "
                 "token alone"},

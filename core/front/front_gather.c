@@ -203,6 +203,7 @@ static int ask(struct kubelet *k)
                                           .timeout_ms = 2 * NODE_MS,
                                           .handlers = &handlers,
                                           .ctx = k};
+    ways_lead(f->ways, k->name, &k->addr);
     int rc = to.tls && get.target ? conn_connect(&to, &k->addr, &conn) : -E_UNAVAILABLE;
     if (rc == 0)
         rc = http_call_new(&get, conn, &k->call);

@@ -192,6 +192,8 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     buf_init(&c->early, CONN_HIGH);
     list_push_back(&f->calls, &c->link);
     http_request_set_ctx(r, c);
+    if (f->ways && (c->way = ways_wish(r, head)))
+        return;
     if (!f->control) {
         put_off(c, 503, "ServiceUnavailable", "the control plane is starting");
         return;
@@ -254,7 +256,11 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
 static void on_complete(void *request_ctx, struct http_request *r)
 {
     struct front_call *c = request_ctx;
-    (void)r;
+    if (c->way) {
+        ways_answer(c->front->ways, r, c->way);
+        front_call_free(c);
+        return;
+    }
     c->complete = true;
     if (c->held)
         front_proxy_complete(c);

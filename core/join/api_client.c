@@ -4,9 +4,12 @@
 #include "base/log.h"
 #include "client/cache.h"
 #include "join/find.h"
+#include "join/way_back.h"
 #include "port/tls.h"
 
 #define SLICES "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+
+enum { KUBELET_PORT = 10250 };
 
 static const int64_t half_life_ms = 180LL * 24 * 3600 * 1000;
 
@@ -22,6 +25,7 @@ struct api_client {
     struct cache_listener *listener;
     struct client_server known[CLIENT_SERVERS];
     size_t known_count;
+    struct way_back *way_back;
     void (*connected)(void *ctx, struct client *client);
     void *ctx;
 };
@@ -83,6 +87,31 @@ static void spread(const struct role_env *env, struct client_server *list, size_
     memcpy(list, turned, count * sizeof *list);
 }
 
+static size_t all_servers(struct api_client *c, struct client_server all[CLIENT_SERVERS])
+{
+    size_t count = identity_servers(&c->identity, all);
+    for (size_t i = 0; i < c->known_count; i++)
+        join_servers_add(all, &count, &c->known[i]);
+    return count;
+}
+
+/* Unless it is known to be needed, it does not hold up the node's start. */
+void api_client_keep_way_back(struct api_client *c, bool node_ready)
+{
+    const struct role_env *env = c->env;
+    const struct json *said = json_path(env->settings, "network.way_back");
+    struct client_server all[CLIENT_SERVERS];
+    struct way_back_options o = {.loop = env->loop, .net = env->net, .tls = c->tls,
+                                 .kubelet = env->start.net.addrs[0], .always = json_bool(said, false)};
+    o.kubelet.port = KUBELET_PORT;
+    if (c->way_back || env->start.join.role != JOIN_WORKER || !json_bool(said, node_ready))
+        return;
+    if (way_back_new(&o, &c->way_back) == 0)
+        way_back_set_servers(c->way_back, all, all_servers(c, all));
+    else
+        log_err("no way back from the API servers: out of memory");
+}
+
 static void learn(struct api_client *c)
 {
     struct learning l = {.own = &c->env->start.net};
@@ -95,9 +124,9 @@ static void learn(struct api_client *c)
     memcpy(c->known, l.list, sizeof c->known);
     c->known_count = l.count;
     identity_learned(&c->identity, l.list, l.count);
-    size_t count = identity_servers(&c->identity, all);
-    for (size_t i = 0; i < l.count; i++)
-        join_servers_add(all, &count, &l.list[i]);
+    size_t count = all_servers(c, all);
+    if (c->way_back)
+        way_back_set_servers(c->way_back, all, count);
     spread(c->env, all, count);
     client_https_set_servers(&c->client, all, count);
 }
@@ -195,6 +224,7 @@ void api_client_free(struct api_client *c)
         return;
     if (c->listener)
         cache_unlisten(c->listener);
+    way_back_free(c->way_back);
     cache_free(c->slices);
     client_https_free(&c->client);
     if (c->tls)

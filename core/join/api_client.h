@@ -16,5 +16,7 @@ int api_client_new(struct role_env *env, enum keys_profile profile, const char *
                    struct api_client **ret_client, struct err *err) MUST_CHECK;
 void api_client_free(struct api_client *c); /* accepts NULL */
 struct identity *api_client_identity(struct api_client *c);
+/* Of the role `node`, once connected: keeps a way back open (way_back.h) where a worker needs one. */
+void api_client_keep_way_back(struct api_client *c, bool node_ready);
 
 #endif

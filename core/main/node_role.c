@@ -104,6 +104,7 @@ static void reached(void *ctx, enum node_mark mark)
     imsg_begin(&m, buffer, sizeof buffer, MSG_REACHED, 0);
     imsg_put_u64(&m, TAG_VALUE, mark);
     role_env_send(r->env, &m);
+    api_client_keep_way_back(r->api, true);
 }
 
 static void network_made(void *ctx, const struct net_prefix *range)
@@ -190,6 +191,7 @@ static void start_when_ready(struct node_role *r)
         give_up(r, "kubelet", rc, &err);
         return;
     }
+    api_client_keep_way_back(r->api, false);
     struct proxy_options p = {
         .client = r->client,
         .net = r->env->net,

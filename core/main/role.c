@@ -44,16 +44,16 @@ static bool vip_wanted(enum role_id id, const struct role_start *start)
     return start->network.virtual_addr.family != 0;
 }
 
-#define FRONT(role_name, number)          \
-    {.name = role_name,                   \
-     .uid = UID_FIRST + (number),         \
-     .on = ROLE_ON_CONTROL,               \
-     .links = LINK(KEYS) | LINK(CONTROL), \
-     .sockets = SOCKET(API),              \
-     .oom_score_adj = -900,               \
-     .syscall_filter = true,              \
-     .needs = NEED_DATA | NEED_ADDRESS,   \
-     .wanted = front_wanted,              \
+#define FRONT(role_name, number, others)             \
+    {.name = role_name,                              \
+     .uid = UID_FIRST + (number),                    \
+     .on = ROLE_ON_CONTROL,                          \
+     .links = LINK(KEYS) | LINK(CONTROL) | (others), \
+     .sockets = SOCKET(API),                         \
+     .oom_score_adj = -900,                          \
+     .syscall_filter = true,                         \
+     .needs = NEED_DATA | NEED_ADDRESS,              \
+     .wanted = front_wanted,                         \
      .run = front_run}
 
 _Static_assert(ROLE__COUNT <= 32 && ROLE_SOCKET__COUNT <= 32, "links and sockets are bits");
@@ -95,10 +95,10 @@ static const struct role roles[ROLE__COUNT] = {
                       .needs = NEED_DATA | NEED_ADDRESS,
                       .stops = STOPS_WITH_STORE,
                       .run = control_run},
-    [ROLE_FRONT] = FRONT("front", 3),
-    [ROLE_FRONT2] = FRONT("front2", 8),
-    [ROLE_FRONT3] = FRONT("front3", 9),
-    [ROLE_FRONT4] = FRONT("front4", 10),
+    [ROLE_FRONT] = FRONT("front", 3, LINK(FRONT2) | LINK(FRONT3) | LINK(FRONT4)),
+    [ROLE_FRONT2] = FRONT("front2", 8, LINK(FRONT3) | LINK(FRONT4)),
+    [ROLE_FRONT3] = FRONT("front3", 9, LINK(FRONT4)),
+    [ROLE_FRONT4] = FRONT("front4", 10, 0),
     [ROLE_RUNTIME] = {.name = "runtime",
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                       .links = LINK(NODE),

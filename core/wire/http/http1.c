@@ -11,6 +11,7 @@
 #include <llhttp.h>
 
 #include "base/mem.h"
+#include "wire/mux.h"
 
 struct span { /* offsets into text */
     uint32_t name_at, name_n, value_at, value_n;
@@ -166,7 +167,7 @@ static size_t count_header(const struct http_head *head, const char *name)
 static bool speaks(const struct http_head *head)
 {
     return http_header_has(head, "upgrade", "websocket") ||
-           http_header_has(head, "upgrade", "spdy/3.1");
+           http_header_has(head, "upgrade", "spdy/3.1") || http_header_has(head, "upgrade", MUX_UPGRADE);
 }
 
 static void describe_request(struct http1 *h, struct http_head *head)

@@ -22,7 +22,7 @@ struct http_head { /* views, valid while the message's head is being handled */
     struct http_header headers[LIMIT_HEADER_COUNT];
     size_t header_count;
     bool keep_alive, expect_continue;
-    bool upgrade; /* request: to a protocol of ours (WebSocket, SPDY/3.1); answer: 101 */
+    bool upgrade; /* request: to a protocol of ours (WebSocket, SPDY/3.1, mux); answer: 101 */
     bool has_body;
     int64_t content_length; /* -1: not said */
 };

@@ -1,0 +1,162 @@
+/*
+ * For each server:   WAITING --timer--> ASKING --101--> OPEN       ASKING --204--> nothing more
+ *                       ^----- failure ----'--------------'
+ * See way_back.h.
+ */
+#include "join/way_back.h"
+
+#include "base/log.h"
+#include "wire/http/http_client.h"
+#include "wire/mux.h"
+
+enum {
+    RETRY_FIRST_MS = 100,
+    RETRY_NEEDED_MS = 3000,
+    RETRY_MOST_MS = 60 * 1000,
+    ANSWER_MS = 10 * 1000
+};
+
+struct trunk {
+    const struct way_back_options *o;
+    struct client_server server; /* family 0: this place is free */
+    struct http_call *call;
+    struct mux *mux;
+    struct loop_timer retry;
+    int64_t retry_ms;
+    bool needed; /* is known to be */
+};
+
+struct way_back {
+    struct way_back_options o;
+    struct trunk trunks[CLIENT_SERVERS];
+};
+
+static void trunk_close(struct trunk *t)
+{
+    loop_timer_cancel(t->o->loop, &t->retry);
+    http_call_free(t->call);
+    mux_free(t->mux);
+    t->call = NULL;
+    t->mux = NULL;
+}
+
+static void failed(void *ctx, const char *why)
+{
+    struct trunk *t = ctx;
+    char text[NET_ADDR_TEXT];
+    const int64_t most_ms = t->needed ? RETRY_NEEDED_MS : RETRY_MOST_MS;
+    if (t->retry_ms == RETRY_FIRST_MS)
+        log_write(t->needed ? LOG_WARN : LOG_INFO,
+                  "no way back from the API server %s: %s; tried again",
+                  net_addr_format(&t->server.addr, true, text), why);
+    trunk_close(t);
+    loop_timer_set(t->o->loop, &t->retry, t->retry_ms);
+    t->retry_ms = 2 * t->retry_ms < most_ms ? 2 * t->retry_ms : most_ms;
+}
+
+static void on_head(void *ctx, const struct http_head *head)
+{
+    struct trunk *t = ctx;
+    const struct mux_options o = {
+        .loop = t->o->loop, .net = t->o->net, .target = t->o->kubelet, .closed = failed, .ctx = t};
+    const int status = head->status;
+    struct conn *conn = status == 101 ? http_call_upgrade(t->call, NULL, NULL) : NULL;
+    trunk_close(t);
+    if (conn && mux_new(&o, conn, &t->mux) == 0) {
+        t->needed = true;
+        t->retry_ms = RETRY_FIRST_MS;
+    } else if (status != 204) {
+        conn_free(conn);
+        failed(t, status == 101 ? "out of memory" : http_status_text(status));
+    }
+}
+
+static void on_end(void *ctx, int rc, const char *message)
+{
+    failed(ctx, message[0] ? message : err_text(rc));
+}
+
+static void ask(void *ctx)
+{
+    static const struct conn_handlers opening = {.closed = on_end};
+    static const struct http_call_handlers handlers = {.head = on_head, .end = on_end};
+    struct trunk *t = ctx;
+    char own[NET_ADDR_TEXT], ip[NET_ADDR_TEXT], host[NET_ADDR_TEXT];
+    const struct http_header headers[] = {
+        {STR("connection"), STR("Upgrade")},
+        {STR("upgrade"), STR(MUX_UPGRADE)},
+        {STR(MUX_UNLESS_FROM), str_of(net_addr_format(&t->o->kubelet, false, own))},
+    };
+    const char *name =
+        t->server.name[0] ? t->server.name : net_addr_format(&t->server.addr, false, ip);
+    const struct conn_options to = {.loop = t->o->loop,
+                                    .net = t->o->net,
+                                    .tls = t->o->tls,
+                                    .server_name = name,
+                                    .handlers = &opening,
+                                    .ctx = t};
+    const struct http_call_options get = {.loop = t->o->loop,
+                                          .method = "GET",
+                                          .target = MUX_PATH,
+                                          .host = net_addr_format(&t->server.addr, true, host),
+                                          .headers = headers,
+                                          .header_count = t->o->always ? 2 : 3,
+                                          .timeout_ms = ANSWER_MS,
+                                          .handlers = &handlers,
+                                          .ctx = t};
+    struct conn *conn = NULL;
+    int rc = conn_connect(&to, &t->server.addr, &conn);
+    if (rc < 0 || (rc = http_call_new(&get, conn, &t->call)) < 0) {
+        conn_free(conn);
+        failed(t, err_text(rc));
+    }
+}
+
+static struct trunk *trunk_to(struct way_back *w, const struct net_addr *addr)
+{
+    for (struct trunk *t = w->trunks; t < w->trunks + CLIENT_SERVERS; t++)
+        if (net_addr_same_ip(&t->server.addr, addr) && t->server.addr.port == addr->port)
+            return t;
+    return NULL;
+}
+
+void way_back_set_servers(struct way_back *w, const struct client_server *servers, size_t count)
+{
+    bool stays[CLIENT_SERVERS] = {0};
+    struct trunk *t;
+    for (size_t i = 0; i < count; i++)
+        if ((t = trunk_to(w, &servers[i].addr)))
+            stays[t - w->trunks] = true;
+    for (size_t i = 0; i < CLIENT_SERVERS; i++)
+        if (!stays[i] && w->trunks[i].server.addr.family) {
+            trunk_close(&w->trunks[i]);
+            w->trunks[i] = (struct trunk){0};
+        }
+    for (size_t i = 0; i < count; i++) {
+        if (trunk_to(w, &servers[i].addr))
+            continue;
+        for (t = w->trunks; t->server.addr.family;)
+            t++;
+        *t = (struct trunk){
+            .o = &w->o, .server = servers[i], .retry_ms = RETRY_FIRST_MS, .needed = w->o.always};
+        loop_timer_init(&t->retry, ask, t);
+        loop_timer_set(w->o.loop, &t->retry, 0);
+    }
+}
+
+int way_back_new(const struct way_back_options *o, struct way_back **ret_way)
+{
+    struct way_back *w = mem_zalloc(sizeof *w);
+    if (!w)
+        return -E_NOMEM;
+    w->o = *o;
+    *ret_way = w;
+    return 0;
+}
+
+void way_back_free(struct way_back *w)
+{
+    if (w)
+        way_back_set_servers(w, NULL, 0);
+    mem_free(w);
+}

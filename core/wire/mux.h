@@ -1,0 +1,37 @@
+/*
+ * TCP connections carried over one, the trunk. One side hands in connections that it has accepted;
+ * for each the other side makes one to an address that it has fixed itself. Every stream has a
+ * window, so a slow reader holds up no other.
+ *
+ * A frame is a type (one byte), a stream and a value (four each):
+ *   OPEN    DATA, and as many bytes    WINDOW: so many more may be sent    CLOSE    PING
+ * Both sides ping every 5 s, which also keeps a NAT's entry, and give up after 20 s of silence.
+ */
+#ifndef WIRE_MUX_H
+#define WIRE_MUX_H
+
+#include "wire/conn.h"
+
+/* How a node asks an API server for a trunk (front/ways.h, join/way_back.h). */
+#define MUX_UPGRADE "keelson-mux/1"
+#define MUX_PATH    "/way-back"
+/* A header: who sees the request come from this address answers 204, as there is no NAT. */
+#define MUX_UNLESS_FROM "keelson-unless-from"
+
+struct mux;
+
+struct mux_options {
+    struct loop *loop;
+    struct net net;
+    struct net_addr target;                     /* family 0: the peer may open no streams */
+    void (*closed)(void *ctx, const char *why); /* must free the mux */
+    void *ctx;
+};
+
+/* Takes trunk over on success, and sets its handlers. */
+int mux_new(const struct mux_options *o, struct conn *trunk, struct mux **ret_mux) MUST_CHECK;
+void mux_free(struct mux *m); /* with its streams; accepts NULL */
+/* Takes fd over on success. -E_TOO_MANY beyond 512 at once, -E_NOMEM. */
+int mux_carry(struct mux *m, int fd) MUST_CHECK;
+
+#endif
