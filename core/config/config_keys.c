@@ -291,6 +291,11 @@ const struct config_key config_keys[] = {
      .meaning =
          "each new Node gets a /64 of it as the second of its `podCIDRs`, for network plugins on "
          "other kubelets; pods on Keelson's nodes stay IPv4. The same on each control plane"},
+    {"pods.block_bits", .type = CONFIG_INTEGER, .least = 20, .most = 29, .preset = "24",
+     .meaning = "prefix length of a new Node's block of 10.244.0.0/16: 24 is 256 nodes of 253 "
+                "pods, 23 is 128 of 509. The same on each control plane"},
+    {"pods.most", .type = CONFIG_INTEGER, .least = 1, .most = 1000, .preset = "110",
+     .meaning = "most pods on this machine"},
     {"pods.processes", .type = CONFIG_INTEGER, .most = 1 << 22, .preset = "4096",
      .expected = "a number of processes up to 4194304, like 8192, or 0 for no bound",
      .meaning = "most processes of one pod on this machine; 0 is no bound"},

@@ -6,7 +6,7 @@
 
 enum { CLUSTER_POD_BLOCK_BITS = 24 };
 
-/* Pods; each node has a block of CLUSTER_POD_BLOCK_BITS. */
+/* Pods; each node has a block of CLUSTER_POD_BLOCK_BITS, unless configured. */
 #define CLUSTER_POD_RANGE ((struct net_prefix){{.family = 4, .ip = {10, 244, 0, 0}}, 16})
 
 #endif

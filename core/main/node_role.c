@@ -166,6 +166,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .volumes_dir = r->volumes_dir,
         .no_cgroup_limits = f->no_cgroup_limits,
         .pod_processes = json_path_i64(r->env->settings, "pods.processes", 0),
+        .max_pods = (unsigned)json_path_i64(r->env->settings, "pods.most", 0),
         .reached = reached,
         .network_made = network_made,
         .host_ports = host_ports,

@@ -143,7 +143,8 @@ static int start_clients(struct control_lead *l, struct err *err)
     static const char *const groups[] = {NULL};
     struct ctl_options o = {
         .client = &l->client, .client_as = client_as, .grant = grant, .sign = sign, .ctx = l, .ca_pem = l->o.ca_pem,
-        .zones = zone_dir, .front = l->o.front, .pod_range = CLUSTER_POD_RANGE, .pod_block_bits = CLUSTER_POD_BLOCK_BITS};
+        .zones = zone_dir, .front = l->o.front, .pod_range = CLUSTER_POD_RANGE,
+        .pod_block_bits = (unsigned)json_path_i64(l->o.env->settings, "pods.block_bits", CLUSTER_POD_BLOCK_BITS)};
     int rc = api_local_client(l->o.api, "system:kube-controller-manager", groups, &l->client);
     if (rc < 0)
         return err_set(err, -rc, "in-process client: %s", err_text(rc));
