@@ -51,7 +51,7 @@ CC_sim := $(CC_asan)
 CFLAGS_sim := -O2 -g
 DIR_sim := $(BUILD)/sim
 
-THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2
+THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 sodium
 third = $(THIRD:%=$(DEPS)/$(1)/lib/lib%.a)
 group = -Wl,--start-group $(1) -Wl,--end-group
 LIBGCC := $(shell gcc -print-libgcc-file-name 2>/dev/null)
@@ -62,8 +62,8 @@ LINK_ship = gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-sections 
     $(LIBGCC) $(call crt,libgcc_eh.a)) $(call crt,crtendS.o) $(M)/lib/crtn.o
 LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
     $(call group,$(1) $(call third,glibc)) -lcmocka -lpthread -lm
-LINK_sim = gcc -o $@ $(call group,$(1) $(call third,glibc)) -lpthread -lm
-LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -o $@ $(call group,$(1) $(call third,glibc)) -lm
+LINK_sim = gcc -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lpthread -lm
+LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lm
 
 .PHONY: all image install deb run test check check-asan check-oom check-sim check-planes check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
     format size help clean deps kernel FORCE

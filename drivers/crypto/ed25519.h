@@ -1,5 +1,4 @@
-/* Ed25519 (RFC 8032), which neither mbedTLS nor BearSSL has, for the keys of pods. Made to be
- * short, not fast: about a millisecond an operation. No branch and no index depends on a secret. */
+/* Ed25519 (RFC 8032) by libsodium: neither mbedTLS nor BearSSL has it. */
 #ifndef DRIVERS_CRYPTO_ED25519_H
 #define DRIVERS_CRYPTO_ED25519_H
 
