@@ -128,7 +128,7 @@ int etcd_new(const struct etcd_options *o, struct etcd **ret_etcd)
     prng_init(&e->prng, o->seed);
     int rc = leases_new(e, &e->leases);
     if (rc == 0)
-        rc = grpc_server_new(o->loop, o->net, o->listen_fd, methods, e, &e->grpc);
+        rc = grpc_server_new(o->loop, o->net, o->listen_fd, methods, "etcdserver", e, &e->grpc);
     if (rc) {
         etcd_free(e);
         return rc;

@@ -6,10 +6,10 @@
 #include "base/map.h"
 #include "base/prng.h"
 #include "etcd_api/etcd.h"
-#include "etcd_api/grpc.h"
 #include "etcd_api/msg.h"
 #include "etcd_api/space.h"
 #include "etcd_api/view.h"
+#include "wire/http/grpc_server.h"
 
 enum {
     ETCD_WORK_ARENA = 24 * 1024 * 1024,

@@ -455,6 +455,22 @@ static void op_host_path(void *self, const char *path, const char *type, runtime
     call_done(l, c, RUNTIME_HOST_PATH, done, ctx);
 }
 
+static void op_plugin_open(void *self, enum runtime_plugin_file what, const char *name, struct str input,
+                           runtime_streams_fn *done, void *ctx)
+{
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_STREAMS, ctx);
+    field_put_u64(&l->body, RT_KIND, what);
+    runtime_put_cstr(&l->body, RT_ID, name);
+    runtime_put(&l->body, RT_CONTENT, input);
+    call_streams(l, c, RUNTIME_PLUGIN_OPEN, done, ctx);
+}
+
+static void op_layer_open(void *self, const char *name, runtime_streams_fn *done, void *ctx)
+{
+    call_id_streams(self, RUNTIME_LAYER_OPEN, RT_ID, name, done, ctx);
+}
+
 static void op_image_pull(void *self, const struct runtime_pull *p, runtime_image_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
@@ -556,6 +572,7 @@ static const struct runtime_ops ops = {
     .host_path = op_host_path,
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
     .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage, .counters = op_counters,
+    .plugin_open = op_plugin_open, .layer_open = op_layer_open,
     .rules_apply = op_rules_apply, .network_setup = op_network_setup, .routes_apply = op_routes_apply,
     .policy_apply = op_policy_apply, .announcer_open = op_announcer_open,
 };

@@ -331,6 +331,7 @@ void runtime_put_pull(struct buf *out, const struct runtime_pull *p)
 {
     runtime_put_cstr(out, RT_IMAGE, p->image);
     runtime_put(out, RT_AUTH, p->auth_json);
+    runtime_put(out, RT_VIA, p->neighbors_json);
 }
 
 int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pull *ret_pull)
@@ -338,6 +339,7 @@ int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pu
     struct runtime_pull p = {.auth_json = {"", 0}};
     int rc = runtime_get_cstr(a, m, RT_IMAGE, &p.image);
     imsg_get(m, RT_AUTH, &p.auth_json);
+    imsg_get(m, RT_VIA, &p.neighbors_json);
     if (rc == 0)
         *ret_pull = p;
     return rc;

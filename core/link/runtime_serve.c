@@ -241,6 +241,13 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_LOG_OPEN: o->log_open(self, text, streams_done, c); break;
     case RUNTIME_LOG_ROTATE: o->log_rotate(self, text, done, c); break;
     case RUNTIME_TERMINATION_OPEN: o->termination_open(self, text, streams_done, c); break;
+    case RUNTIME_LAYER_OPEN: o->layer_open(self, text, streams_done, c); break;
+    case RUNTIME_PLUGIN_OPEN: {
+        struct str input = STR("");
+        imsg_get(m, RT_CONTENT, &input);
+        o->plugin_open(self, (enum runtime_plugin_file)runtime_get_u64(m, RT_KIND, 0), text, input, streams_done, c);
+        break;
+    }
     case RUNTIME_IMAGE_GET: o->image_get(self, text, image_done, c); break;
     case RUNTIME_VOLUME_ROOM: o->volume_room(self, text, room_done, c); break;
     case RUNTIME_VOLUME_REMOVE: o->volume_remove(self, text, done, c); break;

@@ -163,6 +163,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .version = KUBERNETES_VERSION "+keelson",
         .settings = r->env->settings,
         .data_fd = f->data_fd,
+        .data_dir = s->data_dir,
         .volumes_dir = r->volumes_dir,
         .no_cgroup_limits = f->no_cgroup_limits,
         .pod_processes = json_path_i64(r->env->settings, "pods.processes", 0),

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "drivers/plugin/plugin_host.h"
 #include "drivers/runtime/engine.h"
 #include "image/images.h"
 #include "link/runtime_serve.h"
@@ -15,6 +16,7 @@
 struct runtime_role {
     struct role_env *env;
     struct images *images;
+    struct plugin_host plugins;
     struct engine *engine;
     struct runtime_serve *serve;
 };
@@ -51,7 +53,7 @@ static void load(void *self, int fd, runtime_image_fn *done, void *ctx)
     images_load(self, fd, done, ctx);
 }
 
-static const struct engine_image_ops image_ops = {layers, pull, get, list, drop, load};
+static const struct engine_image_ops image_ops = {layers, pull, get, list, drop, load, NULL};
 
 /* ---- the role ---- */
 
@@ -91,9 +93,10 @@ static int start(struct runtime_role *r, struct err *err)
                                     .resolver_count = env->start.net.resolver_count};
     if (rc < 0 || (rc = images_new(&images, &r->images, err)) < 0)
         return rc;
+    plugin_host_init(&r->plugins, env->loop, env->start.data_dir, run_dir, env->settings);
     struct engine_options engine = {.loop = env->loop, .data_dir = env->start.data_dir, .run_dir = run_dir,
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,
-                                    .images = &image_ops, .images_self = r->images, .show_logs = true};
+                                    .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_logs = true};
     rc = engine_open(&engine, &r->engine, err);
     if (rc == 0 && (rc = runtime_serve_new(env->loop, engine_runtime(r->engine), &r->serve)) < 0)
         rc = err_set(err, -rc, "runtime: %s", err_text(rc));

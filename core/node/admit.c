@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "codec/node_selector.h"
+#include "node/plugins/plugins.h"
 #include "node/qos.h"
 #include "node/resources/eviction.h"
 
@@ -176,6 +177,8 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
     if (!selects_this_node(s))
         return reject("NodeAffinity", "node(s) didn't match Pod's node affinity/selector",
                       ret_reason, err);
+    if (plugins_admit(s, ret_reason, err) < 0)
+        return -E_FORBIDDEN;
     if (!ports_are_free(s))
         return reject("NodePorts", "node(s) didn't have free ports for the requested pod ports",
                       ret_reason, err);

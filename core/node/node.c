@@ -15,10 +15,12 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/metrics/tally.h"
+#include "node/cri/cri.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
 #include "node/policy/policies.h"
 #include "node/network/routes.h"
+#include "node/plugins/plugins.h"
 #include "node/probes/action.h"
 #include "node/resources/eviction.h"
 #include "node/resources/image_gc.h"
@@ -106,6 +108,7 @@ void node_reached(struct node *n, enum node_mark mark)
         return;
     n->reached[mark] = true;
     n->o.reached(n->o.ctx, mark);
+    plugins_look(n->plugins);
 }
 
 /* ---- what the runtime reports unasked ---- */
@@ -132,6 +135,7 @@ static void on_exec_exited(void *ctx, uint64_t session, const struct runtime_exi
     struct node *n = ctx;
     actions_exec_exited(n->actions, session, e);
     server_exec_exited(n->server, session, e);
+    cri_exec_exited(n->cri, session, e);
 }
 
 /* ---- recovery ---- */
@@ -179,6 +183,7 @@ static void state_done(void *ctx, const struct runtime_result *r)
     }
     n->runtime_up = true;
     pods_state_read(n);
+    plugins_recover(n->plugins);
     n->recovered = true;
     network_start(n->network);
     registration_refresh(n->registration);
@@ -232,6 +237,7 @@ static void on_tick(void *ctx)
     loop_timer_set(n->loop, &n->tick, TICK_MS);
     if (n->recovered)
         pods_reconcile(n);
+    plugins_look(n->plugins);
     if (++n->ticks % TICKS_A_LOOK == 0)
         node_pods_wake(n);
     look_at_machine(n);
@@ -295,6 +301,8 @@ static int start_parts(struct node *n)
         rc = disks_new(n, &n->disks);
     if (rc == 0)
         rc = actions_new(n, &n->actions);
+    if (rc == 0)
+        rc = plugins_new(n, &n->plugins);
     if (rc == 0)
         rc = cache_new(n->client, "/api/v1/services", NULL, NULL, &n->services);
     if (rc == 0)
@@ -372,6 +380,8 @@ void node_free(struct node *n)
         return;
     loop_timer_cancel(n->loop, &n->tick);
     hostports_done(n);
+    cri_free(n->cri);
+    plugins_free(n->plugins);
     server_free(n->server);
     if (n->pods_listener)
         cache_unlisten(n->pods_listener);

@@ -49,6 +49,7 @@ struct node_options {
     unsigned max_pods; /* 0: LIMIT_PODS_PER_NODE */
     const struct json *settings; /* keelson.yaml, checked; read by node_new only; or NULL */
     int data_fd; /* a directory on the file system of images and pods; outlives the node */
+    const char *data_dir; /* the runtime's, as tools are told it; outlives the node */
     const char *volumes_dir; /* where the runtime makes persistent volumes; NULL: it makes none */
     int64_t pod_processes; /* most of one pod; 0: no bound */
     const char *kernel_version, *os_image, *boot_id, *machine_id, *system_uuid, *version;

@@ -252,6 +252,8 @@ struct node {
     struct registration *registration;
     struct node_images *images;
     struct server *server;
+    struct plugins *plugins;
+    struct cri *cri; /* NULL until its socket is open */
     struct loop_timer tick; /* retries and orphans */
     struct loop_task ports; /* hostports.c */
     struct tls_context *probe_tls; /* made when first needed */

@@ -23,6 +23,7 @@
 #include "node/network/network.h"
 #include "node/policy/policies.h"
 #include "node/node_int.h"
+#include "node/plugins/plugins.h"
 #include "node/probes/probes.h"
 #include "node/resources/resize.h"
 #include "node/sandbox.h"
@@ -190,15 +191,7 @@ static void work_preparing(struct step *s)
         pod_event(p, POD_EV_STOP);
         return;
     }
-    const struct json *claim = json_first(json_get(s->spec, "resourceClaims"));
-    if (claim && !p->sandbox_once) { /* it waits: a pod that failed would be replaced without end */
-        events_pod(p, NULL, "Warning", "FailedPrepareDynamicResources",
-                   "Failed to prepare dynamic resources: claim \"%s\": this kubelet does not support DRA "
-                   "drivers; remove spec.resourceClaims or use another node", json_path_cstr(claim, "name"));
-        pod_wake_after(p, 5 * 60 * 1000); /* events expire */
-        return;
-    }
-    if (sandbox_work(s) && volumes_work(s))
+    if (plugins_prepare(s) && sandbox_work(s) && volumes_work(s))
         pod_event(p, POD_EV_PREPARED);
 }
 
@@ -235,7 +228,7 @@ static void work_stopping(struct step *s)
     if (p->discard && p->grace_ms > p->eviction_grace_ms)
         p->grace_ms = p->eviction_grace_ms;
     int64_t left = p->stop_at_ms + p->grace_ms - loop_now_ms(p->node->loop);
-    if (!containers_stop(s, left > 0 ? left : 0))
+    if (!containers_stop(s, left > 0 ? left : 0) && plugins_release(p))
         pod_event(p, POD_EV_STOPPED);
 }
 

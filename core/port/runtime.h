@@ -95,6 +95,9 @@ struct runtime_volume {
 struct runtime_pull {
     const char *image; /* as the pod spells it: "registry:5000/repo/name:tag", "nginx", "...@sha256:..." */
     struct str auth_json; /* {"username","password"} / {"auth"} / {"identitytoken"}, or empty */
+    /* {"ca": PEM, "urls": [...]}: nodes that are asked for layers first. Unless it is empty, layers are kept for
+     * layer_open. */
+    struct str neighbors_json;
 };
 struct runtime_image {
     const char *id;         /* "sha256:<config digest>" */
@@ -161,6 +164,19 @@ struct runtime_routes {
     bool partial; /* changes, in this order; routes that are not named stay */
 };
 
+/* What only root can open of plug-ins and tools. The descriptor comes in streams->out. */
+enum runtime_plugin_file {
+    RUNTIME_LISTEN_DEVICE_PLUGINS, /* the plug-ins' own sockets are removed: so they know to register again */
+    RUNTIME_LISTEN_POD_RESOURCES,
+    RUNTIME_LISTEN_CRI,
+    RUNTIME_PLUGINS_WATCH,  /* has something to read, of no meaning, when plugins_registry has changed */
+    RUNTIME_PLUGINS_LIST,   /* a file of fields (base/field.h): each socket's path there, then its identity */
+    RUNTIME_PLUGIN_CONNECT, /* name: the path of a socket below RUNTIME_KUBELET_DIR */
+    RUNTIME_CDI_SPECS,      /* a file of fields: each one's path, then its content; later ones win */
+    RUNTIME_PROVIDER_RUN,   /* name: a credential provider of keelson.yaml; a file of what it answered to input */
+};
+#define RUNTIME_KUBELET_DIR "/var/lib/kubelet"
+
 struct runtime_ops {
     void (*listen)(void *self, const struct runtime_events *events, void *ctx);
     void (*state)(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
@@ -210,6 +226,13 @@ struct runtime_ops {
     /* Takes the archive from the descriptor, which becomes the callee's (OCI or docker archive, plain
      * or gzip). */
     void (*image_load)(void *self, int fd, runtime_image_fn *done, void *ctx);
+
+    /* In streams->out, a layer that was kept as its registry served it: "<registry>/<repository>@<diff id>".
+     * -E_NOT_FOUND unless an image that was pulled from this repository has it. */
+    void (*layer_open)(void *self, const char *name, runtime_streams_fn *done, void *ctx);
+    /* NULL in a runtime without plug-ins. */
+    void (*plugin_open)(void *self, enum runtime_plugin_file what, const char *name, struct str input,
+                        runtime_streams_fn *done, void *ctx);
 
     /* of: a container's id, a pod's uid, or "<uid>/<volume>" (the disk alone). */
     void (*usage)(void *self, const char *of, runtime_usage_fn *done, void *ctx);

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "drivers/netif/netif.h"
+#include "drivers/plugin/plugin_host.h"
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 #include "drivers/runtime/cgroup.h"
@@ -125,6 +126,25 @@ static void image_load(void *self, int fd, runtime_image_fn *done, void *ctx)
     no_image(done, ctx);
 }
 
+static void layer_open(void *self, const char *name, runtime_streams_fn *done, void *ctx)
+{
+    struct engine *e = self;
+    struct runtime_streams s = {0, -1, -1, -1};
+    int rc = e->o.images && e->o.images->layer_open ? e->o.images->layer_open(e->o.images_self, name, &s.out)
+                                                    : -E_UNSUPPORTED;
+    done(ctx, &(struct runtime_result){rc, err_text(rc)}, &s);
+}
+
+static void plugin_open(void *self, enum runtime_plugin_file what, const char *name, struct str input,
+                        runtime_streams_fn *done, void *ctx)
+{
+    struct engine *e = self;
+    if (e->o.plugins)
+        plugin_host_open(e->o.plugins, what, name, input, done, ctx);
+    else
+        engine_streams_failed(done, ctx, -E_UNSUPPORTED, "this runtime has no plug-ins");
+}
+
 /* ---- network ---- */
 
 static void rules_apply_call(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
@@ -201,6 +221,8 @@ static const struct runtime_ops ops = {
     .image_list = image_list,
     .image_remove = image_remove,
     .image_load = image_load,
+    .layer_open = layer_open,
+    .plugin_open = plugin_open,
     .usage = usage_measure,
     .counters = counters_read,
     .rules_apply = rules_apply_call,

@@ -30,6 +30,7 @@ struct engine_image_ops {
     void (*list)(void *self, runtime_image_fn *each, runtime_done_fn *done, void *ctx);
     void (*remove)(void *self, const char *id, runtime_done_fn *done, void *ctx);
     void (*load)(void *self, int fd, runtime_image_fn *done, void *ctx); /* takes fd */
+    int (*layer_open)(void *self, const char *name, int *ret_fd);
 };
 
 struct engine_options {
@@ -39,6 +40,7 @@ struct engine_options {
     container_decode_resources_fn *decode_resources;
     const struct engine_image_ops *images; /* members may be NULL: -E_UNSUPPORTED */
     void *images_self;
+    const struct plugin_host *plugins; /* outlives the engine; NULL: there are none */
     bool show_logs; /* in /var/log, for log shippers */
 };
 

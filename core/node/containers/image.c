@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "node/containers/credentials.h"
 #include "node/node_int.h"
+#include "node/plugins/plugins.h"
 #include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
@@ -87,7 +88,7 @@ static void take_image(struct container *c, const struct runtime_image *image)
     mem_free(c->image_config);
     c->image_config = mem_strndup(image->config_json.p, image->config_json.n);
     c->pull_delay_ms = 0;
-    container_create(c);
+    plugins_create_container(c);
 }
 
 static void pulled(void *ctx, const struct runtime_result *r, const struct runtime_image *image)

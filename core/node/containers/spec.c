@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "node/containers/env.h"
+#include "node/plugins/plugins.h"
 #include "node/qos.h"
 
 static const char default_path[] = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -195,8 +196,6 @@ static const char *unsupported(const struct json *spec, const struct json *conta
         return "appArmorProfile of type Localhost";
     if (json_count(json_get(container, "volumeDevices")))
         return "volumeDevices";
-    if (json_count(json_path(container, "resources.claims")))
-        return "resources.claims";
     for (const struct json *r = json_first(json_get(container, "restartPolicyRules")); r; r = r->next)
         if (!str_is(json_path_str(r, "action"), "Restart"))
             return "restartPolicyRules with an action other than Restart";
@@ -223,6 +222,8 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
         rc = mounts_build(s, c, container, image, &env, json_array_at(a, root, "mounts"), err);
     if (rc == 0)
         rc = put_linux(s, container, root, err);
+    if (rc == 0)
+        rc = plugins_edit(s, c, root, err);
     if (rc < 0)
         return rc;
     buf_init(&text, LIMIT_OBJECT_BYTES);

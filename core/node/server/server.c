@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/server/tickets.h"
 
 enum { ARENA_BYTES = 1024 * 1024, MOST_PARTS = 6, STATUS_BYTES = 16 * 1024 };
 
@@ -160,7 +161,7 @@ static void route(struct request *q)
 
 /* ---- from the HTTP server ---- */
 
-static void take_upgrade(struct request *q, const struct http_head *head)
+void request_take_upgrade(struct request *q, const struct http_head *head)
 {
     struct str websocket = http_header_get(head, "sec-websocket-protocol");
     q->websocket = http_header_has(head, "upgrade", "websocket");
@@ -200,7 +201,7 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     q->query = arena_str(&q->arena, query);
     q->stranger = rc < 0;
     q->authorization = arena_str(&q->arena, http_header_get(head, "authorization"));
-    take_upgrade(q, head);
+    request_take_upgrade(q, head);
     if (q->arena.failed)
         request_fail(q, 500, "out of memory");
     else if (q->stranger && !(cstr_eq(q->method, "GET") && stats_subresource(q->path)))
@@ -273,6 +274,7 @@ void server_free(struct server *s)
     if (!s)
         return;
     http_server_free(s->http);
+    tickets_free(s->tickets);
     upgrades_free(s);
     LIST_EACH_SAFE (q, next, &s->requests, link) {
         q->busy = false; /* nothing answers any more */

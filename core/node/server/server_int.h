@@ -14,6 +14,7 @@ struct server {
     struct list requests; /* struct request */
     struct list upgrades; /* struct upgrade */
     unsigned reviews;     /* under way */
+    struct tickets *tickets; /* or NULL */
 };
 
 /* One request, from its head to the end of its answer. */
@@ -42,6 +43,7 @@ struct request {
 /* Answers with a metav1.Status of that message. */
 void request_fail(struct request *q, int status, const char *fmt, ...) PRINTF_LIKE(3, 4);
 void request_free(struct request *q);
+void request_take_upgrade(struct request *q, const struct http_head *head); /* notes what it asks for */
 bool request_flag(struct request *q, const char *name); /* "1" or "true" in the query */
 
 /* requests.c; parts: the words of the path behind the verb. */

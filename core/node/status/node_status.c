@@ -6,6 +6,7 @@
 #include "codec/time.h"
 #include "node/network/network.h"
 #include "node/network/routes.h"
+#include "node/plugins/plugins.h"
 #include "node/resources/eviction.h"
 #include "node/status/register.h"
 #include "storage/storage.h"
@@ -127,6 +128,7 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     struct json *status = json_new(a, JSON_OBJECT);
     put_addresses(n, a, status);
     put_capacity(n, a, status);
+    plugins_capacity(n->plugins, a, current, status);
     struct json *conditions = json_array_at(a, status, "conditions");
     for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
         const struct pressure_words *words = &pressure_words[i];

@@ -377,7 +377,7 @@ static void on_drained(void *ctx)
     flush_soon(ctx);
 }
 
-int grpc_client_new(const struct grpc_client_options *o, const struct net_addr *to, struct grpc_client **ret_client)
+static int make(const struct grpc_client_options *o, const struct net_addr *to, int fd, struct grpc_client **ret_client)
 {
     static const struct conn_handlers handlers = {on_opened, on_data, on_drained, on_closed};
     struct grpc_client *c = mem_zalloc(sizeof *c);
@@ -395,13 +395,24 @@ int grpc_client_new(const struct grpc_client_options *o, const struct net_addr *
                                 .ctx = c};
     int rc = session_new(c);
     if (rc == 0)
-        rc = conn_connect(&conn, to, &c->conn);
+        rc = to ? conn_connect(&conn, to, &c->conn) : conn_adopt(&conn, fd, &c->conn);
     if (rc < 0) {
         grpc_client_free(c);
         return rc;
     }
+    c->open = !to;
     *ret_client = c;
     return 0;
+}
+
+int grpc_client_new(const struct grpc_client_options *o, const struct net_addr *to, struct grpc_client **ret_client)
+{
+    return make(o, to, -1, ret_client);
+}
+
+int grpc_client_adopt(const struct grpc_client_options *o, int fd, struct grpc_client **ret_client)
+{
+    return make(o, NULL, fd, ret_client);
 }
 
 void grpc_client_free(struct grpc_client *c)

@@ -34,6 +34,8 @@ struct grpc_client_options {
 };
 int grpc_client_new(const struct grpc_client_options *o, const struct net_addr *to,
                     struct grpc_client **ret_client) MUST_CHECK;
+/* Over a connected socket, taken over on success, without TLS. It is open at once: `opened` does not come. */
+int grpc_client_adopt(const struct grpc_client_options *o, int fd, struct grpc_client **ret_client) MUST_CHECK;
 /* What was written still goes, as far as the socket takes it. Calls vanish without `end`. Accepts NULL. */
 void grpc_client_free(struct grpc_client *c);
 

@@ -528,6 +528,8 @@ static int session_new(struct http2 *h)
         nghttp2_option_set_no_auto_window_update(option, 1);
         /* Clients written in Go send what they are given: as in HTTP/1.1 spaces around a value are not part of it. */
         nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(option, 1);
+        /* On a unix socket they send its path as :authority, which HTTP's rules forbid. */
+        nghttp2_option_set_no_http_messaging(option, !h->carrier->peer.family && !conn_tls(h->carrier->conn));
         nghttp2_session_callbacks_set_on_begin_headers_callback(calls, on_begin_headers);
         nghttp2_session_callbacks_set_on_header_callback(calls, on_header);
         nghttp2_session_callbacks_set_on_frame_recv_callback(calls, on_frame);

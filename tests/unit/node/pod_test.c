@@ -378,7 +378,6 @@ static void what_cannot_be_done_is_refused_by_name(void **state)
         {"hostUsers", "\"hostUsers\":false,", ""},
         {"appArmorProfile", "\"securityContext\":{\"appArmorProfile\":{\"type\":\"Localhost\"}},", ""},
         {"volumeDevices", "", ",\"volumeDevices\":[{\"name\":\"v\"}]"},
-        {"claims", "", ",\"resources\":{\"claims\":[{\"name\":\"gpu\"}]}"},
         {"restartPolicyRules", "", ",\"restartPolicyRules\":[{\"action\":\"RestartAllContainers\"}]"}};
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

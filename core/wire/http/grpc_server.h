@@ -4,8 +4,8 @@
  *
  * Bounds: GRPC_MESSAGE_MAX for a message, GRPC_RECEIVING_MAX for all that are being received.
  */
-#ifndef ETCD_API_GRPC_H
-#define ETCD_API_GRPC_H
+#ifndef WIRE_HTTP_GRPC_SERVER_H
+#define WIRE_HTTP_GRPC_SERVER_H
 
 #include "base/buf.h"
 #include "loop/loop.h"
@@ -37,13 +37,14 @@ struct grpc_method {
 
 enum { GRPC_UNSENT_HIGH = 256 * 1024 };
 
-/* methods is kept. listen_fd: taken over on success. */
+/* methods is kept, and so is name, with which refusals for a bound begin. listen_fd: taken over on success. */
 int grpc_server_new(struct loop *loop, struct net net, int listen_fd, const struct grpc_method *methods,
-                    void *ctx, struct grpc_server **ret_server) MUST_CHECK;
+                    const char *name, void *ctx, struct grpc_server **ret_server) MUST_CHECK;
 void grpc_server_free(struct grpc_server *s); /* the calls are `gone`; accepts NULL */
 
 void grpc_call_set_ctx(struct grpc_call *c, void *ctx);
 void *grpc_call_ctx(const struct grpc_call *c); /* NULL at first */
+const struct grpc_method *grpc_call_method(const struct grpc_call *c);
 
 /* A message is made in a buffer that grpc_message_init began. */
 void grpc_message_init(struct buf *b);

@@ -1,5 +1,5 @@
-/* See grpc.h. A message on the wire: u8 compressed, u32 big-endian size, bytes. */
-#include "etcd_api/grpc.h"
+/* See grpc_server.h. A message on the wire: u8 compressed, u32 big-endian size, bytes. */
+#include "wire/http/grpc_server.h"
 
 #include <stdio.h>
 
@@ -12,6 +12,7 @@ enum { HEAD = 5, STATUS_TEXT = 1024 };
 struct grpc_server {
     struct http_server *http;
     const struct grpc_method *methods;
+    const char *name;
     void *ctx;
     size_t receiving; /* bytes in all calls' `in` */
 };
@@ -35,6 +36,11 @@ void grpc_call_set_ctx(struct grpc_call *c, void *ctx)
 void *grpc_call_ctx(const struct grpc_call *c)
 {
     return c->ctx;
+}
+
+const struct grpc_method *grpc_call_method(const struct grpc_call *c)
+{
+    return c->method;
 }
 
 static void release(struct grpc_call *c)
@@ -68,11 +74,18 @@ size_t grpc_unsent(const struct grpc_call *c)
     return http_reply_unsent(c->request);
 }
 
+static void finish_over_bound(struct grpc_call *c, enum grpc_status status, const char *what)
+{
+    char text[STATUS_TEXT];
+    snprintf(text, sizeof text, "%s: %s", c->server->name, what);
+    grpc_finish(c, status, text);
+}
+
 bool grpc_send(struct grpc_call *c, struct buf *message)
 {
     if (message->failed) {
-        grpc_finish(c, GRPC_RESOURCE_EXHAUSTED,
-                    "etcdserver: the answer is too large: ask for less, with a limit");
+        finish_over_bound(c, GRPC_RESOURCE_EXHAUSTED,
+                    "the answer is too large: ask for less, with a limit");
         return false;
     }
     size_t n = buf_len(message) - HEAD;
@@ -131,7 +144,7 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     struct grpc_server *s = ctx;
     struct str type = http_header_get(head, "content-type");
     if (!cstr_eq(head->method, "POST") || !str_starts(type, STR("application/grpc"))) {
-        http_reply_whole(r, 415, "text/plain", STR("this port speaks gRPC (etcd v3)\n"));
+        http_reply_whole(r, 415, "text/plain", STR("this port speaks gRPC\n"));
         return;
     }
     struct grpc_call *c = mem_zalloc(sizeof *c);
@@ -174,11 +187,11 @@ static int take(struct str *in, struct str *ret_message)
 static void refuse(struct grpc_call *c, int rc)
 {
     if (rc == -E_TOO_LARGE)
-        grpc_finish(c, GRPC_INVALID_ARGUMENT, "etcdserver: request is too large");
+        finish_over_bound(c, GRPC_INVALID_ARGUMENT, "request is too large");
     else if (rc == -E_UNSUPPORTED)
         grpc_finish(c, GRPC_UNIMPLEMENTED, "compressed messages are not taken");
     else if (rc == -E_BUSY)
-        grpc_finish(c, GRPC_RESOURCE_EXHAUSTED, "etcdserver: too many requests");
+        finish_over_bound(c, GRPC_RESOURCE_EXHAUSTED, "too many requests");
     else
         grpc_finish(c, GRPC_INTERNAL, "out of memory");
 }
@@ -277,14 +290,14 @@ static void on_drained(void *ctx, struct http_request *r)
 /* ---- the server ---- */
 
 int grpc_server_new(struct loop *loop, struct net net, int listen_fd, const struct grpc_method *methods,
-                    void *ctx, struct grpc_server **ret_server)
+                    const char *name, void *ctx, struct grpc_server **ret_server)
 {
     static const struct http_server_handlers handlers = {on_begin, on_body, on_complete, on_aborted,
                                                          on_drained};
     struct grpc_server *s = mem_zalloc(sizeof *s);
     if (!s)
         return -E_NOMEM;
-    *s = (struct grpc_server){.methods = methods, .ctx = ctx};
+    *s = (struct grpc_server){.methods = methods, .name = name, .ctx = ctx};
     struct http_server_options o = {.loop = loop,
                                     .net = net,
                                     .http2 = true,

@@ -1,0 +1,229 @@
+/* The server, its table of methods, and the life of a call. See cri.h. */
+#include <stdio.h>
+
+#include "keelson_version.h"
+#include "node/cri/cri_int.h"
+#include "node/network/network.h"
+#include "node/server/session.h"
+
+static cri_method_fn version, status, runtime_config, refuse;
+
+#define RUNTIME "/runtime.v1.RuntimeService/"
+#define IMAGES  "/runtime.v1.ImageService/"
+
+static const struct {
+    const char *path;
+    cri_method_fn *fn;
+} methods[] = {
+    {RUNTIME "Version", version},
+    {RUNTIME "Status", status},
+    {RUNTIME "RuntimeConfig", runtime_config},
+    {RUNTIME "ListPodSandbox", cri_list_pods},
+    {RUNTIME "PodSandboxStatus", cri_pod_status},
+    {RUNTIME "ListContainers", cri_list_containers},
+    {RUNTIME "ContainerStatus", cri_container_status},
+    {RUNTIME "StopContainer", cri_stop_container},
+    {RUNTIME "RemoveContainer", cri_remove_container},
+    {RUNTIME "UpdateContainerResources", cri_update_container},
+    {RUNTIME "ExecSync", cri_exec_sync},
+    {RUNTIME "Exec", cri_exec},
+    {RUNTIME "Attach", cri_attach},
+    {RUNTIME "PortForward", cri_port_forward},
+    {RUNTIME "ContainerStats", cri_container_stats},
+    {RUNTIME "ListContainerStats", cri_list_container_stats},
+    {RUNTIME "PodSandboxStats", cri_pod_stats},
+    {RUNTIME "ListPodSandboxStats", cri_list_pod_stats},
+    {RUNTIME "RunPodSandbox", refuse},
+    {RUNTIME "StopPodSandbox", refuse},
+    {RUNTIME "RemovePodSandbox", refuse},
+    {RUNTIME "CreateContainer", refuse},
+    {RUNTIME "StartContainer", refuse},
+    {IMAGES "ListImages", cri_list_images},
+    {IMAGES "ImageStatus", cri_image_status},
+    {IMAGES "PullImage", cri_pull_image},
+    {IMAGES "RemoveImage", cri_remove_image},
+    {IMAGES "ImageFsInfo", cri_image_fs},
+};
+
+enum { METHODS = sizeof methods / sizeof methods[0], CGROUPFS = 1 };
+
+struct cri {
+    struct node *node;
+    struct grpc_server *server;
+    struct grpc_method table[METHODS + 1];
+    struct list calls;
+};
+
+/* ---- calls ---- */
+
+static void call_free(struct cri_call *c)
+{
+    list_remove(&c->link);
+    loop_timer_cancel(c->node->loop, &c->timer);
+    session_drop(c->session);
+    buf_done(&c->out);
+    arena_done(&c->memory);
+    mem_free(c);
+}
+
+void cri_answer(struct cri_call *c)
+{
+    c->out.failed |= c->memory.failed;
+    if (c->grpc)
+        grpc_answer(c->grpc, &c->out);
+    call_free(c);
+}
+
+void cri_fail(struct cri_call *c, enum grpc_status code, const char *fmt, ...)
+{
+    char text[1024];
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    if (c->grpc)
+        grpc_finish(c->grpc, code, text);
+    call_free(c);
+}
+
+void cri_done(void *call, const struct runtime_result *r)
+{
+    if (r->rc < 0)
+        cri_fail(call, r->rc == -E_NOT_FOUND ? GRPC_NOT_FOUND : GRPC_UNKNOWN, "%s", r->message);
+    else
+        cri_answer(call);
+}
+
+void *cri_state(struct cri_call *c, size_t size_bytes)
+{
+    void *state = c->state = arena_zalloc(&c->memory, size_bytes);
+    if (!state)
+        cri_fail(c, GRPC_INTERNAL, "out of memory");
+    return state;
+}
+
+void cri_put_value(struct buf *out, uint32_t number, int64_t value)
+{
+    size_t from = buf_len(out);
+    if (value < 0)
+        return;
+    protowire_put_i64(out, 1, value);
+    proto_wrap(out, number, from);
+}
+
+static void on_call(void *ctx, struct grpc_call *grpc, struct str request)
+{
+    struct cri *cri = ctx;
+    struct cri_call *c = mem_alloc(sizeof *c);
+    if (!c) {
+        grpc_finish(grpc, GRPC_INTERNAL, "out of memory");
+        return;
+    }
+    *c = (struct cri_call){.node = cri->node, .grpc = grpc};
+    list_push_back(&cri->calls, &c->link);
+    grpc_call_set_ctx(grpc, c);
+    grpc_message_init(&c->out);
+    arena_init(&c->memory, LIMIT_RECONCILE_ARENA);
+    c->request = arena_str(&c->memory, request);
+    if (!c->request.p)
+        cri_fail(c, GRPC_INTERNAL, "out of memory");
+    else if (!proto_well_formed(request))
+        cri_fail(c, GRPC_INVALID_ARGUMENT, "the request is no protobuf message");
+    else
+        methods[grpc_call_method(grpc) - cri->table].fn(c);
+}
+
+static void on_gone(void *ctx, struct grpc_call *grpc)
+{
+    struct cri_call *c = grpc_call_ctx(grpc);
+    (void)ctx;
+    if (c && c->session)
+        call_free(c);
+    else if (c)
+        c->grpc = NULL;
+}
+
+void cri_exec_exited(struct cri *cri, uint64_t session, const struct runtime_exit *e)
+{
+    struct cri_call *c;
+    if (!cri)
+        return;
+    LIST_EACH(c, &cri->calls, link)
+    if (c->session && session_exec_exited(c->session, session, e))
+        return;
+}
+
+/* ---- about the runtime ---- */
+
+static void version(struct cri_call *c)
+{
+    proto_put_text(&c->out, 1, "0.1.0");
+    proto_put_text(&c->out, 2, "keelson");
+    proto_put_text(&c->out, 3, KEELSON_VERSION);
+    proto_put_text(&c->out, 4, "v1");
+    cri_answer(c);
+}
+
+static void put_condition(struct buf *out, const char *type, const char *lacking)
+{
+    size_t from = buf_len(out);
+    proto_put_text(out, 1, type);
+    protowire_put_bool(out, 2, !lacking);
+    proto_put_text(out, 4, lacking);
+    proto_wrap(out, 1, from);
+}
+
+static void status(struct cri_call *c)
+{
+    const struct node *n = c->node;
+    size_t from = buf_len(&c->out);
+    put_condition(&c->out, "RuntimeReady", n->runtime_up ? NULL : "the role runtime is starting");
+    put_condition(&c->out, "NetworkReady",
+                  network_up(n->network) ? NULL : network_waits_for(n->network));
+    proto_wrap(&c->out, 1, from);
+    cri_answer(c);
+}
+
+static void runtime_config(struct cri_call *c)
+{
+    cri_put_value(&c->out, 1, CGROUPFS);
+    cri_answer(c);
+}
+
+static void refuse(struct cri_call *c)
+{
+    cri_fail(c, GRPC_UNIMPLEMENTED,
+             "%s is not supported: the pods of this node are its kubelet's; make and delete them "
+             "through the API, or as static pods",
+             grpc_call_method(c->grpc)->path + strlen(RUNTIME));
+}
+
+/* ---- life ---- */
+
+int cri_new(struct node *n, int listen_fd, struct cri **ret_cri)
+{
+    struct cri *cri = mem_zalloc(sizeof *cri);
+    if (!cri)
+        return -E_NOMEM;
+    cri->node = n;
+    list_init(&cri->calls);
+    for (size_t i = 0; i < METHODS; i++)
+        cri->table[i] = (struct grpc_method){methods[i].path, on_call, .gone = on_gone};
+    int rc =
+        grpc_server_new(n->loop, n->o.net, listen_fd, cri->table, "keelson", cri, &cri->server);
+    if (rc < 0)
+        mem_free(cri);
+    else
+        *ret_cri = cri;
+    return rc;
+}
+
+void cri_free(struct cri *cri)
+{
+    if (!cri)
+        return;
+    grpc_server_free(cri->server);
+    while (!list_empty(&cri->calls))
+        call_free(LIST_FIRST(&cri->calls, struct cri_call, link));
+    mem_free(cri);
+}

@@ -1,0 +1,251 @@
+/*
+ * Devices of plug-ins for a pod's containers, one container and resource after another:
+ *
+ *   choose, and note the choice -> GetPreferredAllocation, which may replace it -> Allocate
+ *
+ * A resource serves one pod at a time. What an init container had goes to the containers after it.
+ * A pod waits for a plug-in that is away, as all are after a boot, and keeps its devices.
+ */
+#include "codec/quantity.h"
+#include "node/plugins/cdi.h"
+#include "node/plugins/plugins_int.h"
+#include "node/status/events.h"
+
+enum { ANSWER_S = 120, MESSAGE_BYTES = 4 * 1024 * 1024 };
+
+static void reject(struct pod *p, const char *why)
+{
+    struct err text;
+    if (!p || p->state != POD_PREPARING)
+        return;
+    err_set(&text, E_UNAVAILABLE,
+            "Pod was rejected: Allocate failed due to %s, which is unexpected", why);
+    events_pod(p, NULL, "Warning", "UnexpectedAdmissionError", "%s", text.text);
+    pod_fail(p, "UnexpectedAdmissionError", text.text);
+}
+
+static bool is_of(const struct json *record, const struct resource *r)
+{
+    return cstr_eq(json_path_cstr(record, "resource"), r->name);
+}
+
+/* ---- choosing ---- */
+
+enum use { FREE, REUSABLE, TAKEN }; /* the later one wins */
+
+struct choice {
+    uint8_t *uses; /* by the device's index */
+    bool soon;     /* a pod that has some is on its way out */
+};
+
+/* What is left for a container of this pod; its own record, if it has one, does not count. */
+static bool survey(struct plugins *pl, struct arena *a, const struct resource *r, const char *uid,
+                   const struct json *own, struct choice *c)
+{
+    *c = (struct choice){.uses = arena_zalloc(a, r->device_count + 1)};
+    if (!c->uses)
+        return false;
+    for (size_t i = 0; i < r->device_count; i++)
+        c->uses[i] = r->devices[i].healthy ? FREE : TAKEN;
+    for (const struct json *pod = json_first(json_get(pl->checkpoint, "devices")); pod;
+         pod = pod->next) {
+        const struct pod *holder = pods_get(pl->node, pod->key.p);
+        for (const struct json *record = json_first(pod); record; record = record->next) {
+            if (record == own || !is_of(record, r))
+                continue;
+            uint8_t use =
+                str_is(pod->key, uid) && json_path_bool(record, "init", false) ? REUSABLE : TAKEN;
+            c->soon |= !holder || holder->api_gone || holder->state >= POD_STOPPING;
+            for (const struct json *id = json_first(json_get(record, "ids")); id; id = id->next) {
+                const struct device *d = resource_device(r, json_str(id));
+                if (d && c->uses[d - r->devices] < use)
+                    c->uses[d - r->devices] = use;
+            }
+        }
+    }
+    return true;
+}
+
+static void take(struct arena *a, const struct resource *r, struct choice *c,
+                 const struct device *d, enum use use, struct json *ids)
+{
+    if (!d || c->uses[d - r->devices] != use)
+        return;
+    c->uses[d - r->devices] = TAKEN;
+    json_append(a, ids, json_new_str(a, d->id));
+}
+
+/* Up to `wanted` ids: the pod's own, then those that the plug-in prefers, then any. */
+static struct json *choose(struct arena *a, const struct resource *r, struct choice *c,
+                           int64_t wanted, struct str preferred)
+{
+    struct json *ids = json_new(a, JSON_ARRAY);
+    for (size_t i = 0; i < r->device_count && json_count(ids) < wanted; i++)
+        take(a, r, c, &r->devices[i], REUSABLE, ids);
+    for (struct str id; json_count(ids) < wanted && proto_next(&preferred, 1, &id);)
+        take(a, r, c, resource_device(r, id), FREE, ids);
+    for (size_t i = 0; i < r->device_count && json_count(ids) < wanted; i++)
+        take(a, r, c, &r->devices[i], FREE, ids);
+    return ids;
+}
+
+/* ---- asking ---- */
+
+/* The record that the plug-in is being asked about; NULL: its pod has gone. */
+static struct json *pending(const struct plugins *pl, const struct resource *r)
+{
+    for (struct json *record = json_first(checkpoint_of(pl, "devices", r->allocating)); record;
+         record = record->next)
+        if (is_of(record, r) && !json_get(record, "edits"))
+            return record;
+    return NULL;
+}
+
+static void answered(struct plugins *pl, struct resource *r, const char *failure)
+{
+    if (failure && r->listed)
+        reject(pods_get(pl->node, r->allocating), failure);
+    r->allocating[0] = 0;
+    plugins_wake(pl);
+}
+
+static void allocated(struct plugins *pl, const char *name, const char *failure, struct str reply)
+{
+    struct resource *r = map_get(&pl->resources, str_of(name));
+    struct json *record = pending(pl, r);
+    if (!failure && !proto_has(reply, 1))
+        failure = "an answer of the plug-in without a container";
+    if (record && !failure) {
+        json_set(&pl->memory, record, "edits",
+                 cdi_edits_of_allocation(&pl->memory, proto_bytes(reply, 1)));
+        json_set_bool(&pl->memory, record, "pre_start", r->pre_start);
+        checkpoint_save(pl);
+    }
+    answered(pl, r, failure);
+}
+
+static void got_preferred(struct plugins *pl, const char *name, const char *failure,
+                          struct str reply)
+{
+    struct resource *r = map_get(&pl->resources, str_of(name));
+    struct json *record = pending(pl, r);
+    struct choice c;
+    if (record && !failure && survey(pl, &pl->memory, r, r->allocating, record, &c)) {
+        uint32_t wanted = json_count(json_get(record, "ids"));
+        struct json *ids = choose(&pl->memory, r, &c, wanted, proto_bytes(reply, 1));
+        if (json_count(ids) == wanted)
+            json_set(&pl->memory, record, "ids", ids);
+    }
+    answered(pl, r, failure);
+}
+
+static void ask(struct pod *p, struct resource *r, const char *method, struct buf *of_container,
+                plugin_done_fn *done)
+{
+    const struct plugin_request q = {r->socket,    method,   r->name,
+                                     of_container, ANSWER_S, .done = done};
+    proto_wrap(of_container, 1, 0);
+    if (plugin_call(p->node->plugins, &q))
+        str_copy(r->allocating, sizeof r->allocating, str_of(p->uid));
+}
+
+static void ask_to_allocate(struct pod *p, struct resource *r, const struct json *ids)
+{
+    struct buf message CLEANUP_BUF = {0};
+    buf_init(&message, MESSAGE_BYTES);
+    for (const struct json *id = json_first(ids); id; id = id->next) {
+        const struct device *d = resource_device(r, json_str(id));
+        if (!d || !d->healthy) {
+            reject(p, "previously allocated devices that are no longer healthy");
+            return;
+        }
+    }
+    proto_put_strings(&message, 1, ids);
+    ask(p, r, "/v1beta1.DevicePlugin/Allocate", &message, allocated);
+}
+
+/* A ContainerPreferredAllocationRequest; false: there is nothing to choose. */
+static bool put_offer(struct buf *out, const struct resource *r, const struct choice *c,
+                      int64_t wanted)
+{
+    int64_t reused = 0;
+    for (size_t i = 0; i < r->device_count; i++) {
+        if (c->uses[i] != TAKEN)
+            protowire_put_bytes_always(out, 1, r->devices[i].id);
+        if (c->uses[i] == REUSABLE)
+            protowire_put_bytes_always(out, 2, r->devices[i].id);
+        reused += c->uses[i] == REUSABLE;
+    }
+    protowire_put_i64(out, 3, wanted);
+    return reused < wanted;
+}
+
+static void reserve(struct step *s, const struct container *container, struct resource *r,
+                    int64_t wanted)
+{
+    struct pod *p = s->pod;
+    struct plugins *pl = p->node->plugins;
+    struct buf offer CLEANUP_BUF = {0};
+    struct choice c;
+    struct err why;
+    buf_init(&offer, MESSAGE_BYTES);
+    if (!survey(pl, s->a, r, p->uid, NULL, &c))
+        return;
+    bool offers = r->prefers && put_offer(&offer, r, &c, wanted);
+    const struct json *ids = choose(s->a, r, &c, wanted, STR(""));
+    if (json_count(ids) < wanted) {
+        err_set(&why, E_LIMIT,
+                "requested number of devices unavailable for %s. Requested: %lld, Available: %u",
+                r->name, (long long)wanted, json_count(ids));
+        if (!c.soon && !s->a->failed)
+            reject(p, why.text);
+        return;
+    }
+    struct json *record = checkpoint_add(pl, "devices", p->uid);
+    json_set_cstr(&pl->memory, record, "container", container->name);
+    json_set_cstr(&pl->memory, record, "resource", r->name);
+    json_set_bool(&pl->memory, record, "init", container->kind == CONTAINER_INIT);
+    json_set(&pl->memory, record, "ids", json_clone(&pl->memory, ids));
+    if (offers)
+        ask(p, r, "/v1beta1.DevicePlugin/GetPreferredAllocation", &offer, got_preferred);
+    else
+        ask_to_allocate(p, r, ids);
+}
+
+static bool has_devices(struct step *s, const struct container *c, struct resource *r,
+                        int64_t wanted)
+{
+    const struct json *record =
+        json_first(checkpoint_of(s->pod->node->plugins, "devices", s->pod->uid));
+    while (record && !(is_of(record, r) && cstr_eq(json_path_cstr(record, "container"), c->name)))
+        record = record->next;
+    if (wanted <= 0 || json_get(record, "edits"))
+        return true;
+    if (r->allocating[0])
+        return false;
+    if (!r->listed || (record && !r->device_count))
+        events_pod(s->pod, NULL, "Warning", "DevicePluginUnavailable",
+                   "Waiting for the device plug-in of %s to register and list its devices",
+                   r->name);
+    else if (record)
+        ask_to_allocate(s->pod, r, json_get(record, "ids"));
+    else
+        reserve(s, c, r, wanted);
+    return false;
+}
+
+bool allocate_work(struct step *s)
+{
+    const struct plugins *pl = s->pod->node->plugins;
+    for (size_t i = 0; pl->resources.count && i < s->pod->main_end; i++) {
+        const struct container *c = s->pod->containers[i];
+        for (const struct json *j =
+                 json_first(json_path(container_spec(s->spec, c), "resources.limits"));
+             j; j = j->next) {
+            struct resource *r = map_get(&pl->resources, j->key);
+            if (r && !has_devices(s, c, r, quantity_text_value(json_str(j))))
+                return plugins_wait(s->pod);
+        }
+    }
+    return true;
+}

@@ -1,0 +1,25 @@
+/*
+ * The Container Device Interface (specifications 0.3 to 1.0): names like "vendor.com/gpu=0" become
+ * edits, and edits change a container's OCI specification.
+ */
+#ifndef NODE_PLUGINS_CDI_H
+#define NODE_PLUGINS_CDI_H
+
+#include "codec/json.h"
+
+/* A device plug-in's ContainerAllocateResponse as containerEdits, with one member more: "cdi", the
+ * names of CDI devices that it asks for. */
+struct json *cdi_edits_of_allocation(struct arena *a, struct str response);
+
+/* files: as RUNTIME_CDI_SPECS gives them; a malformed one matters only if a name is not found.
+ * Appends the edits of each name, and once those of its file, to the array. -E_NOT_FOUND. */
+int cdi_resolve(struct arena *a, struct str files, const struct json *names, struct json *edits,
+                struct err *err) MUST_CHECK;
+
+/* root: a specification as node/containers/spec.h has it. What a device node lacks is read from
+ * the machine's. -E_UNSUPPORTED names an edit that cannot be carried out; -E_INVALID, -E_NOT_FOUND.
+ */
+int cdi_apply(struct arena *a, const struct json *edits, struct json *root,
+              struct err *err) MUST_CHECK;
+
+#endif

@@ -1,0 +1,208 @@
+/* The sockets, and a pod's way through the parts. See plugins.h. */
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "node/cri/cri.h"
+#include "node/plugins/plugins_int.h"
+
+bool plugins_list_has(const struct json *strings, struct str wanted)
+{
+    for (const struct json *j = json_first(strings); j; j = j->next)
+        if (str_eq(json_str(j), wanted))
+            return true;
+    return false;
+}
+
+int plugins_read_file(struct arena *a, const struct runtime_result *r,
+                      const struct runtime_streams *s, struct str *ret_content, struct err *err)
+{
+    struct stat st;
+    if (r->rc < 0)
+        return err_set(err, -r->rc, "%s", r->message);
+    char *p = fstat(s->out, &st) == 0 ? arena_alloc(a, (size_t)st.st_size + 1) : NULL;
+    bool whole = p && pread(s->out, p, (size_t)st.st_size, 0) == st.st_size;
+    close(s->out);
+    if (!whole)
+        return err_set(err, E_TOO_LARGE, "the answer is too large");
+    *ret_content = str_make(p, (size_t)st.st_size);
+    return 0;
+}
+
+/* ---- pods ---- */
+
+bool plugins_wait(struct pod *p)
+{
+    if (map_set(&p->node->plugins->waiting, str_of(p->uid), NULL, NULL) < 0)
+        pod_retry_later(p);
+    return false;
+}
+
+void plugins_wake(struct plugins *pl)
+{
+    struct map_iter it;
+    struct str uid;
+    void *none;
+    for (map_iter_init(&pl->waiting, &it); map_iter_next(&pl->waiting, &it, &uid, &none);) {
+        struct pod *p = map_get(&pl->node->pods, uid);
+        if (p)
+            pod_wake(p);
+        map_remove(&pl->waiting, uid);
+    }
+}
+
+bool plugins_prepare(struct step *s)
+{
+    struct pod *p = s->pod;
+    const struct plugins *pl = p->node->plugins;
+    if (p->sandbox)
+        return true;
+    if (!allocate_work(s) || !dra_work(s))
+        return false;
+    if (pl->unsaved && checkpoint_has(pl, p->uid))
+        return plugins_wait(p);
+    return true;
+}
+
+static void release(struct plugins *pl, const char *uid)
+{
+    if (json_remove(json_get(pl->checkpoint, "devices"), uid)) {
+        checkpoint_save(pl);
+        plugins_wake(pl);
+    }
+    dra_release(pl, uid);
+}
+
+bool plugins_release(struct pod *p)
+{
+    release(p->node->plugins, p->uid);
+    return !checkpoint_of(p->node->plugins, "claims", p->uid) || plugins_wait(p);
+}
+
+/* Of pods that ended while this role was away. */
+static void release_forgotten(struct plugins *pl, const char *part)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    struct json uids = {.type = JSON_ARRAY};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    for (const struct json *j = json_first(json_get(pl->checkpoint, part)); j; j = j->next) {
+        const struct pod *p = pods_get(pl->node, j->key.p);
+        if (!p || p->state >= POD_ENDED)
+            json_append(&a, &uids, json_new_str(&a, j->key));
+    }
+    for (const struct json *j = json_first(&uids); j; j = j->next)
+        release(pl, json_cstr(j));
+}
+
+static void forget_answers(struct plugins *pl, const char *part, const char *answer)
+{
+    for (const struct json *j = json_first(json_get(pl->checkpoint, part)); j; j = j->next) {
+        const struct pod *p = pods_get(pl->node, j->key.p);
+        for (struct json *record = json_first(j); record && !(p && p->sandbox);
+             record = record->next)
+            json_remove(record, answer);
+    }
+}
+
+void plugins_recover(struct plugins *pl)
+{
+    forget_answers(pl, "devices", "edits");
+    forget_answers(pl, "claims", "devices");
+}
+
+/* ---- sockets ---- */
+
+static int serve(struct plugin_socket *s, int fd)
+{
+    struct plugins *pl = s->plugins;
+    struct node *n = pl->node;
+    switch (s - pl->sockets) {
+    case RUNTIME_LISTEN_DEVICE_PLUGINS:
+        return grpc_server_new(n->loop, n->o.net, fd, device_plugin_methods, "kubelet", pl,
+                               &s->server);
+    case RUNTIME_LISTEN_POD_RESOURCES:
+        return grpc_server_new(n->loop, n->o.net, fd, pod_resources_methods, "kubelet", pl,
+                               &s->server);
+    case RUNTIME_LISTEN_CRI:
+        return cri_new(n, fd, &n->cri);
+    default:
+        registrants_changed(pl, 0);
+        return loop_fd_add(n->loop, &pl->watch, fd, POLL_IN);
+    }
+}
+
+static void socket_opened(void *ctx, const struct runtime_result *r,
+                          const struct runtime_streams *streams)
+{
+    struct plugin_socket *s = ctx;
+    int rc = r->rc;
+    if (rc == 0 && (rc = serve(s, streams->out)) < 0)
+        close(streams->out);
+    if (rc < 0 && !s->told)
+        log_warn("a socket for plug-ins: %s", r->rc < 0 ? r->message : err_text(rc));
+    s->told = rc < 0;
+    s->asked = rc == 0;
+}
+
+void plugins_look(struct plugins *pl)
+{
+    struct runtime *rt = pl->node->runtime;
+    if (!pl->node->recovered || !rt->ops->plugin_open)
+        return;
+    for (int i = 0; i < PLUGIN_SOCKETS; i++) {
+        struct plugin_socket *s = &pl->sockets[i];
+        if (s->asked)
+            continue;
+        s->plugins = pl;
+        s->asked = true;
+        rt->ops->plugin_open(rt->self, (enum runtime_plugin_file)i, "", STR(""), socket_opened, s);
+    }
+    if (pl->unsaved)
+        checkpoint_save(pl);
+    device_plugins_look(pl);
+    registrants_look(pl);
+    if (cache_synced(pl->node->pods_cache)) {
+        release_forgotten(pl, "devices");
+        release_forgotten(pl, "claims");
+    }
+    plugins_wake(pl);
+}
+
+/* ---- life ---- */
+
+int plugins_new(struct node *n, struct plugins **ret_plugins)
+{
+    struct plugins *pl = mem_zalloc(sizeof *pl);
+    if (!pl)
+        return -E_NOMEM;
+    pl->node = n;
+    list_init(&pl->calls);
+    list_init(&pl->starts);
+    loop_fd_init(&pl->watch, registrants_changed, pl);
+    checkpoint_load(pl);
+    bool whole = pl->checkpoint != NULL;
+    for (const struct json *j = json_first(json_get(pl->checkpoint, "resources")); j; j = j->next)
+        whole = whole && resource_add(pl, json_str(j));
+    if (!whole) {
+        plugins_free(pl);
+        return -E_NOMEM;
+    }
+    *ret_plugins = pl;
+    return 0;
+}
+
+void plugins_free(struct plugins *pl)
+{
+    if (!pl)
+        return;
+    for (int i = 0; i < PLUGIN_SOCKETS; i++)
+        grpc_server_free(pl->sockets[i].server);
+    registrants_clear(pl);
+    dra_clear(pl);
+    inject_clear(pl);
+    plugin_calls_free(pl);
+    map_done(&pl->resources, resource_free);
+    map_done(&pl->waiting, NULL);
+    arena_done(&pl->memory);
+    mem_free(pl);
+}

@@ -1,0 +1,45 @@
+/*
+ * Devices for pods, from device plug-ins (v1beta1) and from drivers of dynamic resource allocation
+ * (v1, v1beta1), and the kubelet's other unix sockets.
+ *
+ *   device_plugins.c, registrants.c    who is there, and what they have
+ *   allocate.c, dra.c               what a pod gets, noted in checkpoint.c before anybody is asked
+ *   inject.c, cdi.c                 what that adds to a container
+ *   pod_resources.c                 the same, told to monitoring agents
+ */
+#ifndef NODE_PLUGINS_PLUGINS_H
+#define NODE_PLUGINS_PLUGINS_H
+
+#include "node/node_int.h"
+
+int plugins_new(struct node *n, struct plugins **ret_plugins) MUST_CHECK;
+void plugins_free(struct plugins *pl); /* accepts NULL */
+/* The runtime's state has been read: pods without a sandbox ask for their devices anew. */
+void plugins_recover(struct plugins *pl);
+/* When the node is Ready, and at each tick: opens the sockets, tries again what has failed. */
+void plugins_look(struct plugins *pl);
+
+/* Extended resources in the Node's status: the plug-ins', and those that somebody has written into
+ * the capacity of `current`. */
+void plugins_capacity(struct plugins *pl, struct arena *a, const struct json *current,
+                      struct json *status);
+/* As admit_check, for extended resources that no plug-in manages. The reason is in the arena. */
+int plugins_admit(struct step *s, const char **ret_reason, struct err *err) MUST_CHECK;
+
+/* Both begin what is missing and say whether all is done; if not, the pod is woken or has failed.
+ */
+bool plugins_prepare(struct step *s); /* before the sandbox is made */
+bool plugins_release(struct pod *p);  /* when no container runs any more */
+
+/* Calls container_create once the container's devices are ready for it: at once if it has none. */
+void plugins_create_container(struct container *c);
+/* From within that call: adds them to its OCI specification. */
+int plugins_edit(struct step *s, const struct container *c, struct json *root,
+                 struct err *err) MUST_CHECK;
+
+/* A file that the runtime has opened, into the arena; closes it. */
+int plugins_read_file(struct arena *a, const struct runtime_result *r,
+                      const struct runtime_streams *s, struct str *ret_content,
+                      struct err *err) MUST_CHECK;
+
+#endif

@@ -1,0 +1,143 @@
+/* What the files of this folder share. Answers find their subject again by a key: it may have gone.
+ */
+#ifndef NODE_PLUGINS_PLUGINS_INT_H
+#define NODE_PLUGINS_PLUGINS_INT_H
+
+#include "base/limits.h"
+#include "node/plugins/plugins.h"
+#include "node/plugins/proto.h"
+#include "wire/http/grpc_server.h"
+
+enum {
+    PLUGINS_MOST = 256, /* resources of device plug-ins; sockets in the registry */
+    PLUGIN_DEVICES = 65536,
+    PLUGIN_NAME_BYTES = 320,
+    PLUGIN_PATH_BYTES = 512,
+    PLUGIN_SOCKETS = RUNTIME_PLUGINS_WATCH + 1,
+};
+
+struct plugin_socket {
+    struct plugins *plugins;
+    struct grpc_server *server;
+    bool asked, told; /* told: its failure is in the log */
+};
+
+struct plugins {
+    struct node *node;
+    struct plugin_socket sockets[PLUGIN_SOCKETS]; /* by enum runtime_plugin_file */
+    struct list calls;
+    struct map waiting; /* uids of pods */
+
+    struct arena memory; /* checkpoint.c */
+    struct json *checkpoint;
+    bool unsaved;
+
+    struct map resources; /* device_plugins.c: name -> struct resource */
+
+    struct loop_fd watch;   /* registrants.c */
+    struct map registrants; /* path -> struct registrant */
+    struct map departed;    /* name of a driver -> struct departure */
+    bool unlisted;          /* the last listing failed */
+
+    struct map fetching; /* dra.c: uid of a pod -> struct fetch */
+    struct map busy;     /* keys of claims that their driver is being asked about */
+
+    struct list starts; /* inject.c */
+    const struct start *starting;
+};
+
+/* ---- plugins.c ---- */
+bool plugins_wait(struct pod *p); /* it is woken by the next plugins_wake; returns false */
+void plugins_wake(struct plugins *pl);
+bool plugins_list_has(const struct json *strings, struct str wanted);
+
+/* ---- call.c: one gRPC call on a connection of its own ---- */
+struct plugin_call;
+/* failure: NULL, or what went wrong. */
+typedef void plugin_done_fn(struct plugins *pl, const char *key, const char *failure,
+                            struct str reply);
+struct plugin_request {
+    const char *socket, *method, *key; /* copied */
+    const struct buf *message;         /* copied; NULL: an empty one */
+    int timeout_s;                     /* 0: none */
+    void (*each)(struct plugins *pl, const char *key,
+                 struct str message); /* of a stream, or NULL */
+    plugin_done_fn *done;             /* once, from the loop, unless it is cancelled */
+};
+struct plugin_call *plugin_call(struct plugins *pl,
+                                const struct plugin_request *r); /* NULL: no memory */
+void plugin_call_cancel(struct plugin_call *c);                  /* accepts NULL */
+void plugin_calls_free(struct plugins *pl);
+
+/*
+ * ---- checkpoint.c: devices.json in the role's directory ----
+ *
+ *   resources  [name]: those that plug-ins manage
+ *   devices    {pod uid: [{container, resource, init, ids, pre_start, edits}]};
+ *              edits (cdi.h) once allocated
+ *   claims     {pod uid: [{key, entry, namespace, name, uid, driver, asked, devices}]}:
+ *              one for each driver of each entry of spec.resourceClaims;
+ *              devices [{requests, pool, device, cdi}] while it is prepared
+ */
+void checkpoint_load(struct plugins *pl);
+bool checkpoint_has(const struct plugins *pl, const char *uid); /* any record of the pod */
+struct json *checkpoint_of(const struct plugins *pl, const char *part,
+                           const char *uid); /* or NULL */
+struct json *checkpoint_add(struct plugins *pl, const char *part,
+                            const char *uid); /* a new record */
+/* Pointers into the checkpoint are void after it. A failure is logged and leaves `unsaved` set. */
+void checkpoint_save(struct plugins *pl);
+
+/* ---- device_plugins.c ---- */
+struct device {
+    struct str id, topology; /* topology: a TopologyInfo */
+    bool healthy;
+};
+
+struct resource {
+    char name[PLUGIN_NAME_BYTES], socket[PLUGIN_PATH_BYTES];
+    struct plugin_call *call; /* GetDevicePluginOptions, then ListAndWatch */
+    bool listed;              /* its plug-in is there and has said what it has */
+    bool pre_start, prefers;
+    int64_t lost_ms;
+    struct arena memory;
+    struct device *devices; /* by id */
+    size_t device_count;
+    char allocating[UID_TEXT]; /* for this pod; "": for none */
+};
+
+extern const struct grpc_method device_plugin_methods[];
+struct resource *resource_add(struct plugins *pl, struct str name); /* NULL: no room */
+void resource_free(void *resource);
+int resource_take_list(struct resource *r, struct str list) MUST_CHECK; /* a ListAndWatchResponse */
+const struct device *resource_device(const struct resource *r, struct str id); /* accepts NULL */
+int device_plugin_add(struct plugins *pl, struct str version, struct str name, struct str socket,
+                      struct err *err) MUST_CHECK;
+void device_plugins_look(struct plugins *pl);
+
+/* ---- allocate.c ---- */
+bool allocate_work(struct step *s);
+
+/* ---- registrants.c ---- */
+struct dra_driver {
+    char name[PLUGIN_NAME_BYTES], socket[PLUGIN_PATH_BYTES];
+    const char *version;
+};
+void registrants_changed(void *plugins, unsigned events);
+void registrants_look(struct plugins *pl);
+void registrants_clear(struct plugins *pl);
+const struct dra_driver *registrants_driver(const struct plugins *pl,
+                                            const char *name); /* or NULL */
+
+/* ---- dra.c ---- */
+bool dra_work(struct step *s);
+void dra_release(struct plugins *pl, const char *uid); /* begins to; done when it has no records */
+void dra_clear(struct plugins *pl);
+/* Does the container (its entry in the spec) ask for this device of this record? */
+bool dra_wanted(const struct json *container, const struct json *claim, const struct json *device);
+
+/* ---- inject.c, pod_resources.c ---- */
+void inject_clear(struct plugins *pl);
+extern const struct grpc_method pod_resources_methods[];
+
+#endif

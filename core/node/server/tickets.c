@@ -1,0 +1,135 @@
+/* See tickets.h. */
+#include "node/server/tickets.h"
+
+#include <stdio.h>
+
+#include "base/limits.h"
+#include "node/server/server_int.h"
+
+enum { VALID_MS = 60 * 1000, MOST = 1000, BACKLOG = 64 };
+
+struct ticket {
+    char pod_uid[UID_TEXT], container_id[CONTAINER_ID_TEXT];
+    bool exec;
+    int64_t until_ms;
+    char query[];
+};
+
+struct tickets {
+    struct server *server;
+    struct http_server *http;
+    struct net_addr addr;
+    struct map by_path;
+    struct loop_timer timer;
+};
+
+void tickets_free(struct tickets *all)
+{
+    if (!all)
+        return;
+    all->server->tickets = NULL;
+    loop_timer_cancel(all->server->node->loop, &all->timer);
+    if (all->http)
+        http_server_free(all->http);
+    map_done(&all->by_path, mem_free);
+    mem_free(all);
+}
+
+static void expire(void *ctx)
+{
+    tickets_free(ctx);
+}
+
+static void on_begin(void *ctx, struct http_request *r, const struct http_head *head)
+{
+    struct tickets *all = ctx;
+    struct node *n = all->server->node;
+    CLEANUP_FREE struct ticket *t = map_remove(&all->by_path, head->target);
+    struct pod *p = t && loop_now_ms(n->loop) < t->until_ms ? pods_get(n, t->pod_uid) : NULL;
+    struct container *c = p && t->container_id[0] ? pod_container_by_id(p, t->container_id) : NULL;
+    struct request *q = p && (c || !t->container_id[0]) ? mem_alloc(sizeof *q) : NULL;
+    http_request_set_ctx(r, q);
+    if (!q) {
+        http_reply_whole(r, 404, "text/plain", STR("this URL is unknown, used or expired\n"));
+        return;
+    }
+    *q = (struct request){.server = all->server, .http = r, .pod = p, .container = c};
+    pod_ref(p);
+    list_push_back(&all->server->requests, &q->link);
+    arena_init(&q->arena, LIMIT_REQUEST_ARENA);
+    q->path = arena_strdup(&q->arena, t->exec ? "exec" : "");
+    q->query = arena_str(&q->arena, str_of(t->query));
+    request_take_upgrade(q, head);
+    if (q->arena.failed)
+        request_fail(q, 500, "out of memory");
+}
+
+static void on_body(void *ctx, struct http_request *r, struct str bytes)
+{
+    (void)ctx, (void)r, (void)bytes;
+}
+
+static void on_complete(void *ctx, struct http_request *r)
+{
+    struct request *q = ctx;
+    (void)r;
+    if (q)
+        requests_stream(q, cstr_eq(q->path, "exec"), !q->container);
+}
+
+static void on_aborted(void *ctx, struct http_request *r)
+{
+    (void)r;
+    if (ctx)
+        request_free(ctx);
+}
+
+static int open_port(struct server *s)
+{
+    static const struct http_server_handlers handlers = {
+        .begin = on_begin, .body = on_body, .complete = on_complete, .aborted = on_aborted};
+    const struct net net = s->node->o.net;
+    struct tickets *all = s->tickets = mem_alloc(sizeof *all);
+    struct http_server_options o = {
+        .loop = s->node->loop, .net = net, .listen_fd = -1, .handlers = &handlers, .ctx = all};
+    if (!all)
+        return -E_NOMEM;
+    *all = (struct tickets){.server = s, .addr = {.family = 4, .ip = {127, 0, 0, 1}}};
+    loop_timer_init(&all->timer, expire, all);
+    int rc = net.ops->listen(net.ctx, &all->addr, BACKLOG, &o.listen_fd);
+    if (rc == 0)
+        rc = net.ops->local_addr(net.ctx, o.listen_fd, &all->addr);
+    if (rc == 0)
+        rc = http_server_new(&o, &all->http);
+    if (rc < 0 && o.listen_fd >= 0)
+        net.ops->close(net.ctx, o.listen_fd);
+    if (rc < 0)
+        tickets_free(all);
+    return rc;
+}
+
+int tickets_issue(struct server *s, const struct ticket_target *t, char ret_url[TICKET_URL_BYTES],
+                  struct err *err)
+{
+    char path[1 + CONTAINER_ID_TEXT] = "/";
+    int rc = !s ? -E_UNSUPPORTED : s->tickets ? 0 : open_port(s);
+    if (rc < 0)
+        return err_set(err, -rc, "cannot listen for streams on 127.0.0.1: %s", err_text(rc));
+    if (s->tickets->by_path.count >= MOST)
+        return err_set(err, E_TOO_MANY, "%d URLs are unused: wait a minute", MOST);
+    loop_timer_set(s->node->loop, &s->tickets->timer, VALID_MS);
+    node_id_new(path + 1);
+    struct ticket *one = mem_zalloc(sizeof *one + t->query.n + 1);
+    if (!one || map_set(&s->tickets->by_path, str_of(path), one, NULL) < 0) {
+        mem_free(one);
+        return err_set(err, E_NOMEM, "out of memory");
+    }
+    one->exec = t->exec;
+    one->until_ms = loop_now_ms(s->node->loop) + VALID_MS;
+    str_copy(one->pod_uid, sizeof one->pod_uid, str_of(t->pod_uid));
+    str_copy(one->container_id, sizeof one->container_id,
+             str_of(t->container_id ? t->container_id : ""));
+    memcpy(one->query, t->query.p, t->query.n);
+    snprintf(ret_url, TICKET_URL_BYTES, "http://127.0.0.1:%u%s", s->tickets->addr.port, path);
+    return 0;
+}

@@ -1,0 +1,274 @@
+/* See plugin_host.h. Pods write in these directories, so no link in them leads out. */
+#include "drivers/plugin/plugin_host.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/inotify.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/field.h"
+#include "base/log.h"
+#include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/path.h"
+#include "port/file.h"
+
+enum {
+    LISTING_BYTES = 16 * 1024 * 1024,
+    SPEC_BYTES = 2 * 1024 * 1024,
+    PATH_BYTES = 2 * PLUGIN_HOST_PATH
+};
+
+static void close_fd(const int *fd)
+{
+    if (*fd >= 0)
+        close(*fd);
+}
+#define CLOSED __attribute__((cleanup(close_fd)))
+
+static int open_below(const char *dir, const char *path, int flags, int *ret_fd, struct err *err)
+{
+    CLOSED int root = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0 || path_open_in(root, path, flags, 0, ret_fd) < 0)
+        return err_set_errno(err, "%s/%s", dir, path);
+    return 0;
+}
+
+struct entry {
+    int dir_fd;
+    const char *dir, *name;
+    struct stat st;
+};
+
+/* Returns how many there are. fn may be NULL. */
+static size_t each_entry(int at_fd, const char *dir,
+                         void (*fn)(const struct entry *e, struct buf *out), struct buf *out)
+{
+    struct entry e = {.dir_fd = openat(at_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), .dir = dir};
+    DIR *list = e.dir_fd < 0 ? NULL : fdopendir(e.dir_fd);
+    size_t count = 0;
+    if (!list) {
+        close_fd(&e.dir_fd);
+        return 0;
+    }
+    for (const struct dirent *d; (d = readdir(list));) {
+        e.name = d->d_name;
+        if (e.name[0] == '.' || fstatat(e.dir_fd, e.name, &e.st, AT_SYMLINK_NOFOLLOW) < 0)
+            continue;
+        count++;
+        if (fn)
+            fn(&e, out);
+    }
+    closedir(list);
+    return count;
+}
+
+/* ---- where plug-ins look ---- */
+
+static int show(const char *own_path, const char *shown_path)
+{
+    CLOSED int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), own = -1, shown = -1, copy = -1;
+    struct stat x, y;
+    int rc = path_make_dirs(root, own_path, 0750, 0, 0, &own);
+    if (rc == 0)
+        rc = path_make_dirs(root, shown_path, 0755, 0, 0, &shown);
+    if (rc < 0)
+        return rc;
+    if (fstat(own, &x) == 0 && fstat(shown, &y) == 0 && x.st_dev == y.st_dev &&
+        x.st_ino == y.st_ino)
+        return 0;
+    if (each_entry(shown, shown_path, NULL, NULL))
+        return -E_BUSY;
+    rc = mount_clone(own, false, &copy);
+    return rc < 0 ? rc : mount_attach(copy, shown);
+}
+
+void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data_dir,
+                      const char *run_dir, const struct json *settings)
+{
+    /* A kubelet always has its socket in the first. */
+    static const char *const names[] = {"device-plugins", "pod-resources", "plugins_registry",
+                                        "plugins"};
+    char own[PATH_BYTES], shown[PATH_BYTES];
+    int rc = 0;
+    *h = (struct plugin_host){.loop = loop, .settings = settings};
+    snprintf(h->dir, sizeof h->dir, "%s/kubelet", data_dir);
+    str_copy(h->run_dir, sizeof h->run_dir, str_of(run_dir));
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        snprintf(own, sizeof own, "%s/%s", h->dir, names[i]);
+        snprintf(shown, sizeof shown, RUNTIME_KUBELET_DIR "/%s", names[i]);
+        if (rc < 0)
+            mkdir(own, 0750);
+        else if ((rc = show(own, shown)) < 0)
+            log_warn("%s: %s; give plug-ins %s as the kubelet's directory", shown,
+                     rc == -E_BUSY ? "another kubelet has files there" : err_text(rc), h->dir);
+    }
+}
+
+/* ---- sockets, named through descriptors: their paths may be too long for an address ---- */
+
+static void remove_socket(const struct entry *e, struct buf *out)
+{
+    (void)out;
+    if (S_ISSOCK(e->st.st_mode))
+        unlinkat(e->dir_fd, e->name, 0);
+}
+
+static int listen_at(const char *dir, const char *below, const char *name, bool alone, int *ret_fd,
+                     struct err *err)
+{
+    CLOSED int at = -1, fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    struct sockaddr_un a = {.sun_family = AF_UNIX};
+    char text[PATH_FD_TEXT];
+    int rc = open_below(dir, below, O_PATH | O_DIRECTORY, &at, err);
+    if (rc < 0)
+        return rc;
+    if (alone)
+        each_entry(at, dir, remove_socket, NULL);
+    unlinkat(at, name, 0);
+    snprintf(a.sun_path, sizeof a.sun_path, "%s/%s", path_of_fd(at, text), name);
+    if (fd < 0 || fchmod(fd, 0600) < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 ||
+        listen(fd, SOMAXCONN) < 0)
+        return err_set_errno(err, "cannot listen at %s/%s/%s", dir, below, name);
+    *ret_fd = fd;
+    fd = -1;
+    return 0;
+}
+
+static int connect_to(const struct plugin_host *h, const char *path, int *ret_fd, struct err *err)
+{
+    CLOSED int at = -1, fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    struct sockaddr_un a = {.sun_family = AF_UNIX};
+    struct str dir =
+        str_starts(str_of(path), str_of(h->dir)) ? str_of(h->dir) : STR(RUNTIME_KUBELET_DIR);
+    if (!str_starts(str_of(path), dir) || path[dir.n] != '/')
+        return err_set(err, E_FORBIDDEN,
+                       "%.200s: a plug-in's socket must lie below " RUNTIME_KUBELET_DIR, path);
+    int rc = open_below(h->dir, path + dir.n + 1, O_PATH, &at, err);
+    if (rc < 0)
+        return rc;
+    path_of_fd(at, a.sun_path);
+    if (fd < 0 || connect(fd, (struct sockaddr *)&a, sizeof a) < 0)
+        return err_set_errno(err, "cannot connect to %.200s", path);
+    *ret_fd = fd;
+    fd = -1;
+    return 0;
+}
+
+static int watch_registry(const struct plugin_host *h, int *ret_fd, struct err *err)
+{
+    CLOSED int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    char path[PATH_BYTES];
+    snprintf(path, sizeof path, "%s/plugins_registry", h->dir);
+    if (fd < 0 || inotify_add_watch(fd, path, IN_CREATE | IN_DELETE | IN_MOVE) < 0)
+        return err_set_errno(err, "cannot watch %s", path);
+    *ret_fd = fd;
+    fd = -1;
+    return 0;
+}
+
+/* ---- listings ---- */
+
+static void put_entry(const struct entry *e, struct str value, struct buf *out)
+{
+    char path[PATH_BYTES];
+    snprintf(path, sizeof path, "%s/%s", e->dir, e->name);
+    field_put_cstr(out, 1, path);
+    field_put(out, 2, value);
+}
+
+static void put_socket(const struct entry *e, struct buf *out)
+{
+    char identity[80];
+    snprintf(identity, sizeof identity, "%020lld.%09ld-%llu", (long long)e->st.st_mtim.tv_sec,
+             e->st.st_mtim.tv_nsec, (unsigned long long)e->st.st_ino);
+    if (S_ISSOCK(e->st.st_mode))
+        put_entry(e, str_of(identity), out);
+}
+
+static void put_spec(const struct entry *e, struct buf *out)
+{
+    if (!str_ends(str_of(e->name), STR(".json")) && !str_ends(str_of(e->name), STR(".yaml")))
+        return;
+    CLEANUP_FREE char *text = mem_alloc(SPEC_BYTES);
+    CLOSED int fd = -1;
+    size_t n = 0;
+    int rc = text ? path_open_in(e->dir_fd, e->name, O_RDONLY | O_NONBLOCK, 0, &fd) : -E_NOMEM;
+    if (rc == 0)
+        rc = file_read_fd(fd, text, SPEC_BYTES, &n, NULL);
+    if (rc == 0)
+        put_entry(e, str_make(text, n), out);
+    else
+        log_warn("the CDI specification %s/%s is left out: %s", e->dir, e->name, err_text(rc));
+}
+
+static int hand_over(const struct buf *listing, int *ret_fd, struct err *err)
+{
+    if (listing->failed)
+        return err_set(err, E_TOO_LARGE, "the files have more than %d bytes together",
+                       LISTING_BYTES);
+    return file_memory("listing", buf_str(listing), ret_fd, err);
+}
+
+static int list_registry(const struct plugin_host *h, int *ret_fd, struct err *err)
+{
+    struct buf out CLEANUP_BUF = {0};
+    CLOSED int fd = -1;
+    buf_init(&out, LISTING_BYTES);
+    int rc = open_below(h->dir, "plugins_registry", O_PATH | O_DIRECTORY, &fd, err);
+    if (rc < 0)
+        return rc;
+    each_entry(fd, RUNTIME_KUBELET_DIR "/plugins_registry", put_socket, &out);
+    return hand_over(&out, ret_fd, err);
+}
+
+static int list_specs(const struct plugin_host *h, int *ret_fd, struct err *err)
+{
+    struct buf out CLEANUP_BUF = {0};
+    buf_init(&out, LISTING_BYTES);
+    for (const struct json *d = json_first(json_path(h->settings, "pods.cdi_directories")); d;
+         d = d->next) {
+        CLOSED int fd = open(json_cstr(d), O_PATH | O_DIRECTORY | O_CLOEXEC);
+        if (fd >= 0)
+            each_entry(fd, json_cstr(d), put_spec, &out);
+    }
+    return hand_over(&out, ret_fd, err);
+}
+
+static int open_file(const struct plugin_host *h, enum runtime_plugin_file what, const char *name,
+                     int *ret_fd, struct err *err)
+{
+    switch (what) {
+    case RUNTIME_LISTEN_DEVICE_PLUGINS:
+        return listen_at(h->dir, "device-plugins", "kubelet.sock", true, ret_fd, err);
+    case RUNTIME_LISTEN_POD_RESOURCES:
+        return listen_at(h->dir, "pod-resources", "kubelet.sock", false, ret_fd, err);
+    case RUNTIME_LISTEN_CRI:
+        return listen_at(h->run_dir, ".", "cri.sock", false, ret_fd, err);
+    case RUNTIME_PLUGINS_WATCH:
+        return watch_registry(h, ret_fd, err);
+    case RUNTIME_PLUGINS_LIST:
+        return list_registry(h, ret_fd, err);
+    case RUNTIME_PLUGIN_CONNECT:
+        return connect_to(h, name, ret_fd, err);
+    case RUNTIME_CDI_SPECS:
+        return list_specs(h, ret_fd, err);
+    default:
+        return err_set(err, E_UNSUPPORTED, "the runtime has no file %d of plug-ins", what);
+    }
+}
+
+void plugin_host_open(const struct plugin_host *h, enum runtime_plugin_file what, const char *name,
+                      struct str input, runtime_streams_fn *done, void *ctx)
+{
+    struct runtime_streams s = {0, -1, -1, -1};
+    struct err err = {0};
+    int rc = what == RUNTIME_PROVIDER_RUN ? provider_run(h, name, input, done, ctx, &err)
+                                          : open_file(h, what, name, &s.out, &err);
+    if (rc < 0 || s.out >= 0)
+        done(ctx, &(struct runtime_result){rc, err.text}, &s);
+}

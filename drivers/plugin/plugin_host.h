@@ -1,0 +1,37 @@
+/*
+ * Root's part of the kubelet's plug-ins: it opens sockets and files and runs credential providers,
+ * and parses nothing that they say.
+ *
+ *   DATA/kubelet/{device-plugins,plugins,plugins_registry,pod-resources}
+ *   RUN/cri.sock
+ *
+ * The four directories are also mounted below RUNTIME_KUBELET_DIR, where vendors' manifests look,
+ * unless another kubelet has files there. Sockets of that one are never touched.
+ */
+#ifndef DRIVERS_PLUGIN_PLUGIN_HOST_H
+#define DRIVERS_PLUGIN_PLUGIN_HOST_H
+
+#include "codec/json.h"
+#include "loop/loop.h"
+#include "port/runtime.h"
+
+enum { PLUGIN_HOST_PATH = 1024 };
+
+struct plugin_host {
+    struct loop *loop;
+    char dir[PLUGIN_HOST_PATH], run_dir[PLUGIN_HOST_PATH];
+    const struct json *settings;
+};
+
+/* Before any pod starts. What fails is logged. settings: keelson.yaml, checked; kept. */
+void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data_dir,
+                      const char *run_dir, const struct json *settings);
+/* plugin_open of port/runtime.h. */
+void plugin_host_open(const struct plugin_host *h, enum runtime_plugin_file what, const char *name,
+                      struct str input, runtime_streams_fn *done, void *ctx);
+
+/* provider.c. done runs from the loop, unless this fails. */
+int provider_run(const struct plugin_host *h, const char *name, struct str input,
+                 runtime_streams_fn *done, void *ctx, struct err *err) MUST_CHECK;
+
+#endif

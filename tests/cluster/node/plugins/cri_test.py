@@ -1,0 +1,150 @@
+#!/usr/bin/python3
+"""The CRI, asked by grpcio with the api.proto of Debian's k8s.io/cri-api, in the calls that crictl makes."""
+import importlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
+import cluster  # noqa: E402
+import grpc  # noqa: E402
+import hosts  # noqa: E402
+import layers  # noqa: E402
+import pods  # noqa: E402
+import steps  # noqa: E402
+import websocket  # noqa: E402
+from host_node import HostNode  # noqa: E402
+
+
+class Node(HostNode):
+    def connect(self) -> None:
+        with open(f"{cluster.TOP}/build/tools/cri-api.proto") as source, open(self.data + "/cri.proto", "w") as plain:
+            plain.writelines(line for line in source if "gogoproto" not in line)
+        subprocess.run(["protoc", "--python_out=.", "cri.proto"], cwd=self.data, check=True)
+        sys.path.append(self.data)
+        self.api = importlib.import_module("cri_pb2")
+        self.socket = self.data + "/node/run/cri.sock"
+        self.channel = grpc.insecure_channel("unix:" + self.socket, [("grpc.max_receive_message_length", 16 << 20)])
+
+    def cri(self, method: str, **fields: Any) -> Any:
+        call = self.channel.unary_unary(f"/runtime.v1.{'Image' if 'Image' in method else 'Runtime'}Service/{method}")
+        request = getattr(self.api, method + "Request")(**fields).SerializeToString()
+        return getattr(self.api, method + "Response").FromString(call(request, timeout=90, wait_for_ready=True))
+
+    def refuses(self, text: str, method: str, **fields: Any) -> None:
+        try:
+            raise AssertionError(f"{method} answers {self.cri(method, **fields)}")
+        except grpc.RpcError as e:
+            assert text in f"{e.code()} {e.details()}", e
+
+    def containers(self, pod: str, state: str = "RUNNING") -> Any:
+        return self.cri("ListContainers", filter={
+            "state": {"state": "CONTAINER_" + state}, "label_selector": {"io.kubernetes.pod.name": pod}}).containers
+
+    @property
+    def web(self) -> str:
+        return str(self.containers("web")[0].id[:13])
+
+
+def version_and_info(n: Node) -> None:
+    n.start()
+    n.load_images()
+    n.connect()
+    assert n.cri("Version").runtime_name == "keelson"
+    assert os.stat(n.socket).st_mode & 0o777 == 0o600
+    assert {c.type for c in n.cri("Status").status.conditions if c.status} == {"RuntimeReady", "NetworkReady"}
+    assert n.cri("RuntimeConfig").linux.cgroup_driver == n.api.CGROUPFS
+
+
+def pods_ps_inspect_and_logs(n: Node) -> None:
+    for pod in (pods.pod("web", "httpd -p 8080; exec cat", container={"stdin": True}, nodeName=""),
+                pods.pod("done", "echo bye; exit 3", nodeName="", restartPolicy="Never")):
+        cluster.retry(lambda: n.k("apply", "-f", "-", input=json.dumps(pod)), 60)
+    n.k("wait", "--for=condition=Ready", "pod/web")
+    ended, = pods.until(lambda: n.containers("done", "EXITED"), len)
+    status = n.cri("ContainerStatus", container_id=ended.id[:13]).status
+    assert (status.exit_code, status.reason, status.metadata.name, status.image.image) == (3, "Error", "c", "busybox:latest"), status
+    assert status.image_ref and 0 < status.created_at <= status.finished_at, status
+    with open(status.log_path) as log:
+        assert log.read().endswith(" stdout F bye\n")
+    sandbox, = n.cri("ListPodSandbox", filter={"label_selector": {"app": "web"}, "state": {}}).items
+    status = n.cri("PodSandboxStatus", pod_sandbox_id=sandbox.id[:13]).status
+    assert f"{status.metadata.uid} {status.network.ip}" == n.k("get", "pod/web", "-o", "jsonpath={.metadata.uid} {.status.podIP}"), status
+    assert [c.id[:13] for c in n.cri("ListContainers", filter={"pod_sandbox_id": sandbox.id}).containers] == [n.web]
+    n.refuses("NOT_FOUND", "ContainerStatus", container_id="none")
+    n.refuses("not running", "ExecSync", container_id=ended.id, cmd=["true"])
+
+
+def exec_in_one_call(n: Node) -> None:
+    r = n.cri("ExecSync", container_id=n.web, cmd=["sh", "-c", "hostname; echo no >&2; exit 7"])
+    assert (r.stdout, r.stderr, r.exit_code) == (b"web\n", b"no\n", 7), r
+    assert len(n.cri("ExecSync", container_id=n.web, cmd=["head", "-c", "6000000", "/dev/zero"]).stdout) == 4 << 20
+    n.refuses("DEADLINE_EXCEEDED", "ExecSync", container_id=n.web, cmd=["sleep", "1000"], timeout=1)
+    n.refuses("nowhere", "ExecSync", container_id=n.web, cmd=["nowhere"])
+
+
+def talk(url: str, said: bytes, wanted: bytes) -> None:
+    stream, heard = websocket.create_connection("ws" + url[4:], 60, subprotocols=["v4.channel.k8s.io"]), b""
+    stream.send_binary(b"\0" + said)
+    while wanted not in heard:
+        heard += stream.recv()[1:]
+    stream.close()
+
+
+def exec_attach_and_port_forward_by_urls_that_work_once(n: Node) -> None:
+    url = n.cri("Exec", container_id=n.web, cmd=["sh", "-c", "read a && echo $a+$a"], stdin=True, stdout=True).url
+    talk(url, b"one\n", b"one+one")
+    talk(n.cri("Attach", container_id=n.web, stdin=True, stdout=True).url, b"echoed\n", b"echoed")
+    talk(n.cri("PortForward", pod_sandbox_id=n.containers("web")[0].pod_sandbox_id, port=[8080]).url, b"GET /etc/hostname HTTP/1.0\r\n\r\n", b"web")
+    try:
+        talk(url, b"", b"")
+        raise AssertionError("the URL works twice")
+    except websocket.WebSocketBadStatusException as e:
+        assert e.status_code == 404, e
+
+
+def stats(n: Node) -> None:
+    one, = n.cri("ListContainerStats").stats
+    assert one.attributes.id[:13] == n.web and one.cpu.usage_core_nano_seconds.value and one.writable_layer.inodes_used.value, one
+    pod, = n.cri("ListPodSandboxStats", filter={"label_selector": {"app": "web"}}).stats
+    assert pod.linux.cpu.usage_core_nano_seconds.value and [c.attributes for c in pod.linux.containers] == [one.attributes], pod
+    assert n.cri("ContainerStats", container_id=n.web).stats.attributes == one.attributes
+    assert n.cri("PodSandboxStats", pod_sandbox_id=pod.attributes.id).stats.attributes == pod.attributes
+
+
+def stop_and_rm(n: Node) -> None:
+    old = n.web
+    n.refuses("newest run", "RemoveContainer", container_id=old)
+    n.cri("StopContainer", container_id=old)
+    assert n.cri("ContainerStatus", container_id=old).status.exit_code == 137
+    assert pods.until(lambda: n.containers("web"), len)[0].metadata.attempt == 1
+    n.cri("RemoveContainer", container_id=old)
+    assert not n.containers("web", "EXITED")
+    n.refuses("RunPodSandbox is not supported", "RunPodSandbox")
+
+
+def images_pull_and_rmi(n: Node) -> None:
+    registry = layers.Registry(login="user:secret")
+    name = {"image": registry.add("private", [layers.tar({"file": b"text"})], User="7:7")}
+    n.refuses("unauthorized", "PullImage", image=name)
+    pulled = n.cri("PullImage", image=name, auth={"username": "user", "password": "secret"}).image_ref
+    status = n.cri("ImageStatus", image={"image": pulled[7:20]}, verbose=True)
+    assert (status.image.repo_tags, status.image.uid.value) == ([name["image"]], 7) and json.loads(status.info["info"])["imageSpec"], status
+    assert n.cri("ImageFsInfo").image_filesystems[0].used_bytes.value == sum(i.size for i in n.cri("ListImages").images)
+    n.cri("RemoveImage", image=name)
+    assert not n.cri("ImageStatus", image=name).HasField("image")
+    n.refuses("is used by container", "RemoveImage", image={"image": "busybox"})
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    node = Node()
+    try:
+        sys.exit(steps.run([version_and_info, pods_ps_inspect_and_logs, exec_in_one_call, exec_attach_and_port_forward_by_urls_that_work_once,
+                            stats, stop_and_rm, images_pull_and_rmi], node))
+    finally:
+        node.stop()
+        shutil.rmtree(node.data, ignore_errors=True)

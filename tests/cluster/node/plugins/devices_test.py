@@ -1,0 +1,203 @@
+#!/usr/bin/python3
+"""Devices reach containers from a device plug-in and from a DRA driver, over the kubelet's sockets."""
+import json
+import os
+import signal
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
+import grpc  # noqa: E402
+import hosts  # noqa: E402
+import peers  # noqa: E402
+import pods  # noqa: E402
+from pods import Object, apply, get, inside, kubectl, until, wait_event, wait_ready  # noqa: E402
+
+GPU = "example.com/gpu"
+REQUESTS = {"devices": {"requests": [{"name": side, "exactly": {"deviceClassName": "nic"}} for side in ("left", "right")]}}
+
+
+class Node(hosts.Hosts):
+    def __init__(self) -> None:
+        super().__init__(1)
+        self.kubelet, self.cdi = self.host("node1").data + "/kubelet", self.dir + "/cdi"
+        self.config = f"pods: {{cdi_directories: [{self.cdi}]}}\n"
+        self.plugin = peers.DevicePlugin(self.kubelet, self.cdi)
+        self.driver: peers.Driver
+
+    def tools(self, **edits: Any) -> None:
+        os.makedirs(self.cdi, exist_ok=True)
+        with open(self.cdi + "/tools.json", "w") as f:
+            json.dump({"cdiVersion": "0.6.0", "kind": "example.com/tools", "devices": [{"name": "all", "containerEdits": {
+                "env": ["TOOLS=yes"], "mounts": [{"hostPath": f.name, "containerPath": "/etc/tools", "options": ["ro", "nosuid", "bind"]}],
+                **edits}}]}, f)
+
+    def offers(self, capacity: str, allocatable: str, resource: str = GPU) -> None:
+        until(lambda: [get(self, "node", "node1")["status"][part].get(resource) for part in ("capacity", "allocatable")],
+              lambda seen: seen == [capacity, allocatable])
+
+    def lister(self, method: str, request: peers.Message) -> bytes:
+        return peers.call(self.kubelet + "/pod-resources/kubelet.sock", "/v1.PodResourcesLister/" + method, request)
+
+    def says(self, name: str, text: str) -> None:
+        until(lambda: json.dumps(get(self, "pod", name)["status"]), lambda status: text in status)
+
+    def delete(self, *names: str) -> None:
+        kubectl(self, "delete", "pod", "--grace-period=1", *names, timeout=90)
+
+
+def same(seen: Any, wanted: Any) -> None:
+    assert seen == wanted, f"{seen!r}, not {wanted!r}"
+
+
+def with_gpus(name: str, count: int, node: str = "", resource: str = GPU) -> Object:
+    return pods.pod(name, "trap exit TERM; sleep 10000 & wait", nodeName=node, container={
+        "resources": {"limits": {resource: count}}, "env": [{"name": "MODE", "value": "own"}]})
+
+
+def with_claim(name: str, source: Object, **use: str) -> Object:
+    return pods.pod(name, "trap exit TERM; sleep 10000 & wait", nodeName="", resourceClaims=[{"name": "nic", **source}],
+                    container={"resources": {"claims": [{"name": "nic", **use}]}})
+
+
+def dra(kind: str, name: str, spec: Object) -> Object:
+    return {"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def a_plugin_gives_the_node_a_resource(h: Node) -> None:
+    h.tools()
+    pods.boot(h)
+    h.plugin.start()
+    h.offers("4", "4")
+    for wrong, text in (({"version": "v1"}, "not supported"), ({"name": "cpu"}, "is invalid"), ({"endpoint": "../gpu.sock"}, "endpoint")):
+        try:
+            h.plugin.register(**wrong)
+            raise AssertionError(f"{wrong} was taken")
+        except grpc.RpcError as e:
+            assert text in e.details(), e
+
+
+def a_container_gets_preferred_devices_with_mounts_and_variables(h: Node) -> None:
+    pod = with_gpus("two", 2)
+    pod["spec"]["initContainers"] = [{**with_gpus("", 1)["spec"]["containers"][0], "name": "first", "command": ["ls", "/dev/gpu-d"]}]
+    apply(h, pod)
+    wait_ready(h, "two")
+    same(inside(h, "two", "echo $GPUS $MODE $TOOLS /dev/gpu* /opt/gpu/* /etc/too*; head -c3 /dev/gpu-c | wc -c; touch /opt/gpu/x || echo ro"),
+         "cd own yes /dev/gpu-c /dev/gpu-d /opt/gpu/tools.json /etc/tools\n3\nro\n")
+    same(h.plugin.started, [["d"], ["c", "d"]])
+    same(sorted(peers.texts(h.lister("List", {}), 1, 3, 2, 2)), ["c", "d"])
+
+
+def sick_devices_and_failures_reject_a_pod(h: Node) -> None:
+    h.plugin.sick.put("b")
+    h.offers("4", "3")
+    same(peers.texts(h.lister("GetAllocatableResources", {}), 1, 2), ["a", "c", "d"])
+    h.plugin.failure = "on fire"
+    for name, count, text in (("greedy", 2, "Requested: 2, Available: 1"), ("unlucky", 1, "on fire")):
+        apply(h, with_gpus(name, count, "node1"))
+        h.says(name, text)
+        h.says(name, "UnexpectedAdmissionError")
+    h.plugin.failure = ""
+
+
+def an_edit_that_cannot_be_made_is_named(h: Node) -> None:
+    h.tools(intelRdt={"closID": "x"})
+    apply(h, with_gpus("cache", 1, "node1"))
+    h.says("cache", "containerEdits.intelRdt is not supported")
+    h.delete("cache")
+    h.tools()
+
+
+def a_claim_waits_for_its_driver_and_is_prepared_once(h: Node) -> None:
+    apply(h, dra("DeviceClass", "nic", {}), dra("ResourceClaim", "shared", REQUESTS), dra("ResourceClaimTemplate", "own", {"spec": REQUESTS}),
+          dra("ResourceSlice", "nics", {"driver": "nic.example.com", "nodeName": "node1", "devices": [{"name": n} for n in "wxyz"],
+                                        "pool": {"name": "pool", "generation": 1, "resourceSliceCount": 1}}),
+          with_claim("both", {"resourceClaimName": "shared"}), with_claim("left", {"resourceClaimName": "shared"}, request="left"))
+    wait_event(h, "both", "DRA driver nic.example.com is not registered")
+    for version, kind, text in (("v1alpha4", "DRAPlugin", b"neither"), ("v2", "CSIPlugin", b"CSIPlugin")):
+        other = peers.Driver(h.kubelet, h.cdi, version, kind)
+        assert text in other.status.get(timeout=60)[2][0]
+        other.stop()
+    h.driver = peers.Driver(h.kubelet, h.cdi, "v1")
+    same(h.driver.status.get(timeout=60), {1: [1]})
+    wait_ready(h, "both", "left")
+    same([inside(h, name, "ls /dev/nic; id -G | grep -ow 44").split() for name in ("both", "left")], [["left", "right", "44"], ["left", "44"]])
+    same(h.driver.calls, ["prepare shared"])
+    same(peers.texts(h.lister("Get", {1: "left", 2: "default"}), 1, 3, 5, 4, 4), ["left"])
+
+
+def a_new_kubelet_knows_who_has_what(h: Node) -> None:
+    os.kill(h.roles("node1")["node"], signal.SIGKILL)
+    until(lambda: os.path.exists(h.plugin.socket), lambda there: not there)
+    h.plugin.stop()
+    h.offers("0", "0")
+    apply(h, with_gpus("late", 2, "node1"))
+    wait_event(h, "late", "Waiting for the device plug-in")
+    h.plugin.start()
+    wait_ready(h, "late")
+    same(inside(h, "late", "echo $GPUS"), "ab\n")
+    same(get(h, "pod", "two")["status"]["containerStatuses"][0]["restartCount"], 0)
+    h.delete("two", "left")
+    same(h.driver.calls, ["prepare shared"])
+
+
+def after_a_boot_pods_get_the_same_devices_anew(h: Node) -> None:
+    h.kill("node1")
+    h.start("node1")
+    until(lambda: os.path.exists(h.plugin.socket), lambda there: not there)
+    h.plugin.stop()
+    h.plugin.start()
+    until(lambda: inside(h, "late", "echo $GPUS") + inside(h, "both", "ls /dev/nic"), lambda said: said == "ab\nleft\nright\n")
+    same(h.driver.calls, ["prepare shared"] * 2)
+    h.plugin.stop()
+    h.offers("4", "0")
+
+
+def the_last_pod_ends_when_its_claim_is_unprepared(h: Node) -> None:
+    h.driver.failure = "still busy"
+    h.delete("both", "--wait=false")
+    wait_event(h, "both", "still busy")
+    assert get(h, "resourceclaim", "shared")["status"]["reservedFor"]
+    h.driver.failure = ""
+    until(lambda: kubectl(h, "get", "pods", "-o", "name"), lambda names: "both" not in names)
+    same(h.driver.calls[2:], ["unprepare shared"])
+
+
+def the_newest_instance_of_a_driver_is_asked_until_it_succeeds(h: Node) -> None:
+    newer = peers.Driver(h.kubelet, h.cdi, "v1beta1")
+    newer.failure = "warming up"
+    newer.status.get(timeout=60)
+    apply(h, with_claim("own", {"resourceClaimTemplateName": "own"}))
+    wait_event(h, "own", "warming up")
+    newer.failure = ""
+    wait_ready(h, "own")
+    newer.stop()
+    h.driver.stop()
+
+
+def a_resource_written_into_the_capacity_is_counted(h: Node) -> None:
+    dongle = "example.com/dongle"
+    kubectl(h, "patch", "node", "node1", "--subresource=status", "-p", json.dumps({"status": {"capacity": {dongle: "2"}}}))
+    h.offers("2", "2", dongle)
+    apply(h, with_gpus("dongles", 2, resource=dongle))
+    wait_ready(h, "dongles")
+    apply(h, with_gpus("third", 1, "node1", dongle))
+    h.says("third", "OutOf" + dongle)
+
+
+def the_slices_of_a_driver_that_stays_away_are_deleted(h: Node) -> None:
+    until(lambda: get(h, "resourceslices")["items"], lambda slices: not slices)
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+    status = hosts.run(Node(), [(step.__name__.replace("_", " "), step) for step in (
+        a_plugin_gives_the_node_a_resource, a_container_gets_preferred_devices_with_mounts_and_variables,
+        sick_devices_and_failures_reject_a_pod, an_edit_that_cannot_be_made_is_named,
+        a_claim_waits_for_its_driver_and_is_prepared_once, a_new_kubelet_knows_who_has_what,
+        after_a_boot_pods_get_the_same_devices_anew, the_last_pod_ends_when_its_claim_is_unprepared,
+        the_newest_instance_of_a_driver_is_asked_until_it_succeeds, a_resource_written_into_the_capacity_is_counted,
+        the_slices_of_a_driver_that_stays_away_are_deleted)])
+    sys.stdout.flush()
+    os._exit(status)  # a server that a failed step left would be waited for
