@@ -18,6 +18,7 @@ bool config_pem_ok(struct str text);
 bool config_server_ok(struct str text); /* IP or IP:PORT */
 bool config_forwarded_domain_ok(struct str text);
 bool config_name_pattern_ok(struct str text);
+bool config_tunnel_ok(struct str text);
 bool config_interface_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);

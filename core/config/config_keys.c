@@ -79,6 +79,15 @@ const struct config_key config_keys[] = {
     {"network.mdns", .type = CONFIG_BOOL, .otherwise = "`true`",
      .meaning = "a control-plane node announces its API on the LAN, so that others can join with a "
                 "token alone"},
+    {"network.tunnel", .type = CONFIG_TEXT, .ok = config_tunnel_ok, .otherwise = "`auto`",
+     .expected = "auto, vxlan, ipip, udp, wireguard or none",
+     .meaning =
+         "the [way to other nodes' pods](network.md#between-nodes): `auto`, `vxlan`, `ipip`, "
+         "`udp`, `wireguard`, or `none` where something else makes the routes"},
+    {"network.tunnel_port", .type = CONFIG_INTEGER, .least = 1, .most = UINT16_MAX,
+     .preset = "8285", .meaning = "the port of the tunnel `udp`. The same on each machine"},
+    {"network.encrypt", .type = CONFIG_BOOL, .otherwise = "`false`",
+     .meaning = "packets to and from other nodes' pods go through WireGuard or not at all"},
     {"network.virtual_address", .type = CONFIG_IP, KEEP(network.virtual_addr), .otherwise = "none",
      .meaning = "an address in the same network that the leading control-plane node has beside its "
                 "own. The same on each of them"},
@@ -289,8 +298,8 @@ const struct config_key config_keys[] = {
     {"pods.ipv6_range", .type = CONFIG_TEXT, .ok = config_ipv6_range_ok, .otherwise = "none",
      .expected = "an IPv6 range from /48 to /63, like fd00:244::/56",
      .meaning =
-         "each new Node gets a /64 of it as the second of its `podCIDRs`, for network plugins on "
-         "other kubelets; pods on Keelson's nodes stay IPv4. The same on each control plane"},
+         "dual stack: each new Node gets a /64 of it as the second of its `podCIDRs`, and its pods "
+         "an address of that. The same on each machine"},
     {"pods.block_bits", .type = CONFIG_INTEGER, .least = 20, .most = 29, .preset = "24",
      .meaning = "prefix length of a new Node's block of 10.244.0.0/16: 24 is 256 nodes of 253 "
                 "pods, 23 is 128 of 509. The same on each control plane"},

@@ -2,6 +2,7 @@
 #include "base/assert.h"
 #include "codec/names.h"
 #include "config/config_check.h"
+#include "port/tunnel.h"
 
 static bool unicast(const struct net_addr *a)
 {
@@ -92,6 +93,11 @@ static bool all_unicast(const struct net_addr *list, size_t count)
     return !count;
 }
 
+bool config_tunnel_ok(struct str text)
+{
+    return str_is(text, "none") || tunnel_named(text) < TUNNEL_KINDS;
+}
+
 bool config_interface_ok(struct str text)
 {
     return str_find_byte(text, '/') < 0;
@@ -149,6 +155,9 @@ const char *config_take_network(struct config_value *v)
         return config_blame(v, "gateway", expected);
     if (n->virtual_addr.family && (expected = check_virtual(n)))
         return config_blame(v, "virtual_address", expected);
+    if (json_path_bool(v->json, "encrypt", false) && json_path_str(v->json, "tunnel").n &&
+        tunnel_named(json_path_str(v->json, "tunnel")) != TUNNEL_WIREGUARD)
+        return config_blame(v, "tunnel", "no tunnel but wireguard beside encrypt: true");
     if (!all_unicast(n->dns, n->dns_count))
         return config_blame(v, "dns", "addresses of other machines that answer DNS");
     if (!all_unicast(n->ntp, n->ntp_count))

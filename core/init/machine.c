@@ -21,7 +21,12 @@ static bool usable(const struct net_addr *a)
 {
     if (a->family == 4)
         return a->ip[0] != 127 && a->ip[0] != 0 && !(a->ip[0] == 169 && a->ip[1] == 254) && !is_ours(a);
-    return a->family == 6 && (a->ip[0] & 0xe0) == 0x20; /* global unicast */
+    return a->family == 6 && ((a->ip[0] & 0xe0) == 0x20 || (a->ip[0] & 0xfe) == 0xfc); /* global, unique local */
+}
+
+static bool leads_outside(const struct ifaddrs *i) /* not the pods' bridge or a tunnel */
+{
+    return (i->ifa_flags & IFF_UP) && !str_starts(str_of(i->ifa_name), STR("keelson"));
 }
 
 static struct net_addr from_kernel(const struct sockaddr *sa)
@@ -69,7 +74,7 @@ void machine_net_of_host(const struct net_addr *but, struct machine_net *ret_net
     if (getifaddrs(&list) == 0) {
         for (int family = AF_INET; family; family = family == AF_INET ? AF_INET6 : 0)
             for (struct ifaddrs *i = list; i; i = i->ifa_next)
-                if (i->ifa_addr && i->ifa_addr->sa_family == family && (i->ifa_flags & IFF_UP)) {
+                if (i->ifa_addr && i->ifa_addr->sa_family == family && leads_outside(i)) {
                     struct net_addr a = from_kernel(i->ifa_addr);
                     add(&n, &a, but);
                 }
@@ -97,7 +102,7 @@ bool machine_link_of(const struct net_addr *addr, char ret_name[CONFIG_INTERFACE
         return false;
     for (struct ifaddrs *i = list; i && !found; i = i->ifa_next) {
         struct net_addr own = from_kernel(i->ifa_addr), mask = from_kernel(i->ifa_netmask);
-        found = (i->ifa_flags & IFF_UP) && usable(&own) && !net_addr_same_ip(&own, addr) && same_network(&own, addr, &mask);
+        found = leads_outside(i) && usable(&own) && !net_addr_same_ip(&own, addr) && same_network(&own, addr, &mask);
         if (found)
             snprintf(ret_name, CONFIG_INTERFACE, "%s", i->ifa_name);
     }

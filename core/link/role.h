@@ -31,6 +31,7 @@ enum role_id {
     ROLE_FRONT2, /* further fronts: they share front's listening socket */
     ROLE_FRONT3,
     ROLE_FRONT4,
+    ROLE_TUNNEL, /* the UDP tunnel between nodes, while it is open */
     ROLE_MDNS, /* announces the API on the LAN */
     ROLE_VIP,  /* has the virtual address while this replica leads */
     ROLE__COUNT

@@ -69,6 +69,9 @@ void role_env_on_stop(struct role_env *env, void (*fn)(void *ctx), void *ctx);
 /* Messages of the supervisor that are this role's own business. */
 void role_env_on_message(struct role_env *env, void (*fn)(void *ctx, struct imsg_in *m), void *ctx);
 
+/* Starts or stops a role whose `asked_by` this one is. */
+void role_env_demand(struct role_env *env, enum role_id role, bool wanted);
+
 void role_env_ready(struct role_env *env);
 /* One line for the console; "" takes the last one back. */
 void role_env_status(struct role_env *env, const char *fmt, ...) PRINTF_LIKE(2, 3);

@@ -567,38 +567,6 @@ int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_net
     return rc;
 }
 
-void runtime_put_routes(struct buf *out, const struct runtime_routes *routes)
-{
-    runtime_put_prefix(out, RT_PODS, &routes->pods);
-    field_put_u64(out, RT_PARTIAL, routes->partial);
-    for (size_t i = 0; i < routes->count; i++) {
-        runtime_put_prefix(out, RT_ROUTE, &routes->at[i].to);
-        runtime_put_addr(out, RT_VIA, &routes->at[i].via);
-    }
-}
-
-int runtime_get_routes(struct arena *a, const struct imsg_in *m, struct runtime_routes *ret_routes)
-{
-    struct runtime_route *routes = arena_zalloc(a, (count(m, RT_ROUTE) + 1) * sizeof *routes);
-    struct imsg_cursor at = {0};
-    size_t n = 0;
-    uint8_t tag;
-    struct str b;
-    struct net_prefix pods;
-    int rc = routes ? get_optional_prefix(m, RT_PODS, &pods) : -E_NOMEM;
-    while (rc == 0 && imsg_next(m, &at, &tag, &b))
-        if (tag == RT_ROUTE) {
-            rc = runtime_get_prefix(b, &routes[n].to);
-            if (rc == 0 && (!imsg_next(m, &at, &tag, &b) || tag != RT_VIA))
-                rc = -E_SYNTAX;
-            if (rc == 0)
-                rc = runtime_get_addr(b, &routes[n++].via);
-        }
-    if (rc == 0)
-        *ret_routes = (struct runtime_routes){pods, routes, n, runtime_get_u64(m, RT_PARTIAL, 0) != 0};
-    return rc;
-}
-
 /* ---- network policies ---- */
 
 enum { ENTRY_NUMBER_AT = 2 + 2 * ADDR_BYTES, ENTRY_BYTES = ENTRY_NUMBER_AT + 8 };

@@ -2,7 +2,7 @@
  * port/runtime.h as messages: each call, answer and event as fields (link/imsg). Text is decoded
  * into the caller's arena, terminated; a text with a NUL inside is refused. Order matters where
  * things repeat: a VOLUME file is its path followed by mode and content, a service is followed by
- * its backends, a route by the address it leads through.
+ * its backends.
  */
 #ifndef LINK_RUNTIME_MSG_H
 #define LINK_RUNTIME_MSG_H

@@ -10,6 +10,7 @@
 
 #include "base/kubernetes.h"
 #include "base/log.h"
+#include "drivers/netif/route_watch.h"
 #include "init/machine.h"
 #include "join/api_client.h"
 #include "keelson_version.h"
@@ -41,6 +42,7 @@ struct node_role {
     struct tls_context *serving;
     struct node *node;
     struct proxy *proxy;
+    struct route_watch routes;
     struct facts facts;
     char volumes_dir[START_PATH + 16];
     struct err failure;
@@ -114,6 +116,16 @@ static void network_made(void *ctx, const struct net_prefix *range)
         proxy_set_range(r->proxy, range);
 }
 
+static void relay_wanted(void *ctx, bool wanted)
+{
+    role_env_demand(((struct node_role *)ctx)->env, ROLE_TUNNEL, wanted);
+}
+
+static void routes_lost(void *ctx, const struct net_prefix *range)
+{
+    node_routes_lost(ctx, range);
+}
+
 static void host_ports(void *ctx, const struct rules_host_port *ports, size_t count)
 {
     struct node_role *r = ctx;
@@ -171,8 +183,11 @@ static void fill(struct node_role *r, struct node_options *o)
         .reached = reached,
         .network_made = network_made,
         .host_ports = host_ports,
+        .relay_wanted = relay_wanted,
         .ctx = r,
     };
+    if (net_prefix_parse(json_path_str(r->env->settings, "pods.ipv6_range"), &o->pod_range6) < 0)
+        o->pod_range6.addr.family = 0;
     for (size_t i = 0; i < s->net.addr_count && i < NODE_MAX_ADDRS; i++)
         o->addrs[o->addr_count++] = s->net.addrs[i];
     for (size_t i = 0; i < s->net.resolver_count && i < NODE_MAX_RESOLVERS; i++)
@@ -194,6 +209,9 @@ static void start_when_ready(struct node_role *r)
         return;
     }
     api_client_keep_way_back(r->api, false);
+    r->routes = (struct route_watch){.lost = routes_lost, .ctx = r->node};
+    if (route_watch_open(&r->routes, r->env->loop, &err) < 0)
+        log_warn("routes that others remove will not be noticed: %s", err.text);
     struct proxy_options p = {
         .client = r->client,
         .net = r->env->net,
@@ -204,6 +222,7 @@ static void start_when_ready(struct node_role *r)
         .runtime = &r->runtime,
         .node_name = r->env->start.node_name,
         .pod_range = CLUSTER_POD_RANGE,
+        .pod_range6 = o.pod_range6,
         .dns_addr = cluster_dns,
     };
     if ((rc = proxy_new(&p, &r->proxy)) < 0)
@@ -288,6 +307,7 @@ int node_role_run(struct role_env *env, struct err *err)
         rc = role_env_loop(env, err);
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
+    route_watch_close(&r.routes);
     if (r.proxy)
         proxy_free(r.proxy);
     if (r.node)

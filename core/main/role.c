@@ -19,6 +19,7 @@
 #include "main/node_role.h"
 #include "main/pull_role.h"
 #include "main/runtime_role.h"
+#include "main/tunnel_role.h"
 #include "main/unpack_role.h"
 #include "main/vip_role.h"
 
@@ -134,6 +135,13 @@ static const struct role roles[ROLE__COUNT] = {
                     .oom_score_adj = -900,
                     .needs = NEED_CONFIG,
                     .run = lease_role_run},
+    [ROLE_TUNNEL] = {.name = "tunnel",
+                     .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                     .asked_by = ROLE_NODE,
+                     .oom_score_adj = -999,
+                     .needs = NEED_CONFIG,
+                     .stops = STOPS_WITH_RUNTIME,
+                     .run = tunnel_role_run},
     [ROLE_MDNS] = {.name = "mdns",
                    .uid = UID_FIRST + 11,
                    .on = ROLE_ON_CONTROL,

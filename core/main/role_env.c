@@ -212,6 +212,16 @@ void role_env_send(struct role_env *env, const struct imsg_out *m)
         log_warn("message %d to the supervisor: %s", m->n ? m->p[2] : 0, err_text(rc));
 }
 
+void role_env_demand(struct role_env *env, enum role_id role, bool wanted)
+{
+    unsigned char buffer[64];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, MSG_DEMAND, 0);
+    imsg_put_u64(&m, TAG_PEER, role);
+    imsg_put_u64(&m, TAG_VALUE, wanted);
+    role_env_send(env, &m);
+}
+
 void role_env_ready(struct role_env *env)
 {
     unsigned char buffer[64];

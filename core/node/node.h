@@ -33,6 +33,7 @@ struct node_options {
     struct net_addr addrs[NODE_MAX_ADDRS]; /* InternalIP addresses, the first is the primary one */
     size_t addr_count;
     struct net_prefix pod_range; /* all nodes' pods; this node's part of it is in its Node object */
+    struct net_prefix pod_range6; /* the same; family 0: pods have no IPv6 */
     struct net_addr cluster_dns; /* family 0: pods get the machine's resolvers */
     const char *cluster_domain;  /* "cluster.local" */
     struct net_addr resolvers[NODE_MAX_RESOLVERS]; /* the machine's own, for dnsPolicy Default */
@@ -55,10 +56,12 @@ struct node_options {
     const char *kernel_version, *os_image, *boot_id, *machine_id, *system_uuid, *version;
     /* Optional; each once: the API has taken a true Ready condition, or the first pod's Running. */
     void (*reached)(void *ctx, enum node_mark mark);
-    /* Optional: pods get addresses of this range now; again when the runtime has restarted. */
+    /* Optional: pods get addresses of this range now, for each family; again when the runtime has restarted. */
     void (*network_made)(void *ctx, const struct net_prefix *range);
     /* Optional: these ports of the node, all of them, lead to its pods now. Once at least. */
     void (*host_ports)(void *ctx, const struct rules_host_port *ports, size_t count);
+    /* Optional: whether something is to carry the packets of the UDP tunnel. */
+    void (*relay_wanted)(void *ctx, bool wanted);
     void *ctx;
     bool no_cgroup_limits; /* host mode without controllers: resources are left out of the spec */
 };
@@ -76,6 +79,8 @@ struct cache *node_self(const struct node *n); /* the same for its own Node */
 
 /* The machine's addresses changed. */
 void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count);
+/* The kernel has lost the route to this range, or this address; NULL: perhaps any. */
+void node_routes_lost(struct node *n, const struct net_prefix *range);
 
 struct node_counts {
     unsigned pods, running;

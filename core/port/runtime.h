@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 #include "base/str.h"
-#include "port/net_prefix.h"
+#include "port/tunnel.h"
 
 enum runtime_container_state { RUNTIME_CREATED = 1, RUNTIME_RUNNING, RUNTIME_EXITED };
 
@@ -154,14 +154,25 @@ struct runtime_network {
 };
 
 struct runtime_route { /* to another node's pods */
-    struct net_prefix to;
-    struct net_addr via; /* that node; family 0: the route goes */
+    struct tunnel_end peer;
+    enum tunnel_kind kind;
+    bool gone;
+    struct tunnel_key former_key; /* forgotten first, with its session */
 };
 struct runtime_routes {
-    struct net_prefix pods; /* this node's */
     const struct runtime_route *at;
     size_t count;
-    bool partial; /* changes, in this order; routes that are not named stay */
+    bool partial; /* changes, in this order; routes and tunnels that are not named stay */
+    struct tunnel_end self;
+    struct net_prefix cluster[2]; /* all nodes' pods */
+    unsigned open;                /* bits by kind: tunnels that take packets, with a route or without */
+    unsigned guarded;             /* those that any node has open; 0: this one is alone */
+    bool refilter;                /* `guarded` may have changed */
+    bool encrypt;                 /* WireGuard or nothing */
+    uint16_t udp_port;
+    /* The answer's message is the public key to announce, in base64; with turn_key a new one, which is
+     * used from when it is self.key. */
+    bool tell_key, turn_key;
 };
 
 /* What only root can open of plug-ins and tools. The descriptor comes in streams->out. */
@@ -243,9 +254,9 @@ struct runtime_ops {
     void (*counters)(void *self, bool disks, runtime_streams_fn *done, void *ctx);
     /* Replaces or changes the service rules (port/rules.h) in one transaction. */
     void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
-    /* Bridge, forwarding, masquerade. Idempotent. */
+    /* Bridge, forwarding, masquerade, for one family. Idempotent. */
     void (*network_setup)(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx);
-    /* Replaces or changes the routes to other nodes' pods. Those whose `via` cannot be reached are
+    /* Replaces or changes the routes to other nodes' pods. Those whose node cannot be reached are
      * left out, and the answer is -E_UNAVAILABLE with what they are. */
     void (*routes_apply)(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx);
     /* Replaces all network policies (port/policy.h). After a failure the former ones hold. */

@@ -2,6 +2,7 @@
 #include "drivers/netif/netif.h"
 
 #include <fcntl.h>
+#include <net/if.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include "drivers/rules/guard.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
+#include "port/file.h"
 
 static int write_sysctl(const char *path, const char *value)
 {
@@ -26,9 +28,21 @@ static unsigned ip_bytes(const struct net_addr *a)
     return a->family == 6 ? 16 : 4;
 }
 
-static struct route_ip whole(const struct net_addr *a)
+void netif_sysctl(const char *family, const char *link, const char *name, const char *value)
+{
+    char path[128];
+    snprintf(path, sizeof path, "/proc/sys/net/%s/conf/%s/%s", family, link, name);
+    write_sysctl(path, value);
+}
+
+struct route_ip netif_ip(const struct net_addr *a)
 {
     return (struct route_ip){a->family, a->ip, (uint8_t)(8 * ip_bytes(a))};
+}
+
+struct route_ip netif_range(const struct net_prefix *p)
+{
+    return (struct route_ip){p->addr.family, p->addr.ip, (uint8_t)p->bits};
 }
 
 void netif_mac(const struct net_addr *addr, uint8_t ret_mac[6])
@@ -40,12 +54,28 @@ void netif_mac(const struct net_addr *addr, uint8_t ret_mac[6])
 
 /* ---- the node ---- */
 
-/* The bridge's own address: the first of the range. */
-static struct net_addr gateway_of(const struct net_addr *cidr)
+struct net_addr netif_gateway(const struct net_prefix *pods)
 {
-    struct net_addr a = *cidr;
-    a.ip[ip_bytes(cidr) - 1] |= 1;
+    struct net_addr a = net_prefix_base(pods);
+    a.ip[ip_bytes(&a) - 1] |= 1;
     return a;
+}
+
+/* A machine that begins to forward forgets the routers that it has heard of, unless it is told not to. */
+static void keep_routers(void)
+{
+    char path[128], value[8];
+    size_t n;
+    if (file_read(FILE_HERE, "/proc/sys/net/ipv6/conf/all/forwarding", value, sizeof value, &n, NULL) < 0 || value[0] != '0')
+        return;
+    struct if_nameindex *all = if_nameindex();
+    for (struct if_nameindex *i = all; i && i->if_name; i++) {
+        snprintf(path, sizeof path, "/proc/sys/net/ipv6/conf/%s/accept_ra", i->if_name);
+        if (file_read(FILE_HERE, path, value, sizeof value, &n, NULL) == 0 && value[0] == '1')
+            write_sysctl(path, "2");
+    }
+    if (all)
+        if_freenameindex(all);
 }
 
 static int forwarding(uint8_t family, struct err *err)
@@ -76,17 +106,25 @@ static void bridge_sysctls(void)
             continue;
 }
 
+/* Others go: the node had another range before. */
 static int gateway_address(int fd, int bridge, const struct net_prefix *pods, struct err *err)
 {
-    struct net_addr base = net_prefix_base(pods), gateway = gateway_of(&base);
-    struct route_ip ip = {gateway.family, gateway.ip, (uint8_t)pods->bits};
-    uint8_t mac[6];
+    const struct net_addr base = net_prefix_base(pods), gateway = netif_gateway(pods);
+    const struct route_ip own[] = {{gateway.family, gateway.ip, (uint8_t)pods->bits}, netif_ip(&base) /* tunnel.h */};
+    uint8_t mac[6], former[16];
+    int rc = 0;
+    if (gateway.family == 6) {
+        if (route_address_first(fd, bridge, 6, former, NULL) == 0 && memcmp(former, gateway.ip, sizeof former) != 0)
+            rc = route_address_remove(fd, bridge, (struct route_ip){6, former, own[0].prefix}, err);
+        keep_routers();
+        return rc < 0 ? rc : route_address_add(fd, bridge, own[0], false, err);
+    }
     /* Left to itself a bridge takes that of a port, and loses it with that pod. */
     netif_mac(&gateway, mac);
-    int rc = route_link_mac(fd, bridge, mac, err);
+    rc = route_link_mac(fd, bridge, mac, err);
     if (rc == 0)
-        rc = route_address_add(fd, bridge, ip, false, err);
-    return rc < 0 ? rc : route_address_keep(fd, bridge, &ip, 1, err); /* the node had another range before */
+        rc = route_address_add(fd, bridge, own[0], false, err);
+    return rc < 0 ? rc : route_address_keep(fd, bridge, own, 2, err);
 }
 
 int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err)
@@ -108,7 +146,7 @@ int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, 
         if (rc == 0)
             rc = route_link_up(fd, lo, err);
         if (rc == 0)
-            rc = route_address_add(fd, lo, whole(dns), false, err);
+            rc = route_address_add(fd, lo, netif_ip(dns), false, err);
     }
     if (rc == 0)
         rc = forwarding(pods->addr.family, err);
@@ -137,13 +175,13 @@ static int configure_inside(int inside, int eth, const struct net_addr *addrs, s
 {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < count; i++)
-        rc = route_address_add(inside, eth, whole(&addrs[i]), true, err);
+        rc = route_address_add(inside, eth, netif_ip(&addrs[i]), true, err);
     if (rc == 0)
         rc = route_link_up(inside, eth, err);
     for (size_t i = 0; rc == 0 && i < count; i++) {
-        rc = route_add(inside, eth, whole(&gateways[i]), (struct route_ip){0}, err);
+        rc = route_add(inside, eth, netif_ip(&gateways[i]), (struct route_ip){0}, err);
         if (rc == 0)
-            rc = route_add(inside, eth, (struct route_ip){0}, whole(&gateways[i]), err);
+            rc = route_add(inside, eth, (struct route_ip){0}, netif_ip(&gateways[i]), err);
     }
     return rc;
 }
@@ -151,11 +189,8 @@ static int configure_inside(int inside, int eth, const struct net_addr *addrs, s
 /* 0, without a way out: as the kernel has it. */
 static uint32_t pod_mtu(int fd)
 {
-    struct tunnel tunnel;
-    struct err none = {0};
     uint32_t mtu;
-    tunnel_find(&tunnel, fd);
-    return route_default_mtu(fd, &mtu, &none) < 0 || (tunnel.mtu && tunnel.mtu < mtu) ? tunnel.mtu : mtu;
+    return tunnels_mtu(fd, route_default_mtu(fd, &mtu, NULL) < 0 ? 0 : mtu);
 }
 
 /* The port is isolated only where the guard does not keep pods apart: should somebody turn br_netfilter
@@ -169,7 +204,7 @@ static int guard(const char *name, int fd, int port, const struct guard_macs *ma
         log_warn("the pod on %s can speak with others' addresses: %s", name, why.text);
     else if (rc < 0)
         return err_set(err, -rc, "filter of %s: %s", name, why.text);
-    return rc == 0 && count == 1 && addrs[0].family == 4 ? 0 : route_link_isolate(fd, port, err);
+    return rc == 0 ? 0 : route_link_isolate(fd, port, err);
 }
 
 static int plug(const char *name, int fd, int inside, int namespace_fd, const struct net_addr *addrs, size_t count,

@@ -7,20 +7,26 @@
 #ifndef DRIVERS_NETIF_NETIF_H
 #define DRIVERS_NETIF_NETIF_H
 
+#include "kernel-glue/netlink/route.h"
 #include "port/runtime.h"
 
 #define NETIF_BRIDGE "keelson0"
 enum { NETIF_NAME_BYTES = 16 };
 
-/* Bridge with the first address of the pods' range and no other, forwarding, no redirects; dns
+/* Bridge with the first address of the pods' range and no other of that family, forwarding, no redirects; dns
  * (family 0: none) on lo. Idempotent. */
 int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err) MUST_CHECK;
-/* The kernel's routes of our kind (owned.h) become these, or change by these: direct to a node on a
- * link of this one, else through the tunnel (tunnel.h). -E_UNAVAILABLE: some nodes cannot be reached;
+/* The kernel's routes of our kind (owned.h) become these, or change by these, and so do the tunnels
+ * (tunnel.h). ret_key: with routes->tell_key. -E_UNAVAILABLE: some nodes cannot be reached;
  * they are left out, and err says which. */
-int netif_routes_apply(const struct runtime_routes *routes, struct err *err) MUST_CHECK;
+int netif_routes_apply(const struct runtime_routes *routes, struct tunnel_key *ret_key, struct err *err) MUST_CHECK;
 /* The hardware address of whatever has this address in the pods' network. */
 void netif_mac(const struct net_addr *addr, uint8_t ret_mac[6]);
+struct net_addr netif_gateway(const struct net_prefix *pods); /* the first address of the range */
+struct route_ip netif_ip(const struct net_addr *a);           /* both point into their argument */
+struct route_ip netif_range(const struct net_prefix *p);
+/* net.FAMILY.conf.LINK.NAME, if this kernel has it. */
+void netif_sysctl(const char *family, const char *link, const char *name, const char *value);
 /* Name of the pod's veth on the node. */
 void netif_pod_name(const char *uid, char ret_name[NETIF_NAME_BYTES]);
 /* lo up, and with addresses: eth0 in the namespace, plugged into the bridge, with its routes. Its MTU is

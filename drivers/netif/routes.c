@@ -1,46 +1,56 @@
-/* Routes to the pods of other nodes. See netif.h. */
-#include <unistd.h>
-
+/* Routes to the pods of other nodes. What is new is made before what is old goes, so a round that
+ * is cut short leaves packets flowing. See netif.h. */
 #include "base/limits.h"
 #include "base/map.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
-#include "kernel-glue/netlink/netlink.h"
+#include "drivers/rules/tunnel_filter.h"
 #include "kernel-glue/netlink/owned.h"
 
-enum { TOLD_MOST = 3, KEY_BYTES = 18 };
+enum { TOLD_MOST = 3, TOLD_BYTES = 2048, KEY_BYTES = 18 };
 
-static unsigned ip_bytes(uint8_t family)
+static int remove_range(const struct tunnels *t, const struct net_prefix *range, struct err *err)
 {
-    return family == 6 ? 16 : 4;
+    if (!range->addr.family)
+        return 0;
+    int rc = tunnels_forget(t, TUNNEL_AUTO, range, err);
+    return rc < 0 ? rc : owned_route_delete(t->fd, netif_range(range), err);
 }
 
-static int remove_one(const struct tunnel *t, const struct net_prefix *range, struct err *err)
+/* *through becomes the tunnel, if one is taken. */
+static int set_family(struct tunnels *t, const struct runtime_route *r, int family,
+                      enum tunnel_kind *through, struct err *err)
 {
-    const struct net_addr base = net_prefix_base(range);
-    int rc = tunnel_forget(t, range, err);
-    return rc < 0 ? rc
-                  : owned_route_delete(
-                        t->fd, (struct route_ip){base.family, base.ip, (uint8_t)range->bits}, err);
-}
-
-static int set_one(struct tunnel *t, const struct net_prefix *own, const struct runtime_route *r,
-                   struct err *err)
-{
-    struct net_addr base = net_prefix_base(&r->to);
-    uint8_t family = base.family;
-    struct route_ip to = {family, base.ip, (uint8_t)r->to.bits};
-    struct route_ip via = {family, r->via.ip, (uint8_t)(8 * ip_bytes(family))};
-    int link, rc;
+    const struct route_ip via = netif_ip(&r->peer.address[family]);
+    uint32_t mtu;
+    int card, rc;
     bool direct;
-    if (r->via.family != family)
-        return err_set(err, E_INVALID, "addresses of two families");
-    if ((rc = owned_way(t->fd, via, &link, &direct, err)) < 0)
+    if (r->kind == TUNNEL_AUTO && via.family && t->routes->self.address[family].family &&
+        owned_way(t->fd, via, &card, &direct, NULL) == 0 && direct)
+        return owned_route_set(t->fd, card, netif_range(&r->peer.pods[family]), via, false, err);
+    if ((rc = owned_way(t->fd, netif_ip(&r->peer.address[0]), &card, &direct, err)) < 0 ||
+        (rc = route_link_mtu_get(t->fd, card, &mtu, err)) < 0)
         return rc;
-    if (!direct)
-        return tunnel_route(t, own, r, link, err);
-    rc = owned_route_set(t->fd, link, to, via, false, err);
-    return rc < 0 ? rc : tunnel_forget(t, &r->to, err);
+    if (!t->card_mtu || mtu < t->card_mtu)
+        t->card_mtu = mtu;
+    *through = r->kind == TUNNEL_AUTO ? TUNNEL_VXLAN : r->kind;
+    return tunnel_route(t, *through, &r->peer, family, err);
+}
+
+/* A former route goes also after a failure: it may lead to where the node is no more. */
+static int apply_one(struct tunnels *t, const struct runtime_route *r, struct err *err)
+{
+    enum tunnel_kind through = TUNNEL_AUTO;
+    int rc = tunnel_keys_of_peer(t, r, err);
+    for (int i = 0; i < 2 && r->peer.pods[i].addr.family; i++) {
+        if (rc == 0 && !r->gone)
+            rc = set_family(t, r, i, &through, err);
+        if (rc < 0 || r->gone) {
+            int removed = remove_range(t, &r->peer.pods[i], rc < 0 ? NULL : err);
+            rc = rc < 0 ? rc : removed;
+        }
+    }
+    return rc < 0 || r->gone ? rc : tunnels_forget(t, through, &r->peer.pods[0], err);
 }
 
 /* ---- those of a former time, and of nodes that are gone ---- */
@@ -53,11 +63,10 @@ struct sweep {
 
 static struct str key_of(const struct net_prefix *range, uint8_t key[KEY_BYTES])
 {
-    const struct net_addr base = net_prefix_base(range);
-    key[0] = base.family;
+    key[0] = range->addr.family;
     key[1] = (uint8_t)range->bits;
-    memcpy(key + 2, base.ip, ip_bytes(base.family));
-    return str_make(key, 2 + ip_bytes(base.family));
+    memcpy(key + 2, range->addr.ip, sizeof range->addr.ip);
+    return str_make(key, range->addr.family == 6 ? 18 : 6);
 }
 
 static int take(void *ctx, const struct owned_route *r)
@@ -71,58 +80,73 @@ static int take(void *ctx, const struct owned_route *r)
     return s->stale.failed ? -E_NOMEM : 0;
 }
 
-static int drop_stale(const struct tunnel *t, const struct runtime_routes *routes, struct err *err)
+static int drop_stale(struct tunnels *t, struct err *err)
 {
     struct sweep s = {0};
     uint8_t key[KEY_BYTES];
     int rc = 0;
     buf_init(&s.stale, LIMIT_RECONCILE_ARENA);
-    for (size_t i = 0; i < routes->count && rc == 0; i++)
-        if (map_set(&s.wanted, key_of(&routes->at[i].to, key), &s, NULL) < 0)
+    for (size_t i = 0; i < 2 * t->routes->count && rc == 0; i++)
+        if (map_set(&s.wanted, key_of(&t->routes->at[i / 2].peer.pods[i % 2], key), &s, NULL) < 0)
             rc = err_set(err, E_NOMEM, "out of memory");
     for (s.family = 4; s.family <= 6 && rc == 0; s.family += 2)
         rc = owned_route_each(t->fd, s.family, take, &s, err);
     const struct net_prefix *stale = (const void *)s.stale.data;
     for (size_t i = 0; i < buf_len(&s.stale) / sizeof *stale && rc == 0; i++)
-        rc = remove_one(t, &stale[i], err);
+        rc = remove_range(t, &stale[i], err);
     map_done(&s.wanted, NULL);
     buf_done(&s.stale);
-    return rc;
+    return rc < 0 ? rc : tunnel_keys_sweep(t, err);
 }
 
-int netif_routes_apply(const struct runtime_routes *routes, struct err *err)
+/* ---- a round ---- */
+
+/* Failures of single tunnels and nodes hold up no others: they are told, each after "; ". */
+static void open_all(struct tunnels *t, struct buf *told)
 {
-    struct tunnel tunnel;
-    struct buf told CLEANUP_BUF = {0};
+    struct err why = {0};
+    for (int k = TUNNEL_VXLAN; k < TUNNEL_KINDS; k++)
+        if (t->routes->open >> k & 1 && tunnel_open(t, k, &why) < 0)
+            buf_printf(told, "; the tunnel %s: %s", tunnel_name(k), why.text);
+}
+
+static void apply_all(struct tunnels *t, struct buf *told)
+{
     char to[NET_ADDR_TEXT], via[NET_ADDR_TEXT];
+    struct err why = {0};
     unsigned missing = 0;
-    int fd, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
-    if (rc < 0)
-        return rc;
-    buf_init(&told, 1024);
-    tunnel_find(&tunnel, fd);
-    if (!routes->partial) {
-        tunnel.mtu = 0; /* found anew */
-        rc = drop_stale(&tunnel, routes, err);
+    for (size_t i = 0; i < t->routes->count; i++) {
+        const struct runtime_route *r = &t->routes->at[i];
+        if (apply_one(t, r, &why) < 0 && missing++ < TOLD_MOST)
+            buf_printf(told, "; %s/%u by way of %s: %s",
+                       net_addr_format(&r->peer.pods[0].addr, false, to), r->peer.pods[0].bits,
+                       net_addr_format(&r->peer.address[0], false, via), why.text);
     }
-    for (size_t i = 0; i < routes->count && rc == 0; i++) {
-        struct err why = {0};
-        const struct runtime_route *r = &routes->at[i];
-        if (r->via.family && set_one(&tunnel, &routes->pods, r, &why) == 0)
-            continue;
-        /* Also after a failure: a former route may lead to where the node is no more. */
-        rc = remove_one(&tunnel, &r->to, err);
-        if (r->via.family && missing++ < TOLD_MOST)
-            buf_printf(&told, "%s%s/%u by way of %s: %s", missing > 1 ? "; " : "",
-                       net_addr_format(&r->to.addr, false, to), r->to.bits,
-                       net_addr_format(&r->via, false, via), why.text);
-    }
-    if (rc == 0 && !routes->partial && tunnel.index && !tunnel.used)
-        rc = route_link_delete(fd, TUNNEL_LINK, err);
-    close(fd);
-    if (rc < 0 || !missing)
-        return rc;
     if (missing > TOLD_MOST)
-        buf_printf(&told, "; and %u more", missing - TOLD_MOST);
-    return err_set(err, E_UNAVAILABLE, STR_FMT, STR_ARG(buf_str(&told)));
+        buf_printf(told, "; and %u more", missing - TOLD_MOST);
+}
+
+int netif_routes_apply(const struct runtime_routes *routes, struct tunnel_key *ret_key,
+                       struct err *err)
+{
+    struct tunnels t;
+    struct buf told CLEANUP_BUF = {0};
+    buf_init(&told, TOLD_BYTES);
+    int rc = tunnels_begin(&t, routes, err);
+    if (rc == 0)
+        rc = tunnel_filter_apply(routes, err);
+    if (rc == 0)
+        open_all(&t, &told);
+    if (rc == 0 && !routes->partial)
+        rc = drop_stale(&t, err);
+    if (rc == 0) {
+        apply_all(&t, &told);
+        rc = tunnels_settle(&t, err);
+    }
+    if (rc == 0 && (buf_len(&told) || told.failed))
+        rc = err_set(err, E_UNAVAILABLE, "%s", told.failed ? "many fail" : buf_cstr(&told) + 2);
+    if (rc == 0 && routes->tell_key)
+        rc = tunnel_keys_offer(&t, routes->turn_key, ret_key, err);
+    tunnels_end(&t);
+    return rc;
 }

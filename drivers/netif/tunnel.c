@@ -1,86 +1,217 @@
 /* See tunnel.h. */
 #include "drivers/netif/tunnel.h"
 
+#include <unistd.h>
+
 #include "drivers/netif/netif.h"
 #include "kernel-glue/boot/modules.h"
+#include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
-#include "kernel-glue/netlink/vxlan.h"
 
-static struct vxlan_peer end_of(const struct net_prefix *range)
-{
-    const struct net_addr base = net_prefix_base(range);
-    struct vxlan_peer p = {0};
-    netif_mac(&base, p.mac);
-    memcpy(p.inner, base.ip, sizeof p.inner);
-    return p;
-}
+enum { ETHERNET_MTU = 1500, IPV6_LEAST_MTU = 1280 };
 
-void tunnel_find(struct tunnel *t, int fd)
-{
-    struct err none = {0};
-    *t = (struct tunnel){.fd = fd};
-    if (route_link_index(fd, TUNNEL_LINK, &t->index, &none) < 0 ||
-        route_link_mtu_get(fd, t->index, &t->mtu, &none) < 0)
-        t->index = 0;
-}
+static const struct {
+    const char *link, *module;
+    uint32_t overhead_bytes;
+} kinds[TUNNEL_KINDS] = {
+    [TUNNEL_VXLAN] = {TUNNEL_LINKS "vxlan", "vxlan", 50},
+    [TUNNEL_IPIP] = {TUNNEL_LINKS "ipip", "sit", 20},
+    [TUNNEL_UDP] = {TUNNEL_UDP_LINK, "tun", 28},
+    [TUNNEL_WIREGUARD] = {TUNNEL_WIREGUARD_LINK, "wireguard", 60},
+};
 
-/* Its address is the source of what the node itself sends there, so answers take the tunnel too. */
-static int prepare(struct tunnel *t, const struct net_prefix *own, struct err *err)
+int tunnels_begin(struct tunnels *t, const struct runtime_routes *routes, struct err *err)
 {
-    const struct vxlan_peer self = end_of(own);
-    const struct route_ip address = {4, self.inner, 32};
-    struct err none = {0};
-    uint8_t has[16];
-    int rc = 0;
-    if (t->index && route_address_first(t->fd, t->index, 4, has, &none) == 0 &&
-        memcmp(has, self.inner, sizeof self.inner) != 0) {
-        rc = route_link_delete(t->fd, TUNNEL_LINK, err); /* the node had another range before */
-        t->index = 0;
-    }
-    if (rc == 0 && !t->index) {
-        modules_want("vxlan");
-        t->mtu = 0;
-        rc = vxlan_make(t->fd, TUNNEL_LINK, TUNNEL_ID, TUNNEL_PORT, self.mac, err);
-        if (rc == 0)
-            rc = route_link_index(t->fd, TUNNEL_LINK, &t->index, err);
-    }
-    if (rc == 0)
-        rc = route_address_add(t->fd, t->index, address, true, err);
-    if (rc == 0 && (rc = route_link_up(t->fd, t->index, err)) < 0)
-        return err_wrap(err, rc, "the tunnel on UDP port %d", TUNNEL_PORT);
-    t->used = rc == 0;
+    *t = (struct tunnels){.fd = -1, .routes = routes, .wireguard.fd = -1};
+    int rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &t->fd, err);
+    for (int k = TUNNEL_VXLAN; k < TUNNEL_KINDS && rc == 0; k++)
+        rc = link_find(t->fd, kinds[k].link, &t->links[k], err);
     return rc;
 }
 
-static int fit(struct tunnel *t, int link, struct err *err)
+void tunnels_end(struct tunnels *t)
 {
-    uint32_t outer;
-    int rc = route_link_mtu_get(t->fd, link, &outer, err);
-    if (rc < 0 || (t->mtu && t->mtu + VXLAN_OVERHEAD_BYTES <= outer))
+    if (t->fd >= 0)
+        close(t->fd);
+    if (t->wireguard.fd >= 0)
+        close(t->wireguard.fd);
+}
+
+uint32_t tunnels_mtu(int fd, uint32_t most)
+{
+    struct link_facts f;
+    for (int k = TUNNEL_VXLAN; k < TUNNEL_KINDS; k++)
+        if (link_find(fd, kinds[k].link, &f, NULL) == 0 && f.index && (!most || f.mtu < most))
+            most = f.mtu;
+    return most;
+}
+
+/* ---- links ---- */
+
+static void link_address(const struct tunnel_end *self, enum tunnel_kind kind, uint8_t ret[6])
+{
+    memset(ret, 0, 6);
+    if (kind == TUNNEL_VXLAN)
+        netif_mac(&self->pods[0].addr, ret);
+    else if (kind == TUNNEL_UDP)
+        netif_mac(&(struct net_addr){.family = 4}, ret);
+    else if (kind == TUNNEL_IPIP)
+        memcpy(ret, self->address[0].ip, 4);
+}
+
+static int make_tap(int fd, const char *name, const uint8_t mac[6], struct err *err)
+{
+    int tap, index, rc = link_open_tap(name, &tap, err);
+    if (rc < 0)
         return rc;
-    t->mtu = outer - VXLAN_OVERHEAD_BYTES;
-    return route_link_mtu(t->fd, t->index, t->mtu, err);
+    close(tap);
+    rc = route_link_index(fd, name, &index, err);
+    return rc < 0 ? rc : route_link_mac(fd, index, mac, err);
 }
 
-int tunnel_route(struct tunnel *t, const struct net_prefix *own, const struct runtime_route *r,
-                 int link, struct err *err)
+/* One that is there is of a former range or address of the node. */
+static int make(struct tunnels *t, enum tunnel_kind kind, const uint8_t address[6], struct err *err)
 {
-    struct vxlan_peer peer = end_of(&r->to);
-    const struct route_ip to = {4, peer.inner, (uint8_t)r->to.bits}, gateway = {4, peer.inner, 32};
-    if (r->via.family != 4 || own->addr.family != 4)
-        return err_set(err, E_UNSUPPORTED,
-                       "it is behind a router, and the tunnel is for IPv4 only");
-    memcpy(peer.outer, r->via.ip, sizeof peer.outer);
-    int rc = t->used ? 0 : prepare(t, own, err);
-    if (rc == 0)
-        rc = fit(t, link, err);
-    if (rc == 0)
-        rc = vxlan_peer_set(t->fd, t->index, &peer, err);
-    return rc < 0 ? rc : owned_route_set(t->fd, t->index, to, gateway, true, err);
+    const char *name = kinds[kind].link;
+    int rc = route_link_delete(t->fd, name, err);
+    if (rc < 0)
+        return rc;
+    t->links[kind].index = 0;
+    t->made |= 1u << kind;
+    modules_want(kinds[kind].module);
+    rc = kind == TUNNEL_VXLAN  ? link_make_vxlan(t->fd, name, TUNNEL_ID, TUNNEL_PORT, address, err)
+         : kind == TUNNEL_IPIP ? link_make_ipip(t->fd, name, address, err)
+         : kind == TUNNEL_UDP  ? make_tap(t->fd, name, address, err)
+                               : link_make(t->fd, name, "wireguard", err);
+    return rc < 0 ? rc : link_find(t->fd, name, &t->links[kind], err);
 }
 
-int tunnel_forget(const struct tunnel *t, const struct net_prefix *range, struct err *err)
+/* They are the source of what the node itself sends there, so answers take a tunnel too. The bridge
+ * has them as well, so that connections outlive the link. */
+static int give_addresses(const struct tunnels *t, int index, struct err *err)
 {
-    const struct vxlan_peer peer = end_of(range);
-    return t->index && range->addr.family == 4 ? vxlan_peer_remove(t->fd, t->index, &peer, err) : 0;
+    const struct net_prefix *pods = t->routes->self.pods;
+    const struct net_addr gateway6 = netif_gateway(&pods[1]);
+    int bridge, rc = route_link_index(t->fd, NETIF_BRIDGE, &bridge, err);
+    const struct route_ip own = netif_ip(&pods[0].addr);
+    if (rc == 0)
+        rc = route_address_add(t->fd, bridge, own, true, err);
+    if (rc == 0)
+        rc = route_address_add(t->fd, index, own, true, err);
+    if (rc == 0)
+        rc = route_address_keep(t->fd, index, &own, 1, err);
+    if (rc == 0 && gateway6.family)
+        rc = route_address_add(t->fd, index, netif_ip(&gateway6), true, err);
+    return rc;
+}
+
+static int bring_up(struct tunnels *t, enum tunnel_kind kind, struct err *err)
+{
+    const int index = t->links[kind].index;
+    /* While the kind changes, there and back are two ways. */
+    netif_sysctl("ipv4", kinds[kind].link, "rp_filter", "2");
+    netif_sysctl("ipv6", kinds[kind].link, "accept_ra", "0");
+    int rc = give_addresses(t, index, err);
+    if (rc == 0 && kind == TUNNEL_WIREGUARD)
+        rc = tunnel_keys_take(t, err);
+    if (rc == 0 && (rc = route_link_up(t->fd, index, err)) < 0)
+        return err_wrap(err, rc, "%s, whose port no other program may have", kinds[kind].link);
+    return rc;
+}
+
+int tunnel_open(struct tunnels *t, enum tunnel_kind kind, struct err *err)
+{
+    const struct link_facts *link = &t->links[kind];
+    uint8_t address[6];
+    int rc = 0;
+    if (t->used >> kind & 1)
+        return 0;
+    link_address(&t->routes->self, kind, address);
+    if (!link->index || memcmp(link->address, address, sizeof address) != 0)
+        rc = make(t, kind, address, err);
+    if (rc == 0 && (!link->up || !t->routes->partial))
+        rc = bring_up(t, kind, err);
+    t->used |= (unsigned)(rc == 0) << kind;
+    return rc;
+}
+
+static int fit(struct tunnels *t, enum tunnel_kind kind, struct err *err)
+{
+    const bool anew = !t->routes->partial || t->made >> kind & 1;
+    if (!t->card_mtu && !anew)
+        return 0;
+    if (!t->card_mtu && route_default_mtu(t->fd, &t->card_mtu, NULL) < 0)
+        t->card_mtu = ETHERNET_MTU;
+    uint32_t mtu = t->card_mtu - kinds[kind].overhead_bytes;
+    if (t->routes->self.pods[1].addr.family && mtu < IPV6_LEAST_MTU)
+        mtu = IPV6_LEAST_MTU;
+    return anew || mtu < t->links[kind].mtu ? route_link_mtu(t->fd, t->links[kind].index, mtu, err)
+                                            : 0;
+}
+
+int tunnels_settle(struct tunnels *t, struct err *err)
+{
+    const unsigned open = t->routes->open, automatic = 1u << TUNNEL_AUTO;
+    /* In a change from `auto`, others may still send by VXLAN. */
+    const unsigned kept = t->used | (open & automatic && open != automatic) << TUNNEL_VXLAN;
+    int rc = 0;
+    for (int k = TUNNEL_VXLAN; k < TUNNEL_KINDS && rc == 0; k++)
+        if (t->used >> k & 1)
+            rc = fit(t, k, err);
+        else if (t->links[k].index && !t->routes->partial && !(kept >> k & 1))
+            rc = route_link_delete(t->fd, kinds[k].link, err);
+    return rc;
+}
+
+/* ---- peers ---- */
+
+/* What stands for an IPv4 address as the gateway of an IPv6 route. */
+static struct net_addr embed(const struct net_addr *a, bool link_local)
+{
+    struct net_addr six = {.family = 6, .ip = {link_local ? 0xfe : 0, link_local ? 0x80 : 0}};
+    memcpy(six.ip + 12, a->ip, 4);
+    return six;
+}
+
+int tunnel_route(struct tunnels *t, enum tunnel_kind kind, const struct tunnel_end *peer,
+                 int family, struct err *err)
+{
+    const struct net_addr *inner = &peer->pods[0].addr, *outer = &peer->address[0];
+    const bool frames = kind == TUNNEL_VXLAN || kind == TUNNEL_UDP;
+    struct net_addr gateway = frames ? *inner : *outer;
+    uint8_t mac[6];
+    if (kind == TUNNEL_WIREGUARD)
+        gateway.family = 0;
+    else if (family)
+        gateway = embed(&gateway, frames);
+    netif_mac(kind == TUNNEL_UDP ? outer : inner, mac); /* see relay.h */
+    int rc = tunnel_open(t, kind, err), index = t->links[kind].index;
+    if (rc == 0 && kind == TUNNEL_VXLAN)
+        rc = link_forwarding(t->fd, index, mac, outer->ip, err);
+    if (rc == 0 && frames)
+        rc = link_neighbor(t->fd, index, netif_ip(&gateway), mac, err);
+    return rc < 0 ? rc
+                  : owned_route_set(t->fd, index, netif_range(&peer->pods[family]),
+                                    netif_ip(&gateway), gateway.family != 0, err);
+}
+
+int tunnels_forget(const struct tunnels *t, enum tunnel_kind kept, const struct net_prefix *range,
+                   struct err *err)
+{
+    static const enum tunnel_kind with_entries[] = {TUNNEL_VXLAN, TUNNEL_UDP};
+    const struct net_addr six = embed(&range->addr, true);
+    uint8_t mac[6];
+    int rc = 0;
+    netif_mac(&range->addr, mac);
+    for (int i = 0; i < 2 && rc == 0 && range->addr.family == 4; i++) {
+        const int index = t->links[with_entries[i]].index;
+        if (!index || with_entries[i] == kept)
+            continue;
+        rc = link_neighbor(t->fd, index, netif_ip(&range->addr), NULL, err);
+        if (rc == 0 && t->routes->self.pods[1].addr.family)
+            rc = link_neighbor(t->fd, index, netif_ip(&six), NULL, err);
+        if (rc == 0 && with_entries[i] == TUNNEL_VXLAN)
+            rc = link_forwarding(t->fd, index, mac, NULL, err);
+    }
+    return rc;
 }

@@ -1,30 +1,56 @@
 /*
- * The tunnel to nodes that are behind a router: one VXLAN link, made when the first one needs it.
- * A node's end has the network address of its pods' range, and the hardware address that follows
- * from it (netif_mac), so nodes need to tell each other nothing.
+ * The tunnels to other nodes: one link of each kind serves all of them. A node's end has the
+ * network address of its pods' IPv4 range and their IPv6 gateway, and hardware addresses follow
+ * from IP addresses (netif_mac), so keys are all that nodes have to tell each other.
  */
 #ifndef DRIVERS_NETIF_TUNNEL_H
 #define DRIVERS_NETIF_TUNNEL_H
 
+#include "kernel-glue/netlink/links.h"
+#include "kernel-glue/netlink/wireguard.h"
 #include "port/runtime.h"
 
-#define TUNNEL_LINK "keelson-vxlan"
-enum { TUNNEL_PORT = 4789, TUNNEL_ID = 107 };
+#define TUNNEL_LINKS          "keelson-" /* how their names begin */
+#define TUNNEL_UDP_LINK       TUNNEL_LINKS "udp"
+#define TUNNEL_WIREGUARD_LINK TUNNEL_LINKS "wg"
+enum { TUNNEL_PORT = 4789, TUNNEL_ID = 107, TUNNEL_WIREGUARD_PORT = 51871 };
 
 /* For one round of changes. */
-struct tunnel {
-    int fd;       /* rtnetlink; the caller's */
-    int index;    /* 0: there is none */
-    uint32_t mtu; /* 0: none yet; the least that a peer needs */
-    bool used;    /* by a peer of this round */
+struct tunnels {
+    int fd; /* rtnetlink */
+    const struct runtime_routes *routes;
+    struct link_facts links[TUNNEL_KINDS];
+    unsigned used, made; /* kinds, in this round */
+    uint32_t card_mtu;   /* the least of those that lead to this round's peers; 0: none */
+    struct wireguard wireguard;
 };
 
-void tunnel_find(struct tunnel *t, int fd);
-/* Pods of r->to are reached through it; link: that which leads to r->via; own: this node's pods. */
-int tunnel_route(struct tunnel *t, const struct net_prefix *own, const struct runtime_route *r,
-                 int link, struct err *err) MUST_CHECK;
-/* Forgets the peer that has this range, if there is one. */
-int tunnel_forget(const struct tunnel *t, const struct net_prefix *range,
+int tunnels_begin(struct tunnels *t, const struct runtime_routes *routes,
                   struct err *err) MUST_CHECK;
+void tunnels_end(struct tunnels *t);
+/* Packets of that kind are taken from now on. */
+int tunnel_open(struct tunnels *t, enum tunnel_kind kind, struct err *err) MUST_CHECK;
+/* The route to peer->pods[family] leads through it. */
+int tunnel_route(struct tunnels *t, enum tunnel_kind kind, const struct tunnel_end *peer,
+                 int family, struct err *err) MUST_CHECK;
+/* Removes what tunnels other than `kept` know of the node with that range. */
+int tunnels_forget(const struct tunnels *t, enum tunnel_kind kept, const struct net_prefix *range,
+                   struct err *err) MUST_CHECK;
+/* Gives the links their MTU, and after a whole round removes those that are of no use. */
+int tunnels_settle(struct tunnels *t, struct err *err) MUST_CHECK;
+/* The least of all that are there, and of `most` unless that is 0. */
+uint32_t tunnels_mtu(int fd, uint32_t most);
+
+/* ---- tunnel_keys.c: WireGuard's. Secret keys are in the kernel and nowhere else. ---- */
+/* The link has a key from now on; if a new one waits and is announced, that one. */
+int tunnel_keys_take(struct tunnels *t, struct err *err) MUST_CHECK;
+/* The public key to announce: a new one that waits, which `turn` makes, else that in use. */
+int tunnel_keys_offer(struct tunnels *t, bool turn, struct tunnel_key *ret_key,
+                      struct err *err) MUST_CHECK;
+/* Of one route, whichever way it leads: the peer may send by WireGuard before we do. */
+int tunnel_keys_of_peer(struct tunnels *t, const struct runtime_route *r,
+                        struct err *err) MUST_CHECK;
+/* Removes the peers that no route of the round has, and with the tunnel the key that waits. */
+int tunnel_keys_sweep(struct tunnels *t, struct err *err) MUST_CHECK;
 
 #endif

@@ -14,6 +14,8 @@ enum {
     ARP_SENDER_IP = 14
 };
 enum { ETHER_IPV4 = 0x0800, ETHER_ARP = 0x0806, ETHER_IPV6 = 0x86dd };
+enum { IPV6_LENGTH = 4, ND_TYPE = 40, ND_TARGET = 48, ND_MAC = 66, ICMPV6 = 58 }; /* RFC 4861 */
+enum { ROUTER_SOLICITATION = 133, SOLICITATION = 135, ADVERTISEMENT = 136, REDIRECT = 137 };
 
 static int finish(struct nft *n, struct err *err)
 {
@@ -42,26 +44,77 @@ static int make_table(struct err *err)
                              why.text);
 }
 
+static void begin_rule(struct nft *n, const char *link, uint16_t type,
+                       const struct guard_macs *macs)
+{
+    const uint8_t type_bytes[] = {(uint8_t)(type >> 8), (uint8_t)type};
+    nft_rule(n, link);
+    nft_load_frame(n, REG_KEY, FRAME_TYPE, sizeof type_bytes);
+    nft_compare(n, REG_KEY, true, type_bytes, sizeof type_bytes);
+    nft_load_frame(n, REG_KEY, FRAME_SOURCE, MAC_BYTES);
+    nft_compare(n, REG_KEY, true, macs->pod, MAC_BYTES);
+}
+
+static void match_bytes(struct nft *n, uint32_t offset, const void *p, uint32_t len)
+{
+    nft_load_network(n, REG_KEY, offset, len);
+    nft_compare(n, REG_KEY, true, p, len);
+}
+
 static void allow(struct nft *n, const char *link, uint16_t type, const struct guard_macs *macs,
                   const struct net_addr *addr)
 {
     const struct family *f = &match_families[addr->family == 6];
-    const uint8_t type_bytes[] = {(uint8_t)(type >> 8), (uint8_t)type};
-    nft_rule(n, link);
-    nft_load_frame(n, REG_KEY, FRAME_SOURCE, MAC_BYTES);
-    nft_compare(n, REG_KEY, true, macs->pod, MAC_BYTES);
-    nft_load_frame(n, REG_KEY, FRAME_TYPE, sizeof type_bytes);
-    nft_compare(n, REG_KEY, true, type_bytes, sizeof type_bytes);
-    if (type == ETHER_IPV4) {
+    begin_rule(n, link, type, macs);
+    if (type == ETHER_ARP) {
+        match_bytes(n, ARP_SENDER_MAC, macs->pod, MAC_BYTES);
+    } else {
         nft_load_frame(n, REG_KEY, FRAME_DESTINATION, MAC_BYTES);
         nft_compare(n, REG_KEY, true, macs->gateway, MAC_BYTES);
-    } else if (type == ETHER_ARP) {
-        nft_load_network(n, REG_KEY, ARP_SENDER_MAC, MAC_BYTES);
-        nft_compare(n, REG_KEY, true, macs->pod, MAC_BYTES);
     }
-    nft_load_network(n, REG_KEY, type == ETHER_ARP ? ARP_SENDER_IP : f->source, f->n);
-    nft_compare(n, REG_KEY, true, addr->ip, f->n);
+    match_bytes(n, type == ETHER_ARP ? ARP_SENDER_IP : f->source, addr->ip, f->n);
     nft_accept(n);
+    nft_rule_end(n);
+}
+
+/* Only in the plain form: no header before it, and no option but the true hardware address. */
+static void allow_discovery(struct nft *n, const char *link, const struct guard_macs *macs,
+                            const uint8_t ip[16])
+{
+    static const struct {
+        uint8_t type;
+        bool option;
+    } forms[] = {{SOLICITATION, true}, {ADVERTISEMENT, true}, {ADVERTISEMENT, false}};
+    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+        const uint8_t length_and_next[] = {0, forms[i].option ? 32 : 24, ICMPV6};
+        begin_rule(n, link, ETHER_IPV6, macs);
+        match_bytes(n, IPV6_LENGTH, length_and_next, sizeof length_and_next);
+        match_bytes(n, ND_TYPE, &forms[i].type, 1);
+        match_bytes(n, match_families[1].source, ip, 16);
+        if (forms[i].type == ADVERTISEMENT)
+            match_bytes(n, ND_TARGET, ip, 16);
+        if (forms[i].option)
+            match_bytes(n, ND_MAC, macs->pod, MAC_BYTES);
+        nft_accept(n);
+        nft_rule_end(n);
+    }
+}
+
+static void put_discovery(struct nft *n, const char *link, const struct guard_macs *macs,
+                          const struct net_addr *addr)
+{
+    static const uint8_t icmp = ICMPV6, first = ROUTER_SOLICITATION, last = REDIRECT;
+    const uint8_t *m = macs->pod;
+    const uint8_t link_local[16] = {0xfe, 0x80, [8] = m[0] ^ 2, m[1], m[2],
+                                    0xff, 0xfe, m[3],           m[4], m[5]};
+    allow_discovery(n, link, macs, addr->ip);
+    allow_discovery(n, link, macs, link_local);
+    begin_rule(n, link, ETHER_IPV6, macs);
+    nft_load_l4proto(n, REG_KEY);
+    nft_compare(n, REG_KEY, true, &icmp, 1);
+    nft_load_transport(n, REG_KEY, 0, 1);
+    nft_between(n, REG_KEY, &first, &last, 1);
+    nft_drop(n);
     nft_rule_end(n);
 }
 
@@ -78,6 +131,8 @@ int guard_set(const char *link, const struct guard_macs *macs, const struct net_
     nft_begin(&n, NFT_BRIDGE, TABLE);
     nft_chain(&n, link);
     for (size_t i = 0; i < count; i++) {
+        if (addrs[i].family == 6)
+            put_discovery(&n, link, macs, &addrs[i]);
         allow(&n, link, addrs[i].family == 6 ? ETHER_IPV6 : ETHER_IPV4, macs, &addrs[i]);
         if (addrs[i].family == 4)
             allow(&n, link, ETHER_ARP, macs, &addrs[i]);

@@ -1,8 +1,7 @@
 /*
  * A pod speaks only as itself. What enters the bridge from its link must have its hardware address
- * and be IP from one of its addresses, or ARP that tells the truth; all else is dropped. IPv4 must
- * be sent to the gateway, where the policies are. The
- * content of IPv6 neighbour discovery is not looked at.
+ * and be IP from one of its addresses to the gateway, where the policies are, or ARP or neighbour
+ * discovery that tells the truth. All else is dropped, router advertisements too.
  */
 #ifndef DRIVERS_RULES_GUARD_H
 #define DRIVERS_RULES_GUARD_H

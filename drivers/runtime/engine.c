@@ -188,8 +188,16 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
                          void *ctx)
 {
     struct err err = {0};
+    struct tunnel_key key;
+    char text[TUNNEL_KEY_TEXT];
+    int rc = netif_routes_apply(routes, &key, &err);
     (void)self;
-    engine_done(done, ctx, netif_routes_apply(routes, &err), &err);
+    if (rc < 0 || !routes->tell_key) {
+        engine_done(done, ctx, rc, &err);
+        return;
+    }
+    base64_encode(text, key.bytes, sizeof key.bytes);
+    done(ctx, &(struct runtime_result){0, text});
 }
 
 static const struct runtime_ops ops = {

@@ -79,6 +79,8 @@ void nft_set_mark(struct nft *n, int reg);
 void nft_load_address_type(struct nft *n, int reg, bool source); /* or of the destination: RTN_LOCAL is 2 */
 void nft_load_input(struct nft *n, int reg); /* index of the link that it came by; 0: none */
 void nft_load_input_name(struct nft *n, int reg); /* 16 bytes, filled with zeros */
+void nft_load_output_name(struct nft *n, int reg);
+void nft_snat(struct nft *n, int address); /* from a random port */
 /* Holds for packets of a connection that was answered, and for errors about one. Overwrites reg. */
 void nft_established(struct nft *n, int reg);
 void nft_between(struct nft *n, int reg, const void *first, const void *last, size_t len);

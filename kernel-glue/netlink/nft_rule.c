@@ -103,6 +103,22 @@ void nft_load_input_name(struct nft *n, int reg)
     meta(n, NFT_META_IIFNAME, NFTA_META_DREG, reg);
 }
 
+void nft_load_output_name(struct nft *n, int reg)
+{
+    meta(n, NFT_META_OIFNAME, NFTA_META_DREG, reg);
+}
+
+void nft_snat(struct nft *n, int address)
+{
+    enum { RANDOM_FULLY = 1 << 4 };
+    struct expression e = expression(n, "nat");
+    netlink_put_be32(&n->out, NFTA_NAT_TYPE, NFT_NAT_SNAT);
+    netlink_put_be32(&n->out, NFTA_NAT_FAMILY, nft_protocol_family(n));
+    netlink_put_be32(&n->out, NFTA_NAT_REG_ADDR_MIN, register_of(address));
+    netlink_put_be32(&n->out, NFTA_NAT_FLAGS, RANDOM_FULLY);
+    expression_end(n, e);
+}
+
 void nft_established(struct nft *n, int reg)
 {
     static const uint32_t none = 0;

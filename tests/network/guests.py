@@ -2,11 +2,15 @@
 hosts.py they have cut, heal, kill, start, log and kubectl."""
 
 import os
+import socket
 import subprocess
 
 import cluster
 import hosts
 from testbed import FAR_MTU, Testbed, ipv6_of, lan, merge, pod, router_of
+
+# Not by kubectl exec: the role to be killed may carry that very call.
+KILLER = "exec nc -ll -p 9 -e sh -c 'read pid; kill -9 $pid'"
 
 
 class Guests(Testbed):
@@ -48,12 +52,15 @@ class Guests(Testbed):
         boot = f"""top=$1; . "$top/qemu/lib.sh"; exec qemu-system-x86_64 $(guest_like tcg) -m 768 -serial stdio \
             -drive "file=$2,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
             -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
-            -kernel "$deps/kernel-$KERNEL/vmlinuz" -initrd "$build/initramfs.cpio.zst" -append "$(cat "$build/cmdline")" """
+            -kernel "$deps/kernel-$KERNEL/vmlinuz" -initrd "$build/initramfs.cpio.zst" -append "$(cat "$build/cmdline") sysctl.kernel.printk=7" """
         with open(h.log, "a") as log:
             h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, f"{h.dir}/disk.img"], stdin=subprocess.DEVNULL,
                                          stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
         if wait:
             self.wait_ready(name, 150)
+
+    def log(self, name: str, lines: int = 40) -> str:
+        return "".join([line for line in super().log(name, 100000).splitlines(True) if line.startswith("[")][-lines:])
 
     def kill(self, name: str) -> None:
         self.host(name).process.kill()
@@ -62,7 +69,7 @@ class Guests(Testbed):
     def load(self, archive: str) -> None:
         """And on each node a pod of its name, which `on` works through."""
         super().load(archive)
-        self.run(*(pod(h.name, h.name, f"ip -6 route replace default via {ipv6_of(router_of(h.address))}; exec sleep 100000",
+        self.run(*(pod(h.name, h.name, f"ip -6 route replace default via {ipv6_of(router_of(h.address))}; {KILLER}",
                        {"securityContext": {"privileged": True}, "ports": []}, hostNetwork=True, hostPID=True)
                    for h in self.hosts.values()))
 
@@ -71,4 +78,6 @@ class Guests(Testbed):
 
     def kill_role(self, node: str, role: str) -> None:
         pid, = (line.split()[0] for line in self.on(node, "ps -o pid,args").splitlines() if line.endswith(f"keelson: {role}"))
-        self.kubectl("node1", "exec", node, "--", "kill", "-9", pid, check=False)  # the role may carry this very call
+        with socket.create_connection((self.host(node).address, 9), 30) as s:
+            s.sendall(f"{pid}\n".encode())
+            s.recv(1)

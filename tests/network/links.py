@@ -1,25 +1,175 @@
-"""From node to node."""
+"""From node to node: both families through every kind of tunnel."""
 
+import socket
+import subprocess
+import threading
+import time
+from functools import partial
+
+import hosts
 from control import expect
-from testbed import BIG_BYTES, FAR_MTU, Testbed, becomes, get
+from testbed import BIG_BYTES, FAR_MTU, Testbed, becomes, get, pod, restart_roles, service
+
+PROGRAMS = ["socat", "wg"]
+NOTE = "machine.keelson.dev/"
+# Its link, the bytes that it adds, and its packets as the router knows them.
+KINDS = {"vxlan": ("keelson-vxlan", 50, "udp dport 4789"), "ipip": ("keelson-ipip", 20, "meta l4proto { 4, 41 }"),
+         "udp": ("keelson-udp", 28, "udp dport 8285"), "wireguard": ("keelson-wg", 60, "udp dport 51871")}
+
+
+def links_of(h: Testbed, node: str) -> list[str]:
+    """That lead from there to the pods of the two other nodes, by IPv4 and IPv6."""
+    others = [name + family for name in "abc" if name != "abc"[int(node[-1]) - 1] for family in ("", "6")]
+    ways = h.on(node, ";".join(f"ip route get {h.ips[name]}" for name in others)).split()
+    return [ways[i + 1] for i, word in enumerate(ways) if word == "dev"]
+
+
+def meet(h: Testbed, client: str, *servers: str) -> None:
+    """By both families, under the client's own address, and with large answers."""
+    asks = [(name, family) for name in servers for family in ("", "6")]
+    script = ";".join(f"{get(h.ips[name + family], 8080, '/cgi-bin/who')} | tail -n 1;"
+                      f"{get(h.ips[name + family], 8080, '/big')} | tail -n 1 | wc -c" for name, family in asks)
+    becomes(lambda: h.shell(client, script), "\n".join(f"{name} {h.ips[client + family]}\n{BIG_BYTES}" for name, family in asks))
 
 
 def pods_meet(h: Testbed) -> None:
-    for client, server in (("a", "b"), ("a", "c"), ("c", "b")):
-        becomes(lambda: h.ask(client, server), f"{server} {h.ips[client]}")
-    for name, link in (("b", "eth0"), ("c", "keelson-vxlan")):
-        way = h.on("node1", f"ip route get {h.ips[name]}")
-        expect(f" dev {link} " in way, way)
+    meet(h, "a", "b", "c")
+    meet(h, "c", "b")
+    becomes(lambda: links_of(h, "node1"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
     becomes(lambda: len(h.k("get", "--raw", "/api/v1/namespaces/default/pods/c:8080/proxy/big")), BIG_BYTES)
+    becomes(lambda: h.field("pod/c", ".status.hostIPs[*].ip"), "10.93.0.13 fd00:93::13")
+    for name, mtu in (("a", 1500), ("c", FAR_MTU)):
+        becomes(lambda: h.shell(name, "cat /sys/class/net/eth0/mtu"), str(mtu - 50))
 
 
-def large_packets(h: Testbed) -> None:
-    for client, server, mtu in (("a", "c", 1500), ("c", "a", FAR_MTU)):
-        becomes(lambda: h.shell(client, "cat /sys/class/net/eth0/mtu"), str(mtu - 50))
-        becomes(lambda: h.shell(client, f"{get(h.ips[server], 8080, '/big')} | tail -n 1 | wc -c"), str(BIG_BYTES))
+def start_echo(h: Testbed) -> None:
+    h.apply(service("echo", "pass", type="NodePort", ports=[{"port": 8080, "nodePort": 30700}]))
+    h.run(pod("echo", "node3", "exec socat TCP6-LISTEN:8080,fork PIPE"))
+    h.run(pod("pass", "node2", f"exec socat TCP-LISTEN:8080,fork 'TCP6:[{h.ips['echo6']}]:8080'"))
+
+
+class Conversation(threading.Thread):
+    """One connection that has to last: from outside by node1's node port to a pod on node2, and on by IPv6 to node3."""
+
+    def __init__(self, h: Testbed) -> None:
+        super().__init__(daemon=True)
+        self.over, self.silence, self.failure = threading.Event(), 0.0, ""
+        becomes(lambda: self.connect(h), True)
+
+    def connect(self, h: Testbed) -> bool:
+        self.socket = socket.create_connection((h.host("node1").address, 30700), 5)
+        return self.answers()
+
+    def answers(self) -> bool:
+        self.socket.send(b"x")
+        return self.socket.recv(1) == b"x"
+
+    def run(self) -> None:
+        self.socket.settimeout(60)
+        try:
+            while not self.over.wait(0.05):
+                began = time.monotonic()
+                expect(self.answers(), "closed")
+                self.silence = max(self.silence, time.monotonic() - began)
+        except Exception as e:
+            self.failure = repr(e)
+
+    def __enter__(self) -> None:
+        self.start()
+
+    def __exit__(self, *_: object) -> None:
+        self.over.set()
+        self.join()
+        with self.socket:
+            expect(not self.failure and self.answers(), f"the connection broke: {self.failure}")
+        print(f"# the longest silence was {self.silence:.2f} s")
+
+
+def router_passes(only: str) -> None:
+    """And the nodes' TCP."""
+    chain = f"chain c {{ type filter hook forward priority 0; policy drop; meta l4proto {{ tcp, icmpv6 }} accept; {only} accept; }};"
+    subprocess.run(["nft", "-f", "-"], text=True, check=True,
+                   input=f"table inet only; delete table inet only; table inet only {{ {chain if only else ''} }}")
+
+
+def choose(h: Testbed, kind: str, *nodes: str) -> None:
+    h.k("annotate", "--overwrite", "nodes", *(nodes or ["--all"]), f"{NOTE}tunnel={kind}")
+
+
+def change_to(kind: str, h: Testbed) -> None:
+    link, overhead, packets = KINDS[kind]
+    if not h.appliance and kind in ("ipip", "wireguard"):
+        raise hosts.Unsupported("a host's kernel need not have it")
+    with Conversation(h):
+        choose(h, kind, "node2")
+        becomes(lambda: f'tunnels-open":"{kind}' in h.field("node/node2", ".metadata.annotations"), True)
+        choose(h, kind)
+        for node in h.hosts:
+            becomes(lambda: links_of(h, node), [link] * 4)
+        try:
+            router_passes(packets)
+            meet(h, "c", "a")
+        finally:
+            router_passes("")
+    becomes(lambda: f" mtu {FAR_MTU - overhead} " in h.on("node3", f"ip link show {link}"), True)
+
+
+def roles_die(h: Testbed) -> None:
+    before = h.field("endpointslices", "..resourceVersion")
+    with Conversation(h):
+        restart_roles(h, "node2")
+        h.kill_role("node2", "dns")
+        h.kill_role("node3", "tunnel")
+        meet(h, "b", "c")
+    expect(h.field("endpointslices", "..resourceVersion") == before, "pods have left their Service meanwhile")
+
+
+def keys(h: Testbed) -> set[str]:
+    return set(h.field("nodes", r".items[*].metadata.annotations.machine\.keelson\.dev/wireguard-key").split())
+
+
+def keys_turn(h: Testbed) -> None:
+    if not h.appliance:
+        raise hosts.Unsupported("a host's kernel need not have it")
+    before = keys(h)
+    with Conversation(h):
+        h.k("annotate", "--overwrite", "nodes", "--all", f"{NOTE}wireguard-key-made=2020-01-01T00:00:00Z")
+        becomes(lambda: len(keys(h) - before), 3)
+        becomes(lambda: set(h.on("node3", "wg show keelson-wg public-key; wg show keelson-wg peers").split()), keys(h))
+        meet(h, "c", "a")
+
+
+def back_to_auto(h: Testbed) -> None:
+    with Conversation(h):
+        choose(h, "carrier-pigeon", "node2")
+        becomes(lambda: "must be auto, vxlan" in h.field("node/node2", ".status.conditions"), True)
+        h.k("annotate", "nodes", "--all", f"{NOTE}tunnel-")
+        for node in h.hosts:
+            becomes(lambda: h.on(node, "ip -o link | grep -o 'keelson-[a-z]*'"), "keelson-vxlan")
+        becomes(lambda: links_of(h, "node1"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
+    expect(not keys(h), "a key is still announced")
+
+
+def others_remove(h: Testbed) -> None:
+    """flannel-io/flannel#869 and #1070: a restart of the host's network takes the tunnel and direct routes with it."""
+    for harm in ("ip link del keelson-vxlan", f"ip route del {h.field('node/node1', '.spec.podCIDR')}",
+                 "ip link set eth0 down; ip link set eth0 up; ip route add default via 10.92.0.1;"
+                 "ip addr add fd00:92::12/64 dev eth0; ip -6 route add default via fd00:92::1"):
+        h.on("node2", harm)
+        becomes(lambda: links_of(h, "node2"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
+        becomes(lambda: h.ask("b", "a")[:1], "a")
+    meet(h, "b", "a", "c")
 
 
 STEPS = [
-    ("pods meet under their own addresses, by a tunnel only across the router", pods_meet),
-    ("pods have the tunnel's MTU, and large answers arrive", large_packets),
+    ("pods meet by both families, with a tunnel and its MTU only across the router", pods_meet),
+    ("two more pods pass a connection on", start_echo),
+    ("a connection outlasts the change to the UDP tunnel", partial(change_to, "udp")),
+    ("and the death of node, runtime, dns and tunnel", roles_die),
+    ("and the change to IPIP", partial(change_to, "ipip")),
+    ("and the change to WireGuard", partial(change_to, "wireguard")),
+    ("and the turning of all keys at once", keys_turn),
+    ("and the change to VXLAN everywhere", partial(change_to, "vxlan")),
+    ("and the way back, which leaves nothing behind", back_to_auto),
+    ("routes and tunnels that others remove come back", others_remove),
 ]

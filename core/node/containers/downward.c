@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "codec/quantity.h"
+#include "node/network/network.h"
 #include "node/qos.h"
 
 /* As Go's %q for the text that labels and annotations hold. */
@@ -71,7 +72,8 @@ static struct str addrs_text(struct arena *a, const struct net_addr *addrs, size
     char text[NET_ADDR_TEXT];
     buf_init(&b, 1024);
     for (size_t i = 0; i < count && (all || i == 0); i++)
-        buf_printf(&b, "%s%s", i ? "," : "", net_addr_format(&addrs[i], false, text));
+        if (network_first_of_family(addrs, i))
+            buf_printf(&b, "%s%s", i ? "," : "", net_addr_format(&addrs[i], false, text));
     return arena_str(a, buf_str(&b));
 }
 

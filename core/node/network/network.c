@@ -15,8 +15,9 @@ enum { RETRY_MS = 1000 };
 struct network {
     struct node *node;
     struct cache_listener *listener;
-    struct net_prefix range; /* family 0: not given yet */
-    struct ipam *ipam;       /* NULL: no range */
+    struct net_prefix range[2]; /* IPv4, IPv6; family 0: not given */
+    struct ipam *ipam[2];       /* NULL: no range */
+    int family;                 /* that the runtime is asked for next */
     bool runtime, asking, again, up;
     bool told; /* the event NodeReady */
     struct loop_timer retry;
@@ -31,6 +32,7 @@ static void done(void *ctx, const struct runtime_result *r)
     w->asking = false;
     if (w->again) {
         w->again = false;
+        w->family = 0;
         ask(w);
         return;
     }
@@ -39,9 +41,13 @@ static void done(void *ctx, const struct runtime_result *r)
         loop_timer_set(n->loop, &w->retry, RETRY_MS);
         return;
     }
+    if ((w->family = w->family == 0 && w->ipam[1])) {
+        ask(w);
+        return;
+    }
     w->up = true;
-    if (n->o.network_made)
-        n->o.network_made(n->o.ctx, &w->range);
+    for (int i = 0; i < 2 && w->ipam[i] && n->o.network_made; i++)
+        n->o.network_made(n->o.ctx, &w->range[i]);
     if (!w->told)
         events_node(n, "Normal", "NodeReady", "Node %s status is now: NodeReady", n->o.node_name);
     w->told = true;
@@ -54,7 +60,7 @@ static void done(void *ctx, const struct runtime_result *r)
 static void ask(struct network *w)
 {
     struct runtime *rt = w->node->runtime;
-    if (!w->runtime || !w->ipam)
+    if (!w->runtime || !w->ipam[0])
         return;
     if (w->asking) {
         w->again = true;
@@ -62,7 +68,8 @@ static void ask(struct network *w)
     }
     w->asking = true;
     struct runtime_network net = {
-        .pods = w->range, .cluster = w->node->o.pod_range, .dns = w->node->o.cluster_dns};
+        .pods = w->range[w->family], .cluster = w->family ? w->node->o.pod_range6 : w->node->o.pod_range,
+        .dns = w->node->o.cluster_dns};
     rt->ops->network_setup(rt->self, &net, done, w);
 }
 
@@ -84,30 +91,35 @@ static void take_all(struct network *w)
 }
 
 /* Pods that hold addresses of a former range keep them as long as they run. */
-static void set_range(struct network *w, struct str text)
+static bool set_range(struct network *w, struct str text)
 {
-    struct net_prefix range;
+    struct net_prefix range = {0};
     struct ipam *ipam;
     int rc = net_prefix_parse(text, &range);
-    if (rc == 0 && w->ipam && range.bits == w->range.bits && net_addr_same_ip(&range.addr, &w->range.addr))
-        return;
+    const int i = range.addr.family == 6;
+    range.addr = net_prefix_base(&range);
+    if (i && !net_prefix_contains(&w->node->o.pod_range6, &range.addr)) {
+        if (!w->told)
+            log_warn("pods get no addresses of " STR_FMT ": pods.ipv6_range of this machine's keelson.yaml lacks it",
+                     STR_ARG(text));
+        return false;
+    }
+    if (rc == 0 && w->ipam[i] && range.bits == w->range[i].bits && net_addr_same_ip(&range.addr, &w->range[i].addr))
+        return false;
     if (rc == 0)
         rc = ipam_new(&range.addr, range.bits, &ipam);
     if (rc < 0) {
         log_err("the node's podCIDR " STR_FMT ": %s", STR_ARG(text), err_text(rc));
-        return;
+        return false;
     }
-    if (w->ipam)
+    if (w->ipam[i])
         log_warn("the node's podCIDR has changed to " STR_FMT, STR_ARG(text));
     else
         log_info("pods get addresses of " STR_FMT, STR_ARG(text));
-    ipam_free(w->ipam);
-    w->ipam = ipam;
-    w->range = range;
-    w->range.addr = net_prefix_base(&range);
-    w->up = false;
-    take_all(w);
-    ask(w);
+    ipam_free(w->ipam[i]);
+    w->ipam[i] = ipam;
+    w->range[i] = range;
+    return true;
 }
 
 static void self_changed(void *ctx, struct object *old, struct object *new)
@@ -118,9 +130,15 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
     if (!new)
         return; /* registered anew in a moment: its pods stay where they are until then */
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct str range = json_path_str(object_json(new, &a), "spec.podCIDR");
-    if (range.n)
-        set_range(w, range);
+    bool changed = false;
+    for (struct json *j = json_first(json_path(object_read(new, &a), "spec.podCIDRs")); j; j = j->next)
+        changed |= set_range(w, json_str(j));
+    if (!changed)
+        return;
+    w->up = false;
+    w->family = 0;
+    take_all(w);
+    ask(w);
 }
 
 /* ---- life ---- */
@@ -148,13 +166,15 @@ void network_free(struct network *w)
         return;
     loop_timer_cancel(w->node->loop, &w->retry);
     cache_unlisten(w->listener);
-    ipam_free(w->ipam);
+    ipam_free(w->ipam[0]);
+    ipam_free(w->ipam[1]);
     mem_free(w);
 }
 
 void network_start(struct network *w)
 {
     w->runtime = true;
+    w->family = 0;
     w->asking = w->again = false; /* a former runtime answers no more */
     ask(w);
 }
@@ -173,7 +193,7 @@ bool network_up(const struct network *w)
 
 const char *network_waits_for(const struct network *w)
 {
-    return w->ipam ? "container runtime network not ready: NetworkReady=false reason:NetworkNotSetUp "
+    return w->ipam[0] ? "container runtime network not ready: NetworkReady=false reason:NetworkNotSetUp "
                      "message:the node's bridge is being made"
                    : "container runtime network not ready: NetworkReady=false "
                      "reason:NetworkPluginNotReady message:the node has no podCIDR yet";
@@ -181,7 +201,7 @@ const char *network_waits_for(const struct network *w)
 
 const struct net_prefix *network_range(const struct network *w)
 {
-    return w->ipam ? &w->range : NULL;
+    return w->ipam[0] ? w->range : NULL;
 }
 
 /* ---- addresses ---- */
@@ -192,20 +212,32 @@ int network_give(struct network *w, struct pod *p)
         return 0;
     if (!w->up)
         return -E_AGAIN;
-    int rc = ipam_give(w->ipam, p->uid, &p->addrs[0]);
-    if (rc == 0)
-        p->addr_count = 1;
+    int rc = 0;
+    for (int i = 0; i < 2 && w->ipam[i] && (rc = ipam_give(w->ipam[i], p->uid, &p->addrs[i])) == 0; i++)
+        p->addr_count++;
+    if (rc < 0) {
+        network_return(w, p);
+        p->addr_count = 0;
+    }
     return rc;
 }
 
 void network_take(struct network *w, struct pod *p)
 {
-    if (w->ipam)
-        ipam_take(w->ipam, p->addrs, p->addr_count, p->uid);
+    for (int i = 0; i < 2 && w->ipam[i]; i++)
+        ipam_take(w->ipam[i], p->addrs, p->addr_count, p->uid);
 }
 
 void network_return(struct network *w, struct pod *p)
 {
-    if (w->ipam)
-        ipam_return(w->ipam, p->addrs, p->addr_count, p->uid);
+    for (int i = 0; i < 2 && w->ipam[i]; i++)
+        ipam_return(w->ipam[i], p->addrs, p->addr_count, p->uid);
+}
+
+bool network_first_of_family(const struct net_addr *addrs, size_t at)
+{
+    for (size_t i = 0; i < at; i++)
+        if (addrs[i].family == addrs[at].family)
+            return false;
+    return true;
 }

@@ -1,5 +1,5 @@
 /*
- * The pods' network of this node: its range is spec.podCIDR of the Node object, which a controller
+ * The pods' network of this node: its ranges are spec.podCIDRs of the Node object, which a controller
  * gives; until it is there and the runtime has made the bridge, only pods of the host's network are
  * begun. Addresses are given out of the range (ipam.h).
  */
@@ -20,11 +20,14 @@ bool network_up(const struct network *w);
 /* What it waits for, as the node's condition says it. */
 const char *network_waits_for(const struct network *w);
 
-const struct net_prefix *network_range(const struct network *w); /* NULL: not given yet */
+/* Two: IPv4, and IPv6 or family 0. NULL: not given yet. */
+const struct net_prefix *network_range(const struct network *w);
 
-/* An address for the pod, if it has none. -E_AGAIN: the network is not there yet. -E_LIMIT. */
+/* An address of each family for the pod, if it has none. -E_AGAIN: the network is not there yet. -E_LIMIT. */
 int network_give(struct network *w, struct pod *p) MUST_CHECK;
 void network_take(struct network *w, struct pod *p); /* the addresses that it was found with */
 void network_return(struct network *w, struct pod *p);
+/* hostIPs and podIPs have one address of each family, however many the machine has. */
+bool network_first_of_family(const struct net_addr *addrs, size_t at);
 
 #endif

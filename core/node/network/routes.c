@@ -1,7 +1,7 @@
 /*
- * A node that comes, moves or goes costs one change of one route. All routes are settled anew only
- * while something is wrong: two nodes claim the same addresses, or the runtime has failed. See
- * routes.h.
+ * A node that comes, moves or goes costs one change, also while others are refused or out of reach.
+ * All routes are given anew at the start, when this node's own offer changes, when the kernel has
+ * lost some, and twice a minute while one fails. See routes.h.
  */
 #include "node/network/routes.h"
 
@@ -9,131 +9,26 @@
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "node/network/network.h"
+#include "node/network/peers.h"
 #include "node/status/register.h"
 
-enum { GATHER_MS = 20, RETRY_MS = 30 * 1000, REFUSED_BYTES = 4096 };
+enum { GATHER_MS = 20, RENEW_MS = 400, LOST_MS = 200, RETRY_MS = 30 * 1000, REFUSED_BYTES = 4096 };
 
 struct routes {
     struct node *node;
-    struct cache *nodes;
+    struct cache *nodes; /* NULL: routes are not our business */
     struct cache_listener *listener;
-    struct loop_timer timer;
-    bool running, asking, again, retrying;
+    struct offering *offering;
+    struct peers peers;
+    struct loop_timer timer, retry, renew;
+    bool running, asking, asked_all, again;
     bool any;
-    bool settled;       /* each node has its route, or will have with `changes` */
-    struct buf changes; /* struct runtime_route */
-    struct map blocks;  /* prefix -> struct block */
-    char *failure;      /* of the runtime's */
-    char *refused;      /* what nodes claim and do not get */
+    bool settled; /* each peer has its route, or will have with peers.changes */
+    bool lost;
+    unsigned guarded; /* as the runtime has it */
+    char *failure;    /* of the runtime's */
+    char *refused;    /* what nodes claim and do not get */
 };
-
-/* ---- what nodes claim ---- */
-
-static bool overlap(const struct net_prefix *a, const struct net_prefix *b)
-{
-    return net_prefix_contains(a, &b->addr) || net_prefix_contains(b, &a->addr);
-}
-
-static bool find_address(const struct json *node, uint8_t family, struct net_addr *ret_addr)
-{
-    for (struct json *x = json_first(json_path(node, "status.addresses")); x; x = x->next)
-        if (cstr_eq(json_path_cstr(x, "type"), "InternalIP") &&
-            net_addr_parse(json_path_str(x, "address"), false, ret_addr) == 0 &&
-            ret_addr->family == family)
-            return true;
-    return false;
-}
-
-/* False: the node has no range or no address yet, is this one, or is none. */
-static bool read_route(struct routes *r, const struct object *o, struct arena *a,
-                       struct runtime_route *ret_route)
-{
-    const uint8_t family = r->node->o.pod_range.addr.family;
-    if (!o || cstr_eq(o->name, r->node->o.node_name))
-        return false;
-    const struct json *node = object_read(o, a);
-    for (struct json *j = json_first(json_path(node, "spec.podCIDRs")); j; j = j->next)
-        if (net_prefix_parse(json_str(j), &ret_route->to) == 0 &&
-            ret_route->to.addr.family == family)
-            return find_address(node, family, &ret_route->via);
-    return false;
-}
-
-/* ---- ranges that have a route ---- */
-
-/* There is one for each such range and for each shorter prefix of it. */
-struct block {
-    unsigned routes; /* in it */
-    bool routed;     /* as a whole */
-};
-
-struct block_key {
-    uint8_t ip[16], bits;
-};
-
-static struct str block_key(const struct net_prefix *range, unsigned bits, struct block_key *k)
-{
-    const struct net_addr base = net_prefix_base(&(struct net_prefix){range->addr, bits});
-    *k = (struct block_key){.bits = (uint8_t)bits};
-    memcpy(k->ip, base.ip, base.family == 6 ? 16 : 4);
-    return str_make(k, sizeof *k);
-}
-
-static bool range_taken(const struct routes *r, const struct net_prefix *range)
-{
-    struct block_key k;
-    for (unsigned bits = r->node->o.pod_range.bits; bits <= range->bits; bits++) {
-        const struct block *b = map_get(&r->blocks, block_key(range, bits, &k));
-        if (!b || b->routed)
-            return b != NULL;
-    }
-    return true;
-}
-
-static bool range_take(struct routes *r, const struct net_prefix *range)
-{
-    struct block_key k;
-    for (unsigned bits = r->node->o.pod_range.bits; bits <= range->bits; bits++) {
-        const struct str key = block_key(range, bits, &k);
-        struct block *b = map_get(&r->blocks, key);
-        if (!b && (!(b = mem_zalloc(sizeof *b)) || map_set(&r->blocks, key, b, NULL) < 0)) {
-            mem_free(b);
-            return false;
-        }
-        b->routes++;
-        b->routed = bits == range->bits;
-    }
-    return true;
-}
-
-static void range_return(struct routes *r, const struct net_prefix *range)
-{
-    struct block_key k;
-    for (unsigned bits = r->node->o.pod_range.bits; bits <= range->bits; bits++) {
-        const struct str key = block_key(range, bits, &k);
-        struct block *b = map_get(&r->blocks, key);
-        if (b && --b->routes == 0)
-            mem_free(map_remove(&r->blocks, key));
-    }
-}
-
-/* Adds the route to the changes, or says why there is none. */
-static const char *admit(struct routes *r, const struct runtime_route *route)
-{
-    const struct net_prefix *all = &r->node->o.pod_range, *own = network_range(r->node->network);
-    if (route->to.bits < all->bits || !net_prefix_contains(all, &route->to.addr))
-        return "its pods' range is not in the cluster's";
-    if (net_prefix_contains(all, &route->via))
-        return "its address is in the pods' range";
-    if (own && overlap(own, &route->to))
-        return "its pods' range is this node's";
-    if (range_taken(r, &route->to))
-        return "its pods' range is another node's too";
-    r->changes.failed |= !range_take(r, &route->to);
-    buf_append(&r->changes, route, sizeof *route);
-    return NULL;
-}
 
 /* ---- all anew ---- */
 
@@ -154,46 +49,61 @@ static int by_name(const void *a, const void *b)
     return strcmp(x->node->name, y->node->name);
 }
 
-/* The same nodes give the same routes whatever the order of the cache. */
-static void settle(struct routes *r, struct buf *refused)
+/* Whether it means a change. */
+static bool read_node(struct routes *r, const char *name, const struct object *o)
 {
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *node = o ? object_read(o, &a) : NULL;
+    if ((r->peers.changes.failed |= a.failed))
+        return true;
+    if (!cstr_eq(name, r->node->o.node_name))
+        return peers_set(&r->peers, name, node);
+    const struct offer offer = offer_read(node);
+    if (offer_same(&offer, &r->peers.offer))
+        return false;
+    r->peers.offer = offer;
+    r->settled = false;
+    return true;
+}
+
+/* The same nodes give the same routes whatever the order of the cache. */
+static void settle(struct routes *r)
+{
+    struct peers *p = &r->peers;
     const size_t count = cache_count(r->nodes);
+    const char *self = r->node->o.node_name;
+    const struct tunnel_key key = p->own.self.key;
+    const bool first = !p->own.open, rekeyed = !list_empty(&p->rekeyed);
     CLEANUP_FREE struct entry *all = mem_calloc(count + 1, sizeof *all);
     struct entry *next = all;
-    map_done(&r->blocks, mem_free);
-    map_init(&r->blocks);
-    buf_clear(&r->changes);
-    r->changes.failed = !all;
-    if (!all)
+    peers_clear(p);
+    if ((p->changes.failed = !all))
         return;
+    read_node(r, self, cache_get(r->nodes, "", self));
+    offering_describe(r->offering, &p->offer, &p->own);
+    for (int i = 0; i < 2; i++)
+        p->ranges[i].shortest = p->own.cluster[i].bits;
     cache_each(r->nodes, take_node, &next);
     qsort(all, count, sizeof *all, by_name);
-    for (size_t i = 0; i < count; i++) {
-        struct arena a CLEANUP_ARENA = {0};
-        struct runtime_route route;
-        arena_init(&a, LIMIT_REQUEST_ARENA);
-        const char *why = read_route(r, all[i].node, &a, &route) ? admit(r, &route) : NULL;
-        if (why)
-            buf_printf(refused, "%snode %s: %s", buf_len(refused) ? "; " : "", all[i].node->name,
-                       why);
-        r->changes.failed |= a.failed;
-    }
+    for (size_t i = 0; i < count; i++)
+        read_node(r, all[i].node->name, all[i].node);
+    if (first || (!rekeyed && tunnel_key_same(&key, &p->offer.key)))
+        peers_renew(p, false);
 }
 
 /* ---- giving it to the runtime ---- */
 
-static void later(struct routes *r, int64_t ms)
+static void later(struct routes *r, struct loop_timer *timer, int64_t ms)
 {
-    if (!r->running || (loop_timer_armed(&r->timer) && !r->retrying))
-        return;
-    r->retrying = ms >= RETRY_MS;
-    loop_timer_set(r->node->loop, &r->timer, ms);
+    if (r->running && !loop_timer_armed(timer))
+        loop_timer_set(r->node->loop, timer, ms);
 }
 
 /* Once each, in the log and in the node's condition. */
 static void tell(struct routes *r, char **at, const char *failure)
 {
-    if (failure ? *at && cstr_eq(*at, failure) : !*at)
+    if (cstr_eq(*at, failure))
         return;
     if (failure)
         log_err("routes to other nodes' pods: %s", failure);
@@ -209,80 +119,111 @@ static void done(void *ctx, const struct runtime_result *result)
     r->asking = false;
     if (!r->running)
         return;
+    if (result->rc < 0 || r->asked_all)
+        tell(r, &r->failure, result->rc < 0 ? result->message : NULL);
     if (result->rc < 0)
-        r->settled = false;
-    tell(r, &r->failure, result->rc < 0 ? result->message : NULL);
+        later(r, &r->retry, RETRY_MS); /* a network may be joined later */
+    if (!list_empty(&r->peers.rekeyed))
+        later(r, &r->renew, RENEW_MS);
     if (r->again)
-        later(r, GATHER_MS);
-    else if (result->rc < 0)
-        later(r, RETRY_MS); /* a network may be joined later */
+        later(r, &r->timer, 0);
+}
+
+static unsigned kinds_of(const unsigned nodes[TUNNEL_KINDS])
+{
+    unsigned kinds = 0;
+    for (int k = 0; k < TUNNEL_KINDS; k++)
+        kinds |= (unsigned)(nodes[k] > 0) << k;
+    return kinds;
+}
+
+static void report(struct routes *r)
+{
+    struct buf refused CLEANUP_BUF = {0};
+    const unsigned preferred = kinds_of(r->peers.preferring);
+    buf_init(&refused, REFUSED_BYTES);
+    peers_tell_refused(&r->peers, &refused);
+    tell(r, &r->refused, buf_len(&refused) ? buf_cstr(&refused) : NULL);
+    offering_peers(r->offering, preferred);
+    if (r->any != (preferred != 0)) {
+        r->any = !r->any;
+        registration_refresh(r->node->registration);
+    }
 }
 
 static void apply(void *ctx)
 {
     struct routes *r = ctx;
     struct runtime *rt = r->node->runtime;
-    struct buf refused CLEANUP_BUF = {0};
-    const bool partial = r->settled;
-    if (!r->running || !cache_synced(r->nodes))
+    struct buf *changes = &r->peers.changes;
+    struct runtime_routes routes = {.partial = r->settled && !changes->failed};
+    if (!r->running || !cache_synced(r->nodes) || (r->again = r->asking))
         return;
-    if ((r->again = r->asking))
-        return;
-    r->retrying = false;
-    buf_init(&refused, REFUSED_BYTES);
-    if (!partial)
-        settle(r, &refused);
-    tell(r, &r->refused,
-         refused.failed      ? "many nodes claim ranges that are not theirs"
-         : buf_len(&refused) ? buf_cstr(&refused)
-                             : NULL);
-    r->settled = !r->changes.failed && !refused.failed && !buf_len(&refused);
-    if (r->changes.failed) {
+    if (!routes.partial)
+        settle(r);
+    if (!(r->settled = !changes->failed)) {
         log_err("routes to other nodes' pods: %s", err_text(-E_NOMEM));
-        later(r, RETRY_MS);
+        later(r, &r->retry, RETRY_MS);
         return;
     }
-    if (r->any != (r->blocks.count > 0)) {
-        r->any = !r->any;
-        registration_refresh(r->node->registration);
-    }
-    const struct runtime_routes routes = {*network_range(r->node->network),
-                                          (const void *)r->changes.data,
-                                          buf_len(&r->changes) / sizeof *routes.at, partial};
-    if (partial && !routes.count)
+    report(r);
+    offering_describe(r->offering, &r->peers.offer, &routes);
+    routes.at = (const void *)changes->data;
+    routes.count = buf_len(changes) / sizeof *routes.at;
+    if (routes.partial && !routes.count)
         return;
+    routes.guarded |= kinds_of(r->peers.having);
+    routes.refilter = !routes.partial || routes.guarded != r->guarded;
+    r->guarded = routes.guarded;
     r->asking = true;
+    r->asked_all = !routes.partial;
     rt->ops->routes_apply(rt->self, &routes, done, r);
-    buf_clear(&r->changes);
+    buf_clear(changes);
+}
+
+static void retry(void *ctx)
+{
+    struct routes *r = ctx;
+    if (r->lost)
+        offering_run(r->offering, r->running);
+    r->settled = r->lost = false;
+    apply(r);
+}
+
+static void renew(void *ctx)
+{
+    struct routes *r = ctx;
+    if (r->settled)
+        peers_renew(&r->peers, true);
+    apply(r);
 }
 
 static void changed(void *ctx, struct object *old, struct object *new)
 {
     struct routes *r = ctx;
-    struct arena a CLEANUP_ARENA = {0};
-    struct runtime_route before, now;
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const bool had = read_route(r, old, &a, &before), has = read_route(r, new, &a, &now);
-    const bool same_range = had && has && before.to.bits == now.to.bits &&
-                            net_addr_same_ip(&before.to.addr, &now.to.addr);
-    if (a.failed)
-        r->settled = false;
-    else if (same_range ? net_addr_same_ip(&before.via, &now.via) : !had && !has)
-        return;
-    if (r->settled && had) {
-        range_return(r, &before.to);
-        before.via = (struct net_addr){0};
-        if (!same_range)
-            buf_append(&r->changes, &before, sizeof before);
-    }
-    if (r->settled && has && admit(r, &now))
-        r->settled = false;
-    later(r, GATHER_MS);
+    if (!r->settled || read_node(r, new ? new->name : old->name, new))
+        later(r, &r->timer, GATHER_MS);
 }
 
 static void synced(void *ctx)
 {
-    later(ctx, GATHER_MS);
+    struct routes *r = ctx;
+    later(r, &r->timer, GATHER_MS);
+}
+
+void node_routes_lost(struct node *n, const struct net_prefix *range)
+{
+    struct routes *r = n->routes;
+    if (!r->running || !r->any || r->lost)
+        return;
+    if (range) {
+        const struct ranges *routed = &r->peers.ranges[range->addr.family == 6];
+        if (!ranges_touch(routed, range) &&
+            !net_addr_same_ip(&range->addr, &r->peers.own.self.pods[0].addr))
+            return;
+    }
+    r->lost = true;
+    loop_timer_set(n->loop, &r->retry, LOST_MS);
 }
 
 /* ---- life ---- */
@@ -294,10 +235,14 @@ int routes_new(struct node *n, struct routes **ret_routes)
     if (!r)
         return -E_NOMEM;
     r->node = n;
-    buf_init(&r->changes, LIMIT_RECONCILE_ARENA);
+    peers_init(&r->peers);
     loop_timer_init(&r->timer, apply, r);
-    int rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes);
-    if (rc == 0)
+    loop_timer_init(&r->retry, retry, r);
+    loop_timer_init(&r->renew, renew, r);
+    int rc = offering_new(n, &r->offering);
+    if (rc == 0 && !cstr_eq(json_path_cstr(n->o.settings, "network.tunnel"), "none"))
+        rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes);
+    if (r->nodes)
         rc = cache_listen(r->nodes, &handlers, r, &r->listener);
     if (rc < 0) {
         routes_free(r);
@@ -311,13 +256,14 @@ void routes_free(struct routes *r)
 {
     if (!r)
         return;
-    loop_timer_cancel(r->node->loop, &r->timer);
+    if (r->offering)
+        routes_stop(r);
     if (r->listener)
         cache_unlisten(r->listener);
     if (r->nodes)
         cache_free(r->nodes);
-    buf_done(&r->changes);
-    map_done(&r->blocks, mem_free);
+    offering_free(r->offering);
+    peers_clear(&r->peers);
     mem_free(r->failure);
     mem_free(r->refused);
     mem_free(r);
@@ -325,16 +271,20 @@ void routes_free(struct routes *r)
 
 void routes_start(struct routes *r)
 {
-    r->running = true;
+    r->running = r->nodes != NULL;
     r->asking = r->again = false; /* a former runtime answers no more */
     r->settled = false;
+    offering_run(r->offering, r->running);
     loop_timer_set(r->node->loop, &r->timer, 0);
 }
 
 void routes_stop(struct routes *r)
 {
-    r->running = r->settled = false;
+    r->running = r->settled = r->lost = false;
+    offering_run(r->offering, false);
     loop_timer_cancel(r->node->loop, &r->timer);
+    loop_timer_cancel(r->node->loop, &r->retry);
+    loop_timer_cancel(r->node->loop, &r->renew);
 }
 
 bool routes_any(const struct routes *r)
@@ -344,5 +294,6 @@ bool routes_any(const struct routes *r)
 
 const char *routes_failure(const struct routes *r)
 {
-    return r->failure ? r->failure : r->refused;
+    const char *own = offering_failure(r->offering);
+    return own ? own : r->failure ? r->failure : r->refused;
 }

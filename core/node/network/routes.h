@@ -1,8 +1,7 @@
 /*
  * Routes from this node to the pods of all others: spec.podCIDRs by way of the node's InternalIP.
  * Kept in step with the Node objects, and given to the runtime, which knows where a tunnel is needed.
- * A node's claims are bounded: only ranges of the cluster's
- * pod range that touch no other node's, only addresses outside of it.
+ * What a node may claim is in peers.h, how the kind of tunnel is agreed on in offer.h.
  */
 #ifndef NODE_NETWORK_ROUTES_H
 #define NODE_NETWORK_ROUTES_H

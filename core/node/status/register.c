@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/status/status.h"
 
 enum {
     STATUS_MS = 10 * 1000,
@@ -22,6 +23,7 @@ enum {
     ANSWER_MS = 10 * 1000, /* a server that takes longer makes room for another before the lease ends */
     RETRY_FIRST_MS = 200,
     UNTIL_READY_MS = 10, /* what changed meanwhile may be all that was missing */
+    RESTART_MS = 5 * 1000,
     FIRST_LONGEST_MS = 800,
     RETRY_LONGEST_MS = 7 * 1000, /* upstream's for leases */
 };
@@ -34,6 +36,7 @@ struct registration {
     uint64_t reported_hash;
     int64_t agreed_version; /* of the Node object that was found to say what we do; 0 after a change here */
     int64_t reported_ms, status_retry_ms, lease_retry_ms, renewed_ms;
+    int64_t silent_until_ms; /* see restarting() */
     char *uid; /* of the Node object */
     struct client_call *status_call, *lease_call;
 };
@@ -89,8 +92,11 @@ static void remember_uid(struct registration *r, struct str body)
     struct arena a CLEANUP_ARENA = {0};
     struct json *tree = NULL;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (json_parse(&a, body, NULL, &tree, NULL) == 0)
-        node_text_set(&r->uid, json_path_cstr(tree, "metadata.uid"));
+    if (json_parse(&a, body, NULL, &tree, NULL) < 0)
+        return;
+    node_text_set(&r->uid, json_path_cstr(tree, "metadata.uid"));
+    r->reported_ready = status_says(json_get(tree, "status"), "Ready") &&
+                        cstr_eq(json_path_cstr(tree, "status.nodeInfo.bootID"), r->node->o.boot_id);
 }
 
 static void reported(void *ctx, const struct client_reply *reply)
@@ -134,6 +140,17 @@ static bool contradicted(const struct json *current, const struct json *status)
     return false;
 }
 
+/* The pods of a node that is not Ready leave their Services. So a role that starts again has a moment
+ * before that is said. */
+static bool restarting(struct registration *r, int64_t now)
+{
+    if (!r->reported_ready || node_ready(r->node))
+        r->silent_until_ms = 0;
+    else if (!r->silent_until_ms)
+        r->silent_until_ms = now + RESTART_MS;
+    return now < r->silent_until_ms;
+}
+
 static void report(struct registration *r)
 {
     struct node *n = r->node;
@@ -141,6 +158,10 @@ static void report(struct registration *r)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct object *o = cache_get(n->self, "", n->o.node_name);
     int64_t now = loop_now_ms(n->loop);
+    if (restarting(r, now)) {
+        status_later(r, RETRY_FIRST_MS);
+        return;
+    }
     if (o && o->resource_version == r->agreed_version && r->reported_ready && node_ready(n) &&
         now - r->reported_ms < REPORT_MS) {
         status_later(r, STATUS_MS);
@@ -157,6 +178,8 @@ static void report(struct registration *r)
     }
     if (now - r->reported_ms >= REPORT_MS)
         node_images_refresh(n->images);
+    /* Addresses are merged by their type, which several may have. */
+    json_set_cstr(&a, json_append(&a, json_get(status, "addresses"), json_new(&a, JSON_OBJECT)), "$patch", "replace");
     json_set(&a, body, "status", status);
     const char *path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, "status");
     if (a.failed || ask(r, "PATCH", path, strategic_patch, body, reported, &r->status_call) < 0) {

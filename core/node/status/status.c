@@ -136,10 +136,10 @@ static void send(struct step *s, struct json *status, uint64_t hash)
     p->status_busy = true;
 }
 
-static bool says_ready(const struct json *status)
+bool status_says(const struct json *status, const char *condition)
 {
     for (struct json *c = json_first(json_get(status, "conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), "Ready"))
+        if (cstr_eq(json_path_cstr(c, "type"), condition))
             return cstr_eq(json_path_cstr(c, "status"), "True");
     return false;
 }
@@ -151,8 +151,10 @@ static bool unmarked(struct step *s, const struct json *status)
     struct pod *p = s->pod;
     bool seen = p->status_seen == p->object->resource_version;
     p->status_seen = p->object->resource_version;
-    if (seen || !says_ready(status) || says_ready(json_get(s->tree, "status")))
+    if (seen || !status_says(status, "Ready") || status_says(json_get(s->tree, "status"), "Ready"))
         return false;
+    if (status_says(json_get(s->tree, "status"), "ContainersReady"))
+        p->status_hash = 0; /* within the same second the new time alone is no change */
     p->condition_ns[CONDITION_READY] = loop_realtime_ns(p->node->loop);
     return true;
 }

@@ -38,5 +38,6 @@ enum status_condition { /* order of struct pod's arrays */
 const char *status_condition_name(enum status_condition c);
 
 enum { CONTAINER_ID_PREFIX = sizeof "keelson://" - 1 };
+bool status_says(const struct json *status, const char *condition); /* is True, of a pod or node */
 
 #endif

@@ -1,6 +1,7 @@
 /* The pod's part of its status: phase, conditions, addresses. See status.h. */
 #include "codec/time.h"
 #include "node/containers/containers.h"
+#include "node/network/network.h"
 #include "node/qos.h"
 #include "node/status/status.h"
 
@@ -198,8 +199,9 @@ static void put_list(struct step *s, struct json *status, const char *one, const
     json_set_cstr(s->a, status, one, net_addr_format(&addrs[0], false, text));
     struct json *list = json_array_at(s->a, status, all);
     for (size_t i = 0; i < count; i++)
-        json_set_cstr(s->a, json_append(s->a, list, json_new(s->a, JSON_OBJECT)), "ip",
-                      net_addr_format(&addrs[i], false, text));
+        if (network_first_of_family(addrs, i))
+            json_set_cstr(s->a, json_append(s->a, list, json_new(s->a, JSON_OBJECT)), "ip",
+                          net_addr_format(&addrs[i], false, text));
 }
 
 static void put_text(struct arena *a, struct json *o, const char *key, const char *text)

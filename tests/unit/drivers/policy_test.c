@@ -295,6 +295,7 @@ static void send_frame(struct frame f, int number)
         netif_mac(&ends[f.arp_mac].addrs[0], header + 8);
         memcpy(header + 14, ends[f.ip].addrs[0].ip, 4);
     } else if (f.type == ETH_P_IPV6) {
+        netif_mac(&ends[NODE].addrs[0], bytes);
         memcpy(header + 8, ends[f.ip].addrs[1].ip, 16);
     } else {
         if (!f.past_gateway)
@@ -325,7 +326,7 @@ static void a_pod_speaks_only_as_itself_and_only_to_the_node(void **state)
     send_frame(frames[0], LAST);
     assert_int_equal(arrived(NODE), 7);
     send_packet(&(struct ref_packet){NODE, 1, REF_TCP, 1, false}, LAST);
-    assert_int_equal(arrived(1), 0);
+    assert_int_equal(arrived(1), 2); /* the true ARP, which is for all */
     for (int i = 0; i < REF_PODS; i++)
         assert_int_equal(netif_pod_detach(ref_address(i, false), &err), 0);
     must(NODE, "test $(nft list table bridge keelson | grep -c chain) = 1");

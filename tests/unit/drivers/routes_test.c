@@ -61,19 +61,33 @@ static struct net_addr addr(const char *text)
     return a;
 }
 
+static struct runtime_route route(const char *to, const char *via)
+{
+    return (struct runtime_route){.peer = {.pods = {prefix(to)}, .address = {addr(via ? via : "0.0.0.0")}}, .gone = !via};
+}
+
+static struct runtime_routes round_of(int node, const struct runtime_route *r, size_t n)
+{
+    return (struct runtime_routes){.at = r, .count = n, .cluster = {prefix("10.244.0.0/16")},
+                                   .self = (node ? route("10.244.2.0/24", "192.0.2.2") : route("10.244.1.0/24", "192.0.2.1")).peer};
+}
+
 static int routes(int node, const struct runtime_route *r, size_t n, struct err *err)
 {
+    const struct runtime_routes all = round_of(node, r, n);
     enter(node);
-    return netif_routes_apply(&(struct runtime_routes){prefix(node ? "10.244.2.0/24" : "10.244.1.0/24"), r, n, false}, err);
+    return netif_routes_apply(&all, NULL, err);
 }
 
 /* One change on the first node; via NULL: the route goes. */
 static void change(const char *to, const char *via)
 {
-    struct runtime_route r = {prefix(to), via ? addr(via) : (struct net_addr){0}};
+    const struct runtime_route r = route(to, via);
+    struct runtime_routes one = round_of(0, &r, 1);
     struct err err = {0};
     enter(0);
-    if (netif_routes_apply(&(struct runtime_routes){prefix("10.244.1.0/24"), &r, 1, true}, &err) < 0)
+    one.partial = true;
+    if (netif_routes_apply(&one, NULL, &err) < 0)
         fail_msg("%s", err.text);
 }
 
@@ -147,8 +161,8 @@ static const char *seen_from(void)
 
 static void pods_of_two_nodes_reach_each_other_under_their_own_addresses(void **state)
 {
-    struct runtime_route there = {prefix("10.244.2.0/24"), addr("192.0.2.2")};
-    struct runtime_route back = {prefix("10.244.1.0/24"), addr("192.0.2.1")};
+    struct runtime_route there = route("10.244.2.0/24", "192.0.2.2");
+    struct runtime_route back = route("10.244.1.0/24", "192.0.2.1");
     struct err err = {0};
     (void)state;
     assert_string_equal(seen_from(), "");
@@ -170,7 +184,7 @@ static void pods_of_two_nodes_reach_each_other_under_their_own_addresses(void **
 
 static void what_is_no_more_is_removed_and_others_routes_stay(void **state)
 {
-    struct runtime_route r[] = {{prefix("10.244.3.0/24"), addr("192.0.2.3")}, {prefix("10.244.4.0/24"), addr("192.0.2.4")}};
+    struct runtime_route r[] = {route("10.244.3.0/24", "192.0.2.3"), route("10.244.4.0/24", "192.0.2.4")};
     struct err err = {0};
     (void)state;
     enter(0);
@@ -178,7 +192,7 @@ static void what_is_no_more_is_removed_and_others_routes_stay(void **state)
     assert_int_equal(routes(0, r, 2, &err), 0);
     assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-3 | tr '\\n' ,"),
                         "10.244.3.0/24 via 192.0.2.3,10.244.4.0/24 via 192.0.2.4,");
-    r[1].via = addr("192.0.2.44"); /* the node's address has changed */
+    r[1].peer.address[0] = addr("192.0.2.44"); /* the node's address has changed */
     assert_int_equal(routes(0, &r[1], 1, &err), 0);
     assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-3"), "10.244.4.0/24 via 192.0.2.44");
     assert_int_equal(routes(0, NULL, 0, &err), 0);
@@ -188,9 +202,9 @@ static void what_is_no_more_is_removed_and_others_routes_stay(void **state)
 
 static void an_address_without_a_way_is_told_and_the_others_are_routed(void **state)
 {
-    struct runtime_route r[] = {{prefix("10.244.5.0/24"), addr("203.0.113.5")},
-                                {prefix("10.244.6.0/24"), addr("192.0.2.6")},
-                                {prefix("10.244.7.0/24"), addr("192.0.2.1")}};
+    struct runtime_route r[] = {route("10.244.5.0/24", "203.0.113.5"),
+                                route("10.244.6.0/24", "192.0.2.6"),
+                                route("10.244.7.0/24", "192.0.2.1")};
     struct err err = {0};
     (void)state;
     enter(0);
@@ -199,7 +213,7 @@ static void an_address_without_a_way_is_told_and_the_others_are_routed(void **st
     assert_non_null(strstr(err.text, "10.244.7.0/24 by way of 192.0.2.1")); /* the node's own */
     assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-3"), "10.244.6.0/24 via 192.0.2.6");
     /* A node that moves away takes its old route with it. */
-    r[1].via = addr("203.0.113.6");
+    r[1].peer.address[0] = addr("203.0.113.6");
     assert_int_equal(routes(0, &r[1], 1, &err), -E_UNAVAILABLE);
     assert_string_equal(ask(0, "ip -o route show proto 107"), "");
 }

@@ -483,8 +483,9 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
 {
     char all[1024] = "", to[NET_ADDR_TEXT], via[NET_ADDR_TEXT];
     for (const struct runtime_route *r = routes->at; r < routes->at + routes->count; r++)
-        snprintf(all + strlen(all), sizeof all - strlen(all), " %s/%u>%s", net_addr_format(&r->to.addr, false, to),
-                 r->to.bits, r->via.family ? net_addr_format(&r->via, false, via) : "");
+        snprintf(all + strlen(all), sizeof all - strlen(all), " %s/%u>%s%s%s", net_addr_format(&r->peer.pods[0].addr, false, to),
+                 r->peer.pods[0].bits, r->gone ? "" : net_addr_format(&r->peer.address[0], false, via),
+                 r->kind ? " by " : "", r->kind ? tunnel_name(r->kind) : "");
     note(of(self), "routes_apply%s%s.", routes->partial ? " changes" : "", all);
     done_later(of(self), done, ctx, of(self)->routes_error);
 }

@@ -90,7 +90,7 @@ static void what_is_not_a_nodes_gets_no_route(void **state)
     put_node("z-bad4", "10.244.2.128/25", "192.168.1.9"); /* a part of n2's */
     put_node("bad5", "10.244.5.0/24", "10.244.0.9");    /* by way of a pod */
     put_node("bad6", "none", "192.168.1.9");
-    assert_int_equal(rt_count(&w, "routes_apply") - before, rt_count(&w, "routes_apply 10.244.2.0/24>192.168.1.6."));
+    assert_int_equal(rt_count(&w, "routes_apply") - before, 0);
     assert_string_equal(condition("status"), "False");
     const char *all = condition("message");
     static const char *const names[] = {"bad1", "bad2", "bad3", "z-bad4", "bad5"};
@@ -98,7 +98,7 @@ static void what_is_not_a_nodes_gets_no_route(void **state)
         assert_non_null(strstr(all, names[i]));
     api_remove(&w, "nodes", "", "n2"); /* its range is free for the next */
     world_run(&w, 500);
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.128/25>192.168.1.9."), 1);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24> 10.244.2.128/25>192.168.1.9."), 1);
 }
 
 static void a_node_that_cannot_be_reached_is_told_and_tried_again(void **state)
@@ -111,10 +111,10 @@ static void a_node_that_cannot_be_reached_is_told_and_tried_again(void **state)
     assert_string_equal(condition("message"), w.rt.routes_error);
     assert_string_equal(api_text(&w, &a, "nodes", "", "n1", "status.conditions.3.status"), "True");
     put_node("n4", "10.244.4.0/24", "192.168.1.8"); /* does not wait for the next try */
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.0/24>203.0.113.5 10.244.4.0/24>192.168.1.8."), 1);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.4.0/24>192.168.1.8."), 1);
     w.rt.routes_error = NULL;
     world_run(&w, 45 * 1000);
-    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.0/24>203.0.113.5 10.244.4.0/24>192.168.1.8."), 2);
+    assert_int_equal(rt_count(&w, "routes_apply 10.244.2.0/24>203.0.113.5 10.244.4.0/24>192.168.1.8."), 1);
     assert_string_equal(condition("status"), "True");
 }
 
@@ -143,6 +143,48 @@ static void a_change_costs_the_same_among_a_thousand_nodes(void **state)
     }
     assert_in_range(cost_of_a_change(), 1, alone);
     assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.66."), 4);
+    w.rt.routes_error = "one is out of reach";
+    put_node("bad", "10.96.0.0/24", "192.168.1.9");
+    assert_in_range(cost_of_a_change(), 1, alone + 5); /* and the words for what is wrong */
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.66."), 6);
+}
+
+static void annotate(const char *node, const char *key, const char *value)
+{
+    struct buf text CLEANUP_BUF = {0};
+    struct json *tree;
+    assert_int_equal(json_parse(&a, str_of(api_get(&w, "nodes", "", node)), NULL, &tree, NULL), 0);
+    json_set_cstr(&a, json_object_at(&a, json_get(tree, "metadata"), "annotations"), key, value);
+    buf_init(&text, 1 << 20);
+    json_write(&text, tree);
+    api_put(&w, "nodes", "", node, buf_cstr(&text));
+    world_run(&w, 100);
+}
+
+static void a_kind_is_used_within_100_ms_of_being_offered_and_kept_while_another_node_needs_it(void **state)
+{
+    static const char wish[] = "machine.keelson.dev/tunnel", open[] = "machine.keelson.dev/tunnels-open";
+    (void)state;
+    put_node("n2", "10.244.2.0/24", "192.168.1.6");
+    assert_null(strstr(api_get(&w, "nodes", "", "n1"), open));
+    w.rt.routes_error = "this kernel lacks the module sit";
+    annotate("n1", wish, "ipip");
+    world_run(&w, 1000);
+    assert_string_equal(condition("message"), w.rt.routes_error);
+    assert_null(strstr(api_get(&w, "nodes", "", "n1"), open));
+    w.rt.routes_error = NULL;
+    world_run(&w, 60 * 1000);
+    assert_non_null(strstr(api_get(&w, "nodes", "", "n1"), "open\":\"ipip,auto\""));
+    assert_int_equal(rt_count(&w, " by "), 0);
+    annotate("n2", open, "ipip");
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6 by ipip."), 1);
+    annotate("n1", wish, "udp");
+    world_restart_node(&w);
+    world_run(&w, 60 * 1000);
+    assert_non_null(strstr(api_get(&w, "nodes", "", "n1"), "open\":\"udp,ipip\""));
+    assert_int_equal(rt_count(&w, " by udp"), 0);
+    annotate("n2", open, "udp,ipip,of-a-later-release");
+    assert_int_equal(rt_count(&w, " by udp"), 1);
 }
 
 int main(void)
@@ -150,6 +192,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(routes_follow_the_nodes),
         T(a_change_costs_the_same_among_a_thousand_nodes),
+        T(a_kind_is_used_within_100_ms_of_being_offered_and_kept_while_another_node_needs_it),
         T(what_is_not_a_nodes_gets_no_route),
         T(a_node_that_cannot_be_reached_is_told_and_tried_again),
     };

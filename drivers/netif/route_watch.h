@@ -1,0 +1,21 @@
+/* Notices that routes to other nodes' pods may be gone: network managers remove what they do not
+ * know, and the kernel silently drops those of a card that was down. Needs no rights. */
+#ifndef DRIVERS_NETIF_ROUTE_WATCH_H
+#define DRIVERS_NETIF_ROUTE_WATCH_H
+
+#include "loop/loop.h"
+#include "port/net_prefix.h"
+
+struct route_watch {
+    /* range: a route of ours, or an address of the machine, that was removed. NULL: the machine has
+     * joined a network, perhaps again. */
+    void (*lost)(void *ctx, const struct net_prefix *range);
+    void *ctx;
+    struct loop *loop; /* NULL: not open */
+    struct loop_fd news;
+};
+
+int route_watch_open(struct route_watch *w, struct loop *loop, struct err *err) MUST_CHECK;
+void route_watch_close(struct route_watch *w);
+
+#endif

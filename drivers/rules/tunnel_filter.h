@@ -1,0 +1,18 @@
+/*
+ * What the packet filter does for the ways between nodes, in tables of its own:
+ *
+ * - What comes out of a tunnel goes to this node's pods and nowhere else.
+ * - Pods send no packets of IPIP or of the UDP tunnel, into which they could put any sender.
+ * - A node that has to encrypt exchanges nothing with others' pods but by WireGuard.
+ * - What services masquerade on the way to others' pods gets the same address by SNAT: the kernel
+ *   ends a masqueraded connection whose route moves to another link.
+ */
+#ifndef DRIVERS_RULES_TUNNEL_FILTER_H
+#define DRIVERS_RULES_TUNNEL_FILTER_H
+
+#include "port/runtime.h"
+
+/* With routes->refilter, or where a table is needed and missing. */
+int tunnel_filter_apply(const struct runtime_routes *routes, struct err *err) MUST_CHECK;
+
+#endif
