@@ -124,7 +124,8 @@ void report_unscheduled(struct reports *r, const struct object *o, const char *s
         return;
     struct json *patch = json_new(&a, JSON_OBJECT), *c = json_new(&a, JSON_OBJECT);
     struct json *status = json_object_at(&a, patch, "status");
-    bool was = cstr_eq(json_path_cstr(said, "status"), "False");
+    bool was = cstr_eq(json_path_cstr(said, "status"), "False") &&
+               json_path_str(said, "lastTransitionTime").n; /* that of a gated pod has none */
     time_format(loop_realtime_ns(r->client->loop) / 1000, now);
     if (!cstr_eq(reason, "Unschedulable")) /* a binding that seemed to fail may have been made */
         json_set_path(&a, patch, "metadata.resourceVersion", json_clone(&a, json_path(pod, "metadata.resourceVersion")));
