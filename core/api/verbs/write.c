@@ -211,6 +211,16 @@ static void take(struct write *w, struct json *to, const struct json *from, cons
         json_set(w->a, to, name, json_clone(w->a, value));
 }
 
+static void take_sizes(struct write *w, struct json *containers, const struct json *from)
+{
+    for (struct json *c = json_first(containers); c; c = c->next)
+        for (const struct json *n = json_first(from); n; n = n->next)
+            if (str_eq(json_path_str(c, "name"), json_path_str(n, "name"))) {
+                take(w, c, n, "resources");
+                take(w, c, n, "resizePolicy");
+            }
+}
+
 /* A subresource changes its own part of the object and nothing else. */
 static void restrict_to_subresource(struct write *w)
 {
@@ -225,13 +235,9 @@ static void restrict_to_subresource(struct write *w)
     } else if (cstr_eq(w->subresource, "approval")) {
         take(w, json_object_at(w->a, whole, "status"), json_get(from, "status"), "conditions");
     } else if (cstr_eq(w->subresource, "resize")) {
-        struct json *c = json_first(json_get(spec, "containers"));
-        const struct json *n = json_first(json_path(from, "spec.containers"));
-        for (; c && n; c = c->next, n = n->next)
-            if (str_eq(json_path_str(c, "name"), json_path_str(n, "name"))) {
-                take(w, c, n, "resources");
-                take(w, c, n, "resizePolicy");
-            }
+        take(w, spec, json_get(from, "spec"), "resources");
+        take_sizes(w, json_get(spec, "containers"), json_path(from, "spec.containers"));
+        take_sizes(w, json_get(spec, "initContainers"), json_path(from, "spec.initContainers"));
     }
     if (!(w->kind->flags & KIND_STATUS_ONLY) &&
         (cstr_eq(w->subresource, "status") || cstr_eq(w->subresource, "approval"))) {

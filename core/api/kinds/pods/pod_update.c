@@ -240,34 +240,51 @@ static void check_ephemeral(struct field_errors *e, const struct json *now, cons
     }
 }
 
+static bool is_scalable(const struct json *amount)
+{
+    return str_is(amount->key, "cpu") || str_is(amount->key, "memory");
+}
+
+/* Of a container, or of the pod itself. */
+static void check_sizes(struct field_errors *e, const struct field *f, const struct json *now,
+                        const struct json *was)
+{
+    static const char *const parts[] = {"limits", "requests"};
+    const struct field *at = FIELD(f, "resources");
+    bool others = !json_equal(json_path(now, "resources.claims"), json_path(was, "resources.claims"));
+    for (size_t k = 0; k < 2; k++) {
+        const struct json *n = json_get(json_get(now, "resources"), parts[k]),
+                          *b = json_get(json_get(was, "resources"), parts[k]);
+        for (const struct json *m = json_first(b); m; m = m->next) {
+            const struct json *value = json_get_str(n, m->key);
+            if (is_scalable(m) && !value)
+                field_forbidden(e, FIELD(at, parts[k]),
+                                k ? "resource requests cannot be removed"
+                                  : "resource limits cannot be removed");
+            others |= !is_scalable(m) && !json_equal(value, m);
+        }
+        for (const struct json *m = json_first(n); m; m = m->next)
+            others |= !is_scalable(m) && !json_get_str(b, m->key);
+    }
+    if (others)
+        field_forbidden(e, spec_field(), "only cpu and memory resources are mutable");
+}
+
 static void check_resize(struct write *w)
 {
+    static const char *const lists[] = {"containers", "initContainers"};
     struct field_errors *e = &w->errors;
     const struct json *now = json_get(w->object, "spec"), *was = json_get(w->old, "spec");
-    const struct json *c = json_first(json_get(now, "containers")),
-                      *o = json_first(json_get(was, "containers"));
-    int64_t i = 0;
     const char *before = pod_qos_class(w->a, was), *after = pod_qos_class(w->a, now);
     if (!cstr_eq(before, after))
         field_invalid_str(e, spec_field(), str_of(after),
                           "Pod QOS Class may not change as a result of resizing");
-    for (; c && o; c = c->next, o = o->next, i++) {
-        static const char *const parts[] = {"limits", "requests"};
-        const struct field *at = FIELD(FIELD_AT(FIELD(spec_field(), "containers"), i), "resources");
-        for (size_t k = 0; k < 2; k++) {
-            const struct json *n = json_get(json_get(c, "resources"), parts[k]),
-                              *b = json_get(json_get(o, "resources"), parts[k]);
-            for (const struct json *m = json_first(b); m; m = m->next) {
-                bool scalable = str_is(m->key, "cpu") || str_is(m->key, "memory");
-                const struct json *value = json_get_str(n, m->key);
-                if (scalable && !value)
-                    field_forbidden(e, FIELD(at, parts[k]),
-                                    k ? "resource requests cannot be removed"
-                                      : "resource limits cannot be removed");
-                else if (!scalable && !json_equal(value, m))
-                    field_forbidden(e, spec_field(), "only cpu and memory resources are mutable");
-            }
-        }
+    check_sizes(e, spec_field(), now, was);
+    for (size_t k = 0; k < 2; k++) {
+        const struct json *c = json_first(json_get(now, lists[k])),
+                          *o = json_first(json_get(was, lists[k]));
+        for (int64_t i = 0; c && o; c = c->next, o = o->next, i++)
+            check_sizes(e, FIELD_AT(FIELD(spec_field(), lists[k]), i), c, o);
     }
 }
 
@@ -284,6 +301,8 @@ void pod_update_validate(struct write *w)
         check_ephemeral(&w->errors, json_get(now, "ephemeralContainers"),
                         json_get(was, "ephemeralContainers"));
     } else if (cstr_eq(w->subresource, "resize")) {
+        if (json_get(notes, "kubernetes.io/config.mirror"))
+            field_forbidden(&w->errors, FIELD(NULL, ""), "static pods cannot be resized");
         check_resize(w);
     } else if (!w->subresource[0]) {
         check_update(&w->errors, now, was);
