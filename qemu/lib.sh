@@ -83,6 +83,11 @@ start_node() {
         -device "virtio-net-pci,netdev=net0,mac=$mac,romfile=" -device virtio-rng-pci \
         -qmp "unix:$node/qmp,server=on,wait=off" -pidfile "$node/pid"
     [ "${WATCHDOG:-1}" = 0 ] || set -- "$@" -device i6300esb -action watchdog=reset
+    if [ "${NUMA:-0}" = 1 ]; then
+        for half in 0 1; do
+            set -- "$@" -object "memory-backend-ram,id=ram$half,size=$((MEMORY / 2))M" -numa "node,cpus=$half,memdev=ram$half"
+        done
+    fi
     [ -z "${NO_REBOOT:-}" ] || set -- "$@" -no-reboot
     if [ "${TPM:-0}" = 1 ]; then
         start_tpm "$node"

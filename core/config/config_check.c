@@ -140,8 +140,11 @@ bool config_https_ok(struct str text)
 
 bool config_signal_ok(struct str text)
 {
-    return str_is(text, "memory.available") || str_is(text, "nodefs.available") ||
-           str_is(text, "nodefs.inodesFree") || str_is(text, "pid.available");
+    struct str what = text, of = text;
+    if (str_split(&what, '.', &of) && (str_is(of, "memory") || str_is(of, "pid")))
+        return str_is(what, "available");
+    return (str_is(of, "nodefs") || str_is(of, "imagefs") || str_is(of, "containerfs")) &&
+           (str_is(what, "available") || str_is(what, "inodesFree"));
 }
 
 const char *config_check_threshold(struct config_value *v)

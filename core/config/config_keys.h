@@ -29,6 +29,7 @@ enum config_type {
 struct config_value {
     const struct json *json; /* a check that objects may point this at the part that is to blame */
     struct config *config;   /* as far as it is read */
+    struct arena *arena;     /* of the tree */
     struct err scratch;      /* room for a message that is put together */
 };
 

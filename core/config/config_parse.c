@@ -192,7 +192,7 @@ static int read_value(struct reading *r, const struct config_key *k, struct json
     int rc = has_parts ? read_parts(r, k, v) : 0;
     if (rc < 0)
         return rc;
-    struct config_value value = {.json = v, .config = r->config};
+    struct config_value value = {.json = v, .config = r->config, .arena = &r->arena};
     const char *expected = k->check ? k->check(&value) : NULL;
     if (expected)
         return wrong(r, value.json ? value.json : v, expected);

@@ -492,7 +492,7 @@ static void signalled(void *ctx, int sig)
         return;
     i->restart = sig == SIGINT; /* Ctrl-Alt-Del */
     console_line(&i->console, "Keelson: %s", i->restart ? "restarting" : "powering off");
-    supervisor_stop(&i->sup);
+    supervisor_shut_down(&i->sup);
 }
 
 static void button_event(void *ctx, unsigned events)

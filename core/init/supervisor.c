@@ -187,12 +187,39 @@ static void listen_for(struct supervised *r, const struct imsg_in *m)
         close(fd);
 }
 
+static void stop_now(void *ctx)
+{
+    supervisor_stop(ctx);
+}
+
+static void announce_shutdown(struct supervisor *s)
+{
+    struct imsg_out m;
+    imsg_begin(&m, s->out, sizeof s->out, MSG_SHUTDOWN, 0);
+    if (s->shutdown_ms)
+        supervisor_send(s, ROLE_NODE, &m);
+    else
+        supervisor_stop(s);
+}
+
+void supervisor_shut_down(struct supervisor *s)
+{
+    if (loop_timer_armed(&s->shutdown))
+        s->shutdown_ms = 0;
+    loop_timer_set(s->o.loop, &s->shutdown, s->shutdown_ms < INT32_MAX ? (int64_t)s->shutdown_ms : INT32_MAX);
+    announce_shutdown(s);
+}
+
 static void hear(struct supervised *r, struct imsg_in *m)
 {
     struct supervisor *s = r->owner;
     switch (m->type) {
     case MSG_READY: happen(r, EVENT_READY); break;
     case MSG_STATUS: set_status(r, m); break;
+    case MSG_SHUTDOWN:
+        if (r->id == ROLE_NODE && imsg_get_u64(m, TAG_VALUE, &s->shutdown_ms) && loop_timer_armed(&s->shutdown))
+            announce_shutdown(s);
+        break;
     case MSG_DEMAND: demand(r, m); break;
     case MSG_LISTEN: listen_for(r, m); break;
     default:
@@ -441,6 +468,7 @@ static void signalled(void *ctx, unsigned events)
 void supervisor_stop(struct supervisor *s)
 {
     s->stopping = true;
+    loop_timer_cancel(s->o.loop, &s->shutdown);
     for (; s->stop_stage <= STOPS_LAST; s->stop_stage++) {
         bool waiting = false;
         for (enum role_id id = 1; id < ROLE__COUNT; id++) {
@@ -528,6 +556,7 @@ static int watch_signals(struct supervisor *s, struct err *err)
 int supervisor_init(struct supervisor *s, const struct supervisor_options *o, struct err *err)
 {
     *s = (struct supervisor){.o = *o, .start = *o->start, .signal_fd = -1};
+    loop_timer_init(&s->shutdown, stop_now, s);
     for (int i = 0; i < ROLE_SOCKET__COUNT; i++)
         s->sockets[i] = -1;
     for (int i = 0; i < ROLE__COUNT; i++) {

@@ -83,6 +83,8 @@ struct supervisor {
     int sockets[ROLE_SOCKET__COUNT];
     struct loop_fd signals;
     int signal_fd;
+    uint64_t shutdown_ms; /* what the kubelet has asked for */
+    struct loop_timer shutdown;
     bool stopping;
     int stop_stage;
     struct setup_child {
@@ -122,6 +124,8 @@ int supervisor_setup(struct supervisor *s, const struct setup_step *step) MUST_C
 
 /* Ends all roles in order; `stopped` is called at the end. */
 void supervisor_stop(struct supervisor *s);
+/* The machine is going down: the same, after the kubelet has had its time to end the pods. Again: at once. */
+void supervisor_shut_down(struct supervisor *s);
 
 const char *role_state_text(enum role_state state);
 

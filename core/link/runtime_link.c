@@ -131,7 +131,7 @@ static void part_container(struct runtime_link *l, struct call *c, const struct 
         return;
     runtime_get_exit(m, &exit);
     c->state->container(c->ctx, uid, id, name, (uint32_t)runtime_get_u64(m, RT_ATTEMPT, 0), image, state,
-                        state == RUNTIME_EXITED ? &exit : NULL);
+                        state == RUNTIME_CREATED ? NULL : &exit);
 }
 
 static void part_image(struct runtime_link *l, struct call *c, const struct imsg_in *m)
@@ -409,6 +409,11 @@ static void op_counters(void *self, bool disks, runtime_streams_fn *done, void *
     call_id_streams(self, RUNTIME_COUNTERS, RT_ID, disks ? "disks" : "groups", done, ctx);
 }
 
+static void op_volume_open(void *self, const char *path, runtime_streams_fn *done, void *ctx)
+{
+    call_id_streams(self, RUNTIME_VOLUME_OPEN, RT_ID, path, done, ctx);
+}
+
 static void op_log_rotate(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
     call_id(self, RUNTIME_LOG_ROTATE, RT_ID, id, done, ctx);
@@ -568,7 +573,7 @@ static const struct runtime_ops ops = {
     .container_update = op_container_update, .exec = op_exec, .attach = op_attach, .resize = op_resize,
     .session_close = op_session_close, .dial = op_dial, .log_open = op_log_open, .log_rotate = op_log_rotate,
     .termination_open = op_termination_open, .volume_set = op_volume_set, .volume_room = op_volume_room,
-    .volume_remove = op_volume_remove,
+    .volume_remove = op_volume_remove, .volume_open = op_volume_open,
     .host_path = op_host_path,
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
     .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage, .counters = op_counters,

@@ -156,10 +156,7 @@ void runtime_put_pod(struct buf *out, const struct runtime_pod *p)
     for (size_t i = 0; i < p->addr_count; i++)
         runtime_put_addr(out, RT_ADDR, &p->addrs[i]);
     put_texts(out, RT_SYSCTL, p->sysctls);
-    field_put_u64(out, RT_MEMORY, (uint64_t)p->memory_limit_bytes);
-    field_put_u64(out, RT_CPU_QUOTA, (uint64_t)p->cpu_quota_us);
-    field_put_u64(out, RT_CPU_SHARES, (uint64_t)p->cpu_shares);
-    field_put_u64(out, RT_PIDS, (uint64_t)p->pids_limit);
+    runtime_put(out, RT_SPEC, p->resources_json);
 }
 
 int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod *ret_pod)
@@ -186,10 +183,7 @@ int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod
     p.host_network = flags & POD_HOST_NETWORK;
     p.host_pid = flags & POD_HOST_PID;
     p.host_ipc = flags & POD_HOST_IPC;
-    p.memory_limit_bytes = (int64_t)runtime_get_u64(m, RT_MEMORY, 0);
-    p.cpu_quota_us = (int64_t)runtime_get_u64(m, RT_CPU_QUOTA, 0);
-    p.cpu_shares = (int64_t)runtime_get_u64(m, RT_CPU_SHARES, 0);
-    p.pids_limit = (int64_t)runtime_get_u64(m, RT_PIDS, 0);
+    imsg_get(m, RT_SPEC, &p.resources_json);
     if (rc == 0)
         *ret_pod = p;
     return rc;

@@ -249,6 +249,7 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
         break;
     }
     case RUNTIME_IMAGE_GET: o->image_get(self, text, image_done, c); break;
+    case RUNTIME_VOLUME_OPEN: o->volume_open(self, text, streams_done, c); break;
     case RUNTIME_VOLUME_ROOM: o->volume_room(self, text, room_done, c); break;
     case RUNTIME_VOLUME_REMOVE: o->volume_remove(self, text, done, c); break;
     case RUNTIME_IMAGE_REMOVE: o->image_remove(self, text, done, c); break;

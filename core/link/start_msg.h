@@ -28,6 +28,8 @@ enum start_msg_type {
     MSG_LEASE,  /* lease: struct config_network: what is to be used */
     MSG_CLOCK,  /* lease: VALUE: nanoseconds since 1970, as time servers tell */
     MSG_REACHED, /* node: VALUE: 0 the node is Ready, 1 its first pod runs; each once */
+    MSG_SHUTDOWN, /* node: VALUE: the milliseconds that it needs before the machine goes down, 0 for none (any more).
+                     To it: the machine is going down */
     MSG_DONE,   /* setup: the step's result: VALUE 0 or E_*, TEXT, STEP fields */
     MSG_DEMAND, /* PEER: a role whose `asked_by` the sender is; VALUE: 1 it is to run, 0 to stop */
     MSG_LISTEN, /* LISTEN: a TCP address. Answered alike, with the descriptor or with TEXT: why not */

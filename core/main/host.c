@@ -104,6 +104,8 @@ static void signalled(void *ctx, int sig)
     struct host *h = ctx;
     if (sig == SIGTERM || sig == SIGINT || sig == SIGHUP)
         supervisor_stop(&h->sup);
+    else if (sig == SIGPWR)
+        supervisor_shut_down(&h->sup);
 }
 
 static void stopped(void *ctx)

@@ -18,12 +18,11 @@
 #include "link/runtime_link.h"
 #include "main/cluster_net.h"
 #include "node/node.h"
-#include "node/resources/pressure.h"
 #include "port/file.h"
 #include "port/tls.h"
 #include "proxy/proxy.h"
 
-enum { ID_BYTES = 64, RESERVED_MEMORY = 128 * 1024 * 1024, RESERVED_CPU_MILLI = 100 };
+enum { ID_BYTES = 64 };
 
 struct facts { /* of the machine, for the Node object */
     struct utsname system;
@@ -98,15 +97,32 @@ static void learn(struct node_role *r)
 
 /* ---- start ---- */
 
+static void tell(struct node_role *r, unsigned type, uint64_t value)
+{
+    unsigned char buffer[64];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, type, 0);
+    imsg_put_u64(&m, TAG_VALUE, value);
+    role_env_send(r->env, &m);
+}
+
 static void reached(void *ctx, enum node_mark mark)
 {
     struct node_role *r = ctx;
-    unsigned char buffer[64];
-    struct imsg_out m;
-    imsg_begin(&m, buffer, sizeof buffer, MSG_REACHED, 0);
-    imsg_put_u64(&m, TAG_VALUE, mark);
-    role_env_send(r->env, &m);
+    tell(r, MSG_REACHED, mark);
     api_client_keep_way_back(r->api, true);
+}
+
+static void pods_ended(void *ctx)
+{
+    tell(ctx, MSG_SHUTDOWN, 0);
+}
+
+static void told(void *ctx, struct imsg_in *m)
+{
+    struct node_role *r = ctx;
+    if (m->type == MSG_SHUTDOWN && r->node)
+        node_shut_down(r->node, pods_ended);
 }
 
 static void network_made(void *ctx, const struct net_prefix *range)
@@ -146,8 +162,6 @@ static void fill(struct node_role *r, struct node_options *o)
 {
     const struct role_start *s = &r->env->start;
     const struct facts *f = &r->facts;
-    const struct json *eviction = json_path(r->env->settings, "pods.eviction");
-    int64_t kept_memory = RESERVED_MEMORY + pressure_reserve(eviction, PRESSURE_MEMORY, f->memory_bytes);
     snprintf(r->volumes_dir, sizeof r->volumes_dir, "%s/volumes", s->data_dir);
     *o = (struct node_options){
         .loop = r->env->loop,
@@ -164,9 +178,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .cpu_milli = f->cpu_milli,
         .memory_bytes = f->memory_bytes,
         .storage_bytes = f->storage_bytes,
-        .reserved_cpu_milli = RESERVED_CPU_MILLI,
-        .reserved_memory_bytes = kept_memory < f->memory_bytes ? kept_memory : f->memory_bytes,
-        .reserved_storage_bytes = pressure_reserve(eviction, PRESSURE_DISK, f->storage_bytes),
+        .selinux = file_exists(FILE_HERE, "/sys/fs/selinux/enforce"),
         .kernel_version = f->system.release,
         .os_image = "Keelson " KEELSON_VERSION,
         .boot_id = f->boot_id,
@@ -201,6 +213,7 @@ static void start_when_ready(struct node_role *r)
     if (r->node || !r->client || !r->serving || !r->env->start.net.addr_count)
         return;
     fill(r, &o);
+    node_reserve(&o);
     int rc = node_new(&o, &r->node, &err);
     if (rc < 0) {
         if (o.listen_fd >= 0)
@@ -212,6 +225,7 @@ static void start_when_ready(struct node_role *r)
     r->routes = (struct route_watch){.lost = routes_lost, .ctx = r->node};
     if (route_watch_open(&r->routes, r->env->loop, &err) < 0)
         log_warn("routes that others remove will not be noticed: %s", err.text);
+    tell(r, MSG_SHUTDOWN, (uint64_t)node_shutdown_ms(r->node));
     struct proxy_options p = {
         .client = r->client,
         .net = r->env->net,
@@ -300,6 +314,7 @@ int node_role_run(struct role_env *env, struct err *err)
     r.runtime = runtime_link_runtime(r.link);
     role_env_on_link(env, ROLE_RUNTIME, runtime_linked, &r);
     role_env_on_addrs(env, addresses_changed, &r);
+    role_env_on_message(env, told, &r);
     rc = api_client_new(env, KEYS_NODE_CLIENT, "keelson-node", connected, &r, &r.api, err);
     if (rc == 0 && (rc = identity_ask(api_client_identity(r.api), KEYS_KUBELET_SERVING, identified, &r)) < 0)
         rc = err_set(err, -rc, "serving certificate: %s", err_text(rc));

@@ -146,6 +146,7 @@ static const struct role roles[ROLE__COUNT] = {
                    .uid = UID_FIRST + 11,
                    .on = ROLE_ON_CONTROL,
                    .links = LINK(CONTROL),
+                   .oom_score_adj = -900,
                    .syscall_filter = true,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
                    .wanted = mdns_wanted,

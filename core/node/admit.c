@@ -6,28 +6,43 @@
 #include "node/plugins/plugins.h"
 #include "node/qos.h"
 #include "node/resources/eviction.h"
+#include "node/resources/limits.h"
+#include "node/resources/placement.h"
+#include "node/status/events.h"
 
 /* What a pod had that was deleted by force, the scheduler has given away already. */
-static bool counts(const struct pod *p)
+bool admit_counts(const struct pod *p)
 {
-    return !p->api_gone && p->state > POD_ADMITTING && p->state < POD_ENDED;
+    return !p->api_gone && (p->state > POD_ADMITTING || p->sandbox) && p->state < POD_ENDED;
 }
 
-static int check_amount(const char *resource, const char *reason, int64_t wanted, int64_t used,
-                        int64_t capacity, const char **ret_reason, struct err *err)
-{
-    if (wanted == 0 || used + wanted <= capacity)
-        return 0;
-    *ret_reason = reason;
-    return err_set(err, E_FORBIDDEN, "Pod was rejected: Node didn't have enough resource: %s, requested: %lld, "
-                   "used: %lld, capacity: %lld", resource, (long long)wanted, (long long)used, (long long)capacity);
-}
+enum { PODS, CPU, MEMORY, STORAGE, HUGE_2M, HUGE_1G, RESOURCES };
+#define OUT_OF "OutOf"
+static const char *const out_of[RESOURCES] = {
+    [PODS] = OUT_OF "pods", [CPU] = OUT_OF "cpu", [MEMORY] = OUT_OF "memory", [STORAGE] = OUT_OF "ephemeral-storage",
+    [HUGE_2M] = OUT_OF "hugepages-2Mi", [HUGE_1G] = OUT_OF "hugepages-1Gi"};
 
 struct taken {
-    int64_t cpu_milli, memory_bytes, pods;
+    int64_t of[RESOURCES];
 };
 
-static struct taken taken_by_others(struct step *s)
+static struct taken taken_by(const struct pod *p)
+{
+    return (struct taken){{[PODS] = 1, [CPU] = p->request_cpu_milli, [MEMORY] = p->request_memory_bytes,
+                           [STORAGE] = p->request_storage_bytes, [HUGE_2M] = p->request_huge_bytes[MEMORY_HUGE_2M],
+                           [HUGE_1G] = p->request_huge_bytes[MEMORY_HUGE_1G]}};
+}
+
+static bool may_yield(const struct pod *p)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    return !pod_is_critical(p, json_get(pod_tree(p, &a), "spec"));
+}
+
+enum others { ALL, STAYING, CRITICAL };
+
+static struct taken taken_by_others(struct step *s, enum others which)
 {
     const struct node *n = s->pod->node;
     struct taken t = {0};
@@ -37,11 +52,10 @@ static struct taken taken_by_others(struct step *s)
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         const struct pod *p = value;
-        if (p == s->pod || !counts(p))
+        if (p == s->pod || !admit_counts(p) || (which != ALL && p->hurried) || (which == CRITICAL && may_yield(p)))
             continue;
-        t.cpu_milli += p->request_cpu_milli;
-        t.memory_bytes += p->request_memory_bytes;
-        t.pods++;
+        for (size_t r = 0; r < RESOURCES; r++)
+            t.of[r] += taken_by(p).of[r];
     }
     return t;
 }
@@ -49,10 +63,10 @@ static struct taken taken_by_others(struct step *s)
 int admit_resize(struct step *s, struct err *err)
 {
     static const char *const names[] = {"cpu", "memory"};
-    const struct node_options *o = &s->pod->node->o;
+    const struct node *n = s->pod->node;
     const long long has[] = {s->pod->request_cpu_milli, s->pod->request_memory_bytes};
     const long long wants[] = {qos_pod_request(s->spec, "cpu", true), qos_pod_request(s->spec, "memory", false)};
-    const long long room[] = {o->cpu_milli - o->reserved_cpu_milli, o->memory_bytes - o->reserved_memory_bytes};
+    const long long room[] = {limits_allocatable(n, STR("cpu")), limits_allocatable(n, STR("memory"))};
     int rc = 0;
     for (int i = 0; i < 2; i++) {
         if (wants[i] <= has[i])
@@ -60,8 +74,8 @@ int admit_resize(struct step *s, struct err *err)
         if (wants[i] > room[i])
             return err_set(err, E_LIMIT, "Node didn't have enough capacity: %s, requested: %lld, capacity: %lld",
                            names[i], wants[i], room[i]);
-        const struct taken t = taken_by_others(s);
-        const long long used[] = {t.cpu_milli, t.memory_bytes};
+        const struct taken t = taken_by_others(s, ALL);
+        const long long used[] = {t.of[CPU], t.of[MEMORY]};
         if (used[i] + wants[i] > room[i])
             rc = err_set(err, E_AGAIN, "Node didn't have enough resource: %s, requested: %lld, used: %lld, "
                          "capacity: %lld", names[i], wants[i], used[i], room[i]);
@@ -69,18 +83,52 @@ int admit_resize(struct step *s, struct err *err)
     return rc;
 }
 
+/* The first that the pod would lack beside those others; RESOURCES: none. */
+static size_t lacking(struct step *s, enum others which, struct err *err)
+{
+    const struct node *n = s->pod->node;
+    const struct taken used = taken_by_others(s, which), wanted = taken_by(s->pod);
+    for (size_t r = 0; r < RESOURCES; r++) {
+        const char *name = out_of[r] + strlen(OUT_OF);
+        int64_t room = r == PODS ? n->o.max_pods : limits_allocatable(n, str_of(name));
+        if (!wanted.of[r] || wanted.of[r] <= room - used.of[r])
+            continue;
+        err_set(err, E_FORBIDDEN, "Pod was rejected: Node didn't have enough resource: %s, requested: %lld, "
+                "used: %lld, capacity: %lld", name, (long long)wanted.of[r], (long long)used.of[r], (long long)room);
+        return r;
+    }
+    return RESOURCES;
+}
+
+/* Of the lowest class that has some of it, the one that has most. */
+static struct pod *victim_for(const struct node *n, size_t r)
+{
+    struct pod *victim = NULL;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        if (admit_counts(p) && !p->hurried && taken_by(p).of[r] && may_yield(p) &&
+            (!victim || (p->qos != victim->qos ? p->qos > victim->qos : taken_by(p).of[r] > taken_by(victim).of[r])))
+            victim = p;
+    }
+    return victim;
+}
+
 static int check_resources(struct step *s, const char **ret_reason, struct err *err)
 {
-    const struct node_options *o = &s->pod->node->o;
-    const struct taken t = taken_by_others(s);
-    int rc = check_amount("pods", "OutOfpods", 1, t.pods, o->max_pods, ret_reason, err);
-    if (rc == 0)
-        rc = check_amount("cpu", "OutOfcpu", s->pod->request_cpu_milli, t.cpu_milli,
-                          o->cpu_milli - o->reserved_cpu_milli, ret_reason, err);
-    if (rc == 0)
-        rc = check_amount("memory", "OutOfmemory", s->pod->request_memory_bytes, t.memory_bytes,
-                          o->memory_bytes - o->reserved_memory_bytes, ret_reason, err);
-    return rc;
+    static const char preempted[] = "Preempted in order to admit critical pod";
+    size_t r = lacking(s, ALL, err);
+    struct pod *victim;
+    if (r < RESOURCES && pod_is_critical(s->pod, s->spec) && lacking(s, CRITICAL, NULL) == RESOURCES)
+        while ((r = lacking(s, STAYING, NULL)) < RESOURCES && (victim = victim_for(s->pod->node, r))) {
+            events_pod(victim, NULL, "Warning", "Preempting", preempted);
+            pod_disrupt(victim, INT64_MAX, "Preempting", preempted);
+        }
+    if (r == RESOURCES)
+        return 0;
+    *ret_reason = out_of[r];
+    return -E_FORBIDDEN;
 }
 
 static bool selects_this_node(struct step *s)
@@ -152,7 +200,7 @@ static bool ports_are_free(struct step *s)
     void *other;
     map_iter_init(&n->pods, &it);
     while (json_count(wanted) && map_iter_next(&n->pods, &it, &key, &other))
-        if (counts(other) && holds_any(other, wanted))
+        if (admit_counts(other) && holds_any(other, wanted))
             return false;
     return true;
 }
@@ -163,12 +211,20 @@ static int reject(const char *predicate, const char *why, const char **ret_reaso
     return err_set(err, E_FORBIDDEN, "Pod was rejected: Predicate %s failed: %s", predicate, why);
 }
 
-int admit_check(struct step *s, const char **ret_reason, struct err *err)
+static int check_new(struct step *s, const char **ret_reason, struct err *err)
 {
     const char *os = json_path_cstr(s->spec, "os.name");
     if (os[0] && !cstr_eq(os, "linux")) {
         *ret_reason = "PodOSNotSupported";
         return err_set(err, E_FORBIDDEN, "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS");
+    }
+    if (s->pod->node->shutdown.done) {
+        *ret_reason = "NodeShutdown";
+        return err_set(err, E_FORBIDDEN, "Pod was rejected as the node is shutting down.");
+    }
+    if (admit_sysctls(s, err) < 0) {
+        *ret_reason = "SysctlForbidden";
+        return -E_FORBIDDEN;
     }
     if (eviction_lets_in(s, err) < 0) {
         *ret_reason = "Evicted";
@@ -183,4 +239,15 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
         return reject("NodePorts", "node(s) didn't have free ports for the requested pod ports",
                       ret_reason, err);
     return check_resources(s, ret_reason, err);
+}
+
+int admit_check(struct step *s, const char **ret_reason, struct err *err)
+{
+    int rc = s->pod->recovered ? 0 : check_new(s, ret_reason, err);
+    if (rc == 0)
+        rc = placement_admit(s, ret_reason, err);
+    if (rc == 0 || !s->pod->sandbox)
+        return rc;
+    events_pod(s->pod, NULL, "Warning", *ret_reason, "It runs on, with the shared CPUs and memory: %s", err->text);
+    return 0;
 }

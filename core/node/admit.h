@@ -4,9 +4,12 @@
 
 #include "node/node_int.h"
 
-/* 0, or -E_FORBIDDEN with upstream's reason ("OutOfcpu", "NodeAffinity") and message. */
+/* 0, or -E_FORBIDDEN with upstream's reason ("OutOfcpu", "NodeAffinity") and message. One that was here before
+ * is not asked again; a critical one ends others to make room. */
 int admit_check(struct step *s, const char **ret_reason, struct err *err) MUST_CHECK;
 /* May it have the requests that its spec has now? -E_AGAIN: not beside the other pods; -E_LIMIT: never here. */
 int admit_resize(struct step *s, struct err *err) MUST_CHECK;
+bool admit_counts(const struct pod *p); /* its requests are taken from what the node has */
+int admit_sysctls(struct step *s, struct err *err) MUST_CHECK; /* sysctls.c */
 
 #endif

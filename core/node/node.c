@@ -24,8 +24,11 @@
 #include "node/probes/action.h"
 #include "node/resources/eviction.h"
 #include "node/resources/image_gc.h"
+#include "node/resources/limits.h"
 #include "node/resources/machine.h"
+#include "node/resources/placement.h"
 #include "node/server/server.h"
+#include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
 #include "node/volumes/disks.h"
@@ -53,6 +56,18 @@ void node_text_set(char **at, const char *text)
     char *copy = text ? mem_strdup(text) : NULL;
     mem_free(*at);
     *at = copy;
+}
+
+const char *node_json_text(struct arena *a, const struct json *tree)
+{
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, LIMIT_OBJECT_BYTES);
+    if (!tree)
+        return "{}";
+    json_write(&text, tree);
+    const char *copy = arena_strdup(a, buf_cstr(&text));
+    a->failed |= text.failed;
+    return a->failed ? "" : copy;
 }
 
 void node_pods_wake(struct node *n)
@@ -140,11 +155,21 @@ static void on_exec_exited(void *ctx, uint64_t session, const struct runtime_exi
 
 /* ---- recovery ---- */
 
+/* Static pods are read back once, with or without the API; the others only with it. */
+static bool is_read_now(const struct node *n, const char *uid)
+{
+    return static_pods_is_uid(uid) ? !n->statics_recovered : !n->reading_alone;
+}
+
 static void state_pod(void *ctx, const char *uid, const char *ns, const char *name,
                       const struct net_addr *addrs, size_t addr_count, bool alive)
 {
     struct node *n = ctx;
     struct pod *p = pods_get(n, uid);
+    if (p)
+        p->reported = true;
+    if (!is_read_now(n, uid))
+        return;
     if (!p)
         p = pods_add_orphan(n, uid, ns, name);
     if (!p)
@@ -168,7 +193,7 @@ static void state_container(void *ctx, const char *pod_uid, const char *id, cons
     struct node *n = ctx;
     struct pod *p = pods_get(n, pod_uid);
     struct container *c = p ? pod_container(p, name) : NULL;
-    if (c)
+    if (c && is_read_now(n, pod_uid))
         container_adopt(c, id, attempt, image_id, state, exit);
 }
 
@@ -181,10 +206,18 @@ static void state_done(void *ctx, const struct runtime_result *r)
         loop_timer_set(n->loop, &n->tick, SETUP_RETRY_MS);
         return;
     }
-    n->runtime_up = true;
+    machine_memory_read(&n->memory);
+    placement_start(n);
     pods_state_read(n);
+    n->statics_recovered = true;
+    if (n->reading_alone) {
+        node_pods_wake(n);
+        node_recover(n);
+        return;
+    }
     plugins_recover(n->plugins);
-    n->recovered = true;
+    n->runtime_up = n->recovered = true;
+    placement_release(n);
     network_start(n->network);
     registration_refresh(n->registration);
     node_images_refresh(n->images);
@@ -197,9 +230,11 @@ static void state_done(void *ctx, const struct runtime_result *r)
 static void read_state(struct node *n)
 {
     static const struct runtime_state_fns fns = {state_pod, state_container};
-    if (n->reading_state || !cache_synced(n->pods_cache))
+    bool alone = !cache_synced(n->pods_cache);
+    if (n->reading_state || (alone && (n->statics_recovered || !static_pods_any(n))))
         return; /* orphans can be told from pods only once the API's list is known */
     n->reading_state = true;
+    n->reading_alone = alone;
     pods_reading_state(n);
     n->runtime->ops->state(n->runtime->self, &fns, state_done, n);
 }
@@ -208,7 +243,7 @@ static void on_connected(void *ctx)
 {
     struct node *n = ctx;
     n->runtime_up = false;
-    n->recovered = false;
+    n->recovered = n->statics_recovered = false;
     n->reading_state = false;
     actions_runtime_lost(n->actions);
     network_lost(n->network);
@@ -221,10 +256,13 @@ void node_recover(struct node *n)
         read_state(n);
 }
 
-static void look_at_machine(struct node *n)
+static void look_at_machine(void *ctx)
 {
-    struct machine_reading reading;
+    struct node *n = ctx;
+    struct machine_reading reading = {0};
     int rc = machine_measure(n, &reading);
+    loop_timer_set(n->loop, &n->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.period_seconds", TICK_MS / 1000));
+    n->pids = reading.usage.pids;
     if (rc == 0)
         eviction_look(n->eviction, &reading.usage);
     else if (!n->ticks)
@@ -240,7 +278,6 @@ static void on_tick(void *ctx)
     plugins_look(n->plugins);
     if (++n->ticks % TICKS_A_LOOK == 0)
         node_pods_wake(n);
-    look_at_machine(n);
     if (!n->recovered)
         node_recover(n);
 }
@@ -319,6 +356,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = pods_start(n);
     if (rc == 0)
+        rc = static_pods_start(n);
+    if (rc == 0)
         rc = node_images_new(n, &n->images);
     if (rc == 0)
         rc = registration_new(n, &n->registration);
@@ -338,6 +377,9 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
     n->client = o->client;
     n->runtime = o->runtime;
     loop_timer_init(&n->tick, on_tick, n);
+    loop_timer_init(&n->look, look_at_machine, n);
+    tiers_init(n);
+    machine_memory_read(&n->memory);
     hostports_init(n);
     int rc = copy_options(n, o);
     n->o.listen_fd = -1;
@@ -379,6 +421,11 @@ void node_free(struct node *n)
     if (!n)
         return;
     loop_timer_cancel(n->loop, &n->tick);
+    loop_timer_cancel(n->loop, &n->look);
+    if (n->shutdown.done)
+        loop_timer_cancel(n->loop, &n->shutdown.timer);
+    tiers_done(n);
+    placement_free(n->placement);
     hostports_done(n);
     cri_free(n->cri);
     plugins_free(n->plugins);

@@ -48,7 +48,7 @@ struct node_options {
     int64_t cpu_milli, memory_bytes, storage_bytes; /* capacity */
     int64_t reserved_cpu_milli, reserved_memory_bytes, reserved_storage_bytes; /* not allocatable to pods */
     unsigned max_pods; /* 0: LIMIT_PODS_PER_NODE */
-    const struct json *settings; /* keelson.yaml, checked; read by node_new only; or NULL */
+    const struct json *settings; /* keelson.yaml, checked; outlives the node; or NULL */
     int data_fd; /* a directory on the file system of images and pods; outlives the node */
     const char *data_dir; /* the runtime's, as tools are told it; outlives the node */
     const char *volumes_dir; /* where the runtime makes persistent volumes; NULL: it makes none */
@@ -63,11 +63,14 @@ struct node_options {
     /* Optional: whether something is to carry the packets of the UDP tunnel. */
     void (*relay_wanted)(void *ctx, bool wanted);
     void *ctx;
+    bool selinux; /* the machine runs with it */
     bool no_cgroup_limits; /* host mode without controllers: resources are left out of the spec */
 };
 
 struct node;
 
+/* Sets what is reserved, by the capacity and the settings. */
+void node_reserve(struct node_options *o);
 /* Strings are copied. Starts at once. On failure listen_fd is still the caller's. */
 int node_new(const struct node_options *o, struct node **ret_node, struct err *err) MUST_CHECK;
 /* Containers go on. The client and the runtime must not call back after this. */
@@ -77,6 +80,10 @@ void node_free(struct node *n);
 struct cache *node_services(const struct node *n);
 struct cache *node_self(const struct node *n); /* the same for its own Node */
 
+/* The machine is going down: pods are ended and no new ones taken. done gets the options' ctx, within
+ * node_shutdown_ms, which is 0 where `pods.shutdown` is not set. */
+void node_shut_down(struct node *n, void (*done)(void *ctx));
+int64_t node_shutdown_ms(const struct node *n);
 /* The machine's addresses changed. */
 void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count);
 /* The kernel has lost the route to this range, or this address; NULL: perhaps any. */

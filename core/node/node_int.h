@@ -10,6 +10,8 @@
 #include "base/map.h"
 #include "client/cache.h"
 #include "node/node.h"
+#include "node/qos.h"
+#include "port/machine_layout.h"
 
 enum { CONTAINER_ID_TEXT = 65, UID_TEXT = 64 };
 
@@ -17,11 +19,13 @@ struct action;
 struct actions;
 struct container;
 struct disks;
+struct env_files;
 struct events;
 struct eviction;
 struct image_gc;
 struct network;
 struct node_images;
+struct placement;
 struct pod;
 struct policies;
 struct registration;
@@ -43,6 +47,9 @@ struct volume {
     struct list certificates; /* struct certificate */
     char *persistent, *path; /* of a claim (claims.c): its PersistentVolume, and where that lies on this machine */
     bool read_only, unmarked; /* unmarked: the volume does not say yet that its directory was made */
+    bool block;               /* path is a device, for volumeDevices */
+    bool image_absent;        /* of an image (image_volume.c): it was looked for */
+    int64_t pull_at_ms, pull_delay_ms;
 };
 
 /* ---- probes (probes.c) ---- */
@@ -106,6 +113,8 @@ struct container {
     char *repo_digest;
     char *image_config; /* JSON; only while creating */
     char *resources;    /* JSON; those that it has been given (resize.h); NULL: not known */
+    bool limits_stale;  /* its cgroup is to follow a change of the pod's limits or of the shared CPUs */
+    struct env_files *env_files; /* only while creating */
     bool started;       /* the startup probe has passed, or there is none */
     bool ready;
     bool was_started, was_ready; /* as told to the API before this role restarted */
@@ -156,6 +165,8 @@ struct resize { /* resize.c */
     enum resize_state state;
     char *message;
     char *limits;            /* JSON; those of the pod's cgroup; NULL: not known */
+    char *own, *own_done;    /* JSON; spec.resources as admitted, and as in force; NULL: none */
+    struct container *refreshing;
     char **record, *writing; /* while a cgroup is written: where its success is noted, and as what */
     int64_t again_ms;        /* after a failure: not before */
 };
@@ -166,6 +177,9 @@ struct pod {
     struct object *object; /* newest version seen; NULL for an orphan */
     char *uid, *namespace, *name;
     enum pod_state state;
+    bool is_static; /* of keelson.yaml (static_pods.h) */
+    struct object *mirror;
+    struct client_call *mirror_call;
     bool api_gone;  /* the API has forgotten it */
     bool recovered; /* was running when this role started */
     bool reported;  /* by the runtime, when its state was last read */
@@ -175,13 +189,15 @@ struct pod {
     bool host_network;
     bool deleting;
     bool initialized;
+    bool restarting; /* all its containers are being ended, to begin again with the first */
     int64_t grace_ms;     /* of the deletion */
     int64_t stop_at_ms;   /* when stopping began */
     const char *phase;    /* final phase, or NULL */
     char *reason, *message;
     int64_t seen_ns;      /* startTime */
     char cgroup[96];
-    int64_t request_cpu_milli, request_memory_bytes;
+    enum qos qos;
+    int64_t request_cpu_milli, request_memory_bytes, request_storage_bytes, request_huge_bytes[MEMORY_KINDS];
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
     struct container **containers; /* init containers first, ephemeral ones last */
@@ -202,8 +218,9 @@ struct pod {
     bool files_failed;
     struct resize resize;
     bool discard, discarded;   /* once it has ended, its files go without waiting for its deletion */
-    bool disrupted;            /* evicted for the node's sake, not for a fault of its own */
-    int64_t eviction_grace_ms; /* the most that it gets, while it stops with `discard` */
+    bool disrupted;            /* ended for the node's sake, not for a fault of its own */
+    bool hurried;              /* it gets at most most_grace_ms to stop */
+    int64_t most_grace_ms;
     bool storage_limited;
     unsigned counting; /* ephemeral.c: calls under way */
 
@@ -217,8 +234,8 @@ struct pod {
     struct client_call *status_call, *delete_call;
     int64_t status_retry_ms;
     struct loop_timer status_timer;
-    int64_t condition_ns[8]; /* lastTransitionTime */
-    int8_t condition[8];     /* -1: not set yet, else status */
+    int64_t condition_ns[9]; /* lastTransitionTime */
+    int8_t condition[9];     /* -1: not set yet, else status */
     bool scheduled;          /* the scheduler has written PodScheduled: it is not ours to write */
 };
 
@@ -226,6 +243,17 @@ struct pod {
 struct node_watch { /* of what few pods need: opened by the first of them */
     struct cache *cache;
     struct cache_listener *listener;
+};
+
+struct tiers { /* limits.c */
+    struct loop_task task;
+    char *written[QOS_CLASSES];
+};
+
+struct shutdown { /* shutdown.c */
+    void (*done)(void *ctx);    /* NULL: the machine is not going down */
+    int64_t priority, until_ms; /* of the stage under way */
+    struct loop_timer timer;
 };
 
 struct node {
@@ -238,6 +266,13 @@ struct node {
     struct cache_listener *pods_listener, *services_listener;
     struct map pods; /* uid -> struct pod */
     bool runtime_up, recovered, reading_state;
+    bool reading_alone, statics_recovered; /* before the API has listed its pods: for static pods alone */
+    struct machine_memory memory;
+    int64_t pids; /* that the machine has */
+    struct placement *placement;
+    struct tiers tiers;
+    struct shutdown shutdown;
+    struct loop_timer look; /* at the machine */
     bool reached[NODE_MARKS];
     struct network *network;
     struct routes *routes;
@@ -284,6 +319,8 @@ int64_t node_now_s(struct node *n);
 void node_id_new(char ret_id[CONTAINER_ID_TEXT]);
 /* Replaces a string owned through *at; text NULL clears. On lack of memory it becomes NULL. */
 void node_text_set(char **at, const char *text);
+/* Compact, in the arena; "{}" for NULL. "" when memory ran out, which the arena remembers. */
+const char *node_json_text(struct arena *a, const struct json *tree);
 
 /* pod.c */
 void pod_ref(struct pod *p);
@@ -295,11 +332,14 @@ void pod_retry_later(struct pod *p); /* a call failed: woken after a back-off */
 void pod_event(struct pod *p, enum pod_event e);
 /* Ends the pod: final phase Failed. Text is copied; reason "" for none. */
 void pod_fail(struct pod *p, const char *reason, const char *message);
+/* The same for the node's sake, within grace_ms. Nothing once it has ended. */
+void pod_disrupt(struct pod *p, int64_t grace_ms, const char *reason, const char *message);
 /* The same with reason Evicted, and what it has on the node is removed. Nothing once it has ended. */
 void pod_evict(struct pod *p, int64_t grace_ms, const char *message);
 struct container *pod_container(const struct pod *p, const char *name);
 struct container *pod_container_by_id(const struct pod *p, const char *id);
 bool pod_any_running(const struct pod *p);
+bool pod_is_critical(const struct pod *p, const struct json *spec); /* static, or of a system priority class */
 struct json *pod_tree(const struct pod *p, struct arena *a); /* NULL: no object or no memory */
 const char *container_list(const struct container *c); /* of the spec: "containers", ... */
 /* The container's entry there. */
@@ -313,6 +353,9 @@ struct pod *pods_get(const struct node *n, const char *uid);
 struct pod *pods_add(struct node *n, struct object *o);
 struct pod *pods_add_orphan(struct node *n, const char *uid, const char *ns, const char *name);
 void pods_forget(struct pod *p);
+/* Has the API delete just this pod, at once. As client_do. */
+int pods_delete(struct node *n, struct arena *a, const struct object *o, client_reply_fn *done, void *ctx,
+                struct client_call **ret_call) MUST_CHECK;
 /* Now and then: finds orphans, and pods whose deletion the watch has missed. */
 void pods_reconcile(struct node *n);
 void pods_reading_state(struct node *n); /* before the runtime's state is read */
@@ -359,6 +402,8 @@ const char *container_log_path(struct arena *a, const struct container *c, uint3
 
 /* image.c: ends in container_create, or in PULL_FAILED. */
 void container_pull(struct container *c);
+/* In PULLING, when a call has come back. False, and IDLE again: the pod was stopped meanwhile. */
+bool container_still_wanted(struct container *c);
 /* From PULL_FAILED: shows ImagePullBackOff and waits on; false when it is time for another try. */
 bool container_pull_backoff(struct container *c);
 

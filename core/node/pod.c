@@ -25,8 +25,11 @@
 #include "node/node_int.h"
 #include "node/plugins/plugins.h"
 #include "node/probes/probes.h"
+#include "node/resources/limits.h"
+#include "node/resources/placement.h"
 #include "node/resources/resize.h"
 #include "node/sandbox.h"
+#include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/status.h"
 #include "node/volumes/volumes.h"
@@ -91,6 +94,10 @@ void pod_event(struct pod *p, enum pod_event e)
         p->stop_at_ms = loop_now_ms(p->node->loop);
     for (size_t i = 0; p->state == POD_STOPPING && i < p->container_count; i++)
         probes_hold(p->containers[i]);
+    if (e == POD_EV_ADMITTED || e == POD_EV_STOPPED)
+        tiers_refresh(p->node);
+    if (p->state == POD_ENDED)
+        placement_release(p->node);
     if (p->state == POD_GONE)
         pods_forget(p);
     else
@@ -121,6 +128,11 @@ bool pod_any_running(const struct pod *p)
         if (container_alive(p->containers[i]))
             return true;
     return false;
+}
+
+bool pod_is_critical(const struct pod *p, const struct json *spec)
+{
+    return p->is_static || qos_is_critical(spec);
 }
 
 struct json *pod_tree(const struct pod *p, struct arena *a)
@@ -163,7 +175,7 @@ static void work_admitting(struct step *s)
         pod_event(p, p->sandbox ? POD_EV_STOP : POD_EV_REJECTED);
         return;
     }
-    if (!cache_synced(p->node->services)) {
+    if (!cache_synced(p->node->services) && !p->is_static) {
         pod_wake_after(p, RETRY_FIRST_MS); /* containers get the services' variables */
         return;
     }
@@ -173,7 +185,7 @@ static void work_admitting(struct step *s)
     }
     struct err err = {0};
     const char *reason = "";
-    if (!p->recovered && admit_check(s, &reason, &err) < 0) {
+    if (admit_check(s, &reason, &err) < 0) {
         p->phase = "Failed";
         node_text_set(&p->reason, reason);
         node_text_set(&p->message, err.text);
@@ -181,6 +193,7 @@ static void work_admitting(struct step *s)
         pod_event(p, POD_EV_REJECTED);
         return;
     }
+    volumes_recall(s);
     pod_event(p, POD_EV_ADMITTED);
 }
 
@@ -199,21 +212,18 @@ static void check_deadline(struct step *s)
 {
     struct pod *p = s->pod;
     int64_t deadline_s = json_path_i64(s->spec, "activeDeadlineSeconds", 0);
-    if (deadline_s <= 0)
+    if (deadline_s <= 0 || (p->state != POD_PREPARING && p->state != POD_RUNNING))
         return;
     int64_t left_s = p->seen_ns / 1000000000 + deadline_s - node_now_s(p->node);
     if (left_s <= 0)
         pod_fail(p, "DeadlineExceeded",
                  "Pod was active on the node longer than the specified deadline");
-    else if (!loop_timer_armed(&p->timer))
+    else
         loop_timer_set(p->node->loop, &p->timer, left_s * 1000);
 }
 
 static void work_running(struct step *s)
 {
-    check_deadline(s);
-    if (s->pod->state != POD_RUNNING)
-        return;
     volumes_work(s); /* sources that changed */
     resize_work(s);
     if (!containers_work(s))
@@ -225,8 +235,8 @@ static void work_stopping(struct step *s)
     struct pod *p = s->pod;
     if (!p->deleting)
         p->grace_ms = 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30);
-    if (p->discard && p->grace_ms > p->eviction_grace_ms)
-        p->grace_ms = p->eviction_grace_ms;
+    if (p->hurried && p->grace_ms > p->most_grace_ms)
+        p->grace_ms = p->most_grace_ms;
     int64_t left = p->stop_at_ms + p->grace_ms - loop_now_ms(p->node->loop);
     if (!containers_stop(s, left > 0 ? left : 0) && plugins_release(p))
         pod_event(p, POD_EV_STOPPED);
@@ -312,31 +322,13 @@ static void deleted(void *ctx, const struct client_reply *r)
         pod_retry_later(p);
 }
 
-static int send_delete(struct step *s)
-{
-    struct pod *p = s->pod;
-    struct buf text CLEANUP_BUF = {0};
-    struct json *body = json_new(s->a, JSON_OBJECT);
-    json_set_cstr(s->a, body, "kind", "DeleteOptions");
-    json_set_cstr(s->a, body, "apiVersion", "v1");
-    json_set_i64(s->a, body, "gracePeriodSeconds", 0);
-    json_set_path(s->a, body, "preconditions.uid", json_new_cstr(s->a, p->uid));
-    buf_init(&text, LIMIT_BODY_BYTES);
-    json_write(&text, body);
-    struct client_request q = {
-        .method = "DELETE", .body = buf_str(&text),
-        .path = client_path(s->a, NULL, "v1", p->namespace, "pods", p->name, NULL)};
-    if (s->a->failed || text.failed)
-        return -E_NOMEM;
-    return client_do(p->node->client, &q, deleted, p, &p->delete_call);
-}
-
 static void work_deleting(struct step *s)
 {
     struct pod *p = s->pod;
     if (p->api_gone)
         pod_event(p, POD_EV_FORGET);
-    else if (!p->delete_call && !loop_timer_armed(&p->retry) && !status_pending(p) && send_delete(s) < 0)
+    else if (!p->delete_call && !loop_timer_armed(&p->retry) && !status_pending(p) &&
+             pods_delete(p->node, s->a, p->object, deleted, p, &p->delete_call) < 0)
         pod_retry_later(p);
 }
 
@@ -373,10 +365,11 @@ static void work(void *ctx)
         [POD_DELETING] = work_deleting,   [POD_GONE] = work_gone};
     struct pod *p = ctx;
     struct arena a CLEANUP_ARENA = {0};
-    if (!p->node->recovered || p->state == POD_GONE)
+    if (!(p->node->recovered || (p->node->statics_recovered && static_pods_is_uid(p->uid))) || p->state == POD_GONE)
         return;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    struct step s = {.pod = p, .a = &a, .tree = pod_tree(p, &a)};
+    struct json *tree = pod_tree(p, &a);
+    struct step s = {.pod = p, .a = &a, .tree = tree};
     if (p->object && !s.tree) {
         pod_wake_after(p, RETRY_LONGEST_MS); /* memory ran out */
         return;
@@ -384,7 +377,10 @@ static void work(void *ctx)
     s.spec = json_get(s.tree, "spec");
     pods_add_ephemeral(p, s.spec);
     pod_ref(p);
+    if (p->is_static)
+        static_pods_mirror(&s, tree);
     notice_deletion(&s);
+    check_deadline(&s);
     works[p->state](&s);
     hostports_look(&s);
     policies_look(&s);
@@ -431,14 +427,28 @@ void pod_fail(struct pod *p, const char *reason, const char *message)
     pod_event(p, POD_EV_STOP);
 }
 
+static void hurry(struct pod *p, int64_t grace_ms, const char *reason, const char *message)
+{
+    p->hurried = true;
+    p->most_grace_ms = grace_ms;
+    pod_fail(p, reason, message);
+    pod_wake(p); /* it may be stopping already, with more time */
+}
+
+void pod_disrupt(struct pod *p, int64_t grace_ms, const char *reason, const char *message)
+{
+    if (p->state >= POD_ENDED)
+        return;
+    p->disrupted = !p->phase;
+    hurry(p, grace_ms, reason, message);
+}
+
 void pod_evict(struct pod *p, int64_t grace_ms, const char *message)
 {
     if (p->discard || p->state >= POD_ENDED)
         return;
     p->discard = true;
-    p->eviction_grace_ms = grace_ms;
     log_warn("pod %s/%s is evicted: %s", p->namespace, p->name, message);
     events_pod(p, NULL, "Warning", "Evicted", "%s", message);
-    pod_fail(p, "Evicted", message);
-    pod_wake(p); /* it may be stopping already, with more time */
+    hurry(p, grace_ms, "Evicted", message);
 }

@@ -14,6 +14,7 @@
 #include "node/qos.h"
 #include "node/resources/eviction.h"
 #include "node/resources/image_gc.h"
+#include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/status.h"
 #include "node/volumes/sources.h"
@@ -27,7 +28,8 @@ struct pod *pods_get(const struct node *n, const char *uid)
 struct pod *pods_find(const struct node *n, const char *ns, const char *name)
 {
     struct object *o = cache_get(n->pods_cache, ns, name);
-    return o ? pods_get(n, o->uid) : NULL;
+    struct pod *p = o ? pods_get(n, o->uid) : NULL;
+    return p ? p : static_pods_find(n, ns, name);
 }
 
 /* ---- making and freeing ---- */
@@ -87,6 +89,12 @@ void pods_free(struct pod *p)
     mem_free(p->resize.message);
     mem_free(p->resize.limits);
     mem_free(p->resize.writing);
+    mem_free(p->resize.own);
+    mem_free(p->resize.own_done);
+    if (p->mirror_call)
+        client_cancel(p->node->client, p->mirror_call);
+    if (p->mirror)
+        object_unref(p->mirror);
     mem_free(p);
 }
 
@@ -157,7 +165,11 @@ static int make_parts(struct pod *p, const struct json *spec)
         volume_init(&p->volumes[p->volume_count++], p, json_path_cstr(v, "name"));
     p->request_cpu_milli = qos_pod_request(spec, "cpu", true);
     p->request_memory_bytes = qos_pod_request(spec, "memory", false);
-    qos_cgroup(qos_of(spec), p->uid, p->cgroup, sizeof p->cgroup);
+    p->request_storage_bytes = qos_pod_request(spec, "ephemeral-storage", false);
+    for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
+        p->request_huge_bytes[k] = qos_pod_request(spec, memory_kinds[k].resource, false);
+    p->qos = qos_of(spec);
+    qos_cgroup(p->qos, p->uid, p->cgroup, sizeof p->cgroup);
     p->storage_limited = ephemeral_is_limited(spec);
     p->host_network = json_path_bool(spec, "hostNetwork", false);
     return 0;
@@ -213,14 +225,28 @@ void pods_forget(struct pod *p)
     pod_unref(p);
 }
 
+int pods_delete(struct node *n, struct arena *a, const struct object *o, client_reply_fn *done, void *ctx,
+                struct client_call **ret_call)
+{
+    struct json *body = json_new(a, JSON_OBJECT);
+    json_set_cstr(a, body, "kind", "DeleteOptions");
+    json_set_cstr(a, body, "apiVersion", "v1");
+    json_set_i64(a, body, "gracePeriodSeconds", 0);
+    json_set_path(a, body, "preconditions.uid", json_new_cstr(a, o->uid));
+    struct client_request q = {.method = "DELETE", .body = str_of(node_json_text(a, body)),
+                               .path = client_path(a, NULL, "v1", o->namespace, "pods", o->name, NULL)};
+    return a->failed ? -E_NOMEM : client_do(n->client, &q, done, ctx, ret_call);
+}
+
 /* ---- what the API says ---- */
 
-static void gone(struct node *n, const char *uid)
+static void gone(struct node *n, const struct object *o)
 {
-    struct pod *p = pods_get(n, uid);
-    if (!p)
+    struct pod *p = pods_get(n, o->uid);
+    if (p)
+        p->api_gone = true;
+    else if (!(p = static_pods_find(n, o->namespace, o->name)))
         return;
-    p->api_gone = true;
     pod_wake(p);
 }
 
@@ -228,10 +254,12 @@ static void changed(void *ctx, struct object *old, struct object *new)
 {
     struct node *n = ctx;
     if (old && (!new || !cstr_eq(old->uid, new->uid)))
-        gone(n, old->uid);
+        gone(n, old);
     if (!new)
         return;
     struct pod *p = pods_get(n, new->uid);
+    if (!p && static_pods_take_mirror(n, new))
+        return;
     if (!p) {
         p = pods_add(n, new);
         if (!p) {
@@ -270,7 +298,8 @@ void pods_reading_state(struct node *n)
     void *value;
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value))
-        ((struct pod *)value)->reported = ((struct pod *)value)->call_busy;
+        ((struct pod *)value)->reported = ((struct pod *)value)->call_busy ||
+                                          (((struct pod *)value)->is_static && n->statics_recovered);
 }
 
 void pods_state_read(struct node *n)
@@ -289,7 +318,7 @@ void pods_state_read(struct node *n)
 static bool add_missing(void *ctx, struct object *o)
 {
     struct node *n = ctx;
-    if (!pods_get(n, o->uid)) {
+    if (!pods_get(n, o->uid) && !static_pods_take_mirror(n, o)) {
         struct pod *p = pods_add(n, o);
         if (p)
             pod_wake(p);
@@ -306,7 +335,7 @@ void pods_reconcile(struct node *n)
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         struct pod *p = value;
         struct object *o = cache_get(n->pods_cache, p->namespace, p->name);
-        if (!o || !cstr_eq(o->uid, p->uid)) {
+        if (!p->is_static && (!o || !cstr_eq(o->uid, p->uid))) {
             p->api_gone = true;
             pod_wake(p);
         }

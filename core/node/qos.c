@@ -8,6 +8,7 @@
 enum {
     SHARES_LEAST = 2, SHARES_MOST = 262144, QUOTA_LEAST_US = 1000,
     SCORE_GUARANTEED = -997, SCORE_BEST_EFFORT = 1000, PRIORITY_CRITICAL = 2000000000,
+    PRIORITY_NODE_CRITICAL = 2000001000,
 };
 
 static const struct json *amount(const struct json *container, const char *kind, const char *resource)
@@ -25,7 +26,13 @@ static int64_t value_of(const struct json *q, bool milli, int64_t otherwise)
     return milli ? quantity_text_milli(json_str(q)) : quantity_text_value(json_str(q));
 }
 
-static int64_t request_of(const struct json *container, const char *resource, bool milli)
+int64_t qos_limit(const struct json *spec, const struct json *container, const char *resource, bool milli)
+{
+    int64_t own = value_of(amount(container, "limits", resource), milli, 0);
+    return own ? own : value_of(amount(spec, "limits", resource), milli, 0);
+}
+
+int64_t qos_request(const struct json *container, const char *resource, bool milli)
 {
     const struct json *q = amount(container, "requests", resource);
     return value_of(q ? q : amount(container, "limits", resource), milli, 0);
@@ -46,7 +53,7 @@ static void classify_one(const struct json *c, bool *guaranteed, bool *any)
     static const char *const resources[] = {"cpu", "memory"};
     for (int i = 0; i < 2; i++) {
         int64_t limit = value_of(amount(c, "limits", resources[i]), true, 0);
-        int64_t request = request_of(c, resources[i], true);
+        int64_t request = qos_request(c, resources[i], true);
         *any |= limit > 0 || request > 0;
         *guaranteed &= limit > 0 && limit == request;
     }
@@ -58,8 +65,7 @@ static void classify(const struct json *containers, bool *guaranteed, bool *any)
         classify_one(c, guaranteed, any);
 }
 
-/* The pod has resources of its own (KEP-2837): what they name holds in place of the containers' sums. */
-static bool has_own(const struct json *spec)
+bool qos_has_own(const struct json *spec)
 {
     return json_count(json_path(spec, "resources.requests")) || json_count(json_path(spec, "resources.limits"));
 }
@@ -67,7 +73,7 @@ static bool has_own(const struct json *spec)
 enum qos qos_of(const struct json *spec)
 {
     bool guaranteed = true, any = false;
-    if (has_own(spec)) {
+    if (qos_has_own(spec)) {
         classify_one(spec, &guaranteed, &any);
     } else {
         classify(json_get(spec, "containers"), &guaranteed, &any);
@@ -99,21 +105,26 @@ void qos_cgroup(enum qos q, const char *uid, char *ret_path, size_t size)
     snprintf(ret_path, size, "%spod%s", parents[q], uid);
 }
 
+/* The most that its containers have at one time. *all: each names it. */
+static int64_t peak(const struct json *spec, const char *resource, bool milli, bool limits, bool *all)
+{
+    __int128 running = 0, most = 0;
+    *all = true;
+    for (int init = 1; init >= 0; init--)
+        for (struct json *c = json_first(json_get(spec, init ? "initContainers" : "containers")); c; c = c->next) {
+            int64_t own = limits ? qos_limit(NULL, c, resource, milli) : qos_request(c, resource, milli);
+            *all &= own > 0;
+            most = running + own > most ? running + own : most;
+            if (!init || cstr_eq(json_path_cstr(c, "restartPolicy"), "Always"))
+                running += own;
+        }
+    return most > INT64_MAX / 2 ? INT64_MAX / 2 : (int64_t)most;
+}
+
 int64_t qos_pod_request(const struct json *spec, const char *resource, bool milli)
 {
-    int64_t sum = 0, sidecars = 0, most = 0;
-    for (struct json *c = json_first(json_get(spec, "containers")); c; c = c->next)
-        sum += request_of(c, resource, milli);
-    for (struct json *c = json_first(json_get(spec, "initContainers")); c; c = c->next) {
-        int64_t own = request_of(c, resource, milli);
-        if (cstr_eq(json_path_cstr(c, "restartPolicy"), "Always"))
-            sidecars += own;
-        int64_t now = cstr_eq(json_path_cstr(c, "restartPolicy"), "Always") ? sidecars : sidecars + own;
-        most = now > most ? now : most;
-    }
-    sum += sidecars;
-    if (most > sum)
-        sum = most;
+    bool all;
+    int64_t sum = peak(spec, resource, milli, false, &all);
     const struct json *own = amount(spec, "requests", resource);
     if (own || sum == 0)
         sum = value_of(own ? own : amount(spec, "limits", resource), milli, sum);
@@ -122,7 +133,8 @@ int64_t qos_pod_request(const struct json *spec, const char *resource, bool mill
 
 int qos_oom_score_adj(const struct json *spec, const struct json *container, int64_t capacity_bytes)
 {
-    if (qos_is_critical(spec))
+    if (json_path_i64(spec, "priority", 0) >= PRIORITY_NODE_CRITICAL ||
+        str_is(json_path_str(spec, "priorityClassName"), "system-node-critical"))
         return SCORE_GUARANTEED;
     switch (qos_of(spec)) {
     case QOS_GUARANTEED:
@@ -132,7 +144,7 @@ int qos_oom_score_adj(const struct json *spec, const struct json *container, int
     case QOS_BURSTABLE:
         break;
     }
-    int64_t request = request_of(container, "memory", false);
+    int64_t request = qos_request(container, "memory", false);
     int64_t score = capacity_bytes > 0 ? 1000 - (int64_t)((double)request * 1000 / (double)capacity_bytes) : 999;
     if (score < 1000 + SCORE_GUARANTEED)
         return 1000 + SCORE_GUARANTEED;
@@ -153,35 +165,11 @@ int64_t qos_cpu_quota_us(int64_t cpu_milli)
     return quota < QUOTA_LEAST_US ? QUOTA_LEAST_US : quota;
 }
 
-/* The pod's own limit, or the sum over all containers that run together; -1 when one has none. */
-static int64_t limit_sum(const struct json *spec, bool cpu)
+int64_t qos_pod_limit(const struct json *spec, const char *resource, bool milli)
 {
-    int64_t sum = 0, own = cpu ? qos_cpu_milli(spec, "limits") : qos_memory_bytes(spec, "limits");
-    if (own > 0)
-        return own;
-    for (struct json *c = json_first(json_get(spec, "containers")); c; c = c->next) {
-        int64_t one = cpu ? qos_cpu_milli(c, "limits") : qos_memory_bytes(c, "limits");
-        if (one <= 0)
-            return -1;
-        sum += one;
-    }
-    for (struct json *c = json_first(json_get(spec, "initContainers")); c; c = c->next) {
-        int64_t one = cpu ? qos_cpu_milli(c, "limits") : qos_memory_bytes(c, "limits");
-        if (one <= 0)
-            return -1;
-        if (cstr_eq(json_path_cstr(c, "restartPolicy"), "Always"))
-            sum += one;
-        else if (one > sum)
-            sum = one;
-    }
-    return sum;
-}
-
-void qos_pod_limits(const struct json *spec, int64_t processes, struct runtime_pod *pod)
-{
-    int64_t cpu = limit_sum(spec, true), memory = limit_sum(spec, false);
-    pod->cpu_shares = qos_cpu_shares(qos_pod_request(spec, "cpu", true));
-    pod->cpu_quota_us = cpu > 0 ? qos_cpu_quota_us(cpu) : 0;
-    pod->memory_limit_bytes = memory > 0 ? memory : 0;
-    pod->pids_limit = processes;
+    bool all = true;
+    int64_t limit = qos_limit(spec, NULL, resource, milli);
+    if (!limit)
+        limit = peak(spec, resource, milli, true, &all);
+    return all ? limit + value_of(json_get(json_get(spec, "overhead"), resource), milli, 0) : 0;
 }

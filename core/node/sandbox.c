@@ -7,9 +7,10 @@
 #include "node/policy/policies.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
+#include "node/volumes/sources.h"
 #include "node/volumes/volumes.h"
 
-enum { HOSTNAME_BYTES = 63 };
+enum { HOSTNAME_BYTES = 63, FQDN_BYTES = 64 };
 
 const char *sandbox_hostname(struct step *s)
 {
@@ -139,6 +140,38 @@ static bool take_address(struct pod *p)
     return false;
 }
 
+/* There is one runtime, with several names. A class that promises another one must not get this. */
+static int check_handler(struct step *s, struct err *err)
+{
+    const char *name = json_path_cstr(s->spec, "runtimeClassName");
+    struct json *class = NULL;
+    if (!name[0])
+        return 0;
+    int rc = sources_read(s->pod, s->a, SOURCE_RUNTIME_CLASS, name, &class, err);
+    if (rc < 0)
+        return rc;
+    for (const struct json *j = json_first(json_path(s->pod->node->o.settings, "pods.runtime_handlers")); j; j = j->next)
+        if (json_equal(j, json_get(class, "handler")))
+            return 0;
+    return err_set(err, E_UNSUPPORTED, "no runtime for \"%s\" is configured (pods.runtime_handlers in keelson.yaml)",
+                   json_path_cstr(class, "handler"));
+}
+
+static bool can_be_made(struct step *s)
+{
+    struct err err = {0};
+    struct str hostname = str_of(sandbox_hostname(s));
+    int rc = check_handler(s, &err);
+    if (rc == 0 && hostname.n > FQDN_BYTES)
+        rc = err_set(&err, E_LIMIT, "FQDN %s is too long (%d characters is the max, %zu characters requested)",
+                     hostname.p, FQDN_BYTES, hostname.n);
+    if (rc < 0 && rc != -E_AGAIN) {
+        events_pod(s->pod, NULL, "Warning", "FailedCreatePodSandBox", "Failed to create pod sandbox: %s", err.text);
+        pod_retry_later(s->pod);
+    }
+    return rc == 0;
+}
+
 static void create(struct step *s)
 {
     struct pod *p = s->pod;
@@ -171,7 +204,7 @@ bool sandbox_work(struct step *s)
     if (p->call_busy || p->files_busy || loop_timer_armed(&p->retry))
         return false;
     env_prefetch(s); /* fetched while the sandbox is made */
-    if (!p->sandbox && wait_for_network(p))
+    if (!p->sandbox && (wait_for_network(p) || !can_be_made(s)))
         return false;
     if (!p->sandbox)
         create(s);

@@ -33,7 +33,7 @@ struct runtime_pod {
     struct net_addr addrs[RUNTIME_MAX_ADDRS]; /* of eth0; none with host_network */
     size_t addr_count;
     const char *const *sysctls; /* "net.core.somaxconn=128", NULL-terminated, or NULL */
-    int64_t memory_limit_bytes, cpu_quota_us, cpu_shares, pids_limit; /* 0: none */
+    struct str resources_json;  /* of its cgroup, as the OCI's linux.resources; or empty */
 };
 
 struct runtime_container {
@@ -78,6 +78,9 @@ enum runtime_volume_kind {
     RUNTIME_VOLUME_FILES,
     RUNTIME_VOLUME_EMPTY_DIR,
     RUNTIME_VOLUME_EMPTY_DIR_MEMORY,
+    RUNTIME_VOLUME_FILES_MEMORY, /* as FILES, but they never reach a disk */
+    RUNTIME_VOLUME_HUGE_PAGES,   /* size_limit_bytes: of one page */
+    RUNTIME_VOLUME_IMAGE,        /* path: the image's id */
     RUNTIME_VOLUME_PATH
 };
 struct runtime_volume {
@@ -127,7 +130,8 @@ struct runtime_exit {
     int64_t started_ns, finished_ns; /* real time */
 };
 
-/* What `state` reports: called once for each pod and container, then done. */
+/* What `state` reports: called once for each pod and container, then done. Of one that runs, `exit` may tell
+ * started_ns. */
 struct runtime_state_fns {
     void (*pod)(void *ctx, const char *uid, const char *namespace, const char *name,
                 const struct net_addr *addrs, size_t addr_count, bool alive);
@@ -206,7 +210,8 @@ struct runtime_ops {
     void (*container_start)(void *self, const char *id, runtime_done_fn *done, void *ctx);
     void (*container_kill)(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
     void (*container_remove)(void *self, const char *id, runtime_done_fn *done, void *ctx);
-    /* id may be a pod's uid, for its cgroup. -E_BUSY: a lower memory limit than what is in use. */
+    /* id may be a pod's uid, for its cgroup, or "/", "/burstable", "/besteffort" for those above the pods.
+     * -E_BUSY: a lower memory limit than what is in use. */
     void (*container_update)(void *self, const char *id, struct str linux_resources_json,
                              runtime_done_fn *done, void *ctx);
     void (*exec)(void *self, const struct runtime_exec *e, runtime_streams_fn *done, void *ctx);
@@ -222,6 +227,8 @@ struct runtime_ops {
     void (*termination_open)(void *self, const char *container_id, runtime_streams_fn *done, void *ctx);
 
     void (*volume_set)(void *self, const struct runtime_volume *v, runtime_done_fn *done, void *ctx);
+    /* A regular file, "<uid>/<volume>/<path>", read-only in streams->out. Links stay within the volume. */
+    void (*volume_open)(void *self, const char *path, runtime_streams_fn *done, void *ctx);
     /* Of a directory that a volume is (RUNTIME_VOLUME_PATH), by its path. */
     void (*volume_room)(void *self, const char *path, runtime_room_fn *done, void *ctx);
     /* Removes DATA/volumes/<name> with all that is in it. 0 also when there is none. */

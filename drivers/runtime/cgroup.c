@@ -71,10 +71,9 @@ int64_t cgroup_working_set(int fd)
     return all > inactive ? all - inactive : 0;
 }
 
-static bool has_controller(int fd, const char *name)
+static bool among(struct str words, const char *name)
 {
-    char text[256];
-    struct str rest = str_trim(read_text(fd, "cgroup.controllers", text, sizeof text)), part;
+    struct str rest = str_trim(words), part;
     while (str_split(&rest, ' ', &part))
         if (str_is(part, name))
             return true;
@@ -83,15 +82,19 @@ static bool has_controller(int fd, const char *name)
 
 bool cgroup_has_limits(int root_fd)
 {
-    return has_controller(root_fd, "memory") && has_controller(root_fd, "cpu") && has_controller(root_fd, "pids");
+    char text[256];
+    struct str there = read_text(root_fd, "cgroup.controllers", text, sizeof text);
+    return among(there, "memory") && among(there, "cpu") && among(there, "pids");
 }
 
 /* One by one: one controller that is refused must not take the others along. */
 static void enable_controllers(int fd)
 {
-    char text[32];
+    char text[32], all[256], enabled[256];
+    struct str there = read_text(fd, "cgroup.controllers", all, sizeof all);
+    struct str on = read_text(fd, "cgroup.subtree_control", enabled, sizeof enabled);
     for (size_t i = 0; i < sizeof controllers / sizeof controllers[0]; i++) {
-        if (!has_controller(fd, controllers[i]))
+        if (!among(there, controllers[i]) || among(on, controllers[i]))
             continue;
         snprintf(text, sizeof text, "+%s", controllers[i]);
         if (write_file(fd, "cgroup.subtree_control", text) < 0)

@@ -272,30 +272,36 @@ static int check_shrinking(int fd, int64_t limit, struct err *err)
     return err_set(err, E_BUSY, "cannot decrease the memory limit to %lld bytes: more is in use", (long long)limit);
 }
 
+int engine_limit(struct engine *e, const char *cgroup, struct str json, struct err *err)
+{
+    struct container_resources resources;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, RESOURCES_BYTES);
+    int fd, rc = e->o.decode_resources(&a, json, &resources, err);
+    if (rc < 0 || (rc = cgroup_make(e->cgroup, cgroup, &fd, err)) < 0)
+        return rc;
+    rc = check_shrinking(fd, resources.memory_limit, err);
+    if (rc == 0)
+        rc = cgroup_apply(fd, &resources, err);
+    close(fd);
+    return rc;
+}
+
 void containers_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
     struct task *c = engine_container(e, id);
     struct sandbox *p = c ? c->pod : engine_pod(e, id);
-    struct container_resources resources;
-    struct arena a CLEANUP_ARENA;
     struct err err = {0};
     char path[ENGINE_PATH_BYTES];
-    int fd, rc = p ? 0 : err_set(&err, E_NOT_FOUND, "container %s: not found", id);
-    arena_init(&a, RESOURCES_BYTES);
-    if (rc == 0)
-        rc = e->o.decode_resources(&a, json, &resources, &err);
-    if (rc == 0) {
+    int rc = 0;
+    if (p)
         pod_cgroup_path(p, c ? c->id : "", path);
-        rc = cgroup_make(e->cgroup, path, &fd, &err);
-    }
-    if (rc == 0) {
-        rc = check_shrinking(fd, resources.memory_limit, &err);
-        if (rc == 0)
-            rc = cgroup_apply(fd, &resources, &err);
-        close(fd);
-    }
-    engine_done(done, ctx, rc, &err);
+    else if (id[0] == '/')
+        snprintf(path, sizeof path, "kubepods%s", id);
+    else
+        rc = err_set(&err, E_NOT_FOUND, "container %s: not found", id);
+    engine_done(done, ctx, rc < 0 ? rc : engine_limit(e, path, json, &err), &err);
 }
 
 /* ---- remove ---- */
@@ -357,6 +363,17 @@ static void forget(struct task *c)
         mem_free(r);
 }
 
+/* With those that it was rotated to. One that never ran has the log's name in common with its successor. */
+static void remove_logs(const struct task *c)
+{
+    char path[4 * ENGINE_PATH_BYTES];
+    unsigned rotated = 0;
+    if (c->state != RUNTIME_EXITED || c->log_path[0] == '/' || !str_copy(path, sizeof path, str_of(c->log_path)))
+        return;
+    while (unlinkat(c->pod->e->logs_dir, path, 0) == 0)
+        snprintf(path, sizeof path, "%s.%u", c->log_path, ++rotated);
+}
+
 void containers_remove(void *self, const char *id, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
@@ -371,6 +388,7 @@ void containers_remove(void *self, const char *id, runtime_done_fn *done, void *
     memcpy(r->id, c->id, sizeof r->id);
     container_cgroup_path(c, r->cgroup);
     log_links_remove(e->log_links, c->id);
+    remove_logs(c);
     forget(c);
     rc = record_dir(c->pod->dir, "containers", 0755, &r->all, NULL);
     if (rc == 0 && (rc = worker_run(e->loop, REMOVE_DEADLINE_MS, remove_all, r, removed, r)) < 0)

@@ -109,7 +109,10 @@ static void image_remove(void *self, const char *id, runtime_done_fn *done, void
             engine_done(done, ctx, -E_CONFLICT, &err);
             return;
         }
-    if (e->o.images && e->o.images->remove)
+    const struct sandbox *user = image_volumes_user(e, id);
+    if (user)
+        engine_done(done, ctx, err_set(&err, E_CONFLICT, "image %s is a volume of pod %s", id, user->uid), &err);
+    else if (e->o.images && e->o.images->remove)
         e->o.images->remove(e->o.images_self, id, done, ctx);
     else
         engine_done(done, ctx, -E_UNSUPPORTED, NULL);
@@ -221,6 +224,7 @@ static const struct runtime_ops ops = {
     .log_rotate = files_log_rotate,
     .termination_open = files_termination_open,
     .volume_set = files_volume_set,
+    .volume_open = files_volume_open,
     .volume_room = local_volumes_room,
     .volume_remove = local_volumes_remove,
     .host_path = files_host_path,

@@ -114,6 +114,8 @@ void containers_start(void *self, const char *id, runtime_done_fn *done, void *c
 void containers_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
 void containers_remove(void *self, const char *id, runtime_done_fn *done, void *ctx);
 void containers_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx);
+/* Makes the cgroup if it is missing, and gives it the OCI's linux.resources. */
+int engine_limit(struct engine *e, const char *cgroup, struct str json, struct err *err) MUST_CHECK;
 struct task *container_new(struct sandbox *p, const char *id);
 void container_free(struct task *c);
 void container_exited(struct task *c, const struct runtime_exit *exit);
@@ -160,7 +162,12 @@ void local_volumes_set(struct engine *e, const struct runtime_volume *v, runtime
 void local_volumes_room(void *self, const char *path, runtime_room_fn *done, void *ctx);
 void local_volumes_remove(void *self, const char *name, runtime_done_fn *done, void *ctx);
 
+/* ---- image_volumes.c ---- */
+int image_volumes_set(struct sandbox *p, int volumes, const struct runtime_volume *v, struct err *err) MUST_CHECK;
+const struct sandbox *image_volumes_user(struct engine *e, const char *image_id); /* or NULL */
+
 /* ---- files.c ---- */
+void files_volume_open(void *self, const char *path, runtime_streams_fn *done, void *ctx);
 void files_log_open(void *self, const char *path, runtime_streams_fn *done, void *ctx);
 void files_log_rotate(void *self, const char *id, runtime_done_fn *done, void *ctx);
 void files_termination_open(void *self, const char *id, runtime_streams_fn *done, void *ctx);

@@ -190,7 +190,7 @@ static int make_shm(struct sandbox *p, struct err *err)
         return 0;
     if ((rc = record_dir(p->run, "shm", 0700, &target, err)) < 0)
         return rc;
-    if (mount_magic(target) != MOUNT_MAGIC_TMPFS || mount_magic(p->run) == MOUNT_MAGIC_TMPFS) {
+    if (!volume_is_mounted(p->run, "shm")) {
         rc = mount_new("tmpfs", "shm", options, MOUNT_NO_SUID | MOUNT_NO_DEV | MOUNT_NO_EXEC, &fd, err);
         if (rc == 0 && mount_attach(fd, target) < 0)
             rc = err_set_errno(err, "mount shm of the pod");
@@ -222,17 +222,8 @@ static int make_leaf(struct sandbox *p, int *ret_fd, struct err *err)
 static int make_cgroup(struct sandbox *p, const struct runtime_pod *from, int *ret_leaf, struct err *err)
 {
     char path[ENGINE_PATH_BYTES];
-    struct container_resources r = {.memory_limit = from->memory_limit_bytes > 0 ? from->memory_limit_bytes : -1,
-                                    .memory_reservation = -1, .memory_swap = -1, .cpu_period = -1,
-                                    .cpu_quota = from->cpu_quota_us > 0 ? from->cpu_quota_us : -1,
-                                    .cpu_shares = from->cpu_shares > 0 ? from->cpu_shares : -1,
-                                    .pids_limit = from->pids_limit > 0 ? from->pids_limit : -1};
-    int fd, rc;
     pod_cgroup_path(p, "", path);
-    if ((rc = cgroup_make(p->e->cgroup, path, &fd, err)) < 0)
-        return rc;
-    rc = cgroup_apply(fd, &r, err);
-    close(fd);
+    int rc = engine_limit(p->e, path, from->resources_json.n ? from->resources_json : STR("{}"), err);
     return rc == 0 ? make_leaf(p, ret_leaf, err) : rc;
 }
 

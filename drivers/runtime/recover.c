@@ -89,7 +89,7 @@ static void report(struct engine *e, const struct state_call *s)
         s->fns->pod(s->ctx, p->uid, p->namespace, p->name, p->addrs, p->addr_count, p->alive);
         LIST_EACH(c, &p->containers, link)
             s->fns->container(s->ctx, p->uid, c->id, c->name, c->attempt, c->image_id, c->state,
-                              c->state == RUNTIME_EXITED ? &c->exit : NULL);
+                              c->state == RUNTIME_CREATED ? NULL : &c->exit);
     }
     engine_done(s->done, s->ctx, 0, NULL);
 }

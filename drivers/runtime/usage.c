@@ -98,6 +98,8 @@ static int count_in_child(void *ctx, int64_t values[4])
         usage_of_tree(p->dir, path, values);
     if (u->volume)
         return 0;
+    if (!u->task) /* /etc/hosts and the like can be written too */
+        usage_of_tree(p->dir, "files", values);
     snprintf(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
              u->task ? u->task->name : ".");
     usage_of_tree(p->e->logs_dir, path, values);
@@ -105,7 +107,7 @@ static int count_in_child(void *ctx, int64_t values[4])
     {
         if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
             continue;
-        usage_of_tree(c->dir, "upper", values);
+        usage_of_tree(c->dir, ".", values); /* writable layer, VOLUMEs, termination log */
         if (u->usage.memory_bytes < 0 || u->usage.threads < 0)
             usage_of_processes(c, values);
     }

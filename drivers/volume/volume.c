@@ -34,32 +34,56 @@ static int give_group(int fd, int64_t group, mode_t mode)
     return fchown(fd, (uid_t)-1, (gid_t)group) < 0 ? -1 : fchmod(fd, mode | 02000 | 0070);
 }
 
+/* ---- mounts ---- */
+
+bool volume_is_mounted(int volumes_fd, const char *name)
+{
+    int fd;
+    if (path_open_plain(volumes_fd, name, O_PATH, true, &fd) < 0)
+        return errno == EXDEV;
+    close(fd);
+    return false;
+}
+
+int volume_attach(int volumes_fd, const char *name, int mount_fd, struct err *err)
+{
+    int dir = -1, rc = make_dir(volumes_fd, name, 0755, &dir, err);
+    if (rc < 0)
+        return rc;
+    if (mount_attach(mount_fd, dir) < 0)
+        rc = err_set_errno(err, "volume %s: mount", name);
+    close(dir);
+    return rc;
+}
+
+/* Linux knows "noswap" from 6.4 on. */
+static int mount_memory(int volumes, const struct runtime_volume *v, struct err *err)
+{
+    bool huge = v->kind == RUNTIME_VOLUME_HUGE_PAGES;
+    const char *type = huge ? "hugetlbfs" : "tmpfs";
+    char size[48];
+    const char *options[] = {"noswap", v->size_limit_bytes > 0 ? size : NULL, NULL};
+    int fd, rc = 0;
+    if (volume_is_mounted(volumes, v->name))
+        return 0;
+    snprintf(size, sizeof size, "%s=%lld", huge ? "pagesize" : "size", (long long)v->size_limit_bytes);
+    if (huge || mount_new(type, type, options, 0, &fd, NULL) < 0)
+        rc = mount_new(type, type, options + 1, 0, &fd, err);
+    if (rc < 0)
+        return rc;
+    rc = volume_attach(volumes, v->name, fd, err);
+    close(fd);
+    return rc;
+}
+
 /* ---- emptyDir ---- */
 
 static int empty_dir(int volumes, const struct runtime_volume *v, struct err *err)
 {
-    char size[48];
-    const char *options[] = {"mode=0777", size, NULL};
-    int dir, fd, rc = make_dir(volumes, v->name, 0777, &dir, err);
+    int dir = -1, rc = make_dir(volumes, v->name, 0777, &dir, err);
     if (rc < 0)
         return rc;
-    snprintf(size, sizeof size, "size=%lld", (long long)v->size_limit_bytes);
-    if (v->size_limit_bytes <= 0)
-        options[1] = NULL;
-    if (v->kind == RUNTIME_VOLUME_EMPTY_DIR_MEMORY && mount_magic(dir) == mount_magic(volumes)) {
-        rc = mount_new("tmpfs", "tmpfs", options, 0, &fd, err);
-        if (rc == 0) {
-            if (mount_attach(fd, dir) < 0)
-                rc = err_set_errno(err, "volume %s: mount", v->name);
-            close(fd);
-            close(dir);
-            if (rc < 0)
-                return rc;
-            if ((rc = make_dir(volumes, v->name, 0777, &dir, err)) < 0) /* what is on top now */
-                return rc;
-        }
-    }
-    if (rc == 0 && give_group(dir, v->fs_group, 0777) < 0)
+    if (give_group(dir, v->fs_group, 0777) < 0)
         rc = err_set_errno(err, "volume %s: group", v->name);
     close(dir);
     return rc;
@@ -248,9 +272,23 @@ static int files(int volumes, const struct runtime_volume *v, struct err *err)
     return rc;
 }
 
+/* Of a pod that an earlier release began: its containers would not see what is mounted over them. */
+static bool has_files(int volumes, const char *name)
+{
+    char path[NAME_BYTES + 16];
+    struct stat st;
+    snprintf(path, sizeof path, "%s/..data", name);
+    return fstatat(volumes, path, &st, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
 int volume_set(int volumes_fd, const struct runtime_volume *v, struct err *err)
 {
-    return v->kind == RUNTIME_VOLUME_FILES ? files(volumes_fd, v, err) : empty_dir(volumes_fd, v, err);
+    bool on_disk = v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_EMPTY_DIR;
+    bool of_files = v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_FILES_MEMORY;
+    int rc = on_disk || has_files(volumes_fd, v->name) ? 0 : mount_memory(volumes_fd, v, err);
+    if (rc < 0)
+        return rc;
+    return of_files ? files(volumes_fd, v, err) : empty_dir(volumes_fd, v, err);
 }
 
 void volume_unmount_all(int volumes_fd)

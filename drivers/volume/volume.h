@@ -12,6 +12,9 @@
 
 /* Makes or updates the volume below volumes_fd. */
 int volume_set(int volumes_fd, const struct runtime_volume *v, struct err *err) MUST_CHECK;
+bool volume_is_mounted(int volumes_fd, const char *name);
+/* Makes the volume of a detached mount, which stays the caller's to close. */
+int volume_attach(int volumes_fd, const char *name, int mount_fd, struct err *err) MUST_CHECK;
 /* Lets go of what is mounted on the volumes (memory ones). Follows no link. */
 void volume_unmount_all(int volumes_fd);
 /* hostPath: checks, or makes, what type asks for. */

@@ -10,7 +10,7 @@
 
 #include "port/machine_usage.h"
 
-enum { HEAD_BYTES = 256, SECOND_NS = 1000000000 };
+enum { HEAD_BYTES = 2048, SECOND_NS = 1000000000 };
 enum { USER, NICE, SYSTEM, IDLE, IO_WAIT, IRQ, SOFT_IRQ, CPU_COLUMNS };
 
 /* The first `count` numbers behind `mark`, whatever stands between them. */
@@ -31,6 +31,17 @@ static int read_numbers(const char *path, const char *mark, size_t count, int64_
         numbers[i] = strtoll(at, &at, 10);
     }
     return 0;
+}
+
+static void read_pods(struct machine_usage *u)
+{
+    int64_t limit = 0, all = 0, inactive = 0;
+    if (read_numbers("/sys/fs/cgroup/kubepods/memory.max", "", 1, &limit) < 0 ||
+        read_numbers("/sys/fs/cgroup/kubepods/memory.current", "", 1, &all) < 0 ||
+        read_numbers("/sys/fs/cgroup/kubepods/memory.stat", "inactive_file", 1, &inactive) < 0)
+        return;
+    u->pods_limit_bytes = limit;
+    u->pods_working_set_bytes = all > inactive ? all - inactive : 0;
 }
 
 int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
@@ -62,5 +73,6 @@ int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
         .pids = pids,
         .pids_free = pids - threads,
     };
+    read_pods(ret_usage);
     return 0;
 }

@@ -1,9 +1,11 @@
 """One booted node with an inspector on it, as the modules of tests/boot/containers get it."""
 import json
 import os
+import subprocess
 from typing import Any
 
 import cluster
+import mischief
 import pods
 from pods import Object
 
@@ -21,12 +23,13 @@ class Guest:
     def boot(self) -> None:
         self.node.config = "".join([*(f"  - {json.dumps(entry)}\n" for entry in self.registries),
                                     *(f"{key}: {json.dumps(value)}\n" for key, value in self.config.items())])
+        # In one thread, two processors do not meet the emulator's fault that docs/hacking.md tells of.
+        os.environ.update(SMP="2,sockets=2", NUMA="1", ACCEL="tcg,thread=single")
         self.node.up()
-        self.apply(self.pod("inspector", volume={"hostPath": {"path": "/"}}, hostNetwork=True, hostPID=True,
-                            priorityClassName="system-node-critical", container={
-                                "securityContext": {"privileged": True},
-                                "volumeMounts": [{"name": "v", "mountPath": "/host", "mountPropagation": "HostToContainer"}]}))
+        self.apply(self.pod("inspector", **pods.INSPECTOR))
         self.wait_ready("inspector")
+        subprocess.run(self.node.kubectl_argv("exec", "-i", "inspector", "--", "sh", "-c", mischief.INSTALL),
+                       input=mischief.program(), check=True, timeout=120)
 
     def kubectl(self, *words: str, **options: Any) -> str:
         return str(self.node.kubectl(*words, **options))

@@ -9,6 +9,11 @@ import hosts
 from control import expect
 
 Object = dict[str, Any]
+# For pod(): it sees the node's processes and links, and its files below /host.
+INSPECTOR: Object = {
+    "volume": {"hostPath": {"path": "/"}}, "hostNetwork": True, "hostPID": True, "priorityClassName": "system-node-critical",
+    "container": {"securityContext": {"privileged": True},
+                  "volumeMounts": [{"name": "v", "mountPath": "/host", "mountPropagation": "HostToContainer"}]}}
 
 
 def boot(h: hosts.Hosts) -> None:
@@ -25,7 +30,7 @@ def get(h: hosts.Hosts, *words: str) -> Object:
 
 
 def apply(h: hosts.Hosts, *objects: Object) -> None:
-    kubectl(h, "apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    kubectl(h, "apply", "--validate=false", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
 
 def pod(name: str, script: str = "sleep 10000", volume: Object | None = None,
@@ -57,3 +62,21 @@ def until(read: Callable[[], Any], good: Callable[[Any], Any], seconds: int = 90
 
 def wait_event(h: hosts.Hosts, name: str, text: str) -> None:
     until(lambda: kubectl(h, "get", "events", f"--field-selector=involvedObject.name={name}"), lambda said: text in said)
+
+
+def wait_status(h: hosts.Hosts, name: str, text: str) -> Object:
+    """The pod's status, once its JSON has the text."""
+    return dict(until(lambda: get(h, "pod", name)["status"], lambda status: text in json.dumps(status)))
+
+
+def helper(name: str, script: str, **more: Any) -> Object:
+    """Another container for a pod that has a volume."""
+    return {**pod("", script, {"emptyDir": {}})["spec"]["containers"][0], "name": name, **more}
+
+
+def thing(kind: str, name: str, version: str = "v1", **fields: Any) -> Object:
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def same(got: Any, wanted: Any) -> None:
+    expect(got == wanted, f"{got!r} in place of {wanted!r}")

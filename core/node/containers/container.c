@@ -12,6 +12,7 @@
  */
 #include "base/assert.h"
 #include "base/log.h"
+#include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
 #include "node/metrics/tally.h"
 #include "node/node_int.h"
@@ -89,6 +90,7 @@ void container_done(struct container *c)
     mem_free(c->repo_digest);
     mem_free(c->image_config);
     mem_free(c->resources);
+    env_files_free(c);
 }
 
 bool container_alive(const struct container *c)

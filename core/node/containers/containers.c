@@ -17,8 +17,16 @@ static bool rule_applies(const struct json *rule, int exit_code)
     bool listed = false;
     for (struct json *v = json_first(json_get(codes, "values")); v; v = v->next)
         listed |= json_i64(v, -1) == exit_code;
-    return cstr_eq(json_path_cstr(rule, "action"), "Restart") && codes &&
-           listed == !cstr_eq(json_path_cstr(codes, "operator"), "NotIn");
+    return codes && listed == !cstr_eq(json_path_cstr(codes, "operator"), "NotIn");
+}
+
+/* Of the first rule for its exit code, or "". */
+static const char *rule_action(const struct step *s, const struct container *c)
+{
+    for (struct json *r = json_first(json_get(container_spec(s->spec, c), "restartPolicyRules")); r; r = r->next)
+        if (rule_applies(r, c->now.exit_code))
+            return json_path_cstr(r, "action");
+    return "";
 }
 
 /* A container's own rules come first, then its own policy, then the pod's (KEP-5307). */
@@ -26,11 +34,8 @@ static bool restarts(const struct step *s, const struct container *c)
 {
     const struct json *own = container_spec(s->spec, c);
     const char *policy = json_path_cstr(own, "restartPolicy");
-    if (c->kind == CONTAINER_SIDECAR || c->replaced)
+    if (c->kind == CONTAINER_SIDECAR || c->replaced || rule_action(s, c)[0])
         return true;
-    for (struct json *r = json_first(json_get(own, "restartPolicyRules")); r; r = r->next)
-        if (rule_applies(r, c->now.exit_code))
-            return true;
     if (!policy[0])
         policy = json_path_cstr(s->spec, "restartPolicy");
     if (cstr_eq(policy, "Never"))
@@ -97,9 +102,45 @@ static void begin_ephemeral(struct pod *p)
             container_begin(p->containers[i]);
 }
 
+static bool restarts_all(const struct step *s, const struct container *c)
+{
+    return c->state == CONTAINER_EXITED && !c->replaced && cstr_eq(rule_action(s, c), "RestartAllContainers");
+}
+
+/* KEP-5532: all are killed, and the pod begins again in the same sandbox. True until none runs. */
+static bool restart_all(struct step *s)
+{
+    struct pod *p = s->pod;
+    bool busy = false;
+    for (size_t i = 0; i < p->main_end; i++)
+        p->restarting |= restarts_all(s, p->containers[i]);
+    for (size_t i = 0; p->restarting && i < p->main_end; i++) {
+        struct container *c = p->containers[i];
+        c->replaced |= container_alive(c);
+        container_stop(c, 0, "Restarting all containers");
+        busy |= container_alive(c) || c->state == CONTAINER_PULLING;
+    }
+    if (!p->restarting || busy)
+        return busy;
+    for (size_t i = 0; i < p->main_end; i++) {
+        struct container *c = p->containers[i];
+        if (c->state != CONTAINER_EXITED)
+            continue;
+        container_wait_reason(c, "RestartingAllContainers", "%s", "");
+        if (restarts_all(s, c))
+            container_restart(c); /* with its back-off, or the pod would spin */
+        else
+            container_enter(c, CONTAINER_IDLE);
+    }
+    p->restarting = p->initialized = false;
+    return false;
+}
+
 bool containers_work(struct step *s)
 {
     struct pod *p = s->pod;
+    if (restart_all(s))
+        return true;
     begin_ephemeral(p);
     if (!p->initialized) {
         enum init at = initialize(s);

@@ -7,9 +7,11 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
 #include "node/containers/spec.h"
 #include "node/node_int.h"
+#include "node/resources/resize.h"
 #include "node/status/events.h"
 
 enum { AGAIN_MS = 10 * 1000, SOURCES_WAIT_MS = 100, START_ERROR = 128, SPEC_BYTES = 1024 * 1024 };
@@ -118,21 +120,20 @@ static void created(void *ctx, const struct runtime_result *r)
     rt->ops->container_start(rt->self, m->id, started, m);
 }
 
-static int describe(struct making *m, struct arena *a, struct runtime_container *ret_rc, struct err *err)
+static int describe(struct making *m, struct step s, struct runtime_container *ret_rc, struct err *err)
 {
     struct container *c = m->container;
-    struct step s = {.pod = c->pod, .a = a, .tree = pod_tree(c->pod, a)};
+    struct arena *a = s.a;
     struct json *image = NULL;
-    s.spec = json_get(s.tree, "spec");
     if (!s.tree || !c->image_config)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = json_parse(a, str_of(c->image_config), NULL, &image, err);
     if (rc < 0)
         return err_wrap(err, rc, "image configuration");
-    struct json *spec = container_spec(s.spec, c), *resources = NULL;
+    s.spec = resize_given_spec(&s);
+    const struct json *spec = container_spec(s.spec, c);
     struct str text = {NULL, 0};
-    if (c->resources && json_parse(a, str_of(c->resources), NULL, &resources, NULL) == 0)
-        json_set(a, spec, "resources", resources);
+    c->limits_stale = false;
     rc = spec_build(&s, c, image, &text, err);
     if (rc < 0)
         return rc;
@@ -160,6 +161,8 @@ void container_create(struct container *c)
     struct runtime_container container;
     struct err err = {0};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct step s = {.pod = c->pod, .a = &a, .tree = pod_tree(c->pod, &a)};
+    s.spec = json_get(s.tree, "spec");
     struct making *m = mem_zalloc(sizeof *m);
     if (!m) {
         fail(c, "CreateContainerError", "out of memory");
@@ -168,7 +171,8 @@ void container_create(struct container *c)
     m->container = c;
     m->attempt = c->now.id[0] ? c->now.attempt + 1 : 0;
     node_id_new(m->id);
-    int rc = describe(m, &a, &container, &err);
+    int rc = describe(m, s, &container, &err);
+    env_files_free(c);
     if (rc < 0) {
         mem_free(m);
         if (rc == -E_AGAIN)

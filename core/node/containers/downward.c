@@ -8,6 +8,7 @@
 #include "codec/quantity.h"
 #include "node/network/network.h"
 #include "node/qos.h"
+#include "node/resources/limits.h"
 
 /* As Go's %q for the text that labels and annotations hold. */
 static void put_quoted(struct buf *b, struct str s)
@@ -129,16 +130,7 @@ static const struct json *find_container(const struct json *spec, const char *na
     return NULL;
 }
 
-/* Without a limit, what the node could give counts. */
-static int64_t allocatable(const struct node_options *o, struct str name)
-{
-    if (str_is(name, "cpu"))
-        return o->cpu_milli - o->reserved_cpu_milli;
-    if (str_is(name, "memory"))
-        return o->memory_bytes - o->reserved_memory_bytes;
-    return str_is(name, "ephemeral-storage") ? o->storage_bytes : 0;
-}
-
+/* Without a limit the pod's counts, or what the node could give. */
 static int64_t resource_value(struct step *s, const struct json *container, const char *kind,
                               struct str name, bool milli)
 {
@@ -146,9 +138,11 @@ static int64_t resource_value(struct step *s, const struct json *container, cons
     const struct json *q = json_get_str(json_get(r, kind), name);
     if (!q && cstr_eq(kind, "requests"))
         q = json_get_str(json_get(r, "limits"), name);
+    if (!q && cstr_eq(kind, "limits"))
+        q = json_get_str(json_path(s->spec, "resources.limits"), name);
     if (q)
         return milli ? quantity_text_milli(json_str(q)) : quantity_text_value(json_str(q));
-    return cstr_eq(kind, "limits") ? allocatable(&s->pod->node->o, name) : 0;
+    return cstr_eq(kind, "limits") && !str_starts(name, STR("hugepages-")) ? limits_allocatable(s->pod->node, name) : 0;
 }
 
 int downward_resource(struct step *s, const struct json *ref, const struct json *own,
@@ -164,7 +158,7 @@ int downward_resource(struct step *s, const struct json *ref, const struct json 
     struct str what = str_make(resource.p + kind.n + 1, dot > 0 ? resource.n - kind.n - 1 : 0);
     bool limits = str_is(kind, "limits"), cpu = str_is(what, "cpu");
     if ((!limits && !str_is(kind, "requests")) ||
-        (!cpu && !str_is(what, "memory") && !str_is(what, "ephemeral-storage")))
+        (!cpu && !str_is(what, "memory") && !str_is(what, "ephemeral-storage") && !str_starts(what, STR("hugepages-"))))
         return err_set(err, E_INVALID, "unsupported container resource : " STR_FMT, STR_ARG(resource));
     struct str divisor = json_path_str(ref, "divisor");
     int64_t by = cpu ? quantity_text_milli(divisor) : quantity_text_value(divisor);

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "node/containers/downward.h"
+#include "node/containers/env_file.h"
 #include "node/volumes/sources.h"
 
 enum { NAME_BYTES = 300 };
@@ -272,6 +273,10 @@ static int put_one(struct step *s, struct env *e, const struct json *container,
     } else if ((ref = json_get(from, "secretKeyRef"))) {
         set = false;
         rc = key_ref(s, ref, SOURCE_SECRET, &set, &value, err);
+    } else if ((ref = json_get(from, "fileKeyRef"))) {
+        rc = env_files_value(pod_container(s->pod, json_path_cstr(container, "name")), ref, &value, err);
+        if (rc == -E_NOT_FOUND && optional(ref))
+            return 0;
     } else {
         rc = err_set(err, E_UNSUPPORTED, "env %s: this valueFrom is not supported", json_path_cstr(entry, "name"));
     }

@@ -6,8 +6,8 @@
 
 #include "base/limits.h"
 #include "node/containers/credentials.h"
+#include "node/containers/env_file.h"
 #include "node/node_int.h"
-#include "node/plugins/plugins.h"
 #include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
@@ -42,13 +42,13 @@ static const char *policy_of(const struct json *container, const char *image)
     return cstr_eq(policy, "Never") ? "Never" : "IfNotPresent";
 }
 
-/* The pod may have been stopped meanwhile. */
-static bool still_wanted(struct container *c)
+bool container_still_wanted(struct container *c)
 {
-    if (c->pod->state == POD_RUNNING && c->state == CONTAINER_PULLING)
+    if (c->pod->state == POD_RUNNING && !c->pod->restarting && c->state == CONTAINER_PULLING)
         return true;
     if (c->state == CONTAINER_PULLING)
         container_enter(c, CONTAINER_IDLE);
+    pod_wake(c->pod);
     return false;
 }
 
@@ -88,7 +88,7 @@ static void take_image(struct container *c, const struct runtime_image *image)
     mem_free(c->image_config);
     c->image_config = mem_strndup(image->config_json.p, image->config_json.n);
     c->pull_delay_ms = 0;
-    plugins_create_container(c);
+    env_files_fetch(c);
 }
 
 static void pulled(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
@@ -97,7 +97,7 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
     struct container *c = u->container;
     if (r->rc == 0)
         node_images_refresh(c->pod->node->images);
-    if (!still_wanted(c)) {
+    if (!container_still_wanted(c)) {
         pull_free(u);
         return;
     }
@@ -141,7 +141,7 @@ static void looked_up(void *ctx, const struct runtime_result *r, const struct ru
 {
     struct pull *u = ctx;
     struct container *c = u->container;
-    if (!still_wanted(c)) {
+    if (!container_still_wanted(c)) {
         pull_free(u);
         return;
     }

@@ -158,7 +158,8 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
     const char *source = arena_printf(s->a, "%s:%s%s" STR_FMT, of_host ? "host" : "volume", root,
                                       sub.n ? of_host ? "//" : "/" : "", STR_ARG(sub)); /* "//": where the host's own path ends */
     /* What the kubelet keeps up to date is read-only for containers, as upstream. */
-    bool read_only = json_path_bool(mount, "readOnly", false) || files_is_source(volume) || (claimed && claimed->read_only);
+    bool read_only = json_path_bool(mount, "readOnly", false) || files_is_source(volume) || json_get(volume, "image") ||
+                     (claimed && claimed->read_only);
     const char *options = arena_printf(s->a, "rbind,%s,%s", propagation(mount), read_only ? "ro" : "rw");
     put_mount(list, clean(s->a, json_path_cstr(mount, "mountPath")), "bind", source, options);
     return 0;

@@ -8,6 +8,9 @@
 #include "node/containers/env.h"
 #include "node/plugins/plugins.h"
 #include "node/qos.h"
+#include "node/resources/limits.h"
+#include "node/sandbox.h"
+#include "node/status/events.h"
 
 static const char default_path[] = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -94,7 +97,6 @@ static int put_process(struct step *s, const struct json *container, const struc
     struct json *process = json_object_at(a, root, "process");
     const char *cwd = json_path_cstr(container, "workingDir");
     bool tty = json_path_bool(container, "tty", false);
-    const char *hostname = json_path_cstr(s->spec, "hostname");
     int rc = put_args(a, container, image, env, process, err);
     if (rc == 0)
         rc = security_user(s, container, image, process, err);
@@ -102,11 +104,9 @@ static int put_process(struct step *s, const struct json *container, const struc
         return rc;
     if (!cwd[0])
         cwd = json_path_cstr(image, "config.WorkingDir");
-    if (s->pod->host_network)
-        hostname = s->pod->node->o.node_name;
     json_set_bool(a, process, "terminal", tty);
     json_set_cstr(a, process, "cwd", cwd[0] ? cwd : "/");
-    put_env(a, image, env, hostname[0] ? hostname : s->pod->name, tty, process);
+    put_env(a, image, env, sandbox_hostname(s), tty, process);
     security_capabilities(a, container, process);
     put_rlimits(a, process);
     json_set_bool(a, process, "noNewPrivileges",
@@ -118,24 +118,6 @@ static int put_process(struct step *s, const struct json *container, const struc
 }
 
 /* ---- linux ---- */
-
-struct json *spec_resources(struct arena *a, const struct json *container)
-{
-    int64_t request = qos_cpu_milli(container, "requests"), limit = qos_cpu_milli(container, "limits");
-    int64_t memory = qos_memory_bytes(container, "limits");
-    struct json *resources = json_new(a, JSON_OBJECT);
-    struct json *cpu = json_object_at(a, resources, "cpu");
-    if (request < 0)
-        request = limit > 0 ? limit : 0;
-    json_set_i64(a, cpu, "shares", qos_cpu_shares(request));
-    if (limit > 0) {
-        json_set_i64(a, cpu, "quota", qos_cpu_quota_us(limit));
-        json_set_i64(a, cpu, "period", QOS_CPU_PERIOD_US);
-    }
-    if (memory > 0)
-        json_set_i64(a, json_object_at(a, resources, "memory"), "limit", memory);
-    return resources;
-}
 
 /* An ephemeral container may look at the processes of another one. */
 static int find_target(struct step *s, const struct json *container, const char **ret_id, struct err *err)
@@ -169,7 +151,8 @@ static int put_linux(struct step *s, const struct json *container, struct json *
         json_append(a, namespaces, one);
     }
     if (!s->pod->node->o.no_cgroup_limits)
-        json_set(s->a, section, "resources", spec_resources(s->a, container));
+        json_set(a, section, "resources",
+                 limits_of_container(a, pod_container(s->pod, json_path_cstr(container, "name")), s->spec));
     security_paths(a, container, section);
     struct json *notes = json_object_at(a, root, "annotations");
     json_set_cstr(a, notes, "dev.keelson.seccomp", security_seccomp(a, s->spec, container));
@@ -196,10 +179,19 @@ static const char *unsupported(const struct json *spec, const struct json *conta
         return "appArmorProfile of type Localhost";
     if (json_count(json_get(container, "volumeDevices")))
         return "volumeDevices";
-    for (const struct json *r = json_first(json_get(container, "restartPolicyRules")); r; r = r->next)
-        if (!str_is(json_path_str(r, "action"), "Restart"))
-            return "restartPolicyRules with an action other than Restart";
     return NULL;
+}
+
+/* Without SELinux a label means nothing, here as upstream, and the container runs. */
+static int check_selinux(struct step *s, const struct container *c, const struct json *container, struct err *err)
+{
+    if (!json_count(json_path(container, "securityContext.seLinuxOptions")) &&
+        !json_count(json_path(s->spec, "securityContext.seLinuxOptions")))
+        return 0;
+    if (s->pod->node->o.selinux)
+        return err_set(err, E_UNSUPPORTED, "seLinuxOptions is not supported by this node: take it out of the pod");
+    events_pod(s->pod, c, "Warning", "SELinuxDisabled", "seLinuxOptions has no effect: this node runs without SELinux");
+    return 0;
 }
 
 int spec_build(struct step *s, struct container *c, const struct json *image, struct str *ret_text,
@@ -212,8 +204,8 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     const char *lacking = unsupported(s->spec, container);
     if (lacking)
         return err_set(err, E_UNSUPPORTED, "%s is not supported by this node: take it out of the pod", lacking);
-    int rc = env_build(s, container, &env, err);
-    if (rc < 0)
+    int rc = check_selinux(s, c, container, err);
+    if (rc < 0 || (rc = env_build(s, container, &env, err)) < 0)
         return rc;
     struct json *root = json_new(a, JSON_OBJECT);
     json_set_cstr(a, root, "ociVersion", "1.2.0");
@@ -232,31 +224,47 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     return text.failed || a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-static int signal_number(struct str name)
+enum { REAL_TIME_FIRST = 34, REAL_TIME_LAST = 64, REAL_TIME_MIDDLE = 49 }; /* as glibc has them */
+
+#define SIGNAL(name) {#name, SIG##name}
+static const struct {
+    const char *name;
+    int number;
+} signals[] = {SIGNAL(HUP),  SIGNAL(INT),  SIGNAL(QUIT), SIGNAL(ILL),  SIGNAL(TRAP), SIGNAL(ABRT), SIGNAL(BUS),
+               SIGNAL(FPE),  SIGNAL(KILL), SIGNAL(USR1), SIGNAL(SEGV), SIGNAL(USR2), SIGNAL(PIPE), SIGNAL(ALRM),
+               SIGNAL(TERM), SIGNAL(CHLD), SIGNAL(CONT), SIGNAL(STOP), SIGNAL(TSTP), SIGNAL(TTIN), SIGNAL(TTOU),
+               SIGNAL(URG),  SIGNAL(XCPU), SIGNAL(XFSZ), SIGNAL(PROF), SIGNAL(IO),   SIGNAL(PWR),  SIGNAL(SYS),
+               SIGNAL(IOT),  SIGNAL(POLL), SIGNAL(WINCH), SIGNAL(STKFLT), SIGNAL(VTALRM), {"CLD", SIGCHLD},
+               {"RTMIN", REAL_TIME_FIRST}, {"RTMAX", REAL_TIME_LAST}};
+
+const char *spec_signal_name(struct arena *a, int number)
 {
-    static const struct {
-        const char *name;
-        int number;
-    } table[] = {{"HUP", SIGHUP},   {"INT", SIGINT},   {"QUIT", SIGQUIT}, {"ABRT", SIGABRT},
-                 {"KILL", SIGKILL}, {"USR1", SIGUSR1}, {"USR2", SIGUSR2}, {"ALRM", SIGALRM},
-                 {"TERM", SIGTERM}, {"CONT", SIGCONT}, {"STOP", SIGSTOP}, {"TSTP", SIGTSTP},
-                 {"PIPE", SIGPIPE}, {"WINCH", SIGWINCH}, {"PWR", SIGPWR}, {"TRAP", SIGTRAP}};
+    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
+        if (signals[i].number == number)
+            return arena_printf(a, "SIG%s", signals[i].name);
+    return number > REAL_TIME_MIDDLE ? arena_printf(a, "SIGRTMAX-%d", REAL_TIME_LAST - number)
+                                     : arena_printf(a, "SIGRTMIN%+d", number - REAL_TIME_FIRST);
+}
+
+int spec_signal_number(struct str name)
+{
     int64_t number;
     if (str_to_i64(name, &number) == 0)
         return number > 0 && number <= 64 ? (int)number : SIGTERM;
     if (str_starts(name, STR("SIG")))
         name = str_make(name.p + 3, name.n - 3);
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
-        if (str_is(name, table[i].name))
-            return table[i].number;
-    if (str_starts(name, STR("RTMIN+")) &&
-        str_to_i64(str_make(name.p + 6, name.n - 6), &number) == 0 && number >= 0 && number < 31)
-        return 34 + (int)number;
+    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
+        if (str_eq_nocase(name, str_of(signals[i].name)))
+            return signals[i].number;
+    bool up = str_starts(name, STR("RTMIN+"));
+    if ((up || str_starts(name, STR("RTMAX-"))) && str_to_i64(str_make(name.p + 6, name.n - 6), &number) == 0 &&
+        number >= 0 && number <= REAL_TIME_LAST - REAL_TIME_FIRST)
+        return up ? REAL_TIME_FIRST + (int)number : REAL_TIME_LAST - (int)number;
     return SIGTERM;
 }
 
 int spec_stop_signal(const struct json *image, const struct json *container)
 {
     struct str own = json_path_str(container, "lifecycle.stopSignal");
-    return signal_number(own.n ? own : json_path_str(image, "config.StopSignal"));
+    return spec_signal_number(own.n ? own : json_path_str(image, "config.StopSignal"));
 }

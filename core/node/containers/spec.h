@@ -24,9 +24,11 @@
  * fetched; any other failure is a configuration that cannot run. */
 int spec_build(struct step *s, struct container *c, const struct json *image, struct str *ret_text,
                struct err *err) MUST_CHECK;
-struct json *spec_resources(struct arena *a, const struct json *container); /* linux.resources */
 /* lifecycle.stopSignal or the image's StopSignal; SIGTERM when neither is known. */
 int spec_stop_signal(const struct json *image, const struct json *container);
+/* For the status, which keeps it over a restart of this role: "SIGQUIT", in the arena; and back. */
+const char *spec_signal_name(struct arena *a, int number);
+int spec_signal_number(struct str name);
 
 /* ---- the parts (security.c, mounts.c) ---- */
 int security_user(struct step *s, const struct json *container, const struct json *image,

@@ -24,7 +24,10 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
         buf_puts(out, net_addr_format(&addrs[i], false, ip));
         if (subdomain[0] && !p->host_network && !strchr(hostname, '.'))
             buf_printf(out, "\t%s.%s.%s.svc.%s", hostname, subdomain, p->namespace, o->cluster_domain);
-        buf_printf(out, "\t%s\n", hostname);
+        buf_printf(out, "\t%s", hostname);
+        if (subdomain[0] && !p->host_network && json_path_bool(s->spec, "setHostnameAsFQDN", false))
+            buf_printf(out, "\t%.*s", (int)strcspn(hostname, "."), hostname);
+        buf_putc(out, '\n');
     }
     const struct json *aliases = json_get(s->spec, "hostAliases");
     if (json_count(aliases) == 0)

@@ -29,10 +29,8 @@ static void one_less(struct start *t)
     if (--t->waits)
         return;
     p->node->plugins->starting = t;
-    if (c->state == CONTAINER_PULLING && p->state == POD_RUNNING)
+    if (container_still_wanted(c))
         container_create(c);
-    else if (c->state == CONTAINER_PULLING)
-        container_enter(c, CONTAINER_IDLE);
     p->node->plugins->starting = NULL;
     start_free(t);
     pod_wake(p);

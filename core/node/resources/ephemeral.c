@@ -131,6 +131,6 @@ static void whole_counted(void *ctx, const struct runtime_result *r, const struc
 
 void ephemeral_check(struct pod *p)
 {
-    if (p->storage_limited && p->state == POD_RUNNING && !p->counting)
+    if (p->storage_limited && !p->is_static && p->state == POD_RUNNING && !p->counting)
         count(p, p->uid, whole_counted, p);
 }

@@ -14,7 +14,7 @@
 #include "node/status/register.h"
 
 enum {
-    SOFT_POD_GRACE_MS = 30 * 1000,
+    SOFT_POD_GRACE_S = 30,
     CLEARING_MS = 30 * 1000, /* a pod that will not go does not hold up the next for longer */
     RANKS = 3,
 };
@@ -31,7 +31,7 @@ struct eviction {
     struct shortage shortage; /* that the pods are being measured for */
     unsigned waiting;         /* for so many of them */
     struct candidate worst;   /* so far; afterwards the victim */
-    int64_t clearing_until_ms;
+    int64_t clearing_until_ms, soft_pod_grace_ms;
 };
 
 int eviction_new(struct node *n, const struct json *settings, struct eviction **ret_eviction)
@@ -41,6 +41,7 @@ int eviction_new(struct node *n, const struct json *settings, struct eviction **
         return -E_NOMEM;
     e->node = n;
     pressure_init(&e->pressure, settings);
+    e->soft_pod_grace_ms = 1000 * json_path_i64(settings, "pod_grace_seconds", SOFT_POD_GRACE_S);
     *ret_eviction = e;
     return 0;
 }
@@ -61,7 +62,7 @@ int eviction_lets_in(struct step *s, struct err *err)
     json_set_cstr(s->a, taint, "key", "node.kubernetes.io/memory-pressure");
     json_set_cstr(s->a, taint, "effect", "NoSchedule");
     for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
-        if (!eviction_condition(s->pod->node->eviction, i) || qos_is_critical(s->spec))
+        if (!eviction_condition(s->pod->node->eviction, i) || pod_is_critical(s->pod, s->spec))
             continue;
         if (i != MEMORY_PRESSURE || (qos_of(s->spec) == QOS_BEST_EFFORT &&
                                      !taint_tolerated(json_get(s->spec, "tolerations"), taint)))
@@ -85,7 +86,7 @@ static void evict_worst(struct eviction *e)
     const struct shortage *s = &e->shortage;
     struct pod *p = pods_get(e->node, e->worst.uid);
     char message[EVENTS_MESSAGE_BYTES], amounts[4][QUANTITY_TEXT];
-    int64_t grace_ms = s->hard ? 0 : SOFT_POD_GRACE_MS;
+    int64_t grace_ms = s->hard ? 0 : e->soft_pod_grace_ms;
     if (!p)
         return;
     snprintf(message, sizeof message,
@@ -108,7 +109,7 @@ static void consider(struct eviction *e, const struct pod *p, const struct runti
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *spec = json_get(pod_tree(p, &a), "spec");
-    if (!spec || qos_is_critical(spec))
+    if (!spec || pod_is_critical(p, spec))
         return;
     struct candidate c = {.used = used[e->shortage.signal],
                           .request =

@@ -1,6 +1,8 @@
 /* See pressure.h. */
 #include "node/resources/pressure.h"
 
+#include <stdio.h>
+
 #include "codec/quantity.h"
 
 enum { SOFT_GRACE_S = 90, TRANSITION_S = 300, WHOLE = 100 * 1000 };
@@ -53,6 +55,20 @@ static struct threshold threshold_of(const struct json *value)
     return (struct threshold){.amount = json_i64(value, quantity_text_value(text))};
 }
 
+/* Images, containers and volumes share one disk, whose signals so have three names. */
+static const struct json *setting_of(const struct json *settings, const char *kind, size_t signal)
+{
+    static const char *const others[] = {"imagefs", "containerfs"};
+    const char *name = signals[signal].name;
+    const struct json *map = json_get(settings, kind), *found = json_get(map, name);
+    char other[32];
+    for (size_t i = 0; !found && signals[signal].condition == DISK_PRESSURE && i < 2; i++) {
+        snprintf(other, sizeof other, "%s%s", others[i], name + strcspn(name, "."));
+        found = json_get(map, other);
+    }
+    return found;
+}
+
 void pressure_init(struct pressure *p, const struct json *settings)
 {
     *p = (struct pressure){
@@ -60,9 +76,10 @@ void pressure_init(struct pressure *p, const struct json *settings)
         .transition_ms = json_path_i64(settings, "transition_seconds", TRANSITION_S) * 1000,
     };
     for (size_t i = 0; i < PRESSURE_SIGNALS; i++) {
-        const struct json *hard = json_get(json_get(settings, "hard"), signals[i].name);
+        const struct json *hard = setting_of(settings, "hard", i);
         p->hard[i] = hard ? threshold_of(hard) : signals[i].hard;
-        p->soft[i] = threshold_of(json_get(json_get(settings, "soft"), signals[i].name));
+        p->soft[i] = threshold_of(setting_of(settings, "soft", i));
+        p->reclaim[i] = threshold_of(setting_of(settings, "minimum_reclaim", i));
     }
 }
 
@@ -82,23 +99,36 @@ int64_t pressure_reserve(const struct json *settings, enum pressure_signal signa
     return least < capacity ? least : capacity;
 }
 
+/* Of the machine, or of what its pods may have together (upstream's allocatableMemory.available).
+ */
+static int64_t memory_left(const struct machine_usage *u)
+{
+    int64_t for_pods = u->pods_limit_bytes - u->pods_working_set_bytes;
+    return u->pods_limit_bytes && for_pods < u->memory_available_bytes ? for_pods
+                                                                       : u->memory_available_bytes;
+}
+
 bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
                       struct shortage *ret_shortage)
 {
     const int64_t capacity[PRESSURE_SIGNALS] = {u->memory_bytes, u->disk_bytes, u->inodes, u->pids};
-    const int64_t left[PRESSURE_SIGNALS] = {u->memory_available_bytes, u->disk_available_bytes,
-                                            u->inodes_free, u->pids_free};
+    const int64_t left[PRESSURE_SIGNALS] = {memory_left(u), u->disk_available_bytes, u->inodes_free,
+                                            u->pids_free};
     bool found = false;
     for (enum pressure_signal i = 0; i < PRESSURE_SIGNALS; i++) {
         int64_t hard = least_of(p->hard[i], capacity[i]), soft = least_of(p->soft[i], capacity[i]);
-        bool below_hard = hard && left[i] < hard, below_soft = soft && left[i] < soft;
+        int64_t more = least_of(p->reclaim[i], capacity[i]);
+        bool below_hard = hard && left[i] - (p->was_hard[i] ? more : 0) < hard;
+        bool below_soft = soft && left[i] - (p->was_soft[i] ? more : 0) < soft;
         if (!below_soft)
             p->soft_due_ms[i] = 0;
         else if (!p->soft_due_ms[i])
             p->soft_due_ms[i] = now_ms + p->soft_grace_ms;
+        p->was_hard[i] = below_hard;
+        p->was_soft[i] = below_soft && now_ms >= p->soft_due_ms[i];
         if (below_hard || below_soft)
             p->until_ms[signals[i].condition] = now_ms + p->transition_ms + 1;
-        if (!found && (below_hard || (below_soft && now_ms >= p->soft_due_ms[i]))) {
+        if (!found && (below_hard || p->was_soft[i])) {
             *ret_shortage = (struct shortage){i, below_hard, below_hard ? hard : soft, left[i]};
             found = true;
         }

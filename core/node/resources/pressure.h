@@ -24,6 +24,8 @@ struct threshold { /* the smaller of those that are not 0; both 0: none */
 
 struct pressure {
     struct threshold hard[PRESSURE_SIGNALS], soft[PRESSURE_SIGNALS];
+    struct threshold reclaim[PRESSURE_SIGNALS]; /* a shortage lasts until so much more is free */
+    bool was_hard[PRESSURE_SIGNALS], was_soft[PRESSURE_SIGNALS];
     int64_t soft_grace_ms, transition_ms;
     int64_t soft_due_ms[PRESSURE_SIGNALS]; /* 0: not below it */
     int64_t until_ms[PRESSURE_CONDITIONS];

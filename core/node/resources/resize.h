@@ -8,6 +8,8 @@
 
 #include "node/node_int.h"
 
+/* The step's spec with the resources that the pod and its containers have been given. */
+const struct json *resize_given_spec(struct step *s);
 /* For a new sandbox: the limits of what the pod has been given, at first what its spec says. */
 void resize_sandbox_limits(struct step *s, struct runtime_pod *pod);
 /* Of a running pod, before containers are begun: the next step, if any. Leaves in pod->resize what

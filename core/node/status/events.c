@@ -294,7 +294,7 @@ void events_pod(struct pod *p, const struct container *c, const char *type, cons
                 const char *fmt, ...)
 {
     char message[EVENTS_MESSAGE_BYTES];
-    struct about on = {p->namespace, "Pod", p->name, p->uid, 0, ""};
+    struct about on = {p->namespace, "Pod", p->name, p->mirror ? p->mirror->uid : p->uid, 0, ""};
     va_list ap;
     if (!p->object || p->api_gone)
         return; /* nobody asks about an orphan */

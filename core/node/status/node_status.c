@@ -8,6 +8,7 @@
 #include "node/network/routes.h"
 #include "node/plugins/plugins.h"
 #include "node/resources/eviction.h"
+#include "node/resources/limits.h"
 #include "node/status/register.h"
 #include "storage/storage.h"
 
@@ -63,9 +64,13 @@ static void put_capacity(struct node *n, struct arena *a, struct json *status)
     put_amount(a, all, "memory", n->o.memory_bytes);
     json_set_cstr(a, all, "pods", pods);
     ours = json_object_at(a, status, "allocatable");
-    put_cpu(a, ours, n->o.cpu_milli - n->o.reserved_cpu_milli);
-    put_amount(a, ours, "ephemeral-storage", n->o.storage_bytes - n->o.reserved_storage_bytes);
-    put_amount(a, ours, "memory", n->o.memory_bytes - n->o.reserved_memory_bytes);
+    put_cpu(a, ours, limits_allocatable(n, STR("cpu")));
+    put_amount(a, ours, "ephemeral-storage", limits_allocatable(n, STR("ephemeral-storage")));
+    put_amount(a, ours, "memory", limits_allocatable(n, STR("memory")));
+    for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++) {
+        put_amount(a, all, memory_kinds[k].resource, n->memory.huge_bytes[k]);
+        put_amount(a, ours, memory_kinds[k].resource, n->memory.huge_bytes[k]);
+    }
     json_set_cstr(a, ours, "pods", pods);
 }
 
@@ -121,6 +126,17 @@ static void put_info(struct node *n, struct arena *a, struct json *status)
     json_set_cstr(a, info, "operatingSystem", "linux");
     json_set_cstr(a, info, "osImage", n->o.os_image);
     json_set_cstr(a, info, "systemUUID", n->o.system_uuid);
+    if (n->memory.swap_bytes)
+        json_set_path(a, info, "swap.capacity", json_new_i64(a, n->memory.swap_bytes));
+    else
+        json_set(a, info, "swap", json_new(a, JSON_NULL));
+}
+
+static void put_handler(struct arena *a, struct json *status, const char *name)
+{
+    struct json *one = json_append(a, json_array_at(a, status, "runtimeHandlers"), json_new(a, JSON_OBJECT));
+    json_set_cstr(a, one, "name", name);
+    json_set_path(a, one, "features.recursiveReadOnlyMounts", json_new_bool(a, true));
 }
 
 struct json *node_status(struct node *n, struct arena *a, const struct json *current)
@@ -135,9 +151,10 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
         bool holds = eviction_condition(n->eviction, i);
         put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], words->message[holds]);
     }
-    bool ready = node_ready(n);
+    bool ready = node_ready(n) && !n->shutdown.done;
     put_condition(n, a, conditions, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
                   ready          ? "kubelet is posting ready status"
+                  : n->shutdown.done ? "node is shutting down"
                   : n->recovered ? network_waits_for(n->network)
                                  : "the container runtime is not ready");
     if (routes_any(n->routes) || routes_failure(n->routes)) {
@@ -147,6 +164,9 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     }
     json_set_path(a, status, "daemonEndpoints.kubeletEndpoint.Port", json_new_i64(a, n->o.kubelet_port));
     put_info(n, a, status);
+    put_handler(a, status, "");
+    for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
+        put_handler(a, status, json_cstr(j));
     json_set_bool(a, json_object_at(a, status, "features"), "supplementalGroupsPolicy", true);
     struct json *images = NULL;
     if (json_parse(a, str_of(node_images_text(n->images)), NULL, &images, NULL) == 0)

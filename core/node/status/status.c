@@ -38,9 +38,15 @@ void status_gather(struct pod *p)
         loop_timer_set(p->node->loop, &p->status_timer, GATHER_MS);
 }
 
+/* The object of the API that has its status, or NULL. */
+static const struct object *shown(const struct pod *p)
+{
+    return p->is_static ? p->mirror : p->api_gone ? NULL : p->object;
+}
+
 bool status_pending(const struct pod *p)
 {
-    return p->object && !p->api_gone && (p->status_busy || p->status_dirty || loop_timer_armed(&p->status_timer));
+    return shown(p) && (p->status_busy || p->status_dirty || loop_timer_armed(&p->status_timer));
 }
 
 void status_recall(struct pod *p, const struct json *tree)
@@ -119,7 +125,7 @@ static void send(struct step *s, struct json *status, uint64_t hash)
     struct json *body = json_new(s->a, JSON_OBJECT);
     if (!p->phase) /* one that has ended keeps the address that it had */
         drop_old_addresses(s, status);
-    json_set_path(s->a, body, "metadata.uid", json_new_cstr(s->a, p->uid));
+    json_set_path(s->a, body, "metadata.uid", json_new_cstr(s->a, shown(p)->uid));
     json_set(s->a, body, "status", status);
     const char *path = client_path(s->a, NULL, "v1", p->namespace, "pods", p->name, "status");
     struct buf text CLEANUP_BUF = {0};
@@ -149,8 +155,8 @@ bool status_says(const struct json *status, const char *condition)
 static bool unmarked(struct step *s, const struct json *status)
 {
     struct pod *p = s->pod;
-    bool seen = p->status_seen == p->object->resource_version;
-    p->status_seen = p->object->resource_version;
+    bool seen = p->status_seen == shown(p)->resource_version;
+    p->status_seen = shown(p)->resource_version;
     if (seen || !status_says(status, "Ready") || status_says(json_get(s->tree, "status"), "Ready"))
         return false;
     if (status_says(json_get(s->tree, "status"), "ContainersReady"))
@@ -163,7 +169,7 @@ void status_update(struct step *s)
 {
     struct pod *p = s->pod;
     struct buf text CLEANUP_BUF = {0};
-    if (!p->object || p->api_gone || p->status_busy || loop_timer_armed(&p->status_timer))
+    if (!shown(p) || p->status_busy || loop_timer_armed(&p->status_timer))
         return;
     buf_init(&text, LIMIT_BODY_BYTES);
     struct json *status = status_build(s);

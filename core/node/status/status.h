@@ -33,6 +33,7 @@ enum status_condition { /* order of struct pod's arrays */
     CONDITION_RESIZE_PENDING,
     CONDITION_RESIZING,
     CONDITION_DISRUPTED,
+    CONDITION_RESTARTING,
     CONDITIONS,
 };
 const char *status_condition_name(enum status_condition c);

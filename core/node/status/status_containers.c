@@ -1,8 +1,11 @@
 /* containerStatuses: written from the containers, and read back after a restart. See status.h. */
 #include <stdio.h>
 
+#include <signal.h>
+
 #include "base/limits.h"
 #include "codec/time.h"
+#include "node/containers/spec.h"
 #include "node/status/status.h"
 
 static const char *time_text(struct arena *a, int64_t ns)
@@ -37,14 +40,28 @@ static void put_waiting(struct step *s, struct json *state, const struct contain
         json_set_cstr(s->a, w, "message", c->waiting_message);
 }
 
-static void put_resources(struct arena *a, struct json *o, const struct container *c)
+static void put_resources(struct arena *a, struct json *o, const char *resources)
 {
     struct json *have = NULL;
-    if (!c->resources || json_parse(a, str_of(c->resources), NULL, &have, NULL) < 0)
+    if (!resources || json_parse(a, str_of(resources), NULL, &have, NULL) < 0)
         return;
     if (json_count(json_get(have, "requests")))
         json_set(a, o, "allocatedResources", json_clone(a, json_get(have, "requests")));
     json_set(a, o, "resources", have);
+}
+
+static void put_mounts(struct arena *a, struct json *o, const struct json *container)
+{
+    for (const struct json *m = json_first(json_get(container, "volumeMounts")); m; m = m->next) {
+        struct json *one = json_append(a, json_array_at(a, o, "volumeMounts"), json_new(a, JSON_OBJECT));
+        struct str recursive = json_path_str(m, "recursiveReadOnly");
+        json_set_str(a, one, "name", json_path_str(m, "name"));
+        json_set_str(a, one, "mountPath", json_path_str(m, "mountPath"));
+        if (!json_path_bool(m, "readOnly", false))
+            continue;
+        json_set_bool(a, one, "readOnly", true);
+        json_set_cstr(a, one, "recursiveReadOnly", recursive.n && !str_is(recursive, "Disabled") ? "Enabled" : "Disabled");
+    }
 }
 
 /* A list of objects in a map-valued field would merge; state is replaced as a whole, because each
@@ -66,7 +83,10 @@ static struct json *build_one(struct step *s, const struct container *c)
     json_set_cstr(a, o, "imageID", shown->id[0] ? image : "");
     if (shown->id[0])
         json_set_cstr(a, o, "containerID", arena_printf(a, "keelson://%s", shown->id));
-    put_resources(a, o, c);
+    put_resources(a, o, c->resources);
+    put_mounts(a, o, spec);
+    if (c->stop_signal && c->stop_signal != SIGTERM)
+        json_set_cstr(a, o, "stopSignal", spec_signal_name(a, c->stop_signal));
     state = json_object_at(a, o, "state");
     last = json_object_at(a, o, "lastState");
     if (waiting) {
@@ -89,6 +109,8 @@ static struct json *build_one(struct step *s, const struct container *c)
 void status_put_containers(struct step *s, struct json *status)
 {
     struct pod *p = s->pod;
+    if (qos_has_own(s->spec))
+        put_resources(s->a, status, p->resize.own_done);
     for (size_t i = 0; i < p->container_count; i++) {
         const char *list = i < p->init_count ? "initContainerStatuses"
                            : i < p->main_end ? "containerStatuses"
@@ -135,14 +157,14 @@ static void take_terminated(struct instance *i, const struct json *t)
     node_text_set(&i->message, message[0] ? message : NULL);
 }
 
-static void recall_resources(struct container *c, const struct json *resources)
+static void recall_resources(char **at, const struct json *resources)
 {
     struct buf text CLEANUP_BUF = {0};
     if (!resources)
         return;
     buf_init(&text, LIMIT_OBJECT_BYTES);
     json_write(&text, resources);
-    node_text_set(&c->resources, text.failed ? NULL : buf_cstr(&text));
+    node_text_set(at, text.failed ? NULL : buf_cstr(&text));
 }
 
 static void recall_one(struct container *c, const struct json *o)
@@ -156,7 +178,8 @@ static void recall_one(struct container *c, const struct json *o)
     c->was_ready = json_path_bool(o, "ready", false);
     node_text_set(&c->repo_digest, json_path_cstr(o, "imageID"));
     node_text_set(&c->image_name, json_path_cstr(o, "image"));
-    recall_resources(c, json_get(o, "resources"));
+    recall_resources(&c->resources, json_get(o, "resources"));
+    c->stop_signal = spec_signal_number(json_path_str(o, "stopSignal"));
     if ((t = json_path(o, "state.terminated"))) {
         take_terminated(&c->now, t);
         c->ready = c->was_ready;
@@ -174,6 +197,8 @@ static void recall_one(struct container *c, const struct json *o)
 void status_recall_containers(struct pod *p, const struct json *status)
 {
     static const char *const lists[] = {"initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"};
+    recall_resources(&p->resize.own, json_get(status, "resources"));
+    node_text_set(&p->resize.own_done, p->resize.own);
     for (int i = 0; i < 3; i++) {
         for (struct json *o = json_first(json_get(status, lists[i])); o; o = o->next) {
             struct container *c = pod_container(p, json_path_cstr(o, "name"));

@@ -16,6 +16,7 @@ const char *status_condition_name(enum status_condition c)
         [CONDITION_RESIZE_PENDING] = "PodResizePending",
         [CONDITION_RESIZING] = "PodResizeInProgress",
         [CONDITION_DISRUPTED] = "DisruptionTarget",
+        [CONDITION_RESTARTING] = "AllContainersRestarting",
     };
     return names[c];
 }
@@ -184,6 +185,9 @@ static void put_conditions(struct step *s, struct json *status, const char *phas
         put_condition(s, list, CONDITION_SCHEDULED, yes); /* bound without the scheduler */
     put_resize(s, list, CONDITION_RESIZE_PENDING, s->pod->resize.state < RESIZE_IN_PROGRESS);
     put_resize(s, list, CONDITION_RESIZING, s->pod->resize.state >= RESIZE_IN_PROGRESS);
+    if (s->pod->restarting || s->pod->condition[CONDITION_RESTARTING] >= 0)
+        put_condition(s, list, CONDITION_RESTARTING,
+                      s->pod->restarting ? (struct verdict){true, "RestartAllContainersStarted", ""} : no);
     if (s->pod->disrupted && s->pod->message)
         put_condition(s, list, CONDITION_DISRUPTED, (struct verdict){true, "TerminationByKubelet", s->pod->message});
 }

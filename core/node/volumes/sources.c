@@ -42,6 +42,7 @@ static const char *const kinds[] = {
     [SOURCE_ACCOUNT] = "serviceaccount",
     [SOURCE_CLAIM] = "persistentvolumeclaim",
     [SOURCE_VOLUME] = "persistentvolume",
+    [SOURCE_RUNTIME_CLASS] = "runtimeclass",
 };
 
 static const char *kind_text(enum source_kind kind)
@@ -156,9 +157,10 @@ static void fetch(struct source *s)
         return;
     }
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const char *plural = arena_printf(&a, "%ss", kind_text(s->kind));
-    const char *path = plural ? client_path(&a, NULL, "v1", s->kind == SOURCE_VOLUME ? NULL : s->namespace, plural,
-                                            s->name, NULL)
+    bool class = s->kind == SOURCE_RUNTIME_CLASS;
+    const char *plural = arena_printf(&a, "%s%s", kind_text(s->kind), class ? "es" : "s");
+    const char *path = plural ? client_path(&a, class ? "node.k8s.io" : NULL, "v1",
+                                            s->kind >= SOURCE_VOLUME ? NULL : s->namespace, plural, s->name, NULL)
                               : NULL;
     struct client_request r = {.method = "GET", .path = path};
     s->asked_ms = loop_now_ms(s->node->loop);

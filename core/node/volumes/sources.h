@@ -8,7 +8,8 @@
 
 #include "node/node_int.h"
 
-enum source_kind { SOURCE_CONFIG_MAP, SOURCE_SECRET, SOURCE_ACCOUNT, SOURCE_CLAIM, SOURCE_VOLUME /* of the cluster */ };
+enum source_kind { SOURCE_CONFIG_MAP, SOURCE_SECRET, SOURCE_ACCOUNT, SOURCE_CLAIM,
+                   /* of the cluster: */ SOURCE_VOLUME, SOURCE_RUNTIME_CLASS };
 enum { SOURCE_REFRESH_MS = 60 * 1000, SOURCE_SOON_MS = 2 * 1000 };
 
 int sources_new(struct node *n, struct sources **ret_sources) MUST_CHECK;

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "codec/quantity.h"
+#include "node/resources/limits.h"
 #include "node/status/events.h"
 #include "node/volumes/disks.h"
 
@@ -65,15 +66,38 @@ static int64_t fs_group(const struct json *spec)
 
 /* ---- the kinds ---- */
 
+/* Of medium HugePages-<size>, or plain HugePages with the one size that the pod requests; else 0. */
+static int64_t page_bytes(const struct pod *p, struct str medium)
+{
+    int64_t bytes = 0;
+    for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
+        if (p->request_huge_bytes[k] && (str_is(medium, "HugePages") || str_eq_nocase(medium, str_of(memory_kinds[k].resource))))
+            bytes = bytes ? 0 : memory_kinds[k].page_bytes;
+    return bytes;
+}
+
+static int64_t tmpfs_bytes(struct step *s, int64_t size_limit)
+{
+    int64_t most = limits_allocatable(s->pod->node, STR("memory")), pods = qos_pod_limit(s->spec, "memory", false);
+    most = pods > 0 && pods < most ? pods : most;
+    return size_limit > 0 && size_limit < most ? size_limit : most;
+}
+
 static void set_empty_dir(struct step *s, struct volume *v, const struct json *source)
 {
     struct runtime *rt = v->pod->node->runtime;
-    bool memory = cstr_eq(json_path_cstr(source, "medium"), "Memory");
-    struct runtime_volume volume = {
-        .pod_uid = v->pod->uid, .name = v->name,
-        .kind = memory ? RUNTIME_VOLUME_EMPTY_DIR_MEMORY : RUNTIME_VOLUME_EMPTY_DIR,
-        .size_limit_bytes = quantity_text_value(json_path_str(source, "sizeLimit")),
-        .fs_group = fs_group(s->spec)};
+    struct str medium = json_path_str(source, "medium");
+    struct runtime_volume volume = {.pod_uid = v->pod->uid, .name = v->name, .kind = RUNTIME_VOLUME_EMPTY_DIR,
+                                    .fs_group = fs_group(s->spec)};
+    if (str_is(medium, "Memory")) {
+        volume.kind = RUNTIME_VOLUME_EMPTY_DIR_MEMORY;
+        volume.size_limit_bytes = tmpfs_bytes(s, quantity_text_value(json_path_str(source, "sizeLimit")));
+    } else if ((volume.size_limit_bytes = page_bytes(v->pod, medium))) {
+        volume.kind = RUNTIME_VOLUME_HUGE_PAGES;
+    } else if (medium.n) {
+        volume_fail(v, "its medium is neither Memory nor one size of huge pages that the pod requests");
+        return;
+    }
     v->applying = true;
     pod_ref(v->pod);
     rt->ops->volume_set(rt->self, &volume, volume_set_done, v);
@@ -115,7 +139,8 @@ static void set_files(struct step *s, struct volume *v, const struct json *volum
     v->applying_hash = hash_of(&list);
     if (v->ready && v->applying_hash == v->content_hash)
         return;
-    struct runtime_volume files = {.pod_uid = v->pod->uid, .name = v->name, .kind = RUNTIME_VOLUME_FILES,
+    struct runtime_volume files = {.pod_uid = v->pod->uid, .name = v->name,
+                                   .kind = json_get(volume, "configMap") ? RUNTIME_VOLUME_FILES : RUNTIME_VOLUME_FILES_MEMORY,
                                    .fs_group = fs_group(s->spec), .files = list.files, .file_count = list.count};
     v->applying = true;
     pod_ref(v->pod);
@@ -137,6 +162,8 @@ static void set_up(struct step *s, struct volume *v, const struct json *volume)
         set_empty_dir(s, v, source);
     } else if ((source = json_get(volume, "hostPath"))) {
         check_host_path(v, source);
+    } else if ((source = json_get(volume, "image"))) {
+        image_volume_set_up(s, v, source);
     } else {
         const struct json *kind = json_first(volume);
         while (kind && cstr_eq(kind->key.p, "name"))
@@ -150,6 +177,14 @@ void volumes_changed(struct pod *p)
 {
     p->volumes_stale = true;
     pod_wake(p);
+}
+
+void volumes_recall(struct step *s)
+{
+    struct pod *p = s->pod;
+    const struct json *j = json_first(json_get(s->spec, "volumes"));
+    for (size_t i = 0; j && i < p->volume_count && pod_any_running(p) && p->sandbox; i++, j = j->next)
+        p->volumes[i].ready = files_is_source(j) || json_get(j, "image");
 }
 
 void volumes_forget(struct pod *p)

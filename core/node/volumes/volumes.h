@@ -10,12 +10,16 @@ void volume_done(struct volume *v);
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
 void volumes_changed(struct pod *p); /* something that they are made of: the pod is woken */
+/* Of a pod that is found running: its files and images are there, whatever has become of their sources. */
+void volumes_recall(struct step *s);
 /* The sandbox is gone: all are set up again. */
 void volumes_forget(struct pod *p);
 
 /* What comes of setting one up: told by an event and tried again, or the runtime's answer (ctx: the volume). */
 void volume_fail(struct volume *v, const char *why);
 void volume_set_done(void *ctx, const struct runtime_result *r);
+
+void image_volume_set_up(struct step *s, struct volume *v, const struct json *source);
 
 /* ---- claims.c: persistentVolumeClaim and ephemeral ---- */
 bool claims_is_source(const struct json *volume);

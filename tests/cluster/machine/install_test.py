@@ -36,6 +36,8 @@ def runs_its_main_job(root, *restart):
     by these words."""
     root.kubeconfig = os.path.join(root.root, "var/lib/keelson/admin.kubeconfig")
     command("chroot", root.root, "systemctl", "enable", "keelson")
+    with open(os.path.join(root.root, "etc/keelson/keelson.yaml"), "a") as config:
+        config.write("pods: {shutdown: [{priority: 0, seconds: 60}]}\n")
     try:
         root.boot()
         cluster.retry(lambda: kubectl(root, "wait", "--for=condition=Ready", "node", "--all", "--timeout=5s"), 20, 0.2)
@@ -49,6 +51,9 @@ def runs_its_main_job(root, *restart):
         expect(root.run("systemctl", "show", "-P", "MainPID", "keelson") != process, f"{restart} restarted nothing")
         expect(cluster.retry(lambda: kubectl(root, "exec", "stays", "--", "echo", "here"), 20, 0.2) == "here\n", "no answer")
         expect(before.endswith(" 0") and kubectl(root, "get", "pod/stays", container) == before, "the pod was started again")
+        root.run("systemctl", "poweroff", "--no-block", check=False)
+        cluster.retry(lambda: expect("imminent node shutdown" in kubectl(root, "get", "pod/stays", "-o", "yaml"),
+                                     "the machine's shutdown does not end the pod"), 30, 0.2)
     finally:
         root.stop()
 

@@ -121,8 +121,7 @@ static void pod_create(void *self, const struct runtime_pod *p, runtime_done_fn 
 {
     struct fake_runtime *rt = of(self);
     note(rt, "pod_create %s cgroup=%s hostname=%s", p->uid, p->cgroup, p->hostname);
-    note(rt, "pod_limits shares=%lld quota=%lld memory=%lld", (long long)p->cpu_shares, (long long)p->cpu_quota_us,
-         (long long)p->memory_limit_bytes);
+    note(rt, "pod_limits " STR_FMT, STR_ARG(p->resources_json));
     if (!rt->pod_error) {
         struct fake_pod *f = mem_zalloc(sizeof *f);
         f->uid = mem_strdup(p->uid);
@@ -237,7 +236,7 @@ static void container_remove(void *self, const char *id, runtime_done_fn *done, 
 static void container_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx)
 {
     struct fake_container *c = by_id(of(self), id);
-    note(of(self), "update %s " STR_FMT, c ? c->name : id, STR_ARG(json));
+    note(of(self), "%s %s " STR_FMT, id[0] == '/' ? "tier" : "update", c ? c->name : id, STR_ARG(json));
     done_later(of(self), done, ctx, of(self)->update_error);
 }
 
@@ -365,7 +364,7 @@ static void volume_set(void *self, const struct runtime_volume *v, runtime_done_
     note(rt, "volume_set %s kind=%d files=%zu", v->name, v->kind, v->file_count);
     if (v->kind == RUNTIME_VOLUME_PATH)
         note(rt, "path %s make=%d group=%lld once=%d.", v->path, v->make, (long long)v->fs_group, v->group_once);
-    if (v->kind == RUNTIME_VOLUME_FILES) {
+    if (v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_FILES_MEMORY) {
         mem_free(rt->files);
         rt->files = mem_strdup(buf_cstr(&b));
     }
@@ -497,7 +496,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
     static const struct runtime_ops ops = {
         listen_events, state, pod_create, pod_stop, pod_remove, pod_file, do_container_create, container_start,
         container_kill, container_remove, container_update, exec, attach, resize, session_close, dial,
-        log_open, log_rotate, termination_open, volume_set, volume_room, volume_remove, host_path, image_pull, image_get,
+        log_open, log_rotate, termination_open, volume_set, log_open, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, NULL, NULL, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"

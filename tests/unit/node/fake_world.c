@@ -153,6 +153,8 @@ void world_init(struct world *w)
     fake_machine = (struct machine_usage){
         .up_ns = 1, .memory_bytes = 8LL << 30, .memory_available_bytes = 6LL << 30, .disk_bytes = 100LL << 30,
         .disk_available_bytes = 50LL << 30, .inodes = 1000000, .inodes_free = 900000, .pids = 30000, .pids_free = 29000};
+    fake_memory = (struct machine_memory){0};
+    fake_placements[0] = 0;
     *w = (struct world){0};
     w->clock.now_ns = 1000000000;
     if (loop_new((struct poll){&poll_ops, &w->clock}, &w->clock.loop) < 0)
@@ -182,7 +184,7 @@ void world_start_node(struct world *w)
     struct node_options o = {
         .loop = w->clock.loop, .net = {&net_ops, w}, .client = &w->api.client, .runtime = &w->rt.runtime,
         .settings = w->settings, .node_name = "n1", .addr_count = 1, .cluster_domain = "cluster.local",
-        .host_ports = told_host_ports, .ctx = w, .listen_fd = w->listener[0], .serving = (struct tls_context *)&context, .cpu_milli = 4000, .memory_bytes = 8LL << 30, .storage_bytes = 100LL << 30};
+        .host_ports = told_host_ports, .ctx = w, .listen_fd = w->listener[0], .serving = (struct tls_context *)&context, .cpu_milli = w->cpus ? w->cpus * 1000 : 4000, .memory_bytes = 8LL << 30, .storage_bytes = 100LL << 30};
     if (net_addr_parse(STR("192.168.1.5"), false, &o.addrs[0]) < 0 ||
         net_prefix_parse(STR("10.244.0.0/16"), &o.pod_range) < 0 ||
         net_addr_parse(STR("10.96.0.10"), false, &o.cluster_dns) < 0 || node_new(&o, &w->node, NULL) < 0)

@@ -7,6 +7,7 @@
 #define TESTS_FAKE_WORLD_H
 
 #include "node/node_int.h"
+#include "port/machine_layout.h"
 #include "port/machine_usage.h"
 
 /* ---- time ---- */
@@ -87,6 +88,8 @@ struct fake_runtime {
 };
 
 extern struct machine_usage fake_machine; /* world_init gives it room of every kind */
+extern struct machine_memory fake_memory; /* and neither swap nor huge pages */
+extern char fake_placements[4096];        /* the file; "": none */
 
 struct world {
     struct fake_clock clock;
@@ -94,6 +97,7 @@ struct world {
     struct fake_runtime rt;
     struct node *node;
     const struct json *settings; /* of the next node that starts */
+    int cpus;                    /* likewise; 0: four */
     int listener[2]; /* what the node listens on, and the end that announces a connection */
     int pending_fd;
     bool accepts; /* pods' ports answer connections: the other end is `connected` */

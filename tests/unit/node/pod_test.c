@@ -327,7 +327,8 @@ static void a_pod_s_own_resources_bound_it(void **state)
                           "\"containers\":[{\"name\":\"app\",\"image\":\"i\"},{\"name\":\"more\",\"image\":\"i\"}]");
     api_put_pod(&w, "p2", "\"resources\":{\"requests\":{\"cpu\":\"50\"}},\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]");
     world_run(&w, 1000);
-    assert_int_equal(rt_count(&w, "shares=1024 quota=200000 memory=1073741824"), 1);
+    assert_int_equal(rt_count(&w, "pod_limits {\"cpu\":{\"shares\":1024,\"quota\":200000,\"period\":100000},"
+                                  "\"memory\":{\"limit\":1073741824}"), 1);
     assert_string_equal(STATUS("p1", "qosClass"), "Burstable");
     assert_string_equal(STATUS("p2", "reason"), "OutOfcpu");
 }
@@ -377,8 +378,7 @@ static void what_cannot_be_done_is_refused_by_name(void **state)
     static const char *const cases[][3] = {
         {"hostUsers", "\"hostUsers\":false,", ""},
         {"appArmorProfile", "\"securityContext\":{\"appArmorProfile\":{\"type\":\"Localhost\"}},", ""},
-        {"volumeDevices", "", ",\"volumeDevices\":[{\"name\":\"v\"}]"},
-        {"restartPolicyRules", "", ",\"restartPolicyRules\":[{\"action\":\"RestartAllContainers\"}]"}};
+        {"volumeDevices", "", ",\"volumeDevices\":[{\"name\":\"v\"}]"}};
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         api_put_pod(&w, cases[i][0],

@@ -1,69 +1,5 @@
 /* A node that is short of something, and pods that want more or less. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include "fake_world.h"
-
-#define TICK_MS           10000LL
-#define MIB               (1LL << 20)
-#define GIB               (1LL << 30)
-#define T(f)              cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define STATUS(pod, path) api_text(&w, &a, "pods", "default", pod, "status." path)
-#define NODE(path)        api_text(&w, &a, "nodes", "", "n1", "status." path)
-
-static struct world w;
-static struct arena a;
-
-static int setup(void **state)
-{
-    (void)state;
-    world_init(&w);
-    arena_init(&a, 1 << 26);
-    world_start_node(&w);
-    world_run(&w, 2000);
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    (void)state;
-    world_done(&w);
-    arena_done(&a);
-    return mem_live_count() == 0 ? 0 : -1;
-}
-
-/* JSON is written with ' here. */
-static const char *quoted(const char *text)
-{
-    char *copy = arena_strdup(&a, text);
-    for (char *at = strchr(copy, '\''); at; at = strchr(at, '\''))
-        *at = '"';
-    return copy;
-}
-
-/* Pod, container and image have the one name. */
-static void run(const char *name, const char *spec, const char *container)
-{
-    api_put_pod(&w, name,
-                quoted(arena_printf(&a, "%s'containers':[{'name':'%s','image':'%s'%s}]", spec, name,
-                                    name, container)));
-    world_run(&w, 200);
-}
-
-static void change(const char *name, const char *old, const char *new)
-{
-    api_replace(&w, &a, "pods", "default", name, old, new);
-    world_run(&w, 500);
-}
-
-static bool says(const char *name, const char *text)
-{
-    return strstr(api_get(&w, "pods", "default", name), text) != NULL;
-}
+#include "resources_fixture.h"
 
 static void memory_goes_by_excess_then_priority_then_use(void **state)
 {
@@ -119,14 +55,10 @@ static void a_soft_threshold_waits_and_gives_grace(void **state)
 {
     static const struct fake_usage usages[] = {
         {"uid-few", {.threads = 2}}, {"uid-many", {.threads = 900}}, {0}};
-    struct json *settings = NULL;
     (void)state;
-    const char *text = quoted("{'pods':{'eviction':{'soft':{'pid.available':'7.5%'}}}}");
-    assert_int_equal(json_parse(&a, str_of(text), NULL, &settings, NULL), 0);
-    w.settings = settings;
     w.rt.usages = usages;
     w.rt.ignore_term = true;
-    world_restart_node(&w);
+    configure("'eviction':{'soft':{'pid.available':'7.5%'}}");
     run("few", "", "");
     run("many", "", "");
     change("many", "Seconds\":30", "Seconds\":600");
@@ -251,6 +183,82 @@ static void a_resize_that_does_not_fit_waits_and_takes_no_room(void **state)
     assert_string_equal(STATUS("late", "reason"), "OutOfcpu");
 }
 
+static void what_is_allocatable_runs_short_before_the_machine(void **state)
+{
+    (void)state;
+    configure("'eviction':{'minimum_reclaim':{'memory.available':'1Gi'}}");
+    run("first", "", "");
+    run("second", "'priority':1,", "");
+    run("third", "'priority':2,", "");
+    fake_machine.pods_limit_bytes = 2 * GIB;
+    const int64_t used[] = {GIB, 2 * GIB - MIB, GIB, GIB / 2}, evicted[] = {0, 1, 2, 2};
+    for (size_t i = 0; i < 4; i++) {
+        fake_machine.pods_working_set_bytes = used[i];
+        world_run(&w, TICK_MS);
+        assert_int_equal(rt_count(&w, "pod_remove"), evicted[i]);
+    }
+    configure("'eviction':{'hard':{'imagefs.available':'51%'}}");
+    world_run(&w, TICK_MS);
+    assert_string_equal(NODE("conditions.1.status"), "True");
+}
+
+static void a_critical_pod_makes_room_if_that_helps(void **state)
+{
+    (void)state;
+    run("idle", "", "");
+    run("burstable", "", ",'resources':{'requests':{'cpu':'1'}}");
+    run("guaranteed", "", ",'resources':{'limits':{'cpu':'2','memory':'1Gi'}}");
+    run("giant", "'priority':2000000000,", ",'resources':{'requests':{'cpu':'5'}}");
+    assert_string_equal(STATUS("giant", "reason"), "OutOfcpu");
+    assert_int_equal(rt_count(&w, "container_kill"), 0);
+    run("critical", "'priority':2000000000,", ",'resources':{'requests':{'cpu':'2'}}");
+    assert_string_equal(STATUS("critical", "phase"), "Running");
+    assert_string_equal(STATUS("burstable", "reason"), "Preempting");
+    assert_int_equal(rt_count(&w, "container_kill"), 1);
+    run("disk", "", ",'resources':{'requests':{'ephemeral-storage':'101Gi'}}");
+    assert_string_equal(STATUS("disk", "reason"), "OutOfephemeral-storage");
+}
+
+static void a_pods_own_resize_waits_over_a_restart(void **state)
+{
+    (void)state;
+    run("p", "'resources':{'limits':{'cpu':'100m'}},", "");
+    run("other", "", ",'resources':{'requests':{'cpu':'3'}}");
+    change("p", "100m", "2500m");
+    configure("");
+    world_run(&w, TICK_MS);
+    assert_true(says("p", "Deferred"));
+    assert_int_equal(rt_count(&w, "250000"), 0);
+    api_delete_pod(&w, "other", 0);
+    world_run(&w, TICK_MS);
+    assert_int_equal(rt_count(&w, "250000"), 2);
+    assert_string_equal(STATUS("p", "resources.limits.cpu"), "2500m");
+}
+
+static bool went_down;
+
+static void go_down(void *ctx)
+{
+    (void)ctx;
+    went_down = true;
+}
+
+static void a_shutdown_goes_on_without_the_api_and_past_pods_that_hang(void **state)
+{
+    (void)state;
+    configure("'shutdown':[{'priority':10,'seconds':5},{'priority':0,'seconds':20}]");
+    run("low", "'priority':-1,", "");
+    run("high", "'priority':10,", "");
+    w.rt.ignore_term = w.rt.ignore_kill = w.api.down = true;
+    node_shut_down(w.node, go_down);
+    world_run(&w, 19000);
+    assert_int_equal(rt_count(&w, "container_kill"), 1);
+    assert_false(went_down);
+    world_run(&w, node_shutdown_ms(w.node) - 18500);
+    assert_int_equal(rt_count(&w, "container_kill high"), 2);
+    assert_true(went_down);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -262,6 +270,10 @@ int main(void)
         T(a_pod_keeps_to_its_own_limits_of_storage),
         T(a_resize_reaches_both_cgroups_or_says_why_not),
         T(a_resize_that_does_not_fit_waits_and_takes_no_room),
+        T(what_is_allocatable_runs_short_before_the_machine),
+        T(a_critical_pod_makes_room_if_that_helps),
+        T(a_pods_own_resize_waits_over_a_restart),
+        T(a_shutdown_goes_on_without_the_api_and_past_pods_that_hang),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -427,9 +427,11 @@ static void quality_of_service_follows_requests_and_limits(void **state)
                                     "{\"restartPolicy\":\"Always\",\"resources\":{\"requests\":{\"cpu\":\"100m\"}}}],"
                                     "\"containers\":[{\"resources\":{\"requests\":{\"cpu\":\"500m\"}}}]}");
     assert_int_equal(qos_pod_request(spec, "cpu", true), 2000);
-    struct runtime_pod pod = {0};
-    qos_pod_limits(spec, 77, &pod);
-    assert_int_equal(pod.pids_limit, 77);
+    spec = parse("{\"initContainers\":[{\"restartPolicy\":\"Always\",\"resources\":{\"limits\":{\"cpu\":\"1\"}}},"
+                 "{\"resources\":{\"limits\":{\"cpu\":\"4\"}}}],\"overhead\":{\"cpu\":\"250m\",\"memory\":\"1Mi\"},"
+                 "\"containers\":[{\"resources\":{\"limits\":{\"cpu\":\"2\"}}}]}");
+    assert_int_equal(qos_pod_limit(spec, "cpu", true), 5250);
+    assert_int_equal(qos_pod_limit(spec, "memory", false), 0);
 }
 
 static void addresses_are_given_taken_and_returned(void **state)

@@ -1,0 +1,16 @@
+/* Checks of the keys below `pods` that a type and bounds cannot express. */
+#ifndef CONFIG_CONFIG_PODS_H
+#define CONFIG_CONFIG_PODS_H
+
+#include "config/config_keys.h"
+
+bool config_manager_ok(struct str text);
+bool config_topology_ok(struct str text);
+bool config_scope_ok(struct str text);
+bool config_swap_ok(struct str text);
+bool config_cpus_ok(struct str text);
+bool config_page_size_ok(struct str text);
+/* Judges a list of Pods as the API would, and gives them its defaults. */
+const char *config_check_static_pods(struct config_value *v);
+
+#endif

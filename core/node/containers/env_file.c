@@ -1,0 +1,169 @@
+/* See env_file.h. */
+#include "node/containers/env_file.h"
+
+#include <unistd.h>
+
+#include "base/limits.h"
+#include "node/plugins/plugins.h"
+
+enum { FILE_BYTES = 1 << 20 };
+
+struct env_file {
+    struct env_file *next;
+    struct container *container;
+    struct str volume, path, text;
+    struct err failure;
+};
+
+struct env_files {
+    struct arena arena;
+    struct env_file *first;
+    unsigned waiting;
+};
+
+static struct str after(struct str s, size_t n)
+{
+    return str_make(s.p + n, s.n - n);
+}
+
+/* Takes a value, and the end of its last line, from *rest. */
+static bool take_value(struct str *rest, struct str *ret_value)
+{
+    struct str tail;
+    if (!str_starts(*rest, STR("'")))
+        return str_split(rest, '\n', ret_value) && !str_starts(*ret_value, STR("\""));
+    *rest = after(*rest, 1);
+    if (!str_split(rest, '\'', ret_value) || !str_split(rest, '\n', &tail))
+        return false;
+    tail = str_trim(tail);
+    return !tail.n || tail.p[0] == '#';
+}
+
+int env_file_find(struct str text, struct str key, struct str *ret_value, struct err *err)
+{
+    struct str rest = text, line, value = {0};
+    while (str_split(&rest, '\n', &line)) {
+        line = str_trim(line);
+        if (!line.n || line.p[0] == '#')
+            continue;
+        ptrdiff_t sign = str_find_byte(line, '=');
+        rest = after(text, (size_t)(line.p - text.p + sign + 1));
+        if (sign <= 0 || !take_value(&rest, &value) || str_find_byte(value, 0) >= 0) {
+            size_t number = 1;
+            for (const char *p = text.p; p < line.p; p++)
+                number += *p == '\n';
+            return err_set(err, E_SYNTAX, "line %zu: expected NAME='value'", number);
+        }
+        if (str_eq(str_make(line.p, (size_t)sign), key)) {
+            *ret_value = value;
+            return 0;
+        }
+    }
+    return err_set(err, E_NOT_FOUND, "environment variable key \"" STR_FMT "\" not found",
+                   STR_ARG(key));
+}
+
+/* ---- fetching ---- */
+
+static const struct env_file *file_of(const struct container *c, const struct json *ref)
+{
+    const struct env_file *f = c->env_files ? c->env_files->first : NULL;
+    while (f && !(str_eq(f->volume, json_path_str(ref, "volumeName")) &&
+                  str_eq(f->path, json_path_str(ref, "path"))))
+        f = f->next;
+    return f;
+}
+
+int env_files_value(const struct container *c, const struct json *ref, struct str *ret_value,
+                    struct err *err)
+{
+    const struct env_file *f = file_of(c, ref);
+    if (!f)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = f->failure.code ? err_set(err, f->failure.code, "%s", f->failure.text)
+                             : env_file_find(f->text, json_path_str(ref, "key"), ret_value, err);
+    return rc < 0 ? err_wrap(err, rc, "file \"%s\" of volume \"%s\"", f->path.p, f->volume.p) : 0;
+}
+
+void env_files_free(struct container *c)
+{
+    if (c->env_files)
+        arena_done(&c->env_files->arena);
+    mem_free(c->env_files);
+    c->env_files = NULL;
+}
+
+static void one_less(struct container *c)
+{
+    if (--c->env_files->waiting)
+        return;
+    if (container_still_wanted(c))
+        plugins_create_container(c);
+    pod_unref(c->pod);
+}
+
+static void read_text(struct env_file *f, int fd)
+{
+    off_t size = lseek(fd, 0, SEEK_END);
+    char *text = size >= 0 && size <= FILE_BYTES
+                     ? arena_alloc(&f->container->env_files->arena, (size_t)size + 1)
+                     : NULL;
+    ssize_t n = text ? pread(fd, text, (size_t)size, 0) : 0;
+    if (!text)
+        err_set(&f->failure, E_TOO_LARGE, "more than 1 MiB");
+    else if (n < 0)
+        err_set_errno(&f->failure, "reading");
+    else
+        f->text = str_make(text, (size_t)n);
+    close(fd);
+}
+
+static void file_opened(void *ctx, const struct runtime_result *r, const struct runtime_streams *s)
+{
+    struct env_file *f = ctx;
+    if (r->rc < 0)
+        err_set(&f->failure, -r->rc, "%s", r->message);
+    else
+        read_text(f, s->out);
+    one_less(f->container);
+}
+
+static void fetch_file(struct container *c, const struct json *ref)
+{
+    struct runtime *rt = c->pod->node->runtime;
+    struct arena *a = &c->env_files->arena;
+    struct env_file *f = arena_alloc(a, sizeof *f);
+    const char *volume = arena_strdup(a, json_path_cstr(ref, "volumeName")),
+               *path = arena_strdup(a, json_path_cstr(ref, "path"));
+    const char *whole = a->failed ? NULL : arena_printf(a, "%s/%s/%s", c->pod->uid, volume, path);
+    if (!whole)
+        return;
+    *f = (struct env_file){.next = c->env_files->first,
+                           .container = c,
+                           .volume = str_of(volume),
+                           .path = str_of(path)};
+    c->env_files->first = f;
+    c->env_files->waiting++;
+    rt->ops->volume_open(rt->self, whole, file_opened, f);
+}
+
+void env_files_fetch(struct container *c)
+{
+    env_files_free(c);
+    if (str_find(c->pod->object->json, STR("\"fileKeyRef\"")) < 0 ||
+        !(c->env_files = mem_zalloc(sizeof *c->env_files))) {
+        plugins_create_container(c);
+        return;
+    }
+    arena_init(&c->env_files->arena, LIMIT_RECONCILE_ARENA);
+    const struct json *spec = json_get(pod_tree(c->pod, &c->env_files->arena), "spec");
+    c->env_files->waiting = 1; /* this function's own */
+    pod_ref(c->pod);
+    for (const struct json *v = json_first(json_get(container_spec(spec, c), "env")); v;
+         v = v->next) {
+        const struct json *ref = json_path(v, "valueFrom.fileKeyRef");
+        if (ref && !file_of(c, ref))
+            fetch_file(c, ref);
+    }
+    one_less(c);
+}

@@ -1,0 +1,27 @@
+/*
+ * What each cgroup below /kubepods is to have, as the OCI's linux.resources:
+ *
+ *   kubepods                  what is allocatable, and the margin in which eviction acts
+ *     pod<uid>/<container>    Guaranteed: memory.min
+ *     burstable/pod<uid>/…    weight by requests; memory.low, memory.high, a share of the swap
+ *     besteffort/pod<uid>/…   the least weight, no protection
+ */
+#ifndef NODE_RESOURCES_LIMITS_H
+#define NODE_RESOURCES_LIMITS_H
+
+#include "node/node_int.h"
+
+/* spec: the pod's, with the resources that are meant. Empty on a host without controllers. */
+struct json *limits_of_container(struct arena *a, const struct container *c,
+                                 const struct json *spec);
+struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct json *spec);
+
+/* What pods may request of "cpu" (in thousandths), "memory", "hugepages-2Mi" ...; 0 for others. */
+int64_t limits_allocatable(const struct node *n, struct str resource);
+
+/* The three cgroups above the pods. Nothing is written before the first pod. */
+void tiers_init(struct node *n);
+void tiers_done(struct node *n);
+void tiers_refresh(struct node *n); /* pods have come, gone or been resized */
+
+#endif

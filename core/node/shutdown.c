@@ -1,0 +1,101 @@
+/*
+ * Ending the pods before the machine goes down (KEP-2712): by the stages of `pods.shutdown`, the
+ * lowest priority first. A stage is over when its pods have ended and the API knows it, or when its
+ * time is. A pod belongs to the highest stage that its priority reaches, else to the lowest.
+ */
+#include "base/limits.h"
+#include "node/node_int.h"
+#include "node/status/events.h"
+#include "node/status/register.h"
+#include "node/status/status.h"
+
+enum { LOOK_MS = 100, REPORT_MS = 3000 /* for the kill and the status, after the grace */ };
+
+static const struct json *first_stage(const struct node *n)
+{
+    return json_first(json_path(n->o.settings, "pods.shutdown"));
+}
+
+static int64_t priority_of(const struct json *stage_or_spec)
+{
+    return json_path_i64(stage_or_spec, "priority", 0);
+}
+
+int64_t node_shutdown_ms(const struct node *n)
+{
+    int64_t sum = 0;
+    for (const struct json *stage = first_stage(n); stage; stage = stage->next)
+        sum += 1000 * json_path_i64(stage, "seconds", 0) + REPORT_MS;
+    return sum;
+}
+
+static const struct json *stage_above(const struct node *n, int64_t priority)
+{
+    const struct json *found = NULL;
+    for (const struct json *stage = first_stage(n); stage; stage = stage->next)
+        if (priority_of(stage) > priority && (!found || priority_of(stage) < priority_of(found)))
+            found = stage;
+    return found;
+}
+
+/* Admission has turned the class of every other pod into its priority. */
+static int64_t pod_priority(const struct pod *p)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct object *o = p->mirror ? p->mirror : p->object;
+    return o ? priority_of(json_get(object_json(o, &a), "spec")) : 0;
+}
+
+static void begin_stage(struct node *n, const struct json *stage)
+{
+    const struct json *next = stage_above(n, priority_of(stage));
+    int64_t grace_ms = 1000 * json_path_i64(stage, "seconds", 0);
+    struct map_iter it;
+    void *value;
+    n->shutdown.priority = priority_of(stage);
+    n->shutdown.until_ms = loop_now_ms(n->loop) + grace_ms + REPORT_MS;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        if (!p->hurried && (!next || pod_priority(p) < priority_of(next)))
+            pod_disrupt(p, grace_ms, "Terminated",
+                        "Pod was terminated in response to imminent node shutdown.");
+    }
+}
+
+static bool stage_is_over(struct node *n)
+{
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        const struct pod *p = value;
+        if (p->hurried && (p->state < POD_ENDED || status_pending(p)))
+            return loop_now_ms(n->loop) >= n->shutdown.until_ms;
+    }
+    return true;
+}
+
+static void advance(void *ctx)
+{
+    struct node *n = ctx;
+    if (stage_is_over(n)) {
+        const struct json *stage = stage_above(n, n->shutdown.priority);
+        if (!stage) {
+            n->shutdown.done(n->o.ctx);
+            return;
+        }
+        begin_stage(n, stage);
+    }
+    loop_timer_set(n->loop, &n->shutdown.timer, LOOK_MS);
+}
+
+void node_shut_down(struct node *n, void (*done)(void *ctx))
+{
+    if (n->shutdown.done)
+        return;
+    n->shutdown = (struct shutdown){.done = done, .priority = INT64_MIN};
+    loop_timer_init(&n->shutdown.timer, advance, n);
+    events_node(n, "Normal", "Shutdown", "The machine is shutting down: its pods are ended");
+    registration_refresh(n->registration);
+    advance(n);
+}

@@ -1,0 +1,87 @@
+/* An image's files as a volume (KEP-4639), pulled by the rules for containers. See volumes.h. */
+#include "node/containers/credentials.h"
+#include "node/resources/image_gc.h"
+#include "node/status/register.h"
+#include "node/volumes/volumes.h"
+
+enum { PULL_FIRST_MS = 10 * 1000, PULL_LONGEST_MS = 300 * 1000 };
+
+static void tell_containers(struct pod *p, const char *reason, const char *message)
+{
+    for (size_t i = 0; i < p->main_end; i++)
+        container_wait_reason(p->containers[i], reason, "%s", message);
+}
+
+static void give_up_for_now(struct volume *v, const char *reason, const struct runtime_result *r)
+{
+    int64_t delay_ms = v->pull_delay_ms ? 2 * v->pull_delay_ms : PULL_FIRST_MS;
+    v->pull_delay_ms = delay_ms < PULL_LONGEST_MS ? delay_ms : PULL_LONGEST_MS;
+    v->pull_at_ms = loop_now_ms(v->pod->node->loop) + v->pull_delay_ms;
+    v->image_absent = false;
+    tell_containers(v->pod, reason, r->message);
+    volume_set_done(v, r);
+}
+
+static void mount_image(struct volume *v, const struct runtime_image *image)
+{
+    struct node *n = v->pod->node;
+    const struct runtime_volume volume = {.pod_uid = v->pod->uid,
+                                          .name = v->name,
+                                          .kind = RUNTIME_VOLUME_IMAGE,
+                                          .fs_group = -1,
+                                          .path = image->id};
+    if (v->pull_delay_ms)
+        tell_containers(v->pod, "ContainerCreating", "");
+    v->image_absent = false;
+    image_gc_used(n->image_gc, image->id);
+    n->runtime->ops->volume_set(n->runtime->self, &volume, volume_set_done, v);
+}
+
+static void volume_pulled(void *ctx, const struct runtime_result *r,
+                          const struct runtime_image *image)
+{
+    struct volume *v = ctx;
+    if (r->rc < 0) {
+        give_up_for_now(v, "ErrImagePull", r);
+        return;
+    }
+    node_images_refresh(v->pod->node->images);
+    mount_image(v, image);
+}
+
+static void volume_looked_up(void *ctx, const struct runtime_result *r,
+                             const struct runtime_image *image)
+{
+    struct volume *v = ctx;
+    if (r->rc == 0) {
+        mount_image(v, image);
+        return;
+    }
+    v->image_absent = true;
+    v->applying = false;
+    volumes_changed(v->pod);
+    pod_unref(v->pod);
+}
+
+void image_volume_set_up(struct step *s, struct volume *v, const struct json *source)
+{
+    static const struct runtime_result never = {
+        -E_NOT_FOUND, "the image is not present with pull policy of Never"};
+    struct runtime *rt = v->pod->node->runtime;
+    struct runtime_pull pull = {.image = json_path_cstr(source, "reference"), .auth_json = {"", 0}};
+    struct str policy = json_path_str(source, "pullPolicy");
+    int64_t wait_ms = v->pull_at_ms - loop_now_ms(v->pod->node->loop);
+    if (wait_ms > 0)
+        pod_wake_after(v->pod, wait_ms);
+    if (wait_ms > 0 ||
+        credentials_for(v->pod, s->a, s->spec, pull.image, &pull.auth_json) == -E_AGAIN)
+        return;
+    v->applying = true;
+    pod_ref(v->pod);
+    if (!v->image_absent && !str_is(policy, "Always"))
+        rt->ops->image_get(rt->self, pull.image, volume_looked_up, v);
+    else if (str_is(policy, "Never"))
+        give_up_for_now(v, "ErrImageNeverPull", &never);
+    else
+        rt->ops->image_pull(rt->self, &pull, volume_pulled, v);
+}

@@ -1,0 +1,89 @@
+"""A machine that runs short of memory, process ids and disk; then its runtime is killed, and its button pressed."""
+import socket
+
+import mischief
+from control import expect
+from guest import Guest
+from pods import same, until
+
+ORDER = 100  # the machine is off afterwards
+GREEDY = {"resources": {"requests": {"memory": "1Mi"}, "limits": {"memory": "2Gi"}}}  # beyond memory.high's reach
+ROLES = "for p in $(cat /host/sys/fs/cgroup/keelson/*/cgroup.procs); do grep -q '^PPid:.1$' /proc/$p/status && echo $p $(cat /proc/$p/oom_score_adj); done; true"
+
+
+def configure(g: Guest) -> None:
+    g.config["pods"].update(eviction={"hard": {"pid.available": 300}, "period_seconds": 1, "transition_seconds": 0},
+                            shutdown=[{"priority": 0, "seconds": 60}])
+
+
+def evicted(g: Guest, name: str, resource: str) -> None:
+    g.wait_status(name, f"The node was low on resource: {resource}")
+    g.delete(name)
+    until(lambda: g.get("node", "node1")["status"]["conditions"],
+          lambda conditions: all(c["status"] == "False" for c in conditions if c["type"].endswith("Pressure")))
+    same(g.get("pod", "modest")["status"]["phase"], "Running")
+
+
+def image_volume(g: Guest) -> None:
+    def of(tag: str) -> dict[str, object]:
+        return {"image": {"reference": f"{g.node.registry}/web:{tag}", "pullPolicy": "Always"}}
+    g.apply(g.pod("modest", volume=of("v2"), container={"resources": {"requests": {"memory": "32Mi"}}}), g.pod("brief", volume=of("v1")))
+    g.wait_ready("modest", "brief")
+    same(g.inside("brief", "cat /v/www/index.html"), "v1\n")
+    g.delete("brief")
+
+
+def memory(g: Guest) -> None:
+    roles = g.host(ROLES)
+    expect(all(int(score) <= -900 for score in roles.split()[1::2]), roles)
+    same(g.host("cat /host/sys/fs/cgroup/keelson/control/memory.min"), f"{64 << 20}\n")
+    room = int(g.host("cat /host/sys/fs/cgroup/kubepods/memory.max"))
+    g.apply(g.pod("hog", f"fallocate -l 30M /dev/shm/more; fallocate -l {room - (110 << 20)} /v/most; sleep 10000",
+                  {"emptyDir": {"medium": "Memory"}}, GREEDY))
+    evicted(g, "hog", "memory")
+    # One that is never evicted: the kernel chooses.
+    g.apply(g.pod("glutton", "dd if=/dev/zero of=/dev/null bs=800M", restartPolicy="Never",
+                  container=GREEDY, priorityClassName="system-cluster-critical"))
+    g.wait_status("glutton", "OOMKilled")
+    g.delete("glutton")
+    same(g.host(ROLES), roles)
+
+
+def process_ids(g: Guest) -> None:
+    most = g.host("cat /proc/sys/kernel/threads-max; echo $(($(cut -d/ -f2 /proc/loadavg | cut -d' ' -f1) + 400)) >/proc/sys/kernel/threads-max")
+    g.apply(g.pod("forks", "exec /v/mischief bomb", mischief.VOLUME))
+    evicted(g, "forks", "pids")
+    g.host(f"echo {int(most)} >/proc/sys/kernel/threads-max")
+
+
+def disk(g: Guest) -> None:
+    g.apply(g.pod("filler", "fallocate -l $(df -m /v | awk 'END {print $4 - 200}')M /v/all; sleep 10000", {"emptyDir": {}}))
+    evicted(g, "filler", "ephemeral-storage")
+    until(lambda: str(g.get("node", "node1")["status"]["images"]), lambda images: "web:v1" not in images and "web:v2" in images)
+    same(g.inside("modest", "cat /v/www/index.html"), "v2\n")
+
+
+def crashes(g: Guest) -> None:
+    g.delete(*(p["metadata"]["name"] for p in g.get("pods")["items"] if p["metadata"]["name"] != "inspector"))
+    victim = g.pod("victim", "trap exit TERM; sleep 10000 & wait", {"emptyDir": {"medium": "Memory"}}, priorityClassName="system-cluster-critical")
+    mischief.Crashes(g.kubectl, victim, "/state/tools/mischief", "/state").sweep(3)
+
+
+def power_button(g: Guest) -> None:
+    hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo '<2>the hook has run' >/dev/kmsg"]}}}
+    g.apply(g.pod("last", "trap exit TERM; sleep 10000 & wait", container={"lifecycle": hook, "securityContext": {"privileged": True}},
+                  terminationGracePeriodSeconds=60))
+    g.wait_ready("last")
+    with socket.socket(socket.AF_UNIX) as qmp:
+        qmp.connect(f"{g.node.dir}/node1/qmp")
+        qmp.sendall(b'{"execute":"qmp_capabilities"}{"execute":"system_powerdown"}')
+        until(lambda: g.node.console()[-20000:], lambda said: "Power down" in said)
+    expect("the hook has run" in g.node.console(), "the pod was ended in good order")
+
+
+STEPS = [("an image is pulled and mounted as a volume", image_volume),
+         ("short of process ids, the pod with the most is evicted", process_ids),
+         ("short of disk, unused images go, then the pod that filled it", disk),
+         ("short of memory, the pod beyond its request is evicted or killed, and never a role", memory),
+         ("killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes),
+         ("the power button ends the pods first", power_button)]

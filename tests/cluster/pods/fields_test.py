@@ -1,0 +1,166 @@
+#!/usr/bin/env python3
+"""Fields of a pod that one Deployment cannot show, those that are refused, and bugs reported of upstream's kubelet."""
+import glob
+import json
+import os
+import signal
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import hosts  # noqa: E402
+from control import expect  # noqa: E402
+from pods import (Object, apply, boot, get, helper, inside, kubectl, pod, same, thing, until, wait_event,  # noqa: E402
+                  wait_ready, wait_status)
+
+EMPTY: Object = {"emptyDir": {}}
+
+
+def rule(action: str, code: int) -> Object:
+    return {"restartPolicy": "Never", "restartPolicyRules": [{"action": action, "exitCodes": {"operator": "In", "values": [code]}}]}
+
+
+def host_namespaces(h: hosts.Hosts) -> None:
+    # Shows PodSpec: hostNetwork hostPID hostIPC nodeName hostnameOverride serviceAccount
+    kinds = {"net": "hostNetwork", "pid": "hostPID", "ipc": "hostIPC"}
+    for kind, field in kinds.items():
+        spec: dict[str, Any] = {field: True}
+        apply(h, pod(kind, **spec))
+    apply(h, thing("ServiceAccount", "old"), pod("named", hostnameOverride="other.example", serviceAccount="old"))
+    wait_ready(h, "named", *kinds)
+    nodes = {os.readlink(f"/proc/{h.first_process('node2')}/ns/{kind}"): kind for kind in kinds}
+    for kind in kinds:
+        has = inside(h, kind, "for kind in net pid ipc; do readlink /proc/self/ns/$kind; done").split()
+        same([nodes[one] for one in has if one in nodes], [kind])
+    same(inside(h, "named", "hostname; echo $HOSTNAME").split(), ["other.example"] * 2)
+    same(get(h, "pod", "named")["spec"]["serviceAccountName"], "old")
+
+
+def restart_rules(h: hosts.Hosts) -> None:
+    # Shows PodSpec: restartPolicy
+    # Shows Container: restartPolicy restartPolicyRules
+    first = "[ -e /v/again ] || { touch /v/again; exit 42; }"
+    apply(h, pod("rule", first + "; exit 3", EMPTY, rule("Restart", 42)),
+          pod("own", first, EMPTY, {"restartPolicy": "OnFailure"}, restartPolicy="Never"),
+          pod("all", first + "; cat /v/story", EMPTY, rule("RestartAllContainers", 42), restartPolicy="Never",
+              initContainers=[helper("side", "sleep 10000", restartPolicy="Always"), helper("init", "echo init >>/v/story")]))
+    for name, phase in (("rule", "Failed"), ("own", "Succeeded"), ("all", "Succeeded")):
+        status = wait_status(h, name, f'"phase": "{phase}"')
+        same({c["restartCount"] for c in status["containerStatuses"] + status.get("initContainerStatuses", [])}, {1})
+    same(kubectl(h, "logs", "all", "-c", "c"), "init\ninit\n")
+
+
+def group_of_volumes(h: hosts.Hosts) -> None:
+    # Shows PodSecurityContext: fsGroupChangePolicy
+    apply(h, thing("PersistentVolumeClaim", "kept", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}))
+    for name, policy, group in (("first", "Always", "7"), ("second", "OnRootMismatch", "8"), ("third", "Always", "7")):
+        apply(h, pod(name, "touch /v/f; stat -c %g /v/f; chgrp 8 /v/f", {"persistentVolumeClaim": {"claimName": "kept"}},
+                     nodeName="", restartPolicy="Never", securityContext={"fsGroup": 7, "fsGroupChangePolicy": policy}))
+        wait_status(h, name, "Succeeded")
+        same(kubectl(h, "logs", name).strip(), group)
+
+
+def old_containers(h: hosts.Hosts) -> None:
+    # kubernetes#44473: /etc/hosts was written anew for each container.
+    apply(h, pod("renewed", volume=EMPTY, initContainers=[helper("init", "echo 192.0.2.9 mine >>/etc/hosts")]))
+    wait_ready(h, "renewed")
+    for count, image in enumerate(("web:v1", "busybox:latest"), 1):
+        kubectl(h, "set", "image", "pod/renewed", f"c={image}")
+        wait_status(h, "renewed", f'"restartCount": {count}')
+    until(lambda: sorted(os.path.basename(log) for log in glob.glob(f"{h.host('node2').data}/logs/pods/*_renewed_*/c/*")),
+          lambda logs: logs == ["1.log", "2.log"])
+    same(inside(h, "renewed", "tail -n 1 /etc/hosts"), "192.0.2.9 mine\n")
+
+
+def deadlines(h: hosts.Hosts) -> None:
+    # Shows PodSpec: activeDeadlineSeconds
+    # kubernetes#88613: the pod had failed, and its container still ran.
+    apply(h, pod("late", activeDeadlineSeconds=1000), pod("stuck", volume={"secret": {"secretName": "none"}}, activeDeadlineSeconds=1))
+    wait_ready(h, "late")
+    kubectl(h, "patch", "pod", "late", "-p", '{"spec":{"activeDeadlineSeconds":2}}')
+    status = wait_status(h, "late", '"phase": "Failed"')
+    same((status["reason"], list(status["containerStatuses"][0]["state"])), ("DeadlineExceeded", ["terminated"]))
+    wait_status(h, "stuck", "DeadlineExceeded")
+
+
+def sources_that_went(h: hosts.Hosts) -> None:
+    # kubernetes#79155, #123968: with its Secret deleted and the kubelet restarted, a pod could not be deleted.
+    volume = {"secret": {"secretName": "brief"}}
+    apply(h, thing("Secret", "brief", stringData={"a": "b"}), pod("leaves", volume=volume), pod("stays", "sleep 10000; exit", volume))
+    wait_ready(h, "leaves", "stays")
+    kubelet = h.roles("node2")["node"]
+    os.kill(kubelet, signal.SIGSTOP)
+    kubectl(h, "delete", "secret/brief", "pod/leaves", "--grace-period=1", "--wait=false")
+    os.kill(kubelet, signal.SIGKILL)
+    until(lambda: kubectl(h, "get", "pod", "leaves", "--ignore-not-found"), lambda listed: not listed)
+    until(lambda: inside(h, "stays", "cat /v/a"), bool)
+    kubectl(h, "exec", "stays", "--", "killall", "sleep", check=False)
+    wait_status(h, "stays", '"restartCount": 1')
+    same(inside(h, "stays", "cat /v/a"), "b")
+
+
+def rejections(h: hosts.Hosts) -> None:
+    # Shows PodSpec: os nodeSelector
+    # Shows PodSecurityContext: runAsNonRoot
+    # Shows Container: imagePullPolicy
+    # Refuses PodSecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
+    # Refuses SecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
+    def from_file(name: str, script: str) -> Object:
+        variable = {"name": "A", "valueFrom": {"fileKeyRef": {"volumeName": "v", "path": "f", "key": "A"}}}
+        return pod(name, volume=EMPTY, container={"env": [variable]}, initContainers=[helper("init", script)])
+    with open(f"{h.dir}/outside", "w") as f:
+        f.write("A='of the node'\n")
+    rows = [(pod("windows", os={"name": "windows"}, securityContext={"windowsOptions": {"runAsUserName": "u"}}), "PodOSNotSupported"),
+            (pod("elsewhere", nodeSelector={"no": "such"}), "NodeAffinity"),
+            (pod("root", securityContext={"runAsNonRoot": True}), "image will run as root"),
+            (pod("absent", container={"image": "absent"}), "ErrImageNeverPull"),
+            (pod("no-files", volume={"image": {"reference": "absent", "pullPolicy": "Never"}}), "ErrImageNeverPull"),
+            (pod("unsafe", securityContext={"sysctls": [{"name": "kernel.msgmax", "value": "1"}]}), "SysctlForbidden"),
+            (pod("allowed", securityContext={"sysctls": [{"name": "net/core/somaxconn", "value": "99"}]}), "Running"),
+            (from_file("no-key", "echo B=1 >/v/f"), "not found"), (from_file("bad-line", "echo -e '\\nA' >/v/f"), "line 2: expected"),
+            (from_file("fifo", "mkfifo /v/f"), "not a regular file"), (from_file("link", f"ln -s {h.dir}/outside /v/f"), "no such file"),
+            (from_file("giant", "truncate -s 2M /v/f"), "more than 1 MiB")]
+    apply(h, *(one for one, _ in rows))
+    for one, words in rows:
+        wait_status(h, one["metadata"]["name"], words)
+
+
+def warnings(h: hosts.Hosts) -> None:
+    # Shows PodSpec: runtimeClassName
+    # Refuses PodSecurityContext: seLinuxOptions seLinuxChangePolicy (nothing is labelled: a warning event, or an error on a host with SELinux)
+    # Refuses SecurityContext: seLinuxOptions (nothing is labelled: a warning event, or an error on a host with SELinux)
+    # Refuses Volume: * (the node has no driver for it; a `FailedMount` event names the kind)
+    label = {"seLinuxOptions": {"type": "spc_t"}}
+    rows = [(pod("boxed", runtimeClassName="gvisor"), 'no runtime for "runsc" is configured'),
+            (pod("labelled", securityContext={**label, "seLinuxChangePolicy": "Recursive"}), "seLinuxOptions"),
+            (pod("labelled-one", container={"securityContext": label}), "seLinuxOptions"),
+            (pod("long", hostname="h" * 50, subdomain="s", setHostnameAsFQDN=True), "is too long (64 characters"),
+            (pod("tape", volume={"emptyDir": {"medium": "Tape"}}), "its medium is neither"),
+            (pod("nfs", volume={"nfs": {"server": "nfs.example", "path": "/"}}), "volumes of kind nfs are not supported")]
+    apply(h, thing("RuntimeClass", "gvisor", "node.k8s.io/v1", handler="runsc"), *(one for one, _ in rows))
+    for one, words in rows:
+        wait_event(h, one["metadata"]["name"], words)
+    same(get(h, "pod", "boxed")["status"]["phase"], "Pending")
+
+
+def unknown_fields(h: hosts.Hosts) -> None:
+    # Refuses PodSpec: evictionResponders schedulingGroup (its feature is not served: the API calls it unknown)
+    early = pod("early", evictionResponders=[{"name": "example.com/a"}], schedulingGroup={"podGroupName": "g"})
+    said = kubectl(h, "create", "-f", "-", input=json.dumps(early), check=False)
+    expect(all(f'unknown field "spec.{field}"' in said for field in ("evictionResponders", "schedulingGroup")), said)
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    sys.exit(hosts.run(hosts.Hosts(2, control=1, config="pods: {unsafe_sysctls: [net.core.*]}\n"), [
+        ("a control plane and a worker", boot),
+        ("each host namespace alone", host_namespaces),
+        ("a container's own restart policy and rules, and the restart of all", restart_rules),
+        ("fsGroup is given again always, or only when the root lacks it", group_of_volumes),
+        ("of a container's runs two are kept, and /etc/hosts outlasts them", old_containers),
+        ("a deadline ends pods that run and pods that wait", deadlines),
+        ("pods whose Secret went while the kubelet was away restart and are deleted", sources_that_went),
+        ("what cannot run says why in its status", rejections),
+        ("or in an event", warnings),
+        ("fields of features that are not served are named", unknown_fields),
+    ]))

@@ -1,0 +1,101 @@
+#!/usr/bin/env python3
+"""A worker's life with its pods: static pods with and without the API, and a shutdown by priority."""
+import json
+import os
+import pathlib
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import hosts  # noqa: E402
+from control import expect  # noqa: E402
+from pods import Object, apply, boot, get, inside, kubectl, pod, same, thing, until, wait_ready, wait_status  # noqa: E402
+
+MIRROR = "agent-node2"
+
+
+def teller(h: hosts.Hosts, name: str, script: str, **spec: object) -> Object:
+    one = pod(name, script + "; echo; sleep 10000 & wait", {"hostPath": {"path": h.dir}}, terminationGracePeriodSeconds=1000)
+    one["spec"].update(spec)
+    return one
+
+
+def configure(h: hosts.Hosts, word: str) -> None:
+    agent = teller(h, "agent", f"trap exit TERM; echo {word} | tee -a /v/runs", hostNetwork=True)
+    stages = [{"priority": 1000, "seconds": 1}, {"priority": 100, "seconds": 100}, {"priority": 0, "seconds": 100}]
+    h.write_config("node2", h.join_text("node2") + f"pods: {json.dumps({'static': [agent] if word else [], 'shutdown': stages})}\n")
+
+
+def words(h: hosts.Hosts, file: str) -> list[str]:
+    return pathlib.Path(h.dir, file).read_text().split()
+
+
+def running(h: hosts.Hosts, not_uid: str = "") -> Object:
+    return dict(until(lambda: get(h, "pod", MIRROR), lambda p: p["metadata"]["uid"] != not_uid and p["status"]["containerStatuses"][0]["ready"]))
+
+
+def without_the_api(h: hosts.Hosts) -> None:
+    boot(h)
+    h.kill("node2")
+    h.cut("node2")
+    configure(h, "one")
+    h.start("node2", wait=False)
+    until(lambda: words(h, "runs"), lambda runs: runs == ["one"])
+    h.heal()
+
+
+def mirrored(h: hosts.Hosts) -> None:
+    first = running(h)
+    same(first["metadata"]["ownerReferences"][0]["name"], "node2")
+    until(lambda: kubectl(h, "logs", MIRROR).strip() + inside(h, MIRROR, "hostname"), lambda said: said == "onenode2\n")
+    os.kill(h.roles("node2")["node"], signal.SIGKILL)
+    kubectl(h, "delete", "pod", MIRROR, "--wait=false")
+    second = running(h, first["metadata"]["uid"])
+    same(*(p["status"]["containerStatuses"][0]["containerID"] for p in (first, second)))
+    expect("1970" not in second["status"]["containerStatuses"][0]["state"]["running"]["startedAt"], str(second))
+    same(words(h, "runs"), ["one"])
+
+
+def shutdown(h: hosts.Hosts) -> None:
+    apply(h, *(thing("PriorityClass", f"p{value}", "scheduling.k8s.io/v1", value=value) for value in (500, 2000)),
+          teller(h, "low", "trap 'until [ -e /v/go ]; do sleep 0.1; done; echo low >>/v/ends; exit' TERM"),
+          teller(h, "middle", "trap 'echo middle >>/v/ends; exit' TERM", priorityClassName="p500"),
+          teller(h, "deaf", "true", priorityClassName="p2000"))
+    wait_ready(h, "low", "middle", "deaf")
+    until(lambda: kubectl(h, "logs", "low") and kubectl(h, "logs", "middle"), bool)
+    os.kill(h.first_process("node2"), signal.SIGPWR)
+    until(lambda: get(h, "node", "node2")["status"], lambda status: "node is shutting down" in str(status))
+    apply(h, pod("new"))
+    wait_status(h, "new", "NodeShutdown")
+    pathlib.Path(h.dir, "go").touch()
+    until(lambda: h.host("node2").running, lambda up: not up)
+    same(words(h, "ends"), ["low", "middle"])
+    for name in ("low", "middle"):
+        status = get(h, "pod", name)["status"]
+        same((status["phase"], status["reason"], "TerminationByKubelet" in str(status)), ("Failed", "Terminated", True))
+    h.start("node2")
+    running(h)
+    same(words(h, "runs"), ["one", "one"])
+
+
+def changed(h: hosts.Hosts) -> None:
+    uid = running(h)["metadata"]["uid"]
+    h.kill("node2")
+    configure(h, "two")
+    h.start("node2")
+    expect("echo two" in str(running(h, uid)["spec"]), "the mirror shows the new manifest")
+    h.kill("node2")
+    configure(h, "")
+    h.start("node2")
+    until(lambda: kubectl(h, "get", "pods"), lambda listed: MIRROR not in listed)
+    until(lambda: os.listdir(f"{h.host('node2').data}/logs/pods"), lambda logs: MIRROR not in str(logs))
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    sys.exit(hosts.run(hosts.Hosts(2, control=1), [
+        ("a static pod starts on a node that is cut off", without_the_api),
+        ("its mirror has status, logs and exec, and comes back when it is deleted", mirrored),
+        ("a shutdown ends pods by priority and takes no new ones; the static pod returns", shutdown),
+        ("a changed manifest replaces it, and none removes it", changed),
+    ]))

@@ -1,0 +1,57 @@
+"""The program of mischief.c, and with it a runtime that is killed in the middle of a pod's life."""
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+from typing import Callable
+
+from pods import Object, same, until
+
+EXHAUSTIVE = bool(os.environ.get("EXHAUSTIVE"))  # every step and every fork: minutes
+INSTALL = "mkdir /host/state/tools; cat >/host/state/tools/mischief; chmod +x /host/state/tools/mischief"
+VOLUME = {"hostPath": {"path": "/state/tools"}}  # on a guest
+FIND_ROLE = 'role() { grep -l "^keelson: $1" /proc/[0-9]*/cmdline 2>/dev/null | cut -d/ -f3 | sort -n | head -n 1; }; '
+
+
+def program() -> bytes:
+    with tempfile.TemporaryDirectory() as directory:
+        out = pathlib.Path(directory, "mischief")
+        subprocess.run(["gcc", "-static", "-Os", "-s", "-o", out, pathlib.Path(__file__).with_suffix(".c")], check=True)
+        return out.read_bytes()
+
+
+class Crashes:
+    """The node has pods.INSPECTOR and no other pod with a network. tool, data: paths on the node."""
+
+    def __init__(self, kubectl: Callable[..., str], pod: Object, tool: str, data: str) -> None:
+        self.kubectl, self.pod, self.tool, self.data = kubectl, pod, tool, data
+
+    def on_node(self, script: str) -> str:
+        return self.kubectl("exec", "inspector", "--", "sh", "-c", FIND_ROLE + script)
+
+    def life(self, fatal_step: int) -> list[str]:
+        """The pod runs, is deleted and leaves nothing. The runtime's steps, up to "killed"; with 0 it lives."""
+        until(lambda: self.on_node(f"rm -f /tmp/steps; /host{self.tool} kill-at $(role runtime) {fatal_step} >/tmp/steps 2>&1 </dev/null &"
+                                   "echo $! >/tmp/tracer; until [ -s /tmp/steps ]; do kill -0 $! || exit; usleep 5000; done; echo on"), bool)
+        made = json.loads(self.kubectl("create", "--validate=false", "-f", "-", "-o", "json", input=json.dumps(self.pod)))["metadata"]
+        self.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "pod", made["name"], timeout=100)
+        self.kubectl("delete", "pod", "--grace-period=1", made["name"], timeout=100)
+        steps, left = until(lambda: self.on_node(
+            "grep -q killed /tmp/steps || kill $(cat /tmp/tracer); cat /tmp/steps; echo =; ls /sys/class/net | grep veth;"
+            f"(cat /proc/1/mountinfo /proc/[0-9]*/cgroup; cd /host; find sys/fs/cgroup/kubepods run/keelson/pods .{self.data}/pods "
+            f".{self.data}/*/pods -maxdepth 2 -type d) 2>/dev/null | grep {made['uid']}; true"), bool).split("=\n", 1)
+        same((fatal_step, left), (fatal_step, ""))
+        return list(steps.split()[1:])
+
+    def sweep(self, kills: int, between: Callable[[], None] = lambda: None) -> None:
+        steps = self.life(0)
+        same(set(steps), {"mount", "netlink", "cgroup"})
+        stride = 1 if EXHAUSTIVE else len(steps) // kills + 1
+        fatal = range(stride // 2 + 1, len(steps) + 1, stride)
+        killed = 0
+        for step in fatal:
+            killed += "killed" in self.life(step)
+            between()
+        print(f"# killed at {killed} of {len(steps)} steps")
+        same(killed > len(fatal) // 2, True)  # a later pod takes fewer steps than the first
