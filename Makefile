@@ -122,6 +122,10 @@ below_$(1) := $(patsubst %,$(DIR_$(1))/core_%.a,$(filter-out main,$(FOLDERS))) \
     $(DIR_$(1))/drivers.a $(DIR_$(1))/glue.a
 endef
 $(foreach f,ship asan fuzz sim,$(eval $(call flavour,$(f))))
+# Folders whose steps tests can count (tests/lib/steps.h).
+COUNTED := client ctl sched
+$(foreach f,$(COUNTED),$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += -fsanitize-coverage=trace-pc
+$(BUILD)/asan/core_client.a: $(BUILD)/asan/obj/tests/lib/steps.o
 -include $(shell find $(wildcard $(BUILD)/obj $(BUILD)/shim $(BUILD)/asan/obj $(BUILD)/libfuzzer/obj $(BUILD)/sim/obj) /dev/null -name '*.d')
 
 # ---- the pods' shim: a second, tiny program carried inside the binary ----

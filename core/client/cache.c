@@ -5,6 +5,7 @@
  */
 #include "base/limits.h"
 #include "client/cache_int.h"
+#include "client/ordered.h"
 
 struct entry {
     struct object *object;
@@ -16,12 +17,16 @@ struct index {
     struct list link;
     cache_index_fn *fn;
     struct map buckets; /* value -> struct bucket */
+    bool is_ordered;
+    struct ordered order; /* the same values */
     char name[];
 };
 
 struct bucket {
     struct list refs;
     struct index *index;
+    struct ordered_entry *in_order;
+    size_t count;
     char value[];
 };
 
@@ -57,7 +62,8 @@ static void ref_drop(struct index_ref *ref)
     list_remove(&ref->bucket_link);
     list_remove(&ref->entry_link);
     mem_free(ref);
-    if (list_empty(&b->refs)) {
+    if (--b->count == 0) {
+        ordered_remove(&b->index->order, b->in_order);
         map_remove(&b->index->buckets, str_of(b->value));
         mem_free(b);
     }
@@ -81,13 +87,15 @@ static struct bucket *bucket_of(struct index *ix, const char *value)
     if (b)
         return b;
     size_t n = strlen(value);
-    b = mem_alloc(sizeof *b + n + 1);
+    b = mem_zalloc(sizeof *b + n + 1);
     if (!b)
         return NULL;
     b->index = ix;
     list_init(&b->refs);
     memcpy(b->value, value, n + 1);
-    if (map_set(&ix->buckets, str_of(value), b, NULL) < 0) {
+    b->in_order = ix->is_ordered ? ordered_at(&ix->order, str_of(value)) : NULL;
+    if ((ix->is_ordered && !b->in_order) || map_set(&ix->buckets, str_of(value), b, NULL) < 0) {
+        ordered_remove(&ix->order, b->in_order);
         mem_free(b);
         return NULL;
     }
@@ -104,6 +112,7 @@ static void emit(void *arg, const char *value)
         to->rc = -E_NOMEM;
         return;
     }
+    b->count++;
     ref->bucket = b;
     ref->entry = to->entry;
     list_push_back(&b->refs, &ref->bucket_link);
@@ -122,17 +131,25 @@ static int entry_index(struct cache *c, struct entry *e, const struct json *tree
     return to.rc;
 }
 
-int cache_index_add(struct cache *c, const char *index, cache_index_fn *fn)
+static const struct index *index_named(const struct cache *c, const char *name)
 {
-    struct index *ix;
+    const struct index *ix;
     LIST_EACH(ix, &c->indexes, link)
-        if (cstr_eq(ix->name, index))
-            return 0;
+        if (cstr_eq(ix->name, name))
+            return ix;
+    return NULL;
+}
+
+static int index_add(struct cache *c, const char *index, cache_index_fn *fn, bool is_ordered)
+{
+    if (index_named(c, index))
+        return 0;
     size_t n = strlen(index);
-    ix = mem_zalloc(sizeof *ix + n + 1);
+    struct index *ix = mem_zalloc(sizeof *ix + n + 1);
     if (!ix)
         return -E_NOMEM;
     ix->fn = fn;
+    ix->is_ordered = is_ordered;
     memcpy(ix->name, index, n + 1);
     list_push_back(&c->indexes, &ix->link);
 
@@ -152,23 +169,45 @@ int cache_index_add(struct cache *c, const char *index, cache_index_fn *fn)
     return rc;
 }
 
+int cache_index_add(struct cache *c, const char *index, cache_index_fn *fn)
+{
+    return index_add(c, index, fn, false);
+}
+
+int cache_index_add_ordered(struct cache *c, const char *index, cache_index_fn *fn)
+{
+    return index_add(c, index, fn, true);
+}
+
+static const struct bucket *bucket_find(const struct cache *c, const char *index, const char *value)
+{
+    const struct index *ix = index_named(c, index);
+    return ix ? map_get(&ix->buckets, str_of(value)) : NULL;
+}
+
 void cache_index_each(const struct cache *c, const char *index, const char *value,
                       bool (*fn)(void *ctx, struct object *o), void *ctx)
 {
-    struct index *ix;
-    LIST_EACH(ix, &c->indexes, link)
-    {
-        if (!cstr_eq(ix->name, index))
-            continue;
-        struct bucket *b = map_get(&ix->buckets, str_of(value));
-        struct index_ref *ref, *next;
-        if (!b)
-            return;
-        LIST_EACH_SAFE(ref, next, &b->refs, bucket_link)
-            if (!fn(ctx, ref->entry->object))
-                return;
+    const struct bucket *b = bucket_find(c, index, value);
+    struct index_ref *ref, *next;
+    if (!b)
         return;
-    }
+    LIST_EACH_SAFE(ref, next, &b->refs, bucket_link)
+        if (!fn(ctx, ref->entry->object))
+            return;
+}
+
+size_t cache_index_count(const struct cache *c, const char *index, const char *value)
+{
+    const struct bucket *b = bucket_find(c, index, value);
+    return b ? b->count : 0;
+}
+
+const char *cache_index_from(const struct cache *c, const char *index, const char *from)
+{
+    const struct ordered *order = &index_named(c, index)->order;
+    const struct ordered_entry *e = ordered_nth(order, ordered_rank(order, str_of(from)));
+    return e ? e->key : NULL;
 }
 
 void cache_index_namespace(const struct json *tree, void (*emit_fn)(void *, const char *), void *arg)

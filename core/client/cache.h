@@ -45,6 +45,11 @@ typedef void cache_index_fn(const struct json *tree, void (*emit)(void *arg, con
 int cache_index_add(struct cache *c, const char *index, cache_index_fn *fn) MUST_CHECK;
 void cache_index_each(const struct cache *c, const char *index, const char *value,
                       bool (*fn)(void *ctx, struct object *o), void *ctx);
+size_t cache_index_count(const struct cache *c, const char *index, const char *value);
+/* An index that also keeps its values in order; and of such a one the first value that is not below
+ * `from`, or NULL. Valid until the cache changes. */
+int cache_index_add_ordered(struct cache *c, const char *index, cache_index_fn *fn) MUST_CHECK;
+const char *cache_index_from(const struct cache *c, const char *index, const char *from);
 /* Ready-made index functions. */
 void cache_index_namespace(const struct json *tree, void (*emit)(void *, const char *), void *arg);
 void cache_index_controller(const struct json *tree, void (*emit)(void *, const char *), void *arg); /* owner uid */

@@ -93,8 +93,7 @@ int ctl_claim(struct plan *p, const struct ctl_claimant *who, struct ctl_list *r
     if (rc < 0)
         return rc;
     *ret_list = (struct ctl_list){0};
-    cache_index_each(who->cache, who->index ? who->index : "controller",
-                     json_path_cstr(who->owner, "metadata.uid"), claim_owned, &c);
+    cache_index_each(who->cache, "controller", json_path_cstr(who->owner, "metadata.uid"), claim_owned, &c);
     return c.rc < 0 ? c.rc : claim_orphans(&c);
 }
 
@@ -105,4 +104,12 @@ int ctl_adopt_orphans(struct plan *p, const struct ctl_claimant *who)
     if (rc == 0)
         rc = claim_orphans(&c);
     return rc < 0 ? rc : c.adopted;
+}
+
+bool ctl_selects(const struct json *selector, const struct json *labels)
+{
+    struct arena a CLEANUP_ARENA;
+    struct selector s;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return selector_from_object(&a, selector, &s, NULL) == 0 && selector_matches(&s, labels);
 }

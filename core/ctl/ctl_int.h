@@ -5,8 +5,8 @@
 #include "base/map.h"
 #include "base/prng.h"
 #include "client/controller.h"
+#include "client/labels.h"
 #include "ctl/ctl.h"
-#include "ctl/labels/labels.h"
 
 enum { CTL_CACHES = 8 };
 
@@ -60,10 +60,6 @@ void ctl_index_uid(const struct json *tree, void (*emit)(void *, const char *), 
 
 /* Index function: spec.nodeName, of what is bound. Under the name "node" on the cache of pods. */
 void ctl_index_pod_node(const struct json *tree, void (*emit)(void *, const char *), void *arg);
-
-/* Index function: "NAMESPACE/NAME" of each claim that a pod uses. Under the name "claim" on the cache of
- * pods. */
-void ctl_index_pod_claims(const struct json *tree, void (*emit)(void *, const char *), void *arg);
 
 /* One start function a controller. */
 typedef int ctl_start_fn(struct ctl *c);
@@ -130,9 +126,11 @@ struct ctl_list { /* objects of an owner with their trees */
 int ctl_list_add(struct arena *a, struct ctl_list *list, struct object *o) MUST_CHECK;
 
 /* ---- claim.c: whose is what. Source: KEP of controller references, "ControllerRef" ---- */
+/* A LabelSelector against labels, for a single look. An absent or invalid one matches nothing. */
+bool ctl_selects(const struct json *selector, const struct json *labels);
+
 struct ctl_claimant {
     struct cache *cache; /* of what is claimed; needs the indexes "controller" and "orphan" */
-    const char *index;   /* to read in place of "controller", where that has more than matters; or NULL */
     const char *group, *resource;
     const struct json *owner;
     const char *api_version, *kind; /* the owner's */

@@ -1,7 +1,6 @@
 /* Small decisions that several controllers make. See ctl_int.h. */
 #include "codec/time.h"
 #include "ctl/ctl_int.h"
-#include "storage/storage.h"
 
 enum { POD_BYTES = 8 * 1024 * 1024 };
 
@@ -174,18 +173,6 @@ void ctl_index_pod_node(const struct json *tree, void (*emit)(void *, const char
     const char *node = json_path_cstr(tree, "spec.nodeName");
     if (node[0])
         emit(arg, node);
-}
-
-void ctl_index_pod_claims(const struct json *pod, void (*emit)(void *, const char *), void *arg)
-{
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, POD_BYTES);
-    for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next) {
-        struct str name = storage_claim_name(&a, pod, v);
-        const char *key = arena_printf(&a, "%s/" STR_FMT, json_path_cstr(pod, "metadata.namespace"), STR_ARG(name));
-        if (name.n && key)
-            emit(arg, key);
-    }
 }
 
 void ctl_tell_once(struct map *told, struct plan *p, const struct json *about, const char *type,

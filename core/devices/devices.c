@@ -89,3 +89,18 @@ void devices_index_pool(const struct json *slice, void (*emit)(void *, const cha
     char key[DEVICES_KEY];
     emit(arg, device_pool_key(device_of_slice(json_get(slice, "spec"), NULL), key));
 }
+
+void devices_index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+{
+    char key[DEVICES_KEY];
+    for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims")); e; e = e->next) {
+        const char *names[] = {devices_claim_name(pod, e),
+                               json_path_cstr(e, "resourceClaimTemplateName")};
+        for (size_t i = 0; i < 2; i++)
+            if (names[i] && names[i][0]) {
+                snprintf(key, sizeof key, "%s/%s", json_path_cstr(pod, "metadata.namespace"),
+                         names[i]);
+                emit(arg, key);
+            }
+    }
+}

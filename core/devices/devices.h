@@ -34,5 +34,8 @@ int devices_finalizer_at(const struct json *claim); /* -1: it has none */
 
 /* For the index "pool" of a cache of ResourceSlices. */
 void devices_index_pool(const struct json *slice, void (*emit)(void *, const char *), void *arg);
+/* For the index "resource-claim" of a cache of pods: "NAMESPACE/NAME" of their claims and
+ * templates. */
+void devices_index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg);
 
 #endif

@@ -8,9 +8,10 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
-#include "sched/state.h"
+#include "sched/counts/census.h"
 
 enum { PORTS_MOST = 256 };
+enum { HARD_WEIGHT = 1 }; /* of affinity that pods there require of a new one: hardPodAffinityWeight */
 
 /* ---- the key ---- */
 
@@ -257,6 +258,47 @@ static int compile_ports(struct sched_class *c)
     return 0;
 }
 
+/* ---- being found and counted ---- */
+
+void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, shelves_fn *fn, void *ctx)
+{
+    char name[LABELS_VALUE];
+    shelves_each(&s->class_shelves, labels_value(name, ns, STR(""), claim), fn, ctx);
+}
+
+static int shelve(struct sched_state *s, struct sched_class *c)
+{
+    char name[LABELS_VALUE];
+    const char *ns = c->namespace->name;
+    int rc = shelves_put(&s->class_shelves, "", c, &c->places);
+    if (rc == 0)
+        rc = shelves_put(&s->class_shelves, ns, c, &c->places);
+    for (const struct json *l = json_first(c->labels); rc == 0 && l; l = l->next)
+        rc = shelves_put(&s->class_shelves, labels_value(name, "", l->key, json_str(l)), c, &c->places);
+    for (const struct json *v = json_first(json_path(c->tree, "spec.volumes")); rc == 0 && v; v = v->next) {
+        struct str claim = json_path_str(v, "persistentVolumeClaim.claimName");
+        rc = shelves_put(&s->class_shelves, labels_value(name, ns, STR(""), claim), c, &c->places);
+    }
+    return rc < 0 ? rc : sched_census_enter(s, c);
+}
+
+static bool ask_terms(struct sched_state *s, struct sched_class *c, const struct sched_terms *terms)
+{
+    bool near = terms == &c->affinity;
+    for (size_t i = 0; i < terms->count; i++) {
+        struct sched_term *t = &terms->at[i];
+        struct sched_query one = {t, 1, t->topology, .repels = terms == &c->anti_affinity,
+                                  .weight = near ? HARD_WEIGHT : t->weight};
+        struct sched_query all = {.terms = terms->at, .term_count = terms->count, .topology = t->topology};
+        t->census = sched_census_ask(s, c, t, &one);
+        if (t->census && near && terms->count > 1)
+            t->census = sched_census_ask(s, c, &t->census, &all);
+        if (!t->census)
+            return false;
+    }
+    return true;
+}
+
 /* ---- life ---- */
 
 static struct sched_namespace *namespace_of(struct sched_state *s, struct str name)
@@ -294,10 +336,17 @@ void sched_state_namespace(struct sched_state *s, const struct json *namespace, 
     if (!n)
         return;
     const struct json *labels = deleted ? NULL : json_path(namespace, "metadata.labels");
+    bool same = labels && n->labels && json_equal(labels, n->labels);
+    struct sched_class *c;
+    if (same)
+        return;
     s->generation++;
+    s->regrouped += !list_empty(&n->classes);
     arena_clear(&n->arena);
     n->labels = labels ? json_clone(&n->arena, labels) : NULL;
     n->known = !deleted;
+    LIST_EACH(c, &n->classes, link)
+        (void)!sched_census_enter(s, c); /* a census that misses it knows so */
     sched_namespace_settle(s, n);
 }
 
@@ -311,13 +360,14 @@ static void class_free(struct sched_state *s, struct sched_class *c)
 {
     struct sched_namespace *n = c->namespace;
     ASSERT(list_empty(&c->shares));
+    sched_census_leave(s, c);
+    shelves_take(&s->class_shelves, &c->places);
     release_terms(s, &c->affinity);
     release_terms(s, &c->anti_affinity);
     release_terms(s, &c->preferred);
     for (size_t i = 0; i < c->spread_count; i++)
         sched_topology_unref(s, c->spread[i].topology);
     list_remove(&c->link);
-    list_remove(&c->asks_link);
     arena_done(&c->arena);
     mem_free(c);
     if (n)
@@ -346,9 +396,11 @@ static int compile(struct sched_state *s, struct sched_class *c, struct str key)
         rc = compile_spread(s, c);
     if (rc == 0)
         rc = compile_ports(c);
-    if (c->affinity.count + c->anti_affinity.count + c->preferred.count)
-        list_push_back(&s->asking, &c->asks_link);
-    return rc == 0 && c->arena.failed ? -E_NOMEM : rc;
+    if (rc == 0)
+        rc = c->arena.failed ? -E_NOMEM : shelve(s, c);
+    if (rc < 0)
+        return rc;
+    return ask_terms(s, c, &c->affinity) && ask_terms(s, c, &c->anti_affinity) && ask_terms(s, c, &c->preferred) ? 0 : -E_NOMEM;
 }
 
 struct sched_class *sched_class_get(struct sched_state *s, const struct json *pod)
@@ -365,10 +417,11 @@ struct sched_class *sched_class_get(struct sched_state *s, const struct json *po
     if (!c)
         return NULL;
     c->refs = 1;
-    c->id = ++s->last_class;
+    c->id = ++s->last_id;
     arena_init(&c->arena, LIMIT_REQUEST_ARENA);
     list_init(&c->link);
-    list_init(&c->asks_link);
+    list_init(&c->selected_by);
+    list_init(&c->asks);
     list_init(&c->shares);
     if (compile(s, c, buf_str(&key)) < 0 || map_set(&s->classes, c->key, c, NULL) < 0) {
         class_free(s, c);

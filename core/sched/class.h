@@ -7,7 +7,7 @@
 #define SCHED_CLASS_H
 
 #include "base/list.h"
-#include "codec/selector.h"
+#include "client/shelves.h"
 #include "sched/resources.h"
 
 struct sched_state;
@@ -27,6 +27,7 @@ struct sched_term {
     struct selector namespace_selector;
     uint32_t topology; /* index of its key, see state.h */
     int64_t weight;    /* of a preferred one; negative: rather not */
+    struct sched_census *census; /* of required affinity: of the pods that meet all such terms */
 };
 
 struct sched_terms {
@@ -76,17 +77,18 @@ struct sched_class {
     struct sched_terms preferred;               /* of both */
     struct sched_spread *spread;
     size_t spread_count;
-    struct list asks_link; /* on sched_state.asking: has any terms at all */
-    struct list shares;    /* sched_share.class_link: where its pods are */
-    size_t share_count;
-    struct sched_crowd *crowd;   /* queue.c: where its pod that was refused last waits, or NULL */
-    struct sched_census *census; /* census.h */
+    struct list shares;            /* sched_share.class_link: where its pods are */
+    struct list selected_by, asks; /* sched_tie.class_link, see counts/census.h */
+    struct shelved *places;        /* on sched_state.class_shelves */
 };
 
 /* The class of a pod, with a reference; NULL: out of memory. */
 struct sched_class *sched_class_get(struct sched_state *s, const struct json *pod) MUST_CHECK;
 struct sched_class *sched_class_ref(struct sched_class *c);
 void sched_class_unref(struct sched_state *s, struct sched_class *c);
+
+/* The classes that name a PersistentVolumeClaim. */
+void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, shelves_fn *fn, void *ctx);
 
 /* Whether a term of a pod in namespace `own` is about pods of `other`. */
 bool sched_term_matches(const struct sched_term *t, const struct sched_namespace *own,

@@ -5,34 +5,41 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "sched/sieve.h"
 
-enum { ALWAYS_NODES = 100, LEAST_PERCENT = 5 };
+enum { ALWAYS_NODES = 100, USUALLY_MOST = 250, LEAST_PERCENT = 5 };
+enum { SIEVE_COST = 4 }; /* making a sieve may cost so many times the search that was too long */
 
 /* ---- reasons ---- */
 
-static void count_reason(struct sched_reasons *r, const char *text)
+void sched_reasons_add(struct sched_reasons *r, const char *text, size_t nodes)
 {
-    size_t i = 0;
-    while (i < r->count && !(r->at[i].from == text && strcmp(r->at[i].text, text) == 0))
-        i++;
-    for (size_t k = 0; i == r->count && k < r->count; k++)
-        if (strcmp(r->at[k].text, text) == 0)
-            i = k;
+    size_t i = 0, unused = r->count;
+    if (!nodes)
+        return;
+    for (; i < r->count && strncmp(r->at[i].text, text, SCHED_REASON - 1) != 0; i++)
+        unused = r->at[i].nodes ? unused : i;
     if (i == r->count) {
-        if (i == SCHED_REASONS)
+        if ((i = unused) == SCHED_REASONS)
             return;
         str_copy(r->at[i].text, SCHED_REASON, str_of(text));
-        r->at[i].from = text;
         r->at[i].nodes = 0;
-        r->count++;
+        r->count += i == r->count;
     }
-    r->at[i].nodes++;
+    r->at[i].nodes += (unsigned)nodes;
+    r->said |= 1u << i;
+}
+
+void sched_reasons_join(struct sched_reasons *to, const struct sched_reasons *more)
+{
+    for (size_t i = 0; i < more->count; i++)
+        sched_reasons_add(to, more->at[i].text, more->at[i].nodes);
 }
 
 void sched_reason(struct sched_part *p, const char *text)
 {
     if (p->cycle->reasons)
-        count_reason(p->cycle->reasons, text);
+        sched_reasons_add(p->cycle->reasons, text, 1);
 }
 
 static int by_text(const void *a, const void *b)
@@ -67,6 +74,7 @@ void sched_cycle_init(struct sched_cycle *c, const struct sched_profile *profile
 {
     *c = (struct sched_cycle){.state = state, .pod = *pod, .arena = arena, .part_count = profile->count};
     c->percent = profile->percent;
+    c->asked = profile->count;
     for (size_t i = 0; i < profile->count; i++)
         c->parts[i] = (struct sched_part){.plugin = profile->at[i].plugin,
                                           .self = profile->at[i].self,
@@ -79,7 +87,7 @@ static uint32_t bit_of(const struct sched_part *p)
     return 1u << (p - p->cycle->parts);
 }
 
-void sched_narrow(struct sched_part *p, const struct str *names, size_t count)
+void sched_narrow(struct sched_part *p, const struct str *names, size_t count, const char *reason)
 {
     struct sched_cycle *c = p->cycle;
     size_t kept = 0;
@@ -98,6 +106,7 @@ void sched_narrow(struct sched_part *p, const struct str *names, size_t count)
     }
     c->only = only;
     c->only_count = kept;
+    c->narrowed_for = c->narrowed_by ? NULL : reason;
     c->narrowed_by |= bit_of(p);
 }
 
@@ -122,25 +131,17 @@ static enum sched_verdict pre_filter(struct sched_cycle *c)
 
 static enum sched_verdict filter(struct sched_cycle *c, const struct sched_node *node)
 {
-    for (size_t i = 0; i < c->part_count; i++) {
+    for (size_t i = 0; i < c->asked; i++) {
         struct sched_part *p = &c->parts[i];
         enum sched_verdict v = p->filters ? p->plugin->filter(p, node) : SCHED_YES;
         if (v != SCHED_YES) {
             c->refused_by |= bit_of(p);
+            c->last_refusal = i;
+            p->refusals++;
             return v;
         }
     }
     return SCHED_YES;
-}
-
-int sched_cycle_pretend(struct sched_cycle *c, struct sched_class *class, struct sched_node *node, int by,
-                        bool ending)
-{
-    int rc = sched_state_pretend(c->state, class, node, by);
-    for (size_t i = 0; rc == 0 && i < c->part_count; i++)
-        if (c->parts[i].filters && c->parts[i].plugin->moved)
-            c->parts[i].plugin->moved(&c->parts[i], class, node, by, ending);
-    return rc;
 }
 
 enum sched_verdict sched_fits(struct sched_cycle *c, struct sched_node *node)
@@ -152,7 +153,7 @@ enum sched_verdict sched_fits(struct sched_cycle *c, struct sched_node *node)
     {
         if (m->class->priority < c->pod.class->priority || cstr_eq(m->uid, c->pod.uid))
             continue;
-        if (sched_cycle_pretend(c, m->class, node, 1, false) < 0)
+        if (sched_state_pretend(m->class, node, 1, false) < 0)
             break;
         added++;
     }
@@ -164,7 +165,7 @@ enum sched_verdict sched_fits(struct sched_cycle *c, struct sched_node *node)
                 break;
             if (m->class->priority < c->pod.class->priority || cstr_eq(m->uid, c->pod.uid))
                 continue;
-            int rc = sched_cycle_pretend(c, m->class, node, -1, false);
+            int rc = sched_state_pretend(m->class, node, -1, false);
             ASSERT(rc == 0);
             removed++;
         }
@@ -215,7 +216,7 @@ static enum sched_verdict judge(struct sched_cycle *c, struct sched_node *node)
         return SCHED_YES;
     c->advice->refused = true;
     if (o && c->reasons)
-        count_reason(c->reasons, o->reason ? o->reason : "node(s) were refused by an extender");
+        sched_reasons_add(c->reasons, o->reason ? o->reason : "node(s) were refused by an extender", 1);
     return SCHED_NEVER;
 }
 
@@ -271,9 +272,8 @@ static struct sched_node *best_of(struct sched_cycle *c, struct sched_node *cons
 
 static size_t enough(size_t nodes, size_t percent)
 {
-    if (!percent)
-        percent = nodes / 125 < 50 - LEAST_PERCENT ? 50 - nodes / 125 : LEAST_PERCENT;
-    size_t n = nodes * percent / 100;
+    size_t usual = nodes * (nodes / 125 < 50 - LEAST_PERCENT ? 50 - nodes / 125 : LEAST_PERCENT) / 100;
+    size_t n = percent ? nodes * percent / 100 : usual < USUALLY_MOST ? usual : USUALLY_MOST;
     return nodes < ALWAYS_NODES ? nodes : n < ALWAYS_NODES ? ALWAYS_NODES : n;
 }
 
@@ -289,60 +289,105 @@ static void name_narrowing(const struct sched_cycle *c, size_t left_out, struct 
         }
     if (at < sizeof text)
         snprintf(text + at, sizeof text - at, "]");
-    count_reason(r, text);
-    r->at[r->count - 1].nodes = (unsigned)left_out;
+    sched_reasons_add(r, c->narrowed_for ? c->narrowed_for : text, left_out);
 }
 
-static size_t find(struct sched_cycle *c, struct sched_node **fit, struct sched_choice *ret)
+/* The array doubles at each power of two. */
+static void add_hopeful(struct sched_cycle *c, struct sched_choice *choice, struct sched_node *node)
+{
+    size_t count = choice->hopeful_count;
+    if (!(count & (count - 1))) {
+        struct sched_node **more = arena_alloc(c->arena, (2 * count + 1) * sizeof *more);
+        if (!more)
+            return;
+        choice->hopeful = count ? memcpy(more, choice->hopeful, count * sizeof *more) : more;
+    }
+    choice->hopeful[choice->hopeful_count++] = node;
+}
+
+/* How many nodes it has looked at. */
+static size_t search(struct sched_cycle *c, struct sched_node **fit, size_t *ret_count, struct sched_choice *choice)
 {
     struct sched_state *s = c->state;
-    struct sched_node *const *among = c->narrowed_by ? c->only : s->known;
-    size_t total = c->narrowed_by ? c->only_count : s->known_count, count = 0, seen = 0;
-    size_t wanted = enough(s->known_count, c->percent), start = c->narrowed_by ? 0 : s->next_node;
+    struct sched_sieve *sieve = choice->sieve;
+    size_t total = sieve ? sched_sieve_count(sieve, SCHED_PASSED) : c->narrowed_by ? c->only_count : s->known_count;
+    size_t wanted = enough(s->known_count, c->percent), count = 0, seen = 0;
+    choice->hopeful_count = choice->reasons.count = 0;
+    c->reasons = &choice->reasons;
     for (; seen < total && count < wanted; seen++) {
-        struct sched_node *n = among[start + seen < total ? start + seen : (start + seen) % total];
+        s->next_node = s->next_node < s->known_count ? s->next_node : 0;
+        struct sched_node *n = sieve            ? sched_sieve_next(sieve, SCHED_PASSED)
+                               : c->narrowed_by ? c->only[seen]
+                                                : s->known[s->next_node++];
         enum sched_verdict v = judge(c, n);
-        if (v == SCHED_YES)
+        if (v == SCHED_YES) {
             fit[count++] = n;
-        else if (v == SCHED_NO)
-            ret->hopeful[ret->hopeful_count++] = n;
+            c->reasons = NULL;
+        } else if (v == SCHED_NO && !count) {
+            add_hopeful(c, choice, n);
+        }
     }
-    if (!c->narrowed_by)
-        s->next_node = (start + seen) % total;
-    else if (count == 0 && s->known_count > total)
-        name_narrowing(c, s->known_count - total, &ret->reasons);
+    c->reasons = NULL;
+    *ret_count = count;
+    return seen;
+}
+
+static size_t find(struct sched_cycle *c, struct sched_node **fit, struct sched_choice *choice)
+{
+    size_t count, nodes = c->state->known_count;
+    choice->sieve = c->narrowed_by ? NULL : sched_sieve_find(c);
+    bool long_search = search(c, fit, &count, choice) * SIEVE_COST >= nodes && !c->narrowed_by;
+    struct sched_sieve *better = long_search ? sched_sieve_new(c, choice->sieve, count) : NULL;
+    if (better && !count) {
+        choice->sieve = better;
+        search(c, fit, &count, choice);
+    }
+    if (count)
+        return count;
+    sched_sieve_refusals(choice->sieve, c, &choice->reasons);
+    c->refused_by |= c->narrowed_by;
+    if (c->narrowed_by)
+        name_narrowing(c, nodes - c->only_count, &choice->reasons);
+    return 0;
+}
+
+/* The extenders were asked about some nodes: no other can pass. */
+static size_t find_advised(struct sched_cycle *c, struct sched_node **fit)
+{
+    const struct sched_opinion *o;
+    size_t count = 0, most = enough(c->state->known_count, c->percent);
+    LIST_EACH(o, &c->advice->opinions, link)
+    {
+        struct sched_node *n = map_get(&c->state->nodes, str_of(o->node));
+        if (count < most && n && n->known && judge(c, n) == SCHED_YES)
+            fit[count++] = n;
+    }
     return count;
 }
 
 void sched_choose(struct sched_cycle *c, const char *nominated, struct sched_choice *ret_choice)
 {
     struct sched_state *s = c->state;
-    size_t nodes = s->known_count;
     *ret_choice = (struct sched_choice){0};
-    if (nodes == 0)
+    if (s->known_count == 0 || pre_filter(c) != SCHED_YES)
         return;
-    enum sched_verdict v = pre_filter(c);
-    struct sched_node **fit = arena_alloc(c->arena, nodes * sizeof *fit);
-    ret_choice->hopeful = arena_alloc(c->arena, nodes * sizeof *fit);
-    if (!fit || !ret_choice->hopeful)
+    struct sched_node **fit = arena_alloc(c->arena, enough(s->known_count, c->percent) * sizeof *fit);
+    if (!fit)
         return;
-    if (v != SCHED_YES) {
-        for (size_t i = 0; v == SCHED_NO && i < nodes; i++)
-            ret_choice->hopeful[ret_choice->hopeful_count++] = s->known[i];
-        return;
-    }
     struct sched_node *n = nominated && nominated[0] ? map_get(&s->nodes, str_of(nominated)) : NULL;
     bool asks = nodes_are(c, SCHED_TO_ASK);
-    if (n && n->known && judge(c, n) == SCHED_YES) {
+    enum sched_verdict v = n && n->known ? judge(c, n) : SCHED_NEVER;
+    ret_choice->awaited = v == SCHED_NO ? n : NULL;
+    if (v == SCHED_YES) {
         if (!asks) {
             ret_choice->node = n;
             return;
         }
         ask_about(c->advice, n);
     }
-    c->reasons = &ret_choice->reasons;
-    size_t count = find(c, fit, ret_choice);
-    c->reasons = NULL;
+    size_t count = nodes_are(c, SCHED_ANSWERED) ? find_advised(c, fit) : 0;
+    if (!count)
+        count = find(c, fit, ret_choice);
     for (size_t i = 0; asks && i < count; i++)
         ask_about(c->advice, fit[i]);
     if (count && !asks)

@@ -45,8 +45,10 @@ struct sched_host {
     struct cache_set *caches;
     struct sched_state *state;
     const struct json *extenders; /* as configured, or NULL */
-    /* Something changed outside of nodes and pods: what this plugin refused is tried again. */
-    void (*retry)(struct sched_host *host, const struct sched_plugin *plugin);
+    /* Something changed outside of nodes and pods: what this plugin refused is tried again;
+     * early_too: also what its pre_filter did. */
+    void (*retry)(struct sched_host *host, const struct sched_plugin *plugin, bool early_too);
+    bool (*retry_pod)(void *host, struct object *pod); /* whoever refused it; fits cache_index_each */
     struct inventory *devices; /* devices/inventory.h keeps it here for all profiles */
 };
 
@@ -64,6 +66,9 @@ struct sched_part {
     int64_t weight;
     bool skipped;         /* pre_filter said SCHED_SKIP: nothing but scores is asked */
     bool filters, scores;
+    size_t refusals;  /* of nodes */
+    size_t key_bytes; /* of sched_cycle.key, up to and with this part */
+    uint64_t digest;  /* of the same parts */
 };
 
 /* What the extenders say of one node for one pod. */
@@ -100,6 +105,11 @@ struct sched_cycle {
     struct sched_node **only;      /* when narrowed: the nodes worth a look */
     size_t only_count;
     uint32_t narrowed_by;
+    const char *narrowed_for;      /* the reason of the other nodes, or NULL */
+    struct str key;                /* the basis of the first `keyed` parts, once it was needed */
+    size_t keyed;
+    size_t asked;                  /* so many parts filter; all, but while a sieve is filled */
+    size_t last_refusal;           /* the part that refused a node last */
     size_t percent;                /* of its profile */
     struct sched_advice *advice;   /* NULL: no extender has a say */
     struct binding *binding;       /* once a node is chosen */
@@ -120,13 +130,12 @@ struct sched_plugin {
     /* Whether a pod may be tried at all. Otherwise it waits silently for a change of itself. */
     bool (*enqueue)(const struct json *pod);
 
-    /* Looks at the pod once. SCHED_NO and SCHED_NEVER refuse it on all nodes, with a reason. */
+    /* Looks at the pod once. SCHED_NEVER refuses it on all nodes, with a reason, until the plugin calls a retry. */
     enum sched_verdict (*pre_filter)(struct sched_part *p);
     enum sched_verdict (*filter)(struct sched_part *p, const struct sched_node *node);
-    /* While preemption tries what happens: a pod of this class came to (by 1) or left (-1) the node, and p->data
-     * must say so. ending: it is being deleted anyway. */
-    void (*moved)(struct sched_part *p, const struct sched_class *class, const struct sched_node *node, int by,
-                  bool ending);
+    /* Lets filter's answers be kept (sieve.h). Writes to key all of the pod that they depend on, and returns a
+     * digest of all else that can change them without a sched_state_touch of the node. */
+    uint64_t (*basis)(struct sched_part *p, struct buf *key);
 
     enum sched_verdict (*pre_score)(struct sched_part *p, struct sched_node *const *nodes, size_t count);
     int64_t (*score)(struct sched_part *p, const struct sched_node *node);
@@ -147,8 +156,11 @@ struct sched_plugin {
 
 /* Why not, in upstream's words ("Insufficient cpu"): counted over nodes; several for one node are fine. */
 void sched_reason(struct sched_part *p, const char *text);
-/* In pre_filter: only these nodes can do (names that no node has are fine). What two plugins name is cut. */
-void sched_narrow(struct sched_part *p, const struct str *names, size_t count);
+/* In pre_filter: only these nodes can do (names that no node has are fine). What two plugins name is cut.
+ * reason: of the others; NULL names the plugin. */
+void sched_narrow(struct sched_part *p, const struct str *names, size_t count, const char *reason);
+/* For a basis: the member of the pod at a path. */
+void sched_basis_member(const struct sched_part *p, const char *path, struct buf *key);
 /* Ends a pre_bind. rc 0, or -E_* with what went wrong: the pod comes back. */
 void sched_part_done(struct sched_part *p, int rc, const char *message);
 /* Upstream's usual normalisation: the highest raw score becomes the maximum. */

@@ -5,77 +5,62 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
+#include "sched/sieve.h"
 
-enum { LEAST_CANDIDATES = 100, CANDIDATES_PERCENT = 10 };
+enum { CANDIDATES = 100 };
 
 /* ---- budgets ---- */
 
 struct budget {
-    struct budget *next;
-    const struct sched_namespace *namespace;
     struct selector selector;
     const struct json *disrupted; /* pods whose eviction is counted already */
-    int64_t allowed, left;        /* left: while victims of one node are looked at */
+    int64_t allowed, left;        /* left: while victims of `node` are looked at */
+    const struct sched_node *node;
 };
 
 struct budgets {
-    struct sched_cycle *cycle;
+    struct arena *arena;
     const struct cache *cache;
-    struct budget *first;
-    const struct sched_namespace **read; /* namespaces whose budgets are here */
-    size_t read_count, read_size;
-    const struct sched_namespace *reading;
+    struct map read; /* uid -> struct budget */
+    const struct sched_placed *victim;
+    bool over;
 };
 
-static bool read_budget(void *ctx, struct object *o)
+static struct budget *budget_of(struct budgets *all, const struct object *o)
 {
-    struct budgets *all = ctx;
-    struct budget *b = arena_zalloc(all->cycle->arena, sizeof *b);
-    const struct json *tree = b ? object_json(o, all->cycle->arena) : NULL;
-    if (!tree || selector_from_object(all->cycle->arena, json_path(tree, "spec.selector"), &b->selector, NULL) < 0)
-        return true;
-    b->namespace = all->reading;
-    b->allowed = b->left = json_path_i64(tree, "status.disruptionsAllowed", 0);
+    struct budget *b = map_get(&all->read, str_of(o->uid));
+    if (b)
+        return b;
+    b = arena_zalloc(all->arena, sizeof *b);
+    const struct json *tree = b ? object_json(o, all->arena) : NULL;
+    if (!tree || selector_from_object(all->arena, json_path(tree, "spec.selector"), &b->selector, NULL) < 0)
+        return NULL;
+    b->allowed = json_path_i64(tree, "status.disruptionsAllowed", 0);
     b->disrupted = json_path(tree, "status.disruptedPods");
-    b->next = all->first;
-    all->first = b;
-    return true;
+    return map_set(&all->read, str_of(o->uid), b, NULL) < 0 ? NULL : b;
 }
 
-static void read_budgets(struct budgets *all, const struct sched_namespace *n)
+static bool charge(void *ctx, struct object *o)
 {
-    for (size_t i = 0; i < all->read_count; i++)
-        if (all->read[i] == n)
-            return;
-    if (all->read_count == all->read_size) {
-        size_t size = all->read_size * 2 + 8;
-        const struct sched_namespace **more = arena_alloc(all->cycle->arena, size * sizeof *more);
-        if (!more)
-            return;
-        for (size_t i = 0; i < all->read_count; i++)
-            more[i] = all->read[i];
-        all->read = more;
-        all->read_size = size;
-    }
-    all->read[all->read_count++] = n;
-    all->reading = n;
-    if (all->cache)
-        cache_index_each(all->cache, "namespace", n->name, read_budget, all);
+    struct budgets *all = ctx;
+    const struct sched_placed *p = all->victim;
+    struct budget *b = budget_of(all, o);
+    if (!b || !b->selector.term_count || !selector_matches(&b->selector, p->class->labels) || json_get(b->disrupted, p->name))
+        return true;
+    b->left = (b->node == p->node ? b->left : b->allowed) - 1;
+    b->node = p->node;
+    all->over |= b->left < 0;
+    return true;
 }
 
 /* Whether ending this pod too would be more than a budget allows; counts it. */
 static bool violates(struct budgets *all, const struct sched_placed *p)
 {
-    bool over = false;
-    read_budgets(all, p->class->namespace);
-    for (struct budget *b = all->first; b; b = b->next) {
-        if (b->namespace != p->class->namespace || json_count(p->class->labels) == 0 || b->selector.nothing ||
-            b->selector.term_count == 0 || !selector_matches(&b->selector, p->class->labels) ||
-            json_get(b->disrupted, p->name))
-            continue;
-        over |= --b->left < 0;
-    }
-    return over;
+    all->victim = p;
+    all->over = false;
+    if (all->cache && cache_count(all->cache) && json_count(p->class->labels))
+        labels_suitors(all->cache, p->class->tree, charge, all);
+    return all->over;
 }
 
 /* ---- victims of one node ---- */
@@ -132,29 +117,27 @@ static enum sched_verdict try_node(struct sched_cycle *c, struct budgets *all, s
     if (count == 0)
         return SCHED_SKIP;
     for (size_t i = 0; i < count; i++) {
-        int rc = sched_cycle_pretend(c, pods[i]->class, node, -1, pods[i]->ending);
+        int rc = sched_state_pretend(pods[i]->class, node, -1, pods[i]->ending);
         ASSERT(rc == 0);
     }
     enum sched_verdict v = sched_fits(c, node);
-    for (struct budget *b = all->first; b; b = b->next)
-        b->left = b->allowed;
     qsort(pods, count, sizeof *pods, by_importance);
     size_t protected = v == SCHED_YES ? protected_first(all, pods, count, c->arena) : 0;
     struct sched_reasons *asked = c->reasons;
     c->reasons = NULL;
     for (size_t i = 0; i < count; i++) {
         struct sched_placed *one = pods[i];
-        int rc = sched_cycle_pretend(c, one->class, node, 1, one->ending);
+        int rc = sched_state_pretend(one->class, node, 1, one->ending);
         ASSERT(rc == 0);
         if (v != SCHED_YES || sched_fits(c, node) == SCHED_YES)
             continue;
-        rc = sched_cycle_pretend(c, one->class, node, -1, one->ending);
+        rc = sched_state_pretend(one->class, node, -1, one->ending);
         ASSERT(rc == 0);
         ret->violations += i < protected;
         pods[ret->count++] = one;
     }
     for (size_t i = 0; i < ret->count; i++) {
-        int rc = sched_cycle_pretend(c, pods[i]->class, node, 1, pods[i]->ending);
+        int rc = sched_state_pretend(pods[i]->class, node, 1, pods[i]->ending);
         ASSERT(rc == 0);
     }
     sched_state_settle(node);
@@ -229,15 +212,10 @@ static bool better(const struct candidate *a, const struct candidate *b)
 }
 
 /* What this pod preempted before has yet to go, and the node will do then. */
-static bool waits_for_room(const struct sched_cycle *c, const struct sched_choice *choice, const char *nominated)
+static bool waits_for_room(const struct sched_cycle *c, const struct sched_node *node)
 {
     const struct sched_placed *p;
-    size_t i = 0;
-    while (i < choice->hopeful_count && !cstr_eq(choice->hopeful[i]->name, nominated))
-        i++;
-    if (i == choice->hopeful_count)
-        return false;
-    LIST_EACH(p, &choice->hopeful[i]->pods, link)
+    LIST_EACH(p, &node->pods, link)
         if (p->preempted && p->class->priority < c->pod.class->priority)
             return true;
     return false;
@@ -248,49 +226,50 @@ static void explain(struct sched_cycle *c, struct sched_reasons *r, size_t looke
     static const char useless[] = "Preemption is not helpful for scheduling";
     const char *refused = c->refused;
     size_t nodes = c->state->known_count;
-    c->reasons = r;
-    if (looked < nodes && r->count < SCHED_REASONS) {
-        sched_reason(&c->parts[0], useless);
-        r->at[r->count - 1].nodes = (unsigned)(nodes - looked);
-    }
-    c->reasons = NULL;
+    sched_reasons_add(r, useless, nodes - looked);
     c->refused = NULL;
     sched_explain(c, r, nodes, why);
     c->refused = refused;
 }
 
 void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, const struct cache *budgets,
-                   const char *nominated, struct sched_preemption *ret_preemption, struct buf *why)
+                   struct sched_preemption *ret_preemption, struct buf *why)
 {
-    struct budgets all = {.cycle = c, .cache = budgets};
-    struct sched_reasons reasons = {0};
+    struct budgets all = {.arena = c->arena, .cache = budgets};
+    struct sched_reasons reasons = {0}, of_one = {0};
     struct candidate best = {0}, one;
-    size_t total = choice->hopeful_count, wanted = total * CANDIDATES_PERCENT / 100, found = 0, looked = 0;
+    size_t total = choice->hopeful_count + sched_sieve_count(choice->sieve, SCHED_HOPEFUL), found = 0, looked = 0;
     *ret_preemption = (struct sched_preemption){.undecided = true};
     if (!c->pod.class->preempts) {
         buf_puts(why, "not eligible due to preemptionPolicy=Never.");
         return;
     }
-    if (waits_for_room(c, choice, nominated)) {
+    if (choice->awaited && waits_for_room(c, choice->awaited)) {
         buf_puts(why, "not eligible due to a terminating pod on the nominated node.");
         return;
     }
     ret_preemption->undecided = false;
-    wanted = wanted < LEAST_CANDIDATES ? LEAST_CANDIDATES : wanted;
-    c->reasons = &reasons;
+    c->reasons = &of_one;
     /* Enough candidates end the search, unless each of them breaks a budget. */
-    for (; looked < total && (found < wanted || best.violations); looked++) {
-        enum sched_verdict v = try_node(c, &all, choice->hopeful[looked], &one);
+    for (size_t i = 0; i < total && (found < CANDIDATES || best.violations); i++) {
+        struct sched_node *node = i < choice->hopeful_count ? choice->hopeful[i] : sched_sieve_next(choice->sieve, SCHED_HOPEFUL);
+        of_one.count = 0;
+        c->last_refusal = SCHED_PLUGINS;
+        enum sched_verdict v = try_node(c, &all, node, &one);
         if (v == SCHED_SKIP)
             sched_reason(&c->parts[0], "No preemption victims found for incoming pod");
-        if (v != SCHED_YES || !advised(c, &one))
+        if (v != SCHED_YES && !c->arena->failed && sched_sieve_give_up(choice->sieve, node, c->last_refusal, &of_one))
             continue;
-        if (!found++ || better(&one, &best))
+        looked++;
+        if (v != SCHED_YES || !advised(c, &one))
+            sched_reasons_join(&reasons, &of_one);
+        else if (!found++ || better(&one, &best))
             best = one;
     }
+    map_done(&all.read, NULL);
     c->reasons = NULL;
     if (found)
         *ret_preemption = (struct sched_preemption){best.node, best.victims, best.count, false};
     else
-        explain(c, &reasons, looked, why);
+        explain(c, &reasons, looked + sched_sieve_given_up(choice->sieve, &reasons), why);
 }

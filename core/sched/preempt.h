@@ -15,9 +15,9 @@ struct sched_preemption {
     bool undecided; /* it was not tried: the pod keeps the node that it was nominated for */
 };
 
-/* After sched_choose found no node. budgets: the cache of PodDisruptionBudgets with its index "namespace", or
- * NULL. nominated: the node for which the pod made room before, or "". Says why not in `why`. */
+/* After sched_choose found no node. budgets: the cache of PodDisruptionBudgets with its index "selects", or
+ * NULL. Says why not in `why`. */
 void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, const struct cache *budgets,
-                   const char *nominated, struct sched_preemption *ret_preemption, struct buf *why);
+                   struct sched_preemption *ret_preemption, struct buf *why);
 
 #endif

@@ -1,6 +1,7 @@
 /* The scheduling queue. See queue.h. */
 #include "sched/queue.h"
 
+#include "sched/counts/tally.h"
 #include "sched/profile.h"
 
 enum { BACKOFF_FIRST_MS = 1000, BACKOFF_LONGEST_MS = 10 * 1000, UNSCHEDULABLE_MS = 300 * 1000 };
@@ -65,9 +66,12 @@ static bool due_earlier(const struct sched_item *a, const struct sched_item *b)
 
 /* ---- crowds ---- */
 
-/* Refused pods of one class and for one reason; never empty. */
+/* Refused pods that are alike for the plugins that refused them; never empty. */
 struct sched_crowd {
     struct list link, items;
+    uint64_t hash;
+    uint32_t by;  /* bit by plugin that refused any of them */
+    bool scouted; /* what one of them is told holds for all */
 };
 
 static struct sched_item *first_of(const struct sched_crowd *c)
@@ -75,22 +79,53 @@ static struct sched_item *first_of(const struct sched_crowd *c)
     return LIST_FIRST(&c->items, struct sched_item, crowd_link);
 }
 
-static bool crowd_join(struct sched_queue *q, struct sched_item *it)
+static struct str key_of(const uint64_t *hash)
 {
-    struct sched_crowd *c = it->class->crowd;
-    if (!c || first_of(c)->refused_by != it->refused_by) {
+    return str_make((const char *)hash, sizeof *hash);
+}
+
+/* A scout that comes back keeps its place. */
+static bool crowd_join(struct sched_queue *q, struct sched_item *it, struct sched_refusal r)
+{
+    uint64_t hash = r.hash ? sched_digest(r.hash, it->nominated != NULL) : sched_digest(it->class->id, 2ULL * r.by + r.early);
+    struct sched_crowd *c = map_get(&q->crowds, key_of(&hash));
+    if (!c) {
         c = mem_alloc(sizeof *c);
-        if (!c)
+        if (!c || map_set(&q->crowds, key_of(&hash), c, NULL) < 0) {
+            mem_free(c);
             return false;
+        }
+        *c = (struct sched_crowd){.hash = hash, .scouted = r.hash != 0};
         list_init(&c->items);
-        list_push_back(&q->crowds, &c->link);
+        list_push_back(r.early ? &q->deaf : &q->listening, &c->link);
     }
-    it->crowd = it->class->crowd = c;
-    list_push_back(&c->items, &it->crowd_link);
+    it->crowd = c;
+    c->by |= r.by;
+    (it->scouts == hash ? list_push_front : list_push_back)(&c->items, &it->crowd_link);
+    it->scouts = it->scouts == hash ? 0 : it->scouts;
     return true;
 }
 
-static void crowd_leave(struct sched_item *it)
+/* The crowd goes with its last pod. */
+static void crowd_again(struct sched_queue *q, struct sched_crowd *c)
+{
+    for (bool last = false; !last;) {
+        last = c->scouted || c->items.next == c->items.prev;
+        first_of(c)->scouts = c->scouted ? c->hash : 0;
+        sched_queue_again(q, first_of(c));
+    }
+}
+
+/* This pod no longer speaks for its crowd: the next one goes. */
+static void relieve(struct sched_queue *q, struct sched_item *it)
+{
+    struct sched_crowd *c = it->scouts ? map_get(&q->crowds, key_of(&it->scouts)) : NULL;
+    it->scouts = 0;
+    if (c)
+        crowd_again(q, c);
+}
+
+static void crowd_leave(struct sched_queue *q, struct sched_item *it)
 {
     struct sched_crowd *c = it->crowd;
     if (!c)
@@ -99,8 +134,7 @@ static void crowd_leave(struct sched_item *it)
     list_remove(&it->crowd_link);
     if (!list_empty(&c->items))
         return;
-    if (it->class->crowd == c)
-        it->class->crowd = NULL;
+    map_remove(&q->crowds, key_of(&c->hash));
     list_remove(&c->link);
     mem_free(c);
 }
@@ -120,7 +154,7 @@ static void leave(struct sched_queue *q, struct sched_item *it)
     if (h)
         heap_remove(h, it);
     list_remove(&it->link);
-    crowd_leave(it);
+    crowd_leave(q, it);
 }
 
 static void enter(struct sched_queue *q, struct sched_item *it, enum sched_wait wait)
@@ -139,7 +173,7 @@ static void enter(struct sched_queue *q, struct sched_item *it, enum sched_wait 
 
 static void item_free(struct sched_queue *q, struct sched_item *it)
 {
-    crowd_leave(it);
+    crowd_leave(q, it);
     sched_class_unref(q->state, it->class);
     mem_free(it->namespace);
     mem_free(it->name);
@@ -154,7 +188,8 @@ void sched_queue_init(struct sched_queue *q, struct loop *l, struct sched_state 
     q->active.before = more_important;
     q->backoff.before = q->errors.before = due_earlier;
     list_init(&q->unschedulable);
-    list_init(&q->crowds);
+    list_init(&q->listening);
+    list_init(&q->deaf);
     list_init(&q->aside);
 }
 
@@ -166,6 +201,7 @@ void sched_queue_done(struct sched_queue *q)
     while (map_iter_next(&q->items, &it, NULL, &value))
         item_free(q, value);
     map_done(&q->items, NULL);
+    map_done(&q->crowds, NULL);
     mem_free(q->active.at);
     mem_free(q->backoff.at);
     mem_free(q->errors.at);
@@ -234,6 +270,7 @@ void sched_queue_remove(struct sched_queue *q, const char *uid)
     if (!it)
         return;
     leave(q, it);
+    relieve(q, it);
     item_free(q, it);
 }
 
@@ -264,20 +301,26 @@ static void count_failure(struct sched_queue *q, struct sched_item *it)
     it->order = q->next_order++;
 }
 
-void sched_queue_refused(struct sched_queue *q, struct sched_item *it, uint32_t by)
+void sched_queue_placed(struct sched_queue *q, struct sched_item *it)
+{
+    relieve(q, it);
+}
+
+void sched_queue_refused(struct sched_queue *q, struct sched_item *it, struct sched_refusal refusal)
 {
     count_failure(q, it);
-    it->refused_by = by;
     it->flush_ms = loop_now_ms(q->loop) + UNSCHEDULABLE_MS;
     enter(q, it, SCHED_UNSCHEDULABLE);
-    if (!crowd_join(q, it))
+    if (!crowd_join(q, it, refusal))
         enter(q, it, SCHED_ERROR);
+    relieve(q, it);
 }
 
 void sched_queue_failed(struct sched_queue *q, struct sched_item *it)
 {
     count_failure(q, it);
     enter(q, it, SCHED_ERROR);
+    relieve(q, it);
 }
 
 /* ---- events ---- */
@@ -289,45 +332,49 @@ void sched_queue_again(struct sched_queue *q, struct sched_item *it)
     enter(q, it, it->due_ms > loop_now_ms(q->loop) ? SCHED_BACKOFF : SCHED_ACTIVE);
 }
 
-static bool helps(const struct sched_item *it, const struct sched_event *e)
+static bool helps(const struct sched_crowd *c, const struct sched_event *e)
 {
-    if (!it->refused_by)
+    const struct sched_item *it = first_of(c);
+    if (!c->by)
         return true; /* there was no node at all */
     for (size_t i = 0; i < it->profile->count; i++) {
         const struct sched_plugin *p = it->profile->at[i].plugin;
-        if (it->refused_by & 1u << i && p->changes & e->change &&
+        if (c->by & 1u << i && p->changes & e->change &&
             (!p->helps || p->helps(it->profile->at[i].self, it->class, e)))
             return true;
     }
     return false;
 }
 
-/* The crowd goes with its last pod. */
-static void crowd_again(struct sched_queue *q, struct sched_crowd *c)
+/* On its nominated node a pod differs from its crowd. */
+static void wake_nominated(struct sched_queue *q, const struct sched_event *event)
 {
-    for (bool last = false; !last;) {
-        last = c->items.next == c->items.prev;
-        sched_queue_again(q, first_of(c));
+    const struct sched_nominated *m;
+    LIST_EACH(m, &event->node->nominated, link)
+    {
+        struct sched_item *it = sched_queue_find(q, m->uid);
+        if (it && it->crowd && helps(it->crowd, event))
+            sched_queue_again(q, it);
     }
 }
 
 void sched_queue_event(struct sched_queue *q, const struct sched_event *event)
 {
     struct sched_crowd *c, *next;
-    LIST_EACH_SAFE(c, next, &q->crowds, link)
-        if (helps(first_of(c), event))
+    wake_nominated(q, event);
+    LIST_EACH_SAFE(c, next, &q->listening, link)
+        if (helps(c, event))
             crowd_again(q, c);
 }
 
-void sched_queue_retry(struct sched_queue *q, const struct sched_plugin *plugin)
+void sched_queue_retry(struct sched_queue *q, const struct sched_plugin *plugin, bool early_too)
 {
+    struct list *lists[] = {&q->listening, &q->deaf};
     struct sched_crowd *c, *next;
-    LIST_EACH_SAFE(c, next, &q->crowds, link)
-    {
-        const struct sched_item *it = first_of(c);
-        if (it->refused_by & sched_profile_bit(it->profile, plugin))
-            crowd_again(q, c);
-    }
+    for (int i = 0; i <= early_too; i++)
+        LIST_EACH_SAFE(c, next, lists[i], link)
+            if (c->by & sched_profile_bit(first_of(c)->profile, plugin))
+                crowd_again(q, c);
 }
 
 int64_t sched_queue_wait(const struct sched_queue *q, int64_t now_ms)

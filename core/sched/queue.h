@@ -20,17 +20,23 @@ struct sched_item {
     struct list link; /* when unschedulable, gated or taken */
     struct sched_crowd *crowd; /* when unschedulable */
     struct list crowd_link;
+    uint64_t scouts; /* the hash of the crowd that waits for what becomes of it, or 0 */
     size_t at;        /* in its heap else */
     enum sched_wait wait;
     int64_t due_ms;   /* end of back-off */
     int64_t flush_ms; /* when unschedulable: tried whatever happened */
     uint64_t order;
     unsigned failures;
-    uint32_t refused_by; /* bit by plugin of its profile */
     struct sched_class *class;
     const struct sched_profile *profile;
     char *namespace, *name, *uid;
     char *nominated; /* node, or NULL */
+};
+
+struct sched_refusal {
+    uint32_t by;   /* bit by plugin of the profile */
+    uint64_t hash; /* sched_refusal_hash: of pods that share it one is tried, and the next when that one is placed */
+    bool early;    /* before any node was looked at */
 };
 
 struct sched_heap {
@@ -45,7 +51,9 @@ struct sched_queue {
     struct map items;          /* uid -> struct sched_item */
     struct sched_heap active, backoff, errors;
     struct list unschedulable; /* in the order in which they are flushed */
-    struct list crowds;        /* the same pods, those together that any event means the same for */
+    struct map crowds;         /* the same pods, those together that any event means the same for */
+    struct list listening;     /* crowds that a change of nodes or pods may help */
+    struct list deaf;          /* the others */
     struct list aside;         /* gated, taken */
     uint64_t next_order;
 };
@@ -62,15 +70,17 @@ struct sched_item *sched_queue_find(struct sched_queue *q, const char *uid);
 
 /* The next pod to try, now taken; NULL when none is due. Valid until removed. */
 struct sched_item *sched_queue_take(struct sched_queue *q, int64_t now_ms);
+/* The try has found a place, or made room. */
+void sched_queue_placed(struct sched_queue *q, struct sched_item *it);
 /* The try ended without a place. */
-void sched_queue_refused(struct sched_queue *q, struct sched_item *it, uint32_t by);
+void sched_queue_refused(struct sched_queue *q, struct sched_item *it, struct sched_refusal refusal);
 void sched_queue_failed(struct sched_queue *q, struct sched_item *it);
 /* Something changed: pods for which one of the plugins that refused them says that it may help are tried
  * again. */
 void sched_queue_event(struct sched_queue *q, const struct sched_event *event);
 void sched_queue_again(struct sched_queue *q, struct sched_item *it);
 /* What this plugin refused is tried again. */
-void sched_queue_retry(struct sched_queue *q, const struct sched_plugin *plugin);
+void sched_queue_retry(struct sched_queue *q, const struct sched_plugin *plugin, bool early_too);
 int64_t sched_queue_wait(const struct sched_queue *q, int64_t now_ms); /* ms to the next due pod */
 
 #endif

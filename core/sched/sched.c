@@ -11,6 +11,7 @@
 #include "sched/plugins/plugins.h"
 #include "sched/preempt.h"
 #include "sched/queue.h"
+#include "sched/sieve.h"
 
 enum { TURN_PODS = 16, ASSUME_MS = 60 * 1000, EXPIRE_EVERY_MS = 10 * 1000 };
 
@@ -26,12 +27,6 @@ struct sched {
     struct binder binder;
     struct loop_task task;
     struct loop_timer timer; /* next back-off or expiry */
-    /* The last pod that no node would take: one that is alike gets the same answer while nothing changes. */
-    struct {
-        uint64_t class, generation;
-        uint32_t by;
-        char message[SCHED_MESSAGE];
-    } refusal;
     size_t profile_count;
     struct sched_profile profiles[];
 };
@@ -133,12 +128,21 @@ static void synced(void *ctx)
     wake(ctx);
 }
 
-static void retry(struct sched_host *host, const struct sched_plugin *plugin)
+static void retry(struct sched_host *host, const struct sched_plugin *plugin, bool early_too)
 {
     struct sched *s = (struct sched *)host;
-    s->state.generation++;
-    sched_queue_retry(&s->queue, plugin);
+    sched_queue_retry(&s->queue, plugin, early_too);
     wake(s);
+}
+
+static bool retry_pod(void *host, struct object *pod)
+{
+    struct sched *s = host;
+    struct sched_item *it = sched_queue_find(&s->queue, pod->uid);
+    if (it)
+        sched_queue_again(&s->queue, it);
+    wake(s);
+    return true;
 }
 
 /* ---- what comes of a try ---- */
@@ -214,28 +218,26 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
     buf_init(&why, SCHED_MESSAGE);
     sched_explain(c, &choice->reasons, s->state.known_count, &message);
     if (s->state.known_count && sched_profile_bit(it->profile, &sched_default_preemption))
-        sched_preempt(c, choice, s->budgets, it->nominated ? it->nominated : "", &p, &why);
+        sched_preempt(c, choice, s->budgets, &p, &why);
     if (asking(c->advice))
         return;
     if (buf_len(&why))
         buf_printf(&message, " preemption: %s", buf_cstr(&why));
     const char *text = message.failed ? "no node will do" : buf_cstr(&message);
+    struct sched_refusal refusal = {c->refused_by, sched_refusal_hash(c), c->refused != NULL};
     if (p.node) {
         displace(s, p.node, it->class);
         nominate(s, it, p.node);
+        sched_queue_placed(&s->queue, it);
         evict_all(&s->reports, &c->pod, it->profile->name, &p);
     } else if (!p.undecided) {
         nominate(s, it, NULL);
     }
-    s->refusal.class = p.node || c->advice ? 0 : it->class->id;
-    s->refusal.generation = s->state.generation;
-    s->refusal.by = c->refused_by;
-    str_copy(s->refusal.message, sizeof s->refusal.message, str_of(text));
     say(s, it, "Unschedulable", text);
     if (c->advice && c->advice->refused) /* nothing tells when an extender changes its mind */
         sched_queue_failed(&s->queue, it);
     else
-        sched_queue_refused(&s->queue, it, c->refused_by);
+        sched_queue_refused(&s->queue, it, refusal);
 }
 
 /* ---- the cycle ---- */
@@ -250,6 +252,7 @@ static int place(struct sched *s, struct sched_item *it, struct sched_cycle *c, 
     if (rc < 0)
         return rc;
     nominate(s, it, NULL);
+    sched_queue_placed(&s->queue, it);
     sched_queue_event(&s->queue, &(struct sched_event){SCHED_POD_PLACED, node, class});
     c->reasons = &why;
     rc = binder_bind(&s->binder, c, node);
@@ -272,11 +275,6 @@ static void run_cycle(struct sched *s, struct sched_item *it, struct sched_advic
     struct sched_pod pod = {it->namespace, it->name, it->uid, it->class};
 
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    if (s->refusal.class == it->class->id && s->refusal.generation == s->state.generation && !it->nominated) {
-        say(s, it, "Unschedulable", s->refusal.message);
-        sched_queue_refused(&s->queue, it, s->refusal.by);
-        return;
-    }
     struct sched_cycle *c = arena_alloc(&a, sizeof *c);
     int rc = -E_NOMEM;
     if (c) {
@@ -354,7 +352,7 @@ static int listen(struct sched *s, struct cache_set *caches)
                {"/api/v1/pods", &s->pods, {pod_changed, synced}}};
     int rc = cache_set_get(caches, "/apis/policy/v1/poddisruptionbudgets", &s->budgets);
     if (rc == 0)
-        rc = cache_index_add(s->budgets, "namespace", cache_index_namespace);
+        rc = cache_index_add(s->budgets, "selects", labels_index_selects);
     for (size_t i = 0; rc == 0 && i < sizeof all / sizeof all[0]; i++) {
         rc = cache_set_get(caches, all[i].path, all[i].cache);
         if (rc == 0)
@@ -373,7 +371,8 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
         return err_set(err, E_NOMEM, "out of memory");
     s->extenders = (struct extenders){json_get(o->config, "extenders"), c->loop, o->net, o->machine};
     s->host = (struct sched_host){
-        .client = c, .caches = o->caches, .state = &s->state, .extenders = s->extenders.list, .retry = retry};
+        .client = c, .caches = o->caches, .state = &s->state, .extenders = s->extenders.list, .retry = retry,
+        .retry_pod = retry_pod};
     reports_init(&s->reports, c);
     s->binder = (struct binder){
         .reports = &s->reports, .state = &s->state, .extenders = &s->extenders, .done = on_bound, .ctx = s};

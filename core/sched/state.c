@@ -10,7 +10,8 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "codec/time.h"
-#include "sched/census.h"
+#include "sched/counts/census.h"
+#include "sched/sieve.h"
 
 /* ---- nodes ---- */
 
@@ -44,11 +45,32 @@ static struct sched_node *node_of(struct sched_state *s, const char *name)
         return NULL;
     }
     n->name = copy;
+    n->id = ++s->last_node;
+    list_init(&n->changed_link);
     list_init(&n->pods);
     list_init(&n->shares);
     list_init(&n->nominated);
     arena_init(&n->arena, LIMIT_OBJECT_BYTES * 4);
     return n;
+}
+
+void sched_state_touch(struct sched_state *s, struct sched_node *node)
+{
+    s->generation++;
+    if (!node || !node->known)
+        return;
+    node->changed = s->generation;
+    list_remove(&node->changed_link);
+    list_push_back(&s->changed, &node->changed_link);
+}
+
+/* Into (1) or out of (-1) all that is counted by its labels and taints. */
+static void node_count(struct sched_state *s, struct sched_node *n, int by)
+{
+    const struct sched_share *share;
+    sched_scopes_node(s, n, by);
+    LIST_EACH(share, &n->shares, node_link)
+        sched_census_moved(share, by * (int)share->count, by * (int)share->ending);
 }
 
 static int node_known(struct sched_state *s, struct sched_node *n)
@@ -63,10 +85,12 @@ static int node_known(struct sched_state *s, struct sched_node *n)
         s->known = more;
         s->known_size = size;
     }
+    n->domains = mem_calloc(s->topology_count, sizeof *n->domains);
+    if (!n->domains)
+        return -E_NOMEM;
     n->index = s->known_count;
     s->known[s->known_count++] = n;
     n->known = true;
-    s->layout++;
     return 0;
 }
 
@@ -74,7 +98,10 @@ static void node_gone(struct sched_state *s, struct sched_node *n)
 {
     if (!n->known)
         return;
-    (void)!sched_topology_node(s, n, NULL);
+    node_count(s, n, -1);
+    shelves_take(&s->hosts, &n->places);
+    list_remove(&n->changed_link);
+    sched_topology_node(s, n, NULL);
     (void)!sched_images_node(s, n, NULL);
     n->labels = n->taints = NULL;
     mem_free(n->domains);
@@ -83,7 +110,7 @@ static void node_gone(struct sched_state *s, struct sched_node *n)
     s->known[n->index] = last;
     last->index = n->index;
     n->known = false;
-    s->layout++;
+    sched_state_touch(s, last);
 }
 
 static bool alike(const struct json *a, const struct json *b)
@@ -102,8 +129,6 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     taints = taints ? json_clone(&arena, taints) : NULL;
     bool came = !n->known;
     int rc = arena.failed ? -E_NOMEM : node_known(s, n);
-    if (rc == 0)
-        rc = sched_topology_node(s, n, labels);
     if (rc < 0) {
         arena_done(&arena);
         return rc;
@@ -113,13 +138,21 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     bool unschedulable = json_path_bool(node, "spec.unschedulable", false);
     *ret_other = came || unschedulable != n->unschedulable || !alike(labels, n->labels) ||
                  !alike(taints, n->taints) || memcmp(&allocatable, &n->allocatable, sizeof allocatable) != 0;
+    if (*ret_other && !came)
+        node_count(s, n, -1);
+    if (*ret_other)
+        sched_topology_node(s, n, labels);
     arena_done(&n->arena);
     n->arena = arena;
     n->labels = labels;
     n->taints = taints;
     n->unschedulable = unschedulable;
     n->allocatable = allocatable;
-    return sched_images_node(s, n, json_path(node, "status.images"));
+    if (*ret_other)
+        node_count(s, n, 1);
+    shelves_take(&s->hosts, &n->places);
+    rc = shelves_put(&s->hosts, json_cstr(json_get(labels, SCHED_HOSTNAME_LABEL)), n, &n->places);
+    return rc < 0 ? rc : sched_images_node(s, n, json_path(node, "status.images"));
 }
 
 struct sched_node *sched_state_node(struct sched_state *s, const struct json *node, bool deleted)
@@ -127,7 +160,6 @@ struct sched_node *sched_state_node(struct sched_state *s, const struct json *no
     struct sched_node *n = node_of(s, json_path_cstr(node, "metadata.name"));
     if (!n)
         return NULL;
-    s->generation++;
     if (deleted) {
         node_gone(s, n);
         node_settle(s, n);
@@ -135,7 +167,9 @@ struct sched_node *sched_state_node(struct sched_state *s, const struct json *no
     }
     bool other = false;
     if (node_learn(s, n, node, &other) < 0 && n->known)
-        n->unschedulable = true; /* better no pod than one in the wrong place */
+        other = n->unschedulable = true; /* better no pod than one in the wrong place */
+    if (other)
+        sched_state_touch(s, n);
     return other ? n : NULL;
 }
 
@@ -152,7 +186,6 @@ static struct sched_share *share_of(struct sched_class *class, struct sched_node
         return NULL;
     share->class = class;
     share->node = node;
-    class->share_count++;
     list_push_back(&class->shares, &share->class_link);
     list_push_back(&node->shares, &share->node_link);
     return share;
@@ -162,19 +195,18 @@ static void share_settle(struct sched_share *share)
 {
     if (share->count)
         return;
-    if (--share->class->share_count == 0)
-        sched_census_forget(share->class);
     list_remove(&share->class_link);
     list_remove(&share->node_link);
     mem_free(share);
 }
 
-int sched_state_pretend(struct sched_state *s, struct sched_class *class, struct sched_node *node, int by)
+int sched_state_pretend(struct sched_class *class, struct sched_node *node, int by, bool ending)
 {
     struct sched_share *share = share_of(class, node);
     if (!share)
         return -E_NOMEM;
-    sched_census_moved(s, share, by, 0);
+    sched_census_moved(share, by, ending ? by : 0);
+    share->ending += ending ? (uint32_t)by : 0;
     share->count += (uint32_t)by;
     (by > 0 ? resources_add : resources_subtract)(&node->requested, &class->requests);
     node->scored_cpu_milli += by * class->scored_cpu_milli;
@@ -197,14 +229,15 @@ static bool finished(const struct json *pod)
     return cstr_eq(phase, "Succeeded") || cstr_eq(phase, "Failed");
 }
 
-static void set_ending(const struct sched_state *s, struct sched_placed *p, bool ending)
+static void set_ending(struct sched_state *s, struct sched_placed *p, bool ending)
 {
     if (p->ending == ending)
         return;
     struct sched_share *share = share_of(p->class, p->node);
     ASSERT(share);
     share->ending += ending ? 1u : (uint32_t)-1;
-    sched_census_moved(s, share, 0, ending ? 1 : -1);
+    sched_census_moved(share, 0, ending ? 1 : -1);
+    sched_state_touch(s, p->node);
     p->ending = ending;
 }
 
@@ -215,7 +248,7 @@ static struct sched_placed *place(struct sched_state *s, const char *name, const
     struct sched_placed *p = mem_zalloc(sizeof *p + name_size + uid_size);
     if (!p)
         return NULL;
-    if (map_set(&s->placed, str_of(uid), p, NULL) < 0 || sched_state_pretend(s, class, node, 1) < 0) {
+    if (map_set(&s->placed, str_of(uid), p, NULL) < 0 || sched_state_pretend(class, node, 1, false) < 0) {
         map_remove(&s->placed, str_of(uid));
         mem_free(p);
         return NULL;
@@ -227,15 +260,14 @@ static struct sched_placed *place(struct sched_state *s, const char *name, const
     p->class = sched_class_ref(class);
     list_push_back(&node->pods, &p->link);
     list_init(&p->assumed_link);
-    s->generation++;
+    sched_state_touch(s, node);
     return p;
 }
 
 static void unplace(struct sched_state *s, struct sched_placed *p)
 {
     struct sched_node *n = p->node;
-    set_ending(s, p, false);
-    int rc = sched_state_pretend(s, p->class, n, -1);
+    int rc = sched_state_pretend(p->class, n, -1, p->ending);
     ASSERT(rc == 0);
     sched_state_settle(n);
     map_remove(&s->placed, str_of(p->uid));
@@ -243,8 +275,8 @@ static void unplace(struct sched_state *s, struct sched_placed *p)
     list_remove(&p->assumed_link);
     sched_class_unref(s, p->class);
     mem_free(p);
+    sched_state_touch(s, n);
     node_settle(s, n);
-    s->generation++;
 }
 
 static int64_t started_s(const struct json *pod)
@@ -332,8 +364,8 @@ static void nominated_drop(struct sched_state *s, struct sched_nominated *m)
     list_remove(&m->link);
     sched_class_unref(s, m->class);
     mem_free(m);
+    sched_state_touch(s, n);
     node_settle(s, n);
-    s->generation++;
 }
 
 void sched_state_nominate(struct sched_state *s, const char *uid, struct sched_class *class, const char *node)
@@ -360,7 +392,7 @@ void sched_state_nominate(struct sched_state *s, const char *uid, struct sched_c
     m->class = sched_class_ref(class);
     m->node = n;
     list_push_back(&n->nominated, &m->link);
-    s->generation++;
+    sched_state_touch(s, n);
 }
 
 /* ---- life ---- */
@@ -369,9 +401,11 @@ int sched_state_init(struct sched_state *s)
 {
     uint32_t hostname, zone;
     *s = (struct sched_state){0};
-    list_init(&s->asking);
+    list_init(&s->changed);
+    list_init(&s->scopes);
+    list_init(&s->sieves);
     list_init(&s->assumed);
-    int rc = sched_topology_ref(s, STR("kubernetes.io/hostname"), &hostname);
+    int rc = sched_topology_ref(s, STR(SCHED_HOSTNAME_LABEL), &hostname);
     if (rc == 0)
         rc = sched_topology_ref(s, STR("topology.kubernetes.io/zone"), &zone);
     if (rc < 0)
@@ -402,6 +436,9 @@ void sched_state_done(struct sched_state *s)
         n->known = false;
         sched_namespace_settle(s, n);
     }
+    sched_scopes_trim(s, 0);
+    sched_sieves_trim(s, 0);
+    map_done(&s->censuses, NULL);
     map_done(&s->placed, NULL);
     map_done(&s->nominated, NULL);
     map_done(&s->nodes, NULL);

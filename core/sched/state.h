@@ -57,6 +57,10 @@ struct sched_node {
     size_t image_count;
     uint32_t *domains; /* by topology: the number of the label's value, or SCHED_NO_DOMAIN */
     size_t index;      /* in sched_state.known */
+    uint32_t id;       /* never 0 */
+    uint64_t changed;  /* the generation of its last change */
+    struct list changed_link;
+    struct shelved *places; /* on sched_state.hosts */
     bool known;        /* the Node object exists; else pods only */
     bool unschedulable;
 };
@@ -72,6 +76,7 @@ struct sched_topology {
     uint32_t top; /* every number is below */
 };
 
+#define SCHED_HOSTNAME_LABEL "kubernetes.io/hostname"
 enum { SCHED_HOSTNAME, SCHED_ZONE }; /* topologies that are always there */
 
 struct sched_state {
@@ -84,12 +89,18 @@ struct sched_state {
     struct map namespaces; /* name -> struct sched_namespace */
     struct map images;     /* name -> struct sched_image */
     struct list assumed;
-    struct list asking;    /* classes with terms of pod affinity */
+    struct list changed;   /* known nodes; the last changed last */
+    struct shelves hosts;  /* known nodes by their label kubernetes.io/hostname */
+    struct shelves class_shelves; /* under "", their namespace, each label (of no namespace) and each claim */
+    struct map censuses;          /* counts/census.h */
+    struct shelves census_shelves;
+    struct list scopes, sieves;   /* counts/scope.h, sieve.h */
     struct sched_topology *topologies;
     uint32_t topology_count;
-    uint64_t last_class; /* id */
+    uint64_t last_id;    /* of classes, censuses and scopes */
+    uint32_t last_node;  /* id */
     size_t next_node;    /* in known: where the next pod begins to look */
-    uint64_t layout;     /* goes up when nodes come or go or their domains change */
+    uint64_t regrouped;  /* goes up when a namespace with pods gets other labels */
     uint64_t generation; /* goes up with each change of any of this */
 };
 
@@ -99,6 +110,8 @@ void sched_state_done(struct sched_state *s);
 /* A node came, changed or went (deleted; only its name is needed then). The node when it offers something
  * else than before, else NULL. */
 struct sched_node *sched_state_node(struct sched_state *s, const struct json *node, bool deleted);
+/* What filters have said of a node no longer holds. Accepts NULL. */
+void sched_state_touch(struct sched_state *s, struct sched_node *node);
 void sched_state_namespace(struct sched_state *s, const struct json *namespace, bool deleted);
 
 /* What a change of a pod means for the nodes. */
@@ -120,11 +133,10 @@ void sched_state_expire(struct sched_state *s, int64_t now_ms);
 /* Remembers that room was made for a waiting pod; node NULL or "": no longer. */
 void sched_state_nominate(struct sched_state *s, const char *uid, struct sched_class *class, const char *node);
 
-/* What would be if `by` (1 or -1) more pods of a class were on a node: its sums and shares say so until the
+/* What would be if `by` (1 or -1) more pods of a class were on a node: sums, shares and censuses say so until the
  * opposite is done and sched_state_settle has been called, before anybody else looks. -E_NOMEM: nothing
- * changed; never when pods are taken away or put back. */
-int sched_state_pretend(struct sched_state *s, struct sched_class *class, struct sched_node *node,
-                        int by) MUST_CHECK;
+ * changed; never when pods are taken away or put back. ending: they are being deleted. */
+int sched_state_pretend(struct sched_class *class, struct sched_node *node, int by, bool ending) MUST_CHECK;
 void sched_state_settle(struct sched_node *node);
 
 /* The index of a label of nodes as topology; each needs one unref. -E_NOMEM. */
@@ -133,7 +145,7 @@ void sched_topology_unref(struct sched_state *s, uint32_t topology);
 
 /* ---- topology.c, for state.c ---- */
 /* The node's domains and images as its object has them (NULL: it is gone). -E_NOMEM. */
-int sched_topology_node(struct sched_state *s, struct sched_node *n, const struct json *labels) MUST_CHECK;
+void sched_topology_node(struct sched_state *s, struct sched_node *n, const struct json *labels);
 int sched_images_node(struct sched_state *s, struct sched_node *n, const struct json *images) MUST_CHECK;
 void sched_topologies_done(struct sched_state *s);
 

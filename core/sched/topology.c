@@ -112,7 +112,6 @@ int sched_topology_ref(struct sched_state *s, struct str key, uint32_t *ret_topo
         if (rc < 0)
             return rc;
         struct sched_topology *t = &s->topologies[unused];
-        s->layout++;
         t->top = SCHED_NO_DOMAIN + 1;
         t->key = mem_strndup(key.p ? key.p : "", key.n);
         if (!t->key || topology_fill(s, unused) < 0) {
@@ -141,15 +140,9 @@ void sched_topologies_done(struct sched_state *s)
     map_done(&s->images, mem_free);
 }
 
-int sched_topology_node(struct sched_state *s, struct sched_node *n, const struct json *labels)
+void sched_topology_node(struct sched_state *s, struct sched_node *n, const struct json *labels)
 {
     uint32_t *domains = n->domains;
-    if (!domains && s->topology_count) {
-        domains = mem_calloc(s->topology_count, sizeof *domains);
-        if (!domains)
-            return -E_NOMEM;
-        n->domains = domains;
-    }
     for (uint32_t i = 0; i < s->topology_count; i++) {
         struct sched_topology *t = &s->topologies[i];
         const struct json *was = t->refs ? json_get(n->labels, t->key) : NULL;
@@ -157,12 +150,10 @@ int sched_topology_node(struct sched_state *s, struct sched_node *n, const struc
         bool had = domains[i] != SCHED_NO_DOMAIN;
         if (had && is && str_eq(json_str(was), json_str(is)))
             continue;
-        s->layout += had || is;
         domains[i] = is ? domain_enter(t, json_str(is)) : SCHED_NO_DOMAIN;
         if (had)
             domain_leave(t, json_str(was));
     }
-    return 0;
 }
 
 /* ---- images ---- */

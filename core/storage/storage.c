@@ -7,7 +7,7 @@
 
 #define OLD_CLASS "volume.beta.kubernetes.io/storage-class"
 
-enum { SELECTOR_BYTES = 256 * 1024, INDEX_BYTES = 4096 };
+enum { SELECTOR_BYTES = 256 * 1024, INDEX_BYTES = 4096, POD_BYTES = 8 * 1024 * 1024 };
 
 struct str storage_annotation(const struct json *object, const char *name)
 {
@@ -107,12 +107,28 @@ void storage_index_volume(const struct json *volume, void (*emit)(void *, const 
         emit(arg, on);
 }
 
-bool storage_serves(const struct json *volume, const struct json *claim)
+void storage_index_pod_claims(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, POD_BYTES);
+    for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next) {
+        struct str name = storage_claim_name(&a, pod, v);
+        const char *key = arena_printf(&a, "%s/" STR_FMT, json_path_cstr(pod, "metadata.namespace"), STR_ARG(name));
+        if (name.n && key)
+            emit(arg, key);
+    }
+}
+
+bool storage_free(const struct json *volume)
 {
     return json_absent(json_path(volume, "spec.claimRef")) &&
            json_absent(json_path(volume, "metadata.deletionTimestamp")) &&
-           str_is(json_path_str(volume, "status.phase"), "Available") && !storage_unfit(volume, claim) &&
-           selected(volume, claim);
+           str_is(json_path_str(volume, "status.phase"), "Available");
+}
+
+bool storage_serves(const struct json *volume, const struct json *claim)
+{
+    return storage_free(volume) && !storage_unfit(volume, claim) && selected(volume, claim);
 }
 
 const struct json *storage_better(const struct json *a, const struct json *b)
@@ -133,4 +149,28 @@ bool storage_reaches(const struct json *volume, const char *node_name, const str
 {
     const struct json *required = json_path(volume, "spec.nodeAffinity.required");
     return json_absent(required) || node_selector_matches(required, node_name, labels);
+}
+
+static const struct json *narrowest(const struct json *term)
+{
+    static const char *const lists[] = {"matchFields", "matchExpressions"};
+    const struct json *best = NULL;
+    for (size_t i = 0; i < 2; i++)
+        for (const struct json *x = json_first(json_get(term, lists[i])); x; x = x->next)
+            if (str_is(json_path_str(x, "operator"), "In") && (!best || str_is(json_path_str(x, "key"), STORAGE_HOSTNAME)))
+                best = x;
+    return best;
+}
+
+bool storage_places(const struct json *volume, void (*fn)(void *ctx, struct str key, struct str value), void *ctx)
+{
+    const struct json *terms = json_path(volume, "spec.nodeAffinity.required.nodeSelectorTerms");
+    for (const struct json *t = json_first(terms); t; t = t->next) {
+        const struct json *x = narrowest(t);
+        if (!x)
+            return false;
+        for (const struct json *v = json_first(json_get(x, "values")); v; v = v->next)
+            fn(ctx, json_path_str(x, "key"), json_str(v));
+    }
+    return json_count(terms) > 0;
 }

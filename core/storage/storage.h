@@ -51,6 +51,11 @@ const char *storage_unfit(const struct json *volume, const struct json *claim);
  * "NAMESPACE/NAME" of the claim that others are for, and "node:NAME" of those on a node's own disk. */
 void storage_index_volume(const struct json *volume, void (*emit)(void *arg, const char *value), void *arg);
 
+/* Index function: "NAMESPACE/NAME" of each claim that a pod uses. Under the name "claim" on the cache of
+ * pods. */
+void storage_index_pod_claims(const struct json *tree, void (*emit)(void *, const char *), void *arg);
+
+bool storage_free(const struct json *volume);
 /* A volume that is free and has all the claim asks for, selector included. */
 bool storage_serves(const struct json *volume, const struct json *claim);
 
@@ -60,5 +65,11 @@ const struct json *storage_better(const struct json *a, const struct json *b);
 
 /* The volume's node affinity lets pods on this node use it. labels of the Node, or NULL. */
 bool storage_reaches(const struct json *volume, const char *node_name, const struct json *labels);
+
+#define STORAGE_NODE_NAME "metadata.name"
+#define STORAGE_HOSTNAME "kubernetes.io/hostname"
+/* Calls fn with labels (or STORAGE_NODE_NAME), naming hosts where it can. True: each node that reaches the volume
+ * has one of them. */
+bool storage_places(const struct json *volume, void (*fn)(void *ctx, struct str key, struct str value), void *ctx);
 
 #endif

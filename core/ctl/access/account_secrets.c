@@ -111,25 +111,25 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     return rc < 0 ? err_set(err, -rc, "token: %s", err_text(rc)) : 0;
 }
 
-struct renewing {
-    struct secrets *unit;
-    const char *ns;
-};
-
-static bool enqueue_of(void *ctx, struct object *o)
+static void index_account(const struct json *secret, void (*emit)(void *, const char *), void *arg)
 {
-    struct renewing *r = ctx;
-    if (cstr_eq(o->namespace, r->ns))
-        controller_enqueue_object(r->unit->unit.controller, o);
+    char key[LABELS_VALUE];
+    struct str account = json_str(json_get(json_path(secret, "metadata.annotations"), of_name));
+    emit(arg, labels_value(key, json_path_cstr(secret, "metadata.namespace"), account, STR("")));
+}
+
+static bool enqueue(void *unit, struct object *o)
+{
+    ctl_enqueue_self(unit, NULL, o);
     return true;
 }
 
-/* Few Secrets are of this type: those of the account's namespace are looked at. */
 static void account_changed(void *unit, struct object *old, struct object *new)
 {
-    struct renewing r = {unit, new ? new->namespace : old->namespace};
-    if (!old || !new)
-        cache_each(r.unit->secrets, enqueue_of, &r);
+    const struct object *o = new ? new : old;
+    char key[LABELS_VALUE];
+    labels_value(key, o->namespace, str_of(o->name), STR(""));
+    cache_index_each(((struct secrets *)unit)->secrets, "account", key, enqueue, unit);
 }
 
 static void done(struct ctl_unit *u)
@@ -154,6 +154,8 @@ int account_secrets_start(struct ctl *ctl)
     u->done = done;
     rc = cache_new(&u->client, "/api/v1/secrets", "type=kubernetes.io/service-account-token", NULL,
                    &s->secrets);
+    if (rc == 0)
+        rc = cache_index_add(s->secrets, "account", index_account);
     if (rc == 0)
         rc = controller_await(u->controller, s->secrets);
     if (rc == 0)

@@ -336,7 +336,8 @@ int certificates_start(struct ctl *ctl)
     questions_init(&c->questions, u->controller);
     u->done = done;
     if ((rc = ctl_unit_cache(u, "/api/v1/nodes", &c->nodes)) < 0 ||
-        (rc = ctl_unit_cache(u, "/apis/discovery.k8s.io/v1/endpointslices", &c->slices)) < 0)
+        (rc = ctl_unit_cache(u, "/apis/discovery.k8s.io/v1/endpointslices", &c->slices)) < 0 ||
+        (rc = serving_index(c->nodes, c->slices)) < 0)
         return rc;
     return ctl_unit_listen(u, "/apis/certificates.k8s.io/v1/certificatesigningrequests",
                            ctl_enqueue_self, &c->requests);

@@ -46,6 +46,7 @@ struct release {
     struct plan *plan;
     const struct object *job; /* that is there now, or NULL */
     bool finished;
+    size_t count;
 };
 
 /* A pod whose job is not known waits until it is deleted or an orphan: the job may only be very new. */
@@ -53,16 +54,12 @@ static bool release_one(void *ctx, struct object *pod)
 {
     struct release *r = ctx;
     bool own = r->job && cstr_eq(pod->controller_uid, r->job->uid);
-    if (own ? r->finished : pod->deleting || !pod->controller_uid[0])
-        job_track(r->ctl, r->plan, pod, false);
-    return true;
-}
-
-static bool stop_at_first(void *ctx, struct object *o)
-{
-    (void)o;
-    *(bool *)ctx = true;
-    return false;
+    if (!(own ? r->finished : pod->deleting || !pod->controller_uid[0]))
+        return true;
+    job_track(r->ctl, r->plan, pod, false);
+    if (++r->count == JOB_BURST)
+        plan_requeue(r->plan, 1);
+    return r->count < JOB_BURST;
 }
 
 static void enqueue_key(void *ctx, const char *key)
@@ -84,26 +81,15 @@ static bool enqueue_soon(void *ctx, struct object *job)
 static void pod_changed(void *unit, struct object *old, struct object *new)
 {
     struct jobs *ctl = unit;
-    bool owned = false;
     if (old && new && old->controller_uid[0] && cstr_eq(old->controller_uid, new->controller_uid))
         cache_index_each(ctl->workload.owners, "uid", new->controller_uid, enqueue_soon, ctl);
     else
         workload_pod_changed(unit, old, new);
-    if (!new || str_find(new->json, STR(JOB_FINALIZER)) < 0)
-        return;
-    if (new->controller_uid[0])
-        cache_index_each(ctl->workload.owners, "uid", new->controller_uid, stop_at_first, &owned);
-    if (owned)
+    if (!new || cache_index_count(ctl->workload.owners, "uid", new->controller_uid))
         return;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     index_tracked(object_read(new, &a), enqueue_key, ctl);
-}
-
-static void job_gone(void *unit, struct object *old, struct object *new)
-{
-    if (!new)
-        ctl_enqueue_self(unit, old, new);
 }
 
 /* ---- how it ends ---- */
@@ -116,14 +102,9 @@ static void fail(struct job_pass *j, const char *reason, const char *message)
 /* Containers that are restarted in their pods count, too. */
 static bool restarted_too_often(const struct job_pass *j)
 {
-    static const char *const lists[] = {"status.initContainerStatuses", "status.containerStatuses"};
-    int64_t restarts = 0, limit = json_path_i64(j->spec, "backoffLimit", 6);
+    int64_t restarts = j->roster->weight, limit = json_path_i64(j->spec, "backoffLimit", 6);
     if (!cstr_eq(json_path_cstr(j->spec, "template.spec.restartPolicy"), "OnFailure"))
         return false;
-    for (size_t i = 0; i < j->count; i++)
-        for (size_t l = 0; l < 2 && !ctl_pod_finished(j->pods[i].item.tree); l++)
-            for (const struct json *c = json_first(json_path(j->pods[i].item.tree, lists[l])); c; c = c->next)
-                restarts += json_path_i64(c, "restartCount", 0);
     return limit ? restarts >= limit : restarts > 0;
 }
 
@@ -196,22 +177,36 @@ static void track_adopted(struct job_pass *j)
 {
     for (size_t i = 0; i < j->count; i++)
         if (j->pods[i].active && !j->pods[i].tracked && !j->pods[i].dropped)
-            job_track(j->ctl, j->plan, j->pods[i].item.object, true);
+            job_track(j->ctl, j->plan, j->pods[i].object, true);
+}
+
+/* Pods that simply run are of no concern, unless some must go. */
+static bool concerns_all(const struct job_pass *j)
+{
+    if (j->object->deleting)
+        return j->active && j->roster->counts[JOB_TRACKED];
+    return job_has_surplus(j) || (!j->end.type && !job_delay_known(j));
+}
+
+static int look_and_count(struct job_pass *j, bool all)
+{
+    int rc = job_look(j, all);
+    return rc < 0 ? rc : job_count(j);
 }
 
 static int run(struct job_pass *j)
 {
     size_t drops = 0;
     recall_end(j);
-    int rc = job_look(j);
-    if (rc == 0)
-        rc = job_count(j);
+    int rc = look_and_count(j, false);
     if (rc < 0)
         return rc;
     if (!j->suspended && json_absent(json_get(j->status, "startTime")))
         json_set_cstr(j->arena, j->status, "startTime", plan_now_text(j->plan));
     judge(j);
-    if (!j->object->deleting)
+    if (concerns_all(j))
+        rc = look_and_count(j, true);
+    if (rc == 0 && !j->object->deleting)
         rc = job_choose_drops(j, &drops);
     if (rc < 0)
         return rc;
@@ -265,9 +260,15 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (managed_elsewhere(j.job))
         return 0;
     release.finished = job_condition(j.job, "Complete") || job_condition(j.job, "Failed");
-    cache_index_each(ctl->workload.pods, "job-tracked", key, release_one, &release);
-    if (release.job && !release.finished)
+    bool runs = release.job && !release.finished;
+    if (runs && (rc = job_read_pods(&j)) <= 0)
+        return rc;
+    if (!runs || (int64_t)cache_index_count(ctl->workload.pods, "job-tracked", key) > j.roster->counts[JOB_TRACKED])
+        cache_index_each(ctl->workload.pods, "job-tracked", key, release_one, &release);
+    if (runs)
         return run(&j);
+    if (release.job)
+        roster_forget(&ctl->workload, release.job->uid);
     job_delay_forget(ctl, key);
     return 0;
 }
@@ -275,6 +276,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 static void done(struct ctl_unit *u)
 {
     job_delays_done((struct jobs *)u);
+    rosters_done(u);
 }
 
 int job_start(struct ctl *c)
@@ -283,9 +285,7 @@ int job_start(struct ctl *c)
     int rc = workload_new(c, sizeof(struct jobs), "job", &kind, reconcile, pod_changed, &w);
     if (rc < 0)
         return rc;
+    rc = rosters_init(w);
     w->unit.done = done;
-    rc = ctl_unit_listen(&w->unit, kind.collection, job_gone, NULL);
-    if (rc == 0)
-        rc = cache_index_add(w->pods, "job-open", job_index_open);
     return rc < 0 ? rc : cache_index_add(w->pods, "job-tracked", index_tracked);
 }

@@ -3,7 +3,7 @@
 #define CTL_BATCH_JOB_H
 
 #include "ctl/batch/job_indexes.h"
-#include "ctl/workloads/pods.h"
+#include "ctl/workloads/roster.h"
 
 #define JOB_FINALIZER "batch.kubernetes.io/job-tracking"
 #define JOB_INDEX     "batch.kubernetes.io/job-completion-index" /* annotation and label of a pod */
@@ -15,8 +15,14 @@ struct jobs {
     struct map delays; /* key of a job -> struct job_delay */
 };
 
+/* Of the roster. Busy: no other pod is made for its index. */
+enum job_fact { JOB_ACTIVE, JOB_BUSY, JOB_READY, JOB_TERMINATING, JOB_TRACKED };
+
 struct job_pod {
-    struct ctl_item item;
+    struct object *object;
+    const struct workload_standing *standing;
+    int64_t end_s;                      /* when its last container ended, or it was deleted */
+    int64_t failures, ignored_failures; /* of its index before it */
     int64_t index;  /* -1: none that the job has */
     bool tracked;   /* bears the finalizer: what became of it is not in the job's counters yet */
     bool noted;     /* it is in status.uncountedTerminatedPods */
@@ -24,7 +30,8 @@ struct job_pod {
     bool failed;
     bool ignored;    /* its failure counts for nothing, says the failure policy */
     bool fail_index; /* it ends its index, says the failure policy */
-    bool active, terminating;
+    bool fail_job;
+    bool active;
     bool dropped;  /* by this reconcile */
     bool released; /* its finalizer is taken by this reconcile */
 };
@@ -46,7 +53,8 @@ struct job_pass {
     const struct json *spec;
     struct json *status;
     const struct json *before; /* the status as it was */
-    struct job_pod *pods; /* by uid */
+    struct roster *roster; /* its weight: restarts of containers */
+    struct job_pod *pods;  /* those that this reconcile is about, by uid */
     size_t count;
     bool indexed, per_index, suspended;
     bool replace_failed;          /* a pod is replaced only once it has ended */
@@ -55,41 +63,41 @@ struct job_pass {
     int64_t active, ready, terminating;
     struct job_indexes done;      /* indexes that have succeeded */
     struct job_indexes lost;      /* that have failed for good; empty unless per_index */
-    struct job_indexes running;   /* that have an active pod */
     struct job_pod **last;        /* per_index: the last tracked pod that failed of each index, by index */
     size_t last_count;
     struct job_end end;
 };
 
 /* ---- job_pods.c ---- */
-int job_look(struct job_pass *j) MUST_CHECK;
-/* Index function, "job-open": uid of the Job of a pod that has not ended, or is not counted yet. */
-void job_index_open(const struct json *pod, void (*emit)(void *, const char *), void *arg);
+/* As roster_open. */
+int job_read_pods(struct job_pass *j) MUST_CHECK;
+/* Takes the pods that are to be counted or tracked; or all. */
+int job_look(struct job_pass *j, bool all) MUST_CHECK;
+bool job_has_surplus(const struct job_pass *j);
 struct job_pod *job_pod_find(const struct job_pass *j, struct str uid);
 /* Does the failure count of the pod's index stand nowhere else yet? Then it is not let go. */
 bool job_pod_held(const struct job_pass *j, const struct job_pod *p);
-int64_t job_pod_failures(const struct job_pod *p); /* of its index before it, those that count */
 /* Chooses the pods to be given up. *ret_count: how many. */
 int job_choose_drops(struct job_pass *j, size_t *ret_count) MUST_CHECK;
 void job_drop(struct job_pass *j); /* the chosen ones */
 void job_add(struct job_pass *j);
 /* Gives a pod the finalizer, or takes it. */
 void job_track(struct jobs *ctl, struct plan *p, const struct object *pod, bool tracked);
-/* When its last container ended; for one that was deleted before, when that was. */
-int64_t job_pod_end(const struct job_pass *j, const struct json *pod);
 
 /* ---- job_delay.c: pods are replaced later and later while they fail ---- */
 /* Seconds until the next pod may be made. Call it in each reconcile. */
 int64_t job_delay_left(struct job_pass *j);
+/* False: that needs to see all pods, the counted ones too. */
+bool job_delay_known(const struct job_pass *j);
 int64_t job_delay_of(const struct job_pass *j, int64_t failures, int64_t last_s);
-/* Milliseconds for which changes of a job's pods are gathered: many pods are not looked at for each of them. */
+/* Milliseconds for which changes of a job's pods are gathered: the status of a large job is not written for each. */
 int64_t job_gather_ms(const struct jobs *ctl, const char *key);
 void job_delay_forget(struct jobs *ctl, const char *key);
 void job_delays_done(struct jobs *ctl);
 
 /* ---- job_policy.c ---- */
 /* Sets ignored and fail_index of a pod that failed. Not NULL: the job fails for it, in these words. */
-const char *job_failure_policy(const struct job_pass *j, struct job_pod *pod);
+const char *job_failure_policy(const struct job_pass *j, struct job_pod *pod, const struct json *tree);
 /* Not NULL: the job has succeeded, by the rule that is named. */
 const char *job_success_policy(const struct job_pass *j);
 

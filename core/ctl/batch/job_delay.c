@@ -49,6 +49,12 @@ int64_t job_delay_of(const struct job_pass *j, int64_t failures, int64_t last_s)
     return delay > 0 ? delay : 0;
 }
 
+bool job_delay_known(const struct job_pass *j)
+{
+    const struct job_delay *d = map_get(&j->ctl->delays, str_of(j->key));
+    return d && cstr_eq(d->uid, j->object->uid);
+}
+
 /* The record of this very job; *ret_fresh: it has counted nothing yet. */
 static struct job_delay *delay_of(struct job_pass *j, bool *ret_fresh)
 {
@@ -72,7 +78,7 @@ static struct job_delay *delay_of(struct job_pass *j, bool *ret_fresh)
 
 static bool is_new(const struct job_delay *d, const struct job_pod *p, bool fresh)
 {
-    return (p->succeeded || p->failed) && (fresh || (p->tracked && !map_has(&d->seen, str_of(p->item.object->uid))));
+    return (p->succeeded || p->failed) && (fresh || (p->tracked && !map_has(&d->seen, str_of(p->object->uid))));
 }
 
 int64_t job_delay_left(struct job_pass *j)
@@ -82,21 +88,21 @@ int64_t job_delay_left(struct job_pass *j)
     struct map seen = {0};
     if (!d)
         return FIRST_S; /* out of memory: later */
-    d->pods = j->count;
+    d->pods = (size_t)j->roster->counts[JOB_TRACKED];
     for (size_t i = 0; i < j->count; i++)
         if (j->pods[i].succeeded && is_new(d, &j->pods[i], fresh)) {
-            int64_t at = job_pod_end(j, j->pods[i].item.tree);
+            int64_t at = j->pods[i].end_s;
             d->success_s = at > d->success_s ? at : d->success_s;
             d->failures = d->last_s <= d->success_s ? 0 : d->failures;
         }
     for (size_t i = 0; i < j->count; i++) {
         const struct job_pod *p = &j->pods[i];
-        int64_t at = p->failed && is_new(d, p, fresh) ? job_pod_end(j, p->item.tree) : 0;
+        int64_t at = p->failed && is_new(d, p, fresh) ? p->end_s : 0;
         if (at > d->success_s) {
             d->failures++;
             d->last_s = at > d->last_s ? at : d->last_s;
         }
-        if ((p->succeeded || p->failed) && p->tracked && map_set(&seen, str_of(p->item.object->uid), d, NULL) < 0)
+        if ((p->succeeded || p->failed) && p->tracked && map_set(&seen, str_of(p->object->uid), d, NULL) < 0)
             continue; /* it is counted once more, and the wait longer */
     }
     if (d->last_s > plan_now_s(j->plan)) /* a clock that runs ahead must not stall the job */

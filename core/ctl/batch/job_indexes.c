@@ -116,16 +116,3 @@ const char *job_indexes_text(struct arena *a, const struct job_indexes *s)
     struct str kept = arena_str(a, buf_str(&text));
     return kept.p ? kept.p : "";
 }
-
-size_t job_indexes_missing(const struct job_indexes *s, int64_t below, size_t most, int64_t *ret_values)
-{
-    size_t n = 0;
-    int64_t at = 0;
-    for (size_t i = 0; i <= s->count; i++) {
-        int64_t end = i < s->count && s->at[i].first < below ? s->at[i].first : below;
-        for (; at < end && n < most; at++)
-            ret_values[n++] = at;
-        at = i < s->count && s->at[i].last >= at ? s->at[i].last + 1 : at;
-    }
-    return n;
-}

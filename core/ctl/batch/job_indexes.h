@@ -21,7 +21,5 @@ int64_t job_indexes_total(const struct job_indexes *s);
 int64_t job_indexes_common(const struct job_indexes *x, const struct job_indexes *y); /* how many are in both */
 bool job_indexes_has(const struct job_indexes *s, int64_t index);
 const char *job_indexes_text(struct arena *a, const struct job_indexes *s); /* never NULL */
-/* The lowest `most` of 0 <= n < below that are not in the set. Returns how many there are. */
-size_t job_indexes_missing(const struct job_indexes *s, int64_t below, size_t most, int64_t *ret_values);
 
 #endif

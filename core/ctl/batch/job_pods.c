@@ -8,8 +8,6 @@
 #define IGNORED_FAILURES "batch.kubernetes.io/job-index-ignored-failure-count"
 #define INDEX_VARIABLE   "JOB_COMPLETION_INDEX"
 
-enum { COUNTED_READ_MOST = 16 };
-
 /* ---- what is there ---- */
 
 static bool tracked(const struct json *pod)
@@ -26,28 +24,68 @@ static int64_t note(const struct json *pod, const char *key, int64_t otherwise)
     return str_to_i64(json_str(json_get(json_path(pod, "metadata.annotations"), key)), &v) < 0 || v < 0 ? otherwise : v;
 }
 
-static void look(struct job_pass *j, struct job_pod *p)
+static int64_t end_of(const struct job_pass *j, const struct json *pod)
 {
-    const struct json *pod = p->item.tree;
+    int64_t last = 0;
+    for (const struct json *c = json_first(json_path(pod, "status.containerStatuses")); c; c = c->next) {
+        int64_t at = ctl_time(json_path(c, "state.terminated.finishedAt"));
+        last = at > last ? at : last;
+    }
+    int64_t deleted = ctl_time(json_path(pod, "metadata.deletionTimestamp")) -
+                      json_path_i64(pod, "metadata.deletionGracePeriodSeconds", 0);
+    last = last ? last : deleted > 0 ? deleted : ctl_time(json_get(ctl_condition(pod, "Ready"), "lastTransitionTime"));
+    return last ? last : plan_now_s(j->plan);
+}
+
+static int64_t restarts_of(const struct json *pod)
+{
+    static const char *const lists[] = {"status.initContainerStatuses", "status.containerStatuses"};
+    int64_t restarts = 0;
+    for (size_t l = 0; l < 2 && !ctl_pod_finished(pod); l++)
+        for (const struct json *c = json_first(json_path(pod, lists[l])); c; c = c->next)
+            restarts += json_path_i64(c, "restartCount", 0);
+    return restarts;
+}
+
+static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod *m, const struct ctl_item *item)
+{
+    const struct job_pass *j = ctx;
+    const struct json *pod = item->tree;
     const char *phase = json_path_cstr(pod, "status.phase");
-    bool going = p->item.object->deleting;
-    p->tracked = tracked(pod);
-    p->index = j->indexed ? note(pod, JOB_INDEX, -1) : -1;
-    p->index = p->index < j->completions ? p->index : -1;
-    p->succeeded = cstr_eq(phase, "Succeeded");
+    bool going = item->object->deleting, terminating = going && !ctl_pod_finished(pod);
+    struct job_pod p = {.object = item->object, .standing = &m->standing, .tracked = tracked(pod), .end_s = end_of(j, pod)};
+    p.index = j->indexed ? note(pod, JOB_INDEX, -1) : -1;
+    p.failures = note(pod, FAILURES, 0);
+    p.ignored_failures = note(pod, IGNORED_FAILURES, 0);
+    p.succeeded = cstr_eq(phase, "Succeeded");
     /* One that was deleted may never come to its end: nobody runs it any more. */
-    p->failed = cstr_eq(phase, "Failed") || (going && !p->succeeded && !j->replace_failed);
-    p->active = ctl_pod_active(pod);
-    p->terminating = going && !ctl_pod_finished(pod);
-    j->active += p->active;
-    j->ready += p->active && ctl_pod_ready(pod);
-    j->terminating += p->terminating;
+    p.failed = cstr_eq(phase, "Failed") || (going && !p.succeeded && !j->replace_failed);
+    p.fail_job = p.failed && p.tracked && job_failure_policy(j, &p, pod);
+    p.active = ctl_pod_active(pod);
+    m->kept = mem_dup(&p, sizeof p);
+    a->failed |= !m->kept;
+    unsigned facts = p.active << JOB_ACTIVE | (p.active || (terminating && j->replace_failed)) << JOB_BUSY |
+                     (p.active && ctl_pod_ready(pod)) << JOB_READY | terminating << JOB_TERMINATING | p.tracked << JOB_TRACKED;
+    return (struct roster_verdict){facts, .open = p.active != p.tracked, .ordinal = p.index, .weight = restarts_of(pod)};
+}
+
+int job_read_pods(struct job_pass *j)
+{
+    static const char *const basis[] = {"spec.podReplacementPolicy", "spec.podFailurePolicy", "spec.completionMode", NULL};
+    const struct roster_rules rules = {judge, j, basis, .ranked = 1u << JOB_ACTIVE | 1u << JOB_BUSY};
+    int rc = roster_open(&j->ctl->workload, j->plan, j->job, &rules, &j->roster);
+    if (rc <= 0)
+        return rc;
+    j->active = j->roster->counts[JOB_ACTIVE];
+    j->ready = j->roster->counts[JOB_READY];
+    j->terminating = j->roster->counts[JOB_TERMINATING];
+    return 1;
 }
 
 static int by_uid(const void *pa, const void *pb)
 {
     const struct job_pod *a = pa, *b = pb;
-    return strcmp(a->item.object->uid, b->item.object->uid);
+    return strcmp(a->object->uid, b->object->uid);
 }
 
 struct job_pod *job_pod_find(const struct job_pass *j, struct str uid)
@@ -55,7 +93,7 @@ struct job_pod *job_pod_find(const struct job_pass *j, struct str uid)
     size_t low = 0, high = j->count;
     while (low < high) {
         size_t middle = (low + high) / 2;
-        int c = str_cmp(str_of(j->pods[middle].item.object->uid), uid);
+        int c = str_cmp(str_of(j->pods[middle].object->uid), uid);
         if (c == 0)
             return &j->pods[middle];
         if (c < 0)
@@ -66,15 +104,10 @@ struct job_pod *job_pod_find(const struct job_pass *j, struct str uid)
     return NULL;
 }
 
-int64_t job_pod_failures(const struct job_pod *p)
-{
-    return note(p->item.tree, FAILURES, 0);
-}
-
 /* Failures of the index that a pod belongs to, with its own. */
 static int64_t failures_with(const struct job_pod *p)
 {
-    return job_pod_failures(p) + note(p->item.tree, IGNORED_FAILURES, 0) + 1;
+    return p->failures + p->ignored_failures + 1;
 }
 
 static int by_index(const void *pa, const void *pb)
@@ -90,19 +123,16 @@ static int by_index(const void *pa, const void *pb)
 
 static int look_at_indexes(struct job_pass *j)
 {
-    int64_t *running = arena_alloc(j->arena, (j->count + 1) * sizeof *running);
-    size_t n = 0, kept = 0;
+    size_t kept = 0;
+    j->last_count = 0;
     j->last = arena_alloc(j->arena, (j->count + 1) * sizeof *j->last);
-    if (!running || !j->last)
+    if (!j->last)
         return -E_NOMEM;
     for (size_t i = 0; i < j->count; i++) {
         struct job_pod *p = &j->pods[i];
-        if (p->index >= 0 && p->active)
-            running[n++] = p->index;
         if (p->index >= 0 && p->failed && p->tracked && j->per_index)
             j->last[j->last_count++] = p;
     }
-    j->running = job_indexes_of(j->arena, running, n);
     qsort(j->last, j->last_count, sizeof *j->last, by_index);
     for (size_t i = 0; i < j->last_count; i++)
         if (i + 1 == j->last_count || j->last[i + 1]->index != j->last[i]->index)
@@ -111,31 +141,35 @@ static int look_at_indexes(struct job_pass *j)
     return 0;
 }
 
-void job_index_open(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+static void take(struct job_pass *j, const struct roster_pod *m)
 {
-    const struct json *owner = ctl_controller_of(pod);
-    if (cstr_eq(json_path_cstr(owner, "kind"), "Job") && (tracked(pod) || !ctl_pod_finished(pod)))
-        emit(arg, json_path_cstr(owner, "uid"));
+    struct job_pod *p = &j->pods[j->count];
+    if (!m->kept)
+        return;
+    *p = *(const struct job_pod *)m->kept;
+    p->index = p->index < j->completions ? p->index : -1;
+    j->count++;
 }
 
-/* Pods that are counted tell only a new leader how long to back off: not worth reading when they are many. */
-int job_look(struct job_pass *j)
+int job_look(struct job_pass *j, bool all)
 {
-    struct ctl_list pods;
-    struct ctl_claimant who = workload_claimant(&j->ctl->workload, j->plan, j->job);
-    if (json_path_i64(j->status, "succeeded", 0) + json_path_i64(j->status, "failed", 0) >= COUNTED_READ_MOST)
-        who.index = "job-open";
-    int rc = ctl_claim(j->plan, &who, &pods);
-    if (rc < 0)
-        return rc;
-    j->pods = arena_zalloc(j->arena, (pods.count + 1) * sizeof *j->pods);
+    const struct roster *r = j->roster;
+    const struct roster_pod *m;
+    struct map_iter it;
+    void *value;
+    size_t open = 0;
+    LIST_EACH(m, &r->open, open)
+        open++;
+    j->count = 0;
+    j->pods = arena_alloc(j->arena, ((all ? r->pods.count : open) + 1) * sizeof *j->pods);
     if (!j->pods)
         return -E_NOMEM;
-    for (size_t i = 0; i < pods.count; i++) {
-        j->pods[i].item = pods.at[i];
-        look(j, &j->pods[i]);
-    }
-    j->count = pods.count;
+    if (all)
+        for (map_iter_init(&r->pods, &it); map_iter_next(&r->pods, &it, NULL, &value);)
+            take(j, value);
+    else
+        LIST_EACH(m, &r->open, open)
+            take(j, m);
     qsort(j->pods, j->count, sizeof *j->pods, by_uid);
     return j->indexed ? look_at_indexes(j) : 0;
 }
@@ -156,21 +190,8 @@ static struct job_pod *predecessor(const struct job_pass *j, int64_t index)
 
 bool job_pod_held(const struct job_pass *j, const struct job_pod *p)
 {
-    return j->per_index && predecessor(j, p->index) == p && !job_indexes_has(&j->running, p->index) &&
+    return j->per_index && predecessor(j, p->index) == p && !roster_pods_at(j->roster, JOB_ACTIVE, p->index) &&
            !job_indexes_has(&j->done, p->index) && !job_indexes_has(&j->lost, p->index);
-}
-
-int64_t job_pod_end(const struct job_pass *j, const struct json *pod)
-{
-    int64_t last = 0;
-    for (const struct json *c = json_first(json_path(pod, "status.containerStatuses")); c; c = c->next) {
-        int64_t at = ctl_time(json_path(c, "state.terminated.finishedAt"));
-        last = at > last ? at : last;
-    }
-    int64_t deleted = ctl_time(json_path(pod, "metadata.deletionTimestamp")) -
-                      json_path_i64(pod, "metadata.deletionGracePeriodSeconds", 0);
-    last = last ? last : deleted > 0 ? deleted : ctl_time(json_get(ctl_condition(pod, "Ready"), "lastTransitionTime"));
-    return last ? last : plan_now_s(j->plan);
 }
 
 /* ---- giving up ---- */
@@ -203,27 +224,36 @@ static int64_t wanted(const struct job_pass *j)
     return left > 0 ? left : 0;
 }
 
+bool job_has_surplus(const struct job_pass *j)
+{
+    return j->active > wanted(j) || (j->indexed && j->active > roster_count(j->roster, JOB_ACTIVE, 0, j->completions));
+}
+
+static int expendable(const void *a, const void *b, void *now_s)
+{
+    char x[WORKLOAD_RANK_BYTES], y[WORKLOAD_RANK_BYTES];
+    workload_rank((*(struct job_pod *const *)a)->standing, *(int64_t *)now_s, x);
+    workload_rank((*(struct job_pod *const *)b)->standing, *(int64_t *)now_s, y);
+    return memcmp(x, y, sizeof x);
+}
+
 int job_choose_drops(struct job_pass *j, size_t *ret_count)
 {
-    int64_t surplus = j->active - wanted(j), dropped = 0;
-    struct ctl_list active = {0};
-    if (j->active == 0 || (surplus <= 0 && !j->indexed))
+    int64_t surplus = j->active - wanted(j), dropped = 0, now_s = plan_now_s(j->plan);
+    size_t count = 0;
+    if (!job_has_surplus(j))
         return 0;
-    active.at = arena_alloc(j->arena, (size_t)j->active * sizeof *active.at);
     struct job_pod **of = arena_alloc(j->arena, (size_t)j->active * sizeof *of);
-    if (!active.at || !of)
+    if (!of)
         return -E_NOMEM;
     for (size_t i = 0; i < j->count; i++)
         if (j->pods[i].active)
-            active.at[active.count++] = j->pods[i].item;
-    int rc = workload_sort(j->plan, &active);
-    if (rc < 0)
-        return rc;
-    for (size_t i = 0; i < active.count; i++)
-        of[i] = job_pod_find(j, str_of(active.at[i].object->uid));
+            of[count++] = &j->pods[i];
+    if (surplus < j->active)
+        qsort_r(of, count, sizeof *of, expendable, &now_s);
     if (j->indexed)
-        dropped = drop_duplicates(of, active.count);
-    for (size_t i = 0; i < active.count && dropped < surplus; i++) {
+        dropped = drop_duplicates(of, count);
+    for (size_t i = 0; i < count && dropped < surplus; i++) {
         dropped += !of[i]->dropped;
         of[i]->dropped = true;
     }
@@ -249,12 +279,12 @@ void job_drop(struct job_pass *j)
     size_t n = 0;
     for (size_t i = 0; i < j->count && n < JOB_BURST; i++)
         if (j->pods[i].dropped && ++n && j->pods[i].tracked && !j->pods[i].released)
-            job_track(j->ctl, j->plan, j->pods[i].item.object, false);
+            job_track(j->ctl, j->plan, j->pods[i].object, false);
     plan_barrier(j->plan);
     n = 0;
     for (size_t i = 0; i < j->count && n < JOB_BURST; i++)
         if (j->pods[i].dropped && ++n)
-            workload_delete(&j->ctl->workload, j->plan, j->job, &j->pods[i].item);
+            workload_delete(&j->ctl->workload, j->plan, j->job, &(struct ctl_item){.object = j->pods[i].object});
     if (n == JOB_BURST)
         plan_requeue(j->plan, 1);
 }
@@ -296,8 +326,8 @@ static void set_index(struct job_pass *j, struct json *pod, int64_t index)
     set_variables(a, json_path(pod, "spec.initContainers"));
     if (!j->per_index)
         return;
-    int64_t failures = before ? job_pod_failures(before) + !before->ignored : 0;
-    int64_t ignored = before ? note(before->item.tree, IGNORED_FAILURES, 0) + before->ignored : 0;
+    int64_t failures = before ? before->failures + !before->ignored : 0;
+    int64_t ignored = before ? before->ignored_failures + before->ignored : 0;
     json_set_cstr(a, notes, FAILURES, arena_printf(a, "%lld", (long long)failures));
     if (ignored)
         json_set_cstr(a, notes, IGNORED_FAILURES, arena_printf(a, "%lld", (long long)ignored));
@@ -320,16 +350,14 @@ static void make(struct job_pass *j, int64_t at, int64_t index)
 /* The lowest indexes that nobody works on. */
 static size_t free_indexes(struct job_pass *j, size_t most, int64_t *ret_values)
 {
-    int64_t *going = arena_alloc(j->arena, (j->count + 1) * sizeof *going);
-    size_t n = 0;
-    for (size_t i = 0; going && j->replace_failed && i < j->count; i++)
-        if (j->pods[i].index >= 0 && j->pods[i].terminating)
-            going[n++] = j->pods[i].index;
-    struct job_indexes busy = job_indexes_of(j->arena, going, n);
-    busy = job_indexes_join(j->arena, &busy, &j->running);
-    busy = job_indexes_join(j->arena, &busy, &j->done);
-    busy = job_indexes_join(j->arena, &busy, &j->lost);
-    return job_indexes_missing(&busy, j->completions, most, ret_values);
+    const struct job_indexes over = job_indexes_join(j->arena, &j->done, &j->lost);
+    size_t count = 0;
+    for (size_t i = 0; i <= over.count && count < most; i++) {
+        int64_t n = i ? over.at[i - 1].last + 1 : 0, end = i < over.count ? over.at[i].first : j->completions;
+        while (count < most && (n = roster_gap(j->roster, JOB_BUSY, n, end)) >= 0)
+            ret_values[count++] = n++;
+    }
+    return count;
 }
 
 void job_add(struct job_pass *j)
@@ -349,7 +377,7 @@ void job_add(struct job_pass *j)
         missing = (int64_t)free_indexes(j, (size_t)missing, index);
     for (int64_t i = 0; i < missing; i++) {
         const struct job_pod *before = j->indexed ? predecessor(j, index[i]) : NULL;
-        delay = before ? job_delay_of(j, failures_with(before), job_pod_end(j, before->item.tree)) : 0;
+        delay = before ? job_delay_of(j, failures_with(before), before->end_s) : 0;
         if (delay > 0)
             plan_requeue(j->plan, delay * 1000);
         else

@@ -31,10 +31,11 @@ static const struct json *matching_condition(const struct json *patterns, const 
 }
 
 /* What in the pod a rule is about, as words; NULL: it is not about this pod. */
-static const char *match(const struct job_pass *j, const struct json *rule, const struct job_pod *pod, int at)
+static const char *match(const struct job_pass *j, const struct json *rule, const struct job_pod *pod,
+                         const struct json *tree, int at)
 {
-    const struct json *codes = json_get(rule, "onExitCodes"), *tree = pod->item.tree, *found;
-    const char *ns = pod->item.object->namespace, *name = pod->item.object->name, *text;
+    const struct json *codes = json_get(rule, "onExitCodes"), *found;
+    const char *ns = pod->object->namespace, *name = pod->object->name, *text;
     if (json_absent(codes)) {
         found = matching_condition(json_get(rule, "onPodConditions"), tree);
         text = !found ? NULL : arena_printf(j->arena, "Pod %s/%s has condition %s matching %s rule at index %d", ns, name,
@@ -51,11 +52,11 @@ static const char *match(const struct job_pass *j, const struct json *rule, cons
     return found && !text ? "" : text;
 }
 
-const char *job_failure_policy(const struct job_pass *j, struct job_pod *pod)
+const char *job_failure_policy(const struct job_pass *j, struct job_pod *pod, const struct json *tree)
 {
     int at = 0;
     for (const struct json *r = json_first(json_path(j->spec, "podFailurePolicy.rules")); r; r = r->next, at++) {
-        const char *text = match(j, r, pod, at), *action = json_path_cstr(r, "action");
+        const char *text = match(j, r, pod, tree, at), *action = json_path_cstr(r, "action");
         if (!text)
             continue;
         pod->ignored = cstr_eq(action, "Ignore");

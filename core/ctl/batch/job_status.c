@@ -59,7 +59,7 @@ static bool counts(const struct job_pass *j, const struct job_pod *p)
 static bool loses_index(const struct job_pass *j, const struct job_pod *p)
 {
     return p->failed && p->tracked && p->index >= 0 &&
-           (p->fail_index || (!p->ignored && job_pod_failures(p) >= json_path_i64(j->spec, "backoffLimitPerIndex", 0)));
+           (p->fail_index || (!p->ignored && p->failures >= json_path_i64(j->spec, "backoffLimitPerIndex", 0)));
 }
 
 static int count_indexes(struct job_pass *j)
@@ -92,8 +92,8 @@ int job_count(struct job_pass *j)
     j->failed = json_path_i64(j->status, "failed", 0) + count_noted(j, "uncountedTerminatedPods.failed");
     for (size_t i = 0; i < j->count; i++) {
         struct job_pod *p = &j->pods[i];
-        const char *why = p->failed && p->tracked ? job_failure_policy(j, p) : NULL;
-        if (why && !j->end.type)
+        const char *why = p->fail_job && !j->end.type ? job_failure_policy(j, p, object_json(p->object, j->arena)) : NULL;
+        if (why)
             j->end = (struct job_end){"FailureTarget", "PodFailurePolicy", why};
         j->succeeded += p->succeeded && counts(j, p);
         j->failed += p->failed && !p->ignored && counts(j, p);
@@ -143,7 +143,7 @@ static void note_pod(struct job_pass *j, struct json *noted, const struct job_po
     const char *list = p->succeeded ? "succeeded" : "failed";
     if (!counts(j, p) || (p->succeeded ? j->indexed : p->ignored || !(p->failed || ends_badly)))
         return;
-    json_append(j->arena, json_array_at(j->arena, noted, list), json_new_cstr(j->arena, p->item.object->uid));
+    json_append(j->arena, json_array_at(j->arena, noted, list), json_new_cstr(j->arena, p->object->uid));
 }
 
 static void set_indexes(struct job_pass *j)
@@ -179,9 +179,7 @@ static void end(struct job_pass *j, const struct json *noted)
     if (!j->end.type)
         return;
     job_condition_set(j, j->end.type, true, j->end.reason, j->end.message);
-    for (size_t i = 0; i < j->count && !open; i++)
-        open = j->pods[i].tracked;
-    if (open)
+    if (open || j->roster->counts[JOB_TRACKED])
         return;
     job_condition_set(j, complete ? "Complete" : "Failed", true, j->end.reason, j->end.message);
     /* Another machine's clock may have been ahead when it began. */
@@ -219,5 +217,5 @@ void job_account(struct job_pass *j)
     plan_barrier(j->plan);
     for (size_t i = 0; i < j->count; i++)
         if (j->pods[i].released)
-            job_track(j->ctl, j->plan, j->pods[i].item.object, false);
+            job_track(j->ctl, j->plan, j->pods[i].object, false);
 }

@@ -14,6 +14,7 @@ enum { GATHER_MS = 1000, LONGEST_WAIT_S = 3600 };
 
 struct device_taints {
     struct ctl_unit unit;
+    struct map tallies; /* name of a rule -> struct tally */
     struct cache *pods, *claims, *slices, *rules;
 };
 
@@ -125,37 +126,73 @@ static void settle_claim(struct device_taints *u, struct plan *p, const struct o
 
 /* ---- rules ---- */
 
+/* The pods that a rule would evict, kept while its spec stays. */
 struct tally {
-    const struct json *rule, *taint;
-    struct map pods;
+    struct arena arena; /* when it has failed the count is wrong */
+    const struct json *rule;
+    struct json *taint;
+    struct map pods; /* uid -> by how many claims, as the pointer */
 };
 
-static bool count_users(void *ctx, struct object *o)
+static void tally_free(void *tally)
 {
-    struct tally *t = ctx;
+    struct tally *t = tally;
+    if (!t)
+        return;
+    map_done(&t->pods, NULL);
+    arena_done(&t->arena);
+    mem_free(t);
+}
+
+static void count_users(struct tally *t, const struct object *o, int by)
+{
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const struct json *claim = object_json(o, &a), *hit = devices_first_result(claim);
+    const struct json *claim = object_read(o, &a), *hit = devices_first_result(claim);
     while (hit &&
            !(device_rule_selects(t->rule, device_of_result(hit)) && due_s(t->taint, hit) != NEVER))
         hit = hit->next;
     for (const struct json *r = json_first(json_path(claim, "status.reservedFor")); r && hit;
-         r = r->next)
-        if (map_set(&t->pods, json_path_str(r, "uid"), t, NULL) < 0)
-            return false;
+         r = r->next) {
+        intptr_t claims = (intptr_t)map_remove(&t->pods, json_path_str(r, "uid")) + by;
+        a.failed |= claims && map_set(&t->pods, json_path_str(r, "uid"), (void *)claims, NULL) < 0;
+    }
+    t->arena.failed |= a.failed;
+}
+
+static bool add_users(void *tally, struct object *claim)
+{
+    count_users(tally, claim, 1);
     return true;
+}
+
+static const struct tally *tally_of(struct device_taints *u, const struct object *rule)
+{
+    struct tally *t = map_get(&u->tallies, str_of(rule->name));
+    if (t && !t->arena.failed)
+        return t;
+    tally_free(map_remove(&u->tallies, str_of(rule->name)));
+    t = mem_zalloc(sizeof *t);
+    if (!t || map_set(&u->tallies, str_of(rule->name), t, NULL) < 0) {
+        mem_free(t);
+        return NULL;
+    }
+    arena_init(&t->arena, LIMIT_RECONCILE_ARENA);
+    t->rule = object_json(rule, &t->arena);
+    t->taint = json_clone(&t->arena, json_path(t->rule, "spec.taint"));
+    json_set_cstr(&t->arena, t->taint, "effect", "NoExecute");
+    cache_each(u->claims, add_users, t);
+    return t->arena.failed ? NULL : t;
 }
 
 static void settle_rule(struct device_taints *u, struct plan *p, const struct object *o)
 {
     struct arena *a = plan_arena(p);
-    struct json *rule = object_json(o, a), *taint = json_clone(a, json_path(rule, "spec.taint"));
-    struct tally t = {.rule = rule, .taint = taint};
-    bool evicts = str_is(json_path_str(taint, "effect"), "NoExecute");
-    json_set_cstr(a, taint, "effect", "NoExecute");
-    cache_each(u->claims, count_users, &t);
-    size_t pods = t.pods.count;
-    map_done(&t.pods, NULL);
+    struct json *rule = object_json(o, a);
+    const struct tally *t = tally_of(u, o);
+    bool evicts = str_is(json_path_str(rule, "spec.taint.effect"), "NoExecute");
+    size_t pods = t ? t->pods.count : 0;
+    a->failed |= !t;
     struct json *conditions = json_array_at(a, json_object_at(a, rule, "status"), "conditions");
     char *message =
         arena_printf(a, "%zu pod(s) %s.", pods,
@@ -203,8 +240,15 @@ static void enqueue_pool(void *unit, const char *pool)
 
 static void claim_changed(void *unit, struct object *old, struct object *new)
 {
+    struct device_taints *u = unit;
+    struct map_iter it;
+    void *tally;
+    for (map_iter_init(&u->tallies, &it); map_iter_next(&u->tallies, &it, NULL, &tally);) {
+        count_users(tally, old, -1);
+        count_users(tally, new, 1);
+    }
     ctl_enqueue_self(unit, old, new);
-    cache_each(((struct device_taints *)unit)->rules, enqueue_rule, unit);
+    cache_each(u->rules, enqueue_rule, unit);
 }
 
 static void slice_changed(void *unit, struct object *old, struct object *new)
@@ -218,12 +262,19 @@ static void rule_changed(void *unit, struct object *old, struct object *new)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    if (!new)
+    struct device_taints *u = unit;
+    enqueue_rule(unit, new ? new : old);
+    if (old && new &&
+        json_equal(json_get(object_read(old, &a), "spec"), json_get(object_read(new, &a), "spec")))
         return;
-    enqueue_rule(unit, new);
-    if (!old ||
-        !json_equal(json_get(object_read(old, &a), "spec"), json_get(object_read(new, &a), "spec")))
-        cache_each(((struct device_taints *)unit)->claims, enqueue, unit);
+    tally_free(map_remove(&u->tallies, str_of((new ? new : old)->name)));
+    if (new)
+        cache_each(u->claims, enqueue, unit);
+}
+
+static void done(struct ctl_unit *unit)
+{
+    map_done(&((struct device_taints *)unit)->tallies, tally_free);
 }
 
 static void index_pools(const struct json *claim, void (*emit)(void *, const char *), void *arg)
@@ -241,6 +292,7 @@ int device_taints_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct device_taints *u = (struct device_taints *)unit;
+    unit->done = done;
     rc = ctl_unit_cache(unit, "/api/v1/pods", &u->pods);
     if (rc == 0)
         rc = ctl_unit_listen(unit, DEVICES_API "resourceclaims", claim_changed, &u->claims);

@@ -120,22 +120,6 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-/* "NAMESPACE/NAME" of a pod's claims and templates. */
-static void index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg)
-{
-    char key[DEVICES_KEY];
-    for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims")); e; e = e->next) {
-        const char *names[] = {devices_claim_name(pod, e),
-                               json_path_cstr(e, "resourceClaimTemplateName")};
-        for (size_t i = 0; i < 2; i++)
-            if (names[i] && names[i][0]) {
-                snprintf(key, sizeof key, "%s/%s", json_path_cstr(pod, "metadata.namespace"),
-                         names[i]);
-                emit(arg, key);
-            }
-    }
-}
-
 static bool enqueue(void *unit, struct object *o)
 {
     ctl_enqueue_self(unit, NULL, o);
@@ -183,5 +167,5 @@ int pod_claims_start(struct ctl *c)
                              &u->templates);
     if (rc == 0)
         rc = cache_index_add(u->claims, "controller", cache_index_controller);
-    return rc < 0 ? rc : cache_index_add(u->pods, "resource-claim", index_needs);
+    return rc < 0 ? rc : cache_index_add(u->pods, "resource-claim", devices_index_needs);
 }

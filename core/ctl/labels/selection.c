@@ -13,17 +13,6 @@
 
 enum { READS = 1000, GATHERED_A_MS = 4, GATHER_FROM = 100, GATHER_MOST_MS = 1000 };
 
-struct shelf {
-    struct list filings;
-    size_t count;
-};
-
-struct filing { /* of a selection on a shelf */
-    struct list on_shelf, link;
-    struct selection *selection;
-    struct str value;
-};
-
 /* ---- members ---- */
 
 struct chain {
@@ -130,64 +119,12 @@ int selection_refresh(struct selection *s, struct plan *p, selection_read_fn *re
     return list_empty(&s->changed);
 }
 
-/* ---- shelves ---- */
-
-static int file_under(struct selection *s, struct str key, struct str value)
-{
-    char text[LABELS_VALUE];
-    struct str name = arena_str(&s->arena, str_of(labels_value(text, s->namespace, key, value)));
-    struct filing *f = arena_alloc(&s->arena, sizeof *f);
-    if (!f || !name.p)
-        return -E_NOMEM;
-    struct shelf *shelf = map_get(&s->unit->shelves, name);
-    if (!shelf) {
-        shelf = mem_zalloc(sizeof *shelf);
-        if (!shelf || map_set(&s->unit->shelves, name, shelf, NULL) < 0) {
-            mem_free(shelf);
-            return -E_NOMEM;
-        }
-        list_init(&shelf->filings);
-    }
-    *f = (struct filing){.selection = s, .value = name};
-    list_push_back(&shelf->filings, &f->on_shelf);
-    list_push_back(&s->filings, &f->link);
-    shelf->count++;
-    return 0;
-}
-
-/* Under the label that it demands and the fewest others are filed under. */
-static int file(struct selection *s)
-{
-    char text[LABELS_VALUE];
-    const struct selector_term *best = NULL;
-    size_t fewest = SIZE_MAX;
-    int rc = 0;
-    for (uint32_t i = 0; i < s->selector.term_count; i++) {
-        const struct selector_term *t = &s->selector.terms[i];
-        if (t->op != SELECTOR_IN || !t->value_count)
-            continue;
-        const struct shelf *shelf = map_get(
-            &s->unit->shelves, str_of(labels_value(text, s->namespace, t->key, t->values[0])));
-        size_t others = shelf ? shelf->count : 0;
-        if (others < fewest) {
-            fewest = others;
-            best = t;
-        }
-    }
-    if (!best)
-        return file_under(s, STR(""), STR(""));
-    for (uint32_t i = 0; i < best->value_count && rc == 0; i++)
-        rc = file_under(s, best->key, best->values[i]);
-    return rc;
-}
-
 /* ---- selections ---- */
 
 static void selection_free(void *selection)
 {
     struct selection *s = selection;
     struct selection_member *m, *next;
-    struct filing *f;
     if (!s)
         return;
     if (s->state && s->unit->state_done)
@@ -196,14 +133,7 @@ static void selection_free(void *selection)
     {
         member_free(m);
     }
-    LIST_EACH(f, &s->filings, link)
-    {
-        struct shelf *shelf = map_get(&s->unit->shelves, f->value);
-        ASSERT(shelf && shelf->count > 0);
-        list_remove(&f->on_shelf);
-        if (--shelf->count == 0)
-            mem_free(map_remove(&s->unit->shelves, f->value));
-    }
+    shelves_take(&s->unit->shelves, &s->places);
     arena_done(&s->arena);
     mem_free(s);
 }
@@ -222,7 +152,9 @@ static int fill(struct selection *s, const char *key, const struct json *object,
     int rc = plain ? selector_from_map(&s->arena, selector, &s->selector)
                    : selector_from_object(&s->arena, selector, &s->selector, NULL);
     if (rc == 0)
-        rc = s->arena.failed ? -E_NOMEM : file(s);
+        rc = s->arena.failed ? -E_NOMEM
+                             : shelves_put_selector(&s->unit->shelves, s->namespace, &s->selector,
+                                                    s, &s->places);
     if (rc < 0)
         return rc;
     labels_candidates(s->unit->pods, "label", s->namespace, &s->selector, member_add, s);
@@ -240,7 +172,6 @@ int selection_open(struct selecting *u, const char *key, const struct json *obje
             return -E_NOMEM;
         *s = (struct selection){.unit = u, .basis = basis};
         arena_init(&s->arena, LIMIT_REQUEST_ARENA);
-        list_init(&s->filings);
         list_init(&s->members);
         list_init(&s->changed);
         int rc = fill(s, key, object, plain);
@@ -271,23 +202,16 @@ void selecting_enqueue(struct selecting *u, const struct object *o)
 }
 
 struct arrival {
-    struct selecting *unit;
     struct object *pod;
     const struct json *labels;
 };
 
-static void offer(void *arg, const char *value)
+static void offer(void *arg, void *selection)
 {
     const struct arrival *new = arg;
-    const struct shelf *shelf = map_get(&new->unit->shelves, str_of(value));
-    struct filing *f;
-    if (!shelf)
-        return;
-    LIST_EACH(f, &shelf->filings, on_shelf)
-    {
-        if (selector_matches(&f->selection->selector, new->labels))
-            member_add(f->selection, new->pod);
-    }
+    struct selection *s = selection;
+    if (selector_matches(&s->selector, new->labels))
+        member_add(s, new->pod);
 }
 
 static void pod_changed(void *unit, struct object *old, struct object *new)
@@ -297,8 +221,9 @@ static void pod_changed(void *unit, struct object *old, struct object *new)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct object *any = new ? new : old;
     const struct json *pod = u->selections.count ? object_read(new, &a) : NULL;
+    const struct json *labels = json_path(pod, "metadata.labels");
     if (pod)
-        labels_index(pod, offer, &(struct arrival){u, new, json_path(pod, "metadata.labels")});
+        shelves_suitors(&u->shelves, new->namespace, labels, offer, &(struct arrival){new, labels});
     for (struct selection_member *m = selecting_find(u, any->namespace, any->name); m;
          m = m->sibling) {
         if (list_empty(&m->changed))
@@ -318,7 +243,6 @@ void selecting_done(struct ctl_unit *unit)
 {
     struct selecting *u = (struct selecting *)unit;
     map_done(&u->selections, selection_free);
-    ASSERT(u->shelves.count == 0 && u->members.count == 0);
-    map_done(&u->shelves, NULL);
+    ASSERT(u->members.count == 0);
     map_done(&u->members, NULL);
 }

@@ -5,15 +5,16 @@
 #ifndef CTL_LABELS_SELECTION_H
 #define CTL_LABELS_SELECTION_H
 
+#include "client/shelves.h"
 #include "ctl/ctl_int.h"
 
 /* A unit whose keys ("namespace/name") select pods; its struct embeds this as the first member. */
 struct selecting {
     struct ctl_unit unit;
     struct cache *pods;
-    struct map selections; /* key -> struct selection */
-    struct map shelves;    /* labels_value -> the selections filed under it */
-    struct map members;    /* namespace and name of a pod -> its chain of members */
+    struct map selections;  /* key -> struct selection */
+    struct shelves shelves; /* of the selections */
+    struct map members;     /* namespace and name of a pod -> its chain of members */
     size_t state_size;
     void (*state_done)(void *state); /* may be NULL */
     bool gathers; /* changes in a large selection wait for others, up to a second */
@@ -33,7 +34,8 @@ struct selection {
     const char *key, *namespace;
     struct selector selector;
     uint64_t basis;
-    struct list filings, members, changed;
+    struct shelved *places;
+    struct list members, changed;
     size_t count; /* of members */
     bool broken;  /* it missed a change for lack of memory, and is made anew */
     void *state;  /* the controller's: state_size bytes, zero at first */

@@ -16,6 +16,7 @@ enum { FAMILIES = 2, IPV6_BLOCK_BITS = 64, BATCH = 64, AGAIN_MS = 5 * 60 * 1000,
 struct pool {
     struct net_prefix range;
     unsigned block_bits, count, free; /* free: blocks that no node has */
+    uint32_t lowest; /* no block below it is free */
     uint32_t *used; /* how many nodes each block is given to, wholly or in part */
 };
 
@@ -69,6 +70,7 @@ static void count_range(struct pool *u, struct str text, int by)
         u->free -= by > 0 && u->used[i] == 0;
         u->used[i] += (uint32_t)by;
         u->free += by < 0 && u->used[i] == 0;
+        u->lowest = !u->used[i] && i < u->lowest ? i : u->lowest;
     }
 }
 
@@ -88,7 +90,7 @@ struct giving {
     struct node_ipam *unit;
     struct arena *arena;
     struct plan *plan;
-    uint32_t next[FAMILIES]; /* no block below it is free */
+    uint32_t next[FAMILIES]; /* nor is any below these, with what this pass gives */
     const struct pool *full;
     unsigned given, refused;
 };
@@ -147,6 +149,12 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         plan_requeue(p, quiet_ms);
         return 0;
     }
+    for (size_t i = 0; i < u->pool_count; i++) {
+        struct pool *pool = &u->pools[i];
+        while (pool->lowest < pool->count && pool->used[pool->lowest])
+            pool->lowest++;
+        g.next[i] = pool->lowest;
+    }
     cache_index_each(u->nodes, "without-range", "", serve, &g);
     if (g.given == BATCH)
         plan_requeue(p, 1);
@@ -170,10 +178,10 @@ static void index_without(const struct json *tree, void (*emit)(void *, const ch
 static void node_changed(void *unit, struct object *old, struct object *new)
 {
     struct node_ipam *u = unit;
-    if (old)
-        count_node(u, old, -1);
     if (new)
         count_node(u, new, 1);
+    if (old)
+        count_node(u, old, -1);
     controller_enqueue(u->unit.controller, "nodes");
 }
 

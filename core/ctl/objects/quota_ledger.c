@@ -3,50 +3,155 @@
 
 #include "base/limits.h"
 
-static void enter(struct quota_ledger *l, const struct object *pod,
-                  void (*apply)(struct amounts *s, const struct amounts *by))
+struct sum {
+    struct arena arena; /* when it has failed the sum is wrong */
+    const struct json *spec;
+    struct quota_item resource;
+    struct amounts used;
+};
+
+static void sum_free(void *sum)
+{
+    if (sum)
+        arena_done(&((struct sum *)sum)->arena);
+    mem_free(sum);
+}
+
+static void enter(struct sum *s, const struct object *o,
+                  void (*apply)(struct amounts *to, const struct amounts *by))
 {
     struct arena a CLEANUP_ARENA;
     struct amounts one;
+    struct quota_item item = s->resource;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     amounts_init(&one, &a);
-    const struct quota_item item = {"", "pods", object_read(pod, &a), l->made_s};
-    if (item.object && quota_in_scope(l->spec, &item))
+    item.object = object_read(o, &a);
+    if (item.object && quota_in_scope(s->spec, &item))
         quota_usage(&item, &one);
-    apply(&l->used, &one);
-    l->broken |= a.failed || l->arena.failed;
+    apply(&s->used, &one);
+    s->arena.failed |= a.failed;
 }
 
-void quota_ledger_change(struct quota_ledger *l, const struct object *old, const struct object *new)
+static bool add_object(void *sum, struct object *o)
 {
-    enter(l, old, amounts_less);
-    enter(l, new, amounts_add);
-}
-
-static bool add_pod(void *ledger, struct object *pod)
-{
-    enter(ledger, pod, amounts_add);
+    enter(sum, o, amounts_add);
     return true;
 }
 
-struct quota_ledger *quota_ledger_new(const struct cache *pods, const char *ns,
-                                      const struct json *spec, int64_t now_s)
+static const struct sum *sum_of(struct quota_ledger *l, const struct quota_item *resource,
+                                const struct cache *cache)
+{
+    struct str key = str_of(resource->plural);
+    struct sum *s = map_get(&l->sums, key);
+    int64_t age_s = s ? resource->now_s - s->resource.now_s : -1;
+    if (age_s >= 0 && age_s < QUOTA_RESYNC_S && !s->arena.failed)
+        return s;
+    sum_free(map_remove(&l->sums, key));
+    s = mem_zalloc(sizeof *s);
+    if (!s || map_set(&l->sums, key, s, NULL) < 0) {
+        mem_free(s);
+        return NULL;
+    }
+    arena_init(&s->arena, LIMIT_REQUEST_ARENA);
+    amounts_init(&s->used, &s->arena);
+    s->spec = l->spec;
+    s->resource = *resource;
+    cache_index_each(cache, "namespace", l->namespace, add_object, s);
+    return s->arena.failed ? NULL : s;
+}
+
+void quota_ledger_change(struct quota_ledger *l, const char *plural, const struct object *old,
+                         const struct object *new)
+{
+    struct sum *s = map_get(&l->sums, str_of(plural));
+    if (!s)
+        return;
+    enter(s, old, amounts_less);
+    enter(s, new, amounts_add);
+}
+
+static int compare(const struct amounts *a, const struct amounts *b, struct str name)
+{
+    const struct quantity none = quantity_from_i64(0, QUANTITY_DECIMAL_SI);
+    const struct amount *x = amounts_get(a, name), *y = amounts_get(b, name);
+    return quantity_cmp(x ? &x->quantity : &none, y ? &y->quantity : &none);
+}
+
+void quota_ledger_charge(struct quota_ledger *l, const struct amounts *was,
+                         const struct amounts *is, int64_t revision)
+{
+    for (size_t i = 0; i < is->count; i++)
+        if (compare(is, was, is->at[i].name) > 0 &&
+            map_set(&l->charged, is->at[i].name, (void *)(intptr_t)revision, NULL) < 0)
+            l->revision = revision;
+}
+
+void quota_add_number(const struct json *spec, const struct quota_item *resource, size_t count,
+                      struct amounts *to)
+{
+    struct amounts one;
+    amounts_init(&one, to->arena);
+    if (json_count(json_path(spec, "scopes")) ||
+        json_count(json_path(spec, "scopeSelector.matchExpressions")))
+        return; /* only some resources have scopes */
+    quota_usage(resource, &one);
+    for (size_t i = 0; i < one.count; i++)
+        one.at[i].quantity = quantity_from_i64((int64_t)count, QUANTITY_DECIMAL_SI);
+    amounts_add(to, &one);
+}
+
+/* A cache that agrees with the status does no harm, however old it is. */
+bool quota_ledger_add(struct quota_ledger *l, const struct quota_item *resource,
+                      const struct cache *cache, const struct amounts *stated, struct amounts *to)
+{
+    struct amounts used;
+    bool agrees = l->counted, current = cache_revision(cache) >= l->revision;
+    amounts_init(&used, to->arena);
+    if (!agrees && !current)
+        return false;
+    if (quota_needs_object(resource->group, resource->plural)) {
+        const struct sum *s = sum_of(l, resource, cache);
+        if (!s)
+            return false;
+        used = s->used;
+    } else {
+        quota_add_number(l->spec, resource, cache_index_count(cache, "namespace", l->namespace),
+                         &used);
+    }
+    for (const struct json *bound = json_first(json_get(l->spec, "hard")); bound;
+         bound = bound->next) {
+        if (!quota_counts(resource->group, resource->plural, bound->key))
+            continue;
+        agrees = agrees && compare(&used, stated, bound->key) == 0;
+        current = current && cache_revision(cache) >= (intptr_t)map_get(&l->charged, bound->key);
+    }
+    if (agrees || current)
+        amounts_add(to, &used);
+    return agrees || current;
+}
+
+struct quota_ledger *quota_ledger_new(const struct object *quota)
 {
     struct quota_ledger *l = mem_zalloc(sizeof *l);
     if (!l)
         return NULL;
     arena_init(&l->arena, LIMIT_REQUEST_ARENA);
-    amounts_init(&l->used, &l->arena);
-    l->spec = json_clone(&l->arena, spec);
-    l->made_s = now_s;
-    cache_index_each(pods, "namespace", ns, add_pod, l);
-    return l;
+    l->spec = json_get(object_json(quota, &l->arena), "spec");
+    l->namespace = arena_strdup(&l->arena, quota->namespace);
+    l->revision = quota->resource_version;
+    if (!l->arena.failed)
+        return l;
+    quota_ledger_free(l);
+    return NULL;
 }
 
 void quota_ledger_free(void *ledger)
 {
     struct quota_ledger *l = ledger;
-    if (l)
-        arena_done(&l->arena);
+    if (!l)
+        return;
+    map_done(&l->sums, sum_free);
+    map_done(&l->charged, NULL);
+    arena_done(&l->arena);
     mem_free(l);
 }

@@ -1,28 +1,47 @@
 /*
- * What the cached pods of a namespace use of one ResourceQuota, as a running sum: pods are many and
- * change often. Whether a deleted pod is overdue is judged by the time at which the ledger was
- * made.
+ * What the cached objects of a namespace use of one ResourceQuota, without reading them each time:
+ * running sums of the resources whose contents count, and the size of an index for the others.
+ * Whether a deleted pod is overdue is judged by the time at which its sum was begun.
+ *
+ * A cache may be behind the quota. An object and its charge have one revision, so a cache that has
+ * come to the last charge of its resource misses nothing that was charged.
  */
 #ifndef CTL_OBJECTS_QUOTA_LEDGER_H
 #define CTL_OBJECTS_QUOTA_LEDGER_H
 
+#include "base/map.h"
 #include "client/cache.h"
 #include "quota/quota.h"
 
+enum { QUOTA_RESYNC_S = 5 * 60 };
+
 struct quota_ledger {
     struct arena arena;
-    const struct json *spec; /* of the quota */
-    int64_t made_s;
-    struct amounts used;
-    bool broken; /* memory ran out: the sum is wrong */
+    const struct json
+        *spec; /* of the quota; with another one, or other bounds, the ledger is void */
+    const char *namespace;
+    int64_t revision;   /* of the quota when it was made */
+    struct map charged; /* name -> the later revision at which its use grew last, as the pointer */
+    struct map sums;    /* by plural */
+    bool counted; /* since the bounds stand: status.used lacks nothing that came before them */
 };
 
-/* Reads the namespace's pods, by the index "namespace". NULL: out of memory. */
-struct quota_ledger *quota_ledger_new(const struct cache *pods, const char *ns,
-                                      const struct json *spec, int64_t now_s);
+/* NULL: out of memory. */
+struct quota_ledger *quota_ledger_new(const struct object *quota);
 void quota_ledger_free(void *ledger); /* accepts NULL */
-/* Must be told of each later change of those pods. */
-void quota_ledger_change(struct quota_ledger *l, const struct object *old,
+/* Must be told of each later change of the quota's status.used, and of objects that
+ * quota_needs_object. */
+void quota_ledger_charge(struct quota_ledger *l, const struct amounts *was,
+                         const struct amounts *is, int64_t revision);
+void quota_ledger_change(struct quota_ledger *l, const char *plural, const struct object *old,
                          const struct object *new);
+
+/* Adds what the resource of an item (without object) uses, by its cache with the index "namespace".
+ * stated: status.used. False: the cache may be behind, and nothing was added. */
+bool quota_ledger_add(struct quota_ledger *l, const struct quota_item *resource,
+                      const struct cache *cache, const struct amounts *stated, struct amounts *to);
+/* Adds so many objects of a resource of which only the number counts. */
+void quota_add_number(const struct json *spec, const struct quota_item *resource, size_t count,
+                      struct amounts *to);
 
 #endif

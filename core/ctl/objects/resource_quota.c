@@ -5,8 +5,7 @@
  * Counting asks the API itself, not the caches: a list is at least as new as the quota that was
  * read before it, and the status is written only if the quota is still the same. Every charge
  * changes the quota, so a count that misses an object is never written. One count of a quota is
- * under way at a time. Pods are taken from a running sum instead whenever their cache is as new as the
- * quota, for a pod and its charge have one revision.
+ * under way at a time. Nothing is listed whose cache is known to be new enough (quota_ledger.h).
  *
  * Source: kubernetes.io, "Resource Quotas".
  */
@@ -21,7 +20,6 @@
 enum {
     COUNTS_MOST = 16,
     LATER_MS = 50,
-    RESYNC_MS = 5 * 60 * 1000,
     WHOLE = 4,
     COUNTED_A_MS = 20,
     CHUNK = 500
@@ -30,7 +28,7 @@ enum {
 struct quota_unit {
     struct ctl_unit unit;
     struct cache *quotas;
-    struct cache *pods;
+    struct cache_listener *relists;
     struct map ledgers; /* key -> struct quota_ledger */
     struct graph graph;
     struct list counts;
@@ -48,7 +46,7 @@ struct count { /* of one quota: its resources are listed one after the other */
     struct json *spec;
     int64_t revision; /* of the quota that it is for */
     size_t at;        /* in the graph */
-    struct amounts hard, used;
+    struct amounts hard, stated, used; /* stated: status.used */
     size_t objects;   /* looked at */
     const char *what; /* is listed: its count/ name */
     const char *more; /* of the resource at `at`: where its list goes on; NULL: from its start */
@@ -101,23 +99,6 @@ static bool is_counted(const struct graph_resource *r, const struct amounts *har
     return false;
 }
 
-/* What is listed without its objects' contents: only their number matters. */
-static void add_number(struct count *c, const struct graph_resource *r, const struct json *list,
-                       struct arena *a)
-{
-    struct quota_item item = {r->group, r->plural, NULL, 0};
-    struct amounts one;
-    amounts_init(&one, a);
-    if (json_count(json_path(c->spec, "scopes")) ||
-        json_count(json_path(c->spec, "scopeSelector.matchExpressions")))
-        return; /* only some resources have scopes */
-    quota_usage(&item, &one);
-    for (size_t i = 0; i < one.count; i++)
-        one.at[i].quantity =
-            quantity_from_i64(json_count(json_get(list, "items")), QUANTITY_DECIMAL_SI);
-    amounts_add(&c->used, &one);
-}
-
 static int add_list(struct count *c, const struct graph_resource *r, struct str body)
 {
     struct arena a CLEANUP_ARENA;
@@ -130,8 +111,8 @@ static int add_list(struct count *c, const struct graph_resource *r, struct str 
     c->more = more[0] ? arena_strdup(&c->arena, more) : NULL;
     c->objects += json_count(json_get(list, "items"));
     if (!quota_needs_object(r->group, r->plural)) {
-        add_number(c, r, list, &a);
-        return a.failed ? -E_NOMEM : 0;
+        quota_add_number(c->spec, &(struct quota_item){r->group, r->plural, NULL, 0}, json_count(json_get(list, "items")), &c->used);
+        return 0;
     }
     for (const struct json *o = json_first(json_get(list, "items")); o; o = o->next) {
         struct quota_item item = {r->group, r->plural, o, now_s(c->owner)};
@@ -169,21 +150,16 @@ static void on_list(void *ctx, const struct client_reply *reply)
 static bool add_ledger(struct count *c, const struct graph_resource *r)
 {
     struct quota_unit *q = c->owner;
-    if (r->group[0] || !cstr_eq(r->plural, "pods") || cache_revision(q->pods) < c->revision ||
-        !cache_get(q->quotas, c->ns, c->key + strlen(c->ns) + 1))
-        return false;
     struct quota_ledger *l = map_get(&q->ledgers, str_of(c->key));
-    int64_t age_s = l ? now_s(q) - l->made_s : -1;
-    if (age_s < 0 || age_s >= RESYNC_MS / 1000 || l->broken || !json_equal(l->spec, c->spec)) {
-        quota_ledger_free(map_remove(&q->ledgers, str_of(c->key)));
-        l = quota_ledger_new(q->pods, c->ns, c->spec, now_s(q));
-        if (!l || l->broken || map_set(&q->ledgers, str_of(c->key), l, NULL) < 0) {
-            quota_ledger_free(l);
-            return false;
-        }
-    }
-    amounts_add(&c->used, &l->used);
-    return true;
+    return l && quota_ledger_add(l, &(struct quota_item){r->group, r->plural, NULL, now_s(q)}, r->cache, &c->stated, &c->used);
+}
+
+/* Without memory everything is listed. */
+static void open_ledger(struct quota_unit *q, const char *key, const struct object *quota)
+{
+    struct quota_ledger *l = map_has(&q->ledgers, str_of(key)) ? NULL : quota_ledger_new(quota);
+    if (l && map_set(&q->ledgers, str_of(key), l, NULL) < 0)
+        quota_ledger_free(l);
 }
 
 static void next_list(struct count *c)
@@ -227,6 +203,9 @@ static int count_new(struct quota_unit *q, const char *key, const struct object 
     amounts_init(&c->hard, &c->arena);
     amounts_init(&c->used, &c->arena);
     amounts_read(&c->hard, json_get(c->spec, "hard"));
+    amounts_init(&c->stated, &c->arena);
+    amounts_read(&c->stated, json_path(tree, "status.used"));
+    open_ledger(q, key, o);
     if (!c->key || c->arena.failed) {
         count_free(c);
         return -E_NOMEM;
@@ -277,6 +256,12 @@ static void write_status(struct quota_unit *q, struct count *c, struct arena *a,
     amounts_read(&hard, json_get(status, "hard"));
     amounts_read(&used, json_get(status, "used"));
     bool bounds_same = json_get(status, "hard") && same(&hard, &c->hard);
+    struct quota_ledger *l = map_get(&q->ledgers, str_of(c->key));
+    struct amounts lacking = used_of(c, a), none = used_of(c, a);
+    amounts_less(&lacking, &used);
+    amounts_less(&none, &now);
+    if (l && bounds_same && same(&lacking, &none))
+        l->counted = true;
     if (bounds_same && json_get(status, "used") && same(&used, &now))
         return;
     struct json *fresh = json_new(a, JSON_OBJECT);
@@ -329,7 +314,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (c->again)
         plan_requeue(p, q->pace_ms);
     count_free(c);
-    plan_requeue(p, RESYNC_MS);
+    plan_requeue(p, QUOTA_RESYNC_S * 1000);
     return 0;
 }
 
@@ -340,16 +325,32 @@ static void quota_changed(void *unit, struct object *old, struct object *new)
     struct quota_unit *q = unit;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    if (!new) /* it is told of no pod from now on */
-        quota_ledger_free(map_remove(&q->ledgers, str_of(arena_printf(&a, "%s/%s", old->namespace, old->name))));
-    if (old && new) {
-        const struct json *was = object_json(old, &a), *now = object_read(new, &a);
-        /* Charges change what is used, and nothing else. */
-        if (was && now && json_equal(json_get(was, "spec"), json_get(now, "spec")) &&
-            json_equal(json_path(now, "spec.hard"), json_path(now, "status.hard")))
-            return;
-    }
-    controller_enqueue_object(q->unit.controller, new ? new : old);
+    char key[LABELS_VALUE];
+    snprintf(key, sizeof key, "%s/%s", (new ? new : old)->namespace, (new ? new : old)->name);
+    const struct json *was = object_json(old, &a), *now = object_read(new, &a);
+    struct quota_ledger *l = map_get(&q->ledgers, str_of(key));
+    struct amounts before, after;
+    amounts_init(&before, &a);
+    amounts_init(&after, &a);
+    amounts_read(&before, json_path(was, "status.used"));
+    amounts_read(&after, json_path(now, "status.used"));
+    /* Charges change what is used, and nothing else. */
+    bool settled = was && now && !a.failed && json_equal(json_get(was, "spec"), json_get(now, "spec")) &&
+                   json_equal(json_path(now, "spec.hard"), json_path(now, "status.hard"));
+    if (l && settled && json_equal(json_path(was, "status.hard"), json_path(now, "status.hard")))
+        quota_ledger_charge(l, &before, &after, new->resource_version);
+    else
+        quota_ledger_free(map_remove(&q->ledgers, str_of(key)));
+    if (!settled)
+        controller_enqueue(q->unit.controller, key);
+}
+
+/* A new list of the quotas may have skipped charges. */
+static void drop_ledgers(void *unit)
+{
+    struct quota_unit *q = unit;
+    map_done(&q->ledgers, quota_ledger_free);
+    map_init(&q->ledgers);
 }
 
 struct replenish {
@@ -392,71 +393,47 @@ static bool replenish_one(void *ctx, struct object *o)
     return true;
 }
 
-static bool note_any(void *any, struct object *o)
-{
-    *(bool *)any = o != NULL;
-    return false;
-}
-
 static void replenish(struct quota_unit *q, const char *group, const char *plural,
                       struct object *old, struct object *new)
 {
     struct arena a CLEANUP_ARENA;
     struct replenish w = {.unit = q, .group = group, .plural = plural, .arena = &a};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    bool any = false;
-    if (old)
-        cache_index_each(q->quotas, "namespace", old->namespace, note_any, &any);
-    if (!any)
+    if (!old || !cache_index_count(q->quotas, "namespace", old->namespace))
         return;
     w.old = new ? object_json(old, &a) : NULL;
     w.new = object_read(new, &a);
     cache_index_each(q->quotas, "namespace", old->namespace, replenish_one, &w);
 }
 
-/* Of all that is counted by number: only that it goes matters. */
-static void any_changed(void *ctx, struct graph_resource *r, struct object *old, struct object *new)
-{
-    if (!new && r->namespaced && !quota_needs_object(r->group, r->plural))
-        replenish(ctx, r->group, r->plural, old, new);
-}
-
-struct pod_change {
+struct change {
     struct quota_unit *unit;
+    const char *plural;
     const struct object *old, *new;
 };
 
 static bool tell_ledger(void *ctx, struct object *quota)
 {
-    const struct pod_change *c = ctx;
+    const struct change *c = ctx;
     char key[LABELS_VALUE];
     snprintf(key, sizeof key, "%s/%s", quota->namespace, quota->name);
     struct quota_ledger *l = map_get(&c->unit->ledgers, str_of(key));
     if (l)
-        quota_ledger_change(l, c->old, c->new);
+        quota_ledger_change(l, c->plural, c->old, c->new);
     return true;
 }
 
-static void pod_changed(void *unit, struct object *old, struct object *new)
+/* Of all that is counted by number only that it goes matters. */
+static void any_changed(void *ctx, struct graph_resource *r, struct object *old, struct object *new)
 {
-    struct pod_change c = {unit, old, new};
-    cache_index_each(c.unit->quotas, "namespace", (new ? new : old)->namespace, tell_ledger, &c);
-    replenish(unit, "", "pods", old, new);
-}
-
-static void service_changed(void *unit, struct object *old, struct object *new)
-{
-    replenish(unit, "", "services", old, new);
-}
-
-static void claim_changed(void *unit, struct object *old, struct object *new)
-{
-    replenish(unit, "", "persistentvolumeclaims", old, new);
-}
-
-static void device_changed(void *unit, struct object *old, struct object *new)
-{
-    replenish(unit, "resource.k8s.io", "resourceclaims", old, new);
+    struct change c = {ctx, r->plural, old, new};
+    if (!r->namespaced || !cache_count(c.unit->quotas))
+        return;
+    bool whole = quota_needs_object(r->group, r->plural);
+    if (whole)
+        cache_index_each(c.unit->quotas, "namespace", (new ? new : old)->namespace, tell_ledger, &c);
+    if (whole || !new)
+        replenish(ctx, r->group, r->plural, old, new);
 }
 
 /* ---- wiring ---- */
@@ -466,19 +443,17 @@ static void done(struct ctl_unit *u)
     struct quota_unit *q = (struct quota_unit *)u;
     while (!list_empty(&q->counts))
         count_free(LIST_FIRST(&q->counts, struct count, link));
-    map_done(&q->ledgers, quota_ledger_free);
+    cache_unlisten(q->relists);
+    drop_ledgers(q);
     graph_done(&q->graph);
 }
 
 int resource_quota_start(struct ctl *c)
 {
-    static const struct {
-        const char *path;
-        void (*changed)(void *unit, struct object *old, struct object *new);
-    } whole[WHOLE] = {{"/api/v1/pods", pod_changed},
-                      {"/api/v1/services", service_changed},
-                      {"/api/v1/persistentvolumeclaims", claim_changed},
-                      {"/apis/resource.k8s.io/v1/resourceclaims", device_changed}};
+    /* Asked for before the graph is made, which then has their whole objects. */
+    static const char *const whole[WHOLE] = {"/api/v1/pods", "/api/v1/services", "/api/v1/persistentvolumeclaims",
+                                             "/apis/resource.k8s.io/v1/resourceclaims"};
+    struct cache *cache;
     struct ctl_unit *u;
     int rc = ctl_unit_new(c, sizeof(struct quota_unit), "resource-quota", reconcile, &u);
     if (rc < 0)
@@ -491,10 +466,8 @@ int resource_quota_start(struct ctl *c)
     if (rc == 0)
         rc = cache_index_add(q->quotas, "namespace", cache_index_namespace);
     for (size_t i = 0; i < WHOLE && rc == 0; i++)
-        rc = ctl_unit_listen(u, whole[i].path, whole[i].changed, NULL);
+        rc = ctl_unit_cache(u, whole[i], &cache);
     if (rc == 0)
-        rc = ctl_unit_cache(u, "/api/v1/pods", &q->pods);
-    if (rc == 0)
-        rc = cache_index_add(q->pods, "namespace", cache_index_namespace);
+        rc = cache_listen(q->quotas, &(struct cache_handlers){.synced = drop_ledgers}, q, &q->relists);
     return rc < 0 ? rc : graph_init(&q->graph, u, any_changed, q);
 }

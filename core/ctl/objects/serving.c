@@ -5,46 +5,50 @@
 
 #define NODE_USER "system:node:"
 
-struct search { /* for an owner of one of the addresses */
-    struct arena *a;
-    const struct serving_request *r;
+#define INDEX "address"
+
+struct search { /* for another node that has an address */
     struct str node; /* who asks */
-    const char *why;
+    const char *other;
 };
 
-static bool wants(const struct csr_info *info, struct str text)
+static void emit_address(struct str text, void (*emit)(void *, const char *), void *arg)
 {
+    char key[NET_ADDR_TEXT];
     struct net_addr at;
-    if (net_addr_parse(text, false, &at) < 0)
-        return false;
-    for (size_t i = 0; i < info->ip_count; i++)
-        if (net_addr_same_ip(&info->ips[i], &at))
-            return true;
-    return false;
+    if (net_addr_parse(text, false, &at) == 0)
+        emit(arg, net_addr_format(&at, false, key));
+}
+
+static void index_node(const struct json *node, void (*emit)(void *, const char *), void *arg)
+{
+    for (const struct json *e = json_first(json_path(node, "status.addresses")); e; e = e->next)
+        emit_address(json_path_str(e, "address"), emit, arg);
+}
+
+/* A node on the machine of an API server has its certificate from there, and asks for none. */
+static void index_slice(const struct json *slice, void (*emit)(void *, const char *), void *arg)
+{
+    if (!str_is(json_path_str(slice, "metadata.namespace"), "default") ||
+        !str_is(json_str(json_get(json_path(slice, "metadata.labels"), "kubernetes.io/service-name")), "kubernetes"))
+        return;
+    for (const struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
+        for (const struct json *t = json_first(json_get(e, "addresses")); t; t = t->next)
+            emit_address(json_str(t), emit, arg);
+}
+
+int serving_index(struct cache *nodes, struct cache *slices)
+{
+    int rc = cache_index_add(nodes, INDEX, index_node);
+    return rc < 0 ? rc : cache_index_add(slices, INDEX, index_slice);
 }
 
 static bool look_at_node(void *ctx, struct object *o)
 {
     struct search *s = ctx;
-    const struct json *tree = str_is(s->node, o->name) ? NULL : object_json(o, s->a);
-    for (const struct json *e = json_first(json_path(tree, "status.addresses")); e; e = e->next)
-        if (wants(s->r->info, json_path_str(e, "address")))
-            s->why = arena_printf(s->a, "%s is an address of node %s", json_path_cstr(e, "address"), o->name);
-    return !s->why;
-}
-
-/* A node on the machine of an API server has its certificate from there, and asks for none. */
-static bool look_at_slice(void *ctx, struct object *o)
-{
-    struct search *s = ctx;
-    const struct json *tree = cstr_eq(o->namespace, "default") ? object_json(o, s->a) : NULL;
-    if (!str_is(json_str(json_get(json_path(tree, "metadata.labels"), "kubernetes.io/service-name")), "kubernetes"))
-        return true;
-    for (const struct json *e = json_first(json_get(tree, "endpoints")); e; e = e->next)
-        for (const struct json *t = json_first(json_get(e, "addresses")); t; t = t->next)
-            if (wants(s->r->info, json_str(t)))
-                s->why = arena_printf(s->a, "%s is an address of the API", json_cstr(t));
-    return !s->why;
+    if (!str_is(s->node, o->name))
+        s->other = o->name;
+    return !s->other;
 }
 
 /* What no machine has as its own: loopback, unspecified, link-local, and the cluster's Services. */
@@ -69,7 +73,9 @@ static bool is_api(const struct serving_request *r, const struct net_addr *at)
 const char *serving_refused(struct arena *a, const struct serving_request *r)
 {
     const struct csr_info *info = r->info;
-    struct search s = {.a = a, .r = r};
+    struct search s = {0};
+    const char *why = NULL;
+    char key[NET_ADDR_TEXT];
     if (!str_starts(r->user, STR(NODE_USER)) || !str_is(r->user, info->common_name))
         return "it is not of a node for itself";
     s.node = str_make(r->user.p + strlen(NODE_USER), r->user.n - strlen(NODE_USER));
@@ -85,8 +91,12 @@ const char *serving_refused(struct arena *a, const struct serving_request *r)
             return "an address is none that a machine has";
         else if (is_api(r, &info->ips[i]))
             return "an address is that of the API";
-    cache_each(r->nodes, look_at_node, &s);
-    if (!s.why)
-        cache_each(r->slices, look_at_slice, &s);
-    return a->failed ? "out of memory" : s.why;
+    for (size_t i = 0; i < info->ip_count && !why; i++) {
+        cache_index_each(r->nodes, INDEX, net_addr_format(&info->ips[i], false, key), look_at_node, &s);
+        if (s.other)
+            why = arena_printf(a, "%s is an address of node %s", key, s.other);
+        else if (cache_index_count(r->slices, INDEX, key))
+            why = arena_printf(a, "%s is an address of the API", key);
+    }
+    return a->failed ? "out of memory" : why;
 }

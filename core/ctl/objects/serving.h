@@ -15,6 +15,8 @@ struct serving_request {
     const struct net_addr *api_addrs;   /* CTL_API_ADDRS */
 };
 
+/* Once for the two caches. */
+int serving_index(struct cache *nodes, struct cache *slices) MUST_CHECK;
 /* NULL: it may. Else why not, in the arena or constant. */
 const char *serving_refused(struct arena *a, const struct serving_request *r);
 

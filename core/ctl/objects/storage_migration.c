@@ -288,5 +288,5 @@ int storage_migration_start(struct ctl *c)
     u->done = done;
     rc = ctl_unit_listen(u, "/apis/storagemigration.k8s.io/v1/storageversionmigrations",
                          ctl_enqueue_self, &m->migrations);
-    return rc < 0 ? rc : ctl_unit_cache(u, SCALING_DEFINITIONS, &m->definitions);
+    return rc < 0 ? rc : scaling_definitions(u, &m->definitions);
 }

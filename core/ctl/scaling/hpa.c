@@ -357,7 +357,7 @@ int hpa_start(struct ctl *c)
     if (rc == 0)
         rc = cache_index_add(ctl->hpas, "target", scaling_index);
     if (rc == 0)
-        rc = ctl_unit_cache(u, SCALING_DEFINITIONS, &ctl->definitions);
+        rc = scaling_definitions(u, &ctl->definitions);
     if (rc == 0)
         rc = ctl_unit_cache(u, "/api/v1/pods", &ctl->pods);
     return rc < 0 ? rc : cache_index_add(ctl->pods, "label", labels_index);

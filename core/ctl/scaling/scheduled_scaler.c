@@ -257,6 +257,6 @@ int scheduled_scaler_start(struct ctl *c)
     if (rc == 0)
         rc = ctl_unit_cache(u, "/apis/autoscaling/v2/horizontalpodautoscalers", &ctl->hpas);
     if (rc == 0)
-        rc = ctl_unit_cache(u, SCALING_DEFINITIONS, &ctl->definitions);
+        rc = scaling_definitions(u, &ctl->definitions);
     return rc < 0 ? rc : cache_index_add(ctl->hpas, "target", scaling_index);
 }

@@ -24,6 +24,17 @@ static bool look_at_definition(void *ctx, struct object *o)
     return false;
 }
 
+static void index_kind(const struct json *definition, void (*emit)(void *, const char *), void *arg)
+{
+    emit(arg, json_path_cstr(definition, "spec.names.kind"));
+}
+
+int scaling_definitions(struct ctl_unit *u, struct cache **ret_cache)
+{
+    int rc = ctl_unit_cache(u, SCALING_DEFINITIONS, ret_cache);
+    return rc < 0 ? rc : cache_index_add(*ret_cache, "kind", index_kind);
+}
+
 static struct str group_of(const struct json *reference)
 {
     struct str version = json_path_str(reference, "apiVersion"), group = STR("");
@@ -51,7 +62,7 @@ static void search(struct kind_wanted *k, const struct cache *definitions, const
         }
     }
     if (!k->version)
-        cache_each(definitions, look_at_definition, k);
+        cache_index_each(definitions, "kind", k->kind, look_at_definition, k);
 }
 
 char *scaling_path(struct arena *a, const struct cache *definitions, const char *ns, const struct json *reference)

@@ -17,5 +17,7 @@ bool scaling_same(const struct json *a, const struct json *b);
 void scaling_index(const struct json *tree, void (*emit)(void *, const char *), void *arg);
 /* Of that index: those whose target is named like that of `scaler`. */
 void scaling_each(const struct cache *c, const struct json *scaler, bool (*fn)(void *ctx, struct object *o), void *ctx);
+/* The cache of CustomResourceDefinitions, as the functions here need it. */
+int scaling_definitions(struct ctl_unit *u, struct cache **ret_cache) MUST_CHECK;
 
 #endif

@@ -1,12 +1,14 @@
 /*
  * Keeps an AddressGroup for each selector and named port that NetworkPolicies use
  * (client/address_group.h). Keys are "namespace/name" of groups. Pods are searched once, when a
- * group is new; from then on only the pod that changed is held against the groups.
+ * group is new; from then on only the pod that changed is held against the groups that may select
+ * it.
  */
 #include <stdlib.h>
 
 #include "base/limits.h"
 #include "client/address_group.h"
+#include "client/shelves.h"
 #include "ctl/ctl_int.h"
 
 #define GROUP      "machine.keelson.dev"
@@ -14,6 +16,8 @@
 enum { GATHER_MS = 20 };
 
 struct group {
+    struct shelves *shelves;
+    struct shelved *places;
     struct arena arena;
     const char *key;
     struct address_group is;
@@ -25,6 +29,7 @@ struct groups {
     struct ctl_unit unit;
     struct cache *policies, *pods, *namespaces, *stored;
     struct map by_key;
+    struct shelves by_pod, by_namespace; /* each group is under labels of pods, or of namespaces */
 };
 
 static void group_free(void *value)
@@ -32,6 +37,8 @@ static void group_free(void *value)
     struct group *g = value;
     if (!g)
         return;
+    if (g->shelves)
+        shelves_take(g->shelves, &g->places);
     map_done(&g->members, mem_free);
     arena_done(&g->arena);
     mem_free(g);
@@ -145,40 +152,82 @@ static bool consider(struct groups *u, struct group *g, struct candidate *c)
     return true;
 }
 
-static void tell_groups(struct groups *u, const struct object *pod, bool gone)
+struct telling {
+    struct groups *groups;
+    struct candidate candidate;
+};
+
+static void tell_group(void *ctx, void *group)
 {
-    struct candidate c = {.object = pod, .gone = gone};
-    struct map_iter it;
-    struct str key;
-    void *g;
-    arena_init(&c.arena, LIMIT_RECONCILE_ARENA);
-    map_iter_init(&u->by_key, &it);
-    while (map_iter_next(&u->by_key, &it, &key, &g))
-        if (consider(u, g, &c))
-            controller_enqueue_after(u->unit.controller, ((struct group *)g)->key, GATHER_MS);
-    arena_done(&c.arena);
+    struct telling *t = ctx;
+    struct group *g = group;
+    if (consider(t->groups, g, &t->candidate))
+        controller_enqueue_after(t->groups->unit.controller, g->key, GATHER_MS);
+}
+
+static void tell_suitors(struct telling *t, const struct shelves *shelves,
+                         const struct object *labelled)
+{
+    if (!labelled || !shelves->by_name.count)
+        return;
+    const struct json *labels =
+        json_path(object_read(labelled, &t->candidate.arena), "metadata.labels");
+    shelves_suitors(shelves, "", labels, tell_group, t);
+    if (labelled->namespace[0])
+        shelves_suitors(shelves, labelled->namespace, labels, tell_group, t);
+}
+
+/* before: the pod, or its namespace, as it was; or NULL. */
+static void tell_groups(struct groups *u, const struct object *pod, bool gone,
+                        const struct object *before)
+{
+    struct telling t = {u, {.object = pod, .gone = gone}};
+    if (!u->by_key.count)
+        return;
+    arena_init(&t.candidate.arena, LIMIT_RECONCILE_ARENA);
+    tell_suitors(&t, &u->by_pod, pod);
+    tell_suitors(&t, &u->by_namespace, cache_get(u->namespaces, "", pod->namespace));
+    if (before)
+        tell_suitors(&t, before->namespace[0] ? &u->by_pod : &u->by_namespace, before);
+    if (t.candidate.arena.failed) { /* any group may have missed it */
+        struct map_iter it;
+        void *g;
+        for (map_iter_init(&u->by_key, &it); map_iter_next(&u->by_key, &it, NULL, &g);)
+            tell_group(&t, g);
+    }
+    arena_done(&t.candidate.arena);
 }
 
 static void pod_changed(void *unit, struct object *old, struct object *new)
 {
     if (old && (!new || !cstr_eq(old->uid, new->uid)))
-        tell_groups(unit, old, true);
+        tell_groups(unit, old, true, NULL);
     if (new)
-        tell_groups(unit, new, false);
+        tell_groups(unit, new, false, old);
 }
 
-static bool pod_of_namespace(void *unit, struct object *pod)
+struct relabelling {
+    struct groups *groups;
+    const struct object *before;
+};
+
+static bool pod_of_namespace(void *ctx, struct object *pod)
 {
-    tell_groups(unit, pod, false);
+    const struct relabelling *r = ctx;
+    tell_groups(r->groups, pod, false, r->before);
     return true;
 }
 
 static void namespace_changed(void *unit, struct object *old, struct object *new)
 {
     struct groups *u = unit;
-    (void)old;
-    if (new && u->by_key.count)
-        cache_index_each(u->pods, "namespace", new->name, pod_of_namespace, u);
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *was = json_path(object_read(old, &a), "metadata.labels");
+    if (u->by_key.count &&
+        !(was && json_equal(was, json_path(object_read(new, &a), "metadata.labels"))))
+        cache_index_each(u->pods, "namespace", (new ? new : old)->name, pod_of_namespace,
+                         &(struct relabelling){u, old});
 }
 
 struct search {
@@ -203,9 +252,22 @@ static bool search_namespace(void *ctx, struct object *namespace)
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     if (selector_matches(&s->group->is.namespaces,
                          json_path(object_read(namespace, &a), "metadata.labels")))
-        cache_index_each(s->groups->pods, "namespace", namespace->name, search_pod, s);
+        labels_candidates(s->groups->pods, "label", namespace->name, &s->group->is.pods, search_pod,
+                          s);
     s->group->incomplete |= a.failed;
     return true;
+}
+
+static int shelve(struct groups *u, struct group *g)
+{
+    size_t by_pod, by_namespace = SIZE_MAX;
+    shelves_rarest(&u->by_pod, "", &g->is.pods, &by_pod);
+    if (!g->is.namespace)
+        shelves_rarest(&u->by_namespace, "", &g->is.namespaces, &by_namespace);
+    g->shelves = by_namespace < by_pod ? &u->by_namespace : &u->by_pod;
+    return shelves_put_selector(g->shelves, g->is.namespace ? g->is.namespace : "",
+                                by_namespace < by_pod ? &g->is.namespaces : &g->is.pods, g,
+                                &g->places);
 }
 
 static struct group *group_new(struct groups *u, struct arena *a, const char *key,
@@ -220,14 +282,15 @@ static struct group *group_new(struct groups *u, struct arena *a, const char *ke
     g->key = arena_strdup(&g->arena, key);
     int rc = address_group_init(&g->is, &g->arena, arena_strdup(&g->arena, policy->namespace),
                                 json_clone(&g->arena, spec));
-    if (rc < 0 || g->arena.failed || map_set(&u->by_key, str_of(key), g, NULL) < 0) {
+    if (rc < 0 || g->arena.failed || shelve(u, g) < 0 ||
+        map_set(&u->by_key, str_of(key), g, NULL) < 0) {
         group_free(g);
         return NULL;
     }
     if (g->is.namespace)
-        cache_index_each(u->pods, "namespace", g->is.namespace, search_pod, &s);
+        labels_candidates(u->pods, "label", g->is.namespace, &g->is.pods, search_pod, &s);
     else
-        cache_each(u->namespaces, search_namespace, &s);
+        labels_candidates(u->namespaces, "label", "", &g->is.namespaces, search_namespace, &s);
     return g;
 }
 
@@ -329,5 +392,9 @@ int address_groups_start(struct ctl *c)
         rc = ctl_unit_listen(unit, ADDRESS_GROUPS_PATH, ctl_enqueue_self, &u->stored);
     if (rc == 0)
         rc = cache_index_add(u->pods, "namespace", cache_index_namespace);
+    if (rc == 0)
+        rc = cache_index_add(u->pods, "label", labels_index);
+    if (rc == 0)
+        rc = cache_index_add(u->namespaces, "label", labels_index);
     return rc < 0 ? rc : cache_index_add(u->policies, "group", index_groups);
 }

@@ -11,6 +11,10 @@
  */
 #include "ctl/volumes/binder.h"
 
+#include <stdio.h>
+
+#include "client/free_volumes.h"
+
 #define COMPONENT "persistentvolume-controller"
 #define OLD_PROVISIONER "volume.beta.kubernetes.io/storage-provisioner"
 
@@ -141,24 +145,13 @@ static bool reserved(void *ctx, struct object *o)
     return !s->best;
 }
 
-static bool free_one(void *ctx, struct object *o)
-{
-    struct search *s = ctx;
-    struct json *v = object_json(o, s->l->a);
-    if (v && storage_serves(v, s->l->claim))
-        s->best = storage_better(s->best, v);
-    return true;
-}
-
 /* One that was reserved for the claim, else (any) the best of the free ones of its class. */
 static struct json *find(struct look *l, bool any)
 {
     struct search s = {l, NULL};
-    struct str class = storage_class_of(l->claim);
-    char *index = arena_printf(l->a, "class:" STR_FMT, STR_ARG(class));
     cache_index_each(l->b->volumes, "storage", l->key, reserved, &s);
-    if (!s.best && any && index)
-        cache_index_each(l->b->volumes, "storage", index, free_one, &s);
+    if (!s.best && any)
+        return free_volumes_find(&(struct free_volumes_search){.volumes = l->b->volumes, .arena = l->a, .claim = l->claim});
     return (struct json *)s.best; /* decoded for this reconcile alone */
 }
 
@@ -357,7 +350,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 /* ---- what changes concern whom ---- */
 
-/* Claims that wait, by class; those that name a volume, by that. */
+/* Claims that wait, by class, and by class and what they ask for; those that name a volume, by that. */
 static void index_claim(const struct json *claim, void (*emit)(void *, const char *), void *arg)
 {
     struct arena a CLEANUP_ARENA;
@@ -367,6 +360,12 @@ static void index_claim(const struct json *claim, void (*emit)(void *, const cha
                                  : arena_printf(&a, "class:" STR_FMT, STR_ARG(class));
     if (value && (volume.n || !storage_annotation(claim, STORAGE_BIND_COMPLETED).n))
         emit(arg, value);
+    if (!value || volume.n || json_path(claim, "metadata.deletionTimestamp") || storage_annotation(claim, STORAGE_BIND_COMPLETED).n)
+        return;
+    CLEANUP_FREE char *spec = ctl_text(json_get(claim, "spec"));
+    uint64_t wish = spec ? str_hash(str_of(spec)) : str_hash(json_path_str(claim, "metadata.uid"));
+    if ((value = arena_printf(&a, "%s %llx %d", value, (unsigned long long)wish, storage_annotation(claim, STORAGE_SELECTED_NODE).n > 0)))
+        emit(arg, value);
 }
 
 static bool enqueue_one(void *ctx, struct object *o)
@@ -375,11 +374,38 @@ static bool enqueue_one(void *ctx, struct object *o)
     return true;
 }
 
+/* One that a volume names may need no other. */
+static bool enqueue_first(void *ctx, struct object *claim)
+{
+    struct binder *b = ctx;
+    char key[LABELS_VALUE];
+    snprintf(key, sizeof key, "%s/%s", claim->namespace, claim->name);
+    controller_enqueue(b->unit.controller, key);
+    return cache_index_count(b->volumes, "storage", key) > 0;
+}
+
+/* Of claims that ask for the same only the first looks, and the next when that has taken a volume or gone. */
+static void enqueue_firsts(struct binder *b, const char *class)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, OBJECT_BYTES);
+    const char *prefix = arena_printf(&a, "%s ", class), *at = prefix;
+    while (at && (at = cache_index_from(b->claims, "binder", at)) && str_starts(str_of(at), str_of(prefix))) {
+        cache_index_each(b->claims, "binder", at, enqueue_first, b);
+        at = arena_printf(&a, "%s ", at);
+    }
+}
+
+static void enqueue_next(void *ctx, const char *value)
+{
+    cache_index_each(((struct binder *)ctx)->claims, "binder", value, enqueue_first, ctx);
+}
+
 static void enqueue_waiting(void *ctx, const char *value)
 {
     struct binder *b = ctx;
     if (strncmp(value, "class:", 6) == 0)
-        cache_index_each(b->claims, "binder", value, enqueue_one, b);
+        enqueue_firsts(b, value);
     else if (strncmp(value, "node:", 5) != 0)
         controller_enqueue(b->unit.controller, value);
 }
@@ -398,6 +424,9 @@ static void volume_changed(void *unit, struct object *old, struct object *new)
         cache_index_each(b->claims, "binder", named, enqueue_one, b);
     if (volume)
         storage_index_volume(volume, enqueue_waiting, b);
+    const struct json *was = new ? object_json(old, &a) : NULL;
+    if (storage_free(was))
+        storage_index_volume(was, enqueue_waiting, b);
 }
 
 static void claim_changed(void *unit, struct object *old, struct object *new)
@@ -408,6 +437,8 @@ static void claim_changed(void *unit, struct object *old, struct object *new)
     ctl_enqueue_self(unit, old, new);
     if (!new)
         map_remove(&b->told, str_of(old->uid));
+    if (old)
+        index_claim(object_json(old, &a), enqueue_next, b);
     struct json *claim = object_json(new ? new : old, &a);
     const char *volume = json_path_cstr(claim, "spec.volumeName");
     char *key = volume[0] ? arena_printf(&a, "/%s", volume) : NULL;
@@ -451,8 +482,10 @@ int volume_binder_start(struct ctl *c)
     if (rc == 0)
         rc = ctl_unit_cache(u, "/api/v1/pods", &b->pods);
     if (rc == 0)
-        rc = cache_index_add(b->claims, "binder", index_claim);
+        rc = cache_index_add_ordered(b->claims, "binder", index_claim);
+    if (rc == 0)
+        rc = free_volumes_index(b->volumes);
     if (rc == 0)
         rc = cache_index_add(b->volumes, "storage", storage_index_volume);
-    return rc < 0 ? rc : cache_index_add(b->pods, "claim", ctl_index_pod_claims);
+    return rc < 0 ? rc : cache_index_add(b->pods, "claim", storage_index_pod_claims);
 }

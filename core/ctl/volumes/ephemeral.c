@@ -114,5 +114,5 @@ int ephemeral_volumes_start(struct ctl *c)
     rc = ctl_unit_listen(unit, "/api/v1/pods", pod_changed, &u->pods);
     if (rc == 0)
         rc = ctl_unit_listen(unit, "/api/v1/persistentvolumeclaims", claim_changed, &u->claims);
-    return rc < 0 ? rc : cache_index_add(u->pods, "claim", ctl_index_pod_claims);
+    return rc < 0 ? rc : cache_index_add(u->pods, "claim", storage_index_pod_claims);
 }

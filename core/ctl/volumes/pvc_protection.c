@@ -95,7 +95,7 @@ static void enqueue_claims(struct protection *u, struct object *o, bool gone)
     const struct json *pod = object_read(o, &a);
     if (pod && (gone || ctl_pod_finished(pod) || shut_down(pod) ||
                 !json_path_str(pod, "spec.nodeName").n))
-        ctl_index_pod_claims(pod, enqueue, u);
+        storage_index_pod_claims(pod, enqueue, u);
 }
 
 static void pod_changed(void *unit, struct object *old, struct object *new)
@@ -116,5 +116,5 @@ int pvc_protection_start(struct ctl *c)
     rc = ctl_unit_listen(u, "/api/v1/persistentvolumeclaims", ctl_enqueue_self, &t->claims);
     if (rc == 0)
         rc = ctl_unit_listen(u, "/api/v1/pods", pod_changed, &t->pods);
-    return rc < 0 ? rc : cache_index_add(t->pods, "claim", ctl_index_pod_claims);
+    return rc < 0 ? rc : cache_index_add(t->pods, "claim", storage_index_pod_claims);
 }

@@ -70,10 +70,8 @@ static bool may_drop_ended(struct pass *s, struct place *place, const struct dae
 {
     int64_t now = s->want.now_s, since = now - place->killed_s;
     if (p->failed && since < place->back_off_s) {
-        place->due_s = place->killed_s + place->back_off_s;
-        list_remove(&place->late);
-        list_push_back(&s->state->late, &place->late);
-        plan_requeue(s->plan, (place->due_s - now) * 1000);
+        daemon_set_due(s->state, place, place->killed_s + place->back_off_s);
+        plan_requeue(s->plan, (place->back_off_s - since) * 1000);
         return false;
     }
     if (p->failed) {

@@ -3,6 +3,7 @@
 #define CTL_WORKLOADS_DAEMONSET_H
 
 #include "base/map.h"
+#include "client/ordered.h"
 #include "ctl/workloads/revisions.h"
 
 struct daemons {
@@ -66,9 +67,9 @@ void place_look(const struct daemon_want *w, struct arena *a, const char *node, 
 /* ---- daemonset_state.c: all places of one set, looked at again only when something changed ---- */
 
 struct place {
-    struct list dirty, todo, old, late; /* self-linked unless in the set's list of that name */
+    struct list dirty, todo, old; /* self-linked unless in the set's list of that name */
     unsigned facts;
-    int64_t due_s;                 /* in `late` */
+    struct ordered_entry *late;
     int64_t killed_s, back_off_s;  /* failed pods are not replaced at full speed */
     char node[];
 };
@@ -77,7 +78,8 @@ struct daemon_set {
     char *uid, *hash;
     int64_t generation;
     struct map places; /* node name -> struct place */
-    struct list dirty, todo, late;
+    struct list dirty, todo;
+    struct ordered late; /* places, by when they are to be looked at again */
     struct list old_idle, old_served; /* with an old pod: one that serves nobody, one that does */
     int64_t counts[PLACE_FACTS];
 };
@@ -86,6 +88,8 @@ struct daemon_set *daemon_set_new(const char *uid);
 void daemon_set_free(struct daemon_set *d);
 /* Out of memory: the next look at all of them finds it. */
 void daemon_set_touch(struct daemon_set *d, const char *node);
+/* The place is looked at again then; 0: never. */
+void daemon_set_due(struct daemon_set *d, struct place *p, int64_t due_s);
 /* Looks at up to `most` places that changed or whose time has come. True: none is left. *ret_due_s: the
  * next one's time, or 0. */
 bool daemon_set_refresh(struct daemon_set *d, const struct daemon_want *w, int most, int64_t *ret_due_s);

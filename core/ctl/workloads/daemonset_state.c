@@ -16,7 +16,6 @@ struct daemon_set *daemon_set_new(const char *uid)
         return NULL;
     list_init(&d->dirty);
     list_init(&d->todo);
-    list_init(&d->late);
     list_init(&d->old_idle);
     list_init(&d->old_served);
     d->uid = mem_strdup(uid);
@@ -32,7 +31,6 @@ static void place_free(void *place)
     list_remove(&p->dirty);
     list_remove(&p->todo);
     list_remove(&p->old);
-    list_remove(&p->late);
     mem_free(p);
 }
 
@@ -41,6 +39,7 @@ void daemon_set_free(struct daemon_set *d)
     if (!d)
         return;
     map_done(&d->places, place_free);
+    ordered_done(&d->late);
     mem_free(d->uid);
     mem_free(d->hash);
     mem_free(d);
@@ -65,13 +64,25 @@ void daemon_set_touch(struct daemon_set *d, const char *node)
         list_init(&p->dirty);
         list_init(&p->todo);
         list_init(&p->old);
-        list_init(&p->late);
         if (map_set(&d->places, str_of(node), p, NULL) < 0) {
             mem_free(p);
             return;
         }
     }
     move(&p->dirty, &d->dirty);
+}
+
+void daemon_set_due(struct daemon_set *d, struct place *p, int64_t due_s)
+{
+    char key[2 * sizeof due_s];
+    ordered_remove(&d->late, p->late);
+    ordered_put_i64(key, due_s);
+    ordered_put_i64(key + sizeof due_s, (int64_t)d->late.added);
+    p->late = due_s ? ordered_at(&d->late, str_make(key, sizeof key)) : NULL;
+    if (p->late)
+        p->late->value = p;
+    else if (due_s)
+        move(&p->dirty, &d->dirty);
 }
 
 static void set_facts(struct daemon_set *d, struct place *p, unsigned facts)
@@ -93,13 +104,12 @@ static void look(struct daemon_set *d, struct place *p, const struct daemon_want
     for (size_t i = 0; i < v.count; i++)
         act |= v.pods[i].drop || v.pods[i].release;
     set_facts(d, p, v.facts);
-    if (v.wait_s)
-        p->due_s = w->now_s + v.wait_s;
     move(&p->dirty, NULL);
     move(&p->todo, act ? &d->todo : NULL);
     move(&p->old, !v.old ? NULL : v.old->available ? &d->old_served : &d->old_idle);
-    move(&p->late, v.wait_s ? &d->late : NULL);
+    daemon_set_due(d, p, v.wait_s ? w->now_s + v.wait_s : 0);
     if (!v.facts && !v.count) {
+        daemon_set_due(d, p, 0);
         map_remove(&d->places, str_of(p->node));
         place_free(p);
     }
@@ -107,15 +117,15 @@ static void look(struct daemon_set *d, struct place *p, const struct daemon_want
 
 bool daemon_set_refresh(struct daemon_set *d, const struct daemon_want *w, int most, int64_t *ret_due_s)
 {
-    struct place *p;
-    LIST_EACH(p, &d->late, late)
-        if (p->due_s <= w->now_s)
-            move(&p->dirty, &d->dirty);
+    const struct ordered_entry *next;
+    while ((next = ordered_nth(&d->late, 0)) && ordered_get_i64(next->key) <= w->now_s) {
+        struct place *p = next->value;
+        daemon_set_due(d, p, 0);
+        move(&p->dirty, &d->dirty);
+    }
     for (; most > 0 && !list_empty(&d->dirty); most--)
         look(d, LIST_FIRST(&d->dirty, struct place, dirty), w);
-    *ret_due_s = 0;
-    LIST_EACH(p, &d->late, late)
-        if (!*ret_due_s || p->due_s < *ret_due_s)
-            *ret_due_s = p->due_s;
+    next = ordered_nth(&d->late, 0);
+    *ret_due_s = next ? ordered_get_i64(next->key) : 0;
     return list_empty(&d->dirty);
 }

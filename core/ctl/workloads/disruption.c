@@ -20,6 +20,7 @@ enum { DELETION_S = 120, CLOCKS_APART_S = 60, SCALE_BYTES = 64 * 1024, RETRY_MS 
 
 struct disruption {
     struct selecting selecting;
+    struct shelves by_owner; /* selections, under the uids of their pods' controllers */
     struct cache *budgets, *sets, *statefuls, *controllers, *deployments, *definitions;
     struct questions questions; /* uid: of the controller whose scale is asked */
 };
@@ -282,7 +283,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         uint64_t basis = str_hash(str_of(o->uid)) + (uint64_t)json_path_i64(l.budget, "metadata.generation", 0);
         rc = selection_open(&l.unit->selecting, key, l.budget, false, basis, &s);
         if (rc == 0)
-            rc = selection_refresh(s, p, tally_read, NULL);
+            rc = selection_refresh(s, p, tally_read, &l.unit->by_owner);
         if (rc <= 0)
             return rc;
         l.tally = s->state;
@@ -300,18 +301,14 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 /* ---- what changes them ---- */
 
-static bool enqueue_by_pod(void *ctx, struct object *pod)
+static void enqueue_selection(void *unit, void *selection)
 {
-    struct selecting *u = ctx;
-    for (struct selection_member *m = selecting_find(u, pod->namespace, pod->name); m; m = m->sibling)
-        controller_enqueue(u->unit.controller, m->of->key);
-    return true;
+    controller_enqueue(((struct ctl_unit *)unit)->controller, ((struct selection *)selection)->key);
 }
 
-static bool enqueue_by_owner(void *ctx, struct object *owner)
+static bool enqueue_by_owner(void *unit, struct object *owner)
 {
-    struct selecting *u = ctx;
-    cache_index_each(u->pods, "controller", owner->uid, enqueue_by_pod, u);
+    shelves_each(&((struct disruption *)unit)->by_owner, owner->uid, enqueue_selection, unit);
     return true;
 }
 
@@ -354,8 +351,6 @@ int disruption_start(struct ctl *c)
     if (rc == 0)
         rc = ctl_unit_listen(u, "/apis/policy/v1/poddisruptionbudgets", ctl_enqueue_self, &d->budgets);
     if (rc == 0)
-        rc = cache_index_add(d->selecting.pods, "controller", cache_index_controller);
-    if (rc == 0)
         rc = ctl_unit_listen(u, "/apis/apps/v1/statefulsets", owner_changed, &d->statefuls);
     if (rc == 0)
         rc = ctl_unit_listen(u, "/apis/apps/v1/replicasets", owner_changed, &d->sets);
@@ -365,5 +360,5 @@ int disruption_start(struct ctl *c)
         rc = ctl_unit_listen(u, "/api/v1/replicationcontrollers", owner_changed, &d->controllers);
     if (rc == 0)
         rc = ctl_unit_listen(u, "/apis/apps/v1/deployments", owner_changed, &d->deployments);
-    return rc ? rc : ctl_unit_cache(u, SCALING_DEFINITIONS, &d->definitions);
+    return rc ? rc : scaling_definitions(u, &d->definitions);
 }

@@ -12,6 +12,13 @@ static void count(struct tally *t, const struct tally_pod *p, int64_t by)
     ASSERT(t->healthy >= 0 && t->healthy <= t->pods && t->unmanaged <= t->active);
 }
 
+static void owner_free(void *owner)
+{
+    struct tally_owner *o = owner;
+    shelves_take(o->shelves, &o->places);
+    mem_free(o);
+}
+
 static void forget(struct tally *t, struct tally_pod *p)
 {
     if (!p)
@@ -19,12 +26,14 @@ static void forget(struct tally *t, struct tally_pod *p)
     count(t, p, -1);
     list_remove(&p->link);
     if (p->owner && list_empty(&p->owner->pods))
-        mem_free(map_remove(&t->owners, str_of(p->owner->reference)));
+        owner_free(map_remove(&t->owners, str_of(p->owner->reference)));
     mem_free(p);
 }
 
-static int join_owner(struct tally *t, struct tally_pod *p, const struct json *reference)
+static int join_owner(struct shelves *shelves, struct selection *s, struct tally_pod *p,
+                      const struct json *reference)
 {
+    struct tally *t = s->state;
     CLEANUP_FREE char *text = ctl_text(reference);
     if (!text)
         return -E_NOMEM;
@@ -36,12 +45,13 @@ static int join_owner(struct tally *t, struct tally_pod *p, const struct json *r
             mem_free(o);
             return -E_NOMEM;
         }
+        *o = (struct tally_owner){.shelves = shelves};
         list_init(&o->pods);
         memcpy(o->reference, text, n);
     }
     list_push_back(&o->pods, &p->link);
     p->owner = o;
-    return 0;
+    return shelves_put(shelves, json_path_cstr(reference, "uid"), s, &o->places);
 }
 
 static void note_rival(struct tally *t, const struct selection_member *m, const struct json *pod)
@@ -55,7 +65,7 @@ static void note_rival(struct tally *t, const struct selection_member *m, const 
 int tally_read(void *ctx, struct arena *a, struct selection_member *m, const struct json *pod)
 {
     struct tally *t = m->of->state;
-    (void)ctx, (void)a;
+    (void)a;
     forget(t, m->kept);
     struct tally_pod *p = m->kept = pod ? mem_zalloc(sizeof *p) : NULL;
     if (!p)
@@ -65,7 +75,7 @@ int tally_read(void *ctx, struct arena *a, struct selection_member *m, const str
     p->deleting = !json_absent(json_path(pod, "metadata.deletionTimestamp"));
     p->active = ctl_pod_active(pod);
     p->healthy = !p->deleting && ctl_pod_ready(pod);
-    int rc = ctl_controller_of(pod) ? join_owner(t, p, ctl_controller_of(pod)) : 0;
+    int rc = ctl_controller_of(pod) ? join_owner(ctx, m->of, p, ctl_controller_of(pod)) : 0;
     count(t, p, 1);
     note_rival(t, m, pod);
     return rc;
@@ -74,7 +84,7 @@ int tally_read(void *ctx, struct arena *a, struct selection_member *m, const str
 void tally_done(void *state)
 {
     struct tally *t = state;
-    map_done(&t->owners, mem_free);
+    map_done(&t->owners, owner_free);
     map_done(&t->told, NULL);
     mem_free(t->rival);
 }

@@ -5,6 +5,8 @@
 #include "ctl/labels/selection.h"
 
 struct tally_owner {
+    struct shelves *shelves; /* its selection stands there under the owner's uid */
+    struct shelved *places;
     struct list pods; /* never empty */
     char reference[]; /* the ownerReference, as JSON */
 };
@@ -23,7 +25,7 @@ struct tally {
     char *rival; /* key of a budget that was found to select one of the pods too, or NULL */
 };
 
-selection_read_fn tally_read;
+selection_read_fn tally_read; /* ctx: the shelves of tally_owner */
 void tally_done(void *state);
 const struct tally_pod *tally_find(const struct selection *s, const char *pod); /* or NULL */
 const char *tally_any_pod(const struct tally_owner *owner);

@@ -1,9 +1,8 @@
 /* Making, finding and giving up the pods of a workload. See pods.h. */
 #include "ctl/workloads/pods.h"
 
-#include <stdlib.h>
-
 #include "base/limits.h"
+#include "client/ordered.h"
 
 /* ---- who is concerned ---- */
 
@@ -101,12 +100,6 @@ struct ctl_claimant workload_claimant(const struct workload *w, struct plan *p, 
         .selector = selector_of(w->kind, plan_arena(p), owner),
         .member = w->kind->member,
     };
-}
-
-int workload_claim(const struct workload *w, struct plan *p, const struct json *owner, struct ctl_list *ret_pods)
-{
-    const struct ctl_claimant who = workload_claimant(w, p, owner);
-    return ctl_claim(p, &who, ret_pods);
 }
 
 /* Among ten thousand pods some would get the same name by chance. */
@@ -222,59 +215,22 @@ struct workload_standing workload_standing_of(const struct json *pod, const char
     };
 }
 
-static int order(int64_t a, int64_t b)
-{
-    return (a > b) - (a < b);
-}
-
 static int magnitude(int64_t seconds)
 {
     return seconds > 0 ? 64 - __builtin_clzll((unsigned long long)seconds) : 0;
 }
 
-int workload_order(const struct workload_standing *x, const struct workload_standing *y, int64_t now_s)
+/* Times count by their order of magnitude, and then it is chance that decides: else a whole zone that was
+ * filled last would be emptied. */
+void workload_rank(const struct workload_standing *s, int64_t now_s, char to[WORKLOAD_RANK_BYTES])
 {
-    int c = order(x->assigned, y->assigned);
-    c = c ? c : order(x->phase, y->phase);
-    c = c ? c : order(x->ready, y->ready);
-    c = c ? c : order(x->cost, y->cost);
-    c = c ? c : order(x->beside, y->beside);
-    /* The one that has been so for a shorter time. Times count by their order of magnitude, and then it is
-     * chance that decides: else a whole zone that was filled last would be emptied. */
-    bool by_ready = x->ready_since != y->ready_since;
-    c = c || by_ready ? c : order(x->restarts, y->restarts);
-    if (c || (!by_ready && x->created == y->created))
-        return c;
-    c = by_ready ? order(magnitude(now_s - x->ready_since), magnitude(now_s - y->ready_since))
-                 : order(magnitude(now_s - x->created), magnitude(now_s - y->created));
-    return c ? c : (x->chance > y->chance) - (x->chance < y->chance);
-}
-
-struct candidate {
-    struct workload_standing standing;
-    int64_t now_s;
-    struct ctl_item item;
-};
-
-static int expendable(const void *pa, const void *pb)
-{
-    const struct candidate *a = pa, *b = pb;
-    return workload_order(&a->standing, &b->standing, a->now_s);
-}
-
-int workload_sort(struct plan *p, struct ctl_list *pods)
-{
-    struct candidate *all = arena_alloc(plan_arena(p), (pods->count + 1) * sizeof *all);
-    if (!all)
-        return -E_NOMEM;
-    for (size_t i = 0; i < pods->count; i++)
-        all[i] = (struct candidate){
-            .standing = workload_standing_of(pods->at[i].tree, pods->at[i].object->uid),
-            .now_s = plan_now_s(p),
-            .item = pods->at[i],
-        };
-    qsort(all, pods->count, sizeof all[0], expendable);
-    for (size_t i = 0; i < pods->count; i++)
-        pods->at[i] = all[i].item;
-    return 0;
+    to[0] = (char)s->assigned;
+    to[1] = (char)s->phase;
+    to[2] = (char)s->ready;
+    ordered_put_i64(to + 3, s->cost);
+    ordered_put_i64(to + 11, s->beside);
+    to[19] = (char)magnitude(now_s - s->ready_since);
+    ordered_put_i64(to + 20, s->restarts);
+    to[28] = (char)magnitude(now_s - s->created);
+    ordered_put_i64(to + 29, (int64_t)s->chance);
 }

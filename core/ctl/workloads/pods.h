@@ -25,6 +25,7 @@ struct workload {
     struct ctl_unit unit;
     const struct workload_kind *kind;
     struct cache *owners, *pods; /* indexes: "uid", "selects"; "controller", "orphan" */
+    struct map rosters;          /* uid of an owner -> struct roster, see roster.h */
 };
 
 /* A unit that is told of its owners and of their pods: a pod's change enqueues its owner, and that of
@@ -38,10 +39,6 @@ void workload_pod_changed(void *unit, struct object *old, struct object *new);
 
 /* The owner as one who claims pods; valid for this reconcile. */
 struct ctl_claimant workload_claimant(const struct workload *w, struct plan *p, const struct json *owner);
-/* The owner's pods, finished and deleted ones too; orphans that match are adopted, what no longer
- * matches is released. */
-int workload_claim(const struct workload *w, struct plan *p, const struct json *owner,
-                   struct ctl_list *ret_pods) MUST_CHECK;
 
 /* A pod as the template says, owned by `owner`, under a generated name: to be changed as the kind
  * needs, then given to workload_create. NULL: out of memory, which fails the reconcile. */
@@ -68,10 +65,8 @@ struct workload_standing {
     uint64_t chance; /* decides among pods of about the same age */
 };
 struct workload_standing workload_standing_of(const struct json *pod, const char *uid);
-/* Negative: x is given up before y. */
-int workload_order(const struct workload_standing *x, const struct workload_standing *y, int64_t now_s);
-
-/* Sorted so that the pods to be given up first come first. */
-int workload_sort(struct plan *p, struct ctl_list *pods) MUST_CHECK;
+/* Bytes that are lower for the pod that is given up first. They never fall as time passes. */
+enum { WORKLOAD_RANK_BYTES = 37 };
+void workload_rank(const struct workload_standing *s, int64_t now_s, char to[WORKLOAD_RANK_BYTES]);
 
 #endif

@@ -2,11 +2,9 @@
  * ReplicaSet and ReplicationController: as many pods as spec.replicas says, made from spec.template.
  * Source: kubernetes.io, "ReplicaSet"; the order in which pods are given up is upstream's.
  */
-#include <stdlib.h>
-
 #include "ctl/workloads/roster.h"
 
-enum { BURST = 500, READS = 1000, LONGEST_PAUSE_S = 60 };
+enum { BURST = 500, LONGEST_PAUSE_S = 60 };
 
 static const struct workload_kind replica_set = {
     .group = "apps",
@@ -25,9 +23,16 @@ static const struct workload_kind replication_controller = {
     .plain_selector = true,
 };
 
-struct replicasets {
-    struct workload workload;
-    struct map rosters; /* uid of a set -> struct roster */
+/* The ordinal of a pod is a hash of its node's name. */
+enum fact { ACTIVE, PLACED, LABELLED, READY, AVAILABLE, TERMINATING, ENDED };
+
+struct pass {
+    struct workload *workload;
+    struct plan *plan;
+    struct object *object;
+    const struct json *set;
+    struct roster_pod *pod; /* that is being ranked */
+    bool unread;            /* a set of the same Deployment has yet to have its first turn */
 };
 
 static void set_count(struct arena *a, struct json *status, const char *key, int64_t v)
@@ -65,12 +70,12 @@ static void write_status(const struct workload *w, struct plan *p, struct json *
     const struct json *before = json_clone(a, json_get(set, "status"));
     struct json *status = json_object_at(a, set, "status");
 
-    json_set_i64(a, status, "replicas", counts[ROSTER_ACTIVE]);
-    set_count(a, status, "fullyLabeledReplicas", counts[ROSTER_LABELLED]);
-    set_count(a, status, "readyReplicas", counts[ROSTER_READY]);
-    set_count(a, status, "availableReplicas", counts[ROSTER_AVAILABLE]);
+    json_set_i64(a, status, "replicas", counts[ACTIVE]);
+    set_count(a, status, "fullyLabeledReplicas", counts[LABELLED]);
+    set_count(a, status, "readyReplicas", counts[READY]);
+    set_count(a, status, "availableReplicas", counts[AVAILABLE]);
     if (!w->kind->plain_selector) /* a ReplicationController has no such field */
-        json_set_i64(a, status, "terminatingReplicas", counts[ROSTER_TERMINATING]);
+        json_set_i64(a, status, "terminatingReplicas", counts[TERMINATING]);
     json_set_i64(a, status, "observedGeneration", json_path_i64(set, "metadata.generation", 0));
     set_failure(a, p, status, diff, diff ? plan_failure(p, diff < 0 ? "POST" : "DELETE") : NULL);
     char *path = ctl_object_path(a, w->kind->group, "v1", w->kind->plural, set, "status");
@@ -78,144 +83,99 @@ static void write_status(const struct workload *w, struct plan *p, struct json *
         plan_update(p, path, set, w->owners);
 }
 
-/* ---- which pods share a node with others of the same Deployment ---- */
+/* ---- judging pods ---- */
 
-struct nodes {
-    const struct replicasets *ctl;
-    uint64_t *at; /* a hash for each pod on a node; NULL: they are only counted */
-    size_t count;
-};
-
-static bool add_nodes(void *ctx, struct object *set)
+static bool labelled(const struct json *owner, const struct json *pod)
 {
-    struct nodes *n = ctx;
-    const struct roster *r = map_get(&n->ctl->rosters, str_of(set->uid));
-    struct map_iter it;
-    void *pod;
-    if (!r)
-        return true;
-    map_iter_init(&r->pods, &it);
-    while (map_iter_next(&r->pods, &it, NULL, &pod)) {
-        const struct roster_pod *m = pod;
-        if (!(m->facts >> ROSTER_ACTIVE & 1) || !m->node)
-            continue;
-        if (n->at)
-            n->at[n->count] = m->node;
-        n->count++;
-    }
+    const struct json *have = json_path(pod, "metadata.labels");
+    const struct json *l = json_first(json_path(owner, "spec.template.metadata.labels"));
+    while (l && str_eq(json_str(json_get_str(have, l->key)), json_str(l)))
+        l = l->next;
+    return !l;
+}
+
+static bool rank_anew(void *workload, struct object *pod)
+{
+    struct roster *r = map_get(&((struct workload *)workload)->rosters, str_of(pod->controller_uid));
+    struct roster_pod *m = r && r->line.root ? map_get(&r->pods, str_of(pod->name)) : NULL;
+    if (m && m->in_line && list_empty(&m->open))
+        list_push_back(&r->open, &m->open);
     return true;
 }
 
-static int by_hash(const void *pa, const void *pb)
+/* Open are those that have yet to be lined up, or may now stand further in front. */
+static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod *m, const struct ctl_item *item)
 {
-    uint64_t a = *(const uint64_t *)pa, b = *(const uint64_t *)pb;
-    return (a > b) - (a < b);
-}
-
-static int gather_nodes(const struct replicasets *ctl, struct arena *a, struct object *set, struct nodes *ret_nodes)
-{
-    struct nodes n = {.ctl = ctl};
-    for (int pass = 0; pass < 2; pass++) {
-        n.count = 0;
-        if (set->controller_uid[0])
-            cache_index_each(ctl->workload.owners, "controller", set->controller_uid, add_nodes, &n);
-        else
-            add_nodes(&n, set);
-        if (!n.at && !(n.at = arena_alloc(a, (n.count + 1) * sizeof *n.at)))
-            return -E_NOMEM;
-    }
-    qsort(n.at, n.count, sizeof n.at[0], by_hash);
-    *ret_nodes = n;
-    return 0;
-}
-
-static size_t first_from(const struct nodes *n, uint64_t node)
-{
-    size_t low = 0, high = n->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (n->at[middle] < node)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-static int64_t on_node(const struct nodes *n, uint64_t node)
-{
-    return (int64_t)(first_from(n, node + 1) - first_from(n, node));
+    const struct pass *s = ctx;
+    const struct json *pod = item->tree;
+    const char *node = json_path_cstr(pod, "spec.nodeName");
+    struct roster_verdict v = {.open = true, .ordinal = (int64_t)(str_hash(str_of(node)) >> 2)};
+    (void)a;
+    if (!ctl_pod_active(pod))
+        return (struct roster_verdict){.facts = 1u << (ctl_pod_finished(pod) ? ENDED : TERMINATING)};
+    bool available = ctl_pod_available(pod, json_path_i64(s->set, "spec.minReadySeconds", 0), plan_now_s(s->plan), &v.wait_s);
+    v.facts = 1u << ACTIVE | (node[0] != 0) << PLACED | labelled(s->set, pod) << LABELLED | ctl_pod_ready(pod) << READY |
+              available << AVAILABLE;
+    if (v.ordinal != m->is.ordinal)
+        cache_index_each(s->workload->pods, "node", node, rank_anew, s->workload);
+    return v;
 }
 
 /* ---- giving up pods ---- */
 
-struct candidate {
-    const struct roster_pod *pod;
-    struct workload_standing standing;
-    int64_t now_s;
-};
-
-static int expendable(const void *pa, const void *pb)
+static bool note_unread(void *ctx, struct object *set)
 {
-    const struct candidate *a = pa, *b = pb;
-    return workload_order(&a->standing, &b->standing, a->now_s);
+    struct pass *s = ctx;
+    s->unread |= !map_has(&s->workload->rosters, str_of(set->uid));
+    return true;
 }
 
-static int give_up(const struct replicasets *ctl, struct plan *p, const struct json *set, struct object *o,
-                   const struct roster *r, int64_t excess)
+static bool count_beside(void *ctx, struct object *set)
 {
-    struct candidate *all = arena_alloc(plan_arena(p), (r->pods.count + 1) * sizeof *all);
-    struct nodes nodes;
-    struct map_iter it;
-    void *pod;
-    size_t count = 0;
-    if (!all || gather_nodes(ctl, plan_arena(p), o, &nodes) < 0)
-        return -E_NOMEM;
-    map_iter_init(&r->pods, &it);
-    while (map_iter_next(&r->pods, &it, NULL, &pod)) {
-        const struct roster_pod *m = pod;
-        if (!(m->facts >> ROSTER_ACTIVE & 1))
-            continue;
-        all[count] = (struct candidate){m, m->standing, plan_now_s(p)};
-        all[count++].standing.beside = m->node ? -on_node(&nodes, m->node) : 0;
+    struct pass *s = ctx;
+    const struct roster *r = map_get(&s->workload->rosters, str_of(set->uid));
+    if (r)
+        s->pod->standing.beside -= roster_pods_at(r, PLACED, s->pod->is.ordinal);
+    return true;
+}
+
+/* Pods that share a node with others of the same Deployment go first. True: its place has changed. */
+static bool line_up(struct pass *s, struct roster *r, struct roster_pod *m)
+{
+    s->pod = m;
+    m->standing.beside = 0;
+    list_remove(&m->open);
+    if (s->object->controller_uid[0])
+        cache_index_each(s->workload->owners, "controller", s->object->controller_uid, count_beside, s);
+    else
+        count_beside(s, s->object);
+    return roster_line_up(r, m, plan_now_s(s->plan));
+}
+
+/* A pod that has aged, or lost neighbours, is found out when its turn seems to have come. */
+static int give_up(struct pass *s, struct roster *r, size_t excess)
+{
+    const struct ordered_entry *e;
+    while (!list_empty(&r->open))
+        line_up(s, r, LIST_OF(r->open.next, struct roster_pod, open));
+    for (size_t i = 0; i < excess && (e = ordered_nth(&r->line, i));)
+        i += !line_up(s, r, e->value);
+    for (size_t i = 0; i < excess && (e = ordered_nth(&r->line, i)); i++) {
+        const struct roster_pod *m = e->value;
+        const struct ctl_item item = {.object = cache_get(s->workload->pods, s->object->namespace, m->name)};
+        workload_delete(s->workload, s->plan, s->set, &item);
     }
-    qsort(all, count, sizeof all[0], expendable);
-    for (size_t i = 0; i < count && (int64_t)i < excess && i < BURST; i++) {
-        const struct ctl_item item = {.object = cache_get(ctl->workload.pods, r->namespace, all[i].pod->name)};
-        if (item.object)
-            workload_delete(&ctl->workload, p, set, &item);
-    }
-    return 0;
+    return r->broken ? -E_NOMEM : 0;
 }
 
 /* ---- one pass ---- */
 
-static bool touch(void *ctx, struct object *pod)
-{
-    roster_touch(ctx, pod->name);
-    return true;
-}
-
-static struct roster *recall(struct replicasets *ctl, const struct object *set)
-{
-    struct roster *r = map_get(&ctl->rosters, str_of(set->uid));
-    if (r)
-        return r;
-    r = roster_new(set);
-    if (!r || map_set(&ctl->rosters, str_of(set->uid), r, NULL) < 0) {
-        roster_free(r);
-        return NULL;
-    }
-    cache_index_each(ctl->workload.pods, "controller", set->uid, touch, r);
-    return r;
-}
-
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
-    struct replicasets *ctl = ctx;
-    const struct workload *w = &ctl->workload;
+    static const char *const basis[] = {"spec.template.metadata.labels", "spec.minReadySeconds", NULL};
+    struct workload *w = ctx;
     const char *ns, *name;
-    int64_t due;
+    struct roster *r;
     int rc = controller_key(a, key, &ns, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
@@ -223,23 +183,21 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct json *set = object_json(o, a);
     if (!set)
         return o ? -E_NOMEM : 0;
-    const struct ctl_claimant who = workload_claimant(w, p, set);
-    struct roster *r = recall(ctl, o);
-    rc = r ? ctl_adopt_orphans(p, &who) : -E_NOMEM;
-    if (rc < 0)
+    struct pass s = {w, p, o, set, NULL, false};
+    rc = roster_open(w, p, set, &(struct roster_rules){judge, &s, basis, .ranked = 1u << PLACED}, &r);
+    if (rc <= 0)
         return rc;
-    bool adopting = rc > 0;
-    if (!roster_refresh(r, p, &who, READS, &due) || adopting) {
+    int64_t diff = o->deleting ? 0 : r->counts[ACTIVE] - json_path_i64(set, "spec.replicas", 1);
+    if (diff > 0)
+        cache_index_each(w->owners, "controller", o->controller_uid, note_unread, &s);
+    if (s.unread) {
         plan_requeue(p, 1);
         return 0;
     }
-    if (due)
-        plan_requeue(p, (due - plan_now_s(p)) * 1000);
-    int64_t diff = o->deleting ? 0 : r->counts[ROSTER_ACTIVE] - json_path_i64(set, "spec.replicas", 1);
     write_status(w, p, set, r->counts, diff);
     if (diff > 0)
-        return give_up(ctl, p, set, o, r, diff);
-    int64_t ended = r->counts[ROSTER_ENDED]; /* a second for each */
+        return give_up(&s, r, diff < BURST ? (size_t)diff : BURST);
+    int64_t ended = r->counts[ENDED]; /* a second for each */
     if (diff && workload_pauses(p, r->ended_made_s, ended < LONGEST_PAUSE_S ? ended : LONGEST_PAUSE_S))
         return 0;
     for (int64_t i = 0; i < -diff && i < BURST; i++) {
@@ -249,45 +207,15 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     return 0;
 }
 
-/* ---- changes ---- */
-
-static void pod_changed(void *unit, struct object *old, struct object *new)
-{
-    struct replicasets *ctl = unit;
-    const struct object *both[] = {old, new};
-    for (size_t i = 0; i < 2; i++) {
-        struct roster *r = both[i] ? map_get(&ctl->rosters, str_of(both[i]->controller_uid)) : NULL;
-        if (r)
-            roster_touch(r, both[i]->name);
-    }
-    workload_pod_changed(unit, old, new);
-}
-
-static void set_changed(void *unit, struct object *old, struct object *new)
-{
-    struct replicasets *ctl = unit;
-    if (old && !(new && cstr_eq(old->uid, new->uid)))
-        roster_free(map_remove(&ctl->rosters, str_of(old->uid)));
-}
-
-static void free_roster(void *r)
-{
-    roster_free(r);
-}
-
-static void done(struct ctl_unit *u)
-{
-    map_done(&((struct replicasets *)u)->rosters, free_roster);
-}
-
 static int start(struct ctl *c, const char *name, const struct workload_kind *kind)
 {
     struct workload *w;
-    int rc = workload_new(c, sizeof(struct replicasets), name, kind, reconcile, pod_changed, &w);
+    int rc = workload_new(c, sizeof *w, name, kind, reconcile, NULL, &w);
     if (rc < 0)
         return rc;
-    w->unit.done = done;
-    rc = ctl_unit_listen(&w->unit, kind->collection, set_changed, NULL);
+    rc = rosters_init(w);
+    if (rc == 0)
+        rc = cache_index_add(w->pods, "node", ctl_index_pod_node);
     return rc < 0 ? rc : cache_index_add(w->owners, "controller", cache_index_controller);
 }
 

@@ -1,162 +1,300 @@
-/* See roster.h. */
+/* See roster.h. Invariant: counts, weight and ordinals are the sums of the pods' verdicts. */
 #include "ctl/workloads/roster.h"
 
 #include "base/assert.h"
 #include "base/limits.h"
 
-enum { BASIS_BYTES = 1024 * 1024, AGAIN_S = 1 };
+enum { READS = 1000, AGAIN_S = 1, MARK_BYTES = 9, NAME_BYTES = 256 };
 
-struct roster *roster_new(const struct object *owner)
+/* ---- ordinals ---- */
+
+static struct str mark(char to[MARK_BYTES], unsigned fact, int64_t ordinal)
 {
-    struct roster *r = mem_zalloc(sizeof *r);
-    if (!r)
-        return NULL;
-    list_init(&r->dirty);
-    list_init(&r->late);
-    r->namespace = mem_strdup(owner->namespace);
-    r->uid = mem_strdup(owner->uid);
-    if (r->namespace && r->uid)
-        return r;
-    roster_free(r);
-    return NULL;
+    to[0] = (char)fact;
+    ordered_put_i64(to + 1, ordinal);
+    return str_make(to, MARK_BYTES);
 }
+
+static size_t rank(const struct roster *r, unsigned fact, int64_t ordinal)
+{
+    char key[MARK_BYTES];
+    return ordered_rank(&r->ordinals, mark(key, fact, ordinal));
+}
+
+static int64_t ordinal_at(const struct roster *r, size_t at)
+{
+    return ordered_get_i64(ordered_nth(&r->ordinals, at)->key + 1);
+}
+
+int64_t roster_count(const struct roster *r, unsigned fact, int64_t from, int64_t end)
+{
+    return from < end && r->counts[fact] ? (int64_t)(rank(r, fact, end) - rank(r, fact, from)) : 0;
+}
+
+int64_t roster_pods_at(const struct roster *r, unsigned fact, int64_t ordinal)
+{
+    if (!roster_count(r, fact, ordinal, ordinal + 1))
+        return 0;
+    return (int64_t)ordered_nth(&r->ordinals, rank(r, fact, ordinal))->number;
+}
+
+int64_t roster_first(const struct roster *r, unsigned fact, int64_t from, int64_t end)
+{
+    return roster_count(r, fact, from, end) ? ordinal_at(r, rank(r, fact, from)) : -1;
+}
+
+int64_t roster_last(const struct roster *r, unsigned fact, int64_t from, int64_t end)
+{
+    return roster_count(r, fact, from, end) ? ordinal_at(r, rank(r, fact, end) - 1) : -1;
+}
+
+int64_t roster_gap(const struct roster *r, unsigned fact, int64_t from, int64_t end)
+{
+    size_t first = rank(r, fact, from);
+    int64_t low = 0, high = roster_count(r, fact, from, end);
+    if (high >= end - from)
+        return -1;
+    while (low < high) {
+        int64_t middle = (low + high) / 2;
+        if (ordinal_at(r, first + (size_t)middle) == from + middle)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return from + low;
+}
+
+static void count(struct roster *r, const struct roster_verdict *v, unsigned ranked, int by)
+{
+    char key[MARK_BYTES];
+    r->weight += by * v->weight;
+    for (unsigned left = v->facts; left; left &= left - 1) {
+        unsigned fact = (unsigned)__builtin_ctz(left);
+        r->counts[fact] += by;
+        ASSERT(r->counts[fact] >= 0);
+        if (!(ranked >> fact & 1))
+            continue;
+        struct ordered_entry *e = ordered_at(&r->ordinals, mark(key, fact, v->ordinal));
+        r->broken |= !e;
+        if (e && (e->number += (size_t)by) == 0)
+            ordered_remove(&r->ordinals, e);
+    }
+}
+
+/* ---- pods ---- */
+
+/* Under the first bytes of key, which has room for its name behind them. */
+static struct ordered_entry *enter(struct roster *r, struct ordered *into, struct roster_pod *m,
+                                   char *key, size_t bytes)
+{
+    size_t more = strnlen(m->name, NAME_BYTES);
+    memcpy(key + bytes, m->name, more);
+    struct ordered_entry *e = ordered_at(into, str_make(key, bytes + more));
+    r->broken |= !e;
+    if (e)
+        e->value = m;
+    return e;
+}
+
+bool roster_line_up(struct roster *r, struct roster_pod *m, int64_t now_s)
+{
+    char key[WORKLOAD_RANK_BYTES + NAME_BYTES];
+    workload_rank(&m->standing, now_s, key);
+    if (m->in_line && memcmp(m->in_line->key, key, WORKLOAD_RANK_BYTES) == 0)
+        return false;
+    ordered_remove(&r->line, m->in_line);
+    m->in_line = enter(r, &r->line, m, key, WORKLOAD_RANK_BYTES);
+    return true;
+}
+
+static void make_dirty(struct roster *r, struct roster_pod *m)
+{
+    ordered_remove(&r->late, m->late);
+    ordered_remove(&r->line, m->in_line);
+    m->late = m->in_line = NULL;
+    list_remove(&m->open);
+    if (list_empty(&m->dirty))
+        list_push_back(&r->dirty, &m->dirty);
+}
+
+void roster_touch(struct workload *w, const struct object *pod)
+{
+    struct roster *r = pod ? map_get(&w->rosters, str_of(pod->controller_uid)) : NULL;
+    if (!r)
+        return;
+    struct str name = str_of(pod->name);
+    struct roster_pod *m = map_get(&r->pods, name);
+    if (!m) {
+        m = mem_zalloc(sizeof *m + name.n + 1);
+        if (!m || map_set(&r->pods, name, m, NULL) < 0) {
+            mem_free(m);
+            r->broken = true;
+            return;
+        }
+        memcpy(m->name, name.p, name.n);
+        list_init(&m->dirty);
+        list_init(&m->open);
+    }
+    make_dirty(r, m);
+}
+
+struct reading {
+    struct plan *plan;
+    const struct roster_rules *rules;
+    struct ctl_claimant who;
+    struct selector selector;
+    const char *namespace, *uid;
+};
+
+static struct roster_verdict verdict_of(struct roster *r, const struct reading *by,
+                                        struct roster_pod *m, struct object *o)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    struct roster_verdict v = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct ctl_item pod = {o, object_json(o, &a)};
+    if (selector_matches(&by->selector, json_path(pod.tree, "metadata.labels")) &&
+        (!by->who.member || by->who.member(by->who.owner, o))) {
+        m->standing = workload_standing_of(pod.tree, o->uid);
+        v = by->rules->judge(by->rules->ctx, &a, m, &pod);
+        if (ctl_pod_finished(pod.tree) && !o->deleting && m->standing.created > r->ended_made_s)
+            r->ended_made_s = m->standing.created;
+    } else if (!o->deleting) {
+        ctl_release(by->plan, &by->who, o);
+        v.wait_s = AGAIN_S; /* should that fail */
+    }
+    r->broken |= a.failed;
+    return v;
+}
+
+static void read_pod(struct roster *r, const struct reading *by, struct roster_pod *m)
+{
+    char key[sizeof(int64_t) + NAME_BYTES];
+    struct object *o = cache_get(by->who.cache, by->namespace, m->name);
+    list_remove(&m->dirty);
+    count(r, &m->is, by->rules->ranked, -1);
+    mem_free(m->kept);
+    m->kept = NULL;
+    if (!o || !cstr_eq(o->controller_uid, by->uid)) {
+        mem_free(map_remove(&r->pods, str_of(m->name)));
+        return;
+    }
+    m->is = verdict_of(r, by, m, o);
+    count(r, &m->is, by->rules->ranked, 1);
+    if (m->is.open)
+        list_push_back(&r->open, &m->open);
+    if (m->is.wait_s > 0) {
+        ordered_put_i64(key, plan_now_s(by->plan) + m->is.wait_s);
+        m->late = enter(r, &r->late, m, key, sizeof(int64_t));
+    }
+}
+
+/* ---- rosters ---- */
 
 static void pod_free(void *pod)
 {
-    struct roster_pod *m = pod;
-    list_remove(&m->dirty);
-    list_remove(&m->late);
-    mem_free(m);
+    mem_free(((struct roster_pod *)pod)->kept);
+    mem_free(pod);
 }
 
-void roster_free(struct roster *r)
+static void roster_free(void *roster)
 {
+    struct roster *r = roster;
     if (!r)
         return;
     map_done(&r->pods, pod_free);
-    mem_free(r->namespace);
-    mem_free(r->uid);
+    ordered_done(&r->late);
+    ordered_done(&r->ordinals);
+    ordered_done(&r->line);
     mem_free(r);
 }
 
-static void move(struct list *link, struct list *to)
+void roster_forget(struct workload *w, const char *owner_uid)
 {
-    list_remove(link);
-    list_push_back(to, link);
+    roster_free(map_remove(&w->rosters, str_of(owner_uid)));
 }
 
-void roster_touch(struct roster *r, const char *pod)
+static bool touch(void *workload, struct object *pod)
 {
-    struct roster_pod *m = map_get(&r->pods, str_of(pod));
-    size_t n = strlen(pod) + 1;
-    if (!m) {
-        m = mem_zalloc(sizeof *m + n);
-        if (!m)
-            return;
-        memcpy(m->name, pod, n);
-        list_init(&m->dirty);
-        list_init(&m->late);
-        if (map_set(&r->pods, str_of(pod), m, NULL) < 0) {
-            mem_free(m);
-            return;
-        }
-    }
-    move(&m->dirty, &r->dirty);
+    roster_touch(workload, pod);
+    return true;
 }
 
-static void set_facts(struct roster *r, struct roster_pod *m, unsigned facts)
+static struct roster *recall(struct workload *w, const struct reading *by)
 {
-    for (unsigned i = 0; i < ROSTER_FACTS; i++)
-        r->counts[i] += (int64_t)(facts >> i & 1) - (int64_t)(m->facts >> i & 1);
-    m->facts = facts;
-    ASSERT(r->counts[ROSTER_AVAILABLE] >= 0 && r->counts[ROSTER_AVAILABLE] <= r->counts[ROSTER_READY]);
-    ASSERT(r->counts[ROSTER_ACTIVE] + r->counts[ROSTER_TERMINATING] <= (int64_t)r->pods.count);
-}
-
-static bool labelled(const struct json *owner, const struct json *pod)
-{
-    const struct json *have = json_path(pod, "metadata.labels");
-    const struct json *l = json_first(json_path(owner, "spec.template.metadata.labels"));
-    while (l && str_eq(json_str(json_get_str(have, l->key)), json_str(l)))
-        l = l->next;
-    return !l;
-}
-
-static unsigned judge(const struct json *owner, const struct json *pod, int64_t now_s, int64_t *ret_wait_s)
-{
-    if (!ctl_pod_active(pod))
-        return ctl_pod_finished(pod) ? 1u << ROSTER_ENDED : 1u << ROSTER_TERMINATING;
-    bool available = ctl_pod_available(pod, json_path_i64(owner, "spec.minReadySeconds", 0), now_s, ret_wait_s);
-    return 1u << ROSTER_ACTIVE | (unsigned)labelled(owner, pod) << ROSTER_LABELLED |
-           (unsigned)ctl_pod_ready(pod) << ROSTER_READY | (unsigned)available << ROSTER_AVAILABLE;
-}
-
-static void read_pod(struct roster *r, struct roster_pod *m, struct plan *p, const struct ctl_claimant *who,
-                     const struct selector *selector)
-{
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct object *o = cache_get(who->cache, r->namespace, m->name);
-    int64_t wait = 0;
-    list_remove(&m->dirty);
-    list_remove(&m->late);
-    if (!o || !cstr_eq(o->controller_uid, r->uid)) {
-        set_facts(r, m, 0);
-        map_remove(&r->pods, str_of(m->name));
-        pod_free(m);
-        return;
-    }
-    const struct json *pod = object_json(o, &a);
-    bool ours = !pod || selector_matches(selector, json_path(pod, "metadata.labels"));
-    set_facts(r, m, ours ? judge(who->owner, pod, plan_now_s(p), &wait) : 0);
-    m->standing = workload_standing_of(pod, o->uid);
-    if (m->facts >> ROSTER_ENDED & 1 && !o->deleting && m->standing.created > r->ended_made_s)
-        r->ended_made_s = m->standing.created;
-    m->node = m->standing.assigned ? str_hash(json_path_str(pod, "spec.nodeName")) : 0;
-    if (!ours && !o->deleting) {
-        ctl_release(p, who, o);
-        wait = AGAIN_S; /* should that fail */
-    }
-    if (wait > 0) {
-        m->due_s = plan_now_s(p) + wait;
-        list_push_back(&r->late, &m->late);
-    }
-}
-
-/* Another selector, template or time to be ready: each pod must be judged anew. */
-static void check_basis(struct roster *r, const struct ctl_claimant *who)
-{
-    struct buf text CLEANUP_BUF;
-    struct map_iter it;
-    void *pod;
-    buf_init(&text, BASIS_BYTES);
-    json_write(&text, who->selector);
-    json_write(&text, json_path(who->owner, "spec.template.metadata.labels"));
-    buf_put_i64(&text, json_path_i64(who->owner, "spec.minReadySeconds", 0));
+    struct buf text CLEANUP_BUF = {0};
+    buf_init(&text, LIMIT_REQUEST_ARENA);
+    json_write(&text, by->who.selector);
+    for (const char *const *path = by->rules->basis; *path; path++)
+        json_write(&text, json_path(by->who.owner, *path));
+    buf_puts(&text, by->rules->more_basis ? by->rules->more_basis : "");
     uint64_t basis = str_hash(buf_str(&text));
-    if (basis == r->basis)
-        return;
+    struct roster *r = map_get(&w->rosters, str_of(by->uid));
+    if (r && r->basis == basis && !r->broken)
+        return r;
+    roster_forget(w, by->uid);
+    r = text.failed ? NULL : mem_zalloc(sizeof *r);
+    if (!r || map_set(&w->rosters, str_of(by->uid), r, NULL) < 0) {
+        mem_free(r);
+        return NULL;
+    }
     r->basis = basis;
-    map_iter_init(&r->pods, &it);
-    while (map_iter_next(&r->pods, &it, NULL, &pod))
-        move(&((struct roster_pod *)pod)->dirty, &r->dirty);
+    list_init(&r->dirty);
+    list_init(&r->open);
+    cache_index_each(w->pods, "controller", by->uid, touch, w);
+    return r;
 }
 
-bool roster_refresh(struct roster *r, struct plan *p, const struct ctl_claimant *who, int most, int64_t *ret_due_s)
+int roster_open(struct workload *w, struct plan *p, const struct json *owner,
+                const struct roster_rules *rules, struct roster **ret_roster)
 {
-    struct roster_pod *m;
-    struct selector selector;
-    if (selector_from_object(plan_arena(p), who->selector, &selector, NULL) < 0)
-        return false;
-    check_basis(r, who);
-    LIST_EACH(m, &r->late, late)
-        if (m->due_s <= plan_now_s(p))
-            move(&m->dirty, &r->dirty);
-    for (; most > 0 && !list_empty(&r->dirty); most--)
-        read_pod(r, LIST_FIRST(&r->dirty, struct roster_pod, dirty), p, who, &selector);
-    *ret_due_s = 0;
-    LIST_EACH(m, &r->late, late)
-        if (!*ret_due_s || m->due_s < *ret_due_s)
-            *ret_due_s = m->due_s;
-    return list_empty(&r->dirty);
+    struct reading by = {p, rules, workload_claimant(w, p, owner),
+                         .namespace = json_path_cstr(owner, "metadata.namespace"),
+                         .uid = json_path_cstr(owner, "metadata.uid")};
+    const struct ordered_entry *due;
+    int rc = selector_from_object(plan_arena(p), by.who.selector, &by.selector, NULL);
+    int adopting = rc < 0 ? rc : ctl_adopt_orphans(p, &by.who);
+    if (adopting < 0)
+        return adopting;
+    struct roster *r = recall(w, &by);
+    if (!r)
+        return -E_NOMEM;
+    while ((due = ordered_nth(&r->late, 0)) && ordered_get_i64(due->key) <= plan_now_s(p))
+        make_dirty(r, due->value);
+    for (int i = 0; i < READS && !list_empty(&r->dirty); i++)
+        read_pod(r, &by, LIST_OF(r->dirty.next, struct roster_pod, dirty));
+    if (r->broken)
+        return -E_NOMEM;
+    if (adopting || !list_empty(&r->dirty)) {
+        plan_requeue(p, 1);
+        return 0;
+    }
+    if ((due = ordered_nth(&r->late, 0)))
+        plan_requeue(p, (ordered_get_i64(due->key) - plan_now_s(p)) * 1000);
+    *ret_roster = r;
+    return 1;
+}
+
+static void pod_changed(void *unit, struct object *old, struct object *new)
+{
+    roster_touch(unit, old);
+    roster_touch(unit, new);
+}
+
+static void owner_changed(void *unit, struct object *old, struct object *new)
+{
+    if (old && !(new && cstr_eq(old->uid, new->uid)))
+        roster_forget(unit, old->uid);
+}
+
+void rosters_done(struct ctl_unit *unit)
+{
+    map_done(&((struct workload *)unit)->rosters, roster_free);
+}
+
+int rosters_init(struct workload *w)
+{
+    w->unit.done = rosters_done;
+    int rc = ctl_unit_listen(&w->unit, "/api/v1/pods", pod_changed, NULL);
+    return rc < 0 ? rc : ctl_unit_listen(&w->unit, w->kind->collection, owner_changed, NULL);
 }

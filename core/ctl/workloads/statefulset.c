@@ -13,7 +13,11 @@
  */
 #include "ctl/workloads/statefulset.h"
 
-#include <stdlib.h>
+#include <stdio.h>
+
+#include "storage/storage.h"
+
+#define REVISION_LABEL "controller-revision-hash"
 
 enum { BURST = 500, PAUSE_S = 3 };
 
@@ -34,56 +38,6 @@ static const struct workload_kind kind = {
 
 /* ---- what is there ---- */
 
-static int by_ordinal(const void *pa, const void *pb)
-{
-    const struct member *a = pa, *b = pb;
-    return (a->ordinal > b->ordinal) - (a->ordinal < b->ordinal);
-}
-
-static struct member look(const struct stateful_pass *s, const struct ctl_item *item)
-{
-    const struct json *pod = item->tree, *labels = json_path(pod, "metadata.labels");
-    int64_t min_ready = json_path_i64(s->set, "spec.minReadySeconds", 0), wait = 0;
-    bool running = cstr_eq(json_path_cstr(pod, "status.phase"), "Running");
-    struct member m = {
-        .item = *item,
-        .ordinal = stateful_ordinal(s->set, item->object->name),
-        .revision = json_cstr(json_get(labels, "controller-revision-hash")),
-        .ended = ctl_pod_finished(pod),
-        .going = item->object->deleting,
-        .ready = running && ctl_pod_ready(pod),
-        .available = running && ctl_pod_available(pod, min_ready, plan_now_s(s->plan), &wait),
-    };
-    if (wait > 0)
-        plan_requeue(s->plan, wait * 1000);
-    return m;
-}
-
-static int find_members(struct stateful_pass *s)
-{
-    struct ctl_list pods;
-    int rc = workload_claim(&s->ctl->workload, s->plan, s->set, &pods);
-    if (rc < 0)
-        return rc;
-    s->members = arena_alloc(s->arena, (pods.count + 1) * sizeof *s->members);
-    if (!s->members)
-        return -E_NOMEM;
-    for (size_t i = 0; i < pods.count; i++)
-        s->members[s->count++] = look(s, &pods.at[i]);
-    qsort(s->members, s->count, sizeof s->members[0], by_ordinal);
-    return 0;
-}
-
-static bool stays(const struct stateful_pass *s, const struct member *m)
-{
-    return m->ordinal >= s->first && m->ordinal < s->end;
-}
-
-static bool healthy(const struct member *m)
-{
-    return m->available && !m->going;
-}
-
 static int64_t partition(const struct stateful_pass *s)
 {
     return s->first + json_path_i64(s->set, "spec.updateStrategy.rollingUpdate.partition", 0);
@@ -98,11 +52,6 @@ static bool rolling(const struct stateful_pass *s)
 static const struct ctl_item *revision_for(const struct stateful_pass *s, int64_t ordinal)
 {
     return rolling(s) && ordinal < partition(s) ? s->current : s->update;
-}
-
-static bool outdated(const struct stateful_pass *s, const struct member *m)
-{
-    return rolling(s) && m->ordinal >= partition(s) && !cstr_eq(m->revision, s->update->object->name);
 }
 
 static bool never_ready(const struct json *pod)
@@ -122,12 +71,45 @@ static bool backs_off(const struct json *containers)
     return false;
 }
 
-static bool hopeless(const struct stateful_pass *s, const struct member *m)
+static bool stuck(const struct json *pod)
 {
-    return outdated(s, m) && !m->going && !m->ready &&
-           (never_ready(m->item.tree) || backs_off(json_path(m->item.tree, "status.containerStatuses")) ||
-            backs_off(json_path(m->item.tree, "status.initContainerStatuses")) ||
-            !cstr_eq(m->revision, s->current->object->name));
+    return never_ready(pod) || backs_off(json_path(pod, "status.containerStatuses")) ||
+           backs_off(json_path(pod, "status.initContainerStatuses"));
+}
+
+/* As if it stayed, so that the set's size has no part in it. */
+static bool needs_mending(const struct stateful_pass *s, struct arena *a, const struct member *m)
+{
+    struct stateful_pass asking = {.ctl = s->ctl, .arena = a, .set = s->set, .object = s->object, .end = INT64_MAX};
+    return stateful_mend(&asking, m);
+}
+
+static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod *m, const struct ctl_item *item)
+{
+    const struct stateful_pass *s = ctx;
+    const struct json *pod = item->tree;
+    const char *revision = json_cstr(json_get(json_path(pod, "metadata.labels"), REVISION_LABEL));
+    struct roster_verdict v = {.ordinal = stateful_ordinal(s->set, m->name)};
+    bool standing = !item->object->deleting, ended = ctl_pod_finished(pod);
+    bool ready = cstr_eq(json_path_cstr(pod, "status.phase"), "Running") && ctl_pod_ready(pod);
+    bool available = ready && ctl_pod_available(pod, json_path_i64(s->set, "spec.minReadySeconds", 0), plan_now_s(s->plan), &v.wait_s);
+    bool current = standing && cstr_eq(revision, s->current->object->name);
+    bool updated = standing && cstr_eq(revision, s->update->object->name);
+    bool needy = ended ? standing : needs_mending(s, a, &(struct member){*item, v.ordinal});
+    v.facts = 1u << STATEFUL_MEMBER | standing << STATEFUL_STANDING | !(standing && available) << STATEFUL_SICK |
+              needy << STATEFUL_NEEDY | ready << STATEFUL_READY | available << STATEFUL_AVAILABLE |
+              current << STATEFUL_CURRENT | updated << STATEFUL_UPDATED;
+    if (standing && !updated && !ended)
+        v.facts |= 1u << (!ready && (!current || stuck(pod)) ? STATEFUL_HOPELESS : STATEFUL_OLD);
+    return v;
+}
+
+static int find_members(struct stateful_pass *s)
+{
+    static const char *const basis[] = {"spec.minReadySeconds", "spec.persistentVolumeClaimRetentionPolicy", NULL};
+    const char *revisions = arena_printf(s->arena, "%s %s", s->current->object->name, s->update->object->name);
+    const struct roster_rules rules = {judge, s, basis, revisions, (1u << STATEFUL_READY) - 1};
+    return revisions ? roster_open(&s->ctl->workload, s->plan, s->set, &rules, &s->roster) : -E_NOMEM;
 }
 
 /* ---- the pods that stay ---- */
@@ -136,7 +118,7 @@ static void recreate(struct stateful_pass *s, const struct member *m)
 {
     bool failed = cstr_eq(json_path_cstr(m->item.tree, "status.phase"), "Failed");
     int64_t made_s = ctl_time(json_path(m->item.tree, "metadata.creationTimestamp"));
-    if (m->going || workload_pauses(s->plan, made_s, PAUSE_S))
+    if (workload_pauses(s->plan, made_s, PAUSE_S))
         return;
     stateful_delete(s, m);
     char *text = arena_printf(s->arena, "StatefulSet %s/%s is recreating %s Pod %s", s->object->namespace,
@@ -145,19 +127,22 @@ static void recreate(struct stateful_pass *s, const struct member *m)
                failed ? "RecreatingFailedPod" : "RecreatingTerminatedPod", kind.component, text ? text : "");
 }
 
-/* True: the next pods wait for this one. */
-static bool settle(struct stateful_pass *s, const struct member *m)
+/* Of the ordinals below end. */
+static void settle(struct stateful_pass *s, int64_t end)
 {
-    if (m->ended) {
-        recreate(s, m);
-        return true;
+    int64_t n = s->first;
+    for (int i = 0; i < BURST && (n = roster_first(s->roster, STATEFUL_NEEDY, n, end)) >= 0; i++) {
+        const struct member m = stateful_member(s, n++);
+        if (ctl_pod_finished(m.item.tree))
+            recreate(s, &m);
+        else if (!stateful_mend(s, &m)) /* by a claim that it does not use, of which it is not told */
+            roster_touch(&s->ctl->workload, m.item.object);
     }
-    if (hopeless(s, m)) {
-        stateful_delete(s, m);
-        return true;
+    n = rolling(s) ? partition(s) : end;
+    for (int i = 0; i < BURST && (n = roster_first(s->roster, STATEFUL_HOPELESS, n, end)) >= 0; i++) {
+        const struct member m = stateful_member(s, n++);
+        stateful_delete(s, &m);
     }
-    stateful_mend(s, m);
-    return !healthy(m);
 }
 
 /* Claims first, then the pods that use them. */
@@ -177,40 +162,37 @@ static void create_all(struct stateful_pass *s, const int64_t *missing, size_t c
 /* False: something is not as it should be, and order demands to wait. */
 static bool keep(struct stateful_pass *s, bool ordered)
 {
-    int64_t *missing = arena_alloc(s->arena, BURST * sizeof *missing);
-    size_t count = 0, at = 0, most = ordered ? 1 : BURST;
-    bool wait = false;
-    while (at < s->count && s->members[at].ordinal < s->first)
-        at++;
-    for (int64_t n = s->first; n < s->end && missing && count < most && !(ordered && wait); n++) {
-        if (at < s->count && s->members[at].ordinal == n)
-            wait |= settle(s, &s->members[at++]);
-        else
-            missing[count++] = n;
-    }
+    int64_t missing[BURST], sick = ordered ? roster_first(s->roster, STATEFUL_SICK, s->first, s->end) : -1;
+    int64_t n = s->first, end = sick < 0 ? s->end : sick + 1;
+    size_t count = 0;
+    while (count < (ordered ? 1 : BURST) && (n = roster_gap(s->roster, STATEFUL_MEMBER, n, end)) >= 0)
+        missing[count++] = n++;
+    settle(s, ordered && count ? missing[0] : end);
     if (count)
         create_all(s, missing, count);
-    return !ordered || (!wait && count == 0);
+    return !ordered || (sick < 0 && count == 0);
 }
 
 /* ---- the pods beyond ---- */
 
+static int64_t last_beyond(const struct stateful_pass *s, enum stateful_fact fact, int64_t below)
+{
+    int64_t n = roster_last(s->roster, fact, s->end, below);
+    return n >= 0 ? n : roster_last(s->roster, fact, 0, below < s->first ? below : s->first);
+}
+
 /* The last first. An unhealthy one may go only when no pod before it is unhealthy too. */
 static bool shrink(struct stateful_pass *s, bool ordered)
 {
-    const struct member *first_sick = NULL;
-    for (size_t i = 0; i < s->count && !first_sick; i++)
-        if (!stays(s, &s->members[i]) && !healthy(&s->members[i]))
-            first_sick = &s->members[i];
-    for (size_t i = s->count; i-- > 0;) {
-        const struct member *m = &s->members[i];
-        if (stays(s, m) || (m->going && !ordered))
-            continue;
-        if (m->going || (ordered && !healthy(m) && m != first_sick))
+    int64_t n = INT64_MAX;
+    for (int i = 0; i < BURST && (n = last_beyond(s, ordered ? STATEFUL_MEMBER : STATEFUL_STANDING, n)) >= 0; i++) {
+        const struct member m = stateful_member(s, n);
+        if (m.item.object->deleting ||
+            (ordered && roster_pods_at(s->roster, STATEFUL_SICK, n) && last_beyond(s, STATEFUL_SICK, n) >= 0))
             return false;
-        stateful_mend(s, m); /* who takes its claims along */
+        stateful_mend(s, &m); /* who takes its claims along */
         plan_barrier(s->plan);
-        stateful_delete(s, m);
+        stateful_delete(s, &m);
         if (ordered)
             return false;
     }
@@ -224,14 +206,10 @@ static void update(struct stateful_pass *s)
     const struct json *most = json_path(s->set, "spec.updateStrategy.rollingUpdate.maxUnavailable");
     int64_t room = ctl_int_or_percent(most, s->end - s->first, false, 1);
     room = (room < 1 ? 1 : room) - (s->end - s->first);
-    for (size_t i = 0; i < s->count; i++)
-        room += stays(s, &s->members[i]) && healthy(&s->members[i]);
-    for (size_t i = s->count; i-- > 0 && room > 0;) {
-        const struct member *m = &s->members[i];
-        if (!outdated(s, m) || m->going || m->ended || hopeless(s, m))
-            continue;
-        stateful_delete(s, m);
-        room--;
+    room += roster_count(s->roster, STATEFUL_MEMBER, s->first, s->end) - roster_count(s->roster, STATEFUL_SICK, s->first, s->end);
+    for (int64_t i = 0, n = s->end; i < room && i < BURST && (n = roster_last(s->roster, STATEFUL_OLD, partition(s), n)) >= 0; i++) {
+        const struct member m = stateful_member(s, n);
+        stateful_delete(s, &m);
     }
 }
 
@@ -240,10 +218,9 @@ static void update(struct stateful_pass *s)
 static bool in_use(void *ctx, const struct ctl_item *revision)
 {
     const struct stateful_pass *s = ctx;
-    bool used = revision == s->current || revision == s->update;
-    for (size_t i = 0; i < s->count && !used; i++)
-        used = cstr_eq(s->members[i].revision, revision->object->name);
-    return used;
+    char label[LABELS_VALUE];
+    labels_value(label, s->object->namespace, STR(REVISION_LABEL), str_of(revision->object->name));
+    return revision == s->current || revision == s->update || cache_index_count(s->ctl->workload.pods, "label", label);
 }
 
 static const struct ctl_item *find_current(const struct stateful_pass *s, const struct revisions *r)
@@ -275,16 +252,31 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     s.first = json_path_i64(s.set, "spec.ordinals.start", 0);
     s.end = s.first + json_path_i64(s.set, "spec.replicas", 1);
     rc = find_members(&s);
-    if (rc < 0)
+    if (rc <= 0)
         return rc;
     stateful_status(&s);
     if (s.object->deleting)
         return 0;
     bool ordered = !cstr_eq(json_path_cstr(s.set, "spec.podManagementPolicy"), "Parallel");
-    if (keep(&s, ordered) && shrink(&s, ordered))
+    if (keep(&s, ordered) && shrink(&s, ordered) && rolling(&s))
         update(&s);
     revisions_trim(s.ctl->revisions, p, s.set, &revisions, in_use, &s);
     return 0;
+}
+
+static bool look_again(void *workload, struct object *pod)
+{
+    roster_touch(workload, pod);
+    workload_pod_changed(workload, NULL, pod);
+    return true;
+}
+
+static void claim_changed(void *unit, struct object *old, struct object *new)
+{
+    const struct object *claim = new ? new : old;
+    char key[LABELS_VALUE];
+    snprintf(key, sizeof key, "%s/%s", claim->namespace, claim->name);
+    cache_index_each(((struct workload *)unit)->pods, "claim", key, look_again, unit);
 }
 
 int statefulset_start(struct ctl *c)
@@ -294,6 +286,12 @@ int statefulset_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct stateful *s = (struct stateful *)w;
-    rc = ctl_unit_cache(&w->unit, "/api/v1/persistentvolumeclaims", &s->claims);
+    rc = rosters_init(w);
+    if (rc == 0)
+        rc = cache_index_add(w->pods, "claim", storage_index_pod_claims);
+    if (rc == 0)
+        rc = cache_index_add(w->pods, "label", labels_index);
+    if (rc == 0)
+        rc = ctl_unit_listen(&w->unit, "/api/v1/persistentvolumeclaims", claim_changed, &s->claims);
     return rc < 0 ? rc : revisions_open(w, &s->revisions);
 }

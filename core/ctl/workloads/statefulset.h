@@ -3,18 +3,30 @@
 #define CTL_WORKLOADS_STATEFULSET_H
 
 #include "ctl/workloads/revisions.h"
+#include "ctl/workloads/roster.h"
 
 struct stateful {
     struct workload workload;
     struct cache *claims, *revisions;
 };
 
+enum stateful_fact {
+    STATEFUL_MEMBER,
+    STATEFUL_STANDING, /* not being deleted */
+    STATEFUL_SICK,     /* being deleted, or not available */
+    STATEFUL_NEEDY,    /* has ended, or its labels or claims are to be mended */
+    STATEFUL_OLD,      /* of another revision than the newest, and waits for its turn */
+    STATEFUL_HOPELESS, /* the same, but nothing would make it ready */
+    STATEFUL_READY,    /* from here on only counted */
+    STATEFUL_AVAILABLE,
+    STATEFUL_CURRENT,
+    STATEFUL_UPDATED,
+};
+
 /* A pod of the set. */
 struct member {
     struct ctl_item item;
     int64_t ordinal;
-    const char *revision;
-    bool ended, going, ready, available;
 };
 
 /* One reconcile of one StatefulSet. */
@@ -26,8 +38,7 @@ struct stateful_pass {
     const struct object *object;
     int64_t first, end; /* its ordinals are first <= n < end */
     const struct ctl_item *current, *update; /* revisions */
-    struct member *members;                  /* by ordinal */
-    size_t count;
+    struct roster *roster;
 };
 
 /* ---- statefulset_pods.c: what a pod of the set is, and its claims ---- */
@@ -37,8 +48,11 @@ int64_t stateful_ordinal(const struct json *set, const char *pod_name);
 bool stateful_claims(struct stateful_pass *s, int64_t ordinal);
 void stateful_create(struct stateful_pass *s, int64_t ordinal, const struct ctl_item *revision);
 void stateful_delete(struct stateful_pass *s, const struct member *m);
-/* Labels that it must have, and owners of its claims as the retention policy wants them. */
-void stateful_mend(struct stateful_pass *s, const struct member *m);
+/* Labels that it must have, and owners of its claims as the retention policy wants them. True: something
+ * was not so. With a pass that has no plan it is only asked. */
+bool stateful_mend(struct stateful_pass *s, const struct member *m);
+/* The pod that the roster has under an ordinal. Its tree is NULL when the arena has failed. */
+struct member stateful_member(const struct stateful_pass *s, int64_t ordinal);
 
 /* ---- statefulset_status.c ---- */
 void stateful_status(struct stateful_pass *s);

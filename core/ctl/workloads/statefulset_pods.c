@@ -4,6 +4,7 @@
  */
 #include <stdio.h>
 
+#include "base/assert.h"
 #include "ctl/workloads/statefulset.h"
 
 #define COMPONENT "statefulset-controller"
@@ -17,7 +18,7 @@ int64_t stateful_ordinal(const struct json *set, const char *pod_name)
     int64_t ordinal;
     char again[24];
     if (strncmp(pod_name, name, n) != 0 || pod_name[n] != '-' ||
-        str_to_i64(str_of(pod_name + n + 1), &ordinal) < 0 || ordinal < 0)
+        str_to_i64(str_of(pod_name + n + 1), &ordinal) < 0 || ordinal < 0 || ordinal == INT64_MAX)
         return -1;
     snprintf(again, sizeof again, "%lld", (long long)ordinal);
     return cstr_eq(again, pod_name + n + 1) ? ordinal : -1;
@@ -26,6 +27,15 @@ int64_t stateful_ordinal(const struct json *set, const char *pod_name)
 static char *pod_name(const struct stateful_pass *s, int64_t ordinal)
 {
     return arena_printf(s->arena, "%s-%lld", json_path_cstr(s->set, "metadata.name"), (long long)ordinal);
+}
+
+struct member stateful_member(const struct stateful_pass *s, int64_t ordinal)
+{
+    char name[LABELS_VALUE];
+    snprintf(name, sizeof name, "%s-%lld", s->object->name, (long long)ordinal);
+    struct object *o = cache_get(s->ctl->workload.pods, s->object->namespace, name);
+    ASSERT(o);
+    return (struct member){{o, object_json(o, s->arena)}, ordinal};
 }
 
 static const struct json *claim_templates(const struct stateful_pass *s)
@@ -108,14 +118,16 @@ bool stateful_claims(struct stateful_pass *s, int64_t ordinal)
 }
 
 /* Sets or takes away the owner that the retention policy wants; owners of others stay. */
-static void mend_claim(struct stateful_pass *s, const struct object *claim, const struct member *m)
+static bool mend_claim(struct stateful_pass *s, const struct object *claim, const struct member *m)
 {
     struct arena *a = s->arena;
     struct json *want = claim_owner(s, m->ordinal, m->item.object);
     const char *have = claim->controller_uid, *uid = json_path_cstr(want, "uid");
     bool ours = !have[0] || cstr_eq(have, s->object->uid) || cstr_eq(have, m->item.object->uid);
     if (claim->deleting || !ours || cstr_eq(have, uid))
-        return;
+        return false;
+    if (!s->plan)
+        return true;
     struct json *tree = object_json(claim, a), *meta = json_get(tree, "metadata");
     struct json *owners = json_array_at(a, meta, "ownerReferences"), *o = json_first(owners);
     for (uint32_t i = 0; o; o = o->next)
@@ -128,6 +140,7 @@ static void mend_claim(struct stateful_pass *s, const struct object *claim, cons
     char *path = ctl_object_path(a, NULL, "v1", "persistentvolumeclaims", tree, NULL);
     if (path)
         plan_update(s->plan, path, tree, s->ctl->claims);
+    return true;
 }
 
 /* ---- pods ---- */
@@ -206,31 +219,35 @@ void stateful_delete(struct stateful_pass *s, const struct member *m)
     tell(s, "delete", "Delete", m->item.object->name);
 }
 
-void stateful_mend(struct stateful_pass *s, const struct member *m)
+bool stateful_mend(struct stateful_pass *s, const struct member *m)
 {
     struct arena *a = s->arena;
     const struct json *labels = json_path(m->item.tree, "metadata.labels");
     struct json *wanted = json_new(a, JSON_OBJECT);
+    bool amiss = false;
     for (const struct json *t = claim_templates(s); t; t = t->next) {
         char *name = claim_name(s, t, m->ordinal);
         const struct object *claim = name ? cache_get(s->ctl->claims, s->object->namespace, name) : NULL;
-        if (claim)
-            mend_claim(s, claim, m);
-        else if (name && cstr_eq(json_path_cstr(m->item.tree, "status.phase"), "Pending"))
+        bool missing = name && !claim && cstr_eq(json_path_cstr(m->item.tree, "status.phase"), "Pending");
+        amiss |= missing || (claim && mend_claim(s, claim, m));
+        if (missing && s->plan)
             create_claim(s, t, name, m->ordinal);
     }
     set_identity(s, wanted, m->item.object->name, m->ordinal);
     const struct json *w = json_first(wanted);
     while (w && str_eq(json_str(json_get_str(labels, w->key)), json_str(w)))
         w = w->next;
-    if (!w || m->going)
-        return;
+    if (!w || m->item.object->deleting)
+        return amiss;
+    if (!s->plan)
+        return true;
     struct json *patch = json_new(a, JSON_OBJECT), *meta = json_object_at(a, patch, "metadata");
     json_set(a, meta, "labels", wanted);
     json_set_cstr(a, meta, "uid", m->item.object->uid);
     char *path = ctl_object_path(a, NULL, "v1", "pods", m->item.tree, NULL);
     if (!path)
-        return;
+        return true;
     plan_patch(s->plan, path, "application/merge-patch+json", patch, s->ctl->workload.pods, PLAN_TOLERATE_NOT_FOUND);
     tell(s, "update", "Update", m->item.object->name);
+    return true;
 }

@@ -14,23 +14,18 @@ void stateful_status(struct stateful_pass *s)
     struct arena *a = s->arena;
     const struct json *before = json_clone(a, json_get(s->set, "status"));
     struct json *status = json_object_at(a, s->set, "status");
-    int64_t ready = 0, available = 0, current = 0, updated = 0, wanted = json_path_i64(s->set, "spec.replicas", 1);
+    const int64_t *counts = s->roster->counts;
+    int64_t ready = counts[STATEFUL_READY], available = counts[STATEFUL_AVAILABLE], current = counts[STATEFUL_CURRENT],
+            updated = counts[STATEFUL_UPDATED], wanted = json_path_i64(s->set, "spec.replicas", 1);
     const char *now = s->current->object->name, *next = s->update->object->name;
 
-    for (size_t i = 0; i < s->count; i++) {
-        const struct member *m = &s->members[i];
-        ready += m->ready;
-        available += m->available;
-        current += !m->going && cstr_eq(m->revision, now);
-        updated += !m->going && cstr_eq(m->revision, next);
-    }
-    bool complete = updated == wanted && ready == wanted && (int64_t)s->count == wanted;
+    bool complete = updated == wanted && ready == wanted && counts[STATEFUL_MEMBER] == wanted;
     if (complete) {
         now = next;
         current = updated;
     }
     json_set_i64(a, status, "observedGeneration", json_path_i64(s->set, "metadata.generation", 0));
-    json_set_i64(a, status, "replicas", (int64_t)s->count);
+    json_set_i64(a, status, "replicas", counts[STATEFUL_MEMBER]);
     put(a, status, "readyReplicas", ready);
     json_set_i64(a, status, "availableReplicas", available);
     put(a, status, "currentReplicas", current);

@@ -1,6 +1,8 @@
 /* See inventory.h. */
 #include "sched/devices/inventory.h"
 
+#include <stdio.h>
+
 #include "base/limits.h"
 #include "codec/node_selector.h"
 #include "codec/taint.h"
@@ -74,12 +76,6 @@ static bool count_peer(void *ctx, struct object *o)
     return true;
 }
 
-static bool found(void *ctx, struct object *o)
-{
-    *(bool *)ctx = o != NULL;
-    return false;
-}
-
 static bool reaches(const struct json *reach, const struct sched_node *node)
 {
     const struct json *selector = json_get(reach, "nodeSelector");
@@ -111,7 +107,7 @@ static struct offer **add_offers(struct gathering *g, const struct json *spec,
         *o = (struct offer){.id = device_of_slice(spec, d), .device = d, .reach = each ? d : spec};
         o->incomplete = g->peers != json_path_i64(spec, "pool.resourceSliceCount", 0);
         o->taken = map_has(&v->promised, str_of(device_key(o->id, key)));
-        cache_index_each(v->claims, "device", key, found, &o->taken);
+        o->taken |= cache_index_count(v->claims, "device", key) > 0;
         *end = o;
         end = &o->next;
     }
@@ -186,16 +182,80 @@ static void index_device(const struct json *claim, void (*emit)(void *, const ch
 static void retry(void *ctx)
 {
     struct inventory *v = ctx;
-    v->host->retry(v->host, &sched_dynamic_resources);
+    v->generation++;
+    v->host->retry(v->host, &sched_dynamic_resources, true);
 }
 
-static void changed(void *ctx, struct object *old, struct object *new)
+static void touch_node(void *inventory, const char *node)
 {
-    struct inventory *v = ctx;
+    struct inventory *v = inventory;
+    v->generation += cstr_eq(node, MANY_NODES);
+    sched_state_touch(v->host->state, map_get(&v->host->state->nodes, str_of(node)));
+}
+
+static bool touch_slice(void *inventory, struct object *slice)
+{
+    index_node(tree_of(inventory, slice), touch_node, inventory);
+    return true;
+}
+
+static void touch_pool(void *inventory, const char *pool)
+{
+    struct inventory *v = inventory;
+    cache_index_each(v->slices, "pool", pool, touch_slice, v);
+    v->host->retry(v->host, &sched_dynamic_resources, false);
+}
+
+void inventory_claim_changed(struct inventory *v, const struct json *claim,
+                             const struct json *allocation)
+{
+    char key[DEVICES_KEY];
+    snprintf(key, sizeof key, "%s/%s", json_path_cstr(claim, "metadata.namespace"),
+             json_path_cstr(claim, "metadata.name"));
+    cache_index_each(v->pods, "resource-claim", key, v->host->retry_pod, v->host);
+    for (const struct json *r = json_first(json_path(allocation, "devices.results")); r;
+         r = r->next)
+        touch_pool(v, device_pool_key(device_of_result(r), key));
+}
+
+static void forget(struct inventory *v, const struct object *old)
+{
     if (old)
         decoded_free(map_remove(&v->decoded, str_of(old->uid)));
-    reservations_wake(v, (old ? old : new)->uid);
-    retry(v);
+}
+
+static void claim_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *was = object_read(old, &a), *is = object_read(new, &a);
+    inventory_claim_changed(ctx, was, json_path(was, "status.allocation"));
+    inventory_claim_changed(ctx, is, json_path(is, "status.allocation"));
+    reservations_wake(ctx, (old ? old : new)->uid);
+    if (a.failed)
+        retry(ctx);
+}
+
+static void slice_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct object *both[] = {old, new};
+    forget(ctx, old);
+    for (size_t i = 0; i < 2; i++) {
+        const struct json *slice = object_read(both[i], &a);
+        if (!both[i])
+            continue;
+        index_node(slice, touch_node, ctx);
+        devices_index_pool(slice, touch_pool, ctx);
+    }
+}
+
+static void other_changed(void *ctx, struct object *old, struct object *new)
+{
+    (void)new;
+    forget(ctx, old);
+    retry(ctx);
 }
 
 bool inventory_synced(const struct inventory *v)
@@ -206,16 +266,21 @@ bool inventory_synced(const struct inventory *v)
 
 static int open_caches(struct inventory *v)
 {
-    static const struct cache_handlers handlers = {.changed = changed, .synced = retry};
+    static const struct cache_handlers handlers[] = {{claim_changed, retry},
+                                                     {slice_changed, retry},
+                                                     {other_changed, retry},
+                                                     {other_changed, retry}};
     static const char *const paths[] = {DEVICES_API "resourceclaims", DEVICES_API "resourceslices",
                                         DEVICES_API "deviceclasses",
                                         DEVICES_API "devicetaintrules"};
     struct cache **caches[] = {&v->claims, &v->slices, &v->classes, &v->rules};
-    int rc = 0;
+    int rc = cache_set_get(v->host->caches, "/api/v1/pods", &v->pods);
+    if (rc == 0)
+        rc = cache_index_add(v->pods, "resource-claim", devices_index_needs);
     for (size_t i = 0; rc == 0 && i < sizeof paths / sizeof paths[0]; i++) {
         rc = cache_set_get(v->host->caches, paths[i], caches[i]);
         if (rc == 0)
-            rc = cache_listen(*caches[i], &handlers, v, &v->listeners[i]);
+            rc = cache_listen(*caches[i], &handlers[i], v, &v->listeners[i]);
     }
     if (rc == 0)
         rc = cache_index_add(v->claims, "device", index_device);
@@ -235,7 +300,6 @@ int inventory_start(struct sched_host *host, const struct json *args, void **ret
     if (v->refs++ == 0) {
         host->devices = v;
         v->host = host;
-        list_init(&v->reservations);
         rc = host->caches ? open_caches(v) : 0;
     }
     if (rc < 0) {

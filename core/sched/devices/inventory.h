@@ -10,12 +10,13 @@
 struct inventory {
     unsigned refs;
     struct sched_host *host;
-    struct cache *claims, *slices, *classes, *rules; /* NULL without the host's caches */
+    struct cache *claims, *slices, *classes, *rules, *pods; /* NULL without the host's caches */
     struct cache_listener *listeners[4];
     struct map decoded; /* slices and rules that were needed, by uid */
     struct map
         promised; /* keys of devices, and uids of claims, whose allocation is being written */
-    struct list reservations; /* see reservation.h */
+    uint64_t generation;         /* goes up with changes that are not of single nodes */
+    struct shelves reservations; /* under the uids of their claims; see reservation.h */
 };
 
 /* A device that a node can reach. Valid until a cache changes. */
@@ -42,5 +43,8 @@ struct offer *inventory_offers(struct inventory *v, struct arena *a, const struc
  */
 bool inventory_tolerated(struct inventory *v, const struct offer *o,
                          const struct json *tolerations);
+/* A claim has changed, or this allocation (may be NULL) was promised to it or is no longer. */
+void inventory_claim_changed(struct inventory *v, const struct json *claim,
+                             const struct json *allocation);
 
 #endif

@@ -2,7 +2,6 @@
 #include "sched/devices/reservation.h"
 
 #include "base/limits.h"
-#include "sched/plugins/plugins.h"
 
 enum { PATIENCE_MS = 30 * 1000 };
 
@@ -25,6 +24,7 @@ static bool mark_all(struct reservation *r, bool promised)
     char key[DEVICES_KEY];
     bool all = true;
     for (const struct pod_claim *c = r->claims; c; c = c->next) {
+        inventory_claim_changed(r->part->self, c->tree, c->allocation);
         if (c->allocation)
             all &= mark(r->part->self, json_path_cstr(c->tree, "metadata.uid"), promised);
         for (const struct json *d = json_first(json_path(c->allocation, "devices.results")); d;
@@ -44,16 +44,14 @@ void reservation_done(struct reservation *r)
     mark_all(r, false);
     loop_task_cancel(&r->step);
     loop_timer_cancel(client_of(r)->loop, &r->patience);
-    list_remove(&r->link);
+    shelves_take(&((struct inventory *)r->part->self)->reservations, &r->places);
     r->part = NULL;
 }
 
 static void end(struct reservation *r, int rc, const char *message)
 {
     struct sched_part *p = r->part;
-    struct inventory *v = p->self;
     reservation_done(r);
-    v->host->retry(v->host, &sched_dynamic_resources);
     sched_part_done(p, rc, message);
 }
 
@@ -135,9 +133,12 @@ int reservation_init(struct reservation *r, struct sched_part *p, const struct p
 {
     struct inventory *v = p->self;
     *r = (struct reservation){.part = p, .claims = claims};
-    list_push_back(&v->reservations, &r->link);
     loop_task_init(&r->step, step, r);
     loop_timer_init(&r->patience, timed_out, r);
+    for (const struct pod_claim *c = claims; c; c = c->next)
+        if (shelves_put(&v->reservations, json_path_cstr(c->tree, "metadata.uid"), r, &r->places) <
+            0)
+            return -E_NOMEM;
     return mark_all(r, true) ? 0 : -E_NOMEM;
 }
 
@@ -148,12 +149,14 @@ void reservation_write(struct reservation *r)
     loop_defer(client_of(r)->loop, &r->step);
 }
 
+static void wake(void *loop, void *reservation)
+{
+    struct reservation *r = reservation;
+    if (r->current)
+        loop_defer(loop, &r->step);
+}
+
 void reservations_wake(struct inventory *v, const char *claim_uid)
 {
-    struct reservation *r;
-    LIST_EACH(r, &v->reservations, link)
-    {
-        if (r->current && cstr_eq(json_path_cstr(r->current->tree, "metadata.uid"), claim_uid))
-            loop_defer(client_of(r)->loop, &r->step);
-    }
+    shelves_each(&v->reservations, claim_uid, wake, v->host->client->loop);
 }

@@ -11,7 +11,7 @@
 #include "sched/devices/allocate.h"
 
 struct reservation { /* all zero: not begun */
-    struct list link;
+    struct shelved *places;
     struct sched_part *part;
     const struct pod_claim *claims, *current;
     int64_t written_over; /* the version of the current claim */

@@ -103,6 +103,16 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return try_node(p, node, false);
 }
 
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    const struct wishes *w = p->data;
+    for (const struct pod_claim *c = w->claims; c; c = c->next)
+        json_write(key,
+                   json_path(c->tree, devices_allocated(c->tree) ? "status.allocation.nodeSelector"
+                                                                 : "spec"));
+    return ((const struct inventory *)p->self)->generation;
+}
+
 static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *const *nodes,
                                     size_t count)
 {
@@ -158,11 +168,12 @@ static void pre_bind(struct sched_part *p, const char *node)
 const struct sched_plugin sched_dynamic_resources = {
     .name = "DynamicResources",
     .weight = 2,
-    .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED | SCHED_POD_REMOVED,
+    .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
     .start = inventory_start,
     .stop = inventory_stop,
     .pre_filter = pre_filter,
     .filter = filter,
+    .basis = basis,
     .pre_score = pre_score,
     .score = score,
     .normalise = normalise,

@@ -45,7 +45,7 @@ static void narrow(struct sched_part *p, const struct json *terms)
     for (struct json *t = json_first(terms); t; t = t->next)
         for (struct json *n = json_first(names_of(t)); n; n = n->next)
             all[count++] = json_str(n);
-    sched_narrow(p, all, count);
+    sched_narrow(p, all, count, NULL);
 }
 
 static const struct json *spec_of(const struct sched_class *c)
@@ -69,6 +69,13 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
         return SCHED_YES;
     sched_reason(p, "node(s) didn't match Pod's node affinity/selector");
     return SCHED_NEVER;
+}
+
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    sched_basis_member(p, "spec.nodeSelector", key);
+    sched_basis_member(p, "spec.affinity.nodeAffinity", key);
+    return 0;
 }
 
 static const struct json *preferred(const struct sched_part *p)
@@ -110,6 +117,7 @@ const struct sched_plugin sched_node_affinity = {
     .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
     .pre_filter = pre_filter,
     .filter = filter,
+    .basis = basis,
     .pre_score = pre_score,
     .score = score,
     .normalise = normalise,

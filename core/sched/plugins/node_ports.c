@@ -37,6 +37,14 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return SCHED_YES;
 }
 
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    const struct sched_class *c = p->cycle->pod.class;
+    for (const struct sched_port *port = c->ports; port < c->ports + c->port_count; port++)
+        buf_printf(key, "%s %s %u,", port->ip, port->protocol, port->port);
+    return 0;
+}
+
 static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
     (void)self;
@@ -48,5 +56,6 @@ const struct sched_plugin sched_node_ports = {
     .changes = SCHED_NODE_CHANGED | SCHED_POD_REMOVED,
     .pre_filter = pre_filter,
     .filter = filter,
+    .basis = basis,
     .helps = helps,
 };

@@ -31,6 +31,12 @@ static enum sched_verdict taint_filter(struct sched_part *p, const struct sched_
     return SCHED_NEVER;
 }
 
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    sched_basis_member(p, "spec.tolerations", key);
+    return 0;
+}
+
 static int64_t taint_score(struct sched_part *p, const struct sched_node *node)
 {
     int64_t intolerable = 0;
@@ -58,6 +64,7 @@ const struct sched_plugin sched_taints = {
     .weight = 3,
     .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
     .filter = taint_filter,
+    .basis = basis,
     .score = taint_score,
     .normalise = taint_normalise,
     .helps = taint_helps,
@@ -92,5 +99,6 @@ const struct sched_plugin sched_unschedulable = {
     .name = "NodeUnschedulable",
     .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
     .filter = unschedulable_filter,
+    .basis = basis,
     .helps = unschedulable_helps,
 };

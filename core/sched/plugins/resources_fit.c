@@ -75,6 +75,15 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return fits(p->self, p, p->cycle->pod.class, node, &node->requested);
 }
 
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    const struct resources *ask = &p->cycle->pod.class->requests;
+    buf_append(key, ask, offsetof(struct resources, extended));
+    for (size_t i = 0; i < RESOURCES_EXTENDED && ask->extended[i].name[0]; i++)
+        buf_printf(key, "%s=%lld,", ask->extended[i].name, (long long)ask->extended[i].amount);
+    return 0;
+}
+
 static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
     return event->change == SCHED_POD_CHANGED ||
@@ -233,6 +242,7 @@ const struct sched_plugin sched_resources_fit = {
     .start = start,
     .stop = mem_free,
     .filter = filter,
+    .basis = basis,
     .score = score,
     .helps = helps,
 };

@@ -44,7 +44,7 @@ int spread_default_new(struct cache_set *caches, struct spread_default **ret_d)
         return -E_NOMEM;
     int rc = cache_set_get(caches, "/api/v1/services", &d->services);
     if (rc == 0)
-        rc = cache_index_add(d->services, "namespace", cache_index_namespace);
+        rc = cache_index_add(d->services, "selects", labels_index_selects);
     if (rc == 0)
         rc = cache_listen(d->services, &h, d, &d->listener);
     for (size_t i = 0; rc == 0 && i < sizeof owners / sizeof owners[0]; i++)
@@ -125,7 +125,7 @@ size_t spread_default_selectors(struct spread_default *d, const struct sched_cla
     k->class = class->id;
     k->generation = d->generation;
     k->count = 0;
-    cache_index_each(d->services, "namespace", class->namespace->name, add_service, &l);
+    labels_suitors(d->services, class->tree, add_service, &l);
     add_owner(d, k, class);
     return k->count;
 }

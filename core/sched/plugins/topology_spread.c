@@ -4,7 +4,7 @@
  */
 #include <math.h>
 
-#include "sched/census.h"
+#include "sched/counts/census.h"
 #include "sched/plugins/plugins.h"
 #include "sched/plugins/spread_default.h"
 
@@ -18,32 +18,17 @@ struct defaults {
 };
 
 struct rule {
-    const struct selector *selectors; /* all must match */
-    size_t selector_count;
     const struct sched_spread *spread;
-    int32_t *counts; /* pods by domain; for scores of hosts by node */
-    bool *present;   /* domain: some node that counts has it */
-    uint32_t domains;
-    int64_t least; /* of the counts that are present; -1: to be found again */
-    bool own;      /* the pod counts itself */
+    struct sched_census *census;
+    bool own; /* the pod counts itself */
     double weight;
 };
 
 struct spread_data {
     struct rule *rules;
     size_t count;
-    bool all_labels;     /* only nodes with the label of each rule take part */
-    bool selective;      /* the pod chooses among nodes */
-    const struct json *spec;
+    bool all_labels; /* only nodes with the label of each rule take part */
 };
-
-static bool matches(const struct rule *r, const struct sched_class *class)
-{
-    for (size_t i = 0; i < r->selector_count; i++)
-        if (!selector_matches(&r->selectors[i], class->labels))
-            return false;
-    return true;
-}
 
 static bool has_labels(const struct spread_data *d, const struct sched_node *n)
 {
@@ -53,51 +38,42 @@ static bool has_labels(const struct spread_data *d, const struct sched_node *n)
     return true;
 }
 
-/* Whether pods of the node count for a rule: node inclusion policies (KEP-3094). */
-static bool included(const struct spread_data *d, const struct rule *r, const struct sched_node *n)
+/* Which nodes take part, as counts/scope.h wants it said. Empty: all that have the rule's label. */
+static const struct json *scope_rule(const struct sched_cycle *c, const struct spread_data *d, const struct rule *r)
 {
-    return (r->spread->any_affinity || !d->selective || sched_selects_node(d->spec, n)) &&
-           (!r->spread->honours_taints || !sched_untolerated(d->spec, n));
+    static const char *const choices[] = {"nodeSelector", "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution"};
+    struct arena *a = c->arena;
+    struct json *rule = json_new(a, JSON_OBJECT);
+    const struct json *spec = json_get(c->pod.class->tree, "spec"), *tolerations = json_get(spec, "tolerations");
+    for (size_t i = 0; !r->spread->any_affinity && i < sizeof choices / sizeof choices[0]; i++)
+        if (json_path(spec, choices[i]))
+            json_set_path(a, rule, choices[i], json_clone(a, json_path(spec, choices[i])));
+    if (r->spread->honours_taints)
+        json_set(a, rule, "tolerations", tolerations ? json_clone(a, tolerations) : json_new(a, JSON_ARRAY));
+    for (const struct rule *other = d->rules; d->all_labels && other < d->rules + d->count; other++)
+        if (other != r)
+            json_append(a, json_array_at(a, rule, "labels"), json_new_cstr(a, c->state->topologies[other->spread->topology].key));
+    return rule;
 }
 
-/* Whether no node is left out of a rule, so that none need be looked at. */
-static bool all_count(const struct sched_state *s, const struct spread_data *d, const struct rule *r)
+/* For scores, hosts are counted each by itself, whatever the policies say. */
+static bool rule_init(struct sched_cycle *c, const struct spread_data *d, struct rule *r, const struct selector *selectors,
+                      size_t count)
 {
-    for (size_t i = 0; d->all_labels && i < d->count; i++)
-        if (s->topologies[d->rules[i].spread->topology].nodes != s->known_count)
-            return false;
-    return (r->spread->any_affinity || !d->selective) && !r->spread->honours_taints;
-}
-
-/* Hosts (SCHED_BY_NODE) are counted each by itself, whatever the policies say. */
-static void count_pods(const struct sched_cycle *c, const struct spread_data *d, struct rule *r, uint32_t topology)
-{
-    struct sched_class *class;
-    const struct sched_share *share;
-    bool all = topology == SCHED_BY_NODE || all_count(c->state, d, r);
-    LIST_EACH(class, &c->pod.class->namespace->classes, link)
-    {
-        if (list_empty(&class->shares) || !matches(r, class))
-            continue;
-        if (all) {
-            sched_census_add(c->state, class, topology, true, r->counts);
-            continue;
-        }
-        LIST_EACH(share, &class->shares, class_link)
-            if (share->node->known && has_labels(d, share->node) && included(d, r, share->node))
-                r->counts[share->node->domains[topology]] += (int32_t)(share->count - share->ending);
+    bool hosts = !r->spread->hard && r->spread->topology == SCHED_HOSTNAME;
+    const struct json *nodes = hosts ? NULL : scope_rule(c, d, r);
+    struct sched_term *terms = arena_zalloc(c->arena, count * sizeof *terms);
+    struct sched_query q = {terms, count, hosts ? SCHED_BY_NODE : r->spread->topology, .staying = true};
+    if (c->arena->failed || (json_count(nodes) && !(q.scope = sched_scope_get(c->state, nodes, q.topology))))
+        return false;
+    r->own = true;
+    for (size_t i = 0; i < count; i++) {
+        terms[i].selector = selectors[i];
+        r->own = r->own && selector_matches(&selectors[i], c->pod.class->labels);
     }
-}
-
-static int rule_init(struct sched_cycle *c, struct rule *r, const struct sched_spread *spread)
-{
-    r->spread = spread;
-    r->selectors = &spread->selector;
-    r->selector_count = 1;
-    r->domains = c->state->topologies[spread->topology].top;
-    r->counts = arena_zalloc(c->arena, r->domains * sizeof *r->counts);
-    r->present = arena_zalloc(c->arena, r->domains * sizeof *r->present);
-    return r->counts && r->present ? 0 : -E_NOMEM;
+    r->census = sched_census_ask(c->state, c->pod.class, r->spread, &q);
+    sched_scope_unref(c->state, q.scope);
+    return r->census != NULL;
 }
 
 /* The pod's constraints of one kind, or else the profile's. NULL: none, or the arena has failed. */
@@ -115,38 +91,19 @@ static struct spread_data *data_new(struct sched_part *p, bool hard)
     struct spread_data *d = arena_zalloc(p->cycle->arena, sizeof *d);
     if (!d || !(d->rules = arena_zalloc(p->cycle->arena, wanted * sizeof *d->rules)))
         return NULL;
-    d->spec = json_get(class->tree, "spec");
-    d->selective = json_get(d->spec, "nodeSelector") || json_path(d->spec, "affinity.nodeAffinity");
     d->all_labels = !defaults || defaults->listed; /* else hosts without a zone are spread over, too */
-    for (size_t i = 0; i < count; i++) {
-        if (spread[i].hard != hard)
-            continue;
-        struct rule *r = &d->rules[d->count++];
-        if (rule_init(p->cycle, r, &spread[i]) < 0)
+    for (size_t i = 0; i < count; i++)
+        if (spread[i].hard == hard)
+            d->rules[d->count++].spread = &spread[i];
+    for (struct rule *r = d->rules; r < d->rules + d->count; r++)
+        if (!rule_init(p->cycle, d, r, defaults ? selectors : &r->spread->selector, defaults ? selector_count : 1)) {
+            p->cycle->arena->failed = true;
             return NULL;
-        if (defaults) {
-            r->selectors = selectors;
-            r->selector_count = selector_count;
         }
-    }
     return d;
 }
 
 /* ---- hard ---- */
-
-static void find_domains(const struct sched_state *s, const struct spread_data *d, struct rule *r)
-{
-    const struct sched_topology *t = &s->topologies[r->spread->topology];
-    if (all_count(s, d, r) && t->domains.count + t->unused_count + 1 == t->top) {
-        memset(r->present + 1, true, t->top - 1);
-        for (uint32_t i = 0; i < t->unused_count; i++)
-            r->present[t->unused[i]] = false;
-        return;
-    }
-    for (size_t i = 0; i < s->known_count; i++)
-        if (has_labels(d, s->known[i]) && included(d, r, s->known[i]))
-            r->present[s->known[i]->domains[r->spread->topology]] = true;
-}
 
 static enum sched_verdict pre_filter(struct sched_part *p)
 {
@@ -155,28 +112,24 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         sched_reason(p, "out of memory");
         return SCHED_NEVER;
     }
-    for (size_t k = 0; d && k < d->count; k++) {
-        struct rule *r = &d->rules[k];
-        find_domains(p->cycle->state, d, r);
-        count_pods(p->cycle, d, r, r->spread->topology);
-        r->own = matches(r, p->cycle->pod.class);
-        r->least = -1;
-    }
     return d ? SCHED_YES : SCHED_SKIP;
 }
 
-static int64_t least(struct rule *r)
+static uint32_t domains_of(const struct sched_state *s, const struct rule *r)
 {
-    int64_t domains = 0, min = INT64_MAX;
-    if (r->least >= 0)
-        return r->least;
-    for (uint32_t i = 0; i < r->domains; i++)
-        if (r->present[i]) {
-            domains++;
-            min = r->counts[i] < min ? r->counts[i] : min;
-        }
-    r->least = domains < r->spread->min_domains || min < 0 ? 0 : min;
-    return r->least;
+    const struct sched_scope *scope = r->census->query.scope;
+    return scope ? scope->nodes.domains : (uint32_t)s->topologies[r->spread->topology].domains.count;
+}
+
+static int64_t least(const struct sched_state *s, const struct rule *r)
+{
+    uint32_t domains = domains_of(s, r);
+    return domains < r->spread->min_domains ? 0 : sched_tally_least(&r->census->selected, domains);
+}
+
+static int64_t pods_at(const struct rule *r, const struct sched_node *node)
+{
+    return sched_tally_get(&r->census->selected, sched_census_domain(r->census, node));
 }
 
 static enum sched_verdict filter(struct sched_part *p, const struct sched_node *node)
@@ -189,7 +142,7 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
             sched_reason(p, "node(s) didn't match pod topology spread constraints (missing required label)");
             return SCHED_NEVER;
         }
-        if (r->counts[domain] + r->own - least(r) > r->spread->max_skew) {
+        if (pods_at(r, node) + r->own - least(p->cycle->state, r) > r->spread->max_skew) {
             sched_reason(p, "node(s) didn't match pod topology spread constraints");
             return SCHED_NO;
         }
@@ -197,42 +150,42 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return SCHED_YES;
 }
 
-static void moved(struct sched_part *p, const struct sched_class *class, const struct sched_node *node, int by,
-                  bool ending)
+static uint64_t basis(struct sched_part *p, struct buf *key)
 {
-    struct spread_data *d = p->data;
-    if (ending || class->namespace != p->cycle->pod.class->namespace || !has_labels(d, node))
-        return;
-    for (size_t i = 0; i < d->count; i++) {
-        struct rule *r = &d->rules[i];
-        if (!matches(r, class) || !included(d, r, node))
-            continue;
-        r->counts[node->domains[r->spread->topology]] += by;
-        r->least = -1;
+    const struct spread_data *d = p->data;
+    const struct sched_state *s = p->cycle->state;
+    uint64_t digest = 0;
+    for (const struct rule *r = d->rules; r < d->rules + d->count; r++) {
+        struct sched_tally *t = &r->census->selected;
+        const int64_t numbers[] = {(int64_t)r->census->id, r->spread->max_skew, r->spread->min_domains, r->own};
+        int64_t fewest = least(s, r), alike = fewest ? t->levels[fewest] : domains_of(s, r) - t->domains;
+        buf_append(key, numbers, sizeof numbers);
+        digest = sched_digest(sched_digest(digest, (uint64_t)fewest), sched_census_digest(s, r->census, t));
+        if (alike == 1 && s->nominated.count) /* pods nominated for the emptiest domain raise the least */
+            digest = sched_digest(sched_digest(digest, t->digest), domains_of(s, r));
     }
+    return digest;
 }
 
 /* ---- soft ---- */
 
-static int prepare_soft(struct sched_part *p, struct spread_data *d, struct rule *r,
-                        struct sched_node *const *nodes, size_t count)
+/* Few domains must not drown in many. Nodes without the label are one domain. */
+static double weight_of(const struct spread_data *d, const struct rule *r, struct sched_node *const *nodes, size_t count)
 {
-    size_t size = 0;
-    bool hosts = r->spread->topology == SCHED_HOSTNAME;
-    if (hosts)
-        r->counts = arena_zalloc(p->cycle->arena, p->cycle->state->known_count * sizeof *r->counts);
-    if (!r->counts)
-        return -E_NOMEM;
+    struct sched_tally seen = {0};
+    size_t hosts = 0;
     for (size_t i = 0; i < count; i++) {
-        uint32_t domain = nodes[i]->domains[r->spread->topology];
         if (!has_labels(d, nodes[i]))
             continue;
-        size += hosts || !r->present[domain];
-        r->present[domain] = true;
+        uint32_t domain = nodes[i]->domains[r->spread->topology] + 1;
+        if (r->spread->topology == SCHED_HOSTNAME)
+            hosts++;
+        else if (!sched_tally_get(&seen, domain))
+            sched_tally_add(&seen, domain, 1);
     }
-    r->weight = log((double)size + 2); /* few domains must not drown in many */
-    count_pods(p->cycle, d, r, hosts ? SCHED_BY_NODE : r->spread->topology);
-    return 0;
+    double weight = log((double)(hosts + seen.domains) + 2);
+    sched_tally_clear(&seen);
+    return weight;
 }
 
 static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *const *nodes, size_t count)
@@ -241,8 +194,7 @@ static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *con
     if (!d)
         return SCHED_SKIP;
     for (size_t i = 0; i < d->count; i++)
-        if (prepare_soft(p, d, &d->rules[i], nodes, count) < 0)
-            return SCHED_SKIP;
+        d->rules[i].weight = weight_of(d, &d->rules[i], nodes, count);
     p->data = d;
     return SCHED_YES;
 }
@@ -258,8 +210,7 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
         uint32_t domain = node->domains[r->spread->topology];
         if (domain == SCHED_NO_DOMAIN)
             continue;
-        int32_t pods = r->counts[r->spread->topology == SCHED_HOSTNAME ? node->index : domain];
-        sum += pods * r->weight + (double)(r->spread->max_skew - 1);
+        sum += (double)pods_at(r, node) * r->weight + (double)(r->spread->max_skew - 1);
     }
     return (int64_t)round(sum);
 }
@@ -325,7 +276,7 @@ const struct sched_plugin sched_topology_spread = {
     .stop = stop,
     .pre_filter = pre_filter,
     .filter = filter,
-    .moved = moved,
+    .basis = basis,
     .pre_score = pre_score,
     .score = score,
     .normalise = normalise,

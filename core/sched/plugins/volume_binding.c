@@ -10,6 +10,7 @@
 #include "sched/plugins/volumes.h"
 
 #include "base/limits.h"
+#include "client/free_volumes.h"
 #include "codec/quantity.h"
 
 struct want { /* a claim that is not bound */
@@ -17,9 +18,8 @@ struct want { /* a claim that is not bound */
     const char *key, *class_name;
     const char *promised; /* the node where another pod has it bound, or NULL */
     const struct json *class;
-    const struct json **free; /* volumes that would serve it */
-    size_t free_count;
-    const struct json *chosen; /* on the node being looked at; NULL: it is to be provisioned */
+    bool any_free; /* some volume would serve it somewhere */
+    const struct object *chosen; /* on the node being looked at; NULL: it is to be provisioned */
     int64_t size;
 };
 
@@ -52,45 +52,6 @@ static bool owned_by(const struct json *claim, const char *uid)
     return false;
 }
 
-struct gather {
-    struct sched_part *p;
-    struct want *w;
-};
-
-static bool add_free(void *ctx, struct object *o)
-{
-    struct gather *g = ctx;
-    struct volume_binding *b = self_of(g->p);
-    struct json *v = map_has(&b->taken, str_of(o->name)) ? NULL : object_json(o, g->p->cycle->arena);
-    if (v && storage_serves(v, g->w->claim))
-        g->w->free[g->w->free_count++] = v;
-    return true;
-}
-
-static bool count_one(void *ctx, struct object *o)
-{
-    (void)o;
-    ++*(size_t *)ctx;
-    return true;
-}
-
-/* Looked up once, not for each node. */
-static int find_free(struct sched_part *p, struct want *w)
-{
-    struct volume_binding *b = self_of(p);
-    struct arena *a = p->cycle->arena;
-    char *index = arena_printf(a, "class:%s", w->class_name);
-    size_t most = 0;
-    if (!index)
-        return -E_NOMEM;
-    cache_index_each(b->volumes, "storage", index, count_one, &most);
-    w->free = arena_zalloc(a, (most + 1) * sizeof *w->free);
-    if (!w->free)
-        return -E_NOMEM;
-    cache_index_each(b->volumes, "storage", index, add_free, &(struct gather){p, w});
-    return 0;
-}
-
 /* A claim that waits for this pod; one that should be bound by now refuses it. */
 static enum sched_verdict add_want(struct sched_part *p, struct volumes_of_pod *v, const struct json *claim, const char *key)
 {
@@ -103,10 +64,30 @@ static enum sched_verdict add_want(struct sched_part *p, struct volumes_of_pod *
     if (!str_is(json_path_str(w->class, "volumeBindingMode"), "WaitForFirstConsumer") ||
         json_path_str(claim, "spec.volumeName").n)
         return never(p, "pod has unbound immediate PersistentVolumeClaims");
-    if (find_free(p, w) < 0)
-        return never(p, NULL);
+    w->any_free = free_volumes_find(&(struct free_volumes_search){.volumes = b->volumes, .arena = a, .claim = claim});
     v->want_count++;
     return SCHED_YES;
+}
+
+static const char elsewhere[] = "node(s) didn't match PersistentVolume's node affinity";
+
+struct hosts {
+    struct str names[16];
+    size_t count;
+};
+
+static void add_host(void *ctx, void *node)
+{
+    struct hosts *h = ctx;
+    if (h->count < sizeof h->names / sizeof h->names[0])
+        h->names[h->count++] = str_of(((struct sched_node *)node)->name);
+}
+
+static void narrow_to_hosts(struct sched_part *p, const struct json *volume)
+{
+    struct hosts h = {0};
+    if (!p->cycle->narrowed_by && volume_hosts(p->cycle->state, volume, add_host, &h) && h.count < sizeof h.names / sizeof h.names[0])
+        sched_narrow(p, h.names, h.count, elsewhere);
 }
 
 static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod *v, const struct json *source)
@@ -138,6 +119,7 @@ static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod 
     if (!volume)
         return never(p, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
     v->bound[v->bound_count++] = volume;
+    narrow_to_hosts(p, volume);
     return SCHED_YES;
 }
 
@@ -169,20 +151,24 @@ static enum sched_verdict pre_filter(struct sched_part *p)
 
 /* ---- one node ---- */
 
-static bool chosen_before(const struct volumes_of_pod *v, const struct want *w, const struct json *volume)
+static bool taken(void *part, const char *volume)
 {
-    for (const struct want *o = v->wants; o < w; o++)
-        if (o->chosen == volume || str_eq(json_path_str(o->chosen, "metadata.name"), json_path_str(volume, "metadata.name")))
+    struct sched_part *p = part;
+    const struct volumes_of_pod *v = p->data;
+    for (const struct want *w = v->wants; w < v->wants + v->want_count; w++)
+        if (w->chosen && cstr_eq(w->chosen->name, volume))
             return true;
-    return false;
+    return map_has(&self_of(p)->taken, str_of(volume));
 }
 
-static void choose_free(const struct volumes_of_pod *v, struct want *w, const struct sched_node *node)
+static const struct object *choose_free(struct sched_part *p, const struct want *w, const struct sched_node *node)
 {
-    w->chosen = NULL;
-    for (size_t i = 0; i < w->free_count; i++)
-        if (storage_reaches(w->free[i], node->name, node->labels) && !chosen_before(v, w, w->free[i]))
-            w->chosen = storage_better(w->chosen, w->free[i]);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct free_volumes_search s = {self_of(p)->volumes, &a, w->claim, node->name, node->labels, taken, p};
+    const struct json *volume = w->any_free ? free_volumes_find(&s) : NULL;
+    p->cycle->arena->failed |= a.failed;
+    return volume ? cache_get(s.volumes, "", json_path_cstr(volume, "metadata.name")) : NULL;
 }
 
 /* allowedTopologies: a term of which each label has one of the values. */
@@ -219,16 +205,18 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
 {
     struct volumes_of_pod *v = p->data;
     int64_t more = 0;
+    for (size_t i = 0; i < v->want_count; i++)
+        v->wants[i].chosen = NULL;
     for (size_t i = 0; i < v->bound_count; i++)
         if (!storage_reaches(v->bound[i], node->name, node->labels))
-            return never(p, "node(s) didn't match PersistentVolume's node affinity");
+            return never(p, elsewhere);
     for (struct want *w = v->wants; w < v->wants + v->want_count; w++) {
         const char *why = NULL;
         if (w->promised && cstr_eq(w->promised, node->name))
             continue;
         if (w->promised)
             return never(p, none_here);
-        choose_free(v, w, node);
+        w->chosen = choose_free(p, w, node);
         if (!w->chosen && (why = cannot_provision(w, node)))
             return never(p, why);
         if (!w->chosen && str_is(json_path_str(w->class, "provisioner"), STORAGE_LOCAL))
@@ -237,6 +225,26 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     if (more && more > node->allocatable.storage_bytes - node->requested.storage_bytes - volumes_given(self_of(p), node->name))
         return never(p, "node(s) did not have enough free storage");
     return SCHED_YES;
+}
+
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    const struct volumes_of_pod *v = p->data;
+    for (size_t i = 0; i < v->bound_count; i++)
+        json_write(key, json_path(v->bound[i], "spec.nodeAffinity"));
+    for (const struct want *w = v->wants; w < v->wants + v->want_count; w++) {
+        json_write(key, json_get(w->claim, "spec"));
+        json_write_string(key, storage_annotation(w->claim, STORAGE_SELECTED_NODE));
+        buf_printf(key, "%s %s", w->class_name, w->promised ? w->promised : "");
+    }
+    return v->want_count ? self_of(p)->generation : 0;
+}
+
+/* Pods and local volumes share a disk. */
+static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
+{
+    (void)self, (void)waiting;
+    return event->change != SCHED_POD_REMOVED || event->class->requests.storage_bytes;
 }
 
 /* ---- the chosen node ---- */
@@ -251,8 +259,10 @@ static int reserve(struct sched_part *p, const struct sched_node *node)
     v->wait = volume_wait_new(p, node->name);
     for (struct want *w = v->wants; v->wait && w < v->wants + v->want_count; w++) {
         bool local = str_is(json_path_str(w->class, "provisioner"), STORAGE_LOCAL);
-        if ((w->promised ? volume_wait_join(v->wait, w->key)
-                         : volume_wait_add(v->wait, w->key, w->claim, w->chosen, local ? w->size : 0)) < 0) {
+        const struct json *chosen = object_json(w->chosen, p->cycle->arena);
+        if (p->cycle->arena->failed ||
+            (w->promised ? volume_wait_join(v->wait, w->key)
+                         : volume_wait_add(v->wait, w->key, w->claim, chosen, local ? w->size : 0)) < 0) {
             volume_wait_free(v->wait);
             v->wait = NULL;
         }
@@ -298,6 +308,8 @@ const struct sched_plugin sched_volume_binding = {
     .stop = volume_binding_stop,
     .pre_filter = pre_filter,
     .filter = filter,
+    .basis = basis,
+    .helps = helps,
     .reserve = reserve,
     .unreserve = unreserve,
     .pre_bind = pre_bind,

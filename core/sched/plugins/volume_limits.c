@@ -34,6 +34,16 @@ static struct str driver_of(const struct limits *l, struct arena *a, const struc
     return json_path_str(object_json(class, a), "provisioner");
 }
 
+static const struct object *claim_of(const struct limits *l, struct arena *a,
+                                     const struct sched_class *class, const char *pod,
+                                     const struct json *volume)
+{
+    const char *name = json_get(volume, "ephemeral")
+                           ? arena_printf(a, "%s-%s", pod, json_path_cstr(volume, "name"))
+                           : json_path_cstr(volume, "persistentVolumeClaim.claimName");
+    return name ? cache_get(l->claims, class->namespace->name, name) : NULL;
+}
+
 /* Of so many pods of a class. The claims made for the one that is named stand for those of the
  * others; without a name their template does. */
 static void count_pods(struct attached *t, const struct sched_class *class, const char *pod,
@@ -41,17 +51,14 @@ static void count_pods(struct attached *t, const struct sched_class *class, cons
 {
     for (const struct json *v = first_volume(class); v && pods; v = v->next) {
         const struct json *template = json_path(v, "ephemeral.volumeClaimTemplate");
-        const char *name = template
-                               ? arena_printf(t->arena, "%s-%s", pod, json_path_cstr(v, "name"))
-                               : json_path_cstr(v, "persistentVolumeClaim.claimName");
-        struct object *o = name ? cache_get(t->limits->claims, class->namespace->name, name) : NULL;
+        const struct object *o = claim_of(t->limits, t->arena, class, pod, v);
         const struct json *claim = o ? object_json(o, t->arena) : template;
         if (!claim || !str_eq(driver_of(t->limits, t->arena, claim), t->driver) ||
             (o && map_has(&t->claims, str_of(o->uid))))
             continue;
         t->count += template ? pods : 1;
         if (o)
-            (void)!map_set(&t->claims, str_of(o->uid), o, NULL); /* at worst counted twice */
+            (void)!map_set(&t->claims, str_of(o->uid), t, NULL); /* at worst counted twice */
     }
 }
 
@@ -116,6 +123,32 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return SCHED_YES;
 }
 
+static void note_placed(void *any, void *class)
+{
+    *(bool *)any |= !list_empty(&((struct sched_class *)class)->shares);
+}
+
+/* Claims that no placed pod uses differ only by their drivers. */
+static uint64_t basis(struct sched_part *p, struct buf *key)
+{
+    const struct sched_pod *pod = &p->cycle->pod;
+    struct arena *a = p->cycle->arena;
+    struct json *drivers = json_new(a, JSON_OBJECT);
+    for (const struct json *v = first_volume(pod->class); v; v = v->next) {
+        const struct object *o = claim_of(p->self, a, pod->class, pod->name, v);
+        bool used = false;
+        if (!o)
+            continue;
+        sched_classes_of_claim(p->cycle->state, pod->namespace, str_of(o->name), note_placed,
+                               &used);
+        json_set_str(a, drivers, o->uid,
+                     used ? str_of(o->uid) : driver_of(p->self, a, object_json(o, a)));
+    }
+    for (const struct json *d = json_first(drivers); d; d = d->next)
+        json_write(key, d);
+    return 0;
+}
+
 static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
     (void)self, (void)waiting;
@@ -125,13 +158,14 @@ static bool helps(void *self, const struct sched_class *waiting, const struct sc
 static void retry(void *ctx)
 {
     struct limits *l = ctx;
-    l->host->retry(l->host, &sched_volume_limits);
+    l->host->retry(l->host, &sched_volume_limits, true);
 }
 
 static void changed(void *ctx, struct object *old, struct object *new)
 {
-    (void)old, (void)new;
-    retry(ctx);
+    struct sched_host *host = ((struct limits *)ctx)->host;
+    sched_state_touch(host->state, map_get(&host->state->nodes, str_of((new ? new : old)->name)));
+    host->retry(host, &sched_volume_limits, false);
 }
 
 static void stop(void *self)
@@ -170,5 +204,6 @@ const struct sched_plugin sched_volume_limits = {
     .stop = stop,
     .pre_filter = pre_filter,
     .filter = filter,
+    .basis = basis,
     .helps = helps,
 };

@@ -12,14 +12,6 @@ static int start(struct sched_host *host, const struct json *args, void **ret_se
     return rc < 0 ? err_set(err, -rc, "caches: %s", err_text(rc)) : 0;
 }
 
-static bool names_claim(const struct sched_class *c, struct str name)
-{
-    for (struct json *v = json_first(json_path(c->tree, "spec.volumes")); v; v = v->next)
-        if (str_eq(json_path_str(v, "persistentVolumeClaim.claimName"), name))
-            return true;
-    return false;
-}
-
 static bool for_one_pod(struct sched_part *p, struct str name)
 {
     char *text = arena_strndup(p->cycle->arena, name.p, name.n);
@@ -28,7 +20,26 @@ static bool for_one_pod(struct sched_part *p, struct str name)
     return str_is(json_str(json_first(json_path(claim, "spec.accessModes"))), "ReadWriteOncePod");
 }
 
-/* The claims for one pod that this one uses; NULL: none. */
+static const char in_use[] = "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode";
+
+static void note_node(void *ret_node, void *class)
+{
+    const struct sched_share *share;
+    LIST_EACH (share, &((struct sched_class *)class)->shares, class_link)
+        if (share->count)
+            *(const struct sched_node **)ret_node = share->node;
+}
+
+/* The node of a pod that has one of this one's claims for itself, or NULL. */
+static const struct sched_node *rival(struct sched_part *p, const struct json *names)
+{
+    const struct sched_node *node = NULL;
+    for (const struct json *n = json_first(names); n; n = n->next)
+        sched_classes_of_claim(p->cycle->state, p->cycle->pod.class->namespace->name, json_str(n), note_node, &node);
+    return node;
+}
+
+/* On its own node the other pod could make room; it is in the way of every other. */
 static enum sched_verdict pre_filter(struct sched_part *p)
 {
     const struct json *list = json_path(p->cycle->pod.class->tree, "spec.volumes");
@@ -41,32 +52,25 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         json_append(p->cycle->arena, names, json_new_str(p->cycle->arena, name));
     }
     p->data = names;
+    const struct sched_node *node = rival(p, names);
+    if (node)
+        sched_narrow(p, (struct str[]){str_of(node->name)}, 1, in_use);
     return names ? SCHED_YES : SCHED_SKIP;
 }
 
-static bool clash(const struct json *names, const struct sched_class *other)
-{
-    for (const struct json *n = json_first(names); n; n = n->next)
-        if (names_claim(other, json_str(n)))
-            return true;
-    return false;
-}
-
-/* On this node the other pod could make room; elsewhere it is in the way of every node. */
 static enum sched_verdict filter(struct sched_part *p, const struct sched_node *node)
 {
-    const struct sched_class *c;
-    const struct sched_share *share;
-    LIST_EACH (c, &p->cycle->pod.class->namespace->classes, link) {
-        if (!clash(p->data, c))
-            continue;
-        LIST_EACH (share, &c->shares, class_link)
-            if (share->count) {
-                sched_reason(p, "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode");
-                return share->node == node ? SCHED_NO : SCHED_NEVER;
-            }
-    }
-    return SCHED_YES;
+    const struct sched_node *there = rival(p, p->data);
+    if (!there)
+        return SCHED_YES;
+    sched_reason(p, in_use);
+    return there == node ? SCHED_NO : SCHED_NEVER;
+}
+
+static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
+{
+    (void)self;
+    return event->class->namespace == waiting->namespace && json_path(event->class->tree, "spec.volumes");
 }
 
 const struct sched_plugin sched_volume_restrictions = {
@@ -75,4 +79,5 @@ const struct sched_plugin sched_volume_restrictions = {
     .start = start,
     .pre_filter = pre_filter,
     .filter = filter,
+    .helps = helps,
 };

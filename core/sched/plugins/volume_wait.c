@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "client/free_volumes.h"
 
 /* Shorter than a pod on its way keeps its place: then it comes back, and its claims keep their node. */
 enum { PATIENCE_MS = 50 * 1000 };
@@ -22,7 +23,8 @@ struct part { /* one claim */
 };
 
 struct volume_wait {
-    struct list link; /* in volume_binding.waits */
+    struct shelved *places;
+    struct loop_task look_again;
     struct volume_binding *binding;
     char *node;
     struct list parts;
@@ -32,6 +34,52 @@ struct volume_wait {
     void *ctx;
     struct loop_timer timer;
 };
+
+/* ---- which nodes a change is about ---- */
+
+struct hosts {
+    struct sched_state *state;
+    shelves_fn *fn;
+    void *ctx;
+    bool others;
+};
+
+static void each_host(void *ctx, struct str key, struct str value)
+{
+    struct hosts *h = ctx;
+    struct sched_node *named = map_get(&h->state->nodes, value);
+    if (str_is(key, STORAGE_HOSTNAME))
+        shelves_each(&h->state->hosts, value.p, h->fn, h->ctx);
+    else if (!str_is(key, STORAGE_NODE_NAME))
+        h->others = true;
+    else if (named)
+        h->fn(h->ctx, named);
+}
+
+bool volume_hosts(struct sched_state *s, const struct json *volume, shelves_fn *fn, void *ctx)
+{
+    struct hosts h = {s, fn, ctx, false};
+    return storage_places(volume, each_host, &h) && !h.others;
+}
+
+static void touch(void *state, void *node)
+{
+    sched_state_touch(state, node);
+}
+
+static void touch_hosts(struct volume_binding *b, const struct json *volume)
+{
+    b->generation += !volume_hosts(b->host->state, volume, touch, b->host->state);
+}
+
+static void touch_named(struct volume_binding *b, struct str node)
+{
+    sched_state_touch(b->host->state, map_get(&b->host->state->nodes, node));
+}
+
+/* ---- claims of one pod ---- */
+
+static void go_on(void *wait);
 
 static void end(struct volume_wait *w, int rc, const char *message)
 {
@@ -52,14 +100,15 @@ struct volume_wait *volume_wait_new(struct sched_part *p, const char *node)
 {
     struct volume_wait *w = mem_zalloc(sizeof *w);
     char *copy = w ? mem_strdup(node) : NULL;
-    if (!copy) {
+    if (!copy || shelves_put(&((struct volume_binding *)p->self)->waits, node, w, &w->places) < 0) {
+        mem_free(copy);
         mem_free(w);
         return NULL;
     }
     w->binding = p->self;
     w->node = copy;
     list_init(&w->parts);
-    list_push_back(&w->binding->waits, &w->link);
+    loop_task_init(&w->look_again, go_on, w);
     loop_timer_init(&w->timer, timed_out, w);
     return w;
 }
@@ -69,8 +118,12 @@ static void part_free(struct part *t)
     struct volume_binding *b = t->wait->binding;
     if (t->call)
         client_cancel(b->host->client, t->call);
-    if (t->volume)
+    if (t->volume) {
+        struct arena a CLEANUP_ARENA;
+        arena_init(&a, LIMIT_REQUEST_ARENA);
         map_remove(&b->taken, str_of(t->volume));
+        touch_hosts(b, object_json(cache_get(b->volumes, "", t->volume), &a));
+    }
     list_remove(&t->link);
     mem_free(t->key);
     mem_free(t->volume);
@@ -86,7 +139,10 @@ void volume_wait_free(struct volume_wait *w)
     while (!list_empty(&w->parts))
         part_free(LIST_FIRST(&w->parts, struct part, link));
     loop_timer_cancel(w->binding->host->client->loop, &w->timer);
-    list_remove(&w->link);
+    loop_task_cancel(&w->look_again);
+    shelves_take(&w->binding->waits, &w->places);
+    touch_named(w->binding, str_of(w->node));
+    w->binding->host->retry(w->binding->host, &sched_volume_binding, false);
     mem_free(w->node);
     mem_free(w);
 }
@@ -135,10 +191,11 @@ int volume_wait_add(struct volume_wait *w, const char *key, const struct json *c
     t->key = mem_strdup(key);
     t->path = path ? mem_strdup(path) : NULL;
     t->body = body.failed || a.failed ? NULL : buf_take(&body, NULL);
-    if (!t->key || !t->path || !t->body)
+    if (!t->key || !t->path || !t->body || shelves_put(&w->binding->waits, key, w, &w->places) < 0)
         return -E_NOMEM;
     if (!volume)
         return 0;
+    touch_hosts(w->binding, volume);
     char *name = mem_strdup(json_path_cstr(volume, "metadata.name"));
     int rc = name ? map_set(&w->binding->taken, str_of(name), w, NULL) : -E_NOMEM;
     if (rc < 0)
@@ -157,7 +214,7 @@ int volume_wait_join(struct volume_wait *w, const char *key)
     list_init(&t->link);
     list_push_back(&w->parts, &t->link);
     t->key = mem_strdup(key);
-    return t->key ? 0 : -E_NOMEM;
+    return t->key ? shelves_put(&w->binding->waits, key, w, &w->places) : -E_NOMEM;
 }
 
 /* 1: all are bound; 0: not yet; -E_*: they will not be. */
@@ -190,8 +247,9 @@ static int look(struct volume_wait *w, const char **ret_why)
     return all;
 }
 
-static void go_on(struct volume_wait *w)
+static void go_on(void *wait)
 {
+    struct volume_wait *w = wait;
     const char *why = "";
     int rc = w->done && w->started && !w->writing ? look(w, &why) : 0;
     if (rc != 0)
@@ -249,28 +307,44 @@ void volume_wait_start(struct volume_wait *w, void (*done)(void *, int, const ch
 
 /* ---- what is remembered ---- */
 
+static void note_node(void *ret_node, void *wait)
+{
+    *(const char **)ret_node = ((struct volume_wait *)wait)->node;
+}
+
 const char *volumes_promised(const struct volume_binding *b, const char *key)
 {
-    const struct volume_wait *w;
+    const char *node = NULL;
+    shelves_each(&b->waits, key, note_node, &node);
+    return node;
+}
+
+static void add_sizes(void *sum, void *wait)
+{
     const struct part *t;
-    LIST_EACH (w, &b->waits, link)
-        LIST_EACH (t, &w->parts, link)
-            if (cstr_eq(t->key, key))
-                return w->node;
-    return NULL;
+    LIST_EACH (t, &((struct volume_wait *)wait)->parts, link)
+        *(int64_t *)sum += t->local_size;
 }
 
 int64_t volumes_given(const struct volume_binding *b, const char *node)
 {
     const int64_t *given = map_get(&b->given, str_of(node));
     int64_t sum = given ? *given : 0;
-    const struct volume_wait *w;
-    const struct part *t;
-    LIST_EACH (w, &b->waits, link)
-        if (cstr_eq(w->node, node))
-            LIST_EACH (t, &w->parts, link)
-                sum += t->local_size;
+    shelves_each(&b->waits, node, add_sizes, &sum);
     return sum;
+}
+
+static void wake(void *loop, void *wait)
+{
+    loop_defer(loop, &((struct volume_wait *)wait)->look_again);
+}
+
+static void tell_users(struct volume_binding *b, const char *ns, const char *claim)
+{
+    char key[LABELS_VALUE];
+    snprintf(key, sizeof key, "%s/%s", ns, claim);
+    shelves_each(&b->waits, key, wake, b->host->client->loop);
+    cache_index_each(b->pods, "claim", key, b->host->retry_pod, b->host);
 }
 
 /* by: 1 or -1 */
@@ -280,8 +354,14 @@ static void count(struct volume_binding *b, struct object *o, int by)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *volume = o ? object_json(o, &a) : NULL;
     const struct json *node = json_get(json_path(volume, "metadata.labels"), STORAGE_LOCAL_NODE);
+    tell_users(b, json_path_cstr(volume, "spec.claimRef.namespace"), json_path_cstr(volume, "spec.claimRef.name"));
+    if (storage_free(volume))
+        touch_hosts(b, volume);
+    if (by > 0 ? storage_free(volume) : node != NULL)
+        b->host->retry(b->host, &sched_volume_binding, false);
     if (!node)
         return;
+    touch_named(b, json_str(node));
     int64_t *given = map_get(&b->given, json_str(node));
     if (!given && (given = mem_zalloc(sizeof *given)) && map_set(&b->given, json_str(node), given, NULL) < 0) {
         mem_free(given);
@@ -296,24 +376,20 @@ static void volume_changed(void *ctx, struct object *old, struct object *new)
     struct volume_binding *b = ctx;
     count(b, old, -1);
     count(b, new, 1);
-    b->host->retry(b->host, &sched_volume_binding);
 }
 
 static void claim_changed(void *ctx, struct object *old, struct object *new)
 {
-    struct volume_binding *b = ctx;
-    struct volume_wait *w, *next;
-    (void)old, (void)new;
-    LIST_EACH_SAFE (w, next, &b->waits, link)
-        go_on(w);
-    b->host->retry(b->host, &sched_volume_binding);
+    const struct object *claim = new ? new : old;
+    tell_users(ctx, claim->namespace, claim->name);
 }
 
 static void class_changed(void *ctx, struct object *old, struct object *new)
 {
     struct volume_binding *b = ctx;
     (void)old, (void)new;
-    b->host->retry(b->host, &sched_volume_binding);
+    b->generation++;
+    b->host->retry(b->host, &sched_volume_binding, true);
 }
 
 int volume_binding_start(struct sched_host *host, const struct json *args, void **ret_self, struct err *err)
@@ -323,7 +399,6 @@ int volume_binding_start(struct sched_host *host, const struct json *args, void 
     if (!b)
         return err_set(err, E_NOMEM, "out of memory");
     b->host = host;
-    list_init(&b->waits);
     const struct {
         const char *path;
         struct cache **cache;
@@ -338,7 +413,11 @@ int volume_binding_start(struct sched_host *host, const struct json *args, void 
             rc = cache_listen(*all[i].cache, &all[i].handlers, b, &b->listeners[i]);
     }
     if (rc == 0 && b->volumes)
-        rc = cache_index_add(b->volumes, "storage", storage_index_volume);
+        rc = free_volumes_index(b->volumes);
+    if (rc == 0 && b->volumes)
+        rc = cache_set_get(host->caches, "/api/v1/pods", &b->pods);
+    if (rc == 0 && b->pods)
+        rc = cache_index_add(b->pods, "claim", storage_index_pod_claims);
     if (rc < 0) {
         volume_binding_stop(b);
         return err_set(err, -rc, "caches: %s", err_text(rc));

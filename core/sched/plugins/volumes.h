@@ -7,11 +7,12 @@
 
 struct volume_binding {
     struct sched_host *host;
-    struct cache *claims, *volumes, *classes;
+    struct cache *claims, *volumes, *classes, *pods;
     struct cache_listener *listeners[3];
     struct map given; /* node -> int64_t: bytes of its disk that volumes there have */
     struct map taken; /* volumes that a pod on its way will have */
-    struct list waits;
+    struct shelves waits; /* under their node, and under the key of each of their claims */
+    uint64_t generation;  /* goes up with changes that are not of single nodes */
 };
 
 int volume_binding_start(struct sched_host *host, const struct json *args, void **ret_self, struct err *err) MUST_CHECK;
@@ -20,6 +21,9 @@ void volume_binding_stop(void *self);
 int64_t volumes_given(const struct volume_binding *b, const char *node);
 /* The node of a pod on its way for which a claim ("NAMESPACE/NAME") is being bound, or NULL. */
 const char *volumes_promised(const struct volume_binding *b, const char *key);
+
+/* Calls fn with the nodes that a volume's affinity names. True: no other reaches it. */
+bool volume_hosts(struct sched_state *s, const struct json *volume, shelves_fn *fn, void *ctx);
 
 /* ---- claims of one pod that are being bound ---- */
 struct volume_wait;

@@ -1,166 +1,47 @@
 /*
  * What one change costs all controllers together, in a cluster and in one ten times its size, all
- * in one namespace. Work is counted as bytes allocated, which reading or writing an object cannot
- * avoid; walks over what is in memory are not seen. The API here echoes writes into watches and
- * checks nothing.
+ * in one namespace. Work is counted in steps and bytes (tests/lib/steps.h).
  */
-#include <stdlib.h>
-
+#include "../client/echo.h"
+#include "ctl/batch/job.h"
+#include "ctl/objects/serving.h"
 #include "unit_fixture.h"
 
-/* NOLINTNEXTLINE(bugprone-reserved-identifier): the sanitizer's, for which gcc has no header */
-int __sanitizer_install_malloc_and_free_hooks(void (*on_malloc)(const volatile void *, size_t),
-                                              void (*on_free)(const volatile void *));
+enum { SMALL = 20, WAIT_MS = 100, PODS_AN_APP = 10 };
 
-enum { SMALL = 20, LARGE = 10 * SMALL, PODS_AN_APP = 10, ARENA = 64 << 20 };
-
-struct call {
-    struct list link;
-    struct client_handlers handlers;
-    void *ctx;
-    char method[8], path[512], body[];
-};
-
-static struct {
-    struct script s;
-    struct cache_set *caches;
-    struct ctl *ctl;
-    struct list asked, watches;
-    long revision;
-    size_t bytes, deletes, lists;
-    char deleted[512];
-} api;
-
-static void on_malloc(const volatile void *p, size_t size)
-{
-    api.bytes += p ? size : 0;
-}
-
-static void on_free(const volatile void *p)
-{
-    (void)p;
-}
-
-/* ---- the API ---- */
-
-static int send_call(void *self, const struct client_request *r, const struct client_handlers *h,
-                     void *ctx, struct client_call **ret_call)
-{
-    struct call *c = calloc(1, sizeof *c + r->body.n + 1);
-    (void)self;
-    c->handlers = *h;
-    c->ctx = ctx;
-    str_copy(c->method, sizeof c->method, str_of(r->method));
-    str_copy(c->path, sizeof c->path, str_of(r->path));
-    str_copy(c->body, r->body.n + 1, r->body);
-    list_push_back(&api.asked, &c->link);
-    *ret_call = (struct client_call *)c;
-    return 0;
-}
-
-static void cancel(void *self, struct client_call *call)
-{
-    (void)self;
-    list_remove(&((struct call *)call)->link);
-    free(call);
-}
-
-static void tell(const char *resource, const char *type, const char *object)
-{
-    struct arena a CLEANUP_ARENA;
-    struct call *c;
-    arena_init(&a, ARENA);
-    struct json *tree = ctl_tree(&a, object), *meta = json_get(tree, "metadata");
-    assert_non_null(meta);
-    json_set_cstr(&a, meta, "resourceVersion", arena_printf(&a, "%ld", ++api.revision));
-    json_set_str(&a, meta, "uid", json_path_str(meta, "name"));
-    CLEANUP_FREE char *text = ctl_text(tree);
-    const char *line = arena_printf(&a, "{\"type\":\"%s\",\"object\":%s}\n", type, text),
-               *part = arena_printf(&a, "/%s?", resource);
-    LIST_EACH(c, &api.watches, link)
-    {
-        if (strstr(c->path, part))
-            c->handlers.data(c->ctx, str_of(line));
-    }
-}
-
-/* With ' for ". */
-__attribute__((format(printf, 3, 4))) static void change(const char *resource, const char *type,
-                                                         const char *format, ...)
-{
-    char text[2048];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    for (char *at = strchr(text, '\''); at; at = strchr(at, '\''))
-        *at = '"';
-    tell(resource, type, text);
-}
-
-static void answer(struct call *c)
-{
-    char resource[64] = "", name[256] = "";
-    const char *rest = strstr(c->path, "/namespaces/ns/");
-    list_remove(&c->link);
-    c->handlers.head(c->ctx, 200);
-    if (strstr(c->path, "watch=")) {
-        list_push_back(&api.watches, &c->link);
-        return;
-    }
-    int parts = rest ? sscanf(rest, "/namespaces/ns/%63[^/]/%255[^/]", resource, name) : 0;
-    api.lists += cstr_eq(c->method, "GET");
-    if (parts == 2 && cstr_eq(c->method, "DELETE")) {
-        change(resource, "DELETED", "{'metadata':{'namespace':'ns','name':'%s'}}", name);
-        str_copy(api.deleted, sizeof api.deleted, str_of(name));
-        api.deletes++;
-    } else if (parts && (cstr_eq(c->method, "POST") || cstr_eq(c->method, "PUT"))) {
-        tell(resource, "MODIFIED", c->body);
-    }
-    c->handlers.data(c->ctx, STR("{\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}"));
-    c->handlers.end(c->ctx, 0, "");
-    free(c);
-}
-
-/* Until nobody has done anything for some turns, which take a millisecond each. */
-static void settle(int64_t after_ms)
-{
-    script_turn(&api.s, after_ms);
-    for (int idle = 0; idle < 10; idle++) {
-        size_t before = api.bytes;
-        while (!list_empty(&api.asked))
-            answer(LIST_OF(api.asked.next, struct call, link));
-        script_turn(&api.s, 1);
-        idle = api.bytes == before ? idle : 0;
-    }
-}
+static struct ctl *controllers;
 
 static void begin(void)
 {
-    static const struct client_transport_ops ops = {.send = send_call, .cancel = cancel};
-    script_init(&api.s);
-    api.s.now_ns = 1700000000LL * 1000000000;
-    api.s.client.ops = &ops;
-    api.revision = 1;
-    api.deletes = 0;
-    list_init(&api.asked);
-    list_init(&api.watches);
-    assert_int_equal(cache_set_new(&api.s.client, &api.caches), 0);
+    echo_begin();
     const struct ctl_options o = {
-        .client = &api.s.client, .caches = api.caches, .ca_pem = STR("ca")};
-    assert_int_equal(ctl_new(&o, &api.ctl, NULL), 0);
-    settle(0);
+        .client = &echo.s.client, .caches = echo.caches, .ca_pem = STR("ca")};
+    assert_int_equal(ctl_new(&o, &controllers, NULL), 0);
+    echo_settle(0);
 }
 
 static void end(void)
 {
-    ctl_free(api.ctl);
-    cache_set_free(api.caches);
-    script_done(&api.s);
-    assert_int_equal(mem_live_count(), 0);
+    ctl_free(controllers);
+    echo_end();
 }
 
-/* ---- the cluster ---- */
+static void compare(const struct echo_case *cases, size_t count, int size)
+{
+    struct steps small[32];
+    bool alike = true;
+    begin();
+    for (size_t i = 0; i < count; i++)
+        small[i] = echo_cost(&cases[i], size, WAIT_MS);
+    end();
+    begin();
+    for (size_t i = 0; i < count; i++)
+        alike &= steps_alike(cases[i].what, small[i], echo_cost(&cases[i], 10 * size, WAIT_MS));
+    end();
+    assert_true(alike);
+}
+
+/* ---- many small apps ---- */
 
 #define NAMED(name) "{'metadata':{'namespace':'ns','name':'" name "'"
 #define OWNED(version, kind, name)                                                    \
@@ -171,61 +52,63 @@ static void end(void)
 
 static void pod(int app, int n, const char *ready)
 {
-    change("pods", "MODIFIED",
-           NAMED("p%d-%d") OWNED("apps/v1", "ReplicaSet",
-                                 "set%d") ",'labels':" LABELS "},'spec':{'nodeName':'n%d'},"
-                                          "'status':{'phase':'Running','podIP':'10.0.%d.%d','"
-                                          "conditions':[{'type':'Ready','status':'%s'}]}}",
-           app, n, app, app, app, app, app, n, ready);
+    echo_change("pods", "MODIFIED",
+                NAMED("p%d-%d") OWNED("apps/v1", "ReplicaSet",
+                                      "set%d") ",'labels':" LABELS "},'spec':{'nodeName':'n%d'},"
+                                               "'status':{'phase':'Running','podIP':'10.0.%d.%d','"
+                                               "conditions':[{'type':'Ready','status':'%s'}]}}",
+                app, n, app, app, app, app, app, n, ready);
 }
 
 static void bare_pod(int n)
 {
-    change("pods", "MODIFIED", NAMED("bare%d") ",'labels':{'all':'x'}},'spec':{}}", n);
+    echo_change("pods", "MODIFIED", NAMED("bare%d") ",'labels':{'all':'x'}},'spec':{}}", n);
 }
 
 static void node(int n)
 {
-    change("nodes", "MODIFIED",
-           "{'metadata':{'name':'n%d'},'spec':{},'status':{'conditions':[{'type':'Ready','status':'"
-           "True'}]}}",
-           n);
+    echo_change(
+        "nodes", "MODIFIED",
+        "{'metadata':{'name':'n%d'},'spec':{},'status':{'conditions':[{'type':'Ready','status':'"
+        "True'}],'addresses':[{'address':'192.0.2.%d'}]}}",
+        n, n);
 }
 
 static void set(int n)
 {
-    change("replicasets", "MODIFIED",
-           NAMED("set%d") "},'spec':{'replicas':%d,'selector':{'matchLabels':" LABELS "}}}", n,
-           PODS_AN_APP, n);
+    echo_change("replicasets", "MODIFIED",
+                NAMED("set%d") "},'spec':{'replicas':%d,'selector':{'matchLabels':" LABELS "}}}", n,
+                PODS_AN_APP, n);
 }
 
 static void service(int n)
 {
-    change("services", "MODIFIED",
-           NAMED("svc%d") "},'spec':{'ports':[{'port':80}],'selector':" LABELS "}}", n, n);
+    echo_change("services", "MODIFIED",
+                NAMED("svc%d") "},'spec':{'ports':[{'port':80}],'selector':" LABELS "}}", n, n);
 }
 
 static void budget(int n)
 {
-    change(
+    echo_change(
         "poddisruptionbudgets", "MODIFIED",
         NAMED(
             "b%d") ",'generation':%ld},'spec':{'maxUnavailable':1,'selector':{'matchLabels':" LABELS
                    "}}}",
-        n, api.revision, n);
+        n, echo.revision, n);
 }
 
 static void ended_pod(int n)
 {
-    change("pods", "MODIFIED",
-           NAMED("done%d") OWNED("batch/v1", "Job",
-                                 "job") ",'labels':{'job':'x'}},'status':{'phase':'Succeeded'}}",
-           n);
+    echo_change("pods", "MODIFIED",
+                NAMED("done%d")
+                    OWNED("batch/v1", "Job",
+                          "job") ",'labels':{'job':'x'}},'status':{'phase':'Succeeded'}}",
+                n);
 }
 
 static void gone_pod(int n)
 {
-    change("pods", "DELETED", NAMED("bare%d") "}}", n);
+    echo_change("pods", "DELETED", NAMED("bare%d") "}}", n);
 }
 
 static void unready_pod(int app)
@@ -233,90 +116,314 @@ static void unready_pod(int app)
     pod(app, 0, "False");
 }
 
-static const struct {
-    const char *what;
-    void (*make)(int n);
-} changes[] = {{"a node", node},
-               {"a pod without owner", bare_pod},
-               {"a ReplicaSet", set},
-               {"a Service", service},
-               {"a budget", budget},
-               {"a pod of a long Job", ended_pod},
-               {"a pod's readiness", unready_pod}};
-enum { CHANGES = sizeof changes / sizeof changes[0] };
-
-static size_t cost(void (*make)(int n), int n)
+static void policy(int n)
 {
-    api.bytes = 0;
-    make(n);
-    settle(0);
-    return api.bytes;
+    echo_change("networkpolicies", "MODIFIED",
+                NAMED("net%d") "},'spec':{'ingress':[{'from':[{'podSelector':{'matchLabels':" LABELS
+                               "}}]}]}}",
+                n, n);
 }
 
-static void measure(int apps, size_t ret_costs[CHANGES + 2])
+static void apps(int size)
 {
-    begin();
-    change("jobs", "ADDED",
-           NAMED("job") "},'spec':{'completions':999,'parallelism':0,'selector':{'matchLabels':{'"
-                        "job':'x'}}},'status':{'succeeded':%d}}",
-           apps);
-    for (int app = 0; app < apps; app++) {
-        for (size_t i = 0; i < CHANGES; i++)
-            changes[i].make(app);
+    void (*const parts[])(int) = {node, bare_pod, set, service, budget, policy, ended_pod};
+    echo_change("namespaces", "ADDED", "{'metadata':{'name':'ns','labels':{'name':'ns'}}}");
+    echo_change("jobs", "ADDED",
+                NAMED("job") "},'spec':{'completions':999,'parallelism':0,'selector':{'matchLabels'"
+                             ":{'job':'x'}}},'status':{'succeeded':%d}}",
+                size);
+    for (int app = 0; app < size; app++) {
+        for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+            parts[i](app);
         for (int n = 0; n < PODS_AN_APP; n++)
             pod(app, n, "True");
     }
-    settle(0);
-    for (size_t i = 0; i < CHANGES; i++)
-        ret_costs[i] = cost(changes[i].make, 1);
-    change("services", "MODIFIED",
-           NAMED("all") "},'spec':{'ports':[{'port':80}],'selector':{'all':'x'}}}");
-    settle(0);
-    settle(1000);
-    ret_costs[CHANGES] = cost(unready_pod, 2); /* the Endpoints, of 1,000 at most, follow later */
-    change("resourcequotas", "ADDED", NAMED("q") "},'spec':{'hard':{'pods':'9999'}}}");
-    settle(0);
-    for (int n = 0; n < 4; n++) { /* the first ones begin the sum */
-        api.lists = 0;
-        cost(gone_pod, n);
-        settle(1000);
-    }
-    assert_int_equal(api.lists, 0);
-    ret_costs[CHANGES + 1] = api.bytes;
-    end();
 }
 
-static void expect_alike(const char *what, size_t small, size_t large)
+static void namespace_note(int n)
 {
-    print_message("# %s: %zu bytes, and %zu at ten times the size\n", what, small, large);
-    assert_true(small > 0);
-    assert_in_range(large, 1, small + small / 4);
+    echo_change("namespaces", "MODIFIED",
+                "{'metadata':{'name':'ns','labels':{'name':'ns'},'annotations':{'n':'%d'}}}", n);
 }
 
-static void a_change_costs_the_same_at_ten_times_the_size(void **state)
+static void service_for_all(int size)
 {
-    size_t small[CHANGES + 2], large[CHANGES + 2];
+    (void)size;
+    echo_change("services", "MODIFIED",
+                NAMED("all") "},'spec':{'ports':[{'port':80}],'selector':{'all':'x'}}}");
+    echo_settle(0);
+    echo_settle(1000);
+}
+
+static void ready_pod(int app)
+{
+    pod(app, 0, "True");
+}
+
+#define BOUNDS "{'pods':'9999','services':'999','configmaps':'999'}"
+
+/* Lists are empty here: each cache is made newer than the quota for its first count. */
+static void quota(int size)
+{
+    echo_change("resourcequotas", "ADDED",
+                NAMED("q") "},'spec':{'hard':" BOUNDS "},'status':{'hard':" BOUNDS ",'used':" BOUNDS
+                           "}}");
+    for (int n = 0; n < size; n++)
+        echo_change("configmaps", "ADDED", NAMED("map%d") "}}", n);
+    service(0);
+    bare_pod(0);
+}
+
+static void gone_service(int n)
+{
+    echo_change("services", "DELETED", NAMED("svc%d") "}}", n + 6);
+}
+
+static void gone_map(int n)
+{
+    echo_change("configmaps", "DELETED", NAMED("map%d") "}}", n);
+}
+
+static void serving_certificate(int n)
+{
+    static const struct net_addr none[CTL_API_ADDRS];
+    struct csr_info info = {.common_name = "system:node:n0",
+                            .orgs = {"system:nodes"},
+                            .org_count = 1,
+                            .ip_count = 1,
+                            .ips = {{.family = 4, .ip = {192, 0, 2, n}}}};
+    struct cache *nodes, *slices;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, 1 << 20);
+    assert_int_equal(cache_set_get(echo.caches, "/api/v1/nodes", &nodes), 0);
+    assert_int_equal(
+        cache_set_get(echo.caches, "/apis/discovery.k8s.io/v1/endpointslices", &slices), 0);
+    const struct serving_request r = {
+        STR("system:node:n0"), CTL_USAGE_SERVER, &info, nodes, slices, none};
+    assert_int_equal(serving_refused(&a, &r) != NULL, n > 0);
+}
+
+static void a_change_costs_the_same_among_ten_times_the_apps(void **state)
+{
+    static const struct echo_case cases[] = {
+        {"a node", node, NULL, apps},
+        {"a pod without owner", bare_pod, NULL, NULL},
+        {"a ReplicaSet", set, "/status", NULL},
+        {"a Service", service, NULL, NULL},
+        {"a budget", budget, "/status", NULL},
+        {"a policy", policy, NULL, NULL},
+        {"a namespace", namespace_note, NULL, NULL},
+        {"a serving certificate", serving_certificate, NULL, NULL},
+        {"a pod of a long Job", ended_pod, NULL, NULL},
+        {"a pod's readiness", unready_pod, "/endpointslices/", NULL},
+        {"a pod under a quota", gone_pod, "/q/status", quota},
+        {"a Service under a quota", gone_service, "/q/status", NULL},
+        {"a ConfigMap under a quota", gone_map, "/q/status", NULL},
+        {"a pod of a Service for all", ready_pod, "/endpointslices/all-", service_for_all},
+    };
     (void)state;
-    measure(SMALL, small);
-    measure(LARGE, large);
-    expect_alike("a pod under a quota", small[CHANGES + 1], large[CHANGES + 1]);
-    for (size_t i = 0; i <= CHANGES; i++)
-        expect_alike(i < CHANGES ? changes[i].what : "a pod of a Service for all", small[i],
-                     large[i]);
+    compare(cases, sizeof cases / sizeof cases[0], SMALL);
 }
 
-static size_t cost_of_each(size_t count, const char *resource, const char *type, const char *object)
+/* ---- one large workload ---- */
+
+#define OF_APP(app)                                                                              \
+    "'selector':{'matchLabels':{'app':'" app "'}},'template':{'metadata':{'labels':{'app':'" app \
+    "'}},'spec':{}}"
+#define RUNS                                                                      \
+    "'status':{'phase':'Running','conditions':[{'type':'Ready','status':'True','" \
+    "lastTransitionTime':'2023-11-14T22:13:00Z'}]}}"
+
+static int replicas;
+
+static void scale_stateful(int more)
+{
+    echo_change("statefulsets", "MODIFIED",
+                NAMED("db") "},'spec':{'replicas':%d,'podManagementPolicy':'Parallel','"
+                            "minReadySeconds':600," OF_APP("db") "}}",
+                replicas + more);
+}
+
+static void stateful_set(int size)
+{
+    replicas = size;
+    scale_stateful(0);
+}
+
+static void gone_member(int n)
+{
+    echo_change("pods", "DELETED", NAMED("db-%d") "}}", replicas / 2 + n);
+}
+
+static void indexed_pod(int n, const char *finalizers, const char *phase)
+{
+    echo_change("pods", "MODIFIED",
+                NAMED("work-%d") OWNED(
+                    "batch/v1", "Job",
+                    "work") ",'labels':{'app':'work'},'finalizers':[%s],'annotations':{'" JOB_INDEX
+                            "':'%d'}},'status':{'phase':'%s'}}",
+                n, finalizers, n, phase);
+}
+
+static void indexed_job(int size)
+{
+    for (int n = 0; n < size; n++)
+        indexed_pod(n, "'" JOB_FINALIZER "'", "Running");
+    echo_change("jobs", "ADDED",
+                NAMED("work") "},'spec':{'completionMode':'Indexed','completions':9999,'"
+                              "parallelism':%d," OF_APP("work") "}}",
+                size);
+}
+
+static void index_succeeds(int n)
+{
+    indexed_pod(n, "'" JOB_FINALIZER "'", "Succeeded");
+    echo_settle(100);
+    indexed_pod(n, "", "Succeeded");
+}
+
+static void scale_down(int less)
+{
+    echo_change("replicasets", "MODIFIED",
+                NAMED("web") "},'spec':{'replicas':%d,'minReadySeconds':600," OF_APP("web") "}}",
+                replicas - less);
+}
+
+static void replica_set(int size)
+{
+    for (int n = 0; n < size; n++)
+        echo_change("pods", "ADDED",
+                    NAMED("web%d")
+                        OWNED("apps/v1", "ReplicaSet",
+                              "web") ",'labels':{'app':'web'}},'spec':{'nodeName':'n%d'}," RUNS,
+                    n, n / 2);
+    echo_change("poddisruptionbudgets", "ADDED",
+                NAMED("b") "},'spec':{'maxUnavailable':1," OF_APP("web") "}}");
+    scale_down(0);
+}
+
+static void daemon_set(int size)
+{
+    for (int n = 0; n < size; n++) {
+        node(n);
+        echo_change("pods", "ADDED",
+                    NAMED("agent%d")
+                        OWNED("apps/v1", "DaemonSet",
+                              "agent") ",'labels':{'app':'agent'}},'spec':{'nodeName':'n%d'}," RUNS,
+                    n, n);
+    }
+    echo_change("daemonsets", "ADDED",
+                NAMED("agent") "},'spec':{'minReadySeconds':600," OF_APP("agent") "}}");
+}
+
+static void one_more_node(int n)
+{
+    node(replicas + n);
+}
+
+static void a_change_costs_the_same_in_a_workload_ten_times_as_large(void **state)
+{
+    static const struct echo_case cases[] = {
+        {"a pod of a StatefulSet", gone_member, "POST /api/v1/namespaces/ns/pods", stateful_set},
+        {"a StatefulSet's size", scale_stateful, "POST /api/v1/namespaces/ns/pods", NULL},
+        {"a pod of a wide Job", index_succeeds, "POST /api/v1/namespaces/ns/pods", indexed_job},
+        {"a node for a DaemonSet", one_more_node, "POST /api/v1/namespaces/ns/pods", daemon_set},
+        {"a ReplicaSet's size", scale_down, "DELETE /api/v1/namespaces/ns/pods/web", replica_set},
+    };
+    (void)state;
+    compare(cases, sizeof cases / sizeof cases[0], 80);
+}
+
+/* ---- volumes, devices, addresses ---- */
+
+static void volume(const char *class, int n)
+{
+    echo_change("persistentvolumes", "ADDED",
+                "{'metadata':{'name':'%s%d'},'spec':{'storageClassName':'%s','accessModes':['"
+                "ReadWriteOnce'],'capacity':{'storage':'%dGi'}},'status':{'phase':'Available'}}",
+                class, n, class, n + 1);
+}
+
+static void claim(const char *class, int n, int size)
+{
+    echo_change("persistentvolumeclaims", "ADDED",
+                NAMED("for-%s%d") "},'spec':{'storageClassName':'%s','accessModes':['ReadWriteOnce'"
+                                  "],'resources':{'requests':{'storage':'%dGi'}}}}",
+                class, n, class, size);
+}
+
+static void device_claim(int n)
+{
+    echo_change("resourceclaims", "MODIFIED",
+                NAMED("gpu%d") "},'status':{'allocation':{'devices':{'results':[{'driver':'d','"
+                               "pool':'p%d','device':'x'}]}},'reservedFor':[{'uid':'u%d'}]}}",
+                n, n, n);
+}
+
+static void balancer(int n)
+{
+    echo_change("services", "ADDED", NAMED("lb%d") "},'spec':{'type':'LoadBalancer'}}", n);
+}
+
+static void stock(int size)
+{
+    replicas = size;
+    echo_change("devicetaintrules", "ADDED",
+                "{'metadata':{'name':'r'},'spec':{'deviceSelector':{},'taint':{'key':'k','effect':'"
+                "None'}}}");
+    echo_change("addresspools", "ADDED",
+                "{'metadata':{'name':'pool'},'spec':{'addresses':['198.18.0.0/16']}}");
+    for (int n = 0; n < size; n++) {
+        volume("plenty", n);
+        claim("scarce", n, 1);
+        device_claim(n);
+        balancer(n + 10);
+    }
+}
+
+static void claim_of_plenty(int n)
+{
+    claim("plenty", n, replicas / 2);
+}
+
+static void scarce_volume(int n)
+{
+    volume("scarce", n);
+}
+
+static void device_claim_and_its_rule(int n)
+{
+    device_claim(n);
+    echo_settle(5000);
+}
+
+static void a_change_costs_the_same_with_ten_times_the_stock(void **state)
+{
+    static const struct echo_case cases[] = {
+        {"a claim among free volumes", claim_of_plenty, "\"volumeName\":\"plenty", stock},
+        {"a volume among waiting claims", scarce_volume, "\"volumeName\":\"scarce", NULL},
+        {"a ResourceClaim under a taint rule", device_claim_and_its_rule, "would be evicted", NULL},
+    };
+    (void)state;
+    compare(cases, sizeof cases / sizeof cases[0], 50);
+}
+
+/* ---- many at once ---- */
+
+static struct steps cost_of_each(size_t count, const char *resource, const char *type,
+                                 const char *object)
 {
     begin();
-    change("podtemplates", "ADDED", NAMED("owner") "}}");
+    echo_change("podtemplates", "ADDED", NAMED("owner") "}}");
     for (size_t i = 0; i < count; i++)
-        change("configmaps", "ADDED", NAMED("m%zu") OWNED("v1", "PodTemplate", "owner") "}}", i);
-    settle(0);
-    api.bytes = 0;
-    change(resource, type, "%s", object);
-    settle(0);
-    assert_in_range(api.deletes, count, count + 1);
-    size_t each = api.bytes / count;
+        echo_change("configmaps", "ADDED", NAMED("m%zu") OWNED("v1", "PodTemplate", "owner") "}}",
+                    i);
+    echo_settle(0);
+    steps_begin();
+    echo_change(resource, type, "%s", object);
+    echo_settle(0);
+    assert_in_range(echo.deletes, count, count + 1);
+    struct steps each = {steps_taken().blocks / count, steps_taken().bytes / count};
     end();
     return each;
 }
@@ -332,8 +439,8 @@ static void deleting_many_costs_the_same_for_each(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++)
-        expect_alike(ways[i][0], cost_of_each(200, ways[i][1], ways[i][2], ways[i][3]),
-                     cost_of_each(2000, ways[i][1], ways[i][2], ways[i][3]));
+        assert_true(steps_alike(ways[i][0], cost_of_each(200, ways[i][1], ways[i][2], ways[i][3]),
+                                cost_of_each(2000, ways[i][1], ways[i][2], ways[i][3])));
 }
 
 static void of_too_many_ended_pods_the_oldest_goes(void **state)
@@ -341,13 +448,13 @@ static void of_too_many_ended_pods_the_oldest_goes(void **state)
     (void)state;
     begin();
     for (int i = 0; i < 12501; i++)
-        change(
+        echo_change(
             "pods", "ADDED",
             NAMED("p%d") ",'creationTimestamp':'%d-01-01T00:00:00Z'},'status':{'phase':'Failed'}}",
             i, i == 7000 ? 2020 : 2021);
-    settle(20000);
-    assert_int_equal(api.deletes, 1);
-    assert_string_equal(api.deleted, "p7000");
+    echo_settle(20000);
+    assert_int_equal(echo.deletes, 1);
+    assert_string_equal(echo.deleted, "p7000");
     end();
 }
 
@@ -355,23 +462,24 @@ static void requests_for_pod_certificates_do_not_pile_up(void **state)
 {
     (void)state;
     begin();
-    change("podcertificaterequests", "ADDED",
-           NAMED("r") ",'creationTimestamp':'2023-11-14T22:13:20Z'}}");
-    settle(1790000);
-    assert_int_equal(api.deletes, 0);
-    settle(20000);
-    assert_int_equal(api.deletes, 1);
+    echo_change("podcertificaterequests", "ADDED",
+                NAMED("r") ",'creationTimestamp':'2023-11-14T22:13:20Z'}}");
+    echo_settle(1790000);
+    assert_int_equal(echo.deletes, 0);
+    echo_settle(20000);
+    assert_int_equal(echo.deletes, 1);
     end();
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_change_costs_the_same_at_ten_times_the_size),
+        cmocka_unit_test(a_change_costs_the_same_among_ten_times_the_apps),
+        cmocka_unit_test(a_change_costs_the_same_in_a_workload_ten_times_as_large),
+        cmocka_unit_test(a_change_costs_the_same_with_ten_times_the_stock),
         cmocka_unit_test(deleting_many_costs_the_same_for_each),
         cmocka_unit_test(of_too_many_ended_pods_the_oldest_goes),
         cmocka_unit_test(requests_for_pod_certificates_do_not_pile_up),
     };
-    __sanitizer_install_malloc_and_free_hooks(on_malloc, on_free);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,8 +12,9 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
+#include "sched/sieve.h"
 
-enum { SEEDS = 60, STEPS = 50 };
+enum { SEEDS = 100, STEPS = 70, KINDS = 5 };
 
 struct run {
     struct world w;
@@ -164,6 +165,14 @@ static void draw_pod(struct run *r, int i)
                           .memory = below(r, 6), .port = one_in(r, 6) ? 80 + below(r, 2) : 0,
                           .disk = one_in(r, 6) ? below(r, 2) : -1, .likes_disk = one_in(r, 4) ? below(r, 2) : -1,
                           .never_preempts = one_in(r, 8)};
+    if (r->seed % 2 == 0 && i >= KINDS) { /* replicas: what the scheduler has kept is used again */
+        *p = r->c.pods[below(r, KINDS)];
+        p->there = true;
+        p->ending = false;
+        p->node = -1;
+        p->started = i;
+        return;
+    }
     for (int k = 0; k < REF_TERMS; k++) {
         if (one_in(r, 3))
             p->terms[k] = (struct ref_term){.type = 1 + (unsigned)below(r, 4), .topology = (unsigned)below(r, 3), .app = below(r, 3),
@@ -206,6 +215,18 @@ static void check_preemption(struct run *r, int pod, const char *said)
     fail_msg("SEED=%llu pod %d: ended '%s', best is '%s' or as good", (unsigned long long)r->seed, pod, said, wanted);
 }
 
+/* It is the same without what was kept of earlier pods. */
+static void check_message(struct run *r, int pod, const char *said)
+{
+    char afresh[SCHED_MESSAGE] = "";
+    if (!one_in(r, 8))
+        return;
+    sched_sieves_trim(&r->w.state, 0);
+    assert_null(world_place(&r->w, pod_json(r, pod), afresh, NULL, 0));
+    if (strcmp(said, afresh) != 0)
+        fail_msg("SEED=%llu pod %d: said '%s' for '%s'", (unsigned long long)r->seed, pod, said, afresh);
+}
+
 static void place(struct run *r, int i)
 {
     char why[SCHED_MESSAGE] = "", victims[4096] = "";
@@ -218,6 +239,7 @@ static void place(struct run *r, int i)
         fail_msg("SEED=%llu pod %d: %s, the reference says otherwise", (unsigned long long)r->seed, i, on ? on : why);
     if (!on) {
         check_preemption(r, i, victims);
+        check_message(r, i, why);
         r->c.pods[i].there = false;
         return;
     }

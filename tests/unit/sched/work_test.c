@@ -1,5 +1,6 @@
-/* The work for one change does not grow with the cluster. Calls are counted by a plugin; what is to
- * be left alone is poisoned, so that the sanitizer ends the test when it is read. */
+/* What one pod costs the whole scheduler, on 600 nodes and on 6,000 with ten times the pods,
+ * volumes, Services and budgets. Every pod is of a class of its own, as those of StatefulSets and
+ * indexed Jobs are. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -7,141 +8,254 @@
 
 #include <cmocka.h>
 
-#include "../client/script.h"
-#include "sched/queue.h"
-#include "world.h"
+#include "../client/echo.h"
+#include "sched/sched.h"
 
-/* The sanitizer's own; not every compiler brings their header. */
-void poison(const void *at, size_t size) __asm__("__asan_poison_memory_region");
-void unpoison(const void *at, size_t size) __asm__("__asan_unpoison_memory_region");
+enum { SMALL = 600, RARE = 12 }; /* rare: nodes with a label, a device, a fast disk, and no pod */
 
-enum { WINDOW = 100 }; /* the fewest nodes that a pod chooses among */
+#define HOST           "kubernetes.io/hostname"
+#define OVER(app, key) "'labelSelector':{'matchLabels':{'app':'" app "'}},'topologyKey':'" key "'"
+#define REQUIRED(kind, term) \
+    ",'affinity':{'" kind "':{'requiredDuringSchedulingIgnoredDuringExecution':[{" term "}]}}"
+#define SPREAD(term, skew)                                     \
+    ",'topologySpreadConstraints':[{" term ",'maxSkew':" #skew \
+    ",'whenUnsatisfiable':'DoNotSchedule'}]"
+#define NAMED(name) "{'metadata':{'namespace':'ns','name':'" name "'"
+#define BOUND       "/binding"
 
-#define LABELS     "\"labels\":{\"app\":\"a\"}"
-#define OVER_ZONES "\"labelSelector\":{\"matchLabels\":{\"app\":\"a\"}},\"topologyKey\":\"zone\""
-#define SPREAD(skew)                                                    \
-    "\"topologySpreadConstraints\":[{" OVER_ZONES ",\"maxSkew\":" #skew \
-    ",\"whenUnsatisfiable\":\"DoNotSchedule\"}]"
-#define NEAR                                                                              \
-    "\"affinity\":{\"podAffinity\":{\"requiredDuringSchedulingIgnoredDuringExecution\":[" \
-    "{" OVER_ZONES "}]}}"
+static int nodes, pods;
 
-static enum sched_verdict count_filter(struct sched_part *p, const struct sched_node *node)
+static void pod(const char *app, int cpu, const char *spec)
 {
-    (void)node;
-    ++*(unsigned *)p->self;
-    return SCHED_YES;
+    pods++;
+    echo_change(
+        "pods", "ADDED",
+        NAMED("p%d") ",'labels':{'app':'%s','index':'%d'}},'spec':{'schedulerName':'default-"
+                     "scheduler','containers':[{'resources':{'requests':{'cpu':'%d'}}}]%s}}",
+        pods, app, pods, cpu, spec);
 }
 
-static bool count_hint(void *self, const struct sched_class *waiting, const struct sched_event *e)
+static void node(int n)
 {
-    (void)waiting, (void)e;
-    ++*(unsigned *)self;
-    return false;
+    echo_change(
+        "nodes", "ADDED",
+        "{'metadata':{'name':'n%d','labels':{'" HOST
+        "':'n%d','zone':'z%d','rare':'%d'}},'status':{'allocatable':{'cpu':'%d','pods':'99'}}}",
+        n, n, n % 3, n < RARE, n < RARE ? 1 : 4);
 }
 
-static const struct sched_plugin counter = {
-    .name = "Counter", .changes = SCHED_POD_PLACED, .filter = count_filter, .helps = count_hint};
-
-static void counted_world(struct world *w, unsigned *calls)
+static void volume(const char *class, int n)
 {
-    world_init(w);
-    w->profile.percent = 1;
-    w->profile.at[w->profile.count].plugin = &counter;
-    w->profile.at[w->profile.count++].self = calls;
+    echo_change("persistentvolumes", "ADDED",
+                "{'metadata':{'name':'%s%d'},'spec':{'storageClassName':'%s','nodeAffinity':{'"
+                "required':{'nodeSelectorTerms':[{'matchExpressions':[{'key':'" HOST
+                "','operator':'In','values':['n%d']}]}]}}},'status':{'phase':'Available'}}",
+                class, n, class, n);
 }
 
-static void node(struct world *w, unsigned number, unsigned zone)
+static void cluster(int size)
 {
-    world_node(w,
-               "{\"metadata\":{\"name\":\"n%u\",\"labels\":{\"zone\":\"z%u\"}},\"status\":{"
-               "\"allocatable\":{\"pods\":\"9\"}}}",
-               number, zone);
-}
-
-static void one_more_pod_looks_at_a_window_of_nodes(void **state)
-{
-    (void)state;
-    for (unsigned nodes = 300; nodes <= 3000; nodes *= 10) {
-        struct world w;
-        unsigned calls = 0;
-        char name[16];
-        counted_world(&w, &calls);
-        for (unsigned i = 0; i < nodes; i++) {
-            snprintf(name, sizeof name, "n%u", i);
-            node(&w, i, i % 3);
-            world_pod(&w, name, name, LABELS, SPREAD(5) "," NEAR);
-        }
-        assert_non_null(world_choose(&w, LABELS, SPREAD(5) "," NEAR, NULL));
-        for (unsigned i = 2 * WINDOW; i < nodes; i++)
-            poison(w.state.known[i], sizeof(struct sched_node));
-        calls = 0;
-        world_pod(&w, "one more", "n0", LABELS, SPREAD(5) "," NEAR);
-        world_pod_gone(&w, "n1");
-        node(&w, 2, 2);
-        assert_non_null(world_choose(&w, LABELS, SPREAD(5) "," NEAR, NULL));
-        assert_int_equal(calls, WINDOW);
-        node(&w, nodes, 0);
-        for (unsigned i = 0; i < nodes; i++)
-            unpoison(w.state.known[i], sizeof(struct sched_node));
-        world_done(&w);
+    char spec[512];
+    nodes = size;
+    pods = RARE - 1; /* pod N is on node N */
+    echo_change("storageclasses", "ADDED",
+                "{'metadata':{'name':'slow'},'volumeBindingMode':'WaitForFirstConsumer'}");
+    echo_change("storageclasses", "ADDED",
+                "{'metadata':{'name':'fast'},'volumeBindingMode':'WaitForFirstConsumer'}");
+    echo_change("deviceclasses", "ADDED", "{'metadata':{'name':'gpu'}}");
+    echo_change("csinodes", "ADDED", "{'metadata':{'name':'n0'}}");
+    echo_change("services", "ADDED", NAMED("web") "},'spec':{'selector':{'app':'web'}}}");
+    for (int n = 0; n < size; n++) {
+        node(n);
+        volume(n < RARE ? "fast" : "slow", n);
+        snprintf(spec, sizeof spec,
+                 ",'nodeName':'n%d'" REQUIRED("podAntiAffinity", OVER("rival", HOST)), n);
+        if (n >= RARE)
+            pod("web", 3, spec);
+        else
+            echo_change("resourceslices", "ADDED",
+                        "{'metadata':{'name':'s%d'},'spec':{'driver':'d','nodeName':'n%d','pool':{'"
+                        "name':'n%d','resourceSliceCount':1},'devices':[{'name':'x'}]}}",
+                        n, n, n);
+        if (n % 10)
+            continue;
+        echo_change("services", "ADDED", NAMED("s%d") "},'spec':{'selector':{'app':'a%d'}}}", n, n);
+        echo_change("poddisruptionbudgets", "ADDED",
+                    NAMED("b%d") "},'spec':{'selector':{'matchLabels':{'app':'a%d'}}}}", n, n);
     }
 }
 
-static void kept_counts_follow_pods_and_nodes(void **state)
+/* ---- pods that differ only in their text ---- */
+
+static const struct kind {
+    const char *what, *app;
+    int cpu;
+    const char *spec, *awaited;
+} kinds[] =
+    {
+        {"a pod of a Service", "web", 0, ",'nodeSelector':{'rare':'0'}", BOUND},
+        {"a rare label", "x", 0, ",'nodeSelector':{'rare':'1'}", BOUND},
+        {"affinity to a zone", "x", 0,
+         REQUIRED("podAffinity", OVER("web", "zone") ",'namespaceSelector':{}"), BOUND},
+        {"affinity to one host", "pack", 0, REQUIRED("podAffinity", OVER("pack", HOST)), BOUND},
+        {"anti-affinity with few hosts left", "x", 0,
+         REQUIRED("podAntiAffinity", OVER("web", HOST)), BOUND},
+        {"anti-affinity of the others", "rival", 0, "", BOUND},
+        {"anti-affinity with no zone left", "x", 0,
+         REQUIRED("podAntiAffinity", OVER("web", "zone")),
+         "00 node(s) didn't match pod anti-affinity"},
+        {"spread over hosts", "web", 0, SPREAD(OVER("web", HOST), 1), BOUND},
+        {"spread over zones of chosen nodes", "web", 0,
+         SPREAD(OVER("web", "zone"), 99) ",'nodeSelector':{'rare':'0'}", BOUND},
+        {"preemption", "x", 4, ",'priority':9", BOUND},
+        {"a pod that fits nowhere", "x", 4, "", "88 No preemption victims"},
+},
+  *kind;
+
+/* The cluster does not stand still meanwhile. */
+static void pod_of_kind(int n)
 {
-    struct world w;
-    (void)state;
-    world_init(&w);
-    for (unsigned i = 0; i < 3; i++)
-        node(&w, i, i == 2);
-    world_pod(&w, "a", "n1", LABELS, SPREAD(1));
-    assert_string_equal(world_choose(&w, LABELS, SPREAD(1), NULL), "n2");
-    node(&w, 1, 1);
-    assert_string_equal(world_choose(&w, LABELS, SPREAD(1), NULL), "n0");
-    world_pod(&w, "b", "n0", LABELS, SPREAD(1));
-    world_pod(&w, "b", "n0", LABELS ",\"deletionTimestamp\":\"2020-01-01T00:00:00Z\"", SPREAD(1));
-    assert_string_equal(world_choose(&w, LABELS, SPREAD(1), NULL), "n0");
-    world_done(&w);
+    echo_change("pods", "ADDED", NAMED("other") "},'spec':{'nodeName':'n%d'}}", n);
+    pod(kind->app, kind->cpu, kind->spec);
 }
 
-static void an_event_asks_once_for_each_class_that_waits(void **state)
+/* ---- other changes ---- */
+
+static void pod_with_claim(void)
 {
-    enum { PODS = 1000, CLASSES = 2 };
-    struct world w;
-    struct script s = {0};
-    struct sched_queue q;
-    unsigned calls = 0;
-    char name[16];
-    (void)state;
-    script_init(&s);
-    counted_world(&w, &calls);
-    sched_queue_init(&q, s.client.loop, &w.state);
-    for (unsigned i = 0; i < PODS; i++) {
-        struct object pod = {.namespace = "default", .name = name, .uid = name};
-        struct sched_class *class =
-            sched_class_get(&w.state, world_json(&w, "{\"spec\":{\"priority\":%u}}", i % CLASSES));
-        snprintf(name, sizeof name, "p%u", i);
-        sched_queue_refused(&q, sched_queue_add(&q, &pod, class, &w.profile, false),
-                            sched_profile_bit(&w.profile, &counter));
-        sched_class_unref(&w.state, class);
+    char spec[128];
+    snprintf(spec, sizeof spec, ",'volumes':[{'persistentVolumeClaim':{'claimName':'c%d'}}]", pods);
+    pod("x", 0, spec);
+}
+
+static void bound_volume(int n)
+{
+    echo_change("persistentvolumeclaims", "ADDED",
+                NAMED("c%d") ",'annotations':{'pv.kubernetes.io/"
+                             "bind-completed':'yes'}},'spec':{'accessModes':['ReadWriteOncePod'],'"
+                             "volumeName':'slow%d'}}",
+                pods, RARE + n);
+    pod_with_claim();
+}
+
+static void free_volume(int n)
+{
+    echo_change("persistentvolumeclaims", "ADDED",
+                NAMED("c%d") "},'spec':{'storageClassName':'%s'}}", pods, n % 2 ? "fast" : "slow");
+    pod_with_claim();
+}
+
+static void device(int n)
+{
+    char spec[128];
+    echo_change("resourceclaims", "ADDED",
+                NAMED("r%d") "},'spec':{'devices':{'requests':[{'name':'r','exactly':{'"
+                             "deviceClassName':'gpu','allocationMode':'ExactCount','count':1}}]}}}",
+                n);
+    snprintf(spec, sizeof spec, ",'resourceClaims':[{'name':'r','resourceClaimName':'r%d'}]", n);
+    pod("x", 0, spec);
+}
+
+static void backlog(int size)
+{
+    for (int n = 0; n < size / 10; n++) {
+        pod("x", 4, "");
+        pod_with_claim();
     }
-    sched_queue_event(&q, &(struct sched_event){.change = SCHED_POD_PLACED});
-    assert_int_equal(calls, CLASSES);
-    assert_int_equal(q.backoff.count, 0);
-    sched_queue_retry(&q, &counter);
-    assert_int_equal(q.backoff.count, PODS);
-    sched_queue_done(&q);
-    world_done(&w);
-    script_done(&s);
+}
+
+static void pod_goes(int n)
+{
+    char spec[64];
+    snprintf(spec, sizeof spec, ",'nodeName':'n%d'", nodes);
+    (void)n;
+    pod("x", 4, spec);
+    node(nodes++);
+    echo_change("pods", "DELETED", NAMED("p%d") "}}", pods);
+}
+
+static void node_comes(int n)
+{
+    (void)n;
+    node(nodes++);
+}
+
+static const struct echo_case others[] = {
+    {"room among waiting pods", pod_goes, BOUND, backlog},
+    {"a node among waiting pods", node_comes, BOUND, NULL},
+    {"a bound local volume", bound_volume, BOUND, NULL},
+    {"a free local volume", free_volume, "claimRef", NULL},
+    {"a rare device", device, BOUND, NULL},
+};
+enum { KINDS = sizeof kinds / sizeof kinds[0], OTHERS = sizeof others / sizeof others[0] };
+
+static struct sched *begin(int size)
+{
+    struct sched *sched;
+    echo_begin();
+    assert_int_equal(
+        sched_new(&(struct sched_options){.client = &echo.s.client, .caches = echo.caches}, &sched,
+                  NULL),
+        0);
+    echo_settle(0);
+    cluster(size);
+    return sched;
+}
+
+static void measure(int size, struct steps ret_costs[KINDS + OTHERS])
+{
+    struct sched *sched = begin(size);
+    for (kind = kinds; kind < kinds + KINDS; kind++) {
+        int first = pods + 1;
+        *ret_costs++ =
+            echo_cost(&(struct echo_case){kind->what, pod_of_kind, kind->awaited, NULL}, size, 0);
+        for (; first <= pods && !cstr_eq(kind->awaited, BOUND); first++)
+            echo_change("pods", "DELETED", NAMED("p%d") "}}", first);
+    }
+    for (size_t i = 0; i < OTHERS; i++)
+        *ret_costs++ = echo_cost(&others[i], size, 0);
+    sched_free(sched);
+    echo_end();
+}
+
+static void a_pod_costs_the_same_at_ten_times_the_size(void **state)
+{
+    struct steps small[KINDS + OTHERS], large[KINDS + OTHERS];
+    bool alike = true;
+    (void)state;
+    measure(SMALL, small);
+    measure(10 * SMALL, large);
+    for (size_t i = 0; i < KINDS + OTHERS; i++)
+        alike &=
+            steps_alike(i < KINDS ? kinds[i].what : others[i - KINDS].what, small[i], large[i]);
+    assert_true(alike);
+}
+
+static void all_that_wait_follow_the_first_while_there_is_room(void **state)
+{
+    struct sched *sched = begin(RARE);
+    (void)state;
+    for (int n = 0; n < 4; n++)
+        pod("x", 2, "");
+    echo_settle(0);
+    echo.awaited = BOUND;
+    echo.seen = 0;
+    node(RARE);
+    echo_change("pods", "DELETED", NAMED("p%d") "}}", RARE); /* the one that was woken */
+    echo_settle(0);
+    assert_int_equal(echo.seen, 2);
+    node(RARE + 1);
+    echo_settle(0);
+    assert_int_equal(echo.seen, 3);
+    sched_free(sched);
+    echo_end();
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_more_pod_looks_at_a_window_of_nodes),
-        cmocka_unit_test(kept_counts_follow_pods_and_nodes),
-        cmocka_unit_test(an_event_asks_once_for_each_class_that_waits),
+        cmocka_unit_test(a_pod_costs_the_same_at_ten_times_the_size),
+        cmocka_unit_test(all_that_wait_follow_the_first_while_there_is_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -101,7 +101,7 @@ const char *world_place(struct world *w, const struct json *pod, char why[SCHED_
     sched_choose(&cycle, NULL, &choice);
     if (!choice.node) {
         sched_explain(&cycle, &choice.reasons, w->state.known_count, &text);
-        sched_preempt(&cycle, &choice, NULL, "", &p, &preemption);
+        sched_preempt(&cycle, &choice, NULL, &p, &preemption);
         if (p.node && ret_victims)
             name_victims(&p, ret_victims, size);
         if (buf_len(&preemption))

@@ -1,16 +1,5 @@
 /* See labels.h. */
-#include "ctl/labels/labels.h"
-
-#include "base/limits.h"
-#include "ctl/ctl_int.h"
-
-bool ctl_selects(const struct json *selector, const struct json *labels)
-{
-    struct arena a CLEANUP_ARENA;
-    struct selector s;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    return selector_from_object(&a, selector, &s, NULL) == 0 && selector_matches(&s, labels);
-}
+#include "client/labels.h"
 
 const char *labels_value(char to[LABELS_VALUE], const char *ns, struct str key, struct str value)
 {
@@ -35,7 +24,10 @@ void labels_index(const struct json *tree, void (*emit)(void *, const char *), v
 
 void labels_index_orphan(const struct json *tree, void (*emit)(void *, const char *), void *arg)
 {
-    if (!ctl_controller_of(tree))
+    const struct json *owner = json_first(json_path(tree, "metadata.ownerReferences"));
+    while (owner && !json_path_bool(owner, "controller", false))
+        owner = owner->next;
+    if (!owner)
         labels_index(tree, emit, arg);
 }
 
@@ -49,31 +41,23 @@ static void each_with(const struct cache *c, const char *index, const char *ns,
             cache_index_each(c, index, labels_value(value, ns, t->key, t->values[i]), fn, ctx);
 }
 
-static bool count_down(void *left, struct object *o)
-{
-    (void)o;
-    return --*(int64_t *)left > 0;
-}
-
-/* Counts in rounds that double, so that a label which everything has costs no more than the rarest.
- */
 static const struct selector_term *rarest(const struct cache *c, const char *index, const char *ns,
                                           const struct selector *s)
 {
-    bool any = true;
-    for (int64_t most = 2; any; most *= 2) {
-        any = false;
-        for (uint32_t i = 0; i < s->term_count; i++) {
-            int64_t left = most;
-            if (s->terms[i].op != SELECTOR_IN)
-                continue;
-            any = true;
-            each_with(c, index, ns, &s->terms[i], count_down, &left);
-            if (left > 0)
-                return &s->terms[i];
+    char value[LABELS_VALUE];
+    const struct selector_term *best = NULL;
+    size_t fewest = SIZE_MAX;
+    for (uint32_t i = 0; i < s->term_count; i++) {
+        const struct selector_term *t = &s->terms[i];
+        size_t count = 0;
+        for (uint32_t k = 0; k < t->value_count; k++)
+            count += cache_index_count(c, index, labels_value(value, ns, t->key, t->values[k]));
+        if (t->op == SELECTOR_IN && count < fewest) {
+            fewest = count;
+            best = t;
         }
     }
-    return NULL;
+    return best;
 }
 
 void labels_candidates(const struct cache *c, const char *index, const char *ns,
@@ -88,16 +72,24 @@ void labels_candidates(const struct cache *c, const char *index, const char *ns,
 }
 
 /* The longest value is most often a name or a hash, which few share. */
+const struct json *labels_most_telling(const struct json *labels)
+{
+    const struct json *best = NULL;
+    for (const struct json *l = json_first(labels); l; l = l->next)
+        if (json_str(l).n > json_str(best).n)
+            best = l;
+    return best;
+}
+
 void labels_index_selects(const struct json *tree, void (*emit)(void *, const char *), void *arg)
 {
     char value[LABELS_VALUE];
-    const struct json *selector = json_path(tree, "spec.selector"), *best = NULL;
+    const struct json *selector = json_path(tree, "spec.selector");
     const struct json *labels = json_get(selector, "matchLabels");
-    for (const struct json *l = json_first(labels ? labels : selector); l; l = l->next)
-        if (json_str(l).n > json_str(best).n)
-            best = l;
-    emit(arg, labels_value(value, json_path_cstr(tree, "metadata.namespace"),
-                           best ? best->key : STR(""), json_str(best)));
+    const struct json *best = labels_most_telling(labels ? labels : selector);
+    if (!json_absent(selector))
+        emit(arg, labels_value(value, json_path_cstr(tree, "metadata.namespace"),
+                               best ? best->key : STR(""), json_str(best)));
 }
 
 struct suitors {

@@ -1,0 +1,22 @@
+/* Finds the free PersistentVolume that serves a claim best (storage_better) without reading the
+ * others: an index keeps them by class, place, access modes and size. */
+#ifndef CLIENT_FREE_VOLUMES_H
+#define CLIENT_FREE_VOLUMES_H
+
+#include "client/cache.h"
+
+struct free_volumes_search {
+    const struct cache *volumes;
+    struct arena *arena;
+    const struct json *claim;
+    const char *node; /* that must reach it; NULL: none */
+    const struct json *node_labels;
+    bool (*taken)(void *ctx, const char *volume); /* may be NULL */
+    void *ctx;
+};
+
+int free_volumes_index(struct cache *volumes) MUST_CHECK;
+/* Decoded in the arena. NULL: there is none, or the arena has failed. */
+struct json *free_volumes_find(const struct free_volumes_search *s);
+
+#endif

@@ -1,0 +1,31 @@
+/* The nodes that take part in a spread constraint (KEP-3094), counted by domain. Constraints that
+ * choose nodes alike share one, and the last few outlive their pods: only making one visits all
+ * nodes. */
+#ifndef SCHED_COUNTS_SCOPE_H
+#define SCHED_COUNTS_SCOPE_H
+
+#include "sched/counts/tally.h"
+#include "sched/state.h"
+
+struct sched_scope {
+    struct list link; /* on sched_state.scopes; the last used first */
+    uint32_t refs, topology;
+    uint64_t id;
+    struct arena arena;
+    const struct json *rule;
+    struct sched_tally nodes;
+};
+
+/* With a reference; NULL: out of memory. rule: the members nodeSelector, affinity and tolerations
+ * of a pod's spec, as far as they are honoured, and "labels", the keys that a node must have. */
+struct sched_scope *sched_scope_get(struct sched_state *s, const struct json *rule,
+                                    uint32_t topology) MUST_CHECK;
+void sched_scope_unref(struct sched_state *s, struct sched_scope *scope); /* accepts NULL */
+bool sched_scope_has(const struct sched_scope *scope, const struct sched_node *node);
+
+/* For state.c: a known node comes (1) or goes (-1); it does both for a change. */
+void sched_scopes_node(struct sched_state *s, const struct sched_node *node, int by);
+/* Frees all but so many of those that nobody uses. */
+void sched_scopes_trim(struct sched_state *s, size_t kept);
+
+#endif
