@@ -92,6 +92,10 @@ endif
 $(BUILD)/gen/layers.mk: core/LAYERS tests/lint/layers.awk
 	@mkdir -p $(@D) && awk -v out=make -f tests/lint/layers.awk core/LAYERS >$@
 
+$(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(LIBRARIES)
+	@$< $(M)/include/asm >$@
+lint $(foreach f,ship asan fuzz sim,$(DIR_$(f))/obj/kernel-glue/abi/seccomp_profile.o): $(BUILD)/gen/syscall_names.h
+
 SCHEMA_GEN := $(call find_c,core/schema/gen)
 ifneq ($(SCHEMA_GEN),)
 SCHEMA_TABLES := $(BUILD)/gen/schema_tables.c

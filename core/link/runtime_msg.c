@@ -2,7 +2,7 @@
 #include "link/runtime_msg.h"
 
 enum { ADDR_BYTES = 24 };
-enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4 };
+enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4, POD_OWN_USERS = 8 };
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
 enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8 };
 enum { VOLUME_MAKE = 1, VOLUME_GROUP_ONCE = 2 };
@@ -152,7 +152,7 @@ void runtime_put_pod(struct buf *out, const struct runtime_pod *p)
     runtime_put_cstr(out, RT_HOSTNAME, p->hostname);
     runtime_put_cstr(out, RT_CGROUP, p->cgroup);
     field_put_u64(out, RT_FLAGS, (p->host_network ? POD_HOST_NETWORK : 0) | (p->host_pid ? POD_HOST_PID : 0) |
-                                       (p->host_ipc ? POD_HOST_IPC : 0));
+                                       (p->host_ipc ? POD_HOST_IPC : 0) | (p->own_users ? POD_OWN_USERS : 0));
     for (size_t i = 0; i < p->addr_count; i++)
         runtime_put_addr(out, RT_ADDR, &p->addrs[i]);
     put_texts(out, RT_SYSCTL, p->sysctls);
@@ -184,6 +184,7 @@ int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod
     p.host_pid = flags & POD_HOST_PID;
     p.host_ipc = flags & POD_HOST_IPC;
     imsg_get(m, RT_SPEC, &p.resources_json);
+    p.own_users = flags & POD_OWN_USERS;
     if (rc == 0)
         *ret_pod = p;
     return rc;

@@ -97,6 +97,7 @@ static int start(struct runtime_role *r, struct err *err)
     plugin_host_init(&r->plugins, env->loop, env->start.data_dir, run_dir, env->settings);
     struct engine_options engine = {.loop = env->loop, .data_dir = env->start.data_dir, .run_dir = run_dir,
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,
+                                    .decode_seccomp = oci_seccomp_decode,
                                     .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_logs = true};
     rc = engine_open(&engine, &r->engine, err);
     if (rc == 0 && (rc = runtime_serve_new(env->loop, engine_runtime(r->engine), &r->serve)) < 0)

@@ -181,6 +181,7 @@ static void create(struct step *s)
         .cgroup = p->cgroup, .host_network = p->host_network,
         .host_pid = json_path_bool(s->spec, "hostPID", false),
         .host_ipc = json_path_bool(s->spec, "hostIPC", false),
+        .own_users = !json_path_bool(s->spec, "hostUsers", true),
         .sysctls = sysctls(s)};
     if (!take_address(p) || s->a->failed) {
         pod_retry_later(p);

@@ -9,5 +9,6 @@
 
 container_decode_fn oci_spec_decode;
 container_decode_resources_fn oci_resources_decode;
+container_decode_seccomp_fn oci_seccomp_decode;
 
 #endif

@@ -30,6 +30,7 @@ struct runtime_pod {
      * "burstable/pod<uid>", "besteffort/pod<uid>" */
     const char *cgroup;
     bool host_network, host_pid, host_ipc;
+    bool own_users; /* a user namespace; never with one of the three */
     struct net_addr addrs[RUNTIME_MAX_ADDRS]; /* of eth0; none with host_network */
     size_t addr_count;
     const char *const *sysctls; /* "net.core.somaxconn=128", NULL-terminated, or NULL */

@@ -1,6 +1,6 @@
 /*
- * From clone to exec, in this order: own session, limits, root (or the joined namespaces), terminal,
- * user, working directory, capabilities, seccomp, exec. Nothing of the host is open any more when
+ * From clone to exec, in this order: own session, root (or the joined namespaces), terminal, working
+ * directory, limits, user, capabilities, seccomp, gate, exec. Nothing of the host is open any more when
  * the working directory is entered.
  */
 #include "drivers/launch/launch.h"
@@ -9,11 +9,10 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/resource.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "drivers/launch/report.h"
 #include "drivers/launch/users.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
@@ -21,20 +20,7 @@
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
 
-enum { CODE_NOT_FOUND = 127, CODE_NOT_EXECUTABLE = 126, CODE_SETUP = 128, REPORT_FD = 3 };
-
-static void fail(int report, int exit_code, const struct err *err) __attribute__((noreturn));
-static void fail(int report, int exit_code, const struct err *err)
-{
-    char text[sizeof err->text + 4];
-    size_t n = strlen(err->text);
-    text[0] = LAUNCH_FAILED;
-    text[1] = (char)err->code;
-    text[2] = (char)exit_code;
-    memcpy(text + 3, err->text, n);
-    send(report, text, n + 3, MSG_NOSIGNAL);
-    _exit(exit_code);
-}
+enum { CODE_NOT_FOUND = 127, CODE_NOT_EXECUTABLE = 126, CODE_SETUP = 128 };
 
 static int set_streams(const struct launch *l, struct err *err)
 {
@@ -51,56 +37,49 @@ static int give_streams(uint32_t uid)
 {
     struct stat st;
     for (int i = 0; i < 3; i++)
-        if (fstat(i, &st) == 0 && S_ISFIFO(st.st_mode) && fchown(i, uid, (gid_t)-1) < 0)
+        if (fstat(i, &st) == 0 && S_ISFIFO(st.st_mode) && fchown(i, uid, (gid_t)-1) < 0 && errno != EPERM &&
+            errno != EINVAL && errno != EROFS)
             return -1;
     return 0;
 }
 
-/* Where the host keeps CAP_SYS_RESOURCE to itself, no limit can be raised: as far as it goes then. */
-static int set_limit(const struct plan_rlimit *limit)
+/* The same for a user namespace, within which a pipe of the machine cannot be given away. */
+static void open_streams(void)
 {
-    struct rlimit r = {limit->soft, limit->hard}, have;
-    int resource = (int)limit->resource;
-    if (setrlimit(resource, &r) == 0)
-        return 0;
-    if (errno != EPERM || getrlimit(resource, &have) < 0)
-        return -1;
-    r.rlim_max = have.rlim_max;
-    r.rlim_cur = r.rlim_cur < r.rlim_max ? r.rlim_cur : r.rlim_max;
-    return setrlimit(resource, &r);
+    for (int i = 0; i < 3; i++)
+        if (mount_magic(i) == MOUNT_MAGIC_PIPE)
+            fchmod(i, 0666);
 }
 
-static int set_limits(const struct plan *p, struct err *err)
+/* ---- AppArmor ---- */
+
+/* Opened in the machine's /proc, which no image has had a hand in (CVE-2019-16884). */
+static int open_apparmor(struct launch *l, struct err *err)
 {
-    char text[16];
-    for (size_t i = 0; i < p->rlimit_count; i++)
-        if (set_limit(&p->rlimits[i]) < 0)
-            return err_set_errno(err, "resource limit %d", (int)p->rlimits[i].resource);
-    if (p->oom_adjust < -1000)
+    const char *profile = l->plan->apparmor;
+    char enabled = 'N';
+    l->apparmor_fd = -1;
+    if (!profile[0])
         return 0;
-    int n = snprintf(text, sizeof text, "%d", p->oom_adjust), fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
-    /* Lowering it takes the same right; without it the container is as likely to end as its runtime. */
-    if (fd < 0 || (write(fd, text, (size_t)n) != n && errno != EACCES && errno != EPERM))
-        err_set_errno(err, "oom_score_adj");
-    else
-        n = 0;
-    if (fd >= 0)
-        close(fd);
-    return n ? -E_IO : 0;
+    int fd = open("/sys/module/apparmor/parameters/enabled", O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || read(fd, &enabled, 1) != 1 || enabled != 'Y')
+        return cstr_eq(profile, "unconfined") ? 0 :
+               err_set(err, E_UNSUPPORTED, "AppArmor profile %s: AppArmor is not enabled on the host", profile);
+    l->apparmor_fd = open("/proc/self/attr/apparmor/exec", O_WRONLY | O_CLOEXEC);
+    return l->apparmor_fd < 0 ? err_set_errno(err, "AppArmor profile %s", profile) : 0;
 }
 
-static int enter(struct launch *l, struct err *err)
+static int set_apparmor(const struct launch *l, struct err *err)
 {
-    const struct plan *p = l->plan;
-    process_new_keyring();
-    if (p->flags & PLAN_EXEC) {
-        if (process_enter(l->join_pidfd, PROCESS_NEW_MOUNT | PROCESS_NEW_CGROUP) < 0)
-            return err_set_errno(err, "join the container");
+    const char *profile = l->plan->apparmor;
+    if (l->apparmor_fd < 0)
         return 0;
-    }
-    if (p->flags & PLAN_NEW_CGROUP && process_unshare(PROCESS_NEW_CGROUP) < 0)
-        return err_set_errno(err, "cgroup namespace");
-    return launch_rootfs(l, err);
+    const char *request = arena_printf(l->a, "exec %s", profile);
+    if (request && write(l->apparmor_fd, request, strlen(request)) > 0)
+        return 0;
+    if (errno == ENOENT)
+        return err_set(err, E_NOT_FOUND, "apparmor profile not found %s: load it on the host with apparmor_parser", profile);
+    return err_set_errno(err, "AppArmor profile %s", profile);
 }
 
 /* ---- the working directory ---- */
@@ -127,22 +106,41 @@ static int set_directory(const struct plan *p, struct err *err)
 
 /* ---- rights ---- */
 
-static int set_rights(const struct plan *p, const struct users_identity *who, struct err *err)
+static int set_filter(const struct launch *l, struct err *err)
 {
-    bool early = p->seccomp.n && !(p->flags & PLAN_NO_NEW_PRIVS);
+    int listener = l->plan->seccomp.n ? seccomp_install(l->plan->seccomp, l->plan->seccomp_flags) : 0;
+    if (listener < 0 || (listener > 0 && launch_report_send(l->report, REPORT_LISTENER, listener) < 0))
+        return err_set_errno(err, "seccomp");
+    return 0;
+}
+
+/* Who maps only the own ids, without being root, may not set groups. */
+static int set_user(const struct users_identity *who)
+{
+    int rc = caps_user(who->uid, who->gid, who->groups, who->group_count);
+    bool asks = who->group_count > 1 || (who->group_count && who->groups[0] != who->gid);
+    return rc == -E_PERM && !asks && !process_is_real_root() ? caps_ids(who->uid, who->gid) : rc;
+}
+
+static int set_rights(const struct launch *l, const struct users_identity *who, struct err *err)
+{
+    const struct plan *p = l->plan;
+    if (caps_bound(p->bounding) < 0 || caps_keep() < 0)
+        return err_set_errno(err, "bounding capabilities");
+    if (set_user(who) < 0)
+        return err_set_errno(err, "user %u:%u", who->uid, who->gid);
+    if (!(p->flags & PLAN_STANDALONE))
+        process_die_with_parent(); /* the change of user has cleared it */
     if (p->flags & PLAN_NO_NEW_PRIVS && process_no_new_privs() < 0)
         return err_set_errno(err, "no_new_privs");
     /* Without no_new_privs a filter needs CAP_SYS_ADMIN: it goes in while that is still there. */
-    if (early && seccomp_install(p->seccomp) < 0)
-        return err_set_errno(err, "seccomp");
-    if (caps_bound(p->bounding) < 0 || caps_keep() < 0)
-        return err_set_errno(err, "bounding capabilities");
-    if (caps_user(who->uid, who->gid, who->groups, who->group_count) < 0)
-        return err_set_errno(err, "user %u:%u", who->uid, who->gid);
-    if (caps_set(p->effective, p->permitted, p->inheritable) < 0 || caps_set_ambient(p->ambient) < 0)
+    if (!(p->flags & PLAN_NO_NEW_PRIVS) && p->seccomp.n) {
+        int rc = caps_set(UINT64_MAX, UINT64_MAX, 0) < 0 ? err_set_errno(err, "capabilities") : set_filter(l, err);
+        if (rc < 0)
+            return rc;
+    }
+    if (caps_set(p->effective, p->permitted, p->inheritable & p->bounding) < 0 || caps_set_ambient(p->ambient) < 0)
         return err_set_errno(err, "capabilities");
-    if (p->seccomp.n && !early && seccomp_install(p->seccomp) < 0)
-        return err_set_errno(err, "seccomp");
     return 0;
 }
 
@@ -160,7 +158,8 @@ static const char *variable(char **env, const char *name)
 static bool executable(const char *path)
 {
     struct stat st;
-    return stat(path, &st) == 0 && S_ISREG(st.st_mode) && faccessat(AT_FDCWD, path, X_OK, AT_EACCESS) == 0;
+    return stat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_mode & 0111 &&
+           (faccessat(AT_FDCWD, path, X_OK, AT_EACCESS) == 0 || errno != EACCES); /* a filter may forbid asking */
 }
 
 /* Looks through PATH as execvp does, and says what was wrong as other runtimes do. */
@@ -177,7 +176,7 @@ static const char *find_program(struct arena *a, const char *name, const char *p
         if (executable(name))
             return name;
         *ret_code = CODE_NOT_EXECUTABLE;
-        err_set(err, E_PERM, "exec: \"%s\": %s", name, S_ISDIR(st.st_mode) ? "is a directory" : "permission denied");
+        err_set(err, E_PERM, "exec: \"%s\": %s", name, S_ISDIR(st.st_mode) ? "is a directory: permission denied" : "permission denied");
         return NULL;
     }
     while (name[0] && str_split(&rest, ':', &dir)) {
@@ -214,64 +213,106 @@ static int add_home(struct launch *l, const struct users_identity *who)
     return 0;
 }
 
-/* Only the report stays, at a known number, and goes with exec. */
-static int close_rest(struct launch *l)
+static int close_rest(const struct launch *l)
 {
-    if (l->report != REPORT_FD) {
-        if (dup3(l->report, REPORT_FD, O_CLOEXEC) < 0)
-            return -1;
-        l->report = REPORT_FD;
-    }
-    return process_close_from(REPORT_FD + 1, false);
+    int kept[] = {l->report, l->gate, l->gate_report};
+    return process_close_others(3 + (int)l->plan->kept_fds, kept, l->plan->flags & PLAN_GATED ? 3 : 1);
 }
 
-static void execute(struct launch *l, const struct users_identity *who) __attribute__((noreturn));
-static void execute(struct launch *l, const struct users_identity *who)
+static void leave(int signal)
+{
+    _exit(128 + signal);
+}
+
+static int pass_gate(struct launch *l, struct err *err)
+{
+    char byte;
+    if (launch_report_send(l->report, REPORT_READY, -1) < 0 || read(l->gate, &byte, 1) != 1)
+        return err_set_errno(err, "wait for the start");
+    l->report = l->gate_report;
+    return 0;
+}
+
+static int enter(struct launch *l, struct err *err)
 {
     const struct plan *p = l->plan;
-    struct err err = {0};
-    int code = CODE_SETUP;
-    if (set_directory(p, &err) < 0 || set_rights(p, who, &err) < 0)
-        fail(l->report, code, &err);
-    process_die_with_parent(); /* the change of user has cleared it */
+    int rc = 0;
+    default_signals();
+    if (p->flags & PLAN_GATED) { /* a process 1 gets no signal that it has no handler for */
+        signal(SIGTERM, leave);
+        signal(SIGINT, leave);
+        signal(SIGHUP, leave);
+    }
+    setsid();
+    if (!(p->flags & PLAN_STANDALONE)) {
+        process_die_with_parent();
+        rc = launch_privileged_settings(p, err);
+    }
+    /* Processes that share the namespace must not look into this one before it is theirs. */
+    if (rc == 0 && process_set_dumpable(false) < 0)
+        rc = err_set_errno(err, "dumpable");
+    if (rc == 0 && !(p->flags & PLAN_TERMINAL))
+        rc = set_streams(l, err);
+    if (rc < 0 || (rc = open_apparmor(l, err)) < 0)
+        return rc;
+    if (p->flags & PLAN_USERS)
+        open_streams();
+    if (!(p->flags & PLAN_KEEP_KEYRING))
+        process_new_keyring();
+    return launch_enter(l, err);
+}
+
+static int become_user(struct launch *l, struct err *err)
+{
+    const struct plan *p = l->plan;
+    struct users_identity who;
+    int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int rc = users_find(l->a, root, p->user, p->uid, p->gid, p->groups, p->group_count, !(p->flags & PLAN_OWN_GROUPS),
+                        &who, err);
+    if (p->flags & PLAN_STANDALONE) {
+        who.groups = p->groups;
+        who.group_count = p->group_count;
+    }
+    if (rc == 0 && p->flags & PLAN_TERMINAL)
+        rc = launch_terminal(l, who.uid, err);
+    if (rc < 0 || (rc = set_apparmor(l, err)) < 0)
+        return rc;
+    if (give_streams(who.uid) < 0)
+        return err_set_errno(err, "owner of the standard streams");
+    if (close_rest(l) < 0 || add_home(l, &who) < 0)
+        return err_set_errno(err, "close descriptors");
     umask(p->umask);
-    const char *program = find_program(l->a, p->args[0], variable(p->env, "PATH"), &code, &err);
-    if (!program)
-        fail(l->report, code, &err);
-    execve(program, p->args, p->env);
-    code = errno == ENOENT ? CODE_NOT_FOUND : CODE_NOT_EXECUTABLE;
-    err_set_errno(&err, "exec %s", program);
-    fail(l->report, code, &err);
+    /* A directory may be open to root and not to the user, or (on NFS) the other way round. */
+    int entered = set_directory(p, err);
+    if (entered < 0 && entered != -E_PERM)
+        return entered;
+    if ((rc = launch_process_settings(p, err)) < 0 || (rc = set_rights(l, &who, err)) < 0)
+        return rc;
+    return entered < 0 ? set_directory(p, err) : 0;
 }
 
 void launch_child(struct launch *l)
 {
     const struct plan *p = l->plan;
-    struct users_identity who;
     struct err err = {0};
-    default_signals();
-    process_die_with_parent();
-    setsid();
-    if (set_limits(p, &err) < 0)
-        fail(l->report, CODE_SETUP, &err);
-    /* Processes that share the namespace must not look into this one before it is theirs. */
-    if (process_set_dumpable(false) < 0)
-        err_set_errno(&err, "dumpable");
-    if (err.code || (!(p->flags & PLAN_TERMINAL) && set_streams(l, &err) < 0) || enter(l, &err) < 0)
-        fail(l->report, CODE_SETUP, &err);
-    int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (users_find(l->a, root, p->user, p->uid, p->gid, p->groups, p->group_count, !(p->flags & PLAN_OWN_GROUPS),
-                   &who, &err) < 0)
-        fail(l->report, CODE_SETUP, &err);
-    if (p->flags & PLAN_TERMINAL && launch_terminal(l, who.uid, &err) < 0)
-        fail(l->report, CODE_SETUP, &err);
-    if (give_streams(who.uid) < 0) {
-        err_set_errno(&err, "owner of the standard streams");
-        fail(l->report, CODE_SETUP, &err);
+    int code = CODE_SETUP;
+    const char *program = NULL;
+    if (enter(l, &err) < 0 || become_user(l, &err) < 0 ||
+        (p->arg_count && !(program = find_program(l->a, p->args[0], variable(p->env, "PATH"), &code, &err))))
+        launch_report_fail(l->report, code, &err);
+    if ((p->flags & PLAN_NO_NEW_PRIVS && set_filter(l, &err) < 0) || (p->flags & PLAN_GATED && pass_gate(l, &err) < 0) ||
+        launch_hooks(l, CONTAINER_START_CONTAINER, "created", &err) < 0)
+        launch_report_fail(l->report, CODE_SETUP, &err);
+    if (!program) {
+        err_set(&err, E_INVALID, "process.args: must name a program");
+        launch_report_fail(l->report, CODE_SETUP, &err);
     }
-    if (close_rest(l) < 0 || add_home(l, &who) < 0) {
-        err_set_errno(&err, "close descriptors");
-        fail(l->report, CODE_SETUP, &err);
+    execve(program, p->args, p->env);
+    code = errno == ENOENT ? CODE_NOT_FOUND : CODE_NOT_EXECUTABLE;
+    err_set_errno(&err, "exec %s", program);
+    if (p->flags & PLAN_GATED) { /* engines look for this in the container's output, as runc puts it there */
+        dprintf(2, "%s\n", err.text);
+        _exit(1);
     }
-    execute(l, &who);
+    launch_report_fail(l->report, code, &err);
 }

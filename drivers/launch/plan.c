@@ -27,14 +27,14 @@ static char *text(struct arena *a, struct str s)
     return arena_strndup(a, s.p, s.n);
 }
 
-static int read_mount(struct arena *a, const struct counts *c, struct plan *p, uint8_t tag, struct str bytes)
+static int read_mount(struct arena *a, struct plan *p, uint8_t tag, struct str bytes)
 {
     if (tag == PLAN_MOUNT) {
         struct plan_mount *m = &p->mounts[p->mount_count++];
-        *m = (struct plan_mount){.fd = -1, .type = "", .source = ""};
+        *m = (struct plan_mount){.fd = -1, .made = -1, .type = "", .source = ""};
         m->destination = text(a, bytes);
-        m->options = list_of(a, c->of[PLAN_MOUNT_OPTION], sizeof *m->options);
-        return m->options ? 0 : -E_NOMEM;
+        m->options = ++p->next_option; /* behind the NULL that ends the list before */
+        return 0;
     }
     if (!p->mount_count)
         return -E_SYNTAX;
@@ -47,7 +47,16 @@ static int read_mount(struct arena *a, const struct counts *c, struct plan *p, u
         return 0;
     case PLAN_MOUNT_TYPE: m->type = text(a, bytes); return 0;
     case PLAN_MOUNT_SOURCE: m->source = text(a, bytes); return 0;
-    case PLAN_MOUNT_OPTION: m->options[m->option_count++] = text(a, bytes); return 0;
+    case PLAN_MOUNT_OPTION:
+        *p->next_option++ = text(a, bytes);
+        m->option_count++;
+        return 0;
+    case PLAN_MOUNT_PROPAGATION: m->propagation = (unsigned)field_u64(bytes); return 0;
+    case PLAN_MOUNT_COPY_UP: m->copy_up = true; return 0;
+    case PLAN_MOUNT_AGAIN:
+        m->again = true;
+        m->cleared = (unsigned)field_u64(bytes);
+        return 0;
     case PLAN_MOUNT_ATTRIBUTES: m->attributes = (unsigned)field_u64(bytes); return 0;
     default: return -E_SYNTAX;
     }
@@ -76,7 +85,37 @@ static int read_device(struct plan *p, struct str b)
     return 0;
 }
 
-static int read_field(struct arena *a, const struct counts *c, struct plan *p, uint8_t tag, struct str b)
+static int read_hook(struct arena *a, struct plan *p, uint8_t tag, struct str b)
+{
+    if (tag == PLAN_HOOK)
+        p->hooks[p->hook_count++] = (struct container_hook){.name = text(a, b), .path = "", .args = ++p->next_hook_arg,
+                                                            .env = ++p->next_hook_env};
+    if (!p->hook_count)
+        return -E_SYNTAX;
+    struct container_hook *h = &p->hooks[p->hook_count - 1];
+    switch (tag) {
+    case PLAN_HOOK_STAGE: h->stage = (enum container_stage)field_u64(b); break;
+    case PLAN_HOOK_PATH: h->path = text(a, b); break;
+    case PLAN_HOOK_ARG: *p->next_hook_arg++ = text(a, b); break;
+    case PLAN_HOOK_ENV: *p->next_hook_env++ = text(a, b); break;
+    case PLAN_HOOK_TIMEOUT: h->timeout_s = (int)field_u64(b); break;
+    }
+    return 0;
+}
+
+static int read_scheduler(struct plan *p, struct str b)
+{
+    int64_t v[7];
+    if (b.n != sizeof v)
+        return -E_SYNTAX;
+    for (int i = 0; i < 7; i++)
+        v[i] = (int64_t)get_le(b.p + 8 * i, 8);
+    p->scheduler = (struct container_scheduler){v[0], v[1], v[2], v[3], v[4], v[5], v[6]};
+    p->has_scheduler = true;
+    return 0;
+}
+
+static int read_field(struct arena *a, struct plan *p, uint8_t tag, struct str b)
 {
     switch (tag) {
     case PLAN_FLAGS: p->flags = (unsigned)field_u64(b); return 0;
@@ -102,14 +141,31 @@ static int read_field(struct arena *a, const struct counts *c, struct plan *p, u
     case PLAN_ROWS: p->rows = (unsigned)field_u64(b); return 0;
     case PLAN_DEVICE: p->devices[p->device_count++].path = text(a, b); return 0;
     case PLAN_DEVICE_NUMBERS: return read_device(p, b);
-    default: return read_mount(a, c, p, tag, b);
+    case PLAN_SECCOMP_FLAGS: p->seccomp_flags = (unsigned)field_u64(b); return 0;
+    case PLAN_IO_PRIORITY: p->io_priority = (unsigned)field_u64(b); return 0;
+    case PLAN_ROOT_PROPAGATION: p->root_propagation = (unsigned)field_u64(b); return 0;
+    case PLAN_JOIN: p->join = (unsigned)field_u64(b); return 0;
+    case PLAN_KEPT_FDS: p->kept_fds = (unsigned)field_u64(b); return 0;
+    case PLAN_APPARMOR: p->apparmor = text(a, b); return 0;
+    case PLAN_INITIAL_CPUS: p->initial_cpus = text(a, b); return 0;
+    case PLAN_FINAL_CPUS: p->final_cpus = text(a, b); return 0;
+    case PLAN_HOSTNAME: p->hostname = text(a, b); return 0;
+    case PLAN_DOMAINNAME: p->domainname = text(a, b); return 0;
+    case PLAN_ROOT_PATH: p->root_path = text(a, b); return 0;
+    case PLAN_STATE: p->state = text(a, b); return 0;
+    case PLAN_SYSCTL: p->sysctls[p->sysctl_count++] = text(a, b); return 0;
+    case PLAN_SCHEDULER: return read_scheduler(p, b);
+    case PLAN_HOOK ... PLAN_HOOK_TIMEOUT: return read_hook(a, p, tag, b);
+    default: return read_mount(a, p, tag, b);
     }
 }
 
 int plan_read(struct arena *a, struct str fields, struct plan *ret_plan)
 {
     struct counts c = {0};
-    struct plan p = {.uid = -1, .gid = -1, .umask = 022, .oom_adjust = -1001, .cwd = "/", .user = ""};
+    struct plan p = {.uid = -1, .gid = -1, .umask = 022, .oom_adjust = -1001, .cwd = "/", .user = "",
+                     .apparmor = "", .initial_cpus = "", .final_cpus = "", .hostname = "", .domainname = "",
+                     .state = "{}"};
     size_t at = 0;
     uint8_t tag;
     struct str bytes;
@@ -122,10 +178,15 @@ int plan_read(struct arena *a, struct str fields, struct plan *ret_plan)
     p.masks = list_of(a, c.of[PLAN_MASK], sizeof *p.masks);
     p.read_only = list_of(a, c.of[PLAN_READ_ONLY], sizeof *p.read_only);
     p.devices = list_of(a, c.of[PLAN_DEVICE], sizeof *p.devices);
+    p.sysctls = list_of(a, c.of[PLAN_SYSCTL], sizeof *p.sysctls);
+    p.hooks = list_of(a, c.of[PLAN_HOOK], sizeof *p.hooks);
+    p.next_option = list_of(a, c.of[PLAN_MOUNT] + c.of[PLAN_MOUNT_OPTION], sizeof(char *));
+    p.next_hook_arg = list_of(a, c.of[PLAN_HOOK] + c.of[PLAN_HOOK_ARG], sizeof(char *));
+    p.next_hook_env = list_of(a, c.of[PLAN_HOOK] + c.of[PLAN_HOOK_ENV], sizeof(char *));
     if (rc == 0 && a->failed)
         rc = -E_NOMEM;
     while (rc == 0 && (rc = field_next(fields, &at, &tag, &bytes)) > 0)
-        rc = read_field(a, &c, &p, tag, bytes);
+        rc = read_field(a, &p, tag, bytes);
     if (rc == 0 && a->failed)
         rc = -E_NOMEM;
     if (rc == 0)

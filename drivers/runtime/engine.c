@@ -281,7 +281,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
         return err_set(err, E_NOMEM, "out of memory");
     e->o = *o;
     e->loop = o->loop;
-    e->pods_dir = e->logs_dir = e->volumes_dir = e->run_dir = e->cgroup = e->log_links = -1;
+    e->pods_dir = e->logs_dir = e->volumes_dir = e->run_dir = e->cgroup = e->log_links = e->shim_program = -1;
     list_init(&e->waiting);
     buf_init(&e->message, SHIM_MSG_BYTES);
     record_boot_id(e->boot_id);
@@ -331,7 +331,7 @@ void engine_close(struct engine *e)
     map_done(&e->containers, NULL);
     map_done(&e->sessions, NULL);
     buf_done(&e->message);
-    int fds[] = {e->pods_dir, e->logs_dir, e->volumes_dir, e->run_dir, e->cgroup, e->log_links};
+    int fds[] = {e->pods_dir, e->logs_dir, e->volumes_dir, e->run_dir, e->cgroup, e->log_links, e->shim_program};
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++)
         if (fds[i] >= 0)
             close(fds[i]);

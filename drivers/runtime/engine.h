@@ -8,6 +8,7 @@
  *   DATA/pods/<uid>/volumes/<name>/
  *   DATA/pods/<uid>/containers/<id>/       container.json, config.json, exit, termination, upper, work
  *   DATA/volumes/<name>/                   what outlives pods (persistent volumes of this machine)
+ *   DATA/seccomp/                          the administrator's profiles
  *   DATA/logs/pods/<log path>
  *   RUN/pods/<uid>/{shim.sock,shim.pid,shm} gone after a reboot
  *
@@ -38,6 +39,7 @@ struct engine_options {
     const char *data_dir, *run_dir; /* absolute; made when missing */
     container_decode_fn *decode;
     container_decode_resources_fn *decode_resources;
+    container_decode_seccomp_fn *decode_seccomp;
     const struct engine_image_ops *images; /* members may be NULL: -E_UNSUPPORTED */
     void *images_self;
     const struct plugin_host *plugins; /* outlives the engine; NULL: there are none */

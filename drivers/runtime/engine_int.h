@@ -3,6 +3,8 @@
 #define DRIVERS_RUNTIME_ENGINE_INT_H
 
 #include "base/map.h"
+#include "drivers/prepare/prepare.h"
+#include "drivers/prepare/user_namespace.h"
 #include "drivers/runtime/engine.h"
 #include "drivers/runtime/shim_link.h"
 
@@ -12,6 +14,7 @@ struct engine {
     struct engine_options o;
     struct loop *loop;
     int pods_dir, logs_dir, volumes_dir, run_dir, cgroup; /* descriptors */
+    int shim_program; /* sealed memory that all shims share; -1: none yet */
     int log_links; /* see log_links.h; -1: none */
     bool has_limits, classic_overlay;
     struct map pods, containers, sessions;
@@ -32,6 +35,7 @@ struct sandbox {
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
     int dir, run;     /* DATA/pods/<uid>, RUN/pods/<uid> */
+    uint32_t first_id; /* of the machine's users and groups that are the pod's 0 to 65535; 0: no user namespace */
     pid_t shim_pid;
     int shim_pidfd;   /* -1: not our child */
     struct shim_link *link; /* NULL: no shim */
@@ -135,17 +139,17 @@ int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *
 void prepared_done(struct prepared *p);
 int prepare_check(struct engine *e, struct str json, struct err *err) MUST_CHECK;
 /* ---- prepare_mounts.c ---- */
-struct plan_writer {
-    struct task *c;
-    struct prepared *out;
-    struct buf plan;
-    unsigned first_mount; /* index of the first mount descriptor */
-};
-int prepare_mount(struct plan_writer *w, const struct container_mount *m, struct err *err) MUST_CHECK;
-/* ---- prepare_devices.c ---- */
-void prepare_device(struct buf *plan, const struct container_device *d);
-void prepare_host_devices(struct buf *plan); /* all of the machine's, for privileged containers */
+mount_resolver_fn prepare_source; /* ctx: the task */
 int prepare_root(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
+
+/* ---- security.c ---- */
+/* Puts the default filter into the plan, or a profile from a file into the specification. */
+int security_filter(struct task *c, struct arena *a, struct container_spec *s, struct buf *plan, struct err *err) MUST_CHECK;
+int security_profile_check(struct engine *e, struct arena *a, struct container_spec *s, struct err *err) MUST_CHECK;
+/* Of a pod with users of its own: chooses first_id, and makes the namespaces that its shim will join. */
+int security_users_hold(struct sandbox *p, unsigned namespaces, struct namespace_holder *ret_holder, struct err *err) MUST_CHECK;
+int security_users_open(const struct sandbox *p, int *ret_fd, struct err *err) MUST_CHECK;
+int security_mapped_root(struct task *c, struct str layers, int *ret_fd, struct err *err) MUST_CHECK;
 
 /* ---- sessions.c ---- */
 void sessions_exec(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx);

@@ -227,15 +227,25 @@ static int make_cgroup(struct sandbox *p, const struct runtime_pod *from, int *r
     return rc == 0 ? make_leaf(p, ret_leaf, err) : rc;
 }
 
-static int start_shim(struct sandbox *p, int cgroup, struct err *err)
+static int start_shim(struct sandbox *p, bool own_users, int cgroup, struct err *err)
 {
     unsigned namespaces = (p->host_network ? 0 : PROCESS_NEW_NET | PROCESS_NEW_UTS) |
                           (p->host_ipc ? 0 : PROCESS_NEW_IPC) | (p->host_pid ? 0 : PROCESS_NEW_PID);
-    int listen_fd, rc = shim_listen(p->run, "shim.sock", &listen_fd, err);
-    if (rc < 0)
+    struct shim_start s = {.cgroup_fd = cgroup, .namespaces = namespaces, .uid = p->uid,
+                           .joined = own_users ? namespaces & ~(unsigned)PROCESS_NEW_PID : 0};
+    struct namespace_holder holder = {0};
+    int rc = p->e->shim_program >= 0 ? 0 : prepare_program(&p->e->shim_program, err);
+    if (rc < 0 || (rc = shim_listen(p->run, "shim.sock", &s.listen_fd, err)) < 0)
         return rc;
-    rc = shim_spawn(listen_fd, namespaces, cgroup, p->uid, &p->shim_pid, &p->shim_pidfd, err);
-    close(listen_fd);
+    if (own_users)
+        rc = security_users_hold(p, s.joined, &holder, err);
+    s.program_fd = p->e->shim_program;
+    s.holder_pidfd = holder.pidfd;
+    if (rc == 0)
+        rc = shim_spawn(&s, &p->shim_pid, &p->shim_pidfd, err);
+    if (holder.pid)
+        user_namespace_release(&holder);
+    close(s.listen_fd);
     if (rc == 0 && (rc = pod_connect(p)) < 0)
         rc = err_set(err, -rc, "connect to the shim: %s", err_text(rc));
     return rc;
@@ -251,26 +261,6 @@ static int make_network(struct sandbox *p, struct err *err)
     rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
     close(ns);
     return rc;
-}
-
-/* Namespaced kernel settings only: anything else would reach the whole node. */
-static bool sysctl_allowed(const struct sandbox *p, struct str s)
-{
-    if (str_starts(s, STR("net.")))
-        return !p->host_network;
-    return !p->host_ipc && (str_starts(s, STR("kernel.shm")) || str_starts(s, STR("kernel.msg")) ||
-                            str_starts(s, STR("kernel.sem=")) || str_starts(s, STR("fs.mqueue.")));
-}
-
-/* sysctl(8) takes "kernel/shm_max" for "kernel.shm_max": when a slash comes first, the two signs change
- * places. */
-static char *normal_sysctl(const char *text)
-{
-    char *copy = mem_strdup(text);
-    size_t first = strcspn(text, "./=");
-    for (char *p = copy; copy && text[first] == '/' && *p && *p != '='; p++)
-        *p = *p == '/' ? '.' : *p == '.' ? '/' : *p;
-    return copy;
 }
 
 static int check(struct engine *e, const struct runtime_pod *p, struct err *err)
@@ -299,16 +289,19 @@ static int hello(struct sandbox *p, const struct runtime_pod *from, runtime_done
 {
     /* In a network of its own everybody may serve port 80 and ping; what the pod sets comes after. */
     static const char *const defaults[] = {"-net.ipv4.ip_unprivileged_port_start=0",
+                                           "-net.ipv4.ping_group_range=0 65535", /* all of its own users */
                                            "-net.ipv4.ping_group_range=0 2147483647"};
     struct buf *m = &p->e->message;
+    unsigned own = (p->host_network ? 0 : PROCESS_NEW_NET) | (p->host_ipc ? 0 : PROCESS_NEW_IPC);
     shim_link_begin(p->link, m, SHIM_HELLO);
+    field_put_u64(m, SHIM_F_OWN_USERS, from->own_users);
     if (!p->host_network && p->hostname[0])
         field_put_cstr(m, SHIM_F_HOSTNAME, p->hostname);
     for (size_t i = 0; !p->host_network && i < sizeof defaults / sizeof defaults[0]; i++)
         field_put_cstr(m, SHIM_F_SYSCTL, defaults[i]);
     for (const char *const *s = from->sysctls; s && *s; s++) {
-        char *text CLEANUP_FREE = normal_sysctl(*s);
-        if (!text || !sysctl_allowed(p, str_of(text)))
+        char *text CLEANUP_FREE = mem_strdup(*s);
+        if (!text || !(prepare_sysctl(text) & own))
             return text ? err_set(err, E_PERM, "sysctl %s is not the pod's own", *s) : err_set(err, E_NOMEM, "out of memory");
         field_put_cstr(m, SHIM_F_SYSCTL, text);
     }
@@ -365,7 +358,7 @@ void pods_create(void *self, const struct runtime_pod *from, runtime_done_fn *do
     if (rc == 0)
         rc = make_cgroup(p, from, &leaf, &err);
     if (rc == 0)
-        rc = start_shim(p, leaf, &err);
+        rc = start_shim(p, from->own_users, leaf, &err);
     if (rc == 0)
         rc = record_pod_write(p, &err);
     if (rc == 0)

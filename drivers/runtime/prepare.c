@@ -1,19 +1,17 @@
-/* From a specification to a launch plan. See plan.h. */
+/* What the shim gets for a process of a pod: the plan, and the descriptors that it counts. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
-#include <sys/resource.h>
+#include <limits.h>
 #include <unistd.h>
 
+#include "codec/json.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
-#include "kernel-glue/abi/caps.h"
-#include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
-#include "kernel-glue/abi/seccomp.h"
+#include "port/file.h"
 
-enum { PLAN_BYTES = 3 * 1024 * 1024, SPEC_ARENA = 16 * 1024 * 1024, SECCOMP_BYTES = 64 * 1024 };
+enum { SPEC_ARENA = 16 * 1024 * 1024, FD_ROOT = 3, FD_CGROUP = 4 };
 
 void prepared_done(struct prepared *p)
 {
@@ -24,155 +22,25 @@ void prepared_done(struct prepared *p)
 static int load(struct engine *e, struct task *c, struct arena *a, struct container_spec *ret_spec, struct err *err)
 {
     struct buf text CLEANUP_BUF;
-    buf_init(&text, PLAN_BYTES);
+    buf_init(&text, PREPARE_PLAN_BYTES);
     int rc = record_read(c->dir, "config.json", &text, err);
     return rc == 0 ? e->o.decode(a, buf_str(&text), ret_spec, err) : rc;
 }
 
-/* ---- process ---- */
-
-static int mask_of(const char *const *names, uint64_t *ret_mask, struct err *err)
+static bool says(const struct container_spec *s, const char *annotation, const char *value)
 {
-    uint64_t mask = 0;
-    for (; *names; names++) {
-        int n = caps_number(str_of(*names));
-        if (n < 0)
-            return err_set(err, E_INVALID, "unknown capability %s", *names);
-        mask |= CAPS_BIT(n);
-    }
-    *ret_mask = mask;
-    return 0;
+    return cstr_eq(container_annotation(s, annotation), value);
 }
-
-static int put_capabilities(struct buf *plan, const struct container_capabilities *c, uint64_t *ret_bounding,
-                            struct err *err)
-{
-    const struct {
-        uint8_t tag;
-        const char *const *names;
-    } sets[] = {{PLAN_BOUNDING, c->bounding}, {PLAN_EFFECTIVE, c->effective}, {PLAN_PERMITTED, c->permitted},
-                {PLAN_INHERITABLE, c->inheritable}, {PLAN_AMBIENT, c->ambient}};
-    for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
-        uint64_t mask = 0;
-        int rc = mask_of(sets[i].names, &mask, err);
-        if (rc < 0)
-            return rc;
-        field_put_u64(plan, sets[i].tag, mask);
-        if (sets[i].tag == PLAN_BOUNDING)
-            *ret_bounding = mask;
-    }
-    return 0;
-}
-
-static int put_rlimits(struct buf *plan, const struct container_spec *s, struct err *err)
-{
-    static const struct {
-        const char *name;
-        int number;
-    } table[] = {{"RLIMIT_CPU", RLIMIT_CPU}, {"RLIMIT_FSIZE", RLIMIT_FSIZE}, {"RLIMIT_DATA", RLIMIT_DATA},
-                 {"RLIMIT_STACK", RLIMIT_STACK}, {"RLIMIT_CORE", RLIMIT_CORE}, {"RLIMIT_RSS", RLIMIT_RSS},
-                 {"RLIMIT_NPROC", RLIMIT_NPROC}, {"RLIMIT_NOFILE", RLIMIT_NOFILE},
-                 {"RLIMIT_MEMLOCK", RLIMIT_MEMLOCK}, {"RLIMIT_AS", RLIMIT_AS}, {"RLIMIT_LOCKS", RLIMIT_LOCKS},
-                 {"RLIMIT_SIGPENDING", RLIMIT_SIGPENDING}, {"RLIMIT_MSGQUEUE", RLIMIT_MSGQUEUE},
-                 {"RLIMIT_NICE", RLIMIT_NICE}, {"RLIMIT_RTPRIO", RLIMIT_RTPRIO}, {"RLIMIT_RTTIME", RLIMIT_RTTIME}};
-    for (size_t i = 0; i < s->rlimit_count; i++) {
-        unsigned char p[24];
-        uint64_t v[3] = {UINT64_MAX, s->rlimits[i].soft, s->rlimits[i].hard};
-        for (size_t k = 0; k < sizeof table / sizeof table[0]; k++)
-            if (cstr_eq(table[k].name, s->rlimits[i].type))
-                v[0] = (uint64_t)table[k].number;
-        if (v[0] == UINT64_MAX)
-            return err_set(err, E_INVALID, "unknown resource limit %s", s->rlimits[i].type);
-        for (int k = 0; k < 24; k++)
-            p[k] = (unsigned char)(v[k / 8] >> (8 * (k % 8)));
-        field_put(plan, PLAN_RLIMIT, str_make(p, sizeof p));
-    }
-    return 0;
-}
-
-static int put_seccomp(struct buf *plan, const struct container_spec *s, uint64_t bounding, struct err *err)
-{
-    struct buf program CLEANUP_BUF;
-    const char *profile = container_annotation(s, "dev.keelson.seccomp");
-    buf_init(&program, SECCOMP_BYTES);
-    if (s->has_seccomp || strncmp(profile, "Localhost:", 10) == 0)
-        return err_set(err, E_UNSUPPORTED, "seccomp profile %s: only RuntimeDefault and Unconfined are supported", profile);
-    if (!profile[0] || cstr_eq(profile, "Unconfined"))
-        return 0;
-    if (!cstr_eq(profile, "RuntimeDefault"))
-        return err_set(err, E_INVALID, "seccomp profile %s: unknown", profile);
-    int rc = seccomp_default_filter(bounding, &program);
-    if (rc == 0)
-        field_put(plan, PLAN_SECCOMP, buf_str(&program));
-    return rc;
-}
-
-static void put_user(struct buf *plan, const struct container_user *u)
-{
-    field_put_cstr(plan, PLAN_USER, u->name);
-    if (u->uid >= 0)
-        field_put_u64(plan, PLAN_UID, (uint64_t)u->uid);
-    if (u->gid >= 0)
-        field_put_u64(plan, PLAN_GID, (uint64_t)u->gid);
-    for (size_t i = 0; i < u->group_count; i++)
-        field_put_u64(plan, PLAN_GROUP, u->groups[i]);
-    if (u->umask >= 0)
-        field_put_u64(plan, PLAN_UMASK, (uint64_t)u->umask);
-}
-
-static int put_process(struct buf *plan, const struct container_spec *s, const char *const *args, struct err *err)
-{
-    uint64_t bounding = 0;
-    if (!*args)
-        return err_set(err, E_INVALID, "no command");
-    for (const char *const *p = args; *p; p++)
-        field_put_cstr(plan, PLAN_ARG, *p);
-    for (const char *const *p = s->env; *p; p++)
-        field_put_cstr(plan, PLAN_ENV, *p);
-    field_put_cstr(plan, PLAN_CWD, s->cwd[0] ? s->cwd : "/");
-    put_user(plan, &s->user);
-    int rc = put_capabilities(plan, &s->capabilities, &bounding, err);
-    if (rc == 0)
-        rc = put_rlimits(plan, s, err);
-    if (rc == 0)
-        rc = put_seccomp(plan, s, bounding, err);
-    if (s->oom_score_adj >= -1000)
-        field_put_u64(plan, PLAN_OOM_ADJUST, (uint64_t)(s->oom_score_adj + 1000));
-    return rc;
-}
-
-/* ---- container ---- */
 
 /* What holds for each process of the container. */
-static unsigned common_flags(const struct container_spec *s)
+static int put_process(struct preparation *p, struct task *c, struct arena *a, struct container_spec *s, struct err *err)
 {
-    return (s->no_new_privs ? PLAN_NO_NEW_PRIVS : 0) |
-           (cstr_eq(container_annotation(s, "dev.keelson.groups"), "Strict") ? PLAN_OWN_GROUPS : 0);
-}
-
-static unsigned start_flags(const struct task *c, const struct container_spec *s)
-{
-    unsigned flags = common_flags(s) | PLAN_MAKE_CWD | PLAN_STDOUT | PLAN_STDERR;
-    flags |= c->tty || s->terminal ? PLAN_TERMINAL : 0;
-    flags |= c->read_only_root || s->root_read_only ? PLAN_ROOT_READ_ONLY : 0;
-    flags |= c->stdin_open ? PLAN_STDIN : 0;
-    flags |= c->stdin_once ? PLAN_STDIN_ONCE : 0;
-    for (size_t i = 0; i < s->namespace_count; i++) {
-        if (cstr_eq(s->namespaces[i].type, "pid"))
-            flags |= PLAN_NEW_PID;
-        if (cstr_eq(s->namespaces[i].type, "cgroup"))
-            flags |= PLAN_NEW_CGROUP;
-    }
-    for (size_t i = 0; i < s->mount_count; i++)
-        if (cstr_eq(s->mounts[i].destination, "/dev") && cstr_eq(s->mounts[i].type, "tmpfs"))
-            flags |= PLAN_DEVICES;
-    return flags;
-}
-
-static void put_devices(struct buf *plan, const struct container_spec *s)
-{
-    for (size_t i = 0; i < s->device_count; i++)
-        prepare_device(plan, &s->devices[i]);
+    if (!s->args[0])
+        return err_set(err, E_INVALID, "no command");
+    p->flags |= says(s, "dev.keelson.groups", "Strict") ? PLAN_OWN_GROUPS : 0;
+    p->flags |= c->pod->first_id ? PLAN_USERS | PLAN_POD_USERS : 0;
+    int rc = security_filter(c, a, s, &p->plan, err);
+    return rc == 0 ? prepare_process(p, s, err) : rc;
 }
 
 static int open_log_dir(struct task *c, int *ret_fd, struct err *err)
@@ -228,42 +96,80 @@ static int open_fixed(struct task *c, const struct container_spec *s, struct pre
     return rc;
 }
 
-static int seal(struct plan_writer *w, struct err *err)
+static int seal(struct preparation *p, struct prepared *out, struct err *err)
 {
-    int fd, rc;
-    if (w->plan.failed)
+    int fd;
+    field_put_u64(&p->plan, PLAN_FLAGS, p->flags);
+    if (p->plan.failed)
         return err_set(err, E_TOO_LARGE, "the launch plan is too large");
-    rc = process_sealed_memory("plan", w->plan.data, buf_len(&w->plan), false, &fd);
-    if (rc < 0)
+    if (process_sealed_memory("plan", p->plan.data, buf_len(&p->plan), false, &fd) < 0)
         return err_set_errno(err, "launch plan");
-    close(w->out->fds[0]);
-    w->out->fds[0] = fd;
+    close(out->fds[0]);
+    out->fds[0] = fd;
     return 0;
 }
 
-static int write_plan(struct task *c, const struct container_spec *s, struct prepared *out, struct err *err)
+/* Hooks find the root through the config.json of a bundle: one is made for them. */
+static int put_bundle(struct preparation *p, struct task *c, struct arena *a, struct err *err)
 {
-    struct plan_writer w = {.c = c, .out = out, .first_mount = out->count};
-    int rc;
-    buf_init(&w.plan, PLAN_BYTES);
-    field_put_u64(&w.plan, PLAN_FLAGS, start_flags(c, s));
-    rc = put_process(&w.plan, s, s->args, err);
-    if (s->columns)
-        field_put_u64(&w.plan, PLAN_COLUMNS, s->columns);
-    if (s->rows)
-        field_put_u64(&w.plan, PLAN_ROWS, s->rows);
-    for (size_t i = 0; rc == 0 && i < s->mount_count; i++)
-        rc = prepare_mount(&w, &s->mounts[i], err);
-    for (const char *const *p = s->masked_paths; *p; p++)
-        field_put_cstr(&w.plan, PLAN_MASK, *p);
-    for (const char *const *p = s->read_only_paths; *p; p++)
-        field_put_cstr(&w.plan, PLAN_READ_ONLY, *p);
-    put_devices(&w.plan, s);
-    if (cstr_eq(container_annotation(s, "dev.keelson.privileged"), "true") && start_flags(c, s) & PLAN_DEVICES)
-        prepare_host_devices(&w.plan);
+    struct buf text CLEANUP_BUF = {0};
+    char path[PATH_MAX];
+    struct json *config = NULL;
+    int bundle, root, rc = record_dir(c->dir, "bundle", 0755, &bundle, err);
+    if (rc < 0)
+        return rc;
+    buf_init(&text, PREPARE_PLAN_BYTES);
+    if ((rc = record_dir(bundle, "rootfs", 0755, &root, err)) == 0)
+        close(root);
+    if (rc == 0 && !file_real_path(bundle, path, sizeof path))
+        rc = err_set(err, E_LIMIT, "the path of the container's directory is too long");
+    if (rc == 0 && (rc = record_read(c->dir, "config.json", &text, err)) == 0)
+        rc = json_parse(a, buf_str(&text), NULL, &config, err);
+    if (rc == 0) {
+        const char *place = arena_printf(a, "%s/rootfs", path);
+        field_put_cstr(&p->plan, PLAN_ROOT_PATH, place);
+        json_set_path(a, config, "root.path", json_new_str(a, str_of(place)));
+        buf_clear(&text);
+        buf_printf(&text, "{\"ociVersion\":\"" CONTAINER_OCI_VERSION "\",\"id\":\"%s\",\"bundle\":", c->id);
+        json_write_string(&text, str_of(path));
+        buf_putc(&text, '}');
+        field_put(&p->plan, PLAN_STATE, buf_str(&text));
+        buf_clear(&text);
+        json_write(&text, config);
+        rc = a->failed || text.failed ? err_set(err, E_NOMEM, "out of memory")
+                                      : record_write(bundle, "config.json", buf_str(&text), err);
+    }
+    close(bundle);
+    return rc;
+}
+
+static int write_plan(struct task *c, struct arena *a, struct container_spec *s, struct prepared *out, struct err *err)
+{
+    bool privileged = says(s, "dev.keelson.privileged", "true");
+    struct preparation p = {.root_fd = out->fds[FD_ROOT], .cgroup_fd = privileged ? -1 : out->fds[FD_CGROUP],
+                            .resolve = prepare_source, .resolve_ctx = c, .users_fd = -1,
+                            .map_all = c->pod->first_id != 0, .recursive_options = true,
+                            .mount_fds = out->fds + out->count, .mount_fd_room = PREPARED_FDS - out->count};
+    buf_init(&p.plan, PREPARE_PLAN_BYTES);
+    p.flags = (c->stdin_open ? PLAN_STDIN : 0) | (c->stdin_once ? PLAN_STDIN_ONCE : 0) |
+              (container_namespace(s, "pid") ? PLAN_NEW_PID : 0);
+    s->terminal |= c->tty;
+    s->root_read_only |= c->read_only_root;
+    int rc = put_process(&p, c, a, s, err);
+    if (rc == 0 && p.map_all)
+        rc = security_users_open(c->pod, &p.users_fd, err);
     if (rc == 0)
-        rc = seal(&w, err);
-    buf_done(&w.plan);
+        rc = prepare_container(&p, s, err);
+    out->count += p.mount_fd_count;
+    if (privileged && p.flags & PLAN_DEVICES)
+        prepare_host_devices(&p);
+    if (rc == 0 && s->hook_count)
+        rc = put_bundle(&p, c, a, err);
+    if (rc == 0)
+        rc = seal(&p, out, err);
+    if (p.users_fd >= 0)
+        close(p.users_fd);
+    buf_done(&p.plan);
     return rc;
 }
 
@@ -278,7 +184,7 @@ int prepare_start(struct task *c, struct prepared *ret_p, struct err *err)
     if (rc == 0 && !str_copy(ret_p->target, sizeof ret_p->target, str_of(container_annotation(&s, "dev.keelson.target"))))
         rc = err_set(err, E_BAD_REQUEST, "annotation dev.keelson.target: no container's id");
     if (rc == 0)
-        rc = write_plan(c, &s, ret_p, err);
+        rc = write_plan(c, &a, &s, ret_p, err);
     return rc;
 }
 
@@ -294,23 +200,23 @@ int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *
 {
     struct arena a CLEANUP_ARENA;
     struct container_spec s;
-    struct plan_writer w = {.c = c, .out = ret_p};
+    struct preparation w = {0};
     int fd;
     arena_init(&a, SPEC_ARENA);
     int rc = load(c->pod->e, c, &a, &s, err);
     if (rc < 0)
         return rc;
-    buf_init(&w.plan, PLAN_BYTES);
+    buf_init(&w.plan, PREPARE_PLAN_BYTES);
     ret_p->fds[ret_p->count++] = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    field_put_u64(&w.plan, PLAN_FLAGS,
-                  PLAN_EXEC | (x->tty ? PLAN_TERMINAL : 0) | (x->in ? PLAN_STDIN : 0) | (x->out ? PLAN_STDOUT : 0) |
-                      (x->error ? PLAN_STDERR : 0) | common_flags(&s));
+    w.flags = PLAN_EXEC | (x->in ? PLAN_STDIN : 0) | (x->out ? PLAN_STDOUT : 0) | (x->error ? PLAN_STDERR : 0);
+    s.terminal = x->tty;
+    s.args = x->args;
     s.oom_score_adj = s.oom_score_adj < -1000 ? 0 : s.oom_score_adj;
-    rc = put_process(&w.plan, &s, x->args, err);
+    rc = put_process(&w, c, &a, &s, err);
     if (x->tty && !has_variable(&s, "TERM="))
         field_put_cstr(&w.plan, PLAN_ENV, "TERM=xterm");
     if (rc == 0)
-        rc = seal(&w, err);
+        rc = seal(&w, ret_p, err);
     if (rc == 0)
         rc = keep(ret_p, make_cgroup(c, NULL, &fd, err), &fd);
     ret_p->has_cgroup = rc == 0;
@@ -318,16 +224,46 @@ int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *
     return rc;
 }
 
+/* What the specification may say and a pod's container does not get, or NULL. */
+static const char *not_for_pods(const struct container_spec *s)
+{
+    for (size_t i = 0; i < s->hook_count; i++)
+        if (s->hooks[i].stage != CONTAINER_CREATE_CONTAINER && s->hooks[i].stage != CONTAINER_START_CONTAINER)
+            return s->hooks[i].name;
+    for (const struct container_namespace *n = s->namespaces; n < s->namespaces + s->namespace_count; n++)
+        if (n->path[0] || !(cstr_eq(n->type, "mount") || cstr_eq(n->type, "pid") || cstr_eq(n->type, "cgroup")))
+            return "linux.namespaces other than new ones for mount, pid and cgroup";
+    const struct {
+        bool said;
+        const char *name;
+    } rest[] = {{s->root_path[0], "root.path"},       {s->hostname[0], "hostname"},
+                {s->domainname[0], "domainname"},     {s->ids.uid_count, "linux.uidMappings"},
+                {s->sysctl_count, "linux.sysctl"},    {s->cgroups_path[0], "linux.cgroupsPath"},
+                {s->time_offsets[0], "linux.timeOffsets"}};
+    for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
+        if (rest[i].said)
+            return rest[i].name;
+    return NULL;
+}
+
 /* What can be told before anything is made. */
 int prepare_check(struct engine *e, struct str json, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct container_spec s;
-    struct buf scratch CLEANUP_BUF;
+    struct preparation scratch = {0};
     arena_init(&a, SPEC_ARENA);
-    buf_init(&scratch, PLAN_BYTES);
     int rc = e->o.decode(&a, json, &s, err);
+    if (rc < 0)
+        return rc;
+    if (not_for_pods(&s))
+        return err_set(err, E_UNSUPPORTED, "%s: not supported for a pod's container", not_for_pods(&s));
+    if (!s.args[0])
+        return err_set(err, E_INVALID, "no command");
+    buf_init(&scratch.plan, PREPARE_PLAN_BYTES);
+    rc = security_profile_check(e, &a, &s, err);
     if (rc == 0)
-        rc = put_process(&scratch, &s, s.args, err);
+        rc = prepare_process(&scratch, &s, err);
+    buf_done(&scratch.plan);
     return rc;
 }

@@ -1,6 +1,6 @@
 /*
- * The mounts of a container, made ready here, where the sources are: detached mounts whose
- * descriptors go to the shim. Sources inside volumes are resolved inside the volume, whatever links
+ * The root of a pod's container, and the sources of its mounts.
+ * Sources inside volumes are resolved inside the volume, whatever links
  * a container has planted there. See port/runtime.h for the spelling of sources.
  */
 #include <errno.h>
@@ -17,55 +17,7 @@
 
 #define IMAGE_VOLUME "image-volume:"
 
-enum { LAYER_TEXT = LIMIT_IMAGE_LAYERS * 512, MOUNT_OPTIONS = 32 };
-
-struct options {
-    bool bind, recursive;
-    unsigned set, clear;
-    enum mount_propagation propagation;
-    const char *rest[MOUNT_OPTIONS]; /* the file system's own */
-    size_t rest_count;
-};
-
-static int read_options(const struct container_mount *m, struct options *ret_o, struct err *err)
-{
-    static const struct {
-        const char *name;
-        unsigned set, clear;
-    } flags[] = {{"ro", MOUNT_READ_ONLY, 0}, {"rw", 0, MOUNT_READ_ONLY}, {"nosuid", MOUNT_NO_SUID, 0},
-                 {"suid", 0, MOUNT_NO_SUID}, {"nodev", MOUNT_NO_DEV, 0}, {"dev", 0, MOUNT_NO_DEV},
-                 {"noexec", MOUNT_NO_EXEC, 0}, {"exec", 0, MOUNT_NO_EXEC}, {"noatime", MOUNT_NO_ATIME, 0},
-                 {"strictatime", MOUNT_STRICT_ATIME, 0}, {"nodiratime", MOUNT_NO_DIR_ATIME, 0},
-                 {"nosymfollow", MOUNT_NO_SYMLINK_FOLLOW, 0}, {"relatime", 0, 0}, {"defaults", 0, 0}};
-    static const struct {
-        const char *name;
-        enum mount_propagation propagation;
-    } kinds[] = {{"private", MOUNT_PRIVATE}, {"slave", MOUNT_SLAVE}, {"shared", MOUNT_SHARED},
-                 {"unbindable", MOUNT_UNBINDABLE}};
-    struct options o = {.bind = cstr_eq(m->type, "bind")};
-    for (const char *const *p = m->options; *p; p++) {
-        bool known = false;
-        const char *plain = (*p)[0] == 'r' ? *p + 1 : *p;
-        for (size_t i = 0; i < sizeof flags / sizeof flags[0] && !known; i++)
-            if ((known = cstr_eq(*p, flags[i].name))) {
-                o.set = (o.set & ~flags[i].clear) | flags[i].set;
-                o.clear = (o.clear & ~flags[i].set) | flags[i].clear;
-            }
-        for (size_t i = 0; i < sizeof kinds / sizeof kinds[0] && !known; i++)
-            if ((known = cstr_eq(*p, kinds[i].name) || cstr_eq(plain, kinds[i].name)))
-                o.propagation = kinds[i].propagation;
-        if (!known && (cstr_eq(*p, "bind") || cstr_eq(*p, "rbind"))) {
-            o.bind = known = true;
-            o.recursive = (*p)[0] == 'r';
-        }
-        if (!known && o.rest_count == MOUNT_OPTIONS)
-            return err_set(err, E_LIMIT, "mount at %s: more than %d options", m->destination, MOUNT_OPTIONS);
-        if (!known)
-            o.rest[o.rest_count++] = *p;
-    }
-    *ret_o = o;
-    return 0;
-}
+enum { LAYER_TEXT = LIMIT_IMAGE_LAYERS * 512 };
 
 /* ---- sources ---- */
 
@@ -165,48 +117,10 @@ static int open_source(struct task *c, const char *source, int *ret_fd, struct e
     return err_set(err, E_BAD_REQUEST, "mount source %s: must begin with volume:, host:, pod: or " IMAGE_VOLUME, source);
 }
 
-static int bind_mount(struct plan_writer *w, const struct container_mount *m, const struct options *o,
-                      struct err *err)
+int prepare_source(void *task, const char *source, struct mount_source *ret_source, struct err *err)
 {
-    struct stat st;
-    int source, fd, rc = open_source(w->c, m->source, &source, err);
-    if (rc < 0)
-        return rc;
-    if (w->out->count == PREPARED_FDS)
-        rc = err_set(err, E_LIMIT, "more than %d mounts", PREPARED_FDS);
-    else if (fstat(source, &st) < 0 || mount_clone(source, o->recursive, &fd) < 0)
-        rc = err_set_errno(err, "bind %s", m->source);
-    close(source);
-    if (rc < 0)
-        return rc;
-    if (mount_set(fd, o->set, o->clear, o->propagation ? o->propagation : MOUNT_PRIVATE, o->recursive) < 0) {
-        rc = err_set_errno(err, "bind %s: attributes", m->source);
-        close(fd);
-        return rc;
-    }
-    w->out->fds[w->out->count++] = fd;
-    field_put_u64(&w->plan, PLAN_MOUNT_FD, w->out->count - 1 - w->first_mount);
-    bool of_image = strncmp(m->source, IMAGE_VOLUME, sizeof IMAGE_VOLUME - 1) == 0;
-    field_put_u64(&w->plan, PLAN_MOUNT_IS_DIR, of_image ? 2 : S_ISDIR(st.st_mode));
-    return 0;
-}
-
-int prepare_mount(struct plan_writer *w, const struct container_mount *m, struct err *err)
-{
-    struct options o = {0};
-    int rc = read_options(m, &o, err);
-    if (rc < 0)
-        return rc;
-    field_put_cstr(&w->plan, PLAN_MOUNT, m->destination);
-    if (o.bind)
-        return bind_mount(w, m, &o, err);
-    field_put_cstr(&w->plan, PLAN_MOUNT_TYPE, cstr_eq(m->type, "cgroup") ? "cgroup2" : m->type);
-    field_put_cstr(&w->plan, PLAN_MOUNT_SOURCE, m->source);
-    field_put_u64(&w->plan, PLAN_MOUNT_ATTRIBUTES, o.set);
-    for (size_t i = 0; i < o.rest_count; i++)
-        if (!cstr_eq(o.rest[i], "newinstance")) /* every devpts mount is one today */
-            field_put_cstr(&w->plan, PLAN_MOUNT_OPTION, o.rest[i]);
-    return 0;
+    ret_source->of_image = strncmp(source, IMAGE_VOLUME, sizeof IMAGE_VOLUME - 1) == 0;
+    return open_source(task, source, &ret_source->fd, err);
 }
 
 /* ---- the root ---- */
@@ -220,5 +134,7 @@ int prepare_root(struct task *c, int *ret_fd, struct err *err)
                                                 : err_set(err, E_UNSUPPORTED, "no image store");
     if (rc == 0 && !buf_len(&text))
         rc = err_set(err, E_NOT_FOUND, "image %s has no layers", c->image_id);
+    if (rc == 0 && c->pod->first_id)
+        return security_mapped_root(c, buf_str(&text), ret_fd, err);
     return rc < 0 ? rc : overlay_mount(buf_str(&text), c->dir, &e->classic_overlay, ret_fd, err);
 }

@@ -117,6 +117,7 @@ int record_pod_write(const struct sandbox *p, struct err *err)
     json_set_bool(&a, j, "hostPID", p->host_pid);
     json_set_bool(&a, j, "hostIPC", p->host_ipc);
     json_set_cstr(&a, j, "boot", p->e->boot_id);
+    json_set_i64(&a, j, "firstId", p->first_id);
     json_set_i64(&a, j, "shimPid", p->shim_pid);
     addrs = json_array_at(&a, j, "addrs");
     for (size_t i = 0; i < p->addr_count; i++)
@@ -139,6 +140,7 @@ int record_pod_read(struct sandbox *p, struct err *err)
     p->host_network = json_path_bool(j, "hostNetwork", false);
     p->host_pid = json_path_bool(j, "hostPID", false);
     p->host_ipc = json_path_bool(j, "hostIPC", false);
+    p->first_id = (uint32_t)json_path_i64(j, "firstId", 0);
     p->shim_pid = cstr_eq(json_path_cstr(j, "boot"), p->e->boot_id) ? (pid_t)json_path_i64(j, "shimPid", 0) : 0;
     for (struct json *m = json_first(json_get(j, "addrs")); m && p->addr_count < RUNTIME_MAX_ADDRS; m = m->next)
         if (net_addr_parse(json_str(m), false, &p->addrs[p->addr_count]) == 0)

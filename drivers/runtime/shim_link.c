@@ -12,8 +12,6 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 
-extern const char shim_elf_start[], shim_elf_end[];
-
 struct pending {
     struct list link;
     uint32_t id;
@@ -84,22 +82,29 @@ static void become_shim(int program, int listen_fd, const char *uid)
     _exit(1);
 }
 
-int shim_spawn(int listen_fd, unsigned namespaces, int cgroup_fd, const char *uid, pid_t *ret_pid,
-               int *ret_pidfd, struct err *err)
+int shim_spawn(const struct shim_start *s, pid_t *ret_pid, int *ret_pidfd, struct err *err)
 {
-    int program, rc;
+    int joined[2] = {-1, -1};
     pid_t pid;
-    rc = process_sealed_memory("keelson-shim", shim_elf_start, (size_t)(shim_elf_end - shim_elf_start), true, &program);
-    if (rc < 0)
-        return err_set_errno(err, "program of the shim");
-    rc = process_clone(namespaces, cgroup_fd, &pid, ret_pidfd);
-    if (rc == 0 && pid == 0)
-        become_shim(program, listen_fd, uid);
+    char byte = 0;
+    if (s->joined && pipe2(joined, O_CLOEXEC) < 0)
+        return err_set_errno(err, "pipe");
+    int rc = process_clone(s->namespaces & ~s->joined, s->cgroup_fd, &pid, ret_pidfd);
+    if (rc == 0 && pid == 0) {
+        if (s->joined && (process_enter(s->holder_pidfd, s->joined) < 0 || write(joined[1], &byte, 1) < 0))
+            _exit(1);
+        become_shim(s->program_fd, s->listen_fd, s->uid);
+    }
     if (rc < 0)
         err_set_errno(err, "clone the shim");
     else
         *ret_pid = pid;
-    close(program);
+    if (s->joined) { /* the caller goes on to work in its namespaces */
+        close(joined[1]);
+        if (rc == 0 && read(joined[0], &byte, 1) != 1)
+            rc = err_set(err, E_IO, "the shim could not join the pod's namespaces");
+        close(joined[0]);
+    }
     return rc;
 }
 

@@ -17,8 +17,14 @@ typedef void shim_reply_fn(void *ctx, struct shim_msg *m);
 /* Binds and listens at NAME in dir_fd; a leftover is replaced. */
 int shim_listen(int dir_fd, const char *name, int *ret_fd, struct err *err) MUST_CHECK;
 /* Starts the program of the shim with listen_fd as its descriptor 3. namespaces: process.h. */
-int shim_spawn(int listen_fd, unsigned namespaces, int cgroup_fd, const char *uid, pid_t *ret_pid,
-               int *ret_pidfd, struct err *err) MUST_CHECK;
+struct shim_start {
+    int program_fd, listen_fd, cgroup_fd;
+    unsigned namespaces;
+    unsigned joined; /* those of them that are not made anew, but are the holder's */
+    int holder_pidfd;
+    const char *uid;
+};
+int shim_spawn(const struct shim_start *s, pid_t *ret_pid, int *ret_pidfd, struct err *err) MUST_CHECK;
 /* -E_UNAVAILABLE, -E_NOT_FOUND: no shim there. */
 int shim_link_open(struct loop *loop, int dir_fd, const char *name, const struct shim_link_fns *fns, void *ctx,
                    struct shim_link **ret_link) MUST_CHECK;

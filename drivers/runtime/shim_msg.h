@@ -33,6 +33,7 @@ enum shim_field {
     SHIM_F_STREAMS, /* bits: 1 in, 2 out, 4 error; tty: 8 (in and out are one terminal) */
     SHIM_F_LOG_LIMIT,
     SHIM_F_TARGET, /* start: id of the container whose PID namespace is joined */
+    SHIM_F_OWN_USERS, /* hello: the pod has a user namespace */
 };
 
 struct shim_msg {

@@ -6,12 +6,16 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "drivers/launch/launch.h"
+#include "drivers/launch/launcher.h"
+#include "drivers/launch/report.h"
+#include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
 
 enum { POLL_MAX = 1024 };
@@ -162,30 +166,19 @@ static void started(struct shim *s, struct proc *p)
 /* What the child says between clone and exec. */
 static void report_ready(struct shim *s, struct proc *p)
 {
-    char text[600];
-    union {
-        struct cmsghdr head;
-        char space[CMSG_SPACE(sizeof(int))];
-    } control;
-    struct iovec iov = {text, sizeof text - 1};
-    struct msghdr h = {.msg_iov = &iov, .msg_iovlen = 1, .msg_control = control.space,
-                       .msg_controllen = sizeof control.space};
-    ssize_t n = recvmsg(p->report, &h, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
-    struct cmsghdr *c = n > 0 ? CMSG_FIRSTHDR(&h) : NULL;
-    if (n < 0 && (errno == EAGAIN || errno == EINTR))
-        return;
-    if (n > 0 && text[0] == LAUNCH_TERMINAL && c && c->cmsg_type == SCM_RIGHTS && p->terminal < 0) {
-        memcpy(&p->terminal, CMSG_DATA(c), sizeof(int));
+    struct launch_report r;
+    launch_report_receive(p->report, &r);
+    if (r.kind == REPORT_TERMINAL && r.fd >= 0 && p->terminal < 0) {
+        p->terminal = r.fd;
         if (!p->is_exec)
             fcntl(p->terminal, F_SETFL, O_RDWR | O_NONBLOCK);
         return;
     }
     close(p->report);
     p->report = -1;
-    if (n >= 3 && text[0] == LAUNCH_FAILED) {
-        text[n] = 0;
+    if (r.err.code) {
         p->failed = true;
-        shim_reply(s, p->request, -(unsigned char)text[1], text + 3, (unsigned char)text[2], NULL, 0, 0, 0);
+        shim_reply(s, p->request, -r.err.code, r.err.text, r.exit_code, NULL, 0, 0, 0);
         if (!p->finished_ns) {
             kill(p->pid, SIGKILL);
             waitpid(p->pid, NULL, 0);
@@ -198,31 +191,7 @@ static void report_ready(struct shim *s, struct proc *p)
 
 /* ---- requests ---- */
 
-static int write_sysctl(struct str line, struct err *err)
-{
-    char path[256] = "/proc/sys/";
-    bool wanted = !str_starts(line, STR("-"));
-    if (!wanted)
-        line = str_make(line.p + 1, line.n - 1);
-    ptrdiff_t eq = str_find_byte(line, '=');
-    size_t at = strlen(path);
-    if (eq <= 0 || (size_t)eq + at >= sizeof path)
-        return err_set(err, E_BAD_REQUEST, "sysctl " STR_FMT ": must be name=value", STR_ARG(line));
-    for (ptrdiff_t i = 0; i < eq; i++) /* "/" in a name is a dot of what it names, as in "eth0/1" */
-        path[at++] = line.p[i] == '.' ? '/' : line.p[i] == '/' ? '.' : line.p[i];
-    path[at] = 0;
-    if (strstr(path, ".."))
-        return err_set(err, E_BAD_REQUEST, "sysctl " STR_FMT ": bad name", STR_ARG(line));
-    struct str value = str_make(line.p + eq + 1, line.n - (size_t)eq - 1);
-    int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW), rc = 0;
-    if ((fd < 0 || write(fd, value.p, value.n) != (ssize_t)value.n) && wanted)
-        rc = err_set_errno(err, "sysctl " STR_FMT, STR_ARG(line));
-    if (fd >= 0)
-        close(fd);
-    return rc;
-}
-
-static int hello(struct shim_msg *m, struct err *err)
+static int set_up(struct shim_msg *m, struct err *err)
 {
     size_t at = 0;
     uint8_t tag;
@@ -232,9 +201,25 @@ static int hello(struct shim_msg *m, struct err *err)
         if (tag == SHIM_F_HOSTNAME && sethostname(bytes.p, bytes.n) < 0)
             rc = err_set_errno(err, "hostname " STR_FMT, STR_ARG(bytes));
         else if (tag == SHIM_F_SYSCTL)
-            rc = write_sysctl(bytes, err);
+            rc = launch_sysctl(bytes, err);
     }
     return rc;
+}
+
+/* Some settings name groups, and some are open only to the root of their namespace. */
+static int set_up_as_own_root(void *m, int *ret_fd, struct err *err)
+{
+    int users;
+    (void)ret_fd;
+    if (process_namespace_owner(0, "ipc", &users) < 0 || process_enter(users, PROCESS_NEW_USER) < 0 || caps_ids(0, 0) < 0)
+        return err_set_errno(err, "enter the pod's user namespace");
+    return set_up(m, err);
+}
+
+static int hello(struct shim_msg *m, struct err *err)
+{
+    int none;
+    return field_get_u64(m->fields, SHIM_F_OWN_USERS, 0) ? launch_apart(set_up_as_own_root, m, &none, err) : set_up(m, err);
 }
 
 static void tell_state(struct shim *s, uint32_t id)
@@ -395,8 +380,10 @@ static void turn(struct shim *s, struct pollfd *fds)
         accept_one(s);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+    if (argc == 2 && cstr_eq(argv[0], LAUNCHER_NAME))
+        launcher_main(atoi(argv[1]));
     struct shim s = {.listen_fd = SHIM_FD_LISTEN, .conn = -1};
     struct pollfd *fds = mem_calloc(POLL_MAX, sizeof *fds);
     sigset_t set;

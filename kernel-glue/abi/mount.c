@@ -131,8 +131,15 @@ int mount_set(int mount_fd, unsigned set, unsigned clear, enum mount_propagation
         .attr_clr = attributes_of(clear),
         .propagation = kinds[propagation],
     };
-    if (attr.attr_set & (MOUNT_ATTR_NOATIME | MOUNT_ATTR_STRICTATIME))
+    if ((set | clear) & MOUNT_ANY_ATIME)
         attr.attr_clr |= MOUNT_ATTR__ATIME;
+    return result(syscall(SYS_mount_setattr, mount_fd, "", AT_EMPTY_PATH | (recursive ? RECURSIVE : 0), &attr,
+                          MOUNT_ATTR_SIZE_VER0));
+}
+
+int mount_map_ids(int mount_fd, int user_namespace_fd, bool recursive)
+{
+    struct mount_attr attr = {.attr_set = MOUNT_ATTR_IDMAP, .userns_fd = (unsigned)user_namespace_fd};
     return result(syscall(SYS_mount_setattr, mount_fd, "", AT_EMPTY_PATH | (recursive ? RECURSIVE : 0), &attr,
                           MOUNT_ATTR_SIZE_VER0));
 }

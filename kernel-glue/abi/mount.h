@@ -20,6 +20,7 @@ enum mount_attribute {
     MOUNT_STRICT_ATIME = 32,
     MOUNT_NO_DIR_ATIME = 64,
     MOUNT_NO_SYMLINK_FOLLOW = 128,
+    MOUNT_ANY_ATIME = MOUNT_NO_ATIME | MOUNT_STRICT_ATIME, /* neither: relatime */
 };
 enum mount_propagation { MOUNT_KEEP, MOUNT_PRIVATE, MOUNT_SLAVE, MOUNT_SHARED, MOUNT_UNBINDABLE };
 
@@ -35,6 +36,8 @@ int mount_by_text(const char *type, const char *options, int dir_fd, const char 
 int mount_clone(int fd, bool recursive, int *ret_fd) MUST_CHECK;
 int mount_set(int mount_fd, unsigned set, unsigned clear, enum mount_propagation propagation,
               bool recursive) MUST_CHECK;
+/* Shows the owners of a detached mount's files as the user namespace maps them. */
+int mount_map_ids(int mount_fd, int user_namespace_fd, bool recursive) MUST_CHECK;
 /* Attaches a detached mount on top of what target_fd refers to. */
 int mount_attach(int mount_fd, int target_fd) MUST_CHECK;
 /* The whole tree at "/" of this mount namespace. */
@@ -45,7 +48,7 @@ int mount_pivot(int fd) MUST_CHECK;
 int mount_detach(const char *path) MUST_CHECK; /* umount2 MNT_DETACH, follows no link */
 
 enum { MOUNT_MAGIC_PROC = 0x9fa0, MOUNT_MAGIC_SYSFS = 0x62656572, MOUNT_MAGIC_CGROUP2 = 0x63677270,
-       MOUNT_MAGIC_TMPFS = 0x01021994, MOUNT_MAGIC_OVERLAY = 0x794c7630 };
+       MOUNT_MAGIC_TMPFS = 0x01021994, MOUNT_MAGIC_OVERLAY = 0x794c7630, MOUNT_MAGIC_PIPE = 0x50495045 };
 /* f_type of the file system that fd is on; 0 when unknown. */
 uint32_t mount_magic(int fd);
 

@@ -11,6 +11,8 @@
 
 #include "base/err.h"
 
+struct container_scheduler;
+
 enum process_namespace {
     PROCESS_NEW_MOUNT = 1,
     PROCESS_NEW_PID = 2,
@@ -19,6 +21,8 @@ enum process_namespace {
     PROCESS_NEW_UTS = 16,
     PROCESS_NEW_CGROUP = 32,
     PROCESS_NEW_USER = 64,
+    PROCESS_NEW_TIME = 128,
+    PROCESS_SIBLING = 256, /* no namespace: process_clone makes a child of the caller's parent */
 };
 
 /* As fork: 0 in the child. cgroup_fd: -1 or a directory of cgroup2 the child is born in. Signal
@@ -36,8 +40,12 @@ int process_reap(int pidfd, int *ret_code, int *ret_signal);
 
 /* Runs the program behind fd; returns only on failure. */
 int process_exec_fd(int fd, char *const argv[], char *const envp[]);
+/* The same in a new child, with the caller's environment. */
+int process_spawn_fd(int fd, char *const argv[], pid_t *ret_pid) MUST_CHECK;
 /* Closes all descriptors >= first, or only marks them close-on-exec. */
 int process_close_from(int first, bool on_exec) MUST_CHECK;
+/* Closes all descriptors >= first but those listed. */
+int process_close_others(int first, const int *kept, size_t count) MUST_CHECK;
 /* A program image in memory that nothing can write to any more; runs, named so in /proc. */
 int process_sealed_memory(const char *name, const void *p, size_t n, bool executable, int *ret_fd) MUST_CHECK;
 
@@ -47,10 +55,17 @@ int process_become_reaper(void) MUST_CHECK;
 int process_no_new_privs(void) MUST_CHECK;
 int process_set_dumpable(bool on) MUST_CHECK;
 void process_set_name(const char *name);
+int process_set_scheduler(const struct container_scheduler *s) MUST_CHECK;
+int process_set_io_priority(unsigned priority) MUST_CHECK;
 /* A session keyring of its own, so that nobody else's keys are reachable. */
 void process_new_keyring(void);
 
 /* Namespace of a process (0: this one), as a descriptor: what is "net", "mnt", "pid" ... */
 int process_namespace_open(pid_t pid, const char *what, int *ret_fd) MUST_CHECK;
+bool process_namespace_is(int fd, unsigned kind);
+/* The user namespace that owns that namespace. */
+int process_namespace_owner(pid_t pid, const char *what, int *ret_fd) MUST_CHECK;
+/* Is this process root of the machine, and not only of a user namespace? */
+bool process_is_real_root(void);
 
 #endif

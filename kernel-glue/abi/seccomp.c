@@ -113,11 +113,12 @@ int seccomp_default_filter(uint64_t capabilities, struct buf *out)
     return out->failed ? -E_NOMEM : rc;
 }
 
-int seccomp_install(struct str program)
+int seccomp_install(struct str program, unsigned flags)
 {
     struct sock_fprog prog = {
         .len = (unsigned short)(program.n / sizeof(struct sock_filter)),
         .filter = (struct sock_filter *)(void *)(uintptr_t)program.p,
     };
-    return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &prog) < 0 ? -err_from_errno(errno) : 0;
+    long listener = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &prog);
+    return listener < 0 ? -err_from_errno(errno) : (int)listener;
 }

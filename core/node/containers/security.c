@@ -166,6 +166,19 @@ const char *security_seccomp(struct arena *a, const struct json *spec, const str
     return cstr_eq(type, "Unconfined") ? "Unconfined" : "RuntimeDefault";
 }
 
+/* The container's field, else the annotation that came before fields, else the pod's field. */
+void security_apparmor(struct step *s, const struct json *container, struct json *process)
+{
+    const char *key = arena_printf(s->a, "container.apparmor.security.beta.kubernetes.io/%s", json_path_cstr(container, "name"));
+    struct str note = json_str(json_get_str(json_path(s->tree, "metadata.annotations"), str_of(key)));
+    const struct json *profile = setting(s->spec, container, "appArmorProfile");
+    if (note.n && !json_path(container, "securityContext.appArmorProfile")) {
+        if (str_starts(note, STR("localhost/")))
+            json_set_cstr(s->a, process, "apparmorProfile", note.p + strlen("localhost/"));
+    } else if (cstr_eq(json_path_cstr(profile, "type"), "Localhost"))
+        json_set_cstr(s->a, process, "apparmorProfile", json_path_cstr(profile, "localhostProfile"));
+}
+
 static void put_list(struct arena *a, struct json *object, const char *key, const char *const *paths)
 {
     struct json *list = json_array_at(a, object, key);

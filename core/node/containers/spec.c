@@ -108,6 +108,7 @@ static int put_process(struct step *s, const struct json *container, const struc
     json_set_cstr(a, process, "cwd", cwd[0] ? cwd : "/");
     put_env(a, image, env, sandbox_hostname(s), tty, process);
     security_capabilities(a, container, process);
+    security_apparmor(s, container, process);
     put_rlimits(a, process);
     json_set_bool(a, process, "noNewPrivileges",
                   !security_privileged(container) &&
@@ -170,13 +171,8 @@ static int put_linux(struct step *s, const struct json *container, struct json *
 /* ---- all ---- */
 
 /* What is asked for and cannot be done here, or NULL. Running without it would be a silent yes. */
-static const char *unsupported(const struct json *spec, const struct json *container)
+static const char *unsupported(const struct json *container)
 {
-    const struct json *armor = json_path(container, "securityContext.appArmorProfile");
-    if (!json_path_bool(spec, "hostUsers", true))
-        return "hostUsers: false";
-    if (str_is(json_path_str(armor ? armor : json_path(spec, "securityContext.appArmorProfile"), "type"), "Localhost"))
-        return "appArmorProfile of type Localhost";
     if (json_count(json_get(container, "volumeDevices")))
         return "volumeDevices";
     return NULL;
@@ -201,7 +197,7 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     const struct json *container = container_spec(s->spec, c);
     struct buf text CLEANUP_BUF = {0};
     struct env env;
-    const char *lacking = unsupported(s->spec, container);
+    const char *lacking = unsupported(container);
     if (lacking)
         return err_set(err, E_UNSUPPORTED, "%s is not supported by this node: take it out of the pod", lacking);
     int rc = check_selinux(s, c, container, err);

@@ -376,8 +376,6 @@ static void more_pods_may_end_than_there_are_addresses(void **state)
 static void what_cannot_be_done_is_refused_by_name(void **state)
 {
     static const char *const cases[][3] = {
-        {"hostUsers", "\"hostUsers\":false,", ""},
-        {"appArmorProfile", "\"securityContext\":{\"appArmorProfile\":{\"type\":\"Localhost\"}},", ""},
         {"volumeDevices", "", ",\"volumeDevices\":[{\"name\":\"v\"}]"}};
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
