@@ -11,6 +11,7 @@
 #include "main/commands/config_image.h"
 #include "main/commands/image_cli.h"
 #include "main/host.h"
+#include "oci/cli.h"
 
 #ifdef __SANITIZE_ADDRESS__
 /* Looking for leaks needs ptrace, which roles have given up. */
@@ -76,6 +77,9 @@ static const struct command {
      "An OCI or docker archive into the nodes' image stores, under the name it carries.\n"
      "  --kubeconfig FILE         of the cluster\n"
      "  --node NAME               one node (every node)"},
+    {"oci", "", oci_cli_main, "[OPTION...] COMMAND [ARGUMENT...]",
+     "An OCI runtime with the command line of runc, as this program is under the name runc.\n"
+     "keelson oci help lists its commands."},
     {"version", "", version_main, "", "Prints the version."},
     {"help", "", help_main, "[WORD...]", "Prints this, or what is to know of a command."},
 };
@@ -125,6 +129,8 @@ static int wants_second(const char *word)
 static int command_main(int argc, char **argv)
 {
     const struct command *family = NULL;
+    if (argc > 2 && strcmp(argv[0], "oci") == 0) /* a --help may be meant for a program in a container */
+        return oci_cli_main(argc - 1, argv + 1);
     for (int i = 0; i < argc; i++) /* wherever it stands: who asks is told, and nothing is done */
         if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
             return help_main(i < 2 ? i : 2, argv);
@@ -147,8 +153,10 @@ int main(int argc, char **argv)
         return status;
     if (getpid() == 1 && argc > 0 && strcmp(argv[0], "/init") == 0)
         init_main();
+    if (argc > 0 && (cstr_eq(argv[0], "runc") || str_ends(str_of(argv[0]), STR("/runc"))))
+        return oci_cli_main(argc - 1, argv + 1);
     if (argc < 2)
-        return args_error("a word is missing: run, config, image, version or help");
+        return args_error("a word is missing: run, config, image, oci, version or help");
     if (strcmp(argv[1], "--version") == 0)
         return version_main(0, NULL);
     return command_main(argc - 1, argv + 1);

@@ -8,14 +8,13 @@
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
 
-int launch_hooks(const struct launch *l, enum container_stage stage, const char *status,
-                 struct err *err)
+int launch_hooks(const struct launch *l, enum container_stage stage, struct err *err)
 {
     const struct plan *p = l->plan;
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < p->hook_count; i++)
         if (p->hooks[i].stage == stage) {
-            const char *state = hook_state(l->a, p->state, status, l->outer_pid);
+            const char *state = hook_state(l->a, p->state, "created", l->outer_pid);
             rc = state ? hook_run(&p->hooks[i], ".", str_of(state), err)
                        : err_set(err, E_NOMEM, "out of memory");
         }
@@ -86,7 +85,7 @@ static int make_container(struct launch *l, struct err *err)
     if (rc == 0)
         rc = find_outer_pid(l, err);
     if (rc == 0)
-        rc = launch_hooks(l, CONTAINER_CREATE_CONTAINER, "creating", err);
+        rc = launch_hooks(l, CONTAINER_CREATE_CONTAINER, err);
     return rc == 0 ? launch_root_enter(l, err) : rc;
 }
 

@@ -301,7 +301,7 @@ void launch_child(struct launch *l)
         (p->arg_count && !(program = find_program(l->a, p->args[0], variable(p->env, "PATH"), &code, &err))))
         launch_report_fail(l->report, code, &err);
     if ((p->flags & PLAN_NO_NEW_PRIVS && set_filter(l, &err) < 0) || (p->flags & PLAN_GATED && pass_gate(l, &err) < 0) ||
-        launch_hooks(l, CONTAINER_START_CONTAINER, "created", &err) < 0)
+        launch_hooks(l, CONTAINER_START_CONTAINER, &err) < 0)
         launch_report_fail(l->report, CODE_SETUP, &err);
     if (!program) {
         err_set(&err, E_INVALID, "process.args: must name a program");

@@ -25,7 +25,7 @@ void launch_child(struct launch *l) __attribute__((noreturn));
 
 /* ---- enter.c ---- */
 int launch_enter(struct launch *l, struct err *err) MUST_CHECK;
-int launch_hooks(const struct launch *l, enum container_stage stage, const char *status, struct err *err) MUST_CHECK;
+int launch_hooks(const struct launch *l, enum container_stage stage, struct err *err) MUST_CHECK;
 /* ---- rootfs.c ---- */
 /* Makes the plan's proc file systems now: that takes rights over the PID namespace. */
 int launch_procs(struct launch *l, struct err *err) MUST_CHECK;

@@ -11,7 +11,7 @@
 
 #include "kernel-glue/abi/mount.h"
 
-static const char *const controllers[] = {"cpu", "memory", "pids", "io", "cpuset", "hugetlb"};
+static const char *const controllers[] = {"cpu", "memory", "pids", "io", "cpuset", "hugetlb", "rdma"};
 
 int cgroup_root_open(int *ret_fd, struct err *err)
 {
@@ -159,7 +159,7 @@ int cgroup_apply(int fd, const struct container_resources *r, struct err *err)
         rc = put_number(fd, "memory.low", r->memory_reservation, err);
     if (rc == 0 && r->cpu_shares > 0) { /* 2..262144 to 1..10000, as upstream */
         int64_t shares = r->cpu_shares < 2 ? 2 : r->cpu_shares > 262144 ? 262144 : r->cpu_shares;
-        rc = put_number(fd, "cpu.weight", 1 + (shares - 2) * 9999 / 262142, err);
+        rc = put_number(fd, "cpu.weight", container_cpu_weight(shares), err);
     }
     if (rc == 0 && (r->cpu_quota > 0 || r->cpu_period > 0)) {
         int64_t period = r->cpu_period > 0 ? r->cpu_period : 100000;

@@ -63,6 +63,7 @@ enum { NR_quotactl_fd = 443, NR_futex_waitv = 449, NR_set_mempolicy_home_node = 
     N(rt_sigqueueinfo) N(rt_sigreturn) N(rt_sigsuspend) N(rt_sigtimedwait) N(rt_tgsigqueueinfo)   \
     N(sched_getaffinity) N(sched_getattr) N(sched_getparam) N(sched_get_priority_max)             \
     N(sched_get_priority_min) N(sched_getscheduler) N(sched_rr_get_interval) N(sched_setaffinity) \
+    N(seccomp) N(adjtimex) N(memfd_secret)                                                        \
     N(sched_setattr) N(sched_setparam) N(sched_setscheduler) N(sched_yield) N(select) N(semctl)   \
     N(semget) N(sendfile) N(sendmmsg) N(sendmsg) N(sendto) N(setfsgid) N(setfsuid) N(setgid)      \
     N(setgroups) N(setitimer) N(setpgid) N(setpriority) N(setregid) N(setresgid) N(setresuid)     \

@@ -188,15 +188,9 @@ static void put_list(struct arena *a, struct json *object, const char *key, cons
 
 void security_paths(struct arena *a, const struct json *container, struct json *section)
 {
-    static const char *const masked[] = {
-        "/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys",
-        "/proc/latency_stats", "/proc/sched_debug", "/proc/scsi", "/proc/timer_list",
-        "/proc/timer_stats", "/sys/devices/virtual/powercap", "/sys/firmware", NULL};
-    static const char *const read_only[] = {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys",
-                                            "/proc/sysrq-trigger", NULL};
     const char *proc_mount = json_path_cstr(container, "securityContext.procMount");
     if (security_privileged(container) || cstr_eq(proc_mount, "Unmasked"))
         return;
-    put_list(a, section, "maskedPaths", masked);
-    put_list(a, section, "readonlyPaths", read_only);
+    put_list(a, section, "maskedPaths", container_masked_paths);
+    put_list(a, section, "readonlyPaths", container_read_only_paths);
 }

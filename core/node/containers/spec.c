@@ -220,43 +220,10 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     return text.failed || a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-enum { REAL_TIME_FIRST = 34, REAL_TIME_LAST = 64, REAL_TIME_MIDDLE = 49 }; /* as glibc has them */
-
-#define SIGNAL(name) {#name, SIG##name}
-static const struct {
-    const char *name;
-    int number;
-} signals[] = {SIGNAL(HUP),  SIGNAL(INT),  SIGNAL(QUIT), SIGNAL(ILL),  SIGNAL(TRAP), SIGNAL(ABRT), SIGNAL(BUS),
-               SIGNAL(FPE),  SIGNAL(KILL), SIGNAL(USR1), SIGNAL(SEGV), SIGNAL(USR2), SIGNAL(PIPE), SIGNAL(ALRM),
-               SIGNAL(TERM), SIGNAL(CHLD), SIGNAL(CONT), SIGNAL(STOP), SIGNAL(TSTP), SIGNAL(TTIN), SIGNAL(TTOU),
-               SIGNAL(URG),  SIGNAL(XCPU), SIGNAL(XFSZ), SIGNAL(PROF), SIGNAL(IO),   SIGNAL(PWR),  SIGNAL(SYS),
-               SIGNAL(IOT),  SIGNAL(POLL), SIGNAL(WINCH), SIGNAL(STKFLT), SIGNAL(VTALRM), {"CLD", SIGCHLD},
-               {"RTMIN", REAL_TIME_FIRST}, {"RTMAX", REAL_TIME_LAST}};
-
-const char *spec_signal_name(struct arena *a, int number)
-{
-    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
-        if (signals[i].number == number)
-            return arena_printf(a, "SIG%s", signals[i].name);
-    return number > REAL_TIME_MIDDLE ? arena_printf(a, "SIGRTMAX-%d", REAL_TIME_LAST - number)
-                                     : arena_printf(a, "SIGRTMIN%+d", number - REAL_TIME_FIRST);
-}
-
 int spec_signal_number(struct str name)
 {
-    int64_t number;
-    if (str_to_i64(name, &number) == 0)
-        return number > 0 && number <= 64 ? (int)number : SIGTERM;
-    if (str_starts(name, STR("SIG")))
-        name = str_make(name.p + 3, name.n - 3);
-    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
-        if (str_eq_nocase(name, str_of(signals[i].name)))
-            return signals[i].number;
-    bool up = str_starts(name, STR("RTMIN+"));
-    if ((up || str_starts(name, STR("RTMAX-"))) && str_to_i64(str_make(name.p + 6, name.n - 6), &number) == 0 &&
-        number >= 0 && number <= REAL_TIME_LAST - REAL_TIME_FIRST)
-        return up ? REAL_TIME_FIRST + (int)number : REAL_TIME_LAST - (int)number;
-    return SIGTERM;
+    int number = container_signal(name);
+    return number > 0 ? number : SIGTERM;
 }
 
 int spec_stop_signal(const struct json *image, const struct json *container)

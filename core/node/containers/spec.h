@@ -19,6 +19,7 @@
 #define NODE_CONTAINERS_SPEC_H
 
 #include "node/node_int.h"
+#include "port/container/names.h"
 
 /* image: the image's configuration. Text in the step's arena. -E_AGAIN: a source is still being
  * fetched; any other failure is a configuration that cannot run. */
@@ -26,8 +27,7 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
                struct err *err) MUST_CHECK;
 /* lifecycle.stopSignal or the image's StopSignal; SIGTERM when neither is known. */
 int spec_stop_signal(const struct json *image, const struct json *container);
-/* For the status, which keeps it over a restart of this role: "SIGQUIT", in the arena; and back. */
-const char *spec_signal_name(struct arena *a, int number);
+/* Of the name in the status, which keeps it over a restart of this role. */
 int spec_signal_number(struct str name);
 
 /* ---- the parts (security.c, mounts.c) ---- */

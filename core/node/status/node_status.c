@@ -137,6 +137,7 @@ static void put_handler(struct arena *a, struct json *status, const char *name)
     struct json *one = json_append(a, json_array_at(a, status, "runtimeHandlers"), json_new(a, JSON_OBJECT));
     json_set_cstr(a, one, "name", name);
     json_set_path(a, one, "features.recursiveReadOnlyMounts", json_new_bool(a, true));
+    json_set_path(a, one, "features.userNamespaces", json_new_bool(a, true));
 }
 
 struct json *node_status(struct node *n, struct arena *a, const struct json *current)

@@ -86,7 +86,7 @@ static struct json *build_one(struct step *s, const struct container *c)
     put_resources(a, o, c->resources);
     put_mounts(a, o, spec);
     if (c->stop_signal && c->stop_signal != SIGTERM)
-        json_set_cstr(a, o, "stopSignal", spec_signal_name(a, c->stop_signal));
+        json_set_cstr(a, o, "stopSignal", container_signal_name(a, c->stop_signal));
     state = json_object_at(a, o, "state");
     last = json_object_at(a, o, "lastState");
     if (waiting) {

@@ -1,0 +1,15 @@
+/* Names that mean the same for a pod's container and for a bundle's. */
+#ifndef PORT_CONTAINER_NAMES_H
+#define PORT_CONTAINER_NAMES_H
+
+#include "base/arena.h"
+
+/* What of the kernel a container does not see, or not write, unless it asks. NULL-terminated. */
+extern const char *const container_masked_paths[], *const container_read_only_paths[];
+
+/* Of "15", "TERM", "sigterm", "SIGRTMIN+3"; -1 for what is no signal. */
+int container_signal(struct str name);
+/* As Kubernetes spells it; NULL: out of memory. */
+const char *container_signal_name(struct arena *a, int number);
+
+#endif
