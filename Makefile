@@ -61,9 +61,9 @@ LINK_ship = gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-sections 
     $(M)/lib/crti.o $(call crt,crtbeginS.o) $(call group,$(1) $(call third,musl) $(M)/lib/libc.a \
     $(LIBGCC) $(call crt,libgcc_eh.a)) $(call crt,crtendS.o) $(M)/lib/crtn.o
 LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
-    $(call group,$(1) $(call third,glibc)) -lcmocka -lpthread -lm
+    $(call group,$(1) $(call third,glibc)) -lcmocka -lcrypt -lpthread -lm
 LINK_sim = gcc -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lpthread -lm
-LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lm
+LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lcrypt -lm
 
 .PHONY: all image install deb run test check check-asan check-oom check-sim check-planes check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
     format size help clean deps kernel FORCE
@@ -198,7 +198,7 @@ run:
 folder_of = $(word 3,$(subst /, ,$(1)))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
-    $(BUILD)/asan/crypto.a $(if $(filter sched,$(call folder_of,$(1))),$(BUILD)/asan/tls.a),$(below_asan))
+    $(BUILD)/asan/crypto.a $(if $(filter ctl sched,$(call folder_of,$(1))),$(BUILD)/asan/tls.a),$(below_asan))
 main_of = $(if $(filter main backup config front image keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))
@@ -244,7 +244,7 @@ check-sim: $(BUILD)/sim/cluster_sim
 PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c
 $(eval $(call archive,sim,tls,$(filter drivers/tls/mbedtls/%,$(DRIVERS))))
-PLANES_BELOW := $(patsubst %,$(BUILD)/sim/core_%.a,$(filter-out node proxy dns lease pull oci,$(FOLDERS))) \
+PLANES_BELOW := $(patsubst %,$(BUILD)/sim/core_%.a,$(filter-out ingress node proxy dns lease pull oci,$(FOLDERS))) \
     $(BUILD)/sim/crypto.a $(BUILD)/sim/tls.a
 $(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/sim/obj/%.o) $(PLANES_BELOW)
 	@echo $^ >$@.objects && $(call LINK_sim,$^)

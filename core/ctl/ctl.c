@@ -18,6 +18,7 @@ static const struct {
     {"hpa", "horizontal-pod-autoscaler", hpa_start},
     {"load-balancer", "load-balancer-controller", load_balancer_start},
     {"address-group", "address-group-controller", address_groups_start},
+    {"ingress", "ingress-controller", routing_start},
     {"scheduled-scaler", "scheduled-scaler-controller", scheduled_scaler_start},
     {"endpointslice", "endpointslice-controller", endpointslice_start},
     {"endpoints", "endpoint-controller", endpoints_start},
@@ -156,6 +157,7 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     c->client_ctx = o->ctx;
     c->zones = o->zones;
     c->front = o->front;
+    c->outside = o->outside;
     prng_init(&c->prng, o->seed);
     list_init(&c->units);
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {

@@ -25,6 +25,7 @@ struct ctl {
     struct prng prng;
     struct zone_files zones;
     struct client *front;
+    struct ctl_outside outside;
     struct net_prefix pod_range, pod_range6;
     struct net_addr api_addrs[CTL_API_ADDRS];
     unsigned pod_block_bits;
@@ -69,7 +70,7 @@ ctl_start_fn replicaset_start, replication_controller_start, deployment_start, e
     account_secrets_start, resource_quota_start, pvc_protection_start, pv_protection_start,
     vac_protection_start, service_cidr_start, members_start, node_ipam_start,
     taint_eviction_start, pod_gc_start, disruption_start, volume_binder_start, local_volumes_start, ephemeral_volumes_start;
-ctl_start_fn address_groups_start, load_balancer_start;
+ctl_start_fn address_groups_start, load_balancer_start, routing_start;
 ctl_start_fn statefulset_start, daemonset_start, mirroring_start, storage_migration_start, pod_certificate_cleaner_start;
 ctl_start_fn pod_claims_start, claim_release_start, device_taints_start;
 ctl_start_fn job_start, cronjob_start, ttl_after_finished_start, hpa_start, scheduled_scaler_start;

@@ -3,7 +3,6 @@
 
 #include "dns/answers.h"
 #include "port/file.h"
-#include "port/image_confine.h"
 
 enum { AUTHORITIES_BYTES = 1024 * 1024 };
 
@@ -139,7 +138,7 @@ static int trust_public(struct forward *f, struct err *err)
     CLEANUP_FREE char *pem = mem_alloc(AUTHORITIES_BYTES);
     if (!pem)
         return -E_NOMEM;
-    if (image_authorities_open(&fd) < 0)
+    if (file_open_authorities(&fd) < 0)
         return err_set(err, E_NOT_FOUND,
                        "dns.forward: this machine knows no public authorities: "
                        "install ca-certificates, or give tls.ca");

@@ -15,6 +15,7 @@
 #include "image/image_msg.h"
 #include "image/images_int.h"
 #include "link/start_msg.h"
+#include "port/file.h"
 #include "port/image_confine.h"
 
 static void advance(struct image_job *j);
@@ -321,7 +322,7 @@ static int start_pull(struct image_job *j, struct err *err)
     for (size_t i = 0; i < im->resolver_count; i++)
         start_msg_put_addr(&m, IMAGE_TAG_RESOLVER, &im->resolvers[i]);
     imsg_put_fd(&m, empty_fd);
-    if (image_authorities_open(&authorities_fd) == 0)
+    if (file_open_authorities(&authorities_fd) == 0)
         imsg_put_fd(&m, authorities_fd);
     rc = image_child_send(j->source, &m, err);
     mem_wipe(buffer, m.n);

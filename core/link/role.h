@@ -34,6 +34,7 @@ enum role_id {
     ROLE_TUNNEL, /* the UDP tunnel between nodes, while it is open */
     ROLE_MDNS, /* announces the API on the LAN */
     ROLE_VIP,  /* has the virtual address while this replica leads */
+    ROLE_INGRESS,
     ROLE__COUNT
 };
 

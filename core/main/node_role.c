@@ -11,6 +11,7 @@
 #include "base/kubernetes.h"
 #include "base/log.h"
 #include "drivers/netif/route_watch.h"
+#include "ingress/ingress.h"
 #include "init/machine.h"
 #include "join/api_client.h"
 #include "keelson_version.h"
@@ -42,6 +43,7 @@ struct node_role {
     struct node *node;
     struct proxy *proxy;
     struct route_watch routes;
+    struct ingress_feed *ingress;
     struct facts facts;
     char volumes_dir[START_PATH + 16];
     struct err failure;
@@ -241,6 +243,8 @@ static void start_when_ready(struct node_role *r)
     };
     if ((rc = proxy_new(&p, &r->proxy)) < 0)
         give_up(r, "service proxy", rc, NULL);
+    else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), &r->ingress)) < 0)
+        give_up(r, "feed of ingress", rc, NULL);
     else
         role_env_ready(r->env);
 }
@@ -323,6 +327,7 @@ int node_role_run(struct role_env *env, struct err *err)
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     route_watch_close(&r.routes);
+    ingress_feed_free(r.ingress);
     if (r.proxy)
         proxy_free(r.proxy);
     if (r.node)

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "ingress/ingress.h"
 #include "init/setup/setup.h"
 #include "kernel-glue/boot/confine.h"
 #include "link/role_env.h"
@@ -128,6 +129,18 @@ static const struct role roles[ROLE__COUNT] = {
                   .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
                   .run = dns_role_run},
+    [ROLE_INGRESS] = {.name = "ingress",
+                      .uid = UID_FIRST + 30,
+                      .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                      .asked_by = ROLE_NODE,
+                      .listens = true,
+                      .links = LINK(NODE),
+                      .sockets = SOCKET(DIR),
+                      .dir = "ingress",
+                      .syscall_filter = true,
+                      .secret = true,
+                      .needs = NEED_DATA,
+                      .run = ingress_role_run},
     [ROLE_LEASE] = {.name = "lease",
                     .uid = UID_FIRST + 6,
                     .capabilities = 1u << CAP_NET_RAW_BIT,

@@ -37,6 +37,10 @@ bool file_real_path(int fd, char *path, size_t size);
 int64_t file_time(int at_fd, const char *path); /* of its last change, seconds; 0: none */
 bool file_exists(int at_fd, const char *path);
 
+/* The machine's bundle of certificate authorities. -E_NOT_FOUND; the second returns its size, or 0. */
+int file_open_authorities(int *ret_fd) MUST_CHECK;
+size_t file_read_authorities(char *buffer, size_t size);
+
 /* An anonymous file that holds content; for handing over what is too big or too secret otherwise. */
 int file_memory(const char *name, struct str content, int *ret_fd, struct err *err) MUST_CHECK;
 

@@ -26,7 +26,4 @@ int image_confine_files(int root_fd, bool restore, struct err *err) MUST_CHECK;
 /* A file of an unpacked archive: links are followed inside the directory only. */
 int image_file_open(int dir_fd, const char *path, int *ret_fd) MUST_CHECK;
 
-/* The machine's bundle of certificate authorities, for reading. -E_NOT_FOUND. */
-int image_authorities_open(int *ret_fd) MUST_CHECK;
-
 #endif

@@ -316,3 +316,8 @@ void proxy_free(struct proxy *p)
     map_done(&p->stale, NULL);
     mem_free(p);
 }
+
+struct cache *proxy_slices(struct proxy *p)
+{
+    return p->slices;
+}

@@ -35,6 +35,7 @@ struct proxy_options {
 
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy) MUST_CHECK;
 void proxy_free(struct proxy *p);
+struct cache *proxy_slices(struct proxy *p);
 /* The runtime has restarted: give it the table again. */
 void proxy_resync(struct proxy *p);
 /* The ports of the node that lead to pods, all of them, copied. No rules are made before this was called. */

@@ -3,7 +3,7 @@
 #define PULL_DIGEST_H
 
 #include "port/crypto.h"
-#include "port/sha512.h"
+#include "port/hash/sha512.h"
 #include "pull/reference.h"
 
 struct pull_hash {

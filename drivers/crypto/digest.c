@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "port/crypto.h"
-#include "port/sha512.h"
+#include "port/hash/sha512.h"
 
 _Static_assert(sizeof(mbedtls_sha256_context) <= sizeof(struct sha256), "sha256 state fits");
 _Static_assert(sizeof(mbedtls_sha512_context) <= sizeof(struct sha512), "sha512 state fits");

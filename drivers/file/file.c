@@ -222,3 +222,28 @@ int file_memory(const char *name, struct str content, int *ret_fd, struct err *e
     *ret_fd = fd;
     return 0;
 }
+
+int file_open_authorities(int *ret_fd)
+{
+    static const char *const places[] = {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+                                         "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        int fd = open(places[i], O_RDONLY | O_CLOEXEC);
+        if (fd >= 0) {
+            *ret_fd = fd;
+            return 0;
+        }
+    }
+    return -E_NOT_FOUND;
+}
+
+size_t file_read_authorities(char *buffer, size_t size)
+{
+    size_t n;
+    int fd;
+    if (file_open_authorities(&fd) < 0)
+        return 0;
+    int rc = file_read_fd(fd, buffer, size, &n, NULL);
+    close(fd);
+    return rc < 0 ? 0 : n;
+}

@@ -124,17 +124,3 @@ int image_file_open(int dir_fd, const char *path, int *ret_fd)
     *ret_fd = fd;
     return 0;
 }
-
-int image_authorities_open(int *ret_fd)
-{
-    static const char *const places[] = {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
-                                         "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        int fd = open(places[i], O_RDONLY | O_CLOEXEC);
-        if (fd >= 0) {
-            *ret_fd = fd;
-            return 0;
-        }
-    }
-    return -E_NOT_FOUND;
-}

@@ -21,6 +21,7 @@ MODULES = [
     "links",
     "services",
     "policies",
+    "ingresses",
     "names",
     "balancers",  # last: it kills a node
 ]

@@ -158,6 +158,12 @@ const struct default_role default_roles_controllers[] = {
     ROLE("address-group-controller",
          READ "|core|namespaces pods\n" READ "|networking.k8s.io|networkpolicies\n"
               "create delete get list update watch|machine.keelson.dev|addressgroups\n"),
+    ROLE("ingress-controller",
+         "create delete list update watch|core|secrets\ncreate|core|namespaces services\n"
+         "delete update|core|services|ingress\n"
+         "create patch|rbac.authorization.k8s.io|rolebindings roles|ingress\n"
+         "create|networking.k8s.io|ingressclasses\nupdate|networking.k8s.io|ingresses/status\n"
+         "create|gateway.networking.k8s.io|gatewayclasses\nupdate|gateway.networking.k8s.io|*/status\n" EVENTS),
     /* Ours: scaling by the clock. */
     ROLE("scheduled-scaler-controller",
          READ "|machine.keelson.dev|scheduledscalers\n"

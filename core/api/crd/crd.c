@@ -8,6 +8,7 @@
 #include "api/server.h"
 #include "base/mem.h"
 #include "codec/time.h"
+#include "schema/gateway_api.h"
 
 enum { DEFINITION_ARENA = 32 * 1024 * 1024 };
 
@@ -15,6 +16,7 @@ struct crds {
     struct map by_name;  /* struct crd, also those that are not established */
     struct crd **listed; /* of the last crd_all */
     size_t listed_room;
+    struct crd *built_in[GATEWAY_API_KINDS]; /* made when first asked for */
 };
 
 struct crd *crd_ref(struct crd *c)
@@ -134,7 +136,9 @@ static int add_version(struct crd *c, const struct json *spec, const struct json
     v->schema = json_path(j, "schema.openAPIV3Schema");
     v->subresources = json_get(j, "subresources");
     v->selectable = json_get(j, "selectableFields");
-    if (v->schema && crd_node_new(a, v->schema, &v->root) == -E_NOMEM)
+    if (c->version_count && v->schema == v[-1].schema)
+        v->root = v[-1].root;
+    else if (v->schema && crd_node_new(a, v->schema, &v->root) == -E_NOMEM)
         return -E_NOMEM;
     v->names = (struct schema_runtime_names){
         .group = c->group,
@@ -244,6 +248,8 @@ void crds_free(struct api *api)
     if (!api->crds)
         return;
     map_done(&api->crds->by_name, unref);
+    for (size_t i = 0; i < GATEWAY_API_KINDS; i++)
+        crd_unref(api->crds->built_in[i]);
     mem_free(api->crds->listed);
     mem_free(api->crds);
     api->crds = NULL;
@@ -285,6 +291,25 @@ static struct crd *current(struct api *api, struct store_value *v)
     return c;
 }
 
+/* NULL: the index is -1, or out of memory. */
+static struct crd *built_in(struct crds *all, int index)
+{
+    if (index < 0 || all->built_in[index])
+        return index < 0 ? NULL : all->built_in[index];
+    struct crd *c = mem_zalloc(sizeof *c);
+    if (!c)
+        return NULL;
+    c->refs = 1;
+    arena_init(&c->arena, DEFINITION_ARENA);
+    const struct json *object = gateway_api_definition(&c->arena, (size_t)index, true);
+    if (c->arena.failed || fill(c, object) < 0) {
+        crd_unref(c);
+        return NULL;
+    }
+    sha256_of(str_of(c->name), c->digest);
+    return all->built_in[index] = c;
+}
+
 struct crd *crd_get(struct api *api, struct str group, struct str plural)
 {
     char text[STORE_KEY_MAX];
@@ -294,26 +319,22 @@ struct crd *crd_get(struct api *api, struct str group, struct str plural)
         return NULL;
     struct store_value *v = store_get(api->store, str_make(text, (size_t)n));
     struct crd *c = v ? current(api, v) : NULL;
-    return c && c->established ? crd_ref(c) : NULL;
+    if (!v || (c && !c->established))
+        c = built_in(api->crds, gateway_api_find(str_of(strrchr(text, '/') + 1)));
+    return c && c->established && str_is(group, c->group) ? crd_ref(c) : NULL;
 }
 
 struct listing {
     struct api *api;
     bool every; /* also what is not established */
+    int passed; /* of the built-in ones, which are in the order of their names too */
     size_t count;
     int rc;
 };
 
-static bool list_one(void *ctx, struct store_value *v)
+static bool enlist(struct listing *l, struct crd *c)
 {
-    struct listing *l = ctx;
     struct crds *all = l->api->crds;
-    struct crd *c = current(l->api, v);
-    if (!c)
-        return true;
-    c->seen = true;
-    if (!c->established && !l->every)
-        return true;
     if (l->count == all->listed_room) {
         size_t room = all->listed_room ? 2 * all->listed_room : 64;
         struct crd **more = mem_realloc(all->listed, room * sizeof(struct crd *));
@@ -326,6 +347,32 @@ static bool list_one(void *ctx, struct store_value *v)
     }
     all->listed[l->count++] = c;
     return true;
+}
+
+/* Up to a name, whose place a stored one has; NULL: all that are left. */
+static void enlist_built_in(struct listing *l, const char *until)
+{
+    for (; !l->every && l->rc == 0 && l->passed < GATEWAY_API_KINDS; l->passed++) {
+        int order = until ? strcmp(gateway_api_name((size_t)l->passed), until) : -1;
+        if (order > 0)
+            return;
+        struct crd *c = order ? built_in(l->api->crds, l->passed) : NULL;
+        if (order && !(c && enlist(l, c)))
+            l->rc = -E_NOMEM;
+    }
+}
+
+static bool list_one(void *ctx, struct store_value *v)
+{
+    struct listing *l = ctx;
+    struct crd *c = current(l->api, v);
+    if (!c)
+        return true;
+    c->seen = true;
+    if (!c->established && !l->every)
+        return true;
+    enlist_built_in(l, c->name);
+    return enlist(l, c);
 }
 
 /* Those that are gone from the store. */
@@ -360,6 +407,7 @@ static int list_them(struct api *api, bool every, struct crd *const **ret, size_
         return rc;
     store_snapshot_range(snap, STR("/" CRD_GROUP "/" CRD_RESOURCE "/"),
                          STR("/" CRD_GROUP "/" CRD_RESOURCE "0"), list_one, &l);
+    enlist_built_in(&l, NULL);
     store_snapshot_release(snap);
     if (l.rc == 0)
         forget_unseen(api->crds);

@@ -2,7 +2,7 @@
  * Resources that clients defined. A CustomResourceDefinition in the store becomes a struct crd when
  * it is first asked for, and another one when it changed in a way that matters; requests hold the
  * one they began with. The stored definition is looked at each time, so that what was just created
- * is served and what was just deleted is not.
+ * is served and what was just deleted is not. Where none is, one of schema/gateway_api.h may stand in.
  *
  * A map of the folder
  *   crd.c          definitions from the store
@@ -78,7 +78,7 @@ void crds_free(struct api *api);
 struct crd *crd_get(struct api *api, struct str group, struct str plural);
 /* All established ones, by name, borrowed until the next call of either. -E_NOMEM. */
 int crd_all(struct api *api, struct crd *const **ret, size_t *ret_count) MUST_CHECK;
-/* Those that are not served, too. */
+/* The stored ones, also those that are not served. */
 int crd_every(struct api *api, struct crd *const **ret, size_t *ret_count) MUST_CHECK;
 const struct crd_version *crd_version_find(const struct crd *c, struct str version);
 

@@ -1,6 +1,7 @@
 /* Metadata caches of all resources. See graph.h. */
 #include "ctl/objects/graph.h"
 
+#include "schema/gateway_api.h"
 #include "schema/schema.h"
 
 static void index_owner(const struct json *tree, void (*emit)(void *, const char *), void *arg)
@@ -78,7 +79,7 @@ static void forget(struct graph_resource *r)
     *r = (struct graph_resource){.graph = r->graph};
 }
 
-static const struct json *served_version(const struct json *definition)
+const struct json *graph_served_version(const struct json *definition)
 {
     const struct json *found = NULL;
     for (const struct json *v = json_first(json_path(definition, "spec.versions")); v; v = v->next)
@@ -113,7 +114,7 @@ static int listen_to(struct graph *g, struct graph_resource *n)
 
 static void add_defined(struct graph *g, const char *name, const struct json *definition)
 {
-    const struct json *spec = json_get(definition, "spec"), *v = served_version(definition);
+    const struct json *spec = json_get(definition, "spec"), *v = graph_served_version(definition);
     struct graph_resource *n = &g->at[g->fixed];
     while (n < &g->at[g->count] && n->cache)
         n++;
@@ -145,15 +146,16 @@ static struct graph_resource *find_defined(struct graph *g, const char *name)
     return NULL;
 }
 
-static void on_definition(void *ctx, struct object *old, struct object *new)
+static void follow_definition(struct graph *g, const char *name, const struct object *new)
 {
-    struct graph *g = ctx;
     struct arena a CLEANUP_ARENA;
-    const char *name = (new ? new : old)->name;
+    const int built_in = gateway_api_find(str_of(name));
     struct graph_resource *r = find_defined(g, name);
     arena_init(&a, (size_t)64 * 1024 * 1024);
     const struct json *definition = new ? object_json(new, &a) : NULL;
-    const struct json *v = definition ? served_version(definition) : NULL;
+    if (built_in >= 0 && !established(definition))
+        definition = gateway_api_definition(&a, (size_t)built_in, false);
+    const struct json *v = definition ? graph_served_version(definition) : NULL;
     bool wanted_now = definition && v && established(definition);
     if (r && (!wanted_now || !cstr_eq(r->version, json_path_cstr(v, "name")))) {
         forget(r);
@@ -161,6 +163,11 @@ static void on_definition(void *ctx, struct object *old, struct object *new)
     }
     if (!r && wanted_now)
         add_defined(g, name, definition);
+}
+
+static void on_definition(void *ctx, struct object *old, struct object *new)
+{
+    follow_definition(ctx, (new ? new : old)->name, new);
 }
 
 static int watch_definitions(struct graph *g, struct ctl_unit *u)
@@ -188,6 +195,8 @@ int graph_init(struct graph *g, struct ctl_unit *u,
         }
     }
     g->fixed = g->count;
+    for (size_t i = 0; i < GATEWAY_API_KINDS; i++)
+        follow_definition(g, gateway_api_name(i), NULL);
     int rc = watch_definitions(g, u);
     if (rc < 0)
         graph_done(g);

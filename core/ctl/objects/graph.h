@@ -41,6 +41,9 @@ bool graph_synced(const struct graph *g);
 /* By what an owner reference says; the version need not match. NULL: unknown. */
 struct graph_resource *graph_find(struct graph *g, const char *api_version, const char *kind);
 
+/* The entry of a definition's spec.versions in which its objects are best read; NULL: none is served. */
+const struct json *graph_served_version(const struct json *definition);
+
 /* Keys: "<index>/<namespace>/<name>". */
 char *graph_key(struct arena *a, const struct graph *g, const struct graph_resource *r,
                 const struct object *o) MUST_CHECK;

@@ -8,6 +8,7 @@
 #include "ctl/ctl.h"
 #include "main/cluster_net.h"
 #include "port/zone_dir.h"
+#include "port/file.h"
 #include "sched/sched.h"
 #include "store/store_alarm.h"
 
@@ -156,6 +157,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     if ((rc = cache_set_new(&l->client, &l->caches)) < 0)
         return err_set(err, -rc, "caches: %s", err_text(rc));
     o.caches = l->caches;
+    o.outside = (struct ctl_outside){l->o.env->net, &l->o.env->start.net, file_read_authorities};
     if (net_prefix_parse(json_path_str(l->o.env->settings, "pods.ipv6_range"), &o.pod_range6) < 0)
         o.pod_range6.addr.family = 0;
     set_api_addrs(&l->o.env->start, &o);

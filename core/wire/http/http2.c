@@ -36,6 +36,7 @@ struct http2 {
     struct list streams;
     struct loop_task flush;
     size_t count;      /* streams */
+    size_t answered;   /* streams that wait only for the client */
     size_t uploading;  /* streams whose body is expected and wanted */
     size_t body_since; /* bytes since the deadline was set */
     bool tell;         /* some stream is owed `drained` */
@@ -62,7 +63,7 @@ static void deadline(struct http2 *h)
     if (h->broken)
         return;
     h->body_since = 0;
-    conn_deadline(h->carrier->conn, h->uploading ? BODY_MS : h->count ? 0 : IDLE_MS);
+    conn_deadline(h->carrier->conn, h->uploading ? BODY_MS : h->count > h->answered ? 0 : IDLE_MS);
 }
 
 static void upload(struct http2 *h, struct http_request *r, bool wanted)
@@ -92,6 +93,7 @@ static void stream_free(struct http2 *h, struct http_request *r)
     list_remove(&r->link);
     ASSERT(h->count > 0);
     h->count--;
+    h->answered -= r->answered;
     r->active = false;
     if (active)
         app(h, &ctx)->aborted(r->ctx, r);
@@ -312,6 +314,8 @@ static nghttp2_ssize on_read(nghttp2_session *session, int32_t id, uint8_t *to, 
     (void)id;
     memcpy(to, buf_str(&r->out).p, n);
     buf_consume(&r->out, n);
+    if (n && r->answered && !h->uploading)
+        deadline(h);
     if (r->above && buf_len(&r->out) < CONN_LOW)
         h->tell = true;
     if (r->close && buf_len(&r->out) == 0)
@@ -462,6 +466,10 @@ void http2_end(struct http_request *r, bool give_up)
     struct http2 *h = r->h2;
     bool empty = r->bodiless || r->head_only;
     r->close = true;
+    r->answered = true;
+    h->answered++;
+    if (!h->uploading)
+        deadline(h);
     if (give_up || (r->left > 0 && !empty)) {
         reset(h, r->stream, NGHTTP2_INTERNAL_ERROR);
         return;

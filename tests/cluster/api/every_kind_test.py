@@ -37,7 +37,8 @@ def discovered(c):
     """(group version, resource as discovery describes it, names of its subresources)."""
     found = []
     versions = [("v1", "/api/v1")] + [(v["groupVersion"], "/apis/" + v["groupVersion"])
-                                      for g in json.loads(c.k("get", "--raw", "/apis"))["groups"] for v in g["versions"]]
+                                      for g in json.loads(c.k("get", "--raw", "/apis"))["groups"] for v in g["versions"]
+                                      if g["name"] != "gateway.networking.k8s.io"]  # custom resources: ingress/gateway_test.py
     for version, path in versions:
         resources = json.loads(c.k("get", "--raw", path))["resources"]
         for r in resources:

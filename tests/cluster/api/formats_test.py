@@ -73,7 +73,7 @@ def every_kind(c):
     """Every kind that can be listed is, in protobuf, under the envelope of its list."""
     groups = [("v1", "/api/v1")] + [(v["groupVersion"], "/apis/" + v["groupVersion"])
                                     for g in json.loads(c.k("get", "--raw", "/apis"))["groups"] for v in g["versions"]
-                                    if g["name"] != "metrics.k8s.io"]  # asked of the nodes
+                                    if g["name"] not in ("metrics.k8s.io", "gateway.networking.k8s.io")]  # of the nodes; custom
     seen = 0
     for version, path in groups:
         for r in json.loads(c.k("get", "--raw", path))["resources"]:

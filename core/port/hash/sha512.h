@@ -1,6 +1,6 @@
 /* SHA-512, as some registries name contents. Implemented by drivers/crypto, as crypto.h. */
-#ifndef PORT_SHA512_H
-#define PORT_SHA512_H
+#ifndef PORT_HASH_SHA512_H
+#define PORT_HASH_SHA512_H
 
 #include <stddef.h>
 #include <stdint.h>

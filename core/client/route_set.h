@@ -1,0 +1,50 @@
+/*
+ * Route sets: what the controller makes of one Ingress, Gateway or route, and the role `ingress`
+ * serves. They hold private keys, so each is a Secret of one namespace, the only one whose Secrets
+ * nodes may list. Nodes look there only while the Service ROUTE_SET_SERVICE tells them to.
+ *
+ * A set is JSON; all members are optional:
+ *   source    an ObjectReference; created: its time. The older set wins a tie.
+ *   ports     [{port, metrics, proxyFrom: [CIDR], trusted: [CIDR], log}]
+ *   routes    [{
+ *     sites         [{layer: enum route_layer, port, host}]; host "" is any, "*.x" one label more,
+ *     anyDepth      or, with this, any number of them
+ *     pathType      enum route_path; path, method; headers, queryParams: as HTTPRouteMatch
+ *     length        what counts as the length of `path`: the longer goes first
+ *     backends      [{service: "NAMESPACE/NAME", port: its name, http2, tls, weight} or {status}]
+ *     certificate   with key: PEM. Only in ROUTE_HANDSHAKE, where backends get the TLS stream.
+ *     allow, deny   [CIDR]; users: {NAME: HASH}; challenge: for WWW-Authenticate
+ *     securePort    plain requests go there if their host has a certificate, or with alwaysSecure
+ *     answer        {status, body, location}
+ *     requestRedirect, urlRewrite, requestHeaderModifier, responseHeaderModifier: as Gateway API's
+ *     target        the path for the backend, with $1 to $9 for the groups of `path`
+ *     cookie        {name, attributes}
+ *     bodyBytes, tries, connectMs, sendMs, readMs, attemptMs, totalMs }]
+ */
+#ifndef CLIENT_ROUTE_SET_H
+#define CLIENT_ROUTE_SET_H
+
+#define ROUTE_SET_NAMESPACE "keelson-ingress"
+#define ROUTE_SET_PATH      "/api/v1/namespaces/" ROUTE_SET_NAMESPACE "/secrets"
+#define ROUTE_SET_DATA      "routes" /* the Secret's key */
+#define ROUTE_SET_SERVICE   "ingress"
+#define INGRESS_ANNOTATION  "ingress.keelson.dev/"
+/* Lists with commas. Of a Secret: the Services that its backends name. Of the Service: the nodes
+ * that serve, or nothing for all. */
+#define ROUTE_SET_USES      INGRESS_ANNOTATION "services"
+#define ROUTE_SET_NODES     INGRESS_ANNOTATION "nodes"
+#define ACME_CHALLENGE_PATH "/.well-known/acme-challenge/"
+
+enum { ROUTE_SET_BYTES = 1000 * 1000 };
+
+/* These numbers are stored. */
+enum route_layer { ROUTE_HTTP, ROUTE_HTTPS, ROUTE_HANDSHAKE };
+enum route_path {
+    ROUTE_PREFIX, /* by whole segments */
+    ROUTE_EXACT,
+    ROUTE_BEGINNING, /* by bytes */
+    ROUTE_REGEX,
+    ROUTE_DEFAULT, /* when no other route of any site matches */
+};
+
+#endif

@@ -1,0 +1,258 @@
+/* GatewayClasses, and Gateways: their sets have the ports and certificates. All Gateways share the
+ * nodes' addresses. Source: gateway-api.sigs.k8s.io, "API specification". */
+#include "ctl/ingress/routing.h"
+
+static void put(struct job *j, struct json *of, const char *type, bool holds, const char *reason,
+                const char *message)
+{
+    struct json *conditions = json_array_at(j->a, of, "conditions");
+    ctl_condition_put(j->a, conditions, type, holds ? "True" : "False", reason,
+                      message ? message : "", plan_now_text(j->plan));
+    for (struct json *c = json_first(conditions); c; c = c->next)
+        if (str_is(json_path_str(c, "type"), type))
+            job_copy(j, c, "observedGeneration", json_path(j->object, "metadata.generation"));
+}
+
+void condition_put(struct job *j, struct json *of, const char *type, struct verdict v)
+{
+    put(j, of, type, !v.reason, v.reason ? v.reason : type, v.message);
+}
+
+const char *reference_namespace(const struct json *reference, const struct json *from)
+{
+    struct str named = json_path_str(reference, "namespace");
+    return named.n ? named.p : json_path_cstr(from, "metadata.namespace");
+}
+
+static bool is_of(const struct json *reference, const char *group, const char *kind)
+{
+    return str_is(json_path_str(reference, "group"), group) &&
+           str_is(json_path_str(reference, "kind"), kind);
+}
+
+bool is_gateway_reference(const struct json *parent)
+{
+    return is_of(parent, GATEWAY_GROUP, "Gateway");
+}
+
+static bool grants(const struct job *j, const struct json *grant, const char *kind,
+                   const char *name)
+{
+    bool from_here = false;
+    JSON_EACH (from, json_path(grant, "spec.from"))
+        from_here |= is_of(from, GATEWAY_GROUP, routing_kind_name(j->kind)) &&
+                     str_is(json_path_str(from, "namespace"), j->namespace);
+    JSON_EACH (to, json_path(grant, "spec.to"))
+        if (from_here && is_of(to, "", kind) &&
+            (!json_get(to, "name") || str_is(json_path_str(to, "name"), name)))
+            return true;
+    return false;
+}
+
+struct verdict reference_check(struct job *j, const struct json *reference, const char *kind,
+                               const char *reason_if_other)
+{
+    const char *namespace = reference_namespace(reference, j->object),
+               *name = json_path_cstr(reference, "name");
+    if (!is_of(reference, "", kind))
+        return (struct verdict){reason_if_other, job_text(j, "The reference must name a %s", kind)};
+    if (cstr_eq(namespace, j->namespace))
+        return (struct verdict){0};
+    JSON_EACH (grant, job_list(j, KIND_GRANT, namespace))
+        if (grants(j, grant, kind, name))
+            return (struct verdict){0};
+    return (struct verdict){
+        "RefNotPermitted",
+        job_text(j, "No ReferenceGrant in %s allows the %s %s", namespace, kind, name)};
+}
+
+static struct verdict judge_parameters(const struct json *reference)
+{
+    return reference
+               ? (struct verdict){"InvalidParameters", "parametersRef is not supported: the "
+                                                       "settings are annotations of the class"}
+               : (struct verdict){0};
+}
+
+void gateway_class_job(struct job *j)
+{
+    if (str_is(json_path_str(j->object, "spec.controllerName"), ROUTING_CONTROLLER))
+        condition_put(j, j->status, "Accepted",
+                      judge_parameters(json_path(j->object, "spec.parametersRef")));
+}
+
+static struct verdict judge_gateway(const struct json *gateway)
+{
+    if (json_count(json_path(gateway, "spec.addresses")))
+        return (struct verdict){
+            "UnsupportedAddress",
+            "spec.addresses is not supported: a Gateway has the nodes' addresses"};
+    if (json_count(json_path(gateway, "spec.tls")))
+        return (struct verdict){"Invalid", "spec.tls is not supported"};
+    return judge_parameters(json_path(gateway, "spec.infrastructure.parametersRef"));
+}
+
+static bool speaks(const struct json *listener, const char *protocol)
+{
+    return str_is(json_path_str(listener, "protocol"), protocol);
+}
+
+static struct verdict judge_protocol(const struct json *listener)
+{
+    const struct json *tls = json_get(listener, "tls");
+    const bool passes = str_is(json_path_str(tls, "mode"), "Passthrough");
+    if (json_count(json_get(tls, "options")) || json_get(tls, "frontendValidation"))
+        return (struct verdict){"UnsupportedValue",
+                                "Of tls only mode and certificateRefs are supported"};
+    if (speaks(listener, passes ? "TLS" : "HTTPS") || (!tls && speaks(listener, "HTTP")))
+        return (struct verdict){0};
+    return (struct verdict){
+        "UnsupportedProtocol",
+        "Supported are HTTP, HTTPS with the mode Terminate, and TLS with Passthrough"};
+}
+
+static struct verdict judge_conflict(struct job *j, const struct json *gateway,
+                                     const struct json *listener)
+{
+    JSON_EACH (other, json_path(gateway, "spec.listeners")) {
+        if (other == listener ||
+            json_path_i64(other, "port", 0) != json_path_i64(listener, "port", 0) ||
+            judge_protocol(other).reason)
+            continue;
+        const bool differs = speaks(other, "HTTP") != speaks(listener, "HTTP");
+        if (differs ||
+            str_eq(json_path_str(other, "hostname"), json_path_str(listener, "hostname")))
+            return (struct verdict){
+                differs ? "ProtocolConflict" : "HostnameConflict",
+                job_text(j, "It cannot share its port with %s", json_path_cstr(other, "name"))};
+    }
+    return (struct verdict){0};
+}
+
+struct json *listener_kinds(struct job *j, const struct json *gateway, const struct json *listener)
+{
+    const struct json *named = json_path(listener, "allowedRoutes.kinds");
+    struct json *kinds = json_new(j->a, JSON_OBJECT);
+    if (judge_gateway(gateway).reason || judge_protocol(listener).reason ||
+        judge_conflict(j, gateway, listener).reason)
+        return kinds;
+    for (enum routing_kind kind = KIND_HTTP_ROUTE; kind <= KIND_TLS_ROUTE; kind++) {
+        bool allowed = !json_count(named);
+        JSON_EACH (one, named)
+            allowed |= is_of(one, GATEWAY_GROUP, routing_kind_name(kind));
+        if (allowed && (kind == KIND_TLS_ROUTE) == speaks(listener, "TLS"))
+            json_set_bool(j->a, kinds, routing_kind_name(kind), true);
+    }
+    return kinds;
+}
+
+static struct verdict add_certificate(struct job *j, const struct json *listener)
+{
+    static const char invalid[] = "InvalidCertificateRef";
+    const struct json *reference = json_first(json_path(listener, "tls.certificateRefs"));
+    const char *namespace = reference_namespace(reference, j->object),
+               *name = json_path_cstr(reference, "name"),
+               *host = json_path_cstr(listener, "hostname"), *why;
+    struct verdict v = reference_check(j, reference, "Secret", invalid);
+    if (v.reason)
+        return v;
+    if (reference->next)
+        job_problem(j, "Only the first of a listener's certificateRefs is used: make a listener "
+                       "for each host");
+    if (cstr_eq(namespace, j->namespace))
+        renewal_want(j, name, host);
+    struct json *route = certificate_route(j, namespace, name, &why);
+    json_set_bool(j->a, route, "anyDepth", true);
+    route_add_site(j, route, ROUTE_HANDSHAKE, json_path_i64(listener, "port", 0), host);
+    return route ? v : (struct verdict){invalid, why};
+}
+
+static int64_t count_attached(struct job *j, const struct json *listener, const struct json *kinds,
+                              const struct json *routes)
+{
+    int64_t count = 0;
+    JSON_EACH (route, routes) {
+        bool attached = false;
+        JSON_EACH (parent, json_path(route, "spec.parentRefs"))
+            attached |=
+                is_gateway_reference(parent) && str_is(json_path_str(parent, "name"), j->name) &&
+                cstr_eq(reference_namespace(parent, route), j->namespace) &&
+                route_attach(j, route, parent, &(struct listening){j->object, listener, kinds},
+                             NULL) == ATTACHED;
+        count += attached;
+    }
+    return count;
+}
+
+/* False: it is not accepted. */
+static bool add_listener(struct job *j, const struct json *listener,
+                         const struct json *lists_of_routes)
+{
+    const struct json *kinds = listener_kinds(j, j->object, listener);
+    const struct verdict conflict = judge_conflict(j, j->object, listener);
+    struct verdict accepted = conflict.reason ? conflict : judge_protocol(listener),
+                   references = {0};
+    struct json *status = job_append(j, j->status, "listeners");
+    int64_t attached = 0;
+    job_copy(j, status, "name", json_get(listener, "name"));
+    JSON_EACH (former, json_path(j->object, "status.listeners"))
+        if (json_equal(json_get(former, "name"), json_get(listener, "name")))
+            job_copy(j, status, "conditions", json_get(former, "conditions"));
+    json_array_at(j->a, status, "supportedKinds");
+    JSON_EACH (kind, kinds) {
+        struct json *entry = job_append(j, status, "supportedKinds");
+        json_set_cstr(j->a, entry, "group", GATEWAY_GROUP);
+        json_set_str(j->a, entry, "kind", kind->key);
+    }
+    JSON_EACH (routes, lists_of_routes)
+        attached += count_attached(j, listener, kinds, routes);
+    json_set_i64(j->a, status, "attachedRoutes", attached);
+    if (!accepted.reason && speaks(listener, "HTTPS"))
+        references = add_certificate(j, listener);
+    const char *why = accepted.reason ? accepted.message : references.message;
+    if (!why)
+        set_add_port(j, json_path_i64(listener, "port", 0));
+    if (!why && json_count(kinds) < json_count(json_path(listener, "allowedRoutes.kinds")))
+        references = (struct verdict){"InvalidRouteKinds",
+                                      "allowedRoutes names a kind that its protocol does not take"};
+    condition_put(j, status, "Accepted", accepted);
+    condition_put(j, status, "ResolvedRefs", references);
+    condition_put(j, status, "Programmed", (struct verdict){why ? "Invalid" : NULL, why});
+    put(j, status, "Conflicted", conflict.reason, conflict.reason ? conflict.reason : "NoConflicts",
+        conflict.message);
+    return !accepted.reason;
+}
+
+void gateway_job(struct job *j)
+{
+    const struct json *listeners = json_path(j->object, "spec.listeners");
+    struct json *routes = json_new(j->a, JSON_ARRAY);
+    struct verdict v = judge_gateway(j->object);
+    uint32_t good = 0;
+    if (!(j->class =
+              class_get(j, KIND_GATEWAY_CLASS, json_path_cstr(j->object, "spec.gatewayClassName"))))
+        return;
+    for (enum routing_kind kind = KIND_HTTP_ROUTE; kind <= KIND_TLS_ROUTE; kind++)
+        json_append(j->a, routes, job_list(j, kind, NULL));
+    json_remove(j->status, "listeners");
+    json_remove(j->status, "addresses");
+    JSON_EACH (listener, v.reason ? NULL : listeners)
+        good += add_listener(j, listener, routes);
+    JSON_EACH (ip, good ? nodes_addresses(j) : NULL) {
+        struct json *address = job_append(j, j->status, "addresses");
+        json_set_cstr(j->a, address, "type", "IPAddress");
+        job_copy(j, address, "value", ip);
+    }
+    if (!v.reason && (!good || good < json_count(listeners)))
+        v = (struct verdict){"ListenersNotValid", "See status.listeners"};
+    put(j, j->status, "Accepted", good, v.reason ? v.reason : "Accepted", v.message);
+    if (!json_get(j->set, "ports"))
+        v = (struct verdict){"Invalid", "No listener can serve"};
+    else
+        v = json_get(j->status, "addresses")
+                ? (struct verdict){0}
+                : (struct verdict){"AddressNotAssigned", "No node that serves is ready"};
+    condition_put(j, j->status, "Programmed", v);
+    if (json_path(j->object, "spec.allowedListeners"))
+        job_problem(j, "spec.allowedListeners is ignored: ListenerSets are not supported");
+}

@@ -1,0 +1,197 @@
+/* An Ingress as a route set. Source: kubernetes.io, "Ingress". */
+#include "ctl/ingress/routing.h"
+
+struct ingress {
+    struct job *job;
+    struct nginx nginx;
+    int64_t http_port, https_port;
+    struct json *hosts; /* of its rules, as names of members */
+};
+
+static const struct json *class_of(struct job *j)
+{
+    struct str name = json_path_str(j->object, "spec.ingressClassName");
+    const struct json *chosen = NULL;
+    if (name.n || (name = annotation_of(j->object, "kubernetes.io/ingress.class")).n)
+        return class_get(j, KIND_INGRESS_CLASS, name.p);
+    const struct json *all = job_list(j, KIND_INGRESS_CLASS, "");
+    JSON_EACH (class, all) {
+        if (!str_is(annotation_of(class, "ingressclass.kubernetes.io/is-default-class"), "true"))
+            continue;
+        if (!str_is(json_path_str(class, "spec.controller"), ROUTING_CONTROLLER))
+            return NULL;
+        if (!chosen || str_cmp(json_path_str(class, "metadata.name"),
+                               json_path_str(chosen, "metadata.name")) < 0)
+            chosen = class;
+    }
+    if (!json_count(all))
+        job_problem(
+            j,
+            "It has no class. For Keelson to serve it, set spec.ingressClassName: " ROUTING_CLASS);
+    return chosen;
+}
+
+static struct json *add_route(struct ingress *n, const struct json *to)
+{
+    struct job *j = n->job;
+    struct json *route =
+        json_append(j->a, json_array_at(j->a, j->set, "routes"), json_clone(j->a, n->nginx.route));
+    if (!to)
+        return route;
+    struct json *backend = json_append(j->a, json_array_at(j->a, route, "backends"),
+                                       json_clone(j->a, n->nginx.backend));
+    const struct json *service = json_get(to, "service");
+    const struct json *port =
+        json_path(service, json_path_str(service, "port.name").n ? "port.name" : "port.number");
+    const char *why =
+        service ? backend_resolve(j, j->namespace, json_path_cstr(service, "name"), port, backend)
+                      .message
+                : "A backend is a resource: only Services are supported";
+    if (why) {
+        job_problem(j, why);
+        json_set_i64(j->a, backend, "status", 503);
+    }
+    return route;
+}
+
+static void add_sites(struct ingress *n, struct json *route, const char *host)
+{
+    route_add_site(n->job, route, ROUTE_HTTP, n->http_port, host);
+    route_add_site(n->job, route, ROUTE_HTTPS, n->https_port, host);
+}
+
+static void scope_cookie(struct ingress *n, struct json *route, const char *path)
+{
+    struct json *cookie = json_get(route, "cookie");
+    if (n->nginx.cookie_path.n)
+        path = n->nginx.cookie_path.p;
+    if (!is_visible(str_of(path)) || strchr(path, ';'))
+        path = "/";
+    json_set_cstr(
+        n->job->a, cookie, "attributes",
+        job_text(n->job, "; Path=%s; HttpOnly%s", path, json_path_cstr(cookie, "attributes")));
+}
+
+/* Exact stays exact, and a plain Prefix a prefix, whatever the annotations say. */
+static enum route_path path_type(const struct ingress *n, struct str type, const char *path)
+{
+    if (str_is(type, "Exact"))
+        return ROUTE_EXACT;
+    const bool prefix = str_is(type, "Prefix");
+    if ((n->nginx.regex || n->nginx.target.n) && (!prefix || strpbrk(path, "()[]{}*+?|^$\\")))
+        return ROUTE_REGEX;
+    return prefix ? ROUTE_PREFIX : ROUTE_BEGINNING;
+}
+
+static void add_path(struct ingress *n, const char *host, const struct json *entry)
+{
+    struct job *j = n->job;
+    const char *path = json_path_str(entry, "path").n ? json_path_cstr(entry, "path") : "/", *why;
+    const enum route_path type = path_type(n, json_path_str(entry, "pathType"), path);
+    const char *pattern = type == ROUTE_REGEX ? job_text(j, "(?is)^(?:%s)", path) : NULL;
+    if (pattern && (why = regex_problem(j, pattern))) {
+        job_problem(j, job_text(j, "The path %s is left out: %s", path, why));
+        return;
+    }
+    struct json *route = add_route(n, json_get(entry, "backend"));
+    add_sites(n, route, host);
+    json_set_i64(j->a, route, "pathType", type);
+    json_set_cstr(j->a, route, "path", pattern ? pattern : path);
+    json_set_i64(j->a, route, "length", (int64_t)strlen(path));
+    if (n->nginx.target.n && !str_is(n->nginx.target, path))
+        json_set_str(j->a, route, "target", n->nginx.target);
+    scope_cookie(n, route, type == ROUTE_PREFIX ? path : "/");
+}
+
+static void add_rule(struct ingress *n, const struct json *rule)
+{
+    struct job *j = n->job;
+    const char *host = json_path_cstr(rule, "host");
+    const struct json *paths = json_path(rule, "http.paths");
+    json_set_bool(j->a, n->hosts, host, true);
+    if (n->nginx.app_root.n) {
+        struct json *route = add_route(n, NULL), *answer = json_object_at(j->a, route, "answer");
+        add_sites(n, route, host);
+        json_set_i64(j->a, route, "pathType", ROUTE_EXACT);
+        json_set_cstr(j->a, route, "path", "/");
+        json_set_i64(j->a, answer, "status", 302);
+        json_set_str(j->a, answer, "location", n->nginx.app_root);
+    }
+    JSON_EACH (entry, paths)
+        add_path(n, host, entry);
+    if (n->nginx.passthrough) {
+        route_add_site(j, add_route(n, json_get(json_first(paths), "backend")), ROUTE_HANDSHAKE,
+                       n->https_port, host);
+        set_add_port(j, n->https_port);
+    }
+}
+
+/* For its own hosts, and for all others unless an Ingress without rules is there for that. */
+static void add_default(struct ingress *n, const struct json *backend)
+{
+    struct json *route = add_route(n, backend);
+    json_set_i64(n->job->a, route, "pathType", ROUTE_DEFAULT);
+    json_set_i64(n->job->a, route, "length", !json_count(n->hosts));
+    scope_cookie(n, route, "/");
+    add_sites(n, route, "");
+    JSON_EACH (host, n->hosts)
+        add_sites(n, route, host->key.p);
+}
+
+static void add_tls(struct ingress *n, const struct json *tls)
+{
+    struct job *j = n->job;
+    const char *secret = json_path_cstr(tls, "secretName"), *why;
+    const struct json *hosts =
+        json_count(json_get(tls, "hosts")) ? json_get(tls, "hosts") : n->hosts;
+    set_add_port(j, n->https_port);
+    if (!*secret || n->nginx.passthrough)
+        return;
+    struct json *route = certificate_route(j, j->namespace, secret, &why);
+    JSON_EACH (entry, hosts) {
+        const char *host = hosts == n->hosts ? entry->key.p : json_cstr(entry);
+        route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, host);
+        renewal_want(j, secret, host);
+    }
+    if (!json_count(hosts))
+        route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, "");
+    if (!route && !json_get(j->renewals, secret))
+        job_problem(j, why);
+}
+
+static void compile(struct job *j)
+{
+    const struct json *spec = json_get(j->object, "spec");
+    struct ingress n = {.job = j, .nginx = nginx_read(j), .hosts = json_new(j->a, JSON_OBJECT)};
+    if (n.nginx.left_out)
+        return;
+    n.http_port = class_port(j, INGRESS_ANNOTATION "http-port", 80);
+    n.https_port = class_port(j, INGRESS_ANNOTATION "https-port", 443);
+    if (!n.nginx.plain || json_path_bool(n.nginx.route, "alwaysSecure", false))
+        json_set_i64(j->a, n.nginx.route, "securePort", n.https_port);
+    if (json_path(j->class, "spec.parameters"))
+        job_problem(j, "spec.parameters of its class is ignored: the settings are annotations");
+    set_add_port(j, n.http_port);
+    JSON_EACH (rule, json_get(spec, "rules"))
+        add_rule(&n, rule);
+    if (json_get(spec, "defaultBackend"))
+        add_default(&n, json_get(spec, "defaultBackend"));
+    JSON_EACH (tls, json_get(spec, "tls"))
+        add_tls(&n, tls);
+}
+
+void ingress_job(struct job *j)
+{
+    struct json *balancer = json_new(j->a, JSON_OBJECT);
+    j->class = class_of(j);
+    if (!j->class && !job_published(j))
+        return;
+    JSON_EACH (address, nodes_addresses(j))
+        job_copy(j, job_append(j, balancer, "ingress"), "ip", address);
+    if (j->class) {
+        compile(j);
+        json_set(j->a, j->status, "loadBalancer", balancer);
+    } else if (json_equal(balancer, json_get(j->status, "loadBalancer"))) {
+        json_set(j->a, j->status, "loadBalancer", json_new(j->a, JSON_OBJECT));
+    }
+}

@@ -1,0 +1,157 @@
+/* Which nodes serve: those with the label, or all if none has it. Only they may read the route
+ * sets, and a node cannot give itself that label. */
+#include <stdlib.h>
+
+#include "ctl/ingress/routing.h"
+
+#define LABEL "node-role.kubernetes.io/ingress"
+#define RBAC  "rbac.authorization.k8s.io"
+#define ROLE  "\"metadata\":{\"name\":\"" ROUTE_SET_SERVICE "\"},\"apiVersion\":\"" RBAC "/v1\""
+enum { ADDRESSES = 16 }; /* Gateway API's bound */
+
+struct node {
+    bool labelled;
+    char address[NET_ADDR_TEXT]; /* "": it is not ready */
+    char name[256];
+};
+
+static struct str address_of(const struct json *node, const char *type)
+{
+    JSON_EACH (address, json_path(node, "status.addresses"))
+        if (str_is(json_path_str(address, "type"), type))
+            return json_path_str(address, "address");
+    return STR("");
+}
+
+void nodes_changed(struct routing *r, const char *name, const struct json *node)
+{
+    struct node now = {.labelled = json_get(json_path(node, "metadata.labels"), LABEL)};
+    const struct node *before = map_get(&r->nodes, str_of(name));
+    struct str external = address_of(node, "ExternalIP");
+    struct net_addr addr;
+    str_copy(now.name, sizeof now.name, str_of(name));
+    if (str_is(json_path_str(ctl_condition(node, "Ready"), "status"), "True") &&
+        net_addr_parse(external.n ? external : address_of(node, "InternalIP"), false, &addr) == 0)
+        net_addr_format(&addr, false, now.address);
+    if (node && before && before->labelled == now.labelled && cstr_eq(before->address, now.address))
+        return;
+    mem_free(map_remove(&r->nodes, str_of(name)));
+    struct node *kept = node ? mem_dup(&now, sizeof now) : NULL;
+    if (kept && map_set(&r->nodes, str_of(name), kept, NULL) < 0)
+        mem_free(kept);
+    controller_enqueue(r->unit.controller, ROUTING_NODES);
+}
+
+static int labelled_first(const void *a, const void *b)
+{
+    const struct node *x = *(const struct node *const *)a, *y = *(const struct node *const *)b;
+    return x->labelled != y->labelled ? y->labelled - x->labelled : strcmp(x->name, y->name);
+}
+
+/* Renews the addresses. Returns the labelled nodes, as names of members. */
+static struct json *survey(struct job *j)
+{
+    struct routing *r = j->routing;
+    struct json *names = json_new(j->a, JSON_OBJECT), *addresses = json_new(j->a, JSON_ARRAY);
+    struct node **all = arena_alloc(j->a, (r->nodes.count + 1) * sizeof *all);
+    struct map_iter it;
+    size_t count = 0;
+    void *node;
+    if (!all)
+        return NULL;
+    for (map_iter_init(&r->nodes, &it); map_iter_next(&r->nodes, &it, NULL, &node);)
+        all[count++] = node;
+    qsort(all, count, sizeof *all, labelled_first);
+    for (size_t i = 0; i < count && all[i]->labelled == all[0]->labelled; i++) {
+        if (all[i]->labelled)
+            json_set_bool(j->a, names, all[i]->name, true);
+        if (all[i]->address[0] && json_count(addresses) < ADDRESSES)
+            json_append(j->a, addresses, json_new_cstr(j->a, all[i]->address));
+    }
+    char *text = j->a->failed ? NULL : ctl_text(addresses);
+    j->a->failed |= !text;
+    if (!cstr_eq(text, r->addresses))
+        routing_wake(r, ROUTING_NODES);
+    mem_free(r->addresses);
+    r->addresses = text;
+    return names;
+}
+
+const struct json *nodes_addresses(struct job *j)
+{
+    job_depend(j, ROUTING_NODES);
+    if (j->routing->addresses)
+        return ctl_tree(j->a, j->routing->addresses);
+    job_cache(j, KIND_NODE);
+    j->waiting = true;
+    controller_enqueue(j->routing->unit.controller, ROUTING_NODES);
+    return NULL;
+}
+
+static void apply(struct job *j, const char *resource, const struct json *object)
+{
+    const char *path =
+        job_text(j,
+                 "/apis/" RBAC "/v1/namespaces/" ROUTE_SET_NAMESPACE "/%s/" ROUTE_SET_SERVICE
+                 "?force=true&fieldManager=" ROUTING_COMPONENT,
+                 resource);
+    plan_patch(j->plan, path, "application/apply-patch+yaml", object, NULL, PLAN_TOLERATE_NOTHING);
+    plan_barrier(j->plan);
+}
+
+static void add_subject(struct job *j, struct json *binding, const char *kind, const char *name)
+{
+    struct json *subject = job_append(j, binding, "subjects");
+    json_set_cstr(j->a, subject, "kind", kind);
+    json_set_cstr(j->a, subject, "name", name);
+}
+
+static void let_read(struct job *j, const struct json *names)
+{
+    static const char role[] = "{" ROLE ",\"kind\":\"Role\",\"rules\":[{\"apiGroups\":[\"\"],"
+                               "\"resources\":[\"secrets\"],\"verbs\":[\"list\",\"watch\"]}]}";
+    static const char unbound[] =
+        "{" ROLE ",\"kind\":\"RoleBinding\",\"roleRef\":{\"apiGroup\":\"" RBAC "\","
+        "\"kind\":\"Role\",\"name\":\"" ROUTE_SET_SERVICE "\"}}";
+    struct json *binding = ctl_tree(j->a, unbound);
+    JSON_EACH (name, names)
+        add_subject(j, binding, "User", job_text(j, "system:node:%s", name->key.p));
+    if (!json_count(names))
+        add_subject(j, binding, "Group", "system:nodes");
+    apply(j, "roles", ctl_tree(j->a, role));
+    apply(j, "rolebindings", binding);
+}
+
+static void announce(struct job *j, struct json *service, const struct json *names)
+{
+    struct str list = names_joined(j, names, ",");
+    if (service && str_eq(annotation_of(service, ROUTE_SET_NODES), list))
+        return;
+    let_read(j, names);
+    if (!service)
+        service = job_new_object(j, KIND_SERVICE, ROUTE_SET_SERVICE);
+    json_set_path(j->a, service, "spec.clusterIP", json_new_cstr(j->a, "None"));
+    annotate(j, service, ROUTE_SET_NODES, list);
+    job_store(j, KIND_SERVICE, ROUTE_SET_NAMESPACE, service);
+}
+
+void nodes_job(struct job *j)
+{
+    const struct cache *sets = job_cache(j, KIND_SET), *services = job_cache(j, KIND_SERVICE),
+                       *nodes;
+    struct json *service = job_get(j, KIND_SERVICE, ROUTE_SET_NAMESPACE, ROUTE_SET_SERVICE);
+    if (j->waiting)
+        return;
+    if (service && !cache_count(sets))
+        plan_delete(j->plan,
+                    job_path(j, KIND_SERVICE, ROUTE_SET_NAMESPACE, ROUTE_SET_SERVICE, NULL),
+                    cache_get(services, ROUTE_SET_NAMESPACE, ROUTE_SET_SERVICE), NULL, services);
+    if ((!cache_count(sets) && !j->routing->sources[KIND_NODE].listener) ||
+        !(nodes = job_cache(j, KIND_NODE)))
+        return;
+    if (cache_count(nodes) != j->routing->nodes.count)
+        return; /* a new listener is yet to be told of them, which brings this job back */
+    const struct json *names = survey(j);
+    if (cache_count(sets))
+        announce(j, service, names);
+}

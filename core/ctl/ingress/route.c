@@ -1,0 +1,143 @@
+/* HTTPRoutes, GRPCRoutes and TLSRoutes: where they attach, and their status. What other controllers
+ * say there stays as it is. */
+#include "codec/selector.h"
+#include "ctl/ingress/routing.h"
+
+static bool lets_namespace(struct job *j, const struct listening *at, const char *namespace)
+{
+    const struct json *rule = json_path(at->listener, "allowedRoutes.namespaces");
+    struct selector selector;
+    if (str_is(json_path_str(rule, "from"), "Selector"))
+        return selector_from_object(j->a, json_get(rule, "selector"), &selector, NULL) == 0 &&
+               selector_matches(&selector, json_path(job_get(j, KIND_NAMESPACE, "", namespace),
+                                                     "metadata.labels"));
+    return str_is(json_path_str(rule, "from"), "All") ||
+           str_is(json_path_str(at->gateway, "metadata.namespace"), namespace);
+}
+
+static bool covers(const char *wide, const char *narrow)
+{
+    return !*wide || cstr_eq(wide, narrow) ||
+           (*wide == '*' && str_ends(str_of(narrow), str_of(wide + 1)));
+}
+
+static bool add_common_host(struct job *j, const struct json *listener, const char *host,
+                            struct json *sited)
+{
+    const char *own = json_path_cstr(listener, "hostname"), *common = covers(own, host)   ? host
+                                                                      : covers(host, own) ? own
+                                                                                          : NULL;
+    struct str protocol = json_path_str(listener, "protocol");
+    const enum route_layer layer = str_is(protocol, "HTTP")    ? ROUTE_HTTP
+                                   : str_is(protocol, "HTTPS") ? ROUTE_HTTPS
+                                                               : ROUTE_HANDSHAKE;
+    if (common && sited)
+        route_add_site(j, sited, layer, json_path_i64(listener, "port", 0), common);
+    return common;
+}
+
+static bool agrees(const struct json *wish, const struct json *fact)
+{
+    return !wish || json_equal(wish, fact);
+}
+
+enum attachment route_attach(struct job *j, const struct json *route, const struct json *parent,
+                             const struct listening *at, struct json *sited)
+{
+    const struct json *hosts = json_path(route, "spec.hostnames");
+    if (!agrees(json_get(parent, "sectionName"), json_get(at->listener, "name")) ||
+        !agrees(json_get(parent, "port"), json_get(at->listener, "port")))
+        return NO_SUCH_LISTENER;
+    if (!json_get(at->kinds, json_path_cstr(route, "kind")) ||
+        !lets_namespace(j, at, json_path_cstr(route, "metadata.namespace")))
+        return NOT_ALLOWED;
+    bool any = !json_count(hosts) && add_common_host(j, at->listener, "", sited);
+    JSON_EACH (host, hosts)
+        any |= add_common_host(j, at->listener, json_cstr(host), sited);
+    return any ? ATTACHED : NO_COMMON_HOST;
+}
+
+/* How far it gets at best; -1: the parent is not ours. */
+static int attach(struct job *j, const struct json *parent, struct json *sited)
+{
+    const struct json *gateway =
+        is_gateway_reference(parent)
+            ? job_get(j, KIND_GATEWAY, reference_namespace(parent, j->object),
+                      json_path_cstr(parent, "name"))
+            : NULL;
+    enum attachment best = NO_SUCH_LISTENER;
+    if (!gateway ||
+        !class_get(j, KIND_GATEWAY_CLASS, json_path_cstr(gateway, "spec.gatewayClassName")))
+        return -1;
+    JSON_EACH (listener, json_path(gateway, "spec.listeners")) {
+        struct listening at = {gateway, listener, listener_kinds(j, gateway, listener)};
+        enum attachment got = route_attach(j, j->object, parent, &at, sited);
+        best = got > best ? got : best;
+    }
+    return (int)best;
+}
+
+static bool is_ours(const struct json *entry)
+{
+    return str_is(json_path_str(entry, "controllerName"), ROUTING_CONTROLLER);
+}
+
+static struct json *entry_for(struct job *j, const struct json *parent)
+{
+    struct json *entry = json_first(json_get(j->status, "parents"));
+    while (entry && !(is_ours(entry) && json_equal(json_get(entry, "parentRef"), parent)))
+        entry = entry->next;
+    if (!entry) {
+        entry = job_append(j, j->status, "parents");
+        job_copy(j, entry, "parentRef", parent);
+        json_set_cstr(j->a, entry, "controllerName", ROUTING_CONTROLLER);
+    }
+    return entry;
+}
+
+static void drop_former_entries(struct job *j, const struct json *parents)
+{
+    struct json *entries = json_get(j->status, "parents");
+    for (uint32_t i = json_count(entries); i-- > 0;) {
+        bool stays = !is_ours(json_at(entries, i));
+        JSON_EACH (parent, parents)
+            stays |= json_equal(parent, json_get(json_at(entries, i), "parentRef"));
+        if (!stays)
+            json_remove_at(entries, i);
+    }
+}
+
+void route_job(struct job *j)
+{
+    struct verdict references = {0},
+                   verdicts[ATTACHED + 1] = {
+                       [NO_SUCH_LISTENER] = {"NoMatchingParent",
+                                             "The Gateway has no listener of that name and port"},
+                       [NOT_ALLOWED] = {"NotAllowedByListeners",
+                                        "No listener takes this kind from this namespace"},
+                       [NO_COMMON_HOST] = {"NoMatchingListenerHostname",
+                                           "No listener has one of its hostnames"},
+                   };
+    struct json *base = json_new(j->a, JSON_OBJECT), *parents = json_new(j->a, JSON_ARRAY);
+    unsigned index = 0;
+    json_set_bool(j->a, base, "anyDepth", true);
+    JSON_EACH (parent, json_path(j->object, "spec.parentRefs"))
+        if (attach(j, parent, base) >= 0)
+            json_append(j->a, parents, json_clone(j->a, parent));
+    JSON_EACH (rule, json_count(parents) ? json_path(j->object, "spec.rules") : NULL) {
+        const char *why = rule_compile(j, rule, base, &references);
+        if (why)
+            verdicts[ATTACHED] = (struct verdict){
+                "UnsupportedValue", job_text(j, "spec.rules[%u] is not served: %s", index, why)};
+        index++;
+    }
+    if (!json_get(base, "sites"))
+        json_remove(j->set, "routes");
+    drop_former_entries(j, parents);
+    JSON_EACH (parent, parents) {
+        struct json *entry = entry_for(j, parent);
+        int got = attach(j, parent, NULL);
+        condition_put(j, entry, "Accepted", verdicts[got < 0 ? NO_SUCH_LISTENER : got]);
+        condition_put(j, entry, "ResolvedRefs", references);
+    }
+}

@@ -1,0 +1,184 @@
+/*
+ * The controller of Ingresses and Gateway API: each object of a class of ours becomes a route set
+ * (client/route_set.h) and a status. A job notes what it reads, and runs again when that changes.
+ * Caches are opened when first read, so a cluster without such objects has few.
+ *
+ *   routing.c       caches, and who depends on what
+ *   publish.c       sets, statuses and events; nodes.c: who serves, and may read the sets
+ *   parts.c         what all kinds share: classes' settings, backends, certificates
+ *   ingress.c       Ingresses; nginx.c: their annotations
+ *   gateway.c       GatewayClasses and Gateways; route.c, rule.c: their routes
+ *   renewal.c       when a certificate is ordered; acme.c, fetch.c: how
+ *
+ * Where a function here has no result for lack of memory, the job's arena says so.
+ */
+#ifndef CTL_INGRESS_ROUTING_H
+#define CTL_INGRESS_ROUTING_H
+
+#include "client/route_set.h"
+#include "ctl/ctl_int.h"
+#include "schema/gateway_api.h"
+
+#define ROUTING_CONTROLLER  "keelson.dev/ingress"
+#define ROUTING_COMPONENT   "ingress-controller"
+#define ROUTING_CLASS       "keelson" /* is made when an object names it */
+#define ROUTING_SET_TYPE    INGRESS_ANNOTATION "routes"
+#define ROUTING_SOURCE      INGRESS_ANNOTATION "source" /* of a set: its job's key */
+#define ROUTING_NODES       "nodes" /* the key of nodes.c's job, and what depends on it */
+#define JSON_EACH(it, list) for (const struct json *it = json_first(list); it; it = it->next)
+
+enum routing_kind {
+    KIND_INGRESS,
+    KIND_GATEWAY_CLASS,
+    KIND_GATEWAY,
+    KIND_HTTP_ROUTE,
+    KIND_GRPC_ROUTE,
+    KIND_TLS_ROUTE,
+    KIND_GRANT,
+    KIND_INGRESS_CLASS,
+    KIND_SERVICE,
+    KIND_SECRET,
+    KIND_NAMESPACE,
+    KIND_NODE,
+    KIND_SET,
+    KIND__COUNT
+};
+
+struct routing {
+    struct ctl_unit unit;
+    struct cache *definitions;
+    struct source {
+        struct routing *routing;
+        enum routing_kind kind;
+        struct cache *cache;
+        struct cache_listener *listener;
+        char version[64];
+    } sources[KIND__COUNT];
+    struct map readers; /* what -> struct map of keys */
+    struct map read;    /* key -> what, each with a line feed */
+    struct map told;
+    struct map nodes;    /* nodes.c's */
+    char *addresses;     /* of those that serve, as JSON; NULL: not known yet */
+    struct map renewals; /* renewal.c's */
+    unsigned orders;     /* under way */
+};
+
+struct job {
+    struct routing *routing;
+    struct arena *a;
+    struct plan *plan;
+    const char *key, *namespace, *name; /* the key is KIND/NAMESPACE/NAME */
+    enum routing_kind kind;
+    struct json *object;      /* NULL: it is gone */
+    const struct json *class; /* NULL: it is not ours */
+    struct json *set, *status;
+    struct json *services, *problems; /* as names of members */
+    struct json *renewals;            /* name of a Secret -> hosts, likewise */
+    struct buf read;
+    bool waiting; /* for a cache: nothing is written */
+};
+
+/* ---- routing.c ---- */
+const char *routing_kind_name(enum routing_kind kind);
+void routing_wake(struct routing *r, const char *what);
+void job_depend(struct job *j, const char *what);
+/* NULL: it has not synced, and the job waits. */
+struct cache *job_cache(struct job *j, enum routing_kind kind);
+struct json *job_get(struct job *j, enum routing_kind kind, const char *namespace,
+                     const char *name);
+/* All of a namespace; for routes, with NULL, all that name the job's Gateway. */
+struct json *job_list(struct job *j, enum routing_kind kind, const char *namespace);
+const char *job_path(struct job *j, enum routing_kind kind, const char *namespace, const char *name,
+                     const char *subresource);
+/* With apiVersion, kind and name. */
+struct json *job_new_object(struct job *j, enum routing_kind kind, const char *name);
+
+/* ---- publish.c ---- */
+const char *job_text(struct job *j, const char *format, ...) PRINTF_LIKE(2, 3); /* never NULL */
+void job_problem(struct job *j, const char *text); /* for the object's one warning */
+/* A new object at the end of the array `name` of `parent`. */
+struct json *job_append(struct job *j, struct json *parent, const char *name);
+void job_copy(struct job *j, struct json *to, const char *name,
+              const struct json *value); /* unless NULL */
+struct str annotation_of(const struct json *object, const char *name);
+void annotate(struct job *j, struct json *object, const char *name, struct str value);
+struct str names_joined(struct job *j, const struct json *object, const char *between);
+const char *hashed_name(struct job *j, const char *prefix, struct str text);
+struct str secret_get(struct job *j, const struct json *secret, const char *name);
+void secret_put(struct job *j, struct json *secret, const char *name, struct str value);
+/* Creates it, or updates it if it has a resourceVersion. */
+void job_store(struct job *j, enum routing_kind kind, const char *namespace,
+               const struct json *object);
+struct json *job_published(struct job *j);
+void job_publish(struct job *j);
+
+/* ---- nodes.c ---- */
+void nodes_changed(struct routing *r, const char *name, const struct json *node);
+void nodes_job(struct job *j);
+const struct json *nodes_addresses(struct job *j);
+
+/* ---- parts.c ---- */
+struct verdict { /* of a condition; reason NULL: all is well */
+    const char *reason, *message;
+};
+
+/* The class if it is ours, else NULL. */
+const struct json *class_get(struct job *j, enum routing_kind kind, const char *name);
+int64_t class_port(struct job *j, const char *annotation, int64_t otherwise);
+void set_add_port(struct job *j, int64_t port);
+void route_add_site(struct job *j, struct json *route, enum route_layer layer, int64_t port,
+                    const char *host);
+/* port: a number or a name. Unless all is well the backend gets nothing. */
+struct verdict backend_resolve(struct job *j, const char *namespace, const char *name,
+                               const struct json *port, struct json *backend);
+/* A new route of the set, without sites; or NULL and why not. */
+struct json *certificate_route(struct job *j, const char *namespace, const char *name,
+                               const char **ret_why);
+/* CIDRs or addresses with commas, as an array of CIDRs. NULL: it is no such list. */
+struct json *ranges_of(struct job *j, struct str text);
+const char *regex_problem(struct job *j, const char *pattern); /* NULL: none */
+/* What may stand in a head: a token; visible ASCII; a field's value. */
+bool is_token(struct str text);
+bool is_visible(struct str text);
+bool is_field_value(struct str text);
+
+/* ---- ingress.c, nginx.c ---- */
+struct nginx {
+    struct json *route, *backend; /* what each begins as */
+    struct str target, app_root, cookie_path;
+    bool regex, plain, passthrough, left_out;
+};
+
+void ingress_job(struct job *j);
+struct nginx nginx_read(struct job *j);
+
+/* ---- gateway.c, route.c, rule.c ---- */
+void gateway_class_job(struct job *j);
+void gateway_job(struct job *j);
+void route_job(struct job *j);
+/* of: what has the conditions. Their reason is `type` where all is well. */
+void condition_put(struct job *j, struct json *of, const char *type, struct verdict v);
+const char *reference_namespace(const struct json *reference, const struct json *from);
+/* kind: of the core group. Whether it is that, and the job's object may name it. */
+struct verdict reference_check(struct job *j, const struct json *reference, const char *kind,
+                               const char *reason_if_other);
+bool is_gateway_reference(const struct json *parent);
+struct listening {
+    const struct json *gateway, *listener, *kinds;
+};
+/* Why a route does not attach by this parent. If it does, `sited`, unless NULL, gets the sites. */
+enum attachment { NO_SUCH_LISTENER, NOT_ALLOWED, NO_COMMON_HOST, ATTACHED };
+enum attachment route_attach(struct job *j, const struct json *route, const struct json *parent,
+                             const struct listening *at, struct json *sited);
+/* Those kinds of routes that it takes, as names of members. */
+struct json *listener_kinds(struct job *j, const struct json *gateway, const struct json *listener);
+/* Adds the routes of a rule, each a copy of base. Returns what of it is not supported, or NULL. */
+const char *rule_compile(struct job *j, const struct json *rule, const struct json *base,
+                         struct verdict *references);
+
+/* ---- renewal.c ---- */
+void renewal_want(struct job *j, const char *secret, const char *host);
+void renewals_settle(struct job *j);
+void renewals_done(struct routing *r);
+
+#endif

@@ -1,0 +1,359 @@
+/*
+ * One request. Bodies stream both ways, each side at the pace of the other.
+ *
+ *   head --> decided --+--> own answer
+ *                      +--> attempt --sent--> waiting --head--> answering --> finished
+ *                             ^__________________| failed
+ *
+ * A failed attempt is made again, at another endpoint, if nothing was sent or the method is
+ * idempotent (RFC 9110, section 9.2.2), and all of the body so far is still at hand.
+ */
+#include "ingress/ingress_int.h"
+#include "ingress/target.h"
+#include "wire/url.h"
+
+enum { EXCHANGE_BYTES = 2 * 1024 * 1024, CLIENT_LEFT = 499, LAST_WRITES_MS = 100 };
+
+static void drop_attempt(struct exchange *x)
+{
+    if (x->upstream)
+        x->upstream->drop(x);
+    x->upstream = NULL;
+    x->call = NULL;
+    x->sent = x->reused = false;
+}
+
+static void finish(struct exchange *x)
+{
+    struct ingress *g = x->ingress;
+    drop_attempt(x);
+    figures_record(x);
+    loop_timer_cancel(g->loop, &x->timer);
+    endpoint_unref(x->endpoint);
+    route_set_unref(x->route ? x->route->set : NULL);
+    buf_done(&x->kept);
+    arena_done(&x->arena);
+    mem_free(x);
+    if (--g->exchanges == 0 && g->stopping)
+        loop_timer_set(g->loop, &g->stop, LAST_WRITES_MS);
+}
+
+/* Our own answer; where the backend's has begun, the client sees that break off. */
+static void answer(struct exchange *x, int status)
+{
+    if (x->answering) {
+        http_reply_abort(x->request);
+        finish(x);
+        return;
+    }
+    struct str body =
+        x->own_body.n
+            ? x->own_body
+            : str_of(arena_printf(&x->arena, "%d %s\n", status, http_status_text(status)));
+    x->status = status;
+    struct fields headers = forward_answer(x, NULL);
+    if (x->grpc) {
+        http_request_head_only(x->request);
+        body.n = 0;
+    }
+    http_reply(x->request, x->grpc ? 200 : status, headers.at, headers.count, (int64_t)body.n);
+    http_reply_write(x->request, body);
+    http_reply_end(x->request);
+    x->sent_bytes = (int64_t)body.n;
+    finish(x);
+}
+
+static int64_t sooner(const struct exchange *x, int64_t wait_ms, int64_t since_ms, int64_t limit_ms)
+{
+    int64_t left_ms = limit_ms ? since_ms + limit_ms - loop_now_ms(x->ingress->loop) : wait_ms;
+    return left_ms < wait_ms ? left_ms : wait_ms;
+}
+
+/* Something has moved: the time of silence begins anew. */
+static void moved(struct exchange *x)
+{
+    const struct route *r = x->route;
+    int64_t ms = !x->sent ? r->connect_ms : x->complete || x->answering ? r->read_ms : r->send_ms;
+    if (x->held && ms < LINGER_MS) /* it is the client who is slow */
+        ms = LINGER_MS;
+    ms = sooner(x, sooner(x, ms, x->began_ms, r->total_ms), x->attempt_began_ms, r->attempt_ms);
+    loop_timer_set(x->ingress->loop, &x->timer, ms);
+}
+
+static void attempt(struct exchange *x, const struct endpoint *failed)
+{
+    struct endpoint *e = endpoint_pick(x->ingress, x->backend, x->sticky, failed);
+    if (!e) {
+        answer(x, 503);
+        return;
+    }
+    endpoint_unref(x->endpoint);
+    x->endpoint = e;
+    x->attempts++;
+    x->attempt_began_ms = loop_now_ms(x->ingress->loop);
+    x->upstream = x->backend->http2 && !x->upgrade ? &upstream2 : &upstream1;
+    int rc = x->upstream->start(x);
+    if (rc < 0)
+        exchange_ended(x, rc);
+    else if (!x->sent)
+        moved(x);
+}
+
+static bool is_idempotent(const char *method)
+{
+    static const char *const methods[] = {"GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"};
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
+        if (cstr_eq(method, methods[i]))
+            return true;
+    return false;
+}
+
+void exchange_ended(struct exchange *x, int rc)
+{
+    if (rc == 0) {
+        http_reply_end(x->request);
+        finish(x);
+        return;
+    }
+    /* That a kept connection was closed meanwhile says nothing of the endpoint. */
+    const bool stale = x->reused && rc != -E_TIMEOUT && x->attempts == 1;
+    const bool harmless = !x->sent || is_idempotent(x->method);
+    if (!x->sent && !x->reused && rc != -E_BAD_REQUEST && rc != -E_TOO_LARGE)
+        endpoint_shun(x->endpoint);
+    x->failures += !stale;
+    drop_attempt(x);
+    if (harmless && !x->spent && x->failures < x->route->tries &&
+        sooner(x, 1, x->began_ms, x->route->total_ms) > 0)
+        attempt(x, stale ? NULL : x->endpoint);
+    else
+        answer(x, rc == -E_TIMEOUT ? 504 : 502);
+}
+
+static void timed_out(void *ctx)
+{
+    exchange_ended(ctx, -E_TIMEOUT);
+}
+
+static void spend(struct exchange *x)
+{
+    x->spent = true;
+    buf_done(&x->kept);
+}
+
+static void pace_client(struct exchange *x)
+{
+    if (x->sent && buf_len(&x->kept) > BACKLOG_BYTES)
+        spend(x);
+    http_request_pause(x->request,
+                       (x->sent ? x->upstream->unsent(x) : buf_len(&x->kept)) > BACKLOG_BYTES);
+}
+
+void exchange_sent(struct exchange *x)
+{
+    x->sent = true;
+    if (x->has_body) {
+        x->upstream->write(x, buf_str(&x->kept), x->complete);
+        pace_client(x);
+    }
+    moved(x);
+}
+
+void exchange_drained(void *exchange)
+{
+    pace_client(exchange);
+    moved(exchange);
+}
+
+void exchange_head(struct exchange *x, const struct http_head *head, bool whole)
+{
+    struct fields headers = forward_answer(x, head);
+    if (x->arena.failed) {
+        answer(x, 503);
+        return;
+    }
+    x->status = head->status;
+    x->answering = true;
+    spend(x);
+    if (whole)
+        http_request_head_only(x->request);
+    http_reply(x->request, head->status, headers.at, headers.count, head->content_length);
+    moved(x);
+}
+
+void exchange_body(void *exchange, struct str bytes)
+{
+    struct exchange *x = exchange;
+    x->sent_bytes += (int64_t)bytes.n;
+    http_reply_write(x->request, bytes);
+    if (!x->held && http_reply_unsent(x->request) > BACKLOG_BYTES) {
+        x->held = true;
+        x->upstream->pause(x, true);
+    }
+    moved(x);
+}
+
+void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend)
+{
+    struct fields headers = forward_answer(x, head);
+    x->status = head->status;
+    tunnel_join(x->ingress, x->route,
+                http_request_upgrade(x->request, headers.at, headers.count, NULL, NULL), backend);
+    finish(x);
+}
+
+static bool too_large(const struct exchange *x, int64_t bytes)
+{
+    return x->route->body_bytes > 0 && bytes > x->route->body_bytes;
+}
+
+/* This and `decide` return 0 for a request that goes on, else the status of our own answer. */
+static int find_route(struct exchange *x, const struct http_head *head, bool tls)
+{
+    struct str raw;
+    url_split(x->target, &raw, &x->query);
+    if (target_host(&x->arena, http_header_get(head, "host"), &x->host) < 0 ||
+        target_path(&x->arena, raw, &x->path, &x->dots) < 0)
+        return 400;
+    struct route_query q = {.layer = tls ? ROUTE_HTTPS : ROUTE_HTTP,
+                            .port = x->listener->port,
+                            .host = x->host,
+                            .path = x->path,
+                            .query = x->query,
+                            .head = head,
+                            .arena = &x->arena};
+    struct route *r = route_table_find(&x->ingress->table, &q);
+    if (q.failed || !r)
+        return q.failed ? 400 : 404;
+    x->route = r;
+    r->set->refs++;
+    return 0;
+}
+
+/* A group such as that of "/api(.*)" can make a segment ".." of what was none. */
+static bool climbs(struct exchange *x)
+{
+    struct str path, query;
+    bool dots;
+    url_split(str_of(x->next_target ? x->next_target : ""), &path, &query);
+    return target_path(&x->arena, path, &path, &dots) < 0 || dots;
+}
+
+static int decide(struct exchange *x, const struct http_head *head, bool tls)
+{
+    int status = find_route(x, head, tls);
+    if (status || (status = guard_address(x->route, &x->client)) ||
+        (status = forward_to_https(x)) || (status = guard_password(x, head)) ||
+        (status = forward_elsewhere(x)))
+        return status;
+    if (too_large(x, x->length))
+        return 413;
+    x->backend = route_next_backend(x->route);
+    if (!x->backend || x->backend->status)
+        return x->backend ? x->backend->status : 500;
+    if (x->backend->http2)
+        http_request_unhurried(x->request);
+    forward_request(x, head);
+    return x->route->target.n && climbs(x) ? 400 : 0;
+}
+
+static void proceed(struct exchange *x)
+{
+    if (x->arena.failed || x->status)
+        answer(x, x->arena.failed ? 503 : x->status);
+    else
+        attempt(x, NULL);
+}
+
+static void on_begin(void *ctx, struct http_request *r, const struct http_head *head)
+{
+    const struct layer *layer = ctx;
+    struct ingress *g = layer->listener->ingress;
+    if (http_reply_unsent(r) > CONN_HIGH) /* it asks on and on, and does not read */
+        http_request_close_after(r);
+    if (layer->listener->metrics) {
+        figures_serve(g, r, head->target);
+        return;
+    }
+    struct exchange *x = mem_alloc(sizeof *x);
+    if (!x) {
+        http_reply_abort(r);
+        return;
+    }
+    *x = (struct exchange){
+        .ingress = g,
+        .listener = layer->listener,
+        .request = r,
+        .secure = layer->tls,
+        .has_body = head->has_body,
+        .upgrade = head->upgrade,
+        .grpc = str_starts(http_header_get(head, "content-type"), STR("application/grpc")),
+        .length = head->content_length,
+        .began_ms = loop_now_ms(g->loop),
+    };
+    g->exchanges++;
+    arena_init(&x->arena, EXCHANGE_BYTES);
+    buf_init(&x->kept, EXCHANGE_BYTES);
+    loop_timer_init(&x->timer, timed_out, x);
+    http_request_set_ctx(r, x);
+    x->method = arena_strdup(&x->arena, head->method);
+    x->target = arena_str(&x->arena, head->target);
+    guard_identify(x, head);
+    if (!x->arena.failed)
+        x->status = decide(x, head, layer->tls);
+    if (x->has_body) /* else when it is complete: an earlier answer would close the connection */
+        proceed(x);
+}
+
+static void on_body(void *ctx, struct http_request *r, struct str bytes)
+{
+    struct exchange *x = ctx;
+    (void)r;
+    x->received_bytes += (int64_t)bytes.n;
+    if (!x->spent)
+        buf_append_str(&x->kept, bytes);
+    if (x->kept.failed || too_large(x, x->received_bytes)) {
+        answer(x, x->kept.failed ? 503 : 413);
+        return;
+    }
+    if (x->sent) {
+        x->upstream->write(x, bytes, false);
+        moved(x);
+    }
+    pace_client(x);
+}
+
+static void on_complete(void *ctx, struct http_request *r)
+{
+    struct exchange *x = ctx;
+    (void)r;
+    x->complete = true;
+    if (!x->has_body) {
+        proceed(x);
+    } else if (x->sent) {
+        x->upstream->write(x, STR(""), true);
+        moved(x);
+    }
+}
+
+static void on_aborted(void *ctx, struct http_request *r)
+{
+    struct exchange *x = ctx;
+    (void)r;
+    if (!x->answering)
+        x->status = CLIENT_LEFT;
+    finish(x);
+}
+
+static void on_drained(void *ctx, struct http_request *r)
+{
+    struct exchange *x = ctx;
+    (void)r;
+    if (!x->held)
+        return;
+    x->held = false;
+    x->upstream->pause(x, false);
+    moved(x);
+}
+
+const struct http_server_handlers exchange_handlers = {on_begin, on_body, on_complete, on_aborted,
+                                                       on_drained};

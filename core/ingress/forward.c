@@ -1,0 +1,305 @@
+/* What becomes of targets and headers on their way, and redirects. Framing is never passed on: each
+ * side gets its own. */
+#include "ingress/ingress_int.h"
+#include "ingress/target.h"
+
+#define NAME(literal) {literal, sizeof(literal) - 1}
+#define JOIN(arena, ...)                                 \
+    arena_join(arena, (const struct str[]){__VA_ARGS__}, \
+               sizeof((const struct str[]){__VA_ARGS__}) / sizeof(struct str))
+enum { OWN_HEADERS = 8 };
+
+/* RFC 9110, section 7.6.1, and what the two ends write themselves. */
+static const struct str of_one_hop[] = {NAME("connection"),
+                                        NAME("content-length"),
+                                        NAME("host"),
+                                        NAME("keep-alive"),
+                                        NAME("proxy-connection"),
+                                        NAME("te"),
+                                        NAME("transfer-encoding"),
+                                        NAME("upgrade"),
+                                        NAME("expect"),
+                                        NAME("http2-settings"),
+                                        {0}};
+/* Backends believe these. "proxy" would become HTTP_PROXY in a CGI program. */
+static const struct str always_ours[] = {
+    NAME("x-forwarded-for"), NAME("x-forwarded-proto"), NAME("x-real-ip"), NAME("proxy"), {0}};
+
+static bool is_among(struct str name, const struct str *names)
+{
+    while (names->n && !str_eq(name, *names))
+        names++;
+    return names->n;
+}
+
+static bool is_of_one_hop(struct str name, struct str connection)
+{
+    struct str token;
+    while (connection.n >= name.n && str_split(&connection, ',', &token))
+        if (str_eq_nocase(str_trim(token), name))
+            return true;
+    return is_among(name, of_one_hop);
+}
+
+static struct fields fields_new(struct arena *a, size_t count, const struct json *modifier)
+{
+    if (modifier)
+        count += json_count(json_get(modifier, "set")) + json_count(json_get(modifier, "add"));
+    return (struct fields){arena_alloc(a, (count + OWN_HEADERS) * sizeof(struct http_header)), 0};
+}
+
+static void add(struct fields *f, struct str name, struct str value)
+{
+    if (f->at && name.p && value.p)
+        f->at[f->count++] = (struct http_header){name, value};
+}
+
+static void remove_all(struct fields *f, struct str name)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < f->count; i++)
+        if (!str_eq_nocase(f->at[i].name, name))
+            f->at[kept++] = f->at[i];
+    f->count = kept;
+}
+
+static void add_all(struct arena *a, struct fields *f, const struct json *list, bool replace)
+{
+    for (const struct json *j = json_first(list); j; j = j->next) {
+        struct str name = target_lower(a, json_path_str(j, "name"));
+        if (is_among(name, of_one_hop))
+            continue;
+        if (replace)
+            remove_all(f, name);
+        add(f, name, json_path_str(j, "value"));
+    }
+}
+
+static void modify(struct arena *a, struct fields *f, const struct json *modifier)
+{
+    if (!modifier)
+        return;
+    for (const struct json *j = json_first(json_get(modifier, "remove")); j; j = j->next)
+        remove_all(f, json_str(j));
+    add_all(a, f, json_get(modifier, "set"), true);
+    add_all(a, f, json_get(modifier, "add"), false);
+}
+
+static struct str with_query(struct exchange *x, struct str path)
+{
+    struct str mark = str_find_byte(path, '?') < 0 ? STR("?") : STR("&");
+    return JOIN(&x->arena, str_starts(path, STR("/")) ? STR("") : STR("/"), path,
+                x->query.n ? mark : STR(""), x->query);
+}
+
+static struct str expand_groups(struct exchange *x)
+{
+    const struct route *r = x->route;
+    struct buf out CLEANUP_BUF = {0};
+    bool in_query = false;
+    buf_init(&out, LIMIT_HEADER_BYTES);
+    for (const char *p = r->target.p; *p; p++) {
+        struct str group = STR("");
+        in_query |= *p == '?';
+        if (*p != '$' || p[1] < '1' || p[1] > '9') {
+            buf_putc(&out, *p);
+            continue;
+        }
+        p++;
+        out.failed |= r->regex && regex_find_group(r->regex, x->path, (unsigned)(*p - '0'),
+                                                   ROUTE_REGEX_STEPS, &group) < 0;
+        buf_append_str(&out, target_escape(&x->arena, group, in_query));
+    }
+    x->arena.failed |= out.failed;
+    return with_query(x, buf_str(&out));
+}
+
+/* What follows the route's prefix: in the client's spelling, where that has the prefix in ours. */
+static struct str behind_prefix(struct exchange *x)
+{
+    const struct str prefix = x->route->path,
+                     raw = str_make(x->target.p, strcspn(x->target.p, "?"));
+    if (!x->dots && str_starts(raw, prefix) && (raw.n == prefix.n || raw.p[prefix.n] == '/'))
+        return str_make(raw.p + prefix.n, raw.n - prefix.n);
+    return target_escape(&x->arena, str_make(x->path.p + prefix.n, x->path.n - prefix.n), false);
+}
+
+/* filter: a redirect or rewrite of Gateway API, or NULL. */
+static struct str changed_target(struct exchange *x, const struct json *filter)
+{
+    const struct json *modifier = json_get(filter, "path"), *j;
+    if ((j = json_get(modifier, "replaceFullPath")))
+        return with_query(x, json_str(j));
+    if ((j = json_get(modifier, "replacePrefixMatch")) && x->route->path_type == ROUTE_PREFIX) {
+        struct str prefix = json_str(j);
+        prefix.n -= str_ends(prefix, STR("/"));
+        return with_query(x, JOIN(&x->arena, prefix, behind_prefix(x)));
+    }
+    return x->dots ? with_query(x, target_escape(&x->arena, x->path, false)) : x->target;
+}
+
+static void locate(struct exchange *x, bool https, struct str host, int64_t port, struct str target)
+{
+    const char *suffix =
+        port == (https ? 443 : 80) ? "" : arena_printf(&x->arena, ":%d", (int)port);
+    x->own_header = (struct http_header){
+        STR("location"),
+        JOIN(&x->arena, https ? STR("https://") : STR("http://"), host, str_of(suffix), target)};
+}
+
+int forward_to_https(struct exchange *x)
+{
+    const struct route *r = x->route;
+    struct route_query q = {
+        .layer = ROUTE_HANDSHAKE, .port = (uint16_t)r->secure_port, .host = x->host, .named = true};
+    if (x->secure || !r->secure_port ||
+        !(r->always_secure || route_table_find(&x->ingress->table, &q)) ||
+        str_starts(x->path, STR(ACME_CHALLENGE_PATH)))
+        return 0;
+    locate(x, true, x->host, r->secure_port, x->target);
+    return 308;
+}
+
+int forward_elsewhere(struct exchange *x)
+{
+    const struct json *answer = x->route->answer, *redirect = x->route->redirect;
+    if (answer) {
+        x->own_body = json_path_str(answer, "body");
+        if (json_get(answer, "location"))
+            x->own_header =
+                (struct http_header){STR("location"), json_path_str(answer, "location")};
+        return (int)json_path_i64(answer, "status", 200);
+    }
+    if (!redirect)
+        return 0;
+    struct str scheme = json_path_str(redirect, "scheme"),
+               host = json_path_str(redirect, "hostname");
+    bool https = scheme.n ? str_is(scheme, "https") : x->secure;
+    int64_t port = json_path_i64(redirect, "port",
+                                 !scheme.n ? x->listener->port
+                                 : https   ? 443
+                                           : 80);
+    locate(x, https, host.n ? host : x->host, port, changed_target(x, redirect));
+    return (int)json_path_i64(redirect, "statusCode", 302);
+}
+
+/* HTTP/2 may split them (RFC 9113, section 8.2.3). */
+static void forward_cookies(struct exchange *x, struct str *parts, size_t count)
+{
+    struct str all = arena_join(&x->arena, parts, count), pair, name;
+    add(&x->headers, STR("cookie"), all);
+    while (x->route->cookie && !x->sticky.n && str_split(&all, ';', &pair))
+        if (str_split(&pair, '=', &name) &&
+            str_eq(str_trim(name), json_path_str(x->route->cookie, "name")))
+            x->sticky = pair;
+}
+
+/* Many backends read "_" as "-". */
+static bool is_forged(const struct exchange *x, struct str name)
+{
+    char text[32];
+    size_t n = name.n < sizeof text ? name.n : sizeof text;
+    for (size_t i = 0; i < n; i++)
+        text[i] = name.p[i] == '_' ? '-' : name.p[i];
+    name = str_make(text, n);
+    return is_among(name, always_ours) || (!x->trusted && (str_starts(name, STR("x-forwarded-")) ||
+                                                           str_eq(name, STR("forwarded"))));
+}
+
+static void copy_headers(struct exchange *x, const struct http_head *head)
+{
+    struct str connection = http_header_get(head, "connection"), cookies[2 * LIMIT_HEADER_COUNT];
+    size_t count = 0;
+    for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++) {
+        if (str_eq(h->name, STR("cookie"))) {
+            cookies[count++] = h->value;
+            cookies[count++] = STR("; ");
+        } else if (!is_of_one_hop(h->name, connection) && !is_forged(x, h->name)) {
+            add(&x->headers, arena_str(&x->arena, h->name), arena_str(&x->arena, h->value));
+        }
+    }
+    if (count)
+        forward_cookies(x, cookies, count - 1);
+}
+
+void forward_request(struct exchange *x, const struct http_head *head)
+{
+    const struct route *r = x->route;
+    struct fields *f = &x->headers;
+    struct str authority = JOIN(&x->arena, http_header_get(head, "host")),
+               client = str_of(x->client_text);
+    const struct json *host = json_get(r->rewrite, "hostname");
+    x->next_host = host ? json_cstr(host) : authority.p;
+    x->next_target = (r->target.n ? expand_groups(x) : changed_target(x, r->rewrite)).p;
+    *f = fields_new(&x->arena, head->header_count, r->request_headers);
+    copy_headers(x, head);
+    add(f, STR("x-forwarded-for"), client);
+    add(f, STR("x-real-ip"), client);
+    add(f, STR("x-forwarded-proto"), x->secure ? STR("https") : STR("http"));
+    if (!x->trusted || !http_header_get(head, "x-forwarded-host").p)
+        add(f, STR("x-forwarded-host"), authority);
+    if (!x->trusted || !http_header_get(head, "x-forwarded-port").p)
+        add(f, STR("x-forwarded-port"), str_of(x->listener->port_text));
+    if (x->upgrade) { /* to one protocol: "websocket, h2c" could open a way around the routes */
+        add(f, STR("connection"), STR("Upgrade"));
+        add(f, STR("upgrade"),
+            http_header_has(head, "upgrade", "websocket") ? STR("websocket") : STR("SPDY/3.1"));
+    } else if (x->backend->http2 && http_header_has(head, "te", "trailers")) {
+        add(f, STR("te"), STR("trailers"));
+    }
+    modify(&x->arena, f, r->request_headers);
+}
+
+/* gRPC's own table for HTTP's statuses. */
+static struct str grpc_status_of(int status)
+{
+    switch (status) {
+    case 401:
+        return STR("16");
+    case 403:
+        return STR("7");
+    case 404:
+        return STR("12");
+    default:
+        return status >= 429 ? STR("14") : STR("13");
+    }
+}
+
+static void describe_own(const struct exchange *x, struct fields *f)
+{
+    add(f, STR("content-type"), x->grpc ? STR("application/grpc") : STR("text/plain"));
+    add(f, x->own_header.name, x->own_header.value);
+    if (x->grpc) {
+        add(f, STR("grpc-status"), grpc_status_of(x->status));
+        add(f, STR("grpc-message"), str_of(http_status_text(x->status)));
+    }
+}
+
+static void pass_on(struct exchange *x, struct fields *f, const struct http_head *head)
+{
+    const struct json *cookie = x->route->cookie;
+    struct str connection = http_header_get(head, "connection");
+    for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++)
+        if (!is_of_one_hop(h->name, connection) && !str_eq(h->name, STR("date")))
+            add(f, h->name, h->value);
+    if (head->upgrade) {
+        add(f, STR("connection"), STR("Upgrade"));
+        add(f, STR("upgrade"), http_header_get(head, "upgrade"));
+    }
+    if (cookie && !str_is(x->sticky, x->endpoint->id))
+        add(f, STR("set-cookie"),
+            JOIN(&x->arena, json_path_str(cookie, "name"), STR("="), str_of(x->endpoint->id),
+                 json_path_str(cookie, "attributes"), x->secure ? STR("; Secure") : STR("")));
+}
+
+struct fields forward_answer(struct exchange *x, const struct http_head *head)
+{
+    const struct json *modifier = x->route ? x->route->response_headers : NULL;
+    struct fields f = fields_new(&x->arena, head ? head->header_count : 0, modifier);
+    if (head)
+        pass_on(x, &f, head);
+    else
+        describe_own(x, &f);
+    modify(&x->arena, &f, modifier);
+    return f;
+}

@@ -1,0 +1,219 @@
+/* What the files of the role share. */
+#ifndef INGRESS_INGRESS_INT_H
+#define INGRESS_INGRESS_INT_H
+
+#include "codec/time.h"
+#include "ingress/ingress.h"
+#include "ingress/routes.h"
+#include "link/role_link.h"
+#include "wire/http/http_server.h"
+
+/* The feed. An empty text says that the thing is gone. A new link begins with everything, and a
+ * Service comes before the set that uses it. */
+enum feed_message {
+    FEED_PART = 1, /* TEXT: goes before the text of the next message */
+    FEED_SERVICE,  /* VALUE: NAMESPACE/NAME; TEXT: {PORT-NAME: ["IP:PORT"]} */
+    FEED_SET,      /* VALUE: its name; TEXT */
+    FEED_COMPLETE, /* what was not told on this link is gone */
+    FEED_PROBLEM,  /* the other way. VALUE: a set's name; TEXT: for an event */
+};
+
+enum {
+    FEED_TEXT_BYTES = 8 * 1024 * 1024,
+    BACKLOG_BYTES = 64 * 1024, /* unsent on one side, from which on the other is not read */
+    POOL_IDLE_MS = 60 * 1000,
+    LINGER_MS = 60 * 1000,
+    ENDPOINT_ID = 17,
+};
+
+struct ingress {
+    struct role_env *env;
+    struct loop *loop;
+    struct role_link *link;
+    struct buf text; /* of the feed's message that is under way */
+    bool complete, stopping;
+    bool asking; /* the supervisor, for a port */
+    struct route_table table;
+    struct map services, endpoints;
+    struct list listeners, tunnels;
+    struct loop_task settle; /* ports follow the sets */
+    struct loop_timer rebind, stop;
+    struct tls_context *stand_in, *backend_tls[2]; /* the latter by http2; all made when needed */
+    size_t exchanges, tunnel_count;
+    int64_t hashing_until_ms; /* guard.c's budget */
+    struct tally unrouted;
+    struct access_log {
+        int dir_fd, fd;
+        bool failing;
+        int64_t time_s;
+        char time[TIME_TEXT];
+        struct buf lines;
+        struct loop_timer flush;
+    } log;
+};
+
+void ingress_init(struct ingress *g, struct role_env *env);
+void ingress_done(struct ingress *g);
+void ingress_problem(struct ingress *g, const struct route_set *s, const char *text);
+
+/* ---- listener.c ---- */
+struct listener {
+    struct list link;
+    struct ingress *ingress;
+    uint16_t port;
+    char port_text[8];
+    struct door { /* one for each family */
+        struct listener *listener;
+        struct loop_fd fd;
+        bool asked;
+    } doors[2];
+    struct layer { /* by ROUTE_HTTP and ROUTE_HTTPS */
+        struct listener *listener;
+        struct http_server *server;
+        bool tls;
+    } layers[2];
+    struct list greetings;
+    size_t greeting_count;
+    struct loop_timer rest;
+    const struct route_set *owner; /* while ports settle: the oldest that names it, and how */
+    const struct json *wish;
+    struct arena settings;
+    const char *owner_name;
+    struct ranges proxy_from, trusted;
+    bool metrics, log, complained;
+};
+
+void listeners_settle(void *ingress);
+void listeners_bound(void *ingress, struct imsg_in *m); /* MSG_LISTEN */
+void listeners_shut(struct ingress *g);                 /* nobody new is accepted */
+void listeners_done(struct ingress *g);
+size_t listener_connections(const struct listener *l);
+
+/* ---- greeting.c ---- */
+/* Takes fd over. */
+void greeting_start(struct listener *l, int fd, const struct net_addr *peer);
+void greetings_done(struct listener *l);
+
+/* ---- endpoints.c ---- */
+struct endpoint {
+    unsigned refs, listed; /* the latter: by Services. At 0 no connection to it is kept. */
+    struct ingress *ingress;
+    struct net_addr addr;
+    char text[NET_ADDR_TEXT], id[ENDPOINT_ID]; /* id: for cookies, the same on every node */
+    int64_t shunned_until_ms;
+    struct list idle[2], sessions[2]; /* of HTTP/1.1 and of HTTP/2, by tls */
+    size_t idle_count;
+};
+
+int endpoints_put(struct ingress *g, struct str service, struct str text) MUST_CHECK;
+void endpoints_done(struct ingress *g);
+void endpoints_mark(struct ingress *g);
+void endpoints_sweep(struct ingress *g); /* drops the Services that were not put since the mark */
+/* The one with that id; else the next in turn, if possible neither `failed` nor shunned. With a
+ * reference for the caller. NULL: there is none. */
+struct endpoint *endpoint_pick(struct ingress *g, const struct backend *b, struct str id,
+                               const struct endpoint *failed);
+void endpoint_shun(struct endpoint *e);  /* it took no connection */
+void endpoint_unref(struct endpoint *e); /* accepts NULL */
+int endpoint_connect(struct endpoint *e, const struct backend *b, int64_t limit_ms,
+                     const struct conn_handlers *handlers, void *ctx,
+                     struct conn **ret_conn) MUST_CHECK;
+
+/* ---- exchange.c ---- */
+struct fields {
+    struct http_header *at;
+    size_t count;
+};
+
+struct exchange {
+    struct ingress *ingress;
+    const struct listener *listener;
+    struct http_request *request;
+    struct arena arena;
+    struct route *route; /* NULL: none matches */
+    const struct backend *backend;
+
+    /* the request as it came */
+    const char *method;
+    struct str target, host, path, query, sticky;
+    struct net_addr client;
+    char client_text[NET_ADDR_TEXT];
+    bool secure, trusted; /* the latter: it came from a proxy whose headers count */
+    bool dots, has_body, upgrade, grpc, complete;
+    int64_t length, began_ms, received_bytes;
+
+    /* as it goes on */
+    const char *next_target, *next_host;
+    struct fields headers;
+    struct buf kept; /* its body from the start, unless `spent` */
+    bool spent;
+
+    /* the attempt under way */
+    struct endpoint *endpoint;
+    const struct upstream *upstream; /* NULL: none */
+    void *call;                      /* the upstream's own, as is `opening` */
+    struct conn *opening;
+    bool sent, reused;
+    int attempts, failures;
+    int64_t attempt_began_ms;
+    struct loop_timer timer;
+
+    /* the answer */
+    int status;
+    struct http_header own_header; /* of one that is made here */
+    struct str own_body;
+    bool answering, held;
+    int64_t sent_bytes;
+};
+
+extern const struct http_server_handlers exchange_handlers; /* their context: a struct layer */
+
+/* A protocol towards backends. It tells what happens by the functions below, from the loop; only
+ * exchange_sent may be called within `start`. */
+struct upstream {
+    int (*start)(struct exchange *x);
+    void (*write)(struct exchange *x, struct str bytes, bool last);
+    size_t (*unsent)(const struct exchange *x);
+    void (*pause)(struct exchange *x, bool paused);
+    void (*drop)(struct exchange *x); /* nothing more is told */
+};
+extern const struct upstream upstream1, upstream2;
+void upstream1_close_idle(struct endpoint *e);
+void upstream2_close_idle(struct endpoint *e);
+
+void exchange_sent(struct exchange *x); /* the head is on its way: the body may follow */
+void exchange_drained(void *exchange);
+/* whole: nothing follows, not even trailers. x may be gone after it. */
+void exchange_head(struct exchange *x, const struct http_head *head, bool whole);
+void exchange_body(void *exchange, struct str bytes);
+/* After these two the attempt is dropped. */
+void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend);
+void exchange_ended(struct exchange *x, int rc);
+
+/* ---- guard.c ---- */
+/* Sets client, trusted and secure. */
+void guard_identify(struct exchange *x, const struct http_head *head);
+/* 0, or the status with which it is refused. */
+int guard_address(const struct route *r, const struct net_addr *client);
+int guard_password(struct exchange *x, const struct http_head *head);
+
+/* ---- forward.c; the arena tells when memory ran out ---- */
+/* 0, or the status of a redirect or of the route's own answer. */
+int forward_to_https(struct exchange *x);
+int forward_elsewhere(struct exchange *x);
+void forward_request(struct exchange *x, const struct http_head *head);
+/* The headers for the client. head NULL: of an answer that is made here. */
+struct fields forward_answer(struct exchange *x, const struct http_head *head);
+
+/* ---- tunnel.c; both take the connections over ---- */
+void tunnel_join(struct ingress *g, struct route *r, struct conn *client, struct conn *backend);
+void tunnel_dial(struct ingress *g, struct route *r, struct conn *client);
+void tunnels_done(struct ingress *g);
+
+/* ---- figures.c ---- */
+void figures_init(struct ingress *g);
+void figures_done(struct ingress *g);
+void figures_record(const struct exchange *x);
+void figures_serve(struct ingress *g, struct http_request *r, struct str target);
+
+#endif

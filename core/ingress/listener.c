@@ -1,0 +1,210 @@
+/* Ports: one is bound while a set names it. Where another program has it, it is asked for again. */
+#include <stdio.h>
+
+#include "ingress/ingress_int.h"
+
+enum { REBIND_MS = 3000, REST_MS = 100, ACCEPTS_A_TURN = 16, PORT_CONNECTIONS = 16384 };
+
+size_t listener_connections(const struct listener *l)
+{
+    return l->greeting_count + http_server_connections(l->layers[0].server) +
+           http_server_connections(l->layers[1].server);
+}
+
+static void rested(void *ctx)
+{
+    struct listener *l = ctx;
+    for (int i = 0; i < 2; i++)
+        loop_fd_set(l->ingress->loop, &l->doors[i].fd, POLL_IN);
+}
+
+static void accept_some(void *ctx, unsigned events)
+{
+    struct door *d = ctx;
+    struct listener *l = d->listener;
+    const struct net *net = &l->ingress->env->net;
+    struct net_addr peer;
+    int rc = 0, fd;
+    (void)events;
+    for (int i = 0; i < ACCEPTS_A_TURN && rc == 0; i++) {
+        rc = listener_connections(l) < PORT_CONNECTIONS
+                 ? net->ops->accept(net->ctx, d->fd.fd, &fd, &peer)
+                 : -E_LIMIT;
+        if (rc == 0)
+            greeting_start(l, fd, &peer);
+    }
+    if (rc < 0 && rc != -E_AGAIN) {
+        loop_fd_set(l->ingress->loop, &d->fd, 0);
+        loop_timer_set(l->ingress->loop, &l->rest, REST_MS);
+    }
+}
+
+static void shut(struct listener *l)
+{
+    const struct net *net = &l->ingress->env->net;
+    for (int i = 0; i < 2; i++) {
+        int fd = l->doors[i].fd.fd;
+        loop_fd_remove(l->ingress->loop, &l->doors[i].fd);
+        if (fd >= 0)
+            net->ops->close(net->ctx, fd);
+    }
+}
+
+static void listener_free(struct listener *l)
+{
+    shut(l);
+    greetings_done(l);
+    for (int i = 0; i < 2; i++)
+        http_server_free(l->layers[i].server);
+    loop_timer_cancel(l->ingress->loop, &l->rest);
+    list_remove(&l->link);
+    arena_done(&l->settings);
+    mem_free(l);
+}
+
+static struct listener *listener_new(struct ingress *g, uint16_t port)
+{
+    struct http_server_options o = {
+        .loop = g->loop, .net = g->env->net, .listen_fd = -1, .handlers = &exchange_handlers};
+    struct listener *l = mem_zalloc(sizeof *l);
+    bool failed = false;
+    if (!l)
+        return NULL;
+    l->ingress = g;
+    l->port = port;
+    snprintf(l->port_text, sizeof l->port_text, "%u", port);
+    list_push_back(&g->listeners, &l->link);
+    list_init(&l->greetings);
+    arena_init(&l->settings, LIMIT_RECONCILE_ARENA);
+    loop_timer_init(&l->rest, rested, l);
+    for (int i = 0; i < 2; i++) {
+        l->doors[i].listener = l->layers[i].listener = l;
+        loop_fd_init(&l->doors[i].fd, accept_some, &l->doors[i]);
+        l->layers[i].tls = i == ROUTE_HTTPS;
+        o.ctx = &l->layers[i];
+        failed |= http_server_new(&o, &l->layers[i].server) < 0;
+    }
+    if (failed)
+        listener_free(l);
+    return failed ? NULL : l;
+}
+
+static struct listener *listener_find(struct ingress *g, uint16_t port)
+{
+    for (struct list *at = g->listeners.next; at != &g->listeners; at = at->next)
+        if (LIST_OF(at, struct listener, link)->port == port)
+            return LIST_OF(at, struct listener, link);
+    return NULL;
+}
+
+/* One question at a time, which the control socket always has room for. IPv6 follows IPv4, so that
+ * no port is shared with another program, and is asked for once: the machine may have none. */
+static void ask_next(struct ingress *g)
+{
+    for (struct list *at = g->listeners.next; at != &g->listeners && !g->asking; at = at->next) {
+        struct listener *l = LIST_OF(at, struct listener, link);
+        const bool six = l->doors[0].fd.fd >= 0;
+        unsigned char buffer[128];
+        struct imsg_out m;
+        if (l->doors[six].asked)
+            continue;
+        l->doors[six].asked = g->asking = true;
+        imsg_begin(&m, buffer, sizeof buffer, MSG_LISTEN, 0);
+        start_msg_put_addr(&m, TAG_LISTEN,
+                           &(struct net_addr){.family = six ? 6 : 4, .port = l->port});
+        role_env_send(g->env, &m);
+    }
+}
+
+static void complain(struct listener *l, const struct imsg_in *m)
+{
+    struct ingress *g = l->ingress;
+    const struct route_set *s = map_get(&g->table.sets, str_of(l->owner_name));
+    struct str why = STR("out of memory");
+    char text[256];
+    imsg_get(m, TAG_TEXT, &why);
+    snprintf(text, sizeof text, "port %u is not served: " STR_FMT "; free it or choose another",
+             l->port, STR_ARG(why));
+    if (s && !l->complained)
+        ingress_problem(g, s, text);
+    l->complained = true;
+    loop_timer_set(g->loop, &g->rebind, REBIND_MS);
+}
+
+void listeners_bound(void *ingress, struct imsg_in *m)
+{
+    struct ingress *g = ingress;
+    struct net_addr at;
+    struct str bytes;
+    if (m->type != MSG_LISTEN || g->stopping || !imsg_get(m, TAG_LISTEN, &bytes) ||
+        !start_msg_get_addr(bytes, &at))
+        return;
+    struct listener *l = listener_find(g, at.port);
+    struct loop_fd *door = l ? &l->doors[at.family == 6].fd : NULL;
+    if (door && door->fd < 0) {
+        int fd = imsg_take_fd(m);
+        if (fd >= 0 && loop_fd_add(g->loop, door, fd, POLL_IN) < 0)
+            g->env->net.ops->close(g->env->net.ctx, fd);
+        if (door->fd < 0 && at.family == 4)
+            complain(l, m);
+    }
+    g->asking = false;
+    ask_next(g);
+}
+
+static void claim_ports(struct ingress *g, const struct route_set *s)
+{
+    for (const struct json *j = json_first(json_get(s->json, "ports")); j; j = j->next) {
+        uint16_t port = (uint16_t)json_path_i64(j, "port", 0);
+        struct listener *l = listener_find(g, port);
+        if (!l && !(l = listener_new(g, port))) {
+            loop_timer_set(g->loop, &g->rebind, REBIND_MS);
+        } else if (!l->owner || strcmp(s->order, l->owner->order) < 0) {
+            l->owner = s;
+            l->wish = j;
+        }
+    }
+}
+
+static bool configure(struct listener *l)
+{
+    arena_clear(&l->settings);
+    l->owner_name = arena_strdup(&l->settings, l->owner->name);
+    l->owner = NULL;
+    l->metrics = json_path_bool(l->wish, "metrics", false);
+    l->log = json_path_bool(l->wish, "log", false);
+    l->doors[0].asked = false;
+    return l->owner_name &&
+           ranges_read(&l->settings, json_get(l->wish, "proxyFrom"), &l->proxy_from) == 0 &&
+           ranges_read(&l->settings, json_get(l->wish, "trusted"), &l->trusted) == 0;
+}
+
+void listeners_settle(void *ingress)
+{
+    struct ingress *g = ingress;
+    struct map_iter it;
+    void *s;
+    if (g->stopping)
+        return;
+    for (map_iter_init(&g->table.sets, &it); map_iter_next(&g->table.sets, &it, NULL, &s);)
+        claim_ports(g, s);
+    for (struct list *at = g->listeners.next; at != &g->listeners;) {
+        struct listener *l = LIST_OF(at, struct listener, link);
+        at = at->next;
+        if (!l->owner || !configure(l))
+            listener_free(l);
+    }
+    ask_next(g);
+}
+
+void listeners_shut(struct ingress *g)
+{
+    for (struct list *at = g->listeners.next; at != &g->listeners; at = at->next)
+        shut(LIST_OF(at, struct listener, link));
+}
+
+void listeners_done(struct ingress *g)
+{
+    while (!list_empty(&g->listeners))
+        listener_free(LIST_FIRST(&g->listeners, struct listener, link));
+}

@@ -1,0 +1,183 @@
+/* A route set from its text. See routes.h. */
+#include "ingress/routes.h"
+#include "ingress/target.h"
+
+enum { CONNECT_MS = 5000, SILENCE_MS = 60 * 1000, TRIES = 3 };
+
+int ranges_read(struct arena *a, const struct json *list, struct ranges *ret_ranges)
+{
+    struct ranges r = {.at = arena_alloc(a, json_count(list) * sizeof *r.at + 1)};
+    if (!r.at)
+        return -E_NOMEM;
+    for (const struct json *j = json_first(list); j; j = j->next)
+        if (net_prefix_parse(json_str(j), &r.at[r.count++]) < 0)
+            return -E_SYNTAX;
+    *ret_ranges = r;
+    return 0;
+}
+
+bool ranges_contain(const struct ranges *r, const struct net_addr *addr)
+{
+    for (size_t i = 0; i < r->count; i++)
+        if (net_prefix_contains(&r->at[i], addr))
+            return true;
+    return false;
+}
+
+static int64_t amount(const struct json *j, const char *name, int64_t otherwise)
+{
+    int64_t n = json_path_i64(j, name, otherwise);
+    return n < 0 ? 0 : n > INT32_MAX ? INT32_MAX : n;
+}
+
+static int read_conditions(struct arena *a, const struct json *list, bool lower,
+                           struct condition **first)
+{
+    for (const struct json *j = json_first(list); j; j = j->next) {
+        struct condition *c = arena_alloc(a, sizeof *c);
+        struct str name = json_path_str(j, "name");
+        if (!c)
+            return -E_NOMEM;
+        *c = (struct condition){lower ? target_lower(a, name) : name, json_path_str(j, "value"),
+                                NULL, *first};
+        *first = c;
+        if (str_is(json_path_str(j, "type"), "RegularExpression") &&
+            regex_compile(a, c->value, &c->regex, NULL) < 0)
+            return -E_SYNTAX;
+    }
+    return 0;
+}
+
+static int read_match(struct arena *a, const struct json *j, struct route *r)
+{
+    const struct json *headers = json_get(j, "headers"), *query = json_get(j, "queryParams");
+    bool dots;
+    int rc = 0;
+    r->path_type = (enum route_path)amount(j, "pathType", ROUTE_PREFIX);
+    r->path = json_path_str(j, "path");
+    r->method = json_path_str(j, "method");
+    r->any_depth = json_path_bool(j, "anyDepth", false);
+    if (r->path_type == ROUTE_REGEX)
+        rc = regex_compile_groups(a, r->path, &r->regex, NULL);
+    else if (target_path(a, r->path, &r->path, &dots) == -E_NOMEM) /* else it is taken as it is */
+        rc = -E_NOMEM;
+    if (r->path_type == ROUTE_PREFIX && str_ends(r->path, STR("/")))
+        r->path.n--;
+    r->rank = (uint64_t)(r->path_type == ROUTE_EXACT) << 63 |
+              (uint64_t)amount(j, "length", (int64_t)r->path.n) << 32 |
+              (uint32_t)(r->method.n > 0) << 31 | json_count(headers) << 16 | json_count(query);
+    if (rc == 0)
+        rc = read_conditions(a, headers, true, &r->headers);
+    return rc < 0 ? rc : read_conditions(a, query, false, &r->query);
+}
+
+static int read_backends(struct arena *a, const struct json *list, struct route *r)
+{
+    r->backends = arena_alloc(a, json_count(list) * sizeof *r->backends + 1);
+    if (!r->backends)
+        return -E_NOMEM;
+    for (const struct json *j = json_first(list); j; j = j->next)
+        r->backends[r->backend_count++] = (struct backend){
+            .service = json_path_str(j, "service"),
+            .port = json_path_str(j, "port"),
+            .weight = amount(j, "weight", 1),
+            .status = (int)amount(j, "status", 0),
+            .http2 = json_path_bool(j, "http2", false),
+            .tls = json_path_bool(j, "tls", false),
+        };
+    return 0;
+}
+
+static int read_route(struct route_set *s, const struct json *j, struct route *r)
+{
+    *r = (struct route){
+        .set = s,
+        .json = j,
+        .target = json_path_str(j, "target"),
+        .always_secure = json_path_bool(j, "alwaysSecure", false),
+        .users = json_get(j, "users"),
+        .answer = json_get(j, "answer"),
+        .redirect = json_get(j, "requestRedirect"),
+        .rewrite = json_get(j, "urlRewrite"),
+        .request_headers = json_get(j, "requestHeaderModifier"),
+        .response_headers = json_get(j, "responseHeaderModifier"),
+        .cookie = json_get(j, "cookie"),
+        .secure_port = amount(j, "securePort", 0),
+        .body_bytes = json_path_i64(j, "bodyBytes", 0),
+        .tries = amount(j, "tries", TRIES),
+        .connect_ms = amount(j, "connectMs", CONNECT_MS),
+        .send_ms = amount(j, "sendMs", SILENCE_MS),
+        .read_ms = amount(j, "readMs", SILENCE_MS),
+        .attempt_ms = amount(j, "attemptMs", 0),
+        .total_ms = amount(j, "totalMs", 0),
+    };
+    int rc = read_match(&s->arena, j, r);
+    if (rc == 0)
+        rc = ranges_read(&s->arena, json_get(j, "allow"), &r->allow);
+    if (rc == 0)
+        rc = ranges_read(&s->arena, json_get(j, "deny"), &r->deny);
+    return rc < 0 ? rc : read_backends(&s->arena, json_get(j, "backends"), r);
+}
+
+static int read_set(struct route_set *s, struct str name, struct str text, struct err *err)
+{
+    struct arena *a = &s->arena;
+    struct json *tree;
+    int rc = json_parse(a, text, NULL, &tree, err);
+    if (rc < 0)
+        return rc;
+    const struct json *routes = json_get(tree, "routes"), *source = json_get(tree, "source");
+    s->json = tree;
+    s->name = arena_str(a, name).p;
+    s->label = arena_printf(a, "%s/%s/%s", json_path_cstr(source, "kind"),
+                            json_path_cstr(source, "namespace"), json_path_cstr(source, "name"));
+    s->order =
+        s->label ? arena_printf(a, "%s %s", json_path_cstr(tree, "created"), s->label) : NULL;
+    s->routes = arena_alloc(a, json_count(routes) * sizeof *s->routes + 1);
+    for (const struct json *j = json_first(routes); j && rc == 0 && !a->failed; j = j->next)
+        rc = read_route(s, j, &s->routes[s->route_count++]);
+    if (a->failed)
+        rc = -E_NOMEM;
+    return rc < 0 ? err_set(err, -rc, "route %zu: %s", s->route_count, err_text(rc)) : 0;
+}
+
+int route_set_new(struct str name, struct str text, struct route_set **ret_set, struct err *err)
+{
+    struct route_set *s = mem_zalloc(sizeof *s);
+    if (!s)
+        return err_set(err, E_NOMEM, "out of memory");
+    s->refs = 1;
+    arena_init(&s->arena, LIMIT_RECONCILE_ARENA);
+    int rc = read_set(s, name, text, err);
+    if (rc < 0)
+        route_set_unref(s);
+    else
+        *ret_set = s;
+    return rc;
+}
+
+void route_set_unref(struct route_set *s)
+{
+    if (!s || --s->refs)
+        return;
+    for (size_t i = 0; i < s->route_count; i++)
+        tls_context_release(s->routes[i].tls);
+    map_done(&s->verified, NULL);
+    arena_done(&s->arena);
+    mem_free(s);
+}
+
+const struct backend *route_next_backend(struct route *r)
+{
+    struct backend *best = NULL;
+    int64_t sum = 0;
+    for (struct backend *b = r->backends; b < r->backends + r->backend_count; b++) {
+        sum += b->weight;
+        b->credit += b->weight;
+        if (b->weight && (!best || b->credit > best->credit))
+            best = b;
+    }
+    if (best)
+        best->credit -= sum;
+    return best;
+}

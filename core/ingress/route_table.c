@@ -1,0 +1,178 @@
+/* The table of routes. See routes.h. A site is a layer, a port and a host; a wildcard stands there
+ * without its star. */
+#include "ingress/preamble.h"
+#include "ingress/routes.h"
+#include "wire/url.h"
+
+enum { KEY_BYTES = 3 + HOST_BYTES };
+
+struct site {
+    struct route **routes; /* in the order in which they are tried */
+    size_t count;
+};
+
+static struct str site_key(char key[KEY_BYTES], int64_t layer, int64_t port, struct str host)
+{
+    size_t n = host.n < HOST_BYTES ? host.n : HOST_BYTES;
+    key[0] = (char)layer;
+    key[1] = (char)(port >> 8);
+    key[2] = (char)port;
+    memcpy(key + 3, host.p, n);
+    return str_make(key, 3 + n);
+}
+
+static bool goes_before(const struct route *a, const struct route *b)
+{
+    return a->rank != b->rank ? a->rank > b->rank : strcmp(a->set->order, b->set->order) < 0;
+}
+
+static int enter(struct route_table *t, struct str key, struct route *r)
+{
+    struct site *s = map_get(&t->sites, key);
+    if (!s && (!(s = mem_zalloc(sizeof *s)) || map_set(&t->sites, key, s, NULL) < 0)) {
+        mem_free(s);
+        return -E_NOMEM;
+    }
+    struct route **routes = mem_realloc(s->routes, (s->count + 1) * sizeof *routes);
+    if (!routes)
+        return -E_NOMEM;
+    size_t at = s->count++;
+    for (; at > 0 && goes_before(r, routes[at - 1]); at--)
+        routes[at] = routes[at - 1];
+    routes[at] = r;
+    s->routes = routes;
+    return 0;
+}
+
+static int leave(struct route_table *t, struct str key, struct route *r)
+{
+    struct site *s = map_get(&t->sites, key);
+    size_t kept = 0;
+    if (!s)
+        return 0;
+    for (size_t i = 0; i < s->count; i++)
+        if (s->routes[i]->set != r->set)
+            s->routes[kept++] = s->routes[i];
+    s->count = kept;
+    if (!kept) {
+        mem_free(s->routes);
+        mem_free(map_remove(&t->sites, key));
+    }
+    return 0;
+}
+
+static int each_site(struct route_table *t, struct route_set *s,
+                     int (*fn)(struct route_table *t, struct str key, struct route *r))
+{
+    char key[KEY_BYTES];
+    int rc = 0;
+    for (struct route *r = s->routes; r < s->routes + s->route_count; r++)
+        for (const struct json *j = json_first(json_get(r->json, "sites")); j && rc == 0;
+             j = j->next) {
+            const char *host = json_path_cstr(j, "host");
+            rc = fn(t,
+                    site_key(key, json_path_i64(j, "layer", 0), json_path_i64(j, "port", 0),
+                             str_of(host + (*host == '*'))),
+                    r);
+        }
+    return rc;
+}
+
+void route_table_remove(struct route_table *t, struct str name)
+{
+    struct route_set *s = map_remove(&t->sets, name);
+    if (s)
+        each_site(t, s, leave);
+    route_set_unref(s);
+}
+
+int route_table_put(struct route_table *t, struct route_set *s)
+{
+    const struct route_set *former = map_get(&t->sets, str_of(s->name));
+    if (former)
+        s->tally = former->tally;
+    route_table_remove(t, str_of(s->name));
+    int rc = map_set(&t->sets, str_of(s->name), s, NULL);
+    if (rc < 0)
+        route_set_unref(s);
+    else if ((rc = each_site(t, s, enter)) < 0)
+        route_table_remove(t, str_of(s->name));
+    return rc;
+}
+
+void route_table_done(struct route_table *t)
+{
+    struct map_iter it;
+    void *s;
+    for (map_iter_init(&t->sets, &it); map_iter_next(&t->sets, &it, NULL, &s);)
+        route_table_remove(t, str_of(((struct route_set *)s)->name));
+    map_done(&t->sets, NULL);
+    map_done(&t->sites, NULL);
+}
+
+static bool regex_matches(struct route_query *q, const struct regex *r, struct str text)
+{
+    struct regex_match match = {0};
+    q->failed = q->failed || regex_find(r, text, 0, true, ROUTE_REGEX_STEPS, &match) < 0;
+    return match.found;
+}
+
+static bool holds(struct route_query *q, const struct condition *c, struct str value)
+{
+    return value.p && (c->regex ? regex_matches(q, c->regex, value) : str_eq(c->value, value));
+}
+
+static bool path_matches(struct route_query *q, const struct route *r)
+{
+    switch (r->path_type) {
+    case ROUTE_EXACT:
+        return str_eq(q->path, r->path);
+    case ROUTE_PREFIX:
+        return str_starts(q->path, r->path) &&
+               (q->path.n == r->path.n || q->path.p[r->path.n] == '/');
+    case ROUTE_BEGINNING:
+        return str_starts(q->path, r->path);
+    case ROUTE_REGEX:
+        return regex_matches(q, r->regex, q->path);
+    default:
+        return false;
+    }
+}
+
+static bool matches(struct route_query *q, const struct route *r)
+{
+    if (!path_matches(q, r) || (r->method.n && !str_is(r->method, q->head->method)))
+        return false;
+    for (const struct condition *c = r->headers; c; c = c->next)
+        if (!holds(q, c, http_header_get(q->head, c->name.p)))
+            return false;
+    for (const struct condition *c = r->query; c; c = c->next)
+        if (!holds(q, c, url_query_get(q->arena, q->query, c->name.p)))
+            return false;
+    return true;
+}
+
+struct route *route_table_find(const struct route_table *t, struct route_query *q)
+{
+    struct route *otherwise = NULL;
+    struct str host = q->host;
+    char key[KEY_BYTES];
+    for (unsigned cut = 0; host.n || !q->named; cut++) {
+        const struct site *s = map_get(&t->sites, site_key(key, q->layer, q->port, host));
+        for (size_t i = 0; s && i < s->count; i++) {
+            struct route *r = s->routes[i];
+            if (cut > 1 && host.n && !r->any_depth)
+                continue;
+            if (r->path_type == ROUTE_DEFAULT)
+                otherwise = otherwise ? otherwise : r;
+            else if (!q->head || matches(q, r))
+                return r;
+        }
+        if (!host.n)
+            break;
+        do
+            host = str_make(host.p + 1, host.n - 1);
+        while (host.n && host.p[0] != '.');
+    }
+    return otherwise;
+}

@@ -1,0 +1,104 @@
+/*
+ * Route sets (client/route_set.h) made ready for use, and the table of them all. A change costs
+ * that set and the sites that it has a part in. A request holds the set that it began with.
+ */
+#ifndef INGRESS_ROUTES_H
+#define INGRESS_ROUTES_H
+
+#include "base/map.h"
+#include "cel/regex/regex.h"
+#include "client/route_set.h"
+#include "codec/json.h"
+#include "port/net_prefix.h"
+#include "port/tls.h"
+#include "wire/http/http1.h"
+
+enum { ROUTE_REGEX_STEPS = 1000 * 1000, TALLY_BUCKETS = 12, STATUS_CLASSES = 6 };
+
+struct ranges {
+    struct net_prefix *at;
+    size_t count;
+};
+
+struct condition { /* on a header or a query parameter */
+    struct str name, value;
+    struct regex *regex;
+    struct condition *next;
+};
+
+struct backend {
+    struct str service, port;
+    int64_t weight, credit;
+    int status; /* not 0: there is no such Service */
+    bool http2, tls;
+};
+
+struct route {
+    struct route_set *set;
+    const struct json *json; /* for what is seldom needed */
+    enum route_path path_type;
+    struct str path, method, target;
+    struct regex *regex;
+    struct condition *headers, *query;
+    uint64_t rank; /* the higher goes first */
+    bool any_depth, always_secure;
+    struct backend *backends;
+    size_t backend_count;
+    struct ranges allow, deny;
+    const struct json *users, *answer, *redirect, *rewrite, *request_headers, *response_headers,
+        *cookie;
+    int64_t secure_port, body_bytes, tries, connect_ms, send_ms, read_ms, attempt_ms, total_ms;
+    struct tls_context *tls; /* made for the first client */
+};
+
+struct tally {
+    uint64_t requests[STATUS_CLASSES], buckets[TALLY_BUCKETS], ms, received_bytes, sent_bytes,
+        retries;
+};
+
+struct route_set {
+    unsigned refs;
+    struct arena arena;
+    const struct json *json;
+    const char *name, *label, *order; /* the Secret's; KIND/NAMESPACE/NAME; sorts by age */
+    struct route *routes;
+    size_t route_count;
+    struct tally tally;
+    struct map verified; /* digests of credentials that were right */
+    bool stale;          /* not told again since the feed began anew */
+};
+
+/* -E_SYNTAX, -E_LIMIT, -E_NOMEM. */
+int route_set_new(struct str name, struct str text, struct route_set **ret_set,
+                  struct err *err) MUST_CHECK;
+void route_set_unref(struct route_set *s); /* accepts NULL */
+/* From a list of CIDRs. -E_SYNTAX, -E_NOMEM. */
+int ranges_read(struct arena *a, const struct json *list, struct ranges *ret_ranges) MUST_CHECK;
+bool ranges_contain(const struct ranges *r, const struct net_addr *addr);
+
+struct route_table { /* all-zero is empty */
+    struct map sets, sites;
+};
+
+/* Takes the reference over, in the place of the set of its name. After -E_NOMEM neither is there.
+ */
+int route_table_put(struct route_table *t, struct route_set *s) MUST_CHECK;
+void route_table_remove(struct route_table *t, struct str name);
+void route_table_done(struct route_table *t);
+
+struct route_query {
+    enum route_layer layer;
+    uint16_t port;
+    struct str host, path, query; /* the first two as target.h makes them */
+    const struct http_head *head; /* NULL in ROUTE_HANDSHAKE */
+    struct arena *arena;
+    bool named;  /* routes for any host do not count */
+    bool failed; /* set: an expression gave up, so it is not known which route is meant */
+};
+
+/* The most specific host first, then by rank, then by age. NULL: none. */
+struct route *route_table_find(const struct route_table *t, struct route_query *q);
+/* In turn, by their weights. NULL: none has any. */
+const struct backend *route_next_backend(struct route *r);
+
+#endif

@@ -1,0 +1,18 @@
+/* Hosts and paths in the one spelling by which they are routed, so that no other spelling leads
+ * around a route's guards. */
+#ifndef INGRESS_TARGET_H
+#define INGRESS_TARGET_H
+
+#include "base/arena.h"
+
+/* A terminated copy in lower case; p is NULL when memory ran out. */
+struct str target_lower(struct arena *a, struct str text);
+/* Of "Host.:80" that is "host". -E_SYNTAX, -E_NOMEM. */
+int target_host(struct arena *a, struct str authority, struct str *ret_host) MUST_CHECK;
+/* Decoded, with slashes merged and "." and ".." resolved; *ret_dots: it had such a segment.
+ * -E_SYNTAX: no path, a bad escape, a NUL, or above the root. -E_NOMEM. */
+int target_path(struct arena *a, struct str raw, struct str *ret_path, bool *ret_dots) MUST_CHECK;
+/* A decoded text with escapes for all that may not stand in a path, or in a query's value. */
+struct str target_escape(struct arena *a, struct str text, bool in_query);
+
+#endif

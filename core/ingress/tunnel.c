@@ -1,0 +1,141 @@
+/* Two connections whose bytes are passed on unread. When one ends, the other gets what is left and
+ * is closed. No change of routes touches them. */
+#include "ingress/ingress_int.h"
+
+struct side {
+    struct tunnel *tunnel;
+    struct side *other;
+    struct conn *conn;
+};
+
+struct tunnel {
+    struct list link;
+    struct ingress *ingress;
+    struct route *route;
+    struct side client, backend;
+    const struct backend *to;  /* of one that dials itself */
+    struct endpoint *dialling; /* until that has succeeded */
+    int attempts;
+};
+
+static void dial(struct tunnel *t);
+
+static void tunnel_free(struct tunnel *t)
+{
+    t->ingress->tunnel_count--;
+    list_remove(&t->link);
+    conn_free(t->client.conn);
+    conn_free(t->backend.conn);
+    endpoint_unref(t->dialling);
+    route_set_unref(t->route->set);
+    mem_free(t);
+}
+
+static void moved(struct tunnel *t)
+{
+    conn_deadline(t->client.conn, (int)t->route->read_ms);
+}
+
+static void on_opened(void *ctx)
+{
+    struct tunnel *t = ((struct side *)ctx)->tunnel;
+    endpoint_unref(t->dialling);
+    t->dialling = NULL;
+    conn_pause(t->client.conn, false);
+}
+
+static void on_data(void *ctx, struct str bytes)
+{
+    struct side *s = ctx;
+    if (conn_write(s->other->conn, bytes) < 0) {
+        tunnel_free(s->tunnel);
+        return;
+    }
+    conn_pause(s->conn, conn_unsent(s->other->conn) > BACKLOG_BYTES);
+    moved(s->tunnel);
+}
+
+static void on_drained(void *ctx)
+{
+    struct side *s = ctx;
+    if (s->other->conn)
+        conn_pause(s->other->conn, false);
+}
+
+static void on_closed(void *ctx, int rc, const char *message)
+{
+    struct side *s = ctx;
+    struct tunnel *t = s->tunnel;
+    (void)rc, (void)message;
+    conn_free(s->conn);
+    s->conn = NULL;
+    if (t->dialling && s == &t->backend)
+        dial(t);
+    else if (t->dialling || !s->other->conn)
+        tunnel_free(t);
+    else
+        conn_finish(s->other->conn);
+}
+
+static const struct conn_handlers handlers = {on_opened, on_data, on_drained, on_closed};
+
+static void dial(struct tunnel *t)
+{
+    while (t->to && t->attempts++ < t->route->tries) {
+        struct endpoint *failed = t->dialling;
+        if (failed)
+            endpoint_shun(failed);
+        t->dialling = endpoint_pick(t->ingress, t->to, STR(""), failed);
+        endpoint_unref(failed);
+        if (t->dialling && endpoint_connect(t->dialling, &(struct backend){0}, t->route->connect_ms,
+                                            &handlers, &t->backend, &t->backend.conn) == 0)
+            return;
+    }
+    tunnel_free(t);
+}
+
+static struct tunnel *tunnel_new(struct ingress *g, struct route *r, struct conn *client)
+{
+    struct tunnel *t = client ? mem_alloc(sizeof *t) : NULL;
+    if (!t) {
+        conn_free(client);
+        return NULL;
+    }
+    *t = (struct tunnel){.ingress = g,
+                         .route = r,
+                         .client = {t, &t->backend, client},
+                         .backend = {t, &t->client, NULL}};
+    r->set->refs++;
+    list_push_back(&g->tunnels, &t->link);
+    g->tunnel_count++;
+    conn_set_handlers(client, &handlers, &t->client);
+    moved(t);
+    return t;
+}
+
+void tunnel_join(struct ingress *g, struct route *r, struct conn *client, struct conn *backend)
+{
+    struct tunnel *t = tunnel_new(g, r, client);
+    if (!t) {
+        conn_free(backend);
+        return;
+    }
+    t->backend.conn = backend;
+    conn_set_handlers(backend, &handlers, &t->backend);
+}
+
+void tunnel_dial(struct ingress *g, struct route *r, struct conn *client)
+{
+    struct tunnel *t = tunnel_new(g, r, client);
+    if (!t)
+        return;
+    conn_pause(client, true);
+    t->to = route_next_backend(r);
+    dial(t);
+}
+
+void tunnels_done(struct ingress *g)
+{
+    while (!list_empty(&g->tunnels))
+        tunnel_free(LIST_FIRST(&g->tunnels, struct tunnel, link));
+}

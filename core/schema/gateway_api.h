@@ -1,0 +1,21 @@
+/*
+ * Definitions of Gateway API's kinds that every cluster has. They are stored nowhere, and each
+ * counts only while no CustomResourceDefinition of its name is established: upstream's can be
+ * applied at any time, by any tool, and objects stay. Source: gateway-api.sigs.k8s.io, standard
+ * channel.
+ */
+#ifndef SCHEMA_GATEWAY_API_H
+#define SCHEMA_GATEWAY_API_H
+
+#include "codec/json.h"
+
+#define GATEWAY_GROUP "gateway.networking.k8s.io"
+enum { GATEWAY_API_KINDS = 6 };
+
+const char *gateway_api_name(size_t index); /* PLURAL.GROUP */
+int gateway_api_find(struct str name);      /* its index, or -1 */
+/* As an established CustomResourceDefinition, to be read only: its parts share their members. The
+ * arena tells when memory ran out. */
+const struct json *gateway_api_definition(struct arena *a, size_t index, bool with_schema);
+
+#endif
