@@ -33,6 +33,7 @@ const char *config_take_ca(struct config_value *v);
 const char *config_take_join(struct config_value *v);
 const char *config_take_address(struct config_value *v);
 const char *config_take_domain(struct config_value *v);
+const char *config_check_pod_network(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);
 const char *config_check_forward(struct config_value *v);

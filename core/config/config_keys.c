@@ -66,6 +66,8 @@ const struct config_key config_keys[] = {
     {"network.addresses[]", .type = CONFIG_ANY, .check = config_take_address},
     {"network.gateway", .type = CONFIG_IP, KEEP(network.gateway), .otherwise = "DHCP's",
      .meaning = "the default route"},
+    {"network.gateway6", .type = CONFIG_IP, .otherwise = "with dual stack, what routers advertise",
+     .meaning = "the default route of IPv6, beside `addresses` of both families"},
     {"network.dns", .type = CONFIG_LIST, .most = MACHINE_MAX_RESOLVERS, .otherwise = "DHCP's",
      .meaning = "up to 4 name servers, for names outside the cluster"},
     {"network.dns[]", .type = CONFIG_IP},
@@ -87,6 +89,8 @@ const struct config_key config_keys[] = {
          "`udp`, `wireguard`, or `none` where something else makes the routes"},
     {"network.tunnel_port", .type = CONFIG_INTEGER, .least = 1, .most = UINT16_MAX,
      .preset = "8285", .meaning = "the port of the tunnel `udp`. The same on each machine"},
+    {"network.cni", .type = CONFIG_BOOL, .otherwise = "`false`",
+     .meaning = "[CNI plug-ins](cni.md) make the pods' links and give their addresses"},
     {"network.encrypt", .type = CONFIG_BOOL, .otherwise = "`false`",
      .meaning = "packets to and from other nodes' pods go through WireGuard or not at all"},
     {"network.virtual_address", .type = CONFIG_IP, KEEP(network.virtual_addr), .otherwise = "none",
@@ -301,6 +305,18 @@ const struct config_key config_keys[] = {
      .meaning =
          "dual stack: each new Node gets a /64 of it as the second of its `podCIDRs`, and its pods "
          "an address of that. The same on each machine"},
+    {"pods.networks", .type = CONFIG_LIST, .most = 16, .otherwise = "none",
+     .meaning =
+         "up to 16 [networks of the machine](network.md#macvlan-and-ipvlan) that pods may join"},
+    {"pods.networks[]", .type = CONFIG_OBJECT, .check = config_check_pod_network},
+    {"pods.networks[].name", .type = CONFIG_TEXT, .required = true, .ok = config_name_ok,
+     .expected = "a name of lower-case letters, digits and '-'"},
+    {"pods.networks[].type", .type = CONFIG_TEXT, .required = true},
+    {"pods.networks[].interface", .type = CONFIG_TEXT, .required = true, .most = 15},
+    {"pods.networks[].subnet", .type = CONFIG_TEXT, .required = true},
+    {"pods.networks[].range", .type = CONFIG_TEXT, .required = true},
+    {"pods.networks[].namespaces", .type = CONFIG_LIST, .required = true, .least = 1, .most = 256},
+    {"pods.networks[].namespaces[]", .type = CONFIG_TEXT, .most = 63},
     {"pods.block_bits", .type = CONFIG_INTEGER, .least = 20, .most = 29, .preset = "24",
      .meaning = "prefix length of a new Node's block of 10.244.0.0/16: 24 is 256 nodes of 253 "
                 "pods, 23 is 128 of 509. The same on each control plane"},

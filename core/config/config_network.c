@@ -153,6 +153,13 @@ const char *config_take_network(struct config_value *v)
         return config_blame(v, "addresses", expected);
     if (n->gateway.family && (expected = check_gateway(n)))
         return config_blame(v, "gateway", expected);
+    if (json_path_str(v->json, "gateway6").n) {
+        struct config_route *r = &n->routes[n->route_count++];
+        *r = (struct config_route){.to.family = 6};
+        if (net_addr_parse(json_path_str(v->json, "gateway6"), false, &r->via) < 0 ||
+            r->via.family != 6 || !unicast(&r->via) || !n->addr_count)
+            return config_blame(v, "gateway6", "the router's IPv6 address, beside addresses");
+    }
     if (n->virtual_addr.family && (expected = check_virtual(n)))
         return config_blame(v, "virtual_address", expected);
     if (json_path_bool(v->json, "encrypt", false) && json_path_str(v->json, "tunnel").n &&
@@ -162,5 +169,21 @@ const char *config_take_network(struct config_value *v)
         return config_blame(v, "dns", "addresses of other machines that answer DNS");
     if (!all_unicast(n->ntp, n->ntp_count))
         return config_blame(v, "ntp", "addresses of other machines that tell the time");
+    return NULL;
+}
+
+const char *config_check_pod_network(struct config_value *v)
+{
+    const struct str type = json_path_str(v->json, "type");
+    struct net_prefix subnet, range;
+    if (!str_is(type, "macvlan") && !str_is(type, "ipvlan"))
+        return config_blame(v, "type", "macvlan or ipvlan");
+    if (net_prefix_parse(json_path_str(v->json, "subnet"), &subnet) < 0 ||
+        !config_host_address_ok(&subnet.addr))
+        return config_blame(v, "subnet", "the network of that card, like 192.0.2.0/24");
+    if (net_prefix_parse(json_path_str(v->json, "range"), &range) < 0 || range.bits < subnet.bits ||
+        !net_prefix_contains(&subnet, &range.addr))
+        return config_blame(
+            v, "range", "a part of subnet that only this machine's pods use, like 192.0.2.64/28");
     return NULL;
 }

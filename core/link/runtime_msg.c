@@ -150,6 +150,7 @@ void runtime_put_pod(struct buf *out, const struct runtime_pod *p)
     runtime_put_cstr(out, RT_NAMESPACE, p->namespace);
     runtime_put_cstr(out, RT_NAME, p->name);
     runtime_put_cstr(out, RT_HOSTNAME, p->hostname);
+    runtime_put(out, RT_CONTENT, p->network_json);
     runtime_put_cstr(out, RT_CGROUP, p->cgroup);
     field_put_u64(out, RT_FLAGS, (p->host_network ? POD_HOST_NETWORK : 0) | (p->host_pid ? POD_HOST_PID : 0) |
                                        (p->host_ipc ? POD_HOST_IPC : 0) | (p->own_users ? POD_OWN_USERS : 0));
@@ -180,6 +181,7 @@ int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod
     while (rc == 0 && imsg_next(m, &at, &tag, &b))
         if (tag == RT_ADDR)
             rc = p.addr_count < RUNTIME_MAX_ADDRS ? runtime_get_addr(b, &p.addrs[p.addr_count++]) : -E_LIMIT;
+    imsg_get(m, RT_CONTENT, &p.network_json);
     p.host_network = flags & POD_HOST_NETWORK;
     p.host_pid = flags & POD_HOST_PID;
     p.host_ipc = flags & POD_HOST_IPC;

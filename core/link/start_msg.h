@@ -66,7 +66,7 @@ struct config_network {
     struct net_addr ntp[CONFIG_SERVERS];
     size_t ntp_count;
     char search[MACHINE_SEARCH];
-    uint16_t mtu; /* of a lease, as are the routes; 0: the card's own */
+    uint16_t mtu; /* of a lease; 0: the card's own */
     struct config_route routes[CONFIG_ROUTES];
     size_t route_count;
     bool mdns_off; /* a control-plane node does not announce itself */

@@ -98,7 +98,8 @@ static int start(struct runtime_role *r, struct err *err)
     struct engine_options engine = {.loop = env->loop, .data_dir = env->start.data_dir, .run_dir = run_dir,
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,
                                     .decode_seccomp = oci_seccomp_decode,
-                                    .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_logs = true};
+                                    .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_logs = true,
+                                    .settings = env->settings};
     rc = engine_open(&engine, &r->engine, err);
     if (rc == 0 && (rc = runtime_serve_new(env->loop, engine_runtime(r->engine), &r->serve)) < 0)
         rc = err_set(err, -rc, "runtime: %s", err_text(rc));

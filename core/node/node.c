@@ -176,7 +176,7 @@ static void state_pod(void *ctx, const char *uid, const char *ns, const char *na
         return;
     p->sandbox = alive;
     p->sandbox_once = true;
-    p->sandbox_files = alive;
+    p->sandbox_files = false; /* unless it has come as far as a container */
     p->recovered = true;
     p->reported = true;
     if (addr_count > RUNTIME_MAX_ADDRS)
@@ -193,6 +193,8 @@ static void state_container(void *ctx, const char *pod_uid, const char *id, cons
     struct node *n = ctx;
     struct pod *p = pods_get(n, pod_uid);
     struct container *c = p ? pod_container(p, name) : NULL;
+    if (p && is_read_now(n, pod_uid))
+        p->sandbox_files = p->sandbox;
     if (c && is_read_now(n, pod_uid))
         container_adopt(c, id, attempt, image_id, state, exit);
 }

@@ -105,6 +105,7 @@ static void create_done(void *ctx, const struct runtime_result *r)
         return;
     }
     p->call_busy = false;
+    network_attached(p, r->message);
     p->sandbox = p->sandbox_once = true;
     pod_wake(p);
     pod_unref(p);
@@ -183,7 +184,7 @@ static void create(struct step *s)
         .host_ipc = json_path_bool(s->spec, "hostIPC", false),
         .own_users = !json_path_bool(s->spec, "hostUsers", true),
         .sysctls = sysctls(s)};
-    if (!take_address(p) || s->a->failed) {
+    if (!network_wishes(s, &pod.network_json) || !take_address(p) || s->a->failed) {
         pod_retry_later(p);
         return;
     }
@@ -209,7 +210,7 @@ bool sandbox_work(struct step *s)
         return false;
     if (!p->sandbox)
         create(s);
-    else
+    else if (!network_by_plugins(p->node->network) || policies_enforced(s)) /* only now it has addresses */
         write_files(s);
     return false;
 }

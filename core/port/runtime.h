@@ -29,6 +29,8 @@ struct runtime_pod {
     /* cgroup below /kubepods, as upstream lays it out with cgroupfs: "pod<uid>",
      * "burstable/pod<uid>", "besteffort/pod<uid>" */
     const char *cgroup;
+    /* Empty, or CNI's capability arguments ("bandwidth" ...) and "networks": [{"name", "ip"}]. */
+    struct str network_json;
     bool host_network, host_pid, host_ipc;
     bool own_users; /* a user namespace; never with one of the three */
     struct net_addr addrs[RUNTIME_MAX_ADDRS]; /* of eth0; none with host_network */
@@ -197,6 +199,7 @@ struct runtime_ops {
     void (*listen)(void *self, const struct runtime_events *events, void *ctx);
     void (*state)(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
 
+    /* The answer's message has a line for each address that CNI plug-ins gave, and one in words for each further link. */
     void (*pod_create)(void *self, const struct runtime_pod *p, runtime_done_fn *done, void *ctx);
     /* Ends processes, network and cgroup and forgets the addresses; logs and exit codes stay. -E_AGAIN while
      * somebody is attached. Idempotent. */
@@ -262,7 +265,7 @@ struct runtime_ops {
     void (*counters)(void *self, bool disks, runtime_streams_fn *done, void *ctx);
     /* Replaces or changes the service rules (port/rules.h) in one transaction. */
     void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
-    /* Bridge, forwarding, masquerade, for one family. Idempotent. */
+    /* Bridge, forwarding, masquerade, for one family; with CNI, the plug-ins' STATUS. Idempotent. */
     void (*network_setup)(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx);
     /* Replaces or changes the routes to other nodes' pods. Those whose node cannot be reached are
      * left out, and the answer is -E_UNAVAILABLE with what they are. */

@@ -61,19 +61,31 @@ struct net_addr netif_gateway(const struct net_prefix *pods)
     return a;
 }
 
-/* A machine that begins to forward forgets the routers that it has heard of, unless it is told not to. */
-static void keep_routers(void)
+static bool ipv6_setting_is(const char *link, const char *name, char digit)
 {
     char path[128], value[8];
     size_t n;
-    if (file_read(FILE_HERE, "/proc/sys/net/ipv6/conf/all/forwarding", value, sizeof value, &n, NULL) < 0 || value[0] != '0')
+    snprintf(path, sizeof path, "/proc/sys/net/ipv6/conf/%s/%s", link, name);
+    return file_read(FILE_HERE, path, value, sizeof value, &n, NULL) == 0 && value[0] == digit;
+}
+
+static bool is_card(const char *link) /* and so leads to no pod */
+{
+    char path[128];
+    snprintf(path, sizeof path, "/sys/class/net/%s/device", link);
+    return file_exists(FILE_HERE, path);
+}
+
+/* A machine that forwards is deaf to routers unless each link is told otherwise. One that is a router
+ * already stays as it is, but for the appliance, which says for "all" that it wants to hear them. */
+static void keep_routers(void)
+{
+    if (ipv6_setting_is("all", "forwarding", '1') && !ipv6_setting_is("all", "accept_ra", '2'))
         return;
     struct if_nameindex *all = if_nameindex();
-    for (struct if_nameindex *i = all; i && i->if_name; i++) {
-        snprintf(path, sizeof path, "/proc/sys/net/ipv6/conf/%s/accept_ra", i->if_name);
-        if (file_read(FILE_HERE, path, value, sizeof value, &n, NULL) == 0 && value[0] == '1')
-            write_sysctl(path, "2");
-    }
+    for (struct if_nameindex *i = all; i && i->if_name; i++)
+        if (ipv6_setting_is(i->if_name, "accept_ra", '1') && (ipv6_setting_is("all", "forwarding", '0') || is_card(i->if_name)))
+            netif_sysctl("ipv6", i->if_name, "accept_ra", "2");
     if (all)
         if_freenameindex(all);
 }
@@ -81,6 +93,8 @@ static void keep_routers(void)
 static int forwarding(uint8_t family, struct err *err)
 {
     const char *path = family == 6 ? "/proc/sys/net/ipv6/conf/all/forwarding" : "/proc/sys/net/ipv4/ip_forward";
+    if (family == 6)
+        keep_routers();
     return write_sysctl(path, "1") < 0 ? err_set(err, E_IO, "%s: cannot be set", path) : 0;
 }
 
@@ -116,7 +130,6 @@ static int gateway_address(int fd, int bridge, const struct net_prefix *pods, st
     if (gateway.family == 6) {
         if (route_address_first(fd, bridge, 6, former, NULL) == 0 && memcmp(former, gateway.ip, sizeof former) != 0)
             rc = route_address_remove(fd, bridge, (struct route_ip){6, former, own[0].prefix}, err);
-        keep_routers();
         return rc < 0 ? rc : route_address_add(fd, bridge, own[0], false, err);
     }
     /* Left to itself a bridge takes that of a port, and loses it with that pod. */
@@ -127,7 +140,7 @@ static int gateway_address(int fd, int bridge, const struct net_prefix *pods, st
     return rc < 0 ? rc : route_address_keep(fd, bridge, own, 2, err);
 }
 
-int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err)
+static int set_up(const struct net_prefix *pods, const struct net_addr *dns, bool own, struct err *err)
 {
     int fd, bridge, lo, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
     if (rc < 0)
@@ -135,7 +148,7 @@ int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, 
     rc = route_bridge_make(fd, NETIF_BRIDGE, err);
     if (rc == 0)
         rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);
-    if (rc == 0) {
+    if (rc == 0 && own) {
         bridge_sysctls();
         rc = gateway_address(fd, bridge, pods, err);
     }
@@ -150,6 +163,27 @@ int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, 
     }
     if (rc == 0)
         rc = forwarding(pods->addr.family, err);
+    close(fd);
+    return rc;
+}
+
+int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err)
+{
+    return set_up(pods, dns, true, err);
+}
+
+int netif_node_prepare(const struct net_prefix *pods, const struct net_addr *dns, struct err *err)
+{
+    const struct net_addr first = netif_gateway(pods);
+    int fd, bridge, rc = set_up(pods, dns, false, err);
+    if (rc < 0 || (rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err)) < 0)
+        return rc;
+    /* What a service leads to a neighbour on their bridge must be seen on its way back. */
+    write_sysctl("/proc/sys/net/bridge/bridge-nf-call-iptables", "1");
+    write_sysctl("/proc/sys/net/bridge/bridge-nf-call-ip6tables", "1");
+    rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);
+    if (rc == 0) /* from before there were plug-ins */
+        rc = route_address_remove(fd, bridge, (struct route_ip){first.family, first.ip, (uint8_t)pods->bits}, err);
     close(fd);
     return rc;
 }
@@ -271,6 +305,10 @@ int netif_pod_detach(const char *uid, struct err *err)
         return rc;
     netif_pod_name(uid, name);
     rc = route_link_delete(fd, name, err);
+    char queue[NETIF_NAME_BYTES];
+    netif_queue_name(uid, queue);
+    if (rc == 0)
+        rc = route_link_delete(fd, queue, err);
     close(fd);
     return rc < 0 ? rc : guard_remove(name, err);
 }

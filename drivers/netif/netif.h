@@ -16,6 +16,8 @@ enum { NETIF_NAME_BYTES = 16 };
 /* Bridge with the first address of the pods' range and no other of that family, forwarding, no redirects; dns
  * (family 0: none) on lo. Idempotent. */
 int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err) MUST_CHECK;
+/* The same where CNI plug-ins make the pods' links: the bridge stays empty, and the gateway is theirs. */
+int netif_node_prepare(const struct net_prefix *pods, const struct net_addr *dns, struct err *err) MUST_CHECK;
 /* The kernel's routes of our kind (owned.h) become these, or change by these, and so do the tunnels
  * (tunnel.h). ret_key: with routes->tell_key. -E_UNAVAILABLE: some nodes cannot be reached;
  * they are left out, and err says which. */
@@ -34,5 +36,17 @@ void netif_pod_name(const char *uid, char ret_name[NETIF_NAME_BYTES]);
 int netif_pod_attach(const char *uid, int namespace_fd, const struct net_addr *addrs, size_t count,
                      struct err *err) MUST_CHECK;
 int netif_pod_detach(const char *uid, struct err *err) MUST_CHECK;
+
+/* Once, after netif_pod_attach. 0: no limit in that direction. */
+int netif_pod_limit(const char *uid, uint64_t ingress_bits_per_s, uint64_t egress_bits_per_s, struct err *err) MUST_CHECK;
+void netif_queue_name(const char *uid, char ret_name[NETIF_NAME_BYTES]); /* of the link that limits its egress */
+
+struct netif_child { /* a macvlan or ipvlan */
+    const char *name, *card;
+    bool ipvlan;
+    struct net_prefix address;
+};
+/* The link goes with the namespace. Nothing of the node's filters it. */
+int netif_pod_join(int namespace_fd, const struct netif_child *c, struct err *err) MUST_CHECK;
 
 #endif

@@ -14,6 +14,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/log_links.h"
+#include "drivers/runtime/network/network.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/packet.h"
@@ -177,16 +178,6 @@ static void announcer_open(void *self, const char *link, runtime_streams_fn *don
         done(ctx, &(struct runtime_result){0, ""}, &s);
 }
 
-static void network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
-{
-    struct err err = {0};
-    int rc = netif_node_setup(&n->pods, &n->dns, &err);
-    (void)self;
-    if (rc == 0) /* masquerading at once; services come with the first table */
-        rc = rules_begin(&n->pods, &n->cluster, &err);
-    engine_done(done, ctx, rc, &err);
-}
-
 static void routes_apply(void *self, const struct runtime_routes *routes, runtime_done_fn *done,
                          void *ctx)
 {
@@ -238,7 +229,7 @@ static const struct runtime_ops ops = {
     .usage = usage_measure,
     .counters = counters_read,
     .rules_apply = rules_apply_call,
-    .network_setup = network_setup,
+    .network_setup = pod_network_setup,
     .routes_apply = routes_apply,
     .policy_apply = policy_apply_call,
     .announcer_open = announcer_open,

@@ -37,6 +37,7 @@ struct engine_image_ops {
 struct engine_options {
     struct loop *loop;
     const char *data_dir, *run_dir; /* absolute; made when missing */
+    const struct json *settings;    /* keelson.yaml, checked; outlives the engine; or NULL */
     container_decode_fn *decode;
     container_decode_resources_fn *decode_resources;
     container_decode_seccomp_fn *decode_seccomp;

@@ -21,7 +21,8 @@ struct engine {
     const struct runtime_events *events;
     void *events_ctx;
     struct buf message; /* one request to a shim at a time */
-    unsigned settling;  /* shims that have not yet told their state */
+    unsigned settling;  /* shims that have not yet told their state, and pods that wait for CNI plug-ins */
+    int64_t plugins_due_ms; /* their next GC and CHECK */
     struct list waiting; /* calls of `state` until then */
     uint64_t next_session;
     char boot_id[40];
@@ -34,6 +35,8 @@ struct sandbox {
     bool host_network, host_pid, host_ipc, alive, removing;
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
+    struct net_addr joined[RUNTIME_MAX_ADDRS]; /* of net1 ... */
+    size_t joined_count;
     int dir, run;     /* DATA/pods/<uid>, RUN/pods/<uid> */
     uint32_t first_id; /* of the machine's users and groups that are the pod's 0 to 65535; 0: no user namespace */
     pid_t shim_pid;
@@ -101,6 +104,7 @@ void pods_file(void *self, const char *uid, const char *name, struct str content
 /* ---- dial.c ---- */
 void pods_dial(void *self, const char *uid, uint16_t port, runtime_streams_fn *done, void *ctx);
 struct sandbox *pod_new(struct engine *e, const char *uid);
+void pod_give_up(struct sandbox *p);
 void pod_free(struct sandbox *p);
 int pod_open_dirs(struct sandbox *p, struct err *err) MUST_CHECK;
 int pod_connect(struct sandbox *p) MUST_CHECK;
@@ -110,6 +114,7 @@ int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd,
 
 /* ---- recover.c ---- */
 int engine_recover(struct engine *e, struct err *err) MUST_CHECK;
+void engine_settle(struct engine *e); /* one less of `settling` */
 void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
 
 /* ---- containers.c ---- */

@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "drivers/netif/netif.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/log_links.h"
+#include "drivers/runtime/network/network.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/mount.h"
@@ -68,7 +68,7 @@ static void clear(struct sandbox *p)
     p->namespace = p->name = p->hostname = p->cgroup = NULL;
     p->dir = p->run = p->shim_pidfd = -1;
     p->shim_pid = 0;
-    p->addr_count = 0;
+    p->addr_count = p->joined_count = 0;
     p->alive = false;
 }
 
@@ -251,18 +251,6 @@ static int start_shim(struct sandbox *p, bool own_users, int cgroup, struct err 
     return rc;
 }
 
-static int make_network(struct sandbox *p, struct err *err)
-{
-    int ns, rc;
-    if (p->host_network)
-        return 0;
-    if (process_namespace_open(p->shim_pid, "net", &ns) < 0)
-        return err_set_errno(err, "network namespace of the pod");
-    rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
-    close(ns);
-    return rc;
-}
-
 static int check(struct engine *e, const struct runtime_pod *p, struct err *err)
 {
     if (!record_name_ok(p->uid, ENGINE_UID_BYTES) || !p->name || !p->namespace || !p->cgroup ||
@@ -318,7 +306,7 @@ static int hello(struct sandbox *p, const struct runtime_pod *from, runtime_done
 }
 
 /* A pod that could not be made: its processes end, the rest stays until it is made again or removed. */
-static void give_up(struct sandbox *p)
+void pod_give_up(struct sandbox *p)
 {
     struct shim_link *link = p->link;
     char path[ENGINE_PATH_BYTES];
@@ -360,16 +348,14 @@ void pods_create(void *self, const struct runtime_pod *from, runtime_done_fn *do
     if (rc == 0)
         rc = start_shim(p, from->own_users, leaf, &err);
     if (rc == 0)
-        rc = record_pod_write(p, &err);
-    if (rc == 0)
-        rc = make_network(p, &err);
+        rc = pod_network_begin(p, from->network_json, &done, &ctx, &err);
     if (leaf >= 0)
         close(leaf);
     if (rc == 0)
         rc = hello(p, from, done, ctx, &err);
     if (rc < 0) {
         if (p)
-            give_up(p);
+            pod_give_up(p);
         engine_done(done, ctx, rc, &err);
     }
 }
@@ -419,7 +405,7 @@ struct removal {
     struct engine *e;
     char uid[ENGINE_UID_BYTES], cgroup[ENGINE_PATH_BYTES], logs[ENGINE_PATH_BYTES];
     int pods_dir, run_dir, logs_dir, cgroup_root;
-    bool network, keep_files;
+    bool was_alive, keep_files;
     runtime_done_fn *done;
     void *ctx;
 };
@@ -450,7 +436,8 @@ static int remove_all(void *ctx, int64_t values[4])
     struct timespec pause = {0, REMOVE_PAUSE_MS * 1000000};
     char shm[ENGINE_PATH_BYTES];
     struct err err = {0};
-    int rc = -E_BUSY;
+    const struct sandbox *p = engine_pod(r->e, r->uid);
+    int network = r->was_alive ? pod_network_hold(p) : -1, rc = -E_BUSY;
     (void)values;
     for (int i = 0; i < REMOVE_TRIES && rc < 0; i++) {
         if (i)
@@ -458,7 +445,7 @@ static int remove_all(void *ctx, int64_t values[4])
         if ((rc = cgroup_kill(r->cgroup_root, r->cgroup)) == 0)
             rc = cgroup_remove(r->cgroup_root, r->cgroup);
     }
-    if (r->network && netif_pod_detach(r->uid, &err) < 0)
+    if (pod_network_end(p, network, &err) < 0)
         rc = -err.code;
     snprintf(shm, sizeof shm, "%s/shm", r->uid);
     unmount_below(r->run_dir, shm);
@@ -484,7 +471,7 @@ static void removed(void *ctx, const struct worker_result *w)
         err_set(&err, -rc, "remove pod %s: %s", r->uid, err_text(rc));
     if (p && rc == 0 && r->keep_files) {
         reap_shim(p);
-        p->addr_count = 0;
+        p->addr_count = p->joined_count = 0;
         rc = record_pod_write(p, &err);
     }
     if (p && rc == 0 && !r->keep_files)
@@ -504,7 +491,7 @@ static void take_down(struct engine *e, const char *uid, bool keep_files, runtim
         return;
     }
     *r = (struct removal){.e = e, .pods_dir = e->pods_dir, .run_dir = e->run_dir, .logs_dir = e->logs_dir,
-                          .cgroup_root = e->cgroup, .network = !p->host_network && p->addr_count, .done = done, .ctx = ctx};
+                          .cgroup_root = e->cgroup, .was_alive = p->alive, .done = done, .ctx = ctx};
     r->keep_files = keep_files;
     memcpy(r->uid, p->uid, sizeof r->uid);
     snprintf(r->logs, sizeof r->logs, "%s_%s_%s", p->namespace, p->name, p->uid);

@@ -122,6 +122,8 @@ int record_pod_write(const struct sandbox *p, struct err *err)
     addrs = json_array_at(&a, j, "addrs");
     for (size_t i = 0; i < p->addr_count; i++)
         json_append(&a, addrs, json_new_cstr(&a, net_addr_format(&p->addrs[i], false, text)));
+    for (size_t i = 0; i < p->joined_count; i++)
+        json_append(&a, json_array_at(&a, j, "joined"), json_new_cstr(&a, net_addr_format(&p->joined[i], false, text)));
     return write_json(p->dir, "pod.json", &a, j, err);
 }
 
@@ -145,6 +147,9 @@ int record_pod_read(struct sandbox *p, struct err *err)
     for (struct json *m = json_first(json_get(j, "addrs")); m && p->addr_count < RUNTIME_MAX_ADDRS; m = m->next)
         if (net_addr_parse(json_str(m), false, &p->addrs[p->addr_count]) == 0)
             p->addr_count++;
+    for (struct json *m = json_first(json_get(j, "joined")); m && p->joined_count < RUNTIME_MAX_ADDRS; m = m->next)
+        if (net_addr_parse(json_str(m), false, &p->joined[p->joined_count]) == 0)
+            p->joined_count++;
     return p->namespace && p->name && p->hostname && p->cgroup ? 0 : -E_NOMEM;
 }
 

@@ -94,7 +94,7 @@ static void report(struct engine *e, const struct state_call *s)
     engine_done(s->done, s->ctx, 0, NULL);
 }
 
-static void settle(struct engine *e)
+void engine_settle(struct engine *e)
 {
     struct state_call *s;
     ASSERT(e->settling > 0);
@@ -135,7 +135,7 @@ static void shim_state_end(void *ctx, struct shim_msg *m)
     struct engine *e = r->e;
     (void)m;
     mem_free(r);
-    settle(e);
+    engine_settle(e);
 }
 
 static int ask_state(struct sandbox *p)

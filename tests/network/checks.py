@@ -19,10 +19,12 @@ from testbed import Testbed, merge, pod
 
 MODULES = [
     "links",
+    "on_node",
     "services",
     "policies",
     "ingresses",
     "names",
+    "rebooted",  # from here on node2 has CNI plug-ins
     "balancers",  # last: it kills a node
 ]
 PODS = {"a": "node1", "b": "node2", "c": "node3"}

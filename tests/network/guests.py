@@ -32,7 +32,7 @@ class Guests(Testbed):
             founder = "".join(line for line in f if not line.startswith("name:"))
         for h in self.hosts.values():
             merge(self.settings[h.name], {"network": {"addresses": [f"{h.address}/24", f"{ipv6_of(h.address)}/64"],
-                                                      "gateway": router_of(h.address)}})
+                                                      "gateway": router_of(h.address), "gateway6": ipv6_of(router_of(h.address))}})
             self.write_config(h.name, founder if h is first else self.join_text(h.name))
             subprocess.run(["cp", "--sparse=always", f"{cluster.BUILD}/keelson.img", f"{h.dir}/disk.img"], check=True)
             os.truncate(f"{h.dir}/disk.img", 2 << 30)
@@ -69,7 +69,7 @@ class Guests(Testbed):
     def load(self, archive: str) -> None:
         """And on each node a pod of its name, which `on` works through."""
         super().load(archive)
-        self.run(*(pod(h.name, h.name, f"ip -6 route replace default via {ipv6_of(router_of(h.address))}; {KILLER}",
+        self.run(*(pod(h.name, h.name, KILLER,
                        {"securityContext": {"privileged": True}, "ports": []}, hostNetwork=True, hostPID=True)
                    for h in self.hosts.values()))
 

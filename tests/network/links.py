@@ -38,6 +38,7 @@ def pods_meet(h: Testbed) -> None:
     becomes(lambda: links_of(h, "node1"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
     becomes(lambda: len(h.k("get", "--raw", "/api/v1/namespaces/default/pods/c:8080/proxy/big")), BIG_BYTES)
     becomes(lambda: h.field("pod/c", ".status.hostIPs[*].ip"), "10.93.0.13 fd00:93::13")
+    expect(h.on("node1", "cat /proc/sys/net/ipv6/conf/eth0/accept_ra") != "1", "forwarding has made it deaf to routers")
     for name, mtu in (("a", 1500), ("c", FAR_MTU)):
         becomes(lambda: h.shell(name, "cat /sys/class/net/eth0/mtu"), str(mtu - 50))
 

@@ -3,6 +3,7 @@
 import hashlib
 import io
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -20,7 +21,7 @@ def add(tar: tarfile.TarFile, name: str, content: bytes = b"", kind: bytes = tar
 def layer(programs: set[str]) -> bytes:
     files = {"/bin/busybox": shutil.which("busybox") or "busybox"}
     for name in programs:
-        path = files[f"/usr/bin/{name}"] = shutil.which(name) or name
+        path = files[os.path.join("/usr/bin", name)] = shutil.which(name) or name
         needs = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
         files.update((library, library) for library in re.findall(r"(/\S+) \(", needs))
     out = io.BytesIO()

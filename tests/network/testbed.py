@@ -135,6 +135,10 @@ def becomes(look: Callable[[], object], wanted: object) -> None:
     cluster.retry(check, 40, 0.1)
 
 
+def says(look: Callable[[], str], part: str) -> None:
+    becomes(lambda: part if part in (seen := look()) else seen[-1000:], part)
+
+
 def pod(name: str, node: str, script: str = SERVER, container: Object | None = None,
         annotations: Object | None = None, **spec: object) -> Object:
     one = {"name": "c", "image": IMAGE, "imagePullPolicy": "Never", "command": ["sh", "-c", script],

@@ -1,6 +1,8 @@
 /* See network.h. */
 #include "node/network/network.h"
 
+#include <stdio.h>
+
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/network/ipam.h"
@@ -10,7 +12,7 @@
 #include "node/status/register.h"
 #include "port/net_prefix.h"
 
-enum { RETRY_MS = 1000 };
+enum { RETRY_MS = 1000, STATUS_MS = 10 * 1000 };
 
 struct network {
     struct node *node;
@@ -19,11 +21,33 @@ struct network {
     struct ipam *ipam[2];       /* NULL: no range */
     int family;                 /* that the runtime is asked for next */
     bool runtime, asking, again, up;
+    bool by_plugins, served;
+    char failure[640]; /* as the condition says it; "": none */
     bool told; /* the event NodeReady */
     struct loop_timer retry;
 };
 
 static void ask(struct network *w);
+
+static void serve(struct network *w)
+{
+    const struct node_options *o = &w->node->o;
+    w->served = true;
+    for (int i = 0; i < 2 && w->ipam[i] && o->network_made; i++)
+        o->network_made(o->ctx, &w->range[i]);
+}
+
+static void failed(struct network *w, const char *why)
+{
+    char text[sizeof w->failure];
+    snprintf(text, sizeof text, "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:%s", why);
+    w->up = false;
+    if (cstr_eq(text, w->failure))
+        return;
+    memcpy(w->failure, text, sizeof text);
+    log_err("pod network: %s", why);
+    registration_refresh(w->node->registration);
+}
 
 static void done(void *ctx, const struct runtime_result *r)
 {
@@ -37,7 +61,9 @@ static void done(void *ctx, const struct runtime_result *r)
         return;
     }
     if (r->rc < 0) {
-        log_err("pod network: %s", r->message);
+        if (w->by_plugins && !w->served)
+            serve(w); /* their agents are pods that reach the API by its Service */
+        failed(w, r->message);
         loop_timer_set(n->loop, &w->retry, RETRY_MS);
         return;
     }
@@ -45,9 +71,13 @@ static void done(void *ctx, const struct runtime_result *r)
         ask(w);
         return;
     }
+    if (w->by_plugins)
+        loop_timer_set(n->loop, &w->retry, STATUS_MS);
+    if (w->up)
+        return;
     w->up = true;
-    for (int i = 0; i < 2 && w->ipam[i] && n->o.network_made; i++)
-        n->o.network_made(n->o.ctx, &w->range[i]);
+    w->failure[0] = 0;
+    serve(w);
     if (!w->told)
         events_node(n, "Normal", "NodeReady", "Node %s status is now: NodeReady", n->o.node_name);
     w->told = true;
@@ -150,6 +180,7 @@ int network_new(struct node *n, struct network **ret_network)
     if (!w)
         return -E_NOMEM;
     w->node = n;
+    w->by_plugins = json_path_bool(n->o.settings, "network.cni", false);
     loop_timer_init(&w->retry, on_retry, w);
     int rc = cache_listen(n->self, &handlers, w, &w->listener);
     if (rc < 0) {
@@ -186,6 +217,11 @@ void network_lost(struct network *w)
     loop_timer_cancel(w->node->loop, &w->retry);
 }
 
+bool network_by_plugins(const struct network *w)
+{
+    return w->by_plugins;
+}
+
 bool network_up(const struct network *w)
 {
     return w->up;
@@ -193,6 +229,8 @@ bool network_up(const struct network *w)
 
 const char *network_waits_for(const struct network *w)
 {
+    if (w->failure[0])
+        return w->failure;
     return w->ipam[0] ? "container runtime network not ready: NetworkReady=false reason:NetworkNotSetUp "
                      "message:the node's bridge is being made"
                    : "container runtime network not ready: NetworkReady=false "
@@ -208,7 +246,9 @@ const struct net_prefix *network_range(const struct network *w)
 
 int network_give(struct network *w, struct pod *p)
 {
-    if (p->addr_count > 0)
+    if (w->by_plugins)
+        p->addr_count = 0; /* those of its former sandbox */
+    if (p->addr_count > 0 || w->by_plugins)
         return 0;
     if (!w->up)
         return -E_AGAIN;

@@ -16,6 +16,7 @@ void network_free(struct network *w);
 /* The runtime has (re)started and its state is read: makes the network as soon as it can. */
 void network_start(struct network *w);
 void network_lost(struct network *w); /* the runtime is gone */
+bool network_by_plugins(const struct network *w); /* CNI's, which give the addresses too */
 bool network_up(const struct network *w);
 /* What it waits for, as the node's condition says it. */
 const char *network_waits_for(const struct network *w);
@@ -27,6 +28,10 @@ const struct net_prefix *network_range(const struct network *w);
 int network_give(struct network *w, struct pod *p) MUST_CHECK;
 void network_take(struct network *w, struct pod *p); /* the addresses that it was found with */
 void network_return(struct network *w, struct pod *p);
+/* For runtime_pod.network_json. False: not now; if the pod is to blame, it has an event. */
+bool network_wishes(struct step *s, struct str *ret_json);
+void network_attached(struct pod *p, const char *answer); /* of pod_create */
+
 /* hostIPs and podIPs have one address of each family, however many the machine has. */
 bool network_first_of_family(const struct net_addr *addrs, size_t at);
 

@@ -136,6 +136,7 @@ static void open_kinds(struct offering *o, const struct offer *offered, unsigned
     o->busy = true;
     o->turned |= turn;
     offering_describe(o, offered, &routes);
+    routes.open = kinds;
     rt->ops->routes_apply(rt->self, &routes, opened, o);
 }
 

@@ -12,7 +12,7 @@
 #include "node/network/peers.h"
 #include "node/status/register.h"
 
-enum { GATHER_MS = 20, RENEW_MS = 400, LOST_MS = 200, RETRY_MS = 30 * 1000, REFUSED_BYTES = 4096 };
+enum { GATHER_MS = 20, RENEW_MS = 250, LOST_MS = 200, RETRY_MS = 30 * 1000, REFUSED_BYTES = 4096 };
 
 struct routes {
     struct node *node;

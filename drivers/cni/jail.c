@@ -1,0 +1,150 @@
+/* See jail.h. */
+#include "drivers/cni/jail.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "kernel-glue/abi/caps.h"
+#include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/abi/process.h"
+#include "kernel-glue/abi/seccomp.h"
+#include "port/file.h"
+
+enum {
+    FILTER_BYTES = 64 * 1024,
+    OWN = MOUNT_NO_SUID | MOUNT_NO_DEV,
+    SHOWN = OWN | MOUNT_READ_ONLY
+};
+
+/* Descriptors are not closed one by one here: all go at once before fn runs. */
+static int attach(int mount, int root, const char *at, struct err *err)
+{
+    struct stat st;
+    int target;
+    if (fstat(mount, &st) < 0 ||
+        (S_ISDIR(st.st_mode) ? path_make_dirs(root, at, 0755, 0, 0, &target)
+                             : path_make_file(root, at, 0600, &target)) < 0 ||
+        mount_attach(mount, target) < 0)
+        return err_set_errno(err, "mount %s", at);
+    return 0;
+}
+
+static int show(int source, unsigned attributes, int root, const char *at, struct err *err)
+{
+    int mount;
+    if (mount_clone(source, false, &mount) < 0 ||
+        mount_set(mount, attributes, 0, MOUNT_PRIVATE, false) < 0)
+        return err_set_errno(err, "the source of %s", at);
+    return attach(mount, root, at, err);
+}
+
+static int show_machine(int root, struct err *err)
+{
+    static const char *const paths[] = {"/usr",      "/bin",           "/sbin",
+                                        "/lib",      "/lib64",         "/etc/alternatives",
+                                        "/sys",      "/etc/ssl/certs", "/etc/resolv.conf",
+                                        "/dev/null", "/dev/urandom"};
+    int proc, rc = mount_new("proc", "proc", (const char *[]){NULL}, SHOWN, &proc, err);
+    if (rc == 0)
+        rc = attach(proc, root, "/proc", err);
+    if (rc == 0)
+        rc = show(open("/proc/sys/net", O_PATH), OWN, root, "/proc/sys/net", err);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0] && rc == 0; i++) {
+        const int source = open(paths[i], O_PATH);
+        if (source >= 0)
+            rc = show(source, MOUNT_READ_ONLY | MOUNT_NO_SUID, root, paths[i], err);
+    }
+    return rc;
+}
+
+static int show_folders(int dir, int root, struct err *err)
+{
+    static const struct {
+        const char *name, *at;
+        unsigned attributes;
+    } folders[] = {{"bin", JAIL_PLUGINS, SHOWN},
+                   {"net.d", JAIL_CONFIG, SHOWN},
+                   {"state", JAIL_STATE, OWN},
+                   {"run", "/run", OWN},
+                   {"run", "/var/run", OWN}};
+    int source, rc = 0;
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0] && rc == 0; i++) {
+        mkdirat(dir, folders[i].name, 0755); /* or the administrator's link to somewhere else */
+        if ((rc = file_open_dir(dir, folders[i].name, &source, err)) == 0)
+            rc = show(source, folders[i].attributes, root, folders[i].at, err);
+    }
+    return rc;
+}
+
+static int make_root(const char *path, int namespace_fd, struct err *err)
+{
+    static const char *const options[] = {"size=16777216", "mode=755", NULL};
+    int dir, root, rc;
+    if (mount_set_root_propagation(MOUNT_PRIVATE) < 0)
+        return err_set_errno(err, "mounts of its own");
+    if ((rc = file_open_dir(FILE_HERE, path, &dir, err)) < 0 ||
+        (rc = mount_new("tmpfs", "cni", options, OWN, &root, err)) < 0 ||
+        (rc = attach(root, dir, ".root", err)) < 0 || (rc = show_machine(root, err)) < 0 ||
+        (rc = show_folders(dir, root, err)) < 0 ||
+        (namespace_fd >= 0 && (rc = show(namespace_fd, OWN, root, JAIL_NAMESPACE, err)) < 0))
+        return rc;
+    return mkdirat(root, "tmp", 0700) < 0 || mount_pivot(root) < 0 ? err_set_errno(err, "its root")
+                                                                   : 0;
+}
+
+static int drop_rights(struct err *err)
+{
+    static const char *const denied[] = {
+        "mount",         "umount2", "mount_setattr", "move_mount", "open_tree",
+        "fsopen",        "fspick",  "fsmount",       "fsconfig",   "perf_event_open",
+        "fanotify_init", "bpf",     "pivot_root",    "quotactl",   "quotactl_fd",
+        "syslog",        NULL};
+    const struct seccomp_rule rule = {.names = denied, .verdict = {SECCOMP_ERRNO, EPERM}};
+    const struct seccomp_profile less = {
+        .architectures = 1u << SECCOMP_X86_64, .rules = &rule, .rule_count = 1};
+    const uint64_t kept = CAPS_BIT(caps_number(STR("NET_ADMIN"))) |
+                          CAPS_BIT(caps_number(STR("NET_RAW"))) |
+                          CAPS_BIT(caps_number(STR("SYS_ADMIN")));
+    struct buf first CLEANUP_BUF = {0}, second CLEANUP_BUF = {0};
+    buf_init(&first, FILTER_BYTES);
+    buf_init(&second, FILTER_BYTES);
+    /* This process is a copy of the runtime, whose memory plug-ins are not to read. */
+    if (process_close_from(3, false) < 0 || caps_bound(kept) < 0 || caps_set(kept, kept, 0) < 0 ||
+        process_no_new_privs() < 0 || process_set_dumpable(false) < 0 ||
+        seccomp_profile_filter(&less, &first, err) < 0 ||
+        seccomp_default_filter(kept, &second) < 0 || seccomp_install(buf_str(&first), 0) < 0 ||
+        seccomp_install(buf_str(&second), 0) < 0)
+        return err_set_errno(err, "give up rights");
+    return 0;
+}
+
+int jail_run(const char *dir, int namespace_fd, int (*fn)(const void *ctx, struct err *said),
+             const void *ctx, struct err *said)
+{
+    struct err *shared =
+        mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    int pidfd, status = -1;
+    pid_t pid;
+    if (shared == MAP_FAILED)
+        return err_set_errno(said, "a process for CNI");
+    int rc = process_clone(PROCESS_NEW_MOUNT | PROCESS_NEW_PID | PROCESS_NEW_IPC | PROCESS_NEW_UTS,
+                           -1, &pid, &pidfd);
+    if (rc == 0 && pid == 0) {
+        process_die_with_parent();
+        _exit(make_root(dir, namespace_fd, shared) < 0 || drop_rights(shared) < 0 ||
+              fn(ctx, shared) < 0);
+    }
+    if (rc == 0) {
+        waitpid(pid, &status, 0);
+        close(pidfd);
+    }
+    err_set(said, E_UNAVAILABLE, "%.*s", (int)sizeof shared->text - 1,
+            status == 0 || shared->text[0] ? shared->text : "the process for CNI has failed");
+    munmap(shared, sizeof *shared);
+    return status == 0 ? 0 : -E_UNAVAILABLE;
+}

@@ -1,0 +1,27 @@
+/*
+ * Where CNI plug-ins run, and where their documents are parsed: the node's network, but mounts,
+ * processes and IPC of its own. Of the machine's files it sees programs and libraries, read-only,
+ * and four folders of DIR:
+ *
+ *   bin     /opt/cni/bin, read-only       state   /var/lib/cni
+ *   net.d   /etc/cni/net.d, read-only     run     /run and /var/run
+ *
+ * It has CAP_NET_ADMIN, CAP_NET_RAW, and CAP_SYS_ADMIN to enter the pod's network, under the
+ * containers' filter of system calls, less those that mount or load programs into the kernel.
+ */
+#ifndef DRIVERS_CNI_JAIL_H
+#define DRIVERS_CNI_JAIL_H
+
+#include "base/err.h"
+
+#define JAIL_PLUGINS   "/opt/cni/bin"
+#define JAIL_CONFIG    "/etc/cni/net.d"
+#define JAIL_STATE     "/var/lib/cni"
+#define JAIL_NAMESPACE "/netns"
+
+/* Runs fn there and waits for it; all that it has started ends with it, or with the caller. What it
+ * leaves in `said` comes back, after success too. namespace_fd: the pod's network, or -1. */
+int jail_run(const char *dir, int namespace_fd, int (*fn)(const void *ctx, struct err *said),
+             const void *ctx, struct err *said) MUST_CHECK;
+
+#endif

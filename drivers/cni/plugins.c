@@ -1,0 +1,247 @@
+/* All but cni_call runs in the jail, whose end frees what is not freed here. See plugins.h. */
+#include "drivers/cni/plugins.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/arena.h"
+#include "drivers/cni/jail.h"
+#include "port/file.h"
+
+#define ATTACHMENTS JAIL_STATE "/attachments"
+
+struct work {
+    struct cni_call call;
+    struct str valid; /* a newline, then each id in use with one */
+    struct arena arena;
+    char *text; /* CNI_DOCUMENT_BYTES */
+};
+
+static const char *join(struct work *w, const char *a, const char *between, const char *b)
+{
+    const char *both = arena_printf(&w->arena, "%s%s%s", a, between, b);
+    return both ? both : "";
+}
+
+/* ---- files ---- */
+
+static int is_configuration(const struct dirent *e)
+{
+    const struct str name = str_of(e->d_name);
+    return str_ends(name, STR(".conflist")) || str_ends(name, STR(".conf")) ||
+           str_ends(name, STR(".json"));
+}
+
+/* Into a new chain, or as one more plug-in of the one that is there. */
+static int load(struct work *w, const char *dir, const char *name, struct cni_chain **chain,
+                struct err *err)
+{
+    size_t n;
+    int rc = file_read(FILE_HERE, join(w, dir, "/", name), w->text, CNI_DOCUMENT_BYTES, &n, err);
+    if (rc == 0)
+        rc = *chain ? cni_chain_append(*chain, str_make(w->text, n), err)
+                    : cni_chain_parse(str_make(w->text, n), chain, err);
+    return rc < 0 ? err_wrap(err, rc, "%s", name) : 0;
+}
+
+static int load_configured(struct work *w, struct cni_chain **chain, struct err *err)
+{
+    struct dirent **files, **more;
+    if (scandir(JAIL_CONFIG, &files, is_configuration, alphasort) < 1)
+        return err_set(err, E_NOT_FOUND, "no CNI configuration in %s/net.d", w->call.dir);
+    int rc = load(w, JAIL_CONFIG, files[0]->d_name, chain, err);
+    if (rc == 0 && cni_chain_folder(*chain)) {
+        const char *folder = join(w, JAIL_CONFIG, "/", cni_chain_folder(*chain));
+        const int count = scandir(folder, &more, is_configuration, alphasort);
+        for (int i = 0; i < count && rc == 0; i++)
+            rc = load(w, folder, more[i]->d_name, chain, err);
+    }
+    if (rc == 0 && !cni_chain_count(*chain))
+        return err_set(err, E_SYNTAX, "%s: it has no plug-ins", files[0]->d_name);
+    for (int i = 0; rc == 0 && i < cni_chain_count(*chain); i++)
+        if (access(join(w, JAIL_PLUGINS, "/", cni_chain_type(*chain, i)), X_OK) < 0)
+            rc =
+                err_set_errno(err, "the plug-in %s/bin/%s", w->call.dir, cni_chain_type(*chain, i));
+    return rc;
+}
+
+static int save(struct work *w, const struct cni_chain *chain, struct err *err)
+{
+    struct buf text CLEANUP_BUF = {0};
+    buf_init(&text, CNI_DOCUMENT_BYTES - 1);
+    cni_chain_write(chain, &text);
+    mkdir(ATTACHMENTS, 0700);
+    return text.failed ? err_set(err, E_TOO_LARGE, "configuration and result have more than 1 MiB")
+                       : file_write_atomic(FILE_HERE, join(w, ATTACHMENTS, "/", w->call.id),
+                                           buf_str(&text), 0600, err);
+}
+
+/* ---- plug-ins ---- */
+
+static void become(struct work *w, const struct cni_chain *chain, int plugin, enum cni_verb verb)
+{
+    const char *argv[] = {join(w, JAIL_PLUGINS, "/", cni_chain_type(chain, plugin)), NULL};
+    const bool attachment = verb != CNI_GC && verb != CNI_STATUS;
+    const char *envp[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin:" JAIL_PLUGINS,
+                          "CNI_PATH=" JAIL_PLUGINS,
+                          join(w, "CNI_COMMAND", "=", cni_verb_name(verb)),
+                          attachment ? join(w, "CNI_CONTAINERID", "=", w->call.id) : NULL,
+                          "CNI_IFNAME=eth0",
+                          join(w, "CNI_ARGS", "=", cni_chain_args(chain)),
+                          w->call.namespace_fd >= 0 ? "CNI_NETNS=" JAIL_NAMESPACE : NULL,
+                          NULL};
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    signal(SIGPIPE, SIG_DFL);
+    execve(argv[0], (char **)(uintptr_t)argv, (char **)(uintptr_t)envp);
+    perror("it cannot be started, or needs libraries that this machine lacks");
+}
+
+/* Its three streams are files of the jail's small root, which bounds them. */
+static int run_one(struct work *w, struct cni_chain *chain, int plugin, enum cni_verb verb,
+                   struct err *err)
+{
+    struct buf request CLEANUP_BUF = {0};
+    int streams[3], status = -1, rc = 0;
+    size_t n = 0;
+    buf_init(&request, CNI_DOCUMENT_BYTES);
+    cni_request(chain, plugin, verb, str_make(w->valid.p + 1, w->valid.n - 1), &request);
+    for (int i = 0; i < 3; i++)
+        streams[i] = open("/tmp", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (request.failed || pwrite(streams[0], request.data, request.len, 0) != (ssize_t)request.len)
+        return err_set(err, E_TOO_LARGE, "its input finds no room");
+    const pid_t pid = fork();
+    if (pid == 0) {
+        for (int i = 0; i < 3; i++)
+            dup2(streams[i], i);
+        become(w, chain, plugin, verb);
+        _exit(127);
+    }
+    if (pid > 0)
+        waitpid(pid, &status, 0);
+    for (int i = 1; i < 3 && rc == 0 && n == 0; i++)
+        rc = file_read_fd(streams[i], w->text, CNI_DOCUMENT_BYTES, &n, err);
+    for (int i = 0; i < 3; i++)
+        close(streams[i]);
+    if (rc == 0 && status != 0)
+        return cni_failure(str_make(w->text, n), err);
+    return rc == 0 && verb == CNI_ADD ? cni_result_take(chain, str_make(w->text, n), err) : rc;
+}
+
+/* A failure ends it, but for GC and for the DEL after an ADD that has failed. */
+static int run_all(struct work *w, struct cni_chain *chain, enum cni_verb verb, struct err *err)
+{
+    const int count = cni_chain_has(chain, verb) ? cni_chain_count(chain) : 0;
+    const bool go_on = verb == CNI_GC || (verb == CNI_DEL && !cni_result_given(chain));
+    int rc = 0;
+    for (int i = 0; i < count && (rc == 0 || go_on); i++) {
+        const int plugin = verb == CNI_DEL ? count - 1 - i : i;
+        if (run_one(w, chain, plugin, verb, err) < 0)
+            rc = err_wrap(err, -E_UNAVAILABLE, "%s of the plug-in %s", cni_verb_name(verb),
+                          cni_chain_type(chain, plugin));
+    }
+    return rc;
+}
+
+/* ---- verbs ---- */
+
+/* One that never came about is forgotten in any case: its chain may be what is wrong. */
+static int delete_or_check(struct work *w, enum cni_verb verb, struct err *err)
+{
+    struct cni_chain *chain = NULL;
+    int rc = load(w, ATTACHMENTS, w->call.id, &chain, err);
+    if (rc < 0 && rc != -E_SYNTAX)
+        return rc == -E_NOT_FOUND ? 0 : rc;
+    const bool whole = chain && cni_result_given(chain);
+    if (whole || (chain && verb == CNI_DEL))
+        rc = run_all(w, chain, verb, err);
+    if (verb == CNI_DEL && (rc == 0 || !whole))
+        unlink(join(w, ATTACHMENTS, "/", w->call.id));
+    cni_chain_free(chain);
+    return whole ? rc : 0;
+}
+
+static int add(struct work *w, struct cni_chain *chain, struct err *said)
+{
+    struct buf addresses CLEANUP_BUF = {0};
+    int rc;
+    if ((rc = delete_or_check(w, CNI_DEL, said)) < 0 || /* of the pod's former sandbox */
+        (rc = cni_chain_bind(chain, w->call.args, w->call.capabilities, said)) < 0 ||
+        (rc = save(w, chain, said)) < 0 || (rc = run_all(w, chain, CNI_ADD, said)) < 0 ||
+        (rc = save(w, chain, said)) < 0)
+        return rc;
+    buf_init(&addresses, CNI_DOCUMENT_BYTES);
+    cni_result_addresses(chain, &addresses);
+    str_copy(said->text, sizeof said->text, buf_str(&addresses));
+    return 0;
+}
+
+static int collect(struct work *w, struct cni_chain *chain, struct err *err)
+{
+    struct dirent **files;
+    int rc = 0;
+    for (int i = scandir(ATTACHMENTS, &files, NULL, NULL); i-- > 0;) {
+        w->call.id = files[i]->d_name;
+        if (w->call.id[0] != '.' &&
+            str_find(w->valid, str_of(join(w, "\n", w->call.id, "\n"))) < 0 &&
+            delete_or_check(w, CNI_DEL, err) < 0)
+            rc = -E_UNAVAILABLE;
+    }
+    return run_all(w, chain, CNI_GC, err) < 0 ? -E_UNAVAILABLE : rc;
+}
+
+static int jailed(const void *ctx, struct err *said)
+{
+    struct work w = *(const struct work *)ctx;
+    struct cni_chain *chain = NULL;
+    arena_init(&w.arena, CNI_DOCUMENT_BYTES);
+    if (!(w.text = mem_alloc(CNI_DOCUMENT_BYTES)))
+        return -E_NOMEM;
+    if (w.call.verb == CNI_DEL || w.call.verb == CNI_CHECK)
+        return delete_or_check(&w, w.call.verb, said);
+    int rc = load_configured(&w, &chain, said);
+    if (rc < 0)
+        return rc;
+    return w.call.verb == CNI_ADD  ? add(&w, chain, said)
+           : w.call.verb == CNI_GC ? collect(&w, chain, said)
+                                   : run_all(&w, chain, CNI_STATUS, said);
+}
+
+static void list_ids(int dir, struct buf *out)
+{
+    DIR *d = fdopendir(openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if ((out->failed |= !d))
+        return;
+    for (const struct dirent *e; (e = readdir(d));)
+        if (e->d_name[0] != '.')
+            buf_printf(out, "%s\n", e->d_name);
+    closedir(d);
+}
+
+int cni_call(const struct cni_call *call, struct err *said)
+{
+    struct buf valid CLEANUP_BUF = {0};
+    int lock, rc = file_make_dir(FILE_HERE, call->dir, 0755, (uid_t)-1, &lock, said);
+    if (rc < 0)
+        return rc;
+    if (call->verb != CNI_STATUS &&
+        flock(lock, call->verb == CNI_GC || call->verb == CNI_CHECK ? LOCK_EX : LOCK_SH) < 0)
+        rc = err_set_errno(said, "lock %s", call->dir);
+    buf_init(&valid, CNI_DOCUMENT_BYTES);
+    buf_putc(&valid, '\n');
+    if (call->verb == CNI_GC)
+        list_ids(call->ids_dir, &valid);
+    const struct work w = {.call = *call, .valid = buf_str(&valid)};
+    if (rc == 0)
+        rc = valid.failed ? err_set(said, E_IO, "the pods cannot be listed")
+                          : jail_run(call->dir, call->namespace_fd, jailed, &w, said);
+    close(lock);
+    return rc;
+}

@@ -1,0 +1,26 @@
+/*
+ * Calls a chain of CNI plug-ins in their jail (jail.h): the first file of net.d by name, read anew
+ * at each ADD. An attachment is written down before its ADD, so its DEL has the same chain,
+ * whatever has died or changed meanwhile.
+ */
+#ifndef DRIVERS_CNI_PLUGINS_H
+#define DRIVERS_CNI_PLUGINS_H
+
+#include "codec/cni/cni.h"
+
+struct cni_call {
+    enum cni_verb verb;
+    const char *dir;
+    const char *id;   /* ADD, DEL, CHECK: a plain file name */
+    int namespace_fd; /* or -1 */
+    const char *args; /* ADD: see cni_chain_bind */
+    struct str capabilities;
+    int ids_dir; /* GC: a folder with an entry for each id in use, made before its ADD */
+};
+
+/* Blocks: for a worker. GC and CHECK wait until no other call runs. GC also gives a DEL to each
+ * attachment whose id is gone; DEL and CHECK of an unknown id are 0. After an ADD that succeeded
+ * `said` has cni_result_addresses. */
+int cni_call(const struct cni_call *call, struct err *said) MUST_CHECK;
+
+#endif

@@ -1,0 +1,270 @@
+/* See network.h. */
+#include "drivers/runtime/network/network.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "drivers/cni/plugins.h"
+#include "drivers/netif/netif.h"
+#include "drivers/rules/rules.h"
+#include "drivers/runtime/worker.h"
+#include "kernel-glue/abi/process.h"
+#include "kernel-glue/boot/modules.h"
+
+enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, TOLD_BYTES = 4096 };
+
+struct job {
+    struct engine *e;
+    char uid[ENGINE_UID_BYTES]; /* "": about the node */
+    runtime_done_fn *done;
+    void *ctx;
+    struct buf wishes, told;
+    struct err *said; /* shared with the worker */
+};
+
+static bool by_plugins(const struct engine *e)
+{
+    return json_path_bool(e->o.settings, "network.cni", false);
+}
+
+static int call(const struct engine *e, struct cni_call c, struct err *said)
+{
+    char dir[PATH_MAX];
+    snprintf(dir, sizeof dir, "%s/cni", e->o.data_dir);
+    c.dir = dir;
+    c.ids_dir = e->pods_dir;
+    return cni_call(&c, said);
+}
+
+static struct job *job_new(struct engine *e, const char *uid, runtime_done_fn *done, void *ctx)
+{
+    struct job *j = mem_zalloc(sizeof *j);
+    if (!j)
+        return NULL;
+    *j = (struct job){.e = e, .done = done, .ctx = ctx, .said = MAP_FAILED};
+    str_copy(j->uid, sizeof j->uid, str_of(uid));
+    buf_init(&j->wishes, ENGINE_RECORD_BYTES);
+    buf_init(&j->told, TOLD_BYTES);
+    return j;
+}
+
+static void job_end(struct job *j, int rc, const char *message)
+{
+    j->done(j->ctx, &(struct runtime_result){rc, rc == 0 ? buf_cstr(&j->told) : message});
+    if (j->said != MAP_FAILED)
+        munmap(j->said, sizeof *j->said);
+    buf_done(&j->wishes);
+    buf_done(&j->told);
+    mem_free(j);
+}
+
+/* False: the job has ended. */
+static bool job_run(struct job *j, int (*fn)(void *, int64_t[4]),
+                    void (*done)(void *, const struct worker_result *))
+{
+    j->said =
+        mmap(NULL, sizeof *j->said, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (j->said != MAP_FAILED)
+        err_set(j->said, E_TIMEOUT, "the CNI plug-ins did not answer within a minute");
+    int rc = j->said == MAP_FAILED ? -E_NOMEM : worker_run(j->e->loop, CALL_MS, fn, j, done, j);
+    if (rc < 0)
+        job_end(j, rc, err_text(rc));
+    return rc == 0;
+}
+
+/* ---- the node ---- */
+
+static int collect_and_check(void *ctx, int64_t values[4])
+{
+    struct engine *e = ctx;
+    struct err said = {0};
+    struct map_iter it;
+    void *value;
+    (void)values;
+    if (call(e, (struct cni_call){.verb = CNI_GC, .namespace_fd = -1}, &said) < 0)
+        log_warn("%s", said.text);
+    for (map_iter_init(&e->pods, &it); map_iter_next(&e->pods, &it, NULL, &value);) {
+        const struct sandbox *p = value;
+        const int ns = p->alive ? pod_network_hold(p) : -1;
+        if (ns >= 0 &&
+            call(e, (struct cni_call){.verb = CNI_CHECK, .id = p->uid, .namespace_fd = ns}, &said) <
+                0)
+            log_warn("pod %s/%s: %s", p->namespace, p->name, said.text);
+    }
+    return 0;
+}
+
+static void collected(void *ctx, const struct worker_result *r)
+{
+    (void)ctx;
+    if (r->rc < 0)
+        log_warn("GC and CHECK of the CNI plug-ins: %s", err_text(r->rc));
+}
+
+static int ask_status(void *ctx, int64_t values[4])
+{
+    struct job *j = ctx;
+    (void)values;
+    return call(j->e, (struct cni_call){.verb = CNI_STATUS, .namespace_fd = -1}, j->said);
+}
+
+static void status_told(void *ctx, const struct worker_result *r)
+{
+    struct job *j = ctx;
+    struct engine *e = j->e;
+    job_end(j, r->rc, j->said->text);
+    if (r->rc == 0 && loop_now_ms(e->loop) >= e->plugins_due_ms &&
+        worker_run(e->loop, CALL_MS, collect_and_check, e, collected, NULL) == 0)
+        e->plugins_due_ms = loop_now_ms(e->loop) + CARE_EVERY_MS;
+}
+
+/* Nothing loads them for a plug-in on the appliance. */
+static void load_modules(void)
+{
+    static const char *const names[] = {"br_netfilter", "macvlan",   "ipvlan",  "8021q",
+                                        "vxlan",        "ifb",       "sch_tbf", "sch_ingress",
+                                        "cls_u32",      "act_mirred"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        modules_want(names[i]);
+}
+
+void pod_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done,
+                       void *ctx)
+{
+    struct err err = {0};
+    struct job *j = NULL;
+    struct engine *e = self;
+    if (by_plugins(e) && !e->plugins_due_ms) {
+        load_modules();
+        e->plugins_due_ms = 1;
+    }
+    int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &n->dns, &err);
+    if (rc == 0) /* masquerading at once; services come with the first table */
+        rc = rules_begin(&n->pods, &n->cluster, &err);
+    if (rc == 0 && by_plugins(self) && n->pods.addr.family == 4 &&
+        !(j = job_new(self, "", done, ctx)))
+        rc = -E_NOMEM;
+    if (j)
+        job_run(j, ask_status, status_told);
+    else
+        engine_done(done, ctx, rc, &err);
+}
+
+/* ---- a pod ---- */
+
+int pod_network_hold(const struct sandbox *p)
+{
+    int fd;
+    return !p->host_network && p->shim_pid && process_namespace_open(p->shim_pid, "net", &fd) == 0
+               ? fd
+               : -1;
+}
+
+static void finish(struct job *j, const struct sandbox *p)
+{
+    struct err err = {0};
+    job_end(j, record_pod_write(p, &err), err.text);
+}
+
+static int add(void *ctx, int64_t values[4])
+{
+    struct job *j = ctx;
+    const struct sandbox *p = engine_pod(j->e, j->uid);
+    char args[1024];
+    (void)values;
+    snprintf(args, sizeof args,
+             "IgnoreUnknown=1;K8S_POD_NAMESPACE=%s;K8S_POD_NAME=%s;K8S_POD_INFRA_CONTAINER_ID=%s;"
+             "K8S_POD_UID=%s",
+             p->namespace, p->name, p->uid, p->uid);
+    const struct cni_call c = {.verb = CNI_ADD,
+                               .id = p->uid,
+                               .namespace_fd = pod_network_hold(p),
+                               .args = args,
+                               .capabilities = buf_str(&j->wishes)};
+    return call(j->e, c, j->said);
+}
+
+/* The first of each family, IPv4 first. */
+static bool take_addresses(struct job *j, struct sandbox *p)
+{
+    char text[NET_ADDR_TEXT];
+    struct net_prefix a;
+    p->addr_count = 0;
+    for (int family = 4; family <= 6; family += 2)
+        for (struct str rest = str_of(j->said->text), line; str_split(&rest, '\n', &line);)
+            if (net_prefix_parse(line, &a) == 0 && a.addr.family == family) {
+                p->addrs[p->addr_count++] = a.addr;
+                buf_printf(&j->told, "%s\n", net_addr_format(&a.addr, false, text));
+                break;
+            }
+    return p->addr_count > 0;
+}
+
+static void added(void *ctx, const struct worker_result *r)
+{
+    struct job *j = ctx;
+    struct engine *e = j->e;
+    struct sandbox *p = engine_pod(e, j->uid);
+    if (r->rc == 0 && p && p->alive && take_addresses(j, p)) {
+        finish(j, p);
+    } else {
+        if (p)
+            pod_give_up(p);
+        job_end(j, -E_UNAVAILABLE,
+                r->rc < 0 ? j->said->text : "the CNI plug-ins gave eth0 no address");
+    }
+    engine_settle(e);
+}
+
+static void shim_ready(void *ctx, const struct runtime_result *r)
+{
+    struct job *j = ctx;
+    const struct sandbox *p = engine_pod(j->e, j->uid);
+    if (r->rc < 0 || !p)
+        job_end(j, r->rc < 0 ? r->rc : -E_NOT_FOUND, r->message);
+    else if (p->host_network || !by_plugins(j->e))
+        finish(j, p);
+    else if (job_run(j, add, added))
+        j->e->settling++; /* nobody is told of a pod that lacks its address */
+}
+
+int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_fn **done,
+                      void **ctx, struct err *err)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    struct json *wishes = NULL;
+    struct job *j = job_new(p->e, p->uid, *done, *ctx);
+    if (!j)
+        return -E_NOMEM;
+    *done = shim_ready;
+    *ctx = j;
+    if (p->host_network)
+        return 0;
+    const int ns = pod_network_hold(p);
+    if (ns < 0)
+        return err_set_errno(err, "network namespace of the pod");
+    arena_init(&a, ENGINE_RECORD_BYTES);
+    buf_append_str(&j->wishes, network_json);
+    int rc = network_json.n ? json_parse(&a, network_json, NULL, &wishes, err) : 0;
+    if (rc == 0)
+        rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
+    if (rc == 0 && json_get(wishes, "bandwidth") && !by_plugins(p->e))
+        rc = netif_pod_limit(p->uid, (uint64_t)json_path_i64(wishes, "bandwidth.ingressRate", 0),
+                             (uint64_t)json_path_i64(wishes, "bandwidth.egressRate", 0), err);
+    if (rc == 0)
+        rc = pod_network_join(p, ns, json_get(wishes, "networks"), &j->told, err);
+    close(ns);
+    return rc;
+}
+
+int pod_network_end(const struct sandbox *p, int namespace_fd, struct err *err)
+{
+    const struct cni_call c = {.verb = CNI_DEL, .id = p->uid, .namespace_fd = namespace_fd};
+    int rc = p->addr_count ? netif_pod_detach(p->uid, err) : 0;
+    if (rc == 0 && !p->host_network && by_plugins(p->e) && (rc = call(p->e, c, err)) < 0)
+        log_warn("pod %s/%s: %s", p->namespace, p->name, err->text);
+    return rc;
+}

@@ -1,0 +1,26 @@
+/* The engine's part in the pods' network: our own (drivers/netif) or that of CNI plug-ins
+ * (drivers/cni), and the networks of `pods.networks`. */
+#ifndef DRIVERS_RUNTIME_NETWORK_NETWORK_H
+#define DRIVERS_RUNTIME_NETWORK_NETWORK_H
+
+#include "codec/json.h"
+#include "drivers/runtime/engine_int.h"
+
+void pod_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done,
+                       void *ctx);
+
+/* Gives a pod whose shim runs its links. *done and *ctx are replaced, and must be called once,
+ * whatever this returns. If that is with success, plug-ins have their turn, and only then the shim
+ * is written down: a pod whose making was cut short is found dead, and is made anew. */
+int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_fn **done,
+                      void **ctx, struct err *err) MUST_CHECK;
+/* For a worker. The namespace is opened before the pod's processes are ended; -1: there is none. */
+int pod_network_hold(const struct sandbox *p);
+int pod_network_end(const struct sandbox *p, int namespace_fd, struct err *err) MUST_CHECK;
+
+/* ---- joined.c ---- */
+/* wishes: [{"name", "ip"}]. Adds a line to `told` for each link. */
+int pod_network_join(struct sandbox *p, int namespace_fd, const struct json *wishes,
+                     struct buf *told, struct err *err) MUST_CHECK;
+
+#endif

@@ -1,0 +1,127 @@
+"""What takes another keelson.yaml: node2 boots again with CNI plug-ins of Debian's, and as an appliance with
+network.encrypt."""
+
+import json
+
+import hosts
+import links
+from control import expect
+from testbed import Object, Testbed, becomes, merge, pod, says, service
+
+PLUGINS = ("ptp", "host-local", "bandwidth")
+PROGRAMS = [f"/usr/lib/cni/{name}" for name in PLUGINS]
+# Debian's are linked with its libc, which the appliance lacks.
+INSTALL = """mkdir -p /cni/bin/lib /cni/net.d; cd /cni/bin; cp /bin/busybox sh
+cp /usr/lib/cni/* /lib/x86_64-linux-gnu/libc.so.6 /lib64/ld-linux-x86-64.so.2 lib
+for p in $(ls /usr/lib/cni); do
+    printf '#!/opt/cni/bin/sh\\nl=/opt/cni/bin/lib; exec $l/ld-* --library-path $l $l/%s' $p >$p
+done
+echo "$WITNESS" >witness; chmod +x *; exec sleep 100000"""
+# Debian's plug-ins are of CNI 1.0. This one speaks 1.1, and writes down what it is told and what it can do.
+WITNESS = """#!/opt/cni/bin/sh
+cd /var/lib/cni; input=$(cat); echo "$CNI_COMMAND $CNI_ARGS $input" >>calls
+for try in "touch /opt/cni/bin/x" "mount -t tmpfs x /tmp" "ls $DATA" "dd if=/proc/1/mem count=0" "touch /tmp/x"; do
+    $try >/dev/null 2>&1 && echo "$try"
+done >allowed
+case $CNI_COMMAND in
+STATUS) [ -e ready ] || { echo '{"code":50,"msg":"the witness sleeps"}'; exit 1; } ;;
+ADD) input=${input#*'"prevResult":'}; echo "${input%?}" ;;
+esac"""
+CHAIN = {"cniVersion": "1.0.0", "name": "own", "plugins": [
+    {"type": "ptp", "mtu": 1300, "capabilities": {"ipRanges": True},
+     "ipam": {"type": "host-local", "routes": [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}]}},
+    {"type": "witness"}, {"type": "bandwidth", "capabilities": {"bandwidth": True}}]}
+
+
+def configure(h: Testbed, chain: Object) -> None:
+    h.shell("installer", f"cd /cni/net.d; echo '{json.dumps(chain)}' >new; mv new 10-own.conflist")
+
+
+def calls(h: Testbed, verb: str) -> str:
+    return h.shell("installer", f"grep ^{verb} /cni/state/calls")
+
+
+def not_ready(h: Testbed, why: str) -> None:
+    says(lambda: h.field("node/node2", ".status.conditions[*].message"), why)
+
+
+def reboot(h: Testbed) -> None:
+    h.k("delete", "pod", "b")
+    h.kill("node2")
+    merge(h.settings["node2"], {"network": {"cni": True, "encrypt": h.appliance}})
+    h.write_config("node2", h.join_text("node2"))
+    h.start("node2", wait=False)
+    data = "/state" if h.appliance else h.host("node2").data
+    h.run(pod("installer", "node2", INSTALL, {"env": [{"name": "WITNESS", "value": WITNESS.replace("$DATA", data)}], "ports": [],
+                                              "volumeMounts": [{"name": "cni", "mountPath": "/cni"}]},
+              hostNetwork=True, volumes=[{"name": "cni", "hostPath": {"path": f"{data}/cni", "type": "DirectoryOrCreate"}}]))
+    not_ready(h, "no CNI configuration in")
+
+
+def status_and_gc(h: Testbed) -> None:
+    configure(h, {"cniVersion": "1.0.0", "cniVersions": ["1.1.0", "9.0.0"], "name": "own", "type": "witness"})
+    not_ready(h, "STATUS of the plug-in witness: the witness sleeps (code 50)")
+    becomes(lambda: h.shell("installer", "cat /cni/state/allowed"), "touch /tmp/x")
+    lost = {"cniVersion": "1.1.0", "name": "lost", "type": "witness"}
+    h.shell("installer", f"cd /cni/state; mkdir -p attachments; echo '{json.dumps(lost)}' >attachments/gone; touch ready")
+    uid = h.field("pod/installer", ".metadata.uid")
+    says(lambda: calls(h, "GC"), f'{{"containerID":"{uid}","ifname":"eth0"}}')
+    expect('"name":"lost"' in calls(h, "DEL"), "an attachment without a pod is left")
+
+
+def add(h: Testbed) -> None:
+    configure(h, CHAIN)
+    h.run(pod("b", "node2", annotations={"kubernetes.io/ingress-bandwidth": "100M"}))
+    expect("K8S_POD_NAME=b;" in calls(h, "ADD") and h.ips["b6"] in calls(h, "ADD"), calls(h, "ADD"))
+    expect("mtu 1300 qdisc tbf" in h.shell("installer", "ip link"), "no link of ptp with a bucket of bandwidth")
+
+
+def encrypt(h: Testbed) -> None:
+    if not h.appliance:
+        raise hosts.Unsupported("a host's kernel need not have WireGuard")
+    not_ready(h, "node node1: it offers no WireGuard")
+    h.shell("a", f"ping -c 1 -W 1 {h.ips['b']} || true")
+    expect(h.shell("b", "grep ^Icmp: /proc/net/snmp | cut -d' ' -f10") == "InEchos\n0", "it came in the clear")
+    expect("not permitted" in h.shell("installer", f"ping -c 1 -W 1 {h.ips['a']} 2>&1 || true"), "it left in the clear")
+    links.choose(h, "wireguard", "node1", "node3")
+    links.meet(h, "a", "b")
+    # projectcalico/calico#5125 and #8039: a node that has lost its key, or the tunnel's address, stays cut off.
+    before = links.keys(h)
+    becomes(lambda: h.on("node2", "ip link del keelson-wg"), "")
+    becomes(lambda: len(links.keys(h) - before), 1)
+    links.meet(h, "a", "b")
+    h.on("node2", "ip -4 addr flush dev keelson-wg")
+    says(lambda: h.on("node2", "ip addr show keelson-wg"), " inet ")
+
+
+def served(h: Testbed) -> None:
+    links.meet(h, "b", "a", "c")
+    h.apply(service("own", "b"), {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "own"},
+                                  "spec": {"podSelector": {"matchLabels": {"app": "b"}}, "ingress": [{"ports": [{"port": 8080}]}]}})
+    address = h.field("service/own", ".spec.clusterIP")
+    becomes(lambda: h.ask("a", "b", 8081), "")
+    becomes(lambda: h.ask("a", address), f"b {h.ips['a']}")
+
+
+def check_and_delete(h: Testbed) -> None:
+    h.run(pod("brief", "node2"))
+    configure(h, {**CHAIN, "name": "another", "plugins": [{"type": "host-local"}]})
+    h.shell("installer", f"rm /cni/state/networks/own/{h.ips['b']} /cni/state/networks/own/{h.ips['b6']}")
+    h.kill_role("node2", "runtime")
+    says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plug-in ptp")
+    says(lambda: calls(h, "CHECK"), "K8S_POD_NAME=brief;")
+    h.k("delete", "pod", "brief")
+    becomes(lambda: h.ips["brief"] in h.shell("installer", "ls /cni/state/networks/own").split(), False)
+    h.apply(pod("failing", "node2"))
+    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plug-in host-local: ")
+    configure(h, CHAIN)
+
+
+STEPS = [
+    ("a node with network.cni waits for its plug-ins, which a pod installs", reboot),
+    ("they are confined, their STATUS decides, and GC follows", status_and_gc),
+    ("a chain of Debian's plug-ins gives a pod both families", add),
+    ("network.encrypt lets nothing pass in the clear, and outlasts a lost key", encrypt),
+    ("routes, Services and policies work for that pod", served),
+    ("CHECK and DEL have the chain of the ADD, and a failure is told", check_and_delete),
+]
