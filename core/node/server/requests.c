@@ -328,7 +328,8 @@ void requests_stream(struct request *q, bool exec, bool port_forward)
 {
     static const struct conn_handlers handlers = {NULL, conn_data, conn_drained, conn_closed};
     struct stream_options o;
-    if (!port_forward && !container_running(q->container)) {
+    if (!port_forward && !container_running(q->container) && q->container->state != CONTAINER_PRE_STOP &&
+        q->container->state != CONTAINER_STOPPING) {
         request_fail(q, 404, "container not found (\"%s\")", q->container->name);
         return;
     }
