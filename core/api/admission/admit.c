@@ -21,6 +21,7 @@ int admit(struct write *w)
 int admit_result(struct write *w)
 {
     int rc = admit_pod_security(w);
+    rc = rc ? rc : admit_external_ips(w);
     return rc ? rc : admit_owner_references(w);
 }
 
