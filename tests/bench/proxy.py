@@ -1,0 +1,198 @@
+#!/usr/bin/env python3
+"""Connections through Services, and the time that a changed endpoint takes to the kernel: a whole node
+beside the rule sets of service_layouts.py. Each is a router between a client and a server, all three in
+network namespaces. SERVICES="10 1000" sets the sizes, LOAD_SECONDS how long a rule set may take to load."""
+
+import concurrent.futures
+import ctypes
+import http.client
+import json
+import os
+import socket
+import ssl
+import statistics
+import subprocess
+import sys
+import time
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import cluster  # noqa: E402
+import control  # noqa: E402
+import hosts  # noqa: E402
+from service_layouts import FIRST, Backends, Iptables, Nftables  # noqa: E402
+
+SIZES = [int(n) for n in os.environ.get("SERVICES", "10 1000 10000 30000").split()]
+LOAD_SECONDS = int(os.environ.get("LOAD_SECONDS", "120"))
+SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+WRITERS = 16
+NETLINK_NETFILTER, GROUP_NFTABLES = 12, 1 << 6
+
+
+def backends(version: int) -> Backends:
+    return "10.244.201.2", f"10.244.201.{3 + version % 200}"
+
+
+class Space:
+    """A network namespace: a process's, or a new one. Within `with`, this thread is in it."""
+
+    def __init__(self, pid: int = 0) -> None:
+        self.libc, self.home = ctypes.CDLL(None), os.open("/proc/self/ns/net", os.O_RDONLY)
+        control.expect(pid or self.libc.unshare(0x40000000) == 0, "no new network namespace")
+        self.fd = os.open(f"/proc/{pid or 'self'}/ns/net", os.O_RDONLY)
+        self.path = f"/proc/{os.getpid()}/fd/{self.fd}"
+        self.__exit__()
+
+    def __enter__(self) -> None:
+        control.expect(self.libc.setns(self.fd, 0) == 0, "setns")
+
+    def __exit__(self, *_: object) -> None:
+        control.expect(self.libc.setns(self.home, 0) == 0, "setns")
+
+    def sh(self, script: str) -> str:
+        with self:
+            return subprocess.run(["sh", "-ec", script], stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
+
+
+class Router:
+    def __init__(self, space: Space) -> None:
+        self.space, self.client, self.server = space, Space(), Space()
+        self.count = self.version = 0
+        for end, net in ((self.client, 200), (self.server, 201)):
+            space.sh(f"ip link add to{net} up type veth peer name eth0 netns {end.path}; ip addr add 10.244.{net}.1/24 dev to{net}")
+            end.sh(f"ip link set eth0 up; ip addr add 10.244.{net}.2/24 dev eth0; ip route add default via 10.244.{net}.1")
+        self.server.sh("ip link set lo up; for n in $(seq 3 202); do echo addr add 10.244.201.$n/24 dev eth0; done | ip -batch -")
+        space.sh("sysctl -qw net.ipv4.ip_forward=1")
+
+    def connections(self) -> list[float]:
+        program = os.path.join(cluster.BUILD, "bench", "connect_bench")
+        return [float(word) for word in self.client.sh(f"{program} {self.server.path} {FIRST} {self.count}").split()]
+
+
+class Layout(Router):
+    def __init__(self, rules: Iptables | Nftables) -> None:
+        super().__init__(Space())
+        self.rules = rules
+        self.load(rules.frame, LOAD_SECONDS)
+
+    def load(self, text: str, seconds: float) -> float:
+        began = time.monotonic()
+        with self.space:
+            subprocess.run(self.rules.command, input=text, text=True, check=True, timeout=seconds)
+        return time.monotonic() - began
+
+    def grow(self, count: int) -> None:
+        left = float(LOAD_SECONDS)
+        while self.count < count:
+            more = range(self.count, min(count, self.count + self.rules.batch))
+            left -= self.load(self.rules.sync(more, more.stop, backends(0)), left)
+            self.count = more.stop
+
+    def change_ms(self) -> float:
+        """The program's run alone: no API, no kube-proxy."""
+        self.version += 1
+        return 1000 * self.load(self.rules.sync([0], self.count, backends(self.version)), LOAD_SECONDS)
+
+
+class Node(Router):
+    def __init__(self, h: hosts.Hosts) -> None:
+        self.host = h.host("node1")
+        super().__init__(Space(self.host.anchor.pid))
+        crt, key, ca = control.certificates(h.kubeconfig("node1"), h.dir)
+        self.tls = ssl.create_default_context(cafile=ca)
+        self.tls.load_cert_chain(crt, key)
+
+    def connect(self) -> http.client.HTTPSConnection:
+        api = http.client.HTTPSConnection(self.host.api, context=self.tls)
+        api.connect()
+        return api
+
+    def create(self, numbers: range) -> None:
+        api = self.connect()
+        for n in numbers:
+            service = {"metadata": {"name": f"s{n}"}, "spec": {"clusterIP": str(FIRST + n), "ports": [{"port": 80}]}}
+            for path, body in ((SLICES, slice_of(n, 0)), ("/api/v1/namespaces/default/services", service)):
+                send(api, "POST", path, body)
+                check(api)
+
+    def grow(self, count: int) -> None:
+        with concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
+            list(pool.map(self.create, (range(self.count + i, count, WRITERS) for i in range(WRITERS))))
+        self.count = count
+        cluster.retry(lambda: control.expect(self.space.sh("nft list map ip keelson backends").count("10.244.201.2 ") == count,
+                                             "not all Services have rules"), 60)
+
+    def change_ms(self) -> float:
+        """From sending the write to the kernel's news of the commit."""
+        self.version += 1
+        api = self.connect()
+        time.sleep(0.1)  # changes that follow one another closely are gathered
+        with self.space, socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as news:
+            news.bind((0, GROUP_NFTABLES))
+            news.settimeout(30)
+            began = time.monotonic()
+            send(api, "PUT", f"{SLICES}/s0", slice_of(0, self.version))
+            while socket.inet_aton(backends(self.version)[1]) not in news.recv(65536):
+                pass
+            took = time.monotonic() - began
+        check(api)
+        return 1000 * took
+
+
+def slice_of(n: int, version: int) -> object:
+    return {"metadata": {"name": f"s{n}", "labels": {"kubernetes.io/service-name": f"s{n}"}}, "addressType": "IPv4",
+            "ports": [{"port": 8080}], "endpoints": [{"addresses": [ip]} for ip in backends(version)]}
+
+
+def send(api: http.client.HTTPSConnection, method: str, path: str, body: object) -> None:
+    api.request(method, path, json.dumps(body), {"Content-Type": "application/json"})
+
+
+def check(api: http.client.HTTPSConnection) -> None:
+    answer = api.getresponse()
+    text = answer.read()
+    control.expect(answer.status < 300, text)
+
+
+def measure(router: Node | Layout, count: int, changes: int) -> tuple[str, float, float]:
+    router.grow(count)
+    rate, p50, p99 = sorted(router.connections() for _ in range(3))[1]
+    return f"{rate:,.0f} /s, p50 {p50:,.0f} us, p99 {p99:,.0f} us", rate, statistics.median(router.change_ms() for _ in range(changes))
+
+
+def compare(h: hosts.Hosts) -> None:
+    node, layouts = Node(h), [Layout(Iptables()), Layout(Nftables())]
+    for count in SIZES:
+        text, rate, change = measure(node, count, 15)
+        for layout in layouts:
+            where = f"{count:,} Services, beside the layout of {layout.rules.name}"
+            try:
+                their_text, their_rate, their_change = measure(layout, count, 3 if count <= 1000 else 1)
+                theirs = [(their_text, rate / their_rate), (f"{their_change:,.1f} ms", their_change / change)]
+            except subprocess.TimeoutExpired:
+                theirs = [(f"not loaded in {LOAD_SECONDS} s", 0)] * 2
+            print(json.dumps([f"new connections, {where}", text, *theirs[0]]))
+            print(json.dumps([f"a changed endpoint, {where}", f"{change:.1f} ms", *theirs[1]]), flush=True)
+
+
+def rows(table: Any) -> None:
+    """In a process of its own, which enters namespaces."""
+    table.title("**Services**, beside rule sets laid out as kube-proxy's, in this run")
+    run = subprocess.run([sys.executable, __file__], stdout=subprocess.PIPE, text=True, check=False)
+    for line in run.stdout.splitlines():
+        table.beside(*json.loads(line))
+    run.check_returncode()
+
+
+def main() -> None:
+    hosts.enter_namespace()
+    h = hosts.Hosts(1)
+    try:
+        h.up()
+        compare(h)
+    finally:
+        h.down()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,63 @@
+"""Rule sets laid out as kube-proxy's modes iptables and nftables lay out ClusterIP Services: a chain for each
+Service and for each endpoint, found by a list in one and by a map in the other. Without their comments
+and filter rules, which would only add to their cost."""
+
+import ipaddress
+from typing import Iterable
+
+FIRST = ipaddress.IPv4Address("10.100.0.1")
+PODS = "10.244.0.0/16"
+Backends = tuple[str, str]
+
+
+class Iptables:
+    name = "iptables"
+    command = ["iptables-nft-restore", "--noflush"]
+    batch = 100000  # Services that are loaded at once
+    frame = """*nat
+:SERVICES - [0:0]
+:MARK-MASQ - [0:0]
+-A PREROUTING -j SERVICES
+-A MARK-MASQ -j MARK --or-mark 0x4000
+-A POSTROUTING -m mark --mark 0x4000/0x4000 -j MASQUERADE
+COMMIT
+"""
+
+    def sync(self, changed: Iterable[int], count: int, backends: Backends) -> str:
+        """A partial sync leaves out the chains of unchanged Services, but has the whole list."""
+        chains, rules = ["SERVICES"], [f"SERVICES -d {FIRST + n} -p tcp --dport 80 -j SVC-{n}" for n in range(count)]
+        for n in changed:
+            chains.append(f"SVC-{n}")
+            rules.append(f"SVC-{n} ! -s {PODS} -d {FIRST + n} -p tcp --dport 80 -j MARK-MASQ")
+            for ip, chance in zip(backends, ("-m statistic --mode random --probability 0.5", "")):
+                chain = f"SEP-{n}-{ip}"
+                chains.append(chain)
+                rules += [f"SVC-{n} {chance} -j {chain}", f"{chain} -s {ip} -j MARK-MASQ",
+                          f"{chain} -p tcp -j DNAT --to-destination {ip}:8080"]
+        return "\n".join(["*nat", *(f":{c} - [0:0]" for c in chains), *(f"-A {r}" for r in rules), "COMMIT\n"])
+
+
+class Nftables:
+    name = "nftables"
+    command = ["nft", "-f", "-"]
+    batch = 2000
+    frame = """table ip proxy {
+    map service-ips { type ipv4_addr . inet_proto . inet_service : verdict; }
+    chain mark-masq { mark set mark or 0x4000; }
+    chain services { ip daddr . meta l4proto . th dport vmap @service-ips; }
+    chain before { type nat hook prerouting priority -100; jump services; }
+    chain after { type nat hook postrouting priority 100; mark and 0x4000 != 0 masquerade; }
+}
+"""
+
+    def sync(self, changed: Iterable[int], count: int, backends: Backends) -> str:
+        lines = []
+        for n in changed:
+            rules = {f"endpoint-{n}-{ip}": [f"ip saddr {ip} jump mark-masq", f"meta l4proto tcp dnat to {ip}:8080"] for ip in backends}
+            choice = ", ".join(f"{i} : goto {chain}" for i, chain in enumerate(rules))
+            rules[f"service-{n}"] = [f"ip daddr {FIRST + n} tcp dport 80 ip saddr != {PODS} jump mark-masq",
+                                     f"numgen random mod 2 vmap {{ {choice} }}"]
+            for chain, own in rules.items():
+                lines += [f"add chain ip proxy {chain}", f"flush chain ip proxy {chain}", *(f"add rule ip proxy {chain} {r}" for r in own)]
+            lines.append(f"add element ip proxy service-ips {{ {FIRST + n} . tcp . 80 : goto service-{n} }}")
+        return "\n".join(lines) + "\n"
