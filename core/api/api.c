@@ -79,6 +79,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->backups = o->backups;
     api->replicas = o->replicas;
     api->zones = o->zones;
+    api->dual_stack = o->dual_stack;
     api->prices = o->prices;
     list_init(&api->measuring);
     list_init(&api->requests);

@@ -125,6 +125,7 @@ struct api_options {
     struct net net;              /* for webhooks; without ops their calls fail */
     struct api_backups backups;
     struct api_replicas replicas;
+    bool dual_stack;           /* Services may have IPv6 addresses, too */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */
     struct zone_files zones; /* of time zones; without read only UTC and Etc/ are known */
     /* Signs a JWT's "header.payload" (ES256) by the role keys; done is called once, from the loop.

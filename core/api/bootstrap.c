@@ -17,6 +17,7 @@
 #include "api/flow/dangling.h"
 #include "api/flow/ensure.h"
 #include "api/object.h"
+#include "api/kinds/network/service.h"
 #include "api/server.h"
 #include "storage/storage.h"
 
@@ -345,8 +346,9 @@ static int add_dns(struct bootstrap *b)
 /* The range that addresses of Services come from (kinds/service_alloc.c). */
 static int add_range(struct bootstrap *b)
 {
-    return add(b, "/apis/networking.k8s.io/v1/servicecidrs", NULL,
-               "{\"metadata\":{\"name\":\"kubernetes\"},\"spec\":{\"cidrs\":[\"10.96.0.0/12\"]}}");
+    return add(b, "/apis/networking.k8s.io/v1/servicecidrs", b->api->dual_stack ? "kubernetes" : NULL,
+               "{\"metadata\":{\"name\":\"kubernetes\"},\"spec\":{\"cidrs\":[\"" SERVICE_RANGE "\"%s]}}",
+               b->api->dual_stack ? ",\"" SERVICE_RANGE6 "\"" : "");
 }
 
 static bool found(void *ctx, struct store_value *v)

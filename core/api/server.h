@@ -72,6 +72,7 @@ struct api {
     struct api_backups backups;
     struct api_replicas replicas;
     struct zone_files zones;
+    bool dual_stack;
     const struct json *prices;
     struct client *front;  /* of api_front */
     struct list measuring; /* requests for costs that wait for it */

@@ -18,6 +18,21 @@
 #define EXTENDER     "scheduler.extenders[]."
 #define CERTIFICATES "certificates that can be read (PEM, whole and unchanged)"
 
+static bool proxy_mode_ok(struct str text)
+{
+    return str_is(text, "nftables") || str_is(text, "ipvs");
+}
+
+static bool ipvs_scheduler_ok(struct str text)
+{
+    static const char *const names[] = {"rr", "wrr", "lc",  "wlc", "lblc", "lblcr",
+                                        "sh", "dh",  "sed", "nq",  "mh"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (str_is(text, names[i]))
+            return true;
+    return false;
+}
+
 const struct config_key config_keys[] = {
     {"", .type = CONFIG_OBJECT, .check = config_check_whole},
     {"name", .type = CONFIG_TEXT, KEEP(name), .ok = config_name_ok,
@@ -299,6 +314,14 @@ const struct config_key config_keys[] = {
     {EXTENDER "managedResources[].name", .type = CONFIG_TEXT, .required = true, .most = 63},
     {EXTENDER "managedResources[].ignoredByScheduler", .type = CONFIG_BOOL},
 
+    {"services", .type = CONFIG_OBJECT},
+    {"services.mode", .type = CONFIG_TEXT, .ok = proxy_mode_ok, .preset = "\"nftables\"",
+     .expected = "nftables or ipvs",
+     .meaning = "what chooses a Service's backend on this machine: `nftables` or `ipvs`"},
+    {"services.scheduler", .type = CONFIG_TEXT, .ok = ipvs_scheduler_ok, .preset = "\"rr\"",
+     .expected = "a scheduler of IPVS: rr, wrr, lc, wlc, lblc, lblcr, sh, dh, sed, nq or mh",
+     .meaning = "how IPVS chooses: `rr`, `wrr`, `lc`, `wlc`, `lblc`, `lblcr`, `sh`, `dh`, `sed`, "
+                "`nq` or `mh`"},
     {"pods", .type = CONFIG_OBJECT},
     {"pods.ipv6_range", .type = CONFIG_TEXT, .ok = config_ipv6_range_ok, .otherwise = "none",
      .expected = "an IPv6 range from /48 to /63, like fd00:244::/56",

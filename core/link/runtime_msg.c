@@ -6,7 +6,7 @@ enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4, POD_OWN_USERS =
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
 enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8 };
 enum { VOLUME_MAKE = 1, VOLUME_GROUP_ONCE = 2 };
-enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4, SERVICE_FOREIGN = 8, SERVICE_IPVS = 16,
+enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4, SERVICE_CLUSTER = 8, SERVICE_IPVS = 16,
        SERVICE_SILENT = 32 };
 
 /* ---- fields ---- */
@@ -453,7 +453,7 @@ void runtime_put_rules(struct buf *out, const struct rules_table *t)
         p[ADDR_BYTES] = (unsigned char)s->protocol;
         p[ADDR_BYTES + 1] = (unsigned char)((s->node_port ? SERVICE_NODE_PORT : 0) |
                                             (s->masquerade ? SERVICE_MASQUERADE : 0) |
-                                            (s->masquerade_foreign ? SERVICE_FOREIGN : 0) |
+                                            (s->cluster_address ? SERVICE_CLUSTER : 0) |
                                             (s->ipvs ? SERVICE_IPVS : 0) | (s->silent ? SERVICE_SILENT : 0) |
                                             (s->local ? SERVICE_LOCAL : 0));
         put_le(p + ADDR_BYTES + 2, 0, 2);
@@ -476,7 +476,7 @@ static int get_service(struct str b, struct rules_service *s)
     s->node_port = b.p[ADDR_BYTES + 1] & SERVICE_NODE_PORT;
     s->masquerade = b.p[ADDR_BYTES + 1] & SERVICE_MASQUERADE;
     s->local = b.p[ADDR_BYTES + 1] & SERVICE_LOCAL;
-    s->masquerade_foreign = b.p[ADDR_BYTES + 1] & SERVICE_FOREIGN;
+    s->cluster_address = b.p[ADDR_BYTES + 1] & SERVICE_CLUSTER;
     s->ipvs = b.p[ADDR_BYTES + 1] & SERVICE_IPVS;
     s->silent = b.p[ADDR_BYTES + 1] & SERVICE_SILENT;
     s->affinity_s = (uint32_t)get_le(b.p + ADDR_BYTES + 4, 4);

@@ -22,7 +22,7 @@ struct rules_service {
     bool node_port;           /* vip.port on any of the node's addresses of vip's family */
     uint32_t affinity_s;      /* ClientIP affinity timeout; 0: none */
     bool masquerade;          /* source is rewritten (externalTrafficPolicy: Cluster from outside) */
-    bool masquerade_foreign;  /* that of clients only which are neither pods nor this node */
+    bool cluster_address;     /* clients that are neither pods nor this node are masqueraded */
     bool ipvs;                /* IPVS chooses among `backends`; not with node_port */
     bool silent;              /* without backends, connections are dropped and not rejected */
     const struct net_addr *backends; /* a change costs those whose place in the list changes */

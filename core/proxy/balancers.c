@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "port/address_pool.h"
 #include "proxy/segment.h"
+#include "proxy/table.h"
 #include "wire/http/http_server.h"
 
 enum { RETRY_MS = 1000, BACKLOG = 64, NAME_BYTES = 64, ANSWER_BYTES = 1024 };
@@ -17,7 +18,8 @@ struct balancer {
     struct net_addr offered; /* family 0: none */
     struct segment *segment; /* where; NULL: on no link of this node */
     uint16_t health_port;    /* 0: none */
-    struct http_server *health;
+    bool health6;            /* on IPv6, too */
+    struct http_server *health[2];
     struct loop_timer listen;
     bool told; /* that the port is not to be had */
 };
@@ -64,35 +66,46 @@ static void answer(void *ctx, struct http_request *r)
     http_reply_end(r);
 }
 
-static void start_listening(void *ctx)
+static int listen_on(struct balancer *b, uint8_t family, struct http_server **ret_server)
 {
     static const struct http_server_handlers handlers = {.begin = request_begins,
                                                          .body = request_body,
                                                          .complete = answer,
                                                          .aborted = request_aborted};
-    struct balancer *b = ctx;
     struct http_server_options o = {
         .loop = b->o->client->loop, .net = b->o->net, .handlers = &handlers, .ctx = b};
-    const struct net_addr any = {.family = 4, .port = b->health_port};
+    const struct net_addr any = {.family = family, .port = b->health_port};
     int rc = o.net.ops->listen(o.net.ctx, &any, BACKLOG, &o.listen_fd);
-    if (rc == 0 && (rc = http_server_new(&o, &b->health)) < 0)
+    if (rc == 0 && (rc = http_server_new(&o, ret_server)) < 0)
         o.net.ops->close(o.net.ctx, o.listen_fd);
+    return rc;
+}
+
+static void start_listening(void *ctx)
+{
+    struct balancer *b = ctx;
+    int rc = b->health[0] ? 0 : listen_on(b, 4, &b->health[0]);
+    if (rc == 0 && b->health6)
+        rc = listen_on(b, 6, &b->health[1]);
     if (rc < 0 && !b->told)
         log_err("service %s/%s: healthCheckNodePort %u: %s; tried until it is free", b->namespace,
                 b->name, b->health_port, err_text(rc));
     b->told = rc < 0;
     if (rc < 0)
-        loop_timer_set(o.loop, &b->listen, RETRY_MS);
+        loop_timer_set(b->o->client->loop, &b->listen, RETRY_MS);
 }
 
-static void set_health_port(struct balancer *b, uint16_t port)
+static void set_health_port(struct balancer *b, uint16_t port, bool six)
 {
-    if (port == b->health_port)
+    if (port == b->health_port && six == b->health6)
         return;
     loop_timer_cancel(b->o->client->loop, &b->listen);
-    if (b->health)
-        http_server_free(b->health);
-    b->health = NULL;
+    for (int i = 0; i < 2; i++) {
+        if (b->health[i])
+            http_server_free(b->health[i]);
+        b->health[i] = NULL;
+    }
+    b->health6 = six;
     b->health_port = port;
     if (port) /* later, since a service that had the port may go in this same turn */
         loop_timer_set(b->o->client->loop, &b->listen, 0);
@@ -138,20 +151,22 @@ static int offer(struct balancers *all, struct balancer *b, struct net_addr addr
 
 /* ---- services ---- */
 
-/* An endpoint may be in several slices. */
+/* An endpoint may be in several slices, and is there once for each family. */
 static int count_local(struct balancer *b, const struct json *const *slices, size_t count)
 {
-    struct map seen = {0};
+    struct map seen[2] = {0};
     int rc = 0;
     for (size_t i = 0; i < count; i++)
         for (const struct json *e = json_first(json_get(slices[i], "endpoints")); e && rc == 0;
              e = e->next)
             if (cstr_eq(json_path_cstr(e, "nodeName"), b->o->node_name) &&
                 json_path_bool(e, "conditions.ready", true))
-                rc = map_set(&seen, json_str(json_first(json_get(e, "addresses"))), b, NULL);
+                rc = map_set(&seen[cstr_eq(json_path_cstr(slices[i], "addressType"), "IPv6")],
+                             json_str(json_first(json_get(e, "addresses"))), b, NULL);
     if (rc == 0)
-        b->local_endpoints = seen.count;
-    map_done(&seen, NULL);
+        b->local_endpoints = seen[seen[1].count > seen[0].count].count;
+    map_done(&seen[0], NULL);
+    map_done(&seen[1], NULL);
     return rc;
 }
 
@@ -159,7 +174,7 @@ static void balancer_free(void *value)
 {
     if (!value)
         return;
-    set_health_port(value, 0);
+    set_health_port(value, 0, false);
     withdraw(value);
     mem_free(value);
 }
@@ -186,7 +201,8 @@ int balancers_set(struct balancers *all, struct str key, const struct json *serv
     int rc = count_local(b, slices, slice_count);
     if (rc < 0)
         return rc;
-    set_health_port(b, (uint16_t)json_path_i64(service, "spec.healthCheckNodePort", 0));
+    set_health_port(b, (uint16_t)json_path_i64(service, "spec.healthCheckNodePort", 0),
+                    table_has_family(service, 6));
     const bool serves = b->local_endpoints ||
                         !cstr_eq(json_path_cstr(service, "spec.externalTrafficPolicy"), "Local");
     return offer(all, b, serves ? pool_address(service) : (struct net_addr){0});

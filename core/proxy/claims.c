@@ -61,9 +61,9 @@ static bool same_backends(const struct net_addr *a, const struct net_addr *b, si
 static bool same_rule(const struct rules_service *a, const struct rules_service *b)
 {
     if (a->affinity_s != b->affinity_s || a->masquerade != b->masquerade || a->local != b->local ||
-        a->masquerade_foreign != b->masquerade_foreign || a->ipvs != b->ipvs ||
-        a->silent != b->silent || a->backend_count != b->backend_count ||
-        a->inside_count != b->inside_count || a->source_count != b->source_count)
+        a->cluster_address != b->cluster_address || a->ipvs != b->ipvs || a->silent != b->silent ||
+        a->backend_count != b->backend_count || a->inside_count != b->inside_count ||
+        a->source_count != b->source_count)
         return false;
     for (size_t i = 0; i < a->source_count; i++)
         if (a->sources[i].bits != b->sources[i].bits ||
@@ -195,11 +195,18 @@ int claims_set(struct claims *c, struct str owner, const char *rank,
 
 /* ---- what the kernel gets ---- */
 
+static bool outranks(const struct claim *a, const struct claim *b)
+{
+    if (a->rule->cluster_address != b->rule->cluster_address)
+        return a->rule->cluster_address;
+    return strcmp(a->rank, b->rank) < 0;
+}
+
 static const struct rules_service *winner(struct target *t)
 {
     struct claim *claim, *best = NULL;
     LIST_EACH(claim, &t->claims, link)
-    if (!best || strcmp(claim->rank, best->rank) < 0)
+    if (!best || outranks(claim, best))
         best = claim;
     return best ? best->rule : NULL;
 }

@@ -1,7 +1,8 @@
 /*
  * Who has which address and port, and what of that the kernel has been given. Several owners may
- * claim the same one; the kernel gets the rule of the lowest rank, and of one owner's the first.
- * Each call costs what it changes, however many claims there are.
+ * claim the same one; the kernel gets the rule whose cluster address it is, else that of the lowest
+ * rank, and of one owner's the first. Each call costs what it changes, however many claims there
+ * are.
  */
 #ifndef PROXY_CLAIMS_H
 #define PROXY_CLAIMS_H

@@ -195,7 +195,7 @@ static int add_rule(const struct context *c, const struct net_addr *vip, bool no
         .vip = *vip,
         .node_port = node_port,
         .masquerade = reach != REACH_CLUSTER && !local,
-        .masquerade_foreign = reach == REACH_CLUSTER && !local,
+        .cluster_address = reach == REACH_CLUSTER,
         .ipvs = c->in->ipvs && !node_port,
         .local = reach != REACH_CLUSTER && local,
         .affinity_s = sticky ? (uint32_t)json_path_i64(spec, "sessionAffinityConfig.clientIP.timeoutSeconds", 10800) : 0,
@@ -213,8 +213,7 @@ static int add_rule(const struct context *c, const struct net_addr *vip, bool no
     return rc < 0 ? rc : append(c->in, &rule);
 }
 
-/* A Service without the list is of IPv4. */
-static bool has_family(const struct json *service, uint8_t family)
+bool table_has_family(const struct json *service, uint8_t family)
 {
     const struct json *list = json_path(service, "spec.ipFamilies");
     for (const struct json *j = json_first(list); j; j = j->next)
@@ -227,7 +226,7 @@ static int add_vip(const struct context *c, struct str ip, enum reach reach)
 {
     struct net_addr vip;
     if (net_addr_parse(ip, false, &vip) < 0 || net_addr_same_ip(&vip, &c->in->dns_addr) ||
-        !has_family(c->service, vip.family))
+        !table_has_family(c->service, vip.family))
         return 0;
     if (net_addr_same_ip(&vip, &(struct net_addr){.family = vip.family}))
         return 0; /* no packet goes there, and in the kernel's maps it stands for the node's ports */
@@ -253,7 +252,7 @@ static int add_node_port(const struct context *c, uint8_t family)
 {
     const struct net_addr any = {.family = family, .port = (uint16_t)json_path_i64(c->port, "nodePort", 0)};
     struct net_addr own = c->in->node.addrs[family == 6];
-    if (!any.port || !has_family(c->service, family))
+    if (!any.port || !table_has_family(c->service, family))
         return 0;
     own.port = any.port;
     int rc = add_rule(c, &any, true, REACH_OUTSIDE);

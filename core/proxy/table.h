@@ -11,6 +11,7 @@ struct table_node { /* what rules depend on of this node's Node */
 };
 
 void table_node_read(const struct json *node, struct table_node *ret_node);
+bool table_has_family(const struct json *service, uint8_t family); /* one that names none is of IPv4 */
 
 struct table_input {
     struct arena *arena; /* the table lives in it */

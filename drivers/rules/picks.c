@@ -50,7 +50,7 @@ uint32_t picks_number(const struct rules_service *s, bool inside)
     if (inside)
         flags |= INSIDE;
     else
-        flags |= s->masquerade ? MASQUERADE : s->masquerade_foreign ? MASQUERADE_FOREIGN : 0;
+        flags |= s->masquerade ? MASQUERADE : s->cluster_address ? MASQUERADE_FOREIGN : 0;
     if (s->ipvs && !inside)
         return flags | SIZE_VIRTUAL << SIZE_SHIFT;
     while (backends_of_size(size) < count)

@@ -98,13 +98,13 @@ static int remove_table(const struct family *f, const char *name, struct err *er
     return rc;
 }
 
-static int apply_family(const struct family *f, const struct policy_table *t, struct err *err)
+static int apply_family(const struct family *f, const struct policy_table *t, bool *found,
+                        struct err *err)
 {
     const bool a = nft_chain_exists(f->number, tables[0], policy_directions[0]);
     const bool b = nft_chain_exists(f->number, tables[1], policy_directions[0]);
     const bool needed = policy_entries_isolate(t->at, t->count, f->number);
-    if (t->partial && needed && !a && !b)
-        return err_set(err, E_NOT_FOUND, "another program has removed the table of policies");
+    *found |= a || b;
     if (t->partial)
         return a || b ? put_table(f, tables[b], t, err) : 0;
     if (needed && !a && !b)
@@ -139,9 +139,13 @@ static int forget_inherited(const struct family *f, const struct policy_table *t
 
 int policy_apply(const struct policy_table *t, struct err *err)
 {
+    bool found = false;
     int rc = 0;
     for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
-        if ((rc = apply_family(&match_families[i], t, err)) == 0)
+        if ((rc = apply_family(&match_families[i], t, &found, err)) == 0)
             rc = forget_inherited(&match_families[i], t, err);
+    if (rc == 0 && t->partial && !found)
+        return err_set(err, E_NOT_FOUND,
+                       "another program has removed their table, which will be made anew");
     return rc;
 }

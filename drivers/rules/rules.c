@@ -189,9 +189,20 @@ static int apply_family(const struct family *f, const struct rules_table *t, str
     return rc < 0 ? rc : conntrack_flush_stale(f, t, err);
 }
 
+/* The rules do not need it, but the sockets of the service's pods and clients do. */
+static void want_sctp(const struct rules_table *t)
+{
+    size_t i = 0;
+    while (i < t->service_count && t->services[i].protocol != RULES_SCTP)
+        i++;
+    if (i < t->service_count)
+        modules_want("sctp");
+}
+
 int rules_apply(const struct rules_table *t, struct err *err)
 {
     int rc = check(t, err);
+    want_sctp(t);
     for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
         rc = apply_family(&match_families[i], t, err);
     return rc;

@@ -21,6 +21,8 @@ MODULES = [
     "links",
     "on_node",
     "services",
+    "service_fields",
+    "service_reports",
     "policies",
     "ingresses",
     "names",

@@ -95,9 +95,10 @@ class Testbed(hosts.Hosts):
     def k(self, *words: str) -> str:
         return str(self.kubectl("node1", *words, timeout=90))
 
-    def apply(self, *objects: Object) -> None:
-        self.kubectl("node1", "apply", "--validate=false", "--server-side", "--force-conflicts", "-f", "-",
-                     input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    def apply(self, *objects: Object) -> Any:
+        """Returns the object as it is now; of several, a list."""
+        return json.loads(self.kubectl("node1", "apply", "--validate=false", "--server-side", "--force-conflicts", "-f", "-",
+                                       "-o", "json", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})))
 
     def field(self, what: str, path: str) -> str:
         return self.k("get", what, "-o", f"jsonpath={{{path}}}")

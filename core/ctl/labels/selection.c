@@ -214,6 +214,16 @@ static void offer(void *arg, void *selection)
         member_add(s, new->pod);
 }
 
+void selecting_touch(struct selecting *u, const struct object *pod)
+{
+    for (struct selection_member *m = selecting_find(u, pod->namespace, pod->name); m;
+         m = m->sibling) {
+        if (list_empty(&m->changed))
+            list_push_back(&m->of->changed, &m->changed);
+        enqueue(u, m->of->key, m->of->count);
+    }
+}
+
 static void pod_changed(void *unit, struct object *old, struct object *new)
 {
     struct selecting *u = unit;
@@ -224,12 +234,7 @@ static void pod_changed(void *unit, struct object *old, struct object *new)
     const struct json *labels = json_path(pod, "metadata.labels");
     if (pod)
         shelves_suitors(&u->shelves, new->namespace, labels, offer, &(struct arrival){new, labels});
-    for (struct selection_member *m = selecting_find(u, any->namespace, any->name); m;
-         m = m->sibling) {
-        if (list_empty(&m->changed))
-            list_push_back(&m->of->changed, &m->changed);
-        enqueue(u, m->of->key, m->of->count);
-    }
+    selecting_touch(u, any);
 }
 
 int selecting_init(struct selecting *u)

@@ -46,6 +46,8 @@ int selecting_init(struct selecting *u) MUST_CHECK;
 void selecting_done(struct ctl_unit *unit);
 /* Enqueues the key of an object, as late as a change of one of its pods would. */
 void selecting_enqueue(struct selecting *u, const struct object *o);
+/* Has the pod read again by those that select it, as if it had changed. */
+void selecting_touch(struct selecting *u, const struct object *pod);
 /* A pod in all selections, chained by `sibling`; NULL: in none. */
 struct selection_member *selecting_find(const struct selecting *u, const char *ns, const char *pod);
 

@@ -54,7 +54,8 @@ static bool look_at_node(void *ctx, struct object *o)
 /* What no machine has as its own: loopback, unspecified, link-local, and the cluster's Services. */
 static bool is_special(const struct net_addr *at)
 {
-    static const char *const ranges[] = {"127.0.0.0/8", "0.0.0.0/8", "169.254.0.0/16", "10.96.0.0/12", "::/127", "fe80::/10"};
+    static const char *const ranges[] = {"127.0.0.0/8", "0.0.0.0/8", "169.254.0.0/16", "10.96.0.0/12",
+                                         "fd00:10:96::/108", "::/127", "fe80::/10"};
     struct net_prefix p;
     for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++)
         if (net_prefix_parse(str_of(ranges[i]), &p) == 0 && net_prefix_contains(&p, at))

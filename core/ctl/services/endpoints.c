@@ -18,7 +18,7 @@ static struct json *address_of(struct arena *a, const struct json *service, cons
     struct json *e = json_new(a, JSON_OBJECT);
     if (service_names_pod(service, pod))
         json_set_str(a, e, "hostname", json_path_str(pod, "spec.hostname"));
-    json_set_str(a, e, "ip", json_path_str(pod, "status.podIP"));
+    json_set_cstr(a, e, "ip", service_pod_address(pod, service_family(service, 0)));
     if (json_path_cstr(pod, "spec.nodeName")[0])
         json_set_str(a, e, "nodeName", json_path_str(pod, "spec.nodeName"));
     json_set(a, e, "targetRef", service_target_ref(a, pod));
@@ -53,7 +53,7 @@ static int read_pod(void *service, struct arena *a, struct selection_member *m, 
     bool always = json_path_bool(service, "spec.publishNotReadyAddresses", false);
     struct json *ports = service_ports(a, service, pod);
     drop_empty_names(ports);
-    if (service_pod_serves(pod) && (always || ctl_pod_active(pod)) &&
+    if (service_pod_address(pod, service_family(service, 0)) && (always || ctl_pod_active(pod)) &&
         (json_count(ports) || !json_count(json_path(service, "spec.ports")))) {
         now = backend_new(address_of(a, service, pod), ports, always || ctl_pod_ready(pod));
         if (!now)
@@ -204,7 +204,7 @@ static void endpoints_changed(void *unit, struct object *old, struct object *new
 int endpoints_start(struct ctl *c)
 {
     struct service_unit *u;
-    int rc = service_unit_start(c, "endpoints", reconcile, &u);
+    int rc = service_unit_start(c, sizeof *u, "endpoints", reconcile, &u);
     if (rc < 0)
         return rc;
     u->selecting.state_size = sizeof(struct addresses);

@@ -3,14 +3,23 @@
  * slices for each set of resolved ports. Source: kubernetes.io, "EndpointSlices"; KEP-752.
  *
  * A pod stays in the slice that it was put in, so its change writes that slice alone. What each slice
- * should say is kept here, and it is written until the cache shows it so.
+ * should say is kept here, and it is written until the cache shows it so. Each address family has a
+ * controller of its own.
  */
 #include "base/assert.h"
 #include "base/limits.h"
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"
+#include "ctl/services/zones.h"
 
-enum { SLICE_ENDPOINTS = 100, SLICES_A_PASS = 32, NAME_SIZE = 254 };
+enum { SLICE_ENDPOINTS = 100, SLICES_A_PASS = 32, NAME_SIZE = 254, RESHARE_MS = 1000 };
+
+struct slices_unit {
+    struct service_unit services;
+    const char *family, *index;
+    struct zones zones;
+    struct map automatic; /* keys of the Services whose hints depend on all nodes */
+};
 
 struct slice {
     struct slice *next;
@@ -22,12 +31,15 @@ struct slice {
 
 struct layout { /* the state of a selection */
     bool begun;
+    const char *told; /* of automatic hints */
     struct slice *slices;
     struct map found; /* name of a pod -> the slice that had it at the beginning */
 };
 
 struct pass {
     struct service_unit *unit;
+    struct slices_unit *own; /* the same */
+    bool automatic;
     struct arena *arena;
     struct plan *plan;
     const struct object *object;
@@ -36,15 +48,31 @@ struct pass {
     struct map wanted; /* names of slices */
 };
 
-static struct json *endpoint_of(struct arena *a, const struct json *service, const struct json *pod)
+static bool has_automatic_hints(const struct json *service)
 {
+    const struct json *annotations = json_path(service, "metadata.annotations");
+    const struct json *older = json_get(annotations, "service.kubernetes.io/topology-aware-hints");
+    const char *mode = json_cstr(older ? older : json_get(annotations, "service.kubernetes.io/topology-mode"));
+    return cstr_eq(mode, "Auto") || cstr_eq(mode, "auto");
+}
+
+static void add_hint(struct arena *a, struct json *endpoint, const char *list, const char *name)
+{
+    struct json *hints = name[0] ? json_array_at(a, json_object_at(a, endpoint, "hints"), list) : NULL;
+    if (hints)
+        json_set_cstr(a, json_append(a, hints, json_new(a, JSON_OBJECT)), "name", name);
+}
+
+static struct json *endpoint_of(const struct pass *w, struct arena *a, const struct json *pod, const struct zone *zone)
+{
+    const struct json *service = w->service;
     struct json *e = json_new(a, JSON_OBJECT);
     struct json *addresses = json_array_at(a, e, "addresses"), *c = json_object_at(a, e, "conditions");
     bool leaving = !json_absent(json_path(pod, "metadata.deletionTimestamp"));
     bool serving = ctl_pod_ready(pod);
     bool always = json_path_bool(service, "spec.publishNotReadyAddresses", false);
 
-    json_append(a, addresses, json_new_str(a, json_path_str(pod, "status.podIP")));
+    json_append(a, addresses, json_new_cstr(a, service_pod_address(pod, w->own->family)));
     json_set_bool(a, c, "ready", always || (serving && !leaving));
     json_set_bool(a, c, "serving", serving);
     json_set_bool(a, c, "terminating", leaving);
@@ -53,6 +81,14 @@ static struct json *endpoint_of(struct arena *a, const struct json *service, con
     if (json_path_cstr(pod, "spec.nodeName")[0])
         json_set_str(a, e, "nodeName", json_path_str(pod, "spec.nodeName"));
     json_set(a, e, "targetRef", service_target_ref(a, pod));
+    if (zone)
+        json_set_cstr(a, e, "zone", zone->name);
+    const char *distribution = json_path_cstr(service, "spec.trafficDistribution");
+    if (w->automatic || !distribution[0] || !json_path_bool(c, "ready", false))
+        return e;
+    add_hint(a, e, "forZones", json_path_cstr(e, "zone"));
+    if (cstr_eq(distribution, "PreferSameNode"))
+        add_hint(a, e, "forNodes", json_path_cstr(e, "nodeName"));
     return e;
 }
 
@@ -91,7 +127,7 @@ static bool take_over(void *ctx, struct object *o)
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *tree = is_ours(w, o) ? object_json(o, &a) : NULL;
-    if (!cstr_eq(json_path_cstr(tree, "addressType"), "IPv4"))
+    if (!cstr_eq(json_path_cstr(tree, "addressType"), w->own->family))
         return true;
     struct slice *s = add_slice(w->layout, o->name);
     for (const struct json *e = json_first(json_get(tree, "endpoints")); e && s; e = e->next)
@@ -135,10 +171,13 @@ static int read_pod(void *ctx, struct arena *a, struct selection_member *m, cons
     struct pass *w = ctx;
     struct backend *was = m->kept, *now = NULL;
     struct slice *home = was ? was->slice : map_get(&w->layout->found, str_of(m->name));
-    if (service_pod_serves(pod)) {
-        now = backend_new(endpoint_of(a, w->service, pod), service_ports(a, w->service, pod), ctl_pod_ready(pod));
+    if (service_pod_address(pod, w->own->family)) {
+        struct zone *zone = zones_of_node(&w->own->zones, json_path_cstr(pod, "spec.nodeName"));
+        const struct json *e = endpoint_of(w, a, pod, zone);
+        now = backend_new(e, service_ports(a, w->service, pod), json_path_bool(e, "conditions.ready", false));
         if (!now)
             return -E_NOMEM;
+        now->zone = zone;
     }
     if (backend_same(was, now)) {
         mem_free(now);
@@ -171,6 +210,60 @@ static int drop_empty(struct layout *l)
     return l->slices || add_slice(l, "") ? 0 : -E_NOMEM;
 }
 
+/* ---- automatic hints ---- */
+
+static void share_out(struct pass *w, const struct selection *s)
+{
+    struct zones *zones = &w->own->zones;
+    struct selection_member *m;
+    const char *why_not = NULL;
+    zones_begin(zones);
+    LIST_EACH(m, &s->members, link) {
+        const struct backend *b = m->kept;
+        if (b && b->ready && b->zone)
+            b->zone->endpoints++;
+        else if (b && b->ready)
+            why_not = "One or more endpoints do not have a zone specified";
+    }
+    why_not = why_not ? why_not : zones_share(zones);
+    LIST_EACH(m, &s->members, link) {
+        struct backend *b = m->kept;
+        struct zone *serves = b && b->ready && !why_not ? zones_assign(zones, b->zone) : NULL;
+        if (b && b->serves != serves) {
+            b->serves = serves;
+            b->slice->verified = 0;
+        }
+    }
+    const char *state = why_not ? why_not : "Topology Aware Hints has been enabled";
+    const char *message = arena_printf(w->arena, "%s, addressType: %s", state, w->own->family);
+    if (state != w->layout->told && message)
+        plan_event(w->plan, w->service, why_not ? "Warning" : "Normal",
+                   why_not ? "TopologyAwareHintsDisabled" : "TopologyAwareHintsEnabled", "endpoint-slice-controller", message);
+    w->layout->told = state;
+}
+
+static bool touch_pod(void *unit, struct object *pod)
+{
+    selecting_touch(unit, pod);
+    return true;
+}
+
+static void node_changed(void *unit, struct object *old, struct object *new)
+{
+    struct slices_unit *u = unit;
+    struct arena a CLEANUP_ARENA;
+    struct map_iter it;
+    struct str key;
+    void *value;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const char *name = (new ? new : old)->name;
+    const unsigned changes = zones_note(&u->zones, name, object_read(new, &a));
+    if (changes & ZONES_MOVED)
+        cache_index_each(u->services.selecting.pods, "node", name, touch_pod, u);
+    for (map_iter_init(&u->automatic, &it); changes && map_iter_next(&u->automatic, &it, &key, &value);)
+        controller_enqueue_after(u->services.selecting.unit.controller, key.p, RESHARE_MS);
+}
+
 /* ---- writing ---- */
 
 /* False: nothing had to be looked at. */
@@ -190,11 +283,11 @@ static bool settle(struct pass *w, struct slice *s)
         if (o || map_has(&w->wanted, str_of(name)))
             s->name[0] = 0;
     }
-    struct json *tree = slice_new(a, SLICES_OF_PODS, "Service", w->service, s->name, "IPv4");
+    struct json *tree = slice_new(a, SLICES_OF_PODS, "Service", w->service, s->name, w->own->family);
     struct json *endpoints = json_array_at(a, tree, "endpoints");
     json_set(a, tree, "ports", ctl_tree(a, ports_of(s)));
     LIST_EACH(b, &s->backends, link)
-        json_append(a, endpoints, ctl_tree(a, b->address));
+        add_hint(a, json_append(a, endpoints, ctl_tree(a, b->address)), "forZones", b->serves ? b->serves->name : "");
     if (!slice_write(w->plan, w->unit->out, tree) && o)
         s->verified = o->resource_version;
     return true;
@@ -233,14 +326,14 @@ static int write_slices(struct pass *w, const char *key)
         plan_requeue(w->plan, 1);
     }
     plan_barrier(w->plan);
-    cache_index_each(w->unit->out, SLICES_OF_PODS, key, drop_unwanted, w);
+    cache_index_each(w->unit->out, w->own->index, key, drop_unwanted, w);
     map_done(&w->wanted, NULL);
     return rc;
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
-    struct pass w = {.unit = ctx, .arena = a, .plan = p};
+    struct pass w = {.unit = ctx, .own = ctx, .arena = a, .plan = p};
     struct selection *s;
     const char *ns, *name;
     int rc = controller_key(a, key, &ns, &name);
@@ -249,10 +342,16 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         return err_set(err, -rc, "key: %s", err_text(rc));
     w.object = cache_get(w.unit->services, ns, name);
     w.service = object_json(w.object, a);
-    if (!service_selects(w.service) || w.object->deleting) {
+    w.automatic = has_automatic_hints(w.service);
+    if (!w.automatic)
+        map_remove(&w.own->automatic, str_make(key, strlen(key) + 1));
+    else if (map_set(&w.own->automatic, str_make(key, strlen(key) + 1), ctx, NULL) < 0)
+        return -E_NOMEM;
+    if (!service_selects(w.service) || w.object->deleting ||
+        (!cstr_eq(service_family(w.service, 0), w.own->family) && !cstr_eq(service_family(w.service, 1), w.own->family))) {
         selection_close(&w.unit->selecting, key);
         if (w.service && !w.object->deleting) /* else they are the garbage collector's */
-            cache_index_each(w.unit->out, SLICES_OF_PODS, key, drop_unwanted, &w);
+            cache_index_each(w.unit->out, w.own->index, key, drop_unwanted, &w);
         return 0;
     }
     rc = selection_open(&w.unit->selecting, key, w.service, true, (uint64_t)w.object->resource_version, &s);
@@ -260,19 +359,42 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         return rc;
     w.layout = s->state;
     if (!w.layout->begun)
-        cache_index_each(w.unit->out, SLICES_OF_PODS, key, take_over, &w);
+        cache_index_each(w.unit->out, w.own->index, key, take_over, &w);
     w.layout->begun = true;
     rc = selection_refresh(s, p, read_pod, &w);
+    if (rc > 0 && w.automatic)
+        share_out(&w, s);
     return rc <= 0 ? rc : write_slices(&w, key);
+}
+
+static void unit_done(struct ctl_unit *unit)
+{
+    struct slices_unit *u = (struct slices_unit *)unit;
+    selecting_done(unit);
+    zones_done(&u->zones);
+    map_done(&u->automatic, NULL);
+}
+
+static int start_family(struct ctl *c, const char *name, const char *family, const char *index)
+{
+    struct service_unit *u;
+    struct cache *nodes;
+    int rc = service_unit_start(c, sizeof(struct slices_unit), name, reconcile, &u);
+    if (rc < 0)
+        return rc;
+    ((struct slices_unit *)u)->family = family;
+    ((struct slices_unit *)u)->index = index;
+    u->selecting.unit.done = unit_done;
+    u->selecting.state_size = sizeof(struct layout);
+    u->selecting.state_done = layout_done;
+    rc = cache_index_add(u->selecting.pods, "node", ctl_index_pod_node);
+    if (rc == 0)
+        rc = ctl_unit_listen(&u->selecting.unit, "/api/v1/nodes", node_changed, &nodes);
+    return rc < 0 ? rc : slices_listen(&u->selecting.unit, index, &u->out);
 }
 
 int endpointslice_start(struct ctl *c)
 {
-    struct service_unit *u;
-    int rc = service_unit_start(c, "endpointslice", reconcile, &u);
-    if (rc < 0)
-        return rc;
-    u->selecting.state_size = sizeof(struct layout);
-    u->selecting.state_done = layout_done;
-    return slices_listen(&u->selecting.unit, SLICES_OF_PODS, &u->out);
+    int rc = start_family(c, "endpointslice", "IPv4", SLICES_OF_PODS);
+    return rc < 0 || !c->pod_range6.addr.family ? rc : start_family(c, "endpointslice-ipv6", "IPv6", SLICES_OF_PODS6);
 }

@@ -1,11 +1,11 @@
 /* Services and the pods that they select. See service_pods.h. */
 #include "ctl/services/service_pods.h"
 
-int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn *reconcile,
+int service_unit_start(struct ctl *c, size_t size, const char *name, controller_reconcile_fn *reconcile,
                        struct service_unit **ret_unit)
 {
     struct ctl_unit *u;
-    int rc = ctl_unit_new(c, sizeof(struct service_unit), name, reconcile, &u);
+    int rc = ctl_unit_new(c, size, name, reconcile, &u);
     if (rc < 0)
         return rc;
     struct service_unit *s = (struct service_unit *)u;
@@ -31,9 +31,20 @@ bool service_selects(const struct json *service)
            !cstr_eq(json_path_cstr(service, "spec.type"), "ExternalName");
 }
 
-bool service_pod_serves(const struct json *pod)
+const char *service_family(const struct json *service, uint32_t place)
 {
-    return json_path_cstr(pod, "status.podIP")[0] && !ctl_pod_finished(pod);
+    const char *family = json_cstr(json_at(json_path(service, "spec.ipFamilies"), place));
+    return family[0] || place ? family : "IPv4";
+}
+
+const char *service_pod_address(const struct json *pod, const char *family)
+{
+    const char *const ips[] = {json_path_cstr(pod, "status.podIP"),
+                               json_path_cstr(json_at(json_path(pod, "status.podIPs"), 1), "ip")};
+    for (size_t i = 0; i < sizeof ips / sizeof ips[0] && !ctl_pod_finished(pod); i++)
+        if (ips[i][0] && cstr_eq(family, strchr(ips[i], ':') ? "IPv6" : "IPv4"))
+            return ips[i];
+    return NULL;
 }
 
 struct backend *backend_new(const struct json *address, const struct json *ports, bool ready)

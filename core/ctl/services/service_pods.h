@@ -15,19 +15,23 @@ struct service_unit {
 struct backend {
     struct list link;    /* in its slice */
     struct slice *slice;
+    struct zone *zone, *serves; /* where it is, and what its hint says; NULL: not known, none */
     bool ready;
     const char *ports; /* JSON, like the address */
     char address[];
 };
 
-/* Wires services and their pods to the unit's keys ("ns/service"). */
-int service_unit_start(struct ctl *c, const char *name, controller_reconcile_fn *reconcile,
+/* Wires services and their pods to the unit's keys ("ns/service"). size: of what embeds the unit. */
+int service_unit_start(struct ctl *c, size_t size, const char *name, controller_reconcile_fn *reconcile,
                        struct service_unit **ret_unit) MUST_CHECK;
 
 /* Nothing can be created in a namespace that is being deleted. */
 bool service_may_create(const struct service_unit *u, const char *ns);
 bool service_selects(const struct json *service); /* are its endpoints those of pods? */
-bool service_pod_serves(const struct json *pod);  /* it has an address and has not finished */
+/* Its families by their places, "IPv4" or "IPv6"; "": there is no second. */
+const char *service_family(const struct json *service, uint32_t place);
+/* NULL: it has none of that family, or has finished. */
+const char *service_pod_address(const struct json *pod, const char *family);
 /* For mem_free. NULL: out of memory. */
 struct backend *backend_new(const struct json *address, const struct json *ports, bool ready);
 bool backend_same(const struct backend *a, const struct backend *b); /* either may be NULL */

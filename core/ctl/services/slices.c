@@ -22,7 +22,14 @@ static void index_managed(const char *manager, const struct json *tree,
 
 static void index_of_pods(const struct json *tree, void (*emit)(void *, const char *), void *arg)
 {
-    index_managed(SLICES_OF_PODS, tree, emit, arg);
+    if (!cstr_eq(json_path_cstr(tree, "addressType"), "IPv6"))
+        index_managed(SLICES_OF_PODS, tree, emit, arg);
+}
+
+static void index_of_pods6(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    if (cstr_eq(json_path_cstr(tree, "addressType"), "IPv6"))
+        index_managed(SLICES_OF_PODS, tree, emit, arg);
 }
 
 static void index_mirrored(const struct json *tree, void (*emit)(void *, const char *), void *arg)
@@ -54,13 +61,13 @@ static void mirrored_changed(void *unit, struct object *old, struct object *new)
     enqueue_service(unit, SLICES_MIRRORED, new);
 }
 
-int slices_listen(struct ctl_unit *u, const char *manager, struct cache **ret_cache)
+int slices_listen(struct ctl_unit *u, const char *index, struct cache **ret_cache)
 {
-    bool mirrored = cstr_eq(manager, SLICES_MIRRORED);
+    bool mirrored = cstr_eq(index, SLICES_MIRRORED);
+    cache_index_fn *of_pods = cstr_eq(index, SLICES_OF_PODS6) ? index_of_pods6 : index_of_pods;
     int rc = ctl_unit_listen(u, "/apis/discovery.k8s.io/v1/endpointslices",
                              mirrored ? mirrored_changed : of_pods_changed, ret_cache);
-    return rc < 0 ? rc
-                  : cache_index_add(*ret_cache, manager, mirrored ? index_mirrored : index_of_pods);
+    return rc < 0 ? rc : cache_index_add(*ret_cache, index, mirrored ? index_mirrored : of_pods);
 }
 
 struct json *slice_new(struct arena *a, const char *manager, const char *owner_kind,

@@ -6,10 +6,12 @@
 
 #define SLICES_OF_PODS  "endpointslice-controller.k8s.io"
 #define SLICES_MIRRORED "endpointslicemirroring-controller.k8s.io"
+#define SLICES_OF_PODS6 \
+    "IPv6" /* no manager: the index of SLICES_OF_PODS leaves that family to this one */
 
-/* The cache, with an index named as the manager (one of the two above) of its slices by
+/* The cache, with one of the three indexes above, of the slices by
  * "namespace/service". A change of one of them enqueues that key. */
-int slices_listen(struct ctl_unit *u, const char *manager, struct cache **ret_cache) MUST_CHECK;
+int slices_listen(struct ctl_unit *u, const char *index, struct cache **ret_cache) MUST_CHECK;
 
 /* Without endpoints and ports yet; with the labels of its owner, a Service or Endpoints. */
 struct json *slice_new(struct arena *a, const char *manager, const char *owner_kind,

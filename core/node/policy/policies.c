@@ -250,6 +250,8 @@ static void note_isolation(struct arena *a, struct subject *s, const struct poli
         in || out ? arena_printf(a, "Ingress is %s%s; egress is %s%s", in ? "limited by " : "open",
                                  in ? in : "", out ? "limited by " : "open", out ? out : "")
                   : NULL;
+    if (!pod->addr_count)
+        return;
     s->untold |= !cstr_eq(text ? text : "", s->isolation ? s->isolation : "");
     node_text_set(&s->isolation, text);
 }
@@ -294,7 +296,7 @@ static void retell(void *ctx)
     struct map_iter it;
     map_iter_init(&w->subjects, &it);
     for (const struct subject *s; (s = next_subject(w, &it));)
-        if (s->isolation && !s->untold)
+        if (s->isolation && !s->untold && held_addrs(s->pod))
             tell(w, s);
 }
 

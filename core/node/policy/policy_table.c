@@ -237,7 +237,7 @@ void policy_table_add(struct policy_input *in, const struct json *policy)
     for (size_t i = 0; selected && i < in->pod_count; i++) {
         selected[i] = cstr_eq(in->pods[i].namespace, c.namespace) &&
                       selector_matches(&s, json_path(in->pods[i].tree, "metadata.labels"));
-        any |= selected[i];
+        any |= selected[i] && in->pods[i].addr_count;
     }
     for (c.direction = POLICY_INGRESS; c.direction <= POLICY_EGRESS && any; c.direction++) {
         const struct json *type = json_first(json_path(policy, "spec.policyTypes"));

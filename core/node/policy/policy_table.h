@@ -28,8 +28,8 @@ struct policy_input {
 
 /* Of a pod in the policy's namespace. True also when memory has run out. */
 bool policy_selects(struct arena *a, const struct json *policy, const struct json *pod);
-/* Adds nothing for a policy that selects none of the pods. The result is worthless once the arena
- * or the buffer has failed. */
+/* Adds nothing for a policy that selects no pod with an address. The result is worthless once the
+ * arena or the buffer has failed. */
 void policy_table_add(struct policy_input *in, const struct json *policy);
 /* Of buffers of entries. former: NULL for a whole table. */
 struct policy_table policy_table_of(const struct buf *entries, const struct buf *former);

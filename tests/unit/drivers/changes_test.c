@@ -13,21 +13,24 @@
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 
-enum { MANY = 3000, PORT = 8080, WAIT_S = 20 };
+enum { MANY = 3000, PORT = 8080, WAIT_S = 20, KILLED = 9 };
 enum network { SERVICES = 1, BACKENDS, CLIENTS };
 
 static uint8_t family;
 static size_t netlink_bytes;
-static int server;
+static int server, steps_left /* of netlink, until the process ends; 0: any number */;
 static struct net_addr backends[MANY];
 
 ssize_t send(int fd, const void *bytes, size_t size, int flags)
 {
+    if (steps_left && --steps_left == 0)
+        _exit(KILLED);
     netlink_bytes += size;
     return sendto(fd, bytes, size, flags, NULL, 0);
 }
@@ -219,6 +222,9 @@ static void a_change_costs_the_same_among_many_policies_and_peers(void **state)
     (void)state;
     const size_t alone = cost_of_a_new_pod_and_peer(1, 1);
     assert_in_range(cost_of_a_new_pod_and_peer(100, MANY), 1, alone);
+    assert_int_equal(system("nft flush ruleset"), 0); /* then only a whole table will do */
+    assert_int_equal(policy_apply(&(struct policy_table){.partial = true}, &(struct err){0}),
+                     -E_NOT_FOUND);
 }
 
 /* ---- choices ---- */
@@ -281,6 +287,38 @@ static void source_ranges_of_any_length_may_overlap(void **state)
     assert_true(ask(1000, open.vip));
 }
 
+/* ---- faults ---- */
+
+static void after_a_death_at_any_step_services_and_policies_hold_and_converge(void **state)
+{
+    static const char isolating[] = "nft list ruleset | grep -c 'goto ingress-'";
+    const struct policy_entry entries[] = {{.kind = POLICY_INGRESS},
+                                           {.kind = POLICY_POD, .first = backends[0]}};
+    const struct policy_table closed = {.at = entries, .count = 2};
+    struct rules_service before = service(0, 1), after = before;
+    int status, step = 0;
+    (void)state;
+    after.backends++, after.affinity_s = 600;
+    do {
+        apply(&before, 1, NULL);
+        enforce(closed);
+        assert_int_equal(backend_for(0, &before), 0);
+        assert_int_equal(number_from(isolating), 1);
+        step++;
+        if (fork() == 0) {
+            steps_left = step;
+            apply(&after, 1, &before);
+            apply(&after, 1, NULL);
+            enforce(closed);
+            _exit(0);
+        }
+        assert_true(wait(&status) > 0);
+        assert_in_range(backend_for(0, &before), 0, 1);
+        assert_in_range(number_from(isolating), 1, 2);
+    } while (WEXITSTATUS(status) == KILLED);
+    assert_true(status == 0 && step > 10);
+}
+
 #define T(f) cmocka_unit_test_setup(f, setup)
 int main(void)
 {
@@ -291,6 +329,7 @@ int main(void)
         T(each_of_many_backends_gets_its_share),
         T(only_the_clients_of_a_backend_that_goes_are_moved),
         T(source_ranges_of_any_length_may_overlap),
+        T(after_a_death_at_any_step_services_and_policies_hold_and_converge),
     };
     int failed = 0;
     if (geteuid() != 0) {

@@ -17,6 +17,7 @@
 
 #include "base/buf.h"
 #include "drivers/netif/netif.h"
+#include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 
 #define NODE "192.0.2.1"
@@ -212,6 +213,43 @@ static void what_listens_on_loopback_is_the_nodes_own(void **state)
     close(fd);
 }
 
+/* CVE-2020-8558, also where somebody else has let the card route such addresses. */
+static void nor_does_a_neighbour_reach_loopback(void **state)
+{
+    struct sockaddr_in own = at("127.0.0.1", 88);
+    char byte = 'x';
+    (void)state;
+    apply(NULL, 0);
+    must("sysctl -qw net.ipv4.conf.eth0.route_localnet=1");
+    const int fd = open_socket(node, SOCK_DGRAM), from = open_socket(outside, SOCK_DGRAM);
+    assert_int_equal(bind(fd, (struct sockaddr *)&own, sizeof own), 0);
+    must("sysctl -qw net.ipv4.conf.eth0.route_localnet=1");
+    assert_int_equal(sendto(from, &byte, 1, 0, (struct sockaddr *)&own, sizeof own), 1);
+    assert_int_equal(recv(fd, &byte, 1, 0), -1);
+    enter(node);
+    must("nft delete table ip keelson"); /* it was the rule that held */
+    assert_int_equal(sendto(from, &byte, 1, 0, (struct sockaddr *)&own, sizeof own), 1);
+    assert_int_equal(recv(fd, &byte, 1, 0), 1);
+    close(from);
+    close(fd);
+}
+
+static void a_flow_outlives_a_policy_but_not_its_pod(void **state)
+{
+    const struct policy_entry closed[] = {{.kind = POLICY_INGRESS}, {.kind = POLICY_POD, .first = addr(POD, 0)}, {.kind = POLICY_FRESH, .first = addr(POD, 0)}};
+    struct err err = {0};
+    const int fd = open_socket(outside, SOCK_DGRAM);
+    (void)state;
+    apply(NULL, 0);
+    assert_true(echo(fd, POD, PORT));
+    assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 2}, &err), 0);
+    assert_true(echo(fd, POD, PORT));
+    assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 3}, &err), 0);
+    assert_false(echo(fd, POD, PORT));
+    assert_int_equal(policy_apply(&(struct policy_table){0}, &err), 0);
+    close(fd);
+}
+
 static void a_flow_older_than_its_port_is_sent_anew(void **state)
 {
     const struct net_addr to = addr(POD, PORT);
@@ -328,6 +366,8 @@ int main(void)
         cmocka_unit_test(a_port_of_the_node_is_reached_from_everywhere),
         cmocka_unit_test(a_port_of_one_address_is_not_on_the_others),
         cmocka_unit_test(what_listens_on_loopback_is_the_nodes_own),
+        cmocka_unit_test(nor_does_a_neighbour_reach_loopback),
+        cmocka_unit_test(a_flow_outlives_a_policy_but_not_its_pod),
         cmocka_unit_test(a_flow_older_than_its_port_is_sent_anew),
         cmocka_unit_test(with_a_local_policy_only_the_node_and_its_pods_are_sent_elsewhere),
         cmocka_unit_test(only_clients_of_the_source_ranges_are_let_in),

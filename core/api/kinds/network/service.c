@@ -124,7 +124,8 @@ static void keep_node_ports(struct write *w, const struct json *spec, const stru
         while (was && !(same_port(was, p) && json_path_i64(was, "nodePort", 0)))
             was = was->next;
         int64_t number = json_path_i64(was, "nodePort", 0), own = json_path_i64(p, "nodePort", 0);
-        if (was && !service_has_node_ports(w->object) && own == number)
+        if (was && !service_has_node_ports(w->object) && own == number &&
+            !str_is(json_path_str(spec, "type"), "LoadBalancer"))
             json_remove(p, "nodePort");
         else if (was && service_has_node_ports(w->object) && !own)
             json_set_i64(w->a, p, "nodePort", number);
@@ -171,7 +172,7 @@ static void validate_update(struct write *w)
     const struct field *f = FIELD(NULL, "spec");
     const struct json *now = json_get(w->object, "spec"), *was = json_get(w->old, "spec");
     const struct json *port = json_get(now, "healthCheckNodePort");
-    struct str ip = json_path_str(now, "clusterIP"), old_ip = json_path_str(was, "clusterIP");
+    const struct json *ips = json_get(now, "clusterIPs"), *old_ips = json_get(was, "clusterIPs");
     load_balancer_status_validate(w);
     if (cstr_eq(w->subresource, "status"))
         return;
@@ -183,10 +184,11 @@ static void validate_update(struct write *w)
         !str_eq(json_path_str(now, "loadBalancerClass"), json_path_str(was, "loadBalancerClass")))
         field_invalid(&w->errors, FIELD(f, "loadBalancerClass"), json_get(now, "loadBalancerClass"),
                       "may not change once set");
-    if (service_external(w->object) || service_external(w->old) || !old_ip.n || str_eq(ip, old_ip))
+    if (service_external(w->object) || service_external(w->old))
         return;
-    field_invalid(&w->errors, FIELD_AT(FIELD(f, "clusterIPs"), 0), json_get(now, "clusterIPs"),
-                  "may not change once set");
+    for (uint32_t i = 0; i < json_count(ips) && i < json_count(old_ips); i++)
+        if (!json_equal(json_at(ips, i), json_at(old_ips, i)))
+            field_invalid(&w->errors, FIELD_AT(FIELD(f, "clusterIPs"), i), ips, "may not change once set");
 }
 
 const struct kind kind_service = {

@@ -4,6 +4,10 @@
 
 #include "api/kinds/kinds.h"
 
+/* Both have 20 bits for addresses. */
+#define SERVICE_RANGE  "10.96.0.0/12"
+#define SERVICE_RANGE6 "fd00:10:96::/108"
+
 bool service_external(const struct json *service); /* type ExternalName */
 bool service_headless(const struct json *service);
 bool service_has_node_ports(const struct json *service);
@@ -24,7 +28,7 @@ void service_address_complete(struct write *w);
 void service_validate(struct field_errors *e, const struct json *service);
 void service_warn(struct write *w);
 
-/* Is the address that the service names in the range, and free? */
+/* Are the addresses that the service names in the range, and free? */
 void service_ip_check(struct write *w);
 /* Chooses what the service needs and adds the reservations to the write; 0, or answered. */
 int service_allocate(struct write *w);

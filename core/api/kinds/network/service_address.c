@@ -1,8 +1,9 @@
 /*
  * clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy of a Service: what is said in one follows for
- * the others (pkg/registry/core/service). This cluster has IPv4 addresses.
+ * the others (pkg/registry/core/service). IPv4 is the cluster's first family.
  */
 #include "api/kinds/network/service.h"
+#include "api/server.h"
 #include "codec/names.h"
 
 static const char *const fields[] = {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"};
@@ -10,6 +11,19 @@ static const char *const fields[] = {"clusterIP", "clusterIPs", "ipFamilies", "i
 static bool same(const struct json *a, const struct json *b)
 {
     return json_equal(a, b) || (json_absent(a) && json_absent(b));
+}
+
+/* Who goes back to one family need not cut the lists short. */
+static void keep_policy(struct arena *a, struct json *spec, const struct json *old)
+{
+    static const char *const lists[] = {"clusterIPs", "ipFamilies"};
+    if (json_path_str(old, "ipFamilyPolicy").n)
+        set_missing(a, spec, "ipFamilyPolicy", json_path_cstr(old, "ipFamilyPolicy"));
+    for (size_t i = 0; i < 2 && str_is(json_path_str(spec, "ipFamilyPolicy"), "SingleStack"); i++) {
+        const struct json *was = json_get(old, lists[i]);
+        if (json_count(was) == 2 && same(json_get(spec, lists[i]), was))
+            json_append(a, json_set(a, spec, lists[i], json_new(a, JSON_ARRAY)), json_clone(a, json_first(was)));
+    }
 }
 
 void service_address_keep(struct write *w)
@@ -26,10 +40,12 @@ void service_address_keep(struct write *w)
     /* Who changes only clusterIP means the list, too. */
     if (list_same && !same(json_get(spec, "clusterIP"), json_get(old, "clusterIP")))
         json_remove(spec, "clusterIPs");
-    if (!json_path_str(spec, "clusterIP").n && !json_count(json_get(spec, "clusterIPs")))
+    if ((!json_path_str(spec, "clusterIP").n || same(json_get(spec, "clusterIP"), json_get(old, "clusterIP"))) &&
+        !json_count(json_get(spec, "clusterIPs")))
         for (size_t i = 0; i < 2; i++)
             if (json_get(old, fields[i]))
                 json_set(w->a, spec, fields[i], json_clone(w->a, json_get(old, fields[i])));
+    keep_policy(w->a, spec, old);
 }
 
 void service_address_settle(struct write *w)
@@ -125,24 +141,55 @@ static void check_single(struct field_errors *e, const struct json *spec, const 
                                    name));
 }
 
+static void check_kept(struct write *w, const char *list, const char *message)
+{
+    const struct json *policy = json_path(w->object, "spec.ipFamilyPolicy");
+    if (!str_is(json_str(policy), "SingleStack") && json_count(json_path(w->old, list)) == 2 &&
+        json_count(json_path(w->object, list)) == 1)
+        field_invalid(&w->errors, FIELD(FIELD(NULL, "spec"), "ipFamilyPolicy"), policy, message);
+}
+
+static void infer_families(struct write *w, struct json *families)
+{
+    const struct json *ips = service_headless(w->object) ? NULL : json_path(w->object, "spec.clusterIPs");
+    for (uint32_t i = json_count(families); i < json_count(ips); i++) {
+        const bool six = str_find_byte(json_str(json_at(ips, i)), ':') >= 0;
+        if (six && !w->api->dual_stack)
+            field_invalid(&w->errors, FIELD_AT(FIELD(FIELD(NULL, "spec"), "clusterIPs"), i), ips,
+                          "IPv6 is not configured on this cluster");
+        json_append(w->a, families, json_new_cstr(w->a, six ? "IPv6" : "IPv4"));
+    }
+    if (!json_count(families))
+        json_append(w->a, families, json_new_cstr(w->a, "IPv4"));
+}
+
+/* Then a Service stays as it is when the cluster gains or loses a family. */
+static bool unchanged(const struct write *w)
+{
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
+        if (!same(json_get(json_get(w->object, "spec"), fields[i]), json_get(json_get(w->old, "spec"), fields[i])))
+            return false;
+    return !json_count(json_path(w->object, "spec.selector")) == !json_count(json_path(w->old, "spec.selector"));
+}
+
 void service_address_complete(struct write *w)
 {
     struct field_errors *e = &w->errors;
     const struct field *f = FIELD(NULL, "spec");
-    struct json *spec = json_get(w->object, "spec"), *list = json_get(spec, "ipFamilies");
+    struct json *spec = json_get(w->object, "spec");
     const struct json *policy = json_get(spec, "ipFamilyPolicy");
     int64_t i = 0;
-    if (service_external(w->object))
+    if (service_external(w->object) || unchanged(w))
         return;
     check_single(e, spec, "clusterIPs");
     check_single(e, spec, "ipFamilies");
+    check_kept(w, "spec.clusterIPs", "must be 'SingleStack' to release the secondary cluster IP");
+    check_kept(w, "spec.ipFamilies", "must be 'SingleStack' to release the secondary IP family");
+    struct json *list = json_array_at(w->a, spec, "ipFamilies");
+    infer_families(w, list);
     if (e->count)
         return;
-    if (!json_count(list)) {
-        list = json_array_at(w->a, spec, "ipFamilies");
-        json_append(w->a, list, json_new_cstr(w->a, "IPv4"));
-    }
-    if (service_headless(w->object) && !json_count(json_get(spec, "selector"))) {
+    if (w->api->dual_stack || (service_headless(w->object) && !json_count(json_get(spec, "selector")))) {
         bool four = str_is(json_str(json_first(list)), "IPv4");
         if (json_count(list) < 2 && !str_is(json_str(policy), "SingleStack"))
             json_append(w->a, list, json_new_cstr(w->a, four ? "IPv6" : "IPv4"));

@@ -13,9 +13,9 @@
 
 #include "api/kinds/network/service.h"
 #include "api/server.h"
+#include "port/net_prefix.h"
 
 enum {
-    RANGE_FIRST = 10 << 24 | 96 << 16, /* 10.96.0.0/12 */
     RANGE_SIZE = 1 << 20,
     RANGE_NAMED = 256,
     PORT_FIRST = 30000,
@@ -32,6 +32,10 @@ struct reservations {
 
 static struct str ip_key(struct write *w, struct str ip)
 {
+    char text[NET_ADDR_TEXT];
+    struct net_addr addr;
+    if (net_addr_parse(ip, false, &addr) == 0 && addr.family == 6) /* which has many spellings */
+        ip = str_of(net_addr_format(&addr, false, text));
     return str_of(arena_printf(w->a, "/alloc/clusterips/" STR_FMT, STR_ARG(ip)));
 }
 
@@ -66,6 +70,8 @@ static void held_by(struct write *w, const struct json *service, struct reservat
         return;
     if (ip.n && !service_headless(service))
         add(ret, ip_key(w, ip));
+    if (json_count(json_path(service, "spec.clusterIPs")) == 2)
+        add(ret, ip_key(w, json_str(json_at(json_path(service, "spec.clusterIPs"), 1))));
     for (const struct json *p = json_first(json_path(service, "spec.ports")); p; p = p->next)
         if (json_path_i64(p, "nodePort", 0))
             add(ret, port_key(w, json_path_str(p, "protocol"), json_path_i64(p, "nodePort", 0)));
@@ -81,60 +87,79 @@ static bool is_free(struct write *w, struct str key)
 
 /* ---- addresses ---- */
 
-static bool in_range(struct str ip)
+static struct net_prefix range_of(bool six)
 {
-    uint64_t part[4];
-    struct str rest = ip, text;
-    for (size_t i = 0; i < 4; i++)
-        if (!str_split(&rest, '.', &text) || str_to_u64(text, &part[i]) < 0 || part[i] > 255)
-            return false;
-    uint32_t value = (uint32_t)(part[0] << 24 | part[1] << 16 | part[2] << 8 | part[3]);
-    return !rest.p && value > RANGE_FIRST && value - RANGE_FIRST < RANGE_SIZE - 1;
+    struct net_prefix range;
+    return net_prefix_parse(str_of(six ? SERVICE_RANGE6 : SERVICE_RANGE), &range) < 0 ? (struct net_prefix){0} : range;
 }
 
-static void choose_ip(struct write *w)
+static struct net_addr address_at(bool six, uint32_t offset)
+{
+    struct net_addr addr = range_of(six).addr;
+    for (size_t i = six ? 15 : 3; offset; offset >>= 8)
+        addr.ip[i--] |= (uint8_t)offset;
+    return addr;
+}
+
+static bool in_range(struct str ip, bool six)
+{
+    const struct net_prefix range = range_of(six);
+    const struct net_addr broadcast = address_at(false, RANGE_SIZE - 1);
+    struct net_addr addr;
+    return net_addr_parse(ip, false, &addr) == 0 && net_prefix_contains(&range, &addr) &&
+           !net_addr_same_ip(&addr, &range.addr) && !net_addr_same_ip(&addr, &broadcast);
+}
+
+static void choose_ip(struct write *w, bool six)
 {
     struct json *spec = json_get(w->object, "spec");
+    char written[NET_ADDR_TEXT];
     for (unsigned i = 0; i < TRIES; i++) {
-        uint32_t v = RANGE_FIRST + RANGE_NAMED + 1 +
-                     (uint32_t)prng_below(&w->api->prng, RANGE_SIZE - RANGE_NAMED - 2);
-        const char *text =
-            arena_printf(w->a, "%u.%u.%u.%u", v >> 24, v >> 16 & 255, v >> 8 & 255, v & 255);
+        const struct net_addr addr =
+            address_at(six, RANGE_NAMED + 1 + (uint32_t)prng_below(&w->api->prng, RANGE_SIZE - RANGE_NAMED - 2));
+        const char *text = arena_strdup(w->a, net_addr_format(&addr, false, written));
         if (!text || !is_free(w, ip_key(w, str_of(text))))
             continue;
-        json_set_cstr(w->a, spec, "clusterIP", text);
-        struct json *list = json_set(w->a, spec, "clusterIPs", json_new(w->a, JSON_ARRAY));
-        json_append(w->a, list, json_new_cstr(w->a, text));
+        if (!json_path_str(spec, "clusterIP").n)
+            json_set_cstr(w->a, spec, "clusterIP", text);
+        json_append(w->a, json_array_at(w->a, spec, "clusterIPs"), json_new_cstr(w->a, text));
         return;
     }
     field_invalid_str(&w->errors, FIELD(FIELD(NULL, "spec"), "clusterIPs"), STR(""),
                       "failed to allocate a serviceIP: range is full");
 }
 
+static void choose_ips(struct write *w)
+{
+    const struct json *families = json_path(w->object, "spec.ipFamilies");
+    for (uint32_t i = json_count(json_path(w->object, "spec.clusterIPs")); i < json_count(families); i++)
+        choose_ip(w, str_is(json_str(json_at(families, i)), "IPv6"));
+}
+
 void service_ip_check(struct write *w)
 {
     const struct field *f = FIELD(FIELD(NULL, "spec"), "clusterIPs");
-    struct str ip = json_path_str(w->object, "spec.clusterIP");
+    const struct json *list = json_path(w->object, "spec.clusterIPs");
     struct reservations held;
     held_by(w, w->old, &held);
     /* Of one that is there already its address is, too: that it exists says more. */
-    if (service_external(w->object) || service_headless(w->object) || !ip.n ||
-        has(&held, ip_key(w, ip)) || (w->is_create && store_get(w->api->store, w->key)))
+    if (service_external(w->object) || service_headless(w->object) || (w->is_create && store_get(w->api->store, w->key)))
         return;
-    const struct json *list = json_path(w->object, "spec.clusterIPs");
-    if (!in_range(ip))
-        field_invalid(
-            &w->errors, f, list,
-            arena_printf(w->a,
-                         "failed to allocate IP " STR_FMT ": the provided IP (" STR_FMT
-                         ") is not in the valid range. The range of valid IPs is 10.96.0.0/12",
-                         STR_ARG(ip), STR_ARG(ip)));
-    else if (!is_free(w, ip_key(w, ip)))
-        field_invalid(&w->errors, f, list,
-                      arena_printf(w->a,
-                                   "failed to allocate IP " STR_FMT
-                                   ": provided IP is already allocated",
-                                   STR_ARG(ip)));
+    for (const struct json *j = json_first(list); j && !w->errors.count; j = j->next) {
+        const char *ip = json_cstr(j);
+        const bool six = strchr(ip, ':');
+        if (has(&held, ip_key(w, json_str(j))))
+            continue;
+        if (!in_range(json_str(j), six))
+            field_invalid(&w->errors, f, list,
+                          arena_printf(w->a,
+                                       "failed to allocate IP %s: the provided IP (%s) is not in the valid range. "
+                                       "The range of valid IPs is %s",
+                                       ip, ip, six ? SERVICE_RANGE6 : SERVICE_RANGE));
+        else if (!is_free(w, ip_key(w, json_str(j))))
+            field_invalid(&w->errors, f, list,
+                          arena_printf(w->a, "failed to allocate IP %s: provided IP is already allocated", ip));
+    }
 }
 
 /* ---- node ports ---- */
@@ -152,10 +177,14 @@ static bool node_port_free(struct write *w, const struct json *ports, const stru
     return is_free(w, port_key(w, protocol, number));
 }
 
-/* 0: there is none left. */
+/* One port of a service has the same under each protocol, if it can. 0: there is none left. */
 static int64_t free_node_port(struct write *w, const struct json *ports, const struct json *self,
                               struct str protocol)
 {
+    for (const struct json *p = json_first(ports); p && self; p = p->next)
+        if (json_path_i64(p, "nodePort", 0) && json_equal(json_get(p, "port"), json_get(self, "port")) &&
+            node_port_free(w, ports, self, protocol, json_path_i64(p, "nodePort", 0)))
+            return json_path_i64(p, "nodePort", 0);
     int64_t count = PORT_LAST - PORT_FIRST + 1;
     int64_t start = (int64_t)prng_below(&w->api->prng, (uint64_t)count);
     for (int64_t i = 0; i < count; i++) {
@@ -217,8 +246,8 @@ int service_allocate(struct write *w)
 {
     struct reservations held, wanted;
     held_by(w, w->old, &held);
-    if (!service_external(w->object) && !json_path_str(w->object, "spec.clusterIP").n)
-        choose_ip(w);
+    if (!service_external(w->object) && !service_headless(w->object))
+        choose_ips(w);
     take_ports(w, &held);
     take_check_port(w, &held);
     if (w->errors.count)
@@ -226,7 +255,7 @@ int service_allocate(struct write *w)
     held_by(w, w->object, &wanted);
     if (wanted.full) {
         field_forbidden(&w->errors, FIELD(FIELD(NULL, "spec"), "ports"),
-                        "a service may reserve at most 59 node ports");
+                        "a service may reserve at most 59 node ports, or 58 with two addresses");
         return 0;
     }
     const char *owner = arena_printf(w->a, STR_FMT "/" STR_FMT, STR_ARG(w->ns), STR_ARG(w->name));

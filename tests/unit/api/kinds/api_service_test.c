@@ -1,6 +1,8 @@
 /* Services and who stands behind them: Endpoints and EndpointSlices. */
 #include "../cases.h"
 
+#include "api/server.h"
+
 #define SERVICES "/api/v1/namespaces/default/services"
 #define ENDPOINTS "/api/v1/namespaces/default/endpoints"
 #define SLICES "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -165,6 +167,47 @@ static void balancers_get_a_port_to_ask_at(void **state)
     assert_null(json_path(a->json, "spec.allocateLoadBalancerNodePorts"));
 }
 
+static struct answer *patch(struct fixture *f, const char *body, int status)
+{
+    struct answer *a = ask_with(f, NULL, "PATCH", SERVICES "/s", "application/merge-patch+json", NULL, body);
+    expect(a, status);
+    return a;
+}
+
+static const char *second_ip(const struct answer *a)
+{
+    return json_cstr(json_at(json_path(a->json, "spec.clusterIPs"), 1));
+}
+
+static void a_second_family_is_taken_kept_and_given_back(void **state)
+{
+    static const char other[] = J({"metadata":{"name":"t"},"spec":{"clusterIP":"fd00:10:96:0::7","ports":[{"port":1}]}});
+    struct fixture *f = *state;
+    expect(ask(f, "POST", SERVICES, other), 422);
+    expect(ask(f, "POST", SERVICES, SERVICE("clusterIP":"10.96.0.7","ipFamilyPolicy":"PreferDualStack")), 201);
+    f->api->dual_stack = true;
+    assert_string_equal(second_ip(patch(f, J({"metadata":{"labels":{"a":"b"}}}), 200)), "");
+    patch(f, J({"spec":{"clusterIPs":["10.96.0.7","fd00:10:97::7"]}}), 422);
+    patch(f, J({"spec":{"clusterIPs":["10.96.0.7","fd00:10:96::7"]}}), 200);
+    expect(ask(f, "POST", SERVICES, other), 422);
+    patch(f, J({"spec":{"clusterIPs":["10.96.0.7","fd00:10:96::8"]}}), 422);
+    patch(f, J({"spec":{"clusterIPs":["10.96.0.7"]}}), 422);
+    patch(f, J({"spec":{"ipFamilies":["IPv6","IPv4"]}}), 422);
+    assert_string_equal(second_ip(ask(f, "PUT", SERVICES "/s", SERVICE("clusterIP":"10.96.0.7"))), "fd00:10:96::7");
+    assert_string_equal(second_ip(patch(f, J({"spec":{"ipFamilyPolicy":"SingleStack"}}), 200)), "");
+    expect(ask(f, "POST", SERVICES, other), 201);
+    assert_non_null(strstr(second_ip(patch(f, J({"spec":{"ipFamilyPolicy":"RequireDualStack"}}), 200)), "fd00:10:96::"));
+}
+
+static void a_balancer_keeps_the_node_ports_that_it_has(void **state)
+{
+    struct answer *a = ask(*state, "POST", SERVICES, J({"metadata":{"name":"s"},"spec":{"type":"LoadBalancer",
+        "ports":[{"name":"t","port":53,"nodePort":30053},{"name":"u","port":53,"protocol":"UDP"}]}}));
+    expect(a, 201);
+    a = patch(*state, J({"spec":{"allocateLoadBalancerNodePorts":false}}), 200);
+    assert_int_equal(json_path_i64(json_at(json_path(a->json, "spec.ports"), 1), "nodePort", 0), 30053);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -173,6 +216,8 @@ int main(void)
                                         fixture_teardown),
         cmocka_unit_test_setup_teardown(balancers_get_a_port_to_ask_at, fixture_setup_boot,
                                         fixture_teardown),
+        cmocka_unit_test_setup_teardown(a_second_family_is_taken_kept_and_given_back, fixture_setup_boot, fixture_teardown),
+        cmocka_unit_test_setup_teardown(a_balancer_keeps_the_node_ports_that_it_has, fixture_setup_boot, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
