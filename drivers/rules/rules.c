@@ -69,11 +69,27 @@ static void put_tunnel_guard(struct nft *n, const struct family *f, const struct
     nft_rule_end(n);
 }
 
+/* IPv6 has no switch for it. A pod would follow one to its neighbour, past services and policies,
+ * and the bridge would drop what it sends. */
+static void put_no_redirects(struct nft *n)
+{
+    static const uint8_t icmpv6 = 58, redirect = 137;
+    nft_rule(n, "filter-output");
+    nft_load_l4proto(n, REG_KEY);
+    nft_compare(n, REG_KEY, true, &icmpv6, sizeof icmpv6);
+    nft_load_transport(n, REG_KEY, 0, sizeof redirect);
+    nft_compare(n, REG_KEY, true, &redirect, sizeof redirect);
+    nft_drop(n);
+    nft_rule_end(n);
+}
+
 static void put_dispatch(struct nft *n, const struct family *f)
 {
     static const char *const filters[] = {"filter-input", "filter-forward", "filter-output"};
     if (f->number == 4)
         put_guard(n);
+    else
+        put_no_redirects(n);
     nft_chain(n, "check");
     match_all_jump(n, "prerouting", "dispatch");
     match_all_jump(n, "output", "dispatch");

@@ -38,6 +38,7 @@ def both_families(h: Testbed) -> None:
         becomes(lambda: h.on(node, own).count("e3 "), 3)
     becomes(lambda: [call(ip, 7100) for ip in addresses(h, "node1")], [("e1", ip) for ip in TEST])
     becomes(lambda: from_pod(h, "e2", "six6"), "e2")
+    expect(h.shell("e2", "grep InRedirects /proc/net/snmp6").split()[1] == "0", "the node has sent a pod to its neighbour")
 
 
 def modes(h: Testbed) -> None:
