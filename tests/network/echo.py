@@ -28,7 +28,7 @@ def server(name: str, node: str, port: int = PORT, host_port: int = 0, **spec: o
 
 def make(h: Testbed, name: str, app: str = "", annotations: Object | None = None, **spec: object) -> Object:
     """The spec of a Service for one server, or all. Its addresses go into h.ips."""
-    one = {"metadata": {"name": name, "annotations": annotations or {}}, "apiVersion": "v1", "kind": "Service",
+    one: Object = {"metadata": {"name": name, "annotations": annotations or {}}, "apiVersion": "v1", "kind": "Service",
            "spec": {"selector": {"app": app} if app else {"echo": "yes"}, "ports": [{"port": 80, "targetPort": "echo"}], **spec}}
     made: Object = h.apply(one)["spec"]
     h.ips.update((name + "6" * (":" in ip), ip) for ip in made.get("clusterIPs", ()))
