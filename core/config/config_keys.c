@@ -6,6 +6,7 @@
 #include "config/config_pods.h"
 #include "config/config_scheduler.h"
 #include "etcd_store/datastore.h"
+#include "port/signature.h"
 #include "pull/pull.h"
 #include "store/backup/backup.h"
 
@@ -165,6 +166,38 @@ const struct config_key config_keys[] = {
     {"dns.rewrites[].to", .type = CONFIG_TEXT, .required = true, .ok = config_name_pattern_ok,
      .expected = "a name in lower case, like db.example or \"*.example\"",
      .meaning = "the name whose records they get; `*` stands for what it was in `from`"},
+
+    {"images", .type = CONFIG_OBJECT},
+    {"images.share_layers", .type = CONFIG_BOOL, .preset = "true",
+     .meaning = "in a cluster of several nodes, keep layers as they came, give them to other "
+                "nodes, and ask those before the registry"},
+    {"images.signatures", .type = CONFIG_MAP, .ok = pull_prefix_ok, .otherwise = "none",
+     .expected = "a registry or a path in it as whole image names begin, like docker.io/library "
+                 "(no scheme, :443, tag or pattern), or \"*\"",
+     .meaning = "by registry, path or `\"*\"`, public keys of which one must have signed an image. "
+                "The longest match counts; an empty list asks for no signature"},
+    {"images.signatures.*", .type = CONFIG_LIST, .most = 8},
+    {"images.signatures.*[]", .type = CONFIG_TEXT, .ok = signature_key_ok,
+     .expected = "a public key in PEM, as in cosign.pub: ECDSA, or RSA of 2048 bits or more"},
+    {"images.credential_providers", .type = CONFIG_MAP, .most = 16, .otherwise = "none",
+     .meaning = "by name, programs that give logins for registries"},
+    {"images.credential_providers.*", .type = CONFIG_OBJECT},
+    {"images.credential_providers.*.path", .type = CONFIG_TEXT, .required = true,
+     .meaning = "the program, on this machine"},
+    {"images.credential_providers.*.match_images", .type = CONFIG_LIST, .required = true,
+     .least = 1,
+     .meaning = "hosts, whose labels may hold `*`, each with a port and a path if need be"},
+    {"images.credential_providers.*.match_images[]", .type = CONFIG_TEXT},
+    {"images.credential_providers.*.args", .type = CONFIG_LIST, .most = 64, .otherwise = "none",
+     .meaning = "its arguments"},
+    {"images.credential_providers.*.args[]", .type = CONFIG_TEXT},
+    {"images.credential_providers.*.env", .type = CONFIG_MAP, .otherwise = "`PATH` alone",
+     .meaning = "its variables. Every role can read them: keep secrets in a file"},
+    {"images.credential_providers.*.env.*", .type = CONFIG_TEXT},
+    {"images.credential_providers.*.user", .type = CONFIG_INTEGER, .most = INT32_MAX - 1,
+     .otherwise = "65534", .meaning = "its user and group id; it has no capabilities, even as 0"},
+    {"images.credential_providers.*.cache_seconds", .type = CONFIG_INTEGER, .most = INT32_MAX,
+     .otherwise = "0", .meaning = "how long an answer without `cacheDuration` is used"},
 
     {"api", .type = CONFIG_OBJECT},
     {"api.fronts", .type = CONFIG_INTEGER, KEEP(fronts), .least = 1, .most = ROLE_FRONTS,

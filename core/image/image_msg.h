@@ -3,7 +3,7 @@
  * each has as descriptor 3.
  *
  *   runtime → pull:   PULL_START; then PULL_LAYER, one at a time
- *   pull → runtime:   IMAGE_FOUND; then IMAGE_LAYER_DONE for each
+ *   pull → runtime:   IMAGE_FOUND, unless it was given an ENDPOINT; then IMAGE_LAYER_DONE for each
  *   runtime → unpack: one of UNPACK_LAYER, UNPACK_CLEAR, UNPACK_ARCHIVE
  *   unpack → runtime: for an archive IMAGE_FOUND and IMAGE_LAYER for each of its layers, for each
  *                     image; at the end IMAGE_DONE
@@ -15,17 +15,17 @@
 #include "link/imsg.h"
 
 enum image_msg_type {
-    PULL_START = 1, /* NAME (as the pod spells it), AUTH, REGISTRIES, RESOLVER*; descriptors: empty
-                       directory, certificate authorities (or none) */
-    PULL_LAYER,     /* INDEX; descriptor: the file to write */
+    PULL_START = 1, /* NAME (as the pod spells it), AUTH, REGISTRIES, RESOLVER*, KEYS, NEIGHBORS,
+                       ENDPOINT; descriptors: empty directory, certificate authorities (or none) */
+    PULL_LAYER,     /* DIGEST, DIFF_ID, SIZE; descriptor: the file to complete */
     UNPACK_LAYER,   /* DIFF_ID; descriptors: the layer, the directory, the file of what it implies */
     UNPACK_CLEAR,   /* descriptor: the directory to empty */
     UNPACK_ARCHIVE, /* descriptors: the archive, an empty directory */
 
     IMAGE_FOUND,      /* ID, NAME*, REPO_DIGEST, DIFF_ID*, SIZE; descriptor: the configuration.
-                         From pull also DIGEST*: of the layers as served */
+                         From pull also ENDPOINT, and DIGEST* with LAYER_SIZE*: of the layers as served */
     IMAGE_LAYER,      /* INDEX; descriptor: a layer in the archive */
-    IMAGE_LAYER_DONE, /* INDEX */
+    IMAGE_LAYER_DONE,
     IMAGE_DONE,
     IMAGE_FAILED, /* CODE, TEXT */
 };
@@ -43,6 +43,10 @@ enum {
     IMAGE_TAG_SIZE,
     IMAGE_TAG_CODE,
     IMAGE_TAG_TEXT,
+    IMAGE_TAG_LAYER_SIZE,
+    IMAGE_TAG_ENDPOINT,  /* pull_image.endpoint */
+    IMAGE_TAG_KEYS,      /* pull_options.keys */
+    IMAGE_TAG_NEIGHBORS, /* runtime_pull.neighbors_json */
 };
 
 #endif

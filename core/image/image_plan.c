@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/field.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
 #include "port/crypto.h"
@@ -44,7 +45,15 @@ static int take_field(struct image_plan *p, uint8_t tag, struct str bytes)
     switch (tag) {
     case IMAGE_TAG_NAME: return add_name(p, bytes);
     case IMAGE_TAG_DIFF_ID: return add_digest(p->diff_ids, &p->layer_count, bytes);
-    case IMAGE_TAG_DIGEST: return add_digest(p->digests, &p->digest_count, bytes);
+    case IMAGE_TAG_DIGEST:
+        return p->digest_count < LIMIT_IMAGE_LAYERS && pull_digest_ok(bytes) &&
+               str_copy(p->digests[p->digest_count++], PULL_DIGEST_BYTES, bytes) ? 0 : -E_SYNTAX;
+    case IMAGE_TAG_LAYER_SIZE:
+        if (!p->digest_count || field_u64(bytes) > INT64_MAX)
+            return -E_SYNTAX;
+        p->sizes[p->digest_count - 1] = field_u64(bytes);
+        return 0;
+    case IMAGE_TAG_ENDPOINT: p->endpoint = field_u64(bytes); return 0;
     case IMAGE_TAG_ID:
         return image_digest_ok(bytes) && str_copy(p->id, sizeof p->id, bytes) ? 0 : -E_SYNTAX;
     case IMAGE_TAG_REPO_DIGEST:

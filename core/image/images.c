@@ -10,6 +10,8 @@
 #include "image/images_int.h"
 #include "pull/reference.h"
 
+enum { RESUME_MS = 60 * 60 * 1000 };
+
 /* Of several repositories that have the image the one that was asked for. */
 static const char *repo_digest(const struct image *i, const char *asked)
 {
@@ -48,7 +50,7 @@ static void start_next(void *ctx)
 {
     struct images *im = ctx;
     struct image_job *j = LIST_FIRST(&im->waiting, struct image_job, link);
-    if (im->active)
+    if (im->active || im->sweeper) /* which may be at a layer that the job is to unpack again */
         return;
     if (!j) {
         images_sweep(im);
@@ -67,7 +69,7 @@ static struct image_job *enqueue(struct images *im, runtime_image_fn *done, void
     if (!j)
         return NULL;
     j->images = im;
-    j->archive_fd = -1;
+    j->archive_fd = j->scratch_fd = -1;
     j->done = done;
     j->ctx = ctx;
     list_push_back(&im->waiting, &j->link);
@@ -97,6 +99,7 @@ void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_
     if (j) {
         j->name = mem_strdup(p->image);
         j->auth = p->auth_json.n ? mem_strndup(p->auth_json.p, p->auth_json.n) : NULL;
+        j->neighbors = p->neighbors_json.n ? mem_strndup(p->neighbors_json.p, p->neighbors_json.n) : NULL;
         if (j->name && (j->auth || !p->auth_json.n))
             return;
         drop(im, j);
@@ -132,7 +135,7 @@ void images_get(struct images *im, const char *image, runtime_image_fn *done, vo
 {
     const struct image *i = find(im, image);
     char text[400];
-    if (i) {
+    if (i && image_policy_allows(im, i, image)) {
         images_answer(done, ctx, i, image);
         return;
     }
@@ -171,6 +174,31 @@ int images_root(struct images *im, const char *id, struct buf *out, struct err *
     return image_store_root(im->store, id, out, err);
 }
 
+struct layer_search {
+    struct str repository; /* with its "@" */
+    const char *diff_id;
+    bool found;
+};
+
+static void search_image(void *ctx, const struct image *i)
+{
+    struct layer_search *s = ctx;
+    for (size_t n = 0; i->repo_digests[n]; n++)
+        if (str_starts(str_of(i->repo_digests[n]), s->repository))
+            for (size_t k = 0; k < i->layer_count; k++)
+                s->found |= cstr_eq(i->diff_ids[k], s->diff_id);
+}
+
+int images_layer_open(struct images *im, const char *name, int *ret_fd)
+{
+    const char *at = strchr(name, '@');
+    if (!at)
+        return -E_NOT_FOUND;
+    struct layer_search s = {str_make(name, (size_t)(at + 1 - name)), at + 1, false};
+    image_store_each(im->store, search_image, &s);
+    return s.found ? image_store_blob_open(im->store, s.diff_id, ret_fd) : -E_NOT_FOUND;
+}
+
 /* ---- removal: layers nobody has any more are emptied by a role of their own ---- */
 
 static void sweep_end(struct images *im)
@@ -178,7 +206,7 @@ static void sweep_end(struct images *im)
     image_child_end(im->sweeper);
     im->sweeper = NULL;
     image_store_layer_abort(im->store, im->sweeping);
-    images_sweep(im);
+    loop_defer(im->o.loop, &im->next);
 }
 
 static void sweep_message(void *ctx, struct imsg_in *m)
@@ -227,6 +255,23 @@ void images_sweep(struct images *im)
     loop_defer(im->o.loop, &im->sweep);
 }
 
+void images_tidy(struct images *im, bool now)
+{
+    if (now && !im->active) {
+        loop_timer_cancel(im->o.loop, &im->tidy);
+        image_store_tidy(im->store);
+        im->sweeping[0] = im->sweeper ? im->sweeping[0] : 0;
+        images_sweep(im);
+    } else if (!loop_timer_armed(&im->tidy)) {
+        loop_timer_set(im->o.loop, &im->tidy, RESUME_MS);
+    }
+}
+
+static void tidy(void *ctx)
+{
+    images_tidy(ctx, true);
+}
+
 void images_remove(struct images *im, const char *id, runtime_done_fn *done, void *ctx)
 {
     struct err err = {0};
@@ -236,10 +281,8 @@ void images_remove(struct images *im, const char *id, runtime_done_fn *done, voi
         rc = err_set(&err, E_BUSY, "another image is being pulled"); /* it may count on these layers */
     if (rc == 0)
         rc = image_store_remove(im->store, i->id, &err);
-    if (rc == 0) {
-        im->sweeping[0] = im->sweeper ? im->sweeping[0] : 0;
-        images_sweep(im);
-    }
+    if (rc == 0)
+        images_tidy(im, true);
     done(ctx, &(struct runtime_result){rc, rc < 0 ? err.text : ""});
 }
 
@@ -262,6 +305,7 @@ int images_new(const struct images_options *o, struct images **ret_images, struc
     list_init(&im->children);
     loop_task_init(&im->next, start_next, im);
     loop_task_init(&im->sweep, sweep, im);
+    loop_timer_init(&im->tidy, tidy, im);
     images_set_resolvers(im, o->resolvers, o->resolver_count);
     im->registries = mem_strdup(o->registries ? o->registries : "[]");
     int rc = im->registries ? image_store_open(o->dir, &im->store, err)
@@ -272,6 +316,8 @@ int images_new(const struct images_options *o, struct images **ret_images, struc
         return rc;
     }
     images_sweep(im);
+    if (image_store_has_begun(im->store))
+        images_tidy(im, false);
     *ret_images = im;
     return 0;
 }
@@ -293,6 +339,7 @@ void images_free(struct images *im)
         image_child_free(c);
     loop_task_cancel(&im->next);
     loop_task_cancel(&im->sweep);
+    loop_timer_cancel(im->o.loop, &im->tidy);
     image_store_close(im->store);
     mem_free(im->registries);
     mem_free(im);

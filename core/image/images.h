@@ -8,6 +8,7 @@
 #define IMAGE_IMAGES_H
 
 #include "base/buf.h"
+#include "codec/json.h"
 #include "loop/loop.h"
 #include "port/runtime.h"
 
@@ -17,6 +18,7 @@ struct images_options {
     struct loop *loop;
     const char *dir;       /* DATA/images, absolute */
     const char *registries; /* those of keelson.yaml, as JSON; copied */
+    const struct json *signatures; /* images.signatures of keelson.yaml, kept; or NULL */
     const struct net_addr *resolvers;
     size_t resolver_count;
 };
@@ -26,10 +28,12 @@ void images_free(struct images *im); /* what runs is killed; its callbacks get -
 void images_set_resolvers(struct images *im, const struct net_addr *resolvers, size_t count);
 
 void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_fn *done, void *ctx);
+/* An image that needs a signature and has not been checked is not found. */
 void images_get(struct images *im, const char *image, runtime_image_fn *done, void *ctx);
 void images_list(struct images *im, runtime_image_fn *each, runtime_done_fn *done, void *ctx);
 void images_remove(struct images *im, const char *id, runtime_done_fn *done, void *ctx);
 void images_load(struct images *im, int fd, runtime_image_fn *done, void *ctx); /* fd: taken over */
+int images_layer_open(struct images *im, const char *name, int *ret_fd) MUST_CHECK;
 
 /* Layer directories of an image for overlayfs, uppermost first, joined by ':'. -E_NOT_FOUND. */
 int images_root(struct images *im, const char *id, struct buf *out, struct err *err) MUST_CHECK;

@@ -6,8 +6,12 @@
 #include "image/images.h"
 #include "link/imsg.h"
 #include "port/image_store.h"
+#include "pull/reference.h"
 
 enum { IMAGES_RESOLVERS = 4, IMAGES_CONFIG_BYTES = 4 * 1024 * 1024, IMAGES_WAITING = 256 };
+enum { IMAGE_WORKERS = 3 };
+
+enum layer_state { LAYER_WANTED, LAYER_FETCHING, LAYER_FETCHED, LAYER_UNPACKING, LAYER_UNPACKED, LAYER_KEPT };
 
 /* A short-lived role. */
 struct image_child {
@@ -27,7 +31,10 @@ struct image_plan {
     char *names[IMAGE_NAMES + 1];
     char *repo_digest; /* or NULL */
     char diff_ids[LIMIT_IMAGE_LAYERS][IMAGE_DIGEST_TEXT];
-    char digests[LIMIT_IMAGE_LAYERS][IMAGE_DIGEST_TEXT]; /* "" from archives */
+    char digests[LIMIT_IMAGE_LAYERS][PULL_DIGEST_BYTES]; /* "" from archives */
+    uint64_t sizes[LIMIT_IMAGE_LAYERS];
+    enum layer_state states[LIMIT_IMAGE_LAYERS];
+    uint64_t endpoint;
     int layer_fds[LIMIT_IMAGE_LAYERS];                   /* fetched, to be unpacked; -1 */
     size_t layer_count, digest_count;
     int64_t size_bytes;
@@ -35,21 +42,28 @@ struct image_plan {
     size_t config_bytes;
 };
 
+struct image_worker {
+    struct image_job *job;
+    struct image_child *child; /* or NULL */
+    bool busy;
+    size_t layer;
+};
+
 struct image_job {
     struct images *images;
     struct list link;
     /* what was asked */
     char *name;         /* pull: as the pod spells it */
-    char *auth;         /* pull */
+    char *auth, *neighbors; /* pull; or NULL */
     int archive_fd;     /* load, or -1 */
     runtime_image_fn *done;
     void *ctx;
     /* how far it is */
-    struct image_child *source; /* pull, or unpack reading the archive */
-    struct image_child *unpack;
+    struct image_worker sources[IMAGE_WORKERS]; /* pull; the first may be unpack reading the archive */
+    struct image_worker unpackers[IMAGE_WORKERS];
+    int scratch_fd; /* their directory, or -1 */
     struct image_plan *plan; /* of the image at work, or NULL */
-    size_t fetch_at, unpack_at; /* layers before these are done */
-    bool fetching;
+    size_t handed; /* layers that the archive has given */
     char loaded[IMAGE_DIGEST_TEXT]; /* the last image that was put */
 };
 
@@ -63,6 +77,7 @@ struct images {
     size_t waiting_count;
     struct image_job *active;
     struct loop_task next, sweep;
+    struct loop_timer tidy; /* armed while failed pulls have left something */
     struct image_child *sweeper; /* empties a removed layer */
     char sweeping[IMAGE_DIGEST_TEXT];
     struct list children;
@@ -88,9 +103,24 @@ void image_job_start(struct image_job *j);
 void image_job_free(struct image_job *j);
 /* Answers, frees, and lets the next one start. */
 void image_job_finish(struct image_job *j, int rc, const char *message);
+void image_job_role_failed(struct image_job *j, const struct imsg_in *m); /* finishes it */
+void image_job_advance(struct image_job *j);                              /* may finish it */
+int image_job_start_pull(struct image_worker *w, struct err *err) MUST_CHECK;
+
+/* ---- image_layers.c ---- */
+bool image_layer_needless(const struct image_job *j, size_t i); /* there already, or the same as a lower one */
+/* Begins what can be begun. 1: all are in the store; 0: not yet. */
+int image_layers_work(struct image_job *j, struct err *err) MUST_CHECK;
+void image_layers_abort(struct image_job *j, bool to_resume);
+
+/* ---- image_policy.c ---- */
+/* The keys for an image of that name, and the mark that it gets when checked; NULL: it needs no signature. */
+const struct json *image_policy_keys(const struct images *im, const char *name, char ret_mark[PULL_DIGEST_BYTES]);
+bool image_policy_allows(const struct images *im, const struct image *i, const char *asked);
 
 /* ---- images.c ---- */
 void images_answer(runtime_image_fn *done, void *ctx, const struct image *i, const char *asked);
 void images_sweep(struct images *im);
+void images_tidy(struct images *im, bool now); /* or when the next tries have had their time */
 
 #endif

@@ -17,6 +17,8 @@ struct api_client {
     struct role_env *env;
     struct identity identity;
     struct tls_context *tls;
+    struct tls_config credentials;
+    struct arena pem; /* of those */
     struct client client;
     bool open;
     const char *user_agent;
@@ -183,7 +185,10 @@ static void identified(void *ctx, const struct keys_identity *id)
     struct tls_config config = {
         .cert_chain_pem = id->cert_pem, .key_pem = id->key_pem, .trust_pem = id->ca_pem, .peer = TLS_PEER_REQUIRED,
         .resume = true};
-    int rc = tls_context_new(&config, &c->tls, &err);
+    arena_init(&c->pem, LIMIT_OBJECT_BYTES);
+    c->credentials = (struct tls_config){.cert_chain_pem = arena_str(&c->pem, id->cert_pem), .key_pem = arena_str(&c->pem, id->key_pem),
+                                         .trust_pem = arena_str(&c->pem, id->ca_pem), .peer = TLS_PEER_REQUIRED};
+    int rc = c->pem.failed ? -E_NOMEM : tls_context_new(&config, &c->tls, &err);
     if (rc == 0)
         rc = open_client(c);
     if (rc < 0) {
@@ -229,6 +234,7 @@ void api_client_free(struct api_client *c)
     client_https_free(&c->client);
     if (c->tls)
         tls_context_free(c->tls);
+    arena_done(&c->pem);
     identity_close(&c->identity);
     mem_free(c);
 }
@@ -236,4 +242,9 @@ void api_client_free(struct api_client *c)
 struct identity *api_client_identity(struct api_client *c)
 {
     return &c->identity;
+}
+
+const struct tls_config *api_client_credentials(const struct api_client *c)
+{
+    return &c->credentials;
 }

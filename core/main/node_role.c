@@ -175,6 +175,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .cluster_dns = cluster_dns,
         .cluster_domain = "cluster.local",
         .search = s->net.search,
+        .identity = api_client_credentials(r->api),
         .serving = r->serving,
         .listen_fd = role_env_socket(r->env, ROLE_SOCKET_KUBELET),
         .cpu_milli = f->cpu_milli,

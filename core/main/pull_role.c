@@ -2,6 +2,7 @@
 #include "main/pull_role.h"
 
 #include <errno.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -27,6 +28,7 @@ struct pull_role {
     struct buf authorities;
     struct pull *pull;
     const struct pull_image *image;
+    bool layers_only;
     unsigned char buffer[LIMIT_IMSG_BYTES];
 };
 
@@ -140,6 +142,21 @@ static int take_authorities(struct pull_role *r, int fd, struct err *err)
     return rc < 0 ? rc : make_trust(buf_str(&r->authorities), true, &r->io.tls, err);
 }
 
+static int take_wishes(struct pull_role *r, const struct imsg_in *m, struct err *err)
+{
+    struct json *keys = NULL, *neighbors = NULL;
+    struct str text;
+    uint64_t endpoint = 0;
+    int rc = imsg_get(m, IMAGE_TAG_KEYS, &text) ? json_parse(&r->memory, text, NULL, &keys, err) : 0;
+    if (rc == 0 && imsg_get(m, IMAGE_TAG_NEIGHBORS, &text))
+        rc = json_parse(&r->memory, text, NULL, &neighbors, err);
+    r->layers_only = imsg_get_u64(m, IMAGE_TAG_ENDPOINT, &endpoint);
+    r->options.endpoint = endpoint;
+    r->options.keys = keys;
+    r->options.neighbors = json_get(neighbors, "urls");
+    return json_count(r->options.neighbors) ? make_trust(json_path_str(neighbors, "ca"), true, &r->options.neighbor_tls, err) : rc;
+}
+
 static int take_fields(struct pull_role *r, const struct imsg_in *m, struct err *err)
 {
     struct str name = {"", 0}, auth, registries, bytes;
@@ -154,7 +171,7 @@ static int take_fields(struct pull_role *r, const struct imsg_in *m, struct err 
             struct net_addr *a = &r->io.resolvers[r->io.resolver_count++];
             a->port = a->port ? a->port : 53;
         }
-    int rc = r->options.image ? 0 : err_set(err, E_NOMEM, "out of memory");
+    int rc = r->options.image ? take_wishes(r, m, err) : err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && imsg_get(m, IMAGE_TAG_REGISTRIES, &registries))
         rc = take_registries(r, registries, err);
     if (rc == 0 && imsg_get(m, IMAGE_TAG_AUTH, &auth) && auth.n)
@@ -196,7 +213,7 @@ static int start(struct pull_role *r, struct err *err)
 
 /* ---- the image ---- */
 
-/* Images and the files of layers on their way are known by SHA-256, whatever the registry names them by. */
+/* Images are known by SHA-256, whatever the registry names them by. */
 static void put_known(struct imsg_out *m, uint8_t tag, const char *digest, struct str of)
 {
     char known[PULL_DIGEST_BYTES];
@@ -228,10 +245,12 @@ static int tell_found(struct pull_role *r, struct err *err)
     for (size_t n = 0; n < i->manifest.layer_count; n++) {
         const struct pull_layer *l = &i->manifest.layers[n];
         imsg_put_cstr(&m, IMAGE_TAG_DIFF_ID, l->diff_id);
-        put_known(&m, IMAGE_TAG_DIGEST, l->digest, str_of(l->digest));
+        imsg_put_cstr(&m, IMAGE_TAG_DIGEST, l->digest);
+        imsg_put_u64(&m, IMAGE_TAG_LAYER_SIZE, (uint64_t)l->size_bytes);
         size += (uint64_t)l->size_bytes;
     }
     imsg_put_u64(&m, IMAGE_TAG_SIZE, size + i->config.n);
+    imsg_put_u64(&m, IMAGE_TAG_ENDPOINT, i->endpoint);
     imsg_put_fd(&m, fd);
     rc = image_role_send(&m, err);
     close(fd);
@@ -255,19 +274,29 @@ static int write_file(void *ctx, uint64_t offset, struct str bytes, struct err *
 
 static int fetch(struct pull_role *r, struct imsg_in *m, struct err *err)
 {
-    uint64_t index;
+    struct pull_layer layer;
+    struct str digest, diff_id;
+    uint64_t size;
     struct imsg_out out;
     int fd = imsg_take_fd(m);
-    const struct pull_file file = {write_file, &fd};
-    if (m->type != PULL_LAYER || fd < 0 || !imsg_get_u64(m, IMAGE_TAG_INDEX, &index) ||
-        index >= r->image->manifest.layer_count)
+    if (m->type != PULL_LAYER || fd < 0 || !imsg_get(m, IMAGE_TAG_DIGEST, &digest) ||
+        !imsg_get(m, IMAGE_TAG_DIFF_ID, &diff_id) || !imsg_get_u64(m, IMAGE_TAG_SIZE, &size))
         return err_set(err, E_SYNTAX, "the role pull was asked for what it does not know");
-    int rc = pull_layer(r->pull, (size_t)index, &file, err);
+    str_copy(layer.digest, sizeof layer.digest, digest);
+    str_copy(layer.diff_id, sizeof layer.diff_id, diff_id);
+    layer.size_bytes = (int64_t)size;
+    size_t had = (size_t)lseek(fd, 0, SEEK_END);
+    void *begun = mmap(NULL, had, PROT_READ, MAP_SHARED, fd, 0);
+    const struct pull_file file = {write_file, &fd, begun == MAP_FAILED ? STR("") : str_make(begun, had)};
+    int rc = pull_layer(r->pull, &layer, &file, err);
+    if (begun != MAP_FAILED)
+        munmap(begun, had);
+    if (rc == 0 && had > size && ftruncate(fd, layer.size_bytes) < 0)
+        rc = err_set_errno(err, "cannot store the layer");
     close(fd);
     if (rc < 0)
         return rc;
     imsg_begin(&out, r->buffer, sizeof r->buffer, IMAGE_LAYER_DONE, 0);
-    imsg_put_u64(&out, IMAGE_TAG_INDEX, index);
     return image_role_send(&out, err);
 }
 
@@ -276,9 +305,9 @@ static int run(struct pull_role *r, struct err *err)
     int rc = start(r, err);
     if (rc == 0)
         rc = pull_new(&r->options, &r->pull, err);
-    if (rc == 0)
+    if (rc == 0 && !r->layers_only)
         rc = pull_find(r->pull, &r->image, err);
-    if (rc == 0)
+    if (rc == 0 && !r->layers_only)
         rc = tell_found(r, err);
     while (rc == 0) {
         struct imsg_in m;
@@ -310,6 +339,7 @@ int pull_role_main(int argc, char **argv)
     pull_free(r->pull);
     for (size_t i = 0; i < r->registry_count; i++)
         tls_context_free(r->registries[i].tls);
+    tls_context_free(r->options.neighbor_tls);
     tls_context_free(r->io.tls);
     loop_free(r->io.loop);
     arena_done(&r->memory);

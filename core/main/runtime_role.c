@@ -54,7 +54,12 @@ static void load(void *self, int fd, runtime_image_fn *done, void *ctx)
     images_load(self, fd, done, ctx);
 }
 
-static const struct engine_image_ops image_ops = {layers, pull, get, list, drop, load, NULL};
+static int layer_open(void *self, const char *name, int *ret_fd)
+{
+    return images_layer_open(self, name, ret_fd);
+}
+
+static const struct engine_image_ops image_ops = {layers, pull, get, list, drop, load, layer_open};
 
 /* ---- the role ---- */
 
@@ -90,6 +95,7 @@ static int start(struct runtime_role *r, struct err *err)
     if (fd >= 0)
         close(fd);
     struct images_options images = {.loop = env->loop, .dir = images_dir, .registries = registries,
+                                    .signatures = json_path(env->settings, "images.signatures"),
                                     .resolvers = env->start.net.resolvers,
                                     .resolver_count = env->start.net.resolver_count};
     if (rc < 0 || (rc = images_new(&images, &r->images, err)) < 0)

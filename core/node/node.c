@@ -16,6 +16,8 @@
 #include "base/log.h"
 #include "node/metrics/tally.h"
 #include "node/cri/cri.h"
+#include "node/images/lending.h"
+#include "node/images/pulls.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
 #include "node/policy/policies.h"
@@ -343,6 +345,10 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = plugins_new(n, &n->plugins);
     if (rc == 0)
+        rc = pulls_new(n, json_get(n->o.settings, "images"), &n->pulls);
+    if (rc == 0 && json_path_bool(n->o.settings, "images.share_layers", false))
+        rc = lending_new(n, &n->lending);
+    if (rc == 0)
         rc = cache_new(n->client, "/api/v1/services", NULL, NULL, &n->services);
     if (rc == 0)
         rc = cache_listen(n->services, &services, n, &n->services_listener);
@@ -431,6 +437,8 @@ void node_free(struct node *n)
     hostports_done(n);
     cri_free(n->cri);
     plugins_free(n->plugins);
+    pulls_free(n->pulls);
+    lending_free(n->lending);
     server_free(n->server);
     if (n->pods_listener)
         cache_unlisten(n->pods_listener);

@@ -41,6 +41,7 @@ struct node_options {
     const char *search; /* the machine's search domains, space-separated, or "" */
     const char *const *labels; /* "key=value", NULL-terminated, added at registration; or NULL */
 
+    const struct tls_config *identity; /* as a client of other nodes; outlives the node; or NULL */
     struct tls_context *serving; /* server, TLS_PEER_OPTIONAL, trusting the cluster's CA */
     int listen_fd;               /* listening on port 10250, taken over; -1: no server */
     uint16_t kubelet_port;       /* as reported; 0: 10250 */

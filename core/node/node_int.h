@@ -288,6 +288,8 @@ struct node {
     struct node_images *images;
     struct server *server;
     struct plugins *plugins;
+    struct pulls *pulls;
+    struct lending *lending; /* NULL: layers are not shared */
     struct cri *cri; /* NULL until its socket is open */
     struct loop_timer tick; /* retries and orphans */
     struct loop_task ports; /* hostports.c */

@@ -5,7 +5,8 @@
  *   layers/<hex>.part/                being unpacked, or being removed
  *   layers/<hex>.implied              directories that the layer has without listing them (dress.h)
  *   tops/<hex of the image id>/       what the image's layers say only together, if there is such a thing
- *   blobs/<hex of the digest>.part    a compressed layer on its way
+ *   blobs/<hex of the diff id>.begun  a compressed layer on its way, or left for the next try
+ *   blobs/<hex of the diff id>        a compressed layer that is kept for other nodes
  *   meta/<hex of the image id>.json   one image: names, repository digests, diff ids, configuration
  *
  * A layer appears by a rename after its contents are on disk, an image after all its layers.
@@ -31,6 +32,7 @@ struct image {
     char id[IMAGE_DIGEST_TEXT]; /* digest of the configuration */
     char *names[IMAGE_NAMES + 1];        /* NULL-terminated */
     char *repo_digests[IMAGE_NAMES + 1]; /* "registry/repo@sha256:...", NULL-terminated */
+    char *marks[IMAGE_NAMES + 1];        /* of the signature checks that it has passed, NULL-terminated */
     char diff_ids[LIMIT_IMAGE_LAYERS][IMAGE_DIGEST_TEXT]; /* lowest first */
     size_t layer_count;
     int64_t size_bytes;
@@ -54,6 +56,7 @@ void image_store_each(const struct image_store *s, void (*fn)(void *ctx, const s
 int image_store_put(struct image_store *s, const char *id, const char *name, const char *repo_digest,
                     const char *const *diff_ids, size_t layer_count, int64_t size_bytes,
                     struct str config, const struct image **ret_image, struct err *err) MUST_CHECK;
+int image_store_mark(struct image_store *s, const char *id, const char *mark, struct err *err) MUST_CHECK;
 /* Forgets the image; its layers that no other image has become `.part` and are counted:
  * image_store_next_garbage names them. -E_NOT_FOUND. */
 int image_store_remove(struct image_store *s, const char *id, struct err *err) MUST_CHECK;
@@ -71,9 +74,14 @@ int image_store_layer_list(struct image_store *s, const char *diff_id, int *ret_
 int image_store_layer_commit(struct image_store *s, const char *diff_id, struct err *err) MUST_CHECK;
 /* Removes what was unpacked so far. May take long unless the directory was cleared before. */
 void image_store_layer_abort(struct image_store *s, const char *diff_id);
-/* An empty file, open for reading and writing; its descriptor is the caller's. */
-int image_store_blob_begin(struct image_store *s, const char *digest, int *ret_fd, struct err *err) MUST_CHECK;
-void image_store_blob_remove(struct image_store *s, const char *digest);
+/* The file with what has come so far, open for reading and writing; its descriptor is the caller's. */
+int image_store_blob_begin(struct image_store *s, const char *diff_id, int *ret_fd, struct err *err) MUST_CHECK;
+void image_store_blob_remove(struct image_store *s, const char *diff_id);
+void image_store_blob_keep(struct image_store *s, const char *diff_id); /* as long as the layer */
+int image_store_blob_open(struct image_store *s, const char *diff_id, int *ret_fd) MUST_CHECK; /* a kept one */
+bool image_store_has_begun(const struct image_store *s);
+/* What failed pulls have left goes, or becomes garbage. Not while one is under way. */
+void image_store_tidy(struct image_store *s);
 /* A fresh empty directory for the contents of an archive, and its end. */
 int image_store_scratch_begin(struct image_store *s, int *ret_fd, struct err *err) MUST_CHECK;
 void image_store_scratch_remove(struct image_store *s);

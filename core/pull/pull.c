@@ -5,8 +5,7 @@
 
 #include "base/log.h"
 #include "pull/digest.h"
-#include "pull/endpoint.h"
-#include "pull/registry.h"
+#include "pull/pull_int.h"
 
 enum { TRY_BYTES = 1024 * 1024 }; /* progress that earns new tries */
 
@@ -14,17 +13,6 @@ static const char accept_manifests[] = "application/vnd.oci.image.index.v1+json,
                                        "application/vnd.docker.distribution.manifest.list.v2+json, "
                                        "application/vnd.oci.image.manifest.v1+json, "
                                        "application/vnd.docker.distribution.manifest.v2+json";
-
-struct pull {
-    struct pull_options o;
-    struct pull_image image;
-    struct endpoints endpoints;
-    size_t first; /* of them: the one that gave something last, and is asked first */
-    struct registry registry;
-    const struct endpoint *open; /* whose registry that is; NULL: none */
-    struct buf document, config;
-    struct response head; /* of the document */
-};
 
 /* ---- where to look ---- */
 
@@ -68,6 +56,7 @@ int pull_new(const struct pull_options *o, struct pull **ret_pull, struct err *e
         pull_free(p);
         return rc;
     }
+    p->first = o->endpoint < p->endpoints.count ? o->endpoint : 0;
     *ret_pull = p;
     return 0;
 }
@@ -104,15 +93,13 @@ static int document_body(void *ctx, struct str bytes, struct err *err)
     return p->document.failed ? err_set(err, E_NOMEM, "out of memory for a document") : 0;
 }
 
-/* Reads kind ("manifests", "blobs") of a name into p->document; its digest must be the one
- * expected, unless that is empty. */
-static int document(struct pull *p, const char *kind, const char *name, const char *expected,
+int pull_document(struct pull *p, const char *kind, const char *name, const char *expected,
                     char ret_digest[PULL_DIGEST_BYTES], struct err *err)
 {
     char path[2 * PULL_NAME_BYTES + PULL_DIGEST_BYTES];
     snprintf(path, sizeof path, "/v2/%s/%s/%s", p->image.reference.repository, kind, name);
     struct registry_request q = {.path = path, .head = document_head, .body = document_body, .ctx = p};
-    q.accept = strcmp(kind, "manifests") == 0 ? accept_manifests : NULL;
+    q.accept = strcmp(kind, "blobs") != 0 ? accept_manifests : NULL;
     buf_clear(&p->document);
     int rc = registry_get(&p->registry, &q, err);
     if (rc < 0)
@@ -127,8 +114,9 @@ static int find_manifest(struct pull *p, struct err *err)
 {
     const struct pull_reference *r = &p->image.reference;
     struct pull_manifest *m = &p->image.manifest;
-    char digest[PULL_DIGEST_BYTES], want[PULL_DIGEST_BYTES];
-    int rc = document(p, "manifests", r->digest[0] ? r->digest : r->tag, r->digest, p->image.digest, err);
+    char want[PULL_DIGEST_BYTES];
+    p->chosen[0] = 0;
+    int rc = pull_document(p, "manifests", r->digest[0] ? r->digest : r->tag, r->digest, p->image.digest, err);
     if (rc == 0 && !r->digest[0] && pull_digest_ok(str_of(p->head.digest))) {
         pull_hash_of(buf_str(&p->document), p->head.digest, p->image.digest);
         if (strcmp(p->head.digest, p->image.digest) != 0)
@@ -141,7 +129,7 @@ static int find_manifest(struct pull *p, struct err *err)
         if (depth == 2)
             return err_set(err, E_LIMIT, "an index in an index in an index");
         memcpy(want, m->digest, sizeof want);
-        rc = document(p, "manifests", want, want, digest, err);
+        rc = pull_document(p, "manifests", want, want, p->chosen, err);
         if (rc == 0)
             rc = pull_manifest_parse(buf_str(&p->document), str_of(p->head.content_type), m, err);
     }
@@ -154,7 +142,7 @@ static int find_config(struct pull *p, struct err *err)
     char digest[PULL_DIGEST_BYTES];
     if (m->size_bytes > PULL_MANIFEST_BYTES)
         return err_set(err, E_TOO_LARGE, "an image configuration of %lld bytes", (long long)m->size_bytes);
-    int rc = document(p, "blobs", m->digest, m->digest, digest, err);
+    int rc = pull_document(p, "blobs", m->digest, m->digest, digest, err);
     if (rc < 0)
         return err_wrap(err, rc, "image configuration");
     if (buf_len(&p->document) != (size_t)m->size_bytes)
@@ -245,6 +233,10 @@ static int ask_all(struct pull *p, ask_fn *ask, void *ctx, struct err *err)
 int pull_find(struct pull *p, const struct pull_image **ret_image, struct err *err)
 {
     int rc = ask_all(p, find, NULL, err);
+    p->image.endpoint = p->first;
+    if (rc == 0 && p->o.keys)
+        rc = ask_all(p, pull_find_signature, NULL, err);
+    p->first = p->image.endpoint;
     if (rc == 0)
         *ret_image = &p->image;
     return rc;
@@ -268,11 +260,11 @@ static int transfer_head(void *ctx, const struct response *r, struct err *err)
         return str_starts(str_of(r->content_range), str_of(want))
                    ? 0 : err_set(err, E_SYNTAX, "the registry resumed at another place than asked");
     }
-    t->done = 0; /* all over again */
-    pull_hash_init(&t->hash, t->layer->digest);
     if (r->content_length >= 0 && r->content_length != t->layer->size_bytes)
         return err_set(err, E_CORRUPT, "layer %s: expected %lld bytes, the registry has %lld", t->layer->digest,
                        (long long)t->layer->size_bytes, (long long)r->content_length);
+    t->done = 0; /* all over again */
+    pull_hash_init(&t->hash, t->layer->digest);
     return 0;
 }
 
@@ -299,19 +291,20 @@ static int check(struct transfer *t, struct err *err)
 {
     char got[PULL_DIGEST_BYTES];
     pull_hash_final(&t->hash, got);
+    pull_hash_init(&t->hash, t->layer->digest);
     t->done = 0;
     return strcmp(got, t->layer->digest) == 0
                ? 0 : err_set(err, E_CORRUPT, "digest mismatch: expected %s, got %s", t->layer->digest, got);
 }
 
 /* One request for what is missing. */
-static int fetch_rest(struct pull *p, struct transfer *t, const char *path, struct err *err)
+static int fetch_rest(struct registry *from, struct transfer *t, const char *path, bool patient, struct err *err)
 {
     uint64_t size = (uint64_t)t->layer->size_bytes;
-    struct registry_request q = {.path = path, .from = t->done, .patient = true,
+    struct registry_request q = {.path = path, .from = t->done, .patient = patient,
                                  .head = transfer_head, .body = transfer_body, .ctx = t};
     err_clear(err);
-    int rc = registry_get(&p->registry, &q, err);
+    int rc = registry_get(from, &q, err);
     if (rc == 0 && t->done < size)
         rc = err_set(err, E_CLOSED, "only %llu of %lld bytes came", (unsigned long long)t->done, (long long)size);
     if (rc == 0 || (interrupted(rc) && t->done == size && size))
@@ -328,8 +321,10 @@ static int fetch(struct pull *p, void *ctx, struct err *err)
     snprintf(path, sizeof path, "/v2/%s/blobs/%s", p->image.reference.repository, t->layer->digest);
     for (unsigned i = 1;; i++) {
         uint64_t before = t->done;
-        int rc = fetch_rest(p, t, path, err);
-        if (rc == -E_CORRUPT && mixed) {
+        int rc = fetch_rest(&p->registry, t, path, true, err);
+        if ((rc == -E_CORRUPT || rc == -E_BAD_REQUEST) && mixed) {
+            t->done = 0;
+            pull_hash_init(&t->hash, t->layer->digest);
             mixed = false; /* the whole of this one may be right */
             continue;
         }
@@ -344,11 +339,43 @@ static int fetch(struct pull *p, void *ctx, struct err *err)
     }
 }
 
-int pull_layer(struct pull *p, size_t index, const struct pull_file *file, struct err *err)
+/* Each is asked once. What one gave before it broke off stays for the registry. */
+static bool fetch_from_neighbors(struct pull *p, struct transfer *t)
 {
-    const struct pull_layer *l = &p->image.manifest.layers[index];
+    char path[1 + PULL_DIGEST_BYTES];
+    snprintf(path, sizeof path, "/%s", t->layer->diff_id);
+    for (uint32_t i = 0; i < json_count(p->o.neighbors) && i < PULL_NEIGHBORS; i++) {
+        struct registry_options o = {.io = p->o.io, .tls = p->o.neighbor_tls, .repository = ""};
+        struct registry neighbor;
+        struct err why = {0};
+        if (p->shunned[i] || http_url_parse(json_str(json_at(p->o.neighbors, i)), &o.endpoint, NULL) < 0)
+            continue;
+        registry_init(&neighbor, &o);
+        int rc = fetch_rest(&neighbor, t, path, false, &why);
+        registry_done(&neighbor);
+        if (rc == 0) {
+            log_info("layer %s came from node %s", t->layer->digest, o.endpoint.host);
+            return true;
+        }
+        p->shunned[i] = rc != -E_NOT_FOUND;
+        if (p->shunned[i])
+            log_warn("node %s does not give layer %s: %s", o.endpoint.host, t->layer->digest, why.text);
+    }
+    return false;
+}
+
+int pull_layer(struct pull *p, const struct pull_layer *l, const struct pull_file *file, struct err *err)
+{
     struct transfer t = {.layer = l, .file = file};
     pull_hash_init(&t.hash, l->digest);
+    if (file->begun.n && file->begun.n <= (uint64_t)l->size_bytes) {
+        pull_hash_update(&t.hash, file->begun);
+        t.done = file->begun.n;
+        if (t.done == (uint64_t)l->size_bytes && check(&t, NULL) == 0)
+            return 0;
+    }
+    if (fetch_from_neighbors(p, &t))
+        return 0;
     int rc = ask_all(p, fetch, &t, err);
     return rc < 0 ? err_wrap(err, rc, "layer %s", l->digest) : 0;
 }

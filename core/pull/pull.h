@@ -9,10 +9,12 @@
 #ifndef PULL_PULL_H
 #define PULL_PULL_H
 
+#include "codec/json.h"
 #include "pull/io.h"
 #include "pull/manifest.h"
 
 enum { PULL_REGISTRIES = 32 /* that are configured */, PULL_ENDPOINTS = 8, PULL_LOGINS = 16, PULL_TRIES = 4 };
+enum { PULL_NEIGHBORS = 3 };
 
 struct pull_registry { /* a registry of keelson.yaml */
     const char *name;  /* "docker.io", "10.0.2.2:5000"; "*" holds for every registry */
@@ -36,6 +38,10 @@ struct pull_options {
     size_t login_count;
     const struct pull_registry *registries;
     size_t registry_count;
+    const struct json *keys; /* an array of PEM, of which one must have signed the image; or NULL */
+    const struct json *neighbors;     /* an array of URLs that give a layer at URL/DIFF-ID, asked first; or NULL */
+    struct tls_context *neighbor_tls;
+    size_t endpoint; /* to ask first: pull_image.endpoint of another pull with these options */
 };
 
 struct pull_image {
@@ -43,12 +49,14 @@ struct pull_image {
     char digest[PULL_DIGEST_BYTES]; /* of what the reference names: manifest or index */
     struct pull_manifest manifest;  /* digest in it: of the configuration, which is the image's id */
     struct str config;
+    size_t endpoint; /* that had it */
 };
 
 /* Where a layer's bytes go. */
 struct pull_file {
     int (*write)(void *ctx, uint64_t offset, struct str bytes, struct err *err);
     void *ctx;
+    struct str begun; /* what a former pull has left in it; may be wrong */
 };
 
 struct pull;
@@ -57,6 +65,7 @@ int pull_new(const struct pull_options *o, struct pull **ret_pull, struct err *e
 void pull_free(struct pull *p);
 /* The image is p's. -E_NOT_FOUND "manifest unknown", -E_UNAUTHORIZED, -E_CORRUPT (digest) ... */
 int pull_find(struct pull *p, const struct pull_image **ret_image, struct err *err) MUST_CHECK;
-int pull_layer(struct pull *p, size_t index, const struct pull_file *file, struct err *err) MUST_CHECK;
+/* Needs no pull_find before it. */
+int pull_layer(struct pull *p, const struct pull_layer *l, const struct pull_file *file, struct err *err) MUST_CHECK;
 
 #endif

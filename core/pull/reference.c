@@ -114,6 +114,15 @@ static bool names_registry(struct str first)
     return str_find_byte(first, '.') >= 0 || str_find_byte(first, ':') >= 0 || str_is(first, "localhost");
 }
 
+bool pull_prefix_ok(struct str prefix)
+{
+    struct str host;
+    if (str_is(prefix, "*"))
+        return true;
+    return str_split(&prefix, '/', &host) && names_registry(host) && registry_ok(host) && repository_ok(prefix) &&
+           !str_ends(host, STR(":443")) && !str_ends(host, STR(".docker.io"));
+}
+
 static int invalid(const char *text, const char *why, struct err *err)
 {
     return err_set(err, E_BAD_REQUEST, "invalid image reference \"%.300s\": %s", text, why);

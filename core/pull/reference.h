@@ -25,6 +25,9 @@ void pull_reference_name(const struct pull_reference *r, char ret_name[PULL_REFE
 void pull_reference_by_digest(const struct pull_reference *r, const char *digest,
                               char ret_name[PULL_REFERENCE_BYTES]);
 
+/* "*", a registry, or a registry and a path, as canonical names begin. */
+bool pull_prefix_ok(struct str prefix);
+
 /* "sha256:" or "sha512:" and as many lower-case hex digits as it has. */
 bool pull_digest_ok(struct str digest);
 bool pull_digest_is_sha256(struct str digest); /* images and unpacked layers are known by nothing else */

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "drivers/crypto/crypto_int.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
@@ -71,6 +72,7 @@ static int settle(struct err *err)
 
 int image_confine_network(int empty_dir_fd, uint32_t uid, struct err *err)
 {
+    crypto_setup(); /* with musl, mbedTLS seeds itself from /dev/random, which the empty directory lacks */
     if (geteuid() == 0) {
         int rc = empty_dir_fd >= 0 ? enter(empty_dir_fd, err) : 0;
         if (rc == 0 && ((rc = caps_bound(0)) < 0 || (rc = caps_user(uid, uid, NULL, 0)) < 0 ||
@@ -78,6 +80,7 @@ int image_confine_network(int empty_dir_fd, uint32_t uid, struct err *err)
             err_set(err, -rc, "cannot give up privileges: %s", err_text(rc));
         if (rc < 0)
             return rc;
+        process_die_with_parent(); /* the change of user has cleared it */
     }
     return settle(err);
 }

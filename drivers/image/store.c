@@ -137,6 +137,12 @@ static int condemn_unused(struct image_store *s, struct err *err)
     return 0;
 }
 
+void image_store_tidy(struct image_store *s)
+{
+    if (image_parts_remove(s->blobs_fd, STORE_BEGUN) < 0 || condemn_unused(s, NULL) < 0)
+        log_warn("what failed pulls have left in %s cannot be removed", s->dir);
+}
+
 int image_store_open(const char *dir, struct image_store **ret_store, struct err *err)
 {
     struct image_store *s = mem_zalloc(sizeof *s);
@@ -155,8 +161,8 @@ int image_store_open(const char *dir, struct image_store **ret_store, struct err
         rc = open_directory(fd, "meta", &s->meta_fd, err);
     if (rc == 0)
         rc = open_directory(fd, "tops", &s->tops_fd, err);
-    if (rc == 0 && (rc = image_parts_remove(s->blobs_fd)) == 0)
-        rc = image_parts_remove(s->meta_fd);
+    if (rc == 0 && (rc = image_parts_remove(s->blobs_fd, ".part")) == 0)
+        rc = image_parts_remove(s->meta_fd, ".part");
     if (rc < 0 && err && !err->code)
         err_set(err, -rc, "cannot remove what is left of former pulls: %s", err_text(rc));
     if (rc == 0)
@@ -308,6 +314,14 @@ int image_store_put(struct image_store *s, const char *id, const char *name, con
     if (rc == 0)
         *ret_image = i;
     return rc;
+}
+
+int image_store_mark(struct image_store *s, const char *id, const char *mark, struct err *err)
+{
+    struct image *i = map_get(&s->images, str_of(id));
+    if (!i || list_add(i->marks, mark) < 0)
+        return err_set(err, i ? E_NOMEM : E_NOT_FOUND, "cannot note that image %s is signed", id);
+    return image_meta_write(s, i, err);
 }
 
 int image_store_remove(struct image_store *s, const char *id, struct err *err)

@@ -5,6 +5,7 @@
 #include "port/image_store.h"
 
 enum { STORE_PATH_BYTES = 512, STORE_NAME_BYTES = 96 };
+#define STORE_BEGUN ".begun"
 
 struct image_store {
     char dir[STORE_PATH_BYTES]; /* absolute */
@@ -23,14 +24,14 @@ int image_file_write(int dir_fd, const char *name, struct str content, struct er
 /* ---- store_layers.c ---- */
 /* "<hex>" or "<hex>.part" of a digest. */
 void image_layer_name(const char *digest, bool part, char ret_name[STORE_NAME_BYTES]);
-/* Removes the list of a layer that is no more. */
+/* Removes the list and the blob of a layer that is no more. */
 void image_layer_forget(struct image_store *s, const char *digest);
 /* Makes the image's top, if it needs one: without it the image is as its layers are one by one. */
 void image_top_make(struct image_store *s, const struct image *i);
 void image_top_remove(struct image_store *s, const char *id);
 /* Removes those of no image. */
 int image_tops_clean(struct image_store *s) MUST_CHECK;
-/* Removes every name that ends in ".part". */
-int image_parts_remove(int dir_fd) MUST_CHECK;
+/* Removes every name that ends so. */
+int image_parts_remove(int dir_fd, const char *ending) MUST_CHECK;
 
 #endif

@@ -16,7 +16,7 @@ void image_layer_name(const char *digest, bool part, char ret_name[STORE_NAME_BY
     snprintf(ret_name, STORE_NAME_BYTES, "%s%s", digest + 7, part ? ".part" : "");
 }
 
-int image_parts_remove(int dir_fd)
+int image_parts_remove(int dir_fd, const char *ending)
 {
     int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *list = fd < 0 ? NULL : fdopendir(fd);
@@ -25,7 +25,7 @@ int image_parts_remove(int dir_fd)
     if (!list)
         return -err_from_errno(errno);
     while (rc == 0 && (e = readdir(list)))
-        if (str_ends(str_of(e->d_name), STR(".part")))
+        if (str_ends(str_of(e->d_name), str_of(ending)))
             rc = tree_remove(dir_fd, e->d_name);
     closedir(list);
     return rc;
@@ -80,22 +80,54 @@ void image_store_layer_abort(struct image_store *s, const char *diff_id)
         image_layer_forget(s, diff_id);
 }
 
-int image_store_blob_begin(struct image_store *s, const char *digest, int *ret_fd, struct err *err)
+static const char *begun_name(const char *diff_id, char ret_name[STORE_NAME_BYTES])
 {
-    char part[STORE_NAME_BYTES];
-    image_layer_name(digest, true, part);
-    int fd = openat(s->blobs_fd, part, O_RDWR | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    snprintf(ret_name, STORE_NAME_BYTES, "%s" STORE_BEGUN, diff_id + 7);
+    return ret_name;
+}
+
+int image_store_blob_begin(struct image_store *s, const char *diff_id, int *ret_fd, struct err *err)
+{
+    char name[STORE_NAME_BYTES];
+    int fd = openat(s->blobs_fd, begun_name(diff_id, name), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
-        return err_set_errno(err, "cannot make a file for %s", digest);
+        return err_set_errno(err, "cannot make a file for %s", diff_id);
     *ret_fd = fd;
     return 0;
 }
 
-void image_store_blob_remove(struct image_store *s, const char *digest)
+void image_store_blob_remove(struct image_store *s, const char *diff_id)
 {
-    char part[STORE_NAME_BYTES];
-    image_layer_name(digest, true, part);
-    unlinkat(s->blobs_fd, part, 0);
+    char name[STORE_NAME_BYTES];
+    unlinkat(s->blobs_fd, begun_name(diff_id, name), 0);
+}
+
+void image_store_blob_keep(struct image_store *s, const char *diff_id)
+{
+    char name[STORE_NAME_BYTES];
+    if (renameat(s->blobs_fd, begun_name(diff_id, name), s->blobs_fd, diff_id + 7) < 0)
+        image_store_blob_remove(s, diff_id);
+}
+
+int image_store_blob_open(struct image_store *s, const char *diff_id, int *ret_fd)
+{
+    int fd = openat(s->blobs_fd, diff_id + 7, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return -err_from_errno(errno);
+    *ret_fd = fd;
+    return 0;
+}
+
+bool image_store_has_begun(const struct image_store *s)
+{
+    int fd = openat(s->blobs_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *list = fd < 0 ? NULL : fdopendir(fd);
+    bool found = false;
+    for (const struct dirent *e; list && !found && (e = readdir(list));)
+        found = str_ends(str_of(e->d_name), STR(STORE_BEGUN));
+    if (list)
+        closedir(list);
+    return found;
 }
 
 int image_store_scratch_begin(struct image_store *s, int *ret_fd, struct err *err)

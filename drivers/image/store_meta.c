@@ -18,6 +18,8 @@ void image_free(struct image *i)
         mem_free(i->names[n]);
     for (size_t n = 0; i->repo_digests[n]; n++)
         mem_free(i->repo_digests[n]);
+    for (size_t n = 0; i->marks[n]; n++)
+        mem_free(i->marks[n]);
     mem_free(i->config);
     mem_free(i);
 }
@@ -68,6 +70,7 @@ int image_meta_write(struct image_store *s, const struct image *i, struct err *e
     json_set_cstr(&a, o, "id", i->id);
     put_list(&a, o, "names", i->names);
     put_list(&a, o, "repoDigests", i->repo_digests);
+    put_list(&a, o, "marks", i->marks);
     struct json *layers = json_array_at(&a, o, "diffIDs");
     for (size_t n = 0; n < i->layer_count; n++)
         json_append(&a, layers, json_new_cstr(&a, i->diff_ids[n]));
@@ -105,7 +108,7 @@ static int take(const struct json *o, struct image *i, struct err *err)
     i->config = mem_strndup(config.p, config.n);
     i->config_bytes = config.n;
     if (!i->config || take_list(json_get(o, "names"), i->names) < 0 ||
-        take_list(json_get(o, "repoDigests"), i->repo_digests) < 0)
+        take_list(json_get(o, "repoDigests"), i->repo_digests) < 0 || take_list(json_get(o, "marks"), i->marks) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image's metadata");
     return 0;
 }

@@ -33,6 +33,7 @@ void image_layer_forget(struct image_store *s, const char *digest)
 {
     char name[STORE_NAME_BYTES];
     list_name(digest, name);
+    unlinkat(s->blobs_fd, digest + 7, 0);
     unlinkat(s->layers_fd, name, 0);
 }
 

@@ -33,11 +33,11 @@ def busybox() -> bytes:
 
 
 class Registry:
-    def __init__(self, address: str = "127.0.0.1", known_as: str = "", login: str = "") -> None:
-        self.files: dict[str, bytes] = {}  # by path
+    def __init__(self, address: str = "127.0.0.1", known_as: str = "", login: str = "", tls: str = "") -> None:
+        self.files: dict[str, bytes] = {"/v2/": b"{}"}  # by path
         self.rule: Callable[[Any], bool] = lambda handler: False  # may answer first
         self.login = login and "Basic " + base64.b64encode(login.encode()).decode()
-        self.server = registries.Server(self.answer, address=address)
+        self.server = registries.Server(self.answer, tls=tls, address=address)
         self.host = f"{known_as or address}:{self.server.port}"
 
     def answer(self, handler: Any) -> Any:
@@ -48,7 +48,9 @@ class Registry:
             return True
         if body is None:
             return handler.give(404, {}, b"")
-        return handler.give(206 if start else 200, {"Content-Range": f"bytes {start}-{len(body) - 1}/{len(body)}"} if start else {}, body[start:])
+        if start:
+            return handler.give(206, {"Content-Range": f"bytes {start}-{len(body) - 1}/{len(body)}"}, body[start:])
+        return handler.give(200, {"Content-Type": MANIFEST} if "/manifests/" in handler.path else {}, body)
 
     def blob(self, repository: str, kind: str, data: bytes) -> dict[str, Any]:
         self.files[f"/v2/{repository}/blobs/{registries.digest_of(data)}"] = data

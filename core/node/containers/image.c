@@ -7,10 +7,12 @@
 #include "base/limits.h"
 #include "node/containers/credentials.h"
 #include "node/containers/env_file.h"
+#include "node/images/pulls.h"
 #include "node/node_int.h"
 #include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "pull/cosign.h"
 
 enum {
     PULL_FIRST_MS = 10 * 1000,
@@ -103,8 +105,9 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
     }
     if (r->rc < 0) {
         events_pod(c->pod, c, "Warning", "Failed", "Failed to pull image \"%s\": %s", u->image, r->message);
-        events_pod(c->pod, c, "Warning", "Failed", "Error: ErrImagePull");
-        fail(c, "ErrImagePull", r->message);
+        const char *reason = strstr(r->message, COSIGN_REFUSAL) ? COSIGN_REFUSAL : "ErrImagePull";
+        events_pod(c->pod, c, "Warning", "Failed", "Error: %s", reason);
+        fail(c, reason, r->message);
     } else {
         int64_t took = loop_now_ms(c->pod->node->loop) - u->begun_ms;
         events_pod(c->pod, c, "Normal", "Pulled",
@@ -134,7 +137,7 @@ static void begin_pull(struct pull *u)
     struct runtime_pull pull = {.image = u->image, .auth_json = auth};
     events_pod(c->pod, c, "Normal", "Pulling", "Pulling image \"%s\"", u->image);
     u->begun_ms = loop_now_ms(n->loop);
-    n->runtime->ops->image_pull(n->runtime->self, &pull, pulled, u);
+    pulls_begin(n->pulls, &pull, pulled, u);
 }
 
 static void looked_up(void *ctx, const struct runtime_result *r, const struct runtime_image *image)

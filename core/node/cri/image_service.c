@@ -1,5 +1,6 @@
 /* The ImageService. An image is named as a pod would name it, or by the beginning of its id. */
 #include "node/cri/cri_int.h"
+#include "node/images/pulls.h"
 #include "node/status/register.h"
 
 struct lookup {
@@ -144,7 +145,6 @@ void cri_pull_image(struct cri_call *c)
 {
     static const char *const members[] = {
         [1] = "username", "password", "auth", [5] = "identitytoken"};
-    struct runtime *rt = c->node->runtime;
     struct arena *a = &c->memory;
     struct buf text CLEANUP_BUF = {0};
     struct str auth = proto_bytes(c->request, 2);
@@ -162,7 +162,7 @@ void cri_pull_image(struct cri_call *c)
         cri_fail(c, GRPC_UNIMPLEMENTED,
                  "registry_token is not supported: give a password or an identity token");
     else
-        rt->ops->image_pull(rt->self, &pull, pulled, c);
+        pulls_begin(c->node->pulls, &pull, pulled, c);
 }
 
 static void remove_found(struct cri_call *c, const struct runtime_image *image)

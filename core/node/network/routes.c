@@ -287,6 +287,11 @@ void routes_stop(struct routes *r)
     loop_timer_cancel(r->node->loop, &r->renew);
 }
 
+struct cache *routes_nodes(const struct routes *r)
+{
+    return r->nodes;
+}
+
 bool routes_any(const struct routes *r)
 {
     return r->any;

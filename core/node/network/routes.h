@@ -17,5 +17,6 @@ void routes_stop(struct routes *r);  /* the runtime is gone */
 /* Whether other nodes have pods' ranges, and what of them cannot be reached; NULL: nothing. */
 bool routes_any(const struct routes *r);
 const char *routes_failure(const struct routes *r);
+struct cache *routes_nodes(const struct routes *r); /* all Nodes */
 
 #endif

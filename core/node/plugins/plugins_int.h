@@ -138,6 +138,7 @@ bool dra_wanted(const struct json *container, const struct json *claim, const st
 
 /* ---- inject.c, pod_resources.c ---- */
 void inject_clear(struct plugins *pl);
+void pod_resources_put(struct buf *out, const struct pod *p); /* as field 1 */
 extern const struct grpc_method pod_resources_methods[];
 
 #endif

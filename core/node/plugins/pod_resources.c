@@ -1,5 +1,6 @@
 /* The service PodResourcesLister (v1), by which exporters and Multus learn whose a device is. */
 #include "node/plugins/plugins_int.h"
+#include "node/resources/placement.h"
 
 /* ContainerDevices: one for each device, since each has its own topology. */
 static void put_device(struct buf *out, uint32_t number, struct str resource, struct str id,
@@ -11,6 +12,29 @@ static void put_device(struct buf *out, uint32_t number, struct str resource, st
     if (d)
         protowire_put_bytes(out, 3, d->topology);
     proto_wrap(out, number, from);
+}
+
+/* cpu_ids in that field, and ContainerMemory in the next. */
+static void put_room(struct buf *out, uint32_t number, const struct machine_room *room)
+{
+    size_t from = buf_len(out);
+    for (unsigned cpu = 0; cpu < MACHINE_CPUS; cpu++)
+        if (cpu_set_has(&room->cpus, cpu))
+            protowire_put_varint(out, cpu);
+    if (buf_len(out) > from)
+        proto_wrap(out, number, from);
+    for (size_t kind = 0; kind < MEMORY_KINDS; kind++)
+        for (unsigned node = 0; node < MACHINE_NODES; node++) {
+            if (room->bytes[kind][node] <= 0)
+                continue;
+            from = buf_len(out);
+            protowire_put_u64(out, 1, node);
+            proto_wrap(out, 1, from); /* NUMANode */
+            proto_wrap(out, 3, from); /* TopologyInfo */
+            proto_put_text(out, 1, memory_kinds[kind].resource);
+            protowire_put_i64(out, 2, room->bytes[kind][node]);
+            proto_wrap(out, number + 1, from);
+        }
 }
 
 static void put_claim(struct buf *out, const struct json *container, const struct json *claim)
@@ -42,6 +66,9 @@ static void put_container(struct buf *out, const struct container *c, const stru
     const struct plugins *pl = c->pod->node->plugins;
     size_t from = buf_len(out);
     proto_put_text(out, 1, c->name);
+    const struct grant *grant = placement_of(c);
+    if (grant)
+        put_room(out, 3, &grant->taken);
     for (const struct json *record = json_first(checkpoint_of(pl, "devices", c->pod->uid)); record;
          record = record->next) {
         struct str resource = json_path_str(record, "resource");
@@ -57,7 +84,7 @@ static void put_container(struct buf *out, const struct container *c, const stru
     proto_wrap(out, 3, from);
 }
 
-static void put_pod(struct buf *out, const struct pod *p)
+void pod_resources_put(struct buf *out, const struct pod *p)
 {
     struct arena a CLEANUP_ARENA = {0};
     size_t from = buf_len(out);
@@ -84,7 +111,7 @@ static void on_list(void *ctx, struct grpc_call *call, struct str request)
     for (map_iter_init(&pl->node->pods, &it); map_iter_next(&pl->node->pods, &it, NULL, &value);) {
         const struct pod *p = value;
         if (p->state < POD_ENDED)
-            put_pod(&out, p);
+            pod_resources_put(&out, p);
     }
     grpc_answer(call, &out);
 }
@@ -104,7 +131,7 @@ static void on_get(void *ctx, struct grpc_call *call, struct str request)
         return;
     }
     grpc_message_init(&out);
-    put_pod(&out, p);
+    pod_resources_put(&out, p);
     grpc_answer(call, &out);
 }
 
@@ -122,6 +149,8 @@ static void on_allocatable(void *ctx, struct grpc_call *call, struct str request
             if (r->devices[i].healthy)
                 put_device(&out, 1, str_of(r->name), r->devices[i].id, &r->devices[i]);
     }
+    const struct machine_room room = placement_allocatable(pl->node);
+    put_room(&out, 2, &room);
     grpc_answer(call, &out);
 }
 

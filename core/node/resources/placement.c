@@ -122,6 +122,20 @@ bool placement_is_exclusive(const struct container *c)
     return g && c->pod->node->placement->cpus && cpu_set_count(&g->cpus);
 }
 
+struct machine_room placement_allocatable(const struct node *n)
+{
+    const struct placement *m = n->placement;
+    if (!m || m->failure.code)
+        return (struct machine_room){0};
+    struct machine_room room = m->layout.all;
+    room_remove(&room, &m->reserved);
+    if (!m->cpus)
+        room.cpus = (struct cpu_set){0};
+    if (!m->memory)
+        memset(room.bytes, 0, sizeof room.bytes);
+    return room;
+}
+
 static struct machine_room shared_room(struct placement *m)
 {
     struct machine_room room = m->layout.all;

@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/images/lending.h"
 #include "node/server/tickets.h"
 
 enum { ARENA_BYTES = 1024 * 1024, MOST_PARTS = 6, STATUS_BYTES = 16 * 1024 };
@@ -184,6 +185,11 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     struct server *s = server_ctx;
     struct err err = {0};
     struct str path, query;
+    if (s->node->lending && cstr_eq(head->method, "GET") && str_starts(head->target, STR(LENDING))) {
+        http_request_set_ctx(r, NULL);
+        lending_answer(s->node->lending, r, head->target);
+        return;
+    }
     int rc = authorize(r, &err);
     struct request *q = mem_zalloc(sizeof *q);
     http_request_set_ctx(r, q);

@@ -1,5 +1,6 @@
 /* An image's files as a volume (KEP-4639), pulled by the rules for containers. See volumes.h. */
 #include "node/containers/credentials.h"
+#include "node/images/pulls.h"
 #include "node/resources/image_gc.h"
 #include "node/status/register.h"
 #include "node/volumes/volumes.h"
@@ -83,5 +84,5 @@ void image_volume_set_up(struct step *s, struct volume *v, const struct json *so
     else if (str_is(policy, "Never"))
         give_up_for_now(v, "ErrImageNeverPull", &never);
     else
-        rt->ops->image_pull(rt->self, &pull, volume_pulled, v);
+        pulls_begin(v->pod->node->pulls, &pull, volume_pulled, v);
 }

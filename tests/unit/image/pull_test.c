@@ -102,8 +102,8 @@ static int write_file(void *ctx, uint64_t offset, struct str bytes, struct err *
 
 static int fetch(struct world *w)
 {
-    const struct pull_file file = {write_file, w};
-    return pull_layer(w->pull, 0, &file, &w->err);
+    const struct pull_file file = {.write = write_file, .ctx = w};
+    return pull_layer(w->pull, &w->image->manifest.layers[0], &file, &w->err);
 }
 
 static void says(struct world *w, const char *why)

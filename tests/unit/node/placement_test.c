@@ -1,4 +1,5 @@
 /* CPUs and NUMA nodes for Guaranteed pods, on the machine of fake_machine.c. CPU 0 is reserved. */
+#include "node/plugins/plugins_int.h"
 #include "resources_fixture.h"
 
 #define WANTS(cpu, memory) ",'resources':{'limits':{'cpu':'" cpu "','memory':'" memory "'}}"
@@ -39,6 +40,19 @@ static void whole_cores_leave_the_shared_cpus_and_come_back(void **state)
     api_delete_pod(&w, "two", 0);
     world_run(&w, 1000);
     assert_int_equal(rt_count(&w, quoted("plain {'cpu':{'shares':2,'cpus':'0-7,9-15'")), 1);
+}
+
+static void pod_resources_name_cpus_and_memory(void **state)
+{
+    struct buf out CLEANUP_BUF = {0};
+    (void)state;
+    buf_init(&out, 1024);
+    manage("");
+    run("two", "", WANTS("2", "1Gi"));
+    pod_resources_put(&out, pods_find(w.node, "default", "two"));
+    struct str container = proto_bytes(proto_bytes(buf_str(&out), 1), 3);
+    assert_true(str_is(proto_bytes(container, 3), "\x01\x09"));
+    assert_int_equal(proto_u64(proto_bytes(container, 4), 2), 1 << 30);
 }
 
 static void a_restart_keeps_what_was_given_and_a_spoilt_file_harms_nobody(void **state)
@@ -120,6 +134,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(whole_cores_leave_the_shared_cpus_and_come_back),
+        T(pod_resources_name_cpus_and_memory),
         T(a_restart_keeps_what_was_given_and_a_spoilt_file_harms_nobody),
         T(init_containers_borrow_and_sidecars_do_not),
         T(policies_refuse_what_lies_apart),

@@ -86,6 +86,11 @@ def exec_in_one_call(n: Node) -> None:
     n.refuses("nowhere", "ExecSync", container_id=n.web, cmd=["nowhere"])
 
 
+def exec_does_not_wait_for_a_child_that_keeps_its_output(n: Node) -> None:
+    """containerd/containerd#9568"""
+    assert n.cri("ExecSync", container_id=n.web, cmd=["sh", "-c", "echo up; sleep 1000 &"]).stdout == b"up\n"
+
+
 def talk(url: str, said: bytes, wanted: bytes) -> None:
     stream, heard = websocket.create_connection("ws" + url[4:], 60, subprotocols=["v4.channel.k8s.io"]), b""
     stream.send_binary(b"\0" + said)
@@ -144,7 +149,7 @@ if __name__ == "__main__":
     node = Node()
     try:
         sys.exit(steps.run([version_and_info, pods_ps_inspect_and_logs, exec_in_one_call, exec_attach_and_port_forward_by_urls_that_work_once,
-                            stats, stop_and_rm, images_pull_and_rmi], node))
+                            exec_does_not_wait_for_a_child_that_keeps_its_output, stats, stop_and_rm, images_pull_and_rmi], node))
     finally:
         node.stop()
         shutil.rmtree(node.data, ignore_errors=True)

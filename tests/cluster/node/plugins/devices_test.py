@@ -100,6 +100,17 @@ def sick_devices_and_failures_reject_a_pod(h: Node) -> None:
     h.plugin.failure = ""
 
 
+def hooks_run_and_permissions_hold(h: Node) -> None:
+    """No driver has that major number: the read gets as far as looking for one."""
+    h.tools(deviceNodes=[{"path": "/dev/meter", "type": "c", "major": 4000, "permissions": "r"}],
+            hooks=[{"hookName": "startContainer", "path": "/bin/sh", "args": ["sh", "-c", "echo hooked >/said"]}])
+    apply(h, with_gpus("meter", 1))
+    wait_ready(h, "meter")
+    said = inside(h, "meter", "exec 2>&1; cat /said /dev/meter; (: >/dev/meter); true")
+    same([line.split(": ")[-1] for line in said.splitlines()], ["hooked", "No such device or address", "Operation not permitted"])
+    h.delete("meter")
+
+
 def an_edit_that_cannot_be_made_is_named(h: Node) -> None:
     h.tools(intelRdt={"closID": "x"})
     apply(h, with_gpus("cache", 1, "node1"))
@@ -109,6 +120,7 @@ def an_edit_that_cannot_be_made_is_named(h: Node) -> None:
 
 
 def a_claim_waits_for_its_driver_and_is_prepared_once(h: Node) -> None:
+    # Shows PodSpec: resourceClaims
     apply(h, dra("DeviceClass", "nic", {}), dra("ResourceClaim", "shared", REQUESTS), dra("ResourceClaimTemplate", "own", {"spec": REQUESTS}),
           dra("ResourceSlice", "nics", {"driver": "nic.example.com", "nodeName": "node1", "devices": [{"name": n} for n in "wxyz"],
                                         "pool": {"name": "pool", "generation": 1, "resourceSliceCount": 1}}),
@@ -191,10 +203,9 @@ def the_slices_of_a_driver_that_stays_away_are_deleted(h: Node) -> None:
 
 if __name__ == "__main__":
     hosts.enter_namespace()
-    os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
     status = hosts.run(Node(), [(step.__name__.replace("_", " "), step) for step in (
         a_plugin_gives_the_node_a_resource, a_container_gets_preferred_devices_with_mounts_and_variables,
-        sick_devices_and_failures_reject_a_pod, an_edit_that_cannot_be_made_is_named,
+        sick_devices_and_failures_reject_a_pod, hooks_run_and_permissions_hold, an_edit_that_cannot_be_made_is_named,
         a_claim_waits_for_its_driver_and_is_prepared_once, a_new_kubelet_knows_who_has_what,
         after_a_boot_pods_get_the_same_devices_anew, the_last_pod_ends_when_its_claim_is_unprepared,
         the_newest_instance_of_a_driver_is_asked_until_it_succeeds, a_resource_written_into_the_capacity_is_counted,

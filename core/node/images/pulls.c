@@ -1,0 +1,147 @@
+/* See pulls.h. Pulls are prepared in turn, so that many pods of one image cost one round of asking.
+ */
+#include "node/images/pulls.h"
+
+#include <stdio.h>
+
+#include "node/images/neighbors.h"
+#include "node/images/providers.h"
+#include "pull/reference.h"
+
+enum { PULL_BYTES = 4 * 1024 * 1024, AUTH_BYTES = 48 * 1024 };
+
+struct pulls {
+    struct node *node;
+    struct providers *providers;
+    struct neighbors *neighbors; /* NULL: layers are not shared */
+    struct list waiting, running;
+    struct loop_task work;
+};
+
+struct pending {
+    struct list link;
+    struct arena memory;
+    struct runtime_pull pull;
+    const char *repository;
+    int64_t since_ms;
+    bool provided;
+    struct err note; /* of a provider that failed */
+    runtime_image_fn *done;
+    void *ctx;
+};
+
+static void pending_free(struct pending *u)
+{
+    list_remove(&u->link);
+    arena_done(&u->memory);
+    mem_free(u);
+}
+
+static void pulled(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
+{
+    struct pending *u = ctx;
+    char text[1200];
+    snprintf(text, sizeof text, "%s; %s", r->message, u->note.text);
+    u->done(u->ctx, &(struct runtime_result){r->rc, r->rc < 0 && u->note.code ? text : r->message},
+            image);
+    pending_free(u);
+}
+
+/* The pod's own come first. */
+static void add_logins(struct pending *u, struct json *provided)
+{
+    struct buf text CLEANUP_BUF = {0};
+    struct json *own = NULL;
+    uint32_t at = 0;
+    if (json_parse(&u->memory, u->pull.auth_json, NULL, &own, NULL) == 0)
+        for (const struct json *j = json_is(own, JSON_ARRAY) ? json_first(own) : own; j;
+             j = j->next) {
+            struct json *copy = json_clone(&u->memory, j);
+            if (copy)
+                json_insert_at(provided, at++, copy);
+        }
+    buf_init(&text, AUTH_BYTES);
+    json_write(&text, provided);
+    if (text.failed)
+        err_set(&u->note, E_TOO_LARGE, "the credential providers' logins are too long");
+    else
+        u->pull.auth_json = arena_str(&u->memory, buf_str(&text));
+}
+
+static void work(void *ctx)
+{
+    struct pulls *all = ctx;
+    struct runtime *rt = all->node->runtime;
+    for (struct pending *u; (u = LIST_FIRST(&all->waiting, struct pending, link));) {
+        if (!u->provided) {
+            if (!providers_ready(all->providers, u->repository, u->since_ms))
+                return;
+            struct json *logins =
+                providers_logins(all->providers, &u->memory, u->repository, &u->note);
+            if (json_count(logins))
+                add_logins(u, logins);
+            u->provided = true;
+        }
+        if (all->neighbors &&
+            !neighbors_find(all->neighbors, u->repository, u->since_ms, &u->pull.neighbors_json))
+            return;
+        list_remove(&u->link);
+        list_push_back(&all->running, &u->link);
+        rt->ops->image_pull(rt->self, &u->pull, pulled, u);
+    }
+}
+
+void pulls_begin(struct pulls *all, const struct runtime_pull *p, runtime_image_fn *done, void *ctx)
+{
+    struct runtime *rt = all->node->runtime;
+    struct pull_reference name;
+    struct pending *u =
+        pull_reference_parse(p->image, &name, NULL) == 0 ? mem_alloc(sizeof *u) : NULL;
+    if (u) {
+        *u = (struct pending){.since_ms = loop_now_ms(all->node->loop), .done = done, .ctx = ctx};
+        list_push_back(&all->waiting, &u->link);
+        arena_init(&u->memory, PULL_BYTES);
+        u->pull.image = arena_strdup(&u->memory, p->image);
+        u->pull.auth_json = arena_str(&u->memory, p->auth_json);
+        u->repository = arena_printf(&u->memory, "%s/%s", name.registry, name.repository);
+        loop_defer(all->node->loop, &all->work);
+        if (!u->memory.failed)
+            return;
+        pending_free(u);
+    }
+    rt->ops->image_pull(rt->self, p, done, ctx); /* which says what is wrong with the name */
+}
+
+int pulls_new(struct node *n, const struct json *settings, struct pulls **ret_pulls)
+{
+    struct pulls *all = mem_zalloc(sizeof *all);
+    if (!all)
+        return -E_NOMEM;
+    all->node = n;
+    list_init(&all->waiting);
+    list_init(&all->running);
+    loop_task_init(&all->work, work, all);
+    int rc =
+        providers_new(n, json_get(settings, "credential_providers"), &all->work, &all->providers);
+    if (rc == 0 && n->o.identity && json_path_bool(settings, "share_layers", false))
+        rc = neighbors_new(n, &all->work, &all->neighbors);
+    if (rc < 0)
+        pulls_free(all);
+    else
+        *ret_pulls = all;
+    return rc;
+}
+
+void pulls_free(struct pulls *all)
+{
+    if (!all)
+        return;
+    providers_free(all->providers);
+    neighbors_free(all->neighbors);
+    loop_task_cancel(&all->work);
+    while (!list_empty(&all->waiting))
+        pending_free(LIST_FIRST(&all->waiting, struct pending, link));
+    while (!list_empty(&all->running))
+        pending_free(LIST_FIRST(&all->running, struct pending, link));
+    mem_free(all);
+}
