@@ -90,7 +90,7 @@ def hairpin_under_policy(h: Testbed) -> None:
 
 def terminating_under_policy(h: Testbed) -> None:
     h.k("delete", "pod", "shut", "--wait=false")
-    h.apply(policy("a", "a", ingress=[{"from": [{"podSelector": {"matchLabels": {"app": "shut"}}}]}]))
+    h.apply(policy("only-shut", "a", ingress=[{"from": [{"podSelector": {"matchLabels": {"app": "shut"}}}]}]))
     becomes(lambda: h.ask("b", "a6"), "")
     becomes(lambda: h.ask("shut", "a6")[:1], "a")
     expect(h.ask("shut", "b") == "", "a terminating pod is no longer isolated")
