@@ -147,7 +147,8 @@ struct json *providers_logins(struct providers *all, struct arena *a, const char
     for (const struct json *p = json_first(all->settings); p; p = p->next) {
         const struct cached *c = serves(p, repository) ? find(all, p, repository) : NULL;
         if (c && c->failure.code)
-            *note = c->failure;
+            err_set(note, E_UNAVAILABLE, "credential provider %s failed: see the node's log",
+                    p->key.p);
         for (const struct json *j = json_first(c ? c->answer.auth : NULL); j; j = j->next)
             if (credentials_match(j->key, str_of(repository)))
                 json_append(a, logins, json_clone(a, j));

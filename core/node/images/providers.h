@@ -23,7 +23,8 @@ int providers_new(struct node *n, const struct json *settings, struct loop_task 
 void providers_free(struct providers *all); /* accepts NULL */
 /* Has each provider of the repository an answer that was good at since_ms? If not, one is asked. */
 bool providers_ready(struct providers *all, const char *repository, int64_t since_ms);
-/* Then: an array of logins. A provider's failure is left in `note`. */
+/* Then: an array of logins. `note` names a provider that failed, but not what it said: pods' owners
+ * read it. */
 struct json *providers_logins(struct providers *all, struct arena *a, const char *repository,
                               struct err *note);
 

@@ -112,6 +112,16 @@ void plugins_recover(struct plugins *pl)
 
 /* ---- sockets ---- */
 
+static int watch_registry(struct plugins *pl, int fd)
+{
+    int rc = loop_fd_add(pl->node->loop, &pl->watch, fd, POLL_IN);
+    if (rc == 0) {
+        registrants_expect(pl);
+        registrants_changed(pl, 0);
+    }
+    return rc;
+}
+
 static int serve(struct plugin_socket *s, int fd)
 {
     struct plugins *pl = s->plugins;
@@ -126,8 +136,7 @@ static int serve(struct plugin_socket *s, int fd)
     case RUNTIME_LISTEN_CRI:
         return cri_new(n, fd, &n->cri);
     default:
-        registrants_changed(pl, 0);
-        return loop_fd_add(n->loop, &pl->watch, fd, POLL_IN);
+        return watch_registry(pl, fd);
     }
 }
 

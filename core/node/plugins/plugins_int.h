@@ -73,6 +73,7 @@ void plugin_calls_free(struct plugins *pl);
  * ---- checkpoint.c: devices.json in the role's directory ----
  *
  *   resources  [name]: those that plug-ins manage
+ *   drivers    {name: true}: DRA drivers that may have ResourceSlices
  *   devices    {pod uid: [{container, resource, init, ids, pre_start, edits}]};
  *              edits (cdi.h) once allocated
  *   claims     {pod uid: [{key, entry, namespace, name, uid, driver, asked, devices}]}:
@@ -124,6 +125,7 @@ struct dra_driver {
     const char *version;
 };
 void registrants_changed(void *plugins, unsigned events);
+void registrants_expect(struct plugins *pl); /* once: the drivers of before the start may be gone */
 void registrants_look(struct plugins *pl);
 void registrants_clear(struct plugins *pl);
 const struct dra_driver *registrants_driver(const struct plugins *pl,

@@ -54,6 +54,23 @@ static void departure_free(void *departure)
     mem_free(d);
 }
 
+static void await_return(struct plugins *pl, struct str name)
+{
+    struct departure *d = mem_alloc(sizeof *d);
+    if (!d || map_set(&pl->departed, name, d, NULL) < 0) {
+        mem_free(d);
+        return;
+    }
+    *d = (struct departure){.plugins = pl, .at_ms = loop_now_ms(pl->node->loop)};
+    str_copy(d->name, sizeof d->name, name);
+}
+
+void registrants_expect(struct plugins *pl)
+{
+    for (const struct json *j = json_first(json_get(pl->checkpoint, "drivers")); j; j = j->next)
+        await_return(pl, j->key);
+}
+
 static void depart(struct plugins *pl, struct registrant *r)
 {
     bool was_driver = r->driver.version != NULL;
@@ -62,23 +79,20 @@ static void depart(struct plugins *pl, struct registrant *r)
     if (!was_driver || registrants_driver(pl, r->driver.name))
         return;
     log_info("the DRA driver %s is gone", r->driver.name);
-    struct departure *d = mem_alloc(sizeof *d);
-    if (!d || map_set(&pl->departed, str_of(r->driver.name), d, NULL) < 0) {
-        mem_free(d);
-        return;
-    }
-    *d = (struct departure){.plugins = pl, .at_ms = loop_now_ms(pl->node->loop)};
-    memcpy(d->name, r->driver.name, sizeof d->name);
+    await_return(pl, str_of(r->driver.name));
 }
 
 static void wiped(void *ctx, const struct client_reply *reply)
 {
     struct departure *d = ctx;
     d->wipe = NULL;
-    if (reply->rc < 0)
+    if (reply->rc < 0) {
         log_warn("deleting the ResourceSlices of %s: %s", d->name, reply->message);
-    else
-        departure_free(map_remove(&d->plugins->departed, str_of(d->name)));
+        return;
+    }
+    json_remove(json_get(d->plugins->checkpoint, "drivers"), d->name);
+    checkpoint_save(d->plugins);
+    departure_free(map_remove(&d->plugins->departed, str_of(d->name)));
 }
 
 static void wipe(struct departure *d)
@@ -124,6 +138,9 @@ static int take_driver(struct plugins *pl, struct registrant *r, struct str info
                        "the driver supports neither v1.DRAPlugin nor v1beta1.DRAPlugin");
     log_info("the DRA driver %s is registered", d->name);
     departure_free(map_remove(&pl->departed, name));
+    json_set_bool(&pl->memory, json_object_at(&pl->memory, pl->checkpoint, "drivers"), d->name,
+                  true);
+    checkpoint_save(pl);
     plugins_wake(pl);
     return 0;
 }

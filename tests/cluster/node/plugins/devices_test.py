@@ -185,6 +185,7 @@ def the_newest_instance_of_a_driver_is_asked_until_it_succeeds(h: Node) -> None:
     wait_ready(h, "own")
     newer.stop()
     h.driver.stop()
+    os.kill(h.roles("node1")["node"], signal.SIGKILL)  # the next one has never seen the driver
 
 
 def a_resource_written_into_the_capacity_is_counted(h: Node) -> None:

@@ -173,7 +173,8 @@ def a_credential_provider_is_asked_once_for_its_images(h: Nodes) -> None:
         user, request = f.read().split(" ", 1)
     assert (user, json.loads(request)["image"]) == ("65534", h.private.host + "/team/app")
     h.refuses(h.private.add("elsewhere", [noise()]), "unauthorized")
-    h.refuses(h.private.add("team/broken", [noise()]), "credential provider test: exit status 3: no such account")
+    h.refuses(h.private.add("team/broken", [noise()]), "credential provider test failed")
+    assert "exit status 3: no such account" in h.log("node1")
 
 
 def signatures_are_found_by_tag_and_among_referrers(h: Nodes) -> None:
