@@ -24,11 +24,6 @@ static bool usable(const struct net_addr *a)
     return a->family == 6 && ((a->ip[0] & 0xe0) == 0x20 || (a->ip[0] & 0xfe) == 0xfc); /* global, unique local */
 }
 
-static bool leads_outside(const struct ifaddrs *i) /* not the pods' bridge or a tunnel */
-{
-    return (i->ifa_flags & IFF_UP) && !str_starts(str_of(i->ifa_name), STR("keelson"));
-}
-
 static struct net_addr from_kernel(const struct sockaddr *sa)
 {
     struct net_addr a = {0};
@@ -40,6 +35,17 @@ static struct net_addr from_kernel(const struct sockaddr *sa)
         memcpy(a.ip, &((const struct sockaddr_in6 *)(const void *)sa)->sin6_addr, 16);
     }
     return a;
+}
+
+/* Not a link to pods, ours or a CNI plug-in's, whose IPv6 address looks like any other. */
+static bool leads_outside(const struct ifaddrs *all, const struct ifaddrs *link)
+{
+    for (const struct ifaddrs *i = all; i && from_kernel(link->ifa_addr).family == 6; i = i->ifa_next) {
+        const struct net_addr a = from_kernel(i->ifa_addr);
+        if (is_ours(&a) && a.ip[1] == 244 && cstr_eq(i->ifa_name, link->ifa_name))
+            return false;
+    }
+    return (link->ifa_flags & IFF_UP) && !str_starts(str_of(link->ifa_name), STR("keelson"));
 }
 
 static void add(struct machine_net *n, const struct net_addr *a, const struct net_addr *but)
@@ -74,7 +80,7 @@ void machine_net_of_host(const struct net_addr *but, struct machine_net *ret_net
     if (getifaddrs(&list) == 0) {
         for (int family = AF_INET; family; family = family == AF_INET ? AF_INET6 : 0)
             for (struct ifaddrs *i = list; i; i = i->ifa_next)
-                if (i->ifa_addr && i->ifa_addr->sa_family == family && leads_outside(i)) {
+                if (i->ifa_addr && i->ifa_addr->sa_family == family && leads_outside(list, i)) {
                     struct net_addr a = from_kernel(i->ifa_addr);
                     add(&n, &a, but);
                 }
@@ -102,7 +108,7 @@ bool machine_link_of(const struct net_addr *addr, char ret_name[CONFIG_INTERFACE
         return false;
     for (struct ifaddrs *i = list; i && !found; i = i->ifa_next) {
         struct net_addr own = from_kernel(i->ifa_addr), mask = from_kernel(i->ifa_netmask);
-        found = leads_outside(i) && usable(&own) && !net_addr_same_ip(&own, addr) && same_network(&own, addr, &mask);
+        found = leads_outside(list, i) && usable(&own) && !net_addr_same_ip(&own, addr) && same_network(&own, addr, &mask);
         if (found)
             snprintf(ret_name, CONFIG_INTERFACE, "%s", i->ifa_name);
     }

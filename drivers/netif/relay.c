@@ -54,16 +54,21 @@ static void take_in(void *ctx, unsigned events)
     }
 }
 
-static int open_socket(struct relay *r, struct err *err)
+int relay_socket(uint16_t port, int *ret_fd, struct err *err)
 {
-    const struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(r->port)};
+    const struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port)};
     const int size = SOCKET_BYTES, may_fragment = IP_PMTUDISC_DONT;
-    r->socket = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (r->socket < 0 || bind(r->socket, (const struct sockaddr *)&at, sizeof at) < 0)
-        return err_set_errno(err, "UDP port %u (network.tunnel_port)", r->port);
-    setsockopt(r->socket, SOL_SOCKET, SO_RCVBUFFORCE, &size, sizeof size);
-    setsockopt(r->socket, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof size);
-    setsockopt(r->socket, IPPROTO_IP, IP_MTU_DISCOVER, &may_fragment, sizeof may_fragment);
+    const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0 || bind(fd, (const struct sockaddr *)&at, sizeof at) < 0) {
+        int rc = err_set_errno(err, "UDP port %u (network.tunnel_port)", port);
+        if (fd >= 0)
+            close(fd);
+        return rc;
+    }
+    setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &size, sizeof size);
+    setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof size);
+    setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &may_fragment, sizeof may_fragment);
+    *ret_fd = fd;
     return 0;
 }
 
@@ -76,11 +81,11 @@ int relay_new(struct loop *loop, uint16_t port, struct relay **ret_relay, struct
         return -E_NOMEM;
     r->loop = loop;
     r->port = port;
-    r->tap = -1;
+    r->tap = r->socket = -1;
     netif_mac(&(struct net_addr){.family = 4}, r->mac);
     loop_fd_init(&r->from_tap, send_out, r);
     loop_fd_init(&r->from_socket, take_in, r);
-    int rc = open_socket(r, err);
+    int rc = relay_socket(port, &r->socket, err);
     if (rc == 0)
         rc = link_open_tap(TUNNEL_UDP_LINK, &r->tap, err);
     if (rc == 0)

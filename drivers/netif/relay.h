@@ -17,5 +17,7 @@ struct relay;
 int relay_new(struct loop *loop, uint16_t port, struct relay **ret_relay,
               struct err *err) MUST_CHECK;
 void relay_free(struct relay *r);
+/* What relay_new listens with. */
+int relay_socket(uint16_t port, int *ret_fd, struct err *err) MUST_CHECK;
 
 #endif

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "drivers/netif/netif.h"
+#include "drivers/netif/relay.h"
 #include "kernel-glue/boot/modules.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
@@ -59,14 +60,18 @@ static void link_address(const struct tunnel_end *self, enum tunnel_kind kind, u
         memcpy(ret, self->address[0].ip, 4);
 }
 
-static int make_tap(int fd, const char *name, const uint8_t mac[6], struct err *err)
+/* Not while another program has the port: the tunnel would be offered, and carry nothing. */
+static int make_tap(const struct tunnels *t, const uint8_t mac[6], struct err *err)
 {
-    int tap, index, rc = link_open_tap(name, &tap, err);
+    int fd, index, rc = relay_socket(t->routes->udp_port, &fd, err);
     if (rc < 0)
         return rc;
-    close(tap);
-    rc = route_link_index(fd, name, &index, err);
-    return rc < 0 ? rc : route_link_mac(fd, index, mac, err);
+    close(fd);
+    if ((rc = link_open_tap(TUNNEL_UDP_LINK, &fd, err)) < 0)
+        return rc;
+    close(fd);
+    rc = route_link_index(t->fd, TUNNEL_UDP_LINK, &index, err);
+    return rc < 0 ? rc : route_link_mac(t->fd, index, mac, err);
 }
 
 /* One that is there is of a former range or address of the node. */
@@ -81,7 +86,7 @@ static int make(struct tunnels *t, enum tunnel_kind kind, const uint8_t address[
     modules_want(kinds[kind].module);
     rc = kind == TUNNEL_VXLAN  ? link_make_vxlan(t->fd, name, TUNNEL_ID, TUNNEL_PORT, address, err)
          : kind == TUNNEL_IPIP ? link_make_ipip(t->fd, name, address, err)
-         : kind == TUNNEL_UDP  ? make_tap(t->fd, name, address, err)
+         : kind == TUNNEL_UDP  ? make_tap(t, address, err)
                                : link_make(t->fd, name, "wireguard", err);
     return rc < 0 ? rc : link_find(t->fd, name, &t->links[kind], err);
 }

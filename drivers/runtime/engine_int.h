@@ -21,7 +21,7 @@ struct engine {
     const struct runtime_events *events;
     void *events_ctx;
     struct buf message; /* one request to a shim at a time */
-    unsigned settling;  /* shims that have not yet told their state, and pods that wait for CNI plug-ins */
+    unsigned settling;  /* shims that have not yet told their state */
     int64_t plugins_due_ms; /* their next GC and CHECK */
     struct list waiting; /* calls of `state` until then */
     uint64_t next_session;
@@ -37,6 +37,7 @@ struct sandbox {
     size_t addr_count;
     struct net_addr joined[RUNTIME_MAX_ADDRS]; /* of net1 ... */
     size_t joined_count;
+    bool adding; /* CNI plug-ins are at work: it is told as dead, and neither made nor removed */
     int dir, run;     /* DATA/pods/<uid>, RUN/pods/<uid> */
     uint32_t first_id; /* of the machine's users and groups that are the pod's 0 to 65535; 0: no user namespace */
     pid_t shim_pid;
@@ -114,7 +115,6 @@ int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd,
 
 /* ---- recover.c ---- */
 int engine_recover(struct engine *e, struct err *err) MUST_CHECK;
-void engine_settle(struct engine *e); /* one less of `settling` */
 void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
 
 /* ---- containers.c ---- */

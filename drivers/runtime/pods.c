@@ -257,7 +257,7 @@ static int check(struct engine *e, const struct runtime_pod *p, struct err *err)
         strlen(p->cgroup) > ENGINE_PATH_BYTES / 2 || strstr(p->cgroup, "..") || p->addr_count > RUNTIME_MAX_ADDRS)
         return err_set(err, E_BAD_REQUEST, "pod: bad uid, name or cgroup");
     const struct sandbox *have = engine_pod(e, p->uid);
-    return have && (have->alive || have->removing)
+    return have && (have->alive || have->removing || have->adding)
                ? err_set(err, E_EXISTS, "pod %s is there already", p->uid) : 0;
 }
 
@@ -485,6 +485,10 @@ static void removed(void *ctx, const struct worker_result *w)
 static void take_down(struct engine *e, const char *uid, bool keep_files, runtime_done_fn *done, void *ctx)
 {
     struct sandbox *p = engine_pod(e, uid);
+    if (p && p->adding) {
+        engine_done(done, ctx, -E_AGAIN, NULL);
+        return;
+    }
     struct removal *r = p ? mem_zalloc(sizeof *r) : NULL;
     if (!r) {
         engine_done(done, ctx, p ? -E_NOMEM : 0, NULL);

@@ -86,7 +86,7 @@ static void report(struct engine *e, const struct state_call *s)
     while (map_iter_next(&e->pods, &it, &key, &value)) {
         struct sandbox *p = value;
         struct task *c;
-        s->fns->pod(s->ctx, p->uid, p->namespace, p->name, p->addrs, p->addr_count, p->alive);
+        s->fns->pod(s->ctx, p->uid, p->namespace, p->name, p->addrs, p->addr_count, p->alive && !p->adding);
         LIST_EACH(c, &p->containers, link)
             s->fns->container(s->ctx, p->uid, c->id, c->name, c->attempt, c->image_id, c->state,
                               c->state == RUNTIME_CREATED ? NULL : &c->exit);
@@ -94,7 +94,7 @@ static void report(struct engine *e, const struct state_call *s)
     engine_done(s->done, s->ctx, 0, NULL);
 }
 
-void engine_settle(struct engine *e)
+static void settle(struct engine *e)
 {
     struct state_call *s;
     ASSERT(e->settling > 0);
@@ -135,7 +135,7 @@ static void shim_state_end(void *ctx, struct shim_msg *m)
     struct engine *e = r->e;
     (void)m;
     mem_free(r);
-    engine_settle(e);
+    settle(e);
 }
 
 static int ask_state(struct sandbox *p)

@@ -257,6 +257,30 @@ static void a_death_at_any_step_loses_no_packet_and_the_next_try_ends_the_same(v
     sweep("a pod's end", add_pod, remove_pod);
 }
 
+static void a_tunnel_whose_port_is_taken_does_not_open_and_holds_up_no_route(void **state)
+{
+    const int other = listen_in(NODE, UDP_PORT);
+    (void)state;
+    assert_int_equal(route(NODE, TUNNEL_AUTO, 1u << TUNNEL_UDP), -E_UNAVAILABLE);
+    assert_true(flows());
+    close(other);
+}
+
+static void to_a_node_without_an_ipv6_address_that_family_alone_takes_the_tunnel(void **state)
+{
+    struct runtime_route r = {.peer = end_of(PEER)};
+    const struct runtime_routes one = {.at = &r, .count = 1, .partial = true, .self = end_of(NODE)};
+    (void)state;
+    r.peer.address[1].family = 0;
+    enter(NODE);
+    assert_int_equal(netif_routes_apply(&one, NULL, NULL), 0);
+    assert_string_equal(run(NODE, "ip route show table all proto 107 | cut -d' ' -f5"),
+                        "eth0\nkeelson-vxlan\n");
+    assert_true(flows());
+    enter(NODE);
+    assert_int_equal(from_tunnel(), 0);
+}
+
 /* ---- hostile neighbours ---- */
 
 struct discovery {
@@ -356,6 +380,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_death_at_any_step_loses_no_packet_and_the_next_try_ends_the_same),
+        cmocka_unit_test(a_tunnel_whose_port_is_taken_does_not_open_and_holds_up_no_route),
+        cmocka_unit_test(to_a_node_without_an_ipv6_address_that_family_alone_takes_the_tunnel),
         cmocka_unit_test(a_pod_advertises_no_router_and_no_neighbour_but_itself),
         cmocka_unit_test(a_pod_sends_no_packets_of_a_tunnel_to_any_node),
         cmocka_unit_test(neither_a_neighbour_nor_a_tunnel_leads_to_loopback_or_past_the_pods),

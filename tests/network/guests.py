@@ -7,7 +7,7 @@ import subprocess
 
 import cluster
 import hosts
-from testbed import FAR_MTU, Testbed, ipv6_of, lan, merge, pod, router_of
+from testbed import FAR_MTU, Testbed, ipv6_of, lan, merge, pod, process_of, router_of
 
 # Not by kubectl exec: the role to be killed may carry that very call.
 KILLER = "exec nc -ll -p 9 -e sh -c 'read pid; kill -9 $pid'"
@@ -77,7 +77,7 @@ class Guests(Testbed):
         return self.shell(node, script)
 
     def kill_role(self, node: str, role: str) -> None:
-        pid, = (line.split()[0] for line in self.on(node, "ps -o pid,args").splitlines() if line.endswith(f"keelson: {role}"))
+        pid = process_of(role, self.on(node, "ps -o pid,ppid,args"))
         with socket.create_connection((self.host(node).address, 9), 30) as s:
             s.sendall(f"{pid}\n".encode())
             s.recv(1)

@@ -25,7 +25,7 @@ for try in "touch /opt/cni/bin/x" "mount -t tmpfs x /tmp" "ls $DATA" "dd if=/pro
 done >allowed
 case $CNI_COMMAND in
 STATUS) [ -e ready ] || { echo '{"code":50,"msg":"the witness sleeps"}'; exit 1; } ;;
-ADD) input=${input#*'"prevResult":'}; echo "${input%?}" ;;
+ADD) while [ -e hold ]; do sleep 0.2; done; input=${input#*'"prevResult":'}; echo "${input%?}" ;;
 esac"""
 CHAIN = {"cniVersion": "1.0.0", "name": "own", "plugins": [
     {"type": "ptp", "mtu": 1300, "capabilities": {"ipRanges": True},
@@ -103,14 +103,26 @@ def served(h: Testbed) -> None:
     becomes(lambda: h.ask("a", address), f"b {h.ips['a']}")
 
 
-def check_and_delete(h: Testbed) -> None:
+def deaths(h: Testbed) -> None:
+    h.shell("installer", "touch /cni/state/hold")
+    h.apply(pod("brief", "node2"))
+    for adds, role in ((1, "runtime"), (2, "node")):
+        becomes(lambda: calls(h, "ADD").count("K8S_POD_NAME=brief;"), adds)
+        h.kill_role("node2", role)
+    becomes(lambda: h.shell("installer", "rm -f /cni/state/hold"), "")
     h.run(pod("brief", "node2"))
+    becomes(lambda: h.ask("a", "brief"), f"brief {h.ips['a']}")
+    becomes(lambda: set(h.shell("installer", "cd /cni/state/networks/own; ls 10.*").split()), {h.ips["b"], h.ips["brief"]})
+
+
+def check_and_delete(h: Testbed) -> None:
     configure(h, {**CHAIN, "name": "another", "plugins": [{"type": "host-local"}]})
     h.shell("installer", f"rm /cni/state/networks/own/{h.ips['b']} /cni/state/networks/own/{h.ips['b6']}")
     h.kill_role("node2", "runtime")
     says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plug-in ptp")
     says(lambda: calls(h, "CHECK"), "K8S_POD_NAME=brief;")
     h.k("delete", "pod", "brief")
+    expect("addresses changed" not in h.log("node2", 200), "a gateway of pods counts as the machine's address")
     becomes(lambda: h.ips["brief"] in h.shell("installer", "ls /cni/state/networks/own").split(), False)
     h.apply(pod("failing", "node2"))
     says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plug-in host-local: ")
@@ -123,5 +135,6 @@ STEPS = [
     ("a chain of Debian's plug-ins gives a pod both families", add),
     ("network.encrypt lets nothing pass in the clear, and outlasts a lost key", encrypt),
     ("routes, Services and policies work for that pod", served),
+    ("a pod becomes whole, with no address lost, when runtime and node die during its ADD", deaths),
     ("CHECK and DEL have the chain of the ADD, and a failure is told", check_and_delete),
 ]

@@ -47,6 +47,12 @@ def merge(into: Object, more: Object) -> Object:
     return into
 
 
+def process_of(role: str, table: str) -> int:
+    """In the lines of `ps -o pid,ppid,args`. Its children may have the same title."""
+    parents = {int(line.split()[0]): int(line.split()[1]) for line in table.splitlines() if line.endswith(f"keelson: {role}")}
+    return next(pid for pid, parent in parents.items() if parent not in parents)
+
+
 class Testbed(hosts.Hosts):
     """Of hosts made of namespaces; guests.py has the same of appliances."""
 
@@ -90,7 +96,8 @@ class Testbed(hosts.Hosts):
         return str(self.inside(node, "sh", "-c", script).stdout.strip())
 
     def kill_role(self, node: str, role: str) -> None:
-        os.kill(self.roles(node)[role], signal.SIGKILL)
+        table = subprocess.run(["ps", "-o", "pid,ppid,args", *map(str, self.processes(node))], capture_output=True, text=True).stdout
+        os.kill(process_of(role, table), signal.SIGKILL)
 
     def k(self, *words: str) -> str:
         return str(self.kubectl("node1", *words, timeout=90))

@@ -206,29 +206,28 @@ static bool take_addresses(struct job *j, struct sandbox *p)
 static void added(void *ctx, const struct worker_result *r)
 {
     struct job *j = ctx;
-    struct engine *e = j->e;
-    struct sandbox *p = engine_pod(e, j->uid);
-    if (r->rc == 0 && p && p->alive && take_addresses(j, p)) {
+    struct sandbox *p = engine_pod(j->e, j->uid);
+    p->adding = false;
+    if (r->rc == 0 && p->alive && take_addresses(j, p)) {
         finish(j, p);
-    } else {
-        if (p)
-            pod_give_up(p);
-        job_end(j, -E_UNAVAILABLE,
-                r->rc < 0 ? j->said->text : "the CNI plug-ins gave eth0 no address");
+        return;
     }
-    engine_settle(e);
+    pod_give_up(p);
+    job_end(j, -E_UNAVAILABLE, r->rc < 0 ? j->said->text : "the CNI plug-ins gave eth0 no address");
 }
 
 static void shim_ready(void *ctx, const struct runtime_result *r)
 {
     struct job *j = ctx;
-    const struct sandbox *p = engine_pod(j->e, j->uid);
+    struct sandbox *p = engine_pod(j->e, j->uid);
+    if (p)
+        p->adding = false;
     if (r->rc < 0 || !p)
         job_end(j, r->rc < 0 ? r->rc : -E_NOT_FOUND, r->message);
     else if (p->host_network || !by_plugins(j->e))
         finish(j, p);
     else if (job_run(j, add, added))
-        j->e->settling++; /* nobody is told of a pod that lacks its address */
+        p->adding = true;
 }
 
 int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_fn **done,
@@ -243,6 +242,7 @@ int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_f
     *ctx = j;
     if (p->host_network)
         return 0;
+    p->adding = by_plugins(p->e);
     const int ns = pod_network_hold(p);
     if (ns < 0)
         return err_set_errno(err, "network namespace of the pod");
