@@ -41,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
         ASSERT(network.pods.bits <= 128);
     if (runtime_get_routes(&a, &m, &routes) == 0)
         for (size_t i = 0; i < routes.count; i++)
-            ASSERT(routes.at[i].to.bits <= 128);
+            ASSERT(routes.at[i].kind < TUNNEL_KINDS && routes.at[i].peer.pods[0].bits <= 32);
     struct policy_table policy;
     if (runtime_get_policy(&a, &m, &policy) == 0)
         for (size_t i = 0; i < policy.count; i++)
