@@ -53,8 +53,11 @@ static void read_mounts(struct oci_reader *r, const struct json *root, struct co
         read_maps(r, j, "mounts", &m->ids);
         if (!m->destination[0])
             oci_wrong(r, "mounts", "destination", "a path");
-        else if (m->destination[0] != '/')
-            m->destination = arena_printf(r->a, "/%s", m->destination);
+        int n = (int)strlen(m->destination);
+        while (n > 1 && m->destination[n - 1] == '/') /* also a file may be mounted there */
+            n--;
+        m->destination =
+            arena_printf(r->a, "%s%.*s", m->destination[0] == '/' ? "" : "/", n, m->destination);
     }
     s->mounts = out;
 }

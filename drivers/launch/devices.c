@@ -73,7 +73,7 @@ static int make_node(int dir, const char *name, const struct plan_device *d, str
     return rc < 0 ? err_set_errno(err, "device %s", d->path) : 0;
 }
 
-static int standard_devices(const struct launch *l, struct err *err)
+static int standard_devices(const struct launch *l, struct stat *ret_dev, struct err *err)
 {
     static const struct plan_device nodes[] = {
         {"/dev/null", 'c', 1, 3, 0666, 0, 0},    {"/dev/zero", 'c', 1, 5, 0666, 0, 0},
@@ -85,7 +85,7 @@ static int standard_devices(const struct launch *l, struct err *err)
     int dev, rc = path_open_plain(l->root_fd, "/dev", O_PATH | O_DIRECTORY, false, &dev);
     if (rc == -E_NOT_FOUND)
         rc = path_make_dirs(l->root_fd, "/dev", 0755, 0, 0, &dev);
-    if (rc < 0)
+    if (rc < 0 || fstat(dev, ret_dev) < 0)
         return err_set_errno(err, "/dev of the container");
     for (size_t i = 0; rc == 0 && i < sizeof nodes / sizeof nodes[0]; i++)
         rc = make_node(dev, nodes[i].path + strlen("/dev/"), &nodes[i], err);
@@ -96,16 +96,18 @@ static int standard_devices(const struct launch *l, struct err *err)
     return rc;
 }
 
-static int further_device(const struct launch *l, const struct plan_device *d, struct err *err)
+static int further_device(const struct launch *l, dev_t own, const struct plan_device *d,
+                          struct err *err)
 {
     const char *slash = strrchr(d->path, '/');
     char *parent = slash ? arena_strndup(l->a, d->path, (size_t)(slash - d->path)) : NULL;
     int dir, rc = 0;
     if (!parent || path_make_dirs(l->root_fd, parent[0] ? parent : "/", 0755, 0, 0, &dir) < 0)
         return err_set_errno(err, "device %s", d->path);
-    /* A /dev that was mounted from elsewhere, the machine's perhaps, keeps what it has. */
+    /* A directory that was mounted from elsewhere, the machine's /dev perhaps, keeps what it has.
+     */
     struct stat st;
-    if (l->plan->flags & PLAN_DEVICES || fstatat(dir, slash + 1, &st, AT_SYMLINK_NOFOLLOW) < 0)
+    if (fstatat(dir, slash + 1, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_dev == own)
         rc = make_node(dir, slash + 1, d, err);
     close(dir);
     return rc;
@@ -114,9 +116,10 @@ static int further_device(const struct launch *l, const struct plan_device *d, s
 int launch_devices(const struct launch *l, struct err *err)
 {
     const struct plan *p = l->plan;
-    int rc = p->flags & PLAN_DEVICES ? standard_devices(l, err) : 0;
+    struct stat own = {0};
+    int rc = p->flags & PLAN_DEVICES ? standard_devices(l, &own, err) : 0;
     for (size_t i = 0; rc == 0 && i < p->device_count; i++)
         if (!cstr_eq(p->devices[i].path, "/dev/ptmx")) /* that of the container's own devpts */
-            rc = further_device(l, &p->devices[i], err);
+            rc = further_device(l, own.st_dev, &p->devices[i], err);
     return rc;
 }

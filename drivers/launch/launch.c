@@ -300,6 +300,7 @@ void launch_child(struct launch *l)
     if (enter(l, &err) < 0 || become_user(l, &err) < 0 ||
         (p->arg_count && !(program = find_program(l->a, p->args[0], variable(p->env, "PATH"), &code, &err))))
         launch_report_fail(l->report, code, &err);
+    environ = p->env; /* for hooks: nothing of the runtime's is handed into the container */
     if ((p->flags & PLAN_NO_NEW_PRIVS && set_filter(l, &err) < 0) || (p->flags & PLAN_GATED && pass_gate(l, &err) < 0) ||
         launch_hooks(l, CONTAINER_START_CONTAINER, &err) < 0)
         launch_report_fail(l->report, CODE_SETUP, &err);

@@ -182,7 +182,7 @@ int prepare_mount(struct preparation *p, const struct container_mount *m, struct
             if (part.n)
                 field_put(&p->plan, PLAN_MOUNT_OPTION, part);
     }
-    if (!o.remount && (cstr_eq(m->destination, "/dev") || cstr_eq(m->destination, "/dev/")))
+    if (!o.remount && cstr_eq(m->destination, "/dev"))
         p->flags = cstr_eq(m->type, "tmpfs") && !o.bind ? p->flags | PLAN_DEVICES
                                                         : p->flags & ~(unsigned)PLAN_DEVICES;
     if (o.bind && !o.remount)

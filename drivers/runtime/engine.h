@@ -8,7 +8,7 @@
  *   DATA/pods/<uid>/volumes/<name>/
  *   DATA/pods/<uid>/containers/<id>/       container.json, config.json, exit, termination, upper, work
  *   DATA/volumes/<name>/                   what outlives pods (persistent volumes of this machine)
- *   DATA/seccomp/                          the administrator's profiles
+ *   DATA/seccomp/, DATA/apparmor/          the administrator's profiles
  *   DATA/logs/pods/<log path>
  *   RUN/pods/<uid>/{shim.sock,shim.pid,shm} gone after a reboot
  *

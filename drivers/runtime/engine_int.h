@@ -40,6 +40,7 @@ struct sandbox {
     bool adding; /* CNI plug-ins are at work: it is told as dead, and neither made nor removed */
     int dir, run;     /* DATA/pods/<uid>, RUN/pods/<uid> */
     uint32_t first_id; /* of the machine's users and groups that are the pod's 0 to 65535; 0: no user namespace */
+    bool early_shim;   /* of a version whose plans had no AppArmor profile, and whose records no firstId */
     pid_t shim_pid;
     int shim_pidfd;   /* -1: not our child */
     struct shim_link *link; /* NULL: no shim */
@@ -151,6 +152,8 @@ int prepare_root(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
 /* Puts the default filter into the plan, or a profile from a file into the specification. */
 int security_filter(struct task *c, struct arena *a, struct container_spec *s, struct buf *plan, struct err *err) MUST_CHECK;
 int security_profile_check(struct engine *e, struct arena *a, struct container_spec *s, struct err *err) MUST_CHECK;
+/* From its file, if it has one. The default profile is none where it cannot be loaded. */
+int security_load_apparmor(struct task *c, struct arena *a, struct container_spec *s, struct err *err) MUST_CHECK;
 /* Of a pod with users of its own: chooses first_id, and makes the namespaces that its shim will join. */
 int security_users_hold(struct sandbox *p, unsigned namespaces, struct namespace_holder *ret_holder, struct err *err) MUST_CHECK;
 int security_users_open(const struct sandbox *p, int *ret_fd, struct err *err) MUST_CHECK;

@@ -68,6 +68,7 @@ static void clear(struct sandbox *p)
     p->namespace = p->name = p->hostname = p->cgroup = NULL;
     p->dir = p->run = p->shim_pidfd = -1;
     p->shim_pid = 0;
+    p->early_shim = false;
     p->addr_count = p->joined_count = 0;
     p->alive = false;
 }

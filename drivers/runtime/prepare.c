@@ -40,6 +40,8 @@ static int put_process(struct preparation *p, struct task *c, struct arena *a, s
     p->flags |= says(s, "dev.keelson.groups", "Strict") ? PLAN_OWN_GROUPS : 0;
     p->flags |= c->pod->first_id ? PLAN_USERS | PLAN_POD_USERS : 0;
     int rc = security_filter(c, a, s, &p->plan, err);
+    if (rc == 0)
+        rc = security_load_apparmor(c, a, s, err);
     return rc == 0 ? prepare_process(p, s, err) : rc;
 }
 

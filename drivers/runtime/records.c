@@ -142,6 +142,7 @@ int record_pod_read(struct sandbox *p, struct err *err)
     p->host_network = json_path_bool(j, "hostNetwork", false);
     p->host_pid = json_path_bool(j, "hostPID", false);
     p->host_ipc = json_path_bool(j, "hostIPC", false);
+    p->early_shim = !json_get(j, "firstId");
     p->first_id = (uint32_t)json_path_i64(j, "firstId", 0);
     p->shim_pid = cstr_eq(json_path_cstr(j, "boot"), p->e->boot_id) ? (pid_t)json_path_i64(j, "shimPid", 0) : 0;
     for (struct json *m = json_first(json_get(j, "addrs")); m && p->addr_count < RUNTIME_MAX_ADDRS; m = m->next)

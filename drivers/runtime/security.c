@@ -1,4 +1,4 @@
-/* What confines a pod's containers beyond their config.json: seccomp profiles by name, and users of
+/* What confines a pod's containers beyond their config.json: profiles by name, and users of
  * its own. */
 #include <errno.h>
 #include <fcntl.h>
@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "drivers/launch/report.h"
+#include "drivers/prepare/apparmor.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/overlay.h"
 #include "kernel-glue/abi/path.h"
@@ -113,6 +114,30 @@ int security_filter(struct task *c, struct arena *a, struct container_spec *s, s
     if (rc == 0 && (rc = seccomp_default_filter(bounding, &program)) == 0)
         field_put(plan, PLAN_SECCOMP, buf_str(&program));
     return rc;
+}
+
+/* ---- AppArmor ---- */
+
+int security_load_apparmor(struct task *c, struct arena *a, struct container_spec *s,
+                           struct err *err)
+{
+    const char *name = s->apparmor_profile;
+    struct str policy;
+    if (!name[0])
+        return 0;
+    int rc =
+        read_below(a, arena_printf(a, "%s/apparmor", c->pod->e->o.data_dir), name, &policy, err);
+    if (cstr_eq(name, APPARMOR_DEFAULT)) {
+        if (rc == -E_NOT_FOUND && (policy = apparmor_default()).n)
+            rc = 0;
+        if (rc == -E_NOT_FOUND || c->pod->early_shim)
+            s->apparmor_profile = "";
+    }
+    if (rc == -E_NOT_FOUND) /* somebody else may have loaded it: the launch finds out */
+        return 0;
+    if (rc == 0)
+        rc = apparmor_load(name, policy, err);
+    return rc < 0 ? err_wrap(err, rc, "cannot load AppArmor profile \"%s\"", name) : 0;
 }
 
 /* ---- users ---- */

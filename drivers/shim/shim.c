@@ -384,6 +384,8 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && cstr_eq(argv[0], LAUNCHER_NAME))
         launcher_main(atoi(argv[1]));
+    if (fcntl(SHIM_FD_LISTEN, F_SETFD, FD_CLOEXEC) < 0) /* not started by the runtime */
+        return 1;
     struct shim s = {.listen_fd = SHIM_FD_LISTEN, .conn = -1};
     struct pollfd *fds = mem_calloc(POLL_MAX, sizeof *fds);
     sigset_t set;
@@ -398,7 +400,7 @@ int main(int argc, char **argv)
     sigprocmask(SIG_BLOCK, &set, NULL);
     s.signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     if (!fds || !s.io || s.signals < 0 || process_become_reaper() < 0 ||
-        process_namespace_open(0, "pid", &s.own_pid_ns) < 0 || fcntl(s.listen_fd, F_SETFD, FD_CLOEXEC) < 0 ||
+        process_namespace_open(0, "pid", &s.own_pid_ns) < 0 ||
         process_close_from(SHIM_FD_FIRST_FREE, true) < 0)
         return 1;
     for (;;)

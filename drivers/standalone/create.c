@@ -195,9 +195,9 @@ int standalone_create(struct standalone *c, const struct container_spec *s,
     if (rc == 0)
         rc = standalone_limit(c, o->limits, o->limit_count, err);
     if (rc == 0)
-        rc = delegate(c, s, err);
-    if (rc == 0)
         rc = launch(&w, o, err);
+    if (rc == 0) /* not before: the launcher needs the group to be its user's */
+        rc = delegate(c, s, err);
     spawning_done(&w);
     standalone_scope_release(&scope);
     c->status = STANDALONE_CREATED;

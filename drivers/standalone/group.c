@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -239,7 +240,7 @@ int standalone_group_end(struct standalone *c, struct err *err)
     if (c->cgroup_dir < 0)
         return 0;
     if (cgroup_read(c->cgroup_dir, "cgroup.events", "populated") == 1 &&
-        cgroup_kill(c->cgroup_root, c->cgroup) == 0 && !reaches(c, "populated", 0))
+        standalone_signal(c, SIGKILL, true, err) == 0 && !reaches(c, "populated", 0))
         return err_set(err, E_BUSY, "processes of cgroup %s did not end within %d s", c->cgroup,
                        PATIENCE_MS / 1000);
     if (c->own_cgroup && cgroup_remove(c->cgroup_root, c->cgroup) < 0 &&

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -98,9 +99,15 @@ int standalone_scope_hold(struct standalone *c, const char *name, struct scope *
                           struct err *err)
 {
     const char *path;
-    int dir, rc;
-    if ((rc = ask_systemd(c, name, scope, err)) < 0 ||
-        (rc = standalone_group_of_pid(c->a, scope->holder, &path, err)) < 0 ||
+    int dir, rc = ask_systemd(c, name, scope, err);
+    /* After a restart, systemd may not have collected the former scope of this name yet. */
+    for (int pause_ms = 10; rc == -E_UNAVAILABLE && strstr(err->text, "already") && pause_ms < 2000;
+         pause_ms *= 2) {
+        standalone_scope_release(scope);
+        poll(NULL, 0, pause_ms);
+        rc = ask_systemd(c, name, scope, err);
+    }
+    if (rc < 0 || (rc = standalone_group_of_pid(c->a, scope->holder, &path, err)) < 0 ||
         (rc = cgroup_root_open(&c->cgroup_root, err)) < 0)
         return rc;
     const char *holder = arena_printf(c->a, "%d", (int)scope->holder);
@@ -122,6 +129,7 @@ void standalone_scope_release(struct scope *scope)
         return;
     kill(scope->holder, SIGKILL);
     waitpid(scope->holder, NULL, 0);
+    scope->holder = 0;
     close(scope->line);
     unlinkat(scope->dir, "holder", AT_REMOVEDIR);
 }

@@ -101,8 +101,10 @@ int standalone_signal(struct standalone *c, int signal, bool all, struct err *er
 {
     if (!c->pid && !all)
         return err_set(err, E_CONFLICT, "container not running");
-    /* Without a PID namespace of its own, the others would not end with the first. */
-    if (signal == SIGKILL && c->cgroup_dir >= 0 && (all || c->own_cgroup) &&
+    /* Without a PID namespace of its own, the others would not end with the first. A group that
+     * outlives the container is spared cgroup.kill: from Linux 6.14 on that also kills what is
+     * cloned into it later. */
+    if (signal == SIGKILL && c->cgroup_dir >= 0 && c->own_cgroup &&
         cgroup_kill(c->cgroup_root, c->cgroup) == 0)
         all = true;
     else if (all && c->cgroup_dir >= 0)

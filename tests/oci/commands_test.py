@@ -187,6 +187,15 @@ def of_many_starts_one_wins(r: Runtime) -> None:
     same(r.state()["status"], "running")
 
 
+def a_cgroup_that_was_there_stays_and_can_be_used_again(r: Runtime) -> None:
+    (r.group / "c").mkdir(parents=True)
+    for _ in range(2):
+        r.begin("sleep 1000 & wait", linux={"namespaces": ({"type": "mount"}, {"type": "uts"})})
+        soon(lambda: len(json.loads(r.ok("ps", "-f", "json", "c"))), 2)
+        r.ok("delete", "-f", "c")
+    (r.group / "c").rmdir()
+
+
 def a_user_runs_containers_without_root(r: Runtime) -> None:
     shell("mkdir own; cp -a rootfs own; chown -R 4321:4321 own")
     user = {"user": 4321, "group": 4321, "extra_groups": [], "cwd": "own"}
@@ -229,5 +238,6 @@ if __name__ == "__main__":
     bundles.main(a_container_goes_through_its_life, run_passes_streams_signals_and_the_exit_code_on, descriptors_are_passed_only_when_asked,
                  exec_takes_options_or_a_file, terminals_go_to_a_socket_or_to_ours, pause_freezes_and_signals_reach_all,
                  events_tell_usage_until_the_end, hooks_run_in_order_with_the_state, a_hook_that_fails_stops_the_container_or_warns,
-                 a_create_that_is_killed_can_be_deleted, of_many_starts_one_wins, a_user_runs_containers_without_root,
+                 a_create_that_is_killed_can_be_deleted, of_many_starts_one_wins, a_cgroup_that_was_there_stays_and_can_be_used_again,
+                 a_user_runs_containers_without_root,
                  what_cannot_be_done_is_refused_by_name, every_option_of_runc_is_known)

@@ -61,10 +61,15 @@ def mounts_are_id_mapped(r: Runtime) -> None:
     r.cannot_create("idmap needs", mounts=[bind("data", "/a", "idmap")])
 
 
+def a_user_namespace_gets_a_cgroup_that_it_mounts_writable(r: Runtime) -> None:
+    mounts = (*r.base["mounts"][:-1], {"type": "cgroup", "source": "cgroup", "destination": "/sys/fs/cgroup"})
+    same(r.run("cd /sys/fs/cgroup; mkdir below; stat -c %u below cgroup.procs cgroup.freeze", linux=USERS, mounts=mounts), "0 0 65534")
+
+
 def mount_options_hold(r: Runtime) -> None:
     shell("mkdir -p tree/below; mount -t tmpfs below tree/below; echo 42 >figure")
     same(r.run("for d in / /a /a/below /b/below /c /d; do touch $d/x 2>/dev/null && echo $d; done; cat /proc/uptime /etc/passwd; ls /sys/firmware",
-               mounts=[bind("tree", "/a", "ro"), bind("tree", "b", "rro"), tmpfs("/c", "ro"), bind("figure", "/c/in"), tmpfs("/d"),
+               mounts=[bind("tree", "/a", "ro"), bind("tree", "b", "rro"), tmpfs("/c", "ro"), bind("figure", "/c/in/"), tmpfs("/d"),
                        tmpfs("/d", "remount", "ro"), bind("figure", "/proc/uptime")], linux={"maskedPaths": ["/etc/passwd"]}), "/a/below 42")
     r.cannot_create("inside /proc", mounts=[tmpfs("/proc/sys")])
     r.cannot_create("nonsense", mounts=[tmpfs("/c", "nonsense")])
@@ -97,6 +102,12 @@ def device_rules_decide_each_access(r: Runtime) -> None:
     same(allowed((True, 0, "w"), (True, -1, "r")), "<a >a <>a <b")
     same(allowed((True, -1, "rw"), (False, 0, "w")), "<a <b")
     same(allowed(*((True, minor, "rw") for minor in range(1, 1000))), "<b")
+
+
+def nodes_are_made_but_not_again_in_a_volume(r: Runtime) -> None:
+    shell("mkdir nodes; mknod -m 600 nodes/zero c 1 5")
+    devices = [{"path": path, "type": "c", "major": 1, "minor": 5, "fileMode": 0o640} for path in ("/dev/v/zero", "/dev/random")]
+    same(r.run("stat -c '%a %T' /dev/v/zero /dev/random", mounts=[bind("nodes", "/dev/v")], linux={"devices": devices}), "600 5 640 5")
 
 
 def a_waiting_container_shows_nothing_of_the_runtime(r: Runtime) -> None:
@@ -142,8 +153,10 @@ def crun_1510_killing_a_stopped_container_says_that_it_does_not_run(r: Runtime) 
 
 
 if __name__ == "__main__":
-    bundles.main(the_process_is_as_described, namespaces_are_made_joined_or_inherited, mounts_are_id_mapped, mount_options_hold,
-                 mounts_propagate_as_the_root_says, device_rules_decide_each_access, a_waiting_container_shows_nothing_of_the_runtime,
+    bundles.main(the_process_is_as_described, namespaces_are_made_joined_or_inherited, mounts_are_id_mapped,
+                 a_user_namespace_gets_a_cgroup_that_it_mounts_writable, mount_options_hold,
+                 mounts_propagate_as_the_root_says, device_rules_decide_each_access, nodes_are_made_but_not_again_in_a_volume,
+                 a_waiting_container_shows_nothing_of_the_runtime,
                  runc_3991_tmpcopyup_keeps_modes_whatever_the_umask, runc_4971_a_tmpfs_on_a_new_directory_is_for_everybody,
                  runc_2086_root_can_exec_in_the_private_directory_of_a_user, crun_644_an_exec_has_the_groups_of_its_own_process,
                  crun_924_home_is_that_of_the_user, crun_1510_killing_a_stopped_container_says_that_it_does_not_run)

@@ -172,11 +172,16 @@ void security_apparmor(struct step *s, const struct json *container, struct json
     const char *key = arena_printf(s->a, "container.apparmor.security.beta.kubernetes.io/%s", json_path_cstr(container, "name"));
     struct str note = json_str(json_get_str(json_path(s->tree, "metadata.annotations"), str_of(key)));
     const struct json *profile = setting(s->spec, container, "appArmorProfile");
+    const char *name = json_path_cstr(profile, "localhostProfile");
+    bool standard = cstr_eq(json_path_cstr(profile, "type"), "RuntimeDefault");
     if (note.n && !json_path(container, "securityContext.appArmorProfile")) {
-        if (str_starts(note, STR("localhost/")))
-            json_set_cstr(s->a, process, "apparmorProfile", note.p + strlen("localhost/"));
-    } else if (cstr_eq(json_path_cstr(profile, "type"), "Localhost"))
-        json_set_cstr(s->a, process, "apparmorProfile", json_path_cstr(profile, "localhostProfile"));
+        name = str_starts(note, STR("localhost/")) ? note.p + strlen("localhost/") : "";
+        standard = str_is(note, "runtime/default");
+    }
+    if (standard && !security_privileged(container))
+        name = APPARMOR_DEFAULT;
+    if (name[0])
+        json_set_cstr(s->a, process, "apparmorProfile", name);
 }
 
 static void put_list(struct arena *a, struct json *object, const char *key, const char *const *paths)

@@ -4,6 +4,8 @@
 
 #include "base/arena.h"
 
+#define APPARMOR_DEFAULT "keelson-default" /* the profile that RuntimeDefault means */
+
 /* What of the kernel a container does not see, or not write, unless it asks. NULL-terminated. */
 extern const char *const container_masked_paths[], *const container_read_only_paths[];
 

@@ -129,6 +129,23 @@ static void only_the_kernels_own_may_lie_at_proc(void **state)
     assert_int_equal(fixture_start(f, 'a'), -E_PERM);
 }
 
+/* In place of more annotations. */
+#define HOOK(stage, script) "},\"hooks\":{\"" stage "\":[{\"path\":\"/bin/sh\",\"args\":[\"sh\",\"-c\",\"" script "\"]}]"
+
+static void hooks_find_the_root_and_what_nobody_does_is_refused(void **state)
+{
+    static const char process[] = "\"args\":[\"true\"],\"cwd\":\"/\"";
+    struct fixture *f = *state;
+    f->annotations = HOOK("createContainer", "b=$(grep -o '/.*/bundle'); grep -q $b/rootfs $b/config.json && echo hi >$b/rootfs/made");
+    expect(f, 'a', "\"uid\":0", "", "", "cat /made", "hi\n");
+    f->annotations = HOOK("poststop", "true");
+    assert_int_equal(fixture_create(f, 'b', process, "", "", false), -E_UNSUPPORTED);
+    assert_non_null(strstr(f->message, "poststop hook #0"));
+    f->annotations = "";
+    assert_int_equal(fixture_create(f, 'b', process, ",\"cgroupsPath\":\"/x\"", "", false), -E_UNSUPPORTED);
+    assert_non_null(strstr(f->message, "linux.cgroupsPath"));
+}
+
 static void groups_are_those_of_the_image_and_the_pod(void **state)
 {
     struct fixture *f = *state;
@@ -229,6 +246,7 @@ int main(void)
         T(what_an_image_declares_is_writable_in_a_read_only_root),
         T(a_working_directory_is_made_in_a_read_only_root),
         T(only_the_kernels_own_may_lie_at_proc),
+        T(hooks_find_the_root_and_what_nobody_does_is_refused),
         T(groups_are_those_of_the_image_and_the_pod),
         T(everybody_may_open_the_own_output),
         T(everybody_may_serve_port_80_and_ping),
