@@ -23,6 +23,7 @@ struct config {
     char restore[START_PATH];           /* or "" */
     struct config_network network;
     char registries[CONFIG_REGISTRIES]; /* compact JSON, or "" */
+    char bgp_peers[CONFIG_BGP_PEERS];   /* likewise */
     uint64_t fronts;                    /* 0: by the number of processors */
     struct net_addr etcd_listen;        /* family 0: none */
     char datastore[CONFIG_DATASTORE];   /* store.etcd as compact JSON, or "" */

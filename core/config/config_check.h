@@ -15,6 +15,8 @@ bool config_host_address_ok(const struct net_addr *a);
 /* PEM text with at least one certificate that can be read, and no others. */
 bool config_certificates_ok(struct str pem);
 bool config_pem_ok(struct str text);
+bool config_community_ok(struct str text);
+bool config_announced_range_ok(struct str text);
 bool config_server_ok(struct str text); /* IP or IP:PORT */
 bool config_forwarded_domain_ok(struct str text);
 bool config_name_pattern_ok(struct str text);
@@ -36,6 +38,7 @@ const char *config_take_domain(struct config_value *v);
 const char *config_check_pod_network(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);
+const char *config_check_routers(struct config_value *v);
 const char *config_check_forward(struct config_value *v);
 const char *config_check_rewrite(struct config_value *v);
 const char *config_check_etcd(struct config_value *v);

@@ -6,7 +6,9 @@
 #include "config/config_pods.h"
 #include "config/config_scheduler.h"
 #include "etcd_store/datastore.h"
+#include "link/route_feed.h"
 #include "port/signature.h"
+#include "port/sockets.h"
 #include "pull/pull.h"
 #include "store/backup/backup.h"
 
@@ -137,6 +139,39 @@ const struct config_key config_keys[] = {
      .meaning = "HTTP in place of HTTPS, also for mirrors without a scheme"},
     {"registries[].skip_verify", .type = CONFIG_BOOL, .otherwise = "`false`",
      .meaning = "HTTPS with whatever certificate"},
+
+    {"bgp", .type = CONFIG_OBJECT},
+    {"bgp.as", .type = CONFIG_INTEGER, .required = true, .least = 1, .most = UINT32_MAX - 1,
+     .otherwise = "no BGP", .meaning = "this node's AS number"},
+    {"bgp.hold_seconds", .type = CONFIG_INTEGER, .least = 3, .most = UINT16_MAX, .preset = "90",
+     .meaning = "after so much silence a router drops this node's routes, unless it wants less"},
+    {"bgp.restart_seconds", .type = CONFIG_INTEGER, .most = 4095, .preset = "120",
+     .meaning = "how long it keeps them when the connection is closed; 0 is no graceful restart"},
+    {"bgp.ranges", .type = CONFIG_LIST, .most = 64, .otherwise = "none",
+     .meaning =
+         "up to 64 more networks to announce, such as those of cluster IPs and external IPs"},
+    {"bgp.ranges[]", .type = CONFIG_TEXT, .ok = config_announced_range_ok,
+     .expected = "a network like 10.96.0.0/12"},
+    {"bgp.peers", .type = CONFIG_LIST, KEEP(bgp_peers), .secret = ROLE_SOCKET_BGP_PEERS,
+     .required = true, .least = 1, .most = ROUTE_FEED_PEERS, .check = config_check_routers},
+    {"bgp.peers[]", .type = CONFIG_OBJECT},
+    {"bgp.peers[].address", .type = CONFIG_IP, .required = true,
+     .meaning = "one of up to 8 routers"},
+    {"bgp.peers[].port", .type = CONFIG_INTEGER, .least = 1, .most = UINT16_MAX,
+     .otherwise = "`179`", .meaning = "where it listens"},
+    {"bgp.peers[].as", .type = CONFIG_INTEGER, .required = true, .least = 1, .most = UINT32_MAX - 1,
+     .meaning = "its AS number; the node's own makes it iBGP"},
+    {"bgp.peers[].password", .type = CONFIG_TEXT, .most = SOCKETS_MD5_KEY, .otherwise = "none",
+     .meaning = "the key of TCP MD5, up to 80 bytes"},
+    {"bgp.peers[].gtsm_hops", .type = CONFIG_INTEGER, .least = 1, .most = 254,
+     .otherwise = "any distance",
+     .meaning = "packets from further away are dropped; 1 is the same link"},
+    {"bgp.peers[].pods", .type = CONFIG_BOOL, .otherwise = "`true`",
+     .meaning = "whether it is told the node's pod ranges"},
+    {"bgp.peers[].communities", .type = CONFIG_LIST, .most = 16, .otherwise = "none",
+     .meaning = "up to 16 that all routes carry"},
+    {"bgp.peers[].communities[]", .type = CONFIG_TEXT, .ok = config_community_ok,
+     .expected = "a community like \"64512:100\""},
 
     {"dns", .type = CONFIG_OBJECT},
     {"dns.cache_seconds", .type = CONFIG_INTEGER, .most = 86400, .preset = "30",

@@ -28,6 +28,7 @@ enum role_id {
     ROLE_LEASE,
     ROLE_PULL,   /* short-lived, started by runtime */
     ROLE_UNPACK, /* short-lived, started by runtime */
+    ROLE_BGP,
     ROLE_FRONT2, /* further fronts: they share front's listening socket */
     ROLE_FRONT3,
     ROLE_FRONT4,
@@ -62,6 +63,7 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_PASSPHRASE, /* no socket: a file in memory, the passphrase of backups in keelson.yaml */
     ROLE_SOCKET_DATASTORE, /* no socket: a file in memory, store.etcd of keelson.yaml as JSON, with its key */
     ROLE_SOCKET_TOKEN, /* no socket: a file in memory, the bootstrap token of keelson.yaml or a flag */
+    ROLE_SOCKET_BGP_PEERS, /* no socket: a file in memory, bgp.peers of keelson.yaml as JSON, with passwords */
     ROLE_SOCKET_TPM, /* the machine's TPM, opened anew for each start of the role */
     ROLE_SOCKET_DIR, /* no socket: the role's own directory below the data directory */
     ROLE_SOCKET_REGISTRIES, /* no socket: a file in memory, registries of keelson.yaml as JSON, with passwords */

@@ -46,7 +46,7 @@ struct machine_net {
     char search[MACHINE_SEARCH]; /* domains, space-separated */
 };
 
-enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768, CONFIG_REGISTRIES = 8192 }; /* of those sockets' files */
+enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768, CONFIG_REGISTRIES = 8192, CONFIG_BGP_PEERS = 8192 }; /* of those sockets' files */
 enum { START_NAME = 64, START_PATH = 256, START_ENDPOINT = 280, START_SETTINGS = 32768 };
 
 /* Addresses with all that belongs to them: as configured, and as leased. */

@@ -2,6 +2,7 @@
  * certificate, an address of the machine. The runtime may come and go. */
 #include "main/node_role.h"
 
+#include <net/if.h>
 #include <stdio.h>
 #include <sys/statvfs.h>
 #include <sys/sysinfo.h>
@@ -10,16 +11,19 @@
 
 #include "base/kubernetes.h"
 #include "base/log.h"
+#include "bgp/speaker.h"
 #include "drivers/netif/route_watch.h"
 #include "ingress/ingress.h"
 #include "init/machine.h"
 #include "join/api_client.h"
 #include "keelson_version.h"
 #include "kernel-glue/boot/packet.h"
+#include "link/route_feed.h"
 #include "link/runtime_link.h"
 #include "main/cluster_net.h"
 #include "node/node.h"
 #include "port/file.h"
+#include "port/multicast.h"
 #include "port/tls.h"
 #include "proxy/proxy.h"
 
@@ -43,6 +47,7 @@ struct node_role {
     struct node *node;
     struct proxy *proxy;
     struct route_watch routes;
+    struct route_feed *announced;
     struct ingress_feed *ingress;
     struct facts facts;
     char volumes_dir[START_PATH + 16];
@@ -156,6 +161,7 @@ static bool link_of(const struct net_addr *addr, struct proxy_link *ret_link)
     struct packet_card card;
     if (!machine_link_of(addr, ret_link->name) || !packet_card_of(ret_link->name, &card))
         return false;
+    ret_link->index = if_nametoindex(ret_link->name);
     memcpy(ret_link->mac, card.mac, sizeof card.mac);
     return true;
 }
@@ -233,6 +239,8 @@ static void start_when_ready(struct node_role *r)
         .client = r->client,
         .net = r->env->net,
         .link_of = link_of,
+        .join = multicast_open,
+        .routes = r->announced,
         .services = node_services(r->node),
         .self = node_self(r->node),
         .settings = json_get(r->env->settings, "services"),
@@ -324,7 +332,10 @@ int node_role_run(struct role_env *env, struct err *err)
     if (rc == 0 && (rc = identity_ask(api_client_identity(r.api), KEYS_KUBELET_SERVING, identified, &r)) < 0)
         rc = err_set(err, -rc, "serving certificate: %s", err_text(rc));
     if (rc == 0)
+        rc = bgp_speaker_demand(env, &r.announced, err);
+    if (rc == 0)
         rc = role_env_loop(env, err);
+    route_feed_detach(r.announced); /* the routes outlast this role */
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     route_watch_close(&r.routes);
@@ -333,6 +344,7 @@ int node_role_run(struct role_env *env, struct err *err)
         proxy_free(r.proxy);
     if (r.node)
         node_free(r.node);
+    route_feed_free(r.announced);
     runtime_link_free(r.link);
     if (r.serving)
         tls_context_free(r.serving);

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "bgp/speaker.h"
 #include "ingress/ingress.h"
 #include "init/setup/setup.h"
 #include "kernel-glue/boot/confine.h"
@@ -129,6 +130,16 @@ static const struct role roles[ROLE__COUNT] = {
                   .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
                   .run = dns_role_run},
+    [ROLE_BGP] = {.name = "bgp",
+                  .uid = UID_FIRST + 20,
+                  .on = ROLE_ON_NODE | ROLE_ON_WORKER,
+                  .asked_by = ROLE_NODE,
+                  .links = LINK(NODE),
+                  .sockets = SOCKET(BGP_PEERS),
+                  .oom_score_adj = -900,
+                  .syscall_filter = true,
+                  .needs = NEED_DATA | NEED_ADDRESS,
+                  .run = bgp_speaker_run},
     [ROLE_INGRESS] = {.name = "ingress",
                       .uid = UID_FIRST + 30,
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,

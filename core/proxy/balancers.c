@@ -4,8 +4,6 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "port/address_pool.h"
-#include "proxy/segment.h"
 #include "proxy/table.h"
 #include "wire/http/http_server.h"
 
@@ -15,10 +13,10 @@ struct balancer {
     const struct proxy_options *o;
     char namespace[NAME_BYTES], name[NAME_BYTES];
     size_t local_endpoints;
-    struct net_addr offered; /* family 0: none */
-    struct segment *segment; /* where; NULL: on no link of this node */
-    uint16_t health_port;    /* 0: none */
-    bool health6;            /* on IPv6, too */
+    struct addresses *addresses;
+    struct address_offers offers;
+    uint16_t health_port; /* 0: none */
+    bool health6;         /* on IPv6, too */
     struct http_server *health[2];
     struct loop_timer listen;
     bool told; /* that the port is not to be had */
@@ -111,44 +109,6 @@ static void set_health_port(struct balancer *b, uint16_t port, bool six)
         loop_timer_set(b->o->client->loop, &b->listen, 0);
 }
 
-/* ---- the address ---- */
-
-static struct net_addr pool_address(const struct json *service)
-{
-    const struct json *ingress = json_first(json_path(service, "status.loadBalancer.ingress"));
-    struct net_addr addr;
-    for (const struct json *c = json_first(json_path(service, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), ADDRESS_POOL_CONDITION) &&
-            cstr_eq(json_path_cstr(c, "status"), "True") &&
-            net_addr_parse(json_path_str(ingress, "ip"), false, &addr) == 0 && addr.family == 4)
-            return addr;
-    return (struct net_addr){0};
-}
-
-static void withdraw(struct balancer *b)
-{
-    if (b->segment)
-        segment_withdraw(b->segment, &b->offered);
-    b->segment = NULL;
-    b->offered = (struct net_addr){0};
-}
-
-static int offer(struct balancers *all, struct balancer *b, struct net_addr addr)
-{
-    char text[NET_ADDR_TEXT];
-    if (net_addr_same_ip(&addr, &b->offered))
-        return 0;
-    withdraw(b);
-    int rc = addr.family ? segment_offer(&all->segments, all->o, &addr, &b->segment) : 0;
-    if (rc == -E_NOT_FOUND)
-        log_info("service %s/%s: %s is in no network of this node, which does not announce it",
-                 b->namespace, b->name, net_addr_format(&addr, false, text));
-    else if (rc < 0)
-        return rc;
-    b->offered = addr;
-    return 0;
-}
-
 /* ---- services ---- */
 
 /* An endpoint may be in several slices, and is there once for each family. */
@@ -172,11 +132,12 @@ static int count_local(struct balancer *b, const struct json *const *slices, siz
 
 static void balancer_free(void *value)
 {
-    if (!value)
+    struct balancer *b = value;
+    if (!b)
         return;
-    set_health_port(value, 0, false);
-    withdraw(value);
-    mem_free(value);
+    set_health_port(b, 0, false);
+    addresses_withdraw(b->addresses, &b->offers);
+    mem_free(b);
 }
 
 int balancers_set(struct balancers *all, struct str key, const struct json *service,
@@ -194,6 +155,7 @@ int balancers_set(struct balancers *all, struct str key, const struct json *serv
             return -E_NOMEM;
         }
         b->o = all->o;
+        b->addresses = &all->addresses;
         str_copy(b->namespace, sizeof b->namespace, json_path_str(service, "metadata.namespace"));
         str_copy(b->name, sizeof b->name, json_path_str(service, "metadata.name"));
         loop_timer_init(&b->listen, start_listening, b);
@@ -205,11 +167,11 @@ int balancers_set(struct balancers *all, struct str key, const struct json *serv
                     table_has_family(service, 6));
     const bool serves = b->local_endpoints ||
                         !cstr_eq(json_path_cstr(service, "spec.externalTrafficPolicy"), "Local");
-    return offer(all, b, serves ? pool_address(service) : (struct net_addr){0});
+    return addresses_offer(b->addresses, &b->offers, serves ? service : NULL);
 }
 
 void balancers_done(struct balancers *all)
 {
     map_done(&all->by_service, balancer_free);
-    map_done(&all->segments, segment_free);
+    addresses_done(&all->addresses);
 }

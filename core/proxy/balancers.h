@@ -1,6 +1,6 @@
 /*
- * What a node does for Services of the type LoadBalancer beside their rules. It offers to answer
- * ARP for an address that is from a pool, and on the healthCheckNodePort it tells balancers outside
+ * What a node does for Services of the type LoadBalancer beside their rules. It offers their
+ * addresses (addresses.h), and on the healthCheckNodePort it tells balancers outside
  * whether it has ready endpoints. With externalTrafficPolicy: Local it offers only while it has
  * some.
  */
@@ -8,11 +8,12 @@
 #define PROXY_BALANCERS_H
 
 #include "base/map.h"
-#include "proxy/proxy.h"
+#include "proxy/addresses.h"
 
-struct balancers { /* the caller sets o, and zeroes the rest */
+struct balancers { /* the caller sets o and addresses.o, and zeroes the rest */
     const struct proxy_options *o;
-    struct map by_service, segments;
+    struct map by_service;
+    struct addresses addresses;
 };
 
 /* For a Service of any type; NULL: it is gone. 0, -E_NOMEM. */

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "client/controller.h"
+#include "link/route_feed.h"
 #include "proxy/balancers.h"
 #include "proxy/claims.h"
 #include "proxy/table.h"
@@ -122,8 +123,9 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
     struct table_node now;
     (void)old;
     arena_init(&a, TABLE_BYTES);
-    table_node_read(new ? object_read(new, &a) : NULL, &now);
-    if (a.failed || (cstr_eq(now.zone, p->node.zone) &&
+    const struct json *node = new ? object_read(new, &a) : NULL;
+    table_node_read(node, &now);
+    if (a.failed || (addresses_set_node(&p->balancers.addresses, node) == 0 && cstr_eq(now.zone, p->node.zone) &&
                      !claims_compare_backends(&now.addrs[0], &p->node.addrs[0]) &&
                      !claims_compare_backends(&now.addrs[1], &p->node.addrs[1])))
         return;
@@ -205,6 +207,8 @@ static void on_applied(void *ctx, const struct runtime_result *r)
 {
     struct proxy *p = ctx;
     p->applying = false;
+    if (r->rc == 0)
+        route_feed_complete(p->o.routes);
     if (r->rc == -E_UNSUPPORTED && p->scheduler) {
         log_err("services.mode is ipvs, but %s: nftables chooses the backends on this node", r->message);
         p->scheduler = NULL;
@@ -278,7 +282,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     if (!p)
         return -E_NOMEM;
     p->o = *o;
-    p->balancers.o = &p->o;
+    p->balancers.o = p->balancers.addresses.o = &p->o;
     if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs"))
         p->scheduler = json_path_cstr(o->settings, "scheduler");
     claims_init(&p->claims);

@@ -16,6 +16,7 @@ struct proxy;
 
 struct proxy_link {
     char name[16];
+    uint32_t index;
     uint8_t mac[6];
 };
 
@@ -28,6 +29,8 @@ struct proxy_options {
     struct net net;
     /* The link of this node in whose network an address lies. False: there is none. */
     bool (*link_of)(const struct net_addr *addr, struct proxy_link *ret_link);
+    int (*join)(const struct net_addr *group, uint32_t link, int *ret_fd); /* as multicast_open */
+    struct route_feed *routes; /* NULL: this node has no BGP */
     const char *node_name;
     struct net_prefix pod_range, pod_range6; /* all nodes' pods; family 0: none */
     struct net_addr dns_addr; /* served on this node itself: left out of the rules */

@@ -80,23 +80,26 @@ static void step(void *ctx)
 }
 
 int segment_offer(struct map *segments, const struct proxy_options *o, const struct net_addr *addr,
-                  struct segment **ret_segment)
+                  struct segment **ret_segment, int *ret_group_fd)
 {
     struct proxy_link link;
     if (!o->link_of(addr, &link))
         return -E_NOT_FOUND;
-    struct segment *s = map_get(segments, str_of(link.name));
+    char key[1 + sizeof link.name] = {(char)addr->family};
+    str_copy(key + 1, sizeof link.name, str_of(link.name));
+    struct segment *s = map_get(segments, str_of(key));
     if (!s) {
         s = mem_alloc(sizeof *s);
-        if (!s || map_set(segments, str_of(link.name), s, NULL) < 0) {
+        if (!s || map_set(segments, str_of(key), s, NULL) < 0) {
             mem_free(s);
             return -E_NOMEM;
         }
-        *s = (struct segment){.o = o,
-                              .loop = o->client->loop,
-                              .link = link,
-                              .announcer = {.send = send_frame, .ctx = s},
-                              .fd = -1};
+        *s =
+            (struct segment){.o = o,
+                             .loop = o->client->loop,
+                             .link = link,
+                             .announcer = {.ipv6 = addr->family == 6, .send = send_frame, .ctx = s},
+                             .fd = -1};
         loop_fd_init(&s->watch, hear, s);
         loop_timer_init(&s->timer, step, s);
     }
@@ -106,12 +109,19 @@ int segment_offer(struct map *segments, const struct proxy_options *o, const str
         return rc;
     if (!loop_timer_armed(&s->timer))
         loop_timer_set(s->loop, &s->timer, 0);
+    /* Cards, and switches that snoop, let only those groups through that somebody has joined. */
+    const struct net_addr group = neighbor_group(addr);
+    *ret_group_fd = -1;
+    if (addr->family == 6 && (rc = o->join(&group, link.index, ret_group_fd)) < 0)
+        log_err("neighbour solicitations on %s may go unheard: %s", link.name, err_text(rc));
     *ret_segment = s;
     return 0;
 }
 
-void segment_withdraw(struct segment *s, const struct net_addr *addr)
+void segment_withdraw(struct segment *s, const struct net_addr *addr, int group_fd)
 {
+    if (group_fd >= 0)
+        s->o->net.ops->close(s->o->net.ctx, group_fd);
     announcer_remove(&s->announcer, addr);
 }
 

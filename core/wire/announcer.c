@@ -3,10 +3,18 @@
 
 #include "base/mem.h"
 #include "base/prng.h"
+#include "wire/octets.h"
 
-enum { CLAIM_MS = 200, SILENCE_MS = 3 * CLAIM_MS, ANNOUNCEMENTS = 3, ANNOUNCE_MS = 1000 };
-enum { IP = 4, SOURCE_AT = 6, TYPE_AT = 12, COUNT_AT = 18, ADDRESSES_AT = 19, CLAIM_MOST = 255 };
-static const uint8_t claim_type[] = {0x88, 0xb5, 'k', 'l', 'b', '1'};
+enum { CLAIM_MS = 150, SILENCE_MS = 500, RANKS = 200, ANNOUNCEMENTS = 3, ANNOUNCE_MS = 1000 };
+enum {
+    SOURCE_AT = 6,
+    TYPE_AT = 12,
+    FAMILY_AT = 17,
+    COUNT_AT = 18,
+    ADDRESSES_AT = 19,
+    CLAIM_BYTES = 4 * 255
+};
+static const uint8_t claim_type[] = {0x88, 0xb5, 'k', 'l', 'b'};
 
 struct address {
     struct net_addr addr;
@@ -16,26 +24,35 @@ struct address {
 };
 
 struct claim {
-    uint8_t frame[ADDRESSES_AT + IP * CLAIM_MOST];
+    uint8_t frame[ADDRESSES_AT + CLAIM_BYTES];
 };
+
+static size_t ip_size(const struct announcer *a)
+{
+    return a->ipv6 ? 16 : 4;
+}
+
+static uint8_t family_mark(const struct announcer *a)
+{
+    return a->ipv6 ? '6' : '1';
+}
 
 /* The lower the better; the same on every node. */
 static uint64_t rank_of(const uint8_t *mac, const struct address *x)
 {
     struct prng r;
-    uint64_t node = 0, ip = 0;
+    uint64_t node = 0;
+    const uint64_t ip = octets_get32(x->addr.ip + (x->addr.family == 6 ? 12 : 0));
     for (int i = 0; i < NEIGHBOR_MAC; i++)
         node = node << 8 | mac[i];
-    for (int i = 0; i < IP; i++)
-        ip = ip << 8 | x->addr.ip[i];
     prng_init(&r, ip << 32 ^ node);
-    return prng_below(&r, CLAIM_MS) << 48 | node;
+    return prng_below(&r, RANKS) << 48 | node;
 }
 
 static void wait_anew(const struct announcer *a, struct address *x, int64_t now_ms)
 {
     x->held = false;
-    x->due_ms = now_ms + SILENCE_MS + (int64_t)(rank_of(a->mac, x) >> 48);
+    x->due_ms = now_ms + SILENCE_MS + (int64_t)(rank_of(a->mac, x) >> 48) / 2;
 }
 
 static struct address *next_address(const struct announcer *a, struct map_iter *it)
@@ -52,15 +69,16 @@ static void claim_send(const struct announcer *a, struct claim *c)
     memset(c->frame, 0xff, NEIGHBOR_MAC);
     memcpy(c->frame + SOURCE_AT, a->mac, NEIGHBOR_MAC);
     memcpy(c->frame + TYPE_AT, claim_type, sizeof claim_type);
+    c->frame[FAMILY_AT] = family_mark(a);
     if (c->frame[COUNT_AT])
-        a->send(a->ctx, str_make(c->frame, ADDRESSES_AT + (size_t)IP * c->frame[COUNT_AT]));
+        a->send(a->ctx, str_make(c->frame, ADDRESSES_AT + ip_size(a) * c->frame[COUNT_AT]));
     c->frame[COUNT_AT] = 0;
 }
 
 static void claim_add(const struct announcer *a, struct claim *c, const struct address *x)
 {
-    memcpy(c->frame + ADDRESSES_AT + (size_t)IP * c->frame[COUNT_AT], x->addr.ip, IP);
-    if (++c->frame[COUNT_AT] == CLAIM_MOST)
+    memcpy(c->frame + ADDRESSES_AT + ip_size(a) * c->frame[COUNT_AT], x->addr.ip, ip_size(a));
+    if (++c->frame[COUNT_AT] == CLAIM_BYTES / ip_size(a))
         claim_send(a, c);
 }
 
@@ -69,7 +87,8 @@ static void hear_claim(struct announcer *a, const uint8_t *frame, int64_t now_ms
 {
     struct claim last = {{0}};
     for (size_t i = 0; i < frame[COUNT_AT]; i++) {
-        struct address *x = map_get(&a->addresses, str_make(frame + ADDRESSES_AT + IP * i, IP));
+        struct address *x =
+            map_get(&a->addresses, str_make(frame + ADDRESSES_AT + ip_size(a) * i, ip_size(a)));
         if (!x)
             continue;
         if (x->held && rank_of(a->mac, x) < rank_of(frame + SOURCE_AT, x)) {
@@ -91,11 +110,12 @@ void announcer_hear(struct announcer *a, struct str frame, int64_t now_ms)
     if (frame.n < ADDRESSES_AT || memcmp(f + SOURCE_AT, a->mac, NEIGHBOR_MAC) == 0)
         return;
     if (neighbor_asks(frame, &asked)) {
-        const struct address *x = map_get(&a->addresses, str_make(asked.ip, IP));
-        if (x && x->held)
+        const struct address *x = map_get(&a->addresses, str_make(asked.ip, ip_size(a)));
+        if (x && x->held && x->addr.family == asked.family)
             a->send(a->ctx, str_make(reply, neighbor_reply(frame, a->mac, reply)));
     } else if (memcmp(f + TYPE_AT, claim_type, sizeof claim_type) == 0 &&
-               frame.n >= ADDRESSES_AT + (size_t)IP * f[COUNT_AT]) {
+               f[FAMILY_AT] == family_mark(a) &&
+               frame.n >= ADDRESSES_AT + ip_size(a) * f[COUNT_AT]) {
         hear_claim(a, f, now_ms);
     }
 }
@@ -135,10 +155,10 @@ int64_t announcer_step(struct announcer *a, int64_t now_ms)
 
 int announcer_add(struct announcer *a, const struct net_addr *addr, int64_t now_ms)
 {
-    struct address *x = map_get(&a->addresses, str_make(addr->ip, IP));
+    struct address *x = map_get(&a->addresses, str_make(addr->ip, ip_size(a)));
     if (!x) {
         x = mem_zalloc(sizeof *x);
-        if (!x || map_set(&a->addresses, str_make(addr->ip, IP), x, NULL) < 0) {
+        if (!x || map_set(&a->addresses, str_make(addr->ip, ip_size(a)), x, NULL) < 0) {
             mem_free(x);
             return -E_NOMEM;
         }
@@ -151,9 +171,9 @@ int announcer_add(struct announcer *a, const struct net_addr *addr, int64_t now_
 
 void announcer_remove(struct announcer *a, const struct net_addr *addr)
 {
-    struct address *x = map_get(&a->addresses, str_make(addr->ip, IP));
+    struct address *x = map_get(&a->addresses, str_make(addr->ip, ip_size(a)));
     if (x && --x->users == 0)
-        mem_free(map_remove(&a->addresses, str_make(addr->ip, IP)));
+        mem_free(map_remove(&a->addresses, str_make(addr->ip, ip_size(a))));
 }
 
 void announcer_restart(struct announcer *a, int64_t now_ms)

@@ -1,17 +1,17 @@
 /*
- * Which of the nodes on one link answers ARP for an IPv4 address that each of them could serve.
+ * Which of the nodes on one link answers ARP or NDP for an address that each of them could serve.
  * They settle it among themselves, so it needs no control plane. Sans-I/O; the caller tells the
  * time.
  *
- *              no claim for 600 ms, and up to 200 more by rank
+ *              no claim for 500 ms, and up to 100 more by rank
  *   WAITING ---------------------------------------------------> HELD
  *           <---------------------------------------------------
  *              a claim of a node with a better rank
  *
- * Five times a second a node broadcasts a claim of all that it holds: EtherType 0x88b5 (IEEE 802,
- * local experimental), "klb1", a count in one byte, the addresses. It is no ARP, since switches
- * limit that. A rank is a hash of node and address, which spreads addresses over nodes. A node that
- * comes later takes nothing away.
+ * Every 150 ms a node broadcasts a claim of all that it holds: EtherType 0x88b5 (IEEE 802,
+ * local experimental), "klb1" or for IPv6 "klb6", a count in one byte, the addresses. It is no ARP,
+ * since switches limit that. A rank is a hash of node and address, which spreads addresses over
+ * nodes. A node that comes later takes nothing away.
  */
 #ifndef WIRE_ANNOUNCER_H
 #define WIRE_ANNOUNCER_H
@@ -19,8 +19,9 @@
 #include "base/map.h"
 #include "wire/neighbor.h"
 
-struct announcer { /* the caller sets the first three, and zeroes the rest */
+struct announcer { /* the caller sets the first four, and zeroes the rest */
     uint8_t mac[NEIGHBOR_MAC];
+    bool ipv6; /* all its addresses are of one family */
     void (*send)(void *ctx, struct str frame);
     void *ctx;
     struct map addresses;

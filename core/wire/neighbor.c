@@ -57,11 +57,8 @@ static size_t nd_frame(enum neighbor_kind kind, const uint8_t *mac, const struct
     to[0] = 0xff;
     to[1] = 0x02;
     to[15] = 1;
-    if (!here) {
-        to[11] = 1;
-        to[12] = 0xff;
-        memcpy(to + 13, addr->ip + 13, 3);
-    }
+    if (!here)
+        memcpy(to, neighbor_group(addr).ip, 16);
     f[0] = f[1] = 0x33;
     memcpy(f + 2, to + 12, 4);
     memcpy(f + 6, mac, 6);
@@ -123,9 +120,43 @@ int neighbor_read(struct str frame, const struct net_addr *addr, uint8_t ret_mac
     return said;
 }
 
+/* To its solicited-node group, or to the address itself by one who checks that it is still here. */
+static bool solicits(const uint8_t *ip, struct net_addr *ret_addr)
+{
+    if (ip[6] != ICMPV6 || ip[7] != 255 || ip[8] == 0xff || get16(ip + IPV6) != SOLICITATION << 8)
+        return false;
+    *ret_addr = (struct net_addr){.family = 6};
+    memcpy(ret_addr->ip, ip + IPV6 + ND_TARGET, 16);
+    return true;
+}
+
+/* RFC 4861, 7.2.4: who has no address yet is answered through all nodes. */
+static void address_advertisement(uint8_t *f, const uint8_t *solicitation)
+{
+    static const uint8_t none[16] = {0};
+    const uint8_t *asker = solicitation + ETHERNET + 8;
+    uint8_t *ip = f + ETHERNET, *icmp = ip + IPV6;
+    if (memcmp(asker, none, 16) == 0)
+        return;
+    memcpy(f, solicitation + 6, NEIGHBOR_MAC);
+    memcpy(ip + 24, asker, 16);
+    icmp[4] |= 0x40; /* solicited */
+    put16(icmp + 2, 0);
+    put16(icmp + 2, checksum(ip, ND + ND_OPTION));
+}
+
+struct net_addr neighbor_group(const struct net_addr *addr)
+{
+    struct net_addr group = {.family = 6, .ip = {0xff, 0x02, [11] = 1, 0xff}};
+    memcpy(group.ip + 13, addr->ip + 13, 3);
+    return group;
+}
+
 bool neighbor_asks(struct str frame, struct net_addr *ret_addr)
 {
     const uint8_t *f = (const uint8_t *)frame.p;
+    if (frame.n >= ETHERNET + IPV6 + ND && get16(f + 12) == TYPE_IPV6)
+        return solicits(f + ETHERNET, ret_addr);
     if (frame.n < ETHERNET + ARP || get16(f + 12) != TYPE_ARP)
         return false;
     const uint8_t *arp = f + ETHERNET;
@@ -139,9 +170,13 @@ bool neighbor_asks(struct str frame, struct net_addr *ret_addr)
 size_t neighbor_reply(struct str request, const uint8_t mac[NEIGHBOR_MAC], uint8_t ret_frame[NEIGHBOR_FRAME])
 {
     const char *asked = request.p + ETHERNET;
-    struct net_addr addr = {.family = 4};
-    memcpy(addr.ip, asked + ARP_TARGET_IP, 4);
+    struct net_addr addr = {0};
+    neighbor_asks(request, &addr);
     const size_t size = neighbor_frame(NEIGHBOR_ANNOUNCEMENT, mac, &addr, ret_frame);
+    if (addr.family == 6) {
+        address_advertisement(ret_frame, (const uint8_t *)request.p);
+        return size;
+    }
     memcpy(ret_frame, asked + ARP_SENDER_MAC, NEIGHBOR_MAC);
     put16(ret_frame + ETHERNET + ARP_OPERATION, ARP_REPLY);
     memcpy(ret_frame + ETHERNET + ARP_TARGET_MAC, asked + ARP_SENDER_MAC, NEIGHBOR_MAC + 4);

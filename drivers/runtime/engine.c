@@ -170,7 +170,7 @@ static void announcer_open(void *self, const char *link, runtime_streams_fn *don
     struct runtime_streams s = {0, -1, -1, -1};
     struct packet_card card;
     struct err err = {0};
-    int rc = packet_open(link, PACKET_ARP_AND_CLAIMS, &s.out, &card, &err);
+    int rc = packet_open(link, PACKET_ANNOUNCER, &s.out, &card, &err);
     (void)self;
     if (rc < 0)
         engine_streams_failed(done, ctx, rc, err.text);

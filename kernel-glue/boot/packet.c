@@ -45,8 +45,13 @@ static const struct sock_filter neighbors_filter[] = {
 /* A socket for all protocols also sees the frames of the card's VLANs, which are other links. */
 static const struct sock_filter claims_filter[] = {
     BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 12), /* EtherType */
-    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_ARP, 1, 0),
-    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETH_P_802_EX1, 0, 3),
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_ARP, 6, 0),
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETH_P_802_EX1, 5, 0),
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_IPV6, 0, 7),
+    BPF_STMT(BPF_LD | BPF_B | BPF_ABS, 20), /* next header */
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ICMPV6, 0, 5),
+    BPF_STMT(BPF_LD | BPF_B | BPF_ABS, 54), /* type */
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SOLICITATION, 0, 3),
     BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT)),
     BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 0, 1),
     BPF_STMT(BPF_RET | BPF_K, WHOLE),
@@ -62,7 +67,7 @@ static const struct {
 } uses[] = {
     [PACKET_LEASE] = {ETH_P_ALL, FILTER(lease_filter)},
     [PACKET_ARP] = {ETH_P_ARP, FILTER(any_filter)},
-    [PACKET_ARP_AND_CLAIMS] = {ETH_P_ALL, FILTER(claims_filter)},
+    [PACKET_ANNOUNCER] = {ETH_P_ALL, FILTER(claims_filter)},
     [PACKET_IPV6_NEIGHBORS] = {ETH_P_IPV6, FILTER(neighbors_filter)},
 };
 

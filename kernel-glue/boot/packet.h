@@ -20,7 +20,7 @@ struct packet_card {
 enum packet_use {
     PACKET_LEASE,  /* what lwIP wants: ARP, UDP to the port of DHCP clients (68) and from that of time servers (123) */
     PACKET_ARP,
-    PACKET_ARP_AND_CLAIMS, /* of wire/announcer.h */
+    PACKET_ANNOUNCER, /* ARP, neighbour solicitations, and the claims of wire/announcer.h */
     PACKET_IPV6_NEIGHBORS, /* neighbour solicitations and advertisements */
 };
 

@@ -1,10 +1,18 @@
 """Addresses of the type LoadBalancer."""
 
 import json
+import re
+import socket
+import subprocess
 import time
 
+import cluster
+import hosts
 from control import expect
-from testbed import Object, Testbed, becomes, from_outside, lan, service
+from testbed import Object, Testbed, becomes, from_outside, ipv6_of, lan, service
+
+EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
+LOCAL, LOCAL6 = lan(210), ipv6_of(lan(210))
 
 
 def pool(name: str, *addresses: str, **spec: object) -> Object:
@@ -12,12 +20,16 @@ def pool(name: str, *addresses: str, **spec: object) -> Object:
             "spec": {"addresses": addresses, **spec}}
 
 
+def balancer(name: str, app: str, address: str, **spec: object) -> Object:
+    return service(name, app, type="LoadBalancer", loadBalancerIP=address, **spec)
+
+
 def pools(h: Testbed) -> None:
     def given(what: str) -> list[str]:
         return sorted(h.field(what, "..ingress[0].ip").split())
 
     said = h.kubectl("node1", "apply", "-f", "-", check=False,
-                     input=json.dumps(pool("bad", "10.0.0.9-10.0.0.1", "10.0.0.5/24", "fd00::/64", "127.0.0.1")))
+                     input=json.dumps(pool("bad", "10.0.0.9-10.0.0.1", "10.0.0.5/24", "fe80::/64", "127.0.0.1")))
     expect(all(f"spec.addresses[{i}]" in said for i in range(4)), said)
     h.apply(*(service(f"lb{i}", "a", type="LoadBalancer") for i in range(3)),
             service("foreign", "a", type="LoadBalancer", loadBalancerClass="example.com/other"),
@@ -42,25 +54,75 @@ def local_balancer(h: Testbed) -> None:
         return text.split()[1], json.loads(text.splitlines()[-1])["localEndpoints"]
 
     for backend, node, other in (("b", "node2", "node1"), ("a", "node1", "node2")):
-        h.apply(service("local", backend, type="LoadBalancer", loadBalancerIP=lan(210), externalTrafficPolicy="Local"))
+        h.apply(balancer("local", backend, LOCAL, externalTrafficPolicy="Local", ipFamilyPolicy="RequireDualStack"))
         port = int(h.field("service/local", ".spec.healthCheckNodePort"))
-        becomes(lambda: from_outside(lan(210), 8080), f"{backend} {lan(1)}")
+        becomes(lambda: from_outside(LOCAL, 8080), f"{backend} {lan(1)}")
         becomes(lambda: (health(node), health(other)), (("200", 1), ("503", 0)))
     h.k("label", "pod", "b", "app=a", "--overwrite")
     becomes(lambda: health("node2"), ("200", 1))
 
 
+def second_family(h: Testbed) -> None:
+    becomes(lambda: "a free address of IPv6" in h.field("service/local", ".status.conditions"), True)
+    h.apply(pool("six", f"{LOCAL6}/124"))
+    becomes(lambda: h.field("service/local", "..ingress[*].ip").split(), [LOCAL, LOCAL6])
+    becomes(lambda: from_outside(LOCAL6, 8080)[2:], ipv6_of(lan(1)))
+    expect("ff0200000000000000000001ff000210" in h.on("node2", "cat /proc/net/igmp6"), "its group is not joined")
+
+
+def still_there(h: Testbed) -> None:
+    """A probe goes to the address itself, and only an answer marked as solicited ends it well."""
+    def state() -> list[str]:
+        words = [LOCAL6, "dev", hosts.BRIDGE]
+        now = json.loads(subprocess.check_output(["ip", "-j", "neigh", "show", *words]))[0]
+        if not probed or now["state"] not in (["PROBE"], ["REACHABLE"]):
+            hosts.ip("neigh", "change", *words, "lladdr", now["lladdr"], "nud", "probe")
+            probed.append(now)
+            return []
+        return list(now["state"])
+    probed: list[Object] = []
+    becomes(state, ["REACHABLE"])
+
+
+def firewall(h: Testbed) -> None:
+    def owners() -> int:
+        said = subprocess.run(["busybox", "arping", "-b", "-c", "2", "-I", hosts.BRIDGE, lan(211)],
+                              capture_output=True, text=True, check=False).stdout
+        return len(set(re.findall(r"\[(.*)\]", said)))
+    subprocess.run(["nft", "table bridge wall { chain c { type filter hook forward priority 0; "
+                    "tcp dport 6443 accept; tcp sport 6443 accept; ether type { ip, ip6 } drop; }; }"], check=True)
+    try:
+        h.apply(balancer("walled", "a", lan(211)))
+        becomes(owners, 1)
+    finally:
+        subprocess.run(["nft", "delete table bridge wall"], check=True)
+
+
+def excluded(h: Testbed) -> None:
+    for node, heir in (("node1", "b"), ("node2", "a")):
+        h.k("label", "node", node, f"{EXCLUDED}=")
+        becomes(lambda: [from_outside(ip, 8080)[:1] for ip in (LOCAL, LOCAL6)], [heir] * 2)
+        h.k("label", "node", node, f"{EXCLUDED}-")
+    becomes(lambda: "ff000210" in h.on("node2", "cat /proc/net/igmp6"), True)  # it stands by again
+
+
 def holder_dies(h: Testbed) -> None:
-    """As a rule that is node1, the only control plane."""
-    holder, heir = ("node1", "b") if from_outside(lan(210), 8080)[:1] == "a" else ("node2", "a")
+    """That is node1, the only control plane."""
+    hosts.ip("link", "set", h.host("node1").link, "down")
     began = time.monotonic()
-    h.kill(holder)
-    becomes(lambda: from_outside(lan(210), 8080)[:1], heir)
-    print(f"# answered again {time.monotonic() - began:.1f} s after {holder} was killed")
+    for ip in (LOCAL, LOCAL6):
+        cluster.retry(lambda: socket.create_connection((ip, 8080), 0.05).close(), 40, 0.01)
+    print(f"# both answered again after {time.monotonic() - began:.2f} s")
+    h.kill("node1")
+    becomes(lambda: [from_outside(ip, 8080)[:1] for ip in (LOCAL, LOCAL6)], ["b"] * 2)
 
 
 STEPS = [
     ("load balancers get addresses of pools, which the LAN finds by ARP", pools),
     ("with the local policy the address and the health check follow the backend", local_balancer),
-    ("the address moves when its node dies", holder_dies),
+    ("an IPv6 pool gives a second address, which the LAN finds by NDP", second_family),
+    ("a neighbour's check that the address is still there is answered (metallb#2920)", still_there),
+    ("nodes with a firewall between them agree on one owner (metallb#740)", firewall),
+    ("a node that is excluded from balancers gives its addresses up (metallb#2021)", excluded),
+    ("addresses of both families move when their node dies", holder_dies),
 ]

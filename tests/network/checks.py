@@ -26,6 +26,7 @@ MODULES = [
     "policies",
     "ingresses",
     "names",
+    "bgp",
     "rebooted",  # from here on node2 has CNI plug-ins
     "balancers",  # last: it kills a node
 ]

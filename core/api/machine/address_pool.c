@@ -3,15 +3,19 @@
 
 #include "api/machine/machine.h"
 
-enum { RANGES_MOST = 256, LOOPBACK_NET = 127, MULTICAST_NET = 224 };
+enum { RANGES_MOST = 256, LOOPBACK_NET = 127, MULTICAST_NET = 224, LOCAL_NET6 = 0xfe };
 
 static const char *fault_of(struct str text)
 {
     struct address_range r;
     if (address_range_parse(text, &r) < 0)
-        return "must be IPv4: an address (192.0.2.7), a network (192.0.2.16/28) or a range "
+        return "must be an address (192.0.2.7), a network (2001:db8::10/124) or a range "
                "(192.0.2.10-192.0.2.20)";
-    const uint32_t first = r.first >> 24, last = r.last >> 24;
+    const unsigned first = r.first.ip[0], last = r.last.ip[0];
+    if (r.first.family == 6)
+        return first == 0 || last >= LOCAL_NET6
+                   ? "may include only global and unique local addresses"
+                   : NULL;
     if (first == 0 || last >= MULTICAST_NET || (first <= LOOPBACK_NET && last >= LOOPBACK_NET))
         return "may not include unspecified, loopback or multicast addresses";
     return NULL;

@@ -1,10 +1,8 @@
 /*
- * Gives Services of the type LoadBalancer an address of an AddressPool. Their status is the only
- * record. Left alone are those with a loadBalancerClass, those to which somebody else has given an
- * address, and all while there is no pool.
+ * Gives Services of the type LoadBalancer an address of an AddressPool for each of their families.
+ * Their status is the only record. Left alone are those with a loadBalancerClass, those to which
+ * somebody else has given an address, and all while there is no pool.
  */
-#include <stdio.h>
-
 #include "base/limits.h"
 #include "ctl/ctl_int.h"
 #include "port/address_pool.h"
@@ -22,12 +20,14 @@ struct balancers {
     struct map promised; /* address -> the key whose write of it may be under way */
 };
 
-struct choice {
+struct choice { /* of one family's address */
     struct balancers *u;
     struct arena *a;
     const struct object *service;
+    uint8_t family;
     const char *pool_wanted, *address_wanted, *present; /* "": none */
     const char *pool, *address;                         /* found so far */
+    char wanted_text[NET_ADDR_TEXT];
     bool taken, keeping;
 };
 
@@ -37,9 +37,38 @@ static bool wants_address(const struct json *service)
            !json_path_str(service, "spec.loadBalancerClass").n;
 }
 
+static const struct json *all_ingress(const struct json *service)
+{
+    return json_path(service, "status.loadBalancer.ingress");
+}
+
 static const struct json *ingress_of(const struct json *service)
 {
-    return json_first(json_path(service, "status.loadBalancer.ingress"));
+    return json_first(all_ingress(service));
+}
+
+static uint32_t family_count(const struct json *service)
+{
+    return json_count(json_path(service, "spec.ipFamilies")) > 1 ? 2 : 1;
+}
+
+static uint8_t family_of(const char *address)
+{
+    return strchr(address, ':') ? 6 : 4;
+}
+
+/* "": none. */
+static const char *address_of(const struct json *service, uint8_t family)
+{
+    for (const struct json *j = ingress_of(service); j; j = j->next)
+        if (family_of(json_path_cstr(j, "ip")) == family)
+            return json_path_cstr(j, "ip");
+    return "";
+}
+
+static bool has_address(const struct json *service, const char *address)
+{
+    return cstr_eq(address, address_of(service, family_of(address)));
 }
 
 static void index_service(const struct json *service, void (*emit)(void *, const char *), void *arg)
@@ -49,7 +78,7 @@ static void index_service(const struct json *service, void (*emit)(void *, const
             emit(arg, json_path_cstr(j, "ip"));
     if (wants_address(service))
         emit(arg, ALL);
-    if (wants_address(service) && !ingress_of(service))
+    if (wants_address(service) && json_count(all_ingress(service)) < family_count(service))
         emit(arg, WAITING);
 }
 
@@ -65,10 +94,10 @@ static bool find_rival(void *ctx, struct object *o)
     return !c->taken;
 }
 
-static bool take(struct choice *c, uint32_t n)
+static bool take(struct choice *c, const struct net_addr *addr)
 {
     char text[NET_ADDR_TEXT];
-    snprintf(text, sizeof text, "%u.%u.%u.%u", n >> 24, n >> 16 & 255, n >> 8 & 255, n & 255);
+    net_addr_format(addr, false, text);
     c->taken = !c->keeping && map_has(&c->u->promised, str_of(text));
     cache_index_each(c->u->services, INDEX, text, find_rival, c);
     if (!c->taken)
@@ -76,16 +105,25 @@ static bool take(struct choice *c, uint32_t n)
     return !c->taken;
 }
 
+/* Some devices take these for a network's own, or its broadcast. */
+static bool shunned(const struct net_addr *a)
+{
+    static const uint8_t zeros[8];
+    return a->family == 6 ? memcmp(a->ip + 8, zeros, sizeof zeros) == 0
+                          : a->ip[3] == 0 || a->ip[3] == 255;
+}
+
 static bool take_of_range(struct choice *c, struct address_range r)
 {
     const char *one = c->keeping ? c->present : c->address_wanted;
-    struct address_range only;
+    struct net_addr only;
     if (*one)
-        return address_range_parse(str_of(one), &only) == 0 && only.first == only.last &&
-               only.first >= r.first && only.first <= r.last && take(c, only.first);
-    for (uint64_t n = r.first; n <= r.last; n++)
-        if ((n & 255) != 0 && (n & 255) != 255 && take(c, (uint32_t)n))
+        return net_addr_parse(str_of(one), false, &only) == 0 &&
+               address_range_contains(&r, &only) && take(c, &only);
+    do {
+        if (!shunned(&r.first) && take(c, &r.first))
             return true;
+    } while (address_range_shift(&r));
     return false;
 }
 
@@ -103,17 +141,23 @@ static bool try_pool(void *ctx, struct object *o)
         return true;
     for (const struct json *j = json_first(json_get(spec, "addresses")); j && c->pool != o->name;
          j = j->next)
-        if (address_range_parse(json_str(j), &r) == 0 && take_of_range(c, r))
+        if (address_range_parse(json_str(j), &r) == 0 && r.first.family == c->family &&
+            take_of_range(c, r))
             c->pool = o->name;
     return true;
 }
 
 static void choose(struct choice *c, const struct json *service)
 {
+    struct net_addr wanted;
     c->pool_wanted =
         json_cstr(json_get(json_path(service, "metadata.annotations"), POOL_ANNOTATION));
     c->address_wanted = json_path_cstr(service, "spec.loadBalancerIP");
-    c->present = json_path_cstr(ingress_of(service), "ip");
+    if (family_count(service) == 2 && family_of(c->address_wanted) != c->family)
+        c->address_wanted = "";
+    if (net_addr_parse(str_of(c->address_wanted), false, &wanted) == 0) /* as we spell it */
+        c->address_wanted = net_addr_format(&wanted, false, c->wanted_text);
+    c->present = address_of(service, c->family);
     c->keeping = *c->present && (!*c->address_wanted || cstr_eq(c->address_wanted, c->present));
     if (c->keeping)
         cache_each(c->u->pools, try_pool, c);
@@ -130,7 +174,10 @@ static const char *outcome(const struct choice *c)
         return "The annotation " POOL_ANNOTATION " names no AddressPool";
     return *c->address_wanted
                ? "spec.loadBalancerIP is another Service's, or in no AddressPool for this one"
-               : "No AddressPool for this Service has a free address: add addresses to one";
+               : arena_printf(c->a,
+                              "No AddressPool for this Service has a free address of IPv%d: add "
+                              "addresses to one",
+                              c->family);
 }
 
 /* ---- writing ---- */
@@ -173,6 +220,30 @@ static void remove_condition(struct json *conditions)
             json_remove_at(conditions, i);
 }
 
+/* Fills in the status of the balancer, and returns what is to be said of it. */
+static const char *choose_all(const struct choice *blank, const struct json *service,
+                              struct json *balancer)
+{
+    struct arena *a = blank->a;
+    const char *message = "";
+    for (uint32_t i = 0; i < family_count(service) && !a->failed; i++) {
+        struct choice c = *blank;
+        c.family =
+            cstr_eq(json_cstr(json_at(json_path(service, "spec.ipFamilies"), i)), "IPv6") ? 6 : 4;
+        choose(&c, service);
+        const char *said = a->failed ? NULL : outcome(&c);
+        if (said && !cstr_eq(said, message))
+            message = arena_printf(a, "%s%s%s", message, i ? ". " : "", said);
+        if (!c.address)
+            continue;
+        struct json *ingress = json_new(a, JSON_OBJECT);
+        json_set_cstr(a, ingress, "ip", c.address);
+        json_set_cstr(a, ingress, "ipMode", "VIP");
+        json_append(a, json_array_at(a, balancer, "ingress"), ingress);
+    }
+    return a->failed ? NULL : message;
+}
+
 /* Sets the status of a Service that is ours. False: it was so already. */
 static bool settle(struct choice *c, struct plan *p, struct json *service)
 {
@@ -183,25 +254,23 @@ static bool settle(struct choice *c, struct plan *p, struct json *service)
         remove_condition(conditions);
         return json_set(c->a, status, "loadBalancer", balancer) != NULL;
     }
-    choose(c, service);
-    const char *message = c->a->failed ? NULL : outcome(c),
-               *reason = c->pool ? "AddressAssigned" : "NoAddress";
-    if (!message || (cstr_eq(c->present, c->pool ? c->address : "") &&
-                     cstr_eq(message, json_path_cstr(ctl_condition(service, ADDRESS_POOL_CONDITION),
-                                                     "message"))))
+    const char *message = choose_all(c, service, balancer);
+    const uint32_t given = json_count(json_get(balancer, "ingress"));
+    const char *reason = given ? "AddressAssigned" : "NoAddress";
+    bool same = given == json_count(all_ingress(service));
+    for (const struct json *j = json_first(json_get(balancer, "ingress")); j; j = j->next)
+        same &= has_address(service, json_path_cstr(j, "ip"));
+    if (!message ||
+        (same && cstr_eq(message, json_path_cstr(ctl_condition(service, ADDRESS_POOL_CONDITION),
+                                                 "message"))))
         return false;
-    ctl_condition_put(c->a, conditions, ADDRESS_POOL_CONDITION, c->pool ? "True" : "False", reason,
+    ctl_condition_put(c->a, conditions, ADDRESS_POOL_CONDITION, given ? "True" : "False", reason,
                       message, plan_now_text(p));
-    if (c->pool) {
-        struct json *ingress = json_new(c->a, JSON_OBJECT);
-        json_set_cstr(c->a, ingress, "ip", c->address);
-        json_set_cstr(c->a, ingress, "ipMode", "VIP");
-        json_append(c->a, json_array_at(c->a, balancer, "ingress"), ingress);
-    }
     json_set(c->a, status, "loadBalancer", balancer);
     json_set_cstr(c->a, service, "apiVersion", "v1");
     json_set_cstr(c->a, service, "kind", "Service");
-    plan_event(p, service, c->pool ? "Normal" : "Warning", reason, COMPONENT, message);
+    plan_event(p, service, given == family_count(service) ? "Normal" : "Warning", reason, COMPONENT,
+               message);
     return true;
 }
 
@@ -217,13 +286,16 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     const bool ours = ingress_of(service)
                           ? cstr_eq(json_path_cstr(condition, "status"), "True")
                           : condition || (wants_address(service) && cache_count(c.u->pools));
-    const char *had = json_path_cstr(ingress_of(service), "ip"),
-               *promised = withdraw_promise(c.u, a, key);
+    const char *promised[] = {withdraw_promise(c.u, a, key), withdraw_promise(c.u, a, key)};
     const bool changed = ours && settle(&c, p, service);
-    if (promised && !cstr_eq(promised, c.address ? c.address : had))
-        cache_index_each(c.u->services, INDEX, WAITING, enqueue, c.u);
+    for (size_t i = 0; i < 2; i++)
+        if (promised[i] && !has_address(service, promised[i]))
+            cache_index_each(c.u->services, INDEX, WAITING, enqueue, c.u);
     const char *path = client_path(a, NULL, "v1", namespace, "services", name, "status");
-    if (a->failed || (changed && c.address && promise(c.u, c.address, key) < 0))
+    int rc = a->failed ? -E_NOMEM : 0;
+    for (const struct json *j = ingress_of(service); changed && j && rc == 0; j = j->next)
+        rc = promise(c.u, json_path_cstr(j, "ip"), key);
+    if (rc < 0)
         return err_set(err, E_NOMEM, "out of memory");
     if (changed)
         plan_update(p, path, service, c.u->services);
@@ -235,10 +307,10 @@ static void service_changed(void *unit, struct object *old, struct object *new)
     struct balancers *u = unit;
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const char *before = json_path_cstr(ingress_of(old ? object_read(old, &a) : NULL), "ip");
-    const char *now = json_path_cstr(ingress_of(new ? object_read(new, &a) : NULL), "ip");
+    const struct json *before = all_ingress(old ? object_read(old, &a) : NULL);
+    const struct json *now = all_ingress(new ? object_read(new, &a) : NULL);
     enqueue(u, new ? new : old);
-    if (a.failed || (*before && !cstr_eq(before, now)))
+    if (a.failed || (json_count(before) && !json_equal(before, now)))
         cache_index_each(u->services, INDEX, WAITING, enqueue, u);
 }
 

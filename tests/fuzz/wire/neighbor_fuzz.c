@@ -13,7 +13,7 @@ static void check_sent(void *ctx, struct str frame)
 
 static void announce(const struct net_addr *addr, struct str frame)
 {
-    struct announcer a = {.mac = {2}, .send = check_sent, .ctx = a.mac};
+    struct announcer a = {.mac = {2}, .ipv6 = addr->family == 6, .send = check_sent, .ctx = a.mac};
     if (announcer_add(&a, addr, 0) < 0)
         return;
     for (int64_t now_ms = 0; now_ms < 3000; now_ms += 1000) {
@@ -40,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             if (vip_step(&v, now_ms, &todo) < 0 || (todo.hold && v.state != VIP_HELD))
                 __builtin_trap();
         }
+        announce(&addrs[i], str_make(data, size));
     }
-    announce(&addrs[0], str_make(data, size));
     return 0;
 }

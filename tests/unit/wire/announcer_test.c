@@ -9,22 +9,27 @@
 
 #include "base/buf.h"
 #include "wire/announcer.h"
+#include "wire/octets.h"
 
 enum {
     NODES = 3,
     ADDRESSES = 300 /* more than one claim holds */,
     SENDER_AT = 11,
-    SENDER_IP_AT = 28
+    NUMBER_AT = 30, /* the last two bytes of the address that is told */
+    NUMBER6_AT = 76
 };
 
 static struct announcer nodes[NODES];
 static int64_t now_ms, due_ms[NODES];
 static bool dead[NODES], apart[NODES] /* from other nodes, not from the client */;
+static bool ipv6;
 static struct buf wire;
 static int remembered[ADDRESSES], arp_frames;
 
 static struct net_addr address(int i)
 {
+    if (ipv6)
+        return (struct net_addr){.family = 6, .ip = {0xfd, [14] = (uint8_t)(i >> 8), (uint8_t)i}};
     return (struct net_addr){.family = 4, .ip = {10, 0, (uint8_t)(i >> 8), (uint8_t)i}};
 }
 
@@ -34,8 +39,8 @@ static void send_frame(void *ctx, struct str frame)
     (void)ctx;
     buf_append(&wire, &frame.n, sizeof frame.n);
     buf_append_str(&wire, frame);
-    if (f[13] == 0x06) {
-        remembered[f[SENDER_IP_AT + 2] << 8 | f[SENDER_IP_AT + 3]] = f[SENDER_AT];
+    if (f[13] == (ipv6 ? 0xdd : 0x06)) {
+        remembered[octets_get16(f + (ipv6 ? NUMBER6_AT : NUMBER_AT))] = f[SENDER_AT];
         arp_frames++;
     }
 }
@@ -89,7 +94,8 @@ static int setup(void **state)
     (void)state;
     buf_init(&wire, 1 << 20);
     for (int i = 0; i < NODES; i++) {
-        nodes[i] = (struct announcer){.mac = {2, 0, 0, 0, 0, (uint8_t)i}, .send = send_frame};
+        nodes[i] = (struct announcer){
+            .mac = {2, 0, 0, 0, 0, (uint8_t)i}, .ipv6 = ipv6, .send = send_frame};
         for (int k = 0; k < ADDRESSES; k++) {
             const struct net_addr addr = address(k);
             assert_int_equal(announcer_add(&nodes[i], &addr, now_ms), 0);
@@ -118,11 +124,11 @@ static void addresses_are_spread_and_at_rest_there_is_no_arp(void **state)
     assert_int_equal(arp_frames, 0);
 }
 
-static void they_move_within_800_ms_and_not_back(void **state)
+static void they_move_within_600_ms_and_not_back(void **state)
 {
     (void)state;
     dead[0] = dead[1] = true;
-    run(800);
+    run(600);
     assert_int_equal(share_of(2), ADDRESSES);
     for (int i = 0; i < 2; i++) {
         dead[i] = false;
@@ -147,8 +153,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(addresses_are_spread_and_at_rest_there_is_no_arp),
-        T(they_move_within_800_ms_and_not_back),
+        T(they_move_within_600_ms_and_not_back),
         T(after_a_partition_one_has_each_and_the_client_knows_who),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    ipv6 = true;
+    return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,32 @@
+/*
+ * The session with one router. It is always we who connect, so there are no collisions.
+ *
+ *   IDLE --timer--> OPEN_SENT --OPEN--> OPEN_CONFIRM --KEEPALIVE--> ESTABLISHED
+ *     ^------------ an error, NOTIFICATION, silence for the hold time ---'
+ */
+#ifndef BGP_SESSION_H
+#define BGP_SESSION_H
+
+#include "base/map.h"
+#include "bgp/message.h"
+#include "link/role_env.h"
+
+struct bgp_session;
+
+struct bgp_route {
+    struct net_prefix to;
+    bool of_pods;
+    bool stale; /* the speaker's */
+};
+
+/* peer: an element of bgp.peers in keelson.yaml, checked. routes: all struct bgp_route. Both are
+ * kept. */
+int bgp_session_new(struct role_env *env, const struct json *peer, const struct map *routes,
+                    struct bgp_session **ret_session) MUST_CHECK;
+/* Takes back what other nodes can serve. A router that knows graceful restart keeps the way to this
+ * node's pods for a while. */
+void bgp_session_free(struct bgp_session *s);
+/* A route has come, or goes. */
+void bgp_session_tell(struct bgp_session *s, const struct bgp_route *route, bool there);
+
+#endif

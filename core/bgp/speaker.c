@@ -1,0 +1,155 @@
+/* See speaker.h. */
+#include "bgp/speaker.h"
+
+#include "base/log.h"
+#include "bgp/session.h"
+#include "link/role_link.h"
+#include "port/file.h"
+
+struct speaker {
+    struct role_env *env;
+    struct json *peers;
+    struct role_link *node; /* NULL: away */
+    struct map routes;
+    struct bgp_session *sessions[ROUTE_FEED_PEERS];
+    size_t session_count;
+    int failure; /* the role ends for it */
+};
+
+static void check(struct speaker *s, int rc)
+{
+    if (rc == 0)
+        return;
+    s->failure = rc;
+    loop_stop(s->env->loop);
+}
+
+static void tell(struct speaker *s, const struct bgp_route *route, bool there)
+{
+    for (size_t i = 0; i < s->session_count; i++)
+        bgp_session_tell(s->sessions[i], route, there);
+}
+
+static int add(struct speaker *s, struct str prefix, bool of_pods)
+{
+    struct bgp_route fresh = {.of_pods = of_pods}, *route = map_get(&s->routes, prefix);
+    if (route) {
+        route->stale = false;
+        return 0;
+    }
+    if (net_prefix_parse(prefix, &fresh.to) < 0)
+        return 0;
+    if (!(route = mem_dup(&fresh, sizeof fresh)) || map_set(&s->routes, prefix, route, NULL) < 0) {
+        mem_free(route);
+        return -E_NOMEM;
+    }
+    tell(s, route, true);
+    return 0;
+}
+
+static void withdraw(struct speaker *s, struct str prefix)
+{
+    struct bgp_route *route = map_remove(&s->routes, prefix);
+    if (route)
+        tell(s, route, false);
+    mem_free(route);
+}
+
+/* Only now do sessions begin: a router would drop what it has kept and is not told again. */
+static int complete(struct speaker *s)
+{
+    struct map_iter it;
+    struct str prefix;
+    void *route;
+    map_iter_init(&s->routes, &it);
+    while (map_iter_next(&s->routes, &it, &prefix, &route))
+        if (((struct bgp_route *)route)->stale)
+            withdraw(s, prefix);
+    for (uint32_t i = (uint32_t)s->session_count; i < json_count(s->peers) && i < ROUTE_FEED_PEERS;
+         i++) {
+        if (bgp_session_new(s->env, json_at(s->peers, i), &s->routes, &s->sessions[i]) < 0)
+            return -E_NOMEM;
+        s->session_count++;
+    }
+    return 0;
+}
+
+static void hear(void *ctx, struct imsg_in *m)
+{
+    struct str prefix = STR("");
+    imsg_get(m, ROUTE_FEED_PREFIX, &prefix);
+    if (m->type == ROUTE_FEED_GONE)
+        withdraw(ctx, prefix);
+    else
+        check(ctx, m->type == ROUTE_FEED_COMPLETE ? complete(ctx)
+                                                  : add(ctx, prefix, m->type == ROUTE_FEED_PODS));
+}
+
+static void node_gone(void *ctx, int rc)
+{
+    struct speaker *s = ctx;
+    struct map_iter it;
+    struct str prefix;
+    void *route;
+    (void)rc;
+    role_link_free(s->node);
+    s->node = NULL;
+    map_iter_init(&s->routes, &it);
+    while (map_iter_next(&s->routes, &it, &prefix, &route))
+        ((struct bgp_route *)route)->stale = true;
+}
+
+static void node_linked(void *ctx, int fd)
+{
+    static const struct role_link_handlers handlers = {.message = hear, .closed = node_gone};
+    struct speaker *s = ctx;
+    node_gone(s, 0);
+    check(s, role_link_new(s->env->loop, fd, &handlers, s, &s->node));
+}
+
+int bgp_speaker_run(struct role_env *env, struct err *err)
+{
+    struct speaker s = {.env = env};
+    struct arena a CLEANUP_ARENA;
+    char text[CONFIG_BGP_PEERS + 1];
+    size_t n;
+    arena_init(&a, 64 * sizeof text);
+    int rc = file_read_fd(role_env_socket(env, ROLE_SOCKET_BGP_PEERS), text, sizeof text, &n, err);
+    if (rc < 0 || (rc = json_parse(&a, str_make(text, n), NULL, &s.peers, err)) < 0)
+        return err_wrap(err, rc, "bgp.peers");
+    role_env_on_link(env, ROLE_NODE, node_linked, &s);
+    role_env_ready(env);
+    rc = role_env_loop(env, err);
+    while (s.session_count)
+        bgp_session_free(s.sessions[--s.session_count]);
+    role_link_free(s.node);
+    map_done(&s.routes, mem_free);
+    return s.failure ? err_set(err, -s.failure, "routes: %s", err_text(s.failure)) : rc;
+}
+
+/* ---- in the role `node` ---- */
+
+static void speaker_linked(void *feed, int fd)
+{
+    if (route_feed_attach(feed, fd) < 0)
+        log_err("nothing is announced by BGP: out of memory");
+}
+
+int bgp_speaker_demand(struct role_env *env, struct route_feed **ret_feed, struct err *err)
+{
+    struct route_feed *feed = NULL;
+    int rc = json_path(env->settings, "bgp.as") ? route_feed_new(env->loop, &feed) : 0;
+    for (const struct json *j = json_first(json_path(env->settings, "bgp.ranges")); j && rc == 0;
+         j = j->next)
+        rc = route_feed_add(feed, ROUTE_FEED_SERVICE, json_str(j));
+    if (rc < 0) {
+        route_feed_free(feed);
+        return err_set(err, -rc, "bgp: %s", err_text(rc));
+    }
+    if (feed) {
+        role_env_on_link(env, ROLE_BGP, speaker_linked, feed);
+        role_env_demand(env, ROLE_BGP, true);
+    }
+    *ret_feed = feed;
+    return 0;
+}

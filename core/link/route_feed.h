@@ -1,0 +1,31 @@
+/*
+ * What `node` wants `bgp` to announce. Nothing is sent before the node's rules stand; then, and
+ * over each new link, everything and COMPLETE; later the changes. Every function accepts NULL for a
+ * node without BGP.
+ */
+#ifndef LINK_ROUTE_FEED_H
+#define LINK_ROUTE_FEED_H
+
+#include "base/str.h"
+#include "loop/loop.h"
+
+enum route_feed_type {
+    ROUTE_FEED_PODS = 1,
+    ROUTE_FEED_SERVICE,
+    ROUTE_FEED_GONE,
+    ROUTE_FEED_COMPLETE
+};
+enum { ROUTE_FEED_PREFIX = 1 /* their tag: "192.0.2.7/32" */, ROUTE_FEED_PEERS = 8 };
+
+struct route_feed;
+
+int route_feed_new(struct loop *loop, struct route_feed **ret_feed) MUST_CHECK;
+void route_feed_free(struct route_feed *f);
+int route_feed_attach(struct route_feed *f, int fd) MUST_CHECK; /* takes fd over on success */
+void route_feed_detach(struct route_feed *f);                   /* nothing more is said */
+/* Until it is removed as often as it was added. type: PODS or SERVICE. 0, -E_NOMEM. */
+int route_feed_add(struct route_feed *f, enum route_feed_type type, struct str prefix) MUST_CHECK;
+void route_feed_remove(struct route_feed *f, struct str prefix);
+void route_feed_complete(struct route_feed *f); /* the first call counts */
+
+#endif
