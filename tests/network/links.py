@@ -116,13 +116,13 @@ def change_to(kind: str, h: Testbed) -> None:
 
 
 def roles_die(h: Testbed) -> None:
-    before = h.field("endpointslices", "..resourceVersion")
+    before = h.field("endpointslices", ".items[*].metadata.resourceVersion")
     with Conversation(h):
         restart_roles(h, "node2")
         h.kill_role("node2", "dns")
         h.kill_role("node3", "tunnel")
         meet(h, "b", "c")
-    expect(h.field("endpointslices", "..resourceVersion") == before, "pods have left their Service meanwhile")
+    expect(h.field("endpointslices", ".items[*].metadata.resourceVersion") == before, "pods have left their Service meanwhile")
 
 
 def keys(h: Testbed) -> set[str]:

@@ -5,7 +5,7 @@ from functools import partial
 
 import hosts
 from control import expect
-from testbed import BIG_BYTES, Object, Testbed, becomes, from_outside, get, ipv6_of, lan, pod, router_of, says, service
+from testbed import BIG_BYTES, Object, Testbed, becomes, from_outside, ipv6_of, lan, pod, router_of, says, service
 
 NETWORKS = "machine.keelson.dev/networks"
 KIND_OF = {"node2": "macvlan", "node3": "ipvlan"}  # a card takes only one of them
@@ -41,7 +41,7 @@ def bandwidth(h: Testbed) -> None:
     for client, server in (("ingress", "b"), ("b", "egress")):
         becomes(lambda: h.ask(client, server).split()[0], server)
         began = time.monotonic()
-        size = h.shell(client, f"{get(h.ips[server], 8080, '/big')} | tail -n 1 | wc -c")
+        size = h.shell(client, f"wget -q -O - http://{h.ips[server]}:8080/big | wc -c")
         rate = (BIG_BYTES - BUCKET_BYTES) * 8 / (time.monotonic() - began)
         print(f"# {server} to {client}: {rate / 1e6:.2f} Mbit/s")
         expect(size == str(BIG_BYTES) and rate <= 1e6, f"{size} bytes at {rate:.0f} bit/s")

@@ -122,7 +122,7 @@ def check_and_delete(h: Testbed) -> None:
     says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plug-in ptp")
     says(lambda: calls(h, "CHECK"), "K8S_POD_NAME=brief;")
     h.k("delete", "pod", "brief")
-    expect("addresses changed" not in h.log("node2", 200), "a gateway of pods counts as the machine's address")
+    expect("addresses changed" not in h.log("node2", 1000).split("no CNI configuration")[-1], "a gateway of pods counts as the machine's address")
     becomes(lambda: h.ips["brief"] in h.shell("installer", "ls /cni/state/networks/own").split(), False)
     h.apply(pod("failing", "node2"))
     says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plug-in host-local: ")
