@@ -89,6 +89,7 @@ static int send_head(struct exchange *x)
         .header_count = x->headers.count,
         .streamed = x->has_body,
         .stream_length = x->length,
+        .bare_lf = true,
         .handlers = &handlers,
         .ctx = x,
     };

@@ -324,6 +324,11 @@ void http1_expect_no_body(struct http1 *h)
     h->no_body = true;
 }
 
+void http1_allow_bare_lf(struct http1 *h)
+{
+    llhttp_set_lenient_optional_cr_before_lf(&h->parser, 1);
+}
+
 static int failed(struct http1 *h, llhttp_errno_t e, struct err *err)
 {
     if (h->problem)

@@ -43,6 +43,8 @@ int http1_new(bool requests, const struct http1_handlers *handlers, void *ctx,
               struct http1 **ret_http1) MUST_CHECK;
 void http1_free(struct http1 *h); /* also from inside a handler: then the feed returns -E_CLOSED */
 void http1_expect_no_body(struct http1 *h); /* the next answer is to a HEAD request */
+/* For the answers of others' programs, CGI above all (RFC 9112, section 2.2). */
+void http1_allow_bare_lf(struct http1 *h);
 /*
  * Takes bytes; *ret_taken of them (set in every case). Stops after a complete message (call again
  * for the next one) and at an upgrade (then *ret_upgraded, the rest belongs to the new protocol).

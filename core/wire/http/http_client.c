@@ -233,6 +233,8 @@ int http_call_new(const struct http_call_options *o, struct conn *c, struct http
     loop_timer_init(&h->timer, on_timer, h);
     if (cstr_eq(o->method, "HEAD"))
         http1_expect_no_body(h->parser);
+    if (o->bare_lf)
+        http1_allow_bare_lf(h->parser);
     conn_set_handlers(c, &conn_handlers, h);
     conn_deadline(c, 0);
     rc = send_request(h, o);

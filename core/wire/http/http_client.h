@@ -28,6 +28,7 @@ struct http_call_options {
     struct str body;       /* whole; copied */
     bool streamed;         /* the body follows by http_call_write, then http_call_write_end */
     int64_t stream_length; /* when streamed: its length; -1: chunked */
+    bool bare_lf;          /* may end a line of the answer */
     int timeout_ms;        /* for the whole answer; 0: none */
     const struct http_call_handlers *handlers; /* kept */
     void *ctx;
