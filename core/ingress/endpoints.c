@@ -182,6 +182,7 @@ int endpoint_connect(struct endpoint *e, const struct backend *b, int64_t limit_
                              .net = g->env->net,
                              .tls = b->tls ? *tls : NULL,
                              .handshake_ms = (int)limit_ms,
+                             .bulk = true,
                              .linger_ms = LINGER_MS,
                              .handlers = handlers,
                              .ctx = ctx};

@@ -43,15 +43,27 @@ static int put_ip6(const struct net_addr *a, char *dst, size_t size)
     return n;
 }
 
+static void put_ip4(const struct net_addr *a, char *to)
+{
+    for (int i = 0; i < 4; i++) {
+        if (a->ip[i] >= 100)
+            *to++ = (char)('0' + a->ip[i] / 100);
+        if (a->ip[i] >= 10)
+            *to++ = (char)('0' + a->ip[i] / 10 % 10);
+        *to++ = (char)('0' + a->ip[i] % 10);
+        *to++ = i < 3 ? '.' : 0;
+    }
+}
+
 const char *net_addr_format(const struct net_addr *a, bool with_port, char *dst)
 {
     char ip[NET_ADDR_TEXT - 8] = "";
     if (a->family == 4)
-        snprintf(ip, sizeof ip, "%u.%u.%u.%u", a->ip[0], a->ip[1], a->ip[2], a->ip[3]);
+        put_ip4(a, ip);
     else if (a->family == 6)
         put_ip6(a, ip, sizeof ip);
     if (!with_port)
-        snprintf(dst, NET_ADDR_TEXT, "%s", ip);
+        strcpy(dst, ip);
     else
         snprintf(dst, NET_ADDR_TEXT, a->family == 6 ? "[%s]:%u" : "%s:%u", ip, a->port);
     return dst;

@@ -42,7 +42,7 @@ struct conn {
     struct buf out; /* plain connection: unsent bytes; TLS: plain text not yet encrypted */
     struct buf unread;
     enum state state;
-    bool paused, high, freed, shut, peer_ended;
+    bool bulk, paused, high, freed, shut, peer_ended;
     unsigned depth;
     int linger_ms;
 };
@@ -219,12 +219,22 @@ static void seal_bulk(struct conn *c, struct str *bytes)
     }
 }
 
+/* Likewise without TLS. */
+static void send_bulk(struct conn *c, struct str *bytes)
+{
+    ssize_t n = c->net.ops->write(c->net.ctx, c->fd.fd, bytes->p, bytes->n);
+    if (n > 0)
+        *bytes = str_make(bytes->p + n, bytes->n - (size_t)n);
+}
+
 int conn_write(struct conn *c, struct str bytes)
 {
     if (c->state == CLOSED || c->state == FINISHING)
         return -E_CLOSED;
     if (c->tls && c->state == OPEN && buf_len(&c->out) + bytes.n >= SEND_NOW)
         seal_bulk(c, &bytes);
+    else if (c->state == OPEN && bytes.n >= SEND_NOW && bytes.n <= BULK_BYTES && !buf_len(&c->out) && !c->out.failed)
+        send_bulk(c, &bytes);
     buf_append_str(&c->out, bytes);
     if (c->out.failed)
         return -E_TOO_LARGE;
@@ -365,11 +375,12 @@ static void input_end(struct conn *c)
 
 static void read_some(struct conn *c)
 {
-    char bytes[READ_STEP];
+    char bytes[BULK_BYTES];
+    const size_t step = c->bulk ? BULK_BYTES : READ_STEP;
     for (int i = 0; i < READS_A_TURN && c->state != CLOSED && !c->paused && !c->peer_ended &&
                     !buf_len(&c->unread);
          i++) {
-        ssize_t n = c->net.ops->read(c->net.ctx, c->fd.fd, bytes, sizeof bytes);
+        ssize_t n = c->net.ops->read(c->net.ctx, c->fd.fd, bytes, step);
         if (n == -E_AGAIN)
             return;
         if (n == 0) {
@@ -381,7 +392,7 @@ static void read_some(struct conn *c)
             return;
         }
         input(c, str_make(bytes, (size_t)n));
-        if ((size_t)n < sizeof bytes)
+        if ((size_t)n < step)
             return;
     }
 }
@@ -493,6 +504,7 @@ static int make(const struct conn_options *o, struct conn **ret_conn)
     c->net = o->net;
     c->handlers = o->handlers;
     c->ctx = o->ctx;
+    c->bulk = o->bulk;
     c->linger_ms = o->linger_ms ? o->linger_ms : LINGER_MS;
     buf_init(&c->out, CONN_OUTPUT_MAX);
     buf_init(&c->unread, CONN_OUTPUT_MAX);

@@ -32,6 +32,7 @@ struct conn_options {
     struct tls_context *tls;              /* NULL: plain; outlives the connection */
     const char *server_name;              /* TLS client: verified name */
     int handshake_ms;                     /* connect and handshake together; 0: 10 s */
+    bool bulk;                            /* `data` may get 64 KB at once, not only 16 */
     int linger_ms;                        /* of conn_finish; 0: 10 s */
     const struct conn_handlers *handlers; /* kept */
     void *ctx;

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The role ingress beside nginx and HAProxy: one thread each, the same 300 routes, headers, cipher and backend,
-no access log. Turns alternate, and the median counts. Needs root; words choose among the loads."""
+no access log. They have one core, client and backend another.
+Turns alternate, and the median counts. Needs root; words choose among the loads."""
 
 import os
 import pathlib
@@ -28,7 +29,7 @@ LOADS: dict[str, tuple[str, str, list[str]]] = {
 def start(c: Bed, name: str, text: str, *words: str) -> int:
     path = pathlib.Path(c.data, name)
     path.write_text(text)
-    return subprocess.Popen([*words, str(path)], preexec_fn=die_with_parent).pid
+    return subprocess.Popen([*words, str(path)], preexec_fn=die_with_parent, start_new_session=True).pid
 
 
 def nginx(c: Bed, name: str, text: str) -> int:
@@ -75,6 +76,8 @@ def start_haproxy(c: Bed, pem: str) -> int:
 
 def set_up(c: Bed) -> dict[str, int]:
     c.start()
+    cores = sorted(os.sched_getaffinity(0))
+    os.sched_setaffinity(0, cores[:1])
     pem = c.certificate("all", "DNS:*.test")
     pathlib.Path(c.data, "big").write_bytes(bytes(100000))
     nginx(c, "backend", f"server {{ listen {BACKEND}; location / {{ return 200 {'x' * 100}; }} location /static/ {{ alias {c.data}/; }} }}")
@@ -84,7 +87,10 @@ def set_up(c: Bed) -> dict[str, int]:
         c.ingress(host, *(f"Prefix {path} web" for path in PATHS), tls=[{"secretName": "all"}], nginx={"ssl-redirect": "false"})
     peers = {"nginx": start_nginx(c, pem), "HAProxy": start_haproxy(c, pem)}
     becomes(lambda: {who(host, port=port) for host in HOSTS for port, _ in PORTS.values()}, {200})
-    return {"Keelson": c.roles()["ingress"], **peers}
+    pids = {"Keelson": c.roles()["ingress"], **peers}
+    for pid in pids.values():
+        os.sched_setaffinity(pid, cores[-1:])
+    return pids
 
 
 def wrk(url: str, words: list[str]) -> tuple[int, float, float]:

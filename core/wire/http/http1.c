@@ -14,8 +14,9 @@
 #include "wire/mux.h"
 
 struct span { /* offsets into text */
-    uint32_t name_at, name_n, value_at, value_n;
+    uint16_t name_at, name_n, value_at, value_n;
 };
+_Static_assert(LIMIT_HEADER_BYTES <= UINT16_MAX, "spans have 16 bits");
 
 struct http1 {
     llhttp_t parser;
@@ -118,9 +119,9 @@ static int on_field(llhttp_t *p, const char *at, size_t n)
         if (h->span_count == LIMIT_HEADER_COUNT)
             return refuse(h, E_TOO_LARGE, "too many headers");
         s = &h->spans[h->span_count++];
-        *s = (struct span){.name_at = (uint32_t)buf_len(&h->text)};
+        *s = (struct span){.name_at = (uint16_t)buf_len(&h->text)};
     }
-    s->name_n += (uint32_t)n;
+    s->name_n += (uint16_t)n;
     int rc = add_text(h, at, n);
     if (rc == 0) {
         char *name = h->text.data + s->name_at + s->name_n - n;
@@ -135,7 +136,7 @@ static int on_field_done(llhttp_t *p)
 {
     struct http1 *h = self(p);
     if (h->in_head && h->span_count)
-        h->spans[h->span_count - 1].value_at = (uint32_t)buf_len(&h->text);
+        h->spans[h->span_count - 1].value_at = (uint16_t)buf_len(&h->text);
     return 0;
 }
 
@@ -144,7 +145,7 @@ static int on_value(llhttp_t *p, const char *at, size_t n)
     struct http1 *h = self(p);
     if (!h->in_head)
         return on_trailer(h, n);
-    h->spans[h->span_count - 1].value_n += (uint32_t)n;
+    h->spans[h->span_count - 1].value_n += (uint16_t)n;
     return add_text(h, at, n);
 }
 
@@ -227,9 +228,8 @@ static int on_head(llhttp_t *p)
     struct http1 *h = self(p);
     if (p->http_major != 1 || p->http_minor > 1)
         return refuse(h, E_UNSUPPORTED, "only HTTP/1.1 and HTTP/1.0 are spoken here");
-    struct http_head *head = mem_zalloc(sizeof *head);
-    if (!head)
-        return refuse(h, E_NOMEM, "out of memory");
+    struct http_head whole, *head = &whole;
+    memset(head, 0, offsetof(struct http_head, headers));
     describe(h, head);
     int rc = h->requests ? check_request(h, head) : 0;
     if (rc == 0 && head->content_length < -1)
@@ -240,7 +240,6 @@ static int on_head(llhttp_t *p)
         h->head_bytes = 0;
         h->handlers->head(h->ctx, head);
     }
-    mem_free(head);
     drop_head(h);
     if (rc)
         return rc;
@@ -384,6 +383,30 @@ int http1_finish(struct http1 *h)
         return over(h);
     h->in_feed = false;
     return e == HPE_OK || e == HPE_PAUSED ? 0 : -E_CLOSED;
+}
+
+/* Returns the end of the copy, or NULL. */
+static char *copy_field(char *to, struct str s, char forbidden)
+{
+    for (size_t i = 0; i < s.n; i++) {
+        const char c = *to++ = s.p[i];
+        if (c == forbidden || ((unsigned char)c <= '\r' && (c == '\r' || c == '\n' || !c)))
+            return NULL;
+    }
+    return to;
+}
+
+bool http1_put_header(struct buf *out, struct http_header h)
+{
+    const size_t size = h.name.n + h.value.n + 4;
+    char *to = buf_reserve(out, size);
+    if (!to)
+        return true; /* the buffer tells */
+    if (!(to = copy_field(to, h.name, ':')) || !(to = copy_field(mempcpy(to, ": ", 2), h.value, 0)))
+        return false;
+    memcpy(to, "\r\n", 2);
+    buf_commit(out, size);
+    return true;
 }
 
 const char *http_status_text(int status)

@@ -19,12 +19,12 @@ struct http_head { /* views, valid while the message's head is being handled */
     const char *method; /* request: "GET" */
     struct str target;  /* request: as sent */
     int status;         /* answer */
-    struct http_header headers[LIMIT_HEADER_COUNT];
     size_t header_count;
     bool keep_alive, expect_continue;
     bool upgrade; /* request: to a protocol of ours (WebSocket, SPDY/3.1, mux); answer: 101 */
     bool has_body;
     int64_t content_length; /* -1: not said */
+    struct http_header headers[LIMIT_HEADER_COUNT]; /* last: not cleared beyond header_count */
 };
 
 /* First value of a header; {NULL, 0} when absent. name in lower case. */
@@ -56,6 +56,8 @@ int http1_feed(struct http1 *h, struct str bytes, size_t *ret_taken, bool *ret_u
 /* The peer closed. 0: between messages, or an answer that ends so; else -E_CLOSED. */
 int http1_finish(struct http1 *h) MUST_CHECK;
 
+/* Appends its line. False, and nothing is appended: it would end that line early. */
+bool http1_put_header(struct buf *out, struct http_header h);
 const char *http_status_text(int status);
 
 #endif

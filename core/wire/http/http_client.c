@@ -161,17 +161,14 @@ static void on_timer(void *ctx)
 
 /* ---- the request ---- */
 
-static void put_request(struct buf *b, const struct http_call_options *o)
+static bool put_request(struct buf *b, const struct http_call_options *o)
 {
     const char *const start[] = {o->method, " ", o->target, " HTTP/1.1\r\nHost: ", o->host, "\r\n"};
     for (size_t i = 0; i < sizeof start / sizeof start[0]; i++)
         buf_puts(b, start[i]);
-    for (size_t i = 0; i < o->header_count; i++) {
-        buf_append_str(b, o->headers[i].name);
-        buf_puts(b, ": ");
-        buf_append_str(b, o->headers[i].value);
-        buf_puts(b, "\r\n");
-    }
+    for (size_t i = 0; i < o->header_count; i++)
+        if (!http1_put_header(b, o->headers[i]))
+            return false;
     bool bodiless = !o->streamed && o->body.n == 0;
     bool none = bodiless && (cstr_eq(o->method, "GET") || cstr_eq(o->method, "HEAD"));
     if (o->streamed && o->stream_length < 0)
@@ -181,6 +178,7 @@ static void put_request(struct buf *b, const struct http_call_options *o)
     else if (!none)
         buf_printf(b, "Content-Length: %zu\r\n", o->body.n);
     buf_puts(b, "\r\n");
+    return true;
 }
 
 /* Nothing of the head may end a line early: the caller's texts come from elsewhere. */
@@ -189,25 +187,15 @@ static bool is_clean(const struct http_call_options *o)
     for (const char *p = o->target; *p; p++)
         if ((unsigned char)*p <= ' ' || *p == 0x7f)
             return false;
-    if (strpbrk(o->host, "\r\n ") || o->target[0] != '/')
-        return false;
-    for (size_t i = 0; i < o->header_count; i++) {
-        struct str v = o->headers[i].value, n = o->headers[i].name;
-        if (str_find_byte(v, '\r') >= 0 || str_find_byte(v, '\n') >= 0 ||
-            str_find_byte(v, '\0') >= 0 || str_find_byte(n, '\r') >= 0 ||
-            str_find_byte(n, '\n') >= 0 || str_find_byte(n, ':') >= 0)
-            return false;
-    }
-    return true;
+    return !strpbrk(o->host, "\r\n ") && o->target[0] == '/';
 }
 
 static int send_request(struct http_call *h, const struct http_call_options *o)
 {
     struct buf b CLEANUP_BUF;
     buf_init(&b, HEAD_MAX);
-    if (!is_clean(o))
+    if (!is_clean(o) || !put_request(&b, o))
         return -E_BAD_REQUEST;
-    put_request(&b, o);
     if (b.failed)
         return -E_TOO_LARGE;
     int rc = conn_write(h->conn, buf_str(&b));

@@ -23,22 +23,10 @@ static void put_status(struct buf *b, int status)
     buf_puts(b, "\r\n");
 }
 
-/* A value that came from elsewhere must not end its line. */
-static bool is_clean(struct str s)
-{
-    return str_find_byte(s, '\r') < 0 && str_find_byte(s, '\n') < 0 && str_find_byte(s, '\0') < 0;
-}
-
 static void put_headers(struct buf *b, const struct http_header *headers, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
-        if (!is_clean(headers[i].name) || !is_clean(headers[i].value))
-            continue;
-        buf_append_str(b, headers[i].name);
-        buf_puts(b, ": ");
-        buf_append_str(b, headers[i].value);
-        buf_puts(b, "\r\n");
-    }
+    for (size_t i = 0; i < count; i++)
+        http1_put_header(b, headers[i]);
 }
 
 /* A failed write ends the connection from the loop; `aborted` tells the application then. */
