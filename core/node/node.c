@@ -250,6 +250,7 @@ static void on_connected(void *ctx)
     n->recovered = n->statics_recovered = false;
     n->reading_state = false;
     actions_runtime_lost(n->actions);
+    server_exec_exited(n->server, 0, NULL);
     network_lost(n->network);
     read_state(n);
 }

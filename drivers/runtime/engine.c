@@ -276,6 +276,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
     list_init(&e->waiting);
     buf_init(&e->message, SHIM_MSG_BYTES);
     record_boot_id(e->boot_id);
+    e->next_session = (uint64_t)loop_now_ns(e->loop); /* shims still know the sessions of an earlier engine */
     int rc = open_dir(o->data_dir, "/pods", 0711, &e->pods_dir, err);
     if (rc == 0)
         rc = open_dir(o->data_dir, "/logs/pods", 0755, &e->logs_dir, err);

@@ -36,6 +36,9 @@ class Crashes:
                                    "echo $! >/tmp/tracer; until [ -s /tmp/steps ]; do kill -0 $! || exit; usleep 5000; done; echo on"), bool)
         made = json.loads(self.kubectl("create", "--validate=false", "-f", "-", "-o", "json", input=json.dumps(self.pod)))["metadata"]
         self.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "pod", made["name"], timeout=100)
+        whole = "hostname; ip -4 route | grep -c ^default; grep -c localhost$ /etc/hosts; ls /var/run/secrets/*/*/token | wc -l"
+        same((fatal_step, until(lambda: self.kubectl("exec", made["name"], "--", "sh", "-c", whole), bool).split()),
+             (fatal_step, [made["name"], "1", "1", "1"]))
         self.kubectl("delete", "pod", "--grace-period=1", made["name"], timeout=100)
         steps, left = until(lambda: self.on_node(
             "grep -q killed /tmp/steps || kill $(cat /tmp/tracer); cat /tmp/steps; echo =; ls /sys/class/net | grep veth;"

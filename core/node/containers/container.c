@@ -183,11 +183,11 @@ static void killed(void *ctx, const struct runtime_result *r)
     pod_unref(p);
 }
 
-static void send_signal(struct container *c, int signal)
+static void send_signal(struct container *c, const char *id, int signal)
 {
     struct runtime *rt = c->pod->node->runtime;
     pod_ref(c->pod);
-    rt->ops->container_kill(rt->self, c->now.id, signal, killed, c->pod);
+    rt->ops->container_kill(rt->self, id, signal, killed, c->pod);
 }
 
 void container_signal_stop(struct container *c, int64_t grace_ms)
@@ -196,10 +196,10 @@ void container_signal_stop(struct container *c, int64_t grace_ms)
     container_enter(c, CONTAINER_STOPPING);
     c->kill_sent = grace_ms <= 0;
     if (grace_ms <= 0) {
-        send_signal(c, SIGKILL);
+        send_signal(c, c->now.id, SIGKILL);
         grace_ms = KILL_AGAIN_MS;
     } else {
-        send_signal(c, c->stop_signal ? c->stop_signal : SIGTERM);
+        send_signal(c, c->now.id, c->stop_signal ? c->stop_signal : SIGTERM);
     }
     c->kill_at_ms = loop_now_ms(n->loop) + grace_ms;
     loop_timer_set(n->loop, &c->timer, grace_ms);
@@ -369,10 +369,12 @@ static void take_instance(struct container *c, const char *id, uint32_t attempt)
 void container_adopt(struct container *c, const char *id, uint32_t attempt, const char *image_id,
                      enum runtime_container_state state, const struct runtime_exit *e)
 {
-    if (c->now.id[0] && (attempt < c->now.attempt ||
-                         (attempt == c->now.attempt && !cstr_eq(c->now.id, id))))
-        return; /* an older instance, kept for its log */
+    bool older = c->now.id[0] && (attempt < c->now.attempt || (attempt == c->now.attempt && !cstr_eq(c->now.id, id)));
     bool known = cstr_eq(c->now.id, id) && c->state != CONTAINER_IDLE && c->state != CONTAINER_EXITED;
+    if (state == RUNTIME_RUNNING && (older || (known && c->now.exited)))
+        send_signal(c, id, SIGKILL); /* its start seemed to fail, when only the answer was lost */
+    if (older)
+        return; /* kept for its log */
     if (known) {
         if (state == RUNTIME_EXITED && e)
             container_ended(c, e);

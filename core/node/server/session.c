@@ -27,6 +27,7 @@ struct session {
     bool exec, tty, stays, ending, plain_error, asked, freed, paused, input_ended, input_full, exited, told;
     uint64_t id;
     int exit_code;
+    bool orphaned; /* nobody will tell its exit code */
     char *command; /* for the message */
     struct pipe in, out, error;
     struct buf input; /* not yet written to the process */
@@ -120,6 +121,8 @@ static void check_over(struct session *s)
         return;
     if (drained && (s->exited || !s->exec))
         tell_status(s, NULL);
+    else if (drained && s->orphaned)
+        tell_status(s, "the command's exit code is lost: the container runtime has restarted meanwhile");
 }
 
 static void on_quiet(void *ctx)
@@ -136,6 +139,11 @@ static void on_quiet(void *ctx)
 
 bool session_exec_exited(struct session *s, uint64_t id, const struct runtime_exit *e)
 {
+    if (!e) {
+        s->orphaned = s->id != 0;
+        check_over(s);
+        return false;
+    }
     if (s->freed || !s->exec || s->id != id)
         return false;
     s->exited = true;

@@ -46,7 +46,8 @@ void session_drop(struct session *s);
 bool session_input(struct session *s, enum session_channel channel, struct str bytes);
 void session_input_end(struct session *s);
 void session_resume(struct session *s);
-/* The runtime's event; false: it was not this session's. */
+/* The runtime's event; false: it was not this session's. e NULL: the runtime is another one, and will tell of no exec
+ * that has begun. */
 bool session_exec_exited(struct session *s, uint64_t id, const struct runtime_exit *e);
 
 #endif
