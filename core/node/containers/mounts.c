@@ -1,6 +1,7 @@
 /* The mounts of a container: what every container has, then its volumeMounts. See spec.h. */
 #include "node/containers/env.h"
 #include "node/containers/spec.h"
+#include "node/plugins/cdi.h"
 #include "node/volumes/volumes.h"
 
 struct fixed {
@@ -153,6 +154,8 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
     const char *host = claimed ? claimed->path : json_path_cstr(volume, "hostPath.path");
     if (claimed && !host)
         return err_set(err, E_UNAVAILABLE, "volume %s is not set up", name);
+    if (claimed && claimed->block)
+        return err_set(err, E_INVALID, "volume %s has volumeMode Block, but is specified in volumeMounts", name);
     bool of_host = host[0] != 0;
     const char *root = of_host ? host : name;
     const char *source = arena_printf(s->a, "%s:%s%s" STR_FMT, of_host ? "host" : "volume", root,
@@ -163,6 +166,22 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
     const char *options = arena_printf(s->a, "rbind,%s,%s", propagation(mount), read_only ? "ro" : "rw");
     put_mount(list, clean(s->a, json_path_cstr(mount, "mountPath")), "bind", source, options);
     return 0;
+}
+
+int mounts_add_devices(struct step *s, const struct json *container, struct json *root, struct err *err)
+{
+    struct json *edits = json_new(s->a, JSON_OBJECT);
+    for (const struct json *d = json_first(json_get(container, "volumeDevices")); d; d = d->next) {
+        const char *name = json_path_cstr(d, "name");
+        const struct volume *v = volume_of(s->pod, name);
+        if (!v || !v->block)
+            return err_set(err, E_INVALID, "volume %s has volumeMode Filesystem, but is specified in volumeDevices", name);
+        struct json *node = json_append(s->a, json_array_at(s->a, edits, "deviceNodes"), json_new(s->a, JSON_OBJECT));
+        json_set_cstr(s->a, node, "path", clean(s->a, json_path_cstr(d, "devicePath")));
+        json_set_cstr(s->a, node, "hostPath", v->path);
+        json_set_cstr(s->a, node, "permissions", v->read_only ? "r" : "rwm");
+    }
+    return cdi_apply(s->a, edits, root, err);
 }
 
 /* Does a volume of the pod lie there, or (above) on the way there? */

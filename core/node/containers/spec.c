@@ -170,14 +170,6 @@ static int put_linux(struct step *s, const struct json *container, struct json *
 
 /* ---- all ---- */
 
-/* What is asked for and cannot be done here, or NULL. Running without it would be a silent yes. */
-static const char *unsupported(const struct json *container)
-{
-    if (json_count(json_get(container, "volumeDevices")))
-        return "volumeDevices";
-    return NULL;
-}
-
 /* Without SELinux a label means nothing, here as upstream, and the container runs. */
 static int check_selinux(struct step *s, const struct container *c, const struct json *container, struct err *err)
 {
@@ -197,9 +189,6 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     const struct json *container = container_spec(s->spec, c);
     struct buf text CLEANUP_BUF = {0};
     struct env env;
-    const char *lacking = unsupported(container);
-    if (lacking)
-        return err_set(err, E_UNSUPPORTED, "%s is not supported by this node: take it out of the pod", lacking);
     int rc = check_selinux(s, c, container, err);
     if (rc < 0 || (rc = env_build(s, container, &env, err)) < 0)
         return rc;
@@ -210,6 +199,8 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
         rc = mounts_build(s, c, container, image, &env, json_array_at(a, root, "mounts"), err);
     if (rc == 0)
         rc = put_linux(s, container, root, err);
+    if (rc == 0)
+        rc = mounts_add_devices(s, container, root, err);
     if (rc == 0)
         rc = plugins_edit(s, c, root, err);
     if (rc < 0)

@@ -41,6 +41,7 @@ bool security_privileged(const struct json *container);
 int64_t security_one_user(const struct json *spec);
 void security_paths(struct arena *a, const struct json *container, struct json *section);
 
+int mounts_add_devices(struct step *s, const struct json *container, struct json *root, struct err *err) MUST_CHECK;
 struct env;
 int mounts_build(struct step *s, const struct container *c, const struct json *container, const struct json *image,
                  const struct env *env, struct json *ret_array, struct err *err) MUST_CHECK;

@@ -9,6 +9,7 @@
 #include "codec/quantity.h"
 #include "node/plugins/cdi.h"
 #include "node/plugins/plugins_int.h"
+#include "node/resources/placement.h"
 #include "node/status/events.h"
 
 enum { ANSWER_S = 120, MESSAGE_BYTES = 4 * 1024 * 1024 };
@@ -63,6 +64,92 @@ static bool survey(struct plugins *pl, struct arena *a, const struct resource *r
             }
         }
     }
+    return true;
+}
+
+static bool lies_on(const struct device *d, unsigned nodes)
+{
+    struct str rest = d->topology, node;
+    while (proto_next(&rest, 1, &node))
+        if (proto_u64(node, 1) < MACHINE_NODES && nodes >> proto_u64(node, 1) & 1)
+            return true;
+    return !proto_has(d->topology, 1);
+}
+
+/* c NULL: as if all were free. */
+static int64_t left_on(const struct resource *r, const struct choice *c, unsigned nodes)
+{
+    int64_t left = 0;
+    for (size_t i = 0; i < r->device_count; i++)
+        left += (!c || c->uses[i] != TAKEN) && lies_on(&r->devices[i], nodes);
+    return left;
+}
+
+/* Leaves only those on the container's NUMA nodes, if they are enough. */
+static void keep_near(const struct resource *r, struct choice *c, const struct container *container,
+                      int64_t wanted)
+{
+    const struct grant *g = container ? placement_of(container) : NULL;
+    if (!g || left_on(r, c, g->nodes) < wanted)
+        return;
+    for (size_t i = 0; i < r->device_count; i++)
+        if (!lies_on(&r->devices[i], g->nodes))
+            c->uses[i] = TAKEN;
+}
+
+static const struct json *record_of(const struct container *c, const struct resource *r)
+{
+    const struct json *record =
+        json_first(checkpoint_of(c->pod->node->plugins, "devices", c->pod->uid));
+    while (record && !(is_of(record, r) && cstr_eq(json_path_cstr(record, "container"), c->name)))
+        record = record->next;
+    return record;
+}
+
+/* What the pod's containers that are placed on these nodes, and `also`, have yet to choose. */
+static int64_t promised(struct arena *a, const struct pod *p, const struct resource *r,
+                        unsigned nodes, const struct container *also)
+{
+    const struct json *spec = NULL;
+    int64_t sum = 0;
+    for (size_t i = p->main_end; p->state <= POD_PREPARING && i-- > 0;) {
+        const struct container *c = p->containers[i];
+        const struct grant *g = placement_of(c);
+        if ((c != also && !(g && g->nodes & nodes)) || record_of(c, r))
+            continue;
+        spec = spec ? spec : json_get(pod_tree(p, a), "spec");
+        sum = placement_beside(sum, qos_request(container_spec(spec, c), r->name, false), c);
+    }
+    return sum;
+}
+
+static bool resource_fits(struct step *s, const struct container *c, const struct resource *r,
+                          unsigned nodes, bool all_free)
+{
+    const struct node *n = s->pod->node;
+    int64_t wanted = c ? qos_request(container_spec(s->spec, c), r->name, false)
+                       : qos_pod_request(s->spec, r->name, false);
+    struct choice choice;
+    struct map_iter it;
+    void *pod;
+    if (!wanted || left_on(r, NULL, 0) == (int64_t)r->device_count)
+        return true;
+    if (all_free || !survey(n->plugins, s->a, r, s->pod->uid, NULL, &choice))
+        return left_on(r, NULL, nodes) >= wanted;
+    wanted = c ? 0 : wanted;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &pod);)
+        wanted += promised(s->a, pod, r, nodes, c);
+    return left_on(r, &choice, nodes) >= wanted;
+}
+
+bool plugins_fit(struct step *s, const struct container *c, unsigned nodes, bool all_free)
+{
+    const struct map *resources = &s->pod->node->plugins->resources;
+    struct map_iter it;
+    void *r;
+    for (map_iter_init(resources, &it); map_iter_next(resources, &it, NULL, &r);)
+        if (!resource_fits(s, c, r, nodes, all_free))
+            return false;
     return true;
 }
 
@@ -132,6 +219,8 @@ static void got_preferred(struct plugins *pl, const char *name, const char *fail
     struct choice c;
     if (record && !failure && survey(pl, &pl->memory, r, r->allocating, record, &c)) {
         uint32_t wanted = json_count(json_get(record, "ids"));
+        const struct pod *p = pods_get(pl->node, r->allocating);
+        keep_near(r, &c, p ? pod_container(p, json_path_cstr(record, "container")) : NULL, wanted);
         struct json *ids = choose(&pl->memory, r, &c, wanted, proto_bytes(reply, 1));
         if (json_count(ids) == wanted)
             json_set(&pl->memory, record, "ids", ids);
@@ -191,6 +280,7 @@ static void reserve(struct step *s, const struct container *container, struct re
     buf_init(&offer, MESSAGE_BYTES);
     if (!survey(pl, s->a, r, p->uid, NULL, &c))
         return;
+    keep_near(r, &c, container, wanted);
     bool offers = r->prefers && put_offer(&offer, r, &c, wanted);
     const struct json *ids = choose(s->a, r, &c, wanted, STR(""));
     if (json_count(ids) < wanted) {
@@ -215,10 +305,7 @@ static void reserve(struct step *s, const struct container *container, struct re
 static bool has_devices(struct step *s, const struct container *c, struct resource *r,
                         int64_t wanted)
 {
-    const struct json *record =
-        json_first(checkpoint_of(s->pod->node->plugins, "devices", s->pod->uid));
-    while (record && !(is_of(record, r) && cstr_eq(json_path_cstr(record, "container"), c->name)))
-        record = record->next;
+    const struct json *record = record_of(c, r);
     if (wanted <= 0 || json_get(record, "edits"))
         return true;
     if (r->allocating[0])

@@ -26,6 +26,10 @@ void plugins_capacity(struct plugins *pl, struct arena *a, const struct json *cu
 /* As admit_check, for extended resources that no plug-in manages. The reason is in the arena. */
 int plugins_admit(struct step *s, const char **ret_reason, struct err *err) MUST_CHECK;
 
+/* Do these NUMA nodes (a bit each) have the devices of the container, or with NULL of the whole
+ * pod? all_free: if no other pod had any. A device that names no node is on each, and on none. */
+bool plugins_fit(struct step *s, const struct container *c, unsigned nodes, bool all_free);
+
 /* Both begin what is missing and say whether all is done; if not, the pod is woken or has failed.
  */
 bool plugins_prepare(struct step *s); /* before the sandbox is made */

@@ -2,6 +2,7 @@
 #include "node/resources/placement.h"
 
 #include "base/log.h"
+#include "node/plugins/plugins.h"
 #include "node/qos.h"
 #include "node/resources/numa.h"
 
@@ -9,7 +10,7 @@
 
 struct placement {
     struct node *node;
-    bool cpus, memory, full_cores, pod_scope;
+    bool cpus, memory, devices, full_cores, pod_scope;
     bool restricted, single_node; /* the topology policies that refuse */
     struct err failure;           /* why nothing can be placed on this machine */
     struct machine_layout layout;
@@ -23,6 +24,7 @@ struct attempt { /* to place one pod */
     struct machine_room free;
     struct machine_room idle; /* the pod's own, and not in use while an init container runs */
     unsigned pod_nodes;       /* 0: each container has its own */
+    const struct container *container; /* being placed; NULL: the whole pod */
     const char **reason;
     struct err *err;
 };
@@ -66,7 +68,8 @@ void placement_start(struct node *n)
     bool cpus = str_is(json_path_str(pods, "cpu_manager"), "static");
     bool memory = str_is(json_path_str(pods, "memory_manager"), "static");
     struct err err = {0};
-    if (n->placement || (!cpus && !memory && (!policy.n || str_is(policy, "none"))))
+    bool devices = policy.n && !str_is(policy, "none");
+    if (n->placement || (!cpus && !memory && !devices))
         return;
     struct placement *m = n->placement = mem_alloc(sizeof *m);
     if (!m) {
@@ -76,6 +79,7 @@ void placement_start(struct node *n)
     *m = (struct placement){.node = n,
                             .cpus = cpus,
                             .memory = memory,
+                            .devices = devices,
                             .full_cores = json_path_bool(pods, "full_cores", false),
                             .pod_scope = str_is(json_path_str(pods, "topology.scope"), "pod"),
                             .restricted = str_is(policy, "restricted"),
@@ -200,22 +204,25 @@ static struct demand demand_of(const struct placement *m, const struct json *spe
     return d;
 }
 
-static int64_t beside(int64_t sum, int64_t own, bool init)
+int64_t placement_beside(int64_t sum, int64_t own, const struct container *c)
 {
-    return !init ? sum + own : own > sum ? own : sum;
+    return c->kind != CONTAINER_INIT ? sum + own : own > sum ? own : sum;
 }
 
-/* Backwards, as they are placed: an init container runs in the place of all that come after it. */
+static bool wants_place(const struct attempt *t, const struct container *c, const struct demand *d)
+{
+    return !demand_is_empty(d) || (t->m->devices && !plugins_fit(t->s, c, 0, true));
+}
+
 static struct demand pod_demand(const struct attempt *t)
 {
     const struct pod *p = t->s->pod;
     struct demand sum = {0};
     for (size_t i = p->main_end; i-- > 0;) {
         const struct demand d = demand_of(t->m, t->s->spec, p->containers[i]);
-        bool init = p->containers[i]->kind == CONTAINER_INIT;
-        sum.cpus = beside(sum.cpus, d.cpus, init);
+        sum.cpus = placement_beside(sum.cpus, d.cpus, p->containers[i]);
         for (size_t k = 0; k < MEMORY_KINDS; k++)
-            sum.bytes[k] = beside(sum.bytes[k], d.bytes[k], init);
+            sum.bytes[k] = placement_beside(sum.bytes[k], d.bytes[k], p->containers[i]);
     }
     return sum;
 }
@@ -231,7 +238,8 @@ static unsigned narrowest(const struct attempt *t, const struct machine_room *ro
 {
     const struct machine_layout *l = &t->m->layout;
     unsigned nodes = numa_next(l, 0);
-    while (nodes && !numa_fits(l, room, nodes, d))
+    while (nodes && (!numa_fits(l, room, nodes, d) ||
+                     (t->m->devices && !plugins_fit(t->s, t->container, nodes, room == &l->all))))
         nodes = numa_next(l, nodes);
     return nodes;
 }
@@ -245,6 +253,8 @@ static int choose_nodes(struct attempt *t, const struct machine_room *room, stru
     if ((m->single_node || m->restricted) && (!nodes || __builtin_popcount(nodes) > most))
         return refuse_pod(t, "TopologyAffinityError",
                           "Resources cannot be allocated with Topology locality");
+    if (!nodes && numa_fits(&m->layout, room, m->layout.nodes, d))
+        nodes = m->layout.nodes; /* devices lack, which their own allocation tells */
     if (!nodes)
         return refuse_pod(t, ADMISSION_ERROR,
                           d.cpus > cpu_set_count(&room->cpus)
@@ -260,7 +270,8 @@ static int place_container(struct attempt *t, const struct container *c)
     const struct machine_room lent = c->kind == CONTAINER_INIT ? t->idle : (struct machine_room){0};
     struct machine_room room = t->free, has = {0};
     struct demand d = demand_of(t->m, t->s->spec, c);
-    if (demand_is_empty(&d))
+    t->container = c;
+    if (!wants_place(t, c, &d))
         return 0;
     room_add(&room, &lent);
     if (t->m->full_cores &&
@@ -290,7 +301,7 @@ static bool is_placed(const struct attempt *t)
     for (size_t i = 0; i < p->main_end; i++) {
         const struct demand d = demand_of(t->m, t->s->spec, p->containers[i]);
         const struct grant *g = placement_of(p->containers[i]);
-        if (g ? cpu_set_count(&g->cpus) != d.cpus : !demand_is_empty(&d))
+        if (g ? cpu_set_count(&g->cpus) != d.cpus : wants_place(t, p->containers[i], &d))
             return false;
     }
     return true;

@@ -18,6 +18,9 @@ int placement_admit(struct step *s, const char **ret_reason, struct err *err) MU
 int placement_lets_resize(struct step *s, const struct json *given, struct err *err) MUST_CHECK;
 void placement_release(struct node *n); /* what pods had that have ended */
 
+/* Sums a pod up from its last container: an init container runs in the place of all after it. */
+int64_t placement_beside(int64_t sum, int64_t own, const struct container *c);
+
 const struct grant *placement_of(const struct container *c);     /* or NULL */
 bool placement_is_exclusive(const struct container *c);          /* it has CPUs of its own */
 struct machine_room placement_allocatable(const struct node *n); /* what the managers give out */

@@ -115,9 +115,8 @@ static void set_volume(struct step *s, struct volume *v, const struct json *volu
     struct runtime *rt = v->pod->node->runtime;
     const struct json *local = json_path(volume, "spec.local"), *host = json_path(volume, "spec.hostPath");
     const char *kind = source_kind(volume), *driver = json_path_cstr(volume, "spec.csi.driver");
-    if (str_is(json_path_str(volume, "spec.volumeMode"), "Block"))
-        volume_fail(v, "volumes of mode Block are not supported");
-    else if (!local && !host)
+    v->block = str_is(json_path_str(volume, "spec.volumeMode"), "Block");
+    if (!local && !host)
         volume_fail(v, text_of(s, str_of(arena_printf(s->a, driver[0] ? "volumes of CSI driver %s are not supported"
                                                                       : "volumes of kind %s are not supported",
                                                       driver[0] ? driver : kind))));
@@ -126,12 +125,12 @@ static void set_volume(struct step *s, struct volume *v, const struct json *volu
         node_text_set(&v->persistent, json_path_cstr(volume, "metadata.name"));
         if (!v->path || !v->persistent) {
             volume_fail(v, "out of memory");
-        } else if (local) {
+        } else if (local && !v->block) {
             set_path(s, v, volume);
         } else {
             v->applying = true;
             pod_ref(v->pod);
-            rt->ops->host_path(rt->self, v->path, json_path_cstr(host, "type"), volume_set_done, v);
+            rt->ops->host_path(rt->self, v->path, v->block ? "BlockDevice" : json_path_cstr(host, "type"), volume_set_done, v);
         }
     }
 }

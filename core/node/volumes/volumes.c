@@ -194,6 +194,20 @@ void volumes_forget(struct pod *p)
     p->volumes_stale = true;
 }
 
+static bool is_used(struct step *s, const char *name)
+{
+    static const char *const uses[][2] = {{"volumeMounts", "name"}, {"volumeDevices", "name"},
+                                          {"env", "valueFrom.fileKeyRef.volumeName"}};
+    for (size_t i = 0; i < s->pod->container_count; i++) {
+        const struct json *container = container_spec(s->spec, s->pod->containers[i]);
+        for (size_t k = 0; k < sizeof uses / sizeof uses[0]; k++)
+            for (const struct json *j = json_first(json_get(container, uses[k][0])); j; j = j->next)
+                if (str_is(json_path_str(j, uses[k][1]), name))
+                    return true;
+    }
+    return false;
+}
+
 bool volumes_work(struct step *s)
 {
     struct pod *p = s->pod;
@@ -206,6 +220,8 @@ bool volumes_work(struct step *s)
             struct volume *v = &p->volumes[i];
             if (!cstr_eq(v->name, json_path_cstr(j, "name")))
                 continue;
+            if (v->failure && !is_used(s, v->name))
+                continue; /* as upstream, it holds nothing up */
             set_up(s, v, j);
             ready &= v->ready;
         }

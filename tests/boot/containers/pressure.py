@@ -42,7 +42,8 @@ def memory(g: Guest) -> None:
                   {"emptyDir": {"medium": "Memory"}}, GREEDY))
     evicted(g, "hog", "memory")
     # One that is never evicted: the kernel chooses.
-    g.apply(g.pod("glutton", "dd if=/dev/zero of=/dev/null bs=800M", restartPolicy="Never",
+    g.apply(g.pod("glutton", f"fallocate -l {room - (110 << 20)} /v/most; dd if=/dev/zero of=/dev/null bs=200M",
+                  {"emptyDir": {"medium": "Memory"}}, restartPolicy="Never",
                   container=GREEDY, priorityClassName="system-cluster-critical"))
     g.wait_status("glutton", "OOMKilled")
     g.delete("glutton")

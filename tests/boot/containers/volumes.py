@@ -72,7 +72,23 @@ def propagation(g: Guest) -> None:
     g.delete(*modes)
 
 
+def block_device(g: Guest) -> None:
+    # Shows Container: volumeDevices
+    kind = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "storageClassName": ""}
+    here = {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}
+    claim = {"persistentVolumeClaim": {"claimName": "raw", "readOnly": True}}
+    g.apply(thing("PersistentVolume", "raw", spec={**kind, "capacity": {"storage": "1Mi"}, "local": {"path": "/dev/vda"}, "nodeAffinity": here}),
+            thing("PersistentVolumeClaim", "raw", spec={**kind, "volumeName": "raw", "resources": {"requests": {"storage": "1Mi"}}}),
+            g.pod("raw", volume=claim, container={"volumeMounts": [], "volumeDevices": [{"name": "v", "devicePath": "/dev/data"}]}),
+            g.pod("mounts", volume=claim))
+    g.wait_ready("raw")
+    same(g.inside("raw", "head -c 520 /dev/data | tail -c 8; true >>/dev/data || echo ', to read'"), "EFI PART, to read\n")
+    g.wait_status("mounts", "has volumeMode Block")
+    g.delete("raw", "mounts")
+
+
 STEPS = [("a subPath stays in its volume through links and races, and so does the clearing away", links),
          ("gitRepo is refused, and a shell's signs in paths are just names", strings),
          ("what is written into /etc/hosts counts as the pod's storage", counted),
+         ("a claim of mode Block is a device", block_device),
          ("mounts propagate as each container asks", propagation)]

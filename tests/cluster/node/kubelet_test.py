@@ -35,6 +35,7 @@ def begin(h: hosts.Hosts) -> None:
 
 
 def last_words(h: hosts.Hosts) -> None:
+    # Shows Container: terminationMessagePolicy stdinOnce
     status = until(lambda: get(h, "pod", "fails")["status"], lambda s: s["phase"] == "Failed")
     expect(status["containerStatuses"][0]["state"]["terminated"]["message"] == "one\ntwo", str(status))
     expect(kubectl(h, "logs", "fails") == "one\ntwo", "the log")
@@ -49,6 +50,7 @@ def waiting_logs(h: hosts.Hosts) -> None:
 
 
 def surroundings(h: hosts.Hosts) -> None:
+    # Shows PodSpec: ephemeralContainers
     command = f"kubectl --kubeconfig {h.kubeconfig('node1')} --server https://{h.host('node1').api} exec -it far -- env"
     said = subprocess.run(["script", "-qec", command, "/dev/null"], capture_output=True, text=True, timeout=60,
                           stdin=subprocess.DEVNULL).stdout

@@ -56,8 +56,11 @@ def generations(n: Node) -> None:
     for change, generation in changes:
         same(patch(n, f"{PODS}/counted", change), generation)
         observed(n, "counted", generation)
+    api = http.client.HTTPSConnection("127.0.0.1", n.port, context=n.tls(), timeout=30)
     for generation in range(5, 501):
-        same(patch(n, f"{PODS}/counted", {"spec": {"activeDeadlineSeconds": 5000 - generation}}), generation)
+        api.request("PATCH", f"{PODS}/counted", json.dumps({"spec": {"activeDeadlineSeconds": 5000 - generation}}),
+                    {"Content-Type": "application/merge-patch+json"})
+        same(json.load(api.getresponse())["metadata"].get("generation"), generation)
     observed(n, "counted", 500)
     same(json.loads(n.request("DELETE", f"{PODS}/counted")[2])["metadata"]["generation"], 501)
     patch(n, f"{PODS}/counted", {"metadata": {"finalizers": None}})

@@ -103,6 +103,7 @@ def rejections(h: hosts.Hosts) -> None:
     # Shows PodSpec: os nodeSelector
     # Shows PodSecurityContext: runAsNonRoot
     # Shows Container: imagePullPolicy
+    # Refuses PodSecurityContext: appArmorProfile (a profile that the machine does not have)
     # Refuses PodSecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
     # Refuses SecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
     def from_file(name: str, script: str) -> Object:
@@ -117,6 +118,8 @@ def rejections(h: hosts.Hosts) -> None:
             (pod("no-files", volume={"image": {"reference": "absent", "pullPolicy": "Never"}}), "ErrImageNeverPull"),
             (pod("unsafe", securityContext={"sysctls": [{"name": "kernel.msgmax", "value": "1"}]}), "SysctlForbidden"),
             (pod("allowed", securityContext={"sysctls": [{"name": "net/core/somaxconn", "value": "99"}]}), "Running"),
+            (pod("unused", volumes=[{"name": "v", "secret": {"secretName": "none"}}]), "Running"),
+            (pod("armored", securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "no-such"}}), "no-such"),
             (from_file("no-key", "echo B=1 >/v/f"), "not found"), (from_file("bad-line", "echo -e '\\nA' >/v/f"), "line 2: expected"),
             (from_file("fifo", "mkfifo /v/f"), "not a regular file"), (from_file("link", f"ln -s {h.dir}/outside /v/f"), "no such file"),
             (from_file("giant", "truncate -s 2M /v/f"), "more than 1 MiB")]

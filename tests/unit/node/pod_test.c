@@ -373,17 +373,13 @@ static void more_pods_may_end_than_there_are_addresses(void **state)
     assert_int_equal(rt_count(&w, "pod_remove"), 0);
 }
 
-static void what_cannot_be_done_is_refused_by_name(void **state)
+static void a_directory_is_no_device(void **state)
 {
-    static const char *const cases[][3] = {
-        {"volumeDevices", "", ",\"volumeDevices\":[{\"name\":\"v\"}]"}};
     (void)state;
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        api_put_pod(&w, cases[i][0],
-                    arena_printf(&a, "%s\"containers\":[{\"name\":\"app\",\"image\":\"i\"%s}]", cases[i][1], cases[i][2]));
-        world_run(&w, 1000);
-        assert_non_null(strstr(STATUS(cases[i][0], "containerStatuses.0.state.waiting.message"), cases[i][0]));
-    }
+    api_put_pod(&w, "p1", "\"volumes\":[{\"name\":\"v\",\"emptyDir\":{}}],"
+                          "\"containers\":[{\"name\":\"app\",\"image\":\"i\",\"volumeDevices\":[{\"name\":\"v\"}]}]");
+    world_run(&w, 1000);
+    assert_non_null(strstr(STATUS("p1", "containerStatuses.0.state.waiting.message"), "volumeMode Filesystem"));
     assert_int_equal(rt_count(&w, "container_create"), 0);
 }
 
@@ -767,7 +763,7 @@ int main(void)
         T(a_pod_s_own_resources_bound_it),
         T(another_image_replaces_the_container),
         T(more_pods_may_end_than_there_are_addresses),
-        T(what_cannot_be_done_is_refused_by_name),
+        T(a_directory_is_no_device),
         T(init_containers_run_in_order_before_the_others),
         T(a_failed_init_container_with_never_fails_the_pod),
         T(sidecars_start_first_and_stop_last),

@@ -259,6 +259,21 @@ static void a_shutdown_goes_on_without_the_api_and_past_pods_that_hang(void **st
     assert_true(went_down);
 }
 
+static void a_start_whose_answer_was_lost_leaves_no_second_process(void **state)
+{
+    (void)state;
+    w.rt.start_error = "the runtime went away";
+    run("app", "", "");
+    struct fake_container *unheard = rt_container(&w, "app");
+    unheard->running = true;
+    unheard->exited = false;
+    w.rt.start_error = NULL;
+    w.rt.events->connected(w.rt.events_ctx);
+    world_run(&w, 15000);
+    assert_false(unheard->running);
+    assert_true(rt_container(&w, "app")->running);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +286,7 @@ int main(void)
         T(a_resize_reaches_both_cgroups_or_says_why_not),
         T(a_resize_that_does_not_fit_waits_and_takes_no_room),
         T(what_is_allocatable_runs_short_before_the_machine),
+        T(a_start_whose_answer_was_lost_leaves_no_second_process),
         T(a_critical_pod_makes_room_if_that_helps),
         T(a_pods_own_resize_waits_over_a_restart),
         T(a_shutdown_goes_on_without_the_api_and_past_pods_that_hang),

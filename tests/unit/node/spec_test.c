@@ -333,7 +333,8 @@ static void config_map_volumes_follow_their_object(void **state)
 static void a_missing_secret_keeps_the_pod_waiting_and_says_so(void **state)
 {
     (void)state;
-    assert_null(spec_of("\"volumes\":[{\"name\":\"s\",\"secret\":{\"secretName\":\"se\"}}]", ""));
+    assert_null(spec_of("\"volumes\":[{\"name\":\"s\",\"secret\":{\"secretName\":\"se\"}}]",
+                        "\"volumeMounts\":[{\"name\":\"s\",\"mountPath\":\"/s\"}]"));
     assert_true(api_has_event(&w, "FailedMount", "secret \\\"se\\\" not found"));
     assert_string_equal(STATUS("p1", "containerStatuses.0.state.waiting.reason"), "ContainerCreating");
     api_put(&w, "secrets", "default", "se", "{\"metadata\":{\"name\":\"se\",\"namespace\":\"default\"},\"data\":{\"k\":\"dg==\"}}");
