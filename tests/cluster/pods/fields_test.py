@@ -103,7 +103,6 @@ def rejections(h: hosts.Hosts) -> None:
     # Shows PodSpec: os nodeSelector
     # Shows PodSecurityContext: runAsNonRoot
     # Shows Container: imagePullPolicy
-    # Refuses PodSecurityContext: appArmorProfile (a profile that the machine does not have)
     # Refuses PodSecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
     # Refuses SecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
     def from_file(name: str, script: str) -> Object:
