@@ -23,7 +23,7 @@ import hosts  # noqa: E402
 from service_layouts import FIRST, Backends, Iptables, Nftables  # noqa: E402
 
 SIZES = [int(n) for n in os.environ.get("SERVICES", "10 1000 10000 30000").split()]
-LOAD_SECONDS = int(os.environ.get("LOAD_SECONDS", "120"))
+LOAD_SECONDS = int(os.environ.get("LOAD_SECONDS", "240"))
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 WRITERS = 16
 NETLINK_NETFILTER, GROUP_NFTABLES = 12, 1 << 6
@@ -73,25 +73,23 @@ class Layout(Router):
     def __init__(self, rules: Iptables | Nftables) -> None:
         super().__init__(Space())
         self.rules = rules
-        self.load(rules.frame, LOAD_SECONDS)
 
-    def load(self, text: str, seconds: float) -> float:
+    def load(self, command: list[str], text: str, seconds: float) -> float:
         began = time.monotonic()
         with self.space:
-            subprocess.run(self.rules.command, input=text, text=True, check=True, timeout=seconds)
+            subprocess.run(command, input=text, text=True, check=True, timeout=seconds)
         return time.monotonic() - began
 
     def grow(self, count: int) -> None:
         left = float(LOAD_SECONDS)
-        while self.count < count:
-            more = range(self.count, min(count, self.count + self.rules.batch))
-            left -= self.load(self.rules.sync(more, more.stop, backends(0)), left)
-            self.count = more.stop
+        for loaded, text in self.rules.loads(self.count, count, backends(0)):
+            left -= self.load(self.rules.load_command, text, left)
+            self.count = loaded
 
     def change_ms(self) -> float:
         """The program's run alone: no API, no kube-proxy."""
         self.version += 1
-        return 1000 * self.load(self.rules.sync([0], self.count, backends(self.version)), LOAD_SECONDS)
+        return 1000 * self.load(self.rules.change_command, self.rules.sync([0], self.count, backends(self.version)), LOAD_SECONDS)
 
 
 class Node(Router):
@@ -138,6 +136,15 @@ class Node(Router):
         check(api)
         return 1000 * took
 
+    def write_ms(self) -> float:
+        """Until the answer to a write that concerns no rule."""
+        api = self.connect()
+        time.sleep(0.1)
+        began = time.monotonic()
+        send(api, "POST", "/api/v1/namespaces/default/configmaps", {"metadata": {"generateName": "c"}})
+        check(api)
+        return 1000 * (time.monotonic() - began)
+
 
 def slice_of(n: int, version: int) -> object:
     return {"metadata": {"name": f"s{n}", "labels": {"kubernetes.io/service-name": f"s{n}"}}, "addressType": "IPv4",
@@ -164,6 +171,7 @@ def compare(h: hosts.Hosts) -> None:
     node, layouts = Node(h), [Layout(Iptables()), Layout(Nftables())]
     for count in SIZES:
         text, rate, change = measure(node, count, 15)
+        write = statistics.median(node.write_ms() for _ in range(15))
         for layout in layouts:
             where = f"{count:,} Services, beside the layout of {layout.rules.name}"
             try:
@@ -172,7 +180,7 @@ def compare(h: hosts.Hosts) -> None:
             except subprocess.TimeoutExpired:
                 theirs = [(f"not loaded in {LOAD_SECONDS} s", 0)] * 2
             print(json.dumps([f"new connections, {where}", text, *theirs[0]]))
-            print(json.dumps([f"a changed endpoint, {where}", f"{change:.1f} ms", *theirs[1]]), flush=True)
+            print(json.dumps([f"a changed endpoint, {where}", f"{change:.1f} ms; any write {write:.1f} ms", *theirs[1]]), flush=True)
 
 
 def rows(table: Any) -> None:

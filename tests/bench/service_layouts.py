@@ -12,16 +12,16 @@ Backends = tuple[str, str]
 
 class Iptables:
     name = "iptables"
-    command = ["iptables-nft-restore", "--noflush"]
-    batch = 100000  # Services that are loaded at once
-    frame = """*nat
-:SERVICES - [0:0]
-:MARK-MASQ - [0:0]
+    load_command, change_command = ["iptables-nft-restore"], ["iptables-nft-restore", "--noflush"]
+    frame = """:MARK-MASQ - [0:0]
 -A PREROUTING -j SERVICES
 -A MARK-MASQ -j MARK --or-mark 0x4000
 -A POSTROUTING -m mark --mark 0x4000/0x4000 -j MASQUERADE
-COMMIT
 """
+
+    def loads(self, have: int, count: int, backends: Backends) -> Iterable[tuple[int, str]]:
+        """Inputs, each with the number of Services after it. All at once, which is far quicker than adding."""
+        yield count, self.sync(range(count), count, backends).replace("-A ", self.frame + "-A ", 1)
 
     def sync(self, changed: Iterable[int], count: int, backends: Backends) -> str:
         """A partial sync leaves out the chains of unchanged Services, but has the whole list."""
@@ -39,8 +39,7 @@ COMMIT
 
 class Nftables:
     name = "nftables"
-    command = ["nft", "-f", "-"]
-    batch = 2000
+    load_command = change_command = ["nft", "-f", "-"]
     frame = """table ip proxy {
     map service-ips { type ipv4_addr . inet_proto . inet_service : verdict; }
     chain mark-masq { mark set mark or 0x4000; }
@@ -49,6 +48,11 @@ class Nftables:
     chain after { type nat hook postrouting priority 100; mark and 0x4000 != 0 masquerade; }
 }
 """
+
+    def loads(self, have: int, count: int, backends: Backends) -> Iterable[tuple[int, str]]:
+        for first in range(have, count, 2000):
+            more = range(first, min(count, first + 2000))
+            yield more.stop, ("" if first else self.frame) + self.sync(more, count, backends)
 
     def sync(self, changed: Iterable[int], count: int, backends: Backends) -> str:
         lines = []
