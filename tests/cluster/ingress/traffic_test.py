@@ -201,11 +201,11 @@ def it_serves_while_other_roles_restart_and_returns_itself(c: Bed) -> None:
         count = len(c.call("GET", "Secret", "keelson-ingress/")["items"])
         c.call("DELETE", "Ingress", "drain")
         becomes(lambda: len(c.call("GET", "Secret", "keelson-ingress/")["items"]), count - 1)
-        os.kill(node, signal.SIGKILL)
         os.kill(c.roles()["control"], signal.SIGKILL)
+        os.kill(node, signal.SIGKILL)
         becomes(lambda: who("drain"), 404)
     os.kill(c.roles()["ingress"], signal.SIGKILL)
-    c.ingress("drain")
+    becomes(lambda: c.ingress("drain"), None)
     becomes(lambda: (who("web"), who("drain")), ("a", "a"))
 
 
