@@ -15,7 +15,7 @@ from bundles import Config, Runtime, bind, has, same, shell, soon
 
 
 def a_container_goes_through_its_life(r: Runtime) -> None:
-    r.configure("touch /tmp/began; trap 'exit 3' USR1; sleep 1000 & wait", mounts=[bind(".", "/tmp")], annotations={'a"': "b\n"})
+    r.configure(": >/tmp/began; trap 'exit 3' USR1; sleep 1000 & wait", mounts=[bind(".", "/tmp")], annotations={'a"': "b\n"})
     r.ok("create", "--bundle", str(r.dir), "--pid-file", f"{r.dir}/pid", "c", cwd="/")
     os.remove("config.json")
     state = r.state()
