@@ -1,7 +1,7 @@
 /*
  * A node that comes, moves or goes costs one change, also while others are refused or out of reach.
  * All routes are given anew at the start, when this node's own offer changes, when the kernel has
- * lost some, and twice a minute while one fails. See routes.h.
+ * lost some, and while one fails: twice a minute, or when that node changes. See routes.h.
  */
 #include "node/network/routes.h"
 
@@ -151,6 +151,16 @@ static void report(struct routes *r)
     }
 }
 
+/* Whether the runtime has complained of one of these, which it does by their ranges. */
+static bool blamed(const struct routes *r, const struct runtime_routes *routes)
+{
+    char range[NET_ADDR_TEXT];
+    for (size_t i = 0; r->failure && i < routes->count; i++)
+        if (strstr(r->failure, net_addr_format(&routes->at[i].peer.pods[0].addr, false, range)))
+            return true;
+    return false;
+}
+
 static void apply(void *ctx)
 {
     struct routes *r = ctx;
@@ -172,6 +182,8 @@ static void apply(void *ctx)
     routes.count = buf_len(changes) / sizeof *routes.at;
     if (routes.partial && !routes.count)
         return;
+    if (routes.partial && blamed(r, &routes)) /* all may be well now */
+        loop_timer_set(r->node->loop, &r->retry, LOST_MS);
     routes.guarded |= kinds_of(r->peers.having);
     routes.refilter = !routes.partial || routes.guarded != r->guarded;
     r->guarded = routes.guarded;
