@@ -9,7 +9,7 @@
 #define PLUGINS                                                                                  \
     "SchedulingGates NodeUnschedulable TaintToleration NodeAffinity NodePorts NodeResourcesFit " \
     "VolumeRestrictions NodeVolumeLimits VolumeBinding PodTopologySpread InterPodAffinity "      \
-    "NodeResourcesBalancedAllocation ImageLocality DynamicResources DefaultPreemption"
+    "NodeResourcesBalancedAllocation ImageLocality DynamicResources DefaultPreemption NodeName"
 
 static bool one_of(struct str text, const char *words)
 {

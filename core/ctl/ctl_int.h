@@ -125,6 +125,7 @@ struct ctl_list { /* objects of an owner with their trees */
     size_t count, size;
 };
 int ctl_list_add(struct arena *a, struct ctl_list *list, struct object *o) MUST_CHECK;
+int ctl_list_put(struct arena *a, struct ctl_list *list, struct ctl_item item) MUST_CHECK; /* no tree: -E_NOMEM */
 
 /* ---- claim.c: whose is what. Source: KEP of controller references, "ControllerRef" ---- */
 /* A LabelSelector against labels, for a single look. An absent or invalid one matches nothing. */

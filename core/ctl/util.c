@@ -151,6 +151,11 @@ int64_t ctl_int_or_percent(const struct json *v, int64_t total, bool round_up, i
 
 int ctl_list_add(struct arena *a, struct ctl_list *list, struct object *o)
 {
+    return ctl_list_put(a, list, (struct ctl_item){o, object_json(o, a)});
+}
+
+int ctl_list_put(struct arena *a, struct ctl_list *list, struct ctl_item item)
+{
     if (list->count == list->size) {
         size_t size = list->size ? list->size * 2 : 16;
         struct ctl_item *at = arena_alloc(a, size * sizeof *at);
@@ -161,10 +166,9 @@ int ctl_list_add(struct arena *a, struct ctl_list *list, struct object *o)
         list->at = at;
         list->size = size;
     }
-    struct json *tree = object_json(o, a);
-    if (!tree)
+    if (!item.tree)
         return -E_NOMEM;
-    list->at[list->count++] = (struct ctl_item){.object = o, .tree = tree};
+    list->at[list->count++] = item;
     return 0;
 }
 

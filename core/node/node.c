@@ -352,6 +352,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = cache_new(n->client, "/api/v1/services", NULL, NULL, &n->services);
     if (rc == 0)
+        rc = cache_index_add(n->services, "namespace", cache_index_namespace);
+    if (rc == 0)
         rc = cache_listen(n->services, &services, n, &n->services_listener);
     snprintf(selector, sizeof selector, "metadata.name=%s", n->o.node_name);
     if (rc == 0)

@@ -62,7 +62,7 @@ static bool gated(const struct sched_profile *p, const struct json *pod)
 static void queue_pod(struct sched *s, const struct object *o, const struct json *pod, struct sched_class *class)
 {
     const struct sched_profile *p = profile_of(s, pod);
-    if (!class || !p || json_path_cstr(pod, "spec.nodeName")[0] || o->deleting) {
+    if (!class || !p || !sched_node_name.enqueue(pod) || o->deleting) {
         sched_queue_remove(&s->queue, o->uid);
         sched_state_nominate(&s->state, o->uid, NULL, NULL);
         return;

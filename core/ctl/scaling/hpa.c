@@ -36,13 +36,40 @@ struct selection {
     int rc;
 };
 
+static void copy_paths(struct arena *a, struct json *to, const struct json *from, const char *const *paths)
+{
+    for (; *paths; paths++)
+        if (json_path(from, *paths))
+            json_set_path(a, to, *paths, json_clone(a, json_path(from, *paths)));
+}
+
+/* All that an autoscaler reads of a pod: tens of thousands fit into one reconcile. */
+static struct json *outline(struct arena *a, const struct json *pod)
+{
+    static const char *const of_pod[] = {"metadata.name", "metadata.deletionTimestamp", "spec.nodeName", "status.phase",
+                                         "status.startTime", NULL};
+    static const char *const of_container[] = {"name", "restartPolicy", "resources.requests", NULL};
+    static const char *const lists[] = {"containers", "initContainers"};
+    struct json *to = json_new(a, JSON_OBJECT), *spec = json_object_at(a, to, "spec");
+    const struct json *ready = ctl_condition(pod, "Ready");
+    copy_paths(a, to, pod, of_pod);
+    for (size_t i = 0; i < 2; i++)
+        for (const struct json *c = json_first(json_get(json_get(pod, "spec"), lists[i])); c; c = c->next)
+            copy_paths(a, json_append(a, json_array_at(a, spec, lists[i]), json_new(a, JSON_OBJECT)), c, of_container);
+    if (ready)
+        json_append(a, json_array_at(a, json_object_at(a, to, "status"), "conditions"), json_clone(a, ready));
+    return to;
+}
+
 static bool take_pod(void *ctx, struct object *o)
 {
     struct selection *s = ctx;
-    struct ctl_list *pods = &s->look->pods;
-    s->rc = ctl_list_add(s->look->arena, pods, o);
-    if (s->rc == 0 && !selector_matches(&s->selector, json_path(pods->at[pods->count - 1].tree, "metadata.labels")))
-        pods->count--;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *pod = object_json(o, &a);
+    s->look->arena->failed |= !pod;
+    if (selector_matches(&s->selector, json_path(pod, "metadata.labels")))
+        s->rc = ctl_list_put(s->look->arena, &s->look->pods, (struct ctl_item){o, outline(s->look->arena, pod)});
     return s->rc == 0;
 }
 

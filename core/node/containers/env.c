@@ -157,16 +157,12 @@ static void put_port(struct arena *a, struct env *e, const char *prefix, const c
 struct services {
     struct step *step;
     struct env *env;
-    bool all; /* enableServiceLinks */
 };
 
 static bool put_service(void *ctx, struct object *o)
 {
     struct services *s = ctx;
     struct arena *a = s->step->a;
-    bool master = cstr_eq(o->namespace, "default") && cstr_eq(o->name, "kubernetes");
-    if (!master && (!s->all || !cstr_eq(o->namespace, s->step->pod->namespace)))
-        return true;
     const struct json *spec = json_get(object_json(o, a), "spec");
     const char *ip = json_path_cstr(spec, "clusterIP");
     char prefix[NAME_BYTES], name[NAME_BYTES + 20];
@@ -288,9 +284,13 @@ static int put_one(struct step *s, struct env *e, const struct json *container,
 int env_build(struct step *s, const struct json *container, struct env *ret_env, struct err *err)
 {
     struct env e = {0};
-    struct services services = {s, &e, json_path_bool(s->spec, "enableServiceLinks", true)};
+    struct services services = {s, &e};
+    struct object *api = cache_get(s->pod->node->services, "default", "kubernetes");
     int rc = 0;
-    cache_each(s->pod->node->services, put_service, &services);
+    if (api)
+        put_service(&services, api);
+    if (json_path_bool(s->spec, "enableServiceLinks", true))
+        cache_index_each(s->pod->node->services, "namespace", s->pod->namespace, put_service, &services);
     for (struct json *f = json_first(json_get(container, "envFrom")); f && rc == 0; f = f->next) {
         if (json_get(f, "configMapRef"))
             rc = put_all(s, &e, f, SOURCE_CONFIG_MAP, err);

@@ -1,4 +1,4 @@
-/* TaintToleration and NodeUnschedulable. Source: kubernetes.io, "Taints and Tolerations". */
+/* TaintToleration. Source: kubernetes.io, "Taints and Tolerations". */
 #include <stdio.h>
 
 #include "codec/taint.h"
@@ -31,7 +31,7 @@ static enum sched_verdict taint_filter(struct sched_part *p, const struct sched_
     return SCHED_NEVER;
 }
 
-static uint64_t basis(struct sched_part *p, struct buf *key)
+uint64_t sched_tolerations_basis(struct sched_part *p, struct buf *key)
 {
     sched_basis_member(p, "spec.tolerations", key);
     return 0;
@@ -64,41 +64,8 @@ const struct sched_plugin sched_taints = {
     .weight = 3,
     .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
     .filter = taint_filter,
-    .basis = basis,
+    .basis = sched_tolerations_basis,
     .score = taint_score,
     .normalise = taint_normalise,
     .helps = taint_helps,
-};
-
-static bool schedulable(const struct sched_class *class, const struct sched_node *node)
-{
-    static struct json effect = {.type = JSON_STRING, .key = STR("effect"), .string = STR("NoSchedule")};
-    static struct json key = {.type = JSON_STRING,
-                              .key = STR("key"),
-                              .string = STR("node.kubernetes.io/unschedulable"),
-                              .next = &effect};
-    static const struct json taint = {.type = JSON_OBJECT, .list = {&key, &effect, 2}};
-    return !node->unschedulable || taint_tolerated(json_get(spec_of(class), "tolerations"), &taint);
-}
-
-static enum sched_verdict unschedulable_filter(struct sched_part *p, const struct sched_node *node)
-{
-    if (schedulable(p->cycle->pod.class, node))
-        return SCHED_YES;
-    sched_reason(p, "node(s) were unschedulable");
-    return SCHED_NEVER;
-}
-
-static bool unschedulable_helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
-{
-    (void)self;
-    return event->change != SCHED_NODE_CHANGED || schedulable(waiting, event->node);
-}
-
-const struct sched_plugin sched_unschedulable = {
-    .name = "NodeUnschedulable",
-    .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
-    .filter = unschedulable_filter,
-    .basis = basis,
-    .helps = unschedulable_helps,
 };

@@ -8,7 +8,7 @@ extern const struct sched_plugin sched_gates, sched_unschedulable, sched_taints,
     sched_node_ports, sched_resources_fit, sched_topology_spread, sched_pod_affinity, sched_balanced,
     sched_image_locality, sched_volume_binding, sched_volume_restrictions, sched_dynamic_resources;
 
-extern const struct sched_plugin sched_volume_limits;
+extern const struct sched_plugin sched_volume_limits, sched_node_name;
 /* Has no functions: a profile that has it makes room (preempt.h). */
 extern const struct sched_plugin sched_default_preemption;
 
@@ -16,5 +16,6 @@ extern const struct sched_plugin sched_default_preemption;
 bool sched_selects_node(const struct json *spec, const struct sched_node *node);
 /* The first taint of the node that keeps the pod off, or NULL. */
 const struct json *sched_untolerated(const struct json *spec, const struct sched_node *node);
+uint64_t sched_tolerations_basis(struct sched_part *p, struct buf *key);
 
 #endif

@@ -1,6 +1,6 @@
 /*
  * NodeResourcesFit: what the pod asks for must be free; scored by what is taken, by one of upstream's three
- * strategies. NodeResourcesBalancedAllocation: nodes of which all resources are taken alike.
+ * strategies.
  */
 #include <math.h>
 
@@ -116,18 +116,18 @@ static int64_t strategy_score(const struct strategy *s, int64_t wanted, int64_t 
     return (int64_t)((__int128)share * SCHED_SCORE_MAX / allocatable);
 }
 
-/* What would be taken of a resource with the pod there; `scored`: what says nothing counts a little. */
+/* What would be taken of a resource with the pod there; what says nothing counts a little. */
 static int64_t amounts(const struct sched_class *c, const struct sched_node *n, enum resource which,
-                       const char *name, bool scored, int64_t *ret_allocatable)
+                       const char *name, int64_t *ret_allocatable)
 {
     const struct resources *ask = &c->requests, *taken = &n->requested, *have = &n->allocatable;
     if (which == CPU) {
         *ret_allocatable = have->cpu_milli;
-        return scored ? c->scored_cpu_milli + n->scored_cpu_milli : ask->cpu_milli + taken->cpu_milli;
+        return c->scored_cpu_milli + n->scored_cpu_milli;
     }
     if (which == MEMORY) {
         *ret_allocatable = have->memory_bytes;
-        return scored ? c->scored_memory_bytes + n->scored_memory_bytes : ask->memory_bytes + taken->memory_bytes;
+        return c->scored_memory_bytes + n->scored_memory_bytes;
     }
     if (cstr_eq(name, "ephemeral-storage")) {
         *ret_allocatable = have->storage_bytes;
@@ -144,7 +144,7 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
     int64_t sum = 0, weights = 0;
     for (size_t i = 0; i < s->count; i++) {
         int64_t allocatable;
-        int64_t wanted = amounts(p->cycle->pod.class, node, s->resources[i].which, s->resources[i].name, true, &allocatable);
+        int64_t wanted = amounts(p->cycle->pod.class, node, s->resources[i].which, s->resources[i].name, &allocatable);
         if (allocatable == 0)
             continue;
         int64_t one = strategy_score(s, wanted, allocatable);
@@ -245,36 +245,4 @@ const struct sched_plugin sched_resources_fit = {
     .basis = basis,
     .score = score,
     .helps = helps,
-};
-
-/* ---- balance ---- */
-
-static enum sched_verdict balanced_pre_score(struct sched_part *p, struct sched_node *const *nodes, size_t count)
-{
-    const struct resources *ask = &p->cycle->pod.class->requests;
-    (void)nodes, (void)count;
-    return ask->cpu_milli || ask->memory_bytes ? SCHED_YES : SCHED_SKIP;
-}
-
-static double taken_share(int64_t wanted, int64_t allocatable)
-{
-    return wanted > allocatable ? 1 : (double)wanted / (double)allocatable;
-}
-
-static int64_t balanced_score(struct sched_part *p, const struct sched_node *node)
-{
-    int64_t cpu_have, memory_have;
-    int64_t cpu = amounts(p->cycle->pod.class, node, CPU, NULL, false, &cpu_have);
-    int64_t memory = amounts(p->cycle->pod.class, node, MEMORY, NULL, false, &memory_have);
-    if (!cpu_have || !memory_have)
-        return SCHED_SCORE_MAX;
-    double deviation = fabs((taken_share(cpu, cpu_have) - taken_share(memory, memory_have)) / 2);
-    return (int64_t)((1 - deviation) * SCHED_SCORE_MAX);
-}
-
-const struct sched_plugin sched_balanced = {
-    .name = "NodeResourcesBalancedAllocation",
-    .weight = 1,
-    .pre_score = balanced_pre_score,
-    .score = balanced_score,
 };

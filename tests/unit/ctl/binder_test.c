@@ -163,9 +163,19 @@ static void a_class_may_wait_for_the_first_pod_and_then_its_provisioner_is_asked
     unit_close(&f);
 }
 
+static void a_claim_of_a_class_that_is_not_there_says_so(void **state)
+{
+    struct unit_fixture f;
+    (void)state;
+    open_with(&f, "", "", claim("", ",\"storageClassName\":\"fast\"", "Pending"));
+    assert_true(strstr(f.events, "ProvisioningFailed") && strstr(f.events, "\\\"fast\\\" not found"));
+    unit_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_claim_of_a_class_that_is_not_there_says_so),
         cmocka_unit_test(the_smallest_that_fits_is_bound_and_the_claim_is_told_last),
         cmocka_unit_test(a_claim_that_lost_the_race_for_a_volume_looks_again),
         cmocka_unit_test(both_say_bound_when_both_name_each_other),

@@ -159,10 +159,21 @@ static void finished_jobs_go_after_their_time(void **state)
     assert_null(unit_write(&f, "DELETE", OWN "/c-11"));
 }
 
+static void what_nobody_knows_is_named_in_an_event(void **state)
+{
+    (void)state;
+    begin("\"schedule\":\"* * * * *\",\"timeZone\":\"Mars/Olympus\"", "", "");
+    assert_true(strstr(f.events, "UnknownTimeZone") && strstr(f.events, "Mars/Olympus"));
+    unit_close(&f);
+    begin("\"schedule\":\"61 * * * *\"", "", "");
+    assert_true(strstr(f.events, "UnparseableSchedule") && strstr(f.events, "61 * * * *"));
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_teardown(x, teardown)
     const struct CMUnitTest tests[] = {
+        T(what_nobody_knows_is_named_in_an_event), T(a_job_that_is_there_is_not_made_again),
         T(the_last_missed_time_is_made_up_for), T(a_job_that_is_there_is_not_made_again),
         T(jobs_begin_when_their_time_comes),    T(policies_decide_who_gives_way),
         T(what_ended_is_told_and_kept_up_to_the_limit), T(finished_jobs_go_after_their_time),

@@ -150,10 +150,33 @@ static void without_a_scale_nothing_may_go(void **state)
     assert_non_null(strstr(c->body, "SyncFailed"));
 }
 
+static void store_status(void)
+{
+    struct script_call *c = unit_write(&f, "PUT", STATUS);
+    unit_event(&f, BUDGETS, "MODIFIED", c->body);
+    script_answer(c, 200, "{}");
+    unit_pass(&f, 1);
+}
+
+static void a_budget_that_guards_nothing_says_so(void **state)
+{
+    char pods[8192] = "";
+    (void)state;
+    begin("\"maxUnavailable\":1", "", pods);
+    store_status();
+    assert_non_null(strstr(f.events, "NoPods"));
+    unit_close(&f);
+    add_pod(pods, "bare", "", "True", "");
+    begin("\"maxUnavailable\":1", "", pods);
+    store_status();
+    assert_non_null(strstr(f.events, "UnmanagedPods"));
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_teardown(x, teardown)
     const struct CMUnitTest tests[] = {
+        T(a_budget_that_guards_nothing_says_so),       T(a_share_is_of_what_the_deployment_is_scaled_to),
         T(a_number_is_of_the_pods_that_are_there),       T(a_share_is_of_what_the_deployment_is_scaled_to),
         T(evicted_pods_do_not_count_for_a_while),        T(other_controllers_are_asked_for_their_scale),
         T(without_a_scale_nothing_may_go),

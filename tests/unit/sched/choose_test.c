@@ -143,9 +143,51 @@ static void pods_beyond_the_node_s_number_wait(void **state)
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+static void a_node_that_has_the_image_is_preferred(void **state)
+{
+    world_node(*state, "{\"metadata\":{\"name\":\"small\"},\"status\":{\"allocatable\":{\"cpu\":\"1\",\"memory\":\"1Gi\","
+                       "\"pods\":\"3\"},\"images\":[{\"names\":[\"db:latest\"],\"sizeBytes\":1000000000}]}}");
+    assert_string_equal(choose(*state, "{\"containers\":[{\"image\":\"db\"}]}", NULL), "small");
+    assert_string_equal(choose(*state, "{\"containers\":[{\"image\":\"db:2\"}]}", NULL), "big");
+}
+
+static void a_shape_says_how_full_nodes_should_be(void **state)
+{
+    struct world *w = *state;
+    struct err err = {0};
+    for (int best = 10; best <= 40; best += 30) { /* the pod fills a tenth of one node, and 40 % of the other */
+        const struct json *config = world_json(
+            w, "{\"pluginConfig\":[{\"name\":\"NodeResourcesFit\",\"args\":{\"scoringStrategy\":{\"type\":\"RequestedToCapacityRatio\","
+               "\"resources\":[{\"name\":\"cpu\"}],\"requestedToCapacityRatio\":{\"shape\":[{\"utilization\":0,\"score\":0},"
+               "{\"utilization\":%d,\"score\":10},{\"utilization\":50,\"score\":0}]}}}}]}", best);
+        sched_profile_done(&w->profile);
+        assert_int_equal(sched_profile_init(&w->profile, config, &w->host, &err), 0);
+        assert_string_equal(choose(w, "{\"containers\":[{\"resources\":{\"requests\":{\"cpu\":\"400m\"}}}]}", NULL),
+                            best == 10 ? "big" : "small");
+    }
+}
+
+static void affinity_follows_the_labels_of_namespaces(void **state)
+{
+    static const char near[] = "{\"affinity\":{\"podAffinity\":{\"requiredDuringSchedulingIgnoredDuringExecution\":[{\"topologyKey\":"
+                               "\"disk\",\"labelSelector\":{},\"namespaceSelector\":{\"matchLabels\":{\"team\":\"a\"}}}]}}}";
+    struct world *w = *state;
+    struct sched_class *waiting = sched_class_get(&w->state, world_json(w, "{\"spec\":%s}", near));
+    world_pod(w, "friend", "small", "\"namespace\":\"other\"", "");
+    assert_null(choose(w, near, NULL));
+    world_namespace(w, "other", "{\"team\":\"a\"}");
+    assert_string_equal(choose(w, near, NULL), "small");
+    world_namespace(w, "other", "{\"team\":\"b\"}");
+    assert_null(choose(w, near, NULL));
+    sched_class_unref(&w->state, waiting);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(affinity_follows_the_labels_of_namespaces),
+        T(a_shape_says_how_full_nodes_should_be),
+        T(a_node_that_has_the_image_is_preferred),
         T(the_emptier_node_is_preferred),
         T(what_does_not_fit_is_refused_with_the_reason),
         T(an_init_container_counts_by_its_peak),
