@@ -8,6 +8,7 @@
  * and fewer at once are from then on; each that is answered makes room for one more.
  */
 #include "api/local.h"
+#include "api/object.h"
 #include "api/request.h"
 #include "api/server.h"
 
@@ -336,4 +337,29 @@ int api_account_client(struct api *api, const char *account, struct client *ret_
     char user[LOCAL_USER];
     snprintf(user, sizeof user, "system:serviceaccount:kube-system:%s", account);
     return api_local_client(api, user, groups, ret_client);
+}
+
+static void *lend(void *ctx, const char *collection, struct str namespace, struct str name, struct str *ret_text)
+{
+    struct api *api = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_OBJECT_BYTES);
+    const char *group = str_starts(str_of(collection), STR("/apis/")) ? collection + strlen("/apis/") : "";
+    group = arena_strndup(&a, group, strcspn(group, "/"));
+    struct str key = group ? object_key_of(&a, group, strrchr(collection, '/') + 1, namespace, name) : STR("");
+    struct store_value *v = key.n ? store_get(api->store, key) : NULL;
+    if (!v)
+        return NULL;
+    *ret_text = store_value_bytes(v);
+    return store_value_ref(v);
+}
+
+static void give_back(void *loan)
+{
+    store_value_unref(loan);
+}
+
+struct object_lender api_local_lender(struct api *api)
+{
+    return (struct object_lender){lend, give_back, api};
 }

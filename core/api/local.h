@@ -4,6 +4,7 @@
 
 #include "api/api.h"
 #include "client/client.h"
+#include "client/object.h"
 
 /* user is copied; groups: NULL-terminated, kept. Every request of ret_client acts as user. */
 int api_local_client(struct api *api, const char *user, const char *const *groups,
@@ -11,5 +12,8 @@ int api_local_client(struct api *api, const char *user, const char *const *group
 
 /* Acts as service account kube-system/ACCOUNT, which need not be there. */
 int api_account_client(struct api *api, const char *account, struct client *ret_client) MUST_CHECK;
+
+/* Lends the stored values, to caches of whole resources. A loan may outlive the api. */
+struct object_lender api_local_lender(struct api *api);
 
 #endif

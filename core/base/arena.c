@@ -4,8 +4,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* With its head the first one is the largest block of slab.h: for most small requests it is enough. */
-enum { FIRST_CHUNK = 1024 - 16, SECOND_CHUNK = 4096, LARGEST_CHUNK = 256 * 1024 };
+/* With its head the first one is the largest small block of mem.c: for most small requests it is enough. */
+enum { FIRST_CHUNK = 1024 - 16, MIDDLE_CHUNK = 4096, LARGEST_CHUNK = 256 * 1024 };
 
 struct arena_chunk {
     struct arena_chunk *next;
@@ -31,7 +31,7 @@ void arena_done(struct arena *a)
 void arena_clear(struct arena *a)
 {
     struct arena_chunk *keep = a->chunks;
-    if (!keep || keep->next || keep->size > SECOND_CHUNK * 4) {
+    if (!keep || keep->next || keep->size > MIDDLE_CHUNK * 4) {
         arena_done(a);
         return;
     }
@@ -42,9 +42,10 @@ void arena_clear(struct arena *a)
 
 static bool grow(struct arena *a, size_t need)
 {
-    size_t size = a->chunks ? a->chunks->size * 2 : FIRST_CHUNK;
-    if (a->chunks && size < SECOND_CHUNK)
-        size = SECOND_CHUNK;
+    bool small = a->used_bytes <= FIRST_CHUNK; /* twice: a watch lives long and needs little more than one */
+    size_t size = small ? FIRST_CHUNK : a->chunks->size * 2;
+    if (!small && size < MIDDLE_CHUNK)
+        size = MIDDLE_CHUNK;
     if (size > LARGEST_CHUNK)
         size = LARGEST_CHUNK;
     if (size < need)

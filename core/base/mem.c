@@ -19,6 +19,9 @@
 enum { CLASSES = 31, KEPT_BYTES = 2048 * 1024 /* a thread, all classes */ };
 /* A process that holds a large cluster has hundreds of requests under way, and keeps more. */
 enum { LARGE_LIVE = 150 * 1000, LARGE_KEPT_BYTES = 32 * 1024 * 1024, KEPT_A_CLASS = 64 };
+/* It also takes blocks of some KB from slabs: musl's sizes waste a tenth of each pod, while slabs of many sizes
+ * would waste more in a small process. */
+enum { SMALL_BYTES = 1024, LARGE_STEP = 64 };
 
 struct kept {
     void *blocks[CLASSES]; /* each holds the next */
@@ -57,7 +60,9 @@ static bool keep(void *p)
 #else
 static void *small(size_t size)
 {
-    return slab_take(size);
+    if (size <= SMALL_BYTES)
+        return slab_take(size);
+    return size <= SLAB_MOST && (int64_t)live > LARGE_LIVE ? slab_take((size + LARGE_STEP - 1) / LARGE_STEP * LARGE_STEP) : NULL;
 }
 
 /* musl's sizes in units of 16 bytes, of which it needs 4 itself, and two that it maps directly. */

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { SLAB_MOST = 1024 };
+enum { SLAB_MOST = 8192 };
 
 /* Aligned to 16 bytes, not zeroed. NULL: not from here (size, thread, or nothing left). */
 void *slab_take(size_t size);

@@ -181,7 +181,7 @@ int cache_index_add_ordered(struct cache *c, const char *index, cache_index_fn *
 
 static const struct bucket *bucket_find(const struct cache *c, const char *index, const char *value)
 {
-    const struct index *ix = index_named(c, index);
+    const struct index *ix = c->entries.count ? index_named(c, index) : NULL;
     return ix ? map_get(&ix->buckets, str_of(value)) : NULL;
 }
 
@@ -311,7 +311,11 @@ static void remove_key(struct cache *c, struct str key)
         return;
     struct object *old = object_ref(e->object);
     entry_free(e);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    old->tree = object_json(old, &a);
     tell(c, old, NULL);
+    old->tree = NULL;
     object_unref(old);
 }
 
@@ -349,7 +353,7 @@ int cache_apply(struct cache *c, const struct json *tree, bool deleted)
 {
     char key[600];
     struct object *o = NULL;
-    int rc = object_new(tree, &o);
+    int rc = object_borrow(tree, c->lender, c->path, &o);
     if (rc < 0)
         return rc;
     key_of(key, sizeof key, o->namespace, o->name);
@@ -372,7 +376,7 @@ int cache_list_item(struct cache *c, const struct json *tree)
 {
     char key[600];
     struct object *o = NULL;
-    int rc = object_new(tree, &o);
+    int rc = object_borrow(tree, c->lender, c->path, &o);
     if (rc < 0)
         return rc;
     key_of(key, sizeof key, o->namespace, o->name);

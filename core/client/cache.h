@@ -57,6 +57,8 @@ void cache_index_controller(const struct json *tree, void (*emit)(void *, const 
 /* Caches shared by several users of one client: the same path gives the same cache. */
 struct cache_set;
 int cache_set_new(struct client *c, struct cache_set **ret_set) MUST_CHECK;
+/* For the caches that are made from now on. */
+void cache_set_lender(struct cache_set *s, struct object_lender lender);
 void cache_set_free(struct cache_set *s);
 int cache_set_get(struct cache_set *s, const char *path, struct cache **ret_cache) MUST_CHECK;
 /* At least the metadata: the whole-object cache when there is one already. */

@@ -21,6 +21,7 @@ struct cache {
     struct client *client;
     char *path, *field_selector, *label_selector;
     bool metadata_only;
+    const struct object_lender *lender; /* or NULL */
     struct map entries; /* "ns/name" -> struct entry */
     struct list indexes, listeners;
     int64_t revision;

@@ -241,7 +241,8 @@ const struct schema_field *schema_type_field(const struct schema_type *t, struct
         size_t middle = (low + high) / 2;
         const struct schema_field *f = &fields[middle];
         size_t common = name.n < f->name_bytes ? name.n : f->name_bytes;
-        int c = common ? memcmp(name.p, text(f->name), common) : 0;
+        int c = common ? (uint8_t)name.p[0] - (uint8_t)text(f->name)[0] : 0; /* most differ at once */
+        c = c || !common ? c : memcmp(name.p, text(f->name), common);
         if (c == 0 && name.n == f->name_bytes)
             return f;
         if (c < 0 || (c == 0 && name.n < f->name_bytes))

@@ -1,6 +1,8 @@
 /* PodTopologyLabels: a pod bears the zone and region of its node
  * (plugin/pkg/admission/podtopologylabels). */
+#include "api/kinds/kinds.h"
 #include "api/object.h"
+#include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
 
@@ -9,17 +11,18 @@ static bool copy_labels(struct write *w, struct json *to, struct str node_name)
 {
     static const char *const keys[] = {"topology.kubernetes.io/zone",
                                        "topology.kubernetes.io/region"};
-    const struct json *node =
-        object_load(w->api, w->a, "", "nodes", STR(""), node_name, NULL);
-    const struct json *from = json_path(node, "metadata.labels");
+    struct str key = object_key_of(w->a, "", "nodes", STR(""), node_name), value;
+    struct store_value *stored = key.p ? store_get(w->api->store, key) : NULL;
+    const struct companion *node = stored ? companion_of(&kind_node, stored) : NULL;
+    w->a->failed |= stored && !node;
     bool added = false;
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
-        const struct json *value = json_get(from, keys[i]);
-        struct json *meta = value ? json_object_at(w->a, to, "metadata") : NULL;
+        bool has = node && companion_label(node, str_of(keys[i]), &value);
+        struct json *meta = has ? json_object_at(w->a, to, "metadata") : NULL;
         struct json *labels = meta ? json_object_at(w->a, meta, "labels") : NULL;
         if (!labels || json_get(labels, keys[i]))
             continue;
-        json_set(w->a, labels, keys[i], json_clone(w->a, value));
+        json_set_str(w->a, labels, keys[i], value);
         added = true;
     }
     return added;

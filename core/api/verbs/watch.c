@@ -18,6 +18,7 @@
 #include "api/status.h"
 #include "api/verbs/node_pods.h"
 #include "base/assert.h"
+#include "storage/storage.h"
 
 enum {
     FRAME_SLOTS = 64,
@@ -48,7 +49,7 @@ struct watch_state {
     struct selection selection;
     struct str prefix, to;
     struct store_snapshot *snap; /* while what there is is being sent */
-    char resume[STORE_KEY_MAX + 1];
+    char *resume;                /* as long as that: STORE_KEY_MAX + 1 bytes */
     struct str from;
     struct buf out;
     bool bookmarks, mark_initial, full, failed;
@@ -99,6 +100,7 @@ static void watch_release(struct api_request *r)
     store_watch_free(w->watch);
     store_snapshot_release(w->snap);
     buf_done(&w->out);
+    mem_free(w->resume);
     mem_free(w);
 }
 
@@ -330,17 +332,37 @@ static void on_event(void *ctx, const struct store_event *e)
     request_leave(r);
 }
 
+static int local_volume_facet(const void *kind, struct store_value *volume, struct str *ret_node)
+{
+    const struct companion *c = companion_of(kind, volume);
+    if (c && !companion_label(c, STR(STORAGE_LOCAL_NODE), ret_node))
+        *ret_node = STR("");
+    return c ? 0 : -E_NOMEM;
+}
+
+/* Every kubelet watches its own pods and volumes: a change of one is held against that node's watch alone. */
+static void narrow(struct watch_state *w)
+{
+    const struct selection *s = &w->selection;
+    const struct selector_term *t = s->labels.term_count ? s->labels.terms : NULL;
+    struct str node = node_pods_selected(s);
+    if (node.n)
+        store_watch_narrow(w->watch, node_pods_facet, s->kind, node);
+    else if (t && t->op == SELECTOR_IN && t->value_count == 1 && str_is(t->key, STORAGE_LOCAL_NODE) &&
+             str_is(w->prefix, "/core/persistentvolumes/"))
+        store_watch_narrow(w->watch, local_volume_facet, s->kind, t->values[0]);
+}
+
 static void go_live(struct api_request *r, int64_t after)
 {
     struct watch_state *w = r->state;
     char text[100];
-    struct str node = node_pods_selected(&w->selection);
     ASSERT(!w->watch && !w->snap);
     int rc = store_watch_new(r->api->store, w->prefix, after, on_event, r, &w->watch);
-    if (rc == 0 && node.n)
-        store_watch_narrow(w->watch, node_pods_facet, w->selection.kind, node);
-    if (rc == 0)
+    if (rc == 0) {
+        narrow(w);
         return;
+    }
     if (rc == -E_EXPIRED) {
         snprintf(text, sizeof text, "too old resource version: %lld (%lld)", (long long)after,
                  (long long)store_compacted(r->api->store));
@@ -446,6 +468,8 @@ static void end_initial(struct api_request *r)
     int64_t revision = store_snapshot_revision(w->snap);
     store_snapshot_release(w->snap);
     w->snap = NULL;
+    mem_free(w->resume);
+    w->resume = NULL;
     buf_done(&w->out);
     r->on_drained = NULL;
     if (w->mark_initial)
@@ -542,7 +566,8 @@ void rest_watch(struct api_request *r)
     if (selection_parse(r, &w->selection) != 0 || parse_options(r, &after, &initial) != 0)
         return;
     w->converts = w->selection.converts || conversion_asks(r, r->resource);
-    if (!make_range(r) || (initial && store_snapshot_take(r->api->store, &w->snap) < 0)) {
+    w->resume = initial ? mem_alloc(STORE_KEY_MAX + 1) : NULL;
+    if (!make_range(r) || (initial && (!w->resume || store_snapshot_take(r->api->store, &w->snap) < 0))) {
         fail_memory(r);
         return;
     }

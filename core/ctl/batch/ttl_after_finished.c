@@ -46,7 +46,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 static void changed(void *unit, struct object *old, struct object *new)
 {
-    if (new && str_find(new->json, STR("\"ttlSecondsAfterFinished\"")) >= 0)
+    if (new && object_mentions(new, STR("\"ttlSecondsAfterFinished\"")))
         ctl_enqueue_self(unit, old, new);
 }
 

@@ -163,7 +163,7 @@ static void node_changed(void *unit, struct object *old, struct object *new)
     if (!new) {
         snprintf(key, sizeof key, "/%s", old->name);
         controller_enqueue_after(gc->unit.controller, key, QUARANTINE_MS);
-    } else if (str_find(new->json, STR(OUT_OF_SERVICE)) >= 0) {
+    } else if (object_mentions(new, STR(OUT_OF_SERVICE))) {
         controller_enqueue_object(gc->unit.controller, new);
     }
 }

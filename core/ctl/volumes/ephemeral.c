@@ -78,7 +78,7 @@ static void pod_changed(void *unit, struct object *old, struct object *new)
     struct ephemeral *u = unit;
     if (!new)
         map_remove(&u->told, str_of(old->uid));
-    else if ((!old || !cstr_eq(old->uid, new->uid)) && str_find(new->json, STR("\"ephemeral\"")) >= 0)
+    else if ((!old || !cstr_eq(old->uid, new->uid)) && object_mentions(new, STR("phemeral\"")))
         controller_enqueue_object(u->unit.controller, new);
 }
 

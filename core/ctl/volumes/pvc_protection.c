@@ -89,9 +89,6 @@ static void enqueue_claims(struct protection *u, struct object *o, bool gone)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, POD_BYTES);
-    if (str_find(o->json, STR("\"persistentVolumeClaim\"")) < 0 &&
-        str_find(o->json, STR("\"ephemeral\"")) < 0)
-        return;
     const struct json *pod = object_read(o, &a);
     if (pod && (gone || ctl_pod_finished(pod) || shut_down(pod) ||
                 !json_path_str(pod, "spec.nodeName").n))

@@ -63,7 +63,7 @@ static void user_changed(void *unit, struct object *old, struct object *new)
     struct arena a CLEANUP_ARENA;
     arena_init(&a, OBJECT_BYTES);
     (void)new;
-    if (old && str_find(old->json, STR("olumeAttributesClassName\"")) >= 0)
+    if (old && object_mentions(old, STR("olumeAttributesClassName\"")))
         index_class(object_json(old, &a), enqueue, unit);
 }
 

@@ -156,6 +156,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     l->has_sched_client = true;
     if ((rc = cache_set_new(&l->client, &l->caches)) < 0)
         return err_set(err, -rc, "caches: %s", err_text(rc));
+    cache_set_lender(l->caches, api_local_lender(l->o.api));
     o.caches = l->caches;
     o.outside = (struct ctl_outside){l->o.env->net, &l->o.env->start.net, file_read_authorities};
     if (net_prefix_parse(json_path_str(l->o.env->settings, "pods.ipv6_range"), &o.pod_range6) < 0)

@@ -314,6 +314,8 @@ static nghttp2_ssize on_read(nghttp2_session *session, int32_t id, uint8_t *to, 
     (void)id;
     memcpy(to, buf_str(&r->out).p, n);
     buf_consume(&r->out, n);
+    if (!buf_len(&r->out) && !r->out.failed && r->out.cap <= CONN_LOW)
+        buf_done(&r->out); /* an idle watch holds no buffer */
     if (n && r->answered && !h->uploading)
         deadline(h);
     if (r->above && buf_len(&r->out) < CONN_LOW)

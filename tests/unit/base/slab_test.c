@@ -58,7 +58,7 @@ static void blocks_of_all_sizes_keep_their_bytes(void **state)
         if (blocks[at].p)
             give(at);
         else
-            take(at, prng_next(&r) % (SLAB_MOST + 1));
+            take(at, prng_next(&r) % 1025);
     }
     for (size_t at = 0; at < BLOCKS; at++)
         if (blocks[at].p)
@@ -70,7 +70,7 @@ static void memory_is_used_again_for_other_sizes(void **state)
 {
     uintptr_t least = UINTPTR_MAX, most = 0;
     (void)state;
-    for (size_t size = 16; size <= SLAB_MOST; size += 48) {
+    for (size_t size = 16; size <= 1024; size += 48) {
         for (size_t at = 0; at < 5000; at++) {
             take(at, size);
             uintptr_t p = (uintptr_t)blocks[at].p;
@@ -87,6 +87,10 @@ static void too_large_a_block_is_refused(void **state)
 {
     int here;
     (void)state;
+    for (size_t at = 0; at < 100; at++)
+        take(at, SLAB_MOST - at % 2 * 3000);
+    for (size_t at = 0; at < 100; at++)
+        give(at);
     assert_null(slab_take(SLAB_MOST + 1));
     assert_false(slab_has(&here));
 }
