@@ -14,10 +14,14 @@
 #define ALL     "all"
 #define WAITING "waiting"
 
+enum { LOW_ADDRESSES = 32 };
+
 struct balancers {
     struct ctl_unit unit;
     struct cache *services, *pools;
     struct map promised; /* address -> the key whose write of it may be under way */
+    struct map
+        reached; /* first address of a range -> struct net_addr: where its last long search ended */
 };
 
 struct choice { /* of one family's address */
@@ -113,6 +117,36 @@ static bool shunned(const struct net_addr *a)
                           : a->ip[3] == 0 || a->ip[3] == 255;
 }
 
+/* Of the first so many; the range then begins with the one that was taken. */
+static bool take_first(struct choice *c, struct address_range *r, size_t most)
+{
+    do {
+        if (!shunned(&r->first) && take(c, &r->first))
+            return true;
+    } while (--most && address_range_shift(r));
+    return false;
+}
+
+/* Goes on where the last search ended, and round, so that it does not pass all that are given. */
+static bool take_next(struct choice *c, struct address_range whole)
+{
+    char text[NET_ADDR_TEXT];
+    struct str key = str_of(net_addr_format(&whole.first, false, text));
+    CLEANUP_FREE struct net_addr *reached = map_remove(&c->u->reached, key);
+    struct address_range rest = whole;
+    if (reached && address_range_contains(&whole, reached))
+        rest.first = *reached;
+    if (!take_first(c, &rest, SIZE_MAX)) {
+        rest = whole;
+        if (!reached || !take_first(c, &rest, SIZE_MAX))
+            return false;
+    }
+    struct net_addr *now = mem_dup(&rest.first, sizeof rest.first);
+    if (now && map_set(&c->u->reached, key, now, NULL) < 0)
+        mem_free(now);
+    return true;
+}
+
 static bool take_of_range(struct choice *c, struct address_range r)
 {
     const char *one = c->keeping ? c->present : c->address_wanted;
@@ -120,11 +154,8 @@ static bool take_of_range(struct choice *c, struct address_range r)
     if (*one)
         return net_addr_parse(str_of(one), false, &only) == 0 &&
                address_range_contains(&r, &only) && take(c, &only);
-    do {
-        if (!shunned(&r.first) && take(c, &r.first))
-            return true;
-    } while (address_range_shift(&r));
-    return false;
+    struct address_range low = r;
+    return take_first(c, &low, LOW_ADDRESSES) || take_next(c, r);
 }
 
 /* Of the pools that have an address to give, the first by name. */
@@ -323,6 +354,7 @@ static void pool_changed(void *unit, struct object *old, struct object *new)
 static void done(struct ctl_unit *unit)
 {
     map_done(&((struct balancers *)unit)->promised, mem_free);
+    map_done(&((struct balancers *)unit)->reached, mem_free);
 }
 
 int load_balancer_start(struct ctl *c)

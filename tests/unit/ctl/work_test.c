@@ -402,6 +402,7 @@ static void a_change_costs_the_same_with_ten_times_the_stock(void **state)
     static const struct echo_case cases[] = {
         {"a claim among free volumes", claim_of_plenty, "\"volumeName\":\"plenty", stock},
         {"a volume among waiting claims", scarce_volume, "\"volumeName\":\"scarce", NULL},
+        {"an address of a pool", balancer, "\"ip\":\"198.18.", NULL},
         {"a ResourceClaim under a taint rule", device_claim_and_its_rule, "would be evicted", NULL},
     };
     (void)state;
