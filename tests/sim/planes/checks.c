@@ -221,8 +221,9 @@ static void check_deployment(struct picture *p, const struct json *d)
                  (long long)json_path_i64(d, "status.availableReplicas", 0));
 }
 
-/* Each pod is in exactly one counter, and nobody holds on to it any more. */
-static void check_job(struct picture *p, const struct json *job)
+/* Each pod is in exactly one counter, and nobody holds on to it any more. A node that is given up takes
+ * its pods along, also those that have ended. */
+static void check_job(struct picture *p, const struct json *job, bool node_lost)
 {
     const struct json *status = json_get(job, "status"), *last = json_first(json_get(status, "conditions"));
     int64_t succeeded = 0, failed = 0, held = 0;
@@ -235,7 +236,8 @@ static void check_job(struct picture *p, const struct json *job)
     while (last && last->next)
         last = last->next;
     if (!cstr_eq(json_path_cstr(last, "type"), "Complete") || json_path_i64(status, "succeeded", 0) != JOB_COMPLETIONS ||
-        succeeded != JOB_COMPLETIONS || failed > json_path_i64(status, "failed", 0) || held)
+        succeeded > JOB_COMPLETIONS || (succeeded < JOB_COMPLETIONS && !node_lost) ||
+        failed > json_path_i64(status, "failed", 0) || held)
         snprintf(p->why, sizeof p->why, "%s is %s with %lld and %lld pods counted; %lld succeeded, %lld failed, %lld are held", name_of(job),
                  json_path_cstr(last, "type"), (long long)json_path_i64(status, "succeeded", 0),
                  (long long)json_path_i64(status, "failed", 0), (long long)succeeded, (long long)failed, (long long)held);
@@ -390,7 +392,7 @@ const char *check_rest(struct world *w)
     EACH(d, &p, SEEN_DAEMONS)
         check_set(&p, d, WORKERS, "spec.nodeName", "status.numberReady");
     EACH(j, &p, SEEN_JOBS)
-        check_job(&p, j);
+        check_job(&p, j, w->fleet.node_lost);
     EACH(s, &p, SEEN_SERVICES)
         check_service(&p, s);
     EACH(q, &p, SEEN_QUOTAS)
