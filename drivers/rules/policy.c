@@ -32,8 +32,10 @@ static void put_hook(struct nft *n, const struct family *f, enum policy_kind dir
     nft_accept(n);
     nft_rule_end(n);
     nft_rule(n, name);
-    if (ipvs)
+    if (ipvs) {
         match_mark(n, VIRTUAL_MARK);
+        match_foreign_source(n);
+    }
     nft_load_network(n, REG_KEY, direction == POLICY_EGRESS ? f->source : f->destination, f->n);
     nft_lookup(n, policy_directions[direction], REG_KEY, NFT_VERDICT);
     nft_rule_end(n);

@@ -7,14 +7,19 @@
 #include "kernel-glue/boot/modules.h"
 #include "kernel-glue/netlink/ipvs.h"
 
-enum { ROUTING_TABLE = 7107, AFTER_DNAT = -90, AFTER_IPVS = 101, SERVERS_BYTES = 64 * 1024 * 1024 };
+enum {
+    ROUTING_TABLE = 7107,
+    BEFORE_IPVS = -99,
+    AFTER_IPVS = 101,
+    SERVERS_BYTES = 64 * 1024 * 1024
+};
 
 /* ---- the kernel's setup ---- */
 
 static void begin_hook(struct nft *n, const struct family *f, const char *chain, enum nft_hook hook,
                        int priority)
 {
-    nft_base_chain(n, chain, "filter", hook, priority);
+    nft_base_chain(n, chain, hook == NFT_HOOK_OUTPUT ? "route" : "filter", hook, priority);
     nft_rule(n, chain);
     match_target_load(n, f, false);
     nft_lookup(n, VIRTUAL_SET, REG_KEY, NFT_MEMBER);
@@ -23,7 +28,12 @@ static void begin_hook(struct nft *n, const struct family *f, const char *chain,
 static void put_frame(struct nft *n, const struct family *f)
 {
     nft_set(n, VIRTUAL_SET, match_target_type(f), f->n + 8, 0, 0);
-    begin_hook(n, f, "to-ipvs", NFT_HOOK_PREROUTING, AFTER_DNAT);
+    begin_hook(n, f, "to-ipvs", NFT_HOOK_PREROUTING, BEFORE_IPVS);
+    match_change_mark(n, VIRTUAL_MARK, true);
+    nft_rule_end(n);
+    /* IPVS sees the node's own packets anyway, but leaves their route as it is if the backend is
+     * the node. */
+    begin_hook(n, f, "own-to-ipvs", NFT_HOOK_OUTPUT, BEFORE_IPVS);
     match_change_mark(n, VIRTUAL_MARK, true);
     nft_rule_end(n);
     begin_hook(n, f, "past-ipvs", NFT_HOOK_INPUT, AFTER_IPVS); /* it is not for the node's ports */

@@ -53,6 +53,16 @@ def modes(h: Testbed) -> None:
     becomes(lambda: target in h.on("node2", "cat /proc/net/ip_vs"), False)
 
 
+def node_as_backend(h: Testbed) -> None:
+    """As the API server is."""
+    h.run(server("hosted", "node2", 7400, hostNetwork=True))
+    h.k("label", "pod", "hosted", "echo-")
+    make(h, "hosted", "hosted")
+    becomes(lambda: from_pod(h, "b", "hosted"), "hosted")
+    becomes(lambda: from_pod(h, "hosted", "hosted"), "hosted")
+    becomes(lambda: [call(by(h, node, "hosted"))[0] for node in PROXIES], ["hosted"] * 2)
+
+
 def without_address(h: Testbed) -> None:
     make(h, "bare", "e1", clusterIP="None", ipFamilies=["IPv6"])
     make(h, "alias", type="ExternalName", externalName="bare.default.svc.cluster.local")
@@ -196,6 +206,7 @@ def sctp_association(h: Testbed) -> None:
 STEPS = [
     ("cluster, external, node and host addresses of both families lead to named ports", both_families),
     ("in the mode ipvs its scheduler chooses", modes),
+    ("a backend may be on the node's own network", node_as_backend),
     ("headless and ExternalName services are names", without_address),
     ("local traffic policies keep to the node, and the health port says so", local_policies),
     ("only clients of the source ranges reach a balancer", source_ranges),

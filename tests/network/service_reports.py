@@ -86,6 +86,7 @@ def hairpin_under_policy(h: Testbed) -> None:
         expect(say(held)[0] == "shut", "a running connection was cut")
     for client in ("a", "shut"):
         becomes(lambda: from_pod(h, client, "shut", "shut6"), "shut shut")
+    becomes(lambda: h.on("node2", f"echo | busybox nc -w 1 {h.ips['shut']} 80")[:4], "shut")  # and so does its node
 
 
 def terminating_under_policy(h: Testbed) -> None:
