@@ -27,6 +27,7 @@ struct sched {
     struct binder binder;
     struct loop_task task;
     struct loop_timer timer; /* next back-off or expiry */
+    int64_t remind_ms;       /* when nominated pods are looked at next */
     size_t profile_count;
     struct sched_profile profiles[];
 };
@@ -69,7 +70,8 @@ static void queue_pod(struct sched *s, const struct object *o, const struct json
     }
     struct sched_item *it = sched_queue_add(&s->queue, o, class, p, gated(p, pod));
     const char *nominated = json_path_cstr(pod, "status.nominatedNodeName");
-    if (!it || it->wait == SCHED_TAKEN || !nominated[0] || cstr_eq(it->nominated, nominated))
+    /* Once it was tried here, its status only follows what is known here, and may name the node before. */
+    if (!it || it->failures || it->wait == SCHED_TAKEN || !nominated[0] || cstr_eq(it->nominated, nominated))
         return;
     mem_free(it->nominated);
     it->nominated = mem_strdup(nominated);
@@ -199,6 +201,9 @@ static void displace(struct sched *s, struct sched_node *node, const struct sche
 
 static void nominate(struct sched *s, struct sched_item *it, struct sched_node *node)
 {
+    const struct sched_nominated *was = map_get(&s->state.nominated, str_of(it->uid));
+    if (was && was->node != node && was->node->known) /* its room is free for others */
+        sched_queue_event(&s->queue, &(struct sched_event){SCHED_POD_REMOVED, was->node, it->class});
     mem_free(it->nominated);
     it->nominated = node ? mem_strdup(node->name) : NULL;
     sched_state_nominate(&s->state, it->uid, it->class, it->nominated);
@@ -318,6 +323,21 @@ static void on_advice(void *ctx, const char *failure)
     consult_end(&s->consult);
 }
 
+/* No event tells a nominated pod that an eviction has failed, or that another pod has taken its room. */
+static void remind_nominated(struct sched *s, int64_t now)
+{
+    struct map_iter at;
+    void *nomination;
+    if (now < s->remind_ms)
+        return;
+    s->remind_ms = now + EXPIRE_EVERY_MS;
+    for (map_iter_init(&s->state.nominated, &at); map_iter_next(&s->state.nominated, &at, NULL, &nomination);) {
+        struct sched_item *it = sched_queue_find(&s->queue, ((struct sched_nominated *)nomination)->uid);
+        if (it && it->due_ms + EXPIRE_EVERY_MS <= now)
+            sched_queue_again(&s->queue, it);
+    }
+}
+
 static void run(void *ctx)
 {
     struct sched *s = ctx;
@@ -326,6 +346,7 @@ static void run(void *ctx)
 
     if (!cache_synced(s->pods) || !cache_synced(s->nodes) || !cache_synced(s->namespaces))
         return; /* the caches' synced wakes us */
+    remind_nominated(s, now);
     for (int i = 0; i < TURN_PODS && !s->consult.pod && (it = sched_queue_take(&s->queue, now)); i++)
         try_pod(s, it, consult_begin(&s->consult, cache_get(s->pods, it->namespace, it->name), it->class));
     int64_t wait = s->consult.pod ? INT64_MAX : sched_queue_wait(&s->queue, now);

@@ -251,10 +251,28 @@ static void all_that_wait_follow_the_first_while_there_is_room(void **state)
     echo_end();
 }
 
+static void a_pod_whose_room_was_taken_makes_room_again(void **state)
+{
+    struct sched *sched = begin(RARE + 1);
+    (void)state;
+    pod("x", 4, ",'priority':9");
+    script_turn(&echo.s, 1); /* it is nominated, and its victim is still there */
+    pod("x", 1, ",'nodeName':'n12'");
+    echo.awaited = BOUND;
+    echo.seen = 0;
+    echo_settle(0);
+    assert_int_equal(echo.seen, 0);
+    echo_settle(30000);
+    assert_int_equal(echo.seen, 1);
+    sched_free(sched);
+    echo_end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_pod_costs_the_same_at_ten_times_the_size),
+        cmocka_unit_test(a_pod_whose_room_was_taken_makes_room_again),
         cmocka_unit_test(all_that_wait_follow_the_first_while_there_is_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
