@@ -70,7 +70,7 @@ struct sched_item *sched_queue_find(struct sched_queue *q, const char *uid);
 
 /* The next pod to try, now taken; NULL when none is due. Valid until removed. */
 struct sched_item *sched_queue_take(struct sched_queue *q, int64_t now_ms);
-/* The try has found a place, or made room. */
+/* The try has found a place. */
 void sched_queue_placed(struct sched_queue *q, struct sched_item *it);
 /* The try ended without a place. */
 void sched_queue_refused(struct sched_queue *q, struct sched_item *it, struct sched_refusal refusal);

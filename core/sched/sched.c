@@ -233,7 +233,6 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
     if (p.node) {
         displace(s, p.node, it->class);
         nominate(s, it, p.node);
-        sched_queue_placed(&s->queue, it);
         evict_all(&s->reports, &c->pod, it->profile->name, &p);
     } else if (!p.undecided) {
         nominate(s, it, NULL);
