@@ -51,7 +51,7 @@ static void only_those_who_may_get_a_profile(void **state)
     /* Each has exactly one role; further fronts have what the first one has, which is two. */
     assert_int_equal(allowed, KEYS_PROFILE__COUNT - 1 + 2 * (ROLE_FRONTS - 1));
     assert_true(keys_allowed_profile(ROLE_FRONT3, KEYS_KUBELET_CLIENT));
-    assert_true(role_linked(ROLE_FRONT4, ROLE_CONTROL) && !role_linked(ROLE_FRONT2, ROLE_FRONT));
+    assert_true(role_linked(ROLE_FRONT4, ROLE_CONTROL) && !role_linked(ROLE_FRONT2, ROLE_RUNTIME));
     assert_true(keys_allowed_profile(ROLE_FRONT, KEYS_KUBELET_CLIENT));
     assert_false(keys_allowed_profile(ROLE_NODE, KEYS_KUBELET_CLIENT));
     assert_false(keys_allowed_profile(ROLE_CONTROL, KEYS_FRONT_SERVING));
