@@ -12,13 +12,12 @@ static const char *text(struct write *w, const struct field *f)
 
 static void warn_env(struct write *w, const struct field *f, const struct json *env)
 {
+    struct map seen = {0};
     int64_t i = 0;
     for (const struct json *v = json_first(env); v; v = v->next, i++) {
         struct str name = json_path_str(v, "name"), value = json_path_str(v, "value");
-        const struct json *o = json_first(env);
-        while (o != v && !str_eq(json_path_str(o, "name"), name))
-            o = o->next;
-        if (o == v)
+        void *before = NULL;
+        if (map_set(&seen, name, w, &before) < 0 || !before)
             continue;
         /* X="$(X) and more" goes on from what was there. */
         struct str own = str_of(arena_printf(w->a, "$(" STR_FMT ")", STR_ARG(name)));
@@ -29,6 +28,7 @@ static void warn_env(struct write *w, const struct field *f, const struct json *
                      "\", which may be dropped when using apply",
                      text(w, FIELD_AT(f, i)), STR_ARG(name));
     }
+    map_done(&seen, NULL);
 }
 
 /* ---- profiles that are annotations ---- */
