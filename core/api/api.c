@@ -81,6 +81,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->zones = o->zones;
     api->dual_stack = o->dual_stack;
     api->prices = o->prices;
+    api->pod_security_minor = o->pod_security_minor;
     list_init(&api->measuring);
     list_init(&api->requests);
     list_init(&api->snapshots);

@@ -126,6 +126,7 @@ struct api_options {
     struct api_backups backups;
     struct api_replicas replicas;
     bool dual_stack;           /* Services may have IPv6 addresses, too */
+    unsigned pod_security_minor; /* for namespaces that name no version; 0: latest */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */
     struct zone_files zones; /* of time zones; without read only UTC and Etc/ are known */
     /* Signs a JWT's "header.payload" (ES256) by the role keys; done is called once, from the loop.

@@ -73,6 +73,7 @@ struct api {
     struct api_replicas replicas;
     struct zone_files zones;
     bool dual_stack;
+    unsigned pod_security_minor;
     const struct json *prices;
     struct client *front;  /* of api_front */
     struct list measuring; /* requests for costs that wait for it */

@@ -342,6 +342,7 @@ static void start_api(struct control *c)
         .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
         .zones = zone_dir,
         .dual_stack = json_path_str(c->env->settings, "pods.ipv6_range").n > 0,
+        .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor", 0),
         .prices = json_get(c->env->settings, "costs"),
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,

@@ -202,6 +202,20 @@ def pod_makers(c):
     expect(status == 201 and warnings == [], f"audit and enforce say nothing here: {warnings}")
 
 
+def older_standards(c):
+    pods, pod = "/api/v1/namespaces/makers/pods?dryRun=All", pod_of("hooked")
+    pod["spec"]["containers"][0]["lifecycle"] = {"preStop": {"httpGet": {"host": "10.244.0.9", "port": 80}}}
+    expect(send(c, "POST", pods, pod)[0] == 403, "the latest refuses a hook's host")
+    c.stop()
+    c.options = ("--config", os.path.join(c.data, "keelson.yaml"))
+    with open(c.options[1], "w") as f:
+        f.write("api: {pod_security_minor: 28}\n")
+    c.start()
+    expect(send(c, "POST", pods, pod)[0] == 201, "v1.28 takes it")
+    level(c, "makers", enforce_version="latest")
+    expect(send(c, "POST", pods, pod)[0] == 403, "the namespace has the last word")
+
+
 run(Control(), (
     ("the control plane starts", lambda c: c.start()),
     ("owners are set by those who may delete", owners),
@@ -211,4 +225,5 @@ run(Control(), (
     ("certificates are signed and approved by those who may for the signer", signing),
     ("pods keep their namespace's level", pod_security),
     ("what makes pods is warned of", pod_makers),
+    ("the cluster chooses the version of the standards", older_standards),
 ))

@@ -43,14 +43,15 @@ static const struct json *label_of(const struct json *labels, enum mode m, const
 }
 
 /* What cannot be read is the strictest level when enforced and none otherwise, as of now. */
-static struct policies read_policies(const struct json *labels)
+static struct policies read_policies(const struct write *w, const struct json *labels)
 {
+    unsigned minor = w->r->api->pod_security_minor ? w->r->api->pod_security_minor : POD_SECURITY_LATEST;
     struct policies p;
     bool good[MODES] = {false}, said[MODES] = {false};
     for (enum mode m = ENFORCE; m < MODES; m++) {
         const struct json *level = label_of(labels, m, ""),
                           *version = label_of(labels, m, "-version");
-        p.of[m] = (struct pod_security_policy){POD_SECURITY_PRIVILEGED, POD_SECURITY_LATEST};
+        p.of[m] = (struct pod_security_policy){POD_SECURITY_PRIVILEGED, minor};
         said[m] = level != NULL;
         good[m] = level && pod_security_level_of(json_str(level), &p.of[m].level);
         if (m == ENFORCE && said[m] && !good[m])
@@ -200,7 +201,7 @@ static int judge_namespace(struct write *w)
     check_labels(w, labels, before);
     if (w->is_create || w->errors.count)
         return 0;
-    struct policies now = read_policies(labels), was = read_policies(before);
+    struct policies now = read_policies(w, labels), was = read_policies(w, before);
     const struct pod_security_policy *p = &now.of[ENFORCE], *q = &was.of[ENFORCE];
     if (p->level == POD_SECURITY_PRIVILEGED || (p->minor == q->minor && p->level <= q->level))
         return 0;
@@ -214,7 +215,7 @@ static int judge(struct write *w, const struct json *metadata, const struct json
     struct buf why CLEANUP_BUF;
     buf_init(&why, TEXT_MOST);
     const struct json *ns = object_load(w->api, w->a, "", "namespaces", STR(""), w->ns, NULL);
-    struct policies p = read_policies(json_path(ns, "metadata.labels"));
+    struct policies p = read_policies(w, json_path(ns, "metadata.labels"));
     if (pod)
         audit_annotate(w->r, LABEL "enforce-policy",
                        pod_security_policy_text(w->a, &p.of[ENFORCE]));
