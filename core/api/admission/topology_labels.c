@@ -1,6 +1,5 @@
 /* PodTopologyLabels: a pod bears the zone and region of its node
  * (plugin/pkg/admission/podtopologylabels). */
-#include "api/kinds/kinds.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -13,7 +12,8 @@ static bool copy_labels(struct write *w, struct json *to, struct str node_name)
                                        "topology.kubernetes.io/region"};
     struct str key = object_key_of(w->a, "", "nodes", STR(""), node_name), value;
     struct store_value *stored = key.p ? store_get(w->api->store, key) : NULL;
-    const struct companion *node = stored ? companion_of(&kind_node, stored) : NULL;
+    const struct kind *kind = kind_find(schema_resource_find(STR(""), STR("v1"), STR("nodes")));
+    const struct companion *node = stored ? companion_of(kind, stored) : NULL;
     w->a->failed |= stored && !node;
     bool added = false;
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
