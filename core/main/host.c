@@ -311,8 +311,8 @@ static int open_all(struct host *h, const char *data, struct err *err)
     /* Roles change their directory and user: they get the absolute path. */
     if (!file_real_path(h->data_fd, path, sizeof path) || strlen(path) >= sizeof h->start.data_dir)
         return err_set(err, E_TOO_LARGE, "%s: its path is longer than %d bytes", data, START_PATH - 1);
-    snprintf(h->start.data_dir, sizeof h->start.data_dir, "%s", path);
-    snprintf(h->kubeconfig, sizeof h->kubeconfig, "%s/admin.kubeconfig", path);
+    str_copy(h->start.data_dir, sizeof h->start.data_dir, str_of(path));
+    snprintf(h->kubeconfig, sizeof h->kubeconfig, "%s/admin.kubeconfig", h->start.data_dir);
     if ((rc = poll_epoll_open(&poll)) < 0 || (rc = loop_new(poll, &h->loop)) < 0)
         return err_set(err, -rc, "event loop: %s", err_text(rc));
     struct supervisor_options o = {
