@@ -47,9 +47,14 @@ static void fail(struct host *h, const char *why)
 
 /* ---- sockets ---- */
 
+/* The roles of a run that was killed hold their ports a moment longer than their supervisor lived. */
 static int give(struct host *h, enum role_socket which, const struct net_addr *at, bool stream, struct err *err)
 {
-    int fd, rc = machine_bind(at, stream, &fd, err);
+    enum { TRIES = 40, PAUSE_US = 50 * 1000 };
+    struct err why = {0};
+    int fd, rc;
+    for (int tries = 1; (rc = machine_bind(at, stream, &fd, tries < TRIES ? &why : err)) < 0 && tries < TRIES; tries++)
+        usleep(PAUSE_US);
     if (rc == 0)
         supervisor_give_socket(&h->sup, which, fd);
     return rc;
