@@ -335,7 +335,7 @@ spec:
 def claim_waits(c):
     spec = {"nodeName": c.json("nodes")["items"][0]["metadata"]["name"], "resourceClaims": [{"name": "gpu", "resourceClaimName": "g"}]}
     c.k("run", "claims", "--image=busybox:latest", "--image-pull-policy=IfNotPresent", "--overrides", json.dumps({"spec": spec}))
-    cluster.retry(lambda: expect('claim "gpu": this kubelet does not support DRA' in c.k("describe", "pod", "claims"), "an event"), 20)
+    cluster.retry(lambda: expect('Failed to prepare dynamic resources: claim "gpu"' in c.k("describe", "pod", "claims"), "an event"), 20)
     expect(c.json("pod", "claims")["status"]["phase"] == "Pending", "it waits")
     c.k("delete", "pod", "claims")
 
