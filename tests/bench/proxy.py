@@ -77,7 +77,8 @@ class Layout(Router):
     def load(self, command: list[str], text: str, seconds: float) -> float:
         began = time.monotonic()
         with self.space:
-            subprocess.run(command, input=text, text=True, check=True, timeout=seconds)
+            # The pipe tells the end at once; without one Python polls for it, in steps of up to 50 ms.
+            subprocess.run(command, input=text, stdout=subprocess.PIPE, text=True, check=True, timeout=seconds)
         return time.monotonic() - began
 
     def grow(self, count: int) -> None:
