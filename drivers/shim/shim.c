@@ -22,14 +22,23 @@ enum { POLL_MAX = 1024 };
 
 /* ---- answers ---- */
 
+/* An exec whose caller is gone has nobody to report to. */
+static void lost_connection(struct shim *s)
+{
+    struct proc *p;
+    close(s->conn);
+    s->conn = -1;
+    LIST_EACH(p, &s->procs, link)
+        if (p->is_exec && !p->finished_ns)
+            kill(p->pid, SIGKILL); /* not reaped yet, so the number is still its own */
+}
+
 static void send_out(struct shim *s, const int *fds, unsigned fd_count)
 {
     if (s->conn < 0)
         return;
-    if (shim_msg_send(s->conn, &s->out, fds, fd_count) < 0) {
-        close(s->conn); /* it reconnects and asks for the state */
-        s->conn = -1;
-    }
+    if (shim_msg_send(s->conn, &s->out, fds, fd_count) < 0)
+        lost_connection(s); /* it reconnects and asks for the state */
 }
 
 void shim_reply(struct shim *s, uint32_t id, int rc, const char *text, int code, const int *fds,
@@ -288,17 +297,6 @@ static void handle(struct shim *s, struct shim_msg *m)
     if (rc == 0 && (m->type == SHIM_START || m->type == SHIM_EXEC))
         return; /* answered by the report */
     reply_rc(s, m->id, rc, &err);
-}
-
-/* An exec whose caller is gone has nobody to report to. */
-static void lost_connection(struct shim *s)
-{
-    struct proc *p;
-    close(s->conn);
-    s->conn = -1;
-    LIST_EACH(p, &s->procs, link)
-        if (p->is_exec && !p->finished_ns)
-            kill(p->pid, SIGKILL); /* not reaped yet, so the number is still its own */
 }
 
 static void conn_ready(struct shim *s)
