@@ -30,6 +30,16 @@ static struct image_worker *idle(struct image_worker all[IMAGE_WORKERS])
     return NULL;
 }
 
+/* Of layer i and of those on their way. */
+static uint64_t bytes_to_come(const struct image_plan *p, size_t i)
+{
+    uint64_t bytes = 0;
+    for (size_t k = 0; k < p->layer_count; k++)
+        if (k == i || p->states[k] == LAYER_FETCHING)
+            bytes += p->sizes[k];
+    return bytes;
+}
+
 static int start_fetch(struct image_job *j, size_t i, struct err *err)
 {
     struct image_plan *p = j->plan;
@@ -40,7 +50,8 @@ static int start_fetch(struct image_job *j, size_t i, struct err *err)
         return 0;
     int rc = w->child ? 0 : image_job_start_pull(w, err);
     if (rc == 0)
-        rc = image_store_blob_begin(j->images->store, p->diff_ids[i], &p->layer_fds[i], err);
+        rc = image_store_blob_begin(j->images->store, p->diff_ids[i], bytes_to_come(p, i),
+                                    &p->layer_fds[i], err);
     if (rc < 0)
         return rc;
     w->busy = true;

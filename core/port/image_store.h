@@ -74,8 +74,10 @@ int image_store_layer_list(struct image_store *s, const char *diff_id, int *ret_
 int image_store_layer_commit(struct image_store *s, const char *diff_id, struct err *err) MUST_CHECK;
 /* Removes what was unpacked so far. May take long unless the directory was cleared before. */
 void image_store_layer_abort(struct image_store *s, const char *diff_id);
-/* The file with what has come so far, open for reading and writing; its descriptor is the caller's. */
-int image_store_blob_begin(struct image_store *s, const char *diff_id, int *ret_fd, struct err *err) MUST_CHECK;
+/* The file with what has come so far, open for reading and writing; its descriptor is the caller's.
+ * -E_NO_SPACE unless the disk can spare `size` bytes. */
+int image_store_blob_begin(struct image_store *s, const char *diff_id, uint64_t size, int *ret_fd,
+                           struct err *err) MUST_CHECK;
 void image_store_blob_remove(struct image_store *s, const char *diff_id);
 void image_store_blob_keep(struct image_store *s, const char *diff_id); /* as long as the layer */
 int image_store_blob_open(struct image_store *s, const char *diff_id, int *ret_fd) MUST_CHECK; /* a kept one */

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "drivers/image/space.h"
 #include "drivers/image/store_int.h"
 #include "drivers/image/tree.h"
 
@@ -86,9 +87,12 @@ static const char *begun_name(const char *diff_id, char ret_name[STORE_NAME_BYTE
     return ret_name;
 }
 
-int image_store_blob_begin(struct image_store *s, const char *diff_id, int *ret_fd, struct err *err)
+int image_store_blob_begin(struct image_store *s, const char *diff_id, uint64_t size, int *ret_fd, struct err *err)
 {
     char name[STORE_NAME_BYTES];
+    int rc = image_space_check(s->blobs_fd, size, err);
+    if (rc < 0)
+        return rc;
     int fd = openat(s->blobs_fd, begun_name(diff_id, name), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return err_set_errno(err, "cannot make a file for %s", diff_id);

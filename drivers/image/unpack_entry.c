@@ -6,10 +6,10 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "drivers/image/space.h"
 #include "drivers/image/tree.h"
 #include "drivers/image/unpack_int.h"
 
@@ -151,6 +151,16 @@ static int place(struct unpack *u, const struct tar_entry *e, struct err *err)
     return whiteout(dir_fd, name + 4, err);
 }
 
+/* Before `bytes` are written. */
+static int check_space(struct unpack *u, uint64_t bytes, struct err *err)
+{
+    u->unchecked_bytes += bytes;
+    if (u->unchecked_bytes < UNPACK_SPACE_CHECK)
+        return 0;
+    u->unchecked_bytes = 0;
+    return image_space_check(u->o->root_fd, bytes, err);
+}
+
 int unpack_entry(void *ctx, const struct tar_entry *e, struct err *err)
 {
     struct unpack *u = ctx;
@@ -162,20 +172,12 @@ int unpack_entry(void *ctx, const struct tar_entry *e, struct err *err)
                        u->path, (unsigned long long)u->max_bytes);
     u->total_bytes += e->size_bytes;
     u->entry = e;
-    rc = place(u, e, err);
+    /* A path can bring a new directory with every second byte. */
+    uint64_t inodes = strlen(u->path) / 2 + 1;
+    rc = check_space(u, inodes * UNPACK_BLOCK_BYTES + (e->sparse ? 0 : e->size_bytes), err);
+    if (rc == 0)
+        rc = place(u, e, err);
     return rc < 0 ? err_wrap(err, rc, "\"%.200s\"", u->path) : 0;
-}
-
-static int check_space(struct unpack *u, size_t n, struct err *err)
-{
-    struct statvfs fs;
-    u->unchecked_bytes += n;
-    if (u->unchecked_bytes < UNPACK_SPACE_CHECK)
-        return 0;
-    u->unchecked_bytes = 0;
-    if (fstatvfs(u->o->root_fd, &fs) == 0 && fs.f_bavail < fs.f_blocks / 100 * UNPACK_SPACE_RESERVE_PERCENT)
-        return err_set(err, E_NO_SPACE, "less than %d %% of the disk is left", UNPACK_SPACE_RESERVE_PERCENT);
-    return 0;
 }
 
 int unpack_data(void *ctx, uint64_t offset, struct str bytes, struct err *err)
@@ -183,6 +185,9 @@ int unpack_data(void *ctx, uint64_t offset, struct str bytes, struct err *err)
     struct unpack *u = ctx;
     if (u->file_fd < 0)
         return 0; /* of a whiteout */
+    int rc = check_space(u, bytes.n + UNPACK_BLOCK_BYTES, err);
+    if (rc < 0)
+        return rc;
     size_t done = 0;
     while (done < bytes.n) {
         ssize_t n = pwrite(u->file_fd, bytes.p + done, bytes.n - done, (off_t)(offset + done));
@@ -190,7 +195,7 @@ int unpack_data(void *ctx, uint64_t offset, struct str bytes, struct err *err)
             return err_set_errno(err, "\"%.200s\": cannot write", u->path);
         done += n > 0 ? (size_t)n : 0;
     }
-    return check_space(u, bytes.n, err);
+    return 0;
 }
 
 int unpack_end(void *ctx, struct err *err)

@@ -13,8 +13,8 @@
 enum {
     UNPACK_PATH_BYTES = 4096,
     UNPACK_TIMES_BYTES = 64 * 1024 * 1024, /* paths of directories, kept until their times are set */
-    UNPACK_SPACE_CHECK = 64 * 1024 * 1024,
-    UNPACK_SPACE_RESERVE_PERCENT = 3,
+    UNPACK_SPACE_CHECK = 1024 * 1024,
+    UNPACK_BLOCK_BYTES = 4096,
 };
 
 struct unpack {

@@ -1,5 +1,6 @@
 """Containers, clients and registries that take all they can get. tests/boot/faults_test.py has the container beyond
 its memory and the flood of logs."""
+import functools
 import gzip
 import json
 import subprocess
@@ -16,11 +17,20 @@ from pods import same, until
 ORDER = 10
 PROCESSES = 200
 LIES = {"digest": "digest mismatch", "size": "bytes", "loop": "redirects", "cut": "closed", "bomb": "allowed", "sparse": "allowed"}
+FILLERS = {"zeros": (96, 1 << 18), "directories": (6000, 0), "download": (1, 24 << 20)}  # entries, bytes of each: 24 MiB
 stalled = threading.Event()
 
 
+@functools.cache
 def layer_of(name: str) -> tuple[bytes, bytes]:
     """The archive, and what is sent."""
+    if name in FILLERS:
+        count, size = FILLERS[name]
+        entries = [tarfile.TarInfo(f"filler{i}") for i in range(count)]
+        for entry in entries:
+            entry.size, entry.type = size, tarfile.REGTYPE if size else tarfile.DIRTYPE
+        plain = b"".join(entry.tobuf() + bytes(size) for entry in entries) + bytes(1024)
+        return plain, gzip.compress(plain, compresslevel=0 if name == "download" else 1, mtime=0)
     entry = tarfile.TarInfo(name)
     if name == "sparse":
         entry.pax_headers = {"GNU.sparse.major": "1", "GNU.sparse.minor": "0", "GNU.sparse.realsize": str(1 << 50)}
@@ -60,7 +70,8 @@ LIAR = f"10.0.2.2:{registries.Server(lie).port}"
 
 def configure(g: Guest) -> None:
     g.config["pods"]["processes"] = PROCESSES
-    g.registries.append({"host": LIAR, "plain_http": True})
+    if all(entry["host"] != LIAR for entry in g.registries):
+        g.registries.append({"host": LIAR, "plain_http": True})
 
 
 def bad_layers(g: Guest) -> None:

@@ -2,6 +2,7 @@
 import socket
 
 import mischief
+from containers import floods
 from control import expect
 from guest import Guest
 from pods import same, until
@@ -14,6 +15,7 @@ ROLES = "for p in $(cat /host/sys/fs/cgroup/keelson/*/cgroup.procs); do grep -q 
 def configure(g: Guest) -> None:
     g.config["pods"].update(eviction={"hard": {"pid.available": 300}, "period_seconds": 1, "transition_seconds": 0},
                             shutdown=[{"priority": 0, "seconds": 60}])
+    floods.configure(g)
 
 
 def evicted(g: Guest, name: str, resource: str) -> None:
@@ -70,6 +72,23 @@ def crashes(g: Guest) -> None:
     mischief.Crashes(g.kubectl, victim, "/state/tools/mischief", "/state").sweep(3)
 
 
+def bombs(g: Guest) -> None:
+    """The disk has 12 MiB above the reserve. The pods are critical, so that the node takes them under pressure."""
+    def spare() -> int:
+        size, free = map(int, g.host("df -k /host/state | awk 'END {print $2, $4}'").split())
+        return free - size * 3 // 100
+    g.host(f"fallocate -l {spare() - (12 << 10)}k /host/state/ballast")
+    try:
+        for name in floods.FILLERS:
+            g.apply(g.pod(name, container={"image": f"{floods.LIAR}/{name}:1"}, priorityClassName="system-cluster-critical"))
+            g.wait_status(name, "would leave less than 3 % of the disk's space")
+            g.delete(name)
+            until(lambda: g.host("find /host/state/images -name filler0 2>/dev/null; true"), lambda left: not left)
+    finally:
+        g.host("rm /host/state/ballast")
+    until(lambda: g.get("node", "node1")["spec"].get("taints"), lambda taints: not taints)
+
+
 def power_button(g: Guest) -> None:
     hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo '<2>the hook has run' >/dev/kmsg"]}}}
     g.apply(g.pod("last", "trap exit TERM; sleep 10000 & wait", container={"lifecycle": hook, "securityContext": {"privileged": True}},
@@ -87,4 +106,5 @@ STEPS = [("an image is pulled and mounted as a volume", image_volume),
          ("short of disk, unused images go, then the pod that filled it", disk),
          ("short of memory, the pod beyond its request is evicted or killed, and never a role", memory),
          ("killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes),
+         ("layers that fill the disk stop at the store's reserve, and are removed", bombs),
          ("the power button ends the pods first", power_button)]

@@ -8,9 +8,13 @@
 #include <stdint.h>
 #include <cmocka.h>
 #include <fcntl.h>
+#include <sched.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -307,6 +311,26 @@ static void the_bytes_of_a_layer_are_bounded(void **state)
     assert_int_equal(unpack_with(p, (struct unpack_options){.max_bytes = 1024}), -E_TOO_LARGE);
 }
 
+static void empty_files_do_not_take_the_last_inodes(void **state)
+{
+    struct place *p = *state;
+    char path[80], name[16];
+    struct statvfs fs;
+    snprintf(path, sizeof path, "%s/root", p->dir);
+    assert_int_equal(unshare(CLONE_NEWNS) | mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+    assert_int_equal(mount("tmpfs", path, "tmpfs", 0, "nr_inodes=10000"), 0);
+    close(p->root_fd);
+    p->root_fd = open(path, O_RDONLY | O_DIRECTORY);
+    assert_int_equal(umount2(path, MNT_DETACH), 0);
+    for (int i = 0; i < 10000; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        add(p, (struct tar_make){.name = name});
+    }
+    refuses(p, E_NO_SPACE, "3 % of the disk's inodes");
+    assert_int_equal(fstatvfs(p->root_fd, &fs), 0);
+    assert_in_range(fs.f_favail, 200, 300);
+}
+
 static void another_diff_id_is_a_digest_mismatch(void **state)
 {
     struct place *p = *state;
@@ -355,6 +379,7 @@ int main(void)
         T(a_file_as_directory_is_refused),
         T(what_unpacks_to_too_much_is_refused),
         T(the_bytes_of_a_layer_are_bounded),
+        T(empty_files_do_not_take_the_last_inodes),
         T(another_diff_id_is_a_digest_mismatch),
         T(deep_and_wide_trees_can_be_removed),
     };
