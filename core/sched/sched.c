@@ -24,6 +24,7 @@ struct sched {
     struct extenders extenders;
     struct consult consult; /* while it has a pod, no other is tried */
     struct reports reports;
+    struct evictions evictions;
     struct binder binder;
     struct loop_task task;
     struct loop_timer timer; /* next back-off or expiry */
@@ -183,6 +184,18 @@ static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, c
     wake(s);
 }
 
+static void victim_stays(void *ctx, const char *victim, const char *preemptor)
+{
+    struct sched *s = ctx;
+    struct sched_placed *p = map_get(&s->state.placed, str_of(victim));
+    struct sched_item *it = sched_queue_find(&s->queue, preemptor);
+    if (p && !p->ending)
+        p->preempted = false;
+    if (it)
+        sched_queue_again(&s->queue, it);
+    wake(s);
+}
+
 /* Less important pods that were to have this node look again. */
 static void displace(struct sched *s, struct sched_node *node, const struct sched_class *by)
 {
@@ -233,7 +246,7 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
     if (p.node) {
         displace(s, p.node, it->class);
         nominate(s, it, p.node);
-        evict_all(&s->reports, &c->pod, it->profile->name, &p);
+        evict_all(&s->evictions, &c->pod, it->profile->name, &p);
     } else if (!p.undecided) {
         nominate(s, it, NULL);
     }
@@ -393,6 +406,7 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
     s->host = (struct sched_host){
         .client = c, .caches = o->caches, .state = &s->state, .extenders = s->extenders.list, .retry = retry,
         .retry_pod = retry_pod};
+    evictions_init(&s->evictions, &s->reports, victim_stays, s);
     reports_init(&s->reports, c);
     s->binder = (struct binder){
         .reports = &s->reports, .state = &s->state, .extenders = &s->extenders, .done = on_bound, .ctx = s};
@@ -423,6 +437,7 @@ void sched_free(struct sched *s)
         return;
     consult_end(&s->consult);
     reports_done(&s->reports);
+    evictions_done(&s->evictions);
     binder_done(&s->binder);
     for (size_t i = 0; i < sizeof s->listeners / sizeof s->listeners[0]; i++)
         cache_unlisten(s->listeners[i]);

@@ -323,7 +323,7 @@ struct sched_moved sched_state_pod(struct sched_state *s, const struct json *pod
     list_remove(&p->assumed_link);
     p->started_s = started_s(pod);
     set_ending(s, p, !json_absent(json_path(pod, "metadata.deletionTimestamp")));
-    p->preempted = p->ending && preempted(pod);
+    p->preempted |= p->ending && preempted(pod);
     return moved;
 }
 

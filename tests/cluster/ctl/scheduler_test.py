@@ -127,6 +127,39 @@ def preempts(c):
     expect([e["message"] for e in events] == [f"Preempted by pod {uid} on node {victim_on}"], events)
 
 
+def all_placed(c, count):
+    def settled():
+        nodes = [p["spec"].get("nodeName") for p in c.json("pods")["items"]]
+        expect(len(nodes) == count and all(nodes), nodes)
+    cluster.retry(settled, 60)
+
+
+def preempt_together(c):
+    empty(c)
+    apply(c, *[pod(f"low{i}") for i in range(60)])
+    all_placed(c, 60)
+    apply(c, {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {"name": "urgent"},
+              "spec": {"replicas": 40, "selector": {"matchLabels": {"app": "urgent"}},
+                       "template": {k: pod("urgent", priorityClassName="high")[k] for k in ("metadata", "spec")}}})
+    cluster.retry(lambda: expect(c.json("rs", "urgent")["status"]["replicas"] == 40, "all are made"), 60)
+    all_placed(c, 60)
+
+
+def victim_protected(c):
+    head = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "keep"}}
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["pods"]}
+    apply(c, {**head, "kind": "ValidatingAdmissionPolicy",
+              "spec": {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]}},
+          {**head, "kind": "ValidatingAdmissionPolicyBinding", "spec": {"policyName": "keep", "validationActions": ["Deny"]}})
+    cluster.retry(lambda: expect("denied" in c.k("delete", "pod", c.json("pods")["items"][0]["metadata"]["name"],
+                                                 "--dry-run=server", check=False), "the policy holds"), 60)
+    apply(c, pod("late", priorityClassName="high"))
+    cluster.retry(lambda: expect("PreemptionByScheduler" in str(c.json("pods")), "a victim is chosen"), 60)
+    c.k("delete", "validatingadmissionpolicybinding", "keep")
+    all_placed(c, 60)
+    c.k("delete", "rs", "urgent", "--cascade=orphan")
+
+
 def lists_by_node(c):
     def same():
         everywhere = c.json("pods")["items"]
@@ -149,5 +182,7 @@ if __name__ == "__main__":
         ("pods keep apart; the one too many says why, and goes where a taint goes away", keeps_apart),
         ("a pod with gates waits for their end", gates),
         ("an important pod takes the place that costs least", preempts),
+        ("forty important pods at once take forty places", preempt_together),
+        ("a victim that cannot be deleted is tried again", victim_protected),
         ("the list of a node's pods follows those that come and go", lists_by_node),
     ])
