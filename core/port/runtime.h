@@ -119,6 +119,7 @@ struct runtime_usage { /* of one container or pod; -1: unknown */
     int64_t fs_bytes, inodes; /* writable layers of running containers, logs, and of a pod its volumes on the disk */
     int64_t threads;
 };
+#define RUNTIME_USAGE_NO_DISK ":processes"
 #define RUNTIME_USAGE_UNKNOWN ((struct runtime_usage){-1, -1, -1, -1, -1, -1})
 struct runtime_room { /* of the file system, or the bounded tree, that a directory lies in */
     int64_t size_bytes, free_bytes, available_bytes, inodes, inodes_free;
@@ -256,7 +257,8 @@ struct runtime_ops {
     void (*plugin_open)(void *self, enum runtime_plugin_file what, const char *name, struct str input,
                         runtime_streams_fn *done, void *ctx);
 
-    /* of: a container's id, a pod's uid, or "<uid>/<volume>" (the disk alone). */
+    /* of: a container's id, a pod's uid, "<uid>/<volume>" (the disk alone) or "<uid>" RUNTIME_USAGE_NO_DISK.
+     * The last waits for no walk of directories. */
     void (*usage)(void *self, const char *of, runtime_usage_fn *done, void *ctx);
     /* `out` is a file of JSON: {"groups": [the machine, all pods, each class of them], "pods": {UID: {…,
      * "containers": {ID: {…}}}}}. Each has its cgroup's path as "id" and its files by the parts of their names

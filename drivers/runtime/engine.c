@@ -274,6 +274,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
     e->loop = o->loop;
     e->pods_dir = e->logs_dir = e->volumes_dir = e->run_dir = e->cgroup = e->log_links = e->shim_program = -1;
     list_init(&e->waiting);
+    list_init(&e->to_walk);
     buf_init(&e->message, SHIM_MSG_BYTES);
     record_boot_id(e->boot_id);
     e->next_session = (uint64_t)loop_now_ns(e->loop); /* shims still know the sessions of an earlier engine */

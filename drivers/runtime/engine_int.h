@@ -24,6 +24,8 @@ struct engine {
     unsigned settling;  /* shims that have not yet told their state */
     int64_t plugins_due_ms; /* their next GC and CHECK */
     struct list waiting; /* calls of `state` until then */
+    struct list to_walk; /* calls of `usage` that wait for a walker */
+    unsigned walkers;
     uint64_t next_session;
     char boot_id[40];
 };

@@ -12,9 +12,13 @@
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/path.h"
 
-enum { DEADLINE_MS = 20000, WALK_DEPTH = 256, LOG_PATH_BYTES = 512 };
+enum { DEADLINE_MS = 20000, WALK_DEPTH = 2048, WALKERS = 2, LOG_PATH_BYTES = 512 };
 
 struct usage_call {
+    struct list link; /* in engine.to_walk */
+    struct engine *e;
+    bool disk;
+
     /* Valid in the worker's copy of the process only. */
     const struct sandbox *pod;
     const struct task *task;
@@ -23,6 +27,7 @@ struct usage_call {
     struct runtime_usage usage;
     runtime_usage_fn *done;
     void *ctx;
+    char of[];
 };
 
 static void walk(int parent, const char *path, int depth, int64_t values[4])
@@ -87,46 +92,72 @@ void usage_of_processes(const struct task *c, int64_t values[4])
     fclose(list);
 }
 
-static int count_in_child(void *ctx, int64_t values[4])
+static void count_pod_files(const struct usage_call *u, int64_t values[4])
 {
-    const struct usage_call *u = ctx;
     const struct sandbox *p = u->pod;
     char path[LOG_PATH_BYTES];
-    struct task *c;
     snprintf(path, sizeof path, "volumes/%s", u->volume ? u->volume : ".");
     if (!u->task)
         usage_of_tree(p->dir, path, values);
     if (u->volume)
-        return 0;
+        return;
     if (!u->task) /* /etc/hosts and the like can be written too */
         usage_of_tree(p->dir, "files", values);
     snprintf(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
              u->task ? u->task->name : ".");
     usage_of_tree(p->e->logs_dir, path, values);
-    LIST_EACH(c, &p->containers, link)
+}
+
+static bool lacks_controllers(const struct usage_call *u)
+{
+    return u->usage.memory_bytes < 0 || u->usage.threads < 0;
+}
+
+static int count_in_child(void *ctx, int64_t values[4])
+{
+    const struct usage_call *u = ctx;
+    struct task *c;
+    if (u->disk)
+        count_pod_files(u, values);
+    if (u->volume)
+        return 0;
+    LIST_EACH(c, &u->pod->containers, link)
     {
         if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
             continue;
-        usage_of_tree(c->dir, ".", values); /* writable layer, VOLUMEs, termination log */
-        if (u->usage.memory_bytes < 0 || u->usage.threads < 0)
+        if (u->disk)
+            usage_of_tree(c->dir, ".", values); /* writable layer, VOLUMEs, termination log */
+        if (lacks_controllers(u))
             usage_of_processes(c, values);
     }
     return 0;
 }
 
+static void answer(struct usage_call *u, bool found)
+{
+    const struct runtime_result ok = {0, ""},
+                                gone = {-E_NOT_FOUND, "no such pod, container or volume"};
+    u->done(u->ctx, found ? &ok : &gone, found ? &u->usage : NULL);
+    mem_free(u);
+}
+
+static void walk_next(struct engine *e);
+
 static void counted(void *ctx, const struct worker_result *w)
 {
     struct usage_call *u = ctx;
-    if (w->rc == 0) {
+    struct engine *e = u->e;
+    if (w->rc == 0 && u->disk) {
         u->usage.fs_bytes = w->values[USAGE_DISK_BYTES];
         u->usage.inodes = w->values[USAGE_INODES];
-        if (u->usage.memory_bytes < 0)
-            u->usage.memory_bytes = u->usage.working_set_bytes = w->values[USAGE_RESIDENT_BYTES];
-        if (u->usage.threads < 0)
-            u->usage.threads = w->values[USAGE_THREADS];
     }
-    u->done(u->ctx, &(struct runtime_result){0, ""}, &u->usage);
-    mem_free(u);
+    if (w->rc == 0 && u->usage.memory_bytes < 0)
+        u->usage.memory_bytes = u->usage.working_set_bytes = w->values[USAGE_RESIDENT_BYTES];
+    if (w->rc == 0 && u->usage.threads < 0)
+        u->usage.threads = w->values[USAGE_THREADS];
+    e->walkers -= u->disk;
+    answer(u, true);
+    walk_next(e);
 }
 
 static void read_cgroup(struct usage_call *u)
@@ -144,24 +175,55 @@ static void read_cgroup(struct usage_call *u)
     close(fd);
 }
 
+static void begin(struct usage_call *u)
+{
+    struct engine *e = u->e;
+    const char *slash = strchr(u->of, '/');
+    u->task = engine_container(e, u->of);
+    u->pod = u->task ? u->task->pod : map_get(&e->pods, str_make(u->of, strcspn(u->of, "/:")));
+    u->volume = slash ? slash + 1 : NULL;
+    if (!u->pod || (slash && !record_name_ok(u->volume, ENGINE_UID_BYTES))) {
+        answer(u, false);
+        return;
+    }
+    if (!slash)
+        read_cgroup(u);
+    if ((u->disk || lacks_controllers(u)) &&
+        worker_run(e->loop, DEADLINE_MS, count_in_child, u, counted, u) == 0)
+        e->walkers += u->disk;
+    else
+        answer(u, true);
+}
+
+/* All pods are asked about at once, and a process for each would take the disk from the store. */
+static void walk_next(struct engine *e)
+{
+    while (e->walkers < WALKERS && !list_empty(&e->to_walk)) {
+        struct usage_call *u = LIST_FIRST(&e->to_walk, struct usage_call, link);
+        list_remove(&u->link);
+        begin(u);
+    }
+}
+
 void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx)
 {
     struct engine *e = self;
-    const char *slash = strchr(id, '/');
-    const struct task *c = engine_container(e, id);
-    const struct sandbox *p = c ? c->pod : map_get(&e->pods, str_make(id, strcspn(id, "/")));
-    if (!p || (slash && !record_name_ok(slash + 1, ENGINE_UID_BYTES))) {
-        done(ctx, &(struct runtime_result){-E_NOT_FOUND, "no such pod, container or volume"}, NULL);
-        return;
-    }
-    struct usage_call *u = mem_alloc(sizeof *u);
+    size_t size = strlen(id) + 1;
+    struct usage_call *u = mem_alloc(sizeof *u + size);
     if (!u) {
         done(ctx, &(struct runtime_result){-E_NOMEM, "out of memory"}, NULL);
         return;
     }
-    *u = (struct usage_call){p, c, slash ? slash + 1 : NULL, RUNTIME_USAGE_UNKNOWN, done, ctx};
-    if (!slash)
-        read_cgroup(u);
-    if (worker_run(e->loop, DEADLINE_MS, count_in_child, u, counted, u) < 0)
-        counted(u, &(struct worker_result){.rc = -E_INTERNAL});
+    *u = (struct usage_call){.e = e,
+                             .disk = !strstr(id, RUNTIME_USAGE_NO_DISK),
+                             .usage = RUNTIME_USAGE_UNKNOWN,
+                             .done = done,
+                             .ctx = ctx};
+    memcpy(u->of, id, size);
+    list_init(&u->link);
+    if (u->disk)
+        list_push_back(&e->to_walk, &u->link);
+    else
+        begin(u);
+    walk_next(e);
 }

@@ -138,6 +138,11 @@ static void measured(void *ctx, const struct runtime_result *r, const struct run
         evict_worst(e);
 }
 
+static bool is_of_disk(const struct shortage *s)
+{
+    return s->signal == PRESSURE_DISK || s->signal == PRESSURE_INODES;
+}
+
 static void measure_pods(struct eviction *e)
 {
     struct node *n = e->node;
@@ -149,9 +154,12 @@ static void measure_pods(struct eviction *e)
         struct pod *p = value;
         if (!p->sandbox || p->state >= POD_ENDED || p->discard)
             continue;
+        char of[UID_TEXT + sizeof RUNTIME_USAGE_NO_DISK];
+        snprintf(of, sizeof of, "%s%s", p->uid,
+                 is_of_disk(&e->shortage) ? "" : RUNTIME_USAGE_NO_DISK);
         e->waiting++;
         pod_ref(p);
-        n->runtime->ops->usage(n->runtime->self, p->uid, measured, p);
+        n->runtime->ops->usage(n->runtime->self, of, measured, p);
     }
     if (--e->waiting == 0)
         evict_worst(e);
@@ -209,6 +217,6 @@ void eviction_look(struct eviction *e, const struct machine_usage *u)
     e->shortage = s;
     events_node(n, "Warning", "EvictionThresholdMet", "Attempting to reclaim %s",
                 pressure_resource(s.signal));
-    if ((s.signal != PRESSURE_DISK && s.signal != PRESSURE_INODES) || !reclaim_disk(n))
+    if (!is_of_disk(&s) || !reclaim_disk(n))
         measure_pods(e);
 }

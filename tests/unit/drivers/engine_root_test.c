@@ -61,6 +61,41 @@ static void a_sub_path_that_is_made_is_as_writable_as_its_volume(void **state)
     expect(f, 'b', "\"uid\":1001,\"gid\":1001", BIND("/x", "volume:e/three"), "", "touch /x/f && stat -c '%a %u' /x", "777 0\n");
 }
 
+struct tally {
+    int walked, unwalked;
+    bool all;
+};
+
+static void tally_usage(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
+{
+    struct tally *t = ctx;
+    assert_int_equal(r->rc, 0);
+    t->walked += u->inodes > 300;
+    t->unwalked += u->inodes < 0 && u->threads >= 0;
+    t->all = t->walked == 50 && t->unwalked == 1;
+}
+
+static int lowest_free_fd(void)
+{
+    int fd = dup(1);
+    close(fd);
+    return fd;
+}
+
+static void deep_directories_are_counted_by_few_processes(void **state)
+{
+    struct fixture *f = *state;
+    struct tally t = {0};
+    set_empty_dir(f, -1);
+    expect(f, 'a', ROOT, BIND("/x", "volume:e"), "", "mkdir -p /x/$(seq -s/ 300)", "");
+    int before = lowest_free_fd(); /* each process costs two */
+    for (int i = 0; i < 50; i++)
+        f->rt.ops->usage(f->rt.self, TEST_UID, tally_usage, &t);
+    f->rt.ops->usage(f->rt.self, TEST_UID RUNTIME_USAGE_NO_DISK, tally_usage, &t);
+    assert_true(lowest_free_fd() < before + 50);
+    fixture_wait(f, &t.all);
+}
+
 static void files_are_for_the_pods_user_and_group(void **state)
 {
     struct fixture *f = *state;
@@ -240,6 +275,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_sub_path_that_is_made_is_as_writable_as_its_volume),
+        T(deep_directories_are_counted_by_few_processes),
         T(files_are_for_the_pods_user_and_group),
         T(a_path_of_the_machine_that_is_missing_is_made),
         T(links_to_nothing_are_filled),

@@ -442,8 +442,10 @@ static void usage(void *self, const char *id, runtime_usage_fn *done, void *ctx)
     struct runtime_usage u = RUNTIME_USAGE_UNKNOWN;
     const struct fake_container *c = by_id(of(self), id);
     for (const struct fake_usage *f = of(self)->usages; f && f->of; f++)
-        if (!strcmp(f->of, c ? c->name : id))
+        if (str_is(c ? str_of(c->name) : str_make(id, strcspn(id, ":")), f->of))
             u = f->usage;
+    if (strstr(id, RUNTIME_USAGE_NO_DISK))
+        u.fs_bytes = u.inodes = -1;
     done(ctx, &r, &u);
 }
 
