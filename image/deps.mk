@@ -65,6 +65,7 @@ flags_nghttp2 := -I$(SRC)/nghttp2/lib -DHAVE_ARPA_INET_H -DHAVE_NETINET_IN_H -DN
 N := $(SRC)/libsodium/src/libsodium
 files_sodium := $(addprefix $(N)/,crypto_sign/ed25519/ref10/keypair.c crypto_sign/ed25519/ref10/sign.c \
     crypto_sign/ed25519/ref10/open.c crypto_core/ed25519/ref10/ed25519_ref10.c \
+    crypto_scalarmult/curve25519/scalarmult_curve25519.c crypto_scalarmult/curve25519/ref10/x25519_ref10.c \
     crypto_hash/sha512/cp/hash_sha512_cp.c crypto_verify/sodium/verify.c sodium/utils.c)
 flags_sodium := -I$(N)/include/sodium -DCONFIGURED=1 -DSODIUM_STATIC -DHAVE_TI_MODE -DHAVE_EXPLICIT_BZERO \
     -DHAVE_WEAK_SYMBOLS -DNATIVE_LITTLE_ENDIAN -fno-strict-overflow
