@@ -211,8 +211,10 @@ $(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(
     $(or $(call main_of,$(t)),$(call archives_of,$(t))))))
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 # Parsers of core/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
-$(foreach t,$(FUZZ),$(eval $(call program,$(t),$(call obj,tests/lib/fuzz_replay.c) $(BUILD)/asan/core_main.a \
-    $(below_asan))))
+fakes_of = $(if $(filter %/cri_fuzz.c,$(1)),$(filter tests/unit/node/%,$(UNIT_LIB)))
+$(foreach t,$(FUZZ),$(eval $(call program,$(t),$(call obj,tests/lib/fuzz_replay.c $(call fakes_of,$(t))) \
+    $(BUILD)/asan/core_main.a $(below_asan))))
+$(foreach t,$(FUZZ),$(eval $(BUILD)/libfuzzer/$(t:.c=): $(patsubst %.c,$(BUILD)/libfuzzer/obj/%.o,$(call fakes_of,$(t)))))
 
 RUN := BUILD=$(BUILD) KEELSON=$(BUILD)/keelson ACCEL=tcg tests/lib/run
 UNIT_PROGS := $(call prog,$(UNIT))
@@ -276,7 +278,7 @@ fuzz: $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %/$(TARGET)_fuzz.c,$(FUZZ)))
 	@mkdir -p $(BUILD)/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
 	$< -max_total_time=$(TIME) -print_final_stats=1 $(BUILD)/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
 $(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/libfuzzer/core_main.a $(below_fuzz)
-	@mkdir -p $(@D) && $(call LINK_fuzz,$^)
+	@mkdir -p $(@D) && $(call LINK_fuzz,$(filter %.o,$^) $(filter-out %.o,$^))
 
 BENCH_PROGS := $(BENCH:tests/bench/%.c=$(BUILD)/bench/%)
 $(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(below_ship)

@@ -67,6 +67,15 @@ struct probe {
     struct action *action;
 };
 
+/* ---- what clients of the CRI see (cri/events.c) ---- */
+enum cri_stage { CRI_NONE, CRI_CREATED, CRI_STARTED, CRI_STOPPED, CRI_DELETED };
+
+struct cri_sandbox {
+    enum cri_stage stage;
+    uint32_t attempt;
+    int64_t created_ns;
+};
+
 /* ---- containers (container.c) ---- */
 enum container_kind { CONTAINER_INIT, CONTAINER_SIDECAR, CONTAINER_MAIN, CONTAINER_EPHEMERAL };
 
@@ -94,6 +103,7 @@ struct instance { /* one run of a container */
     bool exited;
     const char *reason; /* Completed, Error, OOMKilled, ContainerCannotRun ...; static text */
     char *message;      /* termination message, or NULL */
+    enum cri_stage stage;
 };
 
 struct usage_reading { /* of processor time */
@@ -178,6 +188,8 @@ struct pod {
     char *uid, *namespace, *name;
     enum pod_state state;
     bool is_static; /* of keelson.yaml (static_pods.h) */
+    bool manual;    /* of a client of the CRI (cri/cri.h) */
+    struct cri_sandbox sandboxes[2]; /* the newest, and the one before */
     struct object *mirror;
     struct client_call *mirror_call;
     bool api_gone;  /* the API has forgotten it */
@@ -411,5 +423,7 @@ bool container_pull_backoff(struct container *c);
 
 /* create.c: the container is made and started; ends in RUNNING, CREATE_FAILED or EXITED. */
 void container_create(struct container *c);
+/* That of a manual pod is IDLE again once it is made, until this. */
+int container_launch(struct container *c) MUST_CHECK;
 
 #endif

@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "node/admit.h"
 #include "node/containers/containers.h"
+#include "node/cri/cri.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
 #include "node/policy/policies.h"
@@ -224,6 +225,8 @@ static void check_deadline(struct step *s)
 
 static void work_running(struct step *s)
 {
+    if (s->pod->manual)
+        return;
     volumes_work(s); /* sources that changed */
     resize_work(s);
     if (!containers_work(s))
@@ -298,7 +301,7 @@ static void work_ended(struct step *s)
         pod_event(p, POD_EV_DELETE);
     else if (p->discard && !p->discarded)
         end_sandbox(p, true);
-    else if ((p->sandbox || p->addr_count) && cstr_eq(json_path_cstr(s->tree, "status.phase"), p->phase))
+    else if ((p->sandbox || p->addr_count) && (p->manual || cstr_eq(json_path_cstr(s->tree, "status.phase"), p->phase)))
         end_sandbox(p, false);
 }
 
@@ -342,6 +345,7 @@ static void work_gone(struct step *s)
 static void notice_deletion(struct step *s)
 {
     struct pod *p = s->pod;
+    p->api_gone |= p->manual && p->discard;
     bool deletion = p->api_gone || (p->object && p->object->deleting);
     if (!deletion)
         return;
@@ -384,6 +388,7 @@ static void work(void *ctx)
     works[p->state](&s);
     hostports_look(&s);
     policies_look(&s);
+    cri_look(p);
     if (p->state != POD_GONE)
         status_update(&s);
     pod_unref(p);

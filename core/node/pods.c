@@ -335,7 +335,7 @@ void pods_reconcile(struct node *n)
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         struct pod *p = value;
         struct object *o = cache_get(n->pods_cache, p->namespace, p->name);
-        if (!p->is_static && (!o || !cstr_eq(o->uid, p->uid))) {
+        if (!p->is_static && !p->manual && (!o || !cstr_eq(o->uid, p->uid))) {
             p->api_gone = true;
             pod_wake(p);
         }

@@ -193,6 +193,9 @@ enum runtime_plugin_file {
     RUNTIME_PLUGIN_CONNECT, /* name: the path of a socket below RUNTIME_KUBELET_DIR */
     RUNTIME_CDI_SPECS,      /* a file of fields: each one's path, then its content; later ones win */
     RUNTIME_PROVIDER_RUN,   /* name: a credential provider of keelson.yaml; a file of what it answered to input */
+    /* name: a container's id or a pod's uid; a file of JSON: "pid", and of a container "runtimeSpec" with
+     * the machine's paths */
+    RUNTIME_INSPECT,
 };
 #define RUNTIME_KUBELET_DIR "/var/lib/kubelet"
 
@@ -213,6 +216,7 @@ struct runtime_ops {
 
     void (*container_create)(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx);
     void (*container_start)(void *self, const char *id, runtime_done_fn *done, void *ctx);
+    /* With a pod's uid all of it is killed, whatever the signal, and pod_died follows. */
     void (*container_kill)(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
     void (*container_remove)(void *self, const char *id, runtime_done_fn *done, void *ctx);
     /* id may be a pod's uid, for its cgroup, or "/", "/burstable", "/besteffort" for those above the pods.

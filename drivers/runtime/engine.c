@@ -143,7 +143,9 @@ static void plugin_open(void *self, enum runtime_plugin_file what, const char *n
                         runtime_streams_fn *done, void *ctx)
 {
     struct engine *e = self;
-    if (e->o.plugins)
+    if (what == RUNTIME_INSPECT)
+        inspect_open(e, name, done, ctx);
+    else if (e->o.plugins)
         plugin_host_open(e->o.plugins, what, name, input, done, ctx);
     else
         engine_streams_failed(done, ctx, -E_UNSUPPORTED, "this runtime has no plug-ins");

@@ -190,6 +190,8 @@ void files_host_path(void *self, const char *path, const char *type, runtime_don
 
 /* ---- usage.c ---- */
 void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx);
+/* ---- inspect.c ---- */
+void inspect_open(struct engine *e, const char *id, runtime_streams_fn *done, void *ctx);
 /* ---- counters.c ---- */
 void counters_read(void *self, bool disks, runtime_streams_fn *done, void *ctx);
 

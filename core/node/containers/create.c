@@ -10,6 +10,7 @@
 #include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
 #include "node/containers/spec.h"
+#include "node/cri/cri.h"
 #include "node/node_int.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
@@ -89,6 +90,7 @@ static void install(struct container *c, const struct making *m)
     if (c->now.id[0]) {
         if (c->last.id[0])
             rt->ops->container_remove(rt->self, c->last.id, ignore, NULL);
+        cri_run_removed(c, &c->last);
         container_instance_clear(&c->last);
         c->last = c->now;
     }
@@ -117,7 +119,27 @@ static void created(void *ctx, const struct runtime_result *r)
     }
     install(c, m);
     events_pod(c->pod, c, "Normal", "Created", "Created container: %s", c->name);
+    if (!c->pod->manual) {
+        rt->ops->container_start(rt->self, m->id, started, m);
+        return;
+    }
+    container_enter(c, CONTAINER_IDLE);
+    pod_wake(c->pod);
+    making_free(m);
+}
+
+int container_launch(struct container *c)
+{
+    struct runtime *rt = c->pod->node->runtime;
+    struct making *m = mem_zalloc(sizeof *m);
+    if (!m)
+        return -E_NOMEM;
+    m->container = c;
+    memcpy(m->id, c->now.id, sizeof m->id);
+    container_enter(c, CONTAINER_CREATING);
+    pod_ref(c->pod);
     rt->ops->container_start(rt->self, m->id, started, m);
+    return 0;
 }
 
 static int describe(struct making *m, struct step s, struct runtime_container *ret_rc, struct err *err)

@@ -1,10 +1,13 @@
-/* What is done to a container: stop, remove, update, and the streams into it. */
+/* What is done to sandboxes and containers: stop, remove, update, and the streams into them. */
+#include <signal.h>
+
+#include "base/log.h"
 #include "node/cri/cri_int.h"
 #include "node/server/session.h"
 #include "node/server/tickets.h"
 #include "wire/url.h"
 
-enum { LOOK_MS = 50, OUTPUT_BYTES = 4 * 1024 * 1024, LONGEST_S = 365 * 24 * 3600 };
+enum { OUTPUT_BYTES = 4 * 1024 * 1024, LONGEST_S = 365 * 24 * 3600 };
 
 static int64_t seconds_as_ms(const struct cri_call *c, uint32_t number)
 {
@@ -12,9 +15,9 @@ static int64_t seconds_as_ms(const struct cri_call *c, uint32_t number)
     return 1000 * (s < 0 ? 0 : s < LONGEST_S ? s : LONGEST_S);
 }
 
-static bool find_running(struct cri_call *c, struct cri_container *ret_container)
+static bool find_running(struct cri_call *c, struct cri_object *ret_container)
 {
-    if (!cri_find_container(c, ret_container))
+    if (!cri_find(c, CRI_CONTAINER, ret_container))
         return false;
     if (cri_running(ret_container))
         return true;
@@ -22,46 +25,79 @@ static bool find_running(struct cri_call *c, struct cri_container *ret_container
     return false;
 }
 
-static void await_exit(void *ctx)
+/* One that is being started is stopped once it runs. */
+static bool has_stopped(struct cri_call *c, const struct cri_object *k, int64_t grace_ms,
+                        cri_method_fn *again)
 {
-    struct cri_call *c = ctx;
-    struct cri_container k;
-    if (!cri_find_container(c, &k))
-        return;
-    if (c->grpc && cri_running(&k))
-        loop_timer_set(c->node->loop, &c->timer, LOOK_MS);
-    else
-        cri_answer(c);
+    if (k->run != &k->of->now || k->run->exited || !container_alive(k->of))
+        return true;
+    container_stop(k->of, grace_ms, NULL);
+    cri_await(c, k->pod, again);
+    return false;
 }
 
 /* Its restart policy decides what follows. */
 void cri_stop_container(struct cri_call *c)
 {
-    struct cri_container k;
-    if (!cri_find_container(c, &k))
-        return;
-    if (cri_running(&k))
-        container_stop(k.of, seconds_as_ms(c, 2), NULL);
-    loop_timer_init(&c->timer, await_exit, c);
-    await_exit(c);
+    struct cri_object k;
+    if (cri_find(c, CRI_CONTAINER | CRI_OR_DONE, &k) &&
+        has_stopped(c, &k, seconds_as_ms(c, 2), cri_stop_container))
+        cri_answer(c);
 }
 
+/* The pod's status goes on telling how it ended. */
 void cri_remove_container(struct cri_call *c)
 {
     struct runtime *rt = c->node->runtime;
-    struct cri_container k;
-    if (!cri_find_container(c, &k))
+    struct cri_object k;
+    if (!cri_find(c, CRI_CONTAINER | CRI_OR_DONE, &k) ||
+        !has_stopped(c, &k, 0, cri_remove_container))
         return;
-    if (k.run == &k.of->now) {
-        cri_fail(c, GRPC_FAILED_PRECONDITION,
-                 "this is the newest run of container %s, which the status of pod %s rests on: "
-                 "delete the pod",
-                 k.of->name, k.of->pod->name);
+    cri_run_removed(k.of, k.run);
+    rt->ops->container_remove(rt->self, k.run->id, cri_done, c);
+}
+
+static void killed(void *ctx, const struct runtime_result *r)
+{
+    (void)ctx;
+    if (r->rc < 0 && r->rc != -E_NOT_FOUND)
+        log_warn("stopping a sandbox: %s", r->message);
+}
+
+/* To the kubelet it has died: a pod that is to run gets another. */
+static bool sandbox_has_stopped(struct cri_call *c, const struct cri_object *o,
+                                cri_method_fn *again)
+{
+    struct runtime *rt = c->node->runtime;
+    if (!cri_running(o))
+        return true;
+    rt->ops->container_kill(rt->self, o->pod->uid, SIGKILL, killed, NULL);
+    cri_await(c, o->pod, again);
+    return false;
+}
+
+void cri_stop_pod(struct cri_call *c)
+{
+    struct cri_object o;
+    if (cri_find(c, CRI_SANDBOX | CRI_OR_DONE, &o) && sandbox_has_stopped(c, &o, cri_stop_pod))
+        cri_answer(c);
+}
+
+void cri_remove_pod(struct cri_call *c)
+{
+    struct cri_object o;
+    if (!cri_find(c, CRI_SANDBOX | CRI_OR_DONE, &o) || !sandbox_has_stopped(c, &o, cri_remove_pod))
+        return;
+    struct pod *p = o.pod;
+    if (o.sandbox != p->sandboxes || (p->state < POD_STOPPING && !p->manual)) {
+        cri_advance(&o, CRI_DELETED); /* volumes and logs pass to the next one */
+        cri_answer(c);
         return;
     }
-    rt->ops->container_remove(rt->self, k.run->id, cri_done, c);
-    container_instance_clear(k.run);
-    pod_wake(k.of->pod);
+    if (!p->discard)
+        pod_wake(p);
+    p->discard = true;
+    cri_await(c, p, cri_remove_pod);
 }
 
 void cri_update_container(struct cri_call *c)
@@ -72,7 +108,7 @@ void cri_update_container(struct cri_call *c)
     struct runtime *rt = c->node->runtime;
     struct buf text CLEANUP_BUF = {0};
     struct protowire_field f;
-    struct cri_container k;
+    struct cri_object k;
     if (!find_running(c, &k))
         return;
     struct arena *a = &c->memory;
@@ -152,7 +188,7 @@ static void on_late(void *ctx)
 void cri_exec_sync(struct cri_call *c)
 {
     static const struct session_sink sink = {on_output, on_output_end, NULL, on_over};
-    struct cri_container k;
+    struct cri_object k;
     struct gathered *g = find_running(c, &k) ? cri_state(c, sizeof *g) : NULL;
     if (!g)
         return;
@@ -207,7 +243,7 @@ static void answer_with_url(struct cri_call *c, struct ticket_target t, const ch
 void cri_exec(struct cri_call *c)
 {
     static const char *const flags[7] = {[3] = "tty", "stdin", "stdout", "stderr"};
-    struct cri_container k;
+    struct cri_object k;
     if (find_running(c, &k))
         answer_with_url(c, (struct ticket_target){k.of->pod->uid, k.run->id, .exec = true}, flags);
 }
@@ -215,14 +251,14 @@ void cri_exec(struct cri_call *c)
 void cri_attach(struct cri_call *c)
 {
     static const char *const flags[7] = {[2] = "stdin", "tty", "stdout", "stderr"};
-    struct cri_container k;
+    struct cri_object k;
     if (find_running(c, &k))
         answer_with_url(c, (struct ticket_target){k.of->pod->uid, k.run->id, .exec = false}, flags);
 }
 
 void cri_port_forward(struct cri_call *c)
 {
-    const struct pod *p = cri_find_pod(c);
-    if (p)
-        answer_with_url(c, (struct ticket_target){.pod_uid = p->uid}, NULL);
+    struct cri_object o;
+    if (cri_find(c, CRI_SANDBOX, &o))
+        answer_with_url(c, (struct ticket_target){.pod_uid = o.pod->uid}, NULL);
 }

@@ -6,7 +6,7 @@
 #include "node/network/network.h"
 #include "node/server/session.h"
 
-static cri_method_fn version, status, runtime_config, refuse;
+static cri_method_fn version, status, runtime_config;
 
 #define RUNTIME "/runtime.v1.RuntimeService/"
 #define IMAGES  "/runtime.v1.ImageService/"
@@ -33,11 +33,12 @@ static const struct {
     {RUNTIME "ListContainerStats", cri_list_container_stats},
     {RUNTIME "PodSandboxStats", cri_pod_stats},
     {RUNTIME "ListPodSandboxStats", cri_list_pod_stats},
-    {RUNTIME "RunPodSandbox", refuse},
-    {RUNTIME "StopPodSandbox", refuse},
-    {RUNTIME "RemovePodSandbox", refuse},
-    {RUNTIME "CreateContainer", refuse},
-    {RUNTIME "StartContainer", refuse},
+    {RUNTIME "RunPodSandbox", cri_run_pod},
+    {RUNTIME "StopPodSandbox", cri_stop_pod},
+    {RUNTIME "RemovePodSandbox", cri_remove_pod},
+    {RUNTIME "CreateContainer", cri_create_container},
+    {RUNTIME "StartContainer", cri_start_container},
+    {RUNTIME "GetContainerEvents", cri_events},
     {IMAGES "ListImages", cri_list_images},
     {IMAGES "ImageStatus", cri_image_status},
     {IMAGES "PullImage", cri_pull_image},
@@ -47,13 +48,6 @@ static const struct {
 
 enum { METHODS = sizeof methods / sizeof methods[0], CGROUPFS = 1 };
 
-struct cri {
-    struct node *node;
-    struct grpc_server *server;
-    struct grpc_method table[METHODS + 1];
-    struct list calls;
-};
-
 /* ---- calls ---- */
 
 static void call_free(struct cri_call *c)
@@ -61,6 +55,8 @@ static void call_free(struct cri_call *c)
     list_remove(&c->link);
     loop_timer_cancel(c->node->loop, &c->timer);
     session_drop(c->session);
+    if (c->pod)
+        pod_unref(c->pod);
     buf_done(&c->out);
     arena_done(&c->memory);
     mem_free(c);
@@ -94,6 +90,30 @@ void cri_done(void *call, const struct runtime_result *r)
         cri_answer(call);
 }
 
+void cri_refuse(struct cri_call *c, const struct err *err)
+{
+    cri_fail(c, err->code == E_UNSUPPORTED ? GRPC_UNIMPLEMENTED : GRPC_INVALID_ARGUMENT, "%s",
+             err->text);
+}
+
+static void on_resume(void *ctx)
+{
+    struct cri_call *c = ctx;
+    cri_method_fn *resume = c->resume;
+    c->resume = NULL;
+    resume(c);
+}
+
+void cri_await(struct cri_call *c, struct pod *p, cri_method_fn *resume)
+{
+    pod_ref(p);
+    if (c->pod)
+        pod_unref(c->pod);
+    c->pod = p;
+    c->resume = resume;
+    loop_timer_init(&c->timer, on_resume, c);
+}
+
 void *cri_state(struct cri_call *c, size_t size_bytes)
 {
     void *state = c->state = arena_zalloc(&c->memory, size_bytes);
@@ -111,17 +131,19 @@ void cri_put_value(struct buf *out, uint32_t number, int64_t value)
     proto_wrap(out, number, from);
 }
 
-static void on_call(void *ctx, struct grpc_call *grpc, struct str request)
+void cri_begin(struct cri *cri, const struct grpc_method *method, struct grpc_call *grpc,
+               struct str request)
 {
-    struct cri *cri = ctx;
     struct cri_call *c = mem_alloc(sizeof *c);
     if (!c) {
-        grpc_finish(grpc, GRPC_INTERNAL, "out of memory");
+        if (grpc)
+            grpc_finish(grpc, GRPC_INTERNAL, "out of memory");
         return;
     }
     *c = (struct cri_call){.node = cri->node, .grpc = grpc};
     list_push_back(&cri->calls, &c->link);
-    grpc_call_set_ctx(grpc, c);
+    if (grpc)
+        grpc_call_set_ctx(grpc, c);
     grpc_message_init(&c->out);
     arena_init(&c->memory, LIMIT_RECONCILE_ARENA);
     c->request = arena_str(&c->memory, request);
@@ -130,14 +152,19 @@ static void on_call(void *ctx, struct grpc_call *grpc, struct str request)
     else if (!proto_well_formed(request))
         cri_fail(c, GRPC_INVALID_ARGUMENT, "the request is no protobuf message");
     else
-        methods[grpc_call_method(grpc) - cri->table].fn(c);
+        methods[method - cri->table].fn(c);
+}
+
+static void on_call(void *ctx, struct grpc_call *grpc, struct str request)
+{
+    cri_begin(ctx, grpc_call_method(grpc), grpc, request);
 }
 
 static void on_gone(void *ctx, struct grpc_call *grpc)
 {
     struct cri_call *c = grpc_call_ctx(grpc);
     (void)ctx;
-    if (c && c->session)
+    if (c && (c->session || c->subscribed))
         call_free(c);
     else if (c)
         c->grpc = NULL;
@@ -190,19 +217,11 @@ static void runtime_config(struct cri_call *c)
     cri_answer(c);
 }
 
-static void refuse(struct cri_call *c)
-{
-    cri_fail(c, GRPC_UNIMPLEMENTED,
-             "%s is not supported: the pods of this node are its kubelet's; make and delete them "
-             "through the API, or as static pods",
-             grpc_call_method(c->grpc)->path + strlen(RUNTIME));
-}
-
 /* ---- life ---- */
 
 int cri_new(struct node *n, int listen_fd, struct cri **ret_cri)
 {
-    struct cri *cri = mem_zalloc(sizeof *cri);
+    struct cri *cri = mem_zalloc(sizeof *cri + (METHODS + 1) * sizeof cri->table[0]);
     if (!cri)
         return -E_NOMEM;
     cri->node = n;

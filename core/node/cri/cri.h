@@ -1,7 +1,10 @@
 /*
  * The Container Runtime Interface (runtime.v1) for tools such as crictl. The kubelet itself does
- * not speak it: it answers here for the runtime, which as root parses nothing. A sandbox's id is
- * its pod's uid. Pods and containers come from the API only, so calls that make one are refused.
+ * not speak it: it answers here for the runtime, which as root parses nothing.
+ *
+ * A sandbox that a client makes is a pod with `manual` set: the API does not know it, its
+ * containers begin and end at the client's word alone, and the next start of this role removes it
+ * as an orphan.
  */
 #ifndef NODE_CRI_CRI_H
 #define NODE_CRI_CRI_H
@@ -13,5 +16,9 @@ int cri_new(struct node *n, int listen_fd, struct cri **ret_cri) MUST_CHECK;
 void cri_free(struct cri *cri); /* accepts NULL */
 void cri_exec_exited(struct cri *cri, uint64_t session,
                      const struct runtime_exit *e); /* likewise */
+
+/* After each step of a pod, also before the socket is open. */
+void cri_look(struct pod *p);
+void cri_run_removed(struct container *of, struct instance *run);
 
 #endif

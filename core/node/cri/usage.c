@@ -14,24 +14,24 @@ struct round {
     size_t pod_from, linux_from; /* where it, and its member `linux`, begin */
 };
 
-static void add(struct cri_call *c, struct pod *p, const struct cri_container *k)
+static void add(struct cri_call *c, const struct cri_object *o)
 {
+    struct pod *p = o->pod;
     struct round *r = c->state;
     struct buf attributes CLEANUP_BUF = {0};
-    struct subject *s =
-        (k ? cri_running(k) : p->sandbox) ? arena_alloc(&c->memory, sizeof *s) : NULL;
+    struct subject *s = cri_running(o) ? arena_alloc(&c->memory, sizeof *s) : NULL;
     if (!s)
         return;
     buf_init(&attributes, GRPC_MESSAGE_MAX);
-    cri_put_identity(&attributes, p, k, 2, 3);
-    *s = (struct subject){.id = arena_strdup(&c->memory, k ? k->run->id : p->uid),
+    cri_put_identity(&attributes, o, 2, 3);
+    *s = (struct subject){.id = arena_strdup(&c->memory, o->run ? o->run->id : p->uid),
                           .attributes = arena_str(&c->memory, buf_str(&attributes)),
-                          .is_pod = !k};
+                          .is_pod = !o->run};
     c->memory.failed |= attributes.failed;
     *r->end = s;
     r->end = &s->next;
-    for (size_t i = 0; !k && i < p->container_count; i++)
-        add(c, p, &(struct cri_container){p->containers[i], &p->containers[i]->now});
+    for (size_t i = 0; !o->run && i < p->container_count; i++)
+        add(c, &(struct cri_object){p, o->sandbox, p->containers[i], &p->containers[i]->now});
 }
 
 /* A message with the time in field 1, `first` in field `at`, and `fourth` in field 4. */
@@ -99,8 +99,8 @@ static void begin(struct cri_call *c, bool pods, const struct cri_filter *f)
 
 void cri_container_stats(struct cri_call *c)
 {
-    struct cri_container k;
-    if (cri_find_container(c, &k))
+    struct cri_object k;
+    if (cri_find(c, CRI_CONTAINER, &k))
         begin(c, false, &(struct cri_filter){.container = str_of(k.run->id)});
 }
 
@@ -112,9 +112,9 @@ void cri_list_container_stats(struct cri_call *c)
 
 void cri_pod_stats(struct cri_call *c)
 {
-    const struct pod *p = cri_find_pod(c);
-    if (p)
-        begin(c, true, &(struct cri_filter){.pod = str_of(p->uid)});
+    struct cri_object o;
+    if (cri_find(c, CRI_SANDBOX, &o))
+        begin(c, true, &(struct cri_filter){.pod = proto_bytes(c->request, 1)});
 }
 
 void cri_list_pod_stats(struct cri_call *c)

@@ -96,7 +96,7 @@ static void add_rows(struct taking *t)
     set(s, root, "memory.working_set", s->machine.working_set_bytes);
     for (struct json *j = json_first(json_get(t->document, "pods")); j; j = j->next) {
         struct pod *p = pods_get(s->node, j->key.p);
-        if (p)
+        if (p && !p->manual)
             add_pod(t, p, j);
     }
 }

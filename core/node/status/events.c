@@ -302,6 +302,11 @@ void events_pod(struct pod *p, const struct container *c, const char *type, cons
     va_start(ap, fmt);
     vsnprintf(message, sizeof message, fmt, ap);
     va_end(ap);
+    if (p->manual) { /* its client hears why it cannot be made; the API hears nothing */
+        if (p->state == POD_PREPARING && cstr_eq(type, "Warning"))
+            node_text_set(&p->message, message);
+        return;
+    }
     if (c)
         snprintf(on.field_path, sizeof on.field_path, "spec.%s{%s}",
                  container_list(c), c->name);

@@ -41,7 +41,7 @@ void status_gather(struct pod *p)
 /* The object of the API that has its status, or NULL. */
 static const struct object *shown(const struct pod *p)
 {
-    return p->is_static ? p->mirror : p->api_gone ? NULL : p->object;
+    return p->is_static ? p->mirror : p->api_gone || p->manual ? NULL : p->object;
 }
 
 bool status_pending(const struct pod *p)

@@ -221,6 +221,8 @@ static void container_kill(void *self, const char *id, int signal, runtime_done_
     done_later(rt, done, ctx, NULL);
     if (c && !rt->ignore_kill && (signal == SIGKILL || !rt->ignore_term))
         end(rt, c, 128 + signal, signal);
+    if (!c)
+        rt->events->pod_died(rt->events_ctx, id);
 }
 
 static void container_remove(void *self, const char *id, runtime_done_fn *done, void *ctx)

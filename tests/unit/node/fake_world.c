@@ -134,7 +134,14 @@ static void close_fd(void *ctx, int fd)
     close(fd);
 }
 
-static const struct net_ops net_ops = {.connect = connect_pair, .connect_result = connected, .accept = accept_pending, .read = read_fd,
+static int listen_nowhere(void *ctx, const struct net_addr *at, int backlog, int *ret_fd)
+{
+    (void)ctx, (void)at, (void)backlog, (void)ret_fd;
+    return -E_UNSUPPORTED;
+}
+
+static const struct net_ops net_ops = {.listen = listen_nowhere,
+                                       .connect = connect_pair, .connect_result = connected, .accept = accept_pending, .read = read_fd,
                                        .write = write_fd, .shutdown_write = shutdown_fd, .close = close_fd};
 
 int world_connect(struct world *w)

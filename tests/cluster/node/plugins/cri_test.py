@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
@@ -17,6 +18,9 @@ import pods  # noqa: E402
 import steps  # noqa: E402
 import websocket  # noqa: E402
 from host_node import HostNode  # noqa: E402
+
+SANDBOX = {"metadata": {"name": "manual", "namespace": "default", "uid": "u", "attempt": 1}, "log_directory": "/tmp", "linux": {}}
+SLEEPER = {"metadata": {"name": "k"}, "image": {"image": "busybox"}, "command": ["sleep", "1000"], "log_path": "k.0.log"}
 
 
 class Node(HostNode):
@@ -60,7 +64,7 @@ def version_and_info(n: Node) -> None:
 
 
 def pods_ps_inspect_and_logs(n: Node) -> None:
-    for pod in (pods.pod("web", "httpd -p 8080; exec cat", container={"stdin": True}, nodeName=""),
+    for pod in (pods.pod("web", "httpd -p 8080; exec cat", {"emptyDir": {}}, container={"stdin": True}, nodeName=""),
                 pods.pod("done", "echo bye; exit 3", nodeName="", restartPolicy="Never")):
         cluster.retry(lambda: n.k("apply", "-f", "-", input=json.dumps(pod)), 60)
     n.k("wait", "--for=condition=Ready", "pod/web")
@@ -120,15 +124,96 @@ def stats(n: Node) -> None:
     assert n.cri("PodSandboxStats", pod_sandbox_id=pod.attributes.id).stats.attributes == pod.attributes
 
 
+def inspect_tells_pids_mounts_and_the_specification(n: Node) -> None:
+    answer = n.cri("ContainerStatus", container_id=n.web, verbose=True)
+    info = json.loads(answer.info["info"])
+    process = Path(f"/proc/{info['pid']}")
+    assert f"NSpid:\t{info['pid']}\t" in (process / "status").read_text() and (process / "cmdline").read_text() == "cat\0", info
+    assert f"0::{info['runtimeSpec']['linux']['cgroupsPath']}\n" in (process / "cgroup").read_text(), info
+    assert info["runtimeSpec"]["process"]["args"][:2] == ["sh", "-c"], info
+    mounts = {m.container_path: m for m in answer.status.mounts}
+    for path in ("/v", "/etc/hosts", "/dev/termination-log"):
+        assert os.path.samefile(mounts[path].host_path, f"{process}/root{path}") and not mounts[path].readonly, mounts
+    assert mounts["/var/run/secrets/kubernetes.io/serviceaccount"].readonly
+    sandbox = json.loads(n.cri("PodSandboxStatus", pod_sandbox_id=info["sandboxID"], verbose=True).info["info"])
+    assert os.path.samefile(f"/proc/{sandbox['pid']}/ns/net", process / "ns/net")
+
+
 def stop_and_rm(n: Node) -> None:
     old = n.web
-    n.refuses("newest run", "RemoveContainer", container_id=old)
     n.cri("StopContainer", container_id=old)
     assert n.cri("ContainerStatus", container_id=old).status.exit_code == 137
     assert pods.until(lambda: n.containers("web"), len)[0].metadata.attempt == 1
-    n.cri("RemoveContainer", container_id=old)
-    assert not n.containers("web", "EXITED")
-    n.refuses("RunPodSandbox is not supported", "RunPodSandbox")
+    for name in (old, old, n.containers("done", "EXITED")[0].id):
+        n.cri("RemoveContainer", container_id=name)
+    assert not n.containers("web", "EXITED") and not n.containers("done", "EXITED")
+    n.k("wait", "--for=jsonpath={.status.containerStatuses[0].state.terminated.exitCode}=3", "pod/done")
+
+
+def after_stopp_and_rmp_the_kubelet_makes_another_sandbox(n: Node) -> None:
+    def sandboxes(app: str) -> list[tuple[int, int]]:
+        return [(s.metadata.attempt, s.state) for s in n.cri("ListPodSandbox", filter={"label_selector": {"app": app}}).items]
+    n.k("apply", "-f", "-", input=json.dumps(pods.pod("again", volume={"emptyDir": {}}, nodeName="")))
+    old, = pods.until(lambda: n.containers("again"), len)
+    n.cri("ExecSync", container_id=old.id, cmd=["touch", "/v/kept"])
+    n.refuses("kubectl debug", "CreateContainer", pod_sandbox_id=old.pod_sandbox_id, config=SLEEPER)
+    n.cri("StopPodSandbox", pod_sandbox_id=old.pod_sandbox_id[:13])
+    assert n.cri("ContainerStatus", container_id=old.id).status.exit_code == 137
+    new, = pods.until(lambda: n.containers("again"), len)
+    pods.same(sandboxes("again"), [(1, n.api.SANDBOX_READY), (0, n.api.SANDBOX_NOTREADY)])
+    for name in (old.pod_sandbox_id, n.k("get", "pod/done", "-o", "jsonpath={.metadata.uid}")):
+        n.cri("RemovePodSandbox", pod_sandbox_id=name)
+    pods.same((sandboxes("again"), sandboxes("done")), ([(1, n.api.SANDBOX_READY)], []))
+    assert n.cri("ExecSync", container_id=new.id, cmd=["ls", "/v"]).stdout == b"kept\n"
+
+
+def runp_create_start_and_their_events(n: Node) -> None:
+    events = n.channel.unary_stream("/runtime.v1.RuntimeService/GetContainerEvents")(b"", timeout=200)
+    n.cri("Version")  # on the same connection, so the subscription has arrived
+    sandbox = n.cri("RunPodSandbox", config={**SANDBOX, "hostname": "own", "dns_config": {"options": ["ndots:7"]}}).pod_sandbox_id
+    script = "echo $(hostname) $A $(id -u) $PWD $(cat /etc/resolv.conf) $(ls /v/sh); touch /v/no /no 2>&1 | grep -c Read-only; exec sleep 1000"
+    config = {**SLEEPER, "command": ["sh", "-c"], "args": [script], "working_dir": "/bin", "labels": {"a": "b"},
+              "envs": [{"key": "hostname", "value": "wrong"}, {"key": "A", "value": "$$"}],
+              "mounts": [{"container_path": "/v", "host_path": n.data + "/v", "readonly": True}],
+              "linux": {"security_context": {"run_as_user": {"value": 7}, "readonly_rootfs": True}}}
+    os.makedirs(n.data + "/v/sh/mounted")
+    one = n.cri("CreateContainer", pod_sandbox_id=sandbox, config=config).container_id
+    status = n.cri("ContainerStatus", container_id=one).status
+    assert (status.state, dict(status.labels)) == (n.api.CONTAINER_CREATED, {"a": "b"}), status
+    n.refuses("is in use", "CreateContainer", pod_sandbox_id=sandbox, config=config)
+    n.cri("StartContainer", container_id=one)
+    n.refuses("started before", "StartContainer", container_id=one)
+    log = pods.until(Path(status.log_path).read_text, lambda text: text.count("\n") == 2)
+    pods.same([line.split(" F ")[1] for line in log.splitlines()], ["own $$ 7 /bin options ndots:7 mounted", "2"])
+    status = n.cri("PodSandboxStatus", pod_sandbox_id=sandbox).status
+    assert (status.metadata.uid, status.metadata.attempt) == ("u", 1), status
+    assert f" {status.network.ip}/".encode() in n.cri("ExecSync", container_id=one, cmd=["ip", "addr"]).stdout
+    assert "manual" not in n.k("get", "pods,events", "-A")
+    n.cri("RemovePodSandbox", pod_sandbox_id=sandbox)
+    assert not os.path.exists(f"{n.data}/node/pods/{sandbox}")
+    heard = ((e.container_id, e.container_event_type) for e in map(n.api.ContainerEventResponse.FromString, events)
+             if e.pod_sandbox_status.id == sandbox)
+    pods.same([next(heard) for _ in range(8)], [(sandbox, 0), (sandbox, 1), (one, 0), (one, 1), (one, 2), (sandbox, 2), (one, 3), (sandbox, 3)])
+    events.cancel()
+
+
+def what_cannot_be_made_is_refused_and_leaves_its_name_free(n: Node) -> None:
+    n.refuses("metadata: name: must be", "RunPodSandbox", config={"metadata": {"name": "../a", "namespace": "b"}})
+    n.refuses("linux: cgroup_parent: not supported", "RunPodSandbox", config={**SANDBOX, "linux": {"cgroup_parent": "/a"}})
+    n.refuses("vm.swappiness", "RunPodSandbox", config={**SANDBOX, "linux": {"sysctls": {"vm.swappiness": "x"}}})
+    n.refuses("tcp_syncookies", "RunPodSandbox", config={**SANDBOX, "linux": {"sysctls": {"net.ipv4.tcp_syncookies": "x"}}})
+    n.refuses('no runtime for "runsc"', "RunPodSandbox", config=SANDBOX, runtime_handler="runsc")
+    sandbox = n.cri("RunPodSandbox", config=SANDBOX).pod_sandbox_id
+    n.refuses("pull it first", "CreateContainer", pod_sandbox_id=sandbox, config={**SLEEPER, "image": {"image": "absent"}})
+    n.refuses("privileged sandbox", "CreateContainer", pod_sandbox_id=sandbox, config={**SLEEPER, "linux": {"security_context": {"privileged": True}}})
+    one = n.cri("CreateContainer", pod_sandbox_id=sandbox, config={**SLEEPER, "command": ["nowhere"]}).container_id
+    n.refuses("nowhere", "StartContainer", container_id=one)
+    n.cri("RemoveContainer", container_id=one)
+    one = n.cri("CreateContainer", pod_sandbox_id=sandbox, config=SLEEPER).container_id
+    n.cri("StopPodSandbox", pod_sandbox_id=sandbox)
+    n.refuses("not running", "StartContainer", container_id=one)
+    n.cri("RemovePodSandbox", pod_sandbox_id=sandbox)
+    pods.until(lambda: os.listdir(n.data + "/node/pods"), lambda left: len(left) == 2)
 
 
 def images_pull_and_rmi(n: Node) -> None:
@@ -149,7 +234,9 @@ if __name__ == "__main__":
     node = Node()
     try:
         sys.exit(steps.run([version_and_info, pods_ps_inspect_and_logs, exec_in_one_call, exec_attach_and_port_forward_by_urls_that_work_once,
-                            exec_does_not_wait_for_a_child_that_keeps_its_output, stats, stop_and_rm, images_pull_and_rmi], node))
+                            exec_does_not_wait_for_a_child_that_keeps_its_output, stats, inspect_tells_pids_mounts_and_the_specification,
+                            stop_and_rm, after_stopp_and_rmp_the_kubelet_makes_another_sandbox, runp_create_start_and_their_events,
+                            what_cannot_be_made_is_refused_and_leaves_its_name_free, images_pull_and_rmi], node))
     finally:
         node.stop()
         shutil.rmtree(node.data, ignore_errors=True)

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "drivers/runtime/cgroup.h"
-#include "drivers/runtime/usage.h"
+#include "drivers/runtime/observe/usage.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/path.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/limits.h"
 #include "codec/json.h"
-#include "drivers/runtime/usage.h"
+#include "drivers/runtime/observe/usage.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/path.h"
 #include "port/file.h"
