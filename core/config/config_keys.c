@@ -233,6 +233,8 @@ const struct config_key config_keys[] = {
      .otherwise = "65534", .meaning = "its user and group id; it has no capabilities, even as 0"},
     {"images.credential_providers.*.cache_seconds", .type = CONFIG_INTEGER, .most = INT32_MAX,
      .otherwise = "0", .meaning = "how long an answer without `cacheDuration` is used"},
+    {"images.credential_providers.*.timeout_seconds", .type = CONFIG_INTEGER, .least = 1,
+     .most = 600, .otherwise = "60", .meaning = "after this it is killed, and the pull goes on"},
 
     {"api", .type = CONFIG_OBJECT},
     {"api.fronts", .type = CONFIG_INTEGER, KEEP(fronts), .least = 1, .most = ROLE_FRONTS,

@@ -57,7 +57,7 @@ void image_job_finish(struct image_job *j, int rc, const char *message)
 {
     struct images *im = j->images;
     char text[640];
-    im->active = NULL;
+    list_remove(&j->link);
     clean_up(j, rc);
     if (rc == 0) {
         images_answer(j->done, j->ctx, image_store_find(im->store, j->loaded), j->name);
@@ -270,7 +270,7 @@ void image_job_start(struct image_job *j)
     struct err err = {0};
     for (size_t i = 0; i < IMAGE_WORKERS; i++)
         j->sources[i].job = j->unpackers[i].job = j;
-    int rc = image_store_scratch_begin(j->images->store, &j->scratch_fd, &err);
+    int rc = (j->name ? image_store_empty_open : image_store_scratch_begin)(j->images->store, &j->scratch_fd, &err);
     if (rc == 0)
         rc = j->archive_fd >= 0 ? start_load(j, &err) : image_job_start_pull(&j->sources[0], &err);
     if (rc < 0)

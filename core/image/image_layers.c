@@ -4,6 +4,8 @@
  *   WANTED -> FETCHING -> FETCHED -> UNPACKING -> UNPACKED -> KEPT
  *
  * A layer is kept only after those below it, so that a pull that fails leaves no stray ones.
+ * Of several jobs that want a layer one claims it. Each claims from its lowest layer up and stops
+ * at another's, so it can finish what it has claimed: no two wait for each other.
  */
 #include <unistd.h>
 
@@ -19,6 +21,32 @@ bool image_layer_needless(const struct image_job *j, size_t i)
         if (cstr_eq(j->plan->diff_ids[k], j->plan->diff_ids[i]))
             return true;
     return image_store_has_layer(j->images->store, j->plan->diff_ids[i]);
+}
+
+bool image_layer_wanted(struct images *im, const char *diff_id, bool claimed)
+{
+    struct image_job *j;
+    LIST_EACH(j, &im->active, link)
+    for (size_t i = 0; j->plan && i < (claimed ? j->plan->claimed : j->plan->layer_count); i++)
+        if ((!claimed || j->plan->states[i] != LAYER_KEPT) &&
+            cstr_eq(j->plan->diff_ids[i], diff_id))
+            return true;
+    return false;
+}
+
+static void claim(struct image_job *j)
+{
+    struct images *im = j->images;
+    struct image_plan *p = j->plan;
+    for (; p->claimed < p->layer_count; p->claimed++) {
+        const char *diff_id = p->diff_ids[p->claimed];
+        if (image_layer_needless(j, p->claimed))
+            p->states[p->claimed] = LAYER_KEPT;
+        else if (image_layer_wanted(im, diff_id, true) ||
+                 (im->sweeper && cstr_eq(im->sweeping, diff_id)))
+            break;
+    }
+    p->held_up = p->claimed < p->layer_count;
 }
 
 /* One that has a process, if there is such a one. */
@@ -124,6 +152,7 @@ static int keep(struct image_job *j, size_t i, struct err *err)
     p->states[i] = LAYER_KEPT;
     close(p->layer_fds[i]);
     p->layer_fds[i] = -1;
+    loop_defer(j->images->o.loop, &j->images->next); /* others may wait for it */
     if (j->neighbors)
         image_store_blob_keep(j->images->store, p->diff_ids[i]);
     else
@@ -136,7 +165,8 @@ int image_layers_work(struct image_job *j, struct err *err)
     struct image_plan *p = j->plan;
     bool all_kept = true;
     int rc = 0;
-    for (size_t i = 0; rc == 0 && i < p->layer_count; i++) {
+    claim(j);
+    for (size_t i = 0; rc == 0 && i < p->claimed; i++) {
         if (p->states[i] == LAYER_WANTED)
             rc = start_fetch(j, i, err);
         else if (p->states[i] == LAYER_FETCHED)
@@ -145,13 +175,13 @@ int image_layers_work(struct image_job *j, struct err *err)
             rc = keep(j, i, err);
         all_kept = all_kept && p->states[i] == LAYER_KEPT;
     }
-    return rc < 0 ? rc : all_kept;
+    return rc < 0 ? rc : all_kept && !p->held_up;
 }
 
 void image_layers_abort(struct image_job *j, bool to_resume)
 {
     const struct image_plan *p = j->plan;
-    for (size_t i = 0; i < p->layer_count; i++) {
+    for (size_t i = 0; i < p->claimed; i++) {
         if (p->states[i] == LAYER_UNPACKING || p->states[i] == LAYER_UNPACKED)
             image_store_layer_abort(j->images->store, p->diff_ids[i]);
         if (p->layer_fds[i] >= 0 &&

@@ -46,21 +46,39 @@ static void refuse(runtime_image_fn *done, void *ctx, int rc, const char *messag
 
 /* ---- the queue ---- */
 
+/* Neither one image nor one registry takes all places. Loads have no name, and one directory. */
+static bool has_place(struct images *im, const struct image_job *j)
+{
+    unsigned all = 0, of_registry = 0;
+    struct image_job *other;
+    LIST_EACH (other, &im->active, link) {
+        if (j->name ? other->name && cstr_eq(j->name, other->name) : !other->name)
+            return false;
+        all++;
+        of_registry += other->registry == j->registry;
+    }
+    return all < IMAGES_AT_ONCE && of_registry < IMAGES_AT_ONCE - 1;
+}
+
 static void start_next(void *ctx)
 {
     struct images *im = ctx;
-    struct image_job *j = LIST_FIRST(&im->waiting, struct image_job, link);
-    if (im->active || im->sweeper) /* which may be at a layer that the job is to unpack again */
-        return;
-    if (!j) {
-        images_sweep(im);
-        return;
+    struct image_job *j, *next;
+    LIST_EACH_SAFE (j, next, &im->active, link)
+        if (j->plan && j->plan->held_up)
+            image_job_advance(j);
+    if (im->tidy_due)
+        images_tidy(im, true);
+    LIST_EACH_SAFE (j, next, &im->waiting, link) {
+        if (!has_place(im, j))
+            continue;
+        list_remove(&j->link);
+        ASSERT(im->waiting_count > 0);
+        im->waiting_count--;
+        list_push_back(&im->active, &j->link);
+        image_job_start(j);
     }
-    list_remove(&j->link);
-    ASSERT(im->waiting_count > 0);
-    im->waiting_count--;
-    im->active = j;
-    image_job_start(j);
+    images_sweep(im);
 }
 
 static struct image_job *enqueue(struct images *im, runtime_image_fn *done, void *ctx)
@@ -98,6 +116,7 @@ void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_
     struct image_job *j = enqueue(im, done, ctx);
     if (j) {
         j->name = mem_strdup(p->image);
+        j->registry = str_hash(str_of(reference.registry));
         j->auth = p->auth_json.n ? mem_strndup(p->auth_json.p, p->auth_json.n) : NULL;
         j->neighbors = p->neighbors_json.n ? mem_strndup(p->neighbors_json.p, p->neighbors_json.n) : NULL;
         if (j->name && (j->auth || !p->auth_json.n))
@@ -220,6 +239,11 @@ static void sweep_gone(void *ctx)
     sweep_end(ctx);
 }
 
+static bool is_claimed(void *im, const char *diff_id)
+{
+    return image_layer_wanted(im, diff_id, true);
+}
+
 static void sweep(void *ctx)
 {
     struct images *im = ctx;
@@ -228,9 +252,8 @@ static void sweep(void *ctx)
     struct err err = {0};
     char last[IMAGE_DIGEST_TEXT];
     int fd;
-    /* A `.part` directory may also be a layer that is being unpacked: wait for that. */
     memcpy(last, im->sweeping, sizeof last);
-    if (im->sweeper || im->active || image_store_next_garbage(im->store, im->sweeping, &fd) < 0)
+    if (im->sweeper || image_store_next_garbage(im->store, is_claimed, im, im->sweeping, &fd) < 0)
         return;
     if (strcmp(last, im->sweeping) == 0) {
         log_warn("layer %s cannot be removed", last);
@@ -255,16 +278,27 @@ void images_sweep(struct images *im)
     loop_defer(im->o.loop, &im->sweep);
 }
 
+/* The layer that went last may have come again since. */
+static void sweep_anew(struct images *im)
+{
+    if (!im->sweeper)
+        im->sweeping[0] = 0;
+    images_sweep(im);
+}
+
 void images_tidy(struct images *im, bool now)
 {
-    if (now && !im->active) {
-        loop_timer_cancel(im->o.loop, &im->tidy);
-        image_store_tidy(im->store);
-        im->sweeping[0] = im->sweeper ? im->sweeping[0] : 0;
-        images_sweep(im);
-    } else if (!loop_timer_armed(&im->tidy)) {
-        loop_timer_set(im->o.loop, &im->tidy, RESUME_MS);
+    if (!now) {
+        if (!loop_timer_armed(&im->tidy))
+            loop_timer_set(im->o.loop, &im->tidy, RESUME_MS);
+        return;
     }
+    im->tidy_due = !list_empty(&im->active);
+    if (im->tidy_due)
+        return;
+    loop_timer_cancel(im->o.loop, &im->tidy);
+    image_store_tidy(im->store);
+    sweep_anew(im);
 }
 
 static void tidy(void *ctx)
@@ -277,12 +311,15 @@ void images_remove(struct images *im, const char *id, runtime_done_fn *done, voi
     struct err err = {0};
     const struct image *i = find(im, id);
     int rc = i ? 0 : err_set(&err, E_NOT_FOUND, "image \"%.300s\" is not present", id);
-    if (rc == 0 && im->active)
-        rc = err_set(&err, E_BUSY, "another image is being pulled"); /* it may count on these layers */
+    for (size_t n = 0; i && rc == 0 && n < i->layer_count; n++)
+        if (image_layer_wanted(im, i->diff_ids[n], false))
+            rc = err_set(&err, E_BUSY, "an image that is being pulled has one of its layers");
     if (rc == 0)
         rc = image_store_remove(im->store, i->id, &err);
-    if (rc == 0)
+    if (rc == 0) {
+        sweep_anew(im);
         images_tidy(im, true);
+    }
     done(ctx, &(struct runtime_result){rc, rc < 0 ? err.text : ""});
 }
 
@@ -302,6 +339,7 @@ int images_new(const struct images_options *o, struct images **ret_images, struc
         return err_set(err, E_NOMEM, "out of memory");
     im->o = *o;
     list_init(&im->waiting);
+    list_init(&im->active);
     list_init(&im->children);
     loop_task_init(&im->next, start_next, im);
     loop_task_init(&im->sweep, sweep, im);
@@ -327,9 +365,9 @@ void images_free(struct images *im)
     if (!im)
         return;
     im->closing = true;
-    if (im->active)
-        image_job_finish(im->active, -E_CLOSED, "the runtime is stopping");
     struct image_job *j;
+    while ((j = LIST_FIRST(&im->active, struct image_job, link)))
+        image_job_finish(j, -E_CLOSED, "the runtime is stopping");
     while ((j = LIST_FIRST(&im->waiting, struct image_job, link))) {
         refuse(j->done, j->ctx, -E_CLOSED, "the runtime is stopping");
         drop(im, j);

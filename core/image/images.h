@@ -1,8 +1,7 @@
 /*
  * The image calls of port/runtime.h, for the role `runtime`: the store (core/port/image_store.h) and
  * the short-lived roles `pull` and `unpack` that fill it. Callbacks run once each, from the loop or
- * before the call returns. Pulls and loads run one after another, as upstream's kubelet has them by
- * default; the layers of one image are fetched and unpacked side by side.
+ * before the call returns. A few pulls and one load run side by side, and so do the layers of each.
  */
 #ifndef IMAGE_IMAGES_H
 #define IMAGE_IMAGES_H

@@ -9,7 +9,7 @@
 #include "pull/reference.h"
 
 enum { IMAGES_RESOLVERS = 4, IMAGES_CONFIG_BYTES = 4 * 1024 * 1024, IMAGES_WAITING = 256 };
-enum { IMAGE_WORKERS = 3 };
+enum { IMAGE_WORKERS = 3, IMAGES_AT_ONCE = 4 };
 
 enum layer_state { LAYER_WANTED, LAYER_FETCHING, LAYER_FETCHED, LAYER_UNPACKING, LAYER_UNPACKED, LAYER_KEPT };
 
@@ -37,6 +37,8 @@ struct image_plan {
     uint64_t endpoint;
     int layer_fds[LIMIT_IMAGE_LAYERS];                   /* fetched, to be unpacked; -1 */
     size_t layer_count, digest_count;
+    size_t claimed; /* so many of the lowest layers are there, or this job's to fetch and unpack */
+    bool held_up;   /* the next one is somebody else's */
     int64_t size_bytes;
     char *config;
     size_t config_bytes;
@@ -54,6 +56,7 @@ struct image_job {
     struct list link;
     /* what was asked */
     char *name;         /* pull: as the pod spells it */
+    uint64_t registry;  /* pull: a hash of its name */
     char *auth, *neighbors; /* pull; or NULL */
     int archive_fd;     /* load, or -1 */
     runtime_image_fn *done;
@@ -75,13 +78,13 @@ struct images {
     struct image_store *store;
     struct list waiting; /* jobs */
     size_t waiting_count;
-    struct image_job *active;
+    struct list active;
     struct loop_task next, sweep;
     struct loop_timer tidy; /* armed while failed pulls have left something */
     struct image_child *sweeper; /* empties a removed layer */
     char sweeping[IMAGE_DIGEST_TEXT];
     struct list children;
-    bool closing;
+    bool closing, tidy_due;
     unsigned char buffer[LIMIT_IMSG_BYTES];
 };
 
@@ -109,6 +112,8 @@ int image_job_start_pull(struct image_worker *w, struct err *err) MUST_CHECK;
 
 /* ---- image_layers.c ---- */
 bool image_layer_needless(const struct image_job *j, size_t i); /* there already, or the same as a lower one */
+/* By a job that is under way; with `claimed` only while it is to bring that layer. */
+bool image_layer_wanted(struct images *im, const char *diff_id, bool claimed);
 /* Begins what can be begun. 1: all are in the store; 0: not yet. */
 int image_layers_work(struct image_job *j, struct err *err) MUST_CHECK;
 void image_layers_abort(struct image_job *j, bool to_resume);

@@ -87,8 +87,11 @@ void image_store_tidy(struct image_store *s);
 /* A fresh empty directory for the contents of an archive, and its end. */
 int image_store_scratch_begin(struct image_store *s, int *ret_fd, struct err *err) MUST_CHECK;
 void image_store_scratch_remove(struct image_store *s);
+/* A directory that has no name, and so stays empty. */
+int image_store_empty_open(struct image_store *s, int *ret_fd, struct err *err) MUST_CHECK;
 /* An open `.part` directory of a removed layer, to be cleared by somebody; -E_NOT_FOUND: none. The
  * name goes to image_store_layer_abort afterwards. */
-int image_store_next_garbage(struct image_store *s, char ret_diff_id[IMAGE_DIGEST_TEXT], int *ret_fd) MUST_CHECK;
+int image_store_next_garbage(struct image_store *s, bool (*in_use)(void *ctx, const char *diff_id), void *ctx,
+                             char ret_diff_id[IMAGE_DIGEST_TEXT], int *ret_fd) MUST_CHECK;
 
 #endif

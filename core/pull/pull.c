@@ -96,7 +96,7 @@ static int document_body(void *ctx, struct str bytes, struct err *err)
 int pull_document(struct pull *p, const char *kind, const char *name, const char *expected,
                     char ret_digest[PULL_DIGEST_BYTES], struct err *err)
 {
-    char path[2 * PULL_NAME_BYTES + PULL_DIGEST_BYTES];
+    char path[2 * PULL_NAME_BYTES + PULL_DIGEST_BYTES + HTTP_URL_BYTES];
     snprintf(path, sizeof path, "/v2/%s/%s/%s", p->image.reference.repository, kind, name);
     struct registry_request q = {.path = path, .head = document_head, .body = document_body, .ctx = p};
     q.accept = strcmp(kind, "blobs") != 0 ? accept_manifests : NULL;

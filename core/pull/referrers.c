@@ -72,6 +72,25 @@ static bool may_be_signature(const struct json *referrer)
             str_is(type, "application/vnd.oci.empty.v1+json"));
 }
 
+static bool index_signs(struct search *s, const struct json *index)
+{
+    for (const struct json *r = json_first(json_get(index, "manifests")); r; r = r->next)
+        if (may_be_signature(r) && manifest_signs(s, json_path_cstr(r, "digest")))
+            return true;
+    return false;
+}
+
+/* Of `Link: <URL>; rel="next"` only the query is taken, so it leads to no other place. Or NULL. */
+static const char *next_page(struct search *s)
+{
+    for (struct str rest = str_of(s->pull->head.link), link, url, path;
+         str_split(&rest, '<', &link);)
+        if (str_split(&link, '>', &url) && link.n && str_find(link, STR("next")) >= 0 &&
+            str_split(&url, '?', &path) && url.n && str_find_byte(url, ' ') < 0)
+            return arena_printf(&s->memory, "%s?" STR_FMT, s->digest, STR_ARG(url));
+    return NULL;
+}
+
 static bool is_signed(struct search *s, const char *digest)
 {
     char tag[PULL_DIGEST_BYTES + 8];
@@ -80,13 +99,15 @@ static bool is_signed(struct search *s, const char *digest)
     if (manifest_signs(s, tag))
         return true;
     tag[(size_t)n - strlen(".sig")] = 0;
-    const struct json *index = read_json(s, "referrers", digest);
-    if (!json_count(json_get(index, "manifests")))
-        index = read_json(s, "manifests", tag);
-    for (const struct json *r = json_first(json_get(index, "manifests")); r; r = r->next)
-        if (may_be_signature(r) && manifest_signs(s, json_path_cstr(r, "digest")))
+    bool listed = false;
+    for (const char *page = digest; page;) {
+        const struct json *index = read_json(s, "referrers", page);
+        page = index ? next_page(s) : NULL;
+        listed |= json_count(json_get(index, "manifests")) > 0;
+        if (index_signs(s, index))
             return true;
-    return false;
+    }
+    return !listed && index_signs(s, read_json(s, "manifests", tag));
 }
 
 int pull_find_signature(struct pull *p, void *unused, struct err *err)

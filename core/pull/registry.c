@@ -78,6 +78,7 @@ static void on_head(void *ctx, const struct http_head *head)
     fit &= str_copy(a->digest, sizeof a->digest, http_header_get(head, "docker-content-digest"));
     fit &= str_copy(a->content_range, sizeof a->content_range, http_header_get(head, "content-range"));
     str_copy(a->retry_after, sizeof a->retry_after, http_header_get(head, "retry-after"));
+    str_copy(a->link, sizeof a->link, http_header_get(head, "link"));
     if (!fit)
         stop(w, err_set(&w->err, E_SYNTAX, "a header of the answer is too long"));
     else if (for_sink(w) && w->x->sink->head && (w->rc = w->x->sink->head(w->x->sink->ctx, a, &w->err)) < 0)
@@ -325,7 +326,7 @@ static int request_url(const struct registry *r, const char *path, struct http_u
     buf_init(&target, sizeof ret_url->target - 1);
     buf_printf(&target, STR_FMT "%s", STR_ARG(prefix), path);
     if (r->o.mirrors) {
-        buf_puts(&target, "?ns=");
+        buf_puts(&target, strchr(path, '?') ? "&ns=" : "?ns=");
         url_encode(&target, str_of(r->o.mirrors));
     }
     if (target.failed)

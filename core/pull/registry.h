@@ -20,7 +20,7 @@ struct response {
     int64_t content_length;   /* -1: not told */
     char content_type[128];   /* without parameters */
     char location[HTTP_URL_BYTES], authenticate[2048], digest[PULL_DIGEST_BYTES], content_range[80];
-    char retry_after[40];
+    char retry_after[40], link[HTTP_URL_BYTES];
 };
 
 struct registry_options {

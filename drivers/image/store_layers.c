@@ -145,7 +145,15 @@ void image_store_scratch_remove(struct image_store *s)
         unlinkat(s->blobs_fd, scratch, AT_REMOVEDIR);
 }
 
-int image_store_next_garbage(struct image_store *s, char ret_diff_id[IMAGE_DIGEST_TEXT], int *ret_fd)
+int image_store_empty_open(struct image_store *s, int *ret_fd, struct err *err)
+{
+    int rc = fresh_directory(s->blobs_fd, "empty.part", ret_fd, err);
+    unlinkat(s->blobs_fd, "empty.part", AT_REMOVEDIR);
+    return rc;
+}
+
+int image_store_next_garbage(struct image_store *s, bool (*in_use)(void *ctx, const char *diff_id), void *ctx,
+                             char ret_diff_id[IMAGE_DIGEST_TEXT], int *ret_fd)
 {
     int dir_fd = openat(s->layers_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *list = dir_fd < 0 ? NULL : fdopendir(dir_fd);
@@ -156,10 +164,14 @@ int image_store_next_garbage(struct image_store *s, char ret_diff_id[IMAGE_DIGES
     while (rc == -E_NOT_FOUND && (e = readdir(list))) {
         if (strlen(e->d_name) != 64 + 5 || !str_ends(str_of(e->d_name), STR(".part")))
             continue;
+        char diff_id[IMAGE_DIGEST_TEXT];
+        snprintf(diff_id, sizeof diff_id, "sha256:%.64s", e->d_name);
+        if (in_use && in_use(ctx, diff_id)) /* it is being unpacked */
+            continue;
         int fd = openat(s->layers_fd, e->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
         if (fd < 0)
             continue;
-        snprintf(ret_diff_id, IMAGE_DIGEST_TEXT, "sha256:%.64s", e->d_name);
+        memcpy(ret_diff_id, diff_id, sizeof diff_id);
         *ret_fd = fd;
         rc = 0;
     }

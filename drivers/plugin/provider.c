@@ -29,6 +29,7 @@ struct provider {
     struct loop_timer deadline;
     int pidfd, files[3];
     bool late;
+    long long timeout_s;
     runtime_streams_fn *done;
     void *ctx;
 };
@@ -89,7 +90,7 @@ static void ended(void *ctx, unsigned events)
         s.out = p->files[1];
         p->files[1] = -1;
     } else if (p->late) {
-        err_set(&err, E_TIMEOUT, "no answer within %d s", DEADLINE_S);
+        err_set(&err, E_TIMEOUT, "no answer within %lld s", p->timeout_s);
     } else {
         (void)!pread(p->files[2], said, sizeof said - 1, 0);
         err_set(&err, E_UNAVAILABLE, "exit status %d: " STR_FMT, code,
@@ -140,6 +141,7 @@ int provider_run(const struct plugin_host *h, const char *name, struct str input
         provider_free(p);
         return err_set(err, -rc, "cannot start it: %s", err_text(rc));
     }
-    loop_timer_set(p->loop, &p->deadline, DEADLINE_S * 1000);
+    p->timeout_s = json_path_i64(config, "timeout_seconds", DEADLINE_S);
+    loop_timer_set(p->loop, &p->deadline, p->timeout_s * 1000);
     return 0;
 }

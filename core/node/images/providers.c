@@ -15,6 +15,7 @@ enum { MEMORY_BYTES = 1024 * 1024, CACHED_MOST = 256 };
 
 struct cached {
     struct list link;
+    struct providers *all;
     const struct json *provider;
     char repository[PULL_REFERENCE_BYTES]; /* that it was asked for */
     struct arena memory;
@@ -28,8 +29,8 @@ struct providers {
     struct loop_task *wake;
     struct arena memory;
     const struct json *settings;
-    struct list cache; /* the newest first */
-    struct cached *asking;
+    struct list cache;  /* the newest first */
+    struct list asking; /* at most one for each provider */
 };
 
 int provider_answer_parse(struct arena *a, struct str text, struct provider_answer *ret_answer,
@@ -87,8 +88,8 @@ static const struct cached *find(struct providers *all, const struct json *provi
 
 static void answered(void *ctx, const struct runtime_result *r, const struct runtime_streams *s)
 {
-    struct providers *all = ctx;
-    struct cached *c = all->asking;
+    struct cached *c = ctx;
+    struct providers *all = c->all;
     struct str text;
     int rc = plugins_read_file(&c->memory, r, s, &text, &c->failure);
     if (rc == 0)
@@ -100,18 +101,25 @@ static void answered(void *ctx, const struct runtime_result *r, const struct run
     c->until_ms = loop_now_ms(all->node->loop) +
                   (c->answer.cache_ms < 0 ? 1000 * json_path_i64(c->provider, "cache_seconds", 0)
                                           : c->answer.cache_ms);
+    list_remove(&c->link);
     list_push_front(&all->cache, &c->link);
-    all->asking = NULL;
     loop_defer(all->node->loop, all->wake);
 }
 
-static void ask(struct providers *all, const struct json *provider, const char *repository)
+/* False: no answer of it is to come. */
+static bool ask(struct providers *all, const struct json *provider, const char *repository)
 {
     struct runtime *rt = all->node->runtime;
-    struct cached *c = all->asking;
+    struct cached *c;
     char request[2 * PULL_REFERENCE_BYTES]; /* a parsed name needs no escaping */
+    LIST_EACH(c, &all->asking, link)
+    if (c->provider == provider)
+        return true;
+    if (!(c = mem_zalloc(sizeof *c)))
+        return false;
+    c->all = all;
     c->provider = provider;
-    list_init(&c->link);
+    list_push_back(&all->asking, &c->link);
     arena_init(&c->memory, MEMORY_BYTES);
     str_copy(c->repository, sizeof c->repository, str_of(repository));
     snprintf(request, sizeof request,
@@ -119,24 +127,20 @@ static void ask(struct providers *all, const struct json *provider, const char *
              "\",\"image\":\"%s\"}\n",
              repository);
     rt->ops->plugin_open(rt->self, RUNTIME_PROVIDER_RUN, provider->key.p, str_of(request), answered,
-                         all);
+                         c);
+    return true;
 }
 
 bool providers_ready(struct providers *all, const char *repository, int64_t since_ms)
 {
     struct cached *c, *next;
     unsigned count = 0;
-    if (all->asking)
-        return false;
     LIST_EACH_SAFE(c, next, &all->cache, link)
     if (c->until_ms < since_ms || ++count > CACHED_MOST)
         cached_free(c);
     for (const struct json *p = json_first(all->settings); p; p = p->next)
-        if (serves(p, repository) && !find(all, p, repository) &&
-            (all->asking = mem_zalloc(sizeof *c))) {
-            ask(all, p, repository);
+        if (serves(p, repository) && !find(all, p, repository) && ask(all, p, repository))
             return false;
-        }
     return true;
 }
 
@@ -164,6 +168,7 @@ int providers_new(struct node *n, const struct json *settings, struct loop_task 
         return -E_NOMEM;
     *all = (struct providers){.node = n, .wake = wake};
     list_init(&all->cache);
+    list_init(&all->asking);
     arena_init(&all->memory, MEMORY_BYTES);
     if (settings && !(all->settings = json_clone(&all->memory, settings))) {
         providers_free(all);
@@ -177,8 +182,8 @@ void providers_free(struct providers *all)
 {
     if (!all)
         return;
-    if (all->asking)
-        cached_free(all->asking);
+    while (!list_empty(&all->asking))
+        cached_free(LIST_FIRST(&all->asking, struct cached, link));
     while (!list_empty(&all->cache))
         cached_free(LIST_FIRST(&all->cache, struct cached, link));
     arena_done(&all->memory);

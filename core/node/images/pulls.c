@@ -72,10 +72,12 @@ static void work(void *ctx)
 {
     struct pulls *all = ctx;
     struct runtime *rt = all->node->runtime;
-    for (struct pending *u; (u = LIST_FIRST(&all->waiting, struct pending, link));) {
+    struct pending *u, *next;
+    LIST_EACH_SAFE(u, next, &all->waiting, link)
+    {
         if (!u->provided) {
             if (!providers_ready(all->providers, u->repository, u->since_ms))
-                return;
+                continue;
             struct json *logins =
                 providers_logins(all->providers, &u->memory, u->repository, &u->note);
             if (json_count(logins))

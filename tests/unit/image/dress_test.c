@@ -213,7 +213,7 @@ static void nothing_of_it_outlives_the_image(void **state)
     assert_int_equal(entries_of(p, "tops"), 1);
     assert_int_equal(image_store_remove(p->store, (memset(id + 7, '9', 64), id), &err), 0);
     assert_int_equal(entries_of(p, "tops"), 0);
-    while (image_store_next_garbage(p->store, a, &fd) == 0) {
+    while (image_store_next_garbage(p->store, NULL, NULL, a, &fd) == 0) {
         close(fd);
         image_store_layer_abort(p->store, a);
     }

@@ -198,6 +198,21 @@ def a_resource_written_into_the_capacity_is_counted(h: Node) -> None:
     h.says("third", "OutOf" + dongle)
 
 
+def a_device_plugin_registers_by_a_socket_in_plugins_registry(h: Node) -> None:
+    plugin, fpga = peers.DevicePlugin(h.kubelet, h.cdi), "example.com/fpga"
+    plugin.socket = h.kubelet + "/plugins/fpga.sock"
+    plugin.start(register=False)
+    registrar = peers.serve(h.kubelet + "/plugins_registry/fpga.sock", "pluginregistration.Registration", NotifyRegistrationStatus=lambda *_: {},
+                            GetInfo=lambda *_: {1: "DevicePlugin", 2: fpga, 3: "/var/lib/kubelet/plugins/fpga.sock", 4: ["v1beta1", "v9"]})
+    h.offers("4", "4", fpga)
+    apply(h, with_gpus("fpga", 1, resource=fpga))
+    wait_ready(h, "fpga")
+    same(inside(h, "fpga", "echo $GPUS"), "d\n")
+    registrar.stop(0).wait()
+    plugin.stop()
+    h.offers("4", "0", fpga)
+
+
 def the_slices_of_a_driver_that_stays_away_are_deleted(h: Node) -> None:
     until(lambda: get(h, "resourceslices")["items"], lambda slices: not slices)
 
@@ -210,6 +225,6 @@ if __name__ == "__main__":
         a_claim_waits_for_its_driver_and_is_prepared_once, a_new_kubelet_knows_who_has_what,
         after_a_boot_pods_get_the_same_devices_anew, the_last_pod_ends_when_its_claim_is_unprepared,
         the_newest_instance_of_a_driver_is_asked_until_it_succeeds, a_resource_written_into_the_capacity_is_counted,
-        the_slices_of_a_driver_that_stays_away_are_deleted)])
+        a_device_plugin_registers_by_a_socket_in_plugins_registry, the_slices_of_a_driver_that_stays_away_are_deleted)])
     sys.stdout.flush()
     os._exit(status)  # a server that a failed step left would be waited for

@@ -8,6 +8,7 @@ import ssl
 import subprocess
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
@@ -46,12 +47,17 @@ class Nodes(hosts.Hosts):
         self.config = f"registries: {json.dumps(trust)}\nimages: " + json.dumps({
             "signatures": {self.signed: [self.keys[key]], self.signed + "/free": []},
             "credential_providers": {"test": {"path": "/bin/sh", "args": ["-c", PROVIDER, self.dir], "env": {"ANSWER": json.dumps(answer)},
-                                              "match_images": [self.private.host + "/team"], "cache_seconds": 600}}}) + "\n"
+                                              "match_images": [self.private.host + "/team"], "cache_seconds": 600},
+                                     **{name: {"path": "/bin/sh", "args": ["-c", f"read -r _ <{self.dir}/{name}"], "timeout_seconds": seconds,
+                                               "match_images": [f"{self.open.host}/{name}"]} for name, seconds in (("slow", 600), ("late", 1))}}}) + "\n"
 
     def referrers(self, handler: Any) -> Any:
-        """Debian's registry lacks that API. The repository `api` gets it here, in place of the tag that stands in for it."""
-        if handler.path.startswith("/v2/api/referrers/"):
-            return handler.give(*registries.forward(self.port, handler.path.replace("referrers/sha256:", "manifests/sha256-"), handler.headers))
+        """Debian's registry lacks that API. The repository `api` gets it here, in two pages, in place of the tag that stands in for it."""
+        path, _, query = handler.path.partition("?")
+        if path.startswith("/v2/api/referrers/") and query == "last=a,b":
+            return handler.give(*registries.forward(self.port, path.replace("referrers/sha256:", "manifests/sha256-"), handler.headers))
+        if path.startswith(("/v2/api/referrers/", "/v2/endless/referrers/")):
+            return handler.give(200, {"Link": f'<{path}?first>; rel="prev", <{path}?last=a,b>; rel="next"'}, b'{"manifests": []}')
         return handler.path.startswith("/v2/api/manifests/sha256-") and handler.give(404, {}, b"")
 
     def run(self, *words: str) -> None:
@@ -105,6 +111,28 @@ def three_layers_are_fetched_at_once(h: Nodes) -> None:
     h.open.rule = lambda handler: handler.path in h.open.layer_paths("wide") and together.wait() < 0
     h.pull(image)
     assert [h.open.asked(path) for path in h.open.layer_paths("wide")] == [1] * 6
+
+
+def a_stalled_pull_holds_up_only_those_that_need_its_layers(h: Nodes) -> None:
+    """The second has them in the other order. The first succeeds once, and fails once."""
+    for fails in (False, True):
+        both, own, go = [noise(), noise()], noise(), threading.Event()
+        first, second = h.open.add("first", both), h.open.add("second", both[::-1])
+        stalled, config = h.open.layer_paths("first")[0], json.loads(h.open.files["/v2/second/manifests/latest"])["config"]["digest"]
+        h.open.rule = lambda handler: handler.path == stalled and go.wait(90) and fails and handler.give(404, {}, b"")
+        with ThreadPoolExecutor() as pool:
+            pulls = [pool.submit(h.pull, first)]
+            pods.until(lambda: h.open.asked(stalled), bool)
+            pulls.append(pool.submit(h.pull, second))
+            pods.until(lambda: h.open.asked("/v2/second/blobs/" + config), bool)
+            other = h.open.add("third", [own])
+            h.pull(other)
+            h.images("RemoveImage", other)
+            pods.until(lambda: os.listdir(h.host("node1").data + "/images/layers"), lambda left: registries.digest_of(own)[7:] not in str(left))
+            assert not any(p.done() for p in pulls)
+            go.set()
+        assert [bool(p.exception()) for p in pulls] == [fails, False], pulls
+        assert h.open.asked(h.open.layer_paths("second")[1]) == fails
 
 
 def a_download_goes_on_after_the_runtime_was_killed(h: Nodes) -> None:
@@ -177,10 +205,39 @@ def a_credential_provider_is_asked_once_for_its_images(h: Nodes) -> None:
     assert "exit status 3: no such account" in h.log("node1")
 
 
+def a_provider_that_hangs_holds_up_only_its_images_until_its_time_is_over(h: Nodes) -> None:
+    for name in ("slow", "late"):
+        os.mkfifo(f"{h.dir}/{name}")
+        os.chmod(f"{h.dir}/{name}", 0o644)
+    with ThreadPoolExecutor() as pool:
+        slow = pool.submit(h.pull, h.open.add("slow", [noise()]))
+        with open(h.dir + "/slow", "w"):
+            h.pull(h.open.add("late", [noise()]))
+            assert not slow.done()
+        slow.result()
+    pods.until(lambda: h.log("node1"), lambda log: "credential provider late: no answer within 1 s" in log)
+
+
+def an_index_is_taken_when_the_child_for_this_machine_is_signed(h: Nodes) -> None:
+    image = h.publish("child", "sign")
+    h.copy(h.open.add("bare", [layers.tar({"bare": b""})]), "child:bare")
+    children = [registries.forward(h.port, f"/v2/child/manifests/{tag}", {"Accept": layers.MANIFEST})[2] for tag in ("latest", "bare")]
+    kind = "application/vnd.oci.image.index.v1+json"
+    for tag, machines in (("ours", ("amd64", "arm64")), ("others", ("arm64", "amd64"))):
+        registry = http.client.HTTPConnection("127.0.0.1", h.port, timeout=60)
+        registry.request("PUT", "/v2/child/manifests/" + tag, json.dumps({"schemaVersion": 2, "mediaType": kind, "manifests": [
+            {"mediaType": layers.MANIFEST, "digest": registries.digest_of(child), "size": len(child), "platform": {"os": "linux", "architecture": machine}}
+            for child, machine in zip(children, machines)]}), {"Content-Type": kind})
+        assert registry.getresponse().status == 201
+    h.pull(image + ":ours")
+    h.refuses(image + ":others", "has 0 signatures")
+
+
 def signatures_are_found_by_tag_and_among_referrers(h: Nodes) -> None:
     h.pull(h.publish("tag", "sign"))
     for name in ("api", "fallback"):
         h.pull(h.publish(name, "sign", "--registry-referrers-mode=oci-1-1"))
+    h.refuses(h.publish("endless"), "more than 256 documents")
     with open(h.dir + "/empty", "w") as f:
         f.write("{}")
     bundle = ("attest", "--new-bundle-format", "--predicate=empty", "--type")
@@ -219,9 +276,11 @@ if __name__ == "__main__":
     nodes = Nodes(2, control=1)
     try:
         sys.exit(hosts.run(nodes, [(step.__name__.replace("_", " "), step) for step in (
-            three_layers_are_fetched_at_once, a_download_goes_on_after_the_runtime_was_killed,
+            three_layers_are_fetched_at_once, a_stalled_pull_holds_up_only_those_that_need_its_layers,
+            a_download_goes_on_after_the_runtime_was_killed,
             a_neighbor_gives_the_layers_that_it_has_intact, a_neighbor_gives_nothing_that_the_registry_would_refuse,
             a_credential_provider_is_asked_once_for_its_images, signatures_are_found_by_tag_and_among_referrers,
+            a_provider_that_hangs_holds_up_only_its_images_until_its_time_is_over, an_index_is_taken_when_the_child_for_this_machine_is_signed,
             what_our_key_has_not_signed_does_not_run, an_image_that_is_there_is_checked_anew_only_under_other_keys)]))
     finally:
         nodes.process.kill()

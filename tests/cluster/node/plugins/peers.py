@@ -66,13 +66,14 @@ class DevicePlugin:
         self.started: list[list[str]] = []
         self.failure = ""
 
-    def start(self) -> None:
+    def start(self, register: bool = True) -> None:
         self.sick: queue.Queue[str | None] = queue.Queue()
         self.sick.put("")
         self.server = serve(self.socket, "v1beta1.DevicePlugin", GetDevicePluginOptions=lambda *_: {1: 1, 2: 1},
                             ListAndWatch=self.watch, GetPreferredAllocation=self.prefer, Allocate=self.allocate,
                             PreStartContainer=self.pre_start)
-        self.register()
+        if register:
+            self.register()
 
     def register(self, version: str = "v1beta1", endpoint: str = "gpu.sock", name: str = "example.com/gpu") -> None:
         call(self.dir + "/kubelet.sock", "/v1beta1.Registration/Register", {1: version, 2: endpoint, 3: name})
