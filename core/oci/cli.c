@@ -314,6 +314,8 @@ int oci_cli_main(int argc, char **argv)
     struct oci_call call = {.a = &a, .container = {.a = &a, .warn = oci_warn, .warn_ctx = &call}};
     const struct command *c = NULL;
     struct err err = {0};
+    const char *supervisor = getenv("NOTIFY_SOCKET");
+    call.container.supervisor = supervisor && supervisor[0] ? supervisor : NULL;
     settle();
     arena_init(&a, ARENA_BYTES);
     buf_init(&call.out, OCI_OUTPUT_BYTES);

@@ -102,6 +102,19 @@ static unsigned pass_sockets(struct oci_reader *r, struct json *process)
     return (unsigned)count_of(r, "LISTEN_FDS", str_of(count), KEPT_FDS);
 }
 
+static void pass_notify_socket(struct oci_call *call, struct json *config)
+{
+    struct arena *a = call->a;
+    if (!call->container.supervisor)
+        return;
+    struct json *m = json_append(a, json_array_at(a, config, "mounts"), json_new(a, JSON_OBJECT));
+    json_set_cstr(a, m, "source", STANDALONE_NOTIFY);
+    json_set_cstr(a, m, "destination", "/run/notify");
+    append(a, m, "options", "bind");
+    append(a, m, "options", "ro");
+    append(a, json_get(config, "process"), "env", "NOTIFY_SOCKET=/run/notify/notify.sock");
+}
+
 static const char *path_option(const struct oci_call *call, const char *name)
 {
     const char *path = oci_option(call, name);
@@ -158,8 +171,10 @@ static int create(struct oci_call *call, struct container_spec *s, struct standa
     struct json *config =
         load(&r, FILE_HERE, arena_printf(r.a, "%s/config.json", o.bundle), &o.config);
     p->kept_fds = pass_sockets(&r, json_get(config, "process"));
-    o.limits = oci_read_limits(&r, json_path(config, "linux.resources"), "max", &o.limit_count);
+    pass_notify_socket(call, config);
     int rc = read_process(call, &r, config, s, p);
+    o.limits = s->resources.files;
+    o.limit_count = s->resources.count;
     if (rc == 0 && s->cwd[0] && !s->args[0]) /* without any `process` it is start that fails */
         rc = err_set(err, E_INVALID, "process.args: must name a program");
     return rc < 0 ? rc : standalone_create(&call->container, s, &o, p, err);
@@ -183,7 +198,9 @@ int oci_run(struct oci_call *call, struct err *err)
         return rc;
     rc = standalone_start(&call->container, &s, err);
     if (rc == 0 && p.foreground)
-        call->status = standalone_attend(&p);
+        call->status = standalone_attend(&call->container, &p);
+    else if (rc == 0)
+        standalone_await_ready(&call->container);
     if ((rc < 0 || (p.foreground && !oci_switch(call, "keep"))) &&
         standalone_delete(&call->container, &s, &later) < 0)
         oci_warn(call, later.text);
@@ -200,7 +217,9 @@ int oci_start(struct oci_call *call, struct err *err)
     if (unfit[call->container.status])
         return err_set(err, E_CONFLICT, "cannot start %s", unfit[call->container.status]);
     int rc = load_kept(call, &s, err);
-    return rc < 0 ? rc : standalone_start(&call->container, &s, err);
+    if (rc == 0 && (rc = standalone_start(&call->container, &s, err)) == 0)
+        standalone_await_ready(&call->container);
+    return rc;
 }
 
 int oci_delete(struct oci_call *call, struct err *err)
@@ -305,6 +324,6 @@ int oci_exec(struct oci_call *call, struct err *err)
     if (rc == 0 && !s.args[0])
         rc = err_set(err, E_BAD_REQUEST, "a command is missing");
     if (rc == 0 && (rc = standalone_exec(c, &s, &p, err)) == 0 && p.foreground)
-        call->status = standalone_attend(&p);
+        call->status = standalone_attend(&call->container, &p);
     return rc;
 }

@@ -166,19 +166,8 @@ static void read_devices(struct oci_reader *r, const struct json *section, struc
 static void read_resources(struct oci_reader *r, const struct json *o,
                            struct container_resources *out)
 {
-    const struct json *memory = oci_object(r, o, "linux.resources", "memory");
-    const struct json *cpu = oci_object(r, o, "linux.resources", "cpu");
-    const struct json *pids = oci_object(r, o, "linux.resources", "pids");
-    out->memory_limit = oci_number(r, memory, "memory", "limit", -1);
-    out->memory_reservation = oci_number(r, memory, "memory", "reservation", -1);
-    out->memory_swap = oci_number(r, memory, "memory", "swap", -1);
-    out->cpu_shares = oci_number(r, cpu, "cpu", "shares", -1);
-    out->cpu_quota = oci_number(r, cpu, "cpu", "quota", -1);
-    out->cpu_period = oci_number(r, cpu, "cpu", "period", -1);
-    out->cpus = oci_text(r, cpu, "cpu", "cpus");
-    out->mems = oci_text(r, cpu, "cpu", "mems");
-    out->pids_limit = oci_number(r, pids, "pids", "limit", -1);
-    out->unified = oci_pairs(r, o, "linux.resources", "unified", &out->unified_count);
+    out->files = oci_read_limits(r, o, "max", &out->count);
+    out->memory_limit = json_path_i64(o, "memory.limit", 0);
 }
 
 static void read_linux(struct oci_reader *r, const struct json *root, struct container_spec *s)

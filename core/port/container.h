@@ -88,14 +88,10 @@ static inline int64_t container_cpu_weight(int64_t shares)
     return 1 + (shares - 2) * 9999 / 262142;
 }
 
-/* -1 (or "") where nothing was said. */
 struct container_resources {
-    int64_t memory_limit, memory_reservation, memory_swap;
-    int64_t cpu_shares, cpu_quota, cpu_period;
-    const char *cpus, *mems;
-    int64_t pids_limit;
-    const struct container_pair *unified; /* cgroup v2 files */
-    size_t unified_count;
+    const struct container_pair *files; /* of cgroup v2, to be written in this order */
+    size_t count;
+    int64_t memory_limit; /* memory.limit once more; 0: none was given */
 };
 
 struct container_capabilities {

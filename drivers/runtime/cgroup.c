@@ -139,45 +139,11 @@ static int put(int fd, const char *file, const char *value, struct err *err)
     return rc < 0 ? err_set(err, -rc, "%s = %s: %s", file, value, err_text(rc)) : 0;
 }
 
-static int put_number(int fd, const char *file, int64_t v, struct err *err)
-{
-    char text[32];
-    snprintf(text, sizeof text, "%lld", (long long)v);
-    return put(fd, file, v < 0 ? "max" : text, err);
-}
-
 int cgroup_apply(int fd, const struct container_resources *r, struct err *err)
 {
-    char text[64];
     int rc = 0;
-    if (r->memory_limit > 0)
-        rc = put_number(fd, "memory.max", r->memory_limit, err);
-    if (rc == 0 && r->memory_limit > 0) /* no swapping around the limit */
-        rc = put_number(fd, "memory.swap.max",
-                        r->memory_swap > r->memory_limit ? r->memory_swap - r->memory_limit : 0, err);
-    if (rc == 0 && r->memory_reservation > 0)
-        rc = put_number(fd, "memory.low", r->memory_reservation, err);
-    if (rc == 0 && r->cpu_shares > 0) { /* 2..262144 to 1..10000, as upstream */
-        int64_t shares = r->cpu_shares < 2 ? 2 : r->cpu_shares > 262144 ? 262144 : r->cpu_shares;
-        rc = put_number(fd, "cpu.weight", container_cpu_weight(shares), err);
-    }
-    if (rc == 0 && (r->cpu_quota > 0 || r->cpu_period > 0)) {
-        int64_t period = r->cpu_period > 0 ? r->cpu_period : 100000;
-        if (r->cpu_quota > 0)
-            snprintf(text, sizeof text, "%lld %lld", (long long)r->cpu_quota, (long long)period);
-        else
-            snprintf(text, sizeof text, "max %lld", (long long)period);
-        rc = put(fd, "cpu.max", text, err);
-    }
-    if (rc == 0 && r->pids_limit > 0)
-        rc = put_number(fd, "pids.max", r->pids_limit, err);
-    if (rc == 0 && r->cpus && r->cpus[0])
-        rc = put(fd, "cpuset.cpus", r->cpus, err);
-    if (rc == 0 && r->mems && r->mems[0])
-        rc = put(fd, "cpuset.mems", r->mems, err);
-    for (size_t i = 0; rc == 0 && i < r->unified_count; i++)
-        rc = strchr(r->unified[i].name, '/') ? err_set(err, E_INVALID, "cgroup file %s: bad name", r->unified[i].name)
-                                             : put(fd, r->unified[i].name, r->unified[i].value, err);
+    for (size_t i = 0; rc == 0 && i < r->count; i++)
+        rc = put(fd, r->files[i].name, r->files[i].value, err);
     return rc;
 }
 

@@ -89,7 +89,7 @@ static int take_signal(int signals, const struct standalone_process *p)
     return NOT_YET;
 }
 
-int standalone_attend(struct standalone_process *p)
+int standalone_attend(struct standalone *c, struct standalone_process *p)
 {
     struct relay r = {.terminal = p->terminal, .in = p->terminal >= 0 ? 0 : -1};
     struct termios before, raw;
@@ -108,8 +108,11 @@ int standalone_attend(struct standalone_process *p)
     while (code == NOT_YET) {
         struct pollfd fds[] = {{signals, POLLIN, 0},
                                {r.pending.n ? -1 : r.in, POLLIN, 0},
-                               {r.terminal, POLLIN | (r.pending.n ? POLLOUT : 0), 0}};
-        poll(fds, 3, -1);
+                               {r.terminal, POLLIN | (r.pending.n ? POLLOUT : 0), 0},
+                               {c->notify, POLLIN, 0}};
+        poll(fds, 4, -1);
+        if (fds[3].revents)
+            standalone_notify_pass(c, getpid());
         if (fds[1].revents || fds[2].revents & POLLOUT)
             type(&r);
         if (fds[2].revents & ~POLLOUT)

@@ -55,6 +55,8 @@ static int describe(struct standalone *c, const struct container_spec *s, const 
 static int resolve(void *ctx, const char *source, struct mount_source *ret_source, struct err *err)
 {
     struct standalone *c = ctx;
+    if (cstr_eq(source, STANDALONE_NOTIFY))
+        return standalone_notify_dir(c, &ret_source->fd, err);
     const char *path = source[0] == '/' ? source : arena_printf(c->a, "%s/%s", c->bundle, source);
     ret_source->fd = path ? open(path, O_PATH | O_CLOEXEC) : -1;
     return ret_source->fd < 0 ? err_set_errno(err, "mount source %s", source) : 0;

@@ -73,7 +73,7 @@ static bool is_id(const char *id)
 
 static int begin(struct standalone *c, struct err *err)
 {
-    c->root_dir = c->dir = c->pidfd = c->cgroup_root = c->cgroup_dir = -1;
+    c->root_dir = c->dir = c->pidfd = c->cgroup_root = c->cgroup_dir = c->notify = -1;
     c->bundle = c->rootfs = c->cgroup = c->state = "";
     if (!is_id(c->id))
         return err_set(

@@ -43,6 +43,9 @@ static bool ends(const struct standalone *c)
 int standalone_start(struct standalone *c, const struct container_spec *s, struct err *err)
 {
     struct launch_report r;
+    int rc = standalone_notify_listen(c, err);
+    if (rc < 0)
+        return rc;
     /* Also for reading: a process that dies just now causes no SIGPIPE. */
     int gate = openat(c->dir, "gate", O_RDWR | O_CLOEXEC);
     int report = openat(c->dir, "report", O_RDONLY | O_NONBLOCK | O_CLOEXEC);

@@ -65,6 +65,13 @@ int standalone_hooks(struct standalone *c, const struct container_spec *s,
 int spawning_namespaces(struct spawning *w, struct err *err) MUST_CHECK;
 int spawning_join(struct spawning *w, struct err *err) MUST_CHECK;
 
+/* ---- notify.c ---- */
+int standalone_notify_dir(struct standalone *c, int *ret_fd, struct err *err) MUST_CHECK;
+/* Nothing without a supervisor, or for a container that was created without one. */
+int standalone_notify_listen(struct standalone *c, struct err *err) MUST_CHECK;
+/* Reads one message. True: it said READY=1, which was passed on with that pid. */
+bool standalone_notify_pass(struct standalone *c, pid_t main_pid);
+
 /* ---- attend.c ---- */
 /* Before the process is made, so that no signal and no orphan is missed. */
 int standalone_expect(const struct standalone_process *p, struct err *err) MUST_CHECK;

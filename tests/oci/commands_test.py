@@ -228,6 +228,29 @@ def what_cannot_be_done_is_refused_by_name(r: Runtime) -> None:
               "! ./runc --root state create c' 2>&1"), "only cgroup v1")
 
 
+def readiness_is_passed_on_to_the_supervisor(r: Runtime) -> None:
+    """systemd-notify speaks, with the machine's libraries."""
+    machine = [bind(path, path, "ro") for path in ("/usr", "/lib", "/lib64")]
+    say = "/usr/bin/systemd-notify --no-block"
+    for name, commands in ((f"{r.dir}/notify", ["create", "start"]), ("@notify", ["run -d"]), ("@attended", ["run"])):
+        env = {"NOTIFY_SOCKET": name}
+        r.configure(f"{say} STATUS=early; {say} --ready MAINPID=1; exec sleep 1000", mounts=machine, process={"user": {"uid": 7}})
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as supervisor:
+            supervisor.settimeout(60)
+            supervisor.bind(name.replace("@", "\0"))
+            for command in commands[:-1]:
+                r.ok(command, "c", env=env)
+            last = subprocess.Popen([*r.argv, *commands[-1].split(), "c"], env=env, stdin=subprocess.DEVNULL)
+            said = supervisor.recv(100).decode()
+            same(said, f"MAINPID={last.pid if commands == ['run'] else r.state()['pid']}\nREADY=1\n")
+            if commands != ["run"]:
+                same((supervisor.recv(100), last.wait(60)), (b"BARRIER=1", 0))
+        r.ok("delete", "-f", "c")
+        last.wait(60)
+    r.configure("exit 1")
+    r.ok("run", "-d", "c", env=env)  # does not wait for one that has ended
+
+
 def every_option_of_runc_is_known(r: Runtime) -> None:
     for command in ("", *"create start state kill delete run exec list ps events update pause resume spec features".split()):
         theirs = shell(f"/usr/sbin/runc {command} --help | grep -oE '^ +--[a-z0-9-]+' | grep -v help || true")
@@ -239,5 +262,5 @@ if __name__ == "__main__":
                  exec_takes_options_or_a_file, terminals_go_to_a_socket_or_to_ours, pause_freezes_and_signals_reach_all,
                  events_tell_usage_until_the_end, hooks_run_in_order_with_the_state, a_hook_that_fails_stops_the_container_or_warns,
                  a_create_that_is_killed_can_be_deleted, of_many_starts_one_wins, a_cgroup_that_was_there_stays_and_can_be_used_again,
-                 a_user_runs_containers_without_root,
+                 a_user_runs_containers_without_root, readiness_is_passed_on_to_the_supervisor,
                  what_cannot_be_done_is_refused_by_name, every_option_of_runc_is_known)

@@ -145,8 +145,8 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
     put_cpu(&w, qos_pod_request(spec, "cpu", true), qos_pod_limit(spec, "cpu", true), exclusive);
     put_number(&w, "memory.limit", qos_pod_limit(spec, "memory", false));
     put_number(&w, "pids.limit", p->node->o.pod_processes);
-    if (may_swap(p, spec)) /* a limit alone forbids it */
-        put_file(&w, "memory.swap.max", -1);
+    if (may_swap(p, spec) || qos_pod_limit(spec, "memory", false) > 0)
+        put_file(&w, "memory.swap.max", may_swap(p, spec) ? -1 : 0);
     put_protection(&w, p->qos, qos_pod_request(spec, "memory", false));
     for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
         put_huge_pages(&w, k, qos_pod_request(spec, memory_kinds[k].resource, false));

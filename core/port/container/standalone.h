@@ -6,6 +6,7 @@
  *   config.json     as it was at the creation
  *   process         a link whose text is pid and start time of the first process
  *   gate, report    pipes to and from that process, while it waits for `start`
+ *   notify/         mounted into the container, with the socket at which it says READY=1
  *
  *   creating -> created -> running <-> paused;  any -> stopped
  *
@@ -32,6 +33,7 @@ struct standalone {
     const char *root, *id;
     void (*warn)(void *ctx, const char *text);
     void *warn_ctx;
+    const char *supervisor; /* NOTIFY_SOCKET, or NULL */
 
     enum standalone_status status;
     int pid; /* 0 when stopped */
@@ -44,6 +46,7 @@ struct standalone {
     /* The driver's. */
     bool own_cgroup, chrooted;
     int root_dir, dir, pidfd, cgroup_root, cgroup_dir;
+    int notify; /* after standalone_start; -1: no READY=1 is awaited */
 };
 
 /* A process to be made, and then that process. */
@@ -55,6 +58,8 @@ struct standalone_process {
 
     int pid, terminal;
 };
+
+#define STANDALONE_NOTIFY "keelson:notify" /* as the source of a mount: that directory */
 
 struct standalone_options {
     const char *bundle;
@@ -93,7 +98,9 @@ int standalone_exec(struct standalone *c, const struct container_spec *s,
                     struct standalone_process *p, struct err *err) MUST_CHECK;
 /* Passes signals and the terminal's bytes on until the process ends; its exit code, or 128 +
  * signal. */
-int standalone_attend(struct standalone_process *p);
+int standalone_attend(struct standalone *c, struct standalone_process *p);
+/* In place of that: returns when the supervisor knows the container as ready, or that has ended. */
+void standalone_await_ready(struct standalone *c);
 int standalone_signal(struct standalone *c, int signal, bool all, struct err *err) MUST_CHECK;
 /* Kills what runs, removes what was made, runs the poststop hooks. After a failure it can be called
  * again. */
