@@ -387,6 +387,7 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
     n->loop = o->loop;
     n->client = o->client;
     n->runtime = o->runtime;
+    n->started_s = node_now_s(n);
     loop_timer_init(&n->tick, on_tick, n);
     loop_timer_init(&n->look, look_at_machine, n);
     tiers_init(n);

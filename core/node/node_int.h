@@ -307,6 +307,7 @@ struct node {
     struct loop_task ports; /* hostports.c */
     struct tls_context *probe_tls; /* made when first needed */
     unsigned ticks;
+    int64_t started_s; /* since the epoch */
     struct usage_reading usage[2]; /* of the machine (machine.c): the one before the last, the last */
     struct node_watch trust_bundles, certificate_requests;
     struct list removed; /* gone, but a call that is under way still refers to them */

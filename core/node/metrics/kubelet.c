@@ -74,6 +74,11 @@ void survey_write_kubelet(struct survey *s, struct buf *out)
     buf_printf(out, "kubernetes_build_info{git_version=\"%s\"} 1\n", n->o.version);
     survey_write_head(out, "process_cpu_seconds_total", "CPU time of the node role.");
     buf_printf(out, "process_cpu_seconds_total %.3f\n", (double)clock() / CLOCKS_PER_SEC);
+    survey_write_head(out, "process_resident_memory_bytes", "Its memory.");
+    buf_printf(out, "process_resident_memory_bytes %lld\n",
+               (long long)s->machine.usage.own_resident_bytes);
+    survey_write_head(out, "process_start_time_seconds", "Its start, since the epoch.");
+    buf_printf(out, "process_start_time_seconds %lld\n", (long long)n->started_s);
     put_pods(n, out);
     put_volumes(s, out);
     tally_write(n->tally, out);
