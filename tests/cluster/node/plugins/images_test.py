@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import signal
+import socket
 import ssl
 import subprocess
 import sys
@@ -53,6 +54,7 @@ class Nodes(hosts.Hosts):
 
     def referrers(self, handler: Any) -> Any:
         """Debian's registry lacks that API. The repository `api` gets it here, in two pages, in place of the tag that stands in for it."""
+        handler.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or each page takes 40 ms
         path, _, query = handler.path.partition("?")
         if path.startswith("/v2/api/referrers/") and query == "last=a,b":
             return handler.give(*registries.forward(self.port, path.replace("referrers/sha256:", "manifests/sha256-"), handler.headers))
