@@ -137,13 +137,23 @@ static bool path_of(const struct url *u, struct str *ret_group, struct str *ret_
            (!str_split(&rest, '/', &part) || !part.n);
 }
 
+/* Of what is served here only metrics.k8s.io passes to another server, while that is available. None but
+ * ours selects by node, as costs do. */
+static bool stays_here(struct api_request *r, const struct aggregate *g)
+{
+    return !g->available || str_find(url_param(&r->url, "fieldSelector"), STR("spec.nodeName")) >= 0;
+}
+
 bool aggregate_handle(struct api_request *r)
 {
     struct str group, version;
-    if (r->resource || !path_of(&r->url, &group, &version))
+    if (!path_of(&r->url, &group, &version))
+        return false;
+    bool metrics = str_is(group, "metrics.k8s.io") && str_is(version, "v1beta1");
+    if (r->resource && !metrics)
         return false;
     struct aggregate *g = aggregate_find(r->api, group, version);
-    if (!g)
+    if (!g || (metrics && stays_here(r, g)))
         return false;
     if (!g->available)
         fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable");

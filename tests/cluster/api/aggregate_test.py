@@ -17,6 +17,7 @@ from control import Control, expect, run
 
 GROUP = "wardle.example.com"
 APIS = f"/apis/{GROUP}/v1"
+METRICS = "/apis/metrics.k8s.io/v1beta1"
 FLUNDERS = APIS + "/namespaces/default/flunders"
 
 
@@ -77,6 +78,8 @@ class Wardle(Backend):
                 {"name": "flunders", "singularName": "flunder", "namespaced": True, "kind": "Flunder", "verbs": verbs, "shortNames": ["fl"]},
                 {"name": "flunders/status", "singularName": "", "namespaced": True, "kind": "Flunder", "verbs": ["get", "update"]}]},
                 **{"Content-Type": "application/json"})
+        elif path.startswith(METRICS):
+            self.answer(h, 200, {"kind": "APIResourceList", "resources": [], "by": "wardle"})
         elif path == FLUNDERS and "watch=" in query:
             self.watch(h)
         elif path.startswith(FLUNDERS) or path == APIS + "/flunders":
@@ -245,6 +248,19 @@ def redirects(c):
     wardle.refuses = None
 
 
+def metrics(c: Control) -> None:
+    def theirs(path: str) -> bool:
+        return b"wardle" in c.request("GET", METRICS + path)[2]
+
+    for service, taken_over in (("hook", True), ("absent", False)):
+        spec = {"caBundle": wardle.bundle(), "service": {"namespace": "default", "name": service, "port": 443}}
+        c.k("patch", "apiservice", "v1beta1.metrics.k8s.io", "--type=merge", "-p", json.dumps({"spec": spec}))
+        cluster.retry(lambda: expect(theirs("/pods") == taken_over, service), 60)
+        expect(not theirs("/pods?fieldSelector=spec.nodeName%3Da"), "by node")
+        expect(c.k("api-versions").split().count("metrics.k8s.io/v1beta1") == 1, "once in discovery")
+    expect("PodMetrics" in c.k("get", "--raw", METRICS), "ours again")
+
+
 def gone(c):
     wardle.refuses = 503
     condition(c, "False", "FailedDiscoveryCheck")
@@ -280,6 +296,7 @@ run(Control(), (
     ("watches stream", watched),
     ("who may is decided here", allowed),
     ("redirects are not passed on", redirects),
+    ("a metrics-server answers in our place while it is available", metrics),
     ("a server that is gone says so and blocks nothing else", gone),
     ("a server that is not trusted is not asked", not_trusted),
 ))
