@@ -251,6 +251,7 @@ static void on_connected(void *ctx)
     n->reading_state = false;
     actions_runtime_lost(n->actions);
     server_exec_exited(n->server, 0, NULL);
+    cri_exec_exited(n->cri, 0, NULL);
     network_lost(n->network);
     read_state(n);
 }

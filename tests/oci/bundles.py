@@ -160,6 +160,7 @@ class Runtime:
 
 def main(*tests: Callable[[Runtime], None]) -> None:
     host_node.enter_namespace()
+    os.environ.pop("NOTIFY_SOCKET", None)  # of a service that runs the tests
     r, failed = Runtime(), 0
     try:
         for test in tests:

@@ -172,10 +172,10 @@ static void on_gone(void *ctx, struct grpc_call *grpc)
 
 void cri_exec_exited(struct cri *cri, uint64_t session, const struct runtime_exit *e)
 {
-    struct cri_call *c;
+    struct cri_call *c, *next;
     if (!cri)
         return;
-    LIST_EACH(c, &cri->calls, link)
+    LIST_EACH_SAFE(c, next, &cri->calls, link)
     if (c->session && session_exec_exited(c->session, session, e))
         return;
 }

@@ -4,8 +4,10 @@ import importlib
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -47,6 +49,9 @@ class Node(HostNode):
     def containers(self, pod: str, state: str = "RUNNING") -> Any:
         return self.cri("ListContainers", filter={
             "state": {"state": "CONTAINER_" + state}, "label_selector": {"io.kubernetes.pod.name": pod}}).containers
+
+    def kill_role(self, role: str) -> None:
+        os.kill(int(subprocess.check_output(["pgrep", "-P", str(self.process.pid), "-f", f"^keelson: {role}"])), signal.SIGKILL)
 
     @property
     def web(self) -> str:
@@ -229,6 +234,21 @@ def images_pull_and_rmi(n: Node) -> None:
     n.refuses("is used by container", "RemoveImage", image={"image": "busybox"})
 
 
+def a_clients_sandbox_outlives_the_runtime_but_not_the_kubelet(n: Node) -> None:
+    sandbox = n.cri("RunPodSandbox", config=SANDBOX).pod_sandbox_id
+    one = n.cri("CreateContainer", pod_sandbox_id=sandbox, config=SLEEPER).container_id
+    n.cri("StartContainer", container_id=one)
+    with ThreadPoolExecutor() as pool:
+        cut_off = pool.submit(n.refuses, "failed to exec", "ExecSync", container_id=one, cmd=["sh", "-c", "touch /here; while [ -e /here ]; do sleep 0.1; done"])
+        pods.until(lambda: n.cri("ExecSync", container_id=one, cmd=["ls", "/here"]).stdout, len)
+        n.kill_role("runtime")
+        pods.until(lambda: n.cri("ExecSync", container_id=one, cmd=["rm", "-f", "/here"]).exit_code, lambda code: code == 0)
+        cut_off.result()
+    web = n.web
+    n.kill_role("node")
+    pods.until(lambda: (os.path.exists(f"{n.data}/node/pods/{sandbox}"), n.web), lambda seen: seen == (False, web))
+
+
 if __name__ == "__main__":
     hosts.enter_namespace()
     node = Node()
@@ -236,7 +256,8 @@ if __name__ == "__main__":
         sys.exit(steps.run([version_and_info, pods_ps_inspect_and_logs, exec_in_one_call, exec_attach_and_port_forward_by_urls_that_work_once,
                             exec_does_not_wait_for_a_child_that_keeps_its_output, stats, inspect_tells_pids_mounts_and_the_specification,
                             stop_and_rm, after_stopp_and_rmp_the_kubelet_makes_another_sandbox, runp_create_start_and_their_events,
-                            what_cannot_be_made_is_refused_and_leaves_its_name_free, images_pull_and_rmi], node))
+                            what_cannot_be_made_is_refused_and_leaves_its_name_free, images_pull_and_rmi,
+                            a_clients_sandbox_outlives_the_runtime_but_not_the_kubelet], node))
     finally:
         node.stop()
         shutil.rmtree(node.data, ignore_errors=True)
