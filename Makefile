@@ -199,7 +199,7 @@ folder_of = $(word 3,$(subst /, ,$(1)))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
     $(BUILD)/asan/crypto.a $(if $(filter ctl sched,$(call folder_of,$(1))),$(BUILD)/asan/tls.a),$(below_asan))
-main_of = $(if $(filter main backup config front image keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
+main_of = $(if $(filter main backup config front image ingress keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))
 # program SOURCE ARCHIVES

@@ -5,13 +5,15 @@
  *
  * A set is JSON; all members are optional:
  *   source    an ObjectReference; created: its time. The older set wins a tie.
- *   ports     [{port, metrics, proxyFrom: [CIDR], trusted: [CIDR], log}]
+ *   exclusive its hosts are its namespace's alone
+ *   ports     [{port, metrics, metricsFrom: [CIDR], proxyFrom: [CIDR], trusted: [CIDR], log}]
  *   routes    [{
  *     sites         [{layer: enum route_layer, port, host}]; host "" is any, "*.x" one label more,
  *     anyDepth      or, with this, any number of them
  *     pathType      enum route_path; path, method; headers, queryParams: as HTTPRouteMatch
  *     length        what counts as the length of `path`: the longer goes first
  *     backends      [{service: "NAMESPACE/NAME", port: its name, http2, tls, weight} or {status}]
+ *                   A service "HOST:PORT" is looked up in the DNS.
  *     certificate   with key: PEM. Only in ROUTE_HANDSHAKE, where backends get the TLS stream.
  *     allow, deny   [CIDR]; users: {NAME: HASH}; challenge: for WWW-Authenticate
  *     securePort    plain requests go there if their host has a certificate, or with alwaysSecure

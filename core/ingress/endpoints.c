@@ -21,20 +21,22 @@ void endpoint_unref(struct endpoint *e)
 {
     if (!e || --e->refs)
         return;
-    map_remove(&e->ingress->endpoints, str_of(e->text));
+    map_remove(&e->ingress->endpoints, str_of(e->key));
     mem_free(e);
 }
 
-static struct endpoint *endpoint_new(struct ingress *g, struct str text)
+static struct endpoint *endpoint_new(struct ingress *g, struct str text, struct str key)
 {
-    struct endpoint *e = mem_zalloc(sizeof *e);
+    struct endpoint *e = mem_zalloc(sizeof *e + key.n + 1);
     uint8_t digest[SHA256_BYTES];
     if (!e || net_addr_parse(text, true, &e->addr) < 0 ||
-        !str_copy(e->text, sizeof e->text, text) || map_set(&g->endpoints, text, e, NULL) < 0) {
+        !str_copy(e->text, sizeof e->text, text) || map_set(&g->endpoints, key, e, NULL) < 0) {
         mem_free(e);
         return NULL;
     }
     e->ingress = g;
+    str_copy(e->key, key.n + 1, key);
+    e->host = e->key + text.n + 1;
     sha256_of(text, digest);
     hex_encode(e->id, digest, ENDPOINT_ID / 2);
     for (int tls = 0; tls < 2; tls++) {
@@ -61,7 +63,8 @@ static void service_free(struct service *s)
     mem_free(s);
 }
 
-static int add_port(struct ingress *g, struct service *s, const struct json *addresses)
+static int add_port(struct ingress *g, struct service *s, struct str host,
+                    const struct json *addresses)
 {
     struct service_port *p = arena_zalloc(&s->arena, sizeof *p);
     if (!p || !(p->endpoints = arena_alloc(&s->arena, json_count(addresses) * sizeof(void *) + 1)))
@@ -70,8 +73,9 @@ static int add_port(struct ingress *g, struct service *s, const struct json *add
     p->next = s->ports;
     s->ports = p;
     for (const struct json *j = json_first(addresses); j; j = j->next) {
-        struct endpoint *e = map_get(&g->endpoints, json_str(j));
-        if (!e && !(e = endpoint_new(g, json_str(j))))
+        struct str key = arena_join(&s->arena, (struct str[]){json_str(j), STR(" "), host}, 3);
+        struct endpoint *e = key.p ? map_get(&g->endpoints, key) : NULL;
+        if (!key.p || (!e && !(e = endpoint_new(g, json_str(j), key))))
             return -E_NOMEM;
         e->refs++;
         e->listed++;
@@ -80,25 +84,44 @@ static int add_port(struct ingress *g, struct service *s, const struct json *add
     return 0;
 }
 
-int endpoints_put(struct ingress *g, struct str service, struct str text)
+int endpoints_found(struct ingress *g, struct str name, struct str text)
 {
     struct json *ports = NULL;
-    void *former = NULL;
-    if (!text.n) {
-        service_free(map_remove(&g->services, service));
-        return 0;
-    }
+    struct service *former = map_get(&g->services, name);
+    const ptrdiff_t colon = str_find_byte(name, ':');
     struct service *s = mem_zalloc(sizeof *s);
     if (!s)
         return -E_NOMEM;
     arena_init(&s->arena, LIMIT_RECONCILE_ARENA);
+    s->stale = former && former->stale;
     int rc = json_parse(&s->arena, text, &json_options_trusted, &ports, NULL);
     for (const struct json *j = json_first(ports); j && rc == 0; j = j->next)
-        rc = add_port(g, s, j);
+        rc = add_port(g, s, str_make(name.p, colon < 0 ? 0 : (size_t)colon), j);
     if (rc == 0)
-        rc = map_set(&g->services, service, s, &former);
+        rc = map_set(&g->services, name, s, NULL);
+    if (former && former->ports && s->ports) /* or the first would get more than its share */
+        s->ports->turn = former->ports->turn;
     service_free(rc < 0 ? s : former);
     return rc;
+}
+
+static void forget(struct ingress *g, struct str service)
+{
+    name_forget(g, service);
+    service_free(map_remove(&g->services, service));
+}
+
+int endpoints_put(struct ingress *g, struct str service, struct str text)
+{
+    if (!text.n) {
+        forget(g, service);
+        return 0;
+    }
+    int rc = map_has(&g->names, service) ? 0 : endpoints_found(g, service, text);
+    if (rc < 0)
+        return rc;
+    ((struct service *)map_get(&g->services, service))->stale = false;
+    return str_find_byte(service, ':') < 0 ? 0 : name_follow(g, service);
 }
 
 void endpoints_mark(struct ingress *g)
@@ -116,7 +139,7 @@ void endpoints_sweep(struct ingress *g)
     void *s;
     for (map_iter_init(&g->services, &it); map_iter_next(&g->services, &it, &name, &s);)
         if (((struct service *)s)->stale)
-            service_free(map_remove(&g->services, name));
+            forget(g, name);
 }
 
 void endpoints_done(struct ingress *g)
@@ -130,6 +153,7 @@ void endpoints_done(struct ingress *g)
         upstream2_close_idle(e);
         endpoint_unref(e);
     }
+    map_done(&g->names, NULL);
     map_done(&g->services, NULL);
     map_done(&g->endpoints, NULL);
 }
@@ -181,6 +205,7 @@ int endpoint_connect(struct endpoint *e, const struct backend *b, int64_t limit_
     struct conn_options o = {.loop = g->loop,
                              .net = g->env->net,
                              .tls = b->tls ? *tls : NULL,
+                             .server_name = e->host,
                              .handshake_ms = (int)limit_ms,
                              .bulk = true,
                              .linger_ms = LINGER_MS,

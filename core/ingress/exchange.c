@@ -184,6 +184,7 @@ void exchange_body(void *exchange, struct str bytes)
 {
     struct exchange *x = exchange;
     x->sent_bytes += (int64_t)bytes.n;
+    burden_add(x->ingress, bytes.n);
     http_reply_write(x->request, bytes);
     if (!x->held && http_reply_unsent(x->request) > BACKLOG_BYTES) {
         x->held = true;
@@ -226,7 +227,7 @@ static int find_route(struct exchange *x, const struct http_head *head, bool tls
         return q.failed ? 400 : 404;
     x->route = r;
     r->set->refs++;
-    return 0;
+    return guard_reading(x, &q);
 }
 
 /* A group such as that of "/api(.*)" can make a segment ".." of what was none. */
@@ -235,12 +236,16 @@ static bool climbs(struct exchange *x)
     struct str path, query;
     bool dots;
     url_split(str_of(x->next_target ? x->next_target : ""), &path, &query);
-    return target_path(&x->arena, path, &path, &dots) < 0 || dots;
+    return target_path(&x->arena, path, &path, &dots) < 0 || dots ||
+           target_loose(&x->arena, path, &path) < 0;
 }
 
 static int decide(struct exchange *x, const struct http_head *head, bool tls)
 {
-    int status = find_route(x, head, tls);
+    /* Each side gets its own framing, so another coding would reach the backend unannounced. */
+    const struct str coding = x->has_body ? http_header_get(head, "transfer-encoding") : STR("");
+    int status =
+        coding.n && !str_eq_nocase(coding, STR("chunked")) ? 501 : find_route(x, head, tls);
     if (status || (status = guard_address(x->route, &x->client)) ||
         (status = forward_to_https(x)) || (status = guard_password(x, head)) ||
         (status = forward_elsewhere(x)))
@@ -271,7 +276,7 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     if (http_reply_unsent(r) > CONN_HIGH) /* it asks on and on, and does not read */
         http_request_close_after(r);
     if (layer->listener->metrics) {
-        figures_serve(g, r, head->target);
+        figures_serve(layer->listener, r, head->target);
         return;
     }
     struct exchange *x = mem_alloc(sizeof *x);
@@ -300,6 +305,7 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     guard_identify(x, head);
     if (!x->arena.failed)
         x->status = decide(x, head, layer->tls);
+    burden_add(g, x->arena.used_bytes);
     if (x->has_body) /* else when it is complete: an earlier answer would close the connection */
         proceed(x);
 }
@@ -309,6 +315,7 @@ static void on_body(void *ctx, struct http_request *r, struct str bytes)
     struct exchange *x = ctx;
     (void)r;
     x->received_bytes += (int64_t)bytes.n;
+    burden_add(x->ingress, bytes.n);
     if (!x->spent)
         buf_append_str(&x->kept, bytes);
     if (x->kept.failed || too_large(x, x->received_bytes)) {

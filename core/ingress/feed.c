@@ -39,7 +39,7 @@ static struct str annotation(const struct json *object, const char *name)
 static void index_set(const struct json *secret, void (*emit)(void *, const char *), void *arg)
 {
     struct str rest = annotation(secret, ROUTE_SET_USES), name;
-    char text[256];
+    char text[320];
     while (str_split(&rest, ',', &name))
         if (name.n && str_copy(text, sizeof text, name))
             emit(arg, text);

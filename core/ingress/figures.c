@@ -179,7 +179,8 @@ static void put_metrics(struct ingress *g, struct buf *b)
         for (map_iter_init(&g->table.sets, &it);
              map_iter_next(&g->table.sets, &it, NULL, &value);) {
             const struct route_set *s = value;
-            families[i].put(b, s->label, &s->tally);
+            if (memcmp(&s->tally, &(struct tally){0}, sizeof s->tally) != 0)
+                families[i].put(b, s->label, &s->tally);
         }
     }
     for (struct list *at = g->listeners.next; at != &g->listeners; at = at->next)
@@ -188,14 +189,20 @@ static void put_metrics(struct ingress *g, struct buf *b)
     buf_printf(b, METRIC "connections %zu\n", connections);
 }
 
-void figures_serve(struct ingress *g, struct http_request *r, struct str target)
+void figures_serve(const struct listener *l, struct http_request *r, struct str target)
 {
     struct buf b CLEANUP_BUF = {0};
     buf_init(&b, CONN_OUTPUT_MAX - CONN_HIGH);
+    if (!str_is(target, "/healthz") && !ranges_contain(&l->metrics_from, http_request_peer(r))) {
+        http_reply_whole(r, 403, "text/plain",
+                         STR("this address is not in " INGRESS_ANNOTATION "metrics-from\n"));
+        return;
+    }
     if (str_is(target, "/metrics"))
-        put_metrics(g, &b);
+        put_metrics(l->ingress, &b);
     else if (str_is(target, "/healthz"))
         buf_puts(&b, "ok\n");
+    burden_add(l->ingress, buf_len(&b));
     http_reply_whole(r,
                      b.failed      ? 503
                      : buf_len(&b) ? 200

@@ -1,9 +1,14 @@
 /* What becomes of targets and headers on their way, and redirects. Framing is never passed on: each
  * side gets its own. */
+#include <ctype.h>
+
 #include "ingress/ingress_int.h"
 #include "ingress/target.h"
 
-#define NAME(literal) {literal, sizeof(literal) - 1}
+#define NAME(literal)                \
+    {                                \
+        literal, sizeof(literal) - 1 \
+    }
 #define JOIN(arena, ...)                                 \
     arena_join(arena, (const struct str[]){__VA_ARGS__}, \
                sizeof((const struct str[]){__VA_ARGS__}) / sizeof(struct str))
@@ -24,10 +29,24 @@ static const struct str of_one_hop[] = {NAME("connection"),
 /* Backends believe these. "proxy" would become HTTP_PROXY in a CGI program. */
 static const struct str always_ours[] = {
     NAME("x-forwarded-for"), NAME("x-forwarded-proto"), NAME("x-real-ip"), NAME("proxy"), {0}};
+/* And these, with all of "x-forwarded-", which only a trusted proxy may send. */
+static const struct str of_proxies[] = {
+    NAME("forwarded"),      NAME("x-scheme"),      NAME("x-original-forwarded-for"),
+    NAME("x-original-url"), NAME("x-rewrite-url"), {0}};
+
+/* As many backends compare names: CGI spells "-" and "_" alike, and PHP "." too. */
+static bool is_alike(struct str a, struct str b)
+{
+    for (size_t i = 0; a.n == b.n && i < a.n; i++)
+        if (a.p[i] != b.p[i] && tolower(a.p[i]) != tolower(b.p[i]) &&
+            !(strchr("-_.", a.p[i]) && strchr("-_.", b.p[i])))
+            return false;
+    return a.n == b.n;
+}
 
 static bool is_among(struct str name, const struct str *names)
 {
-    while (names->n && !str_eq(name, *names))
+    while (names->n && (name.n != names->n || !is_alike(name, *names)))
         names++;
     return names->n;
 }
@@ -58,7 +77,7 @@ static void remove_all(struct fields *f, struct str name)
 {
     size_t kept = 0;
     for (size_t i = 0; i < f->count; i++)
-        if (!str_eq_nocase(f->at[i].name, name))
+        if (!is_alike(f->at[i].name, name))
             f->at[kept++] = f->at[i];
     f->count = kept;
 }
@@ -176,9 +195,9 @@ int forward_elsewhere(struct exchange *x)
                host = json_path_str(redirect, "hostname");
     bool https = scheme.n ? str_is(scheme, "https") : x->secure;
     int64_t port = json_path_i64(redirect, "port",
-                                 !scheme.n ? x->listener->port
-                                 : https   ? 443
-                                           : 80);
+                                 !scheme.n && !x->offloaded ? x->listener->port
+                                 : https                    ? 443
+                                                            : 80);
     locate(x, https, host.n ? host : x->host, port, changed_target(x, redirect));
     return (int)json_path_i64(redirect, "statusCode", 302);
 }
@@ -194,16 +213,12 @@ static void forward_cookies(struct exchange *x, struct str *parts, size_t count)
             x->sticky = pair;
 }
 
-/* Many backends read "_" as "-". */
 static bool is_forged(const struct exchange *x, struct str name)
 {
-    char text[32];
-    size_t n = name.n < sizeof text ? name.n : sizeof text;
-    for (size_t i = 0; i < n; i++)
-        text[i] = name.p[i] == '_' ? '-' : name.p[i];
-    name = str_make(text, n);
-    return is_among(name, always_ours) || (!x->trusted && (str_starts(name, STR("x-forwarded-")) ||
-                                                           str_eq(name, STR("forwarded"))));
+    const struct str family = STR("x-forwarded-");
+    return is_among(name, always_ours) ||
+           (!x->trusted && (is_among(name, of_proxies) ||
+                            (name.n > family.n && is_alike(str_make(name.p, family.n), family))));
 }
 
 static void copy_headers(struct exchange *x, const struct http_head *head)
@@ -233,13 +248,15 @@ void forward_request(struct exchange *x, const struct http_head *head)
     x->next_target = (r->target.n ? expand_groups(x) : changed_target(x, r->rewrite)).p;
     *f = fields_new(&x->arena, head->header_count, r->request_headers);
     copy_headers(x, head);
+    if (r->users) /* it was meant for us: a backend with logins of its own would refuse it */
+        remove_all(f, STR("authorization"));
     add(f, STR("x-forwarded-for"), client);
     add(f, STR("x-real-ip"), client);
     add(f, STR("x-forwarded-proto"), x->secure ? STR("https") : STR("http"));
     if (!x->trusted || !http_header_get(head, "x-forwarded-host").p)
         add(f, STR("x-forwarded-host"), authority);
     if (!x->trusted || !http_header_get(head, "x-forwarded-port").p)
-        add(f, STR("x-forwarded-port"), str_of(x->listener->port_text));
+        add(f, STR("x-forwarded-port"), x->offloaded ? STR("443") : str_of(x->listener->port_text));
     if (x->upgrade) { /* to one protocol: "websocket, h2c" could open a way around the routes */
         add(f, STR("connection"), STR("Upgrade"));
         add(f, STR("upgrade"),

@@ -99,12 +99,13 @@ static int hand_over(struct greeting *n)
     struct str bytes = buf_str(&n->bytes);
     if (bytes.n < HTTP2_PREFACE.n)
         return -E_AGAIN;
-    if (bytes.p[0] == TLS_HANDSHAKE_RECORD)
+    /* The metrics are long, and HTTP/2 could ask for them a hundred times in one packet. */
+    if (bytes.p[0] == TLS_HANDSHAKE_RECORD && !n->listener->metrics)
         return hand_over_tls(n, bytes);
     int rc = conn_unread(n->conn, bytes);
     return rc < 0 ? rc
                   : http_server_take(n->listener->layers[ROUTE_HTTP].server, n->conn, &n->peer,
-                                     str_starts(bytes, HTTP2_PREFACE));
+                                     str_starts(bytes, HTTP2_PREFACE) && !n->listener->metrics);
 }
 
 static void on_data(void *ctx, struct str bytes)

@@ -1,5 +1,6 @@
 /* Who a client is, and whether a route lets it pass. */
 #include "ingress/ingress_int.h"
+#include "ingress/target.h"
 #include "port/hash/password.h"
 
 #define BASIC STR("Basic ")
@@ -23,6 +24,7 @@ static bool follow_hops(struct exchange *x, struct str list)
 
 void guard_identify(struct exchange *x, const struct http_head *head)
 {
+    const bool tls = x->secure;
     x->client = *http_request_peer(x->request);
     x->trusted = ranges_contain(&x->listener->trusted, &x->client);
     for (size_t i = head->header_count; x->trusted && i-- > 0;)
@@ -31,6 +33,7 @@ void guard_identify(struct exchange *x, const struct http_head *head)
             break;
     if (x->trusted && http_header_get(head, "x-forwarded-proto").n)
         x->secure = http_header_has(head, "x-forwarded-proto", "https");
+    x->offloaded = x->secure && !tls;
     net_addr_format(&x->client, false, x->client_text);
 }
 
@@ -40,6 +43,34 @@ int guard_address(const struct route *r, const struct net_addr *client)
                    (r->allow.count && !ranges_contain(&r->allow, client))
                ? 403
                : 0;
+}
+
+/* Whether the path, read so, is one that another object guards or has closed. */
+static bool leads_around(const struct exchange *x, struct route_query *q, struct str path)
+{
+    q->path = path;
+    const struct route *r = route_table_find(&x->ingress->table, q);
+    return q->failed || (r && r->set != x->route->set &&
+                         (r->users || r->answer || guard_address(r, &x->client)));
+}
+
+/* The backend gets the client's spelling, and may read it otherwise than we do: loosely; with
+ * "//open/admin" as a host and a path; or, in "/open%2Fx", without a segment "open". */
+int guard_reading(struct exchange *x, struct route_query *q)
+{
+    const struct str raw = str_make(x->target.p, strcspn(x->target.p, "?"));
+    struct str loose;
+    if (target_loose(&x->arena, x->path, &loose) < 0 ||
+        (loose.p != x->path.p && leads_around(x, q, loose)))
+        return 400;
+    if (raw.p[1] == '/' || raw.p[1] == '\\') {
+        const char *rest = memchr(loose.p + 1, '/', loose.n - 1);
+        if (leads_around(x, q,
+                         rest ? str_make(rest, (size_t)(loose.p + loose.n - rest)) : STR("/")))
+            return 400;
+    }
+    const char *slash = raw.n == x->path.n ? NULL : strcasestr(raw.p, "%2f");
+    return slash && slash < raw.p + raw.n && leads_around(x, q, raw) ? 400 : 0;
 }
 
 static bool may_hash(struct ingress *g, const char *hash)

@@ -20,12 +20,15 @@ void ingress_problem(struct ingress *g, const struct route_set *s, const char *t
 
 static int put_set(struct ingress *g, struct str name, struct str text)
 {
-    struct route_set *s;
+    struct route_set *s = NULL;
     struct err err = {0};
-    if (text.n && route_set_new(name, text, &s, &err) == 0)
-        return route_table_put(&g->table, s);
-    if (text.n)
+    if (text.n && route_set_new(name, text, &s, &err) < 0)
         log_err("the route set " STR_FMT " is left out: %s", STR_ARG(name), err.text);
+    if (g->complete &&
+        (listeners_depend_on(g, map_get(&g->table.sets, name)) || listeners_depend_on(g, s)))
+        loop_defer(g->loop, &g->settle);
+    if (s)
+        return route_table_put(&g->table, s);
     route_table_remove(&g->table, name);
     return 0;
 }
@@ -41,6 +44,7 @@ static void sweep(struct ingress *g)
     }
     endpoints_sweep(g);
     g->complete = true;
+    loop_defer(g->loop, &g->settle);
 }
 
 static void fed(void *ctx, struct imsg_in *m)
@@ -60,8 +64,6 @@ static void fed(void *ctx, struct imsg_in *m)
     else if (m->type == FEED_COMPLETE)
         sweep(g);
     buf_done(&g->text);
-    if (m->type != FEED_SERVICE && g->complete)
-        loop_defer(g->loop, &g->settle);
     if (rc < 0) {
         log_err(STR_FMT ": %s: starting again", STR_ARG(name), err_text(rc));
         loop_stop(g->loop);
@@ -114,6 +116,7 @@ void ingress_init(struct ingress *g, struct role_env *env)
     list_init(&g->listeners);
     list_init(&g->tunnels);
     loop_task_init(&g->settle, listeners_settle, g);
+    loop_task_init(&g->weigh, burden_weigh, g);
     loop_timer_init(&g->rebind, listeners_settle, g);
     loop_timer_init(&g->stop, stop_now, g->loop);
     figures_init(g);
@@ -131,6 +134,7 @@ void ingress_done(struct ingress *g)
     tls_context_release(g->backend_tls[0]);
     tls_context_release(g->backend_tls[1]);
     loop_task_cancel(&g->settle);
+    loop_task_cancel(&g->weigh);
     loop_timer_cancel(g->loop, &g->rebind);
     loop_timer_cancel(g->loop, &g->stop);
 }

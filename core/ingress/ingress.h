@@ -6,7 +6,8 @@
  *   feed.c                      in `node`: demands the role and feeds it
  *   ingress.c                   the role's life, and the other end of the feed
  *   route_set.c, route_table.c  routes; target.c: hosts and paths; endpoints.c: where they lead
- *   listener.c                  ports
+ *   names.c                     backends that are known by a DNS name
+ *   listener.c                  ports; burden.c: what their clients may hold
  *   greeting.c, preamble.c      connections until their protocol is known
  *   exchange.c                  one request from its head to its answer's end
  *   guard.c, forward.c          who may pass; what is changed on the way

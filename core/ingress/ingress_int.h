@@ -12,7 +12,8 @@
  * Service comes before the set that uses it. */
 enum feed_message {
     FEED_PART = 1, /* TEXT: goes before the text of the next message */
-    FEED_SERVICE,  /* VALUE: NAMESPACE/NAME; TEXT: {PORT-NAME: ["IP:PORT"]} */
+    FEED_SERVICE,  /* VALUE: NAMESPACE/NAME, or HOST:PORT to look up; TEXT: {PORT-NAME: ["IP:PORT"]}
+                    */
     FEED_SET,      /* VALUE: its name; TEXT */
     FEED_COMPLETE, /* what was not told on this link is gone */
     FEED_PROBLEM,  /* the other way. VALUE: a set's name; TEXT: for an event */
@@ -24,6 +25,7 @@ enum {
     POOL_IDLE_MS = 60 * 1000,
     LINGER_MS = 60 * 1000,
     ENDPOINT_ID = 17,
+    CLIENT_STREAMS = 100, /* of one HTTP/2 connection */
 };
 
 struct ingress {
@@ -34,9 +36,11 @@ struct ingress {
     bool complete, stopping;
     bool asking; /* the supervisor, for a port */
     struct route_table table;
-    struct map services, endpoints;
+    struct map services, endpoints, names;
     struct list listeners, tunnels;
     struct loop_task settle; /* ports follow the sets */
+    struct loop_task weigh;
+    size_t unweighed_bytes;
     struct loop_timer rebind, stop;
     struct tls_context *stand_in, *backend_tls[2]; /* the latter by http2; all made when needed */
     size_t exchanges, tunnel_count;
@@ -78,16 +82,26 @@ struct listener {
     const struct route_set *owner; /* while ports settle: the oldest that names it, and how */
     const struct json *wish;
     struct arena settings;
-    const char *owner_name;
-    struct ranges proxy_from, trusted;
+    const char *owner_name, *owner_order;
+    struct ranges proxy_from, trusted, metrics_from;
     bool metrics, log, complained;
 };
 
+/* Whether ports may change as this set comes or goes. s may be NULL. */
+bool listeners_depend_on(struct ingress *g, const struct route_set *s);
 void listeners_settle(void *ingress);
 void listeners_bound(void *ingress, struct imsg_in *m); /* MSG_LISTEN */
 void listeners_shut(struct ingress *g);                 /* nobody new is accepted */
 void listeners_done(struct ingress *g);
 size_t listener_connections(const struct listener *l);
+
+/* ---- burden.c ---- */
+void burden_add(struct ingress *g, size_t bytes); /* were taken in, and may lie in a buffer now */
+void burden_weigh(void *ingress);
+
+/* ---- names.c; a name is HOST:PORT ---- */
+int name_follow(struct ingress *g, struct str name) MUST_CHECK;
+void name_forget(struct ingress *g, struct str name);
 
 /* ---- greeting.c ---- */
 /* Takes fd over. */
@@ -103,9 +117,13 @@ struct endpoint {
     int64_t shunned_until_ms;
     struct list idle[2], sessions[2]; /* of HTTP/1.1 and of HTTP/2, by tls */
     size_t idle_count;
+    const char *host; /* by which it was found, or "" */
+    char key[];       /* text, a space, host */
 };
 
 int endpoints_put(struct ingress *g, struct str service, struct str text) MUST_CHECK;
+/* What a name stands for now; text as in FEED_SERVICE. */
+int endpoints_found(struct ingress *g, struct str name, struct str text) MUST_CHECK;
 void endpoints_done(struct ingress *g);
 void endpoints_mark(struct ingress *g);
 void endpoints_sweep(struct ingress *g); /* drops the Services that were not put since the mark */
@@ -139,6 +157,7 @@ struct exchange {
     struct net_addr client;
     char client_text[NET_ADDR_TEXT];
     bool secure, trusted; /* the latter: it came from a proxy whose headers count */
+    bool offloaded;       /* that proxy has ended its TLS */
     bool dots, has_body, upgrade, grpc, complete;
     int64_t length, began_ms, received_bytes;
 
@@ -191,10 +210,11 @@ void exchange_upgraded(struct exchange *x, const struct http_head *head, struct 
 void exchange_ended(struct exchange *x, int rc);
 
 /* ---- guard.c ---- */
-/* Sets client, trusted and secure. */
+/* Sets client, trusted, secure and offloaded. */
 void guard_identify(struct exchange *x, const struct http_head *head);
 /* 0, or the status with which it is refused. */
 int guard_address(const struct route *r, const struct net_addr *client);
+int guard_reading(struct exchange *x, struct route_query *q); /* q: what found its route */
 int guard_password(struct exchange *x, const struct http_head *head);
 
 /* ---- forward.c; the arena tells when memory ran out ---- */
@@ -214,6 +234,6 @@ void tunnels_done(struct ingress *g);
 void figures_init(struct ingress *g);
 void figures_done(struct ingress *g);
 void figures_record(const struct exchange *x);
-void figures_serve(struct ingress *g, struct http_request *r, struct str target);
+void figures_serve(const struct listener *l, struct http_request *r, struct str target);
 
 #endif

@@ -27,7 +27,7 @@ static void accept_some(void *ctx, unsigned events)
     int rc = 0, fd;
     (void)events;
     for (int i = 0; i < ACCEPTS_A_TURN && rc == 0; i++) {
-        rc = listener_connections(l) < PORT_CONNECTIONS
+        rc = listener_connections(l) + l->ingress->tunnel_count < PORT_CONNECTIONS
                  ? net->ops->accept(net->ctx, d->fd.fd, &fd, &peer)
                  : -E_LIMIT;
         if (rc == 0)
@@ -64,8 +64,11 @@ static void listener_free(struct listener *l)
 
 static struct listener *listener_new(struct ingress *g, uint16_t port)
 {
-    struct http_server_options o = {
-        .loop = g->loop, .net = g->env->net, .listen_fd = -1, .handlers = &exchange_handlers};
+    struct http_server_options o = {.loop = g->loop,
+                                    .net = g->env->net,
+                                    .streams = CLIENT_STREAMS,
+                                    .listen_fd = -1,
+                                    .handlers = &exchange_handlers};
     struct listener *l = mem_zalloc(sizeof *l);
     bool failed = false;
     if (!l)
@@ -166,15 +169,27 @@ static void claim_ports(struct ingress *g, const struct route_set *s)
     }
 }
 
+bool listeners_depend_on(struct ingress *g, const struct route_set *s)
+{
+    for (const struct json *j = s ? json_first(json_get(s->json, "ports")) : NULL; j; j = j->next) {
+        const struct listener *l = listener_find(g, (uint16_t)json_path_i64(j, "port", 0));
+        if (!l || strcmp(s->order, l->owner_order) <= 0)
+            return true;
+    }
+    return false;
+}
+
 static bool configure(struct listener *l)
 {
     arena_clear(&l->settings);
     l->owner_name = arena_strdup(&l->settings, l->owner->name);
+    l->owner_order = arena_strdup(&l->settings, l->owner->order);
     l->owner = NULL;
     l->metrics = json_path_bool(l->wish, "metrics", false);
     l->log = json_path_bool(l->wish, "log", false);
     l->doors[0].asked = false;
-    return l->owner_name &&
+    return !l->settings.failed &&
+           ranges_read(&l->settings, json_get(l->wish, "metricsFrom"), &l->metrics_from) == 0 &&
            ranges_read(&l->settings, json_get(l->wish, "proxyFrom"), &l->proxy_from) == 0 &&
            ranges_read(&l->settings, json_get(l->wish, "trusted"), &l->trusted) == 0;
 }

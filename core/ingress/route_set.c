@@ -128,6 +128,8 @@ static int read_set(struct route_set *s, struct str name, struct str text, struc
         return rc;
     const struct json *routes = json_get(tree, "routes"), *source = json_get(tree, "source");
     s->json = tree;
+    s->namespace = json_path_str(source, "namespace");
+    s->exclusive = json_path_bool(tree, "exclusive", false);
     s->name = arena_str(a, name).p;
     s->label = arena_printf(a, "%s/%s/%s", json_path_cstr(source, "kind"),
                             json_path_cstr(source, "namespace"), json_path_cstr(source, "name"));

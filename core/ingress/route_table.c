@@ -113,7 +113,9 @@ void route_table_done(struct route_table *t)
 static bool regex_matches(struct route_query *q, const struct regex *r, struct str text)
 {
     struct regex_match match = {0};
-    q->failed = q->failed || regex_find(r, text, 0, true, ROUTE_REGEX_STEPS, &match) < 0;
+    q->failed = q->failed || q->steps > ROUTE_REGEX_STEPS ||
+                regex_find(r, text, 0, true, ROUTE_REGEX_STEPS, &match) < 0;
+    q->steps += match.steps;
     return match.found;
 }
 
@@ -155,14 +157,18 @@ static bool matches(struct route_query *q, const struct route *r)
 struct route *route_table_find(const struct route_table *t, struct route_query *q)
 {
     struct route *otherwise = NULL;
+    const struct route_set *holder = NULL;
     struct str host = q->host;
     char key[KEY_BYTES];
     for (unsigned cut = 0; host.n || !q->named; cut++) {
         const struct site *s = map_get(&t->sites, site_key(key, q->layer, q->port, host));
         for (size_t i = 0; s && i < s->count; i++) {
             struct route *r = s->routes[i];
-            if (cut > 1 && host.n && !r->any_depth)
+            if ((cut > 1 && host.n && !r->any_depth) ||
+                (holder && !str_eq(holder->namespace, r->set->namespace)))
                 continue;
+            if (host.n && r->set->exclusive)
+                holder = r->set;
             if (r->path_type == ROUTE_DEFAULT)
                 otherwise = otherwise ? otherwise : r;
             else if (!q->head || matches(q, r))

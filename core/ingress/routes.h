@@ -61,6 +61,8 @@ struct route_set {
     struct arena arena;
     const struct json *json;
     const char *name, *label, *order; /* the Secret's; KIND/NAMESPACE/NAME; sorts by age */
+    struct str namespace;
+    bool exclusive;
     struct route *routes;
     size_t route_count;
     struct tally tally;
@@ -92,11 +94,13 @@ struct route_query {
     struct str host, path, query; /* the first two as target.h makes them */
     const struct http_head *head; /* NULL in ROUTE_HANDSHAKE */
     struct arena *arena;
-    bool named;  /* routes for any host do not count */
-    bool failed; /* set: an expression gave up, so it is not known which route is meant */
+    uint64_t steps; /* of all expressions so far */
+    bool named;     /* routes for any host do not count */
+    bool failed;    /* set: an expression gave up, so it is not known which route is meant */
 };
 
-/* The most specific host first, then by rank, then by age. NULL: none. */
+/* The most specific host first, then by rank, then by age. What the routes of an exclusive set's
+ * host leave goes to no other namespace. NULL: none. */
 struct route *route_table_find(const struct route_table *t, struct route_query *q);
 /* In turn, by their weights. NULL: none has any. */
 const struct backend *route_next_backend(struct route *r);

@@ -72,6 +72,30 @@ int target_path(struct arena *a, struct str raw, struct str *ret_path, bool *ret
     return 0;
 }
 
+int target_loose(struct arena *a, struct str path, struct str *ret_path)
+{
+    if (str_find_byte(path, ';') < 0 && str_find_byte(path, '\\') < 0) {
+        *ret_path = path;
+        return 0;
+    }
+    char *to = arena_alloc(a, path.n + 1);
+    bool parameter = false;
+    size_t n = 0;
+    if (!to)
+        return -E_NOMEM;
+    for (size_t i = 0; i <= path.n; i++) {
+        const bool ends = i == path.n || path.p[i] == '/' || path.p[i] == '\\';
+        const struct str so_far = str_make(to, n);
+        if (ends && (str_ends(so_far, STR("/.")) || str_ends(so_far, STR("/.."))))
+            return -E_SYNTAX;
+        parameter = !ends && (parameter || path.p[i] == ';');
+        if (i < path.n && !parameter && !(ends && str_ends(so_far, STR("/"))))
+            to[n++] = ends ? '/' : path.p[i];
+    }
+    *ret_path = str_make(to, n);
+    return 0;
+}
+
 struct str target_escape(struct arena *a, struct str text, bool in_query)
 {
     static const char digits[] = "0123456789ABCDEF";

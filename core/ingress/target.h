@@ -12,6 +12,10 @@ int target_host(struct arena *a, struct str authority, struct str *ret_host) MUS
 /* Decoded, with slashes merged and "." and ".." resolved; *ret_dots: it had such a segment.
  * -E_SYNTAX: no path, a bad escape, a NUL, or above the root. -E_NOMEM. */
 int target_path(struct arena *a, struct str raw, struct str *ret_path, bool *ret_dots) MUST_CHECK;
+/* Such a path as servlet containers and Windows read it: a backslash is a slash, and a segment ends
+ * at a semicolon. Where that changes nothing it is `path` itself. -E_SYNTAX: it then has "." or
+ * "..". -E_NOMEM. */
+int target_loose(struct arena *a, struct str path, struct str *ret_path) MUST_CHECK;
 /* A decoded text with escapes for all that may not stand in a path, or in a query's value. */
 struct str target_escape(struct arena *a, struct str text, bool in_query);
 

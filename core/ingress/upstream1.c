@@ -67,11 +67,19 @@ static void on_head(void *ctx, const struct http_head *head)
         exchange_ended(x, -E_SYNTAX);
 }
 
+/* A backend that leaves a body unread takes it for the next request, whose answer another client
+ * would get. That happens where it expects none. */
+static bool may_be_unread(const struct exchange *x)
+{
+    return x->received_bytes && !cstr_eq(x->method, "POST") && !cstr_eq(x->method, "PUT") &&
+           !cstr_eq(x->method, "PATCH");
+}
+
 static void on_end(void *ctx, int rc, const char *message)
 {
     struct exchange *x = ctx;
     (void)message;
-    if (rc == 0)
+    if (rc == 0 && !may_be_unread(x))
         keep(x, http_call_take_conn(x->call));
     exchange_ended(x, rc);
 }

@@ -14,6 +14,8 @@ struct crypto_key {
 
 /* mbedTLS takes memory through base/mem.h from the first use on. Call before anything else. */
 void crypto_setup(void);
+/* That, and PSA, which only TLS needs. With musl it reads /dev/random. May be called again after a failure. */
+int crypto_setup_tls(struct err *err) MUST_CHECK;
 int crypto_rng(void *ctx, unsigned char *p, size_t n); /* mbedTLS's f_rng */
 /* mbedTLS's hook for P-256 and Curve25519; of other curves it answers that it does not have them. */
 int ecp_fast_mul(const mbedtls_ecp_group *grp, mbedtls_ecp_point *R, const mbedtls_mpi *m,

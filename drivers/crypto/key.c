@@ -12,6 +12,16 @@
 extern int (*mbedtls_ecp_mul_hook)(const mbedtls_ecp_group *, mbedtls_ecp_point *, const mbedtls_mpi *,
                                    const mbedtls_ecp_point *);
 
+int crypto_setup_tls(struct err *err)
+{
+    crypto_setup();
+    psa_status_t status = psa_crypto_init(); /* at once if it has succeeded before */
+    if (status == PSA_SUCCESS)
+        return 0;
+    return err_set(err, status == PSA_ERROR_INSUFFICIENT_MEMORY ? E_NOMEM : E_UNAVAILABLE,
+                   "TLS cannot seed its random numbers (PSA error %d): can /dev/random be opened?", (int)status);
+}
+
 void crypto_setup(void)
 {
     static bool done; /* idempotent: the hooks are the process's, like malloc itself */
@@ -20,7 +30,6 @@ void crypto_setup(void)
     done = true;
     mbedtls_platform_set_calloc_free(mem_calloc, mem_free);
     mbedtls_ecp_mul_hook = ecp_fast_mul;
-    (void)psa_crypto_init();
 }
 
 int crypto_rng(void *ctx, unsigned char *p, size_t n)

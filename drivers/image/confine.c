@@ -72,7 +72,9 @@ static int settle(struct err *err)
 
 int image_confine_network(int empty_dir_fd, uint32_t uid, struct err *err)
 {
-    crypto_setup(); /* with musl, mbedTLS seeds itself from /dev/random, which the empty directory lacks */
+    int seeded = crypto_setup_tls(err); /* the empty directory has no /dev/random */
+    if (seeded < 0)
+        return seeded;
     if (geteuid() == 0) {
         int rc = empty_dir_fd >= 0 ? enter(empty_dir_fd, err) : 0;
         if (rc == 0 && ((rc = caps_bound(0)) < 0 || (rc = caps_user(uid, uid, NULL, 0)) < 0 ||

@@ -162,38 +162,21 @@ static struct verdict add_certificate(struct job *j, const struct json *listener
     if (cstr_eq(namespace, j->namespace))
         renewal_want(j, name, host);
     struct json *route = certificate_route(j, namespace, name, &why);
+    if (route) /* against later Ingresses: who may write Gateways is trusted */
+        claim_certificate(j, host, json_path_i64(listener, "port", 0));
     json_set_bool(j->a, route, "anyDepth", true);
     route_add_site(j, route, ROUTE_HANDSHAKE, json_path_i64(listener, "port", 0), host);
     return route ? v : (struct verdict){invalid, why};
 }
 
-static int64_t count_attached(struct job *j, const struct json *listener, const struct json *kinds,
-                              const struct json *routes)
-{
-    int64_t count = 0;
-    JSON_EACH (route, routes) {
-        bool attached = false;
-        JSON_EACH (parent, json_path(route, "spec.parentRefs"))
-            attached |=
-                is_gateway_reference(parent) && str_is(json_path_str(parent, "name"), j->name) &&
-                cstr_eq(reference_namespace(parent, route), j->namespace) &&
-                route_attach(j, route, parent, &(struct listening){j->object, listener, kinds},
-                             NULL) == ATTACHED;
-        count += attached;
-    }
-    return count;
-}
-
 /* False: it is not accepted. */
-static bool add_listener(struct job *j, const struct json *listener,
-                         const struct json *lists_of_routes)
+static bool add_listener(struct job *j, const struct json *listener)
 {
     const struct json *kinds = listener_kinds(j, j->object, listener);
     const struct verdict conflict = judge_conflict(j, j->object, listener);
     struct verdict accepted = conflict.reason ? conflict : judge_protocol(listener),
                    references = {0};
     struct json *status = job_append(j, j->status, "listeners");
-    int64_t attached = 0;
     job_copy(j, status, "name", json_get(listener, "name"));
     JSON_EACH (former, json_path(j->object, "status.listeners"))
         if (json_equal(json_get(former, "name"), json_get(listener, "name")))
@@ -204,9 +187,7 @@ static bool add_listener(struct job *j, const struct json *listener,
         json_set_cstr(j->a, entry, "group", GATEWAY_GROUP);
         json_set_str(j->a, entry, "kind", kind->key);
     }
-    JSON_EACH (routes, lists_of_routes)
-        attached += count_attached(j, listener, kinds, routes);
-    json_set_i64(j->a, status, "attachedRoutes", attached);
+    json_set_i64(j->a, status, "attachedRoutes", (int64_t)claims_at_listener(j, listener));
     if (!accepted.reason && speaks(listener, "HTTPS"))
         references = add_certificate(j, listener);
     const char *why = accepted.reason ? accepted.message : references.message;
@@ -226,18 +207,17 @@ static bool add_listener(struct job *j, const struct json *listener,
 void gateway_job(struct job *j)
 {
     const struct json *listeners = json_path(j->object, "spec.listeners");
-    struct json *routes = json_new(j->a, JSON_ARRAY);
     struct verdict v = judge_gateway(j->object);
     uint32_t good = 0;
     if (!(j->class =
               class_get(j, KIND_GATEWAY_CLASS, json_path_cstr(j->object, "spec.gatewayClassName"))))
         return;
     for (enum routing_kind kind = KIND_HTTP_ROUTE; kind <= KIND_TLS_ROUTE; kind++)
-        json_append(j->a, routes, job_list(j, kind, NULL));
+        job_cache(j, kind); /* which starts their jobs */
     json_remove(j->status, "listeners");
     json_remove(j->status, "addresses");
     JSON_EACH (listener, v.reason ? NULL : listeners)
-        good += add_listener(j, listener, routes);
+        good += add_listener(j, listener);
     JSON_EACH (ip, good ? nodes_addresses(j) : NULL) {
         struct json *address = job_append(j, j->status, "addresses");
         json_set_cstr(j->a, address, "type", "IPAddress");

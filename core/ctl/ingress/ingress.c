@@ -5,6 +5,7 @@ struct ingress {
     struct job *job;
     struct nginx nginx;
     int64_t http_port, https_port;
+    bool shared;
     struct json *hosts; /* of its rules, as names of members */
 };
 
@@ -108,6 +109,8 @@ static void add_rule(struct ingress *n, const struct json *rule)
     struct job *j = n->job;
     const char *host = json_path_cstr(rule, "host");
     const struct json *paths = json_path(rule, "http.paths");
+    if (!claim_host(j, host, n->shared))
+        return;
     json_set_bool(j->a, n->hosts, host, true);
     if (n->nginx.app_root.n) {
         struct json *route = add_route(n, NULL), *answer = json_object_at(j->a, route, "answer");
@@ -119,7 +122,10 @@ static void add_rule(struct ingress *n, const struct json *rule)
     }
     JSON_EACH (entry, paths)
         add_path(n, host, entry);
-    if (n->nginx.passthrough) {
+    if (n->nginx.passthrough && (!*host || *host == '*')) {
+        job_problem(j, "ssl-passthrough is ignored for a rule without a host's whole name: it "
+                       "would take the connections of others");
+    } else if (n->nginx.passthrough) {
         route_add_site(j, add_route(n, json_get(json_first(paths), "backend")), ROUTE_HANDSHAKE,
                        n->https_port, host);
         set_add_port(j, n->https_port);
@@ -131,11 +137,34 @@ static void add_default(struct ingress *n, const struct json *backend)
 {
     struct json *route = add_route(n, backend);
     json_set_i64(n->job->a, route, "pathType", ROUTE_DEFAULT);
-    json_set_i64(n->job->a, route, "length", !json_count(n->hosts));
+    json_set_i64(n->job->a, route, "length", !json_count(json_path(n->job->object, "spec.rules")));
     scope_cookie(n, route, "/");
     add_sites(n, route, "");
     JSON_EACH (host, n->hosts)
         add_sites(n, route, host->key.p);
+}
+
+static bool has_own_tls(const struct job *j, const char *host)
+{
+    JSON_EACH (tls, json_path(j->object, "spec.tls"))
+        JSON_EACH (entry, json_get(tls, "hosts"))
+            if (str_is(json_str(entry), host))
+                return true;
+    return false;
+}
+
+/* Many namespaces may have a certificate for one wildcard. Each shows its own for its own hosts. */
+static void show_certificate(struct ingress *n, struct json *route, const char *host)
+{
+    struct job *j = n->job;
+    if (route && claim_certificate(j, host, n->https_port))
+        route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, host);
+    else if (route && *host != '*')
+        job_problem(j, job_text(j, "Its certificate for %s is not shown: another namespace has one",
+                                *host ? host : "any host"));
+    JSON_EACH (own, *host == '*' ? n->hosts : NULL)
+        if (cstr_eq(strchr(own->key.p, '.'), host + 1) && !has_own_tls(j, own->key.p))
+            show_certificate(n, route, own->key.p);
 }
 
 static void add_tls(struct ingress *n, const struct json *tls)
@@ -150,11 +179,13 @@ static void add_tls(struct ingress *n, const struct json *tls)
     struct json *route = certificate_route(j, j->namespace, secret, &why);
     JSON_EACH (entry, hosts) {
         const char *host = hosts == n->hosts ? entry->key.p : json_cstr(entry);
-        route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, host);
+        if (*host != '*' && !claim_host(j, host, n->shared))
+            continue;
+        show_certificate(n, route, host);
         renewal_want(j, secret, host);
     }
-    if (!json_count(hosts))
-        route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, "");
+    if (!json_count(hosts) && !json_count(json_path(j->object, "spec.rules")))
+        show_certificate(n, route, "");
     if (!route && !json_get(j->renewals, secret))
         job_problem(j, why);
 }
@@ -165,6 +196,9 @@ static void compile(struct job *j)
     struct ingress n = {.job = j, .nginx = nginx_read(j), .hosts = json_new(j->a, JSON_OBJECT)};
     if (n.nginx.left_out)
         return;
+    n.shared = str_is(annotation_of(j->class, ROUTING_SHARED), "true");
+    j->external = class_allows_external(j->class);
+    json_set_bool(j->a, j->set, "exclusive", !n.shared);
     n.http_port = class_port(j, INGRESS_ANNOTATION "http-port", 80);
     n.https_port = class_port(j, INGRESS_ANNOTATION "https-port", 443);
     if (!n.nginx.plain || json_path_bool(n.nginx.route, "alwaysSecure", false))

@@ -6,6 +6,9 @@
 #include "ctl/ingress/routing.h"
 #include "port/crypto.h"
 
+#define EXTERNAL       INGRESS_ANNOTATION "external-names"
+#define METRICS_FROM   INGRESS_ANNOTATION "metrics-from"
+#define PRIVATE_RANGES "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1,fc00::/7"
 enum { METRICS_PORT = 10264 };
 
 const struct json *class_get(struct job *j, enum routing_kind kind, const char *name)
@@ -79,8 +82,11 @@ void set_add_port(struct job *j, int64_t number)
     job_copy(j, port, "trusted", class_ranges(j, INGRESS_ANNOTATION "trusted-proxies"));
     json_set_bool(j->a, port, "log",
                   !str_is(annotation_of(j->class, INGRESS_ANNOTATION "access-log"), "false"));
-    json_set_bool(j->a, new_port(j, class_port(j, INGRESS_ANNOTATION "metrics-port", METRICS_PORT)),
-                  "metrics", true);
+    port = new_port(j, class_port(j, INGRESS_ANNOTATION "metrics-port", METRICS_PORT));
+    json_set_bool(j->a, port, "metrics", true);
+    job_copy(j, port, "metricsFrom",
+             annotation_of(j->class, METRICS_FROM).n ? class_ranges(j, METRICS_FROM)
+                                                     : ranges_of(j, STR(PRIVATE_RANGES)));
 }
 
 void route_add_site(struct job *j, struct json *route, enum route_layer layer, int64_t port,
@@ -92,36 +98,63 @@ void route_add_site(struct job *j, struct json *route, enum route_layer layer, i
     json_set_cstr(j->a, site, "host", host);
 }
 
+bool class_allows_external(const struct json *class)
+{
+    return str_is(annotation_of(class, EXTERNAL), "true");
+}
+
+static const struct json *service_port(const struct json *service, const struct json *port)
+{
+    JSON_EACH (p, port ? json_path(service, "spec.ports") : NULL)
+        if (json_equal(json_get(p, json_is(port, JSON_STRING) ? "name" : "port"), port) &&
+            str_is(json_path_str(p, "protocol"), "TCP"))
+            return p;
+    return NULL;
+}
+
+/* It need not list its ports. NULL: the port is not known. */
+static const char *external_key(struct job *j, const struct json *service, const struct json *port)
+{
+    const struct json *listed = service_port(service, port);
+    struct str host = json_path_str(service, "spec.externalName");
+    const int64_t number =
+        json_path_i64(listed, "targetPort", json_path_i64(listed, "port", json_i64(port, 0)));
+    host.n -= str_ends(host, STR("."));
+    return number ? job_text(j, STR_FMT ":%ld", STR_ARG(host), number) : NULL;
+}
+
 struct verdict backend_resolve(struct job *j, const char *namespace, const char *name,
                                const struct json *port, struct json *backend)
 {
-    const struct json *service = job_get(j, KIND_SERVICE, namespace, name);
-    const char *key = job_text(j, "%s/%s", namespace, name);
+    const struct json *service = job_get(j, KIND_SERVICE, namespace, name),
+                      *listed = service_port(service, port);
+    const bool external = str_is(json_path_str(service, "spec.type"), "ExternalName");
+    const struct str protocol = json_path_str(listed, "appProtocol");
+    const char *title = job_text(j, "%s/%s", namespace, name), *key = listed ? title : NULL;
     if (!service)
-        return (struct verdict){"BackendNotFound", job_text(j, "There is no Service %s", key)};
-    if (str_is(json_path_str(service, "spec.type"), "ExternalName"))
+        return (struct verdict){"BackendNotFound", job_text(j, "There is no Service %s", title)};
+    if (external && !j->external)
         return (struct verdict){
-            "InvalidKind",
-            job_text(j, "The Service %s is an ExternalName: give it an EndpointSlice instead",
-                     key)};
-    JSON_EACH (p, json_path(service, "spec.ports")) {
-        struct str protocol = json_path_str(p, "appProtocol");
-        if (!port || !json_equal(json_get(p, json_is(port, JSON_STRING) ? "name" : "port"), port) ||
-            !str_is(json_path_str(p, "protocol"), "TCP"))
-            continue;
-        json_set_cstr(j->a, backend, "service", key);
-        json_set_str(j->a, backend, "port", json_path_str(p, "name"));
-        if (!json_get(backend, "http2"))
-            json_set_bool(j->a, backend, "http2",
-                          str_is(protocol, "kubernetes.io/h2c") || str_is(protocol, "grpc"));
-        if (!json_get(backend, "tls"))
-            json_set_bool(j->a, backend, "tls",
-                          str_is(protocol, "kubernetes.io/wss") || str_is(protocol, "https"));
-        json_set_bool(j->a, j->services, key, true);
-        return (struct verdict){0};
-    }
-    return (struct verdict){"BackendNotFound",
-                            job_text(j, "The Service %s has no such TCP port", key)};
+            "RefNotPermitted",
+            job_text(j,
+                     "The Service %s is an ExternalName, which can lead anywhere. To allow that, "
+                     "annotate the class with " EXTERNAL "=true",
+                     title)};
+    if (external)
+        key = external_key(j, service, port);
+    if (!key)
+        return (struct verdict){"BackendNotFound",
+                                job_text(j, "The Service %s has no such TCP port", title)};
+    json_set_cstr(j->a, backend, "service", key);
+    json_set_str(j->a, backend, "port", external ? STR("") : json_path_str(listed, "name"));
+    if (!json_get(backend, "http2"))
+        json_set_bool(j->a, backend, "http2",
+                      str_is(protocol, "kubernetes.io/h2c") || str_is(protocol, "grpc"));
+    if (!json_get(backend, "tls"))
+        json_set_bool(j->a, backend, "tls",
+                      str_is(protocol, "kubernetes.io/wss") || str_is(protocol, "https"));
+    json_set_bool(j->a, j->services, key, true);
+    return (struct verdict){0};
 }
 
 /* Only the blocks whose label ends so: what lies between may be no text. */

@@ -124,7 +124,8 @@ static void name_source(struct job *j)
 /* False: there is to be none. */
 static bool write_set(struct job *j, struct json *secret)
 {
-    if (!json_count(j->set))
+    const struct str claims = names_joined(j, j->claims, ",");
+    if (!json_count(j->set) && !claims.n)
         return false;
     name_source(j);
     CLEANUP_FREE char *text = ctl_text(j->set);
@@ -133,7 +134,8 @@ static bool write_set(struct job *j, struct json *secret)
                     "It is not served: its routes and certificates take more than 1 MB. Split it");
         return false;
     }
-    if (str_is(secret_get(j, secret, ROUTE_SET_DATA), text))
+    if (str_is(secret_get(j, secret, ROUTE_SET_DATA), text) &&
+        str_eq(annotation_of(secret, ROUTING_CLAIMS), claims))
         return true;
     if (!secret && !job_get(j, KIND_NAMESPACE, "", ROUTE_SET_NAMESPACE)) {
         job_store(j, KIND_NAMESPACE, "", job_new_object(j, KIND_NAMESPACE, ROUTE_SET_NAMESPACE));
@@ -143,6 +145,7 @@ static bool write_set(struct job *j, struct json *secret)
         secret = job_new_object(j, KIND_SET, set_name(j));
     json_set_cstr(j->a, secret, "type", ROUTING_SET_TYPE);
     annotate(j, secret, ROUTING_SOURCE, str_of(j->key));
+    annotate(j, secret, ROUTING_CLAIMS, claims);
     annotate(j, secret, ROUTE_SET_USES, names_joined(j, j->services, ","));
     secret_put(j, secret, ROUTE_SET_DATA, str_of(text));
     job_store(j, KIND_SET, ROUTE_SET_NAMESPACE, secret);

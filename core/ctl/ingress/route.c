@@ -3,16 +3,18 @@
 #include "codec/selector.h"
 #include "ctl/ingress/routing.h"
 
-static bool lets_namespace(struct job *j, const struct listening *at, const char *namespace)
+enum attachment { NO_SUCH_LISTENER, NOT_ALLOWED, NO_COMMON_HOST, HOST_TAKEN, ATTACHED };
+
+static bool lets_namespace(struct job *j, const struct json *gateway, const struct json *listener)
 {
-    const struct json *rule = json_path(at->listener, "allowedRoutes.namespaces");
+    const struct json *rule = json_path(listener, "allowedRoutes.namespaces");
     struct selector selector;
     if (str_is(json_path_str(rule, "from"), "Selector"))
         return selector_from_object(j->a, json_get(rule, "selector"), &selector, NULL) == 0 &&
-               selector_matches(&selector, json_path(job_get(j, KIND_NAMESPACE, "", namespace),
+               selector_matches(&selector, json_path(job_get(j, KIND_NAMESPACE, "", j->namespace),
                                                      "metadata.labels"));
     return str_is(json_path_str(rule, "from"), "All") ||
-           str_is(json_path_str(at->gateway, "metadata.namespace"), namespace);
+           str_is(json_path_str(gateway, "metadata.namespace"), j->namespace);
 }
 
 static bool covers(const char *wide, const char *narrow)
@@ -21,8 +23,8 @@ static bool covers(const char *wide, const char *narrow)
            (*wide == '*' && str_ends(str_of(narrow), str_of(wide + 1)));
 }
 
-static bool add_common_host(struct job *j, const struct json *listener, const char *host,
-                            struct json *sited)
+static enum attachment add_common_host(struct job *j, const struct json *listener, const char *host,
+                                       struct json *sited)
 {
     const char *own = json_path_cstr(listener, "hostname"), *common = covers(own, host)   ? host
                                                                       : covers(host, own) ? own
@@ -31,9 +33,11 @@ static bool add_common_host(struct job *j, const struct json *listener, const ch
     const enum route_layer layer = str_is(protocol, "HTTP")    ? ROUTE_HTTP
                                    : str_is(protocol, "HTTPS") ? ROUTE_HTTPS
                                                                : ROUTE_HANDSHAKE;
-    if (common && sited)
+    if (!common || !claim_host(j, common, true))
+        return common ? HOST_TAKEN : NO_COMMON_HOST;
+    if (sited)
         route_add_site(j, sited, layer, json_path_i64(listener, "port", 0), common);
-    return common;
+    return ATTACHED;
 }
 
 static bool agrees(const struct json *wish, const struct json *fact)
@@ -41,20 +45,30 @@ static bool agrees(const struct json *wish, const struct json *fact)
     return !wish || json_equal(wish, fact);
 }
 
-enum attachment route_attach(struct job *j, const struct json *route, const struct json *parent,
-                             const struct listening *at, struct json *sited)
+static enum attachment further(enum attachment a, enum attachment b)
 {
-    const struct json *hosts = json_path(route, "spec.hostnames");
-    if (!agrees(json_get(parent, "sectionName"), json_get(at->listener, "name")) ||
-        !agrees(json_get(parent, "port"), json_get(at->listener, "port")))
+    return a > b ? a : b;
+}
+
+/* `sited`, unless NULL, gets the sites. */
+static enum attachment attach_at(struct job *j, const struct json *parent,
+                                 const struct json *gateway, const struct json *listener,
+                                 struct json *sited)
+{
+    const struct json *hosts = json_path(j->object, "spec.hostnames");
+    if (!agrees(json_get(parent, "sectionName"), json_get(listener, "name")) ||
+        !agrees(json_get(parent, "port"), json_get(listener, "port")))
         return NO_SUCH_LISTENER;
-    if (!json_get(at->kinds, json_path_cstr(route, "kind")) ||
-        !lets_namespace(j, at, json_path_cstr(route, "metadata.namespace")))
+    if (!json_get(listener_kinds(j, gateway, listener), routing_kind_name(j->kind)) ||
+        !lets_namespace(j, gateway, listener))
         return NOT_ALLOWED;
-    bool any = !json_count(hosts) && add_common_host(j, at->listener, "", sited);
+    enum attachment best =
+        json_count(hosts) ? NO_COMMON_HOST : add_common_host(j, listener, "", sited);
     JSON_EACH (host, hosts)
-        any |= add_common_host(j, at->listener, json_cstr(host), sited);
-    return any ? ATTACHED : NO_COMMON_HOST;
+        best = further(best, add_common_host(j, listener, json_cstr(host), sited));
+    if (best == ATTACHED)
+        claim_listener(j, gateway, listener);
+    return best;
 }
 
 /* How far it gets at best; -1: the parent is not ours. */
@@ -66,14 +80,14 @@ static int attach(struct job *j, const struct json *parent, struct json *sited)
                       json_path_cstr(parent, "name"))
             : NULL;
     enum attachment best = NO_SUCH_LISTENER;
-    if (!gateway ||
-        !class_get(j, KIND_GATEWAY_CLASS, json_path_cstr(gateway, "spec.gatewayClassName")))
+    const struct json *class =
+        gateway ? class_get(j, KIND_GATEWAY_CLASS, json_path_cstr(gateway, "spec.gatewayClassName"))
+                : NULL;
+    if (!class)
         return -1;
-    JSON_EACH (listener, json_path(gateway, "spec.listeners")) {
-        struct listening at = {gateway, listener, listener_kinds(j, gateway, listener)};
-        enum attachment got = route_attach(j, j->object, parent, &at, sited);
-        best = got > best ? got : best;
-    }
+    j->external &= class_allows_external(class);
+    JSON_EACH (listener, json_path(gateway, "spec.listeners"))
+        best = further(best, attach_at(j, parent, gateway, listener, sited));
     return (int)best;
 }
 
@@ -117,9 +131,12 @@ void route_job(struct job *j)
                                         "No listener takes this kind from this namespace"},
                        [NO_COMMON_HOST] = {"NoMatchingListenerHostname",
                                            "No listener has one of its hostnames"},
+                       [HOST_TAKEN] = {"HostnameTaken",
+                                       "An Ingress of another namespace has its hostnames"},
                    };
     struct json *base = json_new(j->a, JSON_OBJECT), *parents = json_new(j->a, JSON_ARRAY);
     unsigned index = 0;
+    j->external = true;
     json_set_bool(j->a, base, "anyDepth", true);
     JSON_EACH (parent, json_path(j->object, "spec.parentRefs"))
         if (attach(j, parent, base) >= 0)

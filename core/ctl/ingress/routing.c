@@ -6,22 +6,6 @@
 #include "ctl/objects/graph.h"
 
 #define NETWORKING "networking.k8s.io"
-#define INDEX      "routing"
-enum { GATHER_MS = 100 };
-
-static void index_parents(const struct json *route, void (*emit)(void *, const char *), void *arg)
-{
-    struct arena a CLEANUP_ARENA = {0};
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    struct json *keys = json_new(&a, JSON_OBJECT);
-    JSON_EACH (parent, json_path(route, "spec.parentRefs")) {
-        const char *key = arena_printf(&a, "Gateway/%s/%s", reference_namespace(parent, route),
-                                       json_path_cstr(parent, "name"));
-        if (key && is_gateway_reference(parent) && !json_get(keys, key) &&
-            json_set_bool(&a, keys, key, true))
-            emit(arg, key);
-    }
-}
 
 static const struct kind_row {
     const char *name, *group, *plural;
@@ -33,11 +17,9 @@ static const struct kind_row {
     [KIND_GATEWAY_CLASS] = {"GatewayClass", GATEWAY_GROUP, "gatewayclasses",
                             .job = gateway_class_job},
     [KIND_GATEWAY] = {"Gateway", GATEWAY_GROUP, "gateways", .job = gateway_job},
-    [KIND_HTTP_ROUTE] = {"HTTPRoute", GATEWAY_GROUP, "httproutes", route_job,
-                         .index = index_parents},
-    [KIND_GRPC_ROUTE] = {"GRPCRoute", GATEWAY_GROUP, "grpcroutes", route_job,
-                         .index = index_parents},
-    [KIND_TLS_ROUTE] = {"TLSRoute", GATEWAY_GROUP, "tlsroutes", route_job, .index = index_parents},
+    [KIND_HTTP_ROUTE] = {"HTTPRoute", GATEWAY_GROUP, "httproutes", .job = route_job},
+    [KIND_GRPC_ROUTE] = {"GRPCRoute", GATEWAY_GROUP, "grpcroutes", .job = route_job},
+    [KIND_TLS_ROUTE] = {"TLSRoute", GATEWAY_GROUP, "tlsroutes", .job = route_job},
     [KIND_GRANT] = {"ReferenceGrant", GATEWAY_GROUP, "referencegrants",
                     .index = cache_index_namespace},
     [KIND_INGRESS_CLASS] = {"IngressClass", NETWORKING, .plural = "ingressclasses"},
@@ -46,7 +28,8 @@ static const struct kind_row {
                      .selector = "type!=helm.sh/release.v1,type!=" ROUTING_SET_TYPE},
     [KIND_NAMESPACE] = {"Namespace", .plural = "namespaces"},
     [KIND_NODE] = {"Node", .plural = "nodes"},
-    [KIND_SET] = {"Secret", .plural = "secrets", .selector = "type=" ROUTING_SET_TYPE},
+    [KIND_SET] = {"Secret", .plural = "secrets", .index = claims_index,
+                  .selector = "type=" ROUTING_SET_TYPE},
 };
 
 const char *routing_kind_name(enum routing_kind kind)
@@ -100,15 +83,10 @@ static void forget_reads(struct routing *r, struct str key)
     }
 }
 
-static void enqueue_later(void *unit, const char *key)
-{
-    controller_enqueue_after(((struct ctl_unit *)unit)->controller, key, GATHER_MS);
-}
-
 static bool same_spec(struct arena *a, const struct object *old, const struct object *new)
 {
-    return old && new &&
-           json_equal(json_get(object_read(old, a), "spec"), json_get(object_read(new, a), "spec"));
+    return old && new &&json_equal(json_get(object_read(old, a), "spec"),
+                                   json_get(object_read(new, a), "spec"));
 }
 
 static void changed(void *ctx, struct object *old, struct object *new)
@@ -128,11 +106,9 @@ static void changed(void *ctx, struct object *old, struct object *new)
         nodes_changed(r, o->name, new ? object_read(new, &a) : NULL);
     } else if (s->kind == KIND_SET) {
         controller_enqueue(r->unit.controller, annotation_of(object_read(o, &a), ROUTING_SOURCE).p);
+        claims_changed(r, old ? object_read(old, &a) : NULL, new ? object_read(new, &a) : NULL);
         if (!old || !new)
             controller_enqueue(r->unit.controller, ROUTING_NODES);
-    } else if (k->job == route_job && !same_spec(&a, old, new)) {
-        index_parents(old ? object_read(old, &a) : NULL, enqueue_later, r);
-        index_parents(new ? object_read(new, &a) : NULL, enqueue_later, r);
     } else if (s->kind != KIND_GATEWAY || !same_spec(&a, old, new)) {
         routing_wake(r, key);
         routing_wake(r, arena_printf(&a, "%s/%s/", k->name, o->namespace));
@@ -176,7 +152,7 @@ static int source_open(struct routing *r, enum routing_kind kind)
     else if (rc == 0 && !s->cache)
         rc = cache_new(&r->unit.client, path, k->selector, NULL, &s->cache);
     if (rc == 0 && k->index)
-        rc = cache_index_add(s->cache, INDEX, k->index);
+        rc = cache_index_add_ordered(s->cache, ROUTING_INDEX, k->index);
     return rc < 0 ? rc : cache_listen(s->cache, &handlers, s, &s->listener);
 }
 
@@ -244,10 +220,9 @@ struct json *job_list(struct job *j, enum routing_kind kind, const char *namespa
 {
     struct listing l = {j, kind, json_new(j->a, JSON_ARRAY)};
     const struct cache *c = job_cache(j, kind);
-    if (namespace)
-        job_depend(j, job_text(j, "%s/%s/", kinds[kind].name, namespace));
+    job_depend(j, job_text(j, "%s/%s/", kinds[kind].name, namespace));
     if (c && kinds[kind].index)
-        cache_index_each(c, INDEX, namespace ? namespace : j->key, list_one, &l);
+        cache_index_each(c, ROUTING_INDEX, namespace, list_one, &l);
     else if (c)
         cache_each(c, list_one, &l);
     return l.found;
@@ -276,6 +251,7 @@ static void object_job(struct job *j)
     j->status = json_clone(j->a, json_object_at(j->a, j->object, "status"));
     j->set = json_new(j->a, JSON_OBJECT);
     j->services = json_new(j->a, JSON_OBJECT);
+    j->claims = json_new(j->a, JSON_OBJECT);
     j->problems = json_new(j->a, JSON_OBJECT);
     j->renewals = json_new(j->a, JSON_OBJECT);
     if (j->object && !j->a->failed)
@@ -314,6 +290,7 @@ static void done(struct ctl_unit *unit)
     map_done(&r->readers, keys_free);
     map_done(&r->read, mem_free);
     map_done(&r->told, NULL);
+    map_done(&r->holders, mem_free);
     map_done(&r->nodes, mem_free);
     mem_free(r->addresses);
 }

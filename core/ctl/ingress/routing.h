@@ -5,6 +5,7 @@
  *
  *   routing.c       caches, and who depends on what
  *   publish.c       sets, statuses and events; nodes.c: who serves, and may read the sets
+ *   claims.c        whose a host is; how many routes a listener has
  *   parts.c         what all kinds share: classes' settings, backends, certificates
  *   ingress.c       Ingresses; nginx.c: their annotations
  *   gateway.c       GatewayClasses and Gateways; route.c, rule.c: their routes
@@ -23,7 +24,10 @@
 #define ROUTING_COMPONENT   "ingress-controller"
 #define ROUTING_CLASS       "keelson" /* is made when an object names it */
 #define ROUTING_SET_TYPE    INGRESS_ANNOTATION "routes"
-#define ROUTING_SOURCE      INGRESS_ANNOTATION "source" /* of a set: its job's key */
+#define ROUTING_SOURCE      INGRESS_ANNOTATION "source"       /* of a set: its job's key */
+#define ROUTING_CLAIMS      INGRESS_ANNOTATION "claims"       /* of a set */
+#define ROUTING_SHARED      INGRESS_ANNOTATION "shared-hosts" /* of a class */
+#define ROUTING_INDEX       "routing"
 #define ROUTING_NODES       "nodes" /* the key of nodes.c's job, and what depends on it */
 #define JSON_EACH(it, list) for (const struct json *it = json_first(list); it; it = it->next)
 
@@ -57,6 +61,7 @@ struct routing {
     struct map readers; /* what -> struct map of keys */
     struct map read;    /* key -> what, each with a line feed */
     struct map told;
+    struct map holders;  /* claims.c's */
     struct map nodes;    /* nodes.c's */
     char *addresses;     /* of those that serve, as JSON; NULL: not known yet */
     struct map renewals; /* renewal.c's */
@@ -71,9 +76,10 @@ struct job {
     enum routing_kind kind;
     struct json *object;      /* NULL: it is gone */
     const struct json *class; /* NULL: it is not ours */
+    bool external; /* its class allows ExternalNames; of a route, those of all its parents do */
     struct json *set, *status;
-    struct json *services, *problems; /* as names of members */
-    struct json *renewals;            /* name of a Secret -> hosts, likewise */
+    struct json *services, *problems, *claims; /* as names of members */
+    struct json *renewals;                     /* name of a Secret -> hosts, likewise */
     struct buf read;
     bool waiting; /* for a cache: nothing is written */
 };
@@ -86,7 +92,6 @@ void job_depend(struct job *j, const char *what);
 struct cache *job_cache(struct job *j, enum routing_kind kind);
 struct json *job_get(struct job *j, enum routing_kind kind, const char *namespace,
                      const char *name);
-/* All of a namespace; for routes, with NULL, all that name the job's Gateway. */
 struct json *job_list(struct job *j, enum routing_kind kind, const char *namespace);
 const char *job_path(struct job *j, enum routing_kind kind, const char *namespace, const char *name,
                      const char *subresource);
@@ -112,6 +117,16 @@ void job_store(struct job *j, enum routing_kind kind, const char *namespace,
 struct json *job_published(struct job *j);
 void job_publish(struct job *j);
 
+/* ---- claims.c ---- */
+cache_index_fn claims_index;
+void claims_changed(struct routing *r, const struct json *old, const struct json *new);
+/* False, and a problem: another namespace has it. They may both have it if both share it. */
+bool claim_host(struct job *j, const char *host, bool shared);
+/* False: that of another namespace is shown for this name, wildcard or "". */
+bool claim_certificate(struct job *j, const char *host, int64_t port);
+void claim_listener(struct job *j, const struct json *gateway, const struct json *listener);
+size_t claims_at_listener(struct job *j, const struct json *listener); /* of the job's Gateway */
+
 /* ---- nodes.c ---- */
 void nodes_changed(struct routing *r, const char *name, const struct json *node);
 void nodes_job(struct job *j);
@@ -124,6 +139,7 @@ struct verdict { /* of a condition; reason NULL: all is well */
 
 /* The class if it is ours, else NULL. */
 const struct json *class_get(struct job *j, enum routing_kind kind, const char *name);
+bool class_allows_external(const struct json *class);
 int64_t class_port(struct job *j, const char *annotation, int64_t otherwise);
 void set_add_port(struct job *j, int64_t port);
 void route_add_site(struct job *j, struct json *route, enum route_layer layer, int64_t port,
@@ -163,13 +179,6 @@ const char *reference_namespace(const struct json *reference, const struct json 
 struct verdict reference_check(struct job *j, const struct json *reference, const char *kind,
                                const char *reason_if_other);
 bool is_gateway_reference(const struct json *parent);
-struct listening {
-    const struct json *gateway, *listener, *kinds;
-};
-/* Why a route does not attach by this parent. If it does, `sited`, unless NULL, gets the sites. */
-enum attachment { NO_SUCH_LISTENER, NOT_ALLOWED, NO_COMMON_HOST, ATTACHED };
-enum attachment route_attach(struct job *j, const struct json *route, const struct json *parent,
-                             const struct listening *at, struct json *sited);
 /* Those kinds of routes that it takes, as names of members. */
 struct json *listener_kinds(struct job *j, const struct json *gateway, const struct json *listener);
 /* Adds the routes of a rule, each a copy of base. Returns what of it is not supported, or NULL. */

@@ -526,6 +526,16 @@ int http2_feed(struct http2 *h, struct str bytes)
     return 0;
 }
 
+size_t http2_weigh(const struct http2 *h, const struct http_weighing *w)
+{
+    size_t sum = 0;
+    for (struct list *at = h->streams.next; at != &h->streams; at = at->next) {
+        const struct http_request *r = LIST_OF(at, struct http_request, link);
+        sum += r->out.cap + r->trailers.cap + (r->active ? w->holds(r->ctx) : 0);
+    }
+    return sum;
+}
+
 static int session_new(struct http2 *h)
 {
     nghttp2_mem mem = http2_mem();

@@ -19,6 +19,7 @@ int http2_new(struct http_request *carrier, struct http2 **ret_http2) MUST_CHECK
 void http2_free(struct http2 *h);
 /* < 0: the connection is to end. */
 int http2_feed(struct http2 *h, struct str bytes) MUST_CHECK;
+size_t http2_weigh(const struct http2 *h, const struct http_weighing *w); /* of all its streams */
 void http2_drained(struct http2 *h); /* the connection has room again */
 
 void http2_reply(struct http_request *r, int status, const struct http_header *headers,

@@ -71,7 +71,7 @@ static void on_head(void *ctx, const struct http_head *head)
 static void on_body(void *ctx, struct str bytes)
 {
     struct http_call *h = ctx;
-    if (!h->ended && h->handlers->body)
+    if (h->answered && !h->ended && h->handlers->body) /* the parser lets some 1xx have one */
         h->handlers->body(h->ctx, bytes);
 }
 

@@ -45,6 +45,14 @@ int http_server_take(struct http_server *s, struct conn *c, const struct net_add
 void http_server_set_tls(struct http_server *s, struct tls_context *tls);
 size_t http_server_connections(const struct http_server *s);
 
+struct http_weighing {
+    size_t (*holds)(void *request_ctx); /* what the application keeps for a request under way */
+    size_t allowance_bytes;             /* of each connection, which do not count */
+    size_t close_bytes, close_from_bytes; /* so much is to go, in connections at least so heavy; counts down */
+};
+/* The bytes that the connections which stay hold for their requests and answers. Not from a handler. */
+size_t http_server_weigh(struct http_server *s, struct http_weighing *w);
+
 void http_request_set_ctx(struct http_request *r, void *ctx);
 /* The client's certificate: as tls_peer_cert; -E_NOT_FOUND on a plain connection. */
 int http_request_peer_cert(struct http_request *r, struct cert_info *ret_info,

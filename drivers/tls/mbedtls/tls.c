@@ -170,7 +170,9 @@ static int configure(struct tls_context *c, const struct tls_config *o)
 
 int tls_context_new(const struct tls_config *o, struct tls_context **ret_ctx, struct err *err)
 {
-    crypto_setup();
+    int rc = crypto_setup_tls(err);
+    if (rc < 0)
+        return rc;
     struct tls_context *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "TLS context: out of memory");
@@ -183,7 +185,7 @@ int tls_context_new(const struct tls_config *o, struct tls_context **ret_ctx, st
     c->server = o->server;
     c->resume = o->resume && !o->server;
     c->peer = o->peer;
-    int rc = configure(c, o);
+    rc = configure(c, o);
     rc = rc ? crypto_failed(err, rc, "TLS context") : load(c, o, err);
     if (rc < 0) {
         tls_context_free(c);

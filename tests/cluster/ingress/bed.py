@@ -159,8 +159,8 @@ class Bed(host_node.HostNode):
 
     def start(self) -> None:
         super().start()
-        for n in range(5, 10):  # for clients
-            subprocess.run(["ip", "route", "add", "local", f"10.91.0.{n}", "dev", "lo"], check=True)
+        for address in ("192.0.2.9", *(f"10.91.0.{n}" for n in range(5, 10))):  # for clients
+            subprocess.run(["ip", "route", "add", "local", address, "dev", "lo"], check=True)
         for name in ("a", "b", "c"):
             self.serve(name)
 

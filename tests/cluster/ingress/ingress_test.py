@@ -148,6 +148,7 @@ def basic_auth(c: Bed) -> None:
     becomes(lambda: ask("auth").headers["www-authenticate"], 'Basic realm="a \\"b\\"  c"')
     same([(login(user, password), login(user, "wrong")) for user in "mBs25"], [("a", 401)] * 5)
     same((login("nobody", password), login("nobody", "")), (401, 401))
+    same(ask("auth", headers={"Authorization": "Basic " + base64.b64encode(f"s:{password}".encode()).decode()})("authorization"), "")
     c.put("Secret", "users", stringData={"auth": lines.split("\n", 1)[1]})
     becomes(lambda: login("m", password), 401)
 

@@ -107,7 +107,7 @@ def only_trusted_proxies_name_the_client(c: Bed) -> None:
               "X-Forwarded-Host": "outer", "X_Real_IP": "x", "Connection": "x-hop, x-real-ip", "X-Hop": "x"}
     names = ("x-forwarded-for", "x-real-ip", "x-forwarded-proto", "x-forwarded-host", "x-forwarded-port", "x_real_ip", "x-hop")
     c.configure(trusted_proxies="10.91.0.5", proxy_protocol_from="10.91.0.6/32")
-    becomes(lambda: [*map(ask("web", "/", claims, source="10.91.0.5"), names)], ["192.0.2.2", "192.0.2.2", "https", "outer", "80", "", ""])
+    becomes(lambda: [*map(ask("web", "/", claims, source="10.91.0.5"), names)], ["192.0.2.2", "192.0.2.2", "https", "outer", "443", "", ""])
     same([*map(ask("web", "/", claims), names)], [NODE, NODE, "http", "web", "80", "", ""])
 
 

@@ -136,6 +136,18 @@ static void end(struct session *x)
     tls_context_free(x->sc);
 }
 
+/* The first test: a process seeds once. */
+static void a_failure_to_seed_is_told_and_does_not_last(void **state)
+{
+    struct tls_context *ctx;
+    struct err err = {0};
+    (void)state;
+    mem_fail_nth(1);
+    assert_true(tls_context_new(&(struct tls_config){0}, &ctx, &err) < 0);
+    assert_non_null(strstr(err.text, "cannot seed"));
+    tls_context_free(context(true, &server, &ca));
+}
+
 static void bytes_cross_and_the_client_is_known(void **state)
 {
     struct session x;
@@ -327,6 +339,7 @@ static void digests_are_the_standard_ones(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_failure_to_seed_is_told_and_does_not_last),
         cmocka_unit_test(bytes_cross_and_the_client_is_known),
         cmocka_unit_test(a_client_that_comes_again_is_known_without_its_certificate),
         cmocka_unit_test(a_client_without_a_certificate_is_nobody),

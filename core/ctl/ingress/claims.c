@@ -1,0 +1,117 @@
+/*
+ * What route sets hold of things that objects share: hosts, and places at listeners. Claims are an
+ * annotation of the set and an ordered index over that, so they outlive the controller, and asking
+ * costs the same however many there are.
+ *
+ *   Host/HOST CREATED shared|own NAMESPACE
+ *   Certificate/HOST:PORT CREATED own NAMESPACE
+ *   Gateway/NAMESPACE/NAME LISTENER
+ *
+ * A host is held by its oldest claim, and an object that is refused makes none: who came first
+ * keeps it, whatever an older object is changed to. Of two that claim at once the younger
+ * withdraws.
+ */
+#include "ctl/ingress/routing.h"
+
+enum { CLAIM_BYTES = 512, GATHER_MS = 100 };
+
+void claims_index(const struct json *secret, void (*emit)(void *, const char *), void *arg)
+{
+    struct str rest = annotation_of(secret, ROUTING_CLAIMS), claim;
+    char text[CLAIM_BYTES];
+    while (str_split(&rest, ',', &claim))
+        if (claim.n && str_copy(text, sizeof text, claim))
+            emit(arg, text);
+}
+
+/* thing: with its space. The terms of the oldest claim, "own NAMESPACE"; NULL: there is none. */
+static const char *holder_of(const struct cache *sets, const char *thing)
+{
+    const char *first = cache_index_from(sets, ROUTING_INDEX, thing);
+    const char *terms =
+        str_starts(str_of(first), str_of(thing)) ? strchr(first + strlen(thing), ' ') : NULL;
+    return terms ? terms + 1 : NULL;
+}
+
+static void claim_changed(void *routing, const char *claim)
+{
+    struct routing *r = routing;
+    const size_t n = strcspn(claim, " ");
+    char thing[CLAIM_BYTES];
+    if (!claim[n] || str_starts(str_of(claim), STR("Gateway/"))) {
+        str_copy(thing, sizeof thing, str_make(claim, n));
+        controller_enqueue_after(r->unit.controller, thing, GATHER_MS);
+        return;
+    }
+    str_copy(thing, sizeof thing, str_make(claim, n + 1));
+    const char *holder = holder_of(r->sources[KIND_SET].cache, thing);
+    if (holder && cstr_eq(holder, map_get(&r->holders, str_of(thing))))
+        return;
+    mem_free(map_remove(&r->holders, str_of(thing)));
+    char *kept = holder ? mem_strdup(holder) : NULL;
+    if (kept && map_set(&r->holders, str_of(thing), kept, NULL) < 0)
+        mem_free(kept);
+    routing_wake(r, thing);
+}
+
+void claims_changed(struct routing *r, const struct json *old, const struct json *new)
+{
+    if (str_eq(annotation_of(old, ROUTING_CLAIMS), annotation_of(new, ROUTING_CLAIMS)))
+        return;
+    claims_index(old, claim_changed, r);
+    claims_index(new, claim_changed, r);
+}
+
+/* Returns the namespace that is in the way, or nothing. */
+static struct str stake(struct job *j, const char *thing, bool shared)
+{
+    const struct cache *sets = job_cache(j, KIND_SET);
+    struct str namespace = str_of(sets ? holder_of(sets, thing) : NULL), terms;
+    job_depend(j, thing);
+    if (namespace.n && str_split(&namespace, ' ', &terms) && !str_is(namespace, j->namespace) &&
+        !(shared && str_is(terms, "shared")))
+        return namespace;
+    json_set_bool(j->a, j->claims,
+                  job_text(j, "%s%s %s %s", thing,
+                           json_path_cstr(j->object, "metadata.creationTimestamp"),
+                           shared ? "shared" : "own", j->namespace),
+                  true);
+    return STR("");
+}
+
+bool claim_host(struct job *j, const char *host, bool shared)
+{
+    const struct str other = *host ? stake(j, job_text(j, "Host/%s ", host), shared) : STR("");
+    if (other.n)
+        job_problem(
+            j,
+            job_text(
+                j,
+                "The host %s is left out: the namespace %s has it. To let namespaces share hosts, "
+                "annotate the IngressClass with " ROUTING_SHARED "=true",
+                host, other.p));
+    return !other.n;
+}
+
+bool claim_certificate(struct job *j, const char *host, int64_t port)
+{
+    return !stake(j, job_text(j, "Certificate/%s:%ld ", host, port), false).n;
+}
+
+static const char *place_at(struct job *j, const struct json *gateway, const struct json *listener)
+{
+    return job_text(j, "Gateway/%s/%s %s", json_path_cstr(gateway, "metadata.namespace"),
+                    json_path_cstr(gateway, "metadata.name"),
+                    hashed_name(j, "listener", json_path_str(listener, "name")));
+}
+
+void claim_listener(struct job *j, const struct json *gateway, const struct json *listener)
+{
+    json_set_bool(j->a, j->claims, place_at(j, gateway, listener), true);
+}
+
+size_t claims_at_listener(struct job *j, const struct json *listener)
+{
+    const struct cache *sets = job_cache(j, KIND_SET);
+    return sets ? cache_index_count(sets, ROUTING_INDEX, place_at(j, j->object, listener)) : 0;
+}

@@ -1,0 +1,137 @@
+#!/usr/bin/python3
+"""What neither a namespace nor a client can do to others. Needs root."""
+
+import http.server
+import socket
+import struct
+
+from bed import MEGABYTE, NODE, Backend, Bed, ask, becomes, connect, main, same, who
+
+
+def a_host_stays_with_the_namespace_that_had_it_first(c: Bed) -> None:
+    c.put("Namespace", "aaa")
+    c.serve("aaa/other")
+    c.certificate("aaa/other", "DNS:shop.w.test")
+    c.ingress("aaa/older", "Prefix / other", host="own")
+    c.ingress("aaa/any", "Prefix / other", host="", nginx={"ssl-passthrough": "true"})
+    pem = c.certificate("shop", "DNS:*.w.test")
+    c.ingress("shop", "Prefix /shop a", host="shop.w.test", tls=[{"hosts": ["*.w.test"], "secretName": "shop"}], nginx={"ssl-redirect": "false"})
+    becomes(lambda: (who("own"), who("nobody"), who("shop.w.test", "/shop")), ("aaa/other", "aaa/other", "a"))
+    c.told("any", "ssl-passthrough is ignored")
+    paths = {"paths": [{"pathType": "Exact", "path": "/shop/login", "backend": {"service": {"name": "other", "port": {"number": 80}}}}]}
+    c.ingress("aaa/older", rules=[{"host": host, "http": paths} for host in ("shop.w.test", "own")],
+              tls=[{"hosts": ["shop.w.test", "*.w.test", "own"], "secretName": "other"}])
+    c.told("older", "shop.w.test is left out: the namespace default has it")
+    becomes(lambda: who("own", "/shop/login"), 308)
+    same([who("shop.w.test", path, port=443, trust=pem) for path in ("/shop/login", "/else")], ["a", 404])
+    connect("new.w.test", 443, pem).close()
+
+
+def a_route_takes_no_host_of_an_ingress(c: Bed) -> None:
+    c.put("Gateway", "aaa/main", spec={"gatewayClassName": "keelson", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]})
+    c.put("HTTPRoute", "aaa/route", spec={"parentRefs": [{"name": "main"}], "hostnames": ["shop.w.test"]})
+    becomes(lambda: c.call("GET", "HTTPRoute", "aaa/route")["status"]["parents"][0]["conditions"][0]["reason"], "HostnameTaken")
+    c.call("DELETE", "HTTPRoute", "aaa/route")
+    c.call("DELETE", "Gateway", "aaa/main")
+
+
+def a_class_can_share_hosts_and_a_free_one_is_taken_over(c: Bed) -> None:
+    c.call("DELETE", "Ingress", "aaa/any")
+    c.ingress("one", "Prefix /one a", host="both")
+    becomes(lambda: who("both", "/one"), "a")
+    c.ingress("aaa/two", "Prefix /two other", host="both")
+    c.told("two", "shared-hosts=true")
+    c.call("DELETE", "Ingress", "one")
+    becomes(lambda: who("both", "/two"), "aaa/other")
+    c.ingress("one", "Prefix /one a", host="both")
+    c.told("one", "the namespace aaa has it")
+    c.configure(shared_hosts="true")
+    becomes(lambda: (who("both", "/one"), who("both", "/two")), ("a", "aaa/other"))
+
+
+def no_reading_of_a_path_leads_around_a_guard(c: Bed) -> None:
+    c.ingress("open", "Prefix / a", "Prefix /admin/open a")
+    c.ingress("admin", "Prefix /admin a", host="open", nginx={"whitelist-source-range": "10.91.0.8"})
+    becomes(lambda: (who("open"), who("open", "/admin")), ("a", 403))
+    around = ("/admin;x", "/;x/admin", "/x/..;/admin", "/x/%2e.;y/admin", "/admin\\x", "/x\\..\\admin", "/x%5c..%5cadmin", "//x/admin", "/admin/open%2Fx")
+    same([path for path in around if who("open", path) != 400], [])
+    same([path for path in ("/x;jsessionid=1", "/a\\b", "//", "//x/y", "/a%2Fb", "/admin/open/a%2Fb", "/x?/..;/") if who("open", path) != "a"], [])
+    same(who("open", "/admin;x", source="10.91.0.8"), "a")
+
+
+def no_request_hides_in_another(c: Bed) -> None:
+    names = ("transfer_encoding", "content_length", "x.real.ip", "x-original-url", "x-scheme")
+    same([*map(ask("open", headers=dict.fromkeys((*names, "x_own"), "1")), (*names, "x_own"))], [""] * len(names) + ["1"])
+    same(who("open", headers={"Transfer-Encoding": "gzip, chunked"}, method="POST", body=b"0\r\n\r\n"), 501)
+    for method, kept in (("POST", True), ("GET", False)):
+        same(ask("open", method=method, body=b"GET /admin HTTP/1.1\r\nX: ")("port") == ask("open")("port"), kept)
+
+
+def metrics_are_not_for_the_outside(c: Bed) -> None:
+    def statuses() -> list[str | int]:
+        return [who("any", path, port=10264, source=source) for source in (NODE, "192.0.2.9") for path in ("/metrics", "/healthz")]
+    becomes(statuses, [200, 200, 403, 200])
+    c.configure(metrics_from="192.0.2.0/24")
+    becomes(statuses, [403, 200, 200, 200])
+
+
+def external_names_need_the_class_and_never_lead_to_loopback(c: Bed) -> None:
+    def lead(to: str, port: int) -> None:
+        c.put("Service", "outer", spec={"type": "ExternalName", "externalName": to, "ports": [{"port": 80, "targetPort": port}]})
+    lead("later.default.svc.cluster.local", c.backends["b"].port)
+    c.ingress("outer", "Prefix / outer")
+    c.told("outer", "external-names=true")
+    c.configure(external_names="true")
+    c.put("Service", "later", spec={"clusterIP": "None"})
+    c.put("EndpointSlice", "later", labels={"kubernetes.io/service-name": "later"}, addressType="IPv4", endpoints=[{"addresses": [NODE]}])
+    becomes(lambda: who("outer"), "b")
+    with socket.create_server(("127.0.0.1", 0)) as own, open(c.log.name, errors="replace") as log:
+        lead("localhost", own.getsockname()[1])
+        becomes(lambda: log.seek(0) or "localhost: loopback" in log.read())
+        becomes(lambda: who("outer"), 503)
+
+
+class Page(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self) -> None:
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 65000\r\n\r\n" + MEGABYTE[:65000])
+
+
+def clients_that_read_nothing_share_a_bounded_memory(c: Bed) -> None:
+    def frame(kind: int, flags: int, stream: int, body: bytes) -> bytes:
+        return struct.pack("!IBI", len(body) << 8 | kind, flags, stream) + body
+
+    def has_frames(s: socket.socket, sent: bytes, kind: int, count: int) -> bool:
+        try:
+            s.sendall(sent)
+            with s.makefile("rb") as f:
+                while count and len(head := f.read(9)) == 9:
+                    f.read(int.from_bytes(head[:3], "big"))
+                    count -= head[3] == kind
+        except ConnectionError:
+            pass
+        return not count
+    headers, settings, ping = 1, 4, 6
+    pages = Backend("pages")
+    pages.RequestHandlerClass = Page
+    c.service("pages", pages.port)
+    c.ingress("p", "Prefix / pages")
+    becomes(lambda: who("p"), 200)
+    modest, greedy = connect("p"), []
+    same(who("p", over=modest), 200)
+    for _ in range(30):  # 6 MB each, behind windows of 0
+        greedy.append(connect("p", first=b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(settings, 0, 0, b"\0\4\0\0\0\0")))
+        has_frames(greedy[-1], b"".join(frame(headers, 5, n, b"\x82\x86\x84\1\1p") for n in range(1, 200, 2)), headers, 100)
+    becomes(lambda: 15 <= sum(has_frames(s, frame(ping, 0, 0, bytes(8)), ping, 1) for s in greedy) <= 25)
+    same(who("p", over=modest), 200)
+
+
+main(a_host_stays_with_the_namespace_that_had_it_first,
+     a_route_takes_no_host_of_an_ingress,
+     a_class_can_share_hosts_and_a_free_one_is_taken_over,
+     no_reading_of_a_path_leads_around_a_guard,
+     no_request_hides_in_another,
+     metrics_are_not_for_the_outside,
+     external_names_need_the_class_and_never_lead_to_loopback,
+     clients_that_read_nothing_share_a_bounded_memory)
