@@ -17,7 +17,10 @@
  *     certificate   with key: PEM. Only in ROUTE_HANDSHAKE, where backends get the TLS stream.
  *     allow, deny   [CIDR]; users: {NAME: HASH}; challenge: for WWW-Authenticate
  *     securePort    plain requests go there if their host has a certificate, or with alwaysSecure
- *     answer        {status, body, location}
+ *     inquiry       {method, target, signIn, headers: [NAME]}, with host and a backend's members
+ *                   unless it goes to a route of the request's own host
+ *     cors          {origins: [], methods, headers, expose, maxAge, credentials, reflect}; the
+ * last: the origin "*" is answered with the request's answer        {status, body, location}
  *     requestRedirect, urlRewrite, requestHeaderModifier, responseHeaderModifier: as Gateway API's
  *     target        the path for the backend, with $1 to $9 for the groups of `path`
  *     cookie        {name, attributes}
@@ -36,6 +39,8 @@
 #define ROUTE_SET_USES      INGRESS_ANNOTATION "services"
 #define ROUTE_SET_NODES     INGRESS_ANNOTATION "nodes"
 #define ACME_CHALLENGE_PATH "/.well-known/acme-challenge/"
+/* Behind a "$" in location, signIn and an inquiry's target. */
+#define ROUTE_VARIABLES "scheme", "host", "http_host", "request_uri", "escaped_request_uri"
 
 enum { ROUTE_SET_BYTES = 1000 * 1000 };
 

@@ -5,14 +5,17 @@
  *                      +--> attempt --sent--> waiting --head--> answering --> finished
  *                             ^__________________| failed
  *
- * A failed attempt is made again, at another endpoint, if nothing was sent or the method is
- * idempotent (RFC 9110, section 9.2.2), and all of the body so far is still at hand.
+ * An inquiry (inquiry.c) comes before the first attempt. A failed attempt is made again, at another
+ * endpoint, if nothing was sent or the method is idempotent (RFC 9110, section 9.2.2), and all of
+ * the body so far is still at hand.
  */
 #include "ingress/ingress_int.h"
 #include "ingress/target.h"
 #include "wire/url.h"
 
 enum { EXCHANGE_BYTES = 2 * 1024 * 1024, CLIENT_LEFT = 499, LAST_WRITES_MS = 100 };
+
+static void proceed(struct exchange *x);
 
 static void drop_attempt(struct exchange *x)
 {
@@ -23,11 +26,10 @@ static void drop_attempt(struct exchange *x)
     x->sent = x->reused = false;
 }
 
-static void finish(struct exchange *x)
+static void exchange_free(struct exchange *x)
 {
     struct ingress *g = x->ingress;
     drop_attempt(x);
-    figures_record(x);
     loop_timer_cancel(g->loop, &x->timer);
     endpoint_unref(x->endpoint);
     route_set_unref(x->route ? x->route->set : NULL);
@@ -38,9 +40,31 @@ static void finish(struct exchange *x)
         loop_timer_set(g->loop, &g->stop, LAST_WRITES_MS);
 }
 
+static void finish(struct exchange *x)
+{
+    figures_record(x);
+    if (x->inquiry)
+        exchange_free(x->inquiry);
+    exchange_free(x);
+}
+
+/* The end of an inquiry. Without an answer nobody passes. */
+static void conclude(struct exchange *q)
+{
+    struct exchange *x = q->asker;
+    x->status = q->answering ? q->status : 500;
+    x->inquiry = NULL;
+    exchange_free(q);
+    proceed(x);
+}
+
 /* Our own answer; where the backend's has begun, the client sees that break off. */
 static void answer(struct exchange *x, int status)
 {
+    if (x->asker) {
+        conclude(x);
+        return;
+    }
     if (x->answering) {
         http_reply_abort(x->request);
         finish(x);
@@ -52,7 +76,7 @@ static void answer(struct exchange *x, int status)
             : str_of(arena_printf(&x->arena, "%d %s\n", status, http_status_text(status)));
     x->status = status;
     struct fields headers = forward_answer(x, NULL);
-    if (x->grpc) {
+    if (x->grpc || status == 204) {
         http_request_head_only(x->request);
         body.n = 0;
     }
@@ -110,6 +134,10 @@ static bool is_idempotent(const char *method)
 
 void exchange_ended(struct exchange *x, int rc)
 {
+    if (rc == 0 && x->asker) {
+        conclude(x);
+        return;
+    }
     if (rc == 0) {
         http_reply_end(x->request);
         finish(x);
@@ -144,8 +172,9 @@ static void pace_client(struct exchange *x)
 {
     if (x->sent && buf_len(&x->kept) > BACKLOG_BYTES)
         spend(x);
-    http_request_pause(x->request,
-                       (x->sent ? x->upstream->unsent(x) : buf_len(&x->kept)) > BACKLOG_BYTES);
+    if (x->request)
+        http_request_pause(x->request,
+                           (x->sent ? x->upstream->unsent(x) : buf_len(&x->kept)) > BACKLOG_BYTES);
 }
 
 void exchange_sent(struct exchange *x)
@@ -166,6 +195,11 @@ void exchange_drained(void *exchange)
 
 void exchange_head(struct exchange *x, const struct http_head *head, bool whole)
 {
+    if (x->asker) { /* the body is awaited, for the connection's sake */
+        x->status = inquiry_verdict(x->asker, head);
+        x->answering = x->spent = true;
+        return;
+    }
     struct fields headers = forward_answer(x, head);
     if (x->arena.failed) {
         answer(x, 503);
@@ -183,6 +217,8 @@ void exchange_head(struct exchange *x, const struct http_head *head, bool whole)
 void exchange_body(void *exchange, struct str bytes)
 {
     struct exchange *x = exchange;
+    if (x->asker)
+        return;
     x->sent_bytes += (int64_t)bytes.n;
     burden_add(x->ingress, bytes.n);
     http_reply_write(x->request, bytes);
@@ -208,14 +244,14 @@ static bool too_large(const struct exchange *x, int64_t bytes)
 }
 
 /* This and `decide` return 0 for a request that goes on, else the status of our own answer. */
-static int find_route(struct exchange *x, const struct http_head *head, bool tls)
+static int find_route(struct exchange *x, const struct http_head *head)
 {
     struct str raw;
     url_split(x->target, &raw, &x->query);
-    if (target_host(&x->arena, http_header_get(head, "host"), &x->host) < 0 ||
+    if (target_host(&x->arena, x->authority, &x->host) < 0 ||
         target_path(&x->arena, raw, &x->path, &x->dots) < 0)
         return 400;
-    struct route_query q = {.layer = tls ? ROUTE_HTTPS : ROUTE_HTTP,
+    struct route_query q = {.layer = x->layer,
                             .port = x->listener->port,
                             .host = x->host,
                             .path = x->path,
@@ -240,15 +276,34 @@ static bool climbs(struct exchange *x)
            target_loose(&x->arena, path, &path) < 0;
 }
 
-static int decide(struct exchange *x, const struct http_head *head, bool tls)
+static void exchange_init(struct exchange *x)
+{
+    x->ingress->exchanges++;
+    x->began_ms = loop_now_ms(x->ingress->loop);
+    arena_init(&x->arena, EXCHANGE_BYTES);
+    buf_init(&x->kept, EXCHANGE_BYTES);
+    loop_timer_init(&x->timer, timed_out, x);
+}
+
+static bool add_inquiry(struct exchange *x, const struct http_head *head)
+{
+    if (!(x->inquiry = mem_alloc(sizeof *x)))
+        return false;
+    *x->inquiry =
+        (struct exchange){.ingress = x->ingress, .asker = x, .route = x->route, .complete = true};
+    x->route->set->refs++;
+    exchange_init(x->inquiry);
+    return inquiry_prepare(x->inquiry, head);
+}
+
+static int decide(struct exchange *x, const struct http_head *head)
 {
     /* Each side gets its own framing, so another coding would reach the backend unannounced. */
     const struct str coding = x->has_body ? http_header_get(head, "transfer-encoding") : STR("");
-    int status =
-        coding.n && !str_eq_nocase(coding, STR("chunked")) ? 501 : find_route(x, head, tls);
+    int status = coding.n && !str_eq_nocase(coding, STR("chunked")) ? 501 : find_route(x, head);
     if (status || (status = guard_address(x->route, &x->client)) ||
-        (status = forward_to_https(x)) || (status = guard_password(x, head)) ||
-        (status = forward_elsewhere(x)))
+        (status = forward_to_https(x)) || (x->route->cors && (status = cors_decide(x, head))) ||
+        (status = guard_password(x, head)) || (status = forward_elsewhere(x)))
         return status;
     if (too_large(x, x->length))
         return 413;
@@ -258,7 +313,9 @@ static int decide(struct exchange *x, const struct http_head *head, bool tls)
     if (x->backend->http2)
         http_request_unhurried(x->request);
     forward_request(x, head);
-    return x->route->target.n && climbs(x) ? 400 : 0;
+    if (x->route->target.n && climbs(x))
+        return 400;
+    return x->route->inquiry && !add_inquiry(x, head) ? 500 : 0;
 }
 
 static void proceed(struct exchange *x)
@@ -266,7 +323,7 @@ static void proceed(struct exchange *x)
     if (x->arena.failed || x->status)
         answer(x, x->arena.failed ? 503 : x->status);
     else
-        attempt(x, NULL);
+        attempt(x->inquiry ? x->inquiry : x, NULL);
 }
 
 static void on_begin(void *ctx, struct http_request *r, const struct http_head *head)
@@ -287,24 +344,22 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     *x = (struct exchange){
         .ingress = g,
         .listener = layer->listener,
+        .layer = layer->tls ? ROUTE_HTTPS : ROUTE_HTTP,
         .request = r,
         .secure = layer->tls,
         .has_body = head->has_body,
         .upgrade = head->upgrade,
         .grpc = str_starts(http_header_get(head, "content-type"), STR("application/grpc")),
         .length = head->content_length,
-        .began_ms = loop_now_ms(g->loop),
     };
-    g->exchanges++;
-    arena_init(&x->arena, EXCHANGE_BYTES);
-    buf_init(&x->kept, EXCHANGE_BYTES);
-    loop_timer_init(&x->timer, timed_out, x);
+    exchange_init(x);
     http_request_set_ctx(r, x);
     x->method = arena_strdup(&x->arena, head->method);
     x->target = arena_str(&x->arena, head->target);
+    x->authority = arena_str(&x->arena, http_header_get(head, "host"));
     guard_identify(x, head);
     if (!x->arena.failed)
-        x->status = decide(x, head, layer->tls);
+        x->status = decide(x, head);
     burden_add(g, x->arena.used_bytes);
     if (x->has_body) /* else when it is complete: an earlier answer would close the connection */
         proceed(x);

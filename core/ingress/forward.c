@@ -73,7 +73,7 @@ static void add(struct fields *f, struct str name, struct str value)
         f->at[f->count++] = (struct http_header){name, value};
 }
 
-static void remove_all(struct fields *f, struct str name)
+void fields_remove(struct fields *f, struct str name)
 {
     size_t kept = 0;
     for (size_t i = 0; i < f->count; i++)
@@ -89,7 +89,7 @@ static void add_all(struct arena *a, struct fields *f, const struct json *list, 
         if (is_among(name, of_one_hop))
             continue;
         if (replace)
-            remove_all(f, name);
+            fields_remove(f, name);
         add(f, name, json_path_str(j, "value"));
     }
 }
@@ -99,9 +99,47 @@ static void modify(struct arena *a, struct fields *f, const struct json *modifie
     if (!modifier)
         return;
     for (const struct json *j = json_first(json_get(modifier, "remove")); j; j = j->next)
-        remove_all(f, json_str(j));
+        fields_remove(f, json_str(j));
     add_all(a, f, json_get(modifier, "set"), true);
     add_all(a, f, json_get(modifier, "add"), false);
+}
+
+static void append(struct arena *a, struct fields *f, struct str name, struct str value)
+{
+    struct http_header *at = value.n ? arena_alloc(a, (f->count + 1) * sizeof *at) : NULL;
+    if (!at)
+        return;
+    for (size_t i = 0; i < f->count; i++)
+        at[i] = f->at[i];
+    f->at = at;
+    add(f, name, arena_str(a, value));
+}
+
+void forward_also(struct exchange *x, struct str name, struct str value)
+{
+    append(&x->arena, &x->own_headers, name, value);
+}
+
+void forward_to_backend(struct exchange *x, struct str name, struct str value)
+{
+    if (!is_among(name, of_one_hop))
+        append(&x->arena, &x->headers, name, value);
+}
+
+struct str forward_expand(struct exchange *x, struct str text)
+{
+    static const char *const names[] = {ROUTE_VARIABLES};
+    const struct str values[sizeof names / sizeof names[0]] = {
+        x->secure ? STR("https") : STR("http"), x->host, x->authority, x->target,
+        target_escape(&x->arena, x->target, true)};
+    struct str all = STR(""), part;
+    str_split(&text, '$', &all);
+    while (str_split(&text, '$', &part))
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+            if (str_starts(part, str_of(names[i])))
+                all = JOIN(&x->arena, all, values[i],
+                           str_make(part.p + strlen(names[i]), part.n - strlen(names[i])));
+    return JOIN(&x->arena, all);
 }
 
 static struct str with_query(struct exchange *x, struct str path)
@@ -161,9 +199,9 @@ static void locate(struct exchange *x, bool https, struct str host, int64_t port
 {
     const char *suffix =
         port == (https ? 443 : 80) ? "" : arena_printf(&x->arena, ":%d", (int)port);
-    x->own_header = (struct http_header){
-        STR("location"),
-        JOIN(&x->arena, https ? STR("https://") : STR("http://"), host, str_of(suffix), target)};
+    forward_also(
+        x, STR("location"),
+        JOIN(&x->arena, https ? STR("https://") : STR("http://"), host, str_of(suffix), target));
 }
 
 int forward_to_https(struct exchange *x)
@@ -184,9 +222,7 @@ int forward_elsewhere(struct exchange *x)
     const struct json *answer = x->route->answer, *redirect = x->route->redirect;
     if (answer) {
         x->own_body = json_path_str(answer, "body");
-        if (json_get(answer, "location"))
-            x->own_header =
-                (struct http_header){STR("location"), json_path_str(answer, "location")};
+        forward_also(x, STR("location"), forward_expand(x, json_path_str(answer, "location")));
         return (int)json_path_i64(answer, "status", 200);
     }
     if (!redirect)
@@ -241,15 +277,14 @@ void forward_request(struct exchange *x, const struct http_head *head)
 {
     const struct route *r = x->route;
     struct fields *f = &x->headers;
-    struct str authority = JOIN(&x->arena, http_header_get(head, "host")),
-               client = str_of(x->client_text);
+    struct str authority = x->authority, client = str_of(x->client_text);
     const struct json *host = json_get(r->rewrite, "hostname");
     x->next_host = host ? json_cstr(host) : authority.p;
     x->next_target = (r->target.n ? expand_groups(x) : changed_target(x, r->rewrite)).p;
     *f = fields_new(&x->arena, head->header_count, r->request_headers);
     copy_headers(x, head);
     if (r->users) /* it was meant for us: a backend with logins of its own would refuse it */
-        remove_all(f, STR("authorization"));
+        fields_remove(f, STR("authorization"));
     add(f, STR("x-forwarded-for"), client);
     add(f, STR("x-real-ip"), client);
     add(f, STR("x-forwarded-proto"), x->secure ? STR("https") : STR("http"));
@@ -285,7 +320,6 @@ static struct str grpc_status_of(int status)
 static void describe_own(const struct exchange *x, struct fields *f)
 {
     add(f, STR("content-type"), x->grpc ? STR("application/grpc") : STR("text/plain"));
-    add(f, x->own_header.name, x->own_header.value);
     if (x->grpc) {
         add(f, STR("grpc-status"), grpc_status_of(x->status));
         add(f, STR("grpc-message"), str_of(http_status_text(x->status)));
@@ -297,7 +331,8 @@ static void pass_on(struct exchange *x, struct fields *f, const struct http_head
     const struct json *cookie = x->route->cookie;
     struct str connection = http_header_get(head, "connection");
     for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++)
-        if (!is_of_one_hop(h->name, connection) && !str_eq(h->name, STR("date")))
+        if (!is_of_one_hop(h->name, connection) && !str_eq(h->name, STR("date")) &&
+            !(x->route->cors && str_starts(h->name, STR("access-control-allow-"))))
             add(f, h->name, h->value);
     if (head->upgrade) {
         add(f, STR("connection"), STR("Upgrade"));
@@ -312,11 +347,14 @@ static void pass_on(struct exchange *x, struct fields *f, const struct http_head
 struct fields forward_answer(struct exchange *x, const struct http_head *head)
 {
     const struct json *modifier = x->route ? x->route->response_headers : NULL;
-    struct fields f = fields_new(&x->arena, head ? head->header_count : 0, modifier);
+    struct fields f =
+        fields_new(&x->arena, (head ? head->header_count : 0) + x->own_headers.count, modifier);
     if (head)
         pass_on(x, &f, head);
     else
         describe_own(x, &f);
+    for (size_t i = 0; i < x->own_headers.count; i++)
+        add(&f, x->own_headers.at[i].name, x->own_headers.at[i].value);
     modify(&x->arena, &f, modifier);
     return f;
 }

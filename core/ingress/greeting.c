@@ -28,8 +28,11 @@ static void greeting_free(struct greeting *n)
 static struct tls_context *context_of(struct str certificate, struct str key)
 {
     static const char *const alpn[] = {"h2", "http/1.1", NULL};
-    struct tls_config config = {
-        .server = true, .cert_chain_pem = certificate, .key_pem = key, .alpn = alpn};
+    struct tls_config config = {.server = true,
+                                .cert_chain_pem = certificate,
+                                .key_pem = key,
+                                .resume = true,
+                                .alpn = alpn};
     struct tls_context *tls;
     return tls_context_new(&config, &tls, NULL) < 0 ? NULL : tls;
 }

@@ -51,7 +51,7 @@ static bool leads_around(const struct exchange *x, struct route_query *q, struct
     q->path = path;
     const struct route *r = route_table_find(&x->ingress->table, q);
     return q->failed || (r && r->set != x->route->set &&
-                         (r->users || r->answer || guard_address(r, &x->client)));
+                         (r->users || r->inquiry || r->answer || guard_address(r, &x->client)));
 }
 
 /* The backend gets the client's spelling, and may read it otherwise than we do: loosely; with
@@ -118,7 +118,6 @@ int guard_password(struct exchange *x, const struct http_head *head)
 {
     int status = x->route->users ? check(x, http_header_get(head, "authorization")) : 0;
     if (status == 401)
-        x->own_header = (struct http_header){STR("www-authenticate"),
-                                             json_path_str(x->route->json, "challenge")};
+        forward_also(x, STR("www-authenticate"), json_path_str(x->route->json, "challenge"));
     return status;
 }

@@ -11,6 +11,7 @@
  *   greeting.c, preamble.c      connections until their protocol is known
  *   exchange.c                  one request from its head to its answer's end
  *   guard.c, forward.c          who may pass; what is changed on the way
+ *   inquiry.c, cors.c           another server says who may pass; other origins
  *   upstream1.c, upstream2.c    to backends, in HTTP/1.1 and HTTP/2
  *   tunnel.c                    WebSocket, and TLS that is passed through
  *   figures.c                   access log and metrics

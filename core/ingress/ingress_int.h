@@ -146,14 +146,16 @@ struct fields {
 struct exchange {
     struct ingress *ingress;
     const struct listener *listener;
-    struct http_request *request;
+    enum route_layer layer;
+    struct http_request *request;     /* NULL in an inquiry */
+    struct exchange *inquiry, *asker; /* each other's, while that lasts */
     struct arena arena;
     struct route *route; /* NULL: none matches */
     const struct backend *backend;
 
     /* the request as it came */
     const char *method;
-    struct str target, host, path, query, sticky;
+    struct str target, authority, host, path, query, sticky;
     struct net_addr client;
     char client_text[NET_ADDR_TEXT];
     bool secure, trusted; /* the latter: it came from a proxy whose headers count */
@@ -179,8 +181,8 @@ struct exchange {
 
     /* the answer */
     int status;
-    struct http_header own_header; /* of one that is made here */
-    struct str own_body;
+    struct fields own_headers;
+    struct str own_body; /* of one that is made here */
     bool answering, held;
     int64_t sent_bytes;
 };
@@ -222,8 +224,21 @@ int guard_password(struct exchange *x, const struct http_head *head);
 int forward_to_https(struct exchange *x);
 int forward_elsewhere(struct exchange *x);
 void forward_request(struct exchange *x, const struct http_head *head);
+/* One more header for the client, or the backend. The value is copied; without one nothing is
+ * added. */
+void forward_also(struct exchange *x, struct str name, struct str value);
+void forward_to_backend(struct exchange *x, struct str name, struct str value);
+struct str forward_expand(struct exchange *x, struct str text); /* its ROUTE_VARIABLES */
+void fields_remove(struct fields *f, struct str name);
 /* The headers for the client. head NULL: of an answer that is made here. */
 struct fields forward_answer(struct exchange *x, const struct http_head *head);
+
+/* ---- cors.c, inquiry.c ---- */
+int cors_decide(struct exchange *x, const struct http_head *head); /* 0, or a preflight's status */
+/* Makes its request of the asker's, whose head that is. False: nobody can be asked. */
+bool inquiry_prepare(struct exchange *q, const struct http_head *head);
+int inquiry_verdict(struct exchange *x,
+                    const struct http_head *head); /* 0: x may pass; else a status */
 
 /* ---- tunnel.c; both take the connections over ---- */
 void tunnel_join(struct ingress *g, struct route *r, struct conn *client, struct conn *backend);

@@ -71,20 +71,25 @@ static int read_match(struct arena *a, const struct json *j, struct route *r)
     return rc < 0 ? rc : read_conditions(a, query, false, &r->query);
 }
 
+static struct backend read_backend(const struct json *j)
+{
+    return (struct backend){
+        .service = json_path_str(j, "service"),
+        .port = json_path_str(j, "port"),
+        .weight = amount(j, "weight", 1),
+        .status = (int)amount(j, "status", 0),
+        .http2 = json_path_bool(j, "http2", false),
+        .tls = json_path_bool(j, "tls", false),
+    };
+}
+
 static int read_backends(struct arena *a, const struct json *list, struct route *r)
 {
     r->backends = arena_alloc(a, json_count(list) * sizeof *r->backends + 1);
     if (!r->backends)
         return -E_NOMEM;
     for (const struct json *j = json_first(list); j; j = j->next)
-        r->backends[r->backend_count++] = (struct backend){
-            .service = json_path_str(j, "service"),
-            .port = json_path_str(j, "port"),
-            .weight = amount(j, "weight", 1),
-            .status = (int)amount(j, "status", 0),
-            .http2 = json_path_bool(j, "http2", false),
-            .tls = json_path_bool(j, "tls", false),
-        };
+        r->backends[r->backend_count++] = read_backend(j);
     return 0;
 }
 
@@ -102,6 +107,9 @@ static int read_route(struct route_set *s, const struct json *j, struct route *r
         .request_headers = json_get(j, "requestHeaderModifier"),
         .response_headers = json_get(j, "responseHeaderModifier"),
         .cookie = json_get(j, "cookie"),
+        .cors = json_get(j, "cors"),
+        .inquiry = json_get(j, "inquiry"),
+        .inquiry_backend = read_backend(json_get(j, "inquiry")),
         .secure_port = amount(j, "securePort", 0),
         .body_bytes = json_path_i64(j, "bodyBytes", 0),
         .tries = amount(j, "tries", TRIES),

@@ -42,11 +42,11 @@ struct route {
     struct condition *headers, *query;
     uint64_t rank; /* the higher goes first */
     bool any_depth, always_secure;
-    struct backend *backends;
+    struct backend *backends, inquiry_backend;
     size_t backend_count;
     struct ranges allow, deny;
     const struct json *users, *answer, *redirect, *rewrite, *request_headers, *response_headers,
-        *cookie;
+        *cookie, *cors, *inquiry;
     int64_t secure_port, body_bytes, tries, connect_ms, send_ms, read_ms, attempt_ms, total_ms;
     struct tls_context *tls; /* made for the first client */
 };

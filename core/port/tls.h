@@ -27,7 +27,7 @@ struct tls_config {
     /* Of a client: a connection takes up the session of one before it, without the costly arithmetic
      * of keys, if the server still knows it. All connections must be to one server; they speak
      * TLS 1.2, in which a session keeps the client's certificate. */
-    bool resume;
+    bool resume; /* of a server that asks for no certificate: it resumes sessions of TLS 1.3 too */
     const char *const *alpn; /* NULL-terminated, in order of preference, or NULL; kept */
 };
 

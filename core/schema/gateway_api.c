@@ -36,6 +36,7 @@ static const struct {
 } types[] = {
     {"String", "{'type':'string'}"},
     {"Integer", "{'type':'integer','format':'int64'}"},
+    {"Boolean", "{'type':'boolean'}"},
     {"Time", "{'type':'string','format':'date-time'}"},
     {"Object", "{'type':'object'}"},
     {"Open", "{'type':'object','x-kubernetes-preserve-unknown-fields':true}"},
@@ -89,9 +90,11 @@ static const struct {
     {"HTTPMatch", "path:PathMatch={} headers:[16,name]Match queryParams:[16,name]Match "
                   "method:GET|HEAD|POST|PUT|DELETE|CONNECT|OPTIONS|TRACE|PATCH"},
     {"PathMatch", "type:Exact|PathPrefix|RegularExpression='PathPrefix' value:Path='/'"},
-    {"HTTPFilter", "requestRedirect:Redirect urlRewrite:Rewrite cors:Open "
+    {"HTTPFilter", "requestRedirect:Redirect urlRewrite:Rewrite cors:CORS "
                    "type!:RequestRedirect|URLRewrite|CORS|" FILTERS},
     {"Redirect", "scheme:http|https hostname:Name port:Port path:NewPath statusCode:Status=302"},
+    {"CORS", "allowOrigins:[64]Name allowMethods:[9]Name allowHeaders:[64]Name "
+             "exposeHeaders:[64]Name allowCredentials:Boolean maxAge:Integer=5"},
     {"Rewrite", "hostname:Name path:NewPath"},
     {"NewPath",
      "type!:ReplaceFullPath|ReplacePrefixMatch replaceFullPath:Path replacePrefixMatch:Path"},

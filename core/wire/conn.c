@@ -165,7 +165,8 @@ static int flush(struct conn *c)
             tls_shutdown(c->tls);
             rc = write_buf(c, tls_output(c->tls));
         }
-        (void)c->net.ops->shutdown_write(c->net.ctx, c->fd.fd); /* a pipe has none */
+        if (!c->peer_ended) /* else closing follows */
+            (void)c->net.ops->shutdown_write(c->net.ctx, c->fd.fd); /* a pipe has none */
     }
     return rc;
 }
@@ -284,6 +285,12 @@ void conn_finish(struct conn *c)
     if (c->peer_ended)
         loop_timer_set(c->loop, &c->timer, pending(c) ? c->linger_ms : 0);
     update_events(c);
+}
+
+void conn_finish_unheard(struct conn *c)
+{
+    c->peer_ended |= c->state == OPEN;
+    conn_finish(c);
 }
 
 /* ---- input ---- */

@@ -57,6 +57,8 @@ int conn_unread(struct conn *c, struct str bytes) MUST_CHECK;
 /* Sends what is queued, then closes our side; `closed` comes when the peer has closed too, or
  * after linger_ms. */
 void conn_finish(struct conn *c);
+/* The same for a peer that will send nothing more: its end is not waited for. */
+void conn_finish_unheard(struct conn *c);
 /* Ends the connection with -E_TIMEOUT after ms without being set again; 0: none. */
 void conn_deadline(struct conn *c, int ms);
 struct tls *conn_tls(struct conn *c); /* NULL when plain; for the peer's certificate */

@@ -13,6 +13,12 @@ static const struct json *class_of(struct job *j)
 {
     struct str name = json_path_str(j->object, "spec.ingressClassName");
     const struct json *chosen = NULL;
+    if (name.n && !str_is(name, ROUTING_CLASS) && !job_get(j, KIND_INGRESS_CLASS, "", name.p))
+        job_problem(j, job_text(j,
+                                "There is no IngressClass %s. For Keelson to serve it, make one "
+                                "with spec.controller: " ROUTING_CONTROLLER
+                                ", or set spec.ingressClassName: " ROUTING_CLASS,
+                                name.p));
     if (name.n || (name = annotation_of(j->object, "kubernetes.io/ingress.class")).n)
         return class_get(j, KIND_INGRESS_CLASS, name.p);
     const struct json *all = job_list(j, KIND_INGRESS_CLASS, "");
@@ -55,6 +61,16 @@ static struct json *add_route(struct ingress *n, const struct json *to)
     return route;
 }
 
+/* The entry of spec.tls that lists this very host, or NULL. */
+static const struct json *tls_of(const struct job *j, const char *host)
+{
+    JSON_EACH (tls, json_path(j->object, "spec.tls"))
+        JSON_EACH (entry, json_get(tls, "hosts"))
+            if (str_is(json_str(entry), host))
+                return tls;
+    return NULL;
+}
+
 static void add_sites(struct ingress *n, struct json *route, const char *host)
 {
     route_add_site(n->job, route, ROUTE_HTTP, n->http_port, host);
@@ -94,8 +110,15 @@ static void add_path(struct ingress *n, const char *host, const struct json *ent
         job_problem(j, job_text(j, "The path %s is left out: %s", path, why));
         return;
     }
+    if (!pattern && strpbrk(path, "*("))
+        job_problem(
+            j,
+            job_text(j, "The path %s is taken letter by letter: write a Prefix, or set use-regex",
+                     path));
     struct json *route = add_route(n, json_get(entry, "backend"));
     add_sites(n, route, host);
+    if (tls_of(j, host)) /* also with the default certificate, and while its own is missing */
+        json_set_bool(j->a, route, "alwaysSecure", true);
     json_set_i64(j->a, route, "pathType", type);
     json_set_cstr(j->a, route, "path", pattern ? pattern : path);
     json_set_i64(j->a, route, "length", (int64_t)strlen(path));
@@ -144,15 +167,6 @@ static void add_default(struct ingress *n, const struct json *backend)
         add_sites(n, route, host->key.p);
 }
 
-static bool has_own_tls(const struct job *j, const char *host)
-{
-    JSON_EACH (tls, json_path(j->object, "spec.tls"))
-        JSON_EACH (entry, json_get(tls, "hosts"))
-            if (str_is(json_str(entry), host))
-                return true;
-    return false;
-}
-
 /* Many namespaces may have a certificate for one wildcard. Each shows its own for its own hosts. */
 static void show_certificate(struct ingress *n, struct json *route, const char *host)
 {
@@ -163,7 +177,7 @@ static void show_certificate(struct ingress *n, struct json *route, const char *
         job_problem(j, job_text(j, "Its certificate for %s is not shown: another namespace has one",
                                 *host ? host : "any host"));
     JSON_EACH (own, *host == '*' ? n->hosts : NULL)
-        if (cstr_eq(strchr(own->key.p, '.'), host + 1) && !has_own_tls(j, own->key.p))
+        if (cstr_eq(strchr(own->key.p, '.'), host + 1) && !tls_of(j, own->key.p))
             show_certificate(n, route, own->key.p);
 }
 

@@ -5,6 +5,7 @@
  */
 #include "ctl/ingress/routing.h"
 #include "port/hash/password.h"
+#include "wire/http/http_url.h"
 
 #define PREFIX "nginx.ingress.kubernetes.io/"
 enum { LONGEST_S = 24 * 24 * 3600, TRIES_MOST = 10, USERS_MOST = 1000 };
@@ -27,8 +28,12 @@ static struct str take(struct reader *r, const char *name)
 
 static void refuse(struct reader *r, const char *why)
 {
-    static const char *const guards[] = {"/auth-", "-source-range", "modsecurity",
-                                         "/proxy-ssl-verify"};
+    static const char *const guards[] = {"/auth-",
+                                         "-source-range",
+                                         "modsecurity",
+                                         "/proxy-ssl-verify",
+                                         "/router.middlewares",
+                                         "/router.tls.options"};
     bool guard = false;
     for (size_t i = 0; i < sizeof guards / sizeof guards[0]; i++)
         guard |= strstr(r->name, guards[i]) != NULL;
@@ -64,15 +69,25 @@ static int64_t take_number(struct reader *r, const char *name, int64_t least, in
     return 0;
 }
 
-/* Of nginx's variables only the groups of the path are known, where they are allowed. */
-static struct str take_text(struct reader *r, const char *name, bool groups)
+enum variables { NONE, GROUPS, OF_REQUEST };
+
+static bool is_variable(const char *text, enum variables allowed)
+{
+    static const char *const names[] = {ROUTE_VARIABLES};
+    for (size_t i = 0; allowed == OF_REQUEST && i < sizeof names / sizeof names[0]; i++)
+        if (str_is(str_make(text, strspn(text, "abcdefghijklmnopqrstuvwxyz_")), names[i]))
+            return true;
+    return allowed == GROUPS && *text >= '1' && *text <= '9';
+}
+
+static struct str take_text(struct reader *r, const char *name, enum variables allowed)
 {
     struct str value = take(r, name);
     bool good = is_visible(value);
     for (const char *p = strchr(value.p, '$'); p; p = strchr(p + 1, '$'))
-        good &= groups && p[1] >= '1' && p[1] <= '9';
+        good &= is_variable(p + 1, allowed);
     if (!good)
-        refuse(r, "has a variable, or a character that needs a % escape");
+        refuse(r, "has a variable that is not known there, or a character that needs a % escape");
     return good ? value : STR("");
 }
 
@@ -116,7 +131,7 @@ static void read_protocol(struct reader *r)
 
 static void read_redirect(struct reader *r, const char *name, int64_t status)
 {
-    struct str location = take_text(r, name, false);
+    struct str location = take_text(r, name, OF_REQUEST);
     const int64_t code = take_number(r, job_text(r->job, "%s-code", name), 300, 308);
     struct json *answer = location.n ? json_object_at(r->job->a, r->out.route, "answer") : NULL;
     json_set_str(r->job->a, answer, "location", location);
@@ -126,16 +141,16 @@ static void read_redirect(struct reader *r, const char *name, int64_t status)
 static void read_rewrites(struct reader *r)
 {
     struct job *j = r->job;
-    struct str value = take_text(r, "rewrite-target", true);
+    struct str value = take_text(r, "rewrite-target", GROUPS);
     if (str_starts(value, STR("http://")) || str_starts(value, STR("https://")))
         refuse(r, "is a URL, not a path");
     else
         r->out.target = value;
     r->out.regex = take_bool(r, "use-regex", false);
-    r->out.app_root = take_text(r, "app-root", false);
-    if ((value = take_text(r, "upstream-vhost", false)).n)
+    r->out.app_root = take_text(r, "app-root", NONE);
+    if ((value = take_text(r, "upstream-vhost", NONE)).n)
         json_set_path(j->a, r->out.route, "urlRewrite.hostname", json_new_str(j->a, value));
-    if ((value = take_text(r, "x-forwarded-prefix", false)).n) {
+    if ((value = take_text(r, "x-forwarded-prefix", NONE)).n) {
         struct json *header =
             job_append(j, json_object_at(j->a, r->out.route, "requestHeaderModifier"), "set");
         json_set_cstr(j->a, header, "name", "x-forwarded-prefix");
@@ -150,7 +165,7 @@ static const char *take_token(struct reader *r, const char *name, const char *be
 {
     struct str value = take(r, name);
     if (value.n && !is_token(value))
-        refuse(r, "has a character that a cookie cannot have");
+        refuse(r, "has a character that it cannot have in HTTP");
     return is_token(value) ? job_text(r->job, "%s%s", before, value.p) : otherwise;
 }
 
@@ -172,7 +187,7 @@ static void read_affinity(struct reader *r)
                            age || expires ? job_text(j, "; Max-Age=%ld", age ? age : expires) : "",
                            site, domain,
                            take_bool(r, "session-cookie-secure", false) ? "; Secure" : ""));
-    r->out.cookie_path = take_text(r, "session-cookie-path", false);
+    r->out.cookie_path = take_text(r, "session-cookie-path", NONE);
 }
 
 static void read_ranges(struct reader *r, const char *name, const char *member)
@@ -232,7 +247,94 @@ static void read_passwords(struct reader *r)
         refuse(r, "names no Secret of this namespace that has users");
 }
 
-/* Values that ask for what happens anyway. */
+static struct str take_field(struct reader *r, const char *name, const char *otherwise)
+{
+    struct str value = take(r, name);
+    if (!is_field_value(value))
+        refuse(r, "has a character that a header cannot have");
+    return value.n && is_field_value(value) ? value : str_of(otherwise);
+}
+
+static void set_list(struct arena *a, struct json *in, const char *member, struct str text)
+{
+    struct str part;
+    while (str_split(&text, ',', &part))
+        if (str_trim(part).n)
+            json_append(a, json_array_at(a, in, member), json_new_str(a, str_trim(part)));
+}
+
+static void read_cors(struct reader *r)
+{
+    static const char *const rows[][3] = {
+        {"cors-allow-methods", "methods", "GET, PUT, POST, DELETE, PATCH, OPTIONS"},
+        {"cors-allow-headers", "headers",
+         "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,"
+         "Range,Authorization"},
+        {"cors-expose-headers", "expose", ""},
+        {"cors-max-age", "maxAge", "1728000"}};
+    struct arena *a = r->job->a;
+    struct json *cors =
+        take_bool(r, "enable-cors", false) ? json_object_at(a, r->out.route, "cors") : NULL;
+    struct str origins = take(r, "cors-allow-origin");
+    set_list(a, cors, "origins", origins.n ? origins : STR("*"));
+    json_set_bool(a, cors, "credentials", take_bool(r, "cors-allow-credentials", true));
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        json_set_str(a, cors, rows[i][1], take_field(r, rows[i][0], rows[i][2]));
+}
+
+/* Otherwise the client would choose who is asked. */
+static bool names_all_hosts(const struct json *ingress)
+{
+    JSON_EACH (rule, json_path(ingress, "spec.rules"))
+        if (strchr("*", *json_path_cstr(rule, "host")))
+            return false;
+    return !json_path(ingress, "spec.defaultBackend");
+}
+
+/* Returns what is wrong, or NULL. */
+static const char *aim_inquiry(struct job *j, struct json *inquiry, struct str text)
+{
+    const char *host = strstr(text.p, "://"),
+               *path = host ? host + 3 + strcspn(host + 3, "/?") : "";
+    struct http_url url;
+    json_set_cstr(j->a, inquiry, "target", job_text(j, "%s%s", *path == '/' ? "" : "/", path));
+    if (strcspn(path, "$") < strcspn(path, "?"))
+        return "has a variable in its path";
+    if (host && str_is(str_make(host, (size_t)(path - host)), "://$host"))
+        return names_all_hosts(j->object) ? NULL
+                                          : "has $host, which needs a host's whole name in every "
+                                            "rule and no default backend";
+    if (!host || http_url_parse(str_make(text.p, (size_t)(path - text.p)), &url, NULL) < 0 ||
+        strpbrk(url.host, "$:,"))
+        return "is no http or https URL with a host's name";
+    json_set_str(j->a, inquiry, "host", str_make(host + 3, (size_t)(path - host - 3)));
+    json_set_bool(j->a, inquiry, "tls", url.https);
+    json_set_bool(j->a, inquiry, "http2", false);
+    const char *why = backend_by_host(j, url.host, url.port, inquiry);
+    return why ? job_text(j, "cannot be asked (%s)", why) : NULL;
+}
+
+static void read_inquiry(struct reader *r)
+{
+    struct job *j = r->job;
+    struct str value = take_text(r, "auth-url", OF_REQUEST);
+    if (!value.n)
+        return;
+    struct json *inquiry = json_object_at(j->a, r->out.route, "inquiry");
+    const char *why = r->out.passthrough ? "cannot be checked with ssl-passthrough"
+                                         : aim_inquiry(j, inquiry, value);
+    if (why)
+        refuse(r, why);
+    json_set_cstr(j->a, inquiry, "method", take_token(r, "auth-method", "", "GET"));
+    set_list(j->a, inquiry, "headers", take(r, "auth-response-headers"));
+    value = take_text(r, "auth-signin", OF_REQUEST);
+    if (value.n && !strstr(value.p, "?rd=") && !strstr(value.p, "&rd="))
+        value = str_of(job_text(j, "%s%crd=$scheme://$http_host$escaped_request_uri", value.p,
+                                strchr(value.p, '?') ? '&' : '?'));
+    json_set_str(j->a, inquiry, "signIn", value);
+}
+
+/* Values that ask for what happens anyway; and sizes of buffers, which grow as needed. */
 static bool is_so_already(const char *name, struct str value)
 {
     static const char *const rows[][2] = {
@@ -240,11 +342,21 @@ static bool is_so_already(const char *name, struct str value)
         {"proxy-http-version", "1.1"},   {"affinity-mode", "persistent"},
         {"load-balance", "round_robin"}, {"proxy-ssl-verify", "off"},
         {"enable-modsecurity", "false"}, {"auth-tls-verify-client", "off"},
-        {"enable-cors", "false"}};
+        {"service-upstream", "false"},   {"proxy-max-temp-file-size", "0"},
+        {"proxy-buffer-size"},           {"proxy-buffers-number"},
+        {"client-body-buffer-size"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
-        if (cstr_eq(name, rows[i][0]) && is_word(value, rows[i][1]))
+        if (cstr_eq(name, rows[i][0]) && (!rows[i][1] || is_word(value, rows[i][1])))
             return true;
     return !value.n;
+}
+
+/* Traefik's, and those with the old prefix, unless a chart has written them for nginx too. */
+static bool is_foreign(struct job *j, struct str name)
+{
+    return str_starts(name, STR("traefik.ingress.kubernetes.io/")) ||
+           (str_starts(name, STR("ingress.kubernetes.io/")) &&
+            !annotation_of(j->object, job_text(j, "nginx.%s", name.p)).n);
 }
 
 struct nginx nginx_read(struct job *j)
@@ -267,6 +379,8 @@ struct nginx nginx_read(struct job *j)
     read_ranges(&r, "whitelist-source-range", "allow");
     read_ranges(&r, "allowlist-source-range", "allow");
     read_ranges(&r, "denylist-source-range", "deny");
+    read_cors(&r);
+    read_inquiry(&r);
     read_passwords(&r);
     if (r.out.passthrough && json_get(r.out.route, "users"))
         refuse(&r, "cannot be checked with ssl-passthrough");
@@ -275,6 +389,8 @@ struct nginx nginx_read(struct job *j)
         if (str_starts(other->key, STR(PREFIX)) &&
             !is_so_already(r.name + strlen(PREFIX), json_str(other)))
             refuse(&r, "is not supported");
+        else if (json_str(other).n && is_foreign(j, other->key))
+            refuse(&r, "is another controller's");
     }
     if (r.closed) {
         r.out.route = ctl_tree(j->a, "{\"answer\":{\"status\":503}}");

@@ -157,6 +157,26 @@ struct verdict backend_resolve(struct job *j, const char *namespace, const char 
     return (struct verdict){0};
 }
 
+const char *backend_by_host(struct job *j, const char *host, uint16_t port, struct json *backend)
+{
+    struct str rest = str_of(host), name, namespace;
+    rest.n -= str_ends(rest, STR("."));
+    const char *key = job_text(j, STR_FMT ":%u", STR_ARG(rest), port);
+    const bool service = str_split(&rest, '.', &name) && str_split(&rest, '.', &namespace) &&
+                         (str_is(rest, "svc") || str_is(rest, "svc.cluster.local"));
+    if (!j->external && !(service && str_is(namespace, j->namespace)))
+        return "It is no NAME.NAMESPACE.svc of this namespace. To allow that, annotate the class "
+               "with " EXTERNAL "=true";
+    if (service)
+        return backend_resolve(j, job_text(j, STR_FMT, STR_ARG(namespace)),
+                               job_text(j, STR_FMT, STR_ARG(name)), json_new_i64(j->a, port),
+                               backend)
+            .message;
+    json_set_cstr(j->a, backend, "service", key);
+    json_set_bool(j->a, j->services, key, true);
+    return NULL;
+}
+
 /* Only the blocks whose label ends so: what lies between may be no text. */
 static struct str pem_blocks(struct job *j, struct str text, struct str label)
 {

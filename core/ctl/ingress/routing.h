@@ -147,6 +147,8 @@ void route_add_site(struct job *j, struct json *route, enum route_layer layer, i
 /* port: a number or a name. Unless all is well the backend gets nothing. */
 struct verdict backend_resolve(struct job *j, const char *namespace, const char *name,
                                const struct json *port, struct json *backend);
+/* The same for the host of a URL. Returns what is wrong, or NULL. */
+const char *backend_by_host(struct job *j, const char *host, uint16_t port, struct json *backend);
 /* A new route of the set, without sites; or NULL and why not. */
 struct json *certificate_route(struct job *j, const char *namespace, const char *name,
                                const char **ret_why);

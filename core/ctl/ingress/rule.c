@@ -17,11 +17,36 @@ static bool is_well_spelled(const struct json *filter)
     return good;
 }
 
+static const char *add_cors(struct job *j, struct json *route, const struct json *settings)
+{
+    static const char *const lists[][2] = {
+        {"allowMethods", "methods"}, {"allowHeaders", "headers"}, {"exposeHeaders", "expose"}};
+    if (!settings || json_get(route, "cors"))
+        return "the filter CORS needs cors, and may stand once";
+    struct json *cors = json_object_at(j->a, route, "cors");
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        struct json *names = json_new(j->a, JSON_OBJECT);
+        JSON_EACH (name, json_get(settings, lists[i][0])) {
+            if (!is_token(json_str(name)))
+                return "cors has a character that HTTP does not allow there";
+            json_set_bool(j->a, names, json_cstr(name), true);
+        }
+        json_set_str(j->a, cors, lists[i][1], names_joined(j, names, ", "));
+    }
+    job_copy(j, cors, "origins", json_get(settings, "allowOrigins"));
+    job_copy(j, cors, "credentials", json_get(settings, "allowCredentials"));
+    job_copy(j, cors, "reflect", json_get(settings, "allowCredentials"));
+    json_set_cstr(j->a, cors, "maxAge", job_text(j, "%ld", json_path_i64(settings, "maxAge", 5)));
+    return NULL;
+}
+
 static const char *add_filter(struct job *j, struct json *route, const struct json *filter)
 {
     static const char *const known[] = {"requestHeaderModifier", "responseHeaderModifier",
                                         "requestRedirect", "urlRewrite"};
     struct str type = json_path_str(filter, "type");
+    if (str_is(type, "CORS"))
+        return add_cors(j, route, json_get(filter, "cors"));
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
         const struct json *settings = json_get(filter, known[i]);
         if (!str_eq_nocase(type, str_of(known[i])))

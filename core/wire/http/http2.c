@@ -198,11 +198,12 @@ static void go_on(struct http2 *h, int32_t id)
 
 static void begin(struct http2 *h, int32_t id, bool has_body)
 {
-    struct http_head head = {.is_request = true,
-                             .minor = 1,
-                             .keep_alive = true,
-                             .has_body = has_body,
-                             .content_length = has_body ? -1 : 0};
+    struct http_head head;
+    memset(&head, 0, offsetof(struct http_head, headers));
+    head.is_request = head.keep_alive = true;
+    head.minor = 1;
+    head.has_body = has_body;
+    head.content_length = has_body ? -1 : 0;
     struct str method = {0};
     char method_text[METHOD_MAX];
     void *ctx;

@@ -82,6 +82,7 @@ static void on_head(void *ctx, const struct http_head *head)
     r->head_only = cstr_eq(head->method, "HEAD");
     r->http10 = head->minor == 0;
     r->close = !head->keep_alive || head->upgrade;
+    r->last = !head->keep_alive && !head->upgrade && !head->has_body && !conn_tls(r->conn);
     conn_deadline(r->conn, head->has_body ? BODY_MS : 0);
     if (head->expect_continue && head->has_body &&
         conn_write(r->conn, STR("HTTP/1.1 100 Continue\r\n\r\n")) < 0)
@@ -144,6 +145,7 @@ static void read_messages(struct http_request *r, struct str bytes)
     bool upgraded;
     while (bytes.n && r->conn && conn_is_open(r->conn)) {
         if (r->active && r->body_done) {
+            r->last = false;
             if (conn_unread(r->conn, bytes) < 0)
                 drop(r);
             else
@@ -227,6 +229,8 @@ void http_request_over(struct http_request *r, bool give_up)
     } else if (again) {
         conn_deadline(r->conn, IDLE_MS);
         conn_pause(r->conn, false);
+    } else if (r->last && !r->reading) {
+        conn_finish_unheard(r->conn);
     } else {
         conn_finish(r->conn);
     }

@@ -31,6 +31,7 @@ struct http_request {
     bool paused;       /* by the application */
     bool replied, chunked, bodiless, head_only, http10;
     bool close;   /* after this answer; a stream: its answer is complete */
+    bool last;    /* the client has said that nothing follows the head, so closing resets nothing */
     bool answered; /* stream: the application is done with it */
     bool above;   /* stream: `drained` is owed */
     bool unhurried; /* stream: its body has no least rate */

@@ -145,7 +145,10 @@ static ssize_t result(ssize_t n)
 static ssize_t net_read(void *ctx, int fd, void *p, size_t n)
 {
     (void)ctx;
-    return result(read(fd, p, n));
+    ssize_t done = recv(fd, p, n, 0); /* which passes by the checks of files */
+    if (done < 0 && errno == ENOTSOCK)
+        done = read(fd, p, n);
+    return result(done);
 }
 
 static ssize_t net_write(void *ctx, int fd, const void *p, size_t n)

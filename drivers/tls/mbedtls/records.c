@@ -159,6 +159,8 @@ bool records_begin(struct records *r, const mbedtls_ssl_context *ssl, bool serve
         return false;
     bool ok = r->old ? take_master(r, client_side, server_side)
                      : take_secret(r, client_side, r->client_secret) && take_secret(r, server_side, r->server_secret);
+    for (int i = 0; server && !r->old && i < 8; i++) /* tickets went out under this key */
+        r->ours.count = r->ours.count << 8 | ssl->MBEDTLS_PRIVATE(cur_out_ctr)[i];
     mem_wipe(r->client_secret, SECRET_MAX);
     mem_wipe(r->server_secret, SECRET_MAX);
     return ok;

@@ -49,6 +49,7 @@ struct tls {
     mbedtls_ssl_context ssl;
     struct records *records; /* takes over when the handshake is done; NULL: mbedTLS goes on */
     struct tls_context *ctx;
+    const char *alpn, *version; /* once the handshake is done */
     struct buf in, out;
     bool ended, done; /* peer closed the transport; handshake complete */
 };
@@ -151,15 +152,17 @@ static int configure(struct tls_context *c, const struct tls_config *o)
         c->alpn[i] = o->alpn[i];
     if (c->alpn[0])
         rc = mbedtls_ssl_conf_alpn_protocols(&c->config, c->alpn);
-    if (o->resume)
+    if (c->resume)
         mbedtls_ssl_conf_max_tls_version(&c->config, MBEDTLS_SSL_VERSION_TLS1_2);
     if (rc || !o->server)
         return rc;
     mbedtls_ssl_conf_cert_req_ca_list(&c->config, MBEDTLS_SSL_CERT_REQ_CA_LIST_DISABLED);
     /* Tickets of TLS 1.3 do not hold the client's certificate, as those of 1.2 do: who came back with one
-     * would be nobody. So there are none, and none is taken. */
-    mbedtls_ssl_conf_new_session_tickets(&c->config, 0);
-    mbedtls_ssl_conf_tls13_key_exchange_modes(&c->config, MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL);
+     * would be nobody. So where one is asked for there are none, and none is taken. */
+    const bool tickets = o->resume && o->peer == TLS_PEER_NONE;
+    mbedtls_ssl_conf_new_session_tickets(&c->config, tickets);
+    mbedtls_ssl_conf_tls13_key_exchange_modes(&c->config, tickets ? MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL_ALL
+                                                                  : MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL);
     rc = mbedtls_ssl_ticket_setup(&c->tickets, crypto_rng, NULL, MBEDTLS_CIPHER_AES_256_GCM,
                                   TICKET_LIFE_S);
     if (rc == 0)
@@ -318,12 +321,18 @@ int tls_handshake(struct tls *t, struct err *err)
     if (rc)
         return err_set(err, E_SYNTAX, "TLS handshake: mbedTLS error -0x%04x", (unsigned)-rc);
     t->done = true;
+    t->alpn = mbedtls_ssl_get_alpn_protocol(&t->ssl);
+    t->version = mbedtls_ssl_get_version(&t->ssl);
     if (t->ctx->resume)
         remember(t);
     if (t->records && !records_begin(t->records, &t->ssl, t->ctx->server)) {
         mbedtls_ssl_set_export_keys_cb(&t->ssl, NULL, NULL);
         records_free(t->records);
         t->records = NULL;
+    }
+    if (t->records && t->ctx->server && t->ctx->peer == TLS_PEER_NONE) { /* 35 KB that nobody will ask for */
+        mbedtls_ssl_free(&t->ssl);
+        mbedtls_ssl_init(&t->ssl);
     }
     return 0;
 }
@@ -378,12 +387,12 @@ void tls_shutdown(struct tls *t)
 
 const char *tls_alpn(const struct tls *t)
 {
-    return mbedtls_ssl_get_alpn_protocol(&t->ssl);
+    return t->alpn;
 }
 
 const char *tls_version(const struct tls *t)
 {
-    return mbedtls_ssl_get_version(&t->ssl);
+    return t->version;
 }
 
 static int read_known(struct tls_context *c, struct str der, const mbedtls_x509_crt *cert,

@@ -84,6 +84,17 @@ def filters_and_timeouts(c: Bed) -> None:
     becomes(lambda: of_route(c, "filter")["Accepted"], "UnsupportedValue")
 
 
+def the_filter_cors(c: Bed) -> None:
+    cors = {"allowOrigins": ["*"], "allowCredentials": True, "allowMethods": ["GET", "PUT"], "allowHeaders": ["*"]}
+    route(c, "cors", {**to("a"), "filters": [{"type": "CORS", "cors": cors}]})
+    becomes(lambda: who("cors"), "a")
+    a = ask("cors", "/", {"Origin": "https://o", "Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": "x"}, "OPTIONS")
+    same([a.headers[f"access-control-allow-{name}"] for name in ("origin", "credentials", "methods", "headers")], ["https://o", "true", "GET, PUT", "x"])
+    becomes(lambda: listeners(c, "main")[0]["attachedRoutes"], 4)
+    c.call("DELETE", "HTTPRoute", "cors")
+    becomes(lambda: listeners(c, "main")[0]["attachedRoutes"], 3)
+
+
 def listeners_choose_hosts_and_namespaces(c: Bed) -> None:
     c.put("Namespace", "team")
     c.serve("team/d")
@@ -172,6 +183,7 @@ main(a_new_cluster_has_the_kinds_and_leaves_others_objects_alone,
      matches_go_by_precedence,
      weights_split_and_a_missing_backend_has_its_share,
      filters_and_timeouts,
+     the_filter_cors,
      listeners_choose_hosts_and_namespaces,
      other_namespaces_need_a_grant,
      grpc_routes,

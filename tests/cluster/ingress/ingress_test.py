@@ -2,6 +2,7 @@
 """Ingresses by what clients get: classes, routes, certificates and annotations. Needs root."""
 
 import base64
+import http.server
 import os
 import socket
 import ssl
@@ -13,6 +14,7 @@ from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, is_open, main, same,
 def others_ingresses_cost_no_process_and_no_port(c: Bed) -> None:
     c.ingress("foreign", ingressClassName="nginx")
     c.ingress("classless", ingressClassName=None)
+    c.told("foreign", "no IngressClass nginx")
     c.told("classless", "ingressClassName: keelson")
     same(("ingress" in c.roles(), is_open(80), "keelson-ingress" in c.k("get", "namespaces")), (False, False, False))
     same(c.call("GET", "Ingress", "foreign")["status"], {"loadBalancer": {}})
@@ -92,10 +94,12 @@ def redirects(c: Bed) -> None:
         return f"{a.status} {a.headers['location']}"
     same((sent("secure"), who("secure", "/.well-known/acme-challenge/x")), ("308 https://secure/p?q", "a"))
     c.ingress("plain", "Prefix /plain b", host="secure", nginx={"ssl-redirect": "false"})
+    c.ingress("listed", tls=[{"hosts": ["listed"]}])
+    becomes(lambda: who("listed"), 308)
     c.ingress("forced", nginx={"force-ssl-redirect": "true"})
-    c.ingress("moved", nginx={"permanent-redirect": "https://else.test/x", "app-root": "/app"})
+    c.ingress("moved", nginx={"permanent-redirect": "https://else.test/x$request_uri", "app-root": "/app"})
     becomes(lambda: (who("secure", "/plain"), sent("forced"), sent("moved"), sent("moved", "/")),
-            ("b", "308 https://forced/p?q", "301 https://else.test/x", "302 /app"))
+            ("b", "308 https://forced/p?q", "301 https://else.test/x/p?q", "302 /app"))
 
 
 def rewrite_target(c: Bed) -> None:
@@ -153,6 +157,46 @@ def basic_auth(c: Bed) -> None:
     becomes(lambda: login("m", password), 401)
 
 
+class Doorman(http.server.BaseHTTPRequestHandler):
+    """Answers with the status that the cookie names."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self) -> None:
+        told = f"{self.path} {self.headers['x-original-method']} {self.headers['x-original-url']}"
+        self.wfile.write(f"HTTP/1.1 {self.headers.get('cookie', 401)} X\r\nX-User: {told}\r\nSet-Cookie: new\r\nContent-Length: 1\r\n\r\nx".encode())
+
+
+def another_server_says_who_may_pass(c: Bed) -> None:
+    def ask_of(url: str) -> None:
+        c.ingress("sso", "Prefix /app a", nginx={"auth-url": url, "auth-signin": "https://$host/start", "auth-response-headers": "X-User, X-Group"})
+    c.serve("door").RequestHandlerClass = Doorman
+    ask_of("http://door.default.svc.cluster.local/auth")
+    becomes(lambda: [who("sso", "/app", {"Cookie": status}) for status in ("202", "401", "403", "302", "broken")], ["a", 302, 403, 500, 500])
+    same(ask("sso", "/app?a&b").headers["location"], "https://sso/start?rd=http://sso/app%3Fa%26b")
+    a = ask("sso", "/app", {"Cookie": "200", **dict.fromkeys(("X-User", "X_Group", "X-Original-Method"), "forged")}, "POST", MEGABYTE)
+    same([a("x-user"), a("x_group"), a("content-length"), a.headers["set-cookie"]], ["/auth POST http://sso/app", "", str(len(MEGABYTE)), "new"])
+    c.ingress("public", host="sso")
+    ask_of("https://$host/oauth2/auth")
+    becomes(lambda: (who("sso"), who("sso", "/app", {"Cookie": "200"})), ("a", 500))
+    c.ingress("door", "Prefix /oauth2 door", host="sso")
+    becomes(lambda: (who("sso", "/app"), who("sso", "/app", {"Cookie": "200"})), (302, "a"))
+    ask_of(f"http://{NODE}:{c.backends['door'].port}")
+    c.told("sso", "external-names=true), so requests get 503")
+    c.configure(external_names="true")
+    becomes(lambda: ask("sso", "/app", {"Cookie": "200"})("x-user"), "/ GET http://sso/app")
+
+
+def other_origins(c: Bed) -> None:
+    c.ingress("cors", nginx={"enable-cors": "true", "cors-allow-origin": "https://one, https://*.w.test"})
+    c.ingress("anyone", nginx={"enable-cors": "true", "auth-type": "basic", "auth-secret": "users"})
+    origins = ["https://one", "https://x.w.test", "https://one.else", "https://xw.test", "https://x.y.w.test", "http://x.w.test"]
+    becomes(lambda: [o for o in origins if ask("cors", "/", {"Origin": o}).headers["access-control-allow-origin"] == o], origins[:2])
+    becomes(lambda: who("anyone", method="OPTIONS"), 401)
+    a = ask("anyone", "/", {"Origin": "https://one", "Access-Control-Request-Method": "PUT"}, "OPTIONS")
+    same((a.status, a.headers["access-control-allow-origin"], "PUT" in a.headers["access-control-allow-methods"]), (204, "*", True))
+
+
 def source_ranges(c: Bed) -> None:
     c.ingress("guarded", "Prefix /admin b", host="first",
               nginx={"whitelist-source-range": "10.91.0.8/30, fd00::1", "denylist-source-range": "10.91.0.9"})
@@ -162,10 +206,12 @@ def source_ranges(c: Bed) -> None:
 
 def what_does_not_work_is_named_and_a_guard_closes_its_route(c: Bed) -> None:
     c.ingress("odd", nginx={"server-snippet": "x", "proxy-body-size": "big"})
-    c.ingress("closed", nginx={"auth-url": "http://auth.test"})
+    c.ingress("closed", nginx={"auth-tls-secret": "ca"})
+    c.ingress("traefik", "Prefix / a", "ImplementationSpecific /* a", notes={"traefik.ingress.kubernetes.io/router.middlewares": "login"})
+    c.told("traefik", "middlewares is another controller's, so requests get 503", "/* is taken letter by letter")
     c.ingress("typo", nginx={"whitelist-source-range": "10.0.0.0/33"})
     c.told("odd", "server-snippet is not supported", "proxy-body-size is no size")
-    c.told("closed", "auth-url is not supported, so requests get 503")
+    c.told("closed", "auth-tls-secret is not supported, so requests get 503")
     becomes(lambda: [who(host) for host in ("odd", "closed", "typo")], ["a", 503, 503])
 
 
@@ -198,6 +244,8 @@ main(others_ingresses_cost_no_process_and_no_port,
      body_size_and_timeouts,
      a_cookie_keeps_its_backend_while_that_is_there,
      basic_auth,
+     another_server_says_who_may_pass,
+     other_origins,
      source_ranges,
      what_does_not_work_is_named_and_a_guard_closes_its_route,
      backends_that_speak_tls,

@@ -57,6 +57,16 @@ def large_bodies_stream_in_every_version(c: Bed) -> None:
     same(json.loads(curl("--http2", "-H", "Cookie: a=1", "-H", "Cookie: b=2", "https://web"))["cookie"], "a=1; b=2")
 
 
+def tls_sessions_are_resumed(c: Bed) -> None:
+    for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+        context, session = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), None
+        context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
+        for again in (False, True, True):
+            s = context.wrap_socket(connect("web", 443), server_hostname="web", session=session)
+            same((who("web", over=s), s.session_reused), ("a", again))
+            session = s.session
+
+
 def a_websocket_outlives_changes_of_routes_and_certificates(c: Bed) -> None:
     """kubernetes/ingress-nginx#2461: there a reload ends it."""
     async def echo(peer: Any) -> None:
@@ -211,6 +221,7 @@ def it_serves_while_other_roles_restart_and_returns_itself(c: Bed) -> None:
 
 main(http1_keeps_connections_on_both_sides,
      large_bodies_stream_in_every_version,
+     tls_sessions_are_resumed,
      a_websocket_outlives_changes_of_routes_and_certificates,
      grpc_has_streams_trailers_and_errors,
      only_trusted_proxies_name_the_client,
