@@ -126,22 +126,6 @@ void forward_to_backend(struct exchange *x, struct str name, struct str value)
         append(&x->arena, &x->headers, name, value);
 }
 
-struct str forward_expand(struct exchange *x, struct str text)
-{
-    static const char *const names[] = {ROUTE_VARIABLES};
-    const struct str values[sizeof names / sizeof names[0]] = {
-        x->secure ? STR("https") : STR("http"), x->host, x->authority, x->target,
-        target_escape(&x->arena, x->target, true)};
-    struct str all = STR(""), part;
-    str_split(&text, '$', &all);
-    while (str_split(&text, '$', &part))
-        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-            if (str_starts(part, str_of(names[i])))
-                all = JOIN(&x->arena, all, values[i],
-                           str_make(part.p + strlen(names[i]), part.n - strlen(names[i])));
-    return JOIN(&x->arena, all);
-}
-
 static struct str with_query(struct exchange *x, struct str path)
 {
     struct str mark = str_find_byte(path, '?') < 0 ? STR("?") : STR("&");
@@ -193,6 +177,23 @@ static struct str changed_target(struct exchange *x, const struct json *filter)
         return with_query(x, JOIN(&x->arena, prefix, behind_prefix(x)));
     }
     return x->dots ? with_query(x, target_escape(&x->arena, x->path, false)) : x->target;
+}
+
+struct str forward_expand(struct exchange *x, struct str text)
+{
+    static const char *const names[] = {ROUTE_VARIABLES};
+    const struct str target = changed_target(x, NULL);
+    const struct str values[sizeof names / sizeof names[0]] = {
+        x->secure ? STR("https") : STR("http"), x->host, x->authority, target,
+        target_escape(&x->arena, target, true)};
+    struct str all = STR(""), part;
+    str_split(&text, '$', &all);
+    while (str_split(&text, '$', &part))
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+            if (str_starts(part, str_of(names[i])))
+                all = JOIN(&x->arena, all, values[i],
+                           str_make(part.p + strlen(names[i]), part.n - strlen(names[i])));
+    return JOIN(&x->arena, all);
 }
 
 static void locate(struct exchange *x, bool https, struct str host, int64_t port, struct str target)

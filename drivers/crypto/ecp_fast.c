@@ -1,9 +1,10 @@
 /*
- * Points of P-256 and Curve25519, which every handshake multiplies, are multiplied by BearSSL: mbedTLS
- * takes two and a half to six times as long. Both libraries do it in constant time. mbedTLS calls this
+ * Points of P-256 and Curve25519, which every handshake multiplies, are multiplied by BearSSL and libsodium:
+ * mbedTLS takes several times as long. All of them do it in constant time. mbedTLS calls this
  * once it has checked scalar and point, by a hook that image/patches adds.
  */
 #include <bearssl.h>
+#include <sodium/crypto_scalarmult_curve25519.h>
 
 #include "drivers/crypto/crypto_int.h"
 
@@ -27,16 +28,17 @@ static int mul_p256(mbedtls_ecp_point *R, const unsigned char scalar[SCALAR], co
     return rc;
 }
 
-static int mul_x25519(mbedtls_ecp_point *R, const unsigned char scalar[SCALAR], const mbedtls_ecp_point *P)
+static int mul_x25519(mbedtls_ecp_point *R, const unsigned char scalar[SCALAR], const mbedtls_ecp_point *P, bool generator)
 {
-    unsigned char x[COORDINATE];
-    int rc = mbedtls_mpi_write_binary_le(&P->MBEDTLS_PRIVATE(X), x, sizeof x);
-    if (rc == 0 && !br_ec_c25519_m31.mul(x, sizeof x, scalar, SCALAR, BR_EC_curve25519))
+    unsigned char point[COORDINATE], x[COORDINATE];
+    int rc = mbedtls_mpi_write_binary_le(&P->MBEDTLS_PRIVATE(X), point, sizeof point);
+    if (rc == 0 && (generator ? crypto_scalarmult_curve25519_base(x, scalar) : crypto_scalarmult_curve25519(x, scalar, point)) != 0)
         rc = MBEDTLS_ERR_ECP_INVALID_KEY;
     if (rc == 0)
         rc = mbedtls_mpi_read_binary_le(&R->MBEDTLS_PRIVATE(X), x, sizeof x);
     if (rc == 0)
         mbedtls_mpi_free(&R->MBEDTLS_PRIVATE(Y)); /* such points have none */
+    mbedtls_platform_zeroize(x, sizeof x);
     return rc;
 }
 
@@ -49,8 +51,9 @@ int ecp_fast_mul(const mbedtls_ecp_group *grp, mbedtls_ecp_point *R, const mbedt
         return MBEDTLS_ERR_ECP_FEATURE_UNAVAILABLE;
     int rc = p256 ? mbedtls_mpi_write_binary(m, scalar, sizeof scalar)
                   : mbedtls_mpi_write_binary_le(m, scalar, sizeof scalar);
+    const bool generator = mbedtls_ecp_point_cmp(P, &grp->G) == 0;
     if (rc == 0)
-        rc = p256 ? mul_p256(R, scalar, P, mbedtls_ecp_point_cmp(P, &grp->G) == 0) : mul_x25519(R, scalar, P);
+        rc = p256 ? mul_p256(R, scalar, P, generator) : mul_x25519(R, scalar, P, generator);
     if (rc == 0)
         rc = mbedtls_mpi_lset(&R->MBEDTLS_PRIVATE(Z), 1);
     mbedtls_platform_zeroize(scalar, sizeof scalar);

@@ -211,7 +211,6 @@ static void compile(struct job *j)
     if (n.nginx.left_out)
         return;
     n.shared = str_is(annotation_of(j->class, ROUTING_SHARED), "true");
-    j->external = class_allows_external(j->class);
     json_set_bool(j->a, j->set, "exclusive", !n.shared);
     n.http_port = class_port(j, INGRESS_ANNOTATION "http-port", 80);
     n.https_port = class_port(j, INGRESS_ANNOTATION "https-port", 443);
@@ -232,6 +231,7 @@ void ingress_job(struct job *j)
 {
     struct json *balancer = json_new(j->a, JSON_OBJECT);
     j->class = class_of(j);
+    j->external = class_allows_external(j->class);
     if (!j->class && !job_published(j))
         return;
     JSON_EACH (address, nodes_addresses(j))
