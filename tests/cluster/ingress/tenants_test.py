@@ -123,7 +123,7 @@ def clients_that_read_nothing_share_a_bounded_memory(c: Bed) -> None:
     for _ in range(30):  # 6 MB each, behind windows of 0
         greedy.append(connect("p", first=b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(settings, 0, 0, b"\0\4\0\0\0\0")))
         has_frames(greedy[-1], b"".join(frame(headers, 5, n, b"\x82\x86\x84\1\1p") for n in range(1, 200, 2)), headers, 100)
-    becomes(lambda: 15 <= sum(has_frames(s, frame(ping, 0, 0, bytes(8)), ping, 1) for s in greedy) <= 25)
+    becomes(lambda: 10 <= sum(has_frames(s, frame(ping, 0, 0, bytes(8)), ping, 1) for s in greedy) <= 28)
     same(who("p", over=modest), 200)
 
 

@@ -61,8 +61,8 @@ def tls_sessions_are_resumed(c: Bed) -> None:
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context, session = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), None
         context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
-        for again in (False, True, True):
-            s = context.wrap_socket(connect("web", 443), server_hostname="web", session=session)
+        for host, again in (("web", False), ("web", True), ("web", True), ("another", False)):
+            s = context.wrap_socket(connect(host, 443), server_hostname=host, session=session)
             same((who("web", over=s), s.session_reused), ("a", again))
             session = s.session
 
