@@ -5,10 +5,7 @@
 #include "ingress/ingress_int.h"
 #include "ingress/target.h"
 
-#define NAME(literal)                \
-    {                                \
-        literal, sizeof(literal) - 1 \
-    }
+#define NAME(literal) {literal, sizeof(literal) - 1}
 #define JOIN(arena, ...)                                 \
     arena_join(arena, (const struct str[]){__VA_ARGS__}, \
                sizeof((const struct str[]){__VA_ARGS__}) / sizeof(struct str))
@@ -301,6 +298,10 @@ void forward_request(struct exchange *x, const struct http_head *head)
         add(f, STR("te"), STR("trailers"));
     }
     modify(&x->arena, f, r->request_headers);
+    /* A name may lead back here. The limit of headers ends such a circle. */
+    if (str_find_byte(x->backend->service, ':') >= 0 ||
+        str_find_byte(r->inquiry_backend.service, ':') >= 0)
+        add(f, STR("via"), STR("1.1 keelson"));
 }
 
 /* gRPC's own table for HTTP's statuses. */

@@ -17,10 +17,9 @@ static const char routes[] =
     "{" SITES BACKEND ",\"pathType\":3,\"path\":\"^/r(.*)\",\"target\":\"/$1?$1\",\"bodyBytes\":9},"
     "{" SITES BACKEND ",\"path\":\"/a\",\"users\":{\"u\":\"$apr1$s$h\"}},"
     "{" SITES "\"path\":\"/2\",\"backends\":[{\"service\":\"s\",\"http2\":true}]},"
-    "{" SITES BACKEND ",\"path\":\"/"
-                      "i\",\"cors\":{\"origins\":[\"h*p\"],\"headers\":\"*\"},\"inquiry\":{"
-                      "\"service\":\"s\",\"host\":\"h\",\"method\":\"GET\",\"target\":\"/"
-                      "?$host\",\"headers\":[\"u\"],\"signIn\":\"$request_uri\"}},"
+    "{" SITES BACKEND ",\"path\":\"/i\",\"cors\":{\"origins\":[\"h*p\"],\"headers\":\"*\"},"
+    "\"inquiry\":{\"service\":\"s\",\"host\":\"h\",\"method\":\"GET\",\"target\":\"/?$host\","
+    "\"headers\":[\"u\"],\"signIn\":\"$request_uri\"}},"
     "{\"sites\":[{\"layer\":2,\"port\":80}]," BACKEND "}]}";
 
 static struct world {

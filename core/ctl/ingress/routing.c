@@ -85,8 +85,8 @@ static void forget_reads(struct routing *r, struct str key)
 
 static bool same_spec(struct arena *a, const struct object *old, const struct object *new)
 {
-    return old && new &&json_equal(json_get(object_read(old, a), "spec"),
-                                   json_get(object_read(new, a), "spec"));
+    return old && new &&
+           json_equal(json_get(object_read(old, a), "spec"), json_get(object_read(new, a), "spec"));
 }
 
 static void changed(void *ctx, struct object *old, struct object *new)
