@@ -75,7 +75,7 @@ def shutdown(h: hosts.Hosts) -> None:
         same((status["phase"], status["reason"], "TerminationByKubelet" in str(status)), ("Failed", "Terminated", True))
     h.start("node2")
     running(h)
-    same(words(h, "runs"), ["one", "one"])
+    until(lambda: words(h, "runs"), lambda runs: runs == ["one", "one"])
 
 
 def changed(h: hosts.Hosts) -> None:
