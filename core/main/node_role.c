@@ -22,6 +22,7 @@
 #include "link/runtime_link.h"
 #include "main/cluster_net.h"
 #include "node/node.h"
+#include "port/crypto.h"
 #include "port/file.h"
 #include "port/multicast.h"
 #include "port/tls.h"
@@ -80,6 +81,16 @@ static bool has_controllers(void)
            str_find(str_make(text, n), STR("memory")) >= 0 && str_find(str_make(text, n), STR("cpu")) >= 0;
 }
 
+/* The appliance has no file for it. As systemd's: 32 digits, the same at every boot. */
+static void derive_machine_id(struct facts *f, const char *node_name)
+{
+    char text[512];
+    uint8_t digest[SHA256_BYTES];
+    snprintf(text, sizeof text, "%s/%s", f->system_uuid, node_name);
+    sha256_of(str_of(text), digest);
+    hex_encode(f->machine_id, digest, 16);
+}
+
 static void learn(struct node_role *r)
 {
     struct facts *f = &r->facts;
@@ -89,8 +100,8 @@ static void learn(struct node_role *r)
     read_id("/proc/sys/kernel/random/boot_id", f->boot_id);
     read_id("/etc/machine-id", f->machine_id);
     read_id("/sys/class/dmi/id/product_uuid", f->system_uuid);
-    if (!f->machine_id[0]) /* the appliance has one name and one disk */
-        str_copy(f->machine_id, ID_BYTES, str_of(f->boot_id));
+    if (!f->machine_id[0])
+        derive_machine_id(f, r->env->start.node_name);
     f->cpu_milli = sysconf(_SC_NPROCESSORS_ONLN) * 1000;
     if (sysinfo(&info) == 0)
         f->memory_bytes = (int64_t)info.totalram * info.mem_unit;

@@ -311,8 +311,12 @@ class FirstLight:
         assert self.k("exec", "db-0", "--", "cat", "/data/log") == "started\n"
         more = "head -c 15000000 /dev/zero > /data/more 2>/dev/null; stat -c %s /data/more; rm /data/more"
         assert int(self.k("exec", "db-0", "--", "sh", "-c", more)) < 10 << 20, "a volume is larger than its claim"
+        ids = ("get", "node", "node1", "-o", "jsonpath={.status.nodeInfo.machineID} {.status.nodeInfo.bootID}")
+        machine, boot = self.k(*ids).split()
         self.node.kill()
         self.node.start()
+        cluster.retry(lambda: self.expect(boot not in self.k(*ids), "another boot"), 60)
+        assert self.k(*ids).split()[0] == machine, "the same machine"
         self.k("rollout", "status", "deployment/web", "--timeout=240s", timeout=250)
         assert {p["metadata"]["uid"] for p in self.pods()} == before, "the same pods"
         cluster.retry(lambda: self.expect(self.k("exec", "db-0", "--", "cat", "/data/log") == "started\nstarted\n", "its volume remembers"), 60)
