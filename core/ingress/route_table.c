@@ -154,26 +154,32 @@ static bool matches(struct route_query *q, const struct route *r)
     return true;
 }
 
+static bool is_stranger(const struct route_set *holder, const struct route_set *s)
+{
+    return holder && (holder->exclusive || s->exclusive) &&
+           !str_eq(holder->namespace, s->namespace);
+}
+
 struct route *route_table_find(const struct route_table *t, struct route_query *q)
 {
     struct route *otherwise = NULL;
-    const struct route_set *holder = NULL;
+    const struct route_set *holder = NULL; /* of the narrowest host so far */
     struct str host = q->host;
     char key[KEY_BYTES];
     for (unsigned cut = 0; host.n || !q->named; cut++) {
         const struct site *s = map_get(&t->sites, site_key(key, q->layer, q->port, host));
+        const struct route_set *here = NULL;
         for (size_t i = 0; s && i < s->count; i++) {
             struct route *r = s->routes[i];
-            if ((cut > 1 && host.n && !r->any_depth) ||
-                (holder && !str_eq(holder->namespace, r->set->namespace)))
+            if ((cut > 1 && host.n && !r->any_depth) || is_stranger(holder, r->set))
                 continue;
-            if (host.n && r->set->exclusive)
-                holder = r->set;
+            here = r->set;
             if (r->path_type == ROUTE_DEFAULT)
                 otherwise = otherwise ? otherwise : r;
             else if (!q->head || matches(q, r))
                 return r;
         }
+        holder = holder ? holder : here;
         if (!host.n)
             break;
         do

@@ -99,8 +99,8 @@ struct route_query {
     bool failed;    /* set: an expression gave up, so it is not known which route is meant */
 };
 
-/* The most specific host first, then by rank, then by age. What the routes of an exclusive set's
- * host leave goes to no other namespace. NULL: none. */
+/* The most specific host first, then by rank, then by age. What a host's routes leave goes to
+ * another namespace only if neither set is exclusive. NULL: none. */
 struct route *route_table_find(const struct route_table *t, struct route_query *q);
 /* In turn, by their weights. NULL: none has any. */
 const struct backend *route_next_backend(struct route *r);

@@ -27,8 +27,12 @@ def a_host_stays_with_the_namespace_that_had_it_first(c: Bed) -> None:
     connect("new.w.test", 443, pem).close()
 
 
-def a_route_takes_no_host_of_an_ingress(c: Bed) -> None:
-    c.put("Gateway", "aaa/main", spec={"gatewayClassName": "keelson", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]})
+def routes_and_ingresses_take_nothing_of_each_other(c: Bed) -> None:
+    listener = {"name": "web", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}}
+    c.put("Gateway", "aaa/main", spec={"gatewayClassName": "keelson", "listeners": [listener]})
+    c.put("HTTPRoute", "routed", spec={"parentRefs": [{"name": "main", "namespace": "aaa"}], "hostnames": ["routed"],
+                                       "rules": [{"matches": [{"path": {"value": "/p"}}], "backendRefs": [{"name": "a", "port": 80}]}]})
+    becomes(lambda: (who("routed", "/p"), who("routed")), ("a", 404))
     c.put("HTTPRoute", "aaa/route", spec={"parentRefs": [{"name": "main"}], "hostnames": ["shop.w.test"]})
     becomes(lambda: c.call("GET", "HTTPRoute", "aaa/route")["status"]["parents"][0]["conditions"][0]["reason"], "HostnameTaken")
     c.call("DELETE", "HTTPRoute", "aaa/route")
@@ -130,7 +134,7 @@ def clients_that_read_nothing_share_a_bounded_memory(c: Bed) -> None:
 
 
 main(a_host_stays_with_the_namespace_that_had_it_first,
-     a_route_takes_no_host_of_an_ingress,
+     routes_and_ingresses_take_nothing_of_each_other,
      a_class_can_share_hosts_and_a_free_one_is_taken_over,
      no_reading_of_a_path_leads_around_a_guard,
      no_request_hides_in_another,
