@@ -28,6 +28,7 @@ enum bgp_error { /* code and subcode */
                  BGP_UNEXPECTED = 0x500,
                  BGP_CEASE = 0x600,
                  BGP_SHUTDOWN = 0x602,
+                 BGP_COLLISION = 0x607,
 };
 
 struct bgp_open {

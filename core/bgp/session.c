@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "port/sockets.h"
 #include "wire/conn.h"
 #include "wire/octets.h"
 
@@ -19,20 +18,29 @@ enum {
 enum { INPUT_BYTES = 64 * 1024 };
 enum state { IDLE, OPEN_SENT, OPEN_CONFIRM, ESTABLISHED };
 
-struct bgp_session {
-    struct role_env *env;
-    const struct json *peer;
-    const struct map *routes;
+struct connection {
+    struct bgp_session *session;
+    struct connection *other;
+    struct loop *loop;
+    bool accepted;
     enum state state;
     struct conn *conn;
     struct buf in, out;
     struct loop_task send;
-    struct loop_timer hold; /* when IDLE: for the next try */
-    struct loop_timer keepalive;
-    int64_t hold_ms, retry_ms;
+    struct loop_timer hold, keepalive;
+    int64_t hold_ms;
     struct bgp_open ours; /* from OPEN_CONFIRM on: as far as the peer agrees */
     struct bgp_path path;
     struct net_addr next_hops[BGP_IPV6 + 1];
+};
+
+struct bgp_session {
+    struct role_env *env;
+    const struct json *peer;
+    const struct map *routes;
+    struct connection connections[2]; /* we dial with the first */
+    struct loop_timer retry;
+    int64_t retry_ms;
     bool was_established;
     struct err told; /* the last failure, which the log has once */
 };
@@ -43,46 +51,51 @@ static enum bgp_family family_of(const struct net_addr *a)
 }
 
 /* What is written there leaves at the end of the turn. */
-static struct buf *output(struct bgp_session *s)
+static struct buf *output(struct connection *c)
 {
-    loop_defer(s->env->loop, &s->send);
-    return &s->out;
+    loop_defer(c->loop, &c->send);
+    return &c->out;
 }
 
-static int flush(struct bgp_session *s)
+static int flush(struct connection *c)
 {
-    const int rc = s->out.failed ? -E_NOMEM : conn_write(s->conn, buf_str(&s->out));
-    buf_done(&s->out);
+    const int rc = c->out.failed ? -E_NOMEM : conn_write(c->conn, buf_str(&c->out));
+    buf_done(&c->out);
     return rc;
 }
 
-static void hang_up(struct bgp_session *s)
+static void hang_up(struct connection *c)
 {
-    if (s->conn)
-        flush(s);
-    conn_free(s->conn);
-    s->conn = NULL;
-    s->state = IDLE;
-    buf_done(&s->in);
-    loop_task_cancel(&s->send);
-    loop_timer_cancel(s->env->loop, &s->hold);
-    loop_timer_cancel(s->env->loop, &s->keepalive);
+    if (c->conn)
+        flush(c);
+    conn_free(c->conn);
+    c->conn = NULL;
+    c->state = IDLE;
+    buf_done(&c->in);
+    loop_task_cancel(&c->send);
+    loop_timer_cancel(c->loop, &c->hold);
+    loop_timer_cancel(c->loop, &c->keepalive);
 }
 
-static void fail(struct bgp_session *s, const char *why)
+static void fail(struct connection *c, const char *why)
 {
-    if (!cstr_eq(why, s->told.text))
+    struct bgp_session *s = c->session;
+    const bool spare = c->other->state >= OPEN_CONFIRM;
+    if (!spare && !cstr_eq(why, s->told.text)) {
         log_warn("router %s: %s", json_path_cstr(s->peer, "address"), why);
-    err_set(&s->told, E_UNAVAILABLE, "%s", why);
-    hang_up(s);
-    loop_timer_set(s->env->loop, &s->hold, s->retry_ms);
+        err_set(&s->told, E_UNAVAILABLE, "%s", why);
+    }
+    hang_up(c);
+    if (spare || loop_timer_armed(&s->retry))
+        return;
+    loop_timer_set(c->loop, &s->retry, s->retry_ms);
     s->retry_ms = 2 * s->retry_ms < RETRY_MOST_MS ? 2 * s->retry_ms : RETRY_MOST_MS;
 }
 
-static void object(struct bgp_session *s, unsigned error, struct str data)
+static void object(struct connection *c, unsigned error, struct str data)
 {
-    bgp_write_notification(output(s), &(struct bgp_notification){error, data});
-    fail(s, bgp_error_text(error));
+    bgp_write_notification(output(c), &(struct bgp_notification){error, data});
+    fail(c, bgp_error_text(error));
 }
 
 static void on_send(void *ctx)
@@ -93,120 +106,142 @@ static void on_send(void *ctx)
 
 /* ---- routes ---- */
 
-void bgp_session_tell(struct bgp_session *s, const struct bgp_route *route, bool there)
+static void tell(struct connection *c, const struct bgp_route *route, bool there)
 {
     const enum bgp_family family = family_of(&route->to.addr);
-    if (s->state != ESTABLISHED || !(s->ours.families & family) ||
-        (route->of_pods && !json_path_bool(s->peer, "pods", true)))
+    if (c->state != ESTABLISHED || !(c->ours.families & family) ||
+        (route->of_pods && !json_path_bool(c->session->peer, "pods", true)))
         return;
     if (there)
-        bgp_write_route(output(s), &route->to, &s->next_hops[family], &s->path);
+        bgp_write_route(output(c), &route->to, &c->next_hops[family], &c->path);
     else
-        bgp_write_withdrawal(output(s), family, &route->to);
+        bgp_write_withdrawal(output(c), family, &route->to);
 }
 
-static const struct bgp_route *next_route(const struct bgp_session *s, struct map_iter *it)
+void bgp_session_tell(struct bgp_session *s, const struct bgp_route *route, bool there)
+{
+    for (int i = 0; i < 2; i++)
+        tell(&s->connections[i], route, there);
+}
+
+static const struct bgp_route *next_route(const struct connection *c, struct map_iter *it)
 {
     struct str key;
     void *route;
-    return map_iter_next(s->routes, it, &key, &route) ? route : NULL;
+    return map_iter_next(c->session->routes, it, &key, &route) ? route : NULL;
 }
 
-static void tell_all(struct bgp_session *s, unsigned families)
+static void tell_all(struct connection *c, unsigned families)
 {
     struct map_iter it;
-    map_iter_init(s->routes, &it);
-    for (const struct bgp_route *r; (r = next_route(s, &it));)
+    map_iter_init(c->session->routes, &it);
+    for (const struct bgp_route *r; (r = next_route(c, &it));)
         if (families & family_of(&r->to.addr))
-            bgp_session_tell(s, r, true);
+            tell(c, r, true);
 }
 
 /* ---- hearing ---- */
 
 static void keep_alive(void *ctx)
 {
-    struct bgp_session *s = ctx;
-    bgp_write_keepalive(output(s));
-    if (s->hold_ms)
-        loop_timer_set(s->env->loop, &s->keepalive, s->hold_ms / 3);
+    struct connection *c = ctx;
+    bgp_write_keepalive(output(c));
+    if (c->hold_ms)
+        loop_timer_set(c->loop, &c->keepalive, c->hold_ms / 3);
 }
 
-static void hear_open(struct bgp_session *s, const struct bgp_open *theirs)
+/* The connection stays that was made by the higher identifier, or else AS number (RFC 6286). */
+static bool loses(const struct connection *c, const struct bgp_open *theirs)
 {
-    if (theirs->as != json_path_i64(s->peer, "as", 0)) {
-        object(s, BGP_BAD_AS, STR(""));
-    } else if (s->path.internal && theirs->identifier == s->ours.identifier) {
-        object(s, BGP_BAD_IDENTIFIER, STR(""));
+    const bool higher = theirs->identifier == c->ours.identifier
+                            ? theirs->as > c->ours.as
+                            : theirs->identifier > c->ours.identifier;
+    return c->other->state == OPEN_CONFIRM && c->accepted != higher;
+}
+
+static void hear_open(struct connection *c, const struct bgp_open *theirs)
+{
+    if (theirs->as != json_path_i64(c->session->peer, "as", 0)) {
+        object(c, BGP_BAD_AS, STR(""));
+    } else if (c->path.internal && theirs->identifier == c->ours.identifier) {
+        object(c, BGP_BAD_IDENTIFIER, STR(""));
+    } else if (c->other->state == ESTABLISHED) {
+        keep_alive(c->other); /* a router that has started again answers with a reset */
+        object(c, BGP_COLLISION, STR(""));
+    } else if (loses(c, theirs)) {
+        object(c, BGP_COLLISION, STR(""));
     } else {
-        s->ours.families &= theirs->families;
-        s->ours.graceful &= theirs->graceful;
-        s->path.four_byte_as = theirs->four_byte_as;
-        s->hold_ms = 1000 * (theirs->hold_s < s->ours.hold_s ? theirs->hold_s : s->ours.hold_s);
-        s->state = OPEN_CONFIRM;
-        loop_timer_cancel(s->env->loop, &s->hold);
-        keep_alive(s);
+        c->ours.families &= theirs->families;
+        c->ours.graceful &= theirs->graceful;
+        c->path.four_byte_as = theirs->four_byte_as;
+        c->hold_ms = 1000 * (theirs->hold_s < c->ours.hold_s ? theirs->hold_s : c->ours.hold_s);
+        c->state = OPEN_CONFIRM;
+        loop_timer_cancel(c->loop, &c->hold);
+        keep_alive(c);
+        if (c->other->state == OPEN_CONFIRM)
+            object(c->other, BGP_COLLISION, STR(""));
     }
 }
 
-static void establish(struct bgp_session *s)
+static void establish(struct connection *c)
 {
     static const char *const names[] = {"no family", "IPv4", "IPv6", "IPv4 and IPv6"};
-    s->state = ESTABLISHED;
-    s->was_established = true;
-    err_clear(&s->told);
-    log_info("router %s: established for %s", json_path_cstr(s->peer, "address"),
-             names[s->ours.families]);
-    tell_all(s, s->ours.families);
+    c->state = ESTABLISHED;
+    c->session->was_established = true;
+    err_clear(&c->session->told);
+    log_info("router %s: established for %s", json_path_cstr(c->session->peer, "address"),
+             names[c->ours.families]);
+    tell_all(c, c->ours.families);
     for (unsigned family = BGP_IPV4; family <= BGP_IPV6; family++)
-        if (s->ours.families & family)
-            bgp_write_withdrawal(output(s), family, NULL);
+        if (c->ours.families & family)
+            bgp_write_withdrawal(output(c), family, NULL);
 }
 
-static void hear(struct bgp_session *s, const struct bgp_message *m)
+static void hear(struct connection *c, const struct bgp_message *m)
 {
     const unsigned error = m->notification.error;
     char why[128];
     if (m->type == BGP_NOTIFICATION) {
         snprintf(why, sizeof why, "it says %u/%u, %s", error >> 8, error & 255,
                  bgp_error_text(error));
-        fail(s, why);
-    } else if (s->state == OPEN_SENT && m->type == BGP_OPEN) {
-        hear_open(s, &m->open);
-    } else if (s->state == OPEN_CONFIRM && m->type == BGP_KEEPALIVE) {
-        establish(s);
-    } else if (s->state != ESTABLISHED || m->type == BGP_OPEN) {
-        object(s, BGP_UNEXPECTED | s->state, STR("")); /* the subcodes of RFC 6608 */
+        fail(c, why);
+    } else if (c->state == OPEN_SENT && m->type == BGP_OPEN) {
+        hear_open(c, &m->open);
+    } else if (c->state == OPEN_CONFIRM && m->type == BGP_KEEPALIVE) {
+        establish(c);
+    } else if (c->state != ESTABLISHED || m->type == BGP_OPEN) {
+        object(c, BGP_UNEXPECTED | c->state, STR("")); /* the subcodes of RFC 6608 */
     } else if (m->type == BGP_ROUTE_REFRESH) {
-        tell_all(s, m->refresh);
+        tell_all(c, m->refresh);
     } else if (m->type == BGP_KEEPALIVE) { /* it has put up with our routes */
-        s->retry_ms = RETRY_FIRST_MS;
+        c->session->retry_ms = RETRY_FIRST_MS;
     }
 }
 
 static void on_data(void *ctx, struct str bytes)
 {
-    struct bgp_session *s = ctx;
+    struct connection *c = ctx;
     struct bgp_message m;
-    buf_append_str(&s->in, bytes);
-    if (s->in.failed)
-        fail(s, "out of memory");
-    for (int size; (size = bgp_read(buf_str(&s->in), &m));) {
+    buf_append_str(&c->in, bytes);
+    if (c->in.failed)
+        fail(c, "out of memory");
+    for (int size; (size = bgp_read(buf_str(&c->in), &m));) {
         if (size < 0)
-            object(s, m.notification.error, m.notification.data);
+            object(c, m.notification.error, m.notification.data);
         else
-            hear(s, &m);
-        if (s->state == IDLE)
+            hear(c, &m);
+        if (c->state == IDLE)
             return;
-        buf_consume(&s->in, (size_t)size);
-        if (s->hold_ms)
-            loop_timer_set(s->env->loop, &s->hold, s->hold_ms);
+        buf_consume(&c->in, (size_t)size);
+        if (c->hold_ms)
+            loop_timer_set(c->loop, &c->hold, c->hold_ms);
     }
 }
 
 static void on_closed(void *ctx, int rc, const char *message)
 {
-    struct bgp_session *s = ctx;
-    fail(s, s->state == OPEN_SENT
+    struct connection *c = ctx;
+    fail(c, c->state == OPEN_SENT && !c->accepted
                 ? "no connection: it must accept one from this node, as its neighbor"
             : rc ? message
                  : "it has closed the connection");
@@ -215,65 +250,105 @@ static void on_closed(void *ctx, int rc, const char *message)
 /* ---- connecting ---- */
 
 /* The next hop is the connection's own address, and for the other family the machine's first. */
-static void introduce(struct bgp_session *s, const struct net_addr *local)
+static void introduce(struct connection *c, const struct net_addr *local)
 {
-    const struct role_start *start = &s->env->start;
+    const struct role_start *start = &c->session->env->start;
     const struct net_addr *primary = &start->net.addrs[0];
-    s->ours = (struct bgp_open){
-        .as = s->path.as,
+    c->ours = (struct bgp_open){
+        .as = c->path.as,
         .identifier = octets_get32(primary->ip + (primary->family == 6 ? 12 : 0)),
-        .hold_s = (uint16_t)json_path_i64(s->env->settings, "bgp.hold_seconds", 0),
-        .restart_s = (uint16_t)json_path_i64(s->env->settings, "bgp.restart_seconds", 0),
-        .restarted = !s->was_established,
+        .hold_s = (uint16_t)json_path_i64(c->session->env->settings, "bgp.hold_seconds", 0),
+        .restart_s = (uint16_t)json_path_i64(c->session->env->settings, "bgp.restart_seconds", 0),
+        .restarted = !c->session->was_established,
         .families = family_of(local),
     };
-    s->ours.graceful = s->ours.restart_s;
-    s->next_hops[family_of(local)] = *local;
+    c->ours.graceful = c->ours.restart_s;
+    c->next_hops[family_of(local)] = *local;
     for (const struct net_addr *a = primary; a < primary + start->net.addr_count; a++)
-        if (!(s->ours.families & family_of(a))) {
-            s->ours.families |= family_of(a);
-            s->next_hops[family_of(a)] = *a;
+        if (!(c->ours.families & family_of(a))) {
+            c->ours.families |= family_of(a);
+            c->next_hops[family_of(a)] = *a;
         }
-    bgp_write_open(output(s), &s->ours);
+    bgp_write_open(output(c), &c->ours);
 }
 
-static void dial(struct bgp_session *s)
+/* Takes fd over. */
+static void begin(struct connection *c, int fd, bool accepted)
 {
     static const struct conn_handlers handlers = {.data = on_data, .closed = on_closed};
     const struct conn_options o = {
-        .loop = s->env->loop, .net = s->env->net, .handlers = &handlers, .ctx = s};
-    const int hops = (int)json_path_i64(s->peer, "gtsm_hops", TTL_MOST + 1);
-    const struct socket_guard guard = {json_path_str(s->peer, "password"), TTL_MOST,
-                                       TTL_MOST + 1 - hops};
-    struct net_addr to = {0}, local;
-    struct err err = {0};
-    int fd, rc = net_addr_parse(json_path_str(s->peer, "address"), false, &to);
-    to.port = (uint16_t)json_path_i64(s->peer, "port", BGP_PORT);
-    if (rc == 0)
-        rc = sockets_connect_guarded(&to, &guard, &fd, &err);
-    if (rc == 0 && ((rc = o.net.ops->local_addr(o.net.ctx, fd, &local)) < 0 ||
-                    (rc = conn_adopt(&o, fd, &s->conn)) < 0))
+        .loop = c->loop, .net = c->session->env->net, .handlers = &handlers, .ctx = c};
+    struct net_addr local;
+    int rc = o.net.ops->local_addr(o.net.ctx, fd, &local);
+    if (rc < 0 || (rc = conn_adopt(&o, fd, &c->conn)) < 0) {
         o.net.ops->close(o.net.ctx, fd);
-    if (rc < 0) {
-        fail(s, err.code ? err.text : err_text(rc));
+        fail(c, err_text(rc));
         return;
     }
-    buf_init(&s->in, INPUT_BYTES);
-    buf_init(&s->out, CONN_OUTPUT_MAX);
-    introduce(s, &local);
-    s->state = OPEN_SENT;
-    loop_timer_set(o.loop, &s->hold, OPEN_MS);
+    buf_init(&c->in, INPUT_BYTES);
+    buf_init(&c->out, CONN_OUTPUT_MAX);
+    introduce(c, &local);
+    c->accepted = accepted;
+    c->state = OPEN_SENT;
+    loop_timer_set(c->loop, &c->hold, OPEN_MS);
+}
+
+struct net_addr bgp_session_router(const struct bgp_session *s, struct socket_guard *ret_guard)
+{
+    const int hops = (int)json_path_i64(s->peer, "gtsm_hops", TTL_MOST + 1);
+    struct net_addr at = {0};
+    if (net_addr_parse(json_path_str(s->peer, "address"), false, &at) == 0)
+        at.port = (uint16_t)json_path_i64(s->peer, "port", BGP_PORT);
+    *ret_guard =
+        (struct socket_guard){json_path_str(s->peer, "password"), TTL_MOST, TTL_MOST + 1 - hops};
+    return at;
+}
+
+static void dial(void *ctx)
+{
+    struct bgp_session *s = ctx;
+    struct connection *c = s->connections;
+    struct socket_guard guard;
+    const struct net_addr to = bgp_session_router(s, &guard);
+    struct err err = {0};
+    int fd;
+    if (c->state != IDLE || c->other->state >= OPEN_CONFIRM ||
+        json_path_bool(s->peer, "passive", false))
+        return;
+    if (sockets_connect_guarded(&to, &guard, &fd, &err) < 0)
+        fail(c, err.text);
+    else
+        begin(c, fd, false);
+}
+
+void bgp_session_accept(struct bgp_session *s, int fd)
+{
+    struct connection *c = &s->connections[s->connections[1].state != ESTABLISHED];
+    hang_up(c);
+    begin(c, fd, true);
 }
 
 static void on_hold(void *ctx)
 {
-    struct bgp_session *s = ctx;
-    if (s->state == IDLE)
-        dial(s);
-    else if (s->state == OPEN_SENT)
-        fail(s, "no answer: is it reachable, and do password and gtsm_hops agree with it?");
+    struct connection *c = ctx;
+    if (c->state == OPEN_SENT)
+        fail(c, "no answer: is it reachable, and do password and gtsm_hops agree with it?");
     else
-        object(s, BGP_HOLD_EXPIRED, STR(""));
+        object(c, BGP_HOLD_EXPIRED, STR(""));
+}
+
+static struct bgp_path path_to(const struct role_env *env, const struct json *peer)
+{
+    struct bgp_path path = {.as = (uint32_t)json_path_i64(env->settings, "bgp.as", 0)};
+    path.internal = path.as == json_path_i64(peer, "as", 0);
+    for (const struct json *j = json_first(json_get(peer, "communities"));
+         j && path.community_count < BGP_COMMUNITIES; j = j->next) {
+        char *colon;
+        const unsigned long as = strtoul(json_cstr(j), &colon, 10);
+        path.communities[path.community_count++] =
+            (uint32_t)(as << 16 | strtoul(colon + 1, NULL, 10));
+    }
+    return path;
 }
 
 int bgp_session_new(struct role_env *env, const struct json *peer, const struct map *routes,
@@ -284,32 +359,34 @@ int bgp_session_new(struct role_env *env, const struct json *peer, const struct 
         return -E_NOMEM;
     *s = (struct bgp_session){
         .env = env, .peer = peer, .routes = routes, .retry_ms = RETRY_FIRST_MS};
-    s->path.as = (uint32_t)json_path_i64(env->settings, "bgp.as", 0);
-    s->path.internal = s->path.as == json_path_i64(peer, "as", 0);
-    for (const struct json *j = json_first(json_get(peer, "communities"));
-         j && s->path.community_count < BGP_COMMUNITIES; j = j->next) {
-        char *colon;
-        const unsigned long as = strtoul(json_cstr(j), &colon, 10);
-        s->path.communities[s->path.community_count++] =
-            (uint32_t)(as << 16 | strtoul(colon + 1, NULL, 10));
+    for (int i = 0; i < 2; i++) {
+        struct connection *c = &s->connections[i];
+        *c = (struct connection){.session = s,
+                                 .other = &s->connections[!i],
+                                 .loop = env->loop,
+                                 .path = path_to(env, peer)};
+        loop_task_init(&c->send, on_send, c);
+        loop_timer_init(&c->keepalive, keep_alive, c);
+        loop_timer_init(&c->hold, on_hold, c);
     }
-    loop_task_init(&s->send, on_send, s);
-    loop_timer_init(&s->keepalive, keep_alive, s);
-    loop_timer_init(&s->hold, on_hold, s);
-    loop_timer_set(env->loop, &s->hold, 0);
+    loop_timer_init(&s->retry, dial, s);
+    loop_timer_set(env->loop, &s->retry, 0);
     *ret_session = s;
     return 0;
 }
 
 void bgp_session_free(struct bgp_session *s)
 {
-    struct map_iter it;
-    map_iter_init(s->routes, &it);
-    for (const struct bgp_route *r; s->ours.graceful && (r = next_route(s, &it));)
-        if (!r->of_pods)
-            bgp_session_tell(s, r, false);
-    if (s->conn && !s->ours.graceful)
-        bgp_write_notification(output(s), &(struct bgp_notification){BGP_SHUTDOWN, STR("")});
-    hang_up(s);
+    for (struct connection *c = s->connections; c < s->connections + 2; c++) {
+        struct map_iter it;
+        map_iter_init(s->routes, &it);
+        for (const struct bgp_route *r; c->ours.graceful && (r = next_route(c, &it));)
+            if (!r->of_pods)
+                tell(c, r, false);
+        if (c->conn && !c->ours.graceful)
+            bgp_write_notification(output(c), &(struct bgp_notification){BGP_SHUTDOWN, STR("")});
+        hang_up(c);
+    }
+    loop_timer_cancel(s->env->loop, &s->retry);
     mem_free(s);
 }

@@ -1,7 +1,8 @@
 /*
- * The session with one router. It is always we who connect, so there are no collisions.
+ * The session with one router. Both may connect, so it has up to two connections until one of them
+ * wins (RFC 4271, 6.8). Each goes:
  *
- *   IDLE --timer--> OPEN_SENT --OPEN--> OPEN_CONFIRM --KEEPALIVE--> ESTABLISHED
+ *   IDLE ---TCP---> OPEN_SENT --OPEN--> OPEN_CONFIRM --KEEPALIVE--> ESTABLISHED
  *     ^------------ an error, NOTIFICATION, silence for the hold time ---'
  */
 #ifndef BGP_SESSION_H
@@ -10,6 +11,7 @@
 #include "base/map.h"
 #include "bgp/message.h"
 #include "link/role_env.h"
+#include "port/sockets.h"
 
 struct bgp_session;
 
@@ -26,6 +28,10 @@ int bgp_session_new(struct role_env *env, const struct json *peer, const struct 
 /* Takes back what other nodes can serve. A router that knows graceful restart keeps the way to this
  * node's pods for a while. */
 void bgp_session_free(struct bgp_session *s);
+/* The router's address and port, and what its segments must show. */
+struct net_addr bgp_session_router(const struct bgp_session *s, struct socket_guard *ret_guard);
+/* The router has connected. Takes fd over. */
+void bgp_session_accept(struct bgp_session *s, int fd);
 /* A route has come, or goes. */
 void bgp_session_tell(struct bgp_session *s, const struct bgp_route *route, bool there);
 

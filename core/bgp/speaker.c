@@ -2,7 +2,7 @@
 #include "bgp/speaker.h"
 
 #include "base/log.h"
-#include "bgp/session.h"
+#include "bgp/listener.h"
 #include "link/role_link.h"
 #include "port/file.h"
 
@@ -13,6 +13,7 @@ struct speaker {
     struct map routes;
     struct bgp_session *sessions[ROUTE_FEED_PEERS];
     size_t session_count;
+    struct bgp_listener *listener;
     int failure; /* the role ends for it */
 };
 
@@ -71,7 +72,7 @@ static int complete(struct speaker *s)
             return -E_NOMEM;
         s->session_count++;
     }
-    return 0;
+    return s->listener ? 0 : bgp_listener_new(s->env, s->sessions, s->session_count, &s->listener);
 }
 
 static void hear(void *ctx, struct imsg_in *m)
@@ -120,6 +121,7 @@ int bgp_speaker_run(struct role_env *env, struct err *err)
     role_env_on_link(env, ROLE_NODE, node_linked, &s);
     role_env_ready(env);
     rc = role_env_loop(env, err);
+    bgp_listener_free(s.listener);
     while (s.session_count)
         bgp_session_free(s.sessions[--s.session_count]);
     role_link_free(s.node);

@@ -30,3 +30,13 @@ const char *config_check_routers(struct config_value *v)
         }
     return config_repeats(v, "address") ? "each router once" : NULL;
 }
+
+const char *config_check_bgp(struct config_value *v)
+{
+    for (const struct json *j = json_first(json_get(v->json, "peers")); j; j = j->next)
+        if (json_path_bool(j, "passive", false) && !json_path_i64(v->json, "port", 1)) {
+            v->json = json_get(v->json, "port");
+            return "a port other than 0, since a peer is passive";
+        }
+    return NULL;
+}

@@ -38,6 +38,7 @@ const char *config_take_domain(struct config_value *v);
 const char *config_check_pod_network(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);
+const char *config_check_bgp(struct config_value *v);
 const char *config_check_routers(struct config_value *v);
 const char *config_check_forward(struct config_value *v);
 const char *config_check_rewrite(struct config_value *v);

@@ -135,6 +135,7 @@ static const struct role roles[ROLE__COUNT] = {
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                   .asked_by = ROLE_NODE,
                   .links = LINK(NODE),
+                  .listens = true,
                   .sockets = SOCKET(BGP_PEERS),
                   .oom_score_adj = -900,
                   .syscall_filter = true,

@@ -25,5 +25,11 @@ struct socket_guard {
 /* Begins as net_ops.connect does; the guard holds from the first segment on. */
 int sockets_connect_guarded(const struct net_addr *to, const struct socket_guard *guard,
                             int *ret_fd, struct err *err) MUST_CHECK;
+/* For each peer of a listening socket. Connections that wait there already have shown no key. */
+int sockets_expect(int listener, const struct net_addr *peer, const struct socket_guard *guard,
+                   struct err *err) MUST_CHECK;
+/* For a connection accepted there. -E_PERM: it came from too far. */
+int sockets_admit(int fd, const struct net_addr *peer, const struct socket_guard *guard,
+                  struct err *err) MUST_CHECK;
 
 #endif

@@ -1,4 +1,5 @@
-"""BGP with Debian's BIRD, which puts what it learns into the router's kernel, and FRR, which only listens."""
+"""BGP with Debian's BIRD, which puts what it learns into the router's kernel, and FRR, which only listens.
+node1 connects to BIRD, BIRD to node2, and with node3 both do."""
 
 import json
 import os
@@ -11,7 +12,8 @@ import cluster
 import hosts
 from balancers import EXCLUDED, balancer, pool
 from control import expect
-from testbed import FAR, Object, Testbed, becomes, from_outside, ipv6_of, lan, restart_roles
+from echo import call, connect
+from testbed import FAR, Object, Testbed, becomes, from_outside, ipv6_of, lan, restart_roles, says
 
 ROUTER_AS, NODE_AS = 65000, {"node1": 4200000001, "node2": 4200000002, "node3": 65003}
 SHARED, SHARED6, LOCAL, RANGE = "203.0.113.129", "2001:db8:1::1", "203.0.113.130", "203.0.113.0/25"
@@ -21,11 +23,11 @@ protocol device {{}}
 protocol kernel {{ merge paths; ipv4 {{ export all; }}; }}
 protocol kernel {{ merge paths; ipv6 {{ export all; }}; }}
 template bgp nodes {{
-    local as {ROUTER_AS}; passive; graceful restart; error wait time 1, 1;
+    local as {ROUTER_AS}; connect delay time 1; connect retry time 2; graceful restart; error wait time 1, 1;
     ipv4 {{ import all; export all; }}; ipv6 {{ import all; export all; }};
 }}
-protocol bgp node1 from nodes {{ neighbor {lan(11)} as {NODE_AS["node1"]}; password "secret"; ttl security; }}
-protocol bgp node2 from nodes {{ neighbor {lan(12)} external; password "secret"; ttl security; enable as4 off; }}
+protocol bgp node1 from nodes {{ neighbor {lan(11)} as {NODE_AS["node1"]}; passive; password "secret"; ttl security; }}
+protocol bgp node2 from nodes {{ neighbor {lan(12)} external; disabled; password "secret"; ttl security; enable as4 off; }}
 protocol bgp node3 from nodes {{ neighbor {FAR}.13 as {NODE_AS["node3"]}; hold time 3; ipv4 {{ import none; }}; ipv6 {{ import none; }}; }}
 protocol bgp distant from nodes {{ neighbor {ipv6_of(FAR + ".13")} as {NODE_AS["node3"]}; }}
 """
@@ -47,7 +49,8 @@ os.environ["PATH"] += os.pathsep + os.path.join(cluster.TOP, "build", "tools")
 
 def settings(node: str) -> Object:
     frr = {"port": FRR_PORT, "as": NODE_AS["node1"]}
-    peers = [{"address": lan(1), "as": ROUTER_AS, "password": "secret", "gtsm_hops": 1, "communities": ["65000:7"]},
+    peers = [{"address": lan(1), "as": ROUTER_AS, "password": "secret", "gtsm_hops": 1, "communities": ["65000:7"],
+              "passive": node == "node2"},
              {"address": ipv6_of(lan(1)), "password": "other", "gtsm_hops": 1, "pods": node == "node1", **frr}]
     if node == "node3":
         peers = [{"address": f"{FAR}.1", "as": ROUTER_AS}, {"address": lan(1), **frr},
@@ -100,6 +103,7 @@ def pod_ranges(h: Testbed) -> None:
     becomes(lambda: frr_paths("192.0.2.0/24"), [])
     for node in h.hosts:
         h.kill_role(node, "bgp")  # by now it tries seldom
+    says(lambda: bird(h, "enable node2"), "enabled")
     leads(RANGE, 1, 2)
     for prefix in h.field("node/node1", ".spec.podCIDRs[*]").split():
         leads(prefix, 1)
@@ -160,6 +164,11 @@ def failures(h: Testbed) -> None:
         becomes(lambda: f"router {lan(1)}: it says 2/2, wrong AS number" in h.log("node3", 10000), True)
         becomes(lambda: "Established" in bird(h, "show protocols node3"), True)
         expect(f"{ipv6_of(FAR + '.1')}: established" not in h.log("node3", 10000), "a packet with a low hop limit is taken")
+        expect(call(lan(12), 179) == ("silence", ""), "the router's address is let in without its password")
+        for node, source, why in (("node2", f"{FAR}.1", "bgp.peers does not have"), ("node3", ipv6_of(f"{FAR}.1"), "it is too many hops")):
+            with connect(ipv6_of(h.host(node).address) if ":" in source else h.host(node).address, 179, source) as s:
+                expect(s.recv(1) == b"", f"{source} is spoken to")
+            says(lambda: h.log(node, 10000), f"from {source} is refused: {why}")
         routers[0].send_signal(signal.SIGSTOP)
         becomes(lambda: "hold time expired" in h.log("node3", 10000), True)
     finally:
@@ -176,5 +185,5 @@ STEPS = [
     ("BIRD and FRR learn pod ranges of both families, with MD5, GTSM and long AS numbers", pod_ranges),
     ("every node that serves a balancer's address announces it, in the same session (metallb#1944)", many_owners),
     ("routers keep the routes of a speaker that starts again, and then drop what is outdated", graceful),
-    ("a wrong AS, a distant router and a silent one have no session", failures),
+    ("a wrong AS, a missing password, a stranger, a distant router and a silent one have no session", failures),
 ]

@@ -272,27 +272,53 @@ void sockets_send(int fd, const struct datagram *batch, size_t count)
     }
 }
 
+static int set_guard(int fd, const struct net_addr *peer, const struct socket_guard *guard, struct err *err)
+{
+    union address k;
+    const socklen_t size = to_kernel(peer, &k);
+    const bool six = peer->family == 6;
+    const int level = six ? IPPROTO_IPV6 : IPPROTO_IP;
+    struct tcp_md5sig key = {.tcpm_keylen = (uint16_t)guard->md5_key.n};
+    ASSERT(guard->md5_key.n <= sizeof key.tcpm_key);
+    memcpy(&key.tcpm_addr, &k, size);
+    memcpy(key.tcpm_key, guard->md5_key.p, guard->md5_key.n);
+    if (key.tcpm_keylen && setsockopt(fd, IPPROTO_TCP, TCP_MD5SIG, &key, sizeof key) < 0)
+        return err_set_errno(err, "a password needs a kernel with CONFIG_TCP_MD5SIG");
+    if (setsockopt(fd, level, six ? IPV6_UNICAST_HOPS : IP_TTL, &guard->ttl, sizeof(int)) < 0 ||
+        setsockopt(fd, level, six ? IPV6_MINHOPCOUNT : IP_MINTTL, &guard->least_ttl, sizeof(int)) < 0)
+        return err_set_errno(err, "limiting the hops");
+    return 0;
+}
+
+/* A socket has one limit of hops for all its peers, so each SYN is kept and looked at later. */
+int sockets_expect(int listener, const struct net_addr *peer, const struct socket_guard *guard, struct err *err)
+{
+    set_option(listener, IPPROTO_TCP, TCP_SAVE_SYN);
+    return set_guard(listener, peer, &(struct socket_guard){guard->md5_key, guard->ttl, 0}, err);
+}
+
+int sockets_admit(int fd, const struct net_addr *peer, const struct socket_guard *guard, struct err *err)
+{
+    enum { IPV4_TTL_AT = 8, IPV6_HOPS_AT = 7 };
+    uint8_t syn[512] = {0};
+    socklen_t size = sizeof syn;
+    getsockopt(fd, IPPROTO_TCP, TCP_SAVED_SYN, syn, &size);
+    if (syn[peer->family == 6 ? IPV6_HOPS_AT : IPV4_TTL_AT] < guard->least_ttl)
+        return err_set(err, E_PERM, "it is too many hops away, or does not send with a TTL of 255");
+    return set_guard(fd, peer, guard, err);
+}
+
 int sockets_connect_guarded(const struct net_addr *to, const struct socket_guard *guard, int *ret_fd,
                             struct err *err)
 {
     union address k;
     const socklen_t size = to_kernel(to, &k);
-    const bool six = to->family == 6;
-    const int level = six ? IPPROTO_IPV6 : IPPROTO_IP, fd = open_socket(to, SOCK_STREAM);
-    struct tcp_md5sig key = {.tcpm_keylen = (uint16_t)guard->md5_key.n};
-    int rc = 0;
-    ASSERT(guard->md5_key.n <= sizeof key.tcpm_key);
+    const int fd = open_socket(to, SOCK_STREAM);
     if (fd < 0)
         return err_set_errno(err, "socket");
-    memcpy(&key.tcpm_addr, &k, size);
-    memcpy(key.tcpm_key, guard->md5_key.p, guard->md5_key.n);
     set_option(fd, IPPROTO_TCP, TCP_NODELAY);
-    if (key.tcpm_keylen && setsockopt(fd, IPPROTO_TCP, TCP_MD5SIG, &key, sizeof key) < 0)
-        rc = err_set_errno(err, "a password needs a kernel with CONFIG_TCP_MD5SIG");
-    else if (setsockopt(fd, level, six ? IPV6_UNICAST_HOPS : IP_TTL, &guard->ttl, sizeof(int)) < 0 ||
-             setsockopt(fd, level, six ? IPV6_MINHOPCOUNT : IP_MINTTL, &guard->least_ttl, sizeof(int)) < 0)
-        rc = err_set_errno(err, "limiting the hops");
-    else if (connect(fd, &k.any, size) < 0 && errno != EINPROGRESS)
+    int rc = set_guard(fd, to, guard, err);
+    if (rc == 0 && connect(fd, &k.any, size) < 0 && errno != EINPROGRESS)
         rc = err_set_errno(err, "connecting");
     if (rc < 0)
         close(fd);

@@ -170,6 +170,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"dns: {rewrites: [{from: a, to: \"*.b\"}]}", "line 1", "without '*'"},
         {"bgp: {as: 1, peers: [{address: \"fe80::1\", as: 2}]}", "line 1", "link-local"},
         {"bgp: {as: 1, peers: [{address: 192.0.2.1, as: 2, communities: [\"7\"]}]}", "line 1", "a community"},
+        {"bgp: {as: 1, port: 0, peers: [{address: 192.0.2.1, as: 2, passive: true}]}", "line 1", "a peer is passive"},
         {"bgp: {as: 1, ranges: [10.0.0.1/8], peers: [{address: 192.0.2.1, as: 2}]}", "line 1", "a network"},
         {"registries:\n  - mirrors: [a]\n", "line 2", "a host"},
         {"registries:\n  - host: a\n    insecure: true\n", "line 3, column 5", "skip_verify"},
