@@ -53,7 +53,8 @@ DIR_sim := $(BUILD)/sim
 
 THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 sodium
 third = $(THIRD:%=$(DEPS)/$(1)/lib/lib%.a)
-group = -Wl,--start-group $(1) -Wl,--end-group
+# Objects first: a fake among them takes the place of what an archive has.
+group = $(filter %.o,$(1)) -Wl,--start-group $(filter-out %.o,$(1)) -Wl,--end-group
 LIBGCC := $(shell gcc -print-libgcc-file-name 2>/dev/null)
 crt = $(shell gcc -print-file-name=$(1) 2>/dev/null)
 # A real static PIE: musl's self-relocating start file and no interpreter.
@@ -199,7 +200,7 @@ folder_of = $(word 3,$(subst /, ,$(1)))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
     $(BUILD)/asan/crypto.a $(if $(filter ctl sched,$(call folder_of,$(1))),$(BUILD)/asan/tls.a),$(below_asan))
-main_of = $(if $(filter main backup config front image ingress keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
+main_of = $(if $(filter main backup bgp config front image ingress keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))
 # program SOURCE ARCHIVES
@@ -210,8 +211,13 @@ endef
 $(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call folder_of,$(t))/%,$(UNIT_LIB))) \
     $(or $(call main_of,$(t)),$(call archives_of,$(t))))))
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
+$(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
+# The same for a guest, whose kernel has every tunnel and IPVS.
+$(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_nodes) $(below_ship)
+	@$(call LINK_ship,-s $^)
 # Parsers of core/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
-fakes_of = $(if $(filter %/cri_fuzz.c,$(1)),$(filter tests/unit/node/%,$(UNIT_LIB)))
+fakes_of = $(if $(filter %/cri_fuzz.c,$(1)),$(filter tests/unit/node/%,$(UNIT_LIB))) \
+    $(if $(filter %/bgp_session_fuzz.c,$(1)),tests/unit/bgp/router.c)
 $(foreach t,$(FUZZ),$(eval $(call program,$(t),$(call obj,tests/lib/fuzz_replay.c $(call fakes_of,$(t))) \
     $(BUILD)/asan/core_main.a $(below_asan))))
 $(foreach t,$(FUZZ),$(eval $(BUILD)/libfuzzer/$(t:.c=): $(patsubst %.c,$(BUILD)/libfuzzer/obj/%.o,$(call fakes_of,$(t)))))
@@ -229,7 +235,7 @@ check: all $(CHECK_PROGS)
 	@$(RUN) -j 2 $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden)
 test:
 	@image/prerequisites test
-	@$(MAKE) --no-print-directory all image $(CHECK_PROGS) $(BUILD)/sim/cluster_sim
+	@$(MAKE) --no-print-directory all image $(BUILD)/deaths_test $(CHECK_PROGS) $(BUILD)/sim/cluster_sim
 	@$(RUN) -j 2 $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden sim) -j 4 $(call SCRIPTS,oci cluster) -j 2 $(call SCRIPTS,boot)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j 2 $^
@@ -268,7 +274,7 @@ check-mutants: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim $(BUILD)/sim/exh
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)
 soak-power: image
 	@CUTS=$(or $(CUTS),200) SEED=$(SEED) BUILD=$(BUILD) tests/boot/cluster_test.py
-check-qemu: image
+check-qemu: image $(BUILD)/deaths_test
 	@$(RUN) -j 2 $(call SCRIPTS,boot)
 lint: $(LIBRARIES)
 	@$(RUN) $(LINTS)

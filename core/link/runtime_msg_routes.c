@@ -2,6 +2,7 @@
  * node's, each other one follows its route. See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
+enum { GONE = 1, UNLESS_MET = 2 };
 enum { PARTIAL = 1, REFILTER = 2, ENCRYPT = 4, TELL_KEY = 8, TURN_KEY = 16 };
 enum { ROUTE_BYTES = 2 + TUNNEL_KEY_BYTES };
 
@@ -27,7 +28,8 @@ void runtime_put_routes(struct buf *out, const struct runtime_routes *r)
     runtime_put_prefix(out, RT_CLUSTER, &r->cluster[1]);
     put_end(out, &r->self);
     for (size_t i = 0; i < r->count; i++) {
-        uint8_t bytes[ROUTE_BYTES] = {(uint8_t)r->at[i].kind, r->at[i].gone};
+        uint8_t bytes[ROUTE_BYTES] = {(uint8_t)r->at[i].kind,
+                                      r->at[i].gone * GONE | r->at[i].unless_met * UNLESS_MET};
         memcpy(bytes + 2, r->at[i].former_key.bytes, TUNNEL_KEY_BYTES);
         runtime_put(out, RT_ROUTE, str_make(bytes, sizeof bytes));
         put_end(out, &r->at[i].peer);
@@ -61,7 +63,8 @@ static int get_route(struct str b, struct runtime_route *r)
     if (b.n != ROUTE_BYTES || (uint8_t)b.p[0] >= TUNNEL_KINDS)
         return -E_SYNTAX;
     r->kind = (uint8_t)b.p[0];
-    r->gone = b.p[1];
+    r->gone = b.p[1] & GONE;
+    r->unless_met = b.p[1] & UNLESS_MET;
     memcpy(r->former_key.bytes, b.p + 2, TUNNEL_KEY_BYTES);
     return 0;
 }

@@ -29,7 +29,7 @@ struct runtime_pod {
     /* cgroup below /kubepods, as upstream lays it out with cgroupfs: "pod<uid>",
      * "burstable/pod<uid>", "besteffort/pod<uid>" */
     const char *cgroup;
-    /* Empty, or CNI's capability arguments ("bandwidth" ...) and "networks": [{"name", "ip"}]. */
+    /* Empty, or CNI's capability arguments ("bandwidth" ...) and "networks": [{"name", "ip"}], "sctp". */
     struct str network_json;
     bool host_network, host_pid, host_ipc;
     bool own_users; /* a user namespace; never with one of the three */
@@ -166,6 +166,7 @@ struct runtime_route { /* to another node's pods */
     enum tunnel_kind kind;
     bool gone;
     struct tunnel_key former_key; /* forgotten first, with its session */
+    bool unless_met;              /* but not if a handshake with that key has come about */
 };
 struct runtime_routes {
     const struct runtime_route *at;

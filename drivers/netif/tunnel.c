@@ -36,6 +36,7 @@ void tunnels_end(struct tunnels *t)
         close(t->fd);
     if (t->wireguard.fd >= 0)
         close(t->wireguard.fd);
+    map_done(&t->met, NULL);
 }
 
 uint32_t tunnels_mtu(int fd, uint32_t most)

@@ -6,6 +6,7 @@
 #ifndef DRIVERS_NETIF_TUNNEL_H
 #define DRIVERS_NETIF_TUNNEL_H
 
+#include "base/map.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/wireguard.h"
 #include "port/runtime.h"
@@ -23,6 +24,8 @@ struct tunnels {
     unsigned used, made; /* kinds, in this round */
     uint32_t card_mtu;   /* the least of those that lead to this round's peers; 0: none */
     struct wireguard wireguard;
+    struct map met; /* keys of the peers that have shaken hands, once `met_read` */
+    bool met_read;
 };
 
 int tunnels_begin(struct tunnels *t, const struct runtime_routes *routes,

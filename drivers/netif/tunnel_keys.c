@@ -54,15 +54,34 @@ int tunnel_keys_offer(struct tunnels *t, bool turn, struct tunnel_key *ret_key, 
     return rc;
 }
 
+static int read_met(struct tunnels *t, struct err *err)
+{
+    struct buf peers CLEANUP_BUF = {0};
+    struct wireguard_keys own;
+    buf_init(&peers, LIMIT_RECONCILE_ARENA);
+    int rc = wireguard_get(&t->wireguard, LINK, &peers, &own, err);
+    const struct wireguard_peer *all = (const void *)peers.data;
+    for (size_t i = 0; i < buf_len(&peers) / sizeof *all && rc == 0; i++)
+        if (all[i].met && map_set(&t->met, tunnel_key_str(&all[i].key), t, NULL) < 0)
+            rc = err_set(err, E_NOMEM, "out of memory");
+    t->met_read = rc == 0;
+    return rc;
+}
+
 int tunnel_keys_of_peer(struct tunnels *t, const struct runtime_route *r, struct err *err)
 {
     if (!(t->used >> TUNNEL_WIREGUARD & 1))
         return 0;
     int rc = connected(t, err);
-    if (rc == 0 && tunnel_key_given(&r->former_key))
-        rc = wireguard_peer_remove(&t->wireguard, LINK, &r->former_key, err);
+    if (rc == 0 && r->unless_met && !t->met_read)
+        rc = read_met(t, err);
+    if (r->unless_met && map_has(&t->met, tunnel_key_str(&r->former_key)))
+        return rc;
     if (rc == 0 && !r->gone && tunnel_key_given(&r->peer.key))
-        rc = wireguard_peer_set(&t->wireguard, LINK, &r->peer, TUNNEL_WIREGUARD_PORT, err);
+        rc = wireguard_peer_set(&t->wireguard, LINK, &r->peer, &r->former_key,
+                                TUNNEL_WIREGUARD_PORT, err);
+    else if (rc == 0 && tunnel_key_given(&r->former_key))
+        rc = wireguard_peer_remove(&t->wireguard, LINK, &r->former_key, err);
     return rc;
 }
 
@@ -77,10 +96,10 @@ int tunnel_keys_sweep(struct tunnels *t, struct err *err)
     int rc = wireguard_get(&t->wireguard, LINK, &peers, &own, err);
     for (size_t i = 0; i < t->routes->count && rc == 0; i++)
         rc = map_set(&wanted, tunnel_key_str(&t->routes->at[i].peer.key), t, NULL);
-    const struct tunnel_key *keys = (const void *)peers.data;
-    for (size_t i = 0; i < buf_len(&peers) / sizeof *keys && rc == 0; i++)
-        if (!map_has(&wanted, tunnel_key_str(&keys[i])))
-            rc = wireguard_peer_remove(&t->wireguard, LINK, &keys[i], err);
+    const struct wireguard_peer *all = (const void *)peers.data;
+    for (size_t i = 0; i < buf_len(&peers) / sizeof *all && rc == 0; i++)
+        if (!map_has(&wanted, tunnel_key_str(&all[i].key)))
+            rc = wireguard_peer_remove(&t->wireguard, LINK, &all[i].key, err);
     map_done(&wanted, NULL);
     return rc;
 }

@@ -21,19 +21,6 @@ size_t match_target_key(const struct family *f, enum rules_protocol protocol,
     return f->n + 8;
 }
 
-bool match_target_read(const struct family *f, struct str key, uint8_t *ret_protocol,
-                       struct net_addr *ret_to)
-{
-    const uint8_t *at = (const uint8_t *)key.p;
-    if (key.n != f->n + 8)
-        return false;
-    *ret_protocol = at[f->n];
-    *ret_to = (struct net_addr){.family = f->number,
-                                .port = (uint16_t)(at[f->n + 4] << 8 | at[f->n + 5])};
-    memcpy(ret_to->ip, at, f->n);
-    return true;
-}
-
 void match_target_load(struct nft *n, const struct family *f, bool any_address)
 {
     static const uint8_t none[16];

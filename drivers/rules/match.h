@@ -30,8 +30,6 @@ extern const struct family match_families[MATCH_FAMILIES];
 uint32_t match_target_type(const struct family *f);
 size_t match_target_key(const struct family *f, enum rules_protocol protocol,
                         const struct net_addr *to, bool any_address, uint8_t *ret_key);
-bool match_target_read(const struct family *f, struct str key, uint8_t *ret_protocol,
-                       struct net_addr *ret_to);
 
 /* Parts of the open rule. They overwrite the registers from REG_KEY on. */
 void match_target_load(struct nft *n, const struct family *f, bool any_address);

@@ -4,15 +4,11 @@
 #include <stdio.h>
 
 #include "base/map.h"
+#include "drivers/rules/picks.h"
 #include "kernel-glue/boot/modules.h"
 #include "kernel-glue/netlink/ipvs.h"
 
-enum {
-    ROUTING_TABLE = 7107,
-    BEFORE_IPVS = -99,
-    AFTER_IPVS = 101,
-    SERVERS_BYTES = 64 * 1024 * 1024
-};
+enum { ROUTING_TABLE = 7107, BEFORE_IPVS = -99, AFTER_IPVS = 101, LIST_BYTES = 64 * 1024 * 1024 };
 
 /* ---- the kernel's setup ---- */
 
@@ -54,24 +50,7 @@ static int set_up(struct nft *n, const struct family *f, const char *scheduler, 
     return ipvs_set_up(f->number, VIRTUAL_MARK, ROUTING_TABLE, err);
 }
 
-/* ---- services that go ---- */
-
-struct sweep {
-    const struct family *f;
-    struct ipvs ipvs;
-    struct map staying; /* targets */
-    struct err *err;
-};
-
-static int sweep_target(void *ctx, const struct nft_element *e)
-{
-    struct sweep *w = ctx;
-    struct ipvs_service s = {0};
-    if (map_has(&w->staying, e->key) || !match_target_read(w->f, e->key, &s.protocol, &s.at))
-        return 0;
-    int rc = ipvs_service_remove(&w->ipvs, &s, w->err);
-    return rc == -E_UNSUPPORTED ? 0 : rc;
-}
+/* ---- one service ---- */
 
 static bool concerns(const struct family *f, const struct rules_service *s)
 {
@@ -83,35 +62,6 @@ static struct str key_of(const struct family *f, enum rules_protocol protocol,
 {
     return str_make(key, match_target_key(f, protocol, at, false, key));
 }
-
-int virtual_prepare(struct nft *n, const struct family *f, const struct rules_table *t, bool anew,
-                    struct err *err)
-{
-    struct sweep w = {.f = f, .err = err};
-    uint8_t key[MATCH_TARGET_BYTES];
-    int rc = anew && t->scheduler[0] ? set_up(n, f, t->scheduler, err) : 0;
-    for (size_t i = 0; i < t->service_count && rc == 0; i++) {
-        const struct rules_service *s = &t->services[i];
-        if (concerns(f, s) &&
-            map_set(&w.staying, key_of(f, s->protocol, &s->vip, key), n, NULL) < 0)
-            rc = err_set(err, E_NOMEM, "IPVS: out of memory");
-    }
-    for (size_t i = 0; i < t->former_count && rc == 0; i++) {
-        const struct rules_service *s = &t->former[i];
-        if (concerns(f, s))
-            rc = sweep_target(&w,
-                              &(struct nft_element){.key = key_of(f, s->protocol, &s->vip, key)});
-    }
-    if (rc == 0 && !t->partial)
-        rc = nft_element_each(f->number, n->table, VIRTUAL_SET, sweep_target, &w, err);
-    if (rc == 0 && w.ipvs.family_id && !t->scheduler[0])
-        ipvs_tear_down(f->number, VIRTUAL_MARK, ROUTING_TABLE);
-    map_done(&w.staying, NULL);
-    ipvs_close(&w.ipvs);
-    return rc;
-}
-
-/* ---- services that come or change ---- */
 
 /* A backend that is no longer wanted keeps its connections: it stays, with the weight 0, until a
  * later change of its service finds it idle. */
@@ -130,7 +80,7 @@ static int apply_service(struct ipvs *v, const struct family *f, const struct ru
     struct buf list CLEANUP_BUF = {0};
     struct map unwanted = {0};
     uint8_t key[MATCH_TARGET_BYTES];
-    buf_init(&list, SERVERS_BYTES);
+    buf_init(&list, LIST_BYTES);
     int rc = ipvs_service_put(v, &s, &list, err);
     struct ipvs_server *servers = (void *)list.data;
     const size_t count = buf_len(&list) / sizeof *servers;
@@ -151,13 +101,97 @@ static int apply_service(struct ipvs *v, const struct family *f, const struct ru
     return rc;
 }
 
+/* ---- all ---- */
+
+struct round {
+    const struct family *f;
+    const struct rules_table *t;
+    struct ipvs ipvs;
+    struct map wanted; /* target -> struct rules_service */
+    struct err *err;
+};
+
+static int note_wanted(struct round *r)
+{
+    uint8_t key[MATCH_TARGET_BYTES];
+    for (size_t i = 0; i < r->t->service_count; i++) {
+        const struct rules_service *s = &r->t->services[i];
+        if (concerns(r->f, s) && map_set(&r->wanted, key_of(r->f, s->protocol, &s->vip, key),
+                                         (void *)(uintptr_t)s, NULL) < 0)
+            return err_set(r->err, E_NOMEM, "IPVS: out of memory");
+    }
+    return 0;
+}
+
+static int remove_unless_wanted(struct round *r, const struct ipvs_service *s)
+{
+    uint8_t key[MATCH_TARGET_BYTES];
+    if (s->at.family != r->f->number || map_has(&r->wanted, key_of(r->f, s->protocol, &s->at, key)))
+        return 0;
+    return ipvs_service_remove(&r->ipvs, s, r->err);
+}
+
+static int remove_unwanted(struct round *r)
+{
+    struct buf list CLEANUP_BUF = {0};
+    buf_init(&list, LIST_BYTES);
+    int rc = note_wanted(r);
+    for (size_t i = 0; i < r->t->former_count && rc == 0; i++) {
+        const struct rules_service *s = &r->t->former[i];
+        if (s->ipvs)
+            rc = remove_unless_wanted(
+                r, &(struct ipvs_service){.protocol = (uint8_t)s->protocol, .at = s->vip});
+    }
+    if (rc == 0 && !r->t->partial)
+        rc = ipvs_service_list(&r->ipvs, &list, r->err);
+    const struct ipvs_service *there = (const void *)list.data;
+    for (size_t i = 0; i < buf_len(&list) / sizeof *there && rc == 0; i++)
+        rc = remove_unless_wanted(r, &there[i]);
+    return rc;
+}
+
+/* The key is a target and the number of a backend. */
+static int take_over(void *ctx, const struct nft_element *e)
+{
+    struct round *r = ctx;
+    const struct rules_service *s =
+        e->key.n > sizeof(uint32_t)
+            ? map_remove(&r->wanted, str_make(e->key.p, e->key.n - sizeof(uint32_t)))
+            : NULL;
+    return s ? apply_service(&r->ipvs, r->f, s, r->t->scheduler, r->err) : 0;
+}
+
+static int round_end(struct round *r, int rc)
+{
+    map_done(&r->wanted, NULL);
+    ipvs_close(&r->ipvs);
+    return rc == -E_UNSUPPORTED && !r->t->scheduler[0] ? 0 : rc;
+}
+
+int virtual_prepare(struct nft *n, const struct family *f, const struct rules_table *t, bool anew,
+                    struct err *err)
+{
+    struct round r = {.f = f, .t = t, .err = err};
+    if (!t->scheduler[0])
+        return 0;
+    int rc = anew ? set_up(n, f, t->scheduler, err) : 0;
+    if (rc == 0)
+        rc = remove_unwanted(&r);
+    if (rc == 0 && !t->partial)
+        rc = nft_element_each(f->number, n->table, picks_backends[0], take_over, &r, err);
+    return round_end(&r, rc);
+}
+
 int virtual_apply(const struct family *f, const struct rules_table *t, struct err *err)
 {
-    struct ipvs v = {0};
+    struct round r = {.f = f, .t = t, .err = err};
     int rc = 0;
     for (size_t i = 0; i < t->service_count && rc == 0; i++)
         if (concerns(f, &t->services[i]))
-            rc = apply_service(&v, f, &t->services[i], t->scheduler, err);
-    ipvs_close(&v);
-    return rc;
+            rc = apply_service(&r.ipvs, f, &t->services[i], t->scheduler, err);
+    if (!t->scheduler[0] && !t->partial && ipvs_present()) {
+        rc = remove_unwanted(&r);
+        ipvs_tear_down(f->number, VIRTUAL_MARK, ROUTING_TABLE);
+    }
+    return round_end(&r, rc);
 }

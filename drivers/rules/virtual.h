@@ -4,8 +4,8 @@
  * and a routing rule delivers what is marked. No service's address is put on a link: the node
  * answers no ARP for it, and its own ports are not open there.
  *
- * The set VIRTUAL_SET says which services of IPVS are ours. So that a crash leaves none behind, the
- * order is virtual_prepare, the commit of the table, virtual_apply.
+ * The order is virtual_prepare, the commit of the table, virtual_apply. A service is in IPVS only
+ * while the filter guards it, and when the mode changes, one of the two serves it at any moment.
  */
 #ifndef DRIVERS_RULES_VIRTUAL_H
 #define DRIVERS_RULES_VIRTUAL_H
@@ -16,8 +16,9 @@
 /* What IPVS forwards passes the output hook, and has the mark there until this priority. */
 enum { VIRTUAL_MARK = 0x2000, VIRTUAL_UNMARK_PRIORITY = -140 };
 
-/* Removes the services that go. With `anew` and a scheduler, sets the kernel up and puts the set
- * and its chains into the batch. Both calls: -E_UNSUPPORTED without IPVS or the scheduler. */
+/* Removes the services that go, and makes those that the filter has served so far. With `anew` and
+ * a scheduler, sets the kernel up and puts the set and its chains into the batch. Both calls:
+ * -E_UNSUPPORTED without IPVS or the scheduler. */
 int virtual_prepare(struct nft *n, const struct family *f, const struct rules_table *t, bool anew,
                     struct err *err) MUST_CHECK;
 int virtual_apply(const struct family *f, const struct rules_table *t, struct err *err) MUST_CHECK;

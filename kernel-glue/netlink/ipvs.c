@@ -13,6 +13,7 @@
 #include "kernel-glue/netlink/netlink.h"
 
 enum { REQUEST_BYTES = 1024, LOOPBACK = 1, RULE_PRIORITY = 90 };
+enum { OURS = IP_VS_SVC_F_SCHED3 }; /* a flag that the kernel keeps and no scheduler reads */
 
 static uint8_t address_family(uint8_t family)
 {
@@ -26,6 +27,11 @@ static int connect_once(struct ipvs *v, struct err *err)
                               : rc;
 }
 
+bool ipvs_present(void)
+{
+    return access("/proc/sys/net/ipv4/vs", F_OK) == 0;
+}
+
 void ipvs_close(struct ipvs *v)
 {
     if (v->family_id)
@@ -37,7 +43,7 @@ void ipvs_close(struct ipvs *v)
 
 static void put_settings(struct buf *out, const struct ipvs_service *s)
 {
-    struct ip_vs_flags flags = {s->persistence_s ? IP_VS_SVC_F_PERSISTENT : 0, UINT32_MAX};
+    struct ip_vs_flags flags = {OURS | (s->persistence_s ? IP_VS_SVC_F_PERSISTENT : 0), UINT32_MAX};
     /* Those that hash are to pass over servers of the weight 0; mh takes the client's port, too. */
     if (cstr_eq(s->scheduler, "sh"))
         flags.flags |= IP_VS_SVC_F_SCHED_SH_FALLBACK;
@@ -55,6 +61,8 @@ static size_t begin(struct buf *out, const struct ipvs *v, uint8_t command, uint
     const struct genlmsghdr g = {.cmd = command, .version = IPVS_GENL_VERSION};
     buf_init(out, REQUEST_BYTES);
     size_t at = netlink_begin(out, v->family_id, NLM_F_REQUEST | flags, 1, &g, sizeof g);
+    if (!s)
+        return at;
     size_t nest = netlink_nest(out, IPVS_CMD_ATTR_SERVICE);
     netlink_put_u16(out, IPVS_SVC_ATTR_AF, address_family(s->at.family));
     netlink_put_u16(out, IPVS_SVC_ATTR_PROTOCOL, s->protocol);
@@ -116,10 +124,45 @@ static int take_server(void *list, uint16_t type, struct str payload)
     return 0;
 }
 
+static int take_service(void *list, uint16_t type, struct str payload)
+{
+    const struct str all = netlink_attribute(payload, GENL_HDRLEN, IPVS_CMD_ATTR_SERVICE);
+    struct ipvs_service s = {0};
+    struct ip_vs_flags flags = {0};
+    uint16_t family = 0, protocol = 0;
+    (void)type;
+    read_into(all, IPVS_SVC_ATTR_AF, &family, sizeof family);
+    read_into(all, IPVS_SVC_ATTR_PROTOCOL, &protocol, sizeof protocol);
+    read_into(all, IPVS_SVC_ATTR_ADDR, s.at.ip, sizeof s.at.ip);
+    read_into(all, IPVS_SVC_ATTR_PORT, &s.at.port, sizeof s.at.port);
+    read_into(all, IPVS_SVC_ATTR_FLAGS, &flags, sizeof flags);
+    s.protocol = (uint8_t)protocol;
+    s.at.family = family == AF_INET6 ? 6 : 4;
+    s.at.port = ntohs(s.at.port);
+    if (flags.flags & OURS)
+        buf_append(list, &s, sizeof s);
+    return 0;
+}
+
+/* The servers of s; without it, the services. */
+static int read_list(struct ipvs *v, const struct ipvs_service *s, struct buf *list,
+                     struct err *err)
+{
+    struct buf out CLEANUP_BUF;
+    netlink_end(&out, begin(&out, v, s ? IPVS_CMD_GET_DEST : IPVS_CMD_GET_SERVICE, NLM_F_DUMP, s));
+    const int rc = netlink_dump(v->fd, &out, s ? take_server : take_service, list, err);
+    return list->failed ? err_set(err, E_NOMEM, "IPVS: out of memory") : rc;
+}
+
+int ipvs_service_list(struct ipvs *v, struct buf *services, struct err *err)
+{
+    const int rc = connect_once(v, err);
+    return rc < 0 ? rc : read_list(v, NULL, services, err);
+}
+
 int ipvs_service_put(struct ipvs *v, const struct ipvs_service *s, struct buf *servers,
                      struct err *err)
 {
-    struct buf out;
     int rc = call(v, IPVS_CMD_NEW_SERVICE, s, NULL, err);
     if (rc == 0)
         return 0;
@@ -127,12 +170,7 @@ int ipvs_service_put(struct ipvs *v, const struct ipvs_service *s, struct buf *s
         rc = call(v, IPVS_CMD_SET_SERVICE, s, NULL, err);
     if (rc < 0 && errno == ENOENT)
         return err_set(err, E_UNSUPPORTED, "the kernel has no IPVS scheduler %s", s->scheduler);
-    if (rc < 0)
-        return rc;
-    netlink_end(&out, begin(&out, v, IPVS_CMD_GET_DEST, NLM_F_DUMP, s));
-    rc = netlink_dump(v->fd, &out, take_server, servers, err);
-    buf_done(&out);
-    return servers->failed ? err_set(err, E_NOMEM, "IPVS: out of memory") : rc;
+    return rc < 0 ? rc : read_list(v, s, servers, err);
 }
 
 int ipvs_service_remove(struct ipvs *v, const struct ipvs_service *s, struct err *err)
@@ -190,7 +228,7 @@ static int deliver_marked(bool add, uint8_t family, uint32_t mark, uint32_t tabl
     netlink_put_u32(&out, FRA_FWMASK, mark);
     netlink_put_u32(&out, FRA_TABLE, table);
     rc = netlink_finish(fd, &out, at, err);
-    if (rc == 0 || errno == EEXIST)
+    if (rc == 0 || errno == (add ? EEXIST : ENOENT))
         rc = local_route(fd, add, family, table, err);
     close(fd);
     return rc < 0 ? err_wrap(err, rc, "the routing rule for IPVS") : 0;

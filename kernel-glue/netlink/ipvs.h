@@ -29,12 +29,15 @@ struct ipvs_server {
  * by a rule and a routing table. */
 int ipvs_set_up(uint8_t family, uint32_t mark, uint32_t table, struct err *err) MUST_CHECK;
 void ipvs_tear_down(uint8_t family, uint32_t mark, uint32_t table); /* that rule and table */
+bool ipvs_present(void);                                            /* asking loads no module */
 void ipvs_close(struct ipvs *v);
 
 /* `put` makes or changes; to remove what is not there is no error. servers: gets those that the
  * service has, as struct ipvs_server. */
 int ipvs_service_put(struct ipvs *v, const struct ipvs_service *s, struct buf *servers,
                      struct err *err) MUST_CHECK;
+/* Those that ipvs_service_put has made, as struct ipvs_service without settings. */
+int ipvs_service_list(struct ipvs *v, struct buf *services, struct err *err) MUST_CHECK;
 int ipvs_service_remove(struct ipvs *v, const struct ipvs_service *s, struct err *err) MUST_CHECK;
 int ipvs_server_put(struct ipvs *v, const struct ipvs_service *s, const struct net_addr *server,
                     uint32_t weight, struct err *err) MUST_CHECK;

@@ -25,14 +25,22 @@ struct reading {
     struct buf *peers;
 };
 
-static void take_peers(struct buf *keys, struct str list)
+/* A peer whose addresses go on in the next message comes again, with only its key. */
+static void take_peers(struct buf *peers, struct str list)
 {
-    struct str peer, value;
+    struct str peer;
     uint16_t type;
-    while (netlink_next_attribute(&list, &type, &peer))
-        while (netlink_next_attribute(&peer, &type, &value))
-            if (type == WGPEER_A_PUBLIC_KEY && value.n == WG_KEY_LEN)
-                buf_append_str(keys, value);
+    while (netlink_next_attribute(&list, &type, &peer)) {
+        const struct str key = netlink_attribute(peer, 0, WGPEER_A_PUBLIC_KEY);
+        const struct str time = netlink_attribute(peer, 0, WGPEER_A_LAST_HANDSHAKE_TIME);
+        struct wireguard_peer one = {0};
+        if (key.n != WG_KEY_LEN || !time.n)
+            continue;
+        memcpy(one.key.bytes, key.p, key.n);
+        for (size_t i = 0; i < time.n; i++)
+            one.met |= time.p[i] != 0;
+        buf_append(peers, &one, sizeof one);
+    }
 }
 
 static int take_device(void *ctx, uint16_t type, struct str payload)
@@ -96,12 +104,14 @@ static size_t peer_begin(struct buf *out, const struct tunnel_key *key, uint32_t
 }
 
 int wireguard_peer_set(const struct wireguard *w, const char *link, const struct tunnel_end *peer,
-                       uint16_t port, struct err *err)
+                       const struct tunnel_key *former, uint16_t port, struct err *err)
 {
     struct buf out;
     struct sockaddr_in endpoint = {.sin_family = AF_INET, .sin_port = htons(port)};
     memcpy(&endpoint.sin_addr, peer->address[0].ip, sizeof endpoint.sin_addr);
     size_t at = begin(w, &out, WG_CMD_SET_DEVICE, link), all = netlink_nest(&out, WGDEVICE_A_PEERS);
+    if (tunnel_key_given(former))
+        netlink_nest_end(&out, peer_begin(&out, former, WGPEER_F_REMOVE_ME));
     size_t one = peer_begin(&out, &peer->key, WGPEER_F_REPLACE_ALLOWEDIPS);
     netlink_put(&out, WGPEER_A_ENDPOINT, &endpoint, sizeof endpoint);
     size_t allowed = netlink_nest(&out, WGPEER_A_ALLOWEDIPS);

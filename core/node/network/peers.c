@@ -3,13 +3,14 @@
 
 #include "base/limits.h"
 
-enum { TOLD_MOST = 8 };
+enum { TOLD_MOST = 8, LAST_RENEWAL = 8 };
 
 struct peer {
     struct list link; /* in `refused`, in `rekeyed`, or in none */
     struct tunnel_end end;
     struct offer offer;
     const char *refusal; /* NULL: it has its routes */
+    unsigned renewals;   /* calls of peers_renew since its key was new */
     char name[];
 };
 
@@ -75,12 +76,14 @@ static void count(struct peers *p, const struct offer *o, int by)
         p->having[k] += (unsigned)by * (o->open >> k & 1);
 }
 
-static void put_route(struct peers *p, const struct peer *one, struct tunnel_key former)
+static void put_route(struct peers *p, const struct peer *one, struct tunnel_key former,
+                      bool unless_met)
 {
     const struct runtime_route r = {.peer = one->end,
                                     .kind = p->own.encrypt ? TUNNEL_WIREGUARD
                                                            : offer_choose(&p->offer, &one->offer),
-                                    .former_key = former};
+                                    .former_key = former,
+                                    .unless_met = unless_met};
     buf_append(&p->changes, &r, sizeof r);
 }
 
@@ -96,8 +99,10 @@ static void take(struct peers *p, struct peer *one, struct tunnel_key former)
             memcmp(p->own.self.pods[0].addr.ip, e->pods[0].addr.ip, 4) < 0)
             list_push_back(&p->rekeyed, &one->link);
     }
+    if (new_key)
+        one->renewals = 0;
     count(p, &one->offer, 1);
-    put_route(p, one, new_key ? former : (struct tunnel_key){0});
+    put_route(p, one, new_key ? former : (struct tunnel_key){0}, false);
 }
 
 static void give_up(struct peers *p, const struct peer *one)
@@ -170,12 +175,16 @@ bool peers_set(struct peers *p, const char *name, const struct json *node)
 
 void peers_renew(struct peers *p, bool renew)
 {
-    struct peer *one;
-    while ((one = LIST_FIRST(&p->rekeyed, struct peer, link))) {
-        list_remove(&one->link);
-        if (renew)
-            put_route(p, one, one->end.key);
+    struct peer *one, *next;
+    LIST_EACH_SAFE(one, next, &p->rekeyed, link)
+    {
+        const unsigned nth = ++one->renewals;
+        if (!renew || nth == LAST_RENEWAL)
+            list_remove(&one->link);
+        if (renew && !(nth & (nth - 1)))
+            put_route(p, one, one->end.key, !p->key_turned);
     }
+    p->key_turned = false;
 }
 
 void peers_tell_refused(const struct peers *p, struct buf *out)

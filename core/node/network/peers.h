@@ -18,6 +18,7 @@ struct peers {
     struct map by_name, by_key;
     struct ranges ranges[2];
     struct list refused, rekeyed;
+    bool key_turned; /* this node's, since the last peers_renew: earlier handshakes prove nothing */
     unsigned preferring[TUNNEL_KINDS], having[TUNNEL_KINDS]; /* nodes, by the kinds they offer */
 };
 
@@ -26,8 +27,8 @@ void peers_clear(struct peers *p); /* frees all, and is as after peers_init */
 /* node NULL: it is gone. False: nothing that counts has changed. */
 bool peers_set(struct peers *p, const char *name, const struct json *node);
 /* When two ends learn a key in the same moment their handshakes cross, and WireGuard waits five
- * seconds. So one of the two begins once more a little later: this adds those changes for the nodes
- * whose keys are new, or with `renew` false only forgets that they are. */
+ * seconds. So one of the two begins anew while none has come about, at the 1st, 2nd, 4th and 8th
+ * call after a node's key was new. With `renew` false it only forgets that they are. */
 void peers_renew(struct peers *p, bool renew);
 /* The first few, with their reasons. */
 void peers_tell_refused(const struct peers *p, struct buf *out);

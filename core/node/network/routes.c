@@ -74,7 +74,8 @@ static void settle(struct routes *r)
     const size_t count = cache_count(r->nodes);
     const char *self = r->node->o.node_name;
     const struct tunnel_key key = p->own.self.key;
-    const bool first = !p->own.open, rekeyed = !list_empty(&p->rekeyed);
+    const bool rekeyed = !list_empty(&p->rekeyed);
+    const bool turned = rekeyed && p->key_turned;
     CLEANUP_FREE struct entry *all = mem_calloc(count + 1, sizeof *all);
     struct entry *next = all;
     peers_clear(p);
@@ -88,7 +89,9 @@ static void settle(struct routes *r)
     qsort(all, count, sizeof *all, by_name);
     for (size_t i = 0; i < count; i++)
         read_node(r, all[i].node->name, all[i].node);
-    if (first || (!rekeyed && tunnel_key_same(&key, &p->offer.key)))
+    const bool same_key = tunnel_key_same(&key, &p->offer.key);
+    p->key_turned = !list_empty(&p->rekeyed) && (turned || (!same_key && tunnel_key_given(&key)));
+    if (!rekeyed && same_key)
         peers_renew(p, false);
 }
 
@@ -208,6 +211,8 @@ static void renew(void *ctx)
     if (r->settled)
         peers_renew(&r->peers, true);
     apply(r);
+    if (!r->asking && !list_empty(&r->peers.rekeyed))
+        later(r, &r->renew, RENEW_MS);
 }
 
 static void changed(void *ctx, struct object *old, struct object *new)

@@ -187,7 +187,7 @@ static void a_kind_is_used_within_100_ms_of_being_offered_and_kept_while_another
     assert_int_equal(rt_count(&w, " by udp"), 1);
 }
 
-static void a_new_key_gets_a_second_handshake_and_belongs_to_one_node(void **state)
+static void a_new_key_gets_four_more_handshakes_and_belongs_to_one_node(void **state)
 {
     static const char name[] = "machine.keelson.dev/wireguard-key", key[] = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
     (void)state;
@@ -196,6 +196,8 @@ static void a_new_key_gets_a_second_handshake_and_belongs_to_one_node(void **sta
     annotate("n2", name, key);
     world_run(&w, 500);
     assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 3);
+    world_run(&w, 60 * 1000);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 6);
     annotate("n3", name, key);
     world_run(&w, 500);
     assert_string_equal(condition("message"), "node n3: its WireGuard key is another node's too");
@@ -210,7 +212,7 @@ int main(void)
         T(routes_follow_the_nodes),
         T(a_change_costs_the_same_among_a_thousand_nodes),
         T(a_kind_is_used_within_100_ms_of_being_offered_and_kept_while_another_node_needs_it),
-        T(a_new_key_gets_a_second_handshake_and_belongs_to_one_node),
+        T(a_new_key_gets_four_more_handshakes_and_belongs_to_one_node),
         T(what_is_not_a_nodes_gets_no_route),
         T(a_node_that_cannot_be_reached_is_told_and_tried_again),
     };
