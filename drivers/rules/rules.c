@@ -5,15 +5,15 @@
  *   prerouting, output (nat)   -> dispatch (services.c)
  *   postrouting (nat)          masquerade: what is marked; pods that reach themselves through a
  *                              service; what comes from loopback; pods' traffic to elsewhere
- *   input, forward, output     -> check: pods' packets to the tunnel are dropped
+ *   input, forward, output     pods' packets to the tunnel are dropped
  */
 #include "drivers/rules/rules.h"
 
-#include "drivers/netif/tunnel.h"
 #include "drivers/rules/clients.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/picks.h"
 #include "drivers/rules/services.h"
+#include "drivers/rules/tunnel_filter.h"
 #include "drivers/rules/virtual.h"
 #include "kernel-glue/boot/modules.h"
 
@@ -25,9 +25,6 @@ static void put_hooks(struct nft *n)
     nft_base_chain(n, "prerouting", "nat", NFT_HOOK_PREROUTING, -100);
     nft_base_chain(n, "output", "nat", NFT_HOOK_OUTPUT, -100);
     nft_base_chain(n, "postrouting", "nat", NFT_HOOK_POSTROUTING, 100);
-    nft_base_chain(n, "filter-input", "filter", NFT_HOOK_INPUT, 0);
-    nft_base_chain(n, "filter-forward", "filter", NFT_HOOK_FORWARD, 0);
-    nft_base_chain(n, "filter-output", "filter", NFT_HOOK_OUTPUT, 0);
 }
 
 static void compare_loopback(struct nft *n, uint32_t offset, bool inside)
@@ -52,18 +49,12 @@ static void put_guard(struct nft *n)
 }
 
 /* A pod that could send packets of our tunnel could put any sender's address into them. */
-static void put_tunnel_guard(struct nft *n, const struct family *f, const struct net_prefix *pods)
+static void put_tunnel_guard(struct nft *n, const struct family *f, const struct net_prefix *pods, const char *chain,
+                             enum nft_hook hook)
 {
-    enum { PORT_AT = 2, ID_AT = 12 };
-    static const uint8_t port[] = {TUNNEL_PORT >> 8, TUNNEL_PORT & 0xff}, id[] = {0, 0, TUNNEL_ID};
-    if (pods->addr.family != f->number)
-        return;
-    nft_rule(n, "check");
-    match_protocol(n, RULES_UDP);
-    nft_load_transport(n, REG_KEY, PORT_AT, sizeof port);
-    nft_compare(n, REG_KEY, true, port, sizeof port);
-    nft_load_transport(n, REG_KEY, ID_AT, sizeof id);
-    nft_compare(n, REG_KEY, true, id, sizeof id);
+    nft_base_chain(n, chain, "filter", hook, 0);
+    nft_rule(n, chain);
+    tunnel_filter_match_vxlan(n);
     match_prefix(n, f, f->source, pods, true);
     nft_drop(n);
     nft_rule_end(n);
@@ -74,6 +65,7 @@ static void put_tunnel_guard(struct nft *n, const struct family *f, const struct
 static void put_no_redirects(struct nft *n)
 {
     static const uint8_t icmpv6 = 58, redirect = 137;
+    nft_base_chain(n, "filter-output", "filter", NFT_HOOK_OUTPUT, 0);
     nft_rule(n, "filter-output");
     nft_load_l4proto(n, REG_KEY);
     nft_compare(n, REG_KEY, true, &icmpv6, sizeof icmpv6);
@@ -85,16 +77,12 @@ static void put_no_redirects(struct nft *n)
 
 static void put_dispatch(struct nft *n, const struct family *f)
 {
-    static const char *const filters[] = {"filter-input", "filter-forward", "filter-output"};
     if (f->number == 4)
         put_guard(n);
     else
         put_no_redirects(n);
-    nft_chain(n, "check");
     match_all_jump(n, "prerouting", "dispatch");
     match_all_jump(n, "output", "dispatch");
-    for (size_t i = 0; i < sizeof filters / sizeof filters[0]; i++)
-        match_all_jump(n, filters[i], "check");
 }
 
 /* ---- masquerading ---- */
@@ -177,7 +165,12 @@ static int put_frame(struct nft *n, const struct family *f, const struct rules_t
     put_hooks(n);
     services_put_frame(n, f, pods);
     put_dispatch(n, f);
-    put_tunnel_guard(n, f, pods);
+    if (pods->addr.family == 4) { /* which tunnels run on */
+        put_tunnel_guard(n, f, pods, "filter-input", NFT_HOOK_INPUT);
+        put_tunnel_guard(n, f, pods, "filter-forward", NFT_HOOK_FORWARD);
+        if (t->scheduler[0]) /* what IPVS forwards */
+            put_tunnel_guard(n, f, pods, "filter-output", NFT_HOOK_OUTPUT);
+    }
     put_postrouting(n, f, t);
     return clients_put(n, f, err);
 }

@@ -5,9 +5,10 @@
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/match.h"
 #include "drivers/rules/picks.h"
+#include "kernel-glue/boot/modules.h"
 
 #define TABLE "keelson-tunnels"
-enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PORT_AT = 2 };
+enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PORT_AT = 2, VXLAN_ID_AT = 12 };
 enum { BEFORE_TRACKING = -300, BEFORE_MASQUERADE = 90 };
 
 struct filter {
@@ -41,6 +42,28 @@ static void put_arrivals(struct filter *w)
     match_link(w, true, TUNNEL_LINKS, true);
     match_prefix(&w->n, w->f, w->f->destination, w->own, false);
     drop(w);
+}
+
+void tunnel_filter_match_vxlan(struct nft *n)
+{
+    static const uint8_t port[] = {TUNNEL_PORT >> 8, TUNNEL_PORT & 0xff}, id[] = {0, 0, TUNNEL_ID};
+    match_protocol(n, RULES_UDP);
+    nft_load_transport(n, REG_KEY, PORT_AT, sizeof port);
+    nft_compare(n, REG_KEY, true, port, sizeof port);
+    nft_load_transport(n, REG_KEY, VXLAN_ID_AT, sizeof id);
+    nft_compare(n, REG_KEY, true, id, sizeof id);
+}
+
+static void put_untracked(struct nft *n)
+{
+    modules_want("nft_ct");
+    nft_base_chain(n, "wrapped", "filter", NFT_HOOK_OUTPUT, BEFORE_TRACKING);
+    for (int out = 0; out < 2; out++) {
+        nft_rule(n, out ? "wrapped" : "arrivals");
+        tunnel_filter_match_vxlan(n);
+        nft_untrack(n);
+        nft_rule_end(n);
+    }
 }
 
 static void put_encryption(struct filter *w)
@@ -104,7 +127,7 @@ static void put_source(struct filter *w, bool tunnel, const struct net_addr *sou
     nft_rule_end(n);
 }
 
-static int apply_family(const struct runtime_routes *r, int i, struct err *err)
+static int apply_family(const struct runtime_routes *r, int i, bool untrack, struct err *err)
 {
     struct filter w = {.f = &match_families[i], .own = &r->self.pods[i], .cluster = &r->cluster[i]};
     const struct net_addr end = i ? netif_gateway(w.own) : w.own->addr;
@@ -119,6 +142,8 @@ static int apply_family(const struct runtime_routes *r, int i, struct err *err)
         put_arrivals(&w);
         if (r->encrypt)
             put_encryption(&w);
+        if (untrack)
+            put_untracked(&w.n);
         if (i == 0)
             put_forgeries(&w, r);
         nft_base_chain(&w.n, "sources", "nat", NFT_HOOK_POSTROUTING, BEFORE_MASQUERADE);
@@ -133,6 +158,8 @@ static int apply_family(const struct runtime_routes *r, int i, struct err *err)
 
 int tunnel_filter_apply(const struct runtime_routes *routes, struct err *err)
 {
-    int rc = apply_family(routes, 0, err);
-    return rc < 0 ? rc : apply_family(routes, 1, err);
+    int rc = apply_family(routes, 0, true, NULL);
+    if (rc < 0) /* a kernel without CONFIG_NFT_CT */
+        rc = apply_family(routes, 0, false, err);
+    return rc < 0 ? rc : apply_family(routes, 1, false, err);
 }

@@ -296,3 +296,8 @@ void nft_accept(struct nft *n)
 {
     verdict(n, NF_ACCEPT, NULL);
 }
+
+void nft_untrack(struct nft *n)
+{
+    expression_end(n, expression(n, "notrack"));
+}

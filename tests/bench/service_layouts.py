@@ -7,6 +7,8 @@ from typing import Iterable
 
 FIRST = ipaddress.IPv4Address("10.100.0.1")
 PODS = "10.244.0.0/16"
+# For each new map the kernel walks all others, so 30,000 would load for many minutes. Further Services draw by two rules.
+OWN_MAPS = 10000
 Backends = tuple[str, str]
 
 
@@ -59,8 +61,9 @@ class Nftables:
         for n in changed:
             rules = {f"endpoint-{n}-{ip}": [f"ip saddr {ip} jump mark-masq", f"meta l4proto tcp dnat to {ip}:8080"] for ip in backends}
             choice = ", ".join(f"{i} : goto {chain}" for i, chain in enumerate(rules))
-            rules[f"service-{n}"] = [f"ip daddr {FIRST + n} tcp dport 80 ip saddr != {PODS} jump mark-masq",
-                                     f"numgen random mod 2 vmap {{ {choice} }}"]
+            one, other = rules
+            draw = [f"numgen random mod 2 vmap {{ {choice} }}"] if n < OWN_MAPS else [f"numgen random mod 2 0 goto {one}", f"goto {other}"]
+            rules[f"service-{n}"] = [f"ip daddr {FIRST + n} tcp dport 80 ip saddr != {PODS} jump mark-masq", *draw]
             for chain, own in rules.items():
                 lines += [f"add chain ip proxy {chain}", f"flush chain ip proxy {chain}", *(f"add rule ip proxy {chain} {r}" for r in own)]
             lines.append(f"add element ip proxy service-ips {{ {FIRST + n} . tcp . 80 : goto service-{n} }}")

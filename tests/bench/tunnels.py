@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """One TCP stream of iperf3 from pod to pod by each kind of tunnel, on two hosts made of namespaces, beside the
-same without Keelson: a bare veth pair, and two routers with a VXLAN made by hand and no packet filter.
+same without Keelson: a bare veth pair, and two routers with a VXLAN made by hand and no packet filter,
+then with one rule that masquerades, which turns connection tracking on.
 Prints a line for each: what, Gbit/s. Needs root.
 
     tests/bench/tunnels.py [appliances]     between guests, whose kernel has every kind
@@ -35,6 +36,8 @@ for n in 1 2; do
 done
 ip -n pod1 link add bare type veth peer name bare netns pod2
 for n in 1 2; do ip -n pod$n addr add 10.4.0.$n/24 dev bare; ip -n pod$n link set bare up; done"""
+MASQUERADE = """for n in 1 2; do ip netns exec node$n nft 'table ip t { chain c {
+    type nat hook postrouting priority 100; ip saddr 10.3.0.0/16 ip daddr != 10.3.0.0/16 masquerade; }; }'; done"""
 
 
 def gigabits(report: str) -> float:
@@ -44,7 +47,9 @@ def gigabits(report: str) -> float:
 def by_hand() -> None:
     subprocess.run(["sh", "-ec", BY_HAND], check=True)
     server = subprocess.Popen("ip netns exec pod2 iperf3 -s".split(), stdout=subprocess.DEVNULL, preexec_fn=hosts.die_with_parent)
-    for what, address in (("bare veth", "10.4.0.2"), ("vxlan by hand", "10.3.2.2")):
+    for what, address, more in (("bare veth", "10.4.0.2", ""), ("vxlan by hand", "10.3.2.2", ""),
+                                ("vxlan by hand with NAT", "10.3.2.2", MASQUERADE)):
+        subprocess.run(["sh", "-ec", more], check=True)
         argv = f"ip netns exec pod1 {CLIENT} {address}".split()
         best = max(cluster.retry(lambda: gigabits(subprocess.check_output(argv, text=True)), 10) for _ in range(RUNS))
         print(f"{what}\t{best:.3g}", flush=True)
