@@ -116,6 +116,17 @@ static void slice_changed(void *ctx, struct object *old, struct object *new)
     schedule(p);
 }
 
+/* After a restart the first table may come before proxy_set_range, and must not take masquerading
+ * away from the pods that run. */
+static void read_ranges(struct proxy *p, const struct json *node)
+{
+    struct net_prefix range;
+    for (const struct json *j = json_first(json_path(node, "spec.podCIDRs")); j && !p->in_step; j = j->next)
+        if (net_prefix_parse(json_str(j), &range) == 0 &&
+            (range.addr.family == 4 || net_prefix_contains(&p->o.pod_range6, &range.addr)))
+            p->ranges[range.addr.family == 6] = (struct net_prefix){net_prefix_base(&range), range.bits};
+}
+
 static void self_changed(void *ctx, struct object *old, struct object *new)
 {
     struct proxy *p = ctx;
@@ -125,6 +136,7 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
     arena_init(&a, TABLE_BYTES);
     const struct json *node = new ? object_read(new, &a) : NULL;
     table_node_read(node, &now);
+    read_ranges(p, node);
     if (a.failed || (addresses_set_node(&p->balancers.addresses, node) == 0 && cstr_eq(now.zone, p->node.zone) &&
                      !claims_compare_backends(&now.addrs[0], &p->node.addrs[0]) &&
                      !claims_compare_backends(&now.addrs[1], &p->node.addrs[1])))

@@ -13,10 +13,11 @@
 #include "tests/lib/allocations.h"
 
 #define SERVICES "/api/v1/services"
+#define NODES    "/api/v1/nodes"
 #define SLICES   "/apis/discovery.k8s.io/v1/endpointslices"
 
 static struct script script;
-static struct cache *services;
+static struct cache *services, *nodes;
 static struct proxy *proxy;
 static struct buf given; /* "whole +80>1", " -80>1 +80>2": ports, and the last bytes of backends */
 static int answer, revision;
@@ -32,6 +33,8 @@ static void apply(void *self, const struct rules_table *t, runtime_done_fn *done
 {
     (void)self;
     buf_puts(&given, t->partial ? "" : "whole");
+    assert_int_equal(t->pods[0].bits,
+                     24); /* from the first on, or running pods lose masquerading */
     note('-', t->former, t->former_count);
     note('+', t->services, t->service_count);
     done(ctx, &(struct runtime_result){answer, "refused"});
@@ -79,13 +82,21 @@ static int setup(void **state)
     script_init(&script);
     buf_init(&given, 1 << 20);
     assert_int_equal(cache_new(&script.client, SERVICES, NULL, NULL, &services), 0);
-    struct proxy_options o = {
-        .client = &script.client, .services = services, .runtime = &runtime, .node_name = "n1"};
+    assert_int_equal(cache_new(&script.client, NODES, NULL, NULL, &nodes), 0);
+    struct proxy_options o = {.client = &script.client,
+                              .services = services,
+                              .self = nodes,
+                              .runtime = &runtime,
+                              .node_name = "n1"};
     assert_int_equal(proxy_new(&o, &proxy), 0);
     assert_int_equal(proxy_set_host_ports(proxy, NULL, 0), 0);
     assert_string_equal(settle(), "");
     script_answer(script_find(&script, "GET", SERVICES), 200, empty);
     script_answer(script_find(&script, "GET", SLICES), 200, empty);
+    script_answer(
+        script_find(&script, "GET", NODES), 200,
+        "{\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[{\"metadata\":{\"name\":\"n1\"},"
+        "\"spec\":{\"podCIDRs\":[\"10.244.0.0/24\"]}}]}");
     assert_string_equal(settle(), "whole");
     script_head(script_find(&script, "GET", SERVICES), 200);
     script_head(script_find(&script, "GET", SLICES), 200);
@@ -100,6 +111,7 @@ static int teardown(void **state)
     (void)state;
     proxy_free(proxy);
     cache_free(services);
+    cache_free(nodes);
     buf_done(&given);
     script_done(&script);
     return mem_live_count() == 0 ? 0 : -1;
