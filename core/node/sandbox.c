@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "node/containers/env.h"
 #include "node/network/network.h"
+#include "node/network/routes.h"
 #include "node/policy/policies.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
@@ -188,7 +189,7 @@ static void create(struct step *s)
         pod_retry_later(p);
         return;
     }
-    if (!policies_enforced(s))
+    if (!policies_enforced(s) || (!p->host_network && !routes_begun(p->node->routes)))
         return;
     memcpy(pod.addrs, p->addrs, p->addr_count * sizeof p->addrs[0]);
     pod.addr_count = p->host_network ? 0 : p->addr_count;

@@ -149,3 +149,27 @@ int conntrack_flush_stale(const struct family *f, const struct rules_table *t, s
     int rc = flush(f, RULES_UDP, t, err);
     return rc < 0 ? rc : flush(f, RULES_SCTP, t, err);
 }
+
+static bool is_of(void *addrs, const struct conntrack_flow *flow)
+{
+    const size_t size = flow->from.family == 6 ? 16 : 4;
+    return map_has(addrs, str_make(flow->from.ip, size)) ||
+           map_has(addrs, str_make(flow->answers_from.ip, size));
+}
+
+int conntrack_flush_pods(const struct net_addr *addrs, size_t count, struct err *err)
+{
+    int rc = 0;
+    for (const struct family *f = match_families; f < match_families + MATCH_FAMILIES; f++) {
+        struct map set = {0};
+        for (size_t i = 0; i < count && rc == 0; i++)
+            if (addrs[i].family == f->number &&
+                map_set(&set, str_make(addrs[i].ip, f->n), &set, NULL) < 0)
+                rc = err_set(err, E_NOMEM, "flows of former pods: out of memory");
+        if (rc == 0 && set.count)
+            rc =
+                conntrack_forget(&(struct conntrack_filter){.family = f->number}, is_of, &set, err);
+        map_done(&set, NULL);
+    }
+    return rc;
+}

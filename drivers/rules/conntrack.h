@@ -13,5 +13,7 @@
 
 int conntrack_flush_stale(const struct family *f, const struct rules_table *t,
                           struct err *err) MUST_CHECK;
+/* All flows from and to these addresses, of any protocol. It reads the whole table. */
+int conntrack_flush_pods(const struct net_addr *addrs, size_t count, struct err *err) MUST_CHECK;
 
 #endif

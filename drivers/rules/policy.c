@@ -12,11 +12,12 @@
  */
 #include "drivers/rules/policy.h"
 
+#include "base/limits.h"
+#include "drivers/rules/conntrack.h"
 #include "drivers/rules/elements.h"
 #include "drivers/rules/policy_chains.h"
 #include "drivers/rules/virtual.h"
 #include "kernel-glue/boot/modules.h"
-#include "kernel-glue/netlink/conntrack.h"
 
 static const char *const tables[] = {"keelson-policy-a", "keelson-policy-b"};
 
@@ -117,26 +118,18 @@ static int apply_family(const struct family *f, const struct policy_table *t, bo
     return rc == 0 && (a || b) ? remove_table(f, tables[!a], err) : rc;
 }
 
-static bool is_of(void *addrs, const struct conntrack_flow *flow)
+/* What others have sent to the address while it was free would let answers past the policies. */
+static int forget_inherited(const struct policy_table *t, struct err *err)
 {
-    const size_t size = flow->from.family == 6 ? 16 : 4;
-    return map_has(addrs, str_make(flow->from.ip, size)) ||
-           map_has(addrs, str_make(flow->answers_from.ip, size));
-}
-
-/* Being established, they would pass the new pod's policies. */
-static int forget_inherited(const struct family *f, const struct policy_table *t, struct err *err)
-{
-    struct map addrs = {0};
-    int rc = 0;
-    for (size_t i = 0; i < t->count && rc == 0; i++)
-        if (t->at[i].kind == POLICY_FRESH && t->at[i].first.family == f->number &&
-            map_set(&addrs, str_make(t->at[i].first.ip, f->n), &addrs, NULL) < 0)
-            rc = err_set(err, E_NOMEM, "out of memory");
-    if (rc == 0 && addrs.count)
-        rc = conntrack_forget(&(struct conntrack_filter){.family = f->number}, is_of, &addrs, err);
-    map_done(&addrs, NULL);
-    return rc;
+    struct buf addrs CLEANUP_BUF;
+    buf_init(&addrs, LIMIT_RECONCILE_ARENA);
+    for (size_t i = 0; i < t->count; i++)
+        if (t->at[i].kind == POLICY_FRESH)
+            buf_append(&addrs, &t->at[i].first, sizeof t->at[i].first);
+    if (addrs.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    return conntrack_flush_pods((const void *)addrs.data, buf_len(&addrs) / sizeof(struct net_addr),
+                                err);
 }
 
 int policy_apply(const struct policy_table *t, struct err *err)
@@ -144,8 +137,9 @@ int policy_apply(const struct policy_table *t, struct err *err)
     bool found = false;
     int rc = 0;
     for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
-        if ((rc = apply_family(&match_families[i], t, &found, err)) == 0)
-            rc = forget_inherited(&match_families[i], t, err);
+        rc = apply_family(&match_families[i], t, &found, err);
+    if (rc == 0)
+        rc = forget_inherited(t, err);
     if (rc == 0 && t->partial && !found)
         return err_set(err, E_NOT_FOUND,
                        "another program has removed their table, which will be made anew");

@@ -24,10 +24,12 @@ MODULES = [
     "service_fields",
     "service_reports",
     "policies",
+    "deaths",
     "ingresses",
     "names",
     "bgp",
     "rebooted",  # from here on node2 has CNI plug-ins
+    "leased",  # and node3 no IPv6 address
     "balancers",  # last: it kills a node
 ]
 PODS = {"a": "node1", "b": "node2", "c": "node3"}

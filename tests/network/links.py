@@ -1,10 +1,12 @@
 """From node to node: both families through every kind of tunnel."""
 
+import re
 import socket
 import subprocess
 import threading
 import time
 from functools import partial
+from typing import Callable
 
 import hosts
 from control import expect
@@ -15,6 +17,7 @@ NOTE = "machine.keelson.dev/"
 # Its link, the bytes that it adds, and its packets as the router knows them.
 KINDS = {"vxlan": ("keelson-vxlan", 50, "udp dport 4789"), "ipip": ("keelson-ipip", 20, "meta l4proto { 4, 41 }"),
          "udp": ("keelson-udp", 28, "udp dport 8285"), "wireguard": ("keelson-wg", 60, "udp dport 51871")}
+PINGS_A_SECOND = 10
 
 
 def links_of(h: Testbed, node: str) -> list[str]:
@@ -86,6 +89,32 @@ class Conversation(threading.Thread):
         print(f"# the longest silence was {self.silence:.2f} s")
 
 
+def longest_gap(report: str) -> int:
+    """Of ping's requests in a row that were not answered within a second."""
+    sent = int(re.findall(r"(\d+) packets transmitted", report)[0])
+    answered = sorted(int(n) for n, ms in re.findall(r"seq=(\d+) .*time=(\d+)", report) if int(ms) < 1000)
+    return max(after - before - 1 for before, after in zip([-1, *answered], [*answered, sent]))
+
+
+def within_a_second(h: Testbed, change: Callable[[], None], undo: Callable[[], None]) -> None:
+    """Counted in pings to both other nodes. A busy machine can hold a role up, so a gap has to come three times."""
+    for _ in range(3):
+        pids = h.shell("b", "".join(f": >/tmp/to-{name}; ping -i {1 / PINGS_A_SECOND} {h.ips[name]} >/tmp/to-{name} 2>&1 & echo $!;"
+                                    f"until grep -q seq= /tmp/to-{name}; do sleep 0.1; done;" for name in ("a", "c6")))
+        try:
+            with Conversation(h):
+                change()
+        finally:
+            reports = h.shell("b", f"kill -INT {' '.join(pids.split())} || exit; for f in /tmp/to-*; do "
+                                   "until grep -q transmitted $f; do sleep 0.1; done; cat $f; done")
+        gap = max(map(longest_gap, reports.split("PING")[1:]))
+        print(f"# at most {gap} pings in a row were lost")
+        if gap < PINGS_A_SECOND:
+            return
+        undo()
+    expect(False, "packets are lost for a second or more")
+
+
 def router_passes(only: str) -> None:
     """And the nodes' TCP."""
     chain = f"chain c {{ type filter hook forward priority 0; policy drop; meta l4proto {{ tcp, icmpv6 }} accept; {only} accept; }};"
@@ -97,21 +126,31 @@ def choose(h: Testbed, kind: str, *nodes: str) -> None:
     h.k("annotate", "--overwrite", "nodes", *(nodes or ["--all"]), f"{NOTE}tunnel={kind}")
 
 
+def settle(h: Testbed, kind: str) -> None:
+    choose(h, kind)
+    for node in h.hosts:
+        becomes(lambda: links_of(h, node), [KINDS[kind][0]] * 4)
+
+
 def change_to(kind: str, h: Testbed) -> None:
-    link, overhead, packets = KINDS[kind]
-    if not h.appliance and kind in ("ipip", "wireguard"):
-        raise hosts.Unsupported("a host's kernel need not have it")
-    with Conversation(h):
+    def change() -> None:
         choose(h, kind, "node2")
         becomes(lambda: f'tunnels-open":"{kind}' in h.field("node/node2", ".metadata.annotations"), True)
-        choose(h, kind)
-        for node in h.hosts:
-            becomes(lambda: links_of(h, node), [link] * 4)
+        settle(h, kind)
         try:
             router_passes(packets)
             meet(h, "c", "a")
         finally:
             router_passes("")
+
+    def undo() -> None:
+        settle(h, "udp" if kind == "vxlan" else "vxlan")
+        becomes(lambda: any(link in h.on(node, "ip -o link") for node in h.hosts), False)
+
+    link, overhead, packets = KINDS[kind]
+    if not h.appliance and kind in ("ipip", "wireguard"):
+        raise hosts.Unsupported("a host's kernel need not have it")
+    within_a_second(h, change, undo)
     becomes(lambda: f" mtu {FAR_MTU - overhead} " in h.on("node3", f"ip link show {link}"), True)
 
 
@@ -141,13 +180,15 @@ def keys_turn(h: Testbed) -> None:
 
 
 def back_to_auto(h: Testbed) -> None:
-    with Conversation(h):
+    def change() -> None:
         choose(h, "carrier-pigeon", "node2")
         becomes(lambda: "must be auto, vxlan" in h.field("node/node2", ".status.conditions"), True)
         h.k("annotate", "nodes", "--all", f"{NOTE}tunnel-")
         for node in h.hosts:
             becomes(lambda: h.on(node, "ip -o link | grep -o 'keelson-[a-z]*'"), "keelson-vxlan")
         becomes(lambda: links_of(h, "node1"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
+
+    within_a_second(h, change, lambda: settle(h, "udp"))
     expect(not keys(h), "a key is still announced")
 
 
@@ -165,7 +206,7 @@ def others_remove(h: Testbed) -> None:
 STEPS = [
     ("pods meet by both families, with a tunnel and its MTU only across the router", pods_meet),
     ("two more pods pass a connection on", start_echo),
-    ("a connection outlasts the change to the UDP tunnel", partial(change_to, "udp")),
+    ("a connection outlasts the change to the UDP tunnel, with no second of silence", partial(change_to, "udp")),
     ("and the death of node, runtime, dns and tunnel", roles_die),
     ("and the change to IPIP", partial(change_to, "ipip")),
     ("and the change to WireGuard", partial(change_to, "wireguard")),

@@ -1,5 +1,6 @@
 """What a pod gets on its node, and what it is kept from."""
 
+import ipaddress
 import time
 from functools import partial
 
@@ -25,13 +26,33 @@ def refused(h: Testbed, name: str, why: str) -> None:
 
 def hairpin(h: Testbed) -> None:
     h.apply(service("self", "self"))
-    h.run(pod("self", "node2", container={"ports": [{"containerPort": 8080, "hostPort": 8090}]}))
+    h.run(pod("self", "node2", container={"ports": [{"containerPort": 8080, "hostPort": 8090}, {"containerPort": 9, "protocol": "SCTP"}]}))
     address = h.field("service/self", ".spec.clusterIP")
     becomes(lambda: h.ask("self", address)[:4], "self")
     for node in (lan(12), ipv6_of(lan(12))):
         becomes(lambda: h.ask("self", node, 8090)[:4], "self")
         becomes(lambda: from_outside(node, 8090)[:4], "self")
     becomes(lambda: h.shell("self", f"ping -c 1 -W 1 {ipv6_of(lan(1))} | grep -c ' 0% packet loss'"), "1")
+
+
+def sctp(h: Testbed) -> None:
+    if not h.appliance:
+        raise hosts.Unsupported("a host's kernel loads it by itself")
+    expect("SCTP" in h.shell("self", "cat /proc/net/protocols"), "the kernel has no such sockets")
+
+
+def forgotten(h: Testbed) -> None:
+    """Whoever gets its address next would inherit them."""
+    def flows(name: str) -> int:
+        answered = h.on("node2", "grep ASSURED /proc/net/nf_conntrack")
+        return answered.count(f"src={ipaddress.ip_address(h.ips[name]).exploded} ")
+
+    if h.on("node2", "test -e /proc/net/nf_conntrack || echo none"):
+        raise hosts.Unsupported("this kernel does not list them")
+    for name in ("self", "self6", "b"):
+        becomes(lambda: bool(h.ask("a", name) and flows(name)), True)
+    h.k("delete", "pod", "self", "--grace-period=1")
+    becomes(lambda: (flows("self"), flows("self6"), flows("b") > 0), (0, 0, True))
 
 
 def bandwidth(h: Testbed) -> None:
@@ -89,6 +110,8 @@ def impostor(h: Testbed) -> None:
 
 STEPS = [
     ("a pod reaches itself by its Service and by its host port, and the outside by IPv6", hairpin),
+    ("it has SCTP because it declares such a port", sctp),
+    ("its tracked connections end with it", forgotten),
     ("limits of bandwidth hold in both directions", bandwidth),
     ("pods that ask are on the LAN by macvlan", partial(joins, "node2")),
     ("and by ipvlan", partial(joins, "node3")),

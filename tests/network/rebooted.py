@@ -127,6 +127,7 @@ def check_and_delete(h: Testbed) -> None:
     h.apply(pod("failing", "node2"))
     says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plug-in host-local: ")
     configure(h, CHAIN)
+    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=b,reason=FailedNetworkCheck"), "CHECK of the plug-in ptp")
 
 
 STEPS = [

@@ -49,11 +49,23 @@ static void failed(struct network *w, const char *why)
     registration_refresh(w->node->registration);
 }
 
+/* The pod runs on: a plug-in's doubt is no reason to end what may well work. */
+static void tell_failed_checks(struct node *n, struct str lines)
+{
+    struct pod *p;
+    for (struct str line, uid; str_split(&lines, '\n', &line);)
+        if (str_split(&line, ' ', &uid) && line.n && (p = map_get(&n->pods, uid)))
+            events_pod(p, NULL, "Warning", "FailedNetworkCheck", STR_FMT "; delete the pod to have its network made anew",
+                       STR_ARG(line));
+}
+
 static void done(void *ctx, const struct runtime_result *r)
 {
     struct network *w = ctx;
     struct node *n = w->node;
     w->asking = false;
+    if (r->rc == 0 && w->by_plugins)
+        tell_failed_checks(n, str_of(r->message));
     if (w->again) {
         w->again = false;
         w->family = 0;

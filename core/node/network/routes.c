@@ -22,7 +22,7 @@ struct routes {
     struct peers peers;
     struct loop_timer timer, retry, renew;
     bool running, asking, asked_all, again;
-    bool any;
+    bool any, begun;
     bool settled; /* each peer has its route, or will have with peers.changes */
     bool lost;
     unsigned guarded; /* as the runtime has it */
@@ -194,6 +194,9 @@ static void apply(void *ctx)
     r->asked_all = !routes.partial;
     rt->ops->routes_apply(rt->self, &routes, done, r);
     buf_clear(changes);
+    if (!r->begun)
+        node_pods_wake(r->node);
+    r->begun = true;
 }
 
 static void retry(void *ctx)
@@ -307,6 +310,11 @@ void routes_stop(struct routes *r)
 struct cache *routes_nodes(const struct routes *r)
 {
     return r->nodes;
+}
+
+bool routes_begun(const struct routes *r)
+{
+    return r->begun || !r->nodes;
 }
 
 bool routes_any(const struct routes *r)

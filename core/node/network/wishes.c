@@ -3,6 +3,7 @@
 #include "codec/quantity.h"
 #include "node/network/network.h"
 #include "node/status/events.h"
+#include "port/rules.h"
 
 #define NETWORKS "machine.keelson.dev/networks"
 static const int64_t RATE_LEAST = 1000, RATE_MOST = 1000000000000000; /* upstream's, in bit/s */
@@ -58,6 +59,15 @@ static void put_ranges(struct arena *a, const struct net_prefix *ranges, struct 
     }
 }
 
+static bool declares_sctp(const struct json *containers)
+{
+    for (const struct json *c = json_first(containers); c; c = c->next)
+        for (const struct json *port = json_first(json_get(c, "ports")); port; port = port->next)
+            if (rules_protocol_of(json_path_cstr(port, "protocol")) == RULES_SCTP)
+                return true;
+    return false;
+}
+
 bool network_wishes(struct step *s, struct str *ret_json)
 {
     const struct network *w = s->pod->node->network;
@@ -71,6 +81,9 @@ bool network_wishes(struct step *s, struct str *ret_json)
         return false;
     }
     put_networks(s->a, json_str(json_get(notes, NETWORKS)), all);
+    if (declares_sctp(json_path(s->tree, "spec.containers")) ||
+        declares_sctp(json_path(s->tree, "spec.initContainers")))
+        json_set_bool(s->a, all, "sctp", true);
     if (network_by_plugins(w)) {
         put_ranges(s->a, network_range(w), all);
         if (notes)

@@ -9,10 +9,12 @@
 #include "base/log.h"
 #include "drivers/cni/plugins.h"
 #include "drivers/netif/netif.h"
+#include "drivers/rules/conntrack.h"
 #include "drivers/rules/rules.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/boot/modules.h"
+#include "port/file.h"
 
 enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, TOLD_BYTES = 4096 };
 
@@ -77,24 +79,45 @@ static bool job_run(struct job *j, int (*fn)(void *, int64_t[4]),
 
 /* ---- the node ---- */
 
+/* They wait there for the next answer to a STATUS. */
+static const char *failed_checks(const struct engine *e, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/cni/failed-checks", e->o.data_dir);
+    return path;
+}
+
+static void check(const struct sandbox *p, struct buf *failures)
+{
+    struct err said = {0};
+    const int ns = p->alive ? pod_network_hold(p) : -1;
+    if (ns < 0)
+        return;
+    if (call(p->e, (struct cni_call){.verb = CNI_CHECK, .id = p->uid, .namespace_fd = ns}, &said) <
+        0) {
+        log_warn("pod %s/%s: %s", p->namespace, p->name, said.text);
+        if (buf_len(failures) + sizeof p->uid + sizeof said.text < TOLD_BYTES)
+            buf_printf(failures, "%s %.*s\n", p->uid, (int)strcspn(said.text, "\n"), said.text);
+    }
+    close(ns);
+}
+
 static int collect_and_check(void *ctx, int64_t values[4])
 {
     struct engine *e = ctx;
     struct err said = {0};
+    struct buf failures CLEANUP_BUF = {0};
+    char path[PATH_MAX];
     struct map_iter it;
     void *value;
     (void)values;
     if (call(e, (struct cni_call){.verb = CNI_GC, .namespace_fd = -1}, &said) < 0)
         log_warn("%s", said.text);
-    for (map_iter_init(&e->pods, &it); map_iter_next(&e->pods, &it, NULL, &value);) {
-        const struct sandbox *p = value;
-        const int ns = p->alive ? pod_network_hold(p) : -1;
-        if (ns >= 0 &&
-            call(e, (struct cni_call){.verb = CNI_CHECK, .id = p->uid, .namespace_fd = ns}, &said) <
-                0)
-            log_warn("pod %s/%s: %s", p->namespace, p->name, said.text);
-    }
-    return 0;
+    buf_init(&failures, TOLD_BYTES);
+    for (map_iter_init(&e->pods, &it); map_iter_next(&e->pods, &it, NULL, &value);)
+        check(value, &failures);
+    return buf_len(&failures) ? file_write_atomic(FILE_HERE, failed_checks(e, path),
+                                                  buf_str(&failures), 0600, &said)
+                              : 0;
 }
 
 static void collected(void *ctx, const struct worker_result *r)
@@ -115,6 +138,12 @@ static void status_told(void *ctx, const struct worker_result *r)
 {
     struct job *j = ctx;
     struct engine *e = j->e;
+    char path[PATH_MAX], lines[TOLD_BYTES];
+    size_t n;
+    if (r->rc == 0 &&
+        file_read(FILE_HERE, failed_checks(e, path), lines, sizeof lines, &n, NULL) == 0 &&
+        unlink(path) == 0)
+        buf_append(&j->told, lines, n);
     job_end(j, r->rc, j->said->text);
     if (r->rc == 0 && loop_now_ms(e->loop) >= e->plugins_due_ms &&
         worker_run(e->loop, CALL_MS, collect_and_check, e, collected, NULL) == 0)
@@ -240,17 +269,18 @@ int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_f
         return -E_NOMEM;
     *done = shim_ready;
     *ctx = j;
-    if (p->host_network)
-        return 0;
+    arena_init(&a, ENGINE_RECORD_BYTES);
+    int rc = network_json.n ? json_parse(&a, network_json, NULL, &wishes, err) : 0;
+    if (json_get(wishes, "sctp"))
+        modules_want("sctp");
+    if (rc < 0 || p->host_network)
+        return rc;
     p->adding = by_plugins(p->e);
     const int ns = pod_network_hold(p);
     if (ns < 0)
         return err_set_errno(err, "network namespace of the pod");
-    arena_init(&a, ENGINE_RECORD_BYTES);
     buf_append_str(&j->wishes, network_json);
-    int rc = network_json.n ? json_parse(&a, network_json, NULL, &wishes, err) : 0;
-    if (rc == 0)
-        rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
+    rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
     if (rc == 0 && json_get(wishes, "bandwidth") && !by_plugins(p->e))
         rc = netif_pod_limit(p->uid, (uint64_t)json_path_i64(wishes, "bandwidth.ingressRate", 0),
                              (uint64_t)json_path_i64(wishes, "bandwidth.egressRate", 0), err);
@@ -264,6 +294,9 @@ int pod_network_end(const struct sandbox *p, int namespace_fd, struct err *err)
 {
     const struct cni_call c = {.verb = CNI_DEL, .id = p->uid, .namespace_fd = namespace_fd};
     int rc = p->addr_count ? netif_pod_detach(p->uid, err) : 0;
+    /* While its addresses are nobody else's yet. A failure is not worth a pod that stays. */
+    if (rc == 0 && !p->host_network && conntrack_flush_pods(p->addrs, p->addr_count, err) < 0)
+        log_warn("connections of pod %s/%s: %s", p->namespace, p->name, err->text);
     if (rc == 0 && !p->host_network && by_plugins(p->e) && (rc = call(p->e, c, err)) < 0)
         log_warn("pod %s/%s: %s", p->namespace, p->name, err->text);
     return rc;

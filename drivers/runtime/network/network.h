@@ -6,6 +6,7 @@
 #include "codec/json.h"
 #include "drivers/runtime/engine_int.h"
 
+/* With plug-ins, success comes with a line "UID REASON" for each CHECK that has failed since. */
 void pod_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done,
                        void *ctx);
 

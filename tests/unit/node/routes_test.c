@@ -79,6 +79,17 @@ static void routes_follow_the_nodes(void **state)
     assert_int_equal(rt_count(&w, "routes_apply 10.244.3.0/24>192.168.1.7."), 1);
 }
 
+static void pods_that_wait_at_the_start_come_after_the_tunnels_that_give_their_mtu(void **state)
+{
+    (void)state;
+    world_done(&w);
+    world_init(&w);
+    api_put_pod(&w, "p1", "\"containers\":[{\"name\":\"app\",\"image\":\"reg/img:1\"}]");
+    world_start_node(&w);
+    world_run(&w, 2000);
+    assert_non_null(strstr(strstr(buf_cstr(&w.rt.log), "routes_apply"), "pod_create"));
+}
+
 static void what_is_not_a_nodes_gets_no_route(void **state)
 {
     (void)state;
@@ -210,6 +221,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(routes_follow_the_nodes),
+        T(pods_that_wait_at_the_start_come_after_the_tunnels_that_give_their_mtu),
         T(a_change_costs_the_same_among_a_thousand_nodes),
         T(a_kind_is_used_within_100_ms_of_being_offered_and_kept_while_another_node_needs_it),
         T(a_new_key_gets_four_more_handshakes_and_belongs_to_one_node),
