@@ -206,7 +206,7 @@ static void a_new_key_gets_four_more_handshakes_and_belongs_to_one_node(void **s
     put_node("n3", "10.244.3.0/24", "192.168.1.7");
     annotate("n2", name, key);
     world_run(&w, 500);
-    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 3);
+    assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 4);
     world_run(&w, 60 * 1000);
     assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 6);
     annotate("n3", name, key);
