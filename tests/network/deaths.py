@@ -10,13 +10,14 @@ from mischief import EXHAUSTIVE
 from testbed import Testbed, pod
 
 PROGRAM = os.path.abspath(f"{cluster.BUILD}/deaths_test")
-PROGRAMS = [PROGRAM, "ip", "nft", "wg"]
+PROGRAMS = [PROGRAM, "ip", "nft", "wg"] if os.path.exists(PROGRAM) else []  # hosts do without
 STRIDE = 1 if EXHAUSTIVE else 13
 
 
 def sweep(subject: str, h: Testbed) -> None:
     if not h.appliance:
         raise hosts.Unsupported("a host's kernel need not have it")
+    expect(PROGRAMS, "run make build/deaths_test first")
     rights = {"securityContext": {"privileged": True}, "volumeMounts": [{"name": "modules", "mountPath": "/lib/modules"}]}
     h.run(pod("mortal", "node3", "exec sleep 100000", rights, volumes=[{"name": "modules", "hostPath": {"path": "/lib/modules"}}]))
     said = h.kubectl("node1", "exec", "mortal", "--", "sh", "-c", f'"$0" {STRIDE} {subject} 2>&1; echo status $?', PROGRAM, timeout=600)
