@@ -84,7 +84,7 @@ static void one_object(const char *path, const char *name, struct count *count)
     struct arena a CLEANUP_ARENA;
     struct json *from_json, *from_yaml, *from_pb;
     struct err err = {0};
-    char file[1024];
+    char file[2048];
 
     arena_init(&a, 64 << 20);
     buf_init(&json, 4 << 20), buf_init(&yaml, 4 << 20), buf_init(&pb, 4 << 20), buf_init(&out, 4 << 20);

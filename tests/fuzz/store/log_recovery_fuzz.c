@@ -115,6 +115,8 @@ static void plant(struct sim_disk *disk, unsigned kind, const uint8_t *p, size_t
     }
 }
 
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2 || size > 256 * 1024)

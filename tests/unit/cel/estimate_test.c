@@ -129,7 +129,7 @@ static void unbounded_schemas_are_expensive(void **state)
     assert_int_equal(json_parse(&table_arena, str_of(schema), NULL, &j, NULL), 0);
     assert_int_equal(cel_type_of_schema(&table_arena, j, "selfType", false, &self), 0);
     const struct cel_variable variable = {"self", self};
-    const struct cel_env schema_env = {&variable, 1, true};
+    const struct cel_env schema_env = {&variable, 1, .estimate = true};
     struct cel_program *p;
     assert_int_equal(cel_compile(&table_arena, &schema_env,
                                  STR("self.l.all(x, self.l.all(y, x == y))"), &cel_bool, &p, NULL,

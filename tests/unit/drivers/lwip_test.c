@@ -451,14 +451,12 @@ static void nothing_ticks_while_nothing_is_under_way(void **state)
 
 static void dnsmasq(void)
 {
-    char *argv[] = {"dnsmasq", "-k", "--port=0", "--interface=far0", "--bind-interfaces", "--user=root", "--leasefile-ro",
-                    "--dhcp-range=192.168.7.100,192.168.7.110,255.255.255.0,2m", "--no-ping", "--conf-file=/dev/null",
-                    "--pid-file=", NULL};
     int null = open("/dev/null", O_WRONLY);
     dup2(null, 1);
     dup2(null, 2);
-    execvp(argv[0], argv);
-    execv("/usr/sbin/dnsmasq", argv);
+    execlp(access("/usr/sbin/dnsmasq", X_OK) == 0 ? "/usr/sbin/dnsmasq" : "dnsmasq", "dnsmasq", "-k", "--port=0",
+           "--interface=far0", "--bind-interfaces", "--user=root", "--leasefile-ro", "--no-ping", "--conf-file=/dev/null",
+           "--dhcp-range=192.168.7.100,192.168.7.110,255.255.255.0,2m", "--pid-file=", (char *)NULL);
     _exit(127);
 }
 

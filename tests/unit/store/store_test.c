@@ -106,7 +106,7 @@ static void a_value_is_compared_by_its_bytes(void **state)
 {
     struct fixture *f = *state;
     struct sim_node *n = &f->node;
-    struct store_compare c = {STORE_COMPARE_VALUE, STR("a"), store_hash(STR("1"))};
+    struct store_compare c = {STORE_COMPARE_VALUE, STR("a"), .revision = store_hash(STR("1"))};
     struct store_op op = {.key = STR("a"), .value = STR("2")};
     assert_int_equal(node_txn(n, &c, 1, &op, 1), -E_CONFLICT); /* it is not there */
     assert_int_equal(node_put(n, "a", "1"), 0);
