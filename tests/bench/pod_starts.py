@@ -17,13 +17,13 @@ from guest import Guest
 
 PODS = "/api/v1/namespaces/default/pods"
 CONFIG = {"most": 510, "block_bits": 23}
-AT_ONCE, IDLE_PODS, IDLE_SECONDS = 100, int(os.environ.get("IDLE_PODS", "500")), 20
+AT_ONCE, IDLE_PODS, IDLE_SECONDS = 100, int(os.environ.get("IDLE_PODS", "500")), 60  # some work comes once a minute
 # A line for each of the processes $all that is ours: name, proportional KB, nanoseconds of CPU.
 LOOK = """for p in $all; do read -r name <$p/comm || continue
-case $name in sleep | sh | unshare | kworker*) continue ;; esac; [ -e $p/exe ] || continue
+case $name in sleep | sh | sort | unshare | kworker*) continue ;; esac; [ -e $p/exe ] || continue
 while read -r key kb rest; do [ $key != Pss: ] || break; done <$p/smaps_rollup
 ns=0; for t in $p/task/*; do read -r own rest <$t/schedstat; ns=$((ns + own)); done
-echo $name $kb $ns; done 2>/dev/null"""
+echo $name $kb $ns; done 2>/dev/null | sort"""  # in one piece: the roles carry it
 
 
 class Starter:
@@ -86,10 +86,11 @@ def measure(s: Starter, look: Callable[[], str], alone: int) -> None:
     began, before = time.monotonic(), totals(look)
     time.sleep(IDLE_SECONDS)
     passed, after = time.monotonic() - began, totals(look)
-    cpu = sum(ns - before[name][1] for name, (_, ns) in after.items() if name in before) / passed / 1e7
+    cpu = {name: (ns - before[name][1]) / passed / 1e7 for name, (_, ns) in after.items() if name in before}
+    busiest = ", ".join(f"{name} {cpu[name]:.2f}" for name in sorted(cpu, key=lambda n: -cpu[n])[:3])
     memory = sum(kb for kb, _ in after.values())
     largest = ", ".join(f"{name} {after[name][0] / 1024:.0f}" for name in sorted(after, key=lambda n: -after[n][0])[:4])
-    print(f"{s.made} idle pods: roles and shims\t{cpu:.2f} % of a core, {memory / 1024:.0f} MB ({largest})")
+    print(f"{s.made} idle pods: roles and shims\t{sum(cpu.values()):.2f} % of a core ({busiest}), {memory / 1024:.0f} MB ({largest})")
     print(f"of that, left behind a pod\t{(memory - empty) / (s.made - 1):.0f} KB", flush=True)
 
 
