@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "ingress/ingress_int.h"
 #include "ingress/preamble.h"
+#include "link/cluster_net.h"
 #include "wire/resolve.h"
 
 enum { AGAIN_MS = 5000, AGAIN_IF_NONE_MS = 1000 };
@@ -53,7 +54,7 @@ static void ask(void *ctx)
     struct name *n = ctx;
     const struct resolve_options o = {.loop = n->ingress->loop,
                                       .net = n->ingress->env->net,
-                                      .resolvers = {{.family = 4, .ip = {10, 96, 0, 10}}},
+                                      .resolvers = {CLUSTER_DNS},
                                       .resolver_count = 1,
                                       .done = answered,
                                       .ctx = n};

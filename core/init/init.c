@@ -21,6 +21,7 @@
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/power.h"
+#include "link/cluster_net.h"
 #include "port/file.h"
 
 enum {
@@ -553,8 +554,8 @@ static void bind_sockets(struct init *i)
         {ROLE_SOCKET_API, {.family = 4, .port = 6443}, true},
         {ROLE_SOCKET_PEERS, {.family = 4, .port = 2380}, true},
         {ROLE_SOCKET_KUBELET, {.family = 4, .port = 10250}, true},
-        {ROLE_SOCKET_DNS_UDP, {.family = 4, .ip = {10, 96, 0, 10}, .port = 53}, false},
-        {ROLE_SOCKET_DNS_TCP, {.family = 4, .ip = {10, 96, 0, 10}, .port = 53}, true},
+        {ROLE_SOCKET_DNS_UDP, CLUSTER_DNS, false},
+        {ROLE_SOCKET_DNS_TCP, CLUSTER_DNS, true},
     };
     for (size_t n = 0; n < sizeof sockets / sizeof sockets[0]; n++) {
         struct err err = {0};

@@ -5,6 +5,7 @@
 #include "client/https.h"
 #include "dns/dns.h"
 #include "join/api_client.h"
+#include "link/cluster_net.h"
 
 struct dns_role {
     struct role_env *env;
@@ -30,7 +31,7 @@ static void connected(void *ctx, struct client *client)
         .domain = "cluster.local",
         .udp_fd = role_env_socket(env, ROLE_SOCKET_DNS_UDP),
         .tcp_fd = role_env_socket(env, ROLE_SOCKET_DNS_TCP),
-        .self = {.family = 4, .ip = {10, 96, 0, 10}, .port = 53},
+        .self = CLUSTER_DNS,
         .settings = json_get(env->settings, "dns"),
     };
     if (dns_new(&o, &r->dns, &r->failure) < 0) {

@@ -13,6 +13,7 @@
 #include "init/machine.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
+#include "link/cluster_net.h"
 #include "main/commands/args.h"
 #include "port/file.h"
 
@@ -63,7 +64,7 @@ static int give(struct host *h, enum role_socket which, const struct net_addr *a
 static int bind_all(struct host *h, struct err *err)
 {
     struct net_addr kubelet = {.family = 4, .port = KUBELET_PORT};
-    struct net_addr dns = {.family = 4, .ip = {10, 96, 0, 10}, .port = 53};
+    struct net_addr dns = CLUSTER_DNS;
     int rc = 0;
     if (h->on & ROLE_ON_CONTROL)
         rc = give(h, ROLE_SOCKET_API, &h->start.listen, true, err);

@@ -18,9 +18,9 @@
 #include "join/api_client.h"
 #include "keelson_version.h"
 #include "kernel-glue/boot/packet.h"
+#include "link/cluster_net.h"
 #include "link/route_feed.h"
 #include "link/runtime_link.h"
-#include "main/cluster_net.h"
 #include "node/node.h"
 #include "port/crypto.h"
 #include "port/file.h"
@@ -54,8 +54,6 @@ struct node_role {
     char volumes_dir[START_PATH + 16];
     struct err failure;
 };
-
-static const struct net_addr cluster_dns = {.family = 4, .ip = {10, 96, 0, 10}, .port = 53};
 
 static void give_up(struct node_role *r, const char *what, int rc, const struct err *err)
 {
@@ -189,7 +187,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .runtime = &r->runtime,
         .node_name = s->node_name,
         .pod_range = CLUSTER_POD_RANGE,
-        .cluster_dns = cluster_dns,
+        .cluster_dns = CLUSTER_DNS,
         .cluster_domain = "cluster.local",
         .search = s->net.search,
         .identity = api_client_credentials(r->api),
@@ -259,7 +257,7 @@ static void start_when_ready(struct node_role *r)
         .node_name = r->env->start.node_name,
         .pod_range = CLUSTER_POD_RANGE,
         .pod_range6 = o.pod_range6,
-        .dns_addr = cluster_dns,
+        .dns_addr = CLUSTER_DNS,
     };
     if ((rc = proxy_new(&p, &r->proxy)) < 0)
         give_up(r, "service proxy", rc, NULL);

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "client/cache.h"
 #include "ctl/ctl.h"
-#include "main/cluster_net.h"
+#include "link/cluster_net.h"
 #include "port/zone_dir.h"
 #include "port/file.h"
 #include "sched/sched.h"
