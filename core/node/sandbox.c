@@ -142,6 +142,15 @@ static bool take_address(struct pod *p)
     return false;
 }
 
+int sandbox_check_handler(const struct node *n, struct str handler, struct err *err)
+{
+    for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
+        if (str_eq(json_str(j), handler))
+            return 0;
+    return err_set(err, E_UNSUPPORTED, "no runtime for \"" STR_FMT "\" is configured (pods.runtime_handlers in keelson.yaml)",
+                   STR_ARG(handler));
+}
+
 /* There is one runtime, with several names. A class that promises another one must not get this. */
 static int check_handler(struct step *s, struct err *err)
 {
@@ -150,13 +159,7 @@ static int check_handler(struct step *s, struct err *err)
     if (!name[0])
         return 0;
     int rc = sources_read(s->pod, s->a, SOURCE_RUNTIME_CLASS, name, &class, err);
-    if (rc < 0)
-        return rc;
-    for (const struct json *j = json_first(json_path(s->pod->node->o.settings, "pods.runtime_handlers")); j; j = j->next)
-        if (json_equal(j, json_get(class, "handler")))
-            return 0;
-    return err_set(err, E_UNSUPPORTED, "no runtime for \"%s\" is configured (pods.runtime_handlers in keelson.yaml)",
-                   json_path_cstr(class, "handler"));
+    return rc < 0 ? rc : sandbox_check_handler(s->pod->node, json_path_str(class, "handler"), err);
 }
 
 static bool can_be_made(struct step *s)

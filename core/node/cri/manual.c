@@ -1,6 +1,7 @@
 /* Sandboxes and containers that a client makes: a Pod of its own, and ephemeral containers in it.
  */
 #include "node/cri/cri_int.h"
+#include "node/sandbox.h"
 
 enum { UID_DIGITS = 40 /* no static pod's */, MOST_NAMES = 256 };
 
@@ -19,16 +20,6 @@ static void await_sandbox(struct cri_call *c)
     }
 }
 
-static int check_handler(const struct node *n, struct str name, struct err *err)
-{
-    const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers"));
-    while (j && !str_eq(json_str(j), name))
-        j = j->next;
-    return j || !name.n ? 0
-                        : err_set(err, E_INVALID, "no runtime for \"" STR_FMT "\" is configured",
-                                  STR_ARG(name));
-}
-
 void cri_run_pod(struct cri_call *c)
 {
     struct arena *a = &c->memory;
@@ -37,7 +28,8 @@ void cri_run_pod(struct cri_call *c)
     struct pod *p = NULL;
     struct err err = {0};
     char id[CONTAINER_ID_TEXT];
-    if (check_handler(c->node, proto_bytes(c->request, 2), &err) < 0 ||
+    const struct str handler = proto_bytes(c->request, 2);
+    if ((handler.n && sandbox_check_handler(c->node, handler, &err) < 0) ||
         cri_read_sandbox(a, proto_bytes(c->request, 1), tree, &err) < 0) {
         cri_refuse(c, &err);
         return;
