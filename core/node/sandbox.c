@@ -147,7 +147,7 @@ int sandbox_check_handler(const struct node *n, struct str handler, struct err *
     for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
         if (str_eq(json_str(j), handler))
             return 0;
-    return err_set(err, E_UNSUPPORTED, "no runtime for \"" STR_FMT "\" is configured (pods.runtime_handlers in keelson.yaml)",
+    return err_set(err, E_INVALID, "no runtime for \"" STR_FMT "\" is configured (pods.runtime_handlers in keelson.yaml)",
                    STR_ARG(handler));
 }
 

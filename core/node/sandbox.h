@@ -7,7 +7,7 @@
 
 /* Begins what is missing. True when all is there; otherwise the pod is woken. */
 bool sandbox_work(struct step *s);
-/* -E_UNSUPPORTED unless it is a name of our runtime. */
+/* -E_INVALID unless it is a name of our runtime. */
 int sandbox_check_handler(const struct node *n, struct str handler, struct err *err) MUST_CHECK;
 /* The name that the pod has in its UTS namespace; in the arena. */
 const char *sandbox_hostname(struct step *s);
