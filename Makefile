@@ -167,7 +167,7 @@ ZONES := $(DEPS)/zoneinfo-$(call sum,image/zones)
 $(ZONES):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/zones $@-new && mv $@-new $@; }'
 image: $(BUILD)/keelson.img
-$(BUILD)/keelson.efi: $(BUILD)/keelson $(KSTAMP) $(ZONES) image/mkuki image/mkinitramfs kernel-glue/config/modules.txt \
+$(BUILD)/keelson.efi: $(BUILD)/keelson $(KSTAMP) $(ZONES) image/mkuki image/mkinitramfs image/root-files kernel-glue/config/modules.txt \
     kernel-glue/config/cmdline $(BUILD)/kernel-choice
 	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/initramfs
 	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(VERSION) $@

@@ -1,0 +1,47 @@
+/* State and functions that the parts of PID 1 share. See init.h for the boot sequence. */
+#ifndef INIT_INIT_INT_H
+#define INIT_INIT_INT_H
+
+#include "init/console.h"
+#include "init/init_config.h"
+#include "init/init_devices.h"
+#include "init/init_network.h"
+#include "init/setup/boot_times.h"
+#include "init/setup/restore.h"
+#include "init/supervisor.h"
+
+#define INIT_STATE_DIR "/state"
+
+struct init {
+    struct supervisor sup;
+    struct console console;
+    struct boot_times times;
+    struct loop *loop;
+    struct role_start start;
+    unsigned met; /* enum role_need */
+    int watchdog_fd, button_fd;
+    struct loop_fd button;
+    struct loop_timer feed, calm;
+    bool restart;
+    char restore_file[START_PATH]; /* on the ESP; or "" */
+    struct restore restoring;
+    struct init_config config;
+    struct init_devices devices;
+    struct init_network network;
+};
+
+/* Records prerequisites (enum role_need) as met and starts the processes that waited for them. */
+void init_meet(struct init *i, unsigned need);
+/* Runs a setup step in a child. `done` receives i as its context. */
+void init_step(struct init *i, struct setup_step s);
+/* Initializes a timer and reserves its slot in the loop, so that setting it never allocates. */
+void init_timer(struct init *i, struct loop_timer *timer, void (*fire)(void *ctx));
+/* The configuration has been applied: gives the API priority until it serves. */
+void init_configured(struct init *i);
+
+/* Finds, checks and mounts the state partition. */
+void init_storage_start(struct init *i);
+/* With configuration and state present: restores a backup if one is named, then meets NEED_DATA. */
+void init_restore_start(struct init *i);
+
+#endif
