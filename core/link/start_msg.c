@@ -32,6 +32,7 @@ void machine_net_put(struct imsg_out *m, const struct machine_net *n)
     for (size_t i = 0; i < n->resolver_count; i++)
         start_msg_put_addr(m, TAG_RESOLVER, &n->resolvers[i]);
     imsg_put_cstr(m, TAG_SEARCH, n->search);
+    imsg_put_cstr(m, TAG_HOST_NAME, n->host_name);
 }
 
 int machine_net_get(const struct imsg_in *m, struct machine_net *ret_net)
@@ -49,6 +50,8 @@ int machine_net_get(const struct imsg_in *m, struct machine_net *ret_net)
                  start_msg_get_addr(bytes, &n.resolvers[n.resolver_count++]);
         else if (tag == TAG_SEARCH)
             ok = str_copy(n.search, sizeof n.search, bytes);
+        else if (tag == TAG_HOST_NAME)
+            ok = str_copy(n.host_name, sizeof n.host_name, bytes);
         if (!ok)
             return -E_SYNTAX;
     }

@@ -36,6 +36,7 @@ enum start_msg_type {
 };
 
 enum { MACHINE_MAX_ADDRS = 8, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 256 };
+enum { START_NAME = 64, START_PATH = 256, START_ENDPOINT = 280, START_SETTINGS = 32768 };
 
 /* How the machine stands in the network. */
 struct machine_net {
@@ -44,10 +45,10 @@ struct machine_net {
     struct net_addr resolvers[MACHINE_MAX_RESOLVERS];
     size_t resolver_count;
     char search[MACHINE_SEARCH]; /* domains, space-separated */
+    char host_name[START_NAME];  /* DHCP option 12: its first label, in lower case, a valid DNS label; or "" */
 };
 
 enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768, CONFIG_REGISTRIES = 8192, CONFIG_BGP_PEERS = 8192 }; /* of those sockets' files */
-enum { START_NAME = 64, START_PATH = 256, START_ENDPOINT = 280, START_SETTINGS = 32768 };
 
 /* Addresses with all that belongs to them: as configured, and as leased. */
 enum { CONFIG_ROUTES = 8, CONFIG_ADDRS = 4, CONFIG_SERVERS = 4, CONFIG_INTERFACE = 16 };
@@ -145,6 +146,7 @@ enum { /* field tags */
     TAG_MTU,
     TAG_ROUTE, /* in the form of TAG_ADDRESS; its TAG_VIA follows */
     TAG_VIA,
+    TAG_HOST_NAME,
     TAG_STEP_FIRST = 64, /* and above: each setup step's own */
 };
 
