@@ -303,4 +303,4 @@ size: all
 clean:
 	rm -rf $(filter-out $(DEPS),$(wildcard $(BUILD)/*))
 help:
-	@sed -n 's/^    \(make.*\)/\1/p' docs/hacking.md
+	@sed -n 's/^    \(make.*\)/\1/p' docs/internals/hacking.md

@@ -1,7 +1,7 @@
 /*
  * The keys of keelson.yaml as one table (config_keys.c). A row is all there is to a key: it drives
  * the checking, the error message, the value's way to the processes, `keelson config keys` and
- * docs/configuration.md.
+ * docs/reference/configuration.md.
  *
  * Roles find a value under its path in role_env.settings. Process 1 parses nothing, so a value that
  * it needs itself is also kept in a member of struct config.

@@ -40,7 +40,7 @@ static int keys_main(int argc, char **argv)
 
 static int help_main(int argc, char **argv);
 
-/* The manual's docs/configuration.md and docs/keelson.1 name the same flags; a test compares them. */
+/* The manual's reference names the same flags; tests/golden/manual_test.py compares them. */
 static const struct command {
     const char *word, *second; /* second: "" when one word is all */
     int (*main)(int argc, char **argv); /* without the words themselves */

@@ -1,5 +1,5 @@
 # This machine's configuration. Every key has a default, and no key at all is a cluster of one node.
-# The keys are in docs/configuration.md of the manual (see keelson(1)).
+# The keys are in docs/reference/configuration.md of the manual (see keelson(1)).
 #
 # To join a cluster that there is already, as a worker:
 #

@@ -338,7 +338,7 @@ class Faults:
             pass
         else:
             raise AssertionError("it became Ready with a damaged log")
-        # An emulated boot may take long, or begin anew after a panic (see docs/hacking.md).
+        # An emulated boot may take long, or begin anew after a panic (see docs/internals/hacking.md).
         line = self.until(lambda: re.search(rf"[^\r\n]*{log}[^\r\n]*", self.node.console()[before:]), 90,
                           "the console names the file")
         print("# " + line.group(0)[:300])

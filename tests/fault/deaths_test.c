@@ -176,7 +176,7 @@ static const struct change {
     const char *subjects, *name;
     int (*give)(int state, struct err *err);
     int from, to;
-    enum { NOTHING, ISOLATION, CONNECTIONS, TRAFFIC } waived; /* see docs/network.md */
+    enum { NOTHING, ISOLATION, CONNECTIONS, TRAFFIC } waived; /* see docs/networking/pod-network.md */
 } changes[] = {
     {"pods", "a restart", node, 0, 0, NOTHING},
     {"pods", "a new pod", pod, 0, ON, NOTHING},

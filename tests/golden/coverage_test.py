@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of API coverage, docs/api.md: made from the facts table, the kinds' files and the
+"""The table of API coverage, docs/reference/api.md: made from the facts table, the kinds' files and the
 tests, and never by hand. Run as a test it compares; with --write it writes."""
 
 import json
@@ -111,11 +111,11 @@ def page(table):
 def main():
     text = page(list(rows()))
     if sys.argv[1:] == ["--write"]:
-        with open(os.path.join(TOP, "docs", "api.md"), "w", encoding="utf-8") as f:
+        with open(os.path.join(TOP, "docs", "reference", "api.md"), "w", encoding="utf-8") as f:
             f.write(text)
         return 0
-    same = read("docs", "api.md") == text
-    print("ok docs/api.md tells what there is" if same else "not ok docs/api.md tells what there is: run tests/golden/coverage_test.py --write")
+    same = read("docs", "reference", "api.md") == text
+    print("ok docs/reference/api.md tells what there is" if same else "not ok docs/reference/api.md tells what there is: run tests/golden/coverage_test.py --write")
     return 0 if same else 1
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The manual against the program. docs/configuration.md names every key that keelson.yaml may have and every flag, and no
+"""The manual against the program. docs/reference/configuration.md names every key that keelson.yaml may have and every flag, and no
 other, and what it shows as an example is taken. Its tables of keys are made of `keelson config keys`: --write renews
 them. A key stands in the first section whose example has its first word."""
 
@@ -28,7 +28,7 @@ class World:
         subprocess.run([KEELSON, "config", "new", "--name", "any", "--out", self.dir], check=True, stdout=subprocess.DEVNULL)
         with open(self.file) as f:
             self.pem = {m[1]: re.split(r"\s*\n\s*", m[0]) for m in re.finditer(r"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", f.read(), re.S)}
-        with open(os.path.join(TOP, "docs", "configuration.md"), encoding="utf-8") as f:
+        with open(os.path.join(TOP, "docs", "reference", "configuration.md"), encoding="utf-8") as f:
             self.page = f.read()
 
     def complaint(self, text):
@@ -80,7 +80,7 @@ def every_key_is_described(w):
     expect(len(known) > 30, f"the program names only {known}")
     shown = set().union(*(paths(yaml.safe_load(e)) for e in w.examples()))
     missing = [k for k in known if not any(re.fullmatch(re.escape(k).replace(r"\*", ".+"), s) for s in shown)]
-    expect(not missing, f"without an example in docs/configuration.md: {missing}")
+    expect(not missing, f"without an example in docs/reference/configuration.md: {missing}")
     expect(w.page == with_tables(w.page), "the tables are not the program's: run tests/golden/manual_test.py --write")
 
 
@@ -98,8 +98,8 @@ def every_flag_is_described(w):
 
 
 def every_role_is_described(w):
-    """In the table of docs/architecture.md; fronts after the first are one row's business."""
-    with open(os.path.join(TOP, "core", "main", "role.c")) as f, open(os.path.join(TOP, "docs", "architecture.md")) as page:
+    """In the table of docs/internals/architecture.md; fronts after the first are one row's business."""
+    with open(os.path.join(TOP, "core", "main", "role.c")) as f, open(os.path.join(TOP, "docs", "internals", "architecture.md")) as page:
         known, text = set(re.findall(r'(?:\.name = |FRONT\()"([a-z]+)"', f.read())), page.read()
     described = set(re.findall(r"^\| `([a-z]+)`.* \| .* \| .* \| .* \|$", text, re.M))
     expect(len(known) > 10 and described == known, f"not in the page: {sorted(known - described)}; not in the program: {sorted(described - known)}")
@@ -110,7 +110,7 @@ if __name__ == "__main__":
     try:
         if sys.argv[1:] == ["--write"]:
             world.page = with_tables(world.page)
-            with open(os.path.join(TOP, "docs", "configuration.md"), "w", encoding="utf-8") as out:
+            with open(os.path.join(TOP, "docs", "reference", "configuration.md"), "w", encoding="utf-8") as out:
                 out.write(world.page)
         sys.exit(steps.run([every_key_is_described, every_example_is_taken, every_flag_is_described, every_role_is_described], world))
     finally:

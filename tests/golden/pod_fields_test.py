@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/pod-fields.md is what the tests on real nodes say of themselves, and they leave no field out; --write renews it.
+"""docs/reference/pod-fields.md is what the tests on real nodes say of themselves, and they leave no field out; --write renews it.
 
 Within a test's function, a comment `Shows TYPE: FIELD...` or `Refuses TYPE: FIELD... (WHY)`; * is all others of the type."""
 import pathlib
@@ -10,7 +10,7 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests" / "lib"))
 import steps  # noqa: E402
 
-PAGE = TOP / "docs" / "pod-fields.md"
+PAGE = TOP / "docs" / "reference" / "pod-fields.md"
 TYPES = ("PodSpec", "Container", "PodSecurityContext", "SecurityContext", "Volume")
 HEAD = """# The fields of a pod
 
@@ -35,7 +35,7 @@ def claims() -> dict[tuple[str, str], str]:
                 verdict = "works" if claim[1] == "Shows" else f"refused: {claim[4]}"
                 for field in claim[3].split():
                     assert field in ("*", *fields_of(claim[2])), f"{name}: {claim[2]} has no {field}"
-                    found[claim[2], field] = f"{verdict} | [{name}](../tests/{name}) `{function}`"
+                    found[claim[2], field] = f"{verdict} | [{name}](../../tests/{name}) `{function}`"
     return found
 
 

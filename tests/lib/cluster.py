@@ -10,7 +10,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 IMAGES = os.path.join(TOP, "tests", "lib", "images")
 HOST = "10.0.2.2"  # the host, as QEMU's user network shows it to the guest
-os.environ.setdefault("SMP", "1")  # emulated guests with two processors panic now and then (docs/hacking.md)
+os.environ.setdefault("SMP", "1")  # emulated guests with two processors panic now and then (docs/internals/hacking.md)
 
 
 def free_port():

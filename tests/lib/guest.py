@@ -23,7 +23,7 @@ class Guest:
     def boot(self) -> None:
         self.node.config = "".join([*(f"  - {json.dumps(entry)}\n" for entry in self.registries),
                                     *(f"{key}: {json.dumps(value)}\n" for key, value in self.config.items())])
-        # In one thread, two processors do not meet the emulator's fault that docs/hacking.md tells of.
+        # In one thread, two processors do not meet the emulator's fault that docs/internals/hacking.md tells of.
         os.environ.update(SMP="2,sockets=2", NUMA="1", ACCEL="tcg,thread=single")
         self.node.up()
         self.apply(self.pod("inspector", **pods.INSPECTOR))

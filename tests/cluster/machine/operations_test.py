@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/operations.md on whole nodes: three control planes and a worker live through what the page is for, and are
+"""docs/operate/disaster-recovery.md on whole nodes: three control planes and a worker live through what the page is for, and are
 mended with the very commands that it gives. Needs root."""
 
 import os
@@ -19,7 +19,7 @@ class Page:
 
     def __init__(self):
         self.commands, heading = {}, None
-        with open(os.path.join(TOP, "docs", "operations.md")) as f:
+        with open(os.path.join(TOP, "docs", "operate", "disaster-recovery.md")) as f:
             for line in f:
                 if line.startswith("## "):
                     heading = line[3:].strip()
