@@ -132,6 +132,18 @@ static void net_members(void *ctx, const struct raft_members *members)
 {
     struct node *n = ctx;
     trace(n->sim, "node %d: %u members", n->number, members->count);
+    n->told_members = *members;
+}
+
+/* A real transport connects only the members that it was told of. */
+static void check_members_told(struct node *n)
+{
+    const struct raft_members *members = store_members(n->store);
+    bool same = n->told_members.count == members->count;
+    for (uint32_t i = 0; same && i < members->count; i++)
+        same = raft_members_find(&n->told_members, members->at[i].id) != NULL;
+    if (!same)
+        fail(n->sim, "node %d: its transport was not told of its %u members", n->number, members->count);
 }
 
 static const struct store_transport_ops net_ops = {net_send, net_members};
@@ -319,6 +331,7 @@ void node_open(struct node *n)
         .synchronous = true,
     };
     n->fatal = false;
+    n->told_members.count = 0;
     n->opened++;
     int rc = store_open(&o, &n->store, &err);
     if (rc) {
@@ -408,6 +421,8 @@ void node_turn(struct node *n)
         node_down(n, sim_disk_dead(n->disk) && chance(n->sim, 2)); /* or it was killed */
         return;
     }
+    if (!n->peers)
+        check_members_told(n);
     if (n->suspect && !store_damaged(n->store)) {
         trace(n->sim, "node %d: is whole again", n->number);
         n->suspect = false;

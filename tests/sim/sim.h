@@ -47,6 +47,7 @@ struct node {
     bool joins, fatal, fresh;
     bool full, flipped; /* its disk is almost full; a bit of it changed since it was last open */
     bool suspect; /* its disk may not hold all that it confirmed */
+    struct raft_members told_members; /* what its transport was told last */
     struct raft_hard promised; /* what was durable when it was last open */
     uint64_t persisted;
     int64_t told_revision; /* by its watch */
