@@ -4,6 +4,7 @@ BUILD ?= build
 DEPS ?= build/deps
 KERNEL ?= debian
 TIME ?= 60
+JOBS ?= $(shell image/cores)
 MAKEFLAGS += --no-builtin-rules
 export KEELSON_DEPS := $(abspath $(DEPS))
 .DEFAULT_GOAL := all
@@ -23,8 +24,9 @@ WHOLE := $(call find_c,tests/golden tests/fault,-name '*_test.c')
 FUZZ := $(call find_c,tests/fuzz,-name '*_fuzz.c')
 BENCH := $(call find_c,tests/bench,-name '*_bench.c')
 SIM := $(filter-out tests/sim/exhaustive.c,$(wildcard tests/sim/*.c)) tests/unit/store/sim_disk.c
-SCRIPTS = $(sort $(shell find $(wildcard $(1:%=tests/%)) /dev/null -type f -perm -u+x \
-    \( -name '*_test' -o -name '*_test.sh' -o -name '*_test.py' \)))
+executables = $(sort $(shell find $(wildcard $(1)) /dev/null -type f -perm -u+x \
+    \( -name '*_$(2)' -o -name '*_$(2).sh' -o -name '*_$(2).py' \)))
+SCRIPTS = $(call executables,$(1:%=tests/%),test)
 
 # ---- flags ----
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla \
@@ -66,7 +68,7 @@ LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
 LINK_sim = gcc -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lpthread -lm
 LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lcrypt -lm
 
-.PHONY: all image install deb run test check check-asan check-oom check-sim check-planes check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
+.PHONY: all image install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
     format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -74,11 +76,17 @@ all: $(BUILD)/keelson
 # Stamps are named by content, so that checkouts can share $(DEPS).
 sum = $(shell cat $(1) | sha256sum | cut -c1-12)
 LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/patches/* image/config/*.h image/config/arch/*)
+# What ships needs only the musl half, so `make run` does not build the other.
+MUSL_LIBRARIES := $(LIBRARIES)-musl
+LIBRARIES_ship := $(MUSL_LIBRARIES)
+make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS)
 deps: $(LIBRARIES)
-$(LIBRARIES):
+$(MUSL_LIBRARIES):
 	@mkdir -p $(DEPS)
-	+@flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS) fetch
-	+@flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS) build
+	+@test -e $(LIBRARIES) || { $(make_deps) fetch && $(make_deps) $(addprefix -o ,$(call third,glibc)) build; }
+	@touch $(addprefix -r ,$(wildcard $(LIBRARIES))) $@
+$(LIBRARIES): | $(MUSL_LIBRARIES)
+	+@$(make_deps) build
 	@touch $@
 
 # ---- generated sources; the version header is rewritten only when it changes ----
@@ -93,7 +101,7 @@ endif
 $(BUILD)/gen/layers.mk: core/LAYERS tests/lint/layers.awk
 	@mkdir -p $(@D) && awk -v out=make -f tests/lint/layers.awk core/LAYERS >$@
 
-$(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(LIBRARIES)
+$(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(MUSL_LIBRARIES)
 	@$< $(M)/include/asm >$@
 lint $(foreach f,ship asan fuzz sim,$(DIR_$(f))/obj/kernel-glue/abi/seccomp_profile.o): $(BUILD)/gen/syscall_names.h
 
@@ -113,10 +121,10 @@ $(DIR_$(1))/$(2).a: $(patsubst %.c,$(DIR_$(1))/obj/%.o,$(3)) $(4)
 	@rm -f $$@ && ar rcs $$@ $$^
 endef
 define flavour
-$(DIR_$(1))/obj/%.o: %.c $(LIBRARIES)
+$(DIR_$(1))/obj/%.o: %.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
-$(DIR_$(1))/obj/schema_tables.o: $(BUILD)/gen/schema_tables.c $(LIBRARIES)
+$(DIR_$(1))/obj/schema_tables.o: $(BUILD)/gen/schema_tables.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
 $(foreach f,$(FOLDERS),$(eval $(call archive,$(1),core_$(f),$(filter core/$(f)/%,$(CORE)),\
@@ -139,7 +147,7 @@ $(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(B
 	@test -z "$(SHIM)" || { gcc -nostdlib -static -no-pie -Wl,--gc-sections,-z,noseparate-code -s -o $@ \
 	    $(M)/lib/crt1.o $(M)/lib/crti.o $(filter %.o,$^) \
 	    $(call group,$(filter %.a,$^) $(M)/lib/libc.a $(LIBGCC)) $(M)/lib/crtn.o; }
-$(BUILD)/shim/%.o: %.c $(LIBRARIES)
+$(BUILD)/shim/%.o: %.c $(MUSL_LIBRARIES)
 	@echo "  CC      $(@:$(BUILD)/%=%)" && mkdir -p $(@D)
 	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) -Os -fno-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
 	    -MMD -MP -c $< -o $@
@@ -176,21 +184,26 @@ $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
 $(BUILD)/kernel-choice: FORCE
 	@echo $(KERNEL) | cmp -s - $@ || echo $(KERNEL) >$@
 
+# ---- building on all cores, with few lines ----
+# build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
+build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) -o $(MUSL_LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
+    $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) $(if $(2),kernel) $(1) $(2)
+
 # ---- on an ordinary Linux ----
 PREFIX ?= /usr/local
 SYSCONFDIR ?= /etc
 install:
 	@image/prerequisites build
-	@$(MAKE) --no-print-directory -s all
+	+@$(call build,all)
 	@image/install $(BUILD)/keelson $(DEPS) "$(DESTDIR)" $(PREFIX) $(SYSCONFDIR)
 deb:
 	@image/prerequisites build
-	@$(MAKE) --no-print-directory -s all
+	+@$(call build,all)
 	@image/mkdeb $(BUILD)/keelson $(DEPS) $(VERSION) $(BUILD)/keelson.deb
 
 run:
 	@image/prerequisites run
-	@$(MAKE) --no-print-directory image
+	+@$(call build,all,image)
 	@qemu/run
 
 # ---- tests ----
@@ -224,21 +237,33 @@ $(foreach t,$(FUZZ),$(eval $(BUILD)/libfuzzer/$(t:.c=): $(patsubst %.c,$(BUILD)/
 
 RUN := BUILD=$(BUILD) KEELSON=$(BUILD)/keelson ACCEL=tcg tests/lib/run
 UNIT_PROGS := $(call prog,$(UNIT))
-CHECK_PROGS := $(UNIT_PROGS) $(call prog,$(FUZZ)) $(call prog,$(WHOLE)) $(call prog,tests/sim/cluster_sim.c tests/sim/planes/planes_sim.c tests/sim/exhaustive.c)
+# The longest first.
+CHECK_PROGS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/cluster_sim.c tests/sim/exhaustive.c $(WHOLE)) \
+    $(UNIT_PROGS) $(call prog,$(FUZZ))
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
-	@$(RUN) -j 2 $^
+	@$(RUN) -j $(JOBS) $^
 check-asan: $(CHECK_PROGS)
-	@$(RUN) -j 2 $^
+	@$(RUN) -j $(JOBS) $^
 check: all $(CHECK_PROGS)
-	@$(RUN) -j 2 $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden)
+	@$(RUN) -j $(JOBS) $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden)
 test:
 	@image/prerequisites test
-	@$(MAKE) --no-print-directory all image $(BUILD)/deaths_test $(CHECK_PROGS) $(BUILD)/sim/cluster_sim
-	@$(RUN) -j 2 $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden sim) -j 4 $(call SCRIPTS,oci cluster) -j 2 $(call SCRIPTS,boot)
+	+@$(call build,test-programs,image)
+	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot docs) -j $$((2 * $(JOBS))) $(call SCRIPTS,cluster oci) \
+	    -j $(JOBS) $(LINTS) $(call SCRIPTS,sim golden) $(CHECK_PROGS)
+test-programs: all asan $(BUILD)/deaths_test $(CHECK_PROGS) $(BUILD)/sim/cluster_sim
+# ONLY: words of which a program's path must contain one.
+LONG = $(foreach p,$(call executables,tests,long),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim exhaustive)
+test-long:
+	@image/prerequisites test
+	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
+	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(BUILD)/deaths_test,image))
+	@$(RUN) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
-	@$(RUN) -j 2 $^
+	@$(RUN) -j $(JOBS) $^
 # Whole replicas in one process; optimised for many seeds, with the sanitizers among the tests.
 $(eval $(call program,tests/sim/cluster_sim.c,$(call obj,$(filter-out tests/sim/cluster_sim.c,$(SIM))) \
     $(below_asan)))
@@ -266,18 +291,17 @@ $(eval $(call program,tests/sim/exhaustive.c,$(below_asan)))
 $(BUILD)/sim/exhaustive: $(BUILD)/sim/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(call LINK_sim,$^)
 check-exhaustive: $(BUILD)/sim/exhaustive
-	@$< && $< timeouts=1 proposals=1 crashes=1 && $< timeouts=2 crashes=1 && \
-	    $< timeouts=2 damages=1
+	@BUILD=$(BUILD) tests/sim/exhaustive_long.sh
 soak: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim
 	@for s in $^; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
-check-mutants: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim $(BUILD)/sim/exhaustive
+check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)
 soak-power: image
 	@CUTS=$(or $(CUTS),200) SEED=$(SEED) BUILD=$(BUILD) tests/boot/cluster_test.py
 check-qemu: image $(BUILD)/deaths_test
-	@$(RUN) -j 2 $(call SCRIPTS,boot)
+	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot)
 lint: $(LIBRARIES)
-	@$(RUN) $(LINTS)
+	@$(RUN) -j $(JOBS) $(LINTS)
 
 fuzz: $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %/$(TARGET)_fuzz.c,$(FUZZ)))
 	@test -n "$<" || { echo "make fuzz TARGET=NAME [TIME=60]; targets:" $(notdir $(FUZZ:_fuzz.c=)) >&2; exit 2; }

@@ -1,0 +1,3 @@
+#!/bin/sh
+# The network drivers are killed at each netlink step of IPVS, IPIP and WireGuard.
+EXHAUSTIVE=1 exec tests/boot/network_test.py deaths

@@ -1,0 +1,3 @@
+#!/bin/sh
+# Every planted bug is found.
+exec tests/sim/mutants
