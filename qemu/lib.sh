@@ -6,6 +6,7 @@ KERNEL=${KERNEL:-$(cat "$build/kernel-choice" 2>/dev/null || echo debian)}
 PATH=$PATH:/usr/sbin:/sbin:$top/build/tools
 me=${0##*/}
 . "$top/qemu/net.sh"
+. "$top/qemu/hardware.sh"
 
 die() { echo "qemu/$me: $*" >&2; exit 1; }
 usage_error() { echo "qemu/$me: $* (see qemu/$me help)" >&2; exit 2; }
@@ -36,7 +37,7 @@ accelerator() {
 # guest_like ACCEL: the options that decide whether an accelerator works
 guest_like() {
     case $1 in kvm) cpu=host ;; *) cpu=max ;; esac
-    echo "-accel $1 -cpu $cpu -M q35 -smp ${SMP:-2} -nodefaults -display none"
+    echo "-accel $1 -cpu $cpu -M ${board:-q35} -smp ${SMP:-2} -nodefaults -display none"
 }
 
 port_free() { ! (ss -Htln "sport = :$1" 2>/dev/null | grep -q .); }
@@ -77,10 +78,14 @@ start_node() {
         mac=$(printf '52:54:00:4b:00:%02x' "$(number_of "$2")")
     fi
     [ "$POWER_LOSS" = 0 ] || start_disk "$node"
+    load_profile "$(profile_of "${HARDWARE:-virtio}" "$(number_of "$2")")" "$mac"
+    append=
+    [ "$has_uefi" = 1 ] || append="keelson.disk=PARTUUID=$(esp_guid "$node/disk.img")"
+    # Without a serial port console.log comes from a virtio console.
+    [ "$has_serial" = 1 ] || append="$append console=hvc0"
+    append="$append ${APPEND:-}"
     set -- $(guest_like "$accel") -name "keelson-$2" -m "$MEMORY" \
-        -drive "id=disk0,$(disk_of "$node"),format=raw,if=none,cache=writeback,discard=unmap" \
-        -device virtio-blk-pci,drive=disk0 -netdev "$net" \
-        -device "virtio-net-pci,netdev=net0,mac=$mac,romfile=" -device virtio-rng-pci \
+        -drive "id=disk0,$(disk_of "$node"),format=raw,if=none,$drive,discard=unmap" -netdev "$net" $devices \
         -qmp "unix:$node/qmp,server=on,wait=off" -pidfile "$node/pid"
     [ "${WATCHDOG:-1}" = 0 ] || set -- "$@" -device i6300esb -action watchdog=reset
     if [ "${NUMA:-0}" = 1 ]; then
@@ -94,21 +99,32 @@ start_node() {
         set -- "$@" -chardev "socket,id=tpm0,path=$node/tpm/socket" -tpmdev emulator,id=tpm0,chardev=tpm0 \
             -device tpm-crb,tpmdev=tpm0
     fi
-    if [ "$DIRECT" = 1 ]; then
+    if [ "$DIRECT" = 1 ] || [ "$has_uefi" = 0 ]; then
         set -- "$@" -kernel "$deps/kernel-$KERNEL/vmlinuz" -initrd "$build/initramfs.cpio.zst" \
-            -append "$(cat "$build/cmdline") ${APPEND:-}"
+            -append "$(cat "$build/cmdline") $append"
     else
         [ -e "$node/vars.fd" ] || cp /usr/share/OVMF/OVMF_VARS_4M.fd "$node/vars.fd"
         set -- "$@" -drive if=pflash,format=raw,unit=0,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd \
             -drive "if=pflash,format=raw,unit=1,file=$node/vars.fd"
+        [ "$append" = ' ' ] ||
+            set -- "$@" -smbios "type=11,value=io.systemd.stub.kernel-cmdline-extra=$(echo "$append" | sed 's/,/,,/g')"
     fi
     [ -z "${GDB:-}" ] || set -- "$@" -gdb "tcp:127.0.0.1:$GDB"
+    if [ "$has_serial" = 1 ]; then
+        set -- "$@" -serial chardev:serial0
+    else
+        set -- "$@" -device virtio-serial-pci,max_ports=1 -device virtconsole,chardev=serial0
+    fi
     serial="id=serial0,logfile=$node/console.log,logappend=on"
     if [ -n "${FOREGROUND:-}" ]; then
-        qemu-system-x86_64 "$@" -chardev "stdio,mux=off,signal=off,$serial" -serial chardev:serial0
+        qemu-system-x86_64 "$@" -chardev "stdio,mux=off,signal=off,$serial"
     else
         qemu-system-x86_64 "$@" -chardev "socket,path=$node/console,server=on,wait=off,$serial" \
-            -serial chardev:serial0 -daemonize </dev/null || die "QEMU did not start"
+            ${unplugged:+-S} -daemonize </dev/null || die "QEMU did not start"
+        if [ -n "$unplugged" ]; then
+            "$top/qemu/monitor" "$node/qmp" set_link "name=$unplugged" up=false >/dev/null
+            "$top/qemu/monitor" "$node/qmp" cont >/dev/null
+        fi
     fi
 }
 
@@ -142,6 +158,7 @@ prepare() {
         cat "$dir/node1/ports"
         echo "MEMORY=$MEMORY"
         echo "DIRECT=$DIRECT"
+        echo "HARDWARE=${hardware:-virtio}"
         echo "POWER_LOSS=${POWER_LOSS:-0}"
         echo "TPM=${TPM:-0}"
         echo "SEPARATE=${SEPARATE:-0}"

@@ -6,6 +6,8 @@ import socket
 import subprocess
 import time
 
+import isolation
+
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 IMAGES = os.path.join(TOP, "tests", "lib", "images")
@@ -51,6 +53,7 @@ def retry(fn, seconds, pause=0.5):
 class Cluster:
     def __init__(self, directory, memory=1024, disk="4G", nodes=1, control=1, options=()):
         """options: more words for `qemu/cluster up`."""
+        isolation.leave_network()
         self.dir = directory
         self.nodes = [f"node{i + 1}" for i in range(nodes)]
         self.options = ["--nodes", str(nodes), "--control", str(control), *options]
