@@ -1,85 +1,164 @@
 /* See console.h. */
 #include "init/console.h"
 
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "keelson_version.h"
 
-enum { SCREEN_BYTES = 4096, DRAW_DELAY_MS = 1000 };
+enum { DRAW_DELAY_MS = 1000, MONITOR_REFRESH_MS = 10000, SERIAL_REFRESH_MS = 60000 };
 
-struct screen {
-    char text[SCREEN_BYTES];
-    size_t n;
-};
+#define CLEAR_SCREEN "\033[H\033[J"
 
-static PRINTF_LIKE(2, 3) void put(struct screen *s, const char *fmt, ...)
+static PRINTF_LIKE(2, 3) void put(struct console *c, const char *fmt, ...)
 {
+    size_t room = sizeof c->screen - c->screen_bytes;
     va_list ap;
     va_start(ap, fmt);
-    int n = vsnprintf(s->text + s->n, sizeof s->text - s->n, fmt, ap);
+    int n = vsnprintf(c->screen + c->screen_bytes, room, fmt, ap);
     va_end(ap);
     if (n > 0)
-        s->n = s->n + (size_t)n < sizeof s->text ? s->n + (size_t)n : sizeof s->text - 1;
+        c->screen_bytes += (size_t)n < room ? (size_t)n : room - 1;
 }
 
-static void put_addresses(struct screen *s, const struct role_start *start)
+/* Messages can quote a file or a server, whose control characters must not reach a terminal. */
+static void put_message(struct console *c, const char *text)
+{
+    size_t at = c->screen_bytes;
+    put(c, "%s", text);
+    for (; at < c->screen_bytes; at++)
+        if ((unsigned char)c->screen[at] < ' ')
+            c->screen[at] = ' ';
+    put(c, "\r\n");
+}
+
+static void put_field(struct console *c, const char *label, const char *text)
+{
+    if (!text[0])
+        return;
+    put(c, "  %-10s  ", label);
+    put_message(c, text);
+}
+
+static void put_addresses(struct console *c, const struct role_start *start)
 {
     char text[NET_ADDR_TEXT];
-    put(s, "  addresses ");
+    put(c, "  addresses  ");
     for (size_t i = 0; i < start->net.addr_count; i++)
-        put(s, " %s", net_addr_format(&start->net.addrs[i], false, text));
-    put(s, "%s\r\n", start->net.addr_count ? "" : " none yet");
+        put(c, " %s", net_addr_format(&start->net.addrs[i], false, text));
+    put(c, "%s\r\n", start->net.addr_count ? "" : " none yet");
 }
 
-static void put_roles(struct screen *s, const struct console *c)
+static void put_processes(struct console *c)
 {
     for (int i = 1; i < ROLE__COUNT; i++) {
         const struct supervised *r = &c->sup->roles[i];
         bool spare = i >= ROLE_FRONT2 && i <= ROLE_FRONT4 && r->state == ROLE_HELD;
         if (r->state == ROLE_ABSENT || spare)
             continue;
-        put(s, "  %-8s  %-10s", role_get((enum role_id)i)->name, role_state_text(r->state));
+        put(c, "  %-10s  %-10s", role_get((enum role_id)i)->name, role_state_text(r->state));
         if (r->restarts)
-            put(s, "  restarts %llu", (unsigned long long)r->restarts);
-        put(s, "%s%s\r\n", r->status[0] ? "  " : "", r->status);
+            put(c, "  restarts %llu", (unsigned long long)r->restarts);
+        put(c, "%s", r->status[0] ? "  " : "");
+        put_message(c, r->status);
     }
+}
+
+static void render(struct console *c)
+{
+    const struct role_start *start = &c->sup->start;
+    c->screen_bytes = 0;
+    put(c, CLEAR_SCREEN "\r\nKeelson %s  %s\r\n", c->version, start->node_name);
+    put_addresses(c, start);
+    if (start->endpoint[0])
+        put(c, "  API         https://%s\r\n", start->endpoint);
+    else if (start->with_control)
+        put(c, "  API         port %u of these addresses\r\n", start->listen.port);
+    put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
+    put_processes(c);
+    for (int i = 0; i < NOTICE__COUNT; i++)
+        put_field(c, "NOTE", c->notices[i]);
+    put_field(c, "last error", c->error);
+}
+
+static bool is_monitor(const struct console_terminal *t)
+{
+    return cstr_eq(t->name, "tty1");
+}
+
+static bool is_open(const struct console *c, const char *name)
+{
+    for (size_t i = 0; i < c->terminal_count; i++)
+        if (cstr_eq(c->terminals[i].name, name))
+            return true;
+    return false;
+}
+
+static void open_new_terminals(struct console *c)
+{
+    static const char no_blanking_no_cursor[] = "\033[9;0]\033[?25l";
+    char names[TERMINALS_MAX][TERMINAL_NAME_BYTES];
+    size_t count = terminals_list(names);
+    for (size_t i = 0; i < count && c->terminal_count < TERMINALS_MAX; i++) {
+        int fd = is_open(c, names[i]) ? -1 : terminal_open(names[i]);
+        if (fd < 0)
+            continue;
+        struct console_terminal *t = &c->terminals[c->terminal_count++];
+        *t = (struct console_terminal){.fd = fd};
+        str_copy(t->name, sizeof t->name, str_of(names[i]));
+        if (is_monitor(t))
+            (void)!write(fd, no_blanking_no_cursor, sizeof no_blanking_no_cursor - 1);
+    }
+}
+
+/* Returns false if the terminal has hung up. */
+static bool send_screen(struct console *c, struct console_terminal *t, bool changed)
+{
+    int64_t now_ms = loop_now_ms(c->loop);
+    int64_t refresh_ms = is_monitor(t) ? MONITOR_REFRESH_MS : SERIAL_REFRESH_MS;
+    if (changed || now_ms - t->drawn_ms >= refresh_ms) {
+        t->sent_bytes = 0;
+        t->drawn_ms = now_ms;
+    }
+    if (t->sent_bytes == c->screen_bytes)
+        return true;
+    ssize_t n = write(t->fd, c->screen + t->sent_bytes, c->screen_bytes - t->sent_bytes);
+    if (n < 0)
+        return errno == EAGAIN; /* output is stopped: the next refresh tries again */
+    t->sent_bytes += (size_t)n;
+    if (t->sent_bytes < c->screen_bytes)
+        console_changed(c);
+    return true;
 }
 
 static void draw(void *ctx)
 {
     struct console *c = ctx;
-    const struct role_start *start = &c->sup->start;
-    struct screen s = {.n = 0};
-    put(&s, "\r\nKeelson %s  %s\r\n", c->version, start->node_name);
-    put_addresses(&s, start);
-    if (start->endpoint[0])
-        put(&s, "  API         https://%s\r\n", start->endpoint);
-    else
-        put(&s, "  API         port %u of these addresses\r\n", start->listen.port);
-    put(&s, "  CA          %s\r\n", c->fingerprint[0] ? c->fingerprint : "not known yet");
-    put_roles(&s, c);
-    if (c->notice[0])
-        put(&s, "  NOTE        %s\r\n", c->notice);
-    if (c->error[0])
-        put(&s, "  last error  %s\r\n", c->error);
-    uint64_t hash = str_hash(str_make(s.text, s.n));
-    if (hash == c->shown_hash || c->fd < 0)
-        return;
-    c->shown_hash = hash;
-    /* Cursor home and what is below cleared; a log of the serial line shows the screens one after
-     * the other. */
-    static const char clear[] = "\033[H\033[J";
-    if (write(c->fd, clear, sizeof clear - 1) < 0 || write(c->fd, s.text, s.n) < 0)
-        c->shown_hash = 0;
+    open_new_terminals(c);
+    render(c);
+    uint64_t hash = str_hash(str_make(c->screen, c->screen_bytes));
+    for (size_t i = c->terminal_count; i-- > 0;) {
+        if (send_screen(c, &c->terminals[i], hash != c->screen_hash))
+            continue;
+        close(c->terminals[i].fd); /* the next drawing opens it again */
+        c->terminals[i] = c->terminals[--c->terminal_count];
+    }
+    c->screen_hash = hash;
+    loop_timer_set(c->loop, &c->refresh, MONITOR_REFRESH_MS);
 }
 
-void console_init(struct console *c, struct loop *loop, const struct supervisor *sup, int fd)
+void console_init(struct console *c, struct loop *loop, const struct supervisor *sup)
 {
-    *c = (struct console){.loop = loop, .sup = sup, .fd = fd, .version = KEELSON_VERSION};
+    *c = (struct console){.loop = loop, .sup = sup, .version = KEELSON_VERSION};
+    open_new_terminals(c);
     loop_timer_init(&c->timer, draw, c);
-    loop_timer_set(loop, &c->timer, DRAW_DELAY_MS); /* also makes the loop's room for it */
+    loop_timer_init(&c->refresh, draw, c);
+    /* Setting both now reserves their slots in the loop. */
+    loop_timer_set(loop, &c->timer, DRAW_DELAY_MS);
+    loop_timer_set(loop, &c->refresh, MONITOR_REFRESH_MS);
 }
 
 void console_changed(struct console *c)
@@ -94,25 +173,26 @@ void console_error(struct console *c, const char *text)
     console_changed(c);
 }
 
-void console_notice(struct console *c, const char *text)
+void console_notice(struct console *c, enum console_subject subject, const char *text)
 {
-    str_copy(c->notice, sizeof c->notice, str_of(text));
+    ASSERT(subject < NOTICE__COUNT);
+    str_copy(c->notices[subject], sizeof c->notices[subject], str_of(text));
     console_changed(c);
 }
 
 void console_line(struct console *c, const char *fmt, ...)
 {
-    char text[256];
+    char text[CONSOLE_MESSAGE_BYTES];
     va_list ap;
     va_start(ap, fmt);
     int n = vsnprintf(text, sizeof text - 2, fmt, ap);
     va_end(ap);
-    if (n < 0 || c->fd < 0)
+    if (n < 0)
         return;
     if (n > (int)sizeof text - 3)
         n = (int)sizeof text - 3;
     text[n++] = '\r';
     text[n++] = '\n';
-    ssize_t ignored = write(c->fd, text, (size_t)n);
-    (void)ignored;
+    for (size_t i = 0; i < c->terminal_count; i++)
+        (void)!write(c->terminals[i].fd, text, (size_t)n);
 }

@@ -1,28 +1,60 @@
 /*
- * The screen of the machine's console: who this is, where it is reached, how its roles are. Drawn
- * again when something changed, at most once a second. Never waits for the terminal: what does not
- * fit its buffer is lost, and the next drawing shows it.
+ * The status screen: node name, addresses, API endpoint, processes, notices and the last error.
+ * It appears on the monitor and on every serial console, and is redrawn at most once a second when
+ * something has changed. It is also redrawn periodically, because kernel messages scroll it away
+ * and a serial cable can be plugged in at any time.
+ *
+ * Never waits for a terminal: what does not fit its buffer is sent a second later.
  */
 #ifndef INIT_CONSOLE_H
 #define INIT_CONSOLE_H
 
 #include "init/supervisor.h"
+#include "kernel-glue/boot/terminals.h"
+
+/* Each subject has at most one notice. They are shown in this order. */
+enum console_subject {
+    NOTICE_DISK,
+    NOTICE_CONFIG,
+    NOTICE_IDENTITY,
+    NOTICE_RESTORE,
+    NOTICE_HOST_PATHS,
+    NOTICE_NETWORK,
+    NOTICE_TIME,
+    NOTICE_DRIVERS,
+    NOTICE__COUNT,
+};
+
+enum { CONSOLE_MESSAGE_BYTES = 640, CONSOLE_SCREEN_BYTES = 12288 };
+
+struct console_terminal {
+    char name[TERMINAL_NAME_BYTES];
+    int fd;
+    size_t sent_bytes; /* of the current screen */
+    int64_t drawn_ms;
+};
 
 struct console {
     struct loop *loop;
     const struct supervisor *sup;
-    int fd; /* -1: no console */
-    struct loop_timer timer;
-    char version[64], fingerprint[48], error[192], notice[192];
-    uint64_t shown_hash;
+    struct console_terminal terminals[TERMINALS_MAX];
+    size_t terminal_count;
+    struct loop_timer timer, refresh;
+    char version[64], fingerprint[48];
+    char error[CONSOLE_MESSAGE_BYTES], notices[NOTICE__COUNT][CONSOLE_MESSAGE_BYTES];
+    char screen[CONSOLE_SCREEN_BYTES];
+    size_t screen_bytes;
+    uint64_t screen_hash;
 };
 
-void console_init(struct console *c, struct loop *loop, const struct supervisor *sup, int fd);
+void console_init(struct console *c, struct loop *loop, const struct supervisor *sup);
 /* Something that is shown has changed. */
 void console_changed(struct console *c);
-void console_error(struct console *c, const char *text);  /* the last error */
-void console_notice(struct console *c, const char *text); /* stays until replaced: no disk, bad configuration */
-/* A plain line, at once: boot and shutdown. */
+/* Replaces the last error; "" clears it. */
+void console_error(struct console *c, const char *text);
+/* Replaces the notice of one subject, which stays on the screen; "" clears it. */
+void console_notice(struct console *c, enum console_subject subject, const char *text);
+/* Prints a line at once, for boot and shutdown. */
 void console_line(struct console *c, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 #endif

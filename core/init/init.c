@@ -294,7 +294,7 @@ _Noreturn void init_main(void)
         log_err("%s", err.text);
         power_off(true);
     }
-    console_init(&i->console, i->loop, &i->sup, early_open_console());
+    console_init(&i->console, i->loop, &i->sup);
     i->times.console = &i->console;
     console_line(&i->console, "Keelson %s", i->console.version);
     boot_times_reached(&i->times, BOOT_MOUNTED);

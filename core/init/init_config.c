@@ -21,9 +21,9 @@ static void bind_etcd(struct init *i, const struct net_addr *at)
  */
 static void config_wrong(struct init *i, const char *message)
 {
-    if (!cstr_eq(i->console.notice, message)) {
+    if (!cstr_eq(i->console.notices[NOTICE_CONFIG], message)) {
         log_err("%s", message);
-        console_notice(&i->console, message);
+        console_notice(&i->console, NOTICE_CONFIG, message);
         console_error(
             &i->console,
             "nothing starts before keelson.yaml is right: correct it, it is read again every 5 s");
@@ -40,8 +40,8 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         config_wrong(i, rc < 0 ? message : "keelson.yaml: malformed result");
         return;
     }
-    if (i->console.notice[0]) {
-        console_notice(&i->console, "");
+    if (i->console.notices[NOTICE_CONFIG][0]) {
+        console_notice(&i->console, NOTICE_CONFIG, "");
         console_error(&i->console, "");
     }
     if (result)

@@ -20,7 +20,7 @@ static void restored(void *ctx, int rc, const char *message)
     log_err("%s", text);
     console_error(&i->console, text);
     console_notice(
-        &i->console,
+        &i->console, NOTICE_RESTORE,
         "no cluster runs before the backup is restored: correct keelson.yaml and start again");
 }
 

@@ -50,7 +50,7 @@ static void state_mounted(void *ctx, int rc, const char *message, struct imsg_in
         snprintf(text, sizeof text,
                  "NO STATE DISK: all is kept in memory and lost at the next boot (%s)", message);
         log_err("%s", text);
-        console_notice(&i->console, text);
+        console_notice(&i->console, NOTICE_DISK, text);
         if (disks_mount_memory(INIT_STATE_DIR, &err) < 0) {
             log_err("%s", err.text);
             console_error(&i->console, err.text);

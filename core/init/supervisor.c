@@ -37,7 +37,7 @@ static void happen(struct supervised *r, enum event event);
 const char *role_state_text(enum role_state state)
 {
     static const char *const text[] = {
-        [ROLE_ABSENT] = "absent",     [ROLE_HELD] = "held",         [ROLE_STARTING] = "starting",
+        [ROLE_ABSENT] = "absent",     [ROLE_HELD] = "waiting",      [ROLE_STARTING] = "starting",
         [ROLE_RUNNING] = "running",   [ROLE_WAITING] = "restarting", [ROLE_STOPPING] = "stopping",
         [ROLE_STOPPED] = "stopped",
     };

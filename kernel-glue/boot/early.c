@@ -162,8 +162,3 @@ int early_open_kmsg(void)
 {
     return open("/dev/kmsg", O_WRONLY | O_CLOEXEC);
 }
-
-int early_open_console(void)
-{
-    return open("/dev/console", O_WRONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
-}

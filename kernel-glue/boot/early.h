@@ -34,7 +34,5 @@ bool early_cmdline(const char *key, char *value, size_t size);
 
 /* For descriptor 2 of every role: the kernel's message buffer; -1 when there is none. */
 int early_open_kmsg(void);
-/* The console, never waiting for it; -1 when there is none. */
-int early_open_console(void);
 
 #endif
