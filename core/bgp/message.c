@@ -143,7 +143,7 @@ const char *bgp_error_text(unsigned error)
     case BGP_BAD_IDENTIFIER:
         return "unacceptable router id";
     case BGP_BAD_HOLD_TIME:
-        return "unacceptable hold time: see bgp.hold_seconds";
+        return "unacceptable hold time: see bgp.hold_time_seconds";
     default:
         return by_code[error >> 8 <= BGP_CEASE >> 8 ? error >> 8 : 0];
     }

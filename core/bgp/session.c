@@ -110,7 +110,7 @@ static void tell(struct connection *c, const struct bgp_route *route, bool there
 {
     const enum bgp_family family = family_of(&route->to.addr);
     if (c->state != ESTABLISHED || !(c->ours.families & family) ||
-        (route->of_pods && !json_path_bool(c->session->peer, "pods", true)))
+        (route->of_pods && !json_path_bool(c->session->peer, "advertise_pod_cidr", true)))
         return;
     if (there)
         bgp_write_route(output(c), &route->to, &c->next_hops[family], &c->path);
@@ -257,8 +257,9 @@ static void introduce(struct connection *c, const struct net_addr *local)
     c->ours = (struct bgp_open){
         .as = c->path.as,
         .identifier = octets_get32(primary->ip + (primary->family == 6 ? 12 : 0)),
-        .hold_s = (uint16_t)json_path_i64(c->session->env->settings, "bgp.hold_seconds", 0),
-        .restart_s = (uint16_t)json_path_i64(c->session->env->settings, "bgp.restart_seconds", 0),
+        .hold_s = (uint16_t)json_path_i64(c->session->env->settings, "bgp.hold_time_seconds", 0),
+        .restart_s =
+            (uint16_t)json_path_i64(c->session->env->settings, "bgp.restart_time_seconds", 0),
         .restarted = !c->session->was_established,
         .families = family_of(local),
     };

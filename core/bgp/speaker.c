@@ -141,8 +141,8 @@ int bgp_speaker_demand(struct role_env *env, struct route_feed **ret_feed, struc
 {
     struct route_feed *feed = NULL;
     int rc = json_path(env->settings, "bgp.as") ? route_feed_new(env->loop, &feed) : 0;
-    for (const struct json *j = json_first(json_path(env->settings, "bgp.ranges")); j && rc == 0;
-         j = j->next)
+    for (const struct json *j = json_first(json_path(env->settings, "bgp.advertised_cidrs"));
+         j && rc == 0; j = j->next)
         rc = route_feed_add(feed, ROUTE_FEED_SERVICE, json_str(j));
     if (rc < 0) {
         route_feed_free(feed);

@@ -6,8 +6,8 @@
 
 #include "config/config_keys.h"
 
-#define QUOTA_DEFAULT_LEAST (64 * 1024 * 1024u)
-#define QUOTA_DEFAULT_MOST  (8ull * 1024 * 1024 * 1024)
+#define QUOTA_DEFAULT_MIN (64 * 1024 * 1024u)
+#define QUOTA_DEFAULT_MAX (8ull * 1024 * 1024 * 1024)
 
 void config_default(struct config *c)
 {
@@ -36,9 +36,9 @@ static uint64_t config_quota(const struct config *c)
     uint64_t part = pages > 0 && page > 0 ? (uint64_t)pages * (uint64_t)page / 8 : 0;
     if (c->quota_bytes)
         return c->quota_bytes;
-    return part < QUOTA_DEFAULT_LEAST  ? QUOTA_DEFAULT_LEAST
-           : part > QUOTA_DEFAULT_MOST ? QUOTA_DEFAULT_MOST
-                                       : part;
+    return part < QUOTA_DEFAULT_MIN   ? QUOTA_DEFAULT_MIN
+           : part > QUOTA_DEFAULT_MAX ? QUOTA_DEFAULT_MAX
+                                      : part;
 }
 
 void config_apply(const struct config *c, struct role_start *start)
@@ -71,15 +71,35 @@ int config_settings(struct arena *a, const char *text, const struct json **ret_s
     return rc;
 }
 
+/* The key's path in earlier releases, which also differs when an enclosing key was renamed. */
+static void former_path(const struct config_key *k, struct buf *out)
+{
+    for (const char *part = k->path; *part;) {
+        size_t n = strcspn(part, ".["), end = (size_t)(part - k->path) + n;
+        const struct config_key *row = config_keys;
+        while (row->path && !str_is(str_make(k->path, end), row->path))
+            row++;
+        size_t separator = strspn(part + n, ".[]");
+        struct str name = row->former ? str_of(row->former) : str_make(part, n);
+        buf_printf(out, STR_FMT "%.*s", STR_ARG(name), (int)separator, part + n);
+        part += n + separator;
+    }
+}
+
 void config_print_keys(FILE *out)
 {
     for (const struct config_key *k = config_keys; k->path; k++) {
-        if (!k->meaning)
+        if (!k->description)
             continue;
-        fprintf(out, "%s\n    %s\n", k->path, k->meaning);
+        fprintf(out, "%s\n    %s\n", k->path, k->description);
         if (k->preset)
             fprintf(out, "    default: `%s`\n", k->preset);
-        else if (k->otherwise)
-            fprintf(out, "    default: %s\n", k->otherwise);
+        else if (k->default_text)
+            fprintf(out, "    default: %s\n", k->default_text);
+        CLEANUP_BUF struct buf former;
+        buf_init(&former, CONFIG_FILE_MOST);
+        former_path(k, &former);
+        if (!str_is(buf_str(&former), k->path))
+            fprintf(out, "    formerly: `" STR_FMT "`\n", STR_ARG(buf_str(&former)));
     }
 }

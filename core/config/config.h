@@ -1,6 +1,6 @@
 /*
- * keelson.yaml: how a machine is told what it is. Every key has a default; no file at all is a
- * working single node. The keys are the table of config_keys.h.
+ * The node configuration file, keelson.yaml. Every key has a default; without a file the node is a
+ * single-node cluster. The keys are the table of config_keys.h.
  */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
@@ -12,7 +12,7 @@
 
 enum { CONFIG_FILE_MOST = 256 * 1024, CONFIG_CA = 16384 };
 
-/* What the supervisor needs itself, and what it hands on unread. */
+/* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
     char name[START_NAME]; /* or "" */
     char endpoint[START_ENDPOINT];
@@ -32,14 +32,14 @@ struct config {
 };
 
 void config_default(struct config *c);
-/* The virtual address is where clients outside reach the API, unless something else is. */
+/* Defaults the endpoint to the virtual IP, if there is one. */
 void config_virtual_endpoint(struct role_start *start);
 /* Sets all of start that the configuration decides. Allocates nothing. */
 void config_apply(const struct config *c, struct role_start *start);
 /* role_start.settings as a tree in the arena, with the presets of keys that are not given. */
 int config_settings(struct arena *a, const char *text, const struct json **ret_settings,
                     struct err *err) MUST_CHECK;
-/* Every key with its meaning and default, for people. */
+/* Prints every key with its description, default and former name. */
 void config_print_keys(FILE *out);
 /* file: its name, for messages: "keelson.yaml: line 3, column 5: ...". On failure *ret_config is
  * unchanged. */
@@ -66,8 +66,13 @@ const char *config_join_expected(enum config_join_part part);
 bool config_join_set(struct start_join *join, char token[JOIN_TOKEN], enum config_join_part part,
                      struct str text);
 
+/* The values of an enumerated key or flag, in canonical case. */
+#define CONFIG_CHOICES(...) ((const char *const[]){__VA_ARGS__, NULL})
+/* The element of choices that equals text in any letter case, or NULL. */
+const char *config_choice(const char *const *choices, struct str text);
+
 bool config_endpoint_ok(struct str text); /* HOST:PORT */
-/* An address of this machine alone, with a port, for etcd's API. */
+/* A loopback address with a port, for the etcd API. */
 bool config_etcd_ok(struct str text, struct net_addr *ret_addr);
 bool config_name_ok(struct str name); /* a DNS label (RFC 1123), lower case */
 /* `keelson config new`: the CA, keelson.yaml in DIR or in a disk image, DIR/admin.kubeconfig. Exit

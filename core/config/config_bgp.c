@@ -26,9 +26,9 @@ const char *config_check_routers(struct config_value *v)
         if (net_addr_parse(json_path_str(j, "address"), false, &a) < 0 ||
             (a.family == 6 && net_addr_is_local(&a))) {
             v->json = json_get(j, "address");
-            return "the router's address; of IPv6 one that is not link-local";
+            return "the peer's IP address, not an IPv6 link-local one";
         }
-    return config_repeats(v, "address") ? "each router once" : NULL;
+    return config_repeats(v, "address") ? "each peer only once" : NULL;
 }
 
 const char *config_check_bgp(struct config_value *v)

@@ -29,6 +29,13 @@ bool config_repeats(struct config_value *v, const char *member)
     return false;
 }
 
+const char *config_choice(const char *const *choices, struct str text)
+{
+    while (*choices && !str_eq_nocase(str_of(*choices), text))
+        choices++;
+    return *choices;
+}
+
 bool config_name_ok(struct str name)
 {
     return name.n > 0 && name.n < START_NAME && !names_dns1123_label(name);
@@ -88,19 +95,19 @@ static const char *check_ca(const char *pem, const char **ret_key)
     struct err err = {0};
     *ret_key = "ca.cert";
     if (cert_parse(str_of(pem), &info, &err) < 0)
-        return "a certificate that can be read (PEM, whole and unchanged)";
+        return "a valid PEM certificate";
     if (!info.is_ca)
-        return "a CA's certificate: this one may sign no others";
+        return "a CA certificate: this one lacks CA:TRUE in its basic constraints";
     *ret_key = "ca.key";
     struct str rest = str_of(pem);
     struct pem_block block;
     while (!key && pem_next(&rest, &block, &err) == 0)
         if (str_ends(block.label, STR("PRIVATE KEY")) &&
             crypto_key_parse(block.text, &key, &err) < 0)
-            return "a P-256 private key that is not encrypted";
+            return "an unencrypted P-256 private key";
     bool fits = key && cert_is_of_key(str_of(pem), key);
     crypto_key_free(key);
-    return fits ? NULL : "the private key that the certificate is of";
+    return fits ? NULL : "the private key that matches the certificate";
 }
 
 /* ---- registries ---- */
@@ -156,19 +163,40 @@ const char *config_check_threshold(struct config_value *v)
         return NULL;
     if (quantity_parse(str_make(text.p, text.n - percent), &q, NULL) < 0 || q.nano < 0 ||
         (percent && quantity_milli(&q) >= 100 * 1000))
-        return "an amount like 500Mi, or a percentage below 100 like 10%";
+        return "a quantity like 500Mi, or a percentage below 100 like 10%";
     return NULL;
 }
 
 const char *config_check_image_gc(struct config_value *v)
 {
-    if (json_path_i64(v->json, "low_percent", 0) < json_path_i64(v->json, "high_percent", 0))
+    if (json_path_i64(v->json, "low_threshold_percent", 0) <
+        json_path_i64(v->json, "high_threshold_percent", 0))
         return NULL;
-    return config_blame(v, "low_percent", "less than high_percent");
+    return config_blame(v, "low_threshold_percent", "less than high_threshold_percent");
+}
+
+static void canonicalize(struct json *value, const char *const *choices)
+{
+    const char *canonical = config_choice(choices, json_str(value));
+    if (canonical)
+        value->string = str_of(canonical);
+}
+
+static void canonicalize_stages(const struct json *policy_or_rule)
+{
+    for (struct json *s = json_first(json_get(policy_or_rule, "omitStages")); s; s = s->next)
+        canonicalize(
+            s, CONFIG_CHOICES("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic"));
 }
 
 const char *config_check_audit(struct config_value *v)
 {
+    canonicalize_stages(v->json);
+    for (struct json *rule = json_first(json_get(v->json, "rules")); rule; rule = rule->next) {
+        canonicalize(json_get(rule, "level"),
+                     CONFIG_CHOICES("None", "Metadata", "Request", "RequestResponse"));
+        canonicalize_stages(rule);
+    }
     struct audit_policy *policy = NULL;
     int rc = audit_policy_new(v->json, &policy, &v->scratch);
     audit_policy_free(policy);
@@ -218,7 +246,7 @@ const char *config_check_etcd(struct config_value *v)
         return "both cert and key, or neither";
     for (const struct json *e = json_first(json_get(v->json, "endpoints")); e; e = e->next)
         if (str_starts(json_str(e), STR("https:")) && json_absent(json_get(v->json, "ca")))
-            return "ca, which the certificates of https endpoints are checked with";
+            return "ca, which is required to verify https endpoints";
     return NULL;
 }
 
@@ -228,23 +256,25 @@ const char *config_check_whole(struct config_value *v)
 {
     const struct config *c = v->config;
     if (c->datastore[0] && c->etcd_listen.family)
-        return config_blame(v, "store",
-                            "either etcd_listen, which serves the store of this machine, or etcd, "
-                            "which takes its place");
+        return config_blame(
+            v, "store",
+            "either etcd_listen (built-in datastore) or etcd (external datastore), not both");
     if (c->join.role && c->ca_pem[0])
-        return config_blame(v, "ca",
-                            "no ca: beside join:, since a cluster that is joined has its own");
+        return config_blame(
+            v, "ca", "either ca or join, not both: a joining node uses the CA of its cluster");
     if (c->join.role && c->restore[0])
         return config_blame(
-            v, "restore", "no restore: beside join:, since a cluster that is joined has its state");
+            v, "restore",
+            "either restore or join, not both: a joining node gets its state from the cluster");
     if (c->datastore[0] && c->join.role == JOIN_CONTROL_PLANE)
         return config_blame(
             v, "join",
-            "no join: of a control-plane node beside store.etcd: a node that shares an etcd "
-            "cluster has the same endpoints and ca:, and joins nothing");
+            "either a control-plane join or store.etcd, not both: control plane nodes that share "
+            "an external etcd need only the same endpoints and ca");
     if (c->datastore[0] && c->restore[0])
-        return config_blame(v, "restore",
-                            "no restore: beside store.etcd, whose state is kept there");
+        return config_blame(
+            v, "restore",
+            "either restore or store.etcd, not both: restore an external etcd with its own tools");
     const char *key = NULL, *expected = c->ca_pem[0] ? check_ca(c->ca_pem, &key) : NULL;
     return expected ? config_blame(v, key, expected) : NULL;
 }

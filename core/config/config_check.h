@@ -1,5 +1,5 @@
-/* What the rows of config_keys.c name as `ok` and `check`: rules that a type and bounds cannot
- * express. Those called "take" also fill struct config. */
+/* Validators for the `ok` and `check` columns of config_keys.c: rules that a type and bounds cannot
+ * express. The config_take_* functions also fill struct config. */
 #ifndef CONFIG_CONFIG_CHECK_H
 #define CONFIG_CONFIG_CHECK_H
 
@@ -10,7 +10,7 @@ const char *config_blame(struct config_value *v, const char *path, const char *e
 /* For the check of a list: do two elements have the same `member`? The second is then blamed. */
 bool config_repeats(struct config_value *v, const char *member);
 
-/* Could a machine on a network be reached at this address? */
+/* Whether this is a routable unicast address outside the pod and Service CIDRs. */
 bool config_host_address_ok(const struct net_addr *a);
 /* PEM text with at least one certificate that can be read, and no others. */
 bool config_certificates_ok(struct str pem);
@@ -20,7 +20,6 @@ bool config_announced_range_ok(struct str text);
 bool config_server_ok(struct str text); /* IP or IP:PORT */
 bool config_forwarded_domain_ok(struct str text);
 bool config_name_pattern_ok(struct str text);
-bool config_tunnel_ok(struct str text);
 bool config_interface_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);

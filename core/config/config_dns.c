@@ -30,7 +30,7 @@ bool config_name_pattern_ok(struct str text)
 
 const char *config_check_forward(struct config_value *v)
 {
-    return config_repeats(v, "domain") ? "each domain once" : NULL;
+    return config_repeats(v, "domain") ? "each domain only once" : NULL;
 }
 
 const char *config_check_rewrite(struct config_value *v)

@@ -1,4 +1,4 @@
-/* The parts of join:, checked alike whether keelson.yaml or a flag gives them. See config.h. */
+/* Validates the join settings, from keelson.yaml or from flags. See config.h. */
 #include "config/config.h"
 
 #include "config/config_check.h"
@@ -67,9 +67,9 @@ bool config_join_set(struct start_join *join, char token[JOIN_TOKEN], enum confi
     case CONFIG_JOIN_ROLE:
         break;
     }
-    join->role = str_is(text, "worker")          ? JOIN_WORKER
-                 : str_is(text, "control-plane") ? JOIN_CONTROL_PLANE
-                                                 : JOIN_NONE;
+    join->role = str_eq_nocase(text, STR("worker"))          ? JOIN_WORKER
+                 : str_eq_nocase(text, STR("control-plane")) ? JOIN_CONTROL_PLANE
+                                                             : JOIN_NONE;
     return join->role != JOIN_NONE;
 }
 

@@ -1,10 +1,10 @@
 /*
- * The keys of keelson.yaml as one table (config_keys.c). A row is all there is to a key: it drives
- * the checking, the error message, the value's way to the processes, `keelson config keys` and
- * docs/reference/configuration.md.
+ * The schema of keelson.yaml, as one table (config_keys.c). A key's row drives its validation, its
+ * error message, its delivery to the roles, `keelson config keys` and the configuration reference.
  *
- * Roles find a value under its path in role_env.settings. Process 1 parses nothing, so a value that
- * it needs itself is also kept in a member of struct config.
+ * Roles read a value by its path in role_env.settings, always under the key's current name and with
+ * enumerated values in canonical case. PID 1 parses nothing, so a value that it needs itself is
+ * also stored in a member of struct config.
  */
 #ifndef CONFIG_CONFIG_KEYS_H
 #define CONFIG_CONFIG_KEYS_H
@@ -22,36 +22,35 @@ enum config_type {
     CONFIG_BYTES,   /* 512Mi; roles see an integer; kept as uint64_t */
     CONFIG_IP,      /* kept as struct net_addr */
     CONFIG_IP_PORT, /* likewise */
-    CONFIG_ANY,     /* `check` alone judges it */
+    CONFIG_ANY,     /* validated only by `check` */
 };
 
-/* What a row's `check` is given. */
+/* The argument of a row's `check`. */
 struct config_value {
-    const struct json *json; /* a check that objects may point this at the part that is to blame */
-    struct config *config;   /* as far as it is read */
+    const struct json *json; /* a failing check may point this at the offending part */
+    struct config *config;   /* as parsed so far */
     struct arena *arena;     /* of the tree */
-    struct err scratch;      /* room for a message that is put together */
+    struct err scratch;      /* buffer for a formatted message */
 };
 
 struct config_key {
     const char *path; /* "" is the whole file */
     enum config_type type;
-    bool required; /* wherever the object around it is given */
-    int64_t least,
-        most; /* of a number, a text's bytes, or the count of a list or map; most 0: any */
-    bool (*ok)(struct str text); /* judges a text, or each name of a map */
-    const char
-        *expected; /* what the user is told when one of the above fails; NULL: made from the type */
-    /* Runs when all within the value is right. NULL, or the words that follow "expected". */
+    const char *former; /* the last path component in earlier releases; still accepted */
+    bool required;      /* if the enclosing object is present */
+    int64_t min, max;   /* of a number, a text's bytes, or a list's or map's size; max 0: none */
+    const char *const *choices;  /* a text's enumerated values (CONFIG_CHOICES) */
+    bool (*ok)(struct str text); /* validates a text, or each name of a map */
+    const char *expected; /* the message when one of the above fails; NULL: derived from the row */
+    /* Runs once all parts of the value are valid. Returns NULL, or the text after "expected". */
     const char *(*check)(struct config_value *v);
 
     size_t offset, size; /* its member of struct config, an object or list as JSON; size 0: none */
     enum role_socket secret; /* not 0: the member reaches only the roles that have this socket */
 
-    const char
-        *preset; /* JSON that roles see when the key is not given; not within lists and maps */
-    const char *otherwise; /* for the manual: the default in words, where there is no preset */
-    const char *meaning;   /* for the manual; NULL for a row that the rows around it describe */
+    const char *preset; /* JSON that roles see when the key is absent; not in lists and maps */
+    const char *default_text; /* the default in words, where there is no preset */
+    const char *description;  /* NULL for a row that its parent or children describe */
 };
 
 extern const struct config_key config_keys[]; /* ends with a row without a path */

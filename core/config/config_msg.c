@@ -1,4 +1,4 @@
-/* A configuration on its way from the confined child that parses it to the supervisor. See
+/* Serializes a configuration, from the sandboxed child that parses it to the supervisor. See
  * config.h. */
 #include "base/field.h"
 #include "config/config_keys.h"
@@ -52,7 +52,7 @@ static bool get_kept(const struct config_key *k, struct str bytes, void *member)
     case CONFIG_INTEGER:
     case CONFIG_BYTES:
         *(uint64_t *)member = field_u64(bytes);
-        return bytes.n == 8 && (!k->most || *(uint64_t *)member <= (uint64_t)k->most);
+        return bytes.n == 8 && (!k->max || *(uint64_t *)member <= (uint64_t)k->max);
     case CONFIG_IP:
     case CONFIG_IP_PORT:
         return start_msg_get_addr(bytes, member);

@@ -46,13 +46,11 @@ static const char *check_addresses(const struct config_network *n)
         const struct net_addr *a = &n->addrs[i];
         unsigned prefix = n->prefix_lens[i];
         if (!config_host_address_ok(a))
-            return "addresses that a machine can be reached at: none of loopback, link-local, "
-                   "multicast, pods "
-                   "(10.244.0.0/16) or Services (10.96.0.0/12)";
+            return "routable unicast addresses: not loopback, link-local or multicast, and outside "
+                   "the CIDRs of pods (10.244.0.0/16) and Services (10.96.0.0/12)";
         if (a->family == 4 && prefix < 31 &&
             (host_bits_are(a, prefix, false) || host_bits_are(a, prefix, true)))
-            return "a machine's own address, like 192.0.2.10/24: this is the network's or its "
-                   "broadcast address";
+            return "a host address like 192.0.2.10/24, not the network or broadcast address";
         if (!prefix)
             return "a prefix length above 0";
     }
@@ -64,13 +62,13 @@ static const char *check_virtual(const struct config_network *n)
     const struct net_addr *v = &n->virtual_addr;
     bool near = !n->addr_count;
     if (!config_host_address_ok(v))
-        return "an address that machines can be reached at";
+        return "a routable unicast address";
     for (size_t i = 0; i < n->addr_count; i++) {
         if (net_addr_same_ip(&n->addrs[i], v))
-            return "an address that is no machine's own";
+            return "an unused address, not this node's own";
         near |= same_network(&n->addrs[i], v, n->prefix_lens[i]);
     }
-    return near ? NULL : "an address in the network of one of addresses";
+    return near ? NULL : "an address in a subnet of network.addresses";
 }
 
 static const char *check_gateway(const struct config_network *n)
@@ -78,12 +76,12 @@ static const char *check_gateway(const struct config_network *n)
     bool family = !n->addr_count;
     for (size_t i = 0; i < n->addr_count; i++) {
         if (net_addr_same_ip(&n->addrs[i], &n->gateway))
-            return "the router's address, not this machine's own";
+            return "the router's address, not this node's own";
         family |= n->addrs[i].family == n->gateway.family;
     }
     if (!unicast(&n->gateway))
         return "the router's address";
-    return family ? NULL : "an address of the same family as addresses";
+    return family ? NULL : "an address of the same IP family as network.addresses";
 }
 
 static bool all_unicast(const struct net_addr *list, size_t count)
@@ -91,11 +89,6 @@ static bool all_unicast(const struct net_addr *list, size_t count)
     while (count && unicast(list))
         count--, list++;
     return !count;
-}
-
-bool config_tunnel_ok(struct str text)
-{
-    return str_is(text, "none") || tunnel_named(text) < TUNNEL_KINDS;
 }
 
 bool config_interface_ok(struct str text)
@@ -158,32 +151,31 @@ const char *config_take_network(struct config_value *v)
         *r = (struct config_route){.to.family = 6};
         if (net_addr_parse(json_path_str(v->json, "gateway6"), false, &r->via) < 0 ||
             r->via.family != 6 || !unicast(&r->via) || !n->addr_count)
-            return config_blame(v, "gateway6", "the router's IPv6 address, beside addresses");
+            return config_blame(v, "gateway6",
+                                "the router's IPv6 address, together with network.addresses");
     }
     if (n->virtual_addr.family && (expected = check_virtual(n)))
-        return config_blame(v, "virtual_address", expected);
+        return config_blame(v, "virtual_ip", expected);
     if (json_path_bool(v->json, "encrypt", false) && json_path_str(v->json, "tunnel").n &&
         tunnel_named(json_path_str(v->json, "tunnel")) != TUNNEL_WIREGUARD)
-        return config_blame(v, "tunnel", "no tunnel but wireguard beside encrypt: true");
+        return config_blame(v, "tunnel", "wireguard, since network.encrypt is true");
     if (!all_unicast(n->dns, n->dns_count))
-        return config_blame(v, "dns", "addresses of other machines that answer DNS");
+        return config_blame(v, "dns", "unicast, non-loopback addresses of DNS servers");
     if (!all_unicast(n->ntp, n->ntp_count))
-        return config_blame(v, "ntp", "addresses of other machines that tell the time");
+        return config_blame(v, "ntp", "unicast, non-loopback addresses of NTP servers");
     return NULL;
 }
 
 const char *config_check_pod_network(struct config_value *v)
 {
-    const struct str type = json_path_str(v->json, "type");
     struct net_prefix subnet, range;
-    if (!str_is(type, "macvlan") && !str_is(type, "ipvlan"))
-        return config_blame(v, "type", "macvlan or ipvlan");
     if (net_prefix_parse(json_path_str(v->json, "subnet"), &subnet) < 0 ||
         !config_host_address_ok(&subnet.addr))
-        return config_blame(v, "subnet", "the network of that card, like 192.0.2.0/24");
-    if (net_prefix_parse(json_path_str(v->json, "range"), &range) < 0 || range.bits < subnet.bits ||
-        !net_prefix_contains(&subnet, &range.addr))
+        return config_blame(v, "subnet", "the CIDR of the interface's subnet, like 192.0.2.0/24");
+    if (net_prefix_parse(json_path_str(v->json, "pod_cidr"), &range) < 0 ||
+        range.bits < subnet.bits || !net_prefix_contains(&subnet, &range.addr))
         return config_blame(
-            v, "range", "a part of subnet that only this machine's pods use, like 192.0.2.64/28");
+            v, "pod_cidr",
+            "a CIDR within subnet that only this node's pods use, like 192.0.2.64/28");
     return NULL;
 }

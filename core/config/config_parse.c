@@ -6,7 +6,7 @@
 #include "codec/yaml/yaml.h"
 #include "config/config_keys.h"
 
-enum { WORDS_BYTES = 400, PATH_BYTES = 128 };
+enum { WORDS_BYTES = 400, KEY_LIST_BYTES = 300, PATH_BYTES = 128 };
 
 struct reading {
     const char *file;
@@ -44,46 +44,55 @@ static const struct config_key *row_within(const struct config_key *k, struct st
         const char *name = member_name(k, row);
         if (k->type == CONFIG_LIST
                 ? strncmp(row->path, k->path, n) == 0 && cstr_eq(row->path + n, "[]")
-                : name && (k->type == CONFIG_MAP || str_is(key, name)))
+                : name && (k->type == CONFIG_MAP || str_is(key, name) ||
+                           (row->former && str_is(key, row->former))))
             return row;
     }
     ASSERT(k->type == CONFIG_OBJECT);
     return NULL;
 }
 
+static const char *list_choices(const char *const *choices, char words[WORDS_BYTES])
+{
+    words[0] = 0;
+    for (const char *const *c = choices; *c; c++) {
+        size_t n = strlen(words);
+        snprintf(words + n, WORDS_BYTES - n, "%s%s", !n ? "" : c[1] ? ", " : " or ", *c);
+    }
+    return words;
+}
+
 static const char *expectation(const struct config_key *k, char words[WORDS_BYTES])
 {
     static const char *const of_type[] = {
-        [CONFIG_OBJECT] = "keys with values",
-        [CONFIG_LIST] = "a list",
-        [CONFIG_MAP] = "names with values",
-        [CONFIG_TEXT] = "text",
-        [CONFIG_BOOL] = "true or false",
-        [CONFIG_INTEGER] = "a whole number",
-        [CONFIG_NUMBER] = "a number",
-        [CONFIG_BYTES] = "an amount like 512Mi",
-        [CONFIG_IP] = "an IP address",
-        [CONFIG_IP_PORT] = "ADDRESS:PORT",
+        [CONFIG_OBJECT] = "a mapping",   [CONFIG_LIST] = "a list",
+        [CONFIG_MAP] = "a mapping",      [CONFIG_TEXT] = "a non-empty string",
+        [CONFIG_BOOL] = "true or false", [CONFIG_INTEGER] = "an integer",
+        [CONFIG_NUMBER] = "a number",    [CONFIG_BYTES] = "a quantity like 512Mi",
+        [CONFIG_IP] = "an IP address",   [CONFIG_IP_PORT] = "ADDRESS:PORT",
         [CONFIG_ANY] = "a value",
     };
     if (k->expected)
         return k->expected;
+    if (k->choices)
+        return list_choices(k->choices, words);
     int n = snprintf(words, WORDS_BYTES, "%s", of_type[k->type]);
-    if (k->least || k->type == CONFIG_INTEGER || k->type == CONFIG_NUMBER)
-        n += snprintf(words + n, WORDS_BYTES - n, ", at least %" PRId64, k->least);
-    if (k->most)
-        snprintf(words + n, WORDS_BYTES - n, ", at most %" PRId64, k->most);
+    if (k->min || k->type == CONFIG_INTEGER || k->type == CONFIG_NUMBER)
+        n += snprintf(words + n, WORDS_BYTES - n, ", at least %" PRId64, k->min);
+    if (k->max)
+        snprintf(words + n, WORDS_BYTES - n, ", at most %" PRId64, k->max);
     return words;
 }
 
+/* Lists the object's keys, or refers to the reference if they do not fit into a message. */
 static int unknown(struct reading *r, const struct config_key *object, const struct json *member)
 {
-    char words[WORDS_BYTES] = "";
+    char words[KEY_LIST_BYTES] = "";
     for (const struct config_key *row = config_keys; row->path; row++) {
         const char *name = member_name(object, row);
-        size_t n = strlen(words);
-        if (name)
-            snprintf(words + n, sizeof words - n, "%s %s", n ? "," : "one of", name);
+        size_t n = strlen(words), room = sizeof words - n;
+        if (name && (size_t)snprintf(words + n, room, "%s %s", n ? "," : "one of", name) >= room)
+            return wrong(r, member, "a known key; `keelson config keys` lists them");
     }
     return wrong(r, member, words);
 }
@@ -103,7 +112,7 @@ static int check_required(struct reading *r, const struct config_key *object, co
 
 static bool within(const struct config_key *k, double n)
 {
-    return n >= (double)k->least && n <= (double)(k->most ? k->most : INT64_MAX);
+    return n >= (double)k->min && n <= (double)(k->max ? k->max : INT64_MAX);
 }
 
 static bool text_fits(const struct config_key *k, struct str s)
@@ -111,7 +120,7 @@ static bool text_fits(const struct config_key *k, struct str s)
     return s.n && !memchr(s.p, 0, s.n) && within(k, (double)s.n) && (!k->ok || k->ok(s));
 }
 
-/* Whether v has the row's type and bounds; a scalar goes to `member`, if there is one. */
+/* Checks v's type and bounds and normalizes it. A scalar is stored in `member`, if there is one. */
 static bool take(const struct config_key *k, struct json *v, void *member)
 {
     struct str text = json_str(v);
@@ -129,6 +138,12 @@ static bool take(const struct config_key *k, struct json *v, void *member)
     case CONFIG_MAP:
         return json_is(v, JSON_OBJECT) && within(k, json_count(v));
     case CONFIG_TEXT:
+        if (k->choices) {
+            const char *canonical = config_choice(k->choices, text);
+            if (!canonical)
+                return false;
+            v->string = text = str_of(canonical);
+        }
         return text_fits(k, text) && (!member || str_copy(member, k->size, text));
     case CONFIG_BOOL:
         if (member)
@@ -165,9 +180,35 @@ static int keep_json(struct reading *r, const struct json *v, char *to, size_t s
     return fits ? 0 : wrong(r, v, words);
 }
 
+/* Gives members with a former name their current one. The values are already normalized, so that
+ * `1Gi` and `1024Mi` under the two names agree. */
+static int resolve_aliases(struct reading *r, const struct config_key *object, struct json *v)
+{
+    for (const struct config_key *row = config_keys; row->path; row++) {
+        const char *name = row->former ? member_name(object, row) : NULL;
+        struct json *alias = name ? json_get(v, row->former) : NULL;
+        if (!alias)
+            continue;
+        const struct json *current = json_get(v, name);
+        if (json_absent(current)) {
+            json_remove(v, name);
+            alias->key = str_of(name);
+        } else if (json_absent(alias) || json_equal(alias, current)) {
+            json_remove(v, row->former);
+        } else {
+            char words[WORDS_BYTES];
+            snprintf(words, sizeof words,
+                     "the same value as '%s', the current name of this key; remove one of the two",
+                     name);
+            return wrong(r, alias, words);
+        }
+    }
+    return 0;
+}
+
 static int read_value(struct reading *r, const struct config_key *k, struct json *v);
 
-static int read_parts(struct reading *r, const struct config_key *k, const struct json *v)
+static int read_parts(struct reading *r, const struct config_key *k, struct json *v)
 {
     char words[WORDS_BYTES];
     for (struct json *part = json_first(v); part; part = part->next) {
@@ -180,7 +221,8 @@ static int read_parts(struct reading *r, const struct config_key *k, const struc
         if (rc < 0)
             return rc;
     }
-    return check_required(r, k, v);
+    int rc = resolve_aliases(r, k, v);
+    return rc < 0 ? rc : check_required(r, k, v);
 }
 
 static int read_value(struct reading *r, const struct config_key *k, struct json *v)
@@ -200,7 +242,7 @@ static int read_value(struct reading *r, const struct config_key *k, struct json
     return has_parts && member && !member[0] ? keep_json(r, v, member, k->size) : 0;
 }
 
-/* What every role may see: no secret, and no key without a value. */
+/* Removes secrets and null members, leaving what every role may see. */
 static void make_public(const struct config_key *k, struct json *v)
 {
     for (struct json *part = k->type == CONFIG_ANY ? NULL : json_first(v), *next; part;

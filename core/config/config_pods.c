@@ -7,27 +7,6 @@
 #include "port/machine_layout.h"
 #include "schema/schema.h"
 
-bool config_manager_ok(struct str text)
-{
-    return str_is(text, "none") || str_is(text, "static");
-}
-
-bool config_topology_ok(struct str text)
-{
-    return str_is(text, "none") || str_is(text, "best-effort") || str_is(text, "restricted") ||
-           str_is(text, "single-numa-node");
-}
-
-bool config_scope_ok(struct str text)
-{
-    return str_is(text, "container") || str_is(text, "pod");
-}
-
-bool config_swap_ok(struct str text)
-{
-    return str_is(text, "NoSwap") || str_is(text, "LimitedSwap");
-}
-
 bool config_cpus_ok(struct str text)
 {
     struct cpu_set cpus;
@@ -43,7 +22,8 @@ bool config_page_size_ok(struct str text)
 static void refuse_reference(void *ctx, enum node_reach what, struct str name)
 {
     (void)what;
-    err_set(ctx, E_INVALID, "it must run without the API, and names the object \"" STR_FMT "\"",
+    err_set(ctx, E_INVALID,
+            "a static pod cannot reference API objects, but references \"" STR_FMT "\"",
             STR_ARG(name));
 }
 
@@ -54,7 +34,7 @@ static int check_static_pod(struct arena *a, struct json *pod, struct err *err)
     struct schema_problems problems = {0};
     struct str kind = json_path_str(pod, "kind");
     if (!json_is(pod, JSON_OBJECT) || (kind.n && !str_is(kind, "Pod")))
-        return err_set(err, E_INVALID, "this is something else");
+        return err_set(err, E_INVALID, "the value is not a Pod manifest");
     int rc = schema_check(a, type, pod, SCHEMA_STRICT, &problems, err);
     if (rc < 0)
         return rc;
@@ -63,13 +43,11 @@ static int check_static_pod(struct arena *a, struct json *pod, struct err *err)
         json_set_cstr(a, meta, "namespace", "default");
     if (names_dns1123_label(json_path_str(meta, "name")) ||
         names_dns1123_label(json_path_str(meta, "namespace")))
-        return err_set(
-            err, E_INVALID,
-            "metadata.name and namespace are lower-case letters, digits and '-', at most 63");
+        return err_set(err, E_INVALID, "metadata.name and metadata.namespace must be DNS labels");
     pod_spec_default(a, spec);
     pod_default(a, spec);
     if (schema_default(a, type, pod) < 0 || a->failed)
-        return err_set(err, E_NOMEM, "it is too large");
+        return err_set(err, E_NOMEM, "the manifest is too large");
     pod_spec_validate(&errors, FIELD(NULL, "spec"), spec);
     if (errors.first)
         return err_set(err, E_INVALID, "%s: %s", errors.first->field, errors.first->message);
@@ -86,7 +64,7 @@ const char *config_check_static_pods(struct config_value *v)
             if (json_equal(json_path(other, "metadata.name"), json_path(pod, "metadata.name")) &&
                 json_equal(json_path(other, "metadata.namespace"),
                            json_path(pod, "metadata.namespace")))
-                rc = err_set(&v->scratch, E_INVALID, "another one has this name");
+                rc = err_set(&v->scratch, E_INVALID, "duplicate name");
         if (rc < 0) {
             v->json = pod;
             err_wrap(&v->scratch, rc, "a Pod");

@@ -4,13 +4,9 @@
 
 #include "config/config_keys.h"
 
-bool config_manager_ok(struct str text);
-bool config_topology_ok(struct str text);
-bool config_scope_ok(struct str text);
-bool config_swap_ok(struct str text);
 bool config_cpus_ok(struct str text);
 bool config_page_size_ok(struct str text);
-/* Judges a list of Pods as the API would, and gives them its defaults. */
+/* Validates and defaults a list of Pods as the API server would. */
 const char *config_check_static_pods(struct config_value *v);
 
 #endif

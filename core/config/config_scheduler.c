@@ -6,29 +6,13 @@
 #include "wire/http/http_url.h"
 
 /* Those of sched/profile.c, which this folder may not include. */
-#define PLUGINS                                                                                  \
-    "SchedulingGates NodeUnschedulable TaintToleration NodeAffinity NodePorts NodeResourcesFit " \
-    "VolumeRestrictions NodeVolumeLimits VolumeBinding PodTopologySpread InterPodAffinity "      \
-    "NodeResourcesBalancedAllocation ImageLocality DynamicResources DefaultPreemption NodeName"
-
-static bool one_of(struct str text, const char *words)
-{
-    struct str rest = str_of(words), word;
-    while (str_split(&rest, ' ', &word))
-        if (str_eq(word, text))
-            return true;
-    return false;
-}
-
-bool config_strategy_ok(struct str text)
-{
-    return one_of(text, "LeastAllocated MostAllocated RequestedToCapacityRatio");
-}
-
-bool config_unsatisfiable_ok(struct str text)
-{
-    return one_of(text, "DoNotSchedule ScheduleAnyway");
-}
+#define PLUGINS                                                                             \
+    "SchedulingGates", "NodeUnschedulable", "TaintToleration", "NodeAffinity", "NodePorts", \
+        "NodeResourcesFit", "VolumeRestrictions", "NodeVolumeLimits", "VolumeBinding",      \
+        "PodTopologySpread", "InterPodAffinity", "NodeResourcesBalancedAllocation",         \
+        "ImageLocality", "DynamicResources", "DefaultPreemption", "NodeName"
+const char *const config_plugins[] = {PLUGINS, NULL};
+const char *const config_plugins_or_all[] = {PLUGINS, "*", NULL};
 
 bool config_url_ok(struct str text)
 {
@@ -59,36 +43,21 @@ const char *config_check_profiles(struct config_value *v)
 {
     for (const struct json *p = json_first(v->json); p; p = p->next)
         if (repeats(v, json_get(p, "pluginConfig"), "name"))
-            return "each plugin's arguments once";
-    return repeats(v, v->json, "schedulerName") ? "a name that no other profile has" : NULL;
-}
-
-const char *config_check_plugin(struct config_value *v)
-{
-    return one_of(json_str(v->json), PLUGINS) ? NULL : "one of " PLUGINS;
-}
-
-const char *config_check_disabled(struct config_value *v)
-{
-    return str_is(json_str(v->json), "*") ? NULL : config_check_plugin(v);
+            return "each plugin's arguments only once";
+    return repeats(v, v->json, "schedulerName") ? "a unique schedulerName" : NULL;
 }
 
 const char *config_check_plugin_args(struct config_value *v)
 {
     struct str name = json_path_str(v->json, "name"),
                type = json_path_str(v->json, "args.defaultingType");
-    if (!one_of(name, "NodeResourcesFit PodTopologySpread"))
-        return config_blame(
-            v, "name", "NodeResourcesFit or PodTopologySpread: no other plugin takes arguments");
     for (const struct json *a = json_first(json_get(v->json, "args")); a; a = a->next)
         if (str_is(a->key, "scoringStrategy") != str_is(name, "NodeResourcesFit"))
             return config_blame(
                 v, "args",
                 "scoringStrategy for NodeResourcesFit, the others for PodTopologySpread");
-    if (type.n && !one_of(type, "System List"))
-        return config_blame(v, "args.defaultingType", "System or List");
     if (json_count(json_path(v->json, "args.defaultConstraints")) && !str_is(type, "List"))
-        return config_blame(v, "args", "defaultingType: List beside defaultConstraints");
+        return config_blame(v, "args", "defaultingType: List when defaultConstraints is set");
     return NULL;
 }
 
@@ -102,7 +71,7 @@ const char *config_check_scoring(struct config_value *v)
         if (json_path_i64(point->next, "utilization", 0) <=
             json_path_i64(point, "utilization", 0)) {
             v->json = point->next;
-            return "a utilization above that of the point before";
+            return "a utilization greater than that of the previous point";
         }
     return NULL;
 }
@@ -113,7 +82,7 @@ const char *config_check_extenders(struct config_value *v)
     for (const struct json *e = json_first(v->json); e; e = e->next) {
         v->json = e;
         if (json_path_str(e, "bindVerb").n && ++binders > 1)
-            return config_blame(v, "bindVerb", "only one extender that binds");
+            return config_blame(v, "bindVerb", "at most one extender with a bindVerb");
         if (config_https_ok(json_path_str(e, "urlPrefix")) != (json_path_str(e, "ca").n > 0))
             return config_blame(v, "urlPrefix", "https with ca, or http without");
     }

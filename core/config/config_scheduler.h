@@ -5,14 +5,13 @@
 
 #include "config/config_keys.h"
 
-bool config_strategy_ok(struct str text);
-bool config_unsatisfiable_ok(struct str text);
+/* Choices: the names of the scheduler's plugins; the same and "*". */
+extern const char *const config_plugins[], *const config_plugins_or_all[];
+
 bool config_url_ok(struct str text);
 bool config_timeout_ok(struct str text);
 
 const char *config_check_profiles(struct config_value *v);
-const char *config_check_plugin(struct config_value *v);
-const char *config_check_disabled(struct config_value *v); /* a plugin, or "*" */
 const char *config_check_plugin_args(struct config_value *v);
 const char *config_check_scoring(struct config_value *v);
 const char *config_check_extenders(struct config_value *v);

@@ -154,7 +154,7 @@ static int add_domain(struct forward *f, const struct json *given, struct err *e
     struct upstream_options o = {.loop = f->o.loop,
                                  .net = f->o.net,
                                  .domain = cstr_eq(name, ".") ? "" : name,
-                                 .tls_name = json_path_cstr(given, "tls.name")};
+                                 .tls_name = json_path_cstr(given, "tls.server_name")};
     struct net_addr servers[UPSTREAM_SERVERS];
     size_t n = 0;
     int rc = 0;

@@ -101,7 +101,7 @@ static size_t all_servers(struct api_client *c, struct client_server all[CLIENT_
 void api_client_keep_way_back(struct api_client *c, bool node_ready)
 {
     const struct role_env *env = c->env;
-    const struct json *said = json_path(env->settings, "network.way_back");
+    const struct json *said = json_path(env->settings, "network.reverse_tunnel");
     struct client_server all[CLIENT_SERVERS];
     struct way_back_options o = {.loop = env->loop, .net = env->net, .tls = c->tls,
                                  .kubelet = env->start.net.addrs[0], .always = json_bool(said, false)};

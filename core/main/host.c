@@ -226,7 +226,7 @@ static int set_roles(struct host *h, struct err *err)
     s->with_node = h->on & (ROLE_ON_NODE | ROLE_ON_WORKER);
     s->with_control = h->on & ROLE_ON_CONTROL;
     if (s->network.virtual_addr.family && s->with_control && !s->root)
-        return err_set(err, E_INVALID, "network.virtual_address needs root: without it this node cannot have another address");
+        return err_set(err, E_INVALID, "network.virtual_ip needs root: without it this node cannot have another address");
     return 0;
 }
 
@@ -348,19 +348,19 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
         return 2;
     if (!data)
         return args_error("run wants --data DIR");
-    if (!role || strcmp(role, "all") == 0)
-        h->on = ROLE_ON_CONTROL | ROLE_ON_NODE;
-    else if (strcmp(role, "control") == 0)
-        h->on = ROLE_ON_CONTROL;
-    else if (strcmp(role, "node") == 0)
-        h->on = ROLE_ON_NODE;
-    else
+    h->role = role ? config_choice(CONFIG_CHOICES("all", "control", "node"), str_of(role)) : NULL;
+    if (role && !h->role)
         return args_error("--role '%s': expected all, control or node", role);
+    if (!role || strcmp(h->role, "all") == 0)
+        h->on = ROLE_ON_CONTROL | ROLE_ON_NODE;
+    else if (strcmp(h->role, "control") == 0)
+        h->on = ROLE_ON_CONTROL;
+    else
+        h->on = ROLE_ON_NODE;
     if (listen && (net_addr_parse(str_of(listen), true, &h->start.listen) < 0 || !h->start.listen.port))
         return args_error("--listen '%s': expected ADDRESS:PORT", listen);
     if (peers && (net_addr_parse(str_of(peers), true, &h->start.peers) < 0 || !h->start.peers.port))
         return args_error("--peer-listen '%s': expected ADDRESS:PORT", peers);
-    h->role = role;
     if (etcd && !config_etcd_ok(str_of(etcd), &h->etcd))
         return args_error("--etcd-listen '%s': expected ADDRESS:PORT of this host alone (127.0.0.1:2379): etcd's API "
                           "here has neither TLS nor authentication", etcd);

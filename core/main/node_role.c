@@ -208,15 +208,15 @@ static void fill(struct node_role *r, struct node_options *o)
         .data_dir = s->data_dir,
         .volumes_dir = r->volumes_dir,
         .no_cgroup_limits = f->no_cgroup_limits,
-        .pod_processes = json_path_i64(r->env->settings, "pods.processes", 0),
-        .max_pods = (unsigned)json_path_i64(r->env->settings, "pods.most", 0),
+        .pod_processes = json_path_i64(r->env->settings, "pods.pod_pids_limit", 0),
+        .max_pods = (unsigned)json_path_i64(r->env->settings, "pods.max_pods", 0),
         .reached = reached,
         .network_made = network_made,
         .host_ports = host_ports,
         .relay_wanted = relay_wanted,
         .ctx = r,
     };
-    if (net_prefix_parse(json_path_str(r->env->settings, "pods.ipv6_range"), &o->pod_range6) < 0)
+    if (net_prefix_parse(json_path_str(r->env->settings, "pods.cluster_cidr_ipv6"), &o->pod_range6) < 0)
         o->pod_range6.addr.family = 0;
     for (size_t i = 0; i < s->net.addr_count && i < NODE_MAX_ADDRS; i++)
         o->addrs[o->addr_count++] = s->net.addrs[i];

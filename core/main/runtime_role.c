@@ -117,9 +117,9 @@ int runtime_role_run(struct role_env *env, struct err *err)
     struct runtime_role r = {.env = env};
     signal(SIGPIPE, SIG_IGN);
     for (enum memory_kind k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++) {
-        const struct json *count = json_get(json_path(env->settings, "pods.huge_pages"), memory_kinds[k].size);
+        const struct json *count = json_get(json_path(env->settings, "pods.hugepages"), memory_kinds[k].size);
         if (count && machine_huge_pages_set(k, json_i64(count, 0), err) < 0)
-            log_err("pods.huge_pages: %s", err->text);
+            log_err("pods.hugepages: %s", err->text);
     }
     int rc = start(&r, err);
     if (rc == 0) {

@@ -267,7 +267,7 @@ static void look_at_machine(void *ctx)
     struct node *n = ctx;
     struct machine_reading reading = {0};
     int rc = machine_measure(n, &reading);
-    loop_timer_set(n->loop, &n->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.period_seconds", TICK_MS / 1000));
+    loop_timer_set(n->loop, &n->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
     n->pids = reading.usage.pids;
     if (rc == 0)
         eviction_look(n->eviction, &reading.usage);

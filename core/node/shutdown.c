@@ -1,7 +1,8 @@
 /*
- * Ending the pods before the machine goes down (KEP-2712): by the stages of `pods.shutdown`, the
- * lowest priority first. A stage is over when its pods have ended and the API knows it, or when its
- * time is. A pod belongs to the highest stage that its priority reaches, else to the lowest.
+ * Ending the pods before the machine goes down (KEP-2712): by the stages of
+ * `pods.shutdown_grace_period_by_pod_priority`, the lowest priority first. A stage is over when its
+ * pods have ended and the API knows it, or when its time is. A pod belongs to the highest stage
+ * that its priority reaches, else to the lowest.
  */
 #include "base/limits.h"
 #include "node/node_int.h"
@@ -13,7 +14,7 @@ enum { LOOK_MS = 100, REPORT_MS = 3000 /* for the kill and the status, after the
 
 static const struct json *first_stage(const struct node *n)
 {
-    return json_first(json_path(n->o.settings, "pods.shutdown"));
+    return json_first(json_path(n->o.settings, "pods.shutdown_grace_period_by_pod_priority"));
 }
 
 static int64_t priority_of(const struct json *stage_or_spec)
@@ -25,7 +26,7 @@ int64_t node_shutdown_ms(const struct node *n)
 {
     int64_t sum = 0;
     for (const struct json *stage = first_stage(n); stage; stage = stage->next)
-        sum += 1000 * json_path_i64(stage, "seconds", 0) + REPORT_MS;
+        sum += 1000 * json_path_i64(stage, "shutdown_grace_period_seconds", 0) + REPORT_MS;
     return sum;
 }
 
@@ -50,7 +51,7 @@ static int64_t pod_priority(const struct pod *p)
 static void begin_stage(struct node *n, const struct json *stage)
 {
     const struct json *next = stage_above(n, priority_of(stage));
-    int64_t grace_ms = 1000 * json_path_i64(stage, "seconds", 0);
+    int64_t grace_ms = 1000 * json_path_i64(stage, "shutdown_grace_period_seconds", 0);
     struct map_iter it;
     void *value;
     n->shutdown.priority = priority_of(stage);

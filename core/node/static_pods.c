@@ -12,7 +12,7 @@ enum { UID_BYTES = 16, AGAIN_MS = 1000, REFUSED_MS = 60 * 1000 };
 
 bool static_pods_any(const struct node *n)
 {
-    return json_count(json_path(n->o.settings, "pods.static")) > 0;
+    return json_count(json_path(n->o.settings, "pods.static_pods")) > 0;
 }
 
 bool static_pods_is_uid(const char *uid)
@@ -60,8 +60,8 @@ int static_pods_start(struct node *n)
     struct arena a CLEANUP_ARENA;
     int rc = 0;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    for (const struct json *j = json_first(json_path(n->o.settings, "pods.static")); j && rc == 0;
-         j = j->next)
+    for (const struct json *j = json_first(json_path(n->o.settings, "pods.static_pods"));
+         j && rc == 0; j = j->next)
         rc = add_static(n, &a, j);
     return rc;
 }

@@ -32,7 +32,7 @@ static bool sysctl_among(const char *const *patterns, const char *name)
 
 static const char *objection(struct step *s, const char *name)
 {
-    const struct json *unsafe = json_path(s->pod->node->o.settings, "pods.unsafe_sysctls");
+    const struct json *unsafe = json_path(s->pod->node->o.settings, "pods.allowed_unsafe_sysctls");
     bool net = sysctl_matches("net.*", name), allowed = !unsafe || sysctl_among(safe, name);
     for (const struct json *j = json_first(unsafe); j; j = j->next)
         allowed |= sysctl_matches(json_cstr(j), name);

@@ -262,14 +262,19 @@ static int read_call(struct oci_call *call, char **at, const struct command **re
     return read_rest(call, c, at + 1, err);
 }
 
-static int check_choice(const struct oci_call *call, const char *name, const char *choices,
+/* Accepts one of the choices in any letter case, and stores it in canonical case. */
+static int check_choice(struct oci_call *call, const char *name, const char *choices,
                         struct err *err)
 {
     const char *value = oci_option(call, name);
     struct str rest = str_of(choices), one;
+    if (!value)
+        return 0;
     while (str_split(&rest, '|', &one))
-        if (!value || str_is(one, value))
-            return 0;
+        if (str_eq_nocase(one, str_of(value)))
+            return json_append(call->a, json_get(call->options, name), json_new_str(call->a, one))
+                       ? 0
+                       : err_set(err, E_NOMEM, "out of memory");
     return err_set(err, E_BAD_REQUEST, "--%s %s: must be %s", name, value, choices);
 }
 

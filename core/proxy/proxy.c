@@ -296,7 +296,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     p->o = *o;
     p->balancers.o = p->balancers.addresses.o = &p->o;
     if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs"))
-        p->scheduler = json_path_cstr(o->settings, "scheduler");
+        p->scheduler = json_path_cstr(o->settings, "ipvs_scheduler");
     claims_init(&p->claims);
     loop_timer_init(&p->timer, apply, p);
     int rc =

@@ -230,7 +230,7 @@ static int list_specs(const struct plugin_host *h, int *ret_fd, struct err *err)
 {
     struct buf out CLEANUP_BUF = {0};
     buf_init(&out, LISTING_BYTES);
-    for (const struct json *d = json_first(json_path(h->settings, "pods.cdi_directories")); d;
+    for (const struct json *d = json_first(json_path(h->settings, "pods.cdi_spec_dirs")); d;
          d = d->next) {
         CLOSED int fd = open(json_cstr(d), O_PATH | O_DIRECTORY | O_CLOEXEC);
         if (fd >= 0)

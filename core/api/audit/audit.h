@@ -25,7 +25,7 @@ enum { AUDIT_RULES = 256 };
 
 /* ---- policy.c ---- */
 struct audit_policy;
-/* policy: the object of keelson.yaml's api.audit; copied. -E_INVALID: err names the place and what is
+/* policy: the object of keelson.yaml's api.audit_policy; copied. -E_INVALID: err names the place and what is
  * expected there. */
 int audit_policy_new(const struct json *policy, struct audit_policy **ret,
                      struct err *err) MUST_CHECK;

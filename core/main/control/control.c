@@ -207,7 +207,7 @@ static int open_directory(struct control *c, struct err *err)
     c->dir_fd = role_env_socket(c->env, ROLE_SOCKET_DIR);
     int etcd = role_env_socket(c->env, ROLE_SOCKET_DATASTORE);
     int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "directory of the store: %s", err_text(E_NOT_FOUND)) : 0;
-    if (rc == 0 && json_path(c->env->settings, "api.audit"))
+    if (rc == 0 && json_path(c->env->settings, "api.audit_policy"))
         rc = open_audit(c, c->dir_fd, err);
     if (rc == 0)
         rc = backups_open(c->env->loop, c->dir_fd, &c->backups, err);
@@ -341,8 +341,8 @@ static void start_api(struct control *c)
         .sign = keys_client_sign,
         .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
         .zones = zone_dir,
-        .dual_stack = json_path_str(c->env->settings, "pods.ipv6_range").n > 0,
-        .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor", 0),
+        .dual_stack = json_path_str(c->env->settings, "pods.cluster_cidr_ipv6").n > 0,
+        .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor_version", 0),
         .prices = json_get(c->env->settings, "costs"),
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,
@@ -354,7 +354,7 @@ static void start_api(struct control *c)
     if (oidc_settings(json_path(c->env->settings, "api.oidc"), &oidc, &oidc_ca))
         o.oidc = &oidc;
     if (c->audit) {
-        json_write(&policy, json_path(c->env->settings, "api.audit"));
+        json_write(&policy, json_path(c->env->settings, "api.audit_policy"));
         o.audit_policy = buf_cstr(&policy);
         o.audit_sink = audit_log_sink(c->audit);
     }

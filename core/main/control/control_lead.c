@@ -145,7 +145,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     struct ctl_options o = {
         .client = &l->client, .client_as = client_as, .grant = grant, .sign = sign, .ctx = l, .ca_pem = l->o.ca_pem,
         .zones = zone_dir, .front = l->o.front, .pod_range = CLUSTER_POD_RANGE,
-        .pod_block_bits = (unsigned)json_path_i64(l->o.env->settings, "pods.block_bits", CLUSTER_POD_BLOCK_BITS)};
+        .pod_block_bits = (unsigned)json_path_i64(l->o.env->settings, "pods.node_cidr_mask_size", CLUSTER_POD_BLOCK_BITS)};
     int rc = api_local_client(l->o.api, "system:kube-controller-manager", groups, &l->client);
     if (rc < 0)
         return err_set(err, -rc, "in-process client: %s", err_text(rc));
@@ -159,7 +159,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     cache_set_lender(l->caches, api_local_lender(l->o.api));
     o.caches = l->caches;
     o.outside = (struct ctl_outside){l->o.env->net, &l->o.env->start.net, file_read_authorities};
-    if (net_prefix_parse(json_path_str(l->o.env->settings, "pods.ipv6_range"), &o.pod_range6) < 0)
+    if (net_prefix_parse(json_path_str(l->o.env->settings, "pods.cluster_cidr_ipv6"), &o.pod_range6) < 0)
         o.pod_range6.addr.family = 0;
     set_api_addrs(&l->o.env->start, &o);
     set_replicas(l);

@@ -99,8 +99,9 @@ static void answered(void *ctx, const struct runtime_result *r, const struct run
         log_warn("%s", c->failure.text);
     }
     c->until_ms = loop_now_ms(all->node->loop) +
-                  (c->answer.cache_ms < 0 ? 1000 * json_path_i64(c->provider, "cache_seconds", 0)
-                                          : c->answer.cache_ms);
+                  (c->answer.cache_ms < 0
+                       ? 1000 * json_path_i64(c->provider, "default_cache_duration_seconds", 0)
+                       : c->answer.cache_ms);
     list_remove(&c->link);
     list_push_front(&all->cache, &c->link);
     loop_defer(all->node->loop, all->wake);

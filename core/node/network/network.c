@@ -142,7 +142,7 @@ static bool set_range(struct network *w, struct str text)
     range.addr = net_prefix_base(&range);
     if (i && !net_prefix_contains(&w->node->o.pod_range6, &range.addr)) {
         if (!w->told)
-            log_warn("pods get no addresses of " STR_FMT ": pods.ipv6_range of this machine's keelson.yaml lacks it",
+            log_warn("pods get no addresses of " STR_FMT ": pods.cluster_cidr_ipv6 of this machine's keelson.yaml lacks it",
                      STR_ARG(text));
         return false;
     }

@@ -41,7 +41,8 @@ int eviction_new(struct node *n, const struct json *settings, struct eviction **
         return -E_NOMEM;
     e->node = n;
     pressure_init(&e->pressure, settings);
-    e->soft_pod_grace_ms = 1000 * json_path_i64(settings, "pod_grace_seconds", SOFT_POD_GRACE_S);
+    e->soft_pod_grace_ms =
+        1000 * json_path_i64(settings, "max_pod_grace_period_seconds", SOFT_POD_GRACE_S);
     *ret_eviction = e;
     return 0;
 }

@@ -35,8 +35,8 @@ int image_gc_new(struct node *n, const struct json *settings, struct image_gc **
     if (!g)
         return -E_NOMEM;
     g->node = n;
-    g->high_percent = json_path_i64(settings, "high_percent", HIGH_PERCENT);
-    g->low_percent = json_path_i64(settings, "low_percent", LOW_PERCENT);
+    g->high_percent = json_path_i64(settings, "high_threshold_percent", HIGH_PERCENT);
+    g->low_percent = json_path_i64(settings, "low_threshold_percent", LOW_PERCENT);
     g->started_ms = loop_now_ms(n->loop);
     g->next_ms = g->started_ms + LEAST_AGE_MS;
     *ret_gc = g;

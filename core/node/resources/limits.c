@@ -27,7 +27,7 @@ int64_t limits_allocatable(const struct node *n, struct str resource)
 
 void node_reserve(struct node_options *o)
 {
-    const struct json *reserved = json_path(o->settings, "pods.reserved");
+    const struct json *reserved = json_path(o->settings, "pods.system_reserved");
     const struct json *eviction = json_path(o->settings, "pods.eviction");
     struct cpu_set named;
     o->reserved_cpu_milli = json_path_i64(reserved, "cpu_milli", 0);
@@ -35,7 +35,7 @@ void node_reserve(struct node_options *o)
         o->reserved_cpu_milli = 1000LL * cpu_set_count(&named);
     o->reserved_memory_bytes = json_path_i64(reserved, "memory", 0) +
                                pressure_reserve(eviction, PRESSURE_MEMORY, o->memory_bytes);
-    o->reserved_storage_bytes = json_path_i64(reserved, "storage", 0) +
+    o->reserved_storage_bytes = json_path_i64(reserved, "ephemeral_storage", 0) +
                                 pressure_reserve(eviction, PRESSURE_DISK, o->storage_bytes);
 }
 
@@ -103,7 +103,7 @@ static void put_throttling(struct writing *w, int64_t request, int64_t limit)
 
 static bool may_swap(const struct pod *p, const struct json *spec)
 {
-    return str_is(json_path_str(p->node->o.settings, "pods.swap"), "LimitedSwap") &&
+    return str_is(json_path_str(p->node->o.settings, "pods.swap_behavior"), "LimitedSwap") &&
            p->qos == QOS_BURSTABLE && !pod_is_critical(p, spec);
 }
 
@@ -165,7 +165,7 @@ static void put_top(struct writing *w, const struct requests *sum)
     const struct node *n = w->node;
     int64_t margin = pressure_reserve(json_path(n->o.settings, "pods.eviction"), PRESSURE_MEMORY,
                                       n->o.memory_bytes);
-    int64_t kept = json_path_i64(n->o.settings, "pods.reserved.processes", 0);
+    int64_t kept = json_path_i64(n->o.settings, "pods.system_reserved.pid", 0);
     put_cpu(w, limits_allocatable(n, STR("cpu")), 0, false);
     put_file(w, "memory.max", limits_allocatable(n, STR("memory")) + margin);
     put_number(w, "pids.limit", n->pids - (kept < n->pids / 2 ? kept : n->pids / 2));

@@ -46,7 +46,8 @@ static void reserve_for_system(struct placement *m, struct str named)
     }
     numa_take(&m->layout, from, m->layout.nodes, &d, &m->reserved);
     if (d.cpus)
-        err_set(&m->failure, E_INVALID, "pods.reserved names CPUs that this machine does not have");
+        err_set(&m->failure, E_INVALID,
+                "pods.system_reserved names CPUs that this machine does not have");
 }
 
 static void refresh_containers(struct node *n)
@@ -64,9 +65,9 @@ static void refresh_containers(struct node *n)
 void placement_start(struct node *n)
 {
     const struct json *pods = json_get(n->o.settings, "pods");
-    struct str policy = json_path_str(pods, "topology.policy");
-    bool cpus = str_is(json_path_str(pods, "cpu_manager"), "static");
-    bool memory = str_is(json_path_str(pods, "memory_manager"), "static");
+    struct str policy = json_path_str(pods, "topology_manager.policy");
+    bool cpus = str_is(json_path_str(pods, "cpu_manager_policy"), "static");
+    bool memory = str_is(json_path_str(pods, "memory_manager_policy"), "static");
     struct err err = {0};
     bool devices = policy.n && !str_is(policy, "none");
     if (n->placement || (!cpus && !memory && !devices))
@@ -80,15 +81,16 @@ void placement_start(struct node *n)
                             .cpus = cpus,
                             .memory = memory,
                             .devices = devices,
-                            .full_cores = json_path_bool(pods, "full_cores", false),
-                            .pod_scope = str_is(json_path_str(pods, "topology.scope"), "pod"),
+                            .full_cores = json_path_bool(pods, "full_pcpus_only", false),
+                            .pod_scope =
+                                str_is(json_path_str(pods, "topology_manager.scope"), "pod"),
                             .restricted = str_is(policy, "restricted"),
                             .single_node = str_is(policy, "single-numa-node")};
     list_init(&m->grants);
     if (n->o.no_cgroup_limits && (cpus || memory))
         err_set(&m->failure, E_UNSUPPORTED, "this host lacks the cgroup v2 controllers");
     else if (machine_layout_read(&m->layout, &m->failure) == 0)
-        reserve_for_system(m, json_path_str(pods, "reserved.cpus"));
+        reserve_for_system(m, json_path_str(pods, "system_reserved.cpus"));
     if (m->failure.code)
         log_err("CPU and memory manager: %s; Guaranteed pods are rejected", m->failure.text);
     else if (grants_load(&m->grants, n->o.data_fd, &m->layout, &err) < 0)

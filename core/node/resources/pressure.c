@@ -72,8 +72,9 @@ static const struct json *setting_of(const struct json *settings, const char *ki
 void pressure_init(struct pressure *p, const struct json *settings)
 {
     *p = (struct pressure){
-        .soft_grace_ms = json_path_i64(settings, "soft_grace_seconds", SOFT_GRACE_S) * 1000,
-        .transition_ms = json_path_i64(settings, "transition_seconds", TRANSITION_S) * 1000,
+        .soft_grace_ms = json_path_i64(settings, "soft_grace_period_seconds", SOFT_GRACE_S) * 1000,
+        .transition_ms =
+            json_path_i64(settings, "pressure_transition_period_seconds", TRANSITION_S) * 1000,
     };
     for (size_t i = 0; i < PRESSURE_SIGNALS; i++) {
         const struct json *hard = setting_of(settings, "hard", i);

@@ -51,7 +51,7 @@ static int choose(const struct engine *e, const struct json *net, struct str wis
 {
     struct net_prefix subnet, range;
     if (net_prefix_parse(json_path_str(net, "subnet"), &subnet) < 0 ||
-        net_prefix_parse(json_path_str(net, "range"), &range) < 0)
+        net_prefix_parse(json_path_str(net, "pod_cidr"), &range) < 0)
         return err_set(err, E_SYNTAX, "its subnet or range is none");
     struct net_addr a = net_prefix_base(&range);
     if (wish.n && net_addr_parse(wish, false, &a) < 0)
@@ -60,7 +60,7 @@ static int choose(const struct engine *e, const struct json *net, struct str wis
         a = after(a);
     if (!net_prefix_contains(&range, &a) || !free_in(e, &subnet, &a))
         return err_set(err, E_LIMIT, "%s is no free address in %s", wish.n ? wish.p : "there",
-                       json_path_cstr(net, "range"));
+                       json_path_cstr(net, "pod_cidr"));
     *ret_address = (struct net_prefix){a, subnet.bits};
     return 0;
 }

@@ -116,7 +116,7 @@ struct router *router_open(bool passive)
     arena_init(&r.env.arena, WIRE_BYTES);
     const char *text =
         arena_printf(&r.env.arena,
-                     "{\"bgp\":{\"as\":65001,\"hold_seconds\":9,\"restart_seconds\":120},"
+                     "{\"bgp\":{\"as\":65001,\"hold_time_seconds\":9,\"restart_time_seconds\":120},"
                      "\"peer\":{\"address\":\"10.0.0.1\",\"as\":%d,\"passive\":%s}}",
                      ROUTER_AS, passive ? "true" : "false");
     ASSERT(json_parse(&r.env.arena, str_of(text), NULL, &settings, NULL) == 0);

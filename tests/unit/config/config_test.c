@@ -46,7 +46,7 @@ static int64_t processes(const struct config *c)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, 1 << 20);
     assert_int_equal(config_settings(&a, c->settings, &settings, NULL), 0);
-    return json_path_i64(settings, "pods.processes", -1);
+    return json_path_i64(settings, "pods.pod_pids_limit", -1);
 }
 
 static const struct config_key *row(const char *path, size_t n, const char *more)
@@ -64,13 +64,13 @@ static void the_table_is_a_tree_and_each_leaf_is_described(void **state)
     (void)state;
     for (const struct config_key *k = config_keys + 1; k->path; k++) {
         size_t n = strlen(k->path);
-        bool described = k->meaning || k->type <= CONFIG_MAP;
+        bool described = k->description || k->type <= CONFIG_MAP;
         assert_ptr_equal(row(k->path, n, ""), k);
         if (k->type == CONFIG_LIST || k->type == CONFIG_MAP)
             row(k->path, n, k->type == CONFIG_LIST ? "[]" : ".*");
         for (size_t i = 0; i < n; i++)
             if (strchr(".[", k->path[i]))
-                described |= row(k->path, i, "")->meaning != NULL;
+                described |= row(k->path, i, "")->description != NULL;
         if (!described)
             fail_msg("%s needs a meaning", k->path);
         assert_false((k->preset || k->size) && strpbrk(k->path, "[*"));
@@ -162,8 +162,8 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"network:\n  addresses: [10.0.0.1/33]\n", "line 2", "prefix length"},
         {"network:\n  gateway: here\n", "line 2, column 3", "an IP address"},
         {"network:\n  dns: [1.1.1.1, 2.2.2.2, 3.3.3.3, 4.4.4.4, 5.5.5.5]\n", "line 2", "at most 4"},
-        {"network:\n  addresses: [10.0.0.1/24]\n  virtual_address: 10.0.0.1\n", "line 3, column 3", "no machine's own"},
-        {"network: eth0\n", "line 1, column 1", "keys with values"},
+        {"network:\n  addresses: [10.0.0.1/24]\n  virtual_address: 10.0.0.1\n", "line 3, column 3", "not this node's own"},
+        {"network: eth0\n", "line 1, column 1", "a mapping"},
         {"dns: {forward: [{domain: a.cluster.local, servers: [192.0.2.1]}]}", "line 1", "outside cluster.local"},
         {"dns: {forward: [{domain: a, servers: [dns.example]}]}", "line 1", "IP or IP:PORT"},
         {"dns:\n forward:\n - {domain: a, servers: [192.0.2.1]}\n - {domain: a, servers: [192.0.2.2]}", "line 4", "once"},
@@ -171,53 +171,53 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"bgp: {as: 1, peers: [{address: \"fe80::1\", as: 2}]}", "line 1", "link-local"},
         {"bgp: {as: 1, peers: [{address: 192.0.2.1, as: 2, communities: [\"7\"]}]}", "line 1", "a community"},
         {"bgp: {as: 1, port: 0, peers: [{address: 192.0.2.1, as: 2, passive: true}]}", "line 1", "a peer is passive"},
-        {"bgp: {as: 1, ranges: [10.0.0.1/8], peers: [{address: 192.0.2.1, as: 2}]}", "line 1", "a network"},
+        {"bgp: {as: 1, ranges: [10.0.0.1/8], peers: [{address: 192.0.2.1, as: 2}]}", "line 1", "a CIDR"},
         {"registries:\n  - mirrors: [a]\n", "line 2", "a host"},
         {"registries:\n  - host: a\n    insecure: true\n", "line 3, column 5", "skip_verify"},
         {"registries:\n  - host: a\n    plain_http: maybe\n", "line 3, column 5", "true or false"},
         {"ca:\n  cert: nonsense\n", "line 2, column 3", "PEM"},
-        {"- a\n- b\n", "line 1", "keys with values"},
+        {"- a\n- b\n", "line 1", "a mapping"},
         {"name: a\nname: b\n", "line 2", ""},
         {"name: [\n", "line 2", ""},
         {"backup:\n  passphrase: short\n", "line 2, column 3", "12 to 255"},
         {"restore: ''\n", "line 1, column 1", "path of a file"},
-        {"store:\n  etcd:\n    prefix: /a\n", "line 2, column 3", "endpoints, where"},
+        {"store:\n  etcd:\n    prefix: /a\n", "line 2, column 3", "8 etcd endpoints"},
         {"store:\n  etcd:\n    endpoints: ['127.0.0.1:2379']\n", "line 3", "https://HOST:PORT"},
         {"store:\n  etcd:\n    endpoints: ['https://127.0.0.1:2379']\n", "line 2", "ca, which"},
-        {"store:\n  etcd: {endpoints: ['http://a:1'], prefix: a/}\n", "line 2", "a key like /keelson"},
+        {"store:\n  etcd: {endpoints: ['http://a:1'], prefix: a/}\n", "line 2", "a key prefix like /keelson"},
         {"store:\n  etcd: {endpoints: ['http://a:1'], key: '-----BEGIN '}\n", "line 2", "both cert and key"},
         {"store:\n  etcd_listen: 127.0.0.1:1\n  etcd: {endpoints: ['http://a:1']}\n", "line 1", "either etcd_listen"},
         {"store: {etcd: {endpoints: ['http://a:1']}}\njoin: {endpoints: ['a:1'], role: control-plane}\n", "line 2",
-         "joins nothing"},
-        {"pods: {processes: -1}\n", "line 1", "a number of processes"},
+         "not both"},
+        {"pods: {processes: -1}\n", "line 1", "a number of PIDs"},
         {"pods: {eviction: {hard: {memory: 1Gi}}}\n", "line 1", "memory.available, nodefs.available"},
         {"pods: {eviction: {soft: {pid.available: 100%}}}\n", "line 1", "a percentage below 100"},
-        {"pods: {image_gc: {high_percent: 70, low_percent: 80}}\n", "line 1", "less than high_percent"},
+        {"pods: {image_gc: {high_percent: 70, low_percent: 80}}\n", "line 1", "less than high_threshold_percent"},
         {"pods: {reserved: {cpus: 3-1}}\n", "line 1", "a list of CPUs"},
         {"pods:\n  static:\n  - {metadata: {name: a}, spec: {containers: [{name: c}]}}\n", "line 3", "containers[0].image"},
         {"pods: {static: [{metadata: {name: a}, spec: {container: []}}]}\n", "line 1", "unknown field \"spec.container\""},
         {"pods: {static: [{metadata: {name: a}, spec: {imagePullSecrets: [{name: s}], containers: [{name: c, image: i}]}}]}\n",
-         "line 1", "names the object \"s\""},
+         "line 1", "but references \"s\""},
         {"store: {quota: 7Mi}\n", "line 1", "at least 8Mi"},
         {"store: {quota: plenty}\n", "line 1", "an amount of memory"},
-        {"restore: x\njoin:\n  endpoints: ['192.0.2.1:6443']\n", "line 1, column 1", "no restore: beside join:"},
+        {"restore: x\njoin:\n  endpoints: ['192.0.2.1:6443']\n", "line 1, column 1", "either restore or join"},
         /* The right form, and yet it could never work. */
         {"endpoint: 0.0.0.0:6443\n", "line 1, column 1", "HOST:PORT"},
-        {"network:\n  addresses: [192.0.2.0/24]\n", "line 2, column 3", "the network's or its broadcast"},
-        {"network:\n  addresses: [192.0.2.255/24]\n", "line 2, column 3", "the network's or its broadcast"},
+        {"network:\n  addresses: [192.0.2.0/24]\n", "line 2, column 3", "network or broadcast"},
+        {"network:\n  addresses: [192.0.2.255/24]\n", "line 2, column 3", "network or broadcast"},
         {"network:\n  addresses: [10.244.3.4/24]\n", "line 2, column 3", "pods (10.244.0.0/16)"},
         {"network:\n  addresses: [127.0.0.2/8]\n", "line 2, column 3", "loopback"},
         {"network:\n  addresses: [192.0.2.2/24]\n  gateway: 192.0.2.2\n", "line 3, column 3", "the router's"},
-        {"network:\n  addresses: [192.0.2.2/24]\n  gateway: '2001:db8::1'\n", "line 3, column 3", "same family"},
-        {"network:\n  addresses: [192.0.2.2/24]\n  virtual_address: 198.51.100.1\n", "line 3, column 3", "in the network of"},
-        {"network:\n  dns: [0.0.0.0]\n", "line 2, column 3", "answer DNS"},
-        {"network:\n  ntp: [224.0.1.1]\n", "line 2, column 3", "tell the time"},
+        {"network:\n  addresses: [192.0.2.2/24]\n  gateway: '2001:db8::1'\n", "line 3, column 3", "same IP family"},
+        {"network:\n  addresses: [192.0.2.2/24]\n  virtual_address: 198.51.100.1\n", "line 3, column 3", "in a subnet of"},
+        {"network:\n  dns: [0.0.0.0]\n", "line 2, column 3", "DNS servers"},
+        {"network:\n  ntp: [224.0.1.1]\n", "line 2, column 3", "NTP servers"},
         {"registries:\n  - host: https://a.example\n", "line 2, column 5", "no scheme"},
         {"registries:\n  - host: a.example:http\n", "line 2, column 5", "no scheme"},
         {"registries:\n  - host: a\n    mirrors: ['ftp://b']\n", "line 3, column 15", "mirrors like"},
-        {"registries:\n  - host: a\n    ca: AAAA\n", "line 3, column 5", "certificates that can be read"},
-        {"api:\n  oidc: {issuer: 'https://a.example', client_id: b, ca: c}\n", "line 2", "certificates that can be read"},
-        {"ca:\n  cert: '-----BEGIN x'\n  key: '-----BEGIN x'\n", "line 2, column 3", "a certificate that can be read"},
+        {"registries:\n  - host: a\n    ca: AAAA\n", "line 3, column 5", "valid PEM certificates"},
+        {"api:\n  oidc: {issuer: 'https://a.example', client_id: b, ca: c}\n", "line 2", "valid PEM certificates"},
+        {"ca:\n  cert: '-----BEGIN x'\n  key: '-----BEGIN x'\n", "line 2, column 3", "a valid PEM certificate"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -255,9 +255,9 @@ static void a_ca_that_could_sign_nothing_is_refused(void **state)
     put_ca(&strange, true, other);
     crypto_key_free(other);
     assert_int_equal(config_parse("f", buf_str(&plain), &c, &err), -E_INVALID);
-    assert_non_null(strstr(err.text, "line 2, column 3: 'cert': expected a CA's certificate"));
+    assert_non_null(strstr(err.text, "line 2, column 3: 'cert': expected a CA certificate"));
     assert_int_equal(config_parse("f", buf_str(&strange), &c, &err), -E_INVALID);
-    assert_non_null(strstr(err.text, "'key': expected the private key that the certificate is of"));
+    assert_non_null(strstr(err.text, "'key': expected the private key that matches the certificate"));
 }
 
 static void it_survives_the_way_to_init(void **state)
@@ -345,7 +345,7 @@ static void what_join_says_wrongly_is_told_with_its_place(void **state)
         {"join:\n  endpoints: [a:1]\n  ca_hash: sha256:00\n", "line 3, column 3: 'ca_hash': expected sha256: and the 64"},
         {"join:\n  endpoints: [a:1]\n  role: master\n", "line 3, column 3: 'role': expected worker or control-plane"},
         {"join:\n  server: a:1\n", "line 2, column 3: 'server': expected one of endpoints, token, ca_hash, role"},
-        {"ca:\n  cert: '-----BEGIN '\n  key: '-----BEGIN '\njoin:\n  endpoints: [a:1]\n", "expected no ca: beside join:"},
+        {"ca:\n  cert: '-----BEGIN '\n  key: '-----BEGIN '\njoin:\n  endpoints: [a:1]\n", "expected either ca or join"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

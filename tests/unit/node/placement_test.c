@@ -10,7 +10,8 @@
 static void manage(const char *more)
 {
     w.cpus = 16;
-    configure(arena_printf(&a, "'cpu_manager':'static','memory_manager':'static'%s", more));
+    configure(
+        arena_printf(&a, "'cpu_manager_policy':'static','memory_manager_policy':'static'%s", more));
 }
 
 static const char *given(const char *container, const char *path)
@@ -100,19 +101,19 @@ static void policies_refuse_what_lies_apart(void **state)
     static const struct {
         const char *settings, *container, *reason, *nodes;
     } rows[] = {
-        {",'topology':{'policy':'single-numa-node'}", WANTS("8", "1Gi"), NULL, "1"},
-        {",'topology':{'policy':'single-numa-node'}", WANTS("1", "5Gi"), apart, NULL},
-        {",'topology':{'policy':'restricted'}", WANTS("9", "1Gi"), NULL, "0-1"},
-        {",'topology':{'policy':'restricted'},'reserved':{'cpus':'0,4'}", WANTS("8", "1Gi"), apart,
-         NULL},
-        {",'topology':{'policy':'best-effort'},'reserved':{'cpus':'0,4'}", WANTS("8", "1Gi"), NULL,
-         "0-1"},
-        {",'topology':{'policy':'single-numa-node'}",
+        {",'topology_manager':{'policy':'single-numa-node'}", WANTS("8", "1Gi"), NULL, "1"},
+        {",'topology_manager':{'policy':'single-numa-node'}", WANTS("1", "5Gi"), apart, NULL},
+        {",'topology_manager':{'policy':'restricted'}", WANTS("9", "1Gi"), NULL, "0-1"},
+        {",'topology_manager':{'policy':'restricted'},'system_reserved':{'cpus':'0,4'}",
+         WANTS("8", "1Gi"), apart, NULL},
+        {",'topology_manager':{'policy':'best-effort'},'system_reserved':{'cpus':'0,4'}",
+         WANTS("8", "1Gi"), NULL, "0-1"},
+        {",'topology_manager':{'policy':'single-numa-node'}",
          WANTS("5", "1Gi") BESIDE("b") WANTS("5", "1Gi"), NULL, "1"},
-        {",'topology':{'policy':'single-numa-node','scope':'pod'}",
+        {",'topology_manager':{'policy':'single-numa-node','scope':'pod'}",
          WANTS("5", "1Gi") BESIDE("b") WANTS("5", "1Gi"), apart, NULL},
-        {",'full_cores':true", WANTS("3", "1Gi"), "SMTAlignmentError", NULL},
-        {",'reserved':{'cpus':'99'}", WANTS("1", "1Gi"), "UnexpectedAdmissionError", NULL},
+        {",'full_pcpus_only':true", WANTS("3", "1Gi"), "SMTAlignmentError", NULL},
+        {",'system_reserved':{'cpus':'99'}", WANTS("1", "1Gi"), "UnexpectedAdmissionError", NULL},
         {"", WANTS("8", "1Gi") BESIDE("b") WANTS("8", "1Gi"), "UnexpectedAdmissionError", NULL},
         {"", WANTS("15", "8Gi"), NULL, "0-1"},
     };

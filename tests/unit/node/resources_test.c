@@ -246,7 +246,8 @@ static void go_down(void *ctx)
 static void a_shutdown_goes_on_without_the_api_and_past_pods_that_hang(void **state)
 {
     (void)state;
-    configure("'shutdown':[{'priority':10,'seconds':5},{'priority':0,'seconds':20}]");
+    configure("'shutdown_grace_period_by_pod_priority':[{'priority':10,'shutdown_grace_period_"
+              "seconds':5},{'priority':0,'shutdown_grace_period_seconds':20}]");
     run("low", "'priority':-1,", "");
     run("high", "'priority':10,", "");
     w.rt.ignore_term = w.rt.ignore_kill = w.api.down = true;

@@ -46,7 +46,7 @@ bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_c
 {
     if (!j)
         return false;
-    *ret = (struct api_oidc){.issuer = json_path_cstr(j, "issuer"),
+    *ret = (struct api_oidc){.issuer = json_path_cstr(j, "issuer_url"),
                              .client_id = json_path_cstr(j, "client_id"),
                              .username_claim = json_path_cstr(j, "username_claim"),
                              .username_prefix = json_path_cstr(j, "username_prefix"),
