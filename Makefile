@@ -207,13 +207,14 @@ run:
 	@qemu/run
 
 # ---- tests ----
-# A unit test sees only the archives that its folder may use, so a broken neighbour does not break it.
-# Cryptography has no fake: all get the real driver.
+# A unit test sees only the archives of core that its folder may use, so a broken neighbour does not break it.
+# Cryptography has no fake: all get the real driver. The folders of WITH_DRIVERS are tested on real files and sockets.
+WITH_DRIVERS := backup bgp config front image ingress keys main
 folder_of = $(word 3,$(subst /, ,$(1)))
+drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto $(if $(filter ctl sched,$(1)),tls))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
-    $(BUILD)/asan/crypto.a $(if $(filter ctl sched,$(call folder_of,$(1))),$(BUILD)/asan/tls.a),$(below_asan))
-main_of = $(if $(filter main backup bgp config front image ingress keys,$(call folder_of,$(1))),$(BUILD)/asan/core_main.a $(below_asan))
+    $(patsubst %,$(BUILD)/asan/%.a,$(call drivers_of,$(call folder_of,$(1)))),$(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))
 # program SOURCE ARCHIVES
@@ -222,7 +223,7 @@ $(call prog,$(1)): $(call obj,$(1)) $(2)
 	@mkdir -p $$(@D) && $$(call LINK_asan,$$^)
 endef
 $(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call folder_of,$(t))/%,$(UNIT_LIB))) \
-    $(or $(call main_of,$(t)),$(call archives_of,$(t))))))
+    $(call archives_of,$(t)))))
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 $(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
 # The same for a guest, whose kernel has every tunnel and IPVS.
@@ -300,7 +301,7 @@ soak-power: image
 	@CUTS=$(or $(CUTS),200) SEED=$(SEED) BUILD=$(BUILD) tests/boot/cluster_test.py
 check-qemu: image $(BUILD)/deaths_test
 	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot)
-lint: $(LIBRARIES)
+lint: all
 	@$(RUN) -j $(JOBS) $(LINTS)
 
 fuzz: $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %/$(TARGET)_fuzz.c,$(FUZZ)))

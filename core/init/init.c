@@ -230,7 +230,7 @@ static void make_cgroups(void)
 {
     for (int r = 1; r < ROLE__COUNT; r++) {
         const struct role *role = role_get((enum role_id)r);
-        if (role->run)
+        if (role->supervised)
             early_cgroup(role->name, role->memory_min_bytes);
     }
 }

@@ -567,7 +567,7 @@ int supervisor_init(struct supervisor *s, const struct supervisor_options *o, st
         loop_timer_init(&r->timer, timer_due, r);
         /* Timers are armed once now, so that the loop has room for all of them. */
         loop_timer_set(o->loop, &r->timer, 1);
-        if (role && role->run && (role->on & o->on))
+        if (role && role->supervised && (role->on & o->on))
             r->state = ROLE_HELD;
     }
     supervisor_setup_init(s);

@@ -3,8 +3,8 @@
  * table is the architecture; the supervisor only carries it out.
  *
  * A role is this same program started again with argv[0] "keelson: NAME" and a control socket
- * (link/imsg, core/link/start_msg.h) on descriptor 3. A new one is its id here and its row in
- * core/main/role.c.
+ * (link/imsg, core/link/start_msg.h) on descriptor 3. A new one is its id here, its row in
+ * role.c and its entry point in core/main/role_main.c.
  */
 #ifndef LINK_ROLE_H
 #define LINK_ROLE_H
@@ -85,7 +85,6 @@ enum role_need {
 /* Roles stop in stages, each when the one before has ended: a role stops before those that it asks. */
 enum role_stage { STOPS_FIRST, STOPS_WITH_NODE, STOPS_WITH_RUNTIME, STOPS_WITH_STORE, STOPS_WITH_KEYS, STOPS_LAST };
 
-struct role_env;
 struct role_start;
 
 struct role {
@@ -106,19 +105,13 @@ struct role {
     uint64_t memory_min_bytes; /* cgroup memory.min; 0: none */
     bool syscall_filter; /* confined by the seccomp list of kernel-glue/boot/confine.h */
     bool secret;         /* holds keys: see confine.secret */
-    /* Supervised roles: sets up and runs env->loop until told to stop; 0 or -E_*. */
-    int (*run)(struct role_env *env, struct err *err);
-    /* Roles that somebody else starts, with arguments of their own: exit status. */
-    int (*main)(int argc, char **argv);
+    bool supervised;     /* started and restarted by the supervisor; else init itself or a one-shot child */
 };
 
-/* NULL for ROLE_NONE. `run` and `main` are both NULL when this build lacks the role. */
+/* NULL for ROLE_NONE. */
 const struct role *role_get(enum role_id id);
 enum role_id role_find(const char *name); /* ROLE_NONE when unknown */
 /* The other end of a link, whoever of the two names it. */
 bool role_linked(enum role_id a, enum role_id b);
-
-/* The role's process: argv[0] is "keelson: NAME". Returns the exit status; -1: no role's name. */
-int role_main(int argc, char **argv);
 
 #endif

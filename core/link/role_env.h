@@ -46,8 +46,9 @@ struct role_env {
     unsigned char *buffer; /* LIMIT_IMSG_BYTES */
 };
 
-/* Waits for START on descriptor 3. */
-int role_env_open(struct role_env *env, enum role_id role, struct err *err) MUST_CHECK;
+/* Makes the loop from `poller` and waits for START on control_fd. The caller then sets `settings`. */
+int role_env_open(struct role_env *env, enum role_id role, int control_fd, struct poll poller, struct net net,
+                  struct err *err) MUST_CHECK;
 void role_env_close(struct role_env *env);
 
 /* Runs the loop until STOP or loop_stop; -E_CLOSED when the supervisor went away. */

@@ -6,11 +6,11 @@
 #include "config/config.h"
 #include "init/init.h"
 #include "keelson_version.h"
-#include "link/role.h"
 #include "main/commands/args.h"
 #include "main/commands/config_image.h"
 #include "main/commands/image_cli.h"
 #include "main/host.h"
+#include "main/role_main.h"
 #include "oci/cli.h"
 
 #ifdef __SANITIZE_ADDRESS__

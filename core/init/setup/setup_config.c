@@ -7,7 +7,7 @@
 #include "kernel-glue/boot/confine.h"
 #include "port/file.h"
 
-enum { UID_PARSER = 2000000099 }; /* nobody else's; see core/main/role.c */
+enum { UID_PARSER = 2000000099 }; /* nobody else's; see core/link/role.c */
 
 int setup_parse_config(struct setup *s, int fd, const char *file, struct err *err)
 {

@@ -116,11 +116,6 @@ void role_env_on_stop(struct role_env *env, void (*fn)(void *ctx), void *ctx)
     (void)env, (void)fn, (void)ctx; /* machines crash, nobody asks them to stop */
 }
 
-enum role_id role_front(unsigned n)
-{
-    return n ? ROLE_FRONT2 + n - 1 : ROLE_FRONT;
-}
-
 int role_env_loop(struct role_env *env, struct err *err)
 {
     (void)env;

@@ -1,29 +1,10 @@
 /* See role.h. */
 #include "link/role.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/log.h"
-#include "bgp/speaker.h"
-#include "ingress/ingress.h"
-#include "init/setup/setup.h"
-#include "kernel-glue/boot/confine.h"
-#include "link/role_env.h"
-#include "main/control/control.h"
-#include "main/dns_role.h"
-#include "main/front_role.h"
-#include "main/keys_role.h"
-#include "main/lease_role.h"
-#include "main/log_role.h"
-#include "main/mdns_role.h"
-#include "main/node_role.h"
-#include "main/pull_role.h"
-#include "main/runtime_role.h"
-#include "main/tunnel_role.h"
-#include "main/unpack_role.h"
-#include "main/vip_role.h"
+#include "link/start_msg.h"
 
 #define LINK(peer)    (1u << ROLE_##peer)
 #define SOCKET(which) (1u << ROLE_SOCKET_##which)
@@ -57,7 +38,7 @@ static bool vip_wanted(enum role_id id, const struct role_start *start)
      .syscall_filter = true,                         \
      .needs = NEED_DATA | NEED_ADDRESS,              \
      .wanted = front_wanted,                         \
-     .run = front_run}
+     .supervised = true}
 
 _Static_assert(ROLE__COUNT <= 32 && ROLE_SOCKET__COUNT <= 32, "links and sockets are bits");
 
@@ -65,7 +46,7 @@ static const struct role roles[ROLE__COUNT] = {
     [ROLE_INIT] = {.name = "init",
                    .on = ROLE_ON_CONTROL | ROLE_ON_NODE | ROLE_ON_WORKER,
                    .oom_score_adj = -1000},
-    [ROLE_SETUP] = {.name = "setup", .on = ROLE_ON_APPLIANCE, .main = setup_main},
+    [ROLE_SETUP] = {.name = "setup", .on = ROLE_ON_APPLIANCE},
     [ROLE_LOG] = {.name = "journal",
                   .on = ROLE_ON_APPLIANCE,
                   .sockets = SOCKET(DIR),
@@ -73,7 +54,7 @@ static const struct role roles[ROLE__COUNT] = {
                   .oom_score_adj = -900,
                   .needs = NEED_STATE,
                   .stops = STOPS_LAST,
-                  .run = log_role_run},
+                  .supervised = true},
     [ROLE_KEYS] = {.name = "keys",
                    .uid = UID_FIRST + 1,
                    .on = ROLE_ON_CONTROL | ROLE_ON_NODE,
@@ -84,7 +65,7 @@ static const struct role roles[ROLE__COUNT] = {
                    .needs = NEED_DATA,
                    .stops = STOPS_WITH_KEYS,
                    .secret = true,
-                   .run = keys_run},
+                   .supervised = true},
     [ROLE_CONTROL] = {.name = "control",
                       .uid = UID_FIRST + 2,
                       .on = ROLE_ON_CONTROL,
@@ -97,7 +78,7 @@ static const struct role roles[ROLE__COUNT] = {
                       .syscall_filter = true,
                       .needs = NEED_DATA | NEED_ADDRESS,
                       .stops = STOPS_WITH_STORE,
-                      .run = control_run},
+                      .supervised = true},
     [ROLE_FRONT] = FRONT("front", 3, LINK(FRONT2) | LINK(FRONT3) | LINK(FRONT4)),
     [ROLE_FRONT2] = FRONT("front2", 8, LINK(FRONT3) | LINK(FRONT4)),
     [ROLE_FRONT3] = FRONT("front3", 9, LINK(FRONT4)),
@@ -109,7 +90,7 @@ static const struct role roles[ROLE__COUNT] = {
                       .sockets = SOCKET(REGISTRIES),
                       .needs = NEED_CONFIG | NEED_STATE | NEED_CONTAINERS | NEED_SPACE,
                       .stops = STOPS_WITH_RUNTIME,
-                      .run = runtime_role_run},
+                      .supervised = true},
     [ROLE_NODE] = {.name = "node",
                    .uid = UID_FIRST + 4,
                    .on = ROLE_ON_NODE | ROLE_ON_WORKER,
@@ -120,7 +101,7 @@ static const struct role roles[ROLE__COUNT] = {
                    .syscall_filter = true,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_SPACE,
                    .stops = STOPS_WITH_NODE,
-                   .run = node_role_run},
+                   .supervised = true},
     [ROLE_DNS] = {.name = "dns",
                   .uid = UID_FIRST + 5,
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
@@ -129,7 +110,7 @@ static const struct role roles[ROLE__COUNT] = {
                   .oom_score_adj = -900,
                   .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
-                  .run = dns_role_run},
+                  .supervised = true},
     [ROLE_BGP] = {.name = "bgp",
                   .uid = UID_FIRST + 20,
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
@@ -140,7 +121,7 @@ static const struct role roles[ROLE__COUNT] = {
                   .oom_score_adj = -900,
                   .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS,
-                  .run = bgp_speaker_run},
+                  .supervised = true},
     [ROLE_INGRESS] = {.name = "ingress",
                       .uid = UID_FIRST + 30,
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,
@@ -152,21 +133,21 @@ static const struct role roles[ROLE__COUNT] = {
                       .syscall_filter = true,
                       .secret = true,
                       .needs = NEED_DATA,
-                      .run = ingress_role_run},
+                      .supervised = true},
     [ROLE_LEASE] = {.name = "lease",
                     .uid = UID_FIRST + 6,
                     .capabilities = 1u << CAP_NET_RAW_BIT,
                     .on = ROLE_ON_APPLIANCE,
                     .oom_score_adj = -900,
                     .needs = NEED_CONFIG,
-                    .run = lease_role_run},
+                    .supervised = true},
     [ROLE_TUNNEL] = {.name = "tunnel",
                      .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                      .asked_by = ROLE_NODE,
                      .oom_score_adj = -999,
                      .needs = NEED_CONFIG,
                      .stops = STOPS_WITH_RUNTIME,
-                     .run = tunnel_role_run},
+                     .supervised = true},
     [ROLE_MDNS] = {.name = "mdns",
                    .uid = UID_FIRST + 11,
                    .on = ROLE_ON_CONTROL,
@@ -175,7 +156,7 @@ static const struct role roles[ROLE__COUNT] = {
                    .syscall_filter = true,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
                    .wanted = mdns_wanted,
-                   .run = mdns_role_run},
+                   .supervised = true},
     [ROLE_VIP] = {.name = "vip",
                   .uid = UID_FIRST + 12,
                   .capabilities = 1u << CAP_NET_ADMIN_BIT | 1u << CAP_NET_RAW_BIT,
@@ -185,14 +166,9 @@ static const struct role roles[ROLE__COUNT] = {
                   .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS,
                   .wanted = vip_wanted,
-                  .run = vip_role_run},
-    [ROLE_PULL] = {.name = "pull",
-                   .uid = UID_FIRST + 7,
-                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
-                   .main = pull_role_main},
-    [ROLE_UNPACK] = {.name = "unpack",
-                     .on = ROLE_ON_NODE | ROLE_ON_WORKER,
-                     .main = unpack_role_main},
+                  .supervised = true},
+    [ROLE_PULL] = {.name = "pull", .uid = UID_FIRST + 7, .on = ROLE_ON_NODE | ROLE_ON_WORKER},
+    [ROLE_UNPACK] = {.name = "unpack", .on = ROLE_ON_NODE | ROLE_ON_WORKER},
 };
 
 const struct role *role_get(enum role_id id)
@@ -222,46 +198,4 @@ bool role_is_front(enum role_id id)
 bool role_linked(enum role_id a, enum role_id b)
 {
     return (roles[a].links >> b & 1) || (roles[b].links >> a & 1);
-}
-
-static int run(enum role_id id)
-{
-    const struct role *r = &roles[id];
-    struct role_env env;
-    struct err err = {0};
-    struct confine c = {
-        .uid = r->uid,
-        .capabilities = r->capabilities,
-        .files = 65536,
-        .keep_root = r->uid == 0,
-        .syscall_filter = r->syscall_filter,
-        .secret = r->secret,
-        .name = r->name,
-    };
-    log_init(r->name, 2, LOG_INFO);
-    int rc = confine_apply(&c, &err);
-    if (rc == 0)
-        rc = role_env_open(&env, id, &err);
-    if (rc == 0) {
-        rc = r->run(&env, &err);
-        if (rc < 0)
-            role_env_status(&env, "%s", err.text);
-        role_env_close(&env);
-    }
-    if (rc < 0)
-        log_err("%s", err.code ? err.text : err_text(rc));
-    return rc < 0 ? 1 : 0;
-}
-
-int role_main(int argc, char **argv)
-{
-    static const char prefix[] = "keelson: ";
-    if (argc < 1 || strncmp(argv[0], prefix, sizeof prefix - 1) != 0)
-        return -1;
-    enum role_id id = role_find(argv[0] + sizeof prefix - 1);
-    if (id == ROLE_NONE)
-        return -1;
-    if (roles[id].main)
-        return roles[id].main(argc, argv);
-    return roles[id].run ? run(id) : -1;
 }

@@ -9,10 +9,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "config/config.h"
-#include "drivers/loop/epoll.h"
-#include "drivers/net/socket/socket.h"
-#include "kernel-glue/boot/spawn.h"
 
 static void take_link(struct role_env *env, struct imsg_in *m)
 {
@@ -123,11 +119,11 @@ static int wait_for_start(struct role_env *env, struct err *err)
     }
 }
 
-int role_env_open(struct role_env *env, enum role_id role, struct err *err)
+int role_env_open(struct role_env *env, enum role_id role, int control_fd, struct poll poller, struct net net,
+                  struct err *err)
 {
-    struct poll poll;
     int rc;
-    *env = (struct role_env){.role = role, .control_fd = SPAWN_CONTROL_FD, .net = net_socket()};
+    *env = (struct role_env){.role = role, .control_fd = control_fd, .net = net};
     for (int i = 0; i < ROLE__COUNT; i++)
         env->links[i].fd = -1;
     for (int i = 0; i < ROLE_SOCKET__COUNT; i++)
@@ -137,11 +133,10 @@ int role_env_open(struct role_env *env, enum role_id role, struct err *err)
     env->buffer = mem_alloc(LIMIT_IMSG_BYTES);
     if (!env->buffer)
         return err_set(err, E_NOMEM, "out of memory");
-    if ((rc = poll_epoll_open(&poll)) < 0 || (rc = loop_new(poll, &env->loop)) < 0)
+    if ((rc = loop_new(poller, &env->loop)) < 0)
         return err_set(err, -rc, "event loop: %s", err_text(rc));
     arena_init(&env->arena, 64 * START_SETTINGS);
-    if ((rc = wait_for_start(env, err)) < 0 ||
-        (rc = config_settings(&env->arena, env->start.settings, &env->settings, err)) < 0)
+    if ((rc = wait_for_start(env, err)) < 0)
         return rc;
     if ((rc = loop_fd_add(env->loop, &env->control, env->control_fd, POLL_IN)) < 0)
         return err_set(err, -rc, "control socket: %s", err_text(rc));

@@ -1,0 +1,109 @@
+/* See role_main.h. */
+#include "main/role_main.h"
+
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "bgp/speaker.h"
+#include "config/config.h"
+#include "drivers/loop/epoll.h"
+#include "drivers/net/socket/socket.h"
+#include "ingress/ingress.h"
+#include "init/setup/setup.h"
+#include "kernel-glue/boot/confine.h"
+#include "kernel-glue/boot/spawn.h"
+#include "link/role_env.h"
+#include "main/control/control.h"
+#include "main/dns_role.h"
+#include "main/front_role.h"
+#include "main/keys_role.h"
+#include "main/lease_role.h"
+#include "main/log_role.h"
+#include "main/mdns_role.h"
+#include "main/node_role.h"
+#include "main/pull_role.h"
+#include "main/runtime_role.h"
+#include "main/tunnel_role.h"
+#include "main/unpack_role.h"
+#include "main/vip_role.h"
+
+static const struct entry_point {
+    /* Supervised roles: sets up and runs env->loop until told to stop; 0 or -E_*. */
+    int (*run)(struct role_env *env, struct err *err);
+    /* One-shot roles, which have arguments of their own: the exit status. */
+    int (*main)(int argc, char **argv);
+} entry_points[ROLE__COUNT] = {
+    [ROLE_SETUP] = {.main = setup_main},
+    [ROLE_LOG] = {.run = log_role_run},
+    [ROLE_KEYS] = {.run = keys_run},
+    [ROLE_CONTROL] = {.run = control_run},
+    [ROLE_FRONT] = {.run = front_run},
+    [ROLE_FRONT2] = {.run = front_run},
+    [ROLE_FRONT3] = {.run = front_run},
+    [ROLE_FRONT4] = {.run = front_run},
+    [ROLE_RUNTIME] = {.run = runtime_role_run},
+    [ROLE_NODE] = {.run = node_role_run},
+    [ROLE_DNS] = {.run = dns_role_run},
+    [ROLE_BGP] = {.run = bgp_speaker_run},
+    [ROLE_INGRESS] = {.run = ingress_role_run},
+    [ROLE_LEASE] = {.run = lease_role_run},
+    [ROLE_TUNNEL] = {.run = tunnel_role_run},
+    [ROLE_MDNS] = {.run = mdns_role_run},
+    [ROLE_VIP] = {.run = vip_role_run},
+    [ROLE_PULL] = {.main = pull_role_main},
+    [ROLE_UNPACK] = {.main = unpack_role_main},
+};
+
+static int open_env(struct role_env *env, enum role_id id, struct err *err)
+{
+    struct poll poll;
+    int rc = poll_epoll_open(&poll);
+    if (rc < 0)
+        return err_set(err, -rc, "event loop: %s", err_text(rc));
+    rc = role_env_open(env, id, SPAWN_CONTROL_FD, poll, net_socket(), err);
+    return rc < 0 ? rc : config_settings(&env->arena, env->start.settings, &env->settings, err);
+}
+
+static int run(enum role_id id)
+{
+    const struct role *r = role_get(id);
+    struct role_env env;
+    struct err err = {0};
+    struct confine c = {
+        .uid = r->uid,
+        .capabilities = r->capabilities,
+        .files = 65536,
+        .keep_root = r->uid == 0,
+        .syscall_filter = r->syscall_filter,
+        .secret = r->secret,
+        .name = r->name,
+    };
+    log_init(r->name, 2, LOG_INFO);
+    int rc = confine_apply(&c, &err);
+    if (rc == 0)
+        rc = open_env(&env, id, &err);
+    if (rc == 0) {
+        rc = entry_points[id].run(&env, &err);
+        if (rc < 0)
+            role_env_status(&env, "%s", err.text);
+        role_env_close(&env);
+    }
+    if (rc < 0)
+        log_err("%s", err.code ? err.text : err_text(rc));
+    return rc < 0 ? 1 : 0;
+}
+
+int role_main(int argc, char **argv)
+{
+    static const char prefix[] = "keelson: ";
+    if (argc < 1 || strncmp(argv[0], prefix, sizeof prefix - 1) != 0)
+        return -1;
+    enum role_id id = role_find(argv[0] + sizeof prefix - 1);
+    if (id == ROLE_NONE)
+        return -1;
+    if (entry_points[id].main)
+        return entry_points[id].main(argc, argv);
+    ASSERT(role_get(id)->supervised == (entry_points[id].run != NULL));
+    return entry_points[id].run ? run(id) : -1;
+}
