@@ -67,11 +67,12 @@ static const struct command {
      "Makes a cluster's CA, keelson.yaml for its first machine, and admin.kubeconfig for kubectl.\n"
      "  --image IMAGE             puts keelson.yaml into this disk image instead of a file\n"
      "  --out DIR                 where the files go (with --image: here, if admin.kubeconfig is not)\n"
-     "  --name NAME               of the machine and its cluster (with --image: keelson)\n"
+     "  --name NAME               of the machine and its cluster (with --image: from DHCP or hardware)\n"
      "  --endpoint HOST:PORT      where kubectl reaches the API (127.0.0.1:6443)"},
     {"config", "put", config_put_main, "--image IMAGE FILE",
      "Puts a keelson.yaml that you wrote into a disk image, when a machine would take it.\n"
-     "  --image IMAGE             the image, as keelson.img; its former keelson.yaml is replaced"},
+     "  --image IMAGE             the image, as keelson.img; its ca, name and endpoint are kept\n"
+     "                            unless FILE sets them or joins a cluster"},
     {"config", "keys", keys_main, "", "Prints every key of keelson.yaml with its meaning and default."},
     {"image", "load", image_cli_main, "--kubeconfig FILE [--node NAME] ARCHIVE",
      "An OCI or docker archive into the nodes' image stores, under the name it carries.\n"

@@ -58,9 +58,45 @@ def new_goes_into_an_image(c):
 def defaults_lose_nothing(c):
     keelson("config", "new", "--image", c.image, cwd=c.dir)
     first = in_image(c)
-    expect("\nname: keelson\n" in first, first)
+    expect("\nname:" not in first and "\nca:" in first, first)
     expect("--out" in keelson("config", "new", "--image", c.image, status=2, cwd=c.dir), "a kubeconfig is replaced")
     expect(in_image(c) == first, "refused, and the image has changed")
+
+
+def put(c, text):
+    path = os.path.join(c.dir, "own.yaml")
+    with open(path, "w") as f:
+        f.write(text)
+    return keelson("config", "put", "--image", c.image, path)
+
+
+def ca_of(text):
+    """Its PEM without line breaks, however they are written."""
+    return [re.sub(r"\\n|\s", "", pem) for pem in re.findall(r"-----BEGIN.*?-----END", text, re.S)]
+
+
+def put_keeps_the_identity(c):
+    keelson("config", "new", "--image", c.image, "--name", "attic", "--endpoint", "192.0.2.10:6443", "--out", c.dir + "/attic")
+    ca = ca_of(in_image(c))
+    said = put(c, "{network: {addresses: [192.0.2.10/24]}}\n...\n")
+    expect(re.findall("Kept from the image: (.*)", said) == ["ca", "name: attic", "endpoint: 192.0.2.10:6443"], said)
+    expect(len(ca) == 2 and ca_of(in_image(c)) == ca and "192.0.2.10/24" in in_image(c), in_image(c))
+    put(c, "name: cellar\n")
+    now = in_image(c)
+    expect(ca_of(now) == ca and "cellar" in now and "192.0.2.10:6443" in now and "attic" not in now and "/24" not in now, now)
+
+
+def a_ca_that_leaves_the_image_is_saved(c):
+    keelson("config", "new", "--name", "other", "--out", c.dir + "/other")
+    with open(c.dir + "/other/keelson.yaml") as f:
+        other = f.read()
+    for text in other, "join: {token: abcdef.0123456789abcdef}\n":
+        former = in_image(c)
+        saved = re.search(r"saved as (\S+):", put(c, text))[1]
+        with open(saved) as f:
+            expect(f.read() == former and os.stat(saved).st_mode & 0o777 == 0o600, saved)
+        expect(ca_of(in_image(c)) == ca_of(text), in_image(c))
+    expect(in_image(c) == text, f"a joining image has inherited something: {in_image(c)}")
 
 
 def put_checks_first(c):
@@ -100,7 +136,7 @@ class World:
 if __name__ == "__main__":
     world = World()
     try:
-        sys.exit(steps.run([help_is_one, new_goes_into_an_image, defaults_lose_nothing, put_checks_first,
-                            what_is_no_image_is_refused], world))
+        sys.exit(steps.run([help_is_one, new_goes_into_an_image, defaults_lose_nothing, put_keeps_the_identity,
+                            a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused], world))
     finally:
         shutil.rmtree(world.dir)

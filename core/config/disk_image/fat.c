@@ -389,15 +389,46 @@ static int drop_old(struct fat *f, const uint32_t *list, uint32_t count)
     return rc < 0 ? rc : sync_all(f);
 }
 
+/* The slot of its short entry; 0: there is none. */
+static uint32_t find_file(const struct fat *f, const char *name)
+{
+    for (uint32_t i = 0; i + 1 < slots(f) && f->dir[(size_t)i * ENTRY]; i++)
+        if (is_named(f->dir + (size_t)i * ENTRY, name))
+            return i + 1;
+    return 0;
+}
+
+static int get_file(struct fat *f, const char *name, struct buf *out)
+{
+    uint32_t slot = find_file(f, name);
+    if (!slot)
+        return err_set(f->err, E_NOT_FOUND, "there is no %s", name);
+    const uint8_t *entry = f->dir + (size_t)slot * ENTRY;
+    uint32_t cluster = get(entry + 20, 2) << 16 | get(entry + 26, 2), left = get(entry + 28, 4);
+    CLEANUP_FREE char *piece = mem_alloc(f->cluster);
+    int rc = piece ? 0 : err_set(f->err, E_NOMEM, "out of memory");
+    while (left && rc == 0) {
+        uint32_t n = left < f->cluster ? left : f->cluster;
+        if (cluster < 2 || cluster >= f->end)
+            rc = corrupt(f, "a chain of clusters leads nowhere");
+        else if ((rc = read_at(f->place, cluster_at(f, cluster), piece, n, f->err)) == 0) {
+            buf_append_str(out, str_make(piece, n));
+            rc = out->failed ? err_set(f->err, E_TOO_LARGE, "%s is too large", name) : 0;
+            cluster = next_of(f, cluster);
+            left -= n;
+        }
+    }
+    if (piece)
+        mem_wipe(piece, f->cluster);
+    return rc;
+}
+
 static int put_file(struct fat *f, const char *name, struct str content, int64_t now_s)
 {
-    uint32_t count = (uint32_t)((content.n + f->cluster - 1) / f->cluster), old_count = 0, slot = 0;
+    uint32_t count = (uint32_t)((content.n + f->cluster - 1) / f->cluster), old_count = 0, slot = find_file(f, name);
     CLEANUP_FREE uint32_t *list = mem_calloc(count, sizeof *list), *old = mem_calloc(f->end, sizeof *old);
     if (!list || !old)
         return err_set(f->err, E_NOMEM, "out of memory");
-    for (uint32_t i = 0; i + 1 < slots(f) && f->dir[(size_t)i * ENTRY] && !slot; i++)
-        if (is_named(f->dir + (size_t)i * ENTRY, name))
-            slot = i + 1;
     uint8_t *entry = f->dir + (size_t)slot * ENTRY;
     uint32_t first = slot ? get(entry + 20, 2) << 16 | get(entry + 26, 2) : 0;
     if (slot && entry[ATTRIBUTES] & (VOLUME | 0x10))
@@ -420,14 +451,29 @@ static int put_file(struct fat *f, const char *name, struct str content, int64_t
     return rc < 0 ? rc : drop_old(f, old, old_count);
 }
 
+static void close_volume(struct fat *f)
+{
+    mem_free(f->table);
+    mem_free(f->dir);
+    mem_free(f->dir_chain);
+}
+
+int fat_get(const struct fat_place *place, const char *name, struct buf *out, struct err *err)
+{
+    struct fat f = {.place = place, .err = err};
+    int rc = open_volume(&f);
+    if (rc == 0)
+        rc = get_file(&f, name, out);
+    close_volume(&f);
+    return rc;
+}
+
 int fat_put(const struct fat_place *place, const char *name, struct str content, int64_t now_s, struct err *err)
 {
     struct fat f = {.place = place, .err = err};
     int rc = open_volume(&f);
     if (rc == 0)
         rc = put_file(&f, name, content, now_s);
-    mem_free(f.table);
-    mem_free(f.dir);
-    mem_free(f.dir_chain);
+    close_volume(&f);
     return rc;
 }

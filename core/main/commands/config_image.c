@@ -1,18 +1,17 @@
 /* See config_image.h. */
 #include "main/commands/config_image.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "config/config.h"
 #include "config/disk_image/esp.h"
-#include "main/commands/args.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 
-static int put_into(const struct disk *disk, const char *name, struct str yaml, struct err *err)
+/* Reads keelson.yaml into out, or, if out is NULL, writes yaml. */
+static int transfer(const struct disk *disk, const char *name, struct str yaml, struct buf *out, struct err *err)
 {
     struct fat_place place = {.disk = disk};
     int rc = disk->ops->open(disk->ctx, name, false, &place.file);
@@ -21,13 +20,15 @@ static int put_into(const struct disk *disk, const char *name, struct str yaml, 
     if (rc < 0)
         return err_set(err, -rc, "cannot open it for writing: %s", err_text(rc));
     rc = esp_find(&place, err);
-    if (rc == 0)
+    if (rc == 0 && !out)
         rc = fat_put(&place, "keelson.yaml", yaml, (int64_t)time(NULL), err);
+    else if (rc == 0 && (rc = fat_get(&place, "keelson.yaml", out, err)) == -E_NOT_FOUND)
+        rc = 0;
     disk->ops->close(disk->ctx, place.file);
     return rc;
 }
 
-int config_image_put(const char *path, struct str yaml, struct err *err)
+static int transfer_at(const char *path, struct str yaml, struct buf *out, struct err *err)
 {
     char dir[START_PATH];
     const char *slash = strrchr(path, '/');
@@ -42,43 +43,17 @@ int config_image_put(const char *path, struct str yaml, struct err *err)
     close(fd);
     if (rc < 0)
         return err_set(err, -rc, "%s: %s", dir, err_text(rc));
-    rc = put_into(&disk, slash ? slash + 1 : path, yaml, err);
+    rc = transfer(&disk, slash ? slash + 1 : path, yaml, out, err);
     disk.ops->done(disk.ctx);
     return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
 }
 
-static int put_file(const char *image, const char *file, struct err *err)
+int config_image_put(const char *path, struct str yaml, struct err *err)
 {
-    CLEANUP_FREE char *text = mem_alloc(CONFIG_FILE_MOST);
-    CLEANUP_FREE struct config *check = mem_alloc(sizeof *check);
-    size_t n;
-    if (!text || !check)
-        return err_set(err, E_NOMEM, "out of memory");
-    int rc = file_read(FILE_HERE, file, text, CONFIG_FILE_MOST, &n, err);
-    if (rc == 0 && !n)
-        rc = err_set(err, E_INVALID, "%s is empty", file);
-    if (rc == 0)
-        rc = config_parse(file, str_make(text, n), check, err);
-    if (rc == 0)
-        rc = config_image_put(image, str_make(text, n), err);
-    mem_wipe(check, sizeof *check);
-    mem_wipe(text, CONFIG_FILE_MOST);
-    return rc;
+    return transfer_at(path, yaml, NULL, err);
 }
 
-int config_put_main(int argc, char **argv)
+int config_image_get(const char *path, struct buf *out, struct err *err)
 {
-    const char *image = NULL, *file = NULL;
-    const struct args_option options[] = {{"--image", &image}, {NULL, NULL}};
-    struct err err = {0};
-    if (!args_parse(argc, argv, options, &file))
-        return 2;
-    if (!image || !file)
-        return args_error("config put wants --image IMAGE and a FILE");
-    if (put_file(image, file, &err) < 0) {
-        fprintf(stderr, "keelson: %s\n", err.text);
-        return 1;
-    }
-    printf("%s has %s as its keelson.yaml\n", image, file);
-    return 0;
+    return transfer_at(path, STR(""), out, err);
 }

@@ -2,11 +2,14 @@
 #ifndef MAIN_COMMANDS_CONFIG_IMAGE_H
 #define MAIN_COMMANDS_CONFIG_IMAGE_H
 
+#include "base/buf.h"
 #include "base/str.h"
 
 /* Puts yaml into the EFI system partition of the image at path, in place of what was there. On failure the
  * image's files are as they were. */
 int config_image_put(const char *path, struct str yaml, struct err *err) MUST_CHECK;
+/* Appends the image's keelson.yaml to out; nothing if it has none. */
+int config_image_get(const char *path, struct buf *out, struct err *err) MUST_CHECK;
 
 /* `keelson config put --image IMAGE FILE`: a keelson.yaml, checked as the machine will. Exit status. */
 int config_put_main(int argc, char **argv);

@@ -20,11 +20,12 @@ static void put_block(struct buf *out, const char *key, struct str pem)
             buf_printf(out, "    " STR_FMT "\n", STR_ARG(line));
 }
 
-static int make(const char *name, const char *endpoint, const char *image, int dir_fd, struct err *err)
+static int make(const char *node_name, const char *endpoint, const char *image, int dir_fd, struct err *err)
 {
     CLEANUP_BUF struct buf yaml, kubeconfig;
     CLEANUP_FREE struct config *check = mem_alloc(sizeof *check);
     char server[START_ENDPOINT + 16];
+    const char *name = node_name ? node_name : "keelson"; /* of the cluster */
     struct pki_ca ca = {0};
     int64_t now_s = (int64_t)time(NULL);
     buf_init(&yaml, CONFIG_FILE_MOST);
@@ -32,7 +33,9 @@ static int make(const char *name, const char *endpoint, const char *image, int d
     int rc = check ? pki_ca_make(name, now_s, &ca, err) : err_set(err, E_NOMEM, "out of memory");
     if (rc < 0)
         return rc;
-    buf_printf(&yaml, "# For the ESP of a Keelson machine. Holds the cluster's CA key: keep it secret.\nname: %s\n", name);
+    buf_puts(&yaml, "# For the ESP of a Keelson machine. Holds the cluster's CA key: keep it secret.\n");
+    if (node_name)
+        buf_printf(&yaml, "name: %s\n", node_name);
     if (endpoint)
         buf_printf(&yaml, "endpoint: %s\n", endpoint);
     buf_puts(&yaml, "ca:\n");
@@ -74,8 +77,7 @@ int config_new_main(int argc, char **argv)
         return 2;
     if (!image && (!name || !out))
         return args_error("config new wants --name NAME and --out DIR, or --image IMAGE");
-    name = name ? name : "keelson";
-    if (!config_name_ok(str_of(name)))
+    if (name && !config_name_ok(str_of(name)))
         return args_error("--name '%s': expected lower-case letters, digits and '-', at most 63", name);
     if (!out && file_exists(FILE_HERE, "admin.kubeconfig"))
         return args_error("admin.kubeconfig is here already, perhaps a cluster's only one: say with --out DIR where "

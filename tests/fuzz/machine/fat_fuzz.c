@@ -51,7 +51,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (esp_find(&place, &err) < 0)
         place.size_bytes = size; /* the volume alone */
     err_clear(&err);
-    int rc = fat_put(&place, "keelson.yaml", STR("name: node1\n"), 0, &err);
+    struct buf former;
+    buf_init(&former, 65536);
+    int rc = fat_get(&place, "keelson.yaml", &former, &err);
+    ASSERT(rc == 0 || err.code);
+    buf_done(&former);
+    err_clear(&err);
+    rc = fat_put(&place, "keelson.yaml", STR("name: node1\n"), 0, &err);
     ASSERT(rc == 0 || err.code);
     if (rc == 0) /* its own work is right for it */
         ASSERT(fat_put(&place, "keelson.yaml", STR("name: node2\n"), 0, &err) == 0 || err.code == E_NO_SPACE);

@@ -1,0 +1,160 @@
+/*
+ * `keelson config put`: replaces the keelson.yaml of a disk image without losing the identity that
+ * `config new` gave it. The image may hold the only copy of the CA behind admin.kubeconfig.
+ *
+ * An image that joins a cluster inherits nothing: it must not carry the CA's key, and a name would
+ * keep it from serving several machines.
+ */
+#include <limits.h>
+#include <stdio.h>
+
+#include "codec/yaml/yaml.h"
+#include "config/config.h"
+#include "main/commands/args.h"
+#include "main/commands/config_image.h"
+#include "port/crypto.h"
+#include "port/file.h"
+
+static const char *const identity_keys[] = {"ca", "name", "endpoint"};
+enum { IDENTITY_KEYS = sizeof identity_keys / sizeof identity_keys[0], SUFFIX_BYTES = 4 };
+
+struct put {
+    const char *image, *file;
+    struct arena arena;
+    struct buf former_text, merged_text;
+    struct json *former; /* NULL: the image has no file, or one that is not YAML */
+    struct json *config; /* FILE, and what is kept */
+    bool kept[IDENTITY_KEYS];
+    char backup[PATH_MAX]; /* where the former file was saved, or "" */
+};
+
+static bool joins(const struct json *config)
+{
+    return !json_absent(json_get(config, "join"));
+}
+
+static int check(const char *file, struct str text, struct err *err)
+{
+    CLEANUP_FREE struct config *config = mem_alloc(sizeof *config);
+    if (!config)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = config_parse(file, text, config, err);
+    mem_wipe(config, sizeof *config);
+    return rc;
+}
+
+/* Returns whether anything was kept. */
+static bool keep_identity(struct put *p)
+{
+    bool any = false;
+    if (joins(p->config) || joins(p->former))
+        return false;
+    for (size_t i = 0; i < IDENTITY_KEYS; i++) {
+        const struct json *value = json_get(p->former, identity_keys[i]);
+        if (json_absent(value) || !json_absent(json_get(p->config, identity_keys[i])))
+            continue;
+        json_set(&p->arena, p->config, identity_keys[i], json_clone(&p->arena, value));
+        any = p->kept[i] = true;
+    }
+    return any;
+}
+
+static bool loses_ca(const struct put *p)
+{
+    if (!p->former)
+        return str_find(buf_str(&p->former_text), STR("PRIVATE KEY")) >= 0;
+    struct str key = str_trim(json_path_str(p->former, "ca.key"));
+    return key.n && !str_eq(key, str_trim(json_path_str(p->config, "ca.key")));
+}
+
+/* Named after its content, so that one backup never replaces another. */
+static int save_former(struct put *p, struct err *err)
+{
+    uint8_t digest[SHA256_BYTES];
+    char suffix[2 * SUFFIX_BYTES + 1] = "";
+    sha256_of(buf_str(&p->former_text), digest);
+    hex_encode(suffix, digest, SUFFIX_BYTES);
+    snprintf(p->backup, sizeof p->backup, "%s.%s.yaml", p->image, suffix);
+    int rc = file_write_atomic(FILE_HERE, p->backup, buf_str(&p->former_text), 0600, err);
+    return rc < 0 ? err_wrap(err, rc, "cannot save the CA that %s would lose", p->image) : 0;
+}
+
+static int put_text(struct put *p, struct str text, struct err *err)
+{
+    struct err ignored = {0};
+    int rc = check(p->file, text, err);
+    if (rc == 0)
+        rc = yaml_parse(&p->arena, text, NULL, &p->config, NULL, err);
+    if (rc == 0)
+        rc = config_image_get(p->image, &p->former_text, err);
+    if (rc < 0)
+        return rc;
+    if (json_absent(p->config))
+        p->config = json_new(&p->arena, JSON_OBJECT);
+    if (yaml_parse(&p->arena, buf_str(&p->former_text), NULL, &p->former, NULL, &ignored) < 0)
+        p->former = NULL;
+    if (keep_identity(p)) {
+        yaml_write(&p->merged_text, p->config);
+        if (p->arena.failed || p->merged_text.failed)
+            return err_set(err, E_TOO_LARGE, "%s is too large with the image's CA", p->file);
+        text = buf_str(&p->merged_text);
+        if ((rc = check("keelson.yaml", text, err)) < 0)
+            return err_wrap(err, rc, "%s with the ca, name and endpoint of %s", p->file, p->image);
+    }
+    if (loses_ca(p) && (rc = save_former(p, err)) < 0)
+        return rc;
+    return config_image_put(p->image, text, err);
+}
+
+static int put_file(struct put *p, struct err *err)
+{
+    CLEANUP_FREE char *text = mem_alloc(CONFIG_FILE_MOST);
+    size_t n;
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read(FILE_HERE, p->file, text, CONFIG_FILE_MOST, &n, err);
+    if (rc == 0)
+        rc = n ? put_text(p, str_make(text, n), err)
+               : err_set(err, E_INVALID, "%s is empty", p->file);
+    mem_wipe(text, CONFIG_FILE_MOST);
+    return rc;
+}
+
+static void report(const struct put *p)
+{
+    printf("%s has %s as its keelson.yaml\n", p->image, p->file);
+    for (size_t i = 0; i < IDENTITY_KEYS; i++) {
+        const char *value = json_path_cstr(p->former, identity_keys[i]);
+        if (p->kept[i])
+            printf("Kept from the image: %s%s%s\n", identity_keys[i], value[0] ? ": " : "", value);
+    }
+    if (p->backup[0])
+        printf("The image's former CA is no longer in it. That file is saved as %s: keep it "
+               "secret.\n",
+               p->backup);
+    if (joins(p->config) && json_absent(json_get(p->config, "name")))
+        printf("It sets no name: each new machine takes one from DHCP or its hardware.\n");
+}
+
+int config_put_main(int argc, char **argv)
+{
+    struct put p = {0};
+    const struct args_option options[] = {{"--image", &p.image}, {NULL, NULL}};
+    struct err err = {0};
+    if (!args_parse(argc, argv, options, &p.file))
+        return 2;
+    if (!p.image || !p.file)
+        return args_error("config put wants --image IMAGE and a FILE");
+    arena_init(&p.arena, (size_t)32 * CONFIG_FILE_MOST);
+    buf_init(&p.former_text, CONFIG_FILE_MOST);
+    buf_init(&p.merged_text, CONFIG_FILE_MOST - 1);
+    int rc = put_file(&p, &err);
+    if (rc < 0)
+        fprintf(stderr, "keelson: %s\n", err.text);
+    else
+        report(&p);
+    buf_done(&p.former_text);
+    buf_done(&p.merged_text);
+    arena_done(&p.arena);
+    return rc < 0;
+}
