@@ -1,9 +1,13 @@
 /* See api_client.h. */
 #include "join/api_client.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include "base/log.h"
 #include "client/cache.h"
 #include "join/find.h"
+#include "join/name_claim.h"
 #include "join/way_back.h"
 #include "port/tls.h"
 
@@ -28,6 +32,8 @@ struct api_client {
     struct client_server known[CLIENT_SERVERS];
     size_t known_count;
     struct way_back *way_back;
+    struct name_claim *claim;
+    int claim_dir_fd; /* -1: the name needs no claim */
     void (*connected)(void *ctx, struct client *client);
     void *ctx;
 };
@@ -152,6 +158,38 @@ static int watch_servers(struct api_client *c)
     return rc < 0 ? rc : cache_listen(c->slices, &handlers, c, &c->listener);
 }
 
+/* ---- the node's name ---- */
+
+static void name_granted(void *ctx)
+{
+    struct api_client *c = ctx;
+    role_env_status(c->env, "%s", "");
+    c->connected(c->ctx, &c->client);
+}
+
+static void name_lost(void *ctx)
+{
+    struct api_client *c = ctx;
+    loop_stop(c->env->loop); /* the next start waits for the name */
+}
+
+static void name_status(void *ctx, const char *text)
+{
+    struct api_client *c = ctx;
+    role_env_status(c->env, "%s", text);
+}
+
+static void claim_name(struct api_client *c)
+{
+    const struct name_claim_options o = {.client = &c->client, .node_name = c->env->start.node_name,
+                                         .dir_fd = c->claim_dir_fd, .granted = name_granted, .lost = name_lost,
+                                         .status = name_status, .ctx = c};
+    if (name_claim_new(&o, &c->claim) < 0) {
+        log_err("claiming the node's name: out of memory");
+        loop_stop(c->env->loop);
+    }
+}
+
 /* ---- the client ---- */
 
 static int open_client(struct api_client *c)
@@ -201,7 +239,10 @@ static void identified(void *ctx, const struct keys_identity *id)
     rc = watch_servers(c);
     if (rc < 0)
         log_warn("other API servers are not learned of: %s", err_text(rc));
-    c->connected(c->ctx, &c->client);
+    if (c->claim_dir_fd >= 0)
+        claim_name(c);
+    else
+        c->connected(c->ctx, &c->client);
 }
 
 int api_client_new(struct role_env *env, enum keys_profile profile, const char *user_agent,
@@ -211,12 +252,14 @@ int api_client_new(struct role_env *env, enum keys_profile profile, const char *
     if (!c)
         return err_set(err, E_NOMEM, "out of memory");
     *c = (struct api_client){.env = env, .user_agent = user_agent, .connected = connected, .ctx = ctx};
-    int rc = identity_open(env, &c->identity, err);
+    bool claims = profile == KEYS_NODE_CLIENT && env->start.join.role != JOIN_NONE;
+    c->claim_dir_fd = claims ? fcntl(env->sockets[ROLE_SOCKET_DIR], F_DUPFD_CLOEXEC, 0) : -1;
+    int rc = claims && c->claim_dir_fd < 0 ? err_set_errno(err, "the node's directory")
+                                           : identity_open(env, &c->identity, err);
     if (rc == 0 && (rc = identity_ask(&c->identity, profile, identified, c)) < 0)
         rc = err_set(err, -rc, "%s", err_text(rc));
     if (rc < 0) {
-        identity_close(&c->identity);
-        mem_free(c);
+        api_client_free(c);
         return rc;
     }
     *ret_client = c;
@@ -227,6 +270,9 @@ void api_client_free(struct api_client *c)
 {
     if (!c)
         return;
+    name_claim_free(c->claim);
+    if (c->claim_dir_fd >= 0)
+        close(c->claim_dir_fd);
     if (c->listener)
         cache_unlisten(c->listener);
     way_back_free(c->way_back);

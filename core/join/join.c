@@ -2,7 +2,7 @@
  * See join.h. One thing is under way at a time; plan() looks at what there is and begins the next:
  *
  *   nothing --find.h--> servers and CA
- *   CA --request by token--> fresh certificate --is the name free?--> client
+ *   CA --request by token--> client
  *   client --request as node--> serving
  *   client or serving near its end, other addresses --request as node--> renewed: the role starts again
  *
@@ -114,14 +114,10 @@ void join_again(struct join *j, const char *fmt, ...)
 
 static void end_step(struct join *j)
 {
-    loop_timer_cancel(j->env->loop, &j->look);
     join_request_free(j->request);
     j->request = NULL;
     join_find_free(j->find);
     j->find = NULL;
-    if (j->call)
-        client_cancel(&j->http, j->call);
-    j->call = NULL;
     crypto_key_free(j->key);
     j->key = NULL;
     client_https_free(&j->http);
@@ -214,7 +210,7 @@ static void join_first(struct join *j)
         return;
     }
     if (join_pair_there(&j->fresh))
-        join_check_name(j);
+        join_have_client(j);
     else if (!buf_len(&j->ca_pem))
         join_find_cluster(j);
     else
@@ -322,7 +318,15 @@ static int read_token(struct join *j, struct err *err)
     return rc;
 }
 
-/* What was kept counts if it is of the cluster that join.ca_hash means. */
+static bool is_for_this_name(const struct join *j)
+{
+    struct cert_info info;
+    char user[START_NAME + 16];
+    snprintf(user, sizeof user, "system:node:%s", j->env->start.node_name);
+    return cert_parse(buf_str(&j->client.cert_pem), &info, NULL) == 0 && cstr_eq(info.common_name, user);
+}
+
+/* What was kept counts if it is of the cluster that join.ca_hash means, and for this node's name. */
 static void read_kept(struct join *j)
 {
     struct err err = {0};
@@ -333,6 +337,10 @@ static void read_kept(struct join *j)
     bool ours = whole && join_info_check_ca(buf_str(&j->ca_pem), j->env->start.join.ca_hash, &err) == 0;
     if (whole && !ours)
         log_warn("the certificates that this node keeps are of another cluster than join.ca_hash says: not used");
+    if (ours && !is_for_this_name(j)) {
+        log_warn("the stored certificates are for another node name: joining again as %s", j->env->start.node_name);
+        ours = false;
+    }
     if (ours && !(expired(&j->client) && j->token[0]))
         return;
     buf_clear(&j->ca_pem);
@@ -356,7 +364,6 @@ int join_open(struct role_env *env, struct identity *ret_identity, struct err *e
     j->share = 10 + random % 21;
     j->dir_fd = role_env_socket(env, ROLE_SOCKET_DIR);
     loop_timer_init(&j->next, plan, j);
-    loop_timer_init(&j->look, NULL, j);
     loop_timer_init(&j->begin, begin, j);
     join_pair_init(&j->client);
     join_pair_init(&j->serving);

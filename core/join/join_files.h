@@ -5,6 +5,7 @@
  *   client.pem    certificate and key of system:node:NAME
  *   serving.pem   certificate and key of the kubelet's port; before them a line with the names in it
  *   endpoints     the API servers as the cluster named them last, one a line
+ *   name-claim    see name_claim.h
  */
 #ifndef JOIN_JOIN_FILES_H
 #define JOIN_JOIN_FILES_H

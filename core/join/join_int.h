@@ -8,7 +8,7 @@
 #include "join/join_files.h"
 #include "join/join_request.h"
 
-enum { JOIN_NAMES = START_NAME + MACHINE_MAX_ADDRS * NET_ADDR_TEXT, JOIN_TIME = 64 };
+enum { JOIN_NAMES = START_NAME + MACHINE_MAX_ADDRS * NET_ADDR_TEXT };
 enum join_as { JOIN_AS_NOBODY, JOIN_AS_TOKEN, JOIN_AS_NODE };
 
 struct join {
@@ -17,7 +17,7 @@ struct join {
     char token[JOIN_TOKEN]; /* "" none */
     struct buf ca_pem;      /* believed */
     struct join_pair client, serving;
-    struct join_pair fresh; /* of the client; it is not yet known whether the name is free */
+    struct join_pair fresh; /* of the client; not stored yet */
     struct client_server servers[CLIENT_SERVERS];
     size_t server_count; /* 0: they are to be found */
     struct client_server known[CLIENT_SERVERS]; /* kept, as the cluster named them last */
@@ -36,19 +36,15 @@ struct join {
     struct tls_context *tls;
     struct client http;
     struct join_find *find;
-    struct client_call *call;
     struct crypto_key *key;
     struct join_request *request;
-    struct loop_timer look;
     bool by_token;          /* the request under way is */
     char names[JOIN_NAMES]; /* that the serving certificate under way is for */
-    char renewed[JOIN_TIME]; /* when the lease of the node of our name was renewed, at the first look */
 };
 
 /* The steps. Each ends in join_next, join_again, join_have_*. */
 void join_find_cluster(struct join *j); /* servers, and the CA unless it is believed already */
 void join_request_client(struct join *j, enum join_as as);
-void join_check_name(struct join *j);
 void join_request_serving(struct join *j);
 
 /* For them: a client of the API in j->http. */

@@ -171,7 +171,7 @@ static void looked(void *ctx, const struct client_reply *r)
     struct str keys = json_path_str(member, "status.keys");
     if (!cstr_eq(json_path_cstr(member, "spec.id"), id)) {
         snprintf(text, sizeof text,
-                 "there is another member of this name (%.16s): `kubectl delete member %s` if that machine is gone",
+                 "the name is taken by another member (%.16s): set another name, or `kubectl delete member %s` if it is gone",
                  json_path_cstr(member, "spec.id"), j->o.env->start.node_name);
         failed(j, text);
     } else if (keys.n) {

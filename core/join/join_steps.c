@@ -4,21 +4,9 @@
 #include "base/log.h"
 #include "join/join_int.h"
 
-/* Somebody who lives renews the lease at least that often; a pause of his may be a little longer. */
-enum { OBSERVE_MS = 15 * 1000 };
-
 static void failed(struct join *j, const char *what, const struct err *err)
 {
     join_again(j, "%s: %s", what, err->text);
-}
-
-static int get(struct join *j, const char *path, client_reply_fn *done)
-{
-    struct client_request q = {.method = "GET", .path = path};
-    int rc = client_do(&j->http, &q, done, j, &j->call);
-    if (rc < 0)
-        join_again(j, "%s: %s", path, err_text(rc));
-    return rc;
 }
 
 /* ---- the cluster ---- */
@@ -80,10 +68,7 @@ static void client_granted(void *ctx, int rc, struct str pem, const char *messag
         failed(j, "certificate of the node", &err);
     } else {
         j->key = NULL;
-        if (!j->by_token)
-            join_have_client(j);
-        else
-            join_next(j);
+        join_have_client(j);
     }
 }
 
@@ -158,59 +143,4 @@ void join_request_serving(struct join *j)
         rc = join_request_new(&o, j->key, &j->request, &err);
     if (rc < 0)
         failed(j, "certificate of the kubelet's port", &err);
-}
-
-/* ---- is the name free? A node of this name whose lease is being renewed lives elsewhere ---- */
-
-static void look_at_lease(void *ctx);
-
-static void lease_is_there(void *ctx, const struct client_reply *reply)
-{
-    struct join *j = ctx;
-    struct arena a CLEANUP_ARENA;
-    struct json *lease = NULL;
-    const char *name = j->env->start.node_name;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    j->call = NULL;
-    if (reply->rc < 0 && reply->status != 404) {
-        join_again(j, "is the name %s free? %s", name, reply->message);
-        return;
-    }
-    struct str renewed = STR("");
-    if (reply->rc == 0 && json_parse(&a, reply->body, NULL, &lease, NULL) == 0)
-        renewed = json_path_str(lease, "spec.renewTime");
-    if (!renewed.n) {
-        join_have_client(j);
-    } else if (!j->renewed[0]) {
-        if (!str_copy(j->renewed, sizeof j->renewed, renewed))
-            snprintf(j->renewed, sizeof j->renewed, "unknown");
-        log_info("the cluster knows a node %s already: looking whether it lives", name);
-        loop_timer_set(j->env->loop, &j->look, OBSERVE_MS);
-    } else if (str_is(renewed, j->renewed)) {
-        log_info("the former machine of node %s is silent: this one takes its place", name);
-        join_have_client(j);
-    } else {
-        join_again(j, "the name %s is taken by another machine, which lives: give this one another name (name: in "
-                   "keelson.yaml), or switch the other off", name);
-    }
-}
-
-static void look_at_lease(void *ctx)
-{
-    struct join *j = ctx;
-    char path[128 + START_NAME];
-    snprintf(path, sizeof path, "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/%s",
-             j->env->start.node_name);
-    (void)!get(j, path, lease_is_there);
-}
-
-void join_check_name(struct join *j)
-{
-    struct err err = {0};
-    j->renewed[0] = 0;
-    loop_timer_init(&j->look, look_at_lease, j);
-    if (join_connect(j, JOIN_AS_NODE, &j->fresh, &err) < 0)
-        failed(j, "cannot join the cluster", &err);
-    else
-        look_at_lease(j);
 }

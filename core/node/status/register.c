@@ -343,8 +343,7 @@ static void on_lease_timer(void *ctx)
         return;
     }
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *body = json_new(&a, JSON_OBJECT);
-    json_set(&a, body, "spec", lease_spec(r, &a));
+    struct json *body = new_lease(r, &a); /* with the owner: join/name_claim.h creates it without */
     r->lease_busy = true;
     int rc = ask(r, "PATCH", lease_path(r, &a, true), merge_patch, body, lease_patched, &r->lease_call);
     if (rc < 0)
