@@ -150,7 +150,7 @@ static int write_plan(struct task *c, struct arena *a, struct container_spec *s,
     bool privileged = says(s, "dev.keelson.privileged", "true");
     struct preparation p = {.root_fd = out->fds[FD_ROOT], .cgroup_fd = privileged ? -1 : out->fds[FD_CGROUP],
                             .resolve = prepare_source, .resolve_ctx = c, .users_fd = -1,
-                            .map_all = c->pod->first_id != 0, .recursive_options = true,
+                            .map_all = c->pod->first_id != 0, .recursive_options = true, .keep_read_only = true,
                             .mount_fds = out->fds + out->count, .mount_fd_room = PREPARED_FDS - out->count};
     buf_init(&p.plan, PREPARE_PLAN_BYTES);
     p.flags = (c->stdin_open ? PLAN_STDIN : 0) | (c->stdin_once ? PLAN_STDIN_ONCE : 0) |
