@@ -70,7 +70,7 @@ start_node() {
     accel=$(accelerator)
     mac=52:54:00:12:34:56
     if [ "$NODES" = "$2" ]; then
-        net="user,id=net0$(forward "$API_PORT" '' 6443)$(forward "$((API_PORT + 1))" '' 10250)"
+        net="user,id=net0${USER_NET:+,$USER_NET}$(forward "$API_PORT" '' 6443)$(forward "$((API_PORT + 1))" '' 10250)"
         for p in $NODE_PORTS; do net="$net$(forward "${p%%:*}" '' "${p##*:}")"; done
     else
         start_switch "$1"
@@ -144,7 +144,10 @@ prepare() {
         write_ports "$dir/$name/ports" $((port + i * NODE_BLOCK))
         i=$((i + 1))
     done
-    if [ $# = 1 ]; then
+    if [ -n "${flashed:-}" ]; then
+        ln -sf "$(realpath "$flashed")" "$dir/node1/disk.img"
+        cp "$flashed_kubeconfig" "$dir/node1/kubeconfig"
+    elif [ $# = 1 ]; then
         new_config "${CLUSTER_NAME:-node1}" "127.0.0.1:$port" "$dir/config"
         cat "$dir/config/keelson.yaml" "$dir/extra.yaml" >"$dir/node1/keelson.yaml"
         cp "$dir/config/admin.kubeconfig" "$dir/node1/kubeconfig"
@@ -153,7 +156,7 @@ prepare() {
     fi
     cp "$dir/node1/kubeconfig" "$dir/kubeconfig"
     chmod 600 "$dir/kubeconfig" "$dir"/*/kubeconfig
-    for name; do blank_disk "$dir" "$name"; done
+    [ -n "${flashed:-}" ] || for name; do blank_disk "$dir" "$name"; done
     {
         cat "$dir/node1/ports"
         echo "MEMORY=$MEMORY"

@@ -43,6 +43,7 @@ void init_meet(struct init *i, unsigned need)
             boot_times_reached(&i->times, marks[n].mark);
     i->met |= need;
     supervisor_start(&i->sup, i->met);
+    init_host_update(i);
 }
 
 static void weigh_waiting(unsigned weight)
@@ -301,6 +302,7 @@ _Noreturn void init_main(void)
     init_timer(i, &i->calm, calm);
     init_timer(i, &i->feed, feed);
     feed(i);
+    init_host_start(i);
     init_network_start(i);
     init_devices_start(i);
     init_storage_start(i);

@@ -3,7 +3,6 @@
 #include "config/config.h"
 #include "init/init_int.h"
 #include "init/machine.h"
-#include "kernel-glue/boot/early.h"
 
 enum { CONFIG_AGAIN_MS = 5000 };
 
@@ -24,9 +23,8 @@ static void config_wrong(struct init *i, const char *message)
     if (!cstr_eq(i->console.notices[NOTICE_CONFIG], message)) {
         log_err("%s", message);
         console_notice(&i->console, NOTICE_CONFIG, message);
-        console_error(
-            &i->console,
-            "nothing starts before keelson.yaml is right: correct it, it is read again every 5 s");
+        console_error(&i->console,
+                      "nothing starts until keelson.yaml is corrected; it is read again every 5 s");
     }
     loop_timer_set(i->loop, &i->config.retry, CONFIG_AGAIN_MS);
 }
@@ -55,12 +53,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         i->sup.start.with_control = false;
     }
     init_configured(i);
-    early_host_name(i->sup.start.node_name);
-    console_changed(&i->console);
-    init_meet(i, NEED_CONFIG);
-    if (i->met & NEED_STATE)
-        init_restore_start(i);
-    init_network_configured(i);
+    init_host_configured(i, c.name);
 }
 
 static void read_config(void *ctx)

@@ -5,6 +5,7 @@
 #include "init/console.h"
 #include "init/init_config.h"
 #include "init/init_devices.h"
+#include "init/init_host.h"
 #include "init/init_network.h"
 #include "init/setup/boot_times.h"
 #include "init/setup/restore.h"
@@ -27,6 +28,7 @@ struct init {
     struct restore restoring;
     struct init_config config;
     struct init_devices devices;
+    struct init_host host;
     struct init_network network;
 };
 

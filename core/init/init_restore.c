@@ -42,6 +42,8 @@ void init_restore_start(struct init *i)
 {
     struct err err = {0};
     int fd, rc = 0;
+    if (i->host.phase != HOST_READY)
+        return; /* init_host.c comes back */
     if (i->restore_file[0] && !(i->met & NEED_SPACE))
         return; /* grown() comes back */
     if (i->restore_file[0] && (rc = file_open_dir(FILE_HERE, INIT_STATE_DIR, &fd, &err)) == 0) {

@@ -88,7 +88,7 @@ static const struct role roles[ROLE__COUNT] = {
                       .links = LINK(NODE),
                       .oom_score_adj = -999,
                       .sockets = SOCKET(REGISTRIES),
-                      .needs = NEED_CONFIG | NEED_STATE | NEED_CONTAINERS | NEED_SPACE,
+                      .needs = NEED_DATA | NEED_CONTAINERS | NEED_SPACE,
                       .stops = STOPS_WITH_RUNTIME,
                       .supervised = true},
     [ROLE_NODE] = {.name = "node",

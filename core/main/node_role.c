@@ -79,7 +79,7 @@ static bool has_controllers(void)
            str_find(str_make(text, n), STR("memory")) >= 0 && str_find(str_make(text, n), STR("cpu")) >= 0;
 }
 
-/* The appliance has no file for it. As systemd's: 32 digits, the same at every boot. */
+/* For a host without /etc/machine-id. As systemd's: 32 digits, the same at every boot. */
 static void derive_machine_id(struct facts *f, const char *node_name)
 {
     char text[512];

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "init/setup/setup_host.h"
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/spawn.h"
 
@@ -26,6 +27,7 @@ static const struct step {
     {"state", setup_state, false},
     {"grow", setup_grow, false},
     {"address", setup_address, false},
+    {"host", setup_host, false},
     {"seed", setup_seed, false},
 };
 

@@ -13,6 +13,7 @@
  *                            "containers", "later" (what containers use, but not the first ones)
  *   state DIRECTORY          finds, grows and mounts the state partition
  *   address CARD ADDRESS/PREFIX,... [GATEWAY]
+ *   host STATE NAME [DHCP-NAME]   see setup_host.h
  *   seed DIRECTORY           feeds the saved random seed to the kernel and saves the next one
  *
  * Each answers one MSG_DONE and ends.

@@ -1,0 +1,67 @@
+/* See setup_host.h. */
+#include "init/setup/setup_host.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "config/config.h"
+#include "drivers/host/host_paths.h"
+#include "drivers/host/identity.h"
+#include "keelson_version.h"
+#include "port/file.h"
+
+static const char os_release[] = "ID=keelson\n"
+                                 "NAME=Keelson\n"
+                                 "VERSION_ID=" KEELSON_VERSION "\n"
+                                 "PRETTY_NAME=\"Keelson " KEELSON_VERSION "\"\n";
+
+static int write_line(const char *path, const char *text, struct err *err)
+{
+    char line[HOST_NAME_BYTES + 1];
+    snprintf(line, sizeof line, "%s\n", text);
+    return file_write_atomic(FILE_HERE, path, str_of(line), 0644, err);
+}
+
+static int mount_paths(const char *state_dir, const struct host_identity *id, struct err *err)
+{
+    int rc = write_line(HOST_RUN_DIR "/machine-id", id->machine_id, err);
+    if (rc == 0)
+        rc = write_line(HOST_RUN_DIR "/hostname", id->name, err);
+    if (rc == 0)
+        rc =
+            file_write_atomic(FILE_HERE, HOST_RUN_DIR "/os-release", str_of(os_release), 0644, err);
+    return rc < 0 ? rc : host_paths_mount(state_dir, err);
+}
+
+static int resolve(const struct setup *s, struct host_identity *ret_identity, struct err *err)
+{
+    struct host_identity_sources sources = {.configured_name = s->argv[2]};
+    if (s->argc > 3)
+        sources.dhcp_name = config_name_ok(str_of(s->argv[3])) ? s->argv[3] : "";
+    int rc = file_open_dir(FILE_HERE, s->argv[1], &sources.state_fd, err);
+    if (rc < 0)
+        return rc;
+    rc = file_open_dir(FILE_HERE, "/sys", &sources.sys_fd, err);
+    if (rc == 0) {
+        rc = host_identity_resolve(&sources, ret_identity, err);
+        close(sources.sys_fd);
+    }
+    close(sources.state_fd);
+    return rc;
+}
+
+int setup_host(struct setup *s, struct err *err)
+{
+    struct host_identity id;
+    struct err paths = {0};
+    if (s->argc < 3)
+        return err_set(err, E_INVALID, "host needs a directory and a name");
+    int rc = resolve(s, &id, err);
+    if (rc < 0)
+        return rc;
+    bool failed = !id.provisional && mount_paths(s->argv[1], &id, &paths) < 0;
+    imsg_put_cstr(s->result, TAG_HOST_NODE_NAME, id.name);
+    imsg_put_u64(s->result, TAG_HOST_PROVISIONAL, id.provisional);
+    imsg_put_cstr(s->result, TAG_HOST_PATHS_ERROR, failed ? paths.text : "");
+    return 0;
+}

@@ -1,0 +1,171 @@
+"""A machine that is installed with the commands of the README, on one hardware profile of qemu/cluster.
+It serves a Deployment through a Service, offers the host paths of docs/workloads/host-paths.md, and loses
+nothing in a power cut."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+import urllib.request
+from pathlib import Path
+
+import cluster
+from control import expect
+from pods import INSPECTOR, Object, pod, until
+
+SCREEN_ONLY = ("mini-pc", "thin-client")
+WRITABLE = ("/var/lib/app", "/var/log/app", "/mnt/media", "/opt/app", "/srv/app", "/data/app", "/home/app",
+            "/etc/app", "/usr/local/app", "/usr/libexec/app")
+READ_ONLY = ("/new", "/usr/new", "/lib/new", "/etc/machine-id", "/etc/os-release")
+IMAGE = "busybox:latest"
+SERVE = "[ -e /v/index.html ] || { cat /proc/sys/kernel/random/uuid >/v/index.html; sync; }; exec httpd -f -p 8080 -h /v"
+
+
+def readme_commands() -> list[str]:
+    """Those that copy the image, give it an identity and write it to /dev/sdX."""
+    text = Path(cluster.TOP, "README.md").read_text()
+    found = [re.search(pattern, text) for pattern in (
+        r"cp build/keelson\.img \S+", r"build/keelson config new [^\n`#]+", r"dd if=\S+ of=/dev/sdX[^\n`#]*")]
+    expect(all(found), f"the README's flashing steps have changed: {found}")
+    return [match[0] for match in found if match]
+
+
+def workload(node: str) -> list[Object]:
+    labels = {"app": "web"}
+    template = pod("web", SERVE, {"persistentVolumeClaim": {"claimName": "web"}}, {"image": IMAGE}, nodeName=None)
+    paths = pod("paths", nodeName=node, container={"volumeMounts": [
+        {"name": f"v{i}", "mountPath": f"/v{path}"} for i, path in enumerate(WRITABLE)]})
+    paths["spec"]["volumes"] = [{"name": f"v{i}", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
+                                for i, path in enumerate(WRITABLE)]
+    return [paths, pod("inspector", nodeName=node, **INSPECTOR), *(
+        {"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec} for version, kind, spec in (
+            ("v1", "PersistentVolumeClaim", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}}),
+            ("apps/v1", "Deployment", {"selector": {"matchLabels": labels},
+                                       "template": {"metadata": {"labels": labels}, "spec": template["spec"]}}),
+            ("v1", "Service", {"type": "NodePort", "selector": labels,
+                               "ports": [{"port": 80, "targetPort": 8080, "nodePort": 30080}]})))]
+
+
+class FlashedMachine:
+    def __init__(self, profile: str, dhcp_name: str = "") -> None:
+        self.profile, self.dhcp_name = profile, dhcp_name
+        self.c = cluster.Cluster(os.path.join(cluster.BUILD, f"test-flashed-{profile}"))
+        self.c.port = 6443  # as in the README; the test has a network namespace of its own
+        self.home = Path(self.c.dir + "-home").absolute()
+        self.name = self.machine_id = self.page = ""
+
+    def node(self) -> Object:
+        nodes = json.loads(self.c.kubectl("get", "nodes", "-o", "json"))["items"]
+        expect(len(nodes) == 1, f"{len(nodes)} nodes")
+        return dict(nodes[0])
+
+    def sh(self, name: str, script: str) -> str:
+        return str(cluster.retry(lambda: self.c.kubectl("exec", name, "--", "sh", "-c", script), 120))
+
+    def fetch(self) -> str:
+        def once() -> str:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.c.node_port(30080)}/", timeout=5) as response:
+                return str(response.read().decode())
+        end = time.time() + 300
+        while True:
+            try:
+                return once()
+            except OSError:
+                if time.time() > end:
+                    raise
+                time.sleep(1)
+
+    def flash_and_boot(self) -> None:
+        shutil.rmtree(self.home, ignore_errors=True)
+        self.home.mkdir()
+        (self.home / "build").symlink_to(os.path.abspath(cluster.BUILD))
+        for command in readme_commands():
+            subprocess.run(command.replace("ADDRESS", "127.0.0.1").replace("/dev/sdX", "disk"), shell=True, check=True,
+                           cwd=self.home, capture_output=True)
+        os.truncate(self.home / "disk", 2 << 30)
+        self.c.tool("up", "--hardware", self.profile, "--power-loss", "--timeout", "600", "--disk", str(self.home / "disk"),
+                    "--kubeconfig", str(self.home / "admin.kubeconfig"), timeout=700,
+                    env={"USER_NET": f"hostname={self.dhcp_name}" if self.dhcp_name else ""})
+        node = self.node()
+        self.name, self.machine_id = node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]
+        expect(re.fullmatch(self.dhcp_name or "keelson-[0-9a-f]{8}", self.name), f"its name is {self.name}")
+
+    def serve(self) -> None:
+        images = os.path.join(cluster.BUILD, "test-images")
+        subprocess.run([os.path.join(cluster.IMAGES, "make"), images], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(["tar", "-C", f"{images}/busybox", "-cf", self.home / "busybox.tar", "."], check=True)
+        self.c.tool("load", str(self.home / "busybox.tar"))
+        self.c.kubectl("create", "--validate=false", "-f", "-",
+                       input=json.dumps({"apiVersion": "v1", "kind": "List", "items": workload(self.name)}))
+        self.page = self.fetch()
+        expect(len(self.page) == 37, self.page)
+
+    def text_rows(self) -> int:
+        """Rows of 16 pixels that have something in the first columns of the monitor."""
+        self.c.tool("screendump", "node1", str(self.home / "screen.ppm"))
+        _, size, _, pixels = (self.home / "screen.ppm").read_bytes().split(b"\n", 3)
+        width, height = map(int, size.split())
+        return len({y // 16 for y in range(height) if any(pixels[y * width * 3:y * width * 3 + 240])})
+
+    def screen(self) -> None:
+        until(self.c.console, lambda log: re.search(rf"Keelson \S+  {self.name}\s+addresses +10\.0\.2\.15", log))
+        if self.profile == "virtio":
+            return
+        until(self.text_rows, lambda rows: rows >= 12)
+        self.sh("inspector", r"printf '\033[H\033[Jgone' >/host/dev/tty1")
+        shown = until(lambda: self.sh("inspector", "cat /host/dev/vcs1"), lambda text: "gone" not in text)
+        expect(re.search(rf"{self.name} +addresses +10\.0\.2\.15.* node +running", shown), shown)
+        serial = self.sh("inspector", "cat /sys/class/tty/ttyS0/type").strip() != "0"
+        expect(serial == (self.profile not in SCREEN_ONLY), f"a serial port: {serial}")
+
+    def host_files(self, search: str = "") -> None:
+        def read(name: str) -> str:
+            return self.sh("inspector", f"cat /host/etc/{name}")
+        expect(read("machine-id") == self.machine_id + "\n" and len(self.machine_id) == 32, read("machine-id"))
+        expect(read("hostname") == self.name + "\n", read("hostname"))
+        expect(read("os-release").startswith("ID=keelson\n"), read("os-release"))
+        expect(read("resolv.conf") == "nameserver 10.0.2.3\n" + (search and f"search {search}\n"), read("resolv.conf"))
+        self.sh("inspector", "cmp /host/etc/localtime /host/usr/share/zoneinfo/UTC && [ -d /host/var/run/keelson ] && "
+                             "grep -q CERTIFICATE /host/etc/ssl/certs/ca-certificates.crt && ls /host/var/log/pods/*inspector*")
+
+    def host_paths(self) -> None:
+        self.host_files()
+        self.sh("paths", f"for d in {' '.join(WRITABLE)}; do echo $d >/v$d/kept || exit; done; sync")
+        written = self.sh("inspector", f"for f in {' '.join(READ_ONLY)}; do (echo >>/host$f) 2>/dev/null && echo $f; done; true")
+        expect(not written, f"writes into memory succeed: {written}")
+        mounts = self.sh("inspector", "cat /proc/1/mounts")
+        expect(" /state/host" not in mounts, f"mounts propagate back into the state partition: {mounts}")
+
+    def power_cut(self) -> None:
+        self.c.kill()
+        self.c.tool("start", "node1", "--timeout", "600", timeout=700, env={"USER_NET": "hostname=renamed,dnssearch=lan.test"})
+        expect(self.fetch() == self.page, "the volume has lost its data")
+        kept = self.sh("paths", f"for d in {' '.join(WRITABLE)}; do cat /v$d/kept; done; true")
+        expect(tuple(kept.split()) == WRITABLE, kept)
+        node = self.node()
+        expect((node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]) == (self.name, self.machine_id), node)
+        self.host_files("lan.test")
+
+    def run(self) -> bool:
+        """Prints a line for each step and stops at the first that fails."""
+        steps = (("the README's steps give a Ready node with a name of its own", self.flash_and_boot),
+                 ("a Deployment is served through a Service", self.serve),
+                 ("the status is on the console and the monitor, and returns when it is wiped", self.screen),
+                 ("host files exist, host paths take writes, and nothing else does", self.host_paths),
+                 ("volume, host paths, name and machine ID survive a power cut", self.power_cut))
+        try:
+            for name, step in steps:
+                began = time.time()
+                try:
+                    step()
+                except Exception as e:
+                    print(f"not ok {self.profile}: {name}: {e!r:.2500}", flush=True)
+                    self.c.show_console()
+                    return False
+                print(f"ok {self.profile}: {name}\n# {time.time() - began:.1f} s", flush=True)
+            return True
+        finally:
+            self.c.down()
+            shutil.rmtree(self.home, ignore_errors=True)
