@@ -174,15 +174,38 @@ $(KSTAMP):
 ZONES := $(DEPS)/zoneinfo-$(call sum,image/zones)
 $(ZONES):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/zones $@-new && mv $@-new $@; }'
-image: $(BUILD)/keelson.img
-$(BUILD)/keelson.efi: $(BUILD)/keelson $(KSTAMP) $(ZONES) image/mkuki image/mkinitramfs image/root-files kernel-glue/config/modules.txt \
-    kernel-glue/config/cmdline $(BUILD)/kernel-choice
-	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/initramfs
-	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(VERSION) $@
-$(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
-	@image/mkdisk $(BUILD)/keelson.efi $@
+TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk)
+$(TOOLS): | $(MUSL_LIBRARIES)
+	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
+FIRMWARE_PACKAGES ?= firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
+    firmware-intel-misc firmware-intel-graphics intel-microcode amd64-microcode
+FWDIR := $(DEPS)/firmware-$(shell { cat image/firmware; echo $(FIRMWARE_PACKAGES); } | sha256sum | cut -c1-12)
+kernel: $(FWDIR)
+$(FWDIR):
+	@mkdir -p $(DEPS) && flock $(DEPS)/.firmware-lock \
+	    sh -c 'test -d $@ || { image/firmware $@-new $(FIRMWARE_PACKAGES) && mv $@-new $@; }'
+export MODULES FIRMWARE MICROCODE CMDLINE MODULE_SIGNATURES
+# record FILE TEXT: rewrites the file only when the text has changed
+record = mkdir -p $(dir $(1)) && { printf '%s\n' "$(2)" | cmp -s - $(1) || printf '%s\n' "$(2)" >$(1); }
 $(BUILD)/kernel-choice: FORCE
-	@echo $(KERNEL) | cmp -s - $@ || echo $(KERNEL) >$@
+	@$(call record,$@,$(KERNEL))
+$(BUILD)/image-options: FORCE
+	@$(call record,$@,$$MODULES|$$FIRMWARE|$$MICROCODE|$$CMDLINE|$$MODULE_SIGNATURES|$(FWDIR)|$(TOOLS))
+MODULE_INPUTS := $(KSTAMP) $(FWDIR) $(TOOLS) $(BUILD)/kernel-choice $(BUILD)/image-options image/modules \
+    kernel-glue/config/modules.txt $(shell find $(wildcard $(FIRMWARE) $(filter %.ko %.ko.xz,$(MODULES))) /dev/null -type f)
+image: $(BUILD)/keelson.img
+$(BUILD)/system.img: $(MODULE_INPUTS) image/mksystem
+	@image/mksystem $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system
+$(BUILD)/boot.cpio.zst: $(BUILD)/system.img image/mkboot image/mkcpio
+	@image/mkboot $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system.verity $(BUILD)/boot
+$(BUILD)/microcode.cpio: $(FWDIR) $(BUILD)/image-options image/mkmicrocode image/mkcpio
+	@image/mkmicrocode $(FWDIR) $@
+$(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio $(ZONES) image/mkuki \
+    image/mkinitramfs image/root-files kernel-glue/config/cmdline
+	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/initramfs
+	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
+$(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
+	@image/mkdisk $(FWDIR)/systemd-bootx64.efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.

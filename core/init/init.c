@@ -21,6 +21,7 @@
 enum {
     STEP_LIMIT_MS = 60000,
     CALM_MS = 4000,          /* roles that give way to the start wait no longer */
+    TIMERS_MAX = 120,
     WATCHDOG_FEED_MS = 10000,
     GRACE_MS = 4000, /* for pods at the end: many ignore SIGTERM, and who pulls a plug waits no longer */
 };
@@ -68,13 +69,24 @@ void init_configured(struct init *i)
 void init_timer(struct init *i, struct loop_timer *timer, void (*fire)(void *ctx))
 {
     loop_timer_init(timer, fire, i);
-    loop_timer_set(i->loop, timer, 1);
-    loop_timer_cancel(i->loop, timer);
+}
+
+/* Grows the loop's heap of timers once, so that arming one never allocates. */
+static void reserve_timers(struct init *i)
+{
+    struct loop_timer timers[TIMERS_MAX];
+    for (int n = 0; n < TIMERS_MAX; n++) {
+        init_timer(i, &timers[n], calm);
+        loop_timer_set(i->loop, &timers[n], 1);
+    }
+    for (int n = 0; n < TIMERS_MAX; n++)
+        loop_timer_cancel(i->loop, &timers[n]);
 }
 
 void init_step(struct init *i, struct setup_step s)
 {
-    s.limit_ms = STEP_LIMIT_MS;
+    s.limit_ms = s.limit_ms ? s.limit_ms : STEP_LIMIT_MS;
+    s.retried = true;
     s.ctx = i;
     int rc = supervisor_setup(&i->sup, &s);
     if (rc < 0 && s.done)
@@ -113,7 +125,7 @@ static void node_reached(struct init *i, uint64_t mark)
 {
     boot_times_reached(&i->times, mark ? BOOT_POD : BOOT_READY);
     calm(i);
-    init_devices_node_reached(i, mark);
+    init_storage_mark_in_use(i);
 }
 
 static void heard(void *ctx, enum role_id from, struct imsg_in *m)
@@ -133,6 +145,7 @@ static void api_reached(struct init *i)
     if (i->times.ms[BOOT_API])
         return;
     boot_times_reached(&i->times, BOOT_API);
+    init_storage_mark_in_use(i);
     weigh_waiting(WEIGHT);
 }
 
@@ -299,6 +312,7 @@ _Noreturn void init_main(void)
     i->times.console = &i->console;
     console_line(&i->console, "Keelson %s", i->console.version);
     boot_times_reached(&i->times, BOOT_MOUNTED);
+    reserve_timers(i);
     init_timer(i, &i->calm, calm);
     init_timer(i, &i->feed, feed);
     feed(i);
@@ -306,7 +320,6 @@ _Noreturn void init_main(void)
     init_network_start(i);
     init_devices_start(i);
     init_storage_start(i);
-    init_config_start(i);
     make_cgroups();
     bind_sockets(i);
     watch_button(i);

@@ -1,103 +1,146 @@
 /* See init_devices.h. */
+#include <stdio.h>
+
 #include "base/log.h"
 #include "init/init_int.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
+#include "kernel-glue/boot/uevent.h"
 
-enum { WATCHDOG_S = 30, DEVICE_DELAY_MS = 100, DEVICES_HELD_MS = 60000, DEVICES_AFTER_MS = 5000 };
+enum { WATCHDOG_S = 30, HOTPLUG_DELAY_MS = 100, RETRY_MS = 5000 };
 
-static void devices_loaded(void *ctx, int rc, const char *message, struct imsg_in *result)
+static void report(struct init *i, int rc, const char *message)
 {
-    struct init *i = ctx;
-    uint64_t held = 0;
-    if (rc < 0)
-        console_error(&i->console, message);
-    i->devices.running = false;
-    if (i->devices.held && result && imsg_get_u64(result, TAG_STEP_FIRST, &held) && held) {
-        loop_timer_set(i->loop, &i->devices.timer, DEVICES_HELD_MS);
+    if (rc == 0)
         return;
-    }
-    i->devices.held = false;
-    early_hurry(false);
-    boot_times_reached(&i->times, BOOT_DEVICES);
-    if (i->devices.again)
-        loop_timer_set(i->loop, &i->devices.timer, DEVICE_DELAY_MS);
-    if (i->watchdog_fd < 0)
-        i->watchdog_fd = machine_watchdog_open(WATCHDOG_S);
+    log_err("%s", message);
+    console_error(&i->console, message);
 }
 
-static void later_loaded(void *ctx, int rc, const char *message, struct imsg_in *result)
+static void finished(struct init *i, enum uevent_work work, int rc, const char *message)
+{
+    struct init_devices *d = &i->devices;
+    report(i, rc, message);
+    d->running = false;
+    d->pending |= rc < 0 ? work : 0;
+    if (d->pending)
+        loop_timer_set(i->loop, &d->timer, rc < 0 ? RETRY_MS : HOTPLUG_DELAY_MS);
+}
+
+static void links_updated(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
     struct init *i = ctx;
     (void)result;
-    if (rc < 0)
-        console_error(&i->console, message);
+    boot_times_reached(&i->times, BOOT_DEVICES);
+    finished(i, UEVENT_LINKS, rc, message);
 }
 
-static void load_devices(void *ctx)
+static void modules_loaded(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
     struct init *i = ctx;
-    i->devices.again = i->devices.running;
-    if (i->devices.running)
-        return;
-    i->devices.running = true;
-    if (i->devices.held && loop_timer_armed(&i->devices.timer))
-        loop_timer_cancel(i->loop, &i->devices.timer);
-    i->devices.held = false;
-    init_step(
-        i, (struct setup_step){.argv = {"modules", "devices"}, .fd = -1, .done = devices_loaded});
-    init_step(i, (struct setup_step){.argv = {"modules", "later"}, .fd = -1, .done = later_loaded});
+    char text[CONSOLE_MESSAGE_BYTES] = "";
+    struct str without;
+    if (rc == 0 && imsg_get(result, TAG_STEP_FIRST, &without) && without.n)
+        snprintf(text, sizeof text,
+                 "no driver for " STR_FMT ": add it with make image MODULES=NAME",
+                 STR_ARG(without));
+    if (!i->devices.system_failed)
+        console_notice(&i->console, NOTICE_DRIVERS, text);
+    early_hurry(false);
+    if (i->watchdog_fd < 0)
+        i->watchdog_fd = machine_watchdog_open(WATCHDOG_S);
+    finished(i, UEVENT_MODULES, rc, message);
 }
 
-static void load_virtio(struct init *i)
+static void run_pending(void *ctx)
 {
-    i->devices.held = i->devices.running = true;
-    init_step(i,
-              (struct setup_step){.argv = {"modules", "virtio"}, .fd = -1, .done = devices_loaded});
+    struct init *i = ctx;
+    struct init_devices *d = &i->devices;
+    if (d->running || !d->pending)
+        return;
+    bool modules = d->pending & UEVENT_MODULES;
+    d->pending &= ~(unsigned)(modules ? UEVENT_MODULES : UEVENT_LINKS);
+    d->running = true;
+    init_step(i, (struct setup_step){.argv = {modules ? "modules" : "links"},
+                                     .fd = -1,
+                                     .gives_way = !(i->met & NEED_CALM),
+                                     .done = modules ? modules_loaded : links_updated});
 }
 
 static void device_event(void *ctx, unsigned events)
 {
     struct init *i = ctx;
-    bool added = false;
-    int rc;
+    struct init_devices *d = &i->devices;
     (void)events;
-    for (int n = 0; n < 64 && (rc = machine_uevent_read(i->devices.uevent_fd)) >= 0; n++)
-        added |= rc > 0;
-    if (added && !i->devices.held && !loop_timer_armed(&i->devices.timer))
-        loop_timer_set(i->loop, &i->devices.timer, DEVICE_DELAY_MS);
+    d->pending |= uevent_read(d->uevent_fd);
+    if (d->pending && !d->running && !loop_timer_armed(&d->timer))
+        loop_timer_set(i->loop, &d->timer, HOTPLUG_DELAY_MS);
 }
 
-static void containers_loaded(void *ctx, int rc, const char *message, struct imsg_in *result)
+static void boot_partition_added(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    (void)result;
+    report(ctx, rc, message);
+}
+
+/* Without the system image the node runs with the modules of its kernel image. */
+static void system_mounted(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
     struct init *i = ctx;
+    char text[CONSOLE_MESSAGE_BYTES];
     (void)result;
-    if (rc < 0)
-        console_error(&i->console, message);
+    if (rc < 0) {
+        snprintf(text, sizeof text, "no system image, so only basic drivers are available: %s",
+                 message);
+        log_err("%s", text);
+        console_notice(&i->console, NOTICE_DRIVERS, text);
+        i->devices.system_failed = true;
+    } else if (!i->storage.without_disk) {
+        init_step(i, (struct setup_step){.argv = {"boot-partition"},
+                                         .fd = -1,
+                                         .gives_way = true,
+                                         .done = boot_partition_added});
+    }
     init_meet(i, NEED_CONTAINERS);
+    i->devices.running = false;
+    run_pending(i);
 }
 
-void init_devices_node_reached(struct init *i, bool pod)
+static void count_down(struct init *i)
 {
-    if (!i->devices.held || i->devices.running)
-        return;
-    if (pod)
-        load_devices(i);
-    else
-        loop_timer_set(i->loop, &i->devices.timer, DEVICES_AFTER_MS);
+    if (--i->devices.waiting == 0)
+        init_step(i, (struct setup_step){
+                         .argv = {"system", i->storage.without_disk ? NULL : INIT_STATE_DIR},
+                         .fd = -1,
+                         .gives_way = true,
+                         .done = system_mounted});
+}
+
+void init_devices_state_mounted(struct init *i)
+{
+    count_down(i);
+}
+
+/* What is missing is loaded later, by the pass over all devices or at the kernel's request. */
+static void preloaded(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    (void)result;
+    report(ctx, rc, message);
+    count_down(ctx);
 }
 
 void init_devices_start(struct init *i)
 {
     struct init_devices *d = &i->devices;
-    init_timer(i, &d->timer, load_devices);
+    *d = (struct init_devices){.uevent_fd = uevent_open(),
+                               .waiting = 3,
+                               .pending = UEVENT_MODULES | UEVENT_LINKS,
+                               .running = true};
+    init_timer(i, &d->timer, run_pending);
     loop_fd_init(&d->uevents, device_event, i);
-    d->uevent_fd = machine_uevent_open();
-    if (d->uevent_fd >= 0 && loop_fd_add(i->loop, &d->uevents, d->uevent_fd, POLL_IN) < 0)
-        log_warn("devices that come later are not seen");
-    load_virtio(i);
-    init_step(i, (struct setup_step){.argv = {"modules", "containers"},
-                                     .fd = -1,
-                                     .gives_way = true,
-                                     .done = containers_loaded});
+    if (d->uevent_fd < 0 || loop_fd_add(i->loop, &d->uevents, d->uevent_fd, POLL_IN) < 0)
+        log_warn("devices that are plugged in later will not be noticed");
+    init_step(i, (struct setup_step){.argv = {"nics"}, .fd = -1, .done = preloaded});
+    init_step(i, (struct setup_step){
+                     .argv = {"pod-modules"}, .fd = -1, .gives_way = true, .done = preloaded});
 }

@@ -1,4 +1,13 @@
-/* PID 1: kernel modules and hotplug. */
+/*
+ * PID 1: kernel modules, the system image and hotplug. The same on all hardware:
+ *
+ *   PCI NICs, modules of pods --+--> system image --> all devices --> watchdog, links in /dev
+ *   state partition ------------+        |                 ^
+ *                                        v                 +-- each device that is plugged in
+ *                                 NEED_CONTAINERS
+ *
+ * All but the NICs run at the lowest priority: they get the CPU when the boot is waiting anyway.
+ */
 #ifndef INIT_INIT_DEVICES_H
 #define INIT_INIT_DEVICES_H
 
@@ -10,11 +19,14 @@ struct init_devices {
     int uevent_fd;
     struct loop_fd uevents;
     struct loop_timer timer;
-    bool held, running, again;
+    unsigned waiting; /* for this many steps, before the system image is mounted */
+    unsigned pending; /* enum uevent_work */
+    bool running;     /* a step that pending work must wait for */
+    bool system_failed;
 };
 
 void init_devices_start(struct init *i);
-/* The node is Ready, or runs its first pod. */
-void init_devices_node_reached(struct init *i, bool pod);
+/* The state partition is mounted, or the node runs without a disk. */
+void init_devices_state_mounted(struct init *i);
 
 #endif

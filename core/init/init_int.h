@@ -7,6 +7,7 @@
 #include "init/init_devices.h"
 #include "init/init_host.h"
 #include "init/init_network.h"
+#include "init/init_storage.h"
 #include "init/setup/boot_times.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
@@ -30,19 +31,19 @@ struct init {
     struct init_devices devices;
     struct init_host host;
     struct init_network network;
+    struct init_storage storage;
 };
 
 /* Records prerequisites (enum role_need) as met and starts the processes that waited for them. */
 void init_meet(struct init *i, unsigned need);
-/* Runs a setup step in a child. `done` receives i as its context. */
+/* Runs a setup step in a child. One that hangs or crashes is run again. `done` receives i as its
+ * context. */
 void init_step(struct init *i, struct setup_step s);
-/* Initializes a timer and reserves its slot in the loop, so that setting it never allocates. */
+/* Initializes a timer that is not armed; `fire` receives i. */
 void init_timer(struct init *i, struct loop_timer *timer, void (*fire)(void *ctx));
 /* The configuration has been applied: gives the API priority until it serves. */
 void init_configured(struct init *i);
 
-/* Finds, checks and mounts the state partition. */
-void init_storage_start(struct init *i);
 /* With configuration and state present: restores a backup if one is named, then meets NEED_DATA. */
 void init_restore_start(struct init *i);
 

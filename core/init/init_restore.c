@@ -38,14 +38,29 @@ static void backup_opened(void *ctx, int rc, const char *message, struct imsg_in
     restore_run(&i->restoring);
 }
 
+/* A node that was part of a cluster would now create a new, empty one. */
+static bool state_is_lost(const struct init *i)
+{
+    return i->storage.was_in_use && i->sup.start.join.role == JOIN_NONE && !i->restore_file[0] &&
+           i->sup.sockets[ROLE_SOCKET_DATASTORE] < 0 &&
+           !file_exists(FILE_HERE, INIT_STATE_DIR "/store/hard");
+}
+
 void init_restore_start(struct init *i)
 {
+    static const char lost[] = "this node was part of a cluster, but its disk has no store and "
+                               "keelson.yaml neither joins nor restores "
+                               "one. It will not create a new cluster: add join: or restore: to "
+                               "keelson.yaml, or reflash the disk";
     struct err err = {0};
     int fd, rc = 0;
     if (i->host.phase != HOST_READY)
         return; /* init_host.c comes back */
-    if (i->restore_file[0] && !(i->met & NEED_SPACE))
-        return; /* grown() comes back */
+    if (state_is_lost(i)) {
+        log_err("%s", lost);
+        console_notice(&i->console, NOTICE_RESTORE, lost);
+        return;
+    }
     if (i->restore_file[0] && (rc = file_open_dir(FILE_HERE, INIT_STATE_DIR, &fd, &err)) == 0) {
         rc = restore_wanted(fd, false, &err);
         close(fd);

@@ -1,4 +1,4 @@
-/* PID 1: finds, checks and mounts the state partition. */
+/* See init_storage.h. */
 #include <stdio.h>
 #include <unistd.h>
 
@@ -8,8 +8,51 @@
 #include "kernel-glue/boot/early.h"
 #include "port/file.h"
 
-static void state_there(struct init *i)
+enum { FIND_AGAIN_MS = 1000, MOUNT_AGAIN_MS = 10000, CHECK_AGAIN_MS = 60000 };
+
+static void notice(struct init *i, const char *what, const char *why)
 {
+    char text[CONSOLE_MESSAGE_BYTES];
+    snprintf(text, sizeof text, "%s%s", what, why);
+    if (!cstr_eq(text, i->console.notices[NOTICE_DISK]))
+        log_warn("%s", text);
+    console_notice(&i->console, NOTICE_DISK, text);
+}
+
+static void retry(struct init *i, int64_t delay_ms, const char *what, const char *why)
+{
+    notice(i, what, why);
+    loop_timer_set(i->loop, &i->storage.retry, delay_ms);
+}
+
+/* The file system is read-only by now, and can be repaired only while it is not mounted. */
+static void error_found(void *ctx, unsigned events)
+{
+    struct init *i = ctx;
+    (void)events;
+    loop_fd_remove(i->loop, &i->storage.errors);
+    if (i->sup.stopping)
+        return;
+    notice(i, "the state partition has errors: restarting to repair it", "");
+    i->restart = true;
+    supervisor_stop(&i->sup);
+}
+
+static void watch_errors(struct init *i)
+{
+    struct err err = {0};
+    int fd;
+    loop_fd_init(&i->storage.errors, error_found, i);
+    if (disks_watch_errors(INIT_STATE_DIR, &fd, &err) < 0 ||
+        loop_fd_add(i->loop, &i->storage.errors, fd, POLL_IN) < 0)
+        log_warn("errors of the state partition will not be repaired before the next boot: %s",
+                 err.text);
+}
+
+/* Tried again: the partition may be full, and its directories are all that is missing. */
+static void start_on_state(void *ctx)
+{
+    struct init *i = ctx;
     struct err err = {0};
     int fd, rc = file_open_dir(FILE_HERE, INIT_STATE_DIR, &fd, &err);
     if (rc == 0) {
@@ -17,56 +60,127 @@ static void state_there(struct init *i)
         close(fd);
     }
     if (rc < 0) {
-        log_err("%s", err.text);
-        console_error(&i->console, err.text);
+        init_timer(i, &i->storage.retry, start_on_state);
+        retry(i, MOUNT_AGAIN_MS, "cannot use the state partition: ", err.text);
         return;
     }
-    early_root_read_only();
+    if (i->storage.without_disk)
+        notice(
+            i,
+            "NO STATE DISK (keelson.disk=none): all data is in memory and is lost at the next boot",
+            "");
+    else if (i->storage.repaired)
+        notice(i,
+               "e2fsck repaired the state partition at this boot. Check the disk's health and your "
+               "volumes; files "
+               "that lost their names are in " INIT_STATE_DIR "/lost+found",
+               "");
+    else
+        console_notice(&i->console, NOTICE_DISK, "");
     init_meet(i, NEED_STATE);
-    if (i->met & NEED_CONFIG)
-        init_restore_start(i);
     init_network_state_mounted(i);
+    init_devices_state_mounted(i);
 }
 
-/* A disk that cannot be grown is still a disk. */
-static void grown(void *ctx, int rc, const char *message, struct imsg_in *result)
-{
-    struct init *i = ctx;
-    (void)result;
-    if (rc < 0)
-        log_warn("%s", message);
-    init_meet(i, NEED_SPACE);
-    if (i->restore_file[0] && (i->met & NEED_CONFIG))
-        init_restore_start(i);
-}
+static void mount_state(struct init *i);
 
-static void state_mounted(void *ctx, int rc, const char *message, struct imsg_in *result)
+static void checked(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
     struct init *i = ctx;
-    struct err err = {0};
-    (void)result;
-    if (rc < 0) {
-        char text[192];
-        snprintf(text, sizeof text,
-                 "NO STATE DISK: all is kept in memory and lost at the next boot (%s)", message);
-        log_err("%s", text);
-        console_notice(&i->console, NOTICE_DISK, text);
-        if (disks_mount_memory(INIT_STATE_DIR, &err) < 0) {
-            log_err("%s", err.text);
-            console_error(&i->console, err.text);
-            return;
-        }
-        i->met |= NEED_SPACE;
+    uint64_t repaired = 0;
+    if (rc < 0 || !imsg_get_u64(result, TAG_STEP_FIRST, &repaired)) {
+        retry(i, CHECK_AGAIN_MS,
+              "the state partition cannot be repaired. The node keeps trying and starts nothing; "
+              "replace or reflash the disk and restore a backup. ",
+              message);
+        return;
     }
-    state_there(i);
-    if (!(i->met & NEED_SPACE))
-        init_step(
-            i, (struct setup_step){
-                   .argv = {"grow", INIT_STATE_DIR}, .fd = -1, .gives_way = true, .done = grown});
+    i->storage.checked = true;
+    i->storage.repaired |= repaired;
+    mount_state(i);
+}
+
+static void mounted(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct init *i = ctx;
+    (void)result;
+    if (rc == 0) {
+        watch_errors(i);
+        start_on_state(i);
+    } else if (rc == -E_CORRUPT && !i->storage.checked) {
+        notice(i, "checking the state partition, which can take minutes: ", message);
+        init_step(i, (struct setup_step){
+                         .argv = {"check"}, .fd = -1, .limit_ms = SETUP_NO_LIMIT, .done = checked});
+    } else {
+        retry(i, rc == -E_CORRUPT ? CHECK_AGAIN_MS : MOUNT_AGAIN_MS,
+              "cannot use the state partition: ", message);
+    }
+}
+
+/* Without a time limit, like the check: killing tune2fs would only add to the damage. */
+static void mount_state(struct init *i)
+{
+    init_step(i, (struct setup_step){
+                     .argv = {"state", INIT_STATE_DIR, i->storage.checked ? "checked" : NULL},
+                     .fd = -1,
+                     .limit_ms = SETUP_NO_LIMIT,
+                     .done = mounted});
+}
+
+static void disk_found(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct init *i = ctx;
+    uint64_t in_use = 0;
+    if (rc < 0 || !imsg_get_u64(result, TAG_STEP_FIRST, &in_use)) {
+        retry(i, rc == -E_NOT_FOUND ? FIND_AGAIN_MS : MOUNT_AGAIN_MS,
+              "waiting for the boot disk: ", message);
+        return;
+    }
+    i->storage.was_in_use = i->storage.marked = in_use;
+    i->storage.checked = false;
+    mount_state(i);
+    if (!i->storage.found)
+        init_config_start(i);
+    i->storage.found = true;
+}
+
+static void find_disk(void *ctx)
+{
+    struct init *i = ctx;
+    init_step(
+        i, (struct setup_step){.argv = {"disk", i->storage.named}, .fd = -1, .done = disk_found});
+}
+
+static void marked(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct init *i = ctx;
+    (void)result;
+    i->storage.marked = rc == 0;
+    if (rc < 0)
+        notice(i, "", message);
+}
+
+void init_storage_mark_in_use(struct init *i)
+{
+    if (i->storage.marked || i->storage.without_disk)
+        return;
+    i->storage.marked = true;
+    init_step(i, (struct setup_step){.argv = {"mark-in-use"}, .fd = -1, .done = marked});
 }
 
 void init_storage_start(struct init *i)
 {
-    init_step(
-        i, (struct setup_step){.argv = {"state", INIT_STATE_DIR}, .fd = -1, .done = state_mounted});
+    struct init_storage *s = &i->storage;
+    struct err err = {0};
+    init_timer(i, &s->retry, find_disk);
+    s->without_disk =
+        early_cmdline("keelson.disk", s->named, sizeof s->named) && cstr_eq(s->named, "none");
+    if (!s->without_disk) {
+        find_disk(i);
+    } else if (disks_mount_memory(INIT_STATE_DIR, &err) < 0) {
+        notice(i, "", err.text);
+    } else {
+        start_on_state(i);
+        init_config_start(i);
+    }
 }

@@ -48,12 +48,13 @@ struct supervised {
 };
 
 /* A one-shot child of the role setup. */
-enum { SETUP_ARGS = 6, SETUP_MOST = 8 };
+enum { SETUP_ARGS = 6, SETUP_MOST = 16, SETUP_NO_LIMIT = -1 };
 struct setup_step {
     const char *argv[SETUP_ARGS]; /* the step's name and its arguments, NULL-terminated */
     int fd;                       /* handed over (closed here) or -1 */
     int secret_fd;                /* handed over with fd (stays the caller's); 0: none */
-    int64_t limit_ms;             /* then it is killed */
+    int64_t limit_ms;             /* then it is killed, with its children; or SETUP_NO_LIMIT */
+    bool retried;                 /* if it is killed it is run again, with twice the time; done is not called */
     bool gives_way;               /* gets the processors when nobody else wants them */
     /* rc 0 or -E_*. result: its DONE message with fields and descriptors, or NULL. */
     void (*done)(void *ctx, int rc, const char *message, struct imsg_in *result);
@@ -94,7 +95,7 @@ struct supervisor {
         int control_fd;
         struct loop_fd control;
         struct loop_timer limit;
-        bool reported;
+        bool in_use, reported, timed_out;
     } setups[SETUP_MOST];
     unsigned char in[LIMIT_IMSG_BYTES], out[LIMIT_IMSG_BYTES];
 };

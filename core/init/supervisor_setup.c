@@ -11,6 +11,8 @@
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
 
+enum { RETRY_MS = 1000, LIMIT_MAX_MS = 30 * 60 * 1000 };
+
 static void report(struct setup_child *c, int rc, const char *message, struct imsg_in *result)
 {
     if (c->reported)
@@ -42,10 +44,31 @@ static void readable(void *ctx, unsigned events)
     imsg_close_fds(&m);
 }
 
-static void too_long(void *ctx)
+static int launch(struct setup_child *c);
+
+static void release(struct setup_child *c)
+{
+    if (c->step.fd >= 0)
+        close(c->step.fd);
+    c->in_use = false;
+}
+
+/* The time is up for a step that runs, or the pause is over for one that is to run again. */
+static void timer_fired(void *ctx)
 {
     struct setup_child *c = ctx;
-    report(c, -E_TIMEOUT, "takes too long: killed", NULL);
+    if (!c->pid) {
+        if (!c->owner->stopping && launch(c) < 0)
+            loop_timer_set(c->owner->o.loop, &c->limit, RETRY_MS);
+        return;
+    }
+    log_warn("setup %s: not done after %lld s: killed", c->step.argv[0], (long long)c->step.limit_ms / 1000);
+    c->timed_out = true;
+    if (c->step.retried && c->step.limit_ms < LIMIT_MAX_MS)
+        c->step.limit_ms *= 2;
+    if (!c->step.retried)
+        report(c, -E_TIMEOUT, "takes too long: killed", NULL);
+    kill(-c->pid, SIGKILL); /* its session, with the tools that it runs */
     spawn_signal(c->pid, SIGKILL);
 }
 
@@ -56,7 +79,7 @@ void supervisor_setup_init(struct supervisor *s)
         c->owner = s;
         c->control_fd = -1;
         loop_fd_init(&c->control, readable, c);
-        loop_timer_init(&c->limit, too_long, c);
+        loop_timer_init(&c->limit, timer_fired, c);
         loop_timer_set(s->o.loop, &c->limit, 1);
     }
     for (int i = 0; i < SETUP_MOST; i++)
@@ -79,13 +102,20 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
         close(c->control_fd);
         c->control_fd = -1;
         c->pid = 0;
+        if (!c->reported && c->step.retried) {
+            log_warn("setup %s: %s; trying again", c->step.argv[0], c->timed_out ? "timed out" : message);
+            c->step.gives_way = false;
+            loop_timer_set(s->o.loop, &c->limit, RETRY_MS);
+            return true;
+        }
         report(c, -E_INTERNAL, message, NULL);
+        release(c);
         return true;
     }
     return false;
 }
 
-static int launch(struct setup_child *c, struct err *err)
+static int start_child(struct setup_child *c, struct err *err)
 {
     const char *argv[SETUP_ARGS + 2] = {"keelson: setup"};
     int pair[2];
@@ -115,33 +145,47 @@ static int launch(struct setup_child *c, struct err *err)
     return 0;
 }
 
-int supervisor_setup(struct supervisor *s, const struct setup_step *step)
+static int launch(struct setup_child *c)
 {
+    struct supervisor *s = c->owner;
     struct err err = {0};
-    struct setup_child *c = NULL;
-    for (int i = 0; i < SETUP_MOST && !c; i++)
-        if (!s->setups[i].pid)
-            c = &s->setups[i];
-    int rc = -E_BUSY;
-    if (c) {
-        c->step = *step;
-        c->reported = false;
-        rc = launch(c, &err);
+    c->reported = c->timed_out = false;
+    int rc = start_child(c, &err);
+    if (rc < 0) {
+        log_err("setup %s: %s", c->step.argv[0], err.text);
+        return rc;
     }
-    if (rc == 0 && step->fd >= 0) {
+    if (c->step.fd >= 0) {
         struct imsg_out m;
         imsg_begin(&m, s->out, sizeof s->out, MSG_SOCKET, 0);
-        imsg_put_fd(&m, step->fd);
-        if (step->secret_fd > 0)
-            imsg_put_fd(&m, step->secret_fd);
+        imsg_put_fd(&m, c->step.fd);
+        if (c->step.secret_fd > 0)
+            imsg_put_fd(&m, c->step.secret_fd);
         if (imsg_send(c->control_fd, &m) < 0)
             spawn_signal(c->pid, SIGKILL);
     }
+    if (c->step.limit_ms != SETUP_NO_LIMIT)
+        loop_timer_set(s->o.loop, &c->limit, c->step.limit_ms);
+    return 0;
+}
+
+int supervisor_setup(struct supervisor *s, const struct setup_step *step)
+{
+    for (int i = 0; i < SETUP_MOST; i++) {
+        struct setup_child *c = &s->setups[i];
+        if (c->in_use)
+            continue;
+        c->step = *step;
+        c->in_use = true;
+        int rc = launch(c);
+        if (rc < 0 && step->retried)
+            loop_timer_set(s->o.loop, &c->limit, RETRY_MS);
+        else if (rc < 0)
+            release(c);
+        return step->retried ? 0 : rc;
+    }
+    log_err("setup %s: %s", step->argv[0], err_text(E_BUSY));
     if (step->fd >= 0)
         close(step->fd);
-    if (rc == 0)
-        loop_timer_set(s->o.loop, &c->limit, step->limit_ms);
-    else
-        log_err("setup %s: %s", step->argv[0], err.code ? err.text : err_text(rc));
-    return rc;
+    return -E_BUSY;
 }

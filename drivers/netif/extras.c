@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include "drivers/netif/netif.h"
-#include "kernel-glue/boot/modules.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/qdisc.h"
@@ -17,11 +16,8 @@ void netif_queue_name(const char *uid, char ret_name[NETIF_NAME_BYTES])
 /* On the node's side, where the pod can neither remove it nor get around it. */
 static int limit_egress(int fd, const char *uid, int veth, uint64_t bits_per_s, struct err *err)
 {
-    static const char *const modules[] = {"ifb", "sch_ingress", "cls_u32", "act_mirred"};
     char name[NETIF_NAME_BYTES];
     int ifb, rc;
-    for (size_t i = 0; i < sizeof modules / sizeof modules[0]; i++)
-        modules_want(modules[i]);
     netif_queue_name(uid, name);
     if ((rc = route_link_delete(fd, name, err)) < 0 || (rc = link_make(fd, name, "ifb", err)) < 0 ||
         (rc = route_link_index(fd, name, &ifb, err)) < 0 ||
@@ -38,7 +34,6 @@ int netif_pod_limit(const char *uid, uint64_t ingress_bits_per_s, uint64_t egres
     int fd, veth, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
     if (rc < 0)
         return rc;
-    modules_want("sch_tbf");
     netif_pod_name(uid, name);
     rc = route_link_index(fd, name, &veth, err);
     if (rc == 0 && ingress_bits_per_s)
@@ -73,7 +68,6 @@ int netif_pod_join(int namespace_fd, const struct netif_child *c, struct err *er
     int fd, card, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
     if (rc < 0)
         return rc;
-    modules_want(c->ipvlan ? "ipvlan" : "macvlan");
     rc = route_link_index(fd, c->card, &card, err);
     if (rc == 0)
         rc = route_link_up(fd, card, err);

@@ -5,20 +5,19 @@
 
 #include "drivers/netif/netif.h"
 #include "drivers/netif/relay.h"
-#include "kernel-glue/boot/modules.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
 
 enum { ETHERNET_MTU = 1500, IPV6_LEAST_MTU = 1280 };
 
 static const struct {
-    const char *link, *module;
+    const char *link;
     uint32_t overhead_bytes;
 } kinds[TUNNEL_KINDS] = {
-    [TUNNEL_VXLAN] = {TUNNEL_LINKS "vxlan", "vxlan", 50},
-    [TUNNEL_IPIP] = {TUNNEL_LINKS "ipip", "sit", 20},
-    [TUNNEL_UDP] = {TUNNEL_UDP_LINK, "tun", 28},
-    [TUNNEL_WIREGUARD] = {TUNNEL_WIREGUARD_LINK, "wireguard", 60},
+    [TUNNEL_VXLAN] = {TUNNEL_LINKS "vxlan", 50},
+    [TUNNEL_IPIP] = {TUNNEL_LINKS "ipip", 20},
+    [TUNNEL_UDP] = {TUNNEL_UDP_LINK, 28},
+    [TUNNEL_WIREGUARD] = {TUNNEL_WIREGUARD_LINK, 60},
 };
 
 int tunnels_begin(struct tunnels *t, const struct runtime_routes *routes, struct err *err)
@@ -84,7 +83,6 @@ static int make(struct tunnels *t, enum tunnel_kind kind, const uint8_t address[
         return rc;
     t->links[kind].index = 0;
     t->made |= 1u << kind;
-    modules_want(kinds[kind].module);
     rc = kind == TUNNEL_VXLAN  ? link_make_vxlan(t->fd, name, TUNNEL_ID, TUNNEL_PORT, address, err)
          : kind == TUNNEL_IPIP ? link_make_ipip(t->fd, name, address, err)
          : kind == TUNNEL_UDP  ? make_tap(t, address, err)

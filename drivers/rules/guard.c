@@ -2,7 +2,6 @@
 #include "drivers/rules/guard.h"
 
 #include "drivers/rules/match.h"
-#include "kernel-glue/boot/modules.h"
 
 #define TABLE "keelson"
 enum { MAC_BYTES = 6, LINK_NAME_BYTES = 16 };
@@ -28,7 +27,6 @@ static int make_table(struct err *err)
 {
     struct nft n;
     struct err why = {0};
-    modules_want("nft_meta_bridge");
     nft_begin(&n, NFT_BRIDGE, TABLE);
     nft_table(&n);
     nft_set(&n, "pods", TYPE_LINK_NAME, LINK_NAME_BYTES, 0, -1);

@@ -17,7 +17,6 @@
 #include "drivers/rules/elements.h"
 #include "drivers/rules/policy_chains.h"
 #include "drivers/rules/virtual.h"
-#include "kernel-glue/boot/modules.h"
 
 static const char *const tables[] = {"keelson-policy-a", "keelson-policy-b"};
 
@@ -110,8 +109,6 @@ static int apply_family(const struct family *f, const struct policy_table *t, bo
     *found |= a || b;
     if (t->partial)
         return a || b ? put_table(f, tables[b], t, err) : 0;
-    if (needed && !a && !b)
-        modules_want("nft_ct");
     int rc = a && b ? remove_table(f, tables[1], err) : 0; /* the last change was cut short */
     if (rc == 0 && needed)
         rc = put_table(f, tables[a], t, err);

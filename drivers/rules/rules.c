@@ -15,7 +15,6 @@
 #include "drivers/rules/services.h"
 #include "drivers/rules/tunnel_filter.h"
 #include "drivers/rules/virtual.h"
-#include "kernel-glue/boot/modules.h"
 
 #define TABLE "keelson"
 enum { LOOPBACK = 1 /* index of lo */ };
@@ -158,10 +157,6 @@ static int check(const struct rules_table *t, struct err *err)
 static int put_frame(struct nft *n, const struct family *f, const struct rules_table *t, struct err *err)
 {
     const struct net_prefix *pods = &t->pods[f->number == 6];
-    if (f->number == 6) {
-        modules_want("nft_fib_ipv6");
-        modules_want("nft_reject_ipv6");
-    }
     put_hooks(n);
     services_put_frame(n, f, pods);
     put_dispatch(n, f);
@@ -198,20 +193,9 @@ static int apply_family(const struct family *f, const struct rules_table *t, str
     return rc < 0 ? rc : conntrack_flush_stale(f, t, err);
 }
 
-/* The rules do not need it, but the sockets of the service's pods and clients do. */
-static void want_sctp(const struct rules_table *t)
-{
-    size_t i = 0;
-    while (i < t->service_count && t->services[i].protocol != RULES_SCTP)
-        i++;
-    if (i < t->service_count)
-        modules_want("sctp");
-}
-
 int rules_apply(const struct rules_table *t, struct err *err)
 {
     int rc = check(t, err);
-    want_sctp(t);
     for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
         rc = apply_family(&match_families[i], t, err);
     return rc;

@@ -5,7 +5,6 @@
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/match.h"
 #include "drivers/rules/picks.h"
-#include "kernel-glue/boot/modules.h"
 
 #define TABLE "keelson-tunnels"
 enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PORT_AT = 2, VXLAN_ID_AT = 12 };
@@ -56,7 +55,6 @@ void tunnel_filter_match_vxlan(struct nft *n)
 
 static void put_untracked(struct nft *n)
 {
-    modules_want("nft_ct");
     nft_base_chain(n, "wrapped", "filter", NFT_HOOK_OUTPUT, BEFORE_TRACKING);
     for (int out = 0; out < 2; out++) {
         nft_rule(n, out ? "wrapped" : "arrivals");

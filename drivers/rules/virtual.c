@@ -1,11 +1,8 @@
 /* See virtual.h. */
 #include "drivers/rules/virtual.h"
 
-#include <stdio.h>
-
 #include "base/map.h"
 #include "drivers/rules/picks.h"
-#include "kernel-glue/boot/modules.h"
 #include "kernel-glue/netlink/ipvs.h"
 
 enum { ROUTING_TABLE = 7107, BEFORE_IPVS = -99, AFTER_IPVS = 101, LIST_BYTES = 64 * 1024 * 1024 };
@@ -41,11 +38,8 @@ static void put_frame(struct nft *n, const struct family *f)
     nft_rule_end(n);
 }
 
-static int set_up(struct nft *n, const struct family *f, const char *scheduler, struct err *err)
+static int set_up(struct nft *n, const struct family *f, struct err *err)
 {
-    char module[sizeof "ip_vs_" + RULES_SCHEDULER_BYTES];
-    snprintf(module, sizeof module, "ip_vs_%s", scheduler);
-    modules_want(module);
     put_frame(n, f);
     return ipvs_set_up(f->number, VIRTUAL_MARK, ROUTING_TABLE, err);
 }
@@ -174,7 +168,7 @@ int virtual_prepare(struct nft *n, const struct family *f, const struct rules_ta
     struct round r = {.f = f, .t = t, .err = err};
     if (!t->scheduler[0])
         return 0;
-    int rc = anew ? set_up(n, f, t->scheduler, err) : 0;
+    int rc = anew ? set_up(n, f, err) : 0;
     if (rc == 0)
         rc = remove_unwanted(&r);
     if (rc == 0 && !t->partial)

@@ -49,12 +49,6 @@ void early_mounts(void)
     mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL);
 }
 
-void early_root_read_only(void)
-{
-    if (mount(NULL, "/", NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) < 0)
-        log_warn("the root stays writable: %s", strerror(errno));
-}
-
 void early_limits(void)
 {
     static const struct {

@@ -14,8 +14,6 @@
 /* proc, sysfs, devtmpfs, devpts, cgroup2, tmpfs on /run, /tmp and /dev/shm. The root is bound, moved
  * over itself and entered, since the first root file system cannot be pivoted. */
 void early_mounts(void);
-/* The root file system is not written to any more. */
-void early_root_read_only(void);
 /* Files, inotify, conntrack, neighbours, forwarding; some exist only after their module is loaded,
  * so this is called again then. */
 void early_limits(void);

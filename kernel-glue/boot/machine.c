@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/netlink.h>
 #include <linux/random.h>
 #include <linux/rtc.h>
 #include <linux/watchdog.h>
@@ -98,36 +97,6 @@ int machine_entropy_add(const void *p, unsigned n, struct err *err)
         close(fd);
     explicit_bzero(&add, sizeof add);
     return rc;
-}
-
-/* ---- devices that come later ---- */
-
-int machine_uevent_open(void)
-{
-    struct sockaddr_nl at = {.nl_family = AF_NETLINK, .nl_groups = 1};
-    int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_KOBJECT_UEVENT);
-    if (fd >= 0 && bind(fd, (struct sockaddr *)&at, sizeof at) < 0) {
-        close(fd);
-        return -1;
-    }
-    return fd;
-}
-
-int machine_uevent_read(int fd)
-{
-    char text[8192];
-    struct sockaddr_nl from;
-    socklen_t n = sizeof from;
-    ssize_t got = recvfrom(fd, text, sizeof text, 0, (struct sockaddr *)&from, &n);
-    if (got < 0)
-        return errno == ENOBUFS ? 1 : -E_AGAIN; /* events were lost: as if one had been seen */
-    if (from.nl_pid != 0) /* not the kernel */
-        return 0;
-    struct str rest = str_make(text, (size_t)got), word;
-    bool added = str_starts(rest, STR("add@")), driver = false;
-    while (str_split(&rest, 0, &word))
-        driver |= str_starts(word, STR("MODALIAS="));
-    return added && driver;
 }
 
 /* ---- network cards ---- */

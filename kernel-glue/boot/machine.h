@@ -22,10 +22,6 @@ int machine_tpm_open(const char *path);
 /* Bytes into the kernel's pool, counted as entropy. */
 int machine_entropy_add(const void *p, unsigned n, struct err *err) MUST_CHECK;
 
-/* The kernel's messages about devices (uevents), as a datagram socket; -1: none. machine_uevent_read: 1 a device was added, 0 nothing of interest, -E_AGAIN. */
-int machine_uevent_open(void);
-int machine_uevent_read(int fd);
-
 /* The first wired network card by name order; false: none yet. */
 bool machine_wired_card(char ret_name[16]);
 /* It is up and has a link. */

@@ -2,16 +2,21 @@
  * The role `setup`: one-shot children of init, one for each step that may block, fail or hang:
  *
  *   config-file              parses the keelson.yaml handed over, without any rights
- *   config-esp               finds the ESP, reads keelson.yaml from it, and goes on as above
+ *   config-esp               reads keelson.yaml from the ESP, and goes on as above
  *   deliver PATH             writes the file handed over to PATH, mode 0600, atomically
  *   deliver-esp              the same as admin.kubeconfig on the ESP
  *   open-esp FILE            answers with a descriptor of that file of the ESP
  *   restore-keys DATA        the backup handed over (with its passphrase, a second file) gives a data
  *   restore-store DATA       directory without a store what the roles keys and control begin with
- *   modules LIST             loads a set of kernel modules: "virtio" (with the answer's STEP 1 a disk
- *                            and a card were found, else all devices' are loaded), "devices",
- *                            "containers", "later" (what containers use, but not the first ones)
- *   state DIRECTORY          finds, grows and mounts the state partition
+ *   disk [NAME]              finds the boot disk and extends its partitions; STEP: it has been in use
+ *   state DIRECTORY [checked]  mounts and grows the state partition; E_CORRUPT: it needs `check`
+ *   check                    runs e2fsck on it; STEP: something was repaired
+ *   mark-in-use              records in the partition table that this node is part of a cluster
+ *   boot-partition           creates the second boot partition
+ *   nics, pod-modules        load the drivers of PCI NICs, and the modules that every pod needs
+ *   system [DIRECTORY]       mounts the system image from there, and makes the root read-only
+ *   modules                  loads the drivers of all devices; STEP: those that are left without
+ *   links                    updates /dev/disk and /dev/serial
  *   address CARD ADDRESS/PREFIX,... [GATEWAY]
  *   host STATE NAME [DHCP-NAME]   see setup_host.h
  *   seed DIRECTORY           feeds the saved random seed to the kernel and saves the next one

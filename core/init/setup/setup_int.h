@@ -15,7 +15,14 @@ int setup_restore_keys(struct setup *s, struct err *err) MUST_CHECK;
 int setup_restore_store(struct setup *s, struct err *err) MUST_CHECK;
 int setup_modules(struct setup *s, struct err *err) MUST_CHECK;
 int setup_state(struct setup *s, struct err *err) MUST_CHECK;
-int setup_grow(struct setup *s, struct err *err) MUST_CHECK;
+int setup_disk(struct setup *s, struct err *err) MUST_CHECK;
+int setup_check(struct setup *s, struct err *err) MUST_CHECK;
+int setup_mark_in_use(struct setup *s, struct err *err) MUST_CHECK;
+int setup_boot_partition(struct setup *s, struct err *err) MUST_CHECK;
+int setup_nics(struct setup *s, struct err *err) MUST_CHECK;
+int setup_pod_modules(struct setup *s, struct err *err) MUST_CHECK;
+int setup_system(struct setup *s, struct err *err) MUST_CHECK;
+int setup_links(struct setup *s, struct err *err) MUST_CHECK;
 int setup_address(struct setup *s, struct err *err) MUST_CHECK;
 int setup_seed(struct setup *s, struct err *err) MUST_CHECK;
 

@@ -7,13 +7,13 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "drivers/boot/modules.h"
 #include "drivers/cni/plugins.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/rules.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/process.h"
-#include "kernel-glue/boot/modules.h"
 #include "port/file.h"
 
 enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, TOLD_BYTES = 4096 };
@@ -150,14 +150,13 @@ static void status_told(void *ctx, const struct worker_result *r)
         e->plugins_due_ms = loop_now_ms(e->loop) + CARE_EVERY_MS;
 }
 
-/* Nothing loads them for a plug-in on the appliance. */
-static void load_modules(void)
+/* Services need it behind a plug-in's bridge, and the kernel never asks for it. */
+static void load_br_netfilter(void)
 {
-    static const char *const names[] = {"br_netfilter", "macvlan",   "ipvlan",  "8021q",
-                                        "vxlan",        "ifb",       "sch_tbf", "sch_ingress",
-                                        "cls_u32",      "act_mirred"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        modules_want(names[i]);
+    static const char *const names[] = {"br_netfilter", NULL};
+    struct err err = {0};
+    if (modules_load(names, &err) < 0)
+        log_warn("cannot load br_netfilter: %s", err.text);
 }
 
 void pod_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done,
@@ -167,7 +166,7 @@ void pod_network_setup(void *self, const struct runtime_network *n, runtime_done
     struct job *j = NULL;
     struct engine *e = self;
     if (by_plugins(e) && !e->plugins_due_ms) {
-        load_modules();
+        load_br_netfilter();
         e->plugins_due_ms = 1;
     }
     int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &n->dns, &err);
@@ -271,8 +270,6 @@ int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_f
     *ctx = j;
     arena_init(&a, ENGINE_RECORD_BYTES);
     int rc = network_json.n ? json_parse(&a, network_json, NULL, &wishes, err) : 0;
-    if (json_get(wishes, "sctp"))
-        modules_want("sctp");
     if (rc < 0 || p->host_network)
         return rc;
     p->adding = by_plugins(p->e);

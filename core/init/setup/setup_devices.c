@@ -1,0 +1,66 @@
+/* The setup steps that load kernel modules and name devices. See setup.h. */
+#include "base/log.h"
+#include "drivers/boot/device_links.h"
+#include "drivers/boot/modules.h"
+#include "drivers/boot/sysfs.h"
+#include "drivers/boot/system_image.h"
+#include "init/setup/setup_int.h"
+#include "kernel-glue/boot/early.h"
+#include "kernel-glue/boot/machine.h"
+
+enum { ARENA_BYTES = 8 << 20, LIST_BYTES = 256 };
+
+int setup_nics(struct setup *s, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    int rc = 0;
+    (void)s;
+    arena_init(&a, ARENA_BYTES);
+    for (const char *const *dir = sysfs_list(&a, "/sys/bus/pci/devices/*"); rc == 0 && *dir; dir++)
+        if (str_starts(str_of(sysfs_text(&a, *dir, "class")), STR(PCI_CLASS_ETHERNET)))
+            rc = modules_load_for_pci_device(*dir, err);
+    machine_cards_up();
+    return rc;
+}
+
+/* The kernel would ask for each of these; one modprobe for all is faster, and does not hold up the
+ * runtime. */
+int setup_pod_modules(struct setup *s, struct err *err)
+{
+    static const char *const names[] = {
+        "bridge",          "nf_tables",    "nft_chain_nat",   "nft_masq", "nft_nat", "nft_numgen",
+        "nft_reject_ipv4", "nft_fib_ipv4", "nft_meta_bridge", "veth",     "overlay", NULL};
+    (void)s;
+    int rc = modules_load(names, err);
+    early_limits(); /* some settings exist only with their module */
+    return rc;
+}
+
+int setup_system(struct setup *s, struct err *err)
+{
+    struct err why = {0};
+    int rc = s->argc > 1 ? system_image_mount(s->argv[1], err) : 0;
+    if (modules_create_static_nodes(&why) < 0)
+        log_warn("%s", why.text);
+    if (system_image_protect_root(&why) < 0)
+        log_err("%s", why.text);
+    return rc;
+}
+
+int setup_modules(struct setup *s, struct err *err)
+{
+    CLEANUP_BUF struct buf without;
+    buf_init(&without, LIST_BYTES);
+    int rc = modules_load_for_all_devices(err);
+    machine_cards_up();
+    modules_list_without_driver(PCI_CLASS_STORAGE, &without);
+    modules_list_without_driver(PCI_CLASS_ETHERNET, &without);
+    imsg_put_cstr(s->result, TAG_STEP_FIRST, buf_cstr(&without));
+    return rc;
+}
+
+int setup_links(struct setup *s, struct err *err)
+{
+    (void)s;
+    return device_links_update(err);
+}

@@ -1,0 +1,80 @@
+/* The setup steps that read and write files of the boot disk's ESP. See setup.h. */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "drivers/boot/disk_layout.h"
+#include "drivers/boot/modules.h"
+#include "init/setup/setup_int.h"
+#include "kernel-glue/boot/disks.h"
+#include "port/file.h"
+
+/* Never -E_NOT_FOUND, which callers take to mean that a file is absent. */
+static int mount_esp(bool read_only, struct err *err)
+{
+    static const char *const modules[] = {"vfat", "nls_cp437", "nls_ascii", NULL};
+    if (disks_detach("/esp") == 0)
+        log_info("a step that was killed had left the ESP mounted");
+    if (modules_load(modules, err) < 0 ||
+        disks_mount(DEVICE_ESP, "vfat", "/esp", read_only, "umask=0077", err) < 0)
+        return -(err->code = E_IO);
+    return 0;
+}
+
+int setup_config_esp(struct setup *s, struct err *err)
+{
+    if (!file_exists(FILE_HERE, "/dev/keelson"))
+        return err_set(err, E_NOT_FOUND, "this node runs without a disk");
+    int fd = -1, rc = mount_esp(true, err);
+    if (rc < 0)
+        return rc;
+    rc = file_open(FILE_HERE, "/esp/keelson.yaml", &fd, err);
+    /* Read to memory: the ESP is let go before anything of it is looked at. */
+    if (rc == 0) {
+        CLEANUP_FREE char *text = mem_alloc(CONFIG_TEXT_MOST);
+        size_t n = 0;
+        rc = text ? file_read_fd(fd, text, CONFIG_TEXT_MOST, &n, err)
+                  : err_set(err, E_NOMEM, "out of memory");
+        close(fd);
+        fd = -1;
+        if (rc == 0)
+            rc = file_memory("keelson.yaml", str_make(text, n), &fd, err);
+        if (text)
+            mem_wipe(text, CONFIG_TEXT_MOST);
+    }
+    int released = disks_detach("/esp");
+    if (released < 0)
+        log_warn("/esp: %s", err_text(released));
+    return rc < 0 ? rc : setup_parse_config(s, fd, "keelson.yaml", err);
+}
+
+int setup_deliver_esp(struct setup *s, struct err *err)
+{
+    CLEANUP_FREE char *text = mem_alloc(CONFIG_TEXT_MOST);
+    size_t n;
+    int rc = text ? mount_esp(false, err) : err_set(err, E_NOMEM, "out of memory");
+    if (rc < 0)
+        return rc;
+    rc = file_read_fd(s->fd, text, CONFIG_TEXT_MOST, &n, err);
+    if (rc == 0)
+        rc = file_write_atomic(FILE_HERE, "/esp/admin.kubeconfig", str_make(text, n), 0600, err);
+    mem_wipe(text, CONFIG_TEXT_MOST);
+    int released = disks_detach("/esp");
+    return rc < 0 ? rc : released;
+}
+
+int setup_open_esp(struct setup *s, struct err *err)
+{
+    char path[START_PATH + 8];
+    int fd = -1,
+        rc = s->argc < 2 ? err_set(err, E_INVALID, "open-esp wants a file") : mount_esp(true, err);
+    if (rc < 0)
+        return rc;
+    snprintf(path, sizeof path, "/esp/%s", s->argv[1]);
+    rc = file_open(FILE_HERE, path, &fd, err);
+    if (rc == 0)
+        imsg_put_fd(s->result, fd); /* lives until this process ends */
+    int released = disks_detach("/esp");
+    return rc < 0 ? rc : released;
+}

@@ -1,0 +1,12 @@
+/* The symbolic links of /dev/disk/by-{id,path,uuid,label,partuuid,partlabel} and
+ * /dev/serial/by-{id,path}. */
+#ifndef DRIVERS_BOOT_DEVICE_LINKS_H
+#define DRIVERS_BOOT_DEVICE_LINKS_H
+
+#include "base/err.h"
+
+/* Makes them match the devices that are there. Where two devices claim a name, the boot disk wins,
+ * else the first. by-uuid and by-label need the system image. */
+int device_links_update(struct err *err) MUST_CHECK;
+
+#endif

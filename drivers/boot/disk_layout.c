@@ -1,0 +1,188 @@
+/* See disk_layout.h. */
+#include "drivers/boot/disk_layout.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "kernel-glue/boot/disks.h"
+#include "port/crypto.h"
+#include "port/file.h"
+
+enum { MIB = 1 << 20, BOOT_MIB = 64 };
+
+#define CLEANUP_DEVICE __attribute__((cleanup(block_device_close)))
+
+static uint64_t sectors_of(const struct block_device *d, uint64_t mib)
+{
+    return mib * MIB / d->disk.sector_bytes;
+}
+
+int disk_layout_too_small(const struct block_device *d, struct err *err)
+{
+    return err_set(err, E_NO_SPACE,
+                   "the disk %s is too small: it has %llu MiB, and the minimum is %d MiB", d->path,
+                   (unsigned long long)(d->disk.sectors / sectors_of(d, 1)), DISK_MIN_MIB);
+}
+
+/* No partition but `except` has a sector from `first` on. */
+static bool is_free_from(const struct gpt *table, uint64_t first, unsigned except)
+{
+    struct gpt_partition p;
+    for (unsigned number = 1; number <= GPT_ENTRIES; number++)
+        if (number != except && gpt_get(table, number, &p) && p.last >= first)
+            return false;
+    return true;
+}
+
+static int tell_kernel(struct block_device *d, unsigned number, struct err *err)
+{
+    struct gpt_partition p;
+    if (!gpt_get(&d->table, number, &p))
+        return 0;
+    return disks_set_partition(d->fd, number, p.first * d->disk.sector_bytes,
+                               (p.last - p.first + 1) * d->disk.sector_bytes, err);
+}
+
+/* Copies up to BOOT_MIB, less if the source ends, and flushes. */
+static int copy_to_disk(struct block_device *d, int source_fd, uint64_t offset, uint64_t first,
+                        struct err *err)
+{
+    CLEANUP_FREE char *piece = mem_alloc(MIB);
+    int rc = piece ? 0 : -E_NOMEM;
+    ssize_t n = 1;
+    for (uint64_t done = 0; rc == 0 && n > 0 && done < (uint64_t)BOOT_MIB * MIB;
+         done += (uint64_t)n) {
+        n = pread(source_fd, piece, MIB, (off_t)(offset + done));
+        rc = n < 0 ? -E_IO
+                   : d->disk.write(d->disk.ctx, first * d->disk.sector_bytes + done, piece,
+                                   (size_t)n);
+    }
+    if (rc == 0)
+        rc = d->disk.sync(d->disk.ctx);
+    return rc < 0 ? err_set(err, -rc, "cannot write " PARTITION_BOOT ": %s", err_text(rc)) : 0;
+}
+
+/* On a disk that was enlarged KEELSON-BOOT is in the way: it is copied to the new end first. */
+static int extend(struct block_device *d, unsigned state_number, struct gpt_partition *state,
+                  struct err *err)
+{
+    struct gpt_partition boot;
+    uint64_t end = (gpt_last_usable(&d->disk) + 1) / sectors_of(d, 1) * sectors_of(d, 1);
+    uint64_t size = sectors_of(d, BOOT_MIB);
+    unsigned boot_number = gpt_find(&d->table, PARTITION_BOOT, &boot);
+    if (end <= state->last + 1 + size || !is_free_from(&d->table, state->last + 1, boot_number))
+        return 0;
+    if (boot_number) {
+        if (boot.last >= end - size || boot.last - boot.first + 1 != size)
+            return 0;
+        int rc = copy_to_disk(d, d->fd, boot.first * d->disk.sector_bytes, end - size, err);
+        if (rc < 0)
+            return rc;
+        boot.first = end - size;
+        boot.last = end - 1;
+        gpt_set(&d->table, boot_number, &boot);
+    }
+    state->last = end - size - 1;
+    gpt_set(&d->table, state_number, state);
+    d->table.needs_write = true;
+    return 0;
+}
+
+static int link_devices(const struct block_device *d, unsigned esp, unsigned state, struct err *err)
+{
+    char path[BLOCK_PATH];
+    int rc = block_device_link(DEVICE_DISK, d->path, err);
+    if (rc == 0)
+        rc = block_device_link(DEVICE_ESP, block_device_partition(d, esp, path), err);
+    return rc < 0 ? rc
+                  : block_device_link(DEVICE_STATE, block_device_partition(d, state, path), err);
+}
+
+int disk_layout_prepare(const char *path, bool *ret_in_use, struct err *err)
+{
+    CLEANUP_DEVICE struct block_device d;
+    struct gpt_partition state, other;
+    int rc = block_device_open(&d, path, O_RDWR | O_EXCL, err);
+    if (rc < 0)
+        return rc;
+    unsigned esp = gpt_find(&d.table, PARTITION_ESP, &other),
+             number = gpt_find(&d.table, PARTITION_STATE, &state);
+    if (!esp || !number)
+        return err_set(err, E_NOT_FOUND,
+                       "%s has no partitions " PARTITION_ESP " and " PARTITION_STATE, d.path);
+    if (!is_free_from(&d.table, gpt_last_usable(&d.disk) + 1, 0))
+        return d.disk.sectors < sectors_of(&d, DISK_MIN_MIB)
+                   ? disk_layout_too_small(&d, err)
+                   : err_set(err, E_NO_SPACE,
+                             "the partitions of %s end beyond the disk: copy it to one that is "
+                             "at least as large as the original",
+                             d.path);
+    rc = extend(&d, number, &state, err);
+    if (rc == 0 && d.table.needs_write)
+        rc = gpt_write(&d.disk, &d.table, err);
+    const unsigned ours[] = {gpt_find(&d.table, PARTITION_BOOT, &other), esp, number};
+    for (size_t i = 0; rc == 0 && i < sizeof ours / sizeof ours[0]; i++)
+        rc = tell_kernel(&d, ours[i], err);
+    if (rc == 0 && (rc = link_devices(&d, esp, number, err)) == 0)
+        *ret_in_use = state.attributes & STATE_ATTRIBUTE_IN_USE;
+    return rc < 0 ? err_wrap(err, rc, "%s", d.path) : 0;
+}
+
+/* Steps that change the table may run at the same time: it is read under a lock. */
+static int open_locked(struct block_device *d, unsigned *ret_number,
+                       struct gpt_partition *ret_state, struct err *err)
+{
+    int rc = block_device_open(d, DEVICE_DISK, O_RDWR, err);
+    if (rc == 0)
+        rc = flock(d->fd, LOCK_EX) < 0 ? err_set_errno(err, "%s", d->path)
+                                       : gpt_read(&d->disk, &d->table, err);
+    if (rc == 0 && !(*ret_number = gpt_find(&d->table, PARTITION_STATE, ret_state)))
+        rc = err_set(err, E_NOT_FOUND, "%s has no partition " PARTITION_STATE, d->path);
+    return rc;
+}
+
+int disk_layout_mark_in_use(struct err *err)
+{
+    CLEANUP_DEVICE struct block_device d;
+    struct gpt_partition state;
+    unsigned number;
+    int rc = open_locked(&d, &number, &state, err);
+    if (rc < 0 || (state.attributes & STATE_ATTRIBUTE_IN_USE))
+        return rc;
+    state.attributes |= STATE_ATTRIBUTE_IN_USE;
+    gpt_set(&d.table, number, &state);
+    return gpt_write(&d.disk, &d.table, err);
+}
+
+int disk_layout_add_boot_partition(const char *template_path, struct err *err)
+{
+    CLEANUP_DEVICE struct block_device d;
+    struct gpt_partition state, other, boot = {.name = PARTITION_BOOT};
+    unsigned number;
+    int fd, rc = open_locked(&d, &number, &state, err);
+    if (rc < 0 || gpt_find(&d.table, PARTITION_BOOT, &other))
+        return rc;
+    boot.first = state.last + 1;
+    boot.last = state.last + sectors_of(&d, BOOT_MIB);
+    while (gpt_get(&d.table, number, &other))
+        number++;
+    if (number > GPT_ENTRIES || boot.last > gpt_last_usable(&d.disk) ||
+        !is_free_from(&d.table, boot.first, 0)) {
+        log_info("%s has no room for " PARTITION_BOOT, d.path);
+        return 0;
+    }
+    if ((rc = file_open(FILE_HERE, template_path, &fd, err)) < 0)
+        return rc;
+    rc = copy_to_disk(&d, fd, 0, boot.first, err);
+    close(fd);
+    memcpy(boot.type, gpt_type_xbootldr, GPT_GUID);
+    crypto_random(boot.guid, GPT_GUID);
+    gpt_guid_from_random(boot.guid);
+    gpt_set(&d.table, number, &boot);
+    if (rc == 0)
+        rc = gpt_write(&d.disk, &d.table, err);
+    return rc < 0 ? rc : tell_kernel(&d, number, err);
+}

@@ -1,0 +1,172 @@
+/* See efi_boot.h. */
+#include "drivers/boot/efi_boot.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "codec/little_endian.h"
+#include "drivers/boot/sysfs.h"
+#include "kernel-glue/boot/disks.h"
+#include "port/file.h"
+
+#define VARIABLES "/sys/firmware/efi/efivars"
+#define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"
+#define LOADER    "-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+
+enum { ARENA_BYTES = 1 << 20, ATTRIBUTE_BYTES = 4, NODE_HEADER = 4 };
+enum node { /* type << 8 | subtype */
+            NODE_PCI = 0x0101,
+            NODE_ACPI = 0x0201,
+            NODE_SCSI = 0x0302,
+            NODE_USB = 0x0305,
+            NODE_USB_CLASS = 0x030f,
+            NODE_USB_WWID = 0x0310,
+            NODE_SATA = 0x0312,
+            NODE_NVME = 0x0317,
+            NODE_PARTITION = 0x0401,
+            NODE_FILE = 0x0404,
+            NODE_END = 0x7fff,
+            NODE_END_INSTANCE = 0x7f01,
+};
+
+static void add_pci(struct disk_place *place, unsigned device, unsigned function)
+{
+    if (place->pci_depth < DISK_PCI_DEPTH)
+        place->pci[place->pci_depth++] = (uint8_t)(device << 3 | (function & 7));
+    place->bus = DISK_BUS_PCI;
+}
+
+static void set_unit(struct disk_place *place, enum disk_bus bus, uint64_t unit)
+{
+    if (place->bus == DISK_BUS_USB)
+        return;
+    place->bus = bus;
+    place->unit = (uint32_t)unit;
+}
+
+/* False: the path is not about the partition that was booted. */
+static bool add_node(struct disk_place *place, enum node kind, const uint8_t *p, size_t n,
+                     const char *partition_guid)
+{
+    char guid[GPT_GUID_TEXT];
+    if (kind == NODE_PARTITION)
+        return n >= 36 && cstr_eq(gpt_guid_format(p + 20, guid), partition_guid);
+    if (kind == NODE_PCI && n >= 2)
+        add_pci(place, p[1], p[0]);
+    else if (kind == NODE_USB || kind == NODE_USB_CLASS || kind == NODE_USB_WWID)
+        set_unit(place, DISK_BUS_USB, 0);
+    else if (kind == NODE_SATA && n >= 2)
+        set_unit(place, DISK_BUS_SATA, le_get(p, 2));
+    else if (kind == NODE_NVME && n >= 4)
+        set_unit(place, DISK_BUS_NVME, le_get(p, 4));
+    else if (kind == NODE_SCSI && n >= 4)
+        set_unit(place, DISK_BUS_SCSI, le_get(p, 2) << 16 | le_get(p + 2, 2));
+    else if (kind >> 8 == NODE_PARTITION >> 8 && kind != NODE_FILE)
+        return false; /* the firmware's own menu or shell, a CD */
+    else if (kind != NODE_ACPI && kind != NODE_FILE)
+        set_unit(place, DISK_BUS_UNKNOWN, 0);
+    return true;
+}
+
+struct disk_place efi_boot_parse_option(struct str option, const char *partition_guid)
+{
+    const struct disk_place unknown = {0};
+    const uint8_t *p = (const uint8_t *)option.p;
+    struct disk_place place = unknown;
+    size_t at = 6; /* after the attributes and the path's length: the description */
+    while (at + 2 <= option.n && le_get(p + at, 2))
+        at += 2;
+    for (at += 2; at + NODE_HEADER <= option.n;) {
+        enum node kind = (enum node)(p[at] << 8 | p[at + 1]);
+        size_t size = le_get(p + at + 2, 2);
+        if (kind == NODE_END || kind == NODE_END_INSTANCE)
+            return place;
+        if (size < NODE_HEADER || size > option.n - at ||
+            !add_node(&place, kind, p + at + NODE_HEADER, size - NODE_HEADER, partition_guid))
+            break;
+        at += size;
+    }
+    return unknown;
+}
+
+static struct str variable(struct arena *a, const char *name)
+{
+    struct str s = sysfs_bytes(a, VARIABLES, name);
+    return s.n > ATTRIBUTE_BYTES ? str_make(s.p + ATTRIBUTE_BYTES, s.n - ATTRIBUTE_BYTES) : STR("");
+}
+
+int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    struct efi_boot boot = {0};
+    char name[64];
+    arena_init(&a, ARENA_BYTES);
+    if (file_exists(FILE_HERE, VARIABLES)) {
+        int rc = disks_mount("efivarfs", "efivarfs", VARIABLES, true, NULL, err);
+        if (rc < 0 && rc != -E_BUSY) /* busy: an attempt that was killed left it mounted */
+            return rc;
+        struct str guid = variable(&a, "LoaderDevicePartUUID" LOADER);
+        for (size_t i = 0; i < GPT_GUID_TEXT - 1 && 2 * i < guid.n; i++)
+            boot.partition_guid[i] = (char)tolower((unsigned char)guid.p[2 * i]);
+        struct str current = variable(&a, "BootCurrent" GLOBAL);
+        if (current.n == 2) {
+            snprintf(name, sizeof name, "Boot%04X" GLOBAL,
+                     (unsigned)le_get((const uint8_t *)current.p, 2));
+            boot.place = efi_boot_parse_option(variable(&a, name), boot.partition_guid);
+        }
+        if ((rc = disks_detach(VARIABLES)) < 0)
+            return err_set(err, -rc, "cannot unmount " VARIABLES ": %s", err_text(rc));
+    }
+    *ret_boot = boot;
+    return 0;
+}
+
+struct disk_place disk_place_of(const char *dir)
+{
+    CLEANUP_ARENA struct arena a;
+    struct disk_place place = {0};
+    struct str rest = str_of(dir), part;
+    arena_init(&a, ARENA_BYTES);
+    while (str_split(&rest, '/', &part)) {
+        const char *name = arena_strndup(&a, part.p, part.n);
+        const char *here = arena_strndup(&a, dir, (size_t)(part.p + part.n - dir));
+        unsigned x, y;
+        if (!name || !here)
+            return (struct disk_place){0};
+        if (sscanf(name, "%*x:%*x:%x.%x", &x, &y) == 2 && place.bus <= DISK_BUS_PCI) {
+            add_pci(&place, x, y);
+        } else if (sscanf(name, "usb%u", &x) == 1) {
+            set_unit(&place, DISK_BUS_USB, 0);
+        } else if (sscanf(name, "ata%u", &x) == 1) {
+            const char *file = arena_printf(&a, "ata_port/%s/port_no", name);
+            set_unit(&place, DISK_BUS_SATA,
+                     strtoul(sysfs_text(&a, here, file ? file : ""), NULL, 10) - 1);
+        } else if (sscanf(name, "nvme%un%u", &x, &y) == 2) {
+            set_unit(&place, DISK_BUS_NVME, strtoul(sysfs_text(&a, here, "nsid"), NULL, 10));
+        } else if (sscanf(name, "%*u:%*u:%u:%u", &x, &y) == 2 && place.bus != DISK_BUS_SATA) {
+            set_unit(&place, DISK_BUS_SCSI, x << 16 | y);
+        }
+    }
+    return place;
+}
+
+enum place_match disk_place_match(const struct disk_place *booted, const struct disk_place *disk)
+{
+    bool known = booted->bus != DISK_BUS_UNKNOWN;
+    if (known && (booted->bus == DISK_BUS_USB) != (disk->bus == DISK_BUS_USB))
+        return PLACE_NEVER;
+    /* USB ports change controllers (EHCI, xHCI) and numbers between the firmware and Linux. */
+    if (booted->bus == DISK_BUS_USB || !booted->pci_depth || !disk->pci_depth)
+        return PLACE_POSSIBLE;
+    /* Linux may see more of the way, as behind Intel's VMD. */
+    if (disk->pci_depth < booted->pci_depth ||
+        memcmp(disk->pci, booted->pci, booted->pci_depth) != 0)
+        return PLACE_UNLIKELY;
+    if (booted->bus != disk->bus || disk->pci_depth != booted->pci_depth)
+        return PLACE_POSSIBLE;
+    if (booted->unit == disk->unit)
+        return PLACE_EXACT;
+    return booted->bus == DISK_BUS_SCSI ? PLACE_POSSIBLE
+                                        : PLACE_UNLIKELY; /* RAID controllers renumber */
+}

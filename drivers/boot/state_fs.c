@@ -1,0 +1,205 @@
+/*
+ * See state_fs.h, and Documentation/filesystems/ext4/super.rst of Linux.
+ *
+ * The journal is replaced in two steps of tune2fs, which a power cut can leave half done. The
+ * journal is then still too small or missing, and either leads to a check before anything else.
+ */
+#include "drivers/boot/state_fs.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "codec/little_endian.h"
+#include "drivers/boot/disk_layout.h"
+#include "drivers/boot/modules.h"
+#include "drivers/boot/tool.h"
+#include "kernel-glue/boot/disks.h"
+
+enum { MIB = 1 << 20, BLOCK = 4096, SUPERBLOCK_AT = 1024, CHECK_PASSES = 3 };
+enum { /* offsets in the superblock */
+       BLOCKS_LOW = 0x4,
+       MOUNT_TIME = 0x2c,
+       MOUNT_COUNT = 0x34,
+       MAGIC = 0x38,
+       STATE = 0x3a,
+       COMPAT = 0x5c,
+       RO_COMPAT = 0x64,
+       JOURNAL_SIZE = 0x14c,
+       BLOCKS_HIGH = 0x150,
+       ERROR_COUNT = 0x194,
+};
+enum { EXT4_MAGIC = 0xef53, STATE_CLEAN = 1, COMPAT_JOURNAL = 0x4, RO_COMPAT_PROJECT = 0x2000 };
+enum { FSCK_CORRECTED = 1 | 2, FSCK_CANNOT_OPEN = 8 };
+
+struct superblock {
+    uint64_t blocks, partition_blocks, journal_mib;
+    bool unused, has_errors, has_projects;
+};
+
+static int read_superblock(struct superblock *ret_super, struct err *err)
+{
+    uint8_t p[1024];
+    uint64_t bytes;
+    unsigned sector_bytes;
+    int fd = open(DEVICE_STATE, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return err_set_errno(err, "cannot open the state partition");
+    bool readable = disks_geometry(fd, &bytes, &sector_bytes) == 0 &&
+                    pread(fd, p, sizeof p, SUPERBLOCK_AT) == sizeof p;
+    close(fd);
+    if (!readable || le_get(p + MAGIC, 2) != EXT4_MAGIC)
+        return err_set(err, E_CORRUPT, "its superblock is %s", readable ? "damaged" : "unreadable");
+    *ret_super = (struct superblock){
+        .blocks = le_get(p + BLOCKS_HIGH, 4) << 32 | le_get(p + BLOCKS_LOW, 4),
+        .partition_blocks = bytes / BLOCK,
+        .journal_mib =
+            le_get(p + COMPAT, 4) & COMPAT_JOURNAL ? le_get(p + JOURNAL_SIZE, 4) / MIB : 0,
+        .unused = le_get(p + MOUNT_COUNT, 2) == 0 && le_get(p + MOUNT_TIME, 4) == 0,
+        .has_errors = le_get(p + STATE, 2) != STATE_CLEAN || le_get(p + ERROR_COUNT, 4) != 0,
+        .has_projects = le_get(p + RO_COMPAT, 4) & RO_COMPAT_PROJECT,
+    };
+    return 0;
+}
+
+/* mke2fs's choice, up to 256 MiB: more takes minutes to zero on an SD card. */
+static uint64_t journal_mib_for(uint64_t blocks)
+{
+    uint64_t mib = blocks / (MIB / BLOCK);
+    return mib < 128     ? 4
+           : mib < 1024  ? 16
+           : mib < 2048  ? 32
+           : mib < 16384 ? 64
+           : mib < 32768 ? 128
+                         : 256;
+}
+
+static int add_journal(uint64_t mib, struct err *err)
+{
+    char size[32];
+    snprintf(size, sizeof size, "size=%llu", (unsigned long long)mib);
+    const char *const argv[] = {"/sbin/tune2fs", "-J", size, DEVICE_STATE, NULL};
+    return tool_run_logged(argv, err) == 0 ? 0 : -E_IO;
+}
+
+static int replace_journal(const struct superblock *super, struct err *err)
+{
+    static const char *const remove[] = {"/sbin/tune2fs", "-O", "^has_journal", DEVICE_STATE, NULL};
+    struct err why = {0};
+    if ((super->journal_mib && tool_run_logged(remove, &why) != 0) ||
+        add_journal(journal_mib_for(super->blocks), &why) < 0)
+        log_warn("cannot enlarge the journal of the state partition: %s", why.text);
+    struct superblock now;
+    int rc = read_superblock(&now, err);
+    return rc < 0 || now.journal_mib ? rc : add_journal(journal_mib_for(0), err);
+}
+
+static int unmount(const char *where, int result, struct err *err)
+{
+    int rc = disks_unmount(where);
+    return rc < 0 ? err_set(err, -rc, "cannot unmount %s: %s", where, err_text(rc)) : result;
+}
+
+/* Replays the journal, which may bring errors of the last boot to light. */
+static int mount_clean(const char *where, struct superblock *super, struct err *err)
+{
+    /* Disks of release 157a2ff have no project quotas, and refuse the option. */
+    const char *options = super->has_projects ? "errors=remount-ro,prjquota" : "errors=remount-ro";
+    int rc = disks_mount(DEVICE_STATE, "ext4", where, false, options, err);
+    if (rc < 0)
+        return -E_CORRUPT;
+    if ((rc = read_superblock(super, err)) == 0 && super->has_errors)
+        rc = err_set(err, E_CORRUPT, "the kernel has found errors in it");
+    return rc < 0 ? unmount(where, rc, err) : 0;
+}
+
+static int check_disk_size(struct err *err)
+{
+    struct block_device d;
+    int rc = block_device_open(&d, DEVICE_DISK, O_RDONLY, err);
+    if (rc < 0)
+        return rc;
+    block_device_close(&d);
+    return d.disk.sectors * d.disk.sector_bytes < (uint64_t)DISK_MIN_MIB * MIB
+               ? disk_layout_too_small(&d, err)
+               : 0;
+}
+
+static int grow(const char *where, struct superblock *super, struct err *err)
+{
+    if (super->blocks >= super->partition_blocks)
+        return 0;
+    int rc = disks_grow_ext4(where, super->partition_blocks, err);
+    if (rc == 0) {
+        super->blocks = super->partition_blocks;
+    } else if (super->blocks >= (uint64_t)DISK_MIN_MIB / 2 * MIB / BLOCK) {
+        log_warn("state partition: %s", err->text); /* it is large enough to run */
+        return 0;
+    }
+    return rc < 0 ? unmount(where, -E_CORRUPT, err) : 0;
+}
+
+static bool wants_larger_journal(const char *where, const struct superblock *super)
+{
+    struct statvfs fs;
+    uint64_t mib = journal_mib_for(super->blocks);
+    return super->journal_mib < mib && statvfs(where, &fs) == 0 &&
+           fs.f_bavail / (MIB / BLOCK) > 2 * mib;
+}
+
+int state_fs_mount(const char *where, bool checked, struct err *err)
+{
+    static const char *const modules[] = {"ext4", "quota_v2", NULL};
+    struct superblock super;
+    int rc = modules_load(modules, err);
+    if (rc < 0 || (rc = read_superblock(&super, err)) < 0)
+        return rc;
+    bool unused = super.unused;
+    if (unused && (rc = check_disk_size(err)) < 0)
+        return rc;
+    if (super.has_errors || (!super.journal_mib && !checked))
+        return err_set(err, E_CORRUPT,
+                       super.has_errors ? "the kernel has found errors in it"
+                                        : "it has no journal");
+    if (!super.journal_mib &&
+        ((rc = replace_journal(&super, err)) < 0 || (rc = read_superblock(&super, err)) < 0))
+        return rc;
+    if ((rc = mount_clean(where, &super, err)) < 0 || (rc = grow(where, &super, err)) < 0 ||
+        !wants_larger_journal(where, &super))
+        return rc;
+    if (!unused && !checked)
+        return unmount(where, err_set(err, E_CORRUPT, "its journal is to be enlarged"), err);
+    if ((rc = unmount(where, 0, err)) < 0 || (rc = replace_journal(&super, err)) < 0)
+        return rc;
+    return mount_clean(where, &super, err);
+}
+
+static int run_e2fsck(struct err *err)
+{
+    /* e2fsck tries the first backup by itself. These are in groups 1, 3, 5, 7 and 9. */
+    static const char *const backups[] = {"32768", "98304", "163840", "229376", "294912"};
+    static const char *const argv[] = {"/sbin/e2fsck", "-fy", DEVICE_STATE, NULL};
+    int status = tool_run_logged(argv, err);
+    for (size_t i = 0;
+         status > 0 && (status & FSCK_CANNOT_OPEN) && i < sizeof backups / sizeof backups[0]; i++) {
+        const char *const with_backup[] = {"/sbin/e2fsck", "-fy",        "-B4096", "-b",
+                                           backups[i],     DEVICE_STATE, NULL};
+        status = tool_run_logged(with_backup, err);
+    }
+    if (status > 0 && (status & FSCK_CANNOT_OPEN))
+        return err_set(err, E_CORRUPT, "e2fsck cannot read it, with any superblock");
+    return status;
+}
+
+int state_fs_check(bool *ret_repaired, struct err *err)
+{
+    int status = 0, pass = 0;
+    while (pass < CHECK_PASSES && (status = run_e2fsck(err)) > 0)
+        pass++;
+    if (status < 0 || (status & ~FSCK_CORRECTED))
+        return status < 0 ? status : -E_CORRUPT;
+    *ret_repaired = pass > 0;
+    return 0;
+}

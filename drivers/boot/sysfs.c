@@ -1,0 +1,52 @@
+/* See sysfs.h. */
+#include "drivers/boot/sysfs.h"
+
+#include <fcntl.h>
+#include <glob.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+struct str sysfs_bytes(struct arena *a, const char *dir, const char *name)
+{
+    char path[PATH_MAX], page[4096];
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return STR("");
+    ssize_t n = read(fd, page, sizeof page);
+    close(fd);
+    char *copy = n > 0 ? arena_alloc(a, (size_t)n) : NULL;
+    return copy ? str_make(memcpy(copy, page, (size_t)n), (size_t)n) : STR("");
+}
+
+const char *sysfs_text(struct arena *a, const char *dir, const char *name)
+{
+    struct str text = str_trim(sysfs_bytes(a, dir, name));
+    const char *copy = arena_strndup(a, text.p, text.n);
+    return copy ? copy : "";
+}
+
+const char *const *sysfs_list(struct arena *a, const char *pattern)
+{
+    static const char *const none[] = {NULL};
+    char resolved[PATH_MAX];
+    glob_t found;
+    size_t count = 0;
+    if (glob(pattern, 0, NULL, &found) != 0)
+        return none;
+    const char **paths = arena_zalloc(a, (found.gl_pathc + 1) * sizeof *paths);
+    for (size_t i = 0; paths && i < found.gl_pathc; i++)
+        if (realpath(found.gl_pathv[i], resolved) &&
+            (paths[count] = arena_strndup(a, resolved, strlen(resolved))))
+            count++;
+    globfree(&found);
+    return paths ? paths : none;
+}
+
+const char *sysfs_name(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash ? slash + 1 : path;
+}

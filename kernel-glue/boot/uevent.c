@@ -1,0 +1,53 @@
+/* See uevent.h. */
+#include "kernel-glue/boot/uevent.h"
+
+#include <errno.h>
+#include <linux/netlink.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/str.h"
+
+enum { EVENTS_PER_CALL = 64 };
+
+int uevent_open(void)
+{
+    struct sockaddr_nl at = {.nl_family = AF_NETLINK, .nl_groups = 1};
+    int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_KOBJECT_UEVENT);
+    if (fd >= 0 && bind(fd, (struct sockaddr *)&at, sizeof at) < 0) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+static unsigned work_of(struct str event)
+{
+    struct str field;
+    bool added = str_starts(event, STR("add@"));
+    bool virtual = str_find(event, STR("@/devices/virtual/block/")) >= 0;
+    unsigned work = 0;
+    while (str_split(&event, 0, &field)) {
+        if (added && str_starts(field, STR("MODALIAS=")))
+            work |= UEVENT_MODULES;
+        if (!virtual && (str_is(field, "SUBSYSTEM=block") || str_is(field, "SUBSYSTEM=tty")))
+            work |= UEVENT_LINKS;
+    }
+    return work;
+}
+
+unsigned uevent_read(int fd)
+{
+    unsigned work = 0;
+    for (int i = 0; i < EVENTS_PER_CALL; i++) {
+        char text[8192];
+        struct sockaddr_nl from;
+        socklen_t size = sizeof from;
+        ssize_t n = recvfrom(fd, text, sizeof text, 0, (struct sockaddr *)&from, &size);
+        if (n < 0)
+            return errno == ENOBUFS ? UEVENT_MODULES | UEVENT_LINKS : work;
+        if (from.nl_pid == 0)
+            work |= work_of(str_make(text, (size_t)n));
+    }
+    return work;
+}

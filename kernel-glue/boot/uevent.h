@@ -1,0 +1,17 @@
+/* The kernel's notifications about devices (uevents), reduced to what kind of work they call for.
+ */
+#ifndef KERNEL_GLUE_BOOT_UEVENT_H
+#define KERNEL_GLUE_BOOT_UEVENT_H
+
+enum uevent_work {
+    UEVENT_MODULES = 1, /* a device was added that may need a driver */
+    UEVENT_LINKS = 2,   /* a disk, partition or serial port came, went or changed */
+};
+
+/* A non-blocking socket; -1: none. */
+int uevent_open(void);
+/* Reads a bounded number of pending events and returns their enum uevent_work bits; all of them if
+ * events were lost. Messages that are not the kernel's are dropped unread. */
+unsigned uevent_read(int fd);
+
+#endif
