@@ -77,9 +77,8 @@ enum role_need {
     NEED_CONTAINERS = 4, /* the kernel's modules for them */
     NEED_ADDRESS = 8,
     NEED_DATA = 16,  /* configuration and state, and no backup is left to restore */
-    NEED_SPACE = 32, /* the state partition has all of its disk: images and backups need it */
-    NEED_CALM = 64,  /* the node is Ready or runs a pod, or has had its time for that */
-    NEED_ALL = 127,
+    NEED_CALM = 32,  /* the node is Ready or runs a pod, or has had its time for that */
+    NEED_ALL = 63,
 };
 
 /* Roles stop in stages, each when the one before has ended: a role stops before those that it asks. */
