@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The manual against the program. docs/reference/configuration.md names every key that keelson.yaml may have and every flag, and no
+"""The manual against the program. docs/reference/configuration.md names every key that keelson.yaml may have, cli.md every flag, and no
 other, and what it shows as an example is taken. Its tables of keys are made of `keelson config keys`: --write renews
 them. A key stands in the first section whose example has its first word."""
 
@@ -56,23 +56,24 @@ def paths(value, path=""):
 
 
 def keys():
-    """Path, meaning and default of each."""
+    """Path, description, default and former name of each."""
     text = subprocess.run([KEELSON, "config", "keys"], capture_output=True, text=True, check=True).stdout
-    return re.findall(r"^(\S+)\n    (.*)\n(?:    default: (.*)\n)?", text, re.M)
+    return re.findall(r"^(\S+)\n    (.*)\n(?:    default: (.*)\n)?(?:    formerly: (.*)\n)?", text, re.M)
 
 
 def with_tables(page):
     left, sections = keys(), re.split(r"^(?=## )", page, flags=re.M)
-    head = "| key | default | meaning |\n| --- | --- | --- |\n"
+    head = "| Key | Default | Description |\n| --- | --- | --- |\n"
     for i, section in enumerate(sections):
         words = re.findall(r"^(\w+):", "".join(re.findall(r"^```yaml\n(.*?)^```", section, re.M | re.S)), re.M)
         here = [k for k in left if re.match(r"\w+", k[0])[0] in words]
         left = [k for k in left if k not in here]
-        rows = "".join(f"| `{path}` | {default} | {meaning} |\n".replace("|  |", "| |") for path, meaning, default in here)
+        rows = "".join(f"| `{path}` | {default} | {meaning} |\n".replace("|  |", "| |") for path, meaning, default, _ in here)
         if here and head not in section:
             section += head + "\n"
         sections[i] = re.sub(re.escape(head) + r"(\|.*\n)*", lambda _: head + rows, section)
-    return "".join(sections)
+    renamed = "".join(f"| `{former}` | `{path}` |\n" for path, _, _, former in keys() if former)
+    return re.sub(r"(\| Former name .*\n.*\n)(\|.*\n)*", lambda m: m[1] + renamed, "".join(sections))
 
 
 def every_key_is_described(w):
@@ -93,7 +94,8 @@ def every_example_is_taken(w):
 def every_flag_is_described(w):
     text = subprocess.run([KEELSON, "help"], capture_output=True, text=True, check=True).stdout
     known = set(re.findall(r"^ +(--[a-z-]+) ", text, re.M))
-    described = set(re.findall(r"^\| `(--[a-z-]+)[ `]", w.page, re.M))
+    with open(os.path.join(TOP, "docs", "reference", "cli.md"), encoding="utf-8") as f:
+        described = set(re.findall(r"^\| `(--[a-z-]+)[ `]", f.read(), re.M))
     expect(described == known, f"not in the page: {sorted(known - described)}; not in the program: {sorted(described - known)}")
 
 

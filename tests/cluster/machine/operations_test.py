@@ -1,46 +1,29 @@
 #!/usr/bin/env python3
-"""docs/operate/disaster-recovery.md on whole nodes: three control planes and a worker live through what the page is for, and are
-mended with the very commands that it gives. Needs root."""
+"""The manual's pages on nodes, troubleshooting and disaster recovery: three control-plane nodes and a worker go through
+each failure and are repaired with the commands that the pages give. Needs root."""
 
 import os
 import re
-import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
 import cluster  # noqa: E402
 import hosts  # noqa: E402
-from control import TOP, expect  # noqa: E402
+import pages  # noqa: E402
+from control import expect  # noqa: E402
+
+NODES, RECOVERY = "docs/install/nodes.md", "docs/operate/disaster-recovery.md"
+TROUBLE, QUORUM = "docs/operate/troubleshooting.md", "Recover from quorum loss"
 
 
-class Page:
-    """The commands by heading; `left` are those that nobody has run."""
-
-    def __init__(self):
-        self.commands, heading = {}, None
-        with open(os.path.join(TOP, "docs", "operate", "disaster-recovery.md")) as f:
-            for line in f:
-                if line.startswith("## "):
-                    heading = line[3:].strip()
-                elif line.startswith("    kubectl "):
-                    self.commands.setdefault(heading, []).append(line.strip())
-        self.left = {h: list(c) for h, c in self.commands.items()}
-
-    def run(self, h, heading, at="node2", which=None):
-        """All commands under that heading, or the nth, with the API of a node in the kubeconfig. What they say."""
-        said = []
-        for command in self.commands[heading] if which is None else [self.commands[heading][which]]:
-            path = os.path.join(h.dir, "kubeconfig")
-            with open(h.kubeconfig(at)) as f, open(path, "w") as to:
-                to.write(re.sub(r"server: \S+", f"server: https://{h.host(at).api}", f.read()))
-            r = subprocess.run(["bash", "-c", command], cwd=h.dir, env=dict(os.environ, KUBECONFIG=path), capture_output=True,
-                               text=True, timeout=90, stdin=subprocess.DEVNULL)
-            expect(r.returncode == 0, f"{command}: {r.stdout}{r.stderr}")
-            said.append(r.stdout)
-            if command in self.left[heading]:
-                self.left[heading].remove(command)
-        return said
+def follow(h, page, heading, at="node2", which=None):
+    """Runs all blocks under that heading, or the nth, with the API of a node in the kubeconfig. Returns their output."""
+    path = h.shell.env["KUBECONFIG"] = os.path.join(h.dir, "kubeconfig")
+    with open(h.kubeconfig(at)) as f, open(path, "w") as to:
+        to.write(re.sub(r"server: \S+", f"server: https://{h.host(at).api}", f.read()))
+    return h.shell.run(page, heading, which)
 
 
 def role(h, name, at="node2"):
@@ -60,36 +43,34 @@ def has(h, name, at):
 
 
 def up(h):
-    h.page = Page()
+    h.shell = pages.Shell(h.dir)
     h.up()
     wait("two follow", lambda: [role(h, n) for n in h.controls].count("Voter") == 2)
-    said = h.page.run(h, "Look first")
-    expect(re.search(r"leads, 3 of 3 voting members are connected to node2, revision \d+, \d+ MB free", said[0]) and "node4" in said[1], said)
+    said = follow(h, TROUBLE, "Check the cluster")
+    expect(re.search(r"leads, 3 of 3 voting members are connected to node2, revision \d+, \d+ MB free", said) and "node4" in said, said)
     put(h, "first", "node1")
 
 
 def backup(h):
-    said = h.page.run(h, "Make a backup", "node3")
-    expect("nightly" in said[2], said)
-    expect(not said[0] and os.path.getsize(os.path.join(h.dir, "cluster.backup")) > 10000, "no backup")
-    expect(os.path.getsize(os.path.join(h.dir, "before.backup")) > 10000, "no backup before an upgrade")
+    follow(h, "docs/operate/backup-restore.md", "Take a backup", "node3", 0)
+    expect(os.path.getsize(h.shell.dir / "cluster.backup") > 10000, "no backup")
 
 
 def looks(h):
-    h.page.run(h, "A disk is full", "node1")
-    said = h.page.run(h, "Too many objects", "node3")
-    expect("apiserver_storage_objects{" in said[0], said)
-    said = h.page.run(h, "A disk was stolen")
-    expect("created" in said[0] and "keelson_store_seal_key" in said[1], said)
-    said = h.page.run(h, "A clock is wrong")
-    expect(all(f"{n} " in said[0] for n in h.hosts), said)
+    follow(h, TROUBLE, "Full disk", "node1")
+    said = follow(h, TROUBLE, "Store quota exceeded", "node3")
+    expect("apiserver_storage_objects{" in said, said)
+    said = follow(h, "docs/security/encryption-at-rest.md", "Rotate the store key")
+    expect("created" in said and "keelson_store_seal_key" in said, said)
+    said = follow(h, TROUBLE, "Wrong clock")
+    expect(all(f"{n} " in said for n in h.hosts), said)
 
 
 def worker(h):
     """It leaves, comes back with an empty disk and its old name, and runs what it is given."""
-    h.page.run(h, "A worker leaves or is dead", which=0)
+    follow(h, NODES, "Remove a worker", which=0)
     h.stop("node4")
-    h.page.run(h, "A worker leaves or is dead", which=1)
+    follow(h, NODES, "Remove a worker", which=1)
     expect("NotFound" in h.kubectl("node2", "get", "node", "node4", check=False), "it is still there")
     h.wipe("node4")
     h.start("node4")
@@ -99,15 +80,13 @@ def dead(h):
     """The founder is dead; who would remove another first is stopped; a blank machine takes its name."""
     h.kill("node1")
     wait("node2 misses node1", lambda: "could decide nothing" in h.kubectl("node2", "delete", "member", "node3", "--dry-run=server", check=False))
-    h.page.run(h, "A control-plane node is dead")
+    follow(h, RECOVERY, "Replace a failed control-plane node")
     wait("it is out", lambda: "2 of 2" in h.kubectl("node2", "get", "--raw", "/readyz?verbose", check=False))
-    h.page.run(h, "A control-plane node joins", which=0)
-    h.token = "abcdef.0123456789abcdef"
+    h.token = follow(h, NODES, "Create a bootstrap token").split()[-1]
     h.wipe("node1")
     h.join_anew("node1")
     h.start("node1", wait=False)
-    wait("it asks to join", lambda: role(h, "node1"))
-    h.page.run(h, "A control-plane node joins", which=1)
+    follow(h, NODES, "Add a control-plane node")
     h.wait_ready("node1")
     expect(has(h, "first", "node1"), "it has the state")
 
@@ -118,7 +97,7 @@ def moves(h):
     h.move("node3", "10.92.0.23")
     h.start("node3", wait=False)
     wait("it says what to do", lambda: "kubectl patch member node3" in h.kubectl("node3", "get", "ns", check=False), 60)
-    h.page.run(h, "An address changes")
+    follow(h, NODES, "Change a node's address")
     wait("it follows", lambda: has(h, "first", "node3"))
     wait("its Node tells the address", lambda: h.kubectl(
         "node2", "get", "node", "node3", "-o", "jsonpath={.status.addresses[?(@.type=='InternalIP')].address}") == "10.92.0.23")
@@ -133,14 +112,17 @@ def majority(h):
     put(h, "last", "node1")
     wait("node2 has it", lambda: has(h, "last", "node2"))
     before = int(h.kubectl("node2", "get", "configmap", "last", "-o", "jsonpath={.metadata.resourceVersion}"))
-    command = h.page.commands["The majority is dead"][0].split(" create ")[1]
+    command = [b.text for b in pages.commands(RECOVERY) if b.heading == QUORUM][1].split(" create ")[1].strip()
     refused = h.kubectl("node2", "create", *command.replace("'", "").split(), check=False)
     expect("has a majority" in refused, refused)
     h.kill("node1")
     h.kill("node3")
     wait("it says what to do", lambda: command in h.kubectl("node2", "get", "ns", check=False))
+    said = follow(h, RECOVERY, QUORUM, which=0)
+    expect(command in said, said)
     began = time.time()
-    h.page.run(h, "The majority is dead")
+    follow(h, RECOVERY, QUORUM, which=1)
+    follow(h, RECOVERY, QUORUM, which=2)
     wait("it answers", lambda: has(h, "last", "node2"))
     print(f"# the survivor answers {time.time() - began:.1f} s after it was told", flush=True)
     put(h, "after", "node2")
@@ -161,7 +143,7 @@ def majority(h):
 
 
 def leaves(h):
-    h.page.run(h, "A control-plane node leaves")
+    follow(h, NODES, "Remove a control-plane node")
     wait("it is out", lambda: "no member of its cluster any more" in h.kubectl("node3", "get", "ns", check=False))
     h.stop("node3")
     h.kubectl("node2", "delete", "node", "node3")
@@ -173,15 +155,14 @@ def restored(h):
         if h.host(name).running:
             h.kill(name)
     h.wipe("node3")
-    h.write_config("node3", f"endpoint: {h.host('node3').api}\nrestore: {h.dir}/cluster.backup\n")
+    h.write_config("node3", f"endpoint: {h.host('node3').api}\nrestore: {h.shell.dir}/cluster.backup\n")
     h.start("node3")
     expect(has(h, "first", "node3") and not has(h, "last", "node3"), "not the state of the backup")
     wait("it is the only member", lambda: h.kubectl("node3", "get", "members", "-o", "name").split() == ["member.machine.keelson.dev/node3"])
 
 
 def all_run(h):
-    left = {k: v for k, v in h.page.left.items() if v}
-    expect(not left, f"nobody has run {left}")
+    h.shell.check_all_run(pages.OPERATIONS)
 
 
 PASSPHRASE = "backup:\n  passphrase: correct horse battery staple\n"

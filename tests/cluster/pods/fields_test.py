@@ -103,8 +103,8 @@ def rejections(h: hosts.Hosts) -> None:
     # Shows PodSpec: os nodeSelector
     # Shows PodSecurityContext: runAsNonRoot
     # Shows Container: imagePullPolicy
-    # Refuses PodSecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
-    # Refuses SecurityContext: windowsOptions (a Windows pod is rejected; for others it means nothing, as upstream)
+    # Refuses PodSecurityContext: windowsOptions (A Windows pod is rejected; other pods ignore it, as upstream)
+    # Refuses SecurityContext: windowsOptions (A Windows pod is rejected; other pods ignore it, as upstream)
     def from_file(name: str, script: str) -> Object:
         variable = {"name": "A", "valueFrom": {"fileKeyRef": {"volumeName": "v", "path": "f", "key": "A"}}}
         return pod(name, volume=EMPTY, container={"env": [variable]}, initContainers=[helper("init", script)])
@@ -129,9 +129,9 @@ def rejections(h: hosts.Hosts) -> None:
 
 def warnings(h: hosts.Hosts) -> None:
     # Shows PodSpec: runtimeClassName
-    # Refuses PodSecurityContext: seLinuxOptions seLinuxChangePolicy (nothing is labelled: a warning event, or an error on a host with SELinux)
-    # Refuses SecurityContext: seLinuxOptions (nothing is labelled: a warning event, or an error on a host with SELinux)
-    # Refuses Volume: * (the node has no driver for it; a `FailedMount` event names the kind)
+    # Refuses PodSecurityContext: seLinuxOptions seLinuxChangePolicy (No labels are set: a warning event, or an error on a host with SELinux)
+    # Refuses SecurityContext: seLinuxOptions (No labels are set: a warning event, or an error on a host with SELinux)
+    # Refuses Volume: * (The node has no driver; a `FailedMount` event names the type)
     label = {"seLinuxOptions": {"type": "spc_t"}}
     rows = [(pod("boxed", runtimeClassName="gvisor"), 'no runtime for "runsc" is configured'),
             (pod("labelled", securityContext={**label, "seLinuxChangePolicy": "Recursive"}), "seLinuxOptions"),
@@ -146,7 +146,7 @@ def warnings(h: hosts.Hosts) -> None:
 
 
 def unknown_fields(h: hosts.Hosts) -> None:
-    # Refuses PodSpec: evictionResponders schedulingGroup (its feature is not served: the API calls it unknown)
+    # Refuses PodSpec: evictionResponders schedulingGroup (The API rejects it as an unknown field)
     early = pod("early", evictionResponders=[{"name": "example.com/a"}], schedulingGroup={"podGroupName": "g"})
     said = kubectl(h, "create", "-f", "-", input=json.dumps(early), check=False)
     expect(all(f'unknown field "spec.{field}"' in said for field in ("evictionResponders", "schedulingGroup")), said)

@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+# timeout: 600
+"""The guides, as written, on three nodes in network namespaces: the high availability guide builds the cluster, and the
+others use it. To flash an image here means to start a node with the files of the image's boot partition. Needs root."""
+
+import pathlib
+import re
+import sys
+
+import pages
+
+sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
+import hosts  # noqa: E402
+
+HA, HTTPS = "docs/install/high-availability.md", "docs/networking/https.md"
+DATABASE, BACKUP = "docs/storage/database.md", "docs/operate/backup-restore.md"
+
+
+class Site(hosts.Hosts):
+    def __init__(self) -> None:
+        super().__init__(3, control=3)
+        self.shell = pages.Shell(self.dir)
+
+    def kubeconfig(self, name: str) -> str:
+        return self.shell.env["KUBECONFIG"]
+
+    def flash(self, name: str, image: str) -> None:
+        node = self.host(name)
+        self.shell.script(f"mkdir -p {node.dir} && mcopy -n -i {image}@@1M ::keelson.yaml {node.config}")
+        config = pathlib.Path(node.config)
+        if restore := re.search(r"^restore: (.*)", config.read_text(), re.M):
+            self.shell.script(f"mcopy -n -i {image}@@1M ::{restore[1]} {node.dir}")
+            config.write_text(config.read_text().replace(restore[0], f"restore: {node.dir}/{restore[1]}"))
+        self.start(name, wait=False)
+
+    def run_page(self, page: str) -> str:
+        return "".join(self.shell.run(page, b.heading, b.index) for b in pages.commands(page) if b.test == pages.GUIDES)
+
+
+def members(output: str, role: str) -> list[str]:
+    return re.findall(rf"^(?:member\S*/)?(node\d) .*\b{role}\b", output, re.M)
+
+
+def three_nodes_form_a_cluster(site: Site) -> None:
+    site.lay_network()
+    site.shell.run(HA, "1. Create the configuration")
+    site.shell.run(HA, "2. Install the nodes")
+    for name in ("node3", "node2", "node1"):
+        site.flash(name, f"cluster/{name}.img")
+    output = site.shell.run(HA, "3. Let the other nodes join")
+    assert len(members(output, "Leader")) == 1 and len(members(output, "Voter")) == 2, output
+
+
+def the_api_fails_over(site: Site) -> None:
+    leader = members(site.shell.script("kubectl get members"), "Leader")[0]
+    site.kill(leader)
+    site.shell.run(HA, "4. Test failover")
+    site.shell.script("kubectl create configmap written-without-the-old-leader")
+    site.start(leader)
+    site.kubectl(leader, "get", "configmap", "written-without-the-old-leader")
+    site.shell.script("kubectl wait nodes --all --for=condition=Ready --timeout=1m\n"
+                      f"until kubectl get --raw /api/v1/nodes/{leader}/proxy/healthz; do sleep 0.2; done")
+
+
+def an_image_is_loaded_from_an_archive(site: Site) -> None:
+    assert "condition met" in site.run_page("docs/install/air-gap.md")
+
+
+def an_app_is_served_over_https(site: Site) -> None:
+    site.shell.run(HTTPS, "1. Deploy the app")
+    site.shell.run(HTTPS, "2. Create a certificate and an Ingress")
+    output = site.shell.run(HTTPS, "3. Send a request", 0) + site.shell.run(HTTPS, "3. Send a request", 2)
+    assert "Hello from hello-" in output, output
+
+
+def a_database_keeps_its_data(site: Site) -> None:
+    output = site.run_page(DATABASE)
+    assert " Bound " in output and "\nhello\n" in output, output
+    assert b"greeting" in (site.shell.dir / "build/dump.rdb").read_bytes()
+
+
+def a_user_gets_a_certificate(site: Site) -> None:
+    output = site.run_page("docs/operate/access.md")
+    assert re.search(r"Username +alice", output), output
+    assert site.shell.script("kubectl --kubeconfig alice.kubeconfig auth can-i create deployments") == "yes\n"
+    administrator = re.findall(r"client-key-data: *\"?([\w+/=]+)", pathlib.Path(site.kubeconfig("node1")).read_text())[0]
+    assert administrator not in (site.shell.dir / "alice.kubeconfig").read_text(), "she has the administrator's key"
+
+
+def the_reference_pages_commands_work(site: Site) -> None:
+    site.shell.script("kubectl create deployment web --image=demo/web:1 --replicas=0\n"
+                      "kubectl run web --image=demo/web:1 --overrides='" '{"spec":{"containers":[{"name":"web","image":"demo/web:1",'
+                      '"resources":{"requests":{"cpu":"10m"},"limits":{"cpu":"100m"}}}]}}' "'\n"
+                      "kubectl wait pod/web --for=condition=Ready")
+    for page, expected in (("workloads/pods", "pod/web patched"), ("workloads/autoscaling", "Deployment/web"),
+                           ("operate/monitoring", "__idle__"), ("networking/pod-network", "node3 annotated")):
+        output = site.run_page(f"docs/{page}.md")
+        assert expected in output, output
+
+
+def every_example_is_valid(site: Site) -> None:
+    """Objects go to the API as a dry run, and examples of keelson.yaml to `config put`. The configuration reference has
+    its own test. A fragment of something else begins with a comment that says of what."""
+    site.shell.script("cp build/keelson.img example.img")
+    for block in (b for page in pages.all_pages() if page != "docs/reference/configuration.md" for b in pages.blocks(page)):
+        if block.language == "yaml" and not block.text.startswith("#"):
+            (site.shell.dir / "example.yaml").write_text(block.text)
+            check = "kubectl create --dry-run=server -f" if "apiVersion:" in block.text else "build/keelson config put --image example.img"
+            site.shell.script(f"{check} example.yaml", str(block))
+
+
+def a_backup_is_restored(site: Site) -> None:
+    assert "nightly" in site.shell.run(BACKUP, "Schedule backups")
+    assert (site.shell.dir / "before-upgrade.backup").read_bytes().startswith(b"KEELBAK1")
+    token = site.shell.script("kubectl create token default").strip()
+    site.shell.run(BACKUP, "Take a backup", 0)
+    site.shell.run(HTTPS, "Clean up")
+    for name in site.hosts:
+        site.kill(name)
+    site.wipe("node1")
+    site.shell.run(BACKUP, "On the appliance")
+    site.flash("node1", "cluster/restore.img")
+    output = site.shell.run(BACKUP, "After a restore")
+    assert "deployment.apps/hello" in output, output
+    assert site.shell.script("kubectl get members -o name").split() == ["member.machine.keelson.dev/node1"], output
+    site.shell.script(f"kubectl --kubeconfig alice.kubeconfig config set-credentials old --token={token}")
+    assert "system:serviceaccount:default:default" in site.shell.script("kubectl --kubeconfig alice.kubeconfig --user=old auth whoami")
+
+
+def every_block_was_run(site: Site) -> None:
+    site.shell.check_all_run(pages.GUIDES)
+
+
+STEPS = (three_nodes_form_a_cluster, the_api_fails_over, an_image_is_loaded_from_an_archive, an_app_is_served_over_https,
+         a_database_keeps_its_data, a_user_gets_a_certificate, the_reference_pages_commands_work, every_example_is_valid,
+         a_backup_is_restored, every_block_was_run)
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    sys.exit(hosts.run(Site(), [(step.__name__.replace("_", " "), step) for step in STEPS]))

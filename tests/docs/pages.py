@@ -1,0 +1,131 @@
+"""The code blocks of the manual, and a shell that runs them as a reader would.
+
+Every ```sh block is either run by the test that RUN_BY names for its page or section, or has the line
+`<!-- not run: REASON -->` above it. blocks_test.py checks that each has one of the two, and each of those tests ends
+with Shell.check_all_run."""
+
+import dataclasses
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import tempfile
+import textwrap
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+BUILD = pathlib.Path(os.environ.get("BUILD", TOP / "build")).absolute()
+
+TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
+# A block's test is that of "PAGE#HEADING#INDEX", else of "PAGE#HEADING", else of "PAGE".
+RUN_BY = {
+    "README.md": TOUR,
+    "docs/install/air-gap.md": GUIDES,
+    "docs/install/high-availability.md": GUIDES,
+    "docs/install/nodes.md": OPERATIONS,
+    "docs/install/qemu.md": TOUR,
+    "docs/networking/https.md": GUIDES,
+    "docs/networking/https.md#3. Send a request#1": TOUR,
+    "docs/networking/pod-network.md": GUIDES,
+    "docs/operate/access.md": GUIDES,
+    "docs/operate/backup-restore.md": GUIDES,
+    "docs/operate/backup-restore.md#In QEMU": TOUR,
+    "docs/operate/backup-restore.md#Take a backup#1": TOUR,
+    "docs/operate/disaster-recovery.md": OPERATIONS,
+    "docs/operate/monitoring.md": GUIDES,
+    "docs/operate/troubleshooting.md": OPERATIONS,
+    "docs/operate/troubleshooting.md#Read a node's log": TOUR,
+    "docs/security/encryption-at-rest.md": OPERATIONS,
+    "docs/storage/database.md": GUIDES,
+    "docs/workloads/autoscaling.md": GUIDES,
+    "docs/workloads/pods.md": GUIDES,
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Block:
+    page: str  # relative to the checkout
+    line: int
+    heading: str
+    index: int  # among the blocks of its language under that heading
+    language: str
+    text: str
+    not_run: str  # the reason, or ""
+
+    @property
+    def test(self) -> str | None:
+        keys = (f"{self.page}#{self.heading}#{self.index}", f"{self.page}#{self.heading}", self.page)
+        return next((RUN_BY[key] for key in keys if key in RUN_BY), None)
+
+    def __str__(self) -> str:
+        return f"{self.page}:{self.line}"
+
+
+def all_pages() -> list[str]:
+    return ["README.md", *sorted(str(path.relative_to(TOP)) for path in (TOP / "docs").rglob("*.md"))]
+
+
+PART = re.compile(r"^#+ (?P<heading>[^\n]*)$|(?:^ *<!-- not run: (?P<reason>[^\n]+) -->\n)?"
+                  r"^ *```(?P<language>\w*)\n(?P<text>.*?)^ *```$", re.M | re.S)
+
+
+def blocks(page: str) -> list[Block]:
+    text, heading = (TOP / page).read_text(), ""
+    found: list[Block] = []
+    for part in PART.finditer(text):
+        if part["heading"]:
+            heading = part["heading"]
+            continue
+        index = sum(b.heading == heading and b.language == part["language"] for b in found)
+        found.append(Block(page, text.count("\n", 0, part.start("text")), heading, index, part["language"],
+                           textwrap.dedent(part["text"]), part["reason"] or ""))
+    return found
+
+
+def commands(page: str) -> list[Block]:
+    """The shell blocks that a test has to run."""
+    return [b for b in blocks(page) if b.language == "sh" and not b.not_run]
+
+
+class Shell:
+    """One reader's terminal. Variables and functions carry over from block to block, and a command that fails fails
+    its block. The working directory looks like a built checkout, but what the commands write stays in it."""
+
+    def __init__(self, directory: str) -> None:
+        self.dir = pathlib.Path(directory, "checkout")
+        (self.dir / "build").mkdir(parents=True)
+        for name in ("image", "qemu"):
+            (self.dir / name).symlink_to(TOP / name)
+        for path in [*(p for p in BUILD.iterdir() if p.is_file() and p.suffix != ".tar"), TOP / "build/tools", TOP / "build/deps"]:
+            (self.dir / "build" / path.name).symlink_to(path)
+        self.env = {k: v for k, v in os.environ.items() if k not in ("BUILD", "KUBECONFIG") and not k.lower().endswith("_proxy")}
+        self.env["KUBECACHEDIR"] = os.path.join(directory, "kubectl-cache")
+        self.done: set[Block] = set()
+
+    def run(self, page: str, heading: str, index: int | None = None) -> str:
+        """Runs the blocks under a heading, or one of them. Returns their output."""
+        chosen = [b for b in commands(page) if b.heading == heading and index in (None, b.index)]
+        assert chosen, f"{page} has no commands under '{heading}'"
+        output = "".join(self.script(b.text, str(b)) for b in chosen)
+        self.done.update(chosen)
+        return output
+
+    def script(self, text: str, name: str = "test", seconds: int = 400) -> str:
+        # Output goes to a file: a daemon that a command starts would hold a pipe open.
+        with tempfile.NamedTemporaryFile("r") as state, tempfile.TemporaryFile("w+", errors="replace") as log:
+            shell = subprocess.Popen(["bash", "-aeuo", "pipefail", "-c", f'{text}\nenv -0 >"$0"', state.name], cwd=self.dir,
+                                     env=self.env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+            try:
+                shell.wait(seconds)
+            except subprocess.TimeoutExpired:
+                os.killpg(shell.pid, signal.SIGKILL)
+                shell.wait()
+            log.seek(0)
+            output = log.read()
+            assert shell.returncode == 0, f"{name}: exit status {shell.returncode}: {output[-1200:]}"
+            self.env = dict(entry.split("=", 1) for entry in state.read().split("\0") if entry)
+        return output
+
+    def check_all_run(self, test: str) -> None:
+        left = [str(b) for page in all_pages() for b in commands(page) if b.test == test and b not in self.done]
+        assert not left, f"these blocks were not run: {left}"
