@@ -10,7 +10,7 @@
 #include "api/machine/machine.h"
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
-#include "api/figures/figures.h"
+#include "api/metrics/handlers.h"
 #include "api/flow/dangling.h"
 #include "api/flow/ensure.h"
 #include "api/flow/flow.h"
@@ -520,11 +520,11 @@ static void dispatch_current(struct api_request *r)
         return;
     }
     if (str_is(r->url.path, "/metrics/state")) {
-        figures_state(r);
+        serve_state_metrics(r);
         return;
     }
     if (str_is(r->url.path, "/metrics/costs")) {
-        figures_costs(r);
+        serve_costs(r);
         return;
     }
     if (!issuer_handle(r) && !discovery_handle(r))

@@ -7,7 +7,7 @@
 #define API_API_H
 
 #include "codec/json.h"
-#include "codec/time/zone.h"
+#include "codec/zone.h"
 #include "loop/loop.h"
 #include "port/crypto.h"
 #include "port/net.h"

@@ -1,4 +1,4 @@
-/* All resources there are: of the tables, of definitions and of other API servers. */
+/* The set of all served API resources: built-in, CRD-defined and aggregated. */
 #ifndef API_CATALOG_H
 #define API_CATALOG_H
 

@@ -1,5 +1,5 @@
-/* Where the API server reaches a Service: for webhooks, aggregated servers and the service proxy.
- */
+/* Resolves a Service to an endpoint for the API server's own connections: webhooks, aggregated API
+ * servers and the service proxy subresource. */
 #ifndef API_ENDPOINT_H
 #define API_ENDPOINT_H
 

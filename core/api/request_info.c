@@ -4,7 +4,7 @@
  * so that no two spellings of a path can mean different objects to different parts of the server.
  */
 #include "api/request.h"
-#include "codec/url/percent.h"
+#include "codec/percent.h"
 
 enum { SEGMENTS = 16 };
 

@@ -17,7 +17,7 @@
 #include "client/cache.h"
 #include "client/controller.h"
 #include "codec/time.h"
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "port/zone_dir.h"

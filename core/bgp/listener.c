@@ -5,7 +5,7 @@
 
 enum { REBIND_MS = 5000, QUIET_MS = 60 * 1000 };
 
-struct door {
+struct listen_socket {
     struct bgp_listener *listener;
     struct net_addr at;
     struct loop_fd socket;
@@ -18,7 +18,7 @@ struct bgp_listener {
     struct role_env *env;
     struct bgp_session *const *sessions;
     size_t count;
-    struct door doors[2]; /* IPv4, IPv6 */
+    struct listen_socket listen_sockets[2]; /* IPv4, IPv6 */
 };
 
 static int hand_over(struct bgp_listener *l, int fd, const struct net_addr *from, struct err *err)
@@ -38,7 +38,7 @@ static int hand_over(struct bgp_listener *l, int fd, const struct net_addr *from
 
 static void on_connection(void *ctx, unsigned events)
 {
-    struct door *d = ctx;
+    struct listen_socket *d = ctx;
     const struct role_env *env = d->listener->env;
     struct net_addr from;
     struct err why = {0};
@@ -55,7 +55,7 @@ static void on_connection(void *ctx, unsigned events)
     log_warn("a connection from %s is refused: %s", net_addr_format(&from, false, text), why.text);
 }
 
-static int open_door(struct door *d, int fd, struct err *err)
+static int open_socket(struct listen_socket *d, int fd, struct err *err)
 {
     const struct bgp_listener *l = d->listener;
     const struct net *net = &l->env->net;
@@ -85,9 +85,9 @@ static void bound(void *ctx, struct imsg_in *m)
     if (m->type != MSG_LISTEN || !imsg_get(m, TAG_LISTEN, &bytes) ||
         !start_msg_get_addr(bytes, &at))
         return;
-    struct door *d = &l->doors[at.family == 6];
+    struct listen_socket *d = &l->listen_sockets[at.family == 6];
     const int fd = imsg_take_fd(m);
-    if (fd >= 0 && open_door(d, fd, &err) == 0)
+    if (fd >= 0 && open_socket(d, fd, &err) == 0)
         return;
     if (!imsg_get(m, TAG_TEXT, &why))
         why = str_of(err.text);
@@ -100,7 +100,7 @@ static void bound(void *ctx, struct imsg_in *m)
 
 static void ask(void *ctx)
 {
-    struct door *d = ctx;
+    struct listen_socket *d = ctx;
     unsigned char buffer[128];
     struct imsg_out m;
     imsg_begin(&m, buffer, sizeof buffer, MSG_LISTEN, 0);
@@ -118,14 +118,15 @@ int bgp_listener_new(struct role_env *env, struct bgp_session *const *sessions, 
         return -E_NOMEM;
     *l = (struct bgp_listener){.env = env, .sessions = sessions, .count = count};
     for (int i = 0; i < 2; i++) {
-        struct door *d = &l->doors[i];
-        *d = (struct door){.listener = l, .at = {.family = i ? 6 : 4, .port = port}};
+        struct listen_socket *d = &l->listen_sockets[i];
+        *d = (struct listen_socket){.listener = l, .at = {.family = i ? 6 : 4, .port = port}};
         loop_fd_init(&d->socket, on_connection, d);
         loop_timer_init(&d->ask, ask, d);
     }
     for (size_t i = 0; port && i < count; i++)
         loop_timer_set(env->loop,
-                       &l->doors[bgp_session_router(sessions[i], &guard).family == 6].ask, 0);
+                       &l->listen_sockets[bgp_session_router(sessions[i], &guard).family == 6].ask,
+                       0);
     role_env_on_message(env, bound, l);
     *ret_listener = l;
     return 0;
@@ -136,7 +137,7 @@ void bgp_listener_free(struct bgp_listener *l)
     if (!l)
         return;
     role_env_on_message(l->env, NULL, NULL);
-    for (struct door *d = l->doors; d < l->doors + 2; d++) {
+    for (struct listen_socket *d = l->listen_sockets; d < l->listen_sockets + 2; d++) {
         const int fd = d->socket.fd;
         loop_timer_cancel(l->env->loop, &d->ask);
         loop_fd_remove(l->env->loop, &d->socket);

@@ -1,5 +1,5 @@
-/* Takes the routers' connections at bgp.port, in the families that routers have, and nobody else's.
- * While another program has the port, the log says so and it is asked for again. */
+/* Accepts BGP connections on bgp.port, from configured peers only and only in their address
+ * families. While another program holds the port, that is logged and the bind is retried. */
 #ifndef BGP_LISTENER_H
 #define BGP_LISTENER_H
 

@@ -13,7 +13,7 @@ enum {
     TTL_MOST = 255,
     OPEN_MS = 10 * 1000,
     RETRY_FIRST_MS = 250,
-    RETRY_MOST_MS = 8000
+    RETRY_MAX_MS = 8000
 };
 enum { INPUT_BYTES = 64 * 1024 };
 enum state { IDLE, OPEN_SENT, OPEN_CONFIRM, ESTABLISHED };
@@ -64,7 +64,7 @@ static int flush(struct connection *c)
     return rc;
 }
 
-static void hang_up(struct connection *c)
+static void disconnect(struct connection *c)
 {
     if (c->conn)
         flush(c);
@@ -85,11 +85,11 @@ static void fail(struct connection *c, const char *why)
         log_warn("router %s: %s", json_path_cstr(s->peer, "address"), why);
         err_set(&s->told, E_UNAVAILABLE, "%s", why);
     }
-    hang_up(c);
+    disconnect(c);
     if (spare || loop_timer_armed(&s->retry))
         return;
     loop_timer_set(c->loop, &s->retry, s->retry_ms);
-    s->retry_ms = 2 * s->retry_ms < RETRY_MOST_MS ? 2 * s->retry_ms : RETRY_MOST_MS;
+    s->retry_ms = 2 * s->retry_ms < RETRY_MAX_MS ? 2 * s->retry_ms : RETRY_MAX_MS;
 }
 
 static void object(struct connection *c, unsigned error, struct str data)
@@ -106,7 +106,7 @@ static void on_send(void *ctx)
 
 /* ---- routes ---- */
 
-static void tell(struct connection *c, const struct bgp_route *route, bool there)
+static void notify(struct connection *c, const struct bgp_route *route, bool there)
 {
     const enum bgp_family family = family_of(&route->to.addr);
     if (c->state != ESTABLISHED || !(c->ours.families & family) ||
@@ -121,7 +121,7 @@ static void tell(struct connection *c, const struct bgp_route *route, bool there
 void bgp_session_tell(struct bgp_session *s, const struct bgp_route *route, bool there)
 {
     for (int i = 0; i < 2; i++)
-        tell(&s->connections[i], route, there);
+        notify(&s->connections[i], route, there);
 }
 
 static const struct bgp_route *next_route(const struct connection *c, struct map_iter *it)
@@ -131,13 +131,13 @@ static const struct bgp_route *next_route(const struct connection *c, struct map
     return map_iter_next(c->session->routes, it, &key, &route) ? route : NULL;
 }
 
-static void tell_all(struct connection *c, unsigned families)
+static void notify_all(struct connection *c, unsigned families)
 {
     struct map_iter it;
     map_iter_init(c->session->routes, &it);
     for (const struct bgp_route *r; (r = next_route(c, &it));)
         if (families & family_of(&r->to.addr))
-            tell(c, r, true);
+            notify(c, r, true);
 }
 
 /* ---- hearing ---- */
@@ -151,7 +151,7 @@ static void keep_alive(void *ctx)
 }
 
 /* The connection stays that was made by the higher identifier, or else AS number (RFC 6286). */
-static bool loses(const struct connection *c, const struct bgp_open *theirs)
+static bool loses_collision(const struct connection *c, const struct bgp_open *theirs)
 {
     const bool higher = theirs->identifier == c->ours.identifier
                             ? theirs->as > c->ours.as
@@ -159,7 +159,7 @@ static bool loses(const struct connection *c, const struct bgp_open *theirs)
     return c->other->state == OPEN_CONFIRM && c->accepted != higher;
 }
 
-static void hear_open(struct connection *c, const struct bgp_open *theirs)
+static void receive_open(struct connection *c, const struct bgp_open *theirs)
 {
     if (theirs->as != json_path_i64(c->session->peer, "as", 0)) {
         object(c, BGP_BAD_AS, STR(""));
@@ -168,7 +168,7 @@ static void hear_open(struct connection *c, const struct bgp_open *theirs)
     } else if (c->other->state == ESTABLISHED) {
         keep_alive(c->other); /* a router that has started again answers with a reset */
         object(c, BGP_COLLISION, STR(""));
-    } else if (loses(c, theirs)) {
+    } else if (loses_collision(c, theirs)) {
         object(c, BGP_COLLISION, STR(""));
     } else {
         c->ours.families &= theirs->families;
@@ -191,13 +191,13 @@ static void establish(struct connection *c)
     err_clear(&c->session->told);
     log_info("router %s: established for %s", json_path_cstr(c->session->peer, "address"),
              names[c->ours.families]);
-    tell_all(c, c->ours.families);
+    notify_all(c, c->ours.families);
     for (unsigned family = BGP_IPV4; family <= BGP_IPV6; family++)
         if (c->ours.families & family)
             bgp_write_withdrawal(output(c), family, NULL);
 }
 
-static void hear(struct connection *c, const struct bgp_message *m)
+static void receive(struct connection *c, const struct bgp_message *m)
 {
     const unsigned error = m->notification.error;
     char why[128];
@@ -206,13 +206,13 @@ static void hear(struct connection *c, const struct bgp_message *m)
                  bgp_error_text(error));
         fail(c, why);
     } else if (c->state == OPEN_SENT && m->type == BGP_OPEN) {
-        hear_open(c, &m->open);
+        receive_open(c, &m->open);
     } else if (c->state == OPEN_CONFIRM && m->type == BGP_KEEPALIVE) {
         establish(c);
     } else if (c->state != ESTABLISHED || m->type == BGP_OPEN) {
         object(c, BGP_UNEXPECTED | c->state, STR("")); /* the subcodes of RFC 6608 */
     } else if (m->type == BGP_ROUTE_REFRESH) {
-        tell_all(c, m->refresh);
+        notify_all(c, m->refresh);
     } else if (m->type == BGP_KEEPALIVE) { /* it has put up with our routes */
         c->session->retry_ms = RETRY_FIRST_MS;
     }
@@ -229,7 +229,7 @@ static void on_data(void *ctx, struct str bytes)
         if (size < 0)
             object(c, m.notification.error, m.notification.data);
         else
-            hear(c, &m);
+            receive(c, &m);
         if (c->state == IDLE)
             return;
         buf_consume(&c->in, (size_t)size);
@@ -250,7 +250,7 @@ static void on_closed(void *ctx, int rc, const char *message)
 /* ---- connecting ---- */
 
 /* The next hop is the connection's own address, and for the other family the machine's first. */
-static void introduce(struct connection *c, const struct net_addr *local)
+static void send_open(struct connection *c, const struct net_addr *local)
 {
     const struct role_start *start = &c->session->env->start;
     const struct net_addr *primary = &start->net.addrs[0];
@@ -288,7 +288,7 @@ static void begin(struct connection *c, int fd, bool accepted)
     }
     buf_init(&c->in, INPUT_BYTES);
     buf_init(&c->out, CONN_OUTPUT_MAX);
-    introduce(c, &local);
+    send_open(c, &local);
     c->accepted = accepted;
     c->state = OPEN_SENT;
     loop_timer_set(c->loop, &c->hold, OPEN_MS);
@@ -325,7 +325,7 @@ static void dial(void *ctx)
 void bgp_session_accept(struct bgp_session *s, int fd)
 {
     struct connection *c = &s->connections[s->connections[1].state != ESTABLISHED];
-    hang_up(c);
+    disconnect(c);
     begin(c, fd, true);
 }
 
@@ -383,10 +383,10 @@ void bgp_session_free(struct bgp_session *s)
         map_iter_init(s->routes, &it);
         for (const struct bgp_route *r; c->ours.graceful && (r = next_route(c, &it));)
             if (!r->of_pods)
-                tell(c, r, false);
+                notify(c, r, false);
         if (c->conn && !c->ours.graceful)
             bgp_write_notification(output(c), &(struct bgp_notification){BGP_SHUTDOWN, STR("")});
-        hang_up(c);
+        disconnect(c);
     }
     loop_timer_cancel(s->env->loop, &s->retry);
     mem_free(s);

@@ -1,6 +1,6 @@
 /*
- * The session with one router. Both may connect, so it has up to two connections until one of them
- * wins (RFC 4271, 6.8). Each goes:
+ * The BGP session with one peer. Either side may connect, so there are up to two connections until
+ * collision detection picks one (RFC 4271, 6.8). The states of each:
  *
  *   IDLE ---TCP---> OPEN_SENT --OPEN--> OPEN_CONFIRM --KEEPALIVE--> ESTABLISHED
  *     ^------------ an error, NOTIFICATION, silence for the hold time ---'

@@ -25,7 +25,7 @@ static void check(struct speaker *s, int rc)
     loop_stop(s->env->loop);
 }
 
-static void tell(struct speaker *s, const struct bgp_route *route, bool there)
+static void notify(struct speaker *s, const struct bgp_route *route, bool there)
 {
     for (size_t i = 0; i < s->session_count; i++)
         bgp_session_tell(s->sessions[i], route, there);
@@ -44,7 +44,7 @@ static int add(struct speaker *s, struct str prefix, bool of_pods)
         mem_free(route);
         return -E_NOMEM;
     }
-    tell(s, route, true);
+    notify(s, route, true);
     return 0;
 }
 
@@ -52,7 +52,7 @@ static void withdraw(struct speaker *s, struct str prefix)
 {
     struct bgp_route *route = map_remove(&s->routes, prefix);
     if (route)
-        tell(s, route, false);
+        notify(s, route, false);
     mem_free(route);
 }
 
@@ -75,7 +75,7 @@ static int complete(struct speaker *s)
     return s->listener ? 0 : bgp_listener_new(s->env, s->sessions, s->session_count, &s->listener);
 }
 
-static void hear(void *ctx, struct imsg_in *m)
+static void receive(void *ctx, struct imsg_in *m)
 {
     struct str prefix = STR("");
     imsg_get(m, ROUTE_FEED_PREFIX, &prefix);
@@ -102,7 +102,7 @@ static void node_gone(void *ctx, int rc)
 
 static void node_linked(void *ctx, int fd)
 {
-    static const struct role_link_handlers handlers = {.message = hear, .closed = node_gone};
+    static const struct role_link_handlers handlers = {.message = receive, .closed = node_gone};
     struct speaker *s = ctx;
     node_gone(s, 0);
     check(s, role_link_new(s->env->loop, fd, &handlers, s, &s->node));

@@ -1,7 +1,7 @@
 /*
- * The role `bgp`: announces to the routers of keelson.yaml what `node` tells it
- * (link/route_feed.h). It has no rights and no certificate, and `node` hears nothing from it. While
- * `node` is away the routes stay, as the kernel's rules do.
+ * The BGP speaker (role `bgp`): advertises the routes that `node` sends it (link/route_feed.h) to
+ * the peers of keelson.yaml. It has no privileges and no certificate, and sends nothing back to
+ * `node`. While `node` restarts, the routes stay advertised, as the kernel's rules stay in place.
  */
 #ifndef BGP_SPEAKER_H
 #define BGP_SPEAKER_H

@@ -1,9 +1,9 @@
 /*
- * AddressGroups: the addresses of the pods that a peer, or a named port, of a NetworkPolicy stands
- * for. A node may read only its own pods, so a controller finds these and nodes read them.
+ * AddressGroups: the pod addresses that a NetworkPolicy peer or named port resolves to. A node may
+ * read only its own pods, so a controller computes the groups and nodes read them.
  *
- * A group lies in its policy's namespace and is named by a hash of its spec. Both sides get the
- * name from the policy alone, so a changed policy never meets the addresses of its former self.
+ * A group lives in its policy's namespace and is named by a hash of its spec. Both sides derive the
+ * name from the policy alone, so a changed policy never uses the addresses of its previous version.
  */
 #ifndef CLIENT_ADDRESS_GROUP_H
 #define CLIENT_ADDRESS_GROUP_H
@@ -13,7 +13,7 @@
 #define ADDRESS_GROUPS_PATH   "/apis/machine.keelson.dev/v1alpha1/addressgroups"
 #define NETWORK_POLICIES_PATH "/apis/networking.k8s.io/v1/networkpolicies"
 
-/* Where these return NULL for lack of memory, the arena says so. */
+/* Where these return NULL because an allocation failed, the arena says so. */
 /* The spec for an entry of `from` or `to`; NULL for an ipBlock. */
 const struct json *address_group_of_peer(const struct json *peer);
 /* The spec for an entry of `ports`; NULL unless it is a name. */

@@ -1,8 +1,8 @@
 /*
- * A value of the index is, in fixed width: a hash of class, volume mode and a place; a letter for
- * the access modes; the size; then the name. A volume stands under several places: ALL, and either
- * ANYWHERE or the labels of nodes that its affinity asks for; under ALL and ANYWHERE also with each
- * label of its own.
+ * An index value has fixed-width parts: a hash of storage class, volume mode and location; a letter
+ * for the access modes; the size; then the name. A volume is indexed under several locations: ALL,
+ * and either ANYWHERE or the node labels that its affinity requires; under ALL and ANYWHERE also
+ * with each of its own labels.
  */
 #include "client/free_volumes.h"
 
@@ -91,7 +91,7 @@ int free_volumes_index(struct cache *volumes)
 
 /* ---- finding ---- */
 
-static struct json *if_it_serves(const struct free_volumes_search *s, const char *name)
+static struct json *check_candidate(const struct free_volumes_search *s, const char *name)
 {
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
@@ -119,7 +119,8 @@ static const struct json *best_at(const struct free_volumes_search *s, enum plac
     while ((at = cache_index_from(s->volumes, INDEX, from)) && memcmp(at, from, HASH_DIGITS) == 0) {
         unsigned has = (unsigned)(at[HASH_DIGITS] - 'a');
         const struct json *found = NULL;
-        if (has == modes && (has & needed) == needed && !(found = if_it_serves(s, at + NAME_AT))) {
+        if (has == modes && (has & needed) == needed &&
+            !(found = check_candidate(s, at + NAME_AT))) {
             snprintf(from, sizeof from, "%s ", at);
             continue;
         }
@@ -133,7 +134,7 @@ static const struct json *best_at(const struct free_volumes_search *s, enum plac
 struct json *free_volumes_find(const struct free_volumes_search *s)
 {
     const struct json *label =
-        labels_most_telling(json_path(s->claim, "spec.selector.matchLabels"));
+        labels_most_selective(json_path(s->claim, "spec.selector.matchLabels"));
     const struct json *best =
         best_at(s, s->node ? ANYWHERE : ALL, label ? label->key : STR(""), json_str(label));
     if (s->node)

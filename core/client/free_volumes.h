@@ -1,5 +1,5 @@
-/* Finds the free PersistentVolume that serves a claim best (storage_better) without reading the
- * others: an index keeps them by class, place, access modes and size. */
+/* Index of available PersistentVolumes by class, location, access modes and size. Finds the best
+ * match for a PersistentVolumeClaim (storage_better) without scanning the others. */
 #ifndef CLIENT_FREE_VOLUMES_H
 #define CLIENT_FREE_VOLUMES_H
 

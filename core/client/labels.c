@@ -72,7 +72,7 @@ void labels_candidates(const struct cache *c, const char *index, const char *ns,
 }
 
 /* The longest value is most often a name or a hash, which few share. */
-const struct json *labels_most_telling(const struct json *labels)
+const struct json *labels_most_selective(const struct json *labels)
 {
     const struct json *best = NULL;
     for (const struct json *l = json_first(labels); l; l = l->next)
@@ -86,26 +86,26 @@ void labels_index_selects(const struct json *tree, void (*emit)(void *, const ch
     char value[LABELS_VALUE];
     const struct json *selector = json_path(tree, "spec.selector");
     const struct json *labels = json_get(selector, "matchLabels");
-    const struct json *best = labels_most_telling(labels ? labels : selector);
+    const struct json *best = labels_most_selective(labels ? labels : selector);
     if (!json_absent(selector))
         emit(arg, labels_value(value, json_path_cstr(tree, "metadata.namespace"),
                                best ? best->key : STR(""), json_str(best)));
 }
 
-struct suitors {
+struct candidates {
     const struct cache *cache;
     bool (*fn)(void *ctx, struct object *o);
     void *ctx;
 };
 
-static void each_suitor(void *arg, const char *value)
+static void each_candidate(void *arg, const char *value)
 {
-    const struct suitors *s = arg;
+    const struct candidates *s = arg;
     cache_index_each(s->cache, "selects", value, s->fn, s->ctx);
 }
 
-void labels_suitors(const struct cache *c, const struct json *tree,
-                    bool (*fn)(void *ctx, struct object *o), void *ctx)
+void labels_candidate_selectors(const struct cache *c, const struct json *tree,
+                                bool (*fn)(void *ctx, struct object *o), void *ctx)
 {
-    labels_index(tree, each_suitor, &(struct suitors){c, fn, ctx});
+    labels_index(tree, each_candidate, &(struct candidates){c, fn, ctx});
 }

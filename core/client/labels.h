@@ -1,6 +1,7 @@
 /*
- * Finding objects by label selector without reading a whole namespace. Selectors themselves are
- * codec/selector.h's. Indexes give candidates: all that match and perhaps others, so callers match.
+ * Label indexes for informer caches, to find objects by selector (codec/selector.h) without
+ * scanning a namespace. Lookups return a superset of the matches, so callers still apply the
+ * selector.
  */
 #ifndef CLIENT_LABELS_H
 #define CLIENT_LABELS_H
@@ -10,23 +11,25 @@
 
 enum { LABELS_VALUE = 512 }; /* holds a namespace, a label's key and its value */
 
-/* What a label is filed under; with an empty key, what everything of the namespace is. */
+/* The index value of a label; with an empty key, that of the whole namespace. */
 const char *labels_value(char to[LABELS_VALUE], const char *ns, struct str key, struct str value);
-/* All that an object is filed under. */
+/* Emits all index values of an object. */
 void labels_index(const struct json *tree, void (*emit)(void *, const char *), void *arg);
-/* The same, only of objects without a controller. */
+/* The same, only for objects without a controller. */
 void labels_index_orphan(const struct json *tree, void (*emit)(void *, const char *), void *arg);
-/* Of an index made by one of the two: the objects that have the selector's rarest label. */
+/* Visits the objects that have the selector's rarest label, in an index built by one of the above.
+ */
 void labels_candidates(const struct cache *c, const char *index, const char *ns,
                        const struct selector *s, bool (*fn)(void *ctx, struct object *o),
                        void *ctx);
 
-/* Of a map of labels the one that the fewest are likely to have, or NULL. */
-const struct json *labels_most_telling(const struct json *labels);
-/* Files an object under one label that its spec.selector demands. Under the name "selects". */
+/* The label of a map that is likely to match the fewest objects, or NULL. */
+const struct json *labels_most_selective(const struct json *labels);
+/* Indexes an object under one label that its spec.selector requires. The index must be named
+ * "selects". */
 void labels_index_selects(const struct json *tree, void (*emit)(void *, const char *), void *arg);
-/* Of that index: those that may select an object. */
-void labels_suitors(const struct cache *c, const struct json *tree,
-                    bool (*fn)(void *ctx, struct object *o), void *ctx);
+/* Visits the objects of that index whose selector may match `tree`. */
+void labels_candidate_selectors(const struct cache *c, const struct json *tree,
+                                bool (*fn)(void *ctx, struct object *o), void *ctx);
 
 #endif

@@ -1,5 +1,8 @@
-/* A map from byte strings to pointers that keeps its keys in the order of str_cmp. Keys are copied;
- * values are the caller's. Each operation costs the logarithm of its size. All zero is empty. */
+/*
+ * An ordered map from byte strings to pointers, sorted by str_cmp, with rank queries. Keys are
+ * copied; the caller owns the values. Operations take logarithmic time. Zero-initialized means
+ * empty.
+ */
 #ifndef CLIENT_ORDERED_H
 #define CLIENT_ORDERED_H
 

@@ -1,7 +1,8 @@
 /*
- * Route sets: what the controller makes of one Ingress, Gateway or route, and the role `ingress`
- * serves. They hold private keys, so each is a Secret of one namespace, the only one whose Secrets
- * nodes may list. Nodes look there only while the Service ROUTE_SET_SERVICE tells them to.
+ * Route sets: the compiled form of one Ingress, Gateway or route, written by the controller and
+ * served by the `ingress` role. They contain private keys, so each is a Secret in one namespace,
+ * the only one whose Secrets nodes may list. Nodes watch it only while the Service
+ * ROUTE_SET_SERVICE names them.
  *
  * A set is JSON; all members are optional:
  *   source    an ObjectReference; created: its time. The older set wins a tie.
@@ -17,14 +18,13 @@
  *     certificate   with key: PEM. Only in ROUTE_HANDSHAKE, where backends get the TLS stream.
  *     allow, deny   [CIDR]; users: {NAME: HASH}; challenge: for WWW-Authenticate
  *     securePort    plain requests go there if their host has a certificate, or with alwaysSecure
- *     inquiry       {method, target, signIn, headers: [NAME]}, with host and a backend's members
- *                   unless it goes to a route of the request's own host
- *     cors          {origins: [], methods, headers, expose, maxAge, credentials, reflect}; the
- * last: the origin "*" is answered with the request's answer        {status, body, location}
- *     requestRedirect, urlRewrite, requestHeaderModifier, responseHeaderModifier: as Gateway API's
- *     target        the path for the backend, with $1 to $9 for the groups of `path`
- *     cookie        {name, attributes}
- *     bodyBytes, tries, connectMs, sendMs, readMs, attemptMs, totalMs }]
+ *     external auth request       {method, target, signIn, headers: [NAME]}, with host and a
+ * backend's members unless it goes to a route of the request's own host cors          {origins: [],
+ * methods, headers, expose, maxAge, credentials, reflect}; the last: the origin "*" is answered
+ * with the request's answer        {status, body, location} requestRedirect, urlRewrite,
+ * requestHeaderModifier, responseHeaderModifier: as Gateway API's target        the path for the
+ * backend, with $1 to $9 for the groups of `path` cookie        {name, attributes} bodyBytes,
+ * tries, connectMs, sendMs, readMs, attemptMs, totalMs }]
  */
 #ifndef CLIENT_ROUTE_SET_H
 #define CLIENT_ROUTE_SET_H
@@ -39,7 +39,7 @@
 #define ROUTE_SET_USES      INGRESS_ANNOTATION "services"
 #define ROUTE_SET_NODES     INGRESS_ANNOTATION "nodes"
 #define ACME_CHALLENGE_PATH "/.well-known/acme-challenge/"
-/* Behind a "$" in location, signIn and an inquiry's target. */
+/* Behind a "$" in location, signIn and an external auth request's target. */
 #define ROUTE_VARIABLES "scheme", "host", "http_host", "request_uri", "escaped_request_uri"
 
 enum { ROUTE_SET_BYTES = 1000 * 1000 };

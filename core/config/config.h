@@ -24,7 +24,7 @@ struct config {
     struct config_network network;
     char registries[CONFIG_REGISTRIES]; /* compact JSON, or "" */
     char bgp_peers[CONFIG_BGP_PEERS];   /* likewise */
-    uint64_t fronts;                    /* 0: by the number of processors */
+    uint64_t fronts;                    /* 0: by the number of CPUs */
     struct net_addr etcd_listen;        /* family 0: none */
     char datastore[CONFIG_DATASTORE];   /* store.etcd as compact JSON, or "" */
     uint64_t quota_bytes;               /* 0: by this machine's memory */

@@ -6,7 +6,7 @@
 #define CTL_CTL_H
 
 #include "client/cache.h"
-#include "codec/time/zone.h"
+#include "codec/zone.h"
 #include "raft/raft.h"
 #include "port/net_prefix.h"
 

@@ -1,7 +1,7 @@
 /*
- * The server's sockets: datagrams in batches, and streams with any number of questions at once. The
- * sockets outlive this process, so what is asked while it starts waits in them until the zone is
- * known. See dns.h.
+ * The DNS server's sockets: batched UDP, and TCP with pipelined queries. The sockets outlive this
+ * process, so queries that arrive during a restart wait in them until the zone has synced. See
+ * dns.h.
  */
 #include "dns/dns.h"
 
@@ -10,12 +10,7 @@
 #include "dns/resolver.h"
 #include "port/sockets.h"
 
-enum {
-    MOST_STREAMS = 128,
-    STREAM_IDLE_MS = 10 * 1000,
-    SYNC_PATIENCE_MS = 3000,
-    QUERY_BYTES = 1024
-};
+enum { MAX_STREAMS = 128, STREAM_IDLE_MS = 10 * 1000, SYNC_PATIENCE_MS = 3000, QUERY_BYTES = 1024 };
 
 struct dns {
     struct dns_options o;
@@ -123,7 +118,7 @@ static void on_tcp(void *ctx, unsigned events)
     (void)events;
     if (d->o.net.ops->accept(d->o.net.ctx, d->tcp.fd, &fd, &peer) < 0)
         return;
-    if (d->stream_count >= MOST_STREAMS)
+    if (d->stream_count >= MAX_STREAMS)
         stream_free(LIST_FIRST(&d->streams, struct stream, link));
     struct stream *s = mem_zalloc(sizeof *s);
     const struct conn_options o = {

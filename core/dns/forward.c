@@ -1,7 +1,7 @@
 /* See forward.h. */
 #include "dns/forward.h"
 
-#include "dns/answers.h"
+#include "dns/response_cache.h"
 #include "port/file.h"
 
 enum { AUTHORITIES_BYTES = 1024 * 1024 };
@@ -17,7 +17,7 @@ struct forward {
     struct tls_context *public_tls; /* made when a domain needs it */
     struct map domains;             /* by name; the root is "" */
     struct map flights;             /* by key */
-    struct answers answers;
+    struct response_cache response_cache;
     int64_t most_s;
 };
 
@@ -41,13 +41,14 @@ static struct upstream *upstream_of(const struct forward *f, const char *name)
     }
 }
 
-static void landed(void *ctx, struct str answer)
+static void on_upstream_response(void *ctx, struct str response)
 {
     struct flight *flight = ctx;
     struct forward *f = flight->forward;
-    const int64_t said_s = message_lifetime_s(answer);
+    const int64_t said_s = message_lifetime_s(response);
     const int64_t life_ms = 1000 * (said_s < f->most_s ? said_s : f->most_s);
-    struct answer *kept = life_ms ? answers_put(&f->answers, flight->key, answer) : NULL;
+    struct cached_response *kept =
+        life_ms ? response_cache_put(&f->response_cache, flight->key, response) : NULL;
     if (kept) {
         kept->until_ms = loop_now_ms(f->o.loop) + life_ms;
         kept->refresh_ms = kept->until_ms - life_ms / 5;
@@ -56,7 +57,7 @@ static void landed(void *ctx, struct str answer)
     for (struct forward_waiter *w;
          (w = LIST_FIRST(&flight->waiters, struct forward_waiter, link));) {
         list_remove(&w->link);
-        w->done(w->ctx, answer);
+        w->done(w->ctx, response);
     }
     mem_free(flight);
 }
@@ -72,7 +73,8 @@ static int flight_of(struct forward *f, const struct dns_query *q, struct flight
         flight->key = message_key(q, flight->key_bytes);
         list_init(&flight->waiters);
         int rc = map_set(&f->flights, flight->key, flight, NULL);
-        if (rc < 0 || (rc = upstream_ask(upstream_of(f, q->name), q, landed, flight)) < 0) {
+        if (rc < 0 ||
+            (rc = upstream_ask(upstream_of(f, q->name), q, on_upstream_response, flight)) < 0) {
             map_remove(&f->flights, flight->key);
             mem_free(flight);
             return rc;
@@ -95,7 +97,7 @@ struct str forward_recall(struct forward *f, const struct dns_query *q, uint32_t
 {
     char key[MESSAGE_KEY];
     struct flight *flight;
-    struct answer *a = answers_get(&f->answers, message_key(q, key));
+    struct cached_response *a = response_cache_get(&f->response_cache, message_key(q, key));
     const int64_t now_ms = loop_now_ms(f->o.loop);
     if (!a || a->until_ms <= now_ms)
         return (struct str){0};
@@ -187,7 +189,7 @@ int forward_new(const struct forward_options *o, struct forward **ret_forward, s
         return -E_NOMEM;
     f->o = *o;
     f->most_s = json_path_i64(o->settings, "cache_seconds", 0);
-    answers_init(&f->answers);
+    response_cache_init(&f->response_cache);
     int rc = upstream_new(&plain, &f->machine);
     for (const struct json *j = json_first(json_get(o->settings, "forward")); j && rc == 0;
          j = j->next)
@@ -217,6 +219,6 @@ void forward_free(struct forward *f)
     map_done(&f->flights, mem_free);
     if (f->public_tls)
         tls_context_free(f->public_tls);
-    answers_clear(&f->answers);
+    response_cache_clear(&f->response_cache);
     mem_free(f);
 }

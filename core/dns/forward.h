@@ -1,7 +1,7 @@
 /*
- * Names that are not ours: which servers are asked, and what is remembered of their answers. Equal
- * questions wait for one exchange, so a forger has one port and one id to hit however many ask
- * (RFC 5452, 5). An answer that is used in the last fifth of its life is fetched anew meanwhile.
+ * Forwarding and caching of queries outside the cluster domain. Identical queries share one
+ * upstream exchange, so a spoofer has one port and one ID to guess however many clients ask (RFC
+ * 5452, 5). A response that is used in the last fifth of its TTL is prefetched.
  */
 #ifndef DNS_FORWARD_H
 #define DNS_FORWARD_H

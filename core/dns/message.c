@@ -5,7 +5,7 @@
 
 enum {
     FLAGS_AT = 2,
-    COUNTS_AT = 6, /* of answers, authority, additional */
+    COUNTS_AT = 6, /* of responses, authority, additional */
     FIXED = 10,    /* of a record, behind its name: type, class, TTL, length */
     TTL_AT = 4,
     OPT_BYTES = 1 + FIXED,
@@ -58,7 +58,7 @@ static void write_opt(char at[OPT_BYTES], bool dnssec_ok)
     octets_set16(at + 7, dnssec_ok ? 0x8000 : 0);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 struct str message_key(const struct dns_query *q, char room[MESSAGE_KEY])
 {

@@ -1,4 +1,5 @@
-/* Answers that pass through this server, made fit for one client. Any bytes may be given. */
+/* Rewrites forwarded DNS responses for one client: TTLs, names and truncation. Safe on arbitrary
+ * input. */
 #ifndef DNS_MESSAGE_H
 #define DNS_MESSAGE_H
 
@@ -7,11 +8,11 @@
 
 enum { MESSAGE_HEADER = 12, MESSAGE_MOST = 65535, MESSAGE_KEY = DNS_NAME_TEXT + 3 };
 
-/* Equal for the questions that one answer serves. */
+/* Equal for the queries that one response serves. */
 struct str message_key(const struct dns_query *q, char room[MESSAGE_KEY]);
 /* The question as we ask it: of the client's message only what the key has. */
 void message_write_query(struct buf *out, const struct dns_query *q);
-/* Under the client's id and spelling. The answer is to a question of the same key. */
+/* Under the client's id and spelling. The response is to a question of the same key. */
 void message_address(char *answer, size_t size, const struct dns_query *q);
 /* How long it may be kept; "no such name" and "no such record" as RFC 2308 says. */
 uint32_t message_lifetime_s(struct str answer);

@@ -1,19 +1,19 @@
-/* A question of the zone that comes before its caches have synced is answered SERVFAIL, so that
- * nobody remembers a wrong "no such name". See resolver.h. */
+/* A query for the cluster zone that arrives before the caches have synced gets SERVFAIL, so that no
+ * client caches a false NXDOMAIN. See resolver.h. */
 #include "dns/resolver.h"
 
 #include <stdio.h>
 
 #include "base/prng.h"
-#include "dns/answers.h"
 #include "dns/reply.h"
+#include "dns/response_cache.h"
 #include "port/crypto.h"
 
-enum { MOST_WAITING = 4096, NAME_MOST = 253 };
+enum { MAX_WAITING = 4096, NAME_MOST = 253 };
 
 struct resolver {
     struct resolver_options o;
-    struct answers of_zone; /* since its last change */
+    struct response_cache of_zone; /* since its last change */
     struct list waiting;
     size_t waiting_count;
     struct prng random;
@@ -68,7 +68,7 @@ static void deliver(struct resolver *r, const struct question *q, struct str ans
 
 /* ---- outside ---- */
 
-static void from_outside(struct resolver *r, const struct question *q, struct str answer,
+static void on_forwarded(struct resolver *r, const struct question *q, struct str answer,
                          uint32_t most_s)
 {
     struct buf whole CLEANUP_BUF;
@@ -92,19 +92,20 @@ static void waiting_free(struct waiting *w)
 static void forwarded(void *ctx, struct str answer)
 {
     struct waiting *w = ctx;
-    from_outside(w->resolver, &w->question, answer, INT32_MAX);
+    on_forwarded(w->resolver, &w->question, answer, INT32_MAX);
     waiting_free(w);
 }
 
-static void ask_outside(struct resolver *r, const struct question *q, const struct dns_query *what)
+static void query_upstream(struct resolver *r, const struct question *q,
+                           const struct dns_query *what)
 {
     uint32_t left_s;
     const struct str known = forward_recall(r->o.forward, what, &left_s);
     if (known.n) {
-        from_outside(r, q, known, left_s);
+        on_forwarded(r, q, known, left_s);
         return;
     }
-    struct waiting *w = r->waiting_count < MOST_WAITING ? mem_alloc(sizeof *w) : NULL;
+    struct waiting *w = r->waiting_count < MAX_WAITING ? mem_alloc(sizeof *w) : NULL;
     if (w)
         *w = (struct waiting){
             .resolver = r, .waiter = {.done = forwarded, .ctx = w}, .question = *q};
@@ -121,7 +122,7 @@ static void ask_outside(struct resolver *r, const struct question *q, const stru
 
 /* ---- inside ---- */
 
-static void ask_zone(struct resolver *r, struct question *q, struct str key)
+static void query_zone(struct resolver *r, struct question *q, struct str key)
 {
     struct buf out CLEANUP_BUF;
     struct reply_missing missing;
@@ -133,12 +134,12 @@ static void ask_zone(struct resolver *r, struct question *q, struct str key)
     if (rc < 0) {
         refuse(r, q, DNS_SERVFAIL);
     } else if (rc == 0) {
-        answers_put(&r->of_zone, key, buf_str(&out));
+        response_cache_put(&r->of_zone, key, buf_str(&out));
         deliver(r, q, buf_str(&out), INT32_MAX);
     } else {
         struct dns_query target = {.type = q->meant.type, .recursion_desired = true, .edns = true};
         memcpy(target.name, missing.name, sizeof target.name);
-        ask_outside(r, q, &target);
+        query_upstream(r, q, &target);
     }
 }
 
@@ -170,15 +171,15 @@ static void look_up(struct resolver *r, struct question *q)
         q->meant.question = buf_str(&meant);
     }
     const struct str key = message_key(&q->meant, key_bytes);
-    const struct answer *known = answers_get(&r->of_zone, key);
+    const struct cached_response *known = response_cache_get(&r->of_zone, key);
     if (length > NAME_MOST || meant.failed)
         refuse(r, q, length > NAME_MOST ? DNS_NXDOMAIN : DNS_SERVFAIL);
     else if (known)
         deliver(r, q, known->message, INT32_MAX);
     else if (zone_owns(r->o.zone, &q->meant))
-        ask_zone(r, q, key);
+        query_zone(r, q, key);
     else
-        ask_outside(r, q, &q->meant);
+        query_upstream(r, q, &q->meant);
 }
 
 void resolver_ask(struct resolver *r, const struct resolver_client *from, struct str message)
@@ -186,7 +187,7 @@ void resolver_ask(struct resolver *r, const struct resolver_client *from, struct
     struct question q = {.client = *from};
     const int rc = dns_query_parse(message, &q.sent);
     if (rc == -E_BAD_REQUEST || message.n < MESSAGE_HEADER)
-        return; /* an answer, or noise: answering it could make a loop */
+        return; /* a response, or noise: answering it could make a loop */
     if (rc < 0)
         refuse(r, &q, DNS_FORMERR);
     else if (q.sent.opcode != 0)
@@ -209,7 +210,7 @@ void resolver_forget(struct resolver *r, const void *stream)
 
 void resolver_zone_changed(struct resolver *r)
 {
-    answers_clear(&r->of_zone);
+    response_cache_clear(&r->of_zone);
 }
 
 int resolver_new(const struct resolver_options *o, struct resolver **ret_resolver)
@@ -221,7 +222,7 @@ int resolver_new(const struct resolver_options *o, struct resolver **ret_resolve
     r->o = *o;
     r->waiting_count = 0;
     list_init(&r->waiting);
-    answers_init(&r->of_zone);
+    response_cache_init(&r->of_zone);
     crypto_random(&seed, sizeof seed);
     prng_init(&r->random, seed);
     *ret_resolver = r;
@@ -234,6 +235,6 @@ void resolver_free(struct resolver *r)
         return;
     while (!list_empty(&r->waiting))
         waiting_free(LIST_FIRST(&r->waiting, struct waiting, link));
-    answers_clear(&r->of_zone);
+    response_cache_clear(&r->of_zone);
     mem_free(r);
 }

@@ -1,5 +1,5 @@
 /*
- * From a client's message to its answer, whatever carries them:
+ * Resolves one client query, independent of the transport:
  *
  *   rewrite --> zone ------------------------------------> name put back, shuffled, cut
  *          \      \ an external name leads outside     /
@@ -28,7 +28,7 @@ struct resolver_options { /* all is kept */
 
 int resolver_new(const struct resolver_options *o, struct resolver **ret_resolver) MUST_CHECK;
 void resolver_free(struct resolver *r);
-/* The answer is sent at once or later; to what is no question, never. */
+/* The response is sent at once or later; to what is no question, never. */
 void resolver_ask(struct resolver *r, const struct resolver_client *from, struct str message);
 void resolver_forget(struct resolver *r, const void *stream); /* nothing more is sent there */
 void resolver_zone_changed(struct resolver *r);

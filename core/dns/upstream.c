@@ -13,7 +13,7 @@
 #include "port/crypto.h"
 
 enum {
-    MOST_EXCHANGES = 512,
+    MAX_EXCHANGES = 512,
     TRY_MS = 1500,
     ALL_TRIES_MS = 3 * TRY_MS,
     TRIES = UPSTREAM_SERVERS,
@@ -123,7 +123,7 @@ static void try_next(struct exchange *e)
 
 /* ---- answers ---- */
 
-static void answered(struct exchange *e, struct str answer)
+static void on_response(struct exchange *e, struct str answer)
 {
     struct upstream *u = e->upstream;
     struct dns_reader r;
@@ -160,7 +160,7 @@ static void on_datagram(void *ctx, unsigned events)
         const struct str answer = str_make(bytes, (size_t)n);
         if (net_addr_same_ip(&from, asked) && from.port == asked->port &&
             dns_answers(answer, buf_str(&e->query))) {
-            answered(e, answer);
+            on_response(e, answer);
             return;
         }
     }
@@ -197,7 +197,7 @@ static void stream_opened(void *ctx)
     conn_deadline(((struct server *)ctx)->conn, STREAM_SILENT_MS);
 }
 
-static struct exchange *asker_of(struct server *s, struct str answer)
+static struct exchange *exchange_of(struct server *s, struct str answer)
 {
     struct exchange *e;
     LIST_EACH(e, &s->upstream->exchanges, link)
@@ -212,13 +212,13 @@ static void stream_data(void *ctx, struct str bytes)
     buf_append_str(&s->in, bytes);
     struct str rest = buf_str(&s->in), answer;
     while (message_unframe(&rest, &answer)) {
-        struct exchange *e = asker_of(s, answer);
+        struct exchange *e = exchange_of(s, answer);
         if (!e)
             continue;
         s->proven = true;
         s->awaited = false;
         conn_deadline(s->conn, STREAM_IDLE_MS);
-        answered(e, answer);
+        on_response(e, answer);
     }
     buf_consume(&s->in, buf_len(&s->in) - rest.n);
     if (s->in.failed)
@@ -321,7 +321,7 @@ int upstream_ask(struct upstream *u, const struct dns_query *q, upstream_fn *don
         s->loops = true;
         return -E_UNAVAILABLE;
     }
-    if (u->exchange_count >= MOST_EXCHANGES)
+    if (u->exchange_count >= MAX_EXCHANGES)
         return -E_TOO_MANY;
     struct exchange *e = exchange_new(u, q);
     if (!e)

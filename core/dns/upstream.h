@@ -1,10 +1,10 @@
 /*
- * Name servers that stand in for each other. Over UDP each try has a fresh socket with a random
- * port and a random id, and the answer is checked against both and against the question. Over TCP,
- * for what was truncated, and over TLS (RFC 7858) all questions to a server share one connection.
+ * A group of upstream DNS servers with failover. Over UDP each attempt uses a new socket with a
+ * random port and ID, and the response is checked against both and against the question. Over TCP
+ * (after truncation) and TLS (RFC 7858), all queries to a server share one connection.
  *
- * The server that answered last is asked first. One that was silent is sent a random name: if that
- * comes back as a question, the server forwards to us, and is passed over for a while.
+ * The server that responded last is tried first. Loop detection: a server that timed out is sent a
+ * random name; if that comes back as a query, the server forwards to us and is skipped for a while.
  */
 #ifndef DNS_UPSTREAM_H
 #define DNS_UPSTREAM_H
@@ -27,7 +27,7 @@ struct upstream_options { /* all is kept */
 typedef void upstream_fn(void *ctx, struct str answer);
 
 int upstream_new(const struct upstream_options *o, struct upstream **ret_upstream) MUST_CHECK;
-void upstream_free(struct upstream *u); /* questions under way end without a call */
+void upstream_free(struct upstream *u); /* queries in progress end without a call */
 /* Port 0 is the usual one. */
 void upstream_set_servers(struct upstream *u, const struct net_addr *servers, size_t count);
 /* done runs once, from the loop, within the 5 s that C libraries wait. Never after -E_TOO_MANY,

@@ -1,8 +1,5 @@
-/*
- * One list made of the lists of many kubelets (metrics.k8s.io). They are asked side by side; one
- * that does not answer in time is left out and named in a warning. Only when none answers does the
- * request fail.
- */
+/* Merges the metrics.k8s.io lists of many kubelets into one. Kubelets are queried concurrently; one
+ * that times out is omitted and named in a warning. The request fails only if none responds. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -74,7 +71,7 @@ void front_gather_free(struct front_gather *g)
     mem_free(g);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 struct item {
     const char *namespace, *name;
@@ -141,7 +138,7 @@ static void finish(void *ctx)
 
 /* ---- asking ---- */
 
-static void ask_more(struct front_gather *g);
+static void request_more(struct front_gather *g);
 
 static void on_head(void *ctx, const struct http_head *head)
 {
@@ -180,7 +177,7 @@ static void on_end(void *ctx, int rc, const char *message)
     else
         leave_out(k);
     g->under_way--;
-    ask_more(g);
+    request_more(g);
 }
 
 static int ask(struct kubelet *k)
@@ -203,7 +200,7 @@ static int ask(struct kubelet *k)
                                           .timeout_ms = 2 * NODE_MS,
                                           .handlers = &handlers,
                                           .ctx = k};
-    ways_lead(f->ways, k->name, &k->addr);
+    reverse_tunnels_resolve(f->reverse_tunnels, k->name, &k->addr);
     int rc = to.tls && get.target ? conn_connect(&to, &k->addr, &conn) : -E_UNAVAILABLE;
     if (rc == 0)
         rc = http_call_new(&get, conn, &k->call);
@@ -212,7 +209,7 @@ static int ask(struct kubelet *k)
     return rc;
 }
 
-static void ask_more(struct front_gather *g)
+static void request_more(struct front_gather *g)
 {
     struct kubelet *k, *next;
     LIST_EACH_SAFE(k, next, &g->waiting, link)
@@ -270,6 +267,6 @@ void front_gather(struct front_call *c, const struct imsg_in *m)
         leave_out(k);
     if (imsg_get(m, FRONT_TAG_TARGET, &target)) {
         g->target = arena_strndup(&g->arena, target.p, target.n);
-        ask_more(g);
+        request_more(g);
     }
 }

@@ -1,7 +1,7 @@
 /*
- * gzip of large answers. Compressing is twenty times as slow as encrypting and holds up all other
- * clients of this front, so it has a budget: one list over a slow line is compressed, a storm of
- * lists mostly is not.
+ * gzip for large responses. Compression is twenty times slower than encryption and blocks the
+ * frontend's other clients, so it has a CPU budget: a single list over a slow link is compressed, a
+ * burst of lists mostly is not.
  */
 #include "codec/archive/deflate.h"
 #include "front/front_int.h"
@@ -9,7 +9,7 @@
 enum {
     BYTES_A_US = 8,         /* about a twentieth of a core */
     BURST_US = 1000 * 1000, /* of that budget may be spent ahead */
-    STREAMS_MOST = 8,       /* each holds 256 KB */
+    STREAMS_MAX = 8,        /* each holds 256 KB */
 };
 
 bool front_gzip_accepted(const struct http_head *head)
@@ -29,7 +29,7 @@ bool front_gzip_begin(struct front_call *c)
     int64_t now_us = loop_now_ms(f->loop) * 1000;
     if (f->gzip_paid_us < now_us)
         f->gzip_paid_us = now_us;
-    if (!c->takes_gzip || f->gzip_paid_us > now_us + BURST_US || f->gzip_streams == STREAMS_MOST ||
+    if (!c->takes_gzip || f->gzip_paid_us > now_us + BURST_US || f->gzip_streams == STREAMS_MAX ||
         deflate_new_gzip(&c->gzip) < 0)
         return false;
     f->gzip_streams++;

@@ -4,7 +4,7 @@
 
 #include "base/map.h"
 #include "front/page.h"
-#include "front/ways.h"
+#include "front/reverse_tunnels.h"
 #include "keys/keys_client.h"
 #include "link/front_link.h"
 #include "link/front_msg.h"
@@ -21,7 +21,7 @@ struct front {
     struct http_server *server; /* from the first certificate on */
     struct tls_context *serving, *kubelet_client;
     struct tls_context *any_server; /* verifies nobody: https of pods and services; made when needed */
-    struct ways *ways;
+    struct reverse_tunnels *reverse_tunnels;
     struct map streams; /* id -> struct front_call, those that control answers */
     struct list calls;  /* all */
     bool choked;        /* some call may be */
@@ -50,7 +50,7 @@ struct front_call {
     bool held;     /* its body waits: it will be proxied */
     bool answered; /* a head has been sent to the client */
     bool upgrade;
-    enum way_wish way; /* a node asks for one: control has no part in that */
+    enum reverse_tunnel_request way; /* a node asks for one: control has no part in that */
     bool has_body;
     bool takes_gzip;
     struct deflate *gzip; /* NULL: the answer goes as it is */

@@ -428,7 +428,7 @@ void front_proxy(struct front_call *c, const struct front_place *to)
                              .handlers = &handlers,
                              .ctx = c};
     int rc = remember(c, to, &at);
-    ways_lead(f->ways, o.server_name, &at);
+    reverse_tunnels_resolve(f->reverse_tunnels, o.server_name, &at);
     if (rc == 0)
         rc = conn_connect(&o, &at, &c->kubelet);
     if (rc < 0)

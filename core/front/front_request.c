@@ -192,7 +192,7 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     buf_init(&c->early, CONN_HIGH);
     list_push_back(&f->calls, &c->link);
     http_request_set_ctx(r, c);
-    if (f->ways && (c->way = ways_wish(r, head)))
+    if (f->reverse_tunnels && (c->way = reverse_tunnel_requested(r, head)))
         return;
     if (!f->control) {
         put_off(c, 503, "ServiceUnavailable", "the control plane is starting");
@@ -257,7 +257,7 @@ static void on_complete(void *request_ctx, struct http_request *r)
 {
     struct front_call *c = request_ctx;
     if (c->way) {
-        ways_answer(c->front->ways, r, c->way);
+        reverse_tunnels_accept(c->front->reverse_tunnels, r, c->way);
         front_call_free(c);
         return;
     }

@@ -1,5 +1,5 @@
 /*
- * The layers of the image at work, IMAGE_WORKERS at a time in each of the two stages.
+ * Fetches and unpacks the layers of an image, IMAGE_WORKERS at a time in each of the two stages.
  *
  *   WANTED -> FETCHING -> FETCHED -> UNPACKING -> UNPACKED -> KEPT
  *

@@ -1,7 +1,5 @@
-/*
- * Which images need a signature: images.signatures of keelson.yaml. An image that was checked is
- * marked with a digest of its repository and the keys, so under other keys it is checked anew.
- */
+/* Image signature policy: images.signatures of keelson.yaml. A verified image is marked with a
+ * digest of its repository and the keys, so it is verified again when the keys change. */
 #include <stdio.h>
 
 #include "image/images_int.h"

@@ -1,5 +1,4 @@
-/* Cross-origin requests, answered in the backend's place. Source: the Fetch standard, "CORS
- * protocol". */
+/* CORS handling on behalf of the backend. Source: the Fetch standard, "CORS protocol". */
 #include "ingress/ingress_int.h"
 
 /* A star stands for labels of the host: one, or with any_depth more. */
@@ -41,19 +40,19 @@ int cors_decide(struct exchange *x, const struct http_head *head)
     const struct str origin = allowed_origin(x->route, http_header_get(head, "origin")),
                      method = http_header_get(head, "access-control-request-method");
     const bool preflight = method.n && cstr_eq(x->method, "OPTIONS");
-    forward_also(x, STR("vary"), STR("Origin"));
+    forward_to_client(x, STR("vary"), STR("Origin"));
     if (origin.n) {
-        forward_also(x, STR("access-control-allow-origin"), origin);
-        forward_also(x, STR("access-control-expose-headers"), json_path_str(cors, "expose"));
+        forward_to_client(x, STR("access-control-allow-origin"), origin);
+        forward_to_client(x, STR("access-control-expose-headers"), json_path_str(cors, "expose"));
         if (json_path_bool(cors, "credentials", false))
-            forward_also(x, STR("access-control-allow-credentials"), STR("true"));
+            forward_to_client(x, STR("access-control-allow-credentials"), STR("true"));
     }
     if (origin.n && preflight) {
-        forward_also(x, STR("access-control-allow-methods"), granted(cors, "methods", method));
-        forward_also(
+        forward_to_client(x, STR("access-control-allow-methods"), granted(cors, "methods", method));
+        forward_to_client(
             x, STR("access-control-allow-headers"),
             granted(cors, "headers", http_header_get(head, "access-control-request-headers")));
-        forward_also(x, STR("access-control-max-age"), json_path_str(cors, "maxAge"));
+        forward_to_client(x, STR("access-control-max-age"), json_path_str(cors, "maxAge"));
     }
     return preflight ? 204 : 0;
 }

@@ -1,5 +1,5 @@
-/* Services and their endpoints. One that leaves its Services gets no new request; those under way
- * hold it until they end. */
+/* Services, their endpoints, and load balancing among them. A removed endpoint gets no new
+ * requests; requests in flight keep a reference until they finish. */
 #include "ingress/ingress_int.h"
 
 enum { SHUN_MS = 2000 };
@@ -54,8 +54,8 @@ static void service_free(struct service *s)
         for (size_t i = 0; i < p->count; i++) {
             struct endpoint *e = p->endpoints[i];
             if (--e->listed == 0) {
-                upstream1_close_idle(e);
-                upstream2_close_idle(e);
+                upstream_http1_close_idle(e);
+                upstream_http2_close_idle(e);
             }
             endpoint_unref(e);
         }
@@ -107,7 +107,7 @@ int endpoints_found(struct ingress *g, struct str name, struct str text)
 
 static void forget(struct ingress *g, struct str service)
 {
-    name_forget(g, service);
+    external_name_forget(g, service);
     service_free(map_remove(&g->services, service));
 }
 
@@ -121,7 +121,7 @@ int endpoints_put(struct ingress *g, struct str service, struct str text)
     if (rc < 0)
         return rc;
     ((struct service *)map_get(&g->services, service))->stale = false;
-    return str_find_byte(service, ':') < 0 ? 0 : name_follow(g, service);
+    return str_find_byte(service, ':') < 0 ? 0 : external_name_follow(g, service);
 }
 
 void endpoints_mark(struct ingress *g)
@@ -150,7 +150,7 @@ void endpoints_done(struct ingress *g)
     endpoints_sweep(g);
     for (map_iter_init(&g->endpoints, &it); map_iter_next(&g->endpoints, &it, NULL, &e);) {
         ((struct endpoint *)e)->refs++; /* only sessions hold it by now */
-        upstream2_close_idle(e);
+        upstream_http2_close_idle(e);
         endpoint_unref(e);
     }
     map_done(&g->names, NULL);
@@ -158,17 +158,17 @@ void endpoints_done(struct ingress *g)
     map_done(&g->endpoints, NULL);
 }
 
-static bool is_fit(const struct endpoint *e, const struct endpoint *failed)
+static bool is_available(const struct endpoint *e, const struct endpoint *failed)
 {
-    return e != failed && e->shunned_until_ms <= loop_now_ms(e->ingress->loop);
+    return e != failed && e->failed_until_ms <= loop_now_ms(e->ingress->loop);
 }
 
 static struct endpoint *choose(struct service_port *p, struct str id, const struct endpoint *failed)
 {
     for (size_t i = 0; id.n && i < p->count; i++)
-        if (str_is(id, p->endpoints[i]->id) && is_fit(p->endpoints[i], failed))
+        if (str_is(id, p->endpoints[i]->id) && is_available(p->endpoints[i], failed))
             return p->endpoints[i];
-    for (size_t i = 0; i < p->count && !is_fit(p->endpoints[p->turn % p->count], failed); i++)
+    for (size_t i = 0; i < p->count && !is_available(p->endpoints[p->turn % p->count], failed); i++)
         p->turn++;
     return p->endpoints[p->turn++ % p->count];
 }
@@ -187,9 +187,9 @@ struct endpoint *endpoint_pick(struct ingress *g, const struct backend *b, struc
     return e;
 }
 
-void endpoint_shun(struct endpoint *e)
+void endpoint_mark_failed(struct endpoint *e)
 {
-    e->shunned_until_ms = loop_now_ms(e->ingress->loop) + SHUN_MS;
+    e->failed_until_ms = loop_now_ms(e->ingress->loop) + SHUN_MS;
 }
 
 int endpoint_connect(struct endpoint *e, const struct backend *b, int64_t limit_ms,

@@ -1,13 +1,14 @@
 /*
- * One request. Bodies stream both ways, each side at the pace of the other.
+ * Proxies one HTTP request and its response. Bodies are streamed in both directions, with
+ * back-pressure.
  *
- *   head --> decided --+--> own answer
- *                      +--> attempt --sent--> waiting --head--> answering --> finished
- *                             ^__________________| failed
+ *   head --> decided --+--> local response
+ *                      +--> attempt --sent--> waiting --head--> responding --> finished
+ *                              ^__________________| failed
  *
- * An inquiry (inquiry.c) comes before the first attempt. A failed attempt is made again, at another
- * endpoint, if nothing was sent or the method is idempotent (RFC 9110, section 9.2.2), and all of
- * the body so far is still at hand.
+ * External authentication (external_auth.c) precedes the first attempt. A failed attempt is retried
+ * at another endpoint if nothing was sent or the method is idempotent (RFC 9110, section 9.2.2),
+ * and the whole body so far is still buffered.
  */
 #include "ingress/ingress_int.h"
 #include "ingress/target.h"
@@ -42,30 +43,30 @@ static void exchange_free(struct exchange *x)
 
 static void finish(struct exchange *x)
 {
-    figures_record(x);
-    if (x->inquiry)
-        exchange_free(x->inquiry);
+    telemetry_record(x);
+    if (x->external_auth)
+        exchange_free(x->external_auth);
     exchange_free(x);
 }
 
-/* The end of an inquiry. Without an answer nobody passes. */
+/* The end of an external auth request. Without a response nobody passes. */
 static void conclude(struct exchange *q)
 {
-    struct exchange *x = q->asker;
-    x->status = q->answering ? q->status : 500;
-    x->inquiry = NULL;
+    struct exchange *x = q->parent;
+    x->status = q->responding ? q->status : 500;
+    x->external_auth = NULL;
     exchange_free(q);
     proceed(x);
 }
 
-/* Our own answer; where the backend's has begun, the client sees that break off. */
+/* Our own response; where the backend's has begun, the client sees that break off. */
 static void answer(struct exchange *x, int status)
 {
-    if (x->asker) {
+    if (x->parent) {
         conclude(x);
         return;
     }
-    if (x->answering) {
+    if (x->responding) {
         http_reply_abort(x->request);
         finish(x);
         return;
@@ -75,7 +76,7 @@ static void answer(struct exchange *x, int status)
             ? x->own_body
             : str_of(arena_printf(&x->arena, "%d %s\n", status, http_status_text(status)));
     x->status = status;
-    struct fields headers = forward_answer(x, NULL);
+    struct fields headers = forward_response(x, NULL);
     if (x->grpc || status == 204) {
         http_request_head_only(x->request);
         body.n = 0;
@@ -87,20 +88,22 @@ static void answer(struct exchange *x, int status)
     finish(x);
 }
 
-static int64_t sooner(const struct exchange *x, int64_t wait_ms, int64_t since_ms, int64_t limit_ms)
+static int64_t min_deadline(const struct exchange *x, int64_t wait_ms, int64_t since_ms,
+                            int64_t limit_ms)
 {
     int64_t left_ms = limit_ms ? since_ms + limit_ms - loop_now_ms(x->ingress->loop) : wait_ms;
     return left_ms < wait_ms ? left_ms : wait_ms;
 }
 
-/* Something has moved: the time of silence begins anew. */
+/* Something has moved: the time of silence begins again. */
 static void moved(struct exchange *x)
 {
     const struct route *r = x->route;
-    int64_t ms = !x->sent ? r->connect_ms : x->complete || x->answering ? r->read_ms : r->send_ms;
+    int64_t ms = !x->sent ? r->connect_ms : x->complete || x->responding ? r->read_ms : r->send_ms;
     if (x->held && ms < LINGER_MS) /* it is the client who is slow */
         ms = LINGER_MS;
-    ms = sooner(x, sooner(x, ms, x->began_ms, r->total_ms), x->attempt_began_ms, r->attempt_ms);
+    ms = min_deadline(x, min_deadline(x, ms, x->began_ms, r->total_ms), x->attempt_began_ms,
+                      r->attempt_ms);
     loop_timer_set(x->ingress->loop, &x->timer, ms);
 }
 
@@ -115,7 +118,7 @@ static void attempt(struct exchange *x, const struct endpoint *failed)
     x->endpoint = e;
     x->attempts++;
     x->attempt_began_ms = loop_now_ms(x->ingress->loop);
-    x->upstream = x->backend->http2 && !x->upgrade ? &upstream2 : &upstream1;
+    x->upstream = x->backend->http2 && !x->upgrade ? &upstream_http2 : &upstream_http1;
     int rc = x->upstream->start(x);
     if (rc < 0)
         exchange_ended(x, rc);
@@ -134,7 +137,7 @@ static bool is_idempotent(const char *method)
 
 void exchange_ended(struct exchange *x, int rc)
 {
-    if (rc == 0 && x->asker) {
+    if (rc == 0 && x->parent) {
         conclude(x);
         return;
     }
@@ -147,11 +150,11 @@ void exchange_ended(struct exchange *x, int rc)
     const bool stale = x->reused && rc != -E_TIMEOUT && x->attempts == 1;
     const bool harmless = !x->sent || is_idempotent(x->method);
     if (!x->sent && !x->reused && rc != -E_BAD_REQUEST && rc != -E_TOO_LARGE)
-        endpoint_shun(x->endpoint);
+        endpoint_mark_failed(x->endpoint);
     x->failures += !stale;
     drop_attempt(x);
     if (harmless && !x->spent && x->failures < x->route->tries &&
-        sooner(x, 1, x->began_ms, x->route->total_ms) > 0)
+        min_deadline(x, 1, x->began_ms, x->route->total_ms) > 0)
         attempt(x, stale ? NULL : x->endpoint);
     else
         answer(x, rc == -E_TIMEOUT ? 504 : 502);
@@ -195,18 +198,18 @@ void exchange_drained(void *exchange)
 
 void exchange_head(struct exchange *x, const struct http_head *head, bool whole)
 {
-    if (x->asker) { /* the body is awaited, for the connection's sake */
-        x->status = inquiry_verdict(x->asker, head);
-        x->answering = x->spent = true;
+    if (x->parent) { /* the body is awaited, for the connection's sake */
+        x->status = external_auth_verdict(x->parent, head);
+        x->responding = x->spent = true;
         return;
     }
-    struct fields headers = forward_answer(x, head);
+    struct fields headers = forward_response(x, head);
     if (x->arena.failed) {
         answer(x, 503);
         return;
     }
     x->status = head->status;
-    x->answering = true;
+    x->responding = true;
     spend(x);
     if (whole)
         http_request_head_only(x->request);
@@ -217,10 +220,10 @@ void exchange_head(struct exchange *x, const struct http_head *head, bool whole)
 void exchange_body(void *exchange, struct str bytes)
 {
     struct exchange *x = exchange;
-    if (x->asker)
+    if (x->parent)
         return;
     x->sent_bytes += (int64_t)bytes.n;
-    burden_add(x->ingress, bytes.n);
+    buffer_limit_account(x->ingress, bytes.n);
     http_reply_write(x->request, bytes);
     if (!x->held && http_reply_unsent(x->request) > BACKLOG_BYTES) {
         x->held = true;
@@ -231,7 +234,7 @@ void exchange_body(void *exchange, struct str bytes)
 
 void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend)
 {
-    struct fields headers = forward_answer(x, head);
+    struct fields headers = forward_response(x, head);
     x->status = head->status;
     tunnel_join(x->ingress, x->route,
                 http_request_upgrade(x->request, headers.at, headers.count, NULL, NULL), backend);
@@ -243,7 +246,7 @@ static bool too_large(const struct exchange *x, int64_t bytes)
     return x->route->body_bytes > 0 && bytes > x->route->body_bytes;
 }
 
-/* This and `decide` return 0 for a request that goes on, else the status of our own answer. */
+/* This and `decide` return 0 for a request that goes on, else the status of our own response. */
 static int find_route(struct exchange *x, const struct http_head *head)
 {
     struct str raw;
@@ -263,11 +266,11 @@ static int find_route(struct exchange *x, const struct http_head *head)
         return q.failed ? 400 : 404;
     x->route = r;
     r->set->refs++;
-    return guard_reading(x, &q);
+    return access_check_path(x, &q);
 }
 
 /* A group such as that of "/api(.*)" can make a segment ".." of what was none. */
-static bool climbs(struct exchange *x)
+static bool has_dot_segments(struct exchange *x)
 {
     struct str path, query;
     bool dots;
@@ -285,15 +288,15 @@ static void exchange_init(struct exchange *x)
     loop_timer_init(&x->timer, timed_out, x);
 }
 
-static bool add_inquiry(struct exchange *x, const struct http_head *head)
+static bool add_external_auth(struct exchange *x, const struct http_head *head)
 {
-    if (!(x->inquiry = mem_alloc(sizeof *x)))
+    if (!(x->external_auth = mem_alloc(sizeof *x)))
         return false;
-    *x->inquiry =
-        (struct exchange){.ingress = x->ingress, .asker = x, .route = x->route, .complete = true};
+    *x->external_auth =
+        (struct exchange){.ingress = x->ingress, .parent = x, .route = x->route, .complete = true};
     x->route->set->refs++;
-    exchange_init(x->inquiry);
-    return inquiry_prepare(x->inquiry, head);
+    exchange_init(x->external_auth);
+    return external_auth_prepare(x->external_auth, head);
 }
 
 static int decide(struct exchange *x, const struct http_head *head)
@@ -301,9 +304,9 @@ static int decide(struct exchange *x, const struct http_head *head)
     /* Each side gets its own framing, so another coding would reach the backend unannounced. */
     const struct str coding = x->has_body ? http_header_get(head, "transfer-encoding") : STR("");
     int status = coding.n && !str_eq_nocase(coding, STR("chunked")) ? 501 : find_route(x, head);
-    if (status || (status = guard_address(x->route, &x->client)) ||
+    if (status || (status = access_check_address(x->route, &x->client)) ||
         (status = forward_to_https(x)) || (x->route->cors && (status = cors_decide(x, head))) ||
-        (status = guard_password(x, head)) || (status = forward_elsewhere(x)))
+        (status = access_check_password(x, head)) || (status = forward_redirect(x)))
         return status;
     if (too_large(x, x->length))
         return 413;
@@ -313,9 +316,9 @@ static int decide(struct exchange *x, const struct http_head *head)
     if (x->backend->http2)
         http_request_unhurried(x->request);
     forward_request(x, head);
-    if (x->route->target.n && climbs(x))
+    if (x->route->target.n && has_dot_segments(x))
         return 400;
-    return x->route->inquiry && !add_inquiry(x, head) ? 500 : 0;
+    return x->route->external_auth && !add_external_auth(x, head) ? 500 : 0;
 }
 
 static void proceed(struct exchange *x)
@@ -323,7 +326,7 @@ static void proceed(struct exchange *x)
     if (x->arena.failed || x->status)
         answer(x, x->arena.failed ? 503 : x->status);
     else
-        attempt(x->inquiry ? x->inquiry : x, NULL);
+        attempt(x->external_auth ? x->external_auth : x, NULL);
 }
 
 static void on_begin(void *ctx, struct http_request *r, const struct http_head *head)
@@ -333,7 +336,7 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     if (http_reply_unsent(r) > CONN_HIGH) /* it asks on and on, and does not read */
         http_request_close_after(r);
     if (layer->listener->metrics) {
-        figures_serve(layer->listener, r, head->target);
+        telemetry_serve(layer->listener, r, head->target);
         return;
     }
     struct exchange *x = mem_alloc(sizeof *x);
@@ -357,10 +360,10 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     x->method = arena_strdup(&x->arena, head->method);
     x->target = arena_str(&x->arena, head->target);
     x->authority = arena_str(&x->arena, http_header_get(head, "host"));
-    guard_identify(x, head);
+    access_identify_client(x, head);
     if (!x->arena.failed)
         x->status = decide(x, head);
-    burden_add(g, x->arena.used_bytes);
+    buffer_limit_account(g, x->arena.used_bytes);
     if (x->has_body) /* else when it is complete: an earlier answer would close the connection */
         proceed(x);
 }
@@ -370,7 +373,7 @@ static void on_body(void *ctx, struct http_request *r, struct str bytes)
     struct exchange *x = ctx;
     (void)r;
     x->received_bytes += (int64_t)bytes.n;
-    burden_add(x->ingress, bytes.n);
+    buffer_limit_account(x->ingress, bytes.n);
     if (!x->spent)
         buf_append_str(&x->kept, bytes);
     if (x->kept.failed || too_large(x, x->received_bytes)) {
@@ -401,7 +404,7 @@ static void on_aborted(void *ctx, struct http_request *r)
 {
     struct exchange *x = ctx;
     (void)r;
-    if (!x->answering)
+    if (!x->responding)
         x->status = CLIENT_LEFT;
     finish(x);
 }

@@ -1,9 +1,9 @@
 /*
- * The node's end of the feed (ingress_int.h). Until the Service of client/route_set.h names this
- * node it only listens to a cache that is there anyway.
+ * Sends route sets and endpoints from the `node` role to the proxy (protocol: ingress_int.h). Until
+ * the Service of client/route_set.h names this node, it only listens to a cache that exists anyway.
  *
- * Changes are noted by name and sent as the link takes them, so a slow reader costs no memory. When
- * memory runs out, all is told anew a little later.
+ * Changes are queued by name and sent as the link accepts them, so a slow reader costs no memory.
+ * After an allocation failure, everything is resent a little later.
  */
 #include <stdio.h>
 #include <unistd.h>
@@ -230,8 +230,8 @@ static bool note_set(void *feed, struct object *o)
     return true;
 }
 
-static int tell_problem(void *ctx, const char *key, struct arena *a, struct plan *p,
-                        struct err *err)
+static int report_problem(void *ctx, const char *key, struct arena *a, struct plan *p,
+                          struct err *err)
 {
     struct ingress_feed *f = ctx;
     const size_t n = strcspn(key, " ");
@@ -265,8 +265,11 @@ static int start(struct ingress_feed *f)
 {
     static const struct cache_handlers sets = {set_changed, send_soon},
                                        slices = {slice_changed, send_soon};
-    struct controller_options o = {
-        .client = f->client, .name = "ingress", .workers = 1, .reconcile = tell_problem, .ctx = f};
+    struct controller_options o = {.client = f->client,
+                                   .name = "ingress",
+                                   .workers = 1,
+                                   .reconcile = report_problem,
+                                   .ctx = f};
     if (cache_new(f->client, ROUTE_SET_PATH, NULL, NULL, &f->sets) == 0 &&
         cache_index_add(f->sets, BY_SERVICE, index_set) == 0 &&
         cache_index_add(f->slices, BY_SERVICE, index_slice) == 0 &&
@@ -308,7 +311,7 @@ static void service_changed(void *feed, struct object *old, struct object *new)
         follow(feed, new);
 }
 
-static void tell_anew(void *ctx)
+static void resend_all(void *ctx)
 {
     struct ingress_feed *f = ctx;
     if (cache_synced(f->services))
@@ -318,7 +321,7 @@ static void tell_anew(void *ctx)
     send_soon(f);
 }
 
-static void heard(void *ctx, struct imsg_in *m)
+static void received(void *ctx, struct imsg_in *m)
 {
     struct ingress_feed *f = ctx;
     struct str name, text;
@@ -342,7 +345,7 @@ static void unlinked(void *ctx, int rc)
 
 static void linked(void *ctx, int fd)
 {
-    static const struct role_link_handlers handlers = {heard, unlinked, send_soon};
+    static const struct role_link_handlers handlers = {received, unlinked, send_soon};
     struct ingress_feed *f = ctx;
     unlinked(f, 0);
     if (role_link_new(f->env->loop, fd, &handlers, f, &f->link) < 0) {
@@ -350,20 +353,20 @@ static void linked(void *ctx, int fd)
         close(fd);
         loop_stop(f->env->loop);
     }
-    tell_anew(f);
+    resend_all(f);
 }
 
 int ingress_feed_new(struct role_env *env, struct client *client, struct cache *services,
                      struct cache *slices, struct ingress_feed **ret_feed)
 {
-    static const struct cache_handlers handlers = {service_changed, tell_anew};
+    static const struct cache_handlers handlers = {service_changed, resend_all};
     struct ingress_feed *f = mem_alloc(sizeof *f);
     if (!f)
         return -E_NOMEM;
     *f =
         (struct ingress_feed){.env = env, .client = client, .services = services, .slices = slices};
     loop_task_init(&f->send, send_due, f);
-    loop_timer_init(&f->again, tell_anew, f);
+    loop_timer_init(&f->again, resend_all, f);
     int rc = cache_listen(services, &handlers, f, &f->of_services);
     if (rc < 0) {
         mem_free(f);

@@ -1,5 +1,5 @@
-/* What becomes of targets and headers on their way, and redirects. Framing is never passed on: each
- * side gets its own. */
+/* Rewrites request targets and headers for proxying, and generates redirects. Framing headers are
+ * never passed on: each side gets its own. */
 #include <ctype.h>
 
 #include "ingress/ingress_int.h"
@@ -48,7 +48,7 @@ static bool is_among(struct str name, const struct str *names)
     return names->n;
 }
 
-static bool is_of_one_hop(struct str name, struct str connection)
+static bool is_hop_by_hop(struct str name, struct str connection)
 {
     struct str token;
     while (connection.n >= name.n && str_split(&connection, ',', &token))
@@ -112,7 +112,7 @@ static void append(struct arena *a, struct fields *f, struct str name, struct st
     add(f, name, arena_str(a, value));
 }
 
-void forward_also(struct exchange *x, struct str name, struct str value)
+void forward_to_client(struct exchange *x, struct str name, struct str value)
 {
     append(&x->arena, &x->own_headers, name, value);
 }
@@ -197,7 +197,7 @@ static void locate(struct exchange *x, bool https, struct str host, int64_t port
 {
     const char *suffix =
         port == (https ? 443 : 80) ? "" : arena_printf(&x->arena, ":%d", (int)port);
-    forward_also(
+    forward_to_client(
         x, STR("location"),
         JOIN(&x->arena, https ? STR("https://") : STR("http://"), host, str_of(suffix), target));
 }
@@ -215,12 +215,12 @@ int forward_to_https(struct exchange *x)
     return 308;
 }
 
-int forward_elsewhere(struct exchange *x)
+int forward_redirect(struct exchange *x)
 {
     const struct json *answer = x->route->answer, *redirect = x->route->redirect;
     if (answer) {
         x->own_body = json_path_str(answer, "body");
-        forward_also(x, STR("location"), forward_expand(x, json_path_str(answer, "location")));
+        forward_to_client(x, STR("location"), forward_expand(x, json_path_str(answer, "location")));
         return (int)json_path_i64(answer, "status", 200);
     }
     if (!redirect)
@@ -263,7 +263,7 @@ static void copy_headers(struct exchange *x, const struct http_head *head)
         if (str_eq(h->name, STR("cookie"))) {
             cookies[count++] = h->value;
             cookies[count++] = STR("; ");
-        } else if (!is_of_one_hop(h->name, connection) && !is_forged(x, h->name)) {
+        } else if (!is_hop_by_hop(h->name, connection) && !is_forged(x, h->name)) {
             add(&x->headers, arena_str(&x->arena, h->name), arena_str(&x->arena, h->value));
         }
     }
@@ -300,7 +300,7 @@ void forward_request(struct exchange *x, const struct http_head *head)
     modify(&x->arena, f, r->request_headers);
     /* A name may lead back here. The limit of headers ends such a circle. */
     if (str_find_byte(x->backend->service, ':') >= 0 ||
-        str_find_byte(r->inquiry_backend.service, ':') >= 0)
+        str_find_byte(r->external_auth_backend.service, ':') >= 0)
         add(f, STR("via"), STR("1.1 keelson"));
 }
 
@@ -333,7 +333,7 @@ static void pass_on(struct exchange *x, struct fields *f, const struct http_head
     const struct json *cookie = x->route->cookie;
     struct str connection = http_header_get(head, "connection");
     for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++)
-        if (!is_of_one_hop(h->name, connection) && !str_eq(h->name, STR("date")) &&
+        if (!is_hop_by_hop(h->name, connection) && !str_eq(h->name, STR("date")) &&
             !(x->route->cors && str_starts(h->name, STR("access-control-allow-"))))
             add(f, h->name, h->value);
     if (head->upgrade) {
@@ -346,7 +346,7 @@ static void pass_on(struct exchange *x, struct fields *f, const struct http_head
                  json_path_str(cookie, "attributes"), x->secure ? STR("; Secure") : STR("")));
 }
 
-struct fields forward_answer(struct exchange *x, const struct http_head *head)
+struct fields forward_response(struct exchange *x, const struct http_head *head)
 {
     const struct json *modifier = x->route ? x->route->response_headers : NULL;
     struct fields f =

@@ -1,5 +1,5 @@
-/* The role's life. See ingress.h. It serves what it was last told while `node` or the API is away.
- */
+/* Startup, configuration updates and shutdown of the proxy. See ingress.h. It keeps serving its
+ * last configuration while `node` or the API is unavailable. */
 #include <unistd.h>
 
 #include "base/log.h"
@@ -116,10 +116,10 @@ void ingress_init(struct ingress *g, struct role_env *env)
     list_init(&g->listeners);
     list_init(&g->tunnels);
     loop_task_init(&g->settle, listeners_settle, g);
-    loop_task_init(&g->weigh, burden_weigh, g);
+    loop_task_init(&g->check_buffers, buffer_limit_enforce, g);
     loop_timer_init(&g->rebind, listeners_settle, g);
     loop_timer_init(&g->stop, stop_now, g->loop);
-    figures_init(g);
+    telemetry_init(g);
 }
 
 void ingress_done(struct ingress *g)
@@ -127,14 +127,14 @@ void ingress_done(struct ingress *g)
     unlinked(g, 0);
     listeners_done(g);
     tunnels_done(g);
-    figures_done(g);
+    telemetry_done(g);
     endpoints_done(g);
     route_table_done(&g->table);
-    tls_context_release(g->stand_in);
+    tls_context_release(g->default_tls);
     tls_context_release(g->backend_tls[0]);
     tls_context_release(g->backend_tls[1]);
     loop_task_cancel(&g->settle);
-    loop_task_cancel(&g->weigh);
+    loop_task_cancel(&g->check_buffers);
     loop_timer_cancel(g->loop, &g->rebind);
     loop_timer_cancel(g->loop, &g->stop);
 }

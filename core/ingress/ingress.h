@@ -1,20 +1,20 @@
 /*
- * The role `ingress`: HTTP and TLS from outside to the pods of Services. It has no credentials for
- * the API. The role `node` feeds it route sets and endpoints, and the supervisor binds its ports.
+ * The ingress proxy (role `ingress`): forwards external HTTP and TLS traffic to the pods of
+ * Services. It has no API credentials. The `node` role sends it route sets and endpoints, and the
+ * supervisor binds its ports.
  *
- * A map of the folder
- *   feed.c                      in `node`: demands the role and feeds it
- *   ingress.c                   the role's life, and the other end of the feed
- *   route_set.c, route_table.c  routes; target.c: hosts and paths; endpoints.c: where they lead
- *   names.c                     backends that are known by a DNS name
- *   listener.c                  ports; burden.c: what their clients may hold
- *   greeting.c, preamble.c      connections until their protocol is known
- *   exchange.c                  one request from its head to its answer's end
- *   guard.c, forward.c          who may pass; what is changed on the way
- *   inquiry.c, cors.c           another server says who may pass; other origins
- *   upstream1.c, upstream2.c    to backends, in HTTP/1.1 and HTTP/2
- *   tunnel.c                    WebSocket, and TLS that is passed through
- *   figures.c                   access log and metrics
+ *   feed.c                      runs in `node`: starts the proxy and sends its configuration
+ *   ingress.c                   startup, shutdown, and the receiving end of the feed
+ *   route_set.c, route_table.c  routes; target.c: host and path normalization
+ *   endpoints.c                 load balancing; external_name.c: backends with DNS names
+ *   listener.c                  ports; buffer_limit.c: memory limit for clients
+ *   protocol_detection.c        new connections; preread.c: PROXY protocol and SNI
+ *   exchange.c                  one request and its response
+ *   access_control.c            CIDR rules, basic auth; external_auth.c: auth subrequests
+ *   forward.c, cors.c           header and URL rewriting; CORS
+ *   upstream_http1.c, _http2.c  connections to backends
+ *   tunnel.c                    WebSocket and TLS passthrough
+ *   telemetry.c                 access log and metrics
  */
 #ifndef INGRESS_INGRESS_H
 #define INGRESS_INGRESS_H

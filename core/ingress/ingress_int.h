@@ -1,4 +1,4 @@
-/* What the files of the role share. */
+/* Internal interfaces of the ingress proxy. */
 #ifndef INGRESS_INGRESS_INT_H
 #define INGRESS_INGRESS_INT_H
 
@@ -32,20 +32,21 @@ struct ingress {
     struct role_env *env;
     struct loop *loop;
     struct role_link *link;
-    struct buf text; /* of the feed's message that is under way */
+    struct buf text; /* of the feed's message that is in progress */
     bool complete, stopping;
     bool asking; /* the supervisor, for a port */
     struct route_table table;
     struct map services, endpoints, names;
     struct list listeners, tunnels;
     struct loop_task settle; /* ports follow the sets */
-    struct loop_task weigh;
-    size_t unweighed_bytes;
+    struct loop_task check_buffers;
+    size_t unchecked_bytes;
     struct loop_timer rebind, stop;
-    struct tls_context *stand_in, *backend_tls[2]; /* the latter by http2; all made when needed */
+    struct tls_context *default_tls,
+        *backend_tls[2]; /* the latter by http2; all made when needed */
     size_t exchanges, tunnel_count;
-    int64_t hashing_until_ms; /* guard.c's budget */
-    struct tally unrouted;
+    int64_t hashing_until_ms; /* access_control.c's budget */
+    struct route_metrics unrouted;
     struct access_log {
         int dir_fd, fd;
         bool failing;
@@ -66,21 +67,21 @@ struct listener {
     struct ingress *ingress;
     uint16_t port;
     char port_text[8];
-    struct door { /* one for each family */
+    struct listen_socket { /* one for each family */
         struct listener *listener;
         struct loop_fd fd;
         bool asked;
-    } doors[2];
+    } listen_sockets[2];
     struct layer { /* by ROUTE_HTTP and ROUTE_HTTPS */
         struct listener *listener;
         struct http_server *server;
         bool tls;
     } layers[2];
-    struct list greetings;
-    size_t greeting_count;
+    struct list detections;
+    size_t detection_count;
     struct loop_timer rest;
     const struct route_set *owner; /* while ports settle: the oldest that names it, and how */
-    const struct json *wish;
+    const struct json *port_config;
     struct arena settings;
     const char *owner_name, *owner_order;
     struct ranges proxy_from, trusted, metrics_from;
@@ -95,18 +96,19 @@ void listeners_shut(struct ingress *g);                 /* nobody new is accepte
 void listeners_done(struct ingress *g);
 size_t listener_connections(const struct listener *l);
 
-/* ---- burden.c ---- */
-void burden_add(struct ingress *g, size_t bytes); /* were taken in, and may lie in a buffer now */
-void burden_weigh(void *ingress);
+/* ---- buffer_limit.c ---- */
+void buffer_limit_account(struct ingress *g,
+                          size_t bytes); /* were taken in, and may lie in a buffer now */
+void buffer_limit_enforce(void *ingress);
 
-/* ---- names.c; a name is HOST:PORT ---- */
-int name_follow(struct ingress *g, struct str name) MUST_CHECK;
-void name_forget(struct ingress *g, struct str name);
+/* ---- external_name.c; a name is HOST:PORT ---- */
+int external_name_follow(struct ingress *g, struct str name) MUST_CHECK;
+void external_name_forget(struct ingress *g, struct str name);
 
-/* ---- greeting.c ---- */
+/* ---- protocol_detection.c ---- */
 /* Takes fd over. */
-void greeting_start(struct listener *l, int fd, const struct net_addr *peer);
-void greetings_done(struct listener *l);
+void detection_start(struct listener *l, int fd, const struct net_addr *peer);
+void detections_done(struct listener *l);
 
 /* ---- endpoints.c ---- */
 struct endpoint {
@@ -114,7 +116,7 @@ struct endpoint {
     struct ingress *ingress;
     struct net_addr addr;
     char text[NET_ADDR_TEXT], id[ENDPOINT_ID]; /* id: for cookies, the same on every node */
-    int64_t shunned_until_ms;
+    int64_t failed_until_ms;
     struct list idle[2], sessions[2]; /* of HTTP/1.1 and of HTTP/2, by tls */
     size_t idle_count;
     const char *host; /* by which it was found, or "" */
@@ -127,12 +129,12 @@ int endpoints_found(struct ingress *g, struct str name, struct str text) MUST_CH
 void endpoints_done(struct ingress *g);
 void endpoints_mark(struct ingress *g);
 void endpoints_sweep(struct ingress *g); /* drops the Services that were not put since the mark */
-/* The one with that id; else the next in turn, if possible neither `failed` nor shunned. With a
- * reference for the caller. NULL: there is none. */
+/* The endpoint with that id; else the next in round-robin order, avoiding `failed` and recently
+ * failed ones if possible. Returns a new reference, or NULL if there is none. */
 struct endpoint *endpoint_pick(struct ingress *g, const struct backend *b, struct str id,
                                const struct endpoint *failed);
-void endpoint_shun(struct endpoint *e);  /* it took no connection */
-void endpoint_unref(struct endpoint *e); /* accepts NULL */
+void endpoint_mark_failed(struct endpoint *e); /* a connection attempt failed */
+void endpoint_unref(struct endpoint *e);       /* accepts NULL */
 int endpoint_connect(struct endpoint *e, const struct backend *b, int64_t limit_ms,
                      const struct conn_handlers *handlers, void *ctx,
                      struct conn **ret_conn) MUST_CHECK;
@@ -147,8 +149,9 @@ struct exchange {
     struct ingress *ingress;
     const struct listener *listener;
     enum route_layer layer;
-    struct http_request *request;     /* NULL in an inquiry */
-    struct exchange *inquiry, *asker; /* each other's, while that lasts */
+    struct http_request *request; /* NULL in an external auth request */
+    struct exchange *external_auth,
+        *parent; /* point at each other while the auth subrequest runs */
     struct arena arena;
     struct route *route; /* NULL: none matches */
     const struct backend *backend;
@@ -169,7 +172,7 @@ struct exchange {
     struct buf kept; /* its body from the start, unless `spent` */
     bool spent;
 
-    /* the attempt under way */
+    /* the attempt in progress */
     struct endpoint *endpoint;
     const struct upstream *upstream; /* NULL: none */
     void *call;                      /* the upstream's own, as is `opening` */
@@ -179,11 +182,11 @@ struct exchange {
     int64_t attempt_began_ms;
     struct loop_timer timer;
 
-    /* the answer */
+    /* the response */
     int status;
     struct fields own_headers;
     struct str own_body; /* of one that is made here */
-    bool answering, held;
+    bool responding, held;
     int64_t sent_bytes;
 };
 
@@ -198,9 +201,9 @@ struct upstream {
     void (*pause)(struct exchange *x, bool paused);
     void (*drop)(struct exchange *x); /* nothing more is told */
 };
-extern const struct upstream upstream1, upstream2;
-void upstream1_close_idle(struct endpoint *e);
-void upstream2_close_idle(struct endpoint *e);
+extern const struct upstream upstream_http1, upstream_http2;
+void upstream_http1_close_idle(struct endpoint *e);
+void upstream_http2_close_idle(struct endpoint *e);
 
 void exchange_sent(struct exchange *x); /* the head is on its way: the body may follow */
 void exchange_drained(void *exchange);
@@ -211,44 +214,44 @@ void exchange_body(void *exchange, struct str bytes);
 void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend);
 void exchange_ended(struct exchange *x, int rc);
 
-/* ---- guard.c ---- */
+/* ---- access_control.c ---- */
 /* Sets client, trusted, secure and offloaded. */
-void guard_identify(struct exchange *x, const struct http_head *head);
+void access_identify_client(struct exchange *x, const struct http_head *head);
 /* 0, or the status with which it is refused. */
-int guard_address(const struct route *r, const struct net_addr *client);
-int guard_reading(struct exchange *x, struct route_query *q); /* q: what found its route */
-int guard_password(struct exchange *x, const struct http_head *head);
+int access_check_address(const struct route *r, const struct net_addr *client);
+int access_check_path(struct exchange *x, struct route_query *q); /* q: what found its route */
+int access_check_password(struct exchange *x, const struct http_head *head);
 
 /* ---- forward.c; the arena tells when memory ran out ---- */
-/* 0, or the status of a redirect or of the route's own answer. */
+/* 0, or the status of a redirect or of the route's own response. */
 int forward_to_https(struct exchange *x);
-int forward_elsewhere(struct exchange *x);
+int forward_redirect(struct exchange *x);
 void forward_request(struct exchange *x, const struct http_head *head);
 /* One more header for the client, or the backend. The value is copied; without one nothing is
  * added. */
-void forward_also(struct exchange *x, struct str name, struct str value);
+void forward_to_client(struct exchange *x, struct str name, struct str value);
 void forward_to_backend(struct exchange *x, struct str name, struct str value);
 struct str forward_expand(struct exchange *x, struct str text); /* its ROUTE_VARIABLES */
 void fields_remove(struct fields *f, struct str name);
-/* The headers for the client. head NULL: of an answer that is made here. */
-struct fields forward_answer(struct exchange *x, const struct http_head *head);
+/* The headers for the client. head NULL: of a response that is made here. */
+struct fields forward_response(struct exchange *x, const struct http_head *head);
 
-/* ---- cors.c, inquiry.c ---- */
+/* ---- cors.c, external_auth.c ---- */
 int cors_decide(struct exchange *x, const struct http_head *head); /* 0, or a preflight's status */
-/* Makes its request of the asker's, whose head that is. False: nobody can be asked. */
-bool inquiry_prepare(struct exchange *q, const struct http_head *head);
-int inquiry_verdict(struct exchange *x,
-                    const struct http_head *head); /* 0: x may pass; else a status */
+/* Builds the subrequest q from the head of its parent. False: there is no auth backend. */
+bool external_auth_prepare(struct exchange *q, const struct http_head *head);
+int external_auth_verdict(struct exchange *x,
+                          const struct http_head *head); /* 0: x may pass; else a status */
 
 /* ---- tunnel.c; both take the connections over ---- */
 void tunnel_join(struct ingress *g, struct route *r, struct conn *client, struct conn *backend);
 void tunnel_dial(struct ingress *g, struct route *r, struct conn *client);
 void tunnels_done(struct ingress *g);
 
-/* ---- figures.c ---- */
-void figures_init(struct ingress *g);
-void figures_done(struct ingress *g);
-void figures_record(const struct exchange *x);
-void figures_serve(const struct listener *l, struct http_request *r, struct str target);
+/* ---- telemetry.c ---- */
+void telemetry_init(struct ingress *g);
+void telemetry_done(struct ingress *g);
+void telemetry_record(const struct exchange *x);
+void telemetry_serve(const struct listener *l, struct http_request *r, struct str target);
 
 #endif

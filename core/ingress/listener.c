@@ -1,4 +1,5 @@
-/* Ports: one is bound while a set names it. Where another program has it, it is asked for again. */
+/* Listening ports. A port is bound while a route set names it; if another program holds it, the
+ * bind is retried. */
 #include <stdio.h>
 
 #include "ingress/ingress_int.h"
@@ -7,20 +8,20 @@ enum { REBIND_MS = 3000, REST_MS = 100, ACCEPTS_A_TURN = 16, PORT_CONNECTIONS = 
 
 size_t listener_connections(const struct listener *l)
 {
-    return l->greeting_count + http_server_connections(l->layers[0].server) +
+    return l->detection_count + http_server_connections(l->layers[0].server) +
            http_server_connections(l->layers[1].server);
 }
 
-static void rested(void *ctx)
+static void resume_accepting(void *ctx)
 {
     struct listener *l = ctx;
     for (int i = 0; i < 2; i++)
-        loop_fd_set(l->ingress->loop, &l->doors[i].fd, POLL_IN);
+        loop_fd_set(l->ingress->loop, &l->listen_sockets[i].fd, POLL_IN);
 }
 
 static void accept_some(void *ctx, unsigned events)
 {
-    struct door *d = ctx;
+    struct listen_socket *d = ctx;
     struct listener *l = d->listener;
     const struct net *net = &l->ingress->env->net;
     struct net_addr peer;
@@ -31,7 +32,7 @@ static void accept_some(void *ctx, unsigned events)
                  ? net->ops->accept(net->ctx, d->fd.fd, &fd, &peer)
                  : -E_LIMIT;
         if (rc == 0)
-            greeting_start(l, fd, &peer);
+            detection_start(l, fd, &peer);
     }
     if (rc < 0 && rc != -E_AGAIN) {
         loop_fd_set(l->ingress->loop, &d->fd, 0);
@@ -43,8 +44,8 @@ static void shut(struct listener *l)
 {
     const struct net *net = &l->ingress->env->net;
     for (int i = 0; i < 2; i++) {
-        int fd = l->doors[i].fd.fd;
-        loop_fd_remove(l->ingress->loop, &l->doors[i].fd);
+        int fd = l->listen_sockets[i].fd.fd;
+        loop_fd_remove(l->ingress->loop, &l->listen_sockets[i].fd);
         if (fd >= 0)
             net->ops->close(net->ctx, fd);
     }
@@ -53,7 +54,7 @@ static void shut(struct listener *l)
 static void listener_free(struct listener *l)
 {
     shut(l);
-    greetings_done(l);
+    detections_done(l);
     for (int i = 0; i < 2; i++)
         http_server_free(l->layers[i].server);
     loop_timer_cancel(l->ingress->loop, &l->rest);
@@ -77,12 +78,12 @@ static struct listener *listener_new(struct ingress *g, uint16_t port)
     l->port = port;
     snprintf(l->port_text, sizeof l->port_text, "%u", port);
     list_push_back(&g->listeners, &l->link);
-    list_init(&l->greetings);
+    list_init(&l->detections);
     arena_init(&l->settings, LIMIT_RECONCILE_ARENA);
-    loop_timer_init(&l->rest, rested, l);
+    loop_timer_init(&l->rest, resume_accepting, l);
     for (int i = 0; i < 2; i++) {
-        l->doors[i].listener = l->layers[i].listener = l;
-        loop_fd_init(&l->doors[i].fd, accept_some, &l->doors[i]);
+        l->listen_sockets[i].listener = l->layers[i].listener = l;
+        loop_fd_init(&l->listen_sockets[i].fd, accept_some, &l->listen_sockets[i]);
         l->layers[i].tls = i == ROUTE_HTTPS;
         o.ctx = &l->layers[i];
         failed |= http_server_new(&o, &l->layers[i].server) < 0;
@@ -102,16 +103,16 @@ static struct listener *listener_find(struct ingress *g, uint16_t port)
 
 /* One question at a time, which the control socket always has room for. IPv6 follows IPv4, so that
  * no port is shared with another program, and is asked for once: the machine may have none. */
-static void ask_next(struct ingress *g)
+static void bind_next(struct ingress *g)
 {
     for (struct list *at = g->listeners.next; at != &g->listeners && !g->asking; at = at->next) {
         struct listener *l = LIST_OF(at, struct listener, link);
-        const bool six = l->doors[0].fd.fd >= 0;
+        const bool six = l->listen_sockets[0].fd.fd >= 0;
         unsigned char buffer[128];
         struct imsg_out m;
-        if (l->doors[six].asked)
+        if (l->listen_sockets[six].asked)
             continue;
-        l->doors[six].asked = g->asking = true;
+        l->listen_sockets[six].asked = g->asking = true;
         imsg_begin(&m, buffer, sizeof buffer, MSG_LISTEN, 0);
         start_msg_put_addr(&m, TAG_LISTEN,
                            &(struct net_addr){.family = six ? 6 : 4, .port = l->port});
@@ -119,7 +120,7 @@ static void ask_next(struct ingress *g)
     }
 }
 
-static void complain(struct listener *l, const struct imsg_in *m)
+static void report_bind_error(struct listener *l, const struct imsg_in *m)
 {
     struct ingress *g = l->ingress;
     const struct route_set *s = map_get(&g->table.sets, str_of(l->owner_name));
@@ -143,16 +144,16 @@ void listeners_bound(void *ingress, struct imsg_in *m)
         !start_msg_get_addr(bytes, &at))
         return;
     struct listener *l = listener_find(g, at.port);
-    struct loop_fd *door = l ? &l->doors[at.family == 6].fd : NULL;
-    if (door && door->fd < 0) {
+    struct loop_fd *listen_socket = l ? &l->listen_sockets[at.family == 6].fd : NULL;
+    if (listen_socket && listen_socket->fd < 0) {
         int fd = imsg_take_fd(m);
-        if (fd >= 0 && loop_fd_add(g->loop, door, fd, POLL_IN) < 0)
+        if (fd >= 0 && loop_fd_add(g->loop, listen_socket, fd, POLL_IN) < 0)
             g->env->net.ops->close(g->env->net.ctx, fd);
-        if (door->fd < 0 && at.family == 4)
-            complain(l, m);
+        if (listen_socket->fd < 0 && at.family == 4)
+            report_bind_error(l, m);
     }
     g->asking = false;
-    ask_next(g);
+    bind_next(g);
 }
 
 static void claim_ports(struct ingress *g, const struct route_set *s)
@@ -164,7 +165,7 @@ static void claim_ports(struct ingress *g, const struct route_set *s)
             loop_timer_set(g->loop, &g->rebind, REBIND_MS);
         } else if (!l->owner || strcmp(s->order, l->owner->order) < 0) {
             l->owner = s;
-            l->wish = j;
+            l->port_config = j;
         }
     }
 }
@@ -185,13 +186,14 @@ static bool configure(struct listener *l)
     l->owner_name = arena_strdup(&l->settings, l->owner->name);
     l->owner_order = arena_strdup(&l->settings, l->owner->order);
     l->owner = NULL;
-    l->metrics = json_path_bool(l->wish, "metrics", false);
-    l->log = json_path_bool(l->wish, "log", false);
-    l->doors[0].asked = false;
+    l->metrics = json_path_bool(l->port_config, "metrics", false);
+    l->log = json_path_bool(l->port_config, "log", false);
+    l->listen_sockets[0].asked = false;
     return !l->settings.failed &&
-           ranges_read(&l->settings, json_get(l->wish, "metricsFrom"), &l->metrics_from) == 0 &&
-           ranges_read(&l->settings, json_get(l->wish, "proxyFrom"), &l->proxy_from) == 0 &&
-           ranges_read(&l->settings, json_get(l->wish, "trusted"), &l->trusted) == 0;
+           ranges_read(&l->settings, json_get(l->port_config, "metricsFrom"), &l->metrics_from) ==
+               0 &&
+           ranges_read(&l->settings, json_get(l->port_config, "proxyFrom"), &l->proxy_from) == 0 &&
+           ranges_read(&l->settings, json_get(l->port_config, "trusted"), &l->trusted) == 0;
 }
 
 void listeners_settle(void *ingress)
@@ -209,7 +211,7 @@ void listeners_settle(void *ingress)
         if (!l->owner || !configure(l))
             listener_free(l);
     }
-    ask_next(g);
+    bind_next(g);
 }
 
 void listeners_shut(struct ingress *g)

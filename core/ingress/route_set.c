@@ -1,4 +1,4 @@
-/* A route set from its text. See routes.h. */
+/* Parses a route set from JSON. See routes.h. */
 #include "ingress/routes.h"
 #include "ingress/target.h"
 
@@ -108,8 +108,8 @@ static int read_route(struct route_set *s, const struct json *j, struct route *r
         .response_headers = json_get(j, "responseHeaderModifier"),
         .cookie = json_get(j, "cookie"),
         .cors = json_get(j, "cors"),
-        .inquiry = json_get(j, "inquiry"),
-        .inquiry_backend = read_backend(json_get(j, "inquiry")),
+        .external_auth = json_get(j, "inquiry"),
+        .external_auth_backend = read_backend(json_get(j, "inquiry")),
         .secure_port = amount(j, "securePort", 0),
         .body_bytes = json_path_i64(j, "bodyBytes", 0),
         .tries = amount(j, "tries", TRIES),

@@ -1,6 +1,6 @@
-/* The table of routes. See routes.h. A site is a layer, a port and a host; a wildcard stands there
- * without its star. */
-#include "ingress/preamble.h"
+/* The routing table. See routes.h. A site is a layer, a port and a host; a wildcard host is stored
+ * without its asterisk. */
+#include "ingress/preread.h"
 #include "ingress/routes.h"
 #include "wire/url.h"
 
@@ -90,7 +90,7 @@ int route_table_put(struct route_table *t, struct route_set *s)
 {
     const struct route_set *former = map_get(&t->sets, str_of(s->name));
     if (former)
-        s->tally = former->tally;
+        s->route_metrics = former->route_metrics;
     route_table_remove(t, str_of(s->name));
     int rc = map_set(&t->sets, str_of(s->name), s, NULL);
     if (rc < 0)
@@ -154,7 +154,7 @@ static bool matches(struct route_query *q, const struct route *r)
     return true;
 }
 
-static bool is_stranger(const struct route_set *holder, const struct route_set *s)
+static bool is_foreign_namespace(const struct route_set *holder, const struct route_set *s)
 {
     return holder && (holder->exclusive || s->exclusive) &&
            !str_eq(holder->namespace, s->namespace);
@@ -171,7 +171,7 @@ struct route *route_table_find(const struct route_table *t, struct route_query *
         const struct route_set *here = NULL;
         for (size_t i = 0; s && i < s->count; i++) {
             struct route *r = s->routes[i];
-            if ((cut > 1 && host.n && !r->any_depth) || is_stranger(holder, r->set))
+            if ((cut > 1 && host.n && !r->any_depth) || is_foreign_namespace(holder, r->set))
                 continue;
             here = r->set;
             if (r->path_type == ROUTE_DEFAULT)

@@ -1,7 +1,5 @@
-/*
- * Route sets (client/route_set.h) made ready for use, and the table of them all. A change costs
- * that set and the sites that it has a part in. A request holds the set that it began with.
- */
+/* Parsed route sets (client/route_set.h) and the routing table built from them. An update touches
+ * only that set and its sites. A request keeps a reference to the set that it started with. */
 #ifndef INGRESS_ROUTES_H
 #define INGRESS_ROUTES_H
 
@@ -42,16 +40,16 @@ struct route {
     struct condition *headers, *query;
     uint64_t rank; /* the higher goes first */
     bool any_depth, always_secure;
-    struct backend *backends, inquiry_backend;
+    struct backend *backends, external_auth_backend;
     size_t backend_count;
     struct ranges allow, deny;
     const struct json *users, *answer, *redirect, *rewrite, *request_headers, *response_headers,
-        *cookie, *cors, *inquiry;
+        *cookie, *cors, *external_auth;
     int64_t secure_port, body_bytes, tries, connect_ms, send_ms, read_ms, attempt_ms, total_ms;
     struct tls_context *tls; /* made for the first client */
 };
 
-struct tally {
+struct route_metrics {
     uint64_t requests[STATUS_CLASSES], buckets[TALLY_BUCKETS], ms, received_bytes, sent_bytes,
         retries;
 };
@@ -65,9 +63,9 @@ struct route_set {
     bool exclusive;
     struct route *routes;
     size_t route_count;
-    struct tally tally;
+    struct route_metrics route_metrics;
     struct map verified; /* digests of credentials that were right */
-    bool stale;          /* not told again since the feed began anew */
+    bool stale;          /* not told again since the feed began again */
 };
 
 /* -E_SYNTAX, -E_LIMIT, -E_NOMEM. */

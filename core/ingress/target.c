@@ -3,8 +3,8 @@
 
 #include <ctype.h>
 
-#include "codec/url/percent.h"
-#include "ingress/preamble.h"
+#include "codec/percent.h"
+#include "ingress/preread.h"
 
 struct str target_lower(struct arena *a, struct str text)
 {

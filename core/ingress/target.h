@@ -1,5 +1,5 @@
-/* Hosts and paths in the one spelling by which they are routed, so that no other spelling leads
- * around a route's guards. */
+/* Normalizes hosts and paths before routing, so that no alternative encoding bypasses a route's
+ * access control. */
 #ifndef INGRESS_TARGET_H
 #define INGRESS_TARGET_H
 

@@ -1,5 +1,5 @@
-/* Two connections whose bytes are passed on unread. When one ends, the other gets what is left and
- * is closed. No change of routes touches them. */
+/* Relays raw bytes between two connections, for WebSocket and TLS passthrough. When one closes, the
+ * other is flushed and closed. Route changes do not affect open tunnels. */
 #include "ingress/ingress_int.h"
 
 struct side {
@@ -84,7 +84,7 @@ static void dial(struct tunnel *t)
     while (t->to && t->attempts++ < t->route->tries) {
         struct endpoint *failed = t->dialling;
         if (failed)
-            endpoint_shun(failed);
+            endpoint_mark_failed(failed);
         t->dialling = endpoint_pick(t->ingress, t->to, STR(""), failed);
         endpoint_unref(failed);
         if (t->dialling && endpoint_connect(t->dialling, &(struct backend){0}, t->route->connect_ms,

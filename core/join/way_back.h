@@ -1,6 +1,6 @@
 /*
- * A worker's side of front/ways.h: a trunk to each API server, whose streams lead to this machine's
- * kubelet and nowhere else. One that breaks is made again.
+ * A worker's side of front/reverse_tunnels.h: a trunk to each API server, whose streams lead to
+ * this machine's kubelet and nowhere else. One that breaks is made again.
  */
 #ifndef JOIN_WAY_BACK_H
 #define JOIN_WAY_BACK_H

@@ -18,7 +18,7 @@ struct route {
     unsigned users;
 };
 
-static void say(struct route_feed *f, enum route_feed_type type, struct str prefix)
+static void send_route(struct route_feed *f, enum route_feed_type type, struct str prefix)
 {
     unsigned char buffer[128];
     struct imsg_out m;
@@ -28,15 +28,15 @@ static void say(struct route_feed *f, enum route_feed_type type, struct str pref
         log_debug("bgp is away"); /* and is told everything when it is back */
 }
 
-static void say_all(struct route_feed *f)
+static void send_all(struct route_feed *f)
 {
     struct map_iter it;
     struct str prefix;
     void *route;
     map_iter_init(&f->routes, &it);
     while (map_iter_next(&f->routes, &it, &prefix, &route))
-        say(f, ((struct route *)route)->type, prefix);
-    say(f, ROUTE_FEED_COMPLETE, STR(""));
+        send_route(f, ((struct route *)route)->type, prefix);
+    send_route(f, ROUTE_FEED_COMPLETE, STR(""));
 }
 
 int route_feed_add(struct route_feed *f, enum route_feed_type type, struct str prefix)
@@ -50,7 +50,7 @@ int route_feed_add(struct route_feed *f, enum route_feed_type type, struct str p
             return -E_NOMEM;
         }
         r->type = type;
-        say(f, type, prefix);
+        send_route(f, type, prefix);
     }
     r->users++;
     return 0;
@@ -61,7 +61,7 @@ void route_feed_remove(struct route_feed *f, struct str prefix)
     struct route *r = f ? map_get(&f->routes, prefix) : NULL;
     if (!r || --r->users)
         return;
-    say(f, ROUTE_FEED_GONE, prefix);
+    send_route(f, ROUTE_FEED_GONE, prefix);
     mem_free(map_remove(&f->routes, prefix));
 }
 
@@ -70,7 +70,7 @@ void route_feed_complete(struct route_feed *f)
     if (!f || f->complete)
         return;
     f->complete = true;
-    say_all(f);
+    send_all(f);
 }
 
 static void unheard(void *ctx, struct imsg_in *m)
@@ -99,7 +99,7 @@ int route_feed_attach(struct route_feed *f, int fd)
         return -E_NOT_FOUND;
     route_feed_detach(f);
     const int rc = role_link_new(f->loop, fd, &handlers, f, &f->link);
-    say_all(f);
+    send_all(f);
     return rc;
 }
 

@@ -1,7 +1,7 @@
 /*
- * What `node` wants `bgp` to announce. Nothing is sent before the node's rules stand; then, and
- * over each new link, everything and COMPLETE; later the changes. Every function accepts NULL for a
- * node without BGP.
+ * Sends the routes to advertise from `node` to `bgp`. Nothing is sent until the node's proxy rules
+ * are installed; then, and on each new link, all routes and COMPLETE; after that only changes.
+ * Every function accepts NULL for a node without BGP.
  */
 #ifndef LINK_ROUTE_FEED_H
 #define LINK_ROUTE_FEED_H

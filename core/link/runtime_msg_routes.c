@@ -1,5 +1,5 @@
-/* Routes between nodes. Each end is its key followed by its ranges and addresses; the first is this
- * node's, each other one follows its route. See runtime_msg.h. */
+/* Encoding of inter-node routes. Each tunnel endpoint is its key followed by its CIDRs and
+ * addresses; the first is this node's, and each other one follows its route. See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
 enum { GONE = 1, UNLESS_MET = 2 };

@@ -1,4 +1,4 @@
-/* Commands and options as tables; reading them; help; the log. See cli.h. */
+/* Command and option tables, argument parsing, help and logging. See cli.h. */
 #include "oci/cli.h"
 
 #include <fcntl.h>

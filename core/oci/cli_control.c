@@ -1,10 +1,10 @@
-/* The commands that act on a container that runs: kill, pause, resume, update. */
+/* Commands that act on a running container: kill, pause, resume, update. */
 #include <ctype.h>
 #include <signal.h>
 #include <stdlib.h>
 
 #include "oci/cli_int.h"
-#include "port/container/names.h"
+#include "port/container_names.h"
 #include "port/file.h"
 
 int oci_kill(struct oci_call *call, struct err *err)
@@ -91,7 +91,7 @@ static int read_options(struct oci_call *call, struct json *resources, struct er
 }
 
 /* -1: "max", or there is no such file. */
-static int64_t figure(struct oci_call *call, const char *file)
+static int64_t statistic(struct oci_call *call, const char *file)
 {
     int64_t n;
     return str_to_i64(standalone_cgroup_file(&call->container, call->a, file), &n) == 0 ? n : -1;
@@ -112,13 +112,13 @@ int oci_update(struct oci_call *call, struct err *err)
     if (r.rc < 0 || (r.rc = read_options(call, resources, err)) < 0)
         return r.rc;
     int64_t limit = json_path_i64(resources, "memory.limit", 0),
-            used = figure(call, "memory.current");
+            used = statistic(call, "memory.current");
     if (json_path_bool(resources, "memory.checkBeforeUpdate", false) && limit > 0 && limit <= used)
         return err_set(err, E_BUSY, "rejecting memory limit %lld <= usage %lld", (long long)limit,
                        (long long)used);
     if (!limit && json_path_i64(resources, "memory.swap", 0) > 0)
         json_set_path(r.a, resources, "memory.limit",
-                      json_new_i64(r.a, figure(call, "memory.max")));
+                      json_new_i64(r.a, statistic(call, "memory.max")));
     if (json_count(json_get(resources, "devices")))
         oci_warn(call, "update leaves the device rules as they are");
     const struct container_pair *limits =

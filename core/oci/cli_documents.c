@@ -1,10 +1,10 @@
-/* The commands that describe: spec writes a config.json, features (features.md) says what is
- * understood. */
+/* The commands `spec`, which writes a default config.json, and `features` (features.md of the
+ * runtime specification). */
 #include <unistd.h>
 
 #include "keelson_version.h"
 #include "oci/cli_int.h"
-#include "port/container/names.h"
+#include "port/container_names.h"
 #include "port/file.h"
 
 static void put_text(struct arena *a, struct json *root, const char *path, const char *text)

@@ -1,5 +1,4 @@
-/* The command events: the files of the cgroup under the names that runc gives them, one line of
- * JSON a report. */
+/* The command `events`: cgroup statistics under runc's field names, one JSON line per report. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -26,7 +25,7 @@ static int64_t value_in(struct str text, char between, char sign, const char *ke
     return -1;
 }
 
-static int64_t figure(struct sample *s, const char *file, const char *key)
+static int64_t statistic(struct sample *s, const char *file, const char *key)
 {
     return value_in(standalone_cgroup_file(s->c, &s->a, file), '\n', ' ', key);
 }
@@ -37,7 +36,7 @@ static void put(struct sample *s, const char *path, int64_t value)
         json_set_path(&s->a, s->data, path, json_new_i64(&s->a, value));
 }
 
-static void put_figures(struct sample *s)
+static void put_stats(struct sample *s)
 {
     static const struct {
         const char *path, *file, *key;
@@ -62,7 +61,7 @@ static void put_figures(struct sample *s)
         {"hugetlb.1GB.failcnt", "hugetlb.1GB.events", "max", 1},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
-        put(s, rows[i].path, figure(s, rows[i].file, rows[i].key) * rows[i].factor);
+        put(s, rows[i].path, statistic(s, rows[i].file, rows[i].key) * rows[i].factor);
 }
 
 static int64_t sum(int64_t a, int64_t b)
@@ -79,9 +78,9 @@ static void put_memory(struct sample *s)
             json_set_key(&s->a, raw, name, json_new_i64(&s->a, value));
     /* Memory and swap together, as in cgroup v1. */
     put(s, "memory.swap.usage",
-        sum(figure(s, "memory.current", NULL), figure(s, "memory.swap.current", NULL)));
+        sum(statistic(s, "memory.current", NULL), statistic(s, "memory.swap.current", NULL)));
     put(s, "memory.swap.limit",
-        sum(figure(s, "memory.max", NULL), figure(s, "memory.swap.max", NULL)));
+        sum(statistic(s, "memory.max", NULL), statistic(s, "memory.swap.max", NULL)));
 }
 
 static void put_io(struct sample *s)
@@ -109,7 +108,7 @@ static void put_io(struct sample *s)
         }
 }
 
-static int tell(struct sample *s, const char *type, const struct json *data, struct err *err)
+static int notify(struct sample *s, const char *type, const struct json *data, struct err *err)
 {
     struct buf line CLEANUP_BUF;
     buf_init(&line, REPORT_BYTES);
@@ -126,11 +125,11 @@ static int tell(struct sample *s, const char *type, const struct json *data, str
 static int tell_usage(struct sample *s, struct err *err)
 {
     s->data = json_new(&s->a, JSON_OBJECT);
-    put_figures(s);
+    put_stats(s);
     put_memory(s);
     put_io(s);
     json_object_at(&s->a, s->data, "pids");
-    return tell(s, "stats", s->data, err);
+    return notify(s, "stats", s->data, err);
 }
 
 static int64_t now_ms(void)
@@ -142,14 +141,14 @@ static int64_t now_ms(void)
 
 static int follow(struct sample *s, struct standalone *c, int64_t interval_ms, struct err *err)
 {
-    int64_t due = now_ms() + interval_ms, told = figure(s, "memory.events", "oom_kill");
+    int64_t due = now_ms() + interval_ms, told = statistic(s, "memory.events", "oom_kill");
     int rc = 0;
     for (bool runs = true; runs && rc == 0; arena_clear(&s->a)) {
         int64_t left = due - now_ms();
         runs = standalone_watch(c, left > 0 ? (int)left : 0);
-        int64_t kills = figure(s, "memory.events", "oom_kill");
+        int64_t kills = statistic(s, "memory.events", "oom_kill");
         if (kills > told)
-            rc = tell(s, "oom", NULL, err);
+            rc = notify(s, "oom", NULL, err);
         told = kills;
         if (rc == 0 && runs && now_ms() >= due) {
             rc = tell_usage(s, err);

@@ -1,9 +1,10 @@
-/* The parts of the command line. Messages that engines look for are worded as runc's. */
+/* Internal interfaces of the OCI command line. Messages that container engines match on are worded
+ * as runc's. */
 #ifndef OCI_CLI_INT_H
 #define OCI_CLI_INT_H
 
 #include "oci/reader.h"
-#include "port/container/standalone.h"
+#include "port/standalone.h"
 
 enum { OCI_OUTPUT_BYTES = 64 * 1024 * 1024 };
 

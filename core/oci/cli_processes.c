@@ -1,4 +1,4 @@
-/* The commands that make and end processes: create, run, start, exec, delete. */
+/* Commands that start and terminate processes: create, run, start, exec, delete. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -198,7 +198,7 @@ int oci_run(struct oci_call *call, struct err *err)
         return rc;
     rc = standalone_start(&call->container, &s, err);
     if (rc == 0 && p.foreground)
-        call->status = standalone_attend(&call->container, &p);
+        call->status = standalone_foreground(&call->container, &p);
     else if (rc == 0)
         standalone_await_ready(&call->container);
     if ((rc < 0 || (p.foreground && !oci_switch(call, "keep"))) &&
@@ -324,6 +324,6 @@ int oci_exec(struct oci_call *call, struct err *err)
     if (rc == 0 && !s.args[0])
         rc = err_set(err, E_BAD_REQUEST, "a command is missing");
     if (rc == 0 && (rc = standalone_exec(c, &s, &p, err)) == 0 && p.foreground)
-        call->status = standalone_attend(&call->container, &p);
+        call->status = standalone_foreground(&call->container, &p);
     return rc;
 }

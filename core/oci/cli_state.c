@@ -1,4 +1,4 @@
-/* The commands that only look: state, list, ps. */
+/* Read-only commands: state, list, ps. */
 #include <pwd.h>
 
 #include "base/map.h"

@@ -1,7 +1,5 @@
-/*
- * linux.resources, which is worded for cgroup v1, as files of cgroup v2. As in runc, 0 says nothing
- * and -1 lifts a limit. What v2 has no file for is refused.
- */
+/* Converts linux.resources, which is specified for cgroup v1, to cgroup v2 files. As in runc, 0
+ * means unset and -1 removes a limit. Settings without a v2 equivalent are rejected. */
 #include "oci/reader.h"
 
 enum { LIMITS = 1024 };

@@ -1,7 +1,5 @@
-/*
- * Typed reading of OCI's documents. A reader remembers the first thing that was wrong; later reads
- * give what an absent member gives. `where` is the path of the object, for messages.
- */
+/* Typed accessors for OCI JSON documents. A reader records the first error; later reads return the
+ * value of an absent member. `where` is the object's path, for messages. */
 #ifndef OCI_READER_H
 #define OCI_READER_H
 

@@ -1,4 +1,4 @@
-/* `process` of config.json, which is also what an exec is given. */
+/* Parses `process` of config.json, which is also the input of exec. */
 #include "oci/reader.h"
 
 static void read_user(struct oci_reader *r, const struct json *process, struct container_user *user)

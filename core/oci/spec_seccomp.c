@@ -1,4 +1,4 @@
-/* linux.seccomp of config.json, which is also the form of a pod's profile in a file. */
+/* Parses linux.seccomp of config.json, which is also the format of a pod's Localhost profile. */
 #include <errno.h>
 
 #include "oci/reader.h"

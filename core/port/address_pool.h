@@ -1,4 +1,4 @@
-/* What the API, the controller and the nodes share of AddressPools. */
+/* AddressPool parsing, shared by the API server, the controller and the nodes. */
 #ifndef PORT_ADDRESS_POOL_H
 #define PORT_ADDRESS_POOL_H
 

@@ -7,7 +7,7 @@
 #define PORT_CONTAINER_H
 
 #include "base/arena.h"
-#include "port/container/seccomp_profile.h"
+#include "port/seccomp_profile.h"
 
 #define CONTAINER_OCI_VERSION "1.2.1"
 

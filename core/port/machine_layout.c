@@ -1,4 +1,4 @@
-/* Sets of processors and kinds of memory. See machine_layout.h. */
+/* Sets of CPUs and kinds of memory. See machine_layout.h. */
 #include "port/machine_layout.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* How the machine's processors and memory are arranged. Read by kernel-glue/abi, without rights. */
+/* The machine's CPU and NUMA topology. Implemented by kernel-glue/abi; needs no privileges. */
 #ifndef PORT_MACHINE_LAYOUT_H
 #define PORT_MACHINE_LAYOUT_H
 

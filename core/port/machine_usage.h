@@ -1,4 +1,4 @@
-/* What the whole machine uses and has left. Implemented by kernel-glue/abi. */
+/* Node-wide resource usage and availability. Implemented by kernel-glue/abi. */
 #ifndef PORT_MACHINE_USAGE_H
 #define PORT_MACHINE_USAGE_H
 
@@ -7,7 +7,7 @@
 #include "base/err.h"
 
 struct machine_usage {
-    int64_t up_ns, cpu_ns; /* since the kernel's start; of all processors together */
+    int64_t up_ns, cpu_ns; /* since the kernel's start; of all CPUs together */
     int64_t memory_bytes, memory_free_bytes;
     int64_t memory_available_bytes; /* free, or a cache that the kernel can drop */
     int64_t disk_bytes, disk_available_bytes;

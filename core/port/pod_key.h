@@ -1,7 +1,5 @@
-/*
- * Keys that the kubelet makes for pods' certificates, and what the API must know of certificates
- * that others issue and others use. Implemented by drivers/crypto, as crypto.h.
- */
+/* Key generation for pod certificates, and the certificate fields that the API server validates.
+ * Implemented by drivers/crypto, like crypto.h. */
 #ifndef PORT_POD_KEY_H
 #define PORT_POD_KEY_H
 

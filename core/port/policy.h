@@ -1,6 +1,6 @@
 /*
- * The NetworkPolicies of one node's pods as the kernel gets them: addresses and numbers, in one
- * list.
+ * A node's NetworkPolicies, compiled to one flat list of addresses and ports for the kernel's
+ * rules.
  *
  *   table  = policy* (MEMBER | FRESH)*
  *   policy = (INGRESS | EGRESS) POD* rule*

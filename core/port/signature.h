@@ -1,5 +1,5 @@
-/* Signatures that others made over SHA-256: ECDSA in DER, or RSA (PKCS #1 v1.5) of 2048 bits and
- * more. Keys are PEM, "PUBLIC KEY". Implemented by drivers/crypto, as crypto.h. */
+/* Verification of SHA-256 signatures: ECDSA in DER, or RSA (PKCS #1 v1.5) with at least 2048 bits.
+ * Keys are PEM, "PUBLIC KEY". Implemented by drivers/crypto, like crypto.h. */
 #ifndef PORT_SIGNATURE_H
 #define PORT_SIGNATURE_H
 

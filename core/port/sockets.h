@@ -1,4 +1,5 @@
-/* What the kernel's sockets can do beyond net.h. The descriptors are those of net_socket(). */
+/* Socket operations beyond net.h: batched datagrams, TCP MD5 and TTL security. The descriptors are
+ * those of net_socket(). */
 #ifndef PORT_SOCKETS_H
 #define PORT_SOCKETS_H
 

@@ -1,4 +1,4 @@
-/* How packets of pods get from node to node. */
+/* Tunnel types and endpoints for pod traffic between nodes. */
 #ifndef PORT_TUNNEL_H
 #define PORT_TUNNEL_H
 

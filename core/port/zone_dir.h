@@ -1,8 +1,8 @@
-/* The machine's database of time zones, for whoever computes with them (codec/time/zone.h). */
+/* The machine's database of time zones, for whoever computes with them (codec/zone.h). */
 #ifndef PORT_ZONE_DIR_H
 #define PORT_ZONE_DIR_H
 
-#include "codec/time/zone.h"
+#include "codec/zone.h"
 
 extern const struct zone_files zone_dir; /* below /usr/share/zoneinfo */
 

@@ -1,6 +1,7 @@
 /*
- * Where an image's signatures are: under cosign's tag "sha256-HEX.sig", and among its referrers
- * (distribution specification 1.1), which a registry without that API has under "sha256-HEX".
+ * Finds an image's signatures: under cosign's tag "sha256-HEX.sig", and among its referrers
+ * (distribution specification 1.1), which a registry without that API stores under the tag
+ * "sha256-HEX".
  */
 #include <stdio.h>
 

@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
-#include "sched/counts/census.h"
+#include "sched/counts/topology_counts.h"
 
 enum { PORTS_MOST = 256 };
 enum { HARD_WEIGHT = 1 }; /* of affinity that pods there require of a new one: hardPodAffinityWeight */
@@ -260,26 +260,26 @@ static int compile_ports(struct sched_class *c)
 
 /* ---- being found and counted ---- */
 
-void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, shelves_fn *fn, void *ctx)
+void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, selector_index_fn *fn, void *ctx)
 {
     char name[LABELS_VALUE];
-    shelves_each(&s->class_shelves, labels_value(name, ns, STR(""), claim), fn, ctx);
+    selector_index_each(&s->class_index, labels_value(name, ns, STR(""), claim), fn, ctx);
 }
 
 static int shelve(struct sched_state *s, struct sched_class *c)
 {
     char name[LABELS_VALUE];
     const char *ns = c->namespace->name;
-    int rc = shelves_put(&s->class_shelves, "", c, &c->places);
+    int rc = selector_index_add(&s->class_index, "", c, &c->places);
     if (rc == 0)
-        rc = shelves_put(&s->class_shelves, ns, c, &c->places);
+        rc = selector_index_add(&s->class_index, ns, c, &c->places);
     for (const struct json *l = json_first(c->labels); rc == 0 && l; l = l->next)
-        rc = shelves_put(&s->class_shelves, labels_value(name, "", l->key, json_str(l)), c, &c->places);
+        rc = selector_index_add(&s->class_index, labels_value(name, "", l->key, json_str(l)), c, &c->places);
     for (const struct json *v = json_first(json_path(c->tree, "spec.volumes")); rc == 0 && v; v = v->next) {
         struct str claim = json_path_str(v, "persistentVolumeClaim.claimName");
-        rc = shelves_put(&s->class_shelves, labels_value(name, ns, STR(""), claim), c, &c->places);
+        rc = selector_index_add(&s->class_index, labels_value(name, ns, STR(""), claim), c, &c->places);
     }
-    return rc < 0 ? rc : sched_census_enter(s, c);
+    return rc < 0 ? rc : sched_topology_counts_add_class(s, c);
 }
 
 static bool ask_terms(struct sched_state *s, struct sched_class *c, const struct sched_terms *terms)
@@ -290,10 +290,10 @@ static bool ask_terms(struct sched_state *s, struct sched_class *c, const struct
         struct sched_query one = {t, 1, t->topology, .repels = terms == &c->anti_affinity,
                                   .weight = near ? HARD_WEIGHT : t->weight};
         struct sched_query all = {.terms = terms->at, .term_count = terms->count, .topology = t->topology};
-        t->census = sched_census_ask(s, c, t, &one);
-        if (t->census && near && terms->count > 1)
-            t->census = sched_census_ask(s, c, &t->census, &all);
-        if (!t->census)
+        t->topology_counts = sched_topology_counts_get(s, c, t, &one);
+        if (t->topology_counts && near && terms->count > 1)
+            t->topology_counts = sched_topology_counts_get(s, c, &t->topology_counts, &all);
+        if (!t->topology_counts)
             return false;
     }
     return true;
@@ -346,7 +346,7 @@ void sched_state_namespace(struct sched_state *s, const struct json *namespace, 
     n->labels = labels ? json_clone(&n->arena, labels) : NULL;
     n->known = !deleted;
     LIST_EACH(c, &n->classes, link)
-        (void)!sched_census_enter(s, c); /* a census that misses it knows so */
+        (void)!sched_topology_counts_add_class(s, c); /* a census that misses it knows so */
     sched_namespace_settle(s, n);
 }
 
@@ -360,8 +360,8 @@ static void class_free(struct sched_state *s, struct sched_class *c)
 {
     struct sched_namespace *n = c->namespace;
     ASSERT(list_empty(&c->shares));
-    sched_census_leave(s, c);
-    shelves_take(&s->class_shelves, &c->places);
+    sched_topology_counts_remove_class(s, c);
+    selector_index_remove(&s->class_index, &c->places);
     release_terms(s, &c->affinity);
     release_terms(s, &c->anti_affinity);
     release_terms(s, &c->preferred);

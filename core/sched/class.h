@@ -7,7 +7,7 @@
 #define SCHED_CLASS_H
 
 #include "base/list.h"
-#include "client/shelves.h"
+#include "client/selector_index.h"
 #include "sched/resources.h"
 
 struct sched_state;
@@ -27,7 +27,7 @@ struct sched_term {
     struct selector namespace_selector;
     uint32_t topology; /* index of its key, see state.h */
     int64_t weight;    /* of a preferred one; negative: rather not */
-    struct sched_census *census; /* of required affinity: of the pods that meet all such terms */
+    struct sched_topology_counts *topology_counts; /* of required affinity: of the pods that meet all such terms */
 };
 
 struct sched_terms {
@@ -79,7 +79,7 @@ struct sched_class {
     size_t spread_count;
     struct list shares;            /* sched_share.class_link: where its pods are */
     struct list selected_by, asks; /* sched_tie.class_link, see counts/census.h */
-    struct shelved *places;        /* on sched_state.class_shelves */
+    struct selector_index_entry *places;        /* on sched_state.class_index */
 };
 
 /* The class of a pod, with a reference; NULL: out of memory. */
@@ -88,7 +88,7 @@ struct sched_class *sched_class_ref(struct sched_class *c);
 void sched_class_unref(struct sched_state *s, struct sched_class *c);
 
 /* The classes that name a PersistentVolumeClaim. */
-void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, shelves_fn *fn, void *ctx);
+void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, selector_index_fn *fn, void *ctx);
 
 /* Whether a term of a pod in namespace `own` is about pods of `other`. */
 bool sched_term_matches(const struct sched_term *t, const struct sched_namespace *own,

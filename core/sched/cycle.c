@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "sched/sieve.h"
+#include "sched/filter_cache.h"
 
 enum { ALWAYS_NODES = 100, USUALLY_MOST = 250, LEAST_PERCENT = 5 };
 enum { SIEVE_COST = 4 }; /* making a sieve may cost so many times the search that was too long */
@@ -309,14 +309,14 @@ static void add_hopeful(struct sched_cycle *c, struct sched_choice *choice, stru
 static size_t search(struct sched_cycle *c, struct sched_node **fit, size_t *ret_count, struct sched_choice *choice)
 {
     struct sched_state *s = c->state;
-    struct sched_sieve *sieve = choice->sieve;
-    size_t total = sieve ? sched_sieve_count(sieve, SCHED_PASSED) : c->narrowed_by ? c->only_count : s->known_count;
+    struct sched_filter_cache *filter_cache = choice->filter_cache;
+    size_t total = filter_cache ? sched_filter_cache_count(filter_cache, SCHED_PASSED) : c->narrowed_by ? c->only_count : s->known_count;
     size_t wanted = enough(s->known_count, c->percent), count = 0, seen = 0;
     choice->hopeful_count = choice->reasons.count = 0;
     c->reasons = &choice->reasons;
     for (; seen < total && count < wanted; seen++) {
         s->next_node = s->next_node < s->known_count ? s->next_node : 0;
-        struct sched_node *n = sieve            ? sched_sieve_next(sieve, SCHED_PASSED)
+        struct sched_node *n = filter_cache            ? sched_filter_cache_next(filter_cache, SCHED_PASSED)
                                : c->narrowed_by ? c->only[seen]
                                                 : s->known[s->next_node++];
         enum sched_verdict v = judge(c, n);
@@ -335,16 +335,16 @@ static size_t search(struct sched_cycle *c, struct sched_node **fit, size_t *ret
 static size_t find(struct sched_cycle *c, struct sched_node **fit, struct sched_choice *choice)
 {
     size_t count, nodes = c->state->known_count;
-    choice->sieve = c->narrowed_by ? NULL : sched_sieve_find(c);
+    choice->filter_cache = c->narrowed_by ? NULL : sched_filter_cache_find(c);
     bool long_search = search(c, fit, &count, choice) * SIEVE_COST >= nodes && !c->narrowed_by;
-    struct sched_sieve *better = long_search ? sched_sieve_new(c, choice->sieve, count) : NULL;
+    struct sched_filter_cache *better = long_search ? sched_filter_cache_new(c, choice->filter_cache, count) : NULL;
     if (better && !count) {
-        choice->sieve = better;
+        choice->filter_cache = better;
         search(c, fit, &count, choice);
     }
     if (count)
         return count;
-    sched_sieve_refusals(choice->sieve, c, &choice->reasons);
+    sched_filter_cache_refusals(choice->filter_cache, c, &choice->reasons);
     c->refused_by |= c->narrowed_by;
     if (c->narrowed_by)
         name_narrowing(c, nodes - c->only_count, &choice->reasons);

@@ -30,7 +30,7 @@ struct sched_choice {
     struct sched_node *node; /* NULL: none will do */
     struct sched_node **hopeful; /* then: where ending other pods may help; in the arena */
     size_t hopeful_count;
-    struct sched_sieve *sieve; /* has more of them, or NULL; until the next cycle */
+    struct sched_filter_cache *filter_cache; /* has more of them, or NULL; until the next cycle */
     struct sched_node *awaited; /* the nominated node, if it is among them */
     struct sched_reasons reasons;
 };

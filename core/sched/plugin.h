@@ -133,7 +133,7 @@ struct sched_plugin {
     /* Looks at the pod once. SCHED_NEVER refuses it on all nodes, with a reason, until the plugin calls a retry. */
     enum sched_verdict (*pre_filter)(struct sched_part *p);
     enum sched_verdict (*filter)(struct sched_part *p, const struct sched_node *node);
-    /* Lets filter's answers be kept (sieve.h). Writes to key all of the pod that they depend on, and returns a
+    /* Lets filter's answers be kept (filter_cache.h). Writes to key all of the pod that they depend on, and returns a
      * digest of all else that can change them without a sched_state_touch of the node. */
     uint64_t (*basis)(struct sched_part *p, struct buf *key);
 

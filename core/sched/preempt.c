@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
-#include "sched/sieve.h"
+#include "sched/filter_cache.h"
 
 enum { CANDIDATES = 100 };
 
@@ -59,7 +59,7 @@ static bool violates(struct budgets *all, const struct sched_placed *p)
     all->victim = p;
     all->over = false;
     if (all->cache && cache_count(all->cache) && json_count(p->class->labels))
-        labels_suitors(all->cache, p->class->tree, charge, all);
+        labels_candidate_selectors(all->cache, p->class->tree, charge, all);
     return all->over;
 }
 
@@ -238,7 +238,7 @@ void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, con
     struct budgets all = {.arena = c->arena, .cache = budgets};
     struct sched_reasons reasons = {0}, of_one = {0};
     struct candidate best = {0}, one;
-    size_t total = choice->hopeful_count + sched_sieve_count(choice->sieve, SCHED_HOPEFUL), found = 0, looked = 0;
+    size_t total = choice->hopeful_count + sched_filter_cache_count(choice->filter_cache, SCHED_PREEMPTIBLE), found = 0, looked = 0;
     *ret_preemption = (struct sched_preemption){.undecided = true};
     if (!c->pod.class->preempts) {
         buf_puts(why, "not eligible due to preemptionPolicy=Never.");
@@ -252,13 +252,13 @@ void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, con
     c->reasons = &of_one;
     /* Enough candidates end the search, unless each of them breaks a budget. */
     for (size_t i = 0; i < total && (found < CANDIDATES || best.violations); i++) {
-        struct sched_node *node = i < choice->hopeful_count ? choice->hopeful[i] : sched_sieve_next(choice->sieve, SCHED_HOPEFUL);
+        struct sched_node *node = i < choice->hopeful_count ? choice->hopeful[i] : sched_filter_cache_next(choice->filter_cache, SCHED_PREEMPTIBLE);
         of_one.count = 0;
         c->last_refusal = SCHED_PLUGINS;
         enum sched_verdict v = try_node(c, &all, node, &one);
         if (v == SCHED_SKIP)
             sched_reason(&c->parts[0], "No preemption victims found for incoming pod");
-        if (v != SCHED_YES && !c->arena->failed && sched_sieve_give_up(choice->sieve, node, c->last_refusal, &of_one))
+        if (v != SCHED_YES && !c->arena->failed && sched_filter_cache_give_up(choice->filter_cache, node, c->last_refusal, &of_one))
             continue;
         looked++;
         if (v != SCHED_YES || !advised(c, &one))
@@ -271,5 +271,5 @@ void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, con
     if (found)
         *ret_preemption = (struct sched_preemption){best.node, best.victims, best.count, false};
     else
-        explain(c, &reasons, looked + sched_sieve_given_up(choice->sieve, &reasons), why);
+        explain(c, &reasons, looked + sched_filter_cache_given_up(choice->filter_cache, &reasons), why);
 }

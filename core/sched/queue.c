@@ -1,7 +1,7 @@
 /* The scheduling queue. See queue.h. */
 #include "sched/queue.h"
 
-#include "sched/counts/tally.h"
+#include "sched/counts/domain_counts.h"
 #include "sched/profile.h"
 
 enum { BACKOFF_FIRST_MS = 1000, BACKOFF_LONGEST_MS = 10 * 1000, UNSCHEDULABLE_MS = 300 * 1000 };

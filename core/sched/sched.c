@@ -7,11 +7,11 @@
 #include "base/log.h"
 #include "sched/bind.h"
 #include "sched/evict.h"
-#include "sched/extenders/consult.h"
+#include "sched/extenders/chain.h"
 #include "sched/plugins/plugins.h"
 #include "sched/preempt.h"
 #include "sched/queue.h"
-#include "sched/sieve.h"
+#include "sched/filter_cache.h"
 
 enum { TURN_PODS = 16, ASSUME_MS = 60 * 1000, EXPIRE_EVERY_MS = 10 * 1000 };
 
@@ -22,7 +22,7 @@ struct sched {
     struct sched_state state;
     struct sched_queue queue;
     struct extenders extenders;
-    struct consult consult; /* while it has a pod, no other is tried */
+    struct extender_chain extender_chain; /* while it has a pod, no other is tried */
     struct reports reports;
     struct evictions evictions;
     struct binder binder;
@@ -316,23 +316,23 @@ static void try_pod(struct sched *s, struct sched_item *it, struct sched_advice 
 {
     run_cycle(s, it, advice);
     if (asking(advice))
-        consult_ask(&s->consult);
+        extender_chain_run(&s->extender_chain);
     else
-        consult_end(&s->consult);
+        extender_chain_end(&s->extender_chain);
 }
 
 static void on_advice(void *ctx, const char *failure)
 {
     struct sched *s = ctx;
-    struct sched_item *it = sched_queue_find(&s->queue, s->consult.pod->uid);
+    struct sched_item *it = sched_queue_find(&s->queue, s->extender_chain.pod->uid);
     wake(s);
-    if (it && !failure && it->class == s->consult.class) {
-        try_pod(s, it, &s->consult.advice);
+    if (it && !failure && it->class == s->extender_chain.class) {
+        try_pod(s, it, &s->extender_chain.advice);
         return;
     }
     if (it)
         fail(s, it, failure ? failure : "the pod changed while extenders were asked about it");
-    consult_end(&s->consult);
+    extender_chain_end(&s->extender_chain);
 }
 
 /* No event tells a nominated pod that an eviction has failed, or that another pod has taken its room. */
@@ -359,9 +359,9 @@ static void run(void *ctx)
     if (!cache_synced(s->pods) || !cache_synced(s->nodes) || !cache_synced(s->namespaces))
         return; /* the caches' synced wakes us */
     remind_nominated(s, now);
-    for (int i = 0; i < TURN_PODS && !s->consult.pod && (it = sched_queue_take(&s->queue, now)); i++)
-        try_pod(s, it, consult_begin(&s->consult, cache_get(s->pods, it->namespace, it->name), it->class));
-    int64_t wait = s->consult.pod ? INT64_MAX : sched_queue_wait(&s->queue, now);
+    for (int i = 0; i < TURN_PODS && !s->extender_chain.pod && (it = sched_queue_take(&s->queue, now)); i++)
+        try_pod(s, it, extender_chain_begin(&s->extender_chain, cache_get(s->pods, it->namespace, it->name), it->class));
+    int64_t wait = s->extender_chain.pod ? INT64_MAX : sched_queue_wait(&s->queue, now);
     loop_timer_set(loop_of(s), &s->timer, wait < EXPIRE_EVERY_MS ? wait : EXPIRE_EVERY_MS);
 }
 
@@ -425,7 +425,7 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
         sched_free(s);
         return rc;
     }
-    s->consult = (struct consult){
+    s->extender_chain = (struct extender_chain){
         .extenders = &s->extenders, .pods = s->pods, .nodes = s->nodes, .state = &s->state, .done = on_advice, .ctx = s};
     *ret_sched = s;
     return 0;
@@ -435,7 +435,7 @@ void sched_free(struct sched *s)
 {
     if (!s)
         return;
-    consult_end(&s->consult);
+    extender_chain_end(&s->extender_chain);
     reports_done(&s->reports);
     evictions_done(&s->evictions);
     binder_done(&s->binder);

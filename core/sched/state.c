@@ -10,8 +10,8 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "codec/time.h"
-#include "sched/counts/census.h"
-#include "sched/sieve.h"
+#include "sched/counts/topology_counts.h"
+#include "sched/filter_cache.h"
 
 /* ---- nodes ---- */
 
@@ -70,7 +70,7 @@ static void node_count(struct sched_state *s, struct sched_node *n, int by)
     const struct sched_share *share;
     sched_scopes_node(s, n, by);
     LIST_EACH(share, &n->shares, node_link)
-        sched_census_moved(share, by * (int)share->count, by * (int)share->ending);
+        sched_topology_counts_update(share, by * (int)share->count, by * (int)share->ending);
 }
 
 static int node_known(struct sched_state *s, struct sched_node *n)
@@ -99,7 +99,7 @@ static void node_gone(struct sched_state *s, struct sched_node *n)
     if (!n->known)
         return;
     node_count(s, n, -1);
-    shelves_take(&s->hosts, &n->places);
+    selector_index_remove(&s->hosts, &n->places);
     list_remove(&n->changed_link);
     sched_topology_node(s, n, NULL);
     (void)!sched_images_node(s, n, NULL);
@@ -150,8 +150,8 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     n->allocatable = allocatable;
     if (*ret_other)
         node_count(s, n, 1);
-    shelves_take(&s->hosts, &n->places);
-    rc = shelves_put(&s->hosts, json_cstr(json_get(labels, SCHED_HOSTNAME_LABEL)), n, &n->places);
+    selector_index_remove(&s->hosts, &n->places);
+    rc = selector_index_add(&s->hosts, json_cstr(json_get(labels, SCHED_HOSTNAME_LABEL)), n, &n->places);
     return rc < 0 ? rc : sched_images_node(s, n, json_path(node, "status.images"));
 }
 
@@ -205,7 +205,7 @@ int sched_state_pretend(struct sched_class *class, struct sched_node *node, int 
     struct sched_share *share = share_of(class, node);
     if (!share)
         return -E_NOMEM;
-    sched_census_moved(share, by, ending ? by : 0);
+    sched_topology_counts_update(share, by, ending ? by : 0);
     share->ending += ending ? (uint32_t)by : 0;
     share->count += (uint32_t)by;
     (by > 0 ? resources_add : resources_subtract)(&node->requested, &class->requests);
@@ -236,7 +236,7 @@ static void set_ending(struct sched_state *s, struct sched_placed *p, bool endin
     struct sched_share *share = share_of(p->class, p->node);
     ASSERT(share);
     share->ending += ending ? 1u : (uint32_t)-1;
-    sched_census_moved(share, 0, ending ? 1 : -1);
+    sched_topology_counts_update(share, 0, ending ? 1 : -1);
     sched_state_touch(s, p->node);
     p->ending = ending;
 }
@@ -403,7 +403,7 @@ int sched_state_init(struct sched_state *s)
     *s = (struct sched_state){0};
     list_init(&s->changed);
     list_init(&s->scopes);
-    list_init(&s->sieves);
+    list_init(&s->filter_caches);
     list_init(&s->assumed);
     int rc = sched_topology_ref(s, STR(SCHED_HOSTNAME_LABEL), &hostname);
     if (rc == 0)
@@ -437,8 +437,8 @@ void sched_state_done(struct sched_state *s)
         sched_namespace_settle(s, n);
     }
     sched_scopes_trim(s, 0);
-    sched_sieves_trim(s, 0);
-    map_done(&s->censuses, NULL);
+    sched_filter_caches_trim(s, 0);
+    map_done(&s->counts_by_query, NULL);
     map_done(&s->placed, NULL);
     map_done(&s->nominated, NULL);
     map_done(&s->nodes, NULL);

@@ -60,7 +60,7 @@ struct sched_node {
     uint32_t id;       /* never 0 */
     uint64_t changed;  /* the generation of its last change */
     struct list changed_link;
-    struct shelved *places; /* on sched_state.hosts */
+    struct selector_index_entry *places; /* on sched_state.hosts */
     bool known;        /* the Node object exists; else pods only */
     bool unschedulable;
 };
@@ -90,11 +90,11 @@ struct sched_state {
     struct map images;     /* name -> struct sched_image */
     struct list assumed;
     struct list changed;   /* known nodes; the last changed last */
-    struct shelves hosts;  /* known nodes by their label kubernetes.io/hostname */
-    struct shelves class_shelves; /* under "", their namespace, each label (of no namespace) and each claim */
-    struct map censuses;          /* counts/census.h */
-    struct shelves census_shelves;
-    struct list scopes, sieves;   /* counts/scope.h, sieve.h */
+    struct selector_index hosts;  /* known nodes by their label kubernetes.io/hostname */
+    struct selector_index class_index; /* under "", their namespace, each label (of no namespace) and each claim */
+    struct map counts_by_query;          /* counts/census.h */
+    struct selector_index counts_index;
+    struct list scopes, filter_caches;   /* counts/scope.h, filter_cache.h */
     struct sched_topology *topologies;
     uint32_t topology_count;
     uint64_t last_id;    /* of classes, censuses and scopes */

@@ -1,8 +1,7 @@
 /*
- * Definitions of Gateway API's kinds that every cluster has. They are stored nowhere, and each
- * counts only while no CustomResourceDefinition of its name is established: upstream's can be
- * applied at any time, by any tool, and objects stay. Source: gateway-api.sigs.k8s.io, standard
- * channel.
+ * Built-in CRDs for the Gateway API kinds. They are not stored, and each applies only while no
+ * CustomResourceDefinition of its name is established, so upstream's CRDs can be installed at any
+ * time, by any tool, without losing objects. Source: gateway-api.sigs.k8s.io, standard channel.
  */
 #ifndef SCHEMA_GATEWAY_API_H
 #define SCHEMA_GATEWAY_API_H

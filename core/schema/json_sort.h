@@ -1,4 +1,4 @@
-/* One order of members, for JSON that is compared as text. */
+/* Sorts object members, so that JSON can be compared as text. */
 #ifndef SCHEMA_JSON_SORT_H
 #define SCHEMA_JSON_SORT_H
 

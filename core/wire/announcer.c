@@ -49,7 +49,7 @@ static uint64_t rank_of(const uint8_t *mac, const struct address *x)
     return prng_below(&r, RANKS) << 48 | node;
 }
 
-static void wait_anew(const struct announcer *a, struct address *x, int64_t now_ms)
+static void restart_wait(const struct announcer *a, struct address *x, int64_t now_ms)
 {
     x->held = false;
     x->due_ms = now_ms + SILENCE_MS + (int64_t)(rank_of(a->mac, x) >> 48) / 2;
@@ -83,7 +83,7 @@ static void claim_add(const struct announcer *a, struct claim *c, const struct a
 }
 
 /* Who gives way claims a last time: so the other learns that neighbours were told two things. */
-static void hear_claim(struct announcer *a, const uint8_t *frame, int64_t now_ms)
+static void receive_claim(struct announcer *a, const uint8_t *frame, int64_t now_ms)
 {
     struct claim last = {{0}};
     for (size_t i = 0; i < frame[COUNT_AT]; i++) {
@@ -97,7 +97,7 @@ static void hear_claim(struct announcer *a, const uint8_t *frame, int64_t now_ms
         }
         if (x->held)
             claim_add(a, &last, x);
-        wait_anew(a, x, now_ms);
+        restart_wait(a, x, now_ms);
     }
     claim_send(a, &last);
 }
@@ -116,7 +116,7 @@ void announcer_hear(struct announcer *a, struct str frame, int64_t now_ms)
     } else if (memcmp(f + TYPE_AT, claim_type, sizeof claim_type) == 0 &&
                f[FAMILY_AT] == family_mark(a) &&
                frame.n >= ADDRESSES_AT + ip_size(a) * f[COUNT_AT]) {
-        hear_claim(a, f, now_ms);
+        receive_claim(a, f, now_ms);
     }
 }
 
@@ -163,7 +163,7 @@ int announcer_add(struct announcer *a, const struct net_addr *addr, int64_t now_
             return -E_NOMEM;
         }
         x->addr = *addr;
-        wait_anew(a, x, now_ms);
+        restart_wait(a, x, now_ms);
     }
     x->users++;
     return 0;
@@ -181,7 +181,7 @@ void announcer_restart(struct announcer *a, int64_t now_ms)
     struct map_iter it;
     map_iter_init(&a->addresses, &it);
     for (struct address *x; (x = next_address(a, &it));)
-        wait_anew(a, x, now_ms);
+        restart_wait(a, x, now_ms);
 }
 
 void announcer_done(struct announcer *a)

@@ -1,7 +1,6 @@
 /*
- * Which of the nodes on one link answers ARP or NDP for an address that each of them could serve.
- * They settle it among themselves, so it needs no control plane. Sans-I/O; the caller tells the
- * time.
+ * Layer 2 announcement: elects which node on a link responds to ARP or NDP for an address that all
+ * of them could serve. The election needs no control plane. Sans-I/O; the caller supplies the time.
  *
  *              no claim for 500 ms, and up to 100 more by rank
  *   WAITING ---------------------------------------------------> HELD

@@ -7,9 +7,9 @@
 enum frame { OPEN = 1, DATA, WINDOW, CLOSE, PING };
 enum {
     HEAD = 9,
-    MOST_STREAMS = 512,
+    MAX_STREAMS = 512,
     WINDOW_BYTES = 256 * 1024,
-    DATA_MOST = 16 * 1024,
+    DATA_MAX = 16 * 1024,
     OVERDRAFT = 64 * 1024, /* a sender stops after the read that has used its window up */
     PING_MS = 5000,
     SILENCE_MS = 4 * PING_MS,
@@ -18,7 +18,7 @@ enum {
 
 struct mux {
     struct mux_options o;
-    struct conn *trunk;
+    struct conn *carrier;
     struct buf in;
     struct map streams;
     uint32_t last_id;
@@ -40,8 +40,8 @@ static void send_frame(struct mux *m, enum frame type, uint32_t id, size_t value
     char head[HEAD] = {(char)type};
     octets_set32(head + 1, id);
     octets_set32(head + 5, (uint32_t)value);
-    if (conn_write(m->trunk, str_make(head, HEAD)) < 0 ||
-        (data && conn_write(m->trunk, str_make(data, value)) < 0)) {
+    if (conn_write(m->carrier, str_make(head, HEAD)) < 0 ||
+        (data && conn_write(m->carrier, str_make(data, value)) < 0)) {
         m->broken = true;
         loop_timer_set(m->o.loop, &m->ping, 0);
     }
@@ -67,14 +67,14 @@ static void stream_closed(void *ctx, int rc, const char *message)
 
 static void stream_pace(struct stream *s)
 {
-    conn_pause(s->conn, s->credit <= 0 || conn_unsent(s->mux->trunk) > CONN_HIGH);
+    conn_pause(s->conn, s->credit <= 0 || conn_unsent(s->mux->carrier) > CONN_HIGH);
 }
 
 static void stream_data(void *ctx, struct str bytes)
 {
     struct stream *s = ctx;
-    for (size_t at = 0; at < bytes.n; at += DATA_MOST)
-        send_frame(s->mux, DATA, s->id, bytes.n - at < DATA_MOST ? bytes.n - at : DATA_MOST,
+    for (size_t at = 0; at < bytes.n; at += DATA_MAX)
+        send_frame(s->mux, DATA, s->id, bytes.n - at < DATA_MAX ? bytes.n - at : DATA_MAX,
                    bytes.p + at);
     s->credit -= (int64_t)bytes.n;
     stream_pace(s);
@@ -105,7 +105,7 @@ static int stream_new(struct mux *m, uint32_t id, int fd)
 {
     static const struct conn_handlers handlers = {NULL, stream_data, stream_grant, stream_closed};
     const struct str key = str_make(&id, sizeof id);
-    if (m->streams.count >= MOST_STREAMS || map_has(&m->streams, key))
+    if (m->streams.count >= MAX_STREAMS || map_has(&m->streams, key))
         return -E_TOO_MANY;
     struct stream *s = mem_alloc(sizeof *s);
     if (!s)
@@ -132,7 +132,7 @@ int mux_carry(struct mux *m, int fd)
     return rc;
 }
 
-/* ---- the trunk ---- */
+/* ---- the carrier connection ---- */
 
 /* False: it breaks the protocol. What is for a stream that has just gone is dropped. */
 static bool take_frame(struct mux *m, const char *frame)
@@ -168,25 +168,25 @@ static bool take_frame(struct mux *m, const char *frame)
     }
 }
 
-static void trunk_data(void *ctx, struct str bytes)
+static void carrier_data(void *ctx, struct str bytes)
 {
     struct mux *m = ctx;
-    conn_deadline(m->trunk, SILENCE_MS);
+    conn_deadline(m->carrier, SILENCE_MS);
     buf_append_str(&m->in, bytes);
     bool good = !m->in.failed;
     while (good && buf_len(&m->in) >= HEAD) {
         const char *frame = buf_str(&m->in).p;
         const size_t size = frame[0] == DATA ? octets_get32(frame + 5) : 0;
-        if (size <= DATA_MOST && buf_len(&m->in) < HEAD + size)
+        if (size <= DATA_MAX && buf_len(&m->in) < HEAD + size)
             return;
-        if ((good = size <= DATA_MOST && take_frame(m, frame)))
+        if ((good = size <= DATA_MAX && take_frame(m, frame)))
             buf_consume(&m->in, HEAD + size);
     }
     if (!good)
         m->o.closed(m->o.ctx, m->in.failed ? "out of memory" : "the peer broke the protocol");
 }
 
-static void trunk_drained(void *ctx)
+static void carrier_drained(void *ctx)
 {
     struct mux *m = ctx;
     struct map_iter it;
@@ -197,7 +197,7 @@ static void trunk_drained(void *ctx)
         stream_pace(stream);
 }
 
-static void trunk_closed(void *ctx, int rc, const char *message)
+static void carrier_closed(void *ctx, int rc, const char *message)
 {
     struct mux *m = ctx;
     m->o.closed(m->o.ctx, rc ? message : "closed by the peer");
@@ -214,18 +214,19 @@ static void ping(void *ctx)
     send_frame(m, PING, 0, 0, NULL);
 }
 
-int mux_new(const struct mux_options *o, struct conn *trunk, struct mux **ret_mux)
+int mux_new(const struct mux_options *o, struct conn *carrier, struct mux **ret_mux)
 {
-    static const struct conn_handlers handlers = {NULL, trunk_data, trunk_drained, trunk_closed};
+    static const struct conn_handlers handlers = {NULL, carrier_data, carrier_drained,
+                                                  carrier_closed};
     struct mux *m = mem_alloc(sizeof *m);
     if (!m)
         return -E_NOMEM;
-    *m = (struct mux){.o = *o, .trunk = trunk};
+    *m = (struct mux){.o = *o, .carrier = carrier};
     buf_init(&m->in, WINDOW_BYTES);
     loop_timer_init(&m->ping, ping, m);
     loop_timer_set(o->loop, &m->ping, PING_MS);
-    conn_set_handlers(trunk, &handlers, m);
-    conn_deadline(trunk, SILENCE_MS);
+    conn_set_handlers(carrier, &handlers, m);
+    conn_deadline(carrier, SILENCE_MS);
     *ret_mux = m;
     return 0;
 }
@@ -236,7 +237,7 @@ void mux_free(struct mux *m)
         return;
     loop_timer_cancel(m->o.loop, &m->ping);
     map_done(&m->streams, stream_free);
-    conn_free(m->trunk);
+    conn_free(m->carrier);
     buf_done(&m->in);
     mem_free(m);
 }

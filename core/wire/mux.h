@@ -1,7 +1,7 @@
 /*
- * TCP connections carried over one, the trunk. One side hands in connections that it has accepted;
- * for each the other side makes one to an address that it has fixed itself. Every stream has a
- * window, so a slow reader holds up no other.
+ * Multiplexes TCP connections over one carrier connection. One side adds connections that it has
+ * accepted; for each, the other side connects to a fixed address of its own choice. Every stream
+ * has a flow-control window, so a slow reader blocks no other.
  *
  * A frame is a type (one byte), a stream and a value (four each):
  *   OPEN    DATA, and as many bytes    WINDOW: so many more may be sent    CLOSE    PING
@@ -12,7 +12,8 @@
 
 #include "wire/conn.h"
 
-/* How a node asks an API server for a trunk (front/ways.h, join/way_back.h). */
+/* How a node asks an API server for a carrier connection (front/reverse_tunnels.h,
+ * join/way_back.h). */
 #define MUX_UPGRADE "keelson-mux/1"
 #define MUX_PATH    "/way-back"
 /* A header: who sees the request come from this address answers 204, as there is no NAT. */
@@ -28,8 +29,8 @@ struct mux_options {
     void *ctx;
 };
 
-/* Takes trunk over on success, and sets its handlers. */
-int mux_new(const struct mux_options *o, struct conn *trunk, struct mux **ret_mux) MUST_CHECK;
+/* Takes carrier over on success, and sets its handlers. */
+int mux_new(const struct mux_options *o, struct conn *carrier, struct mux **ret_mux) MUST_CHECK;
 void mux_free(struct mux *m); /* with its streams; accepts NULL */
 /* Takes fd over on success. -E_TOO_MANY beyond 512 at once, -E_NOMEM. */
 int mux_carry(struct mux *m, int fd) MUST_CHECK;

@@ -1,4 +1,4 @@
-/* Numbers in network order, at any alignment. */
+/* Reads and writes integers in network byte order, at any alignment. */
 #ifndef WIRE_OCTETS_H
 #define WIRE_OCTETS_H
 

@@ -1,7 +1,7 @@
 /* See url.h. */
 #include "wire/url.h"
 
-#include "codec/url/percent.h"
+#include "codec/percent.h"
 
 struct str url_decode(struct arena *a, struct str s, bool plus)
 {

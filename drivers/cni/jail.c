@@ -113,7 +113,7 @@ static int drop_rights(struct err *err)
     struct buf first CLEANUP_BUF = {0}, second CLEANUP_BUF = {0};
     buf_init(&first, FILTER_BYTES);
     buf_init(&second, FILTER_BYTES);
-    /* This process is a copy of the runtime, whose memory plug-ins are not to read. */
+    /* This process is a copy of the runtime, whose memory plugins are not to read. */
     if (process_close_from(3, false) < 0 || caps_bound(kept) < 0 || caps_set(kept, kept, 0) < 0 ||
         process_no_new_privs() < 0 || process_set_dumpable(false) < 0 ||
         seccomp_profile_filter(&less, &first, err) < 0 ||

@@ -1,7 +1,7 @@
 /*
- * Where CNI plug-ins run, and where their documents are parsed: the node's network, but mounts,
- * processes and IPC of its own. Of the machine's files it sees programs and libraries, read-only,
- * and four folders of DIR:
+ * The sandbox in which CNI plugins run and their output is parsed: the node's network namespace,
+ * but private mount, PID and IPC namespaces. It sees the host's programs and libraries read-only,
+ * and four directories of DIR:
  *
  *   bin     /opt/cni/bin, read-only       state   /var/lib/cni
  *   net.d   /etc/cni/net.d, read-only     run     /run and /var/run

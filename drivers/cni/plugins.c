@@ -1,4 +1,5 @@
-/* All but cni_call runs in the jail, whose end frees what is not freed here. See plugins.h. */
+/* Everything but cni_call runs in the sandbox process, whose exit frees any remaining memory. See
+ * plugins.h. */
 #include "drivers/cni/plugins.h"
 
 #include <dirent.h>
@@ -38,7 +39,7 @@ static int is_configuration(const struct dirent *e)
            str_ends(name, STR(".json"));
 }
 
-/* Into a new chain, or as one more plug-in of the one that is there. */
+/* Into a new chain, or as one more plugin of the one that is there. */
 static int load(struct work *w, const char *dir, const char *name, struct cni_chain **chain,
                 struct err *err)
 {
@@ -82,9 +83,10 @@ static int save(struct work *w, const struct cni_chain *chain, struct err *err)
                                            buf_str(&text), 0600, err);
 }
 
-/* ---- plug-ins ---- */
+/* ---- plugins ---- */
 
-static void become(struct work *w, const struct cni_chain *chain, int plugin, enum cni_verb verb)
+static void exec_child(struct work *w, const struct cni_chain *chain, int plugin,
+                       enum cni_verb verb)
 {
     const char *argv[] = {join(w, JAIL_PLUGINS, "/", cni_chain_type(chain, plugin)), NULL};
     const bool attachment = verb != CNI_GC && verb != CNI_STATUS;
@@ -121,7 +123,7 @@ static int run_one(struct work *w, struct cni_chain *chain, int plugin, enum cni
     if (pid == 0) {
         for (int i = 0; i < 3; i++)
             dup2(streams[i], i);
-        become(w, chain, plugin, verb);
+        exec_child(w, chain, plugin, verb);
         _exit(127);
     }
     if (pid > 0)

@@ -1,12 +1,12 @@
 /*
- * Calls a chain of CNI plug-ins in their jail (jail.h): the first file of net.d by name, read anew
- * at each ADD. An attachment is written down before its ADD, so its DEL has the same chain,
- * whatever has died or changed meanwhile.
+ * Invokes a CNI plugin chain in the sandbox (jail.h). The configuration is the first file of net.d
+ * by name, re-read on each ADD. An attachment is recorded before its ADD, so DEL uses the same
+ * chain even after a crash or a configuration change.
  */
 #ifndef DRIVERS_CNI_PLUGINS_H
 #define DRIVERS_CNI_PLUGINS_H
 
-#include "codec/cni/cni.h"
+#include "codec/cni.h"
 
 struct cni_call {
     enum cni_verb verb;

@@ -1,5 +1,7 @@
-/* The frame of a certificate (RFC 5280, 4.1). mbedTLS's reader refuses algorithms and critical
- * extensions that it could not verify, Ed25519 and name constraints among them. See port/pod_key.h.
+/*
+ * Parses the outer structure of a certificate (RFC 5280, 4.1). mbedTLS's parser rejects algorithms
+ * and critical extensions that it cannot verify, including Ed25519 and name constraints. See
+ * port/pod_key.h.
  */
 #include <mbedtls/asn1.h>
 #include <mbedtls/oid.h>

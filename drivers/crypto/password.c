@@ -1,6 +1,6 @@
-/* port/hash/password.h on the C library's crypt. That lacks Apache's variant of MD5 crypt, which is
+/* port/password.h on the C library's crypt. That lacks Apache's variant of MD5 crypt, which is
  * what htpasswd writes by default: its rounds are laid out here, over mbedTLS's MD5. */
-#include "port/hash/password.h"
+#include "port/password.h"
 
 #include <crypt.h>
 #include <mbedtls/md5.h>

@@ -5,7 +5,7 @@
 
 #define CLEANUP_KEY __attribute__((cleanup(mbedtls_pk_free)))
 
-enum { RSA_LEAST_BITS = 2048 };
+enum { RSA_MIN_BITS = 2048 };
 
 static bool parse(mbedtls_pk_context *key, struct str pem)
 {
@@ -13,8 +13,7 @@ static bool parse(mbedtls_pk_context *key, struct str pem)
     crypto_setup();
     mbedtls_pk_init(key);
     return text && mbedtls_pk_parse_public_key(key, (const unsigned char *)text, pem.n + 1) == 0 &&
-           (mbedtls_pk_can_do(key, MBEDTLS_PK_ECDSA) ||
-            mbedtls_pk_get_bitlen(key) >= RSA_LEAST_BITS);
+           (mbedtls_pk_can_do(key, MBEDTLS_PK_ECDSA) || mbedtls_pk_get_bitlen(key) >= RSA_MIN_BITS);
 }
 
 bool signature_key_ok(struct str key_pem)

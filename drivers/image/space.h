@@ -1,4 +1,5 @@
-/* Images share their disk with the store, and never take the last of it. */
+/* Free space check for image pulls. Images share the disk with the datastore and must never fill
+ * it. */
 #ifndef DRIVERS_IMAGE_SPACE_H
 #define DRIVERS_IMAGE_SPACE_H
 

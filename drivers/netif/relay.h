@@ -1,8 +1,8 @@
 /*
- * The UDP tunnel: each IP packet as one datagram, between a tap and a socket. It knows no nodes.
- * The kernel's neighbour entries give each frame a hardware address that ends with the IPv4 address
- * to send it to (netif_mac). Of a datagram only the version is looked at; where it may go is the
- * packet filter's business (tunnel_filter.h).
+ * The UDP tunnel: relays each IP packet as one datagram between a tap device and a socket. It keeps
+ * no per-node state: the kernel's neighbor entries give each frame a MAC address that ends with the
+ * destination's IPv4 address (netif_mac). Only the IP version of a received datagram is checked;
+ * the packet filter restricts where it may go (tunnel_filter.h).
  */
 #ifndef DRIVERS_NETIF_RELAY_H
 #define DRIVERS_NETIF_RELAY_H

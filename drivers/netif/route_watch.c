@@ -5,7 +5,7 @@
 
 #include "kernel-glue/netlink/owned.h"
 
-static void hear(void *ctx, unsigned events)
+static void receive(void *ctx, unsigned events)
 {
     struct route_watch *w = ctx;
     (void)events;
@@ -15,7 +15,7 @@ static void hear(void *ctx, unsigned events)
 int route_watch_open(struct route_watch *w, struct loop *loop, struct err *err)
 {
     int fd, rc = owned_news_open(&fd, err);
-    loop_fd_init(&w->news, hear, w);
+    loop_fd_init(&w->news, receive, w);
     if (rc == 0 && (rc = loop_fd_add(loop, &w->news, fd, POLL_IN)) < 0)
         close(fd);
     w->loop = rc == 0 ? loop : NULL;

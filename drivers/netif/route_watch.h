@@ -1,5 +1,8 @@
-/* Notices that routes to other nodes' pods may be gone: network managers remove what they do not
- * know, and the kernel silently drops those of a card that was down. Needs no rights. */
+/*
+ * Detects that routes to other nodes' pods may have been removed: network managers delete routes
+ * that they do not know, and the kernel silently drops those of an interface that goes down. Needs
+ * no privileges.
+ */
 #ifndef DRIVERS_NETIF_ROUTE_WATCH_H
 #define DRIVERS_NETIF_ROUTE_WATCH_H
 

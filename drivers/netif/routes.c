@@ -1,5 +1,5 @@
-/* Routes to the pods of other nodes. What is new is made before what is old goes, so a round that
- * is cut short leaves packets flowing. See netif.h. */
+/* Installs routes to other nodes' pods. New routes are added before stale ones are removed, so an
+ * interrupted update keeps traffic flowing. See netif.h. */
 #include "base/limits.h"
 #include "base/map.h"
 #include "drivers/netif/netif.h"
@@ -7,7 +7,7 @@
 #include "drivers/rules/tunnel_filter.h"
 #include "kernel-glue/netlink/owned.h"
 
-enum { TOLD_MOST = 3, TOLD_BYTES = 2048, KEY_BYTES = 18 };
+enum { TOLD_MAX = 3, TOLD_BYTES = 2048, KEY_BYTES = 18 };
 
 static int remove_range(const struct tunnels *t, const struct net_prefix *range, struct err *err)
 {
@@ -117,13 +117,13 @@ static void apply_all(struct tunnels *t, struct buf *told)
     unsigned missing = 0;
     for (size_t i = 0; i < t->routes->count; i++) {
         const struct runtime_route *r = &t->routes->at[i];
-        if (apply_one(t, r, &why) < 0 && missing++ < TOLD_MOST)
+        if (apply_one(t, r, &why) < 0 && missing++ < TOLD_MAX)
             buf_printf(told, "; %s/%u by way of %s: %s",
                        net_addr_format(&r->peer.pods[0].addr, false, to), r->peer.pods[0].bits,
                        net_addr_format(&r->peer.address[0], false, via), why.text);
     }
-    if (missing > TOLD_MOST)
-        buf_printf(told, "; and %u more", missing - TOLD_MOST);
+    if (missing > TOLD_MAX)
+        buf_printf(told, "; and %u more", missing - TOLD_MAX);
 }
 
 int netif_routes_apply(const struct runtime_routes *routes, struct tunnel_key *ret_key,

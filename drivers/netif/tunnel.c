@@ -8,7 +8,7 @@
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
 
-enum { ETHERNET_MTU = 1500, IPV6_LEAST_MTU = 1280 };
+enum { ETHERNET_MTU = 1500, IPV6_MIN_MTU = 1280 };
 
 static const struct {
     const char *link;
@@ -141,16 +141,17 @@ int tunnel_open(struct tunnels *t, enum tunnel_kind kind, struct err *err)
 
 static int fit(struct tunnels *t, enum tunnel_kind kind, struct err *err)
 {
-    const bool anew = !t->routes->partial || t->made >> kind & 1;
-    if (!t->card_mtu && !anew)
+    const bool rebuild = !t->routes->partial || t->made >> kind & 1;
+    if (!t->card_mtu && !rebuild)
         return 0;
     if (!t->card_mtu && route_default_mtu(t->fd, &t->card_mtu, NULL) < 0)
         t->card_mtu = ETHERNET_MTU;
     uint32_t mtu = t->card_mtu - kinds[kind].overhead_bytes;
-    if (t->routes->self.pods[1].addr.family && mtu < IPV6_LEAST_MTU)
-        mtu = IPV6_LEAST_MTU;
-    return anew || mtu < t->links[kind].mtu ? route_link_mtu(t->fd, t->links[kind].index, mtu, err)
-                                            : 0;
+    if (t->routes->self.pods[1].addr.family && mtu < IPV6_MIN_MTU)
+        mtu = IPV6_MIN_MTU;
+    return rebuild || mtu < t->links[kind].mtu
+               ? route_link_mtu(t->fd, t->links[kind].index, mtu, err)
+               : 0;
 }
 
 int tunnels_settle(struct tunnels *t, struct err *err)

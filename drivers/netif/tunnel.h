@@ -1,7 +1,7 @@
 /*
- * The tunnels to other nodes: one link of each kind serves all of them. A node's end has the
- * network address of its pods' IPv4 range and their IPv6 gateway, and hardware addresses follow
- * from IP addresses (netif_mac), so keys are all that nodes have to tell each other.
+ * Tunnel interfaces to other nodes; one interface of each type serves all peers. A node's endpoint
+ * has the network address of its IPv4 pod CIDR and its pods' IPv6 gateway, and MAC addresses derive
+ * from IP addresses (netif_mac), so nodes need to exchange only keys.
  */
 #ifndef DRIVERS_NETIF_TUNNEL_H
 #define DRIVERS_NETIF_TUNNEL_H

@@ -1,5 +1,8 @@
-/* A new key waits in a second link, which is down, until the cluster knows of it: so the kernel
- * works out its public half, and keeps it while roles start again. See tunnel.h. */
+/*
+ * WireGuard key rotation. A new key is staged in a second interface, which stays down until the
+ * cluster knows the key. That way the kernel derives the public key and keeps the private one
+ * across role restarts. See tunnel.h.
+ */
 #include "base/limits.h"
 #include "base/map.h"
 #include "drivers/netif/tunnel.h"

@@ -1,4 +1,5 @@
-/* See plugin_host.h. Pods write in these directories, so no link in them leads out. */
+/* See plugin_host.h. Pods write to these directories, so symlinks in them are never followed
+ * outside. */
 #include "drivers/plugin/plugin_host.h"
 
 #include <dirent.h>
@@ -67,7 +68,7 @@ static size_t each_entry(int at_fd, const char *dir,
     return count;
 }
 
-/* ---- where plug-ins look ---- */
+/* ---- where plugins look ---- */
 
 static int show(const char *own_path, const char *shown_path)
 {

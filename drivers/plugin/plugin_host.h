@@ -1,6 +1,6 @@
 /*
- * Root's part of the kubelet's plug-ins: it opens sockets and files and runs credential providers,
- * and parses nothing that they say.
+ * The privileged part of kubelet plugin support: opens sockets and files and runs credential
+ * providers, without parsing their output.
  *
  *   DATA/kubelet/{device-plugins,plugins,plugins_registry,pod-resources}
  *   RUN/cri.sock

@@ -1,7 +1,7 @@
 /*
- * One run of a credential provider: as its configured user, without capabilities, and the first
- * process of a PID namespace, so that nothing of it outlives the call. Its input and outputs are
- * files in memory.
+ * Runs an image credential provider once: as its configured user, without capabilities, and as PID
+ * 1 of a new PID namespace so that no child outlives the call. Its standard streams are in-memory
+ * files.
  */
 #include <errno.h>
 #include <signal.h>
@@ -46,7 +46,7 @@ static void provider_free(struct provider *p)
     mem_free(p);
 }
 
-static _Noreturn void become(const struct json *config, const int files[3])
+static _Noreturn void exec_child(const struct json *config, const int files[3])
 {
     const char *argv[WORDS + 2] = {json_path_cstr(config, "path")};
     const uint32_t user = (uint32_t)json_path_i64(config, "user", NOBODY);
@@ -116,7 +116,7 @@ static int start(struct provider *p, const struct json *config, struct str input
         return -E_NOMEM;
     int rc = process_clone(PROCESS_NEW_PID, -1, &pid, &p->pidfd);
     if (rc == 0 && pid == 0)
-        become(config, p->files);
+        exec_child(config, p->files);
     if (rc == 0 && (rc = loop_fd_add(p->loop, &p->exit, p->pidfd, POLL_IN)) < 0)
         expire(p);
     return rc;

@@ -1,4 +1,5 @@
-/* From a bundle to a process that waits at its gate. See port/container/standalone.h. */
+/* The `create` operation: turns a bundle into a process that waits for `start`. See
+ * port/standalone.h. */
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/file.h>
@@ -191,7 +192,7 @@ int standalone_create(struct standalone *c, const struct container_spec *s,
     if (rc == 0 && o->systemd)
         rc = standalone_scope_hold(c, s->cgroups_path, &scope, err);
     if (rc == 0)
-        rc = standalone_group_make(c, scope.path, o, err);
+        rc = standalone_cgroup_make(c, scope.path, o, err);
     if (rc == 0)
         rc = standalone_record(c, o->config, err);
     if (rc == 0)

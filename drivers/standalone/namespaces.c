@@ -1,5 +1,4 @@
-/* The namespaces of a new process: which are made, which are joined, and what may be set in them.
- */
+/* Namespaces of a new process: which to create, which to join, and which settings they permit. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>

@@ -1,7 +1,5 @@
-/*
- * sd_notify(3) from within a container. As with runc only READY=1 reaches the supervisor, with a
- * MAINPID of ours: the container's other words could name processes of the machine.
- */
+/* Proxies sd_notify(3) from a container. As in runc, only READY=1 is forwarded, with our own
+ * MAINPID, because other messages could name host processes. */
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
@@ -61,7 +59,7 @@ static void await_reading(int fd)
     close(ends[0]);
 }
 
-static void tell_ready(const struct standalone *c, pid_t main_pid)
+static void notify_ready(const struct standalone *c, pid_t main_pid)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     struct err err;
@@ -91,7 +89,7 @@ bool standalone_notify_pass(struct standalone *c, pid_t main_pid)
     for (struct str rest = str_make(text, n > 0 ? (size_t)n : 0), line;
          str_split(&rest, '\n', &line);)
         if (str_is(line, "READY=1")) {
-            tell_ready(c, main_pid);
+            notify_ready(c, main_pid);
             return true;
         }
     return false;

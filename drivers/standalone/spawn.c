@@ -1,5 +1,5 @@
-/* The parent's side of a launch: runs the launcher, and serves the new process until it is ready.
- */
+/* The parent side of a container launch: runs the launcher and serves the new process's requests
+ * until it is ready. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,4 +1,5 @@
-/* The life of a container after its creation. See port/container/standalone.h. */
+/* Lifecycle operations on an existing container: start, exec, kill, delete. See port/standalone.h.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -69,7 +70,7 @@ int standalone_exec(struct standalone *c, const struct container_spec *s,
                     struct standalone_process *p, struct err *err)
 {
     struct spawning w;
-    int cgroup, rc = standalone_group_of_exec(c, p->sub_cgroup, &cgroup, err);
+    int cgroup, rc = standalone_cgroup_of_exec(c, p->sub_cgroup, &cgroup, err);
     if (rc < 0)
         return rc;
     spawning_init(&w, c, s, p);
@@ -132,7 +133,7 @@ int standalone_delete(struct standalone *c, const struct container_spec *s, stru
     flock(turn, LOCK_EX);
     if (fstat(c->dir, &st) == 0 && st.st_nlink == 0)
         return 0;
-    int rc = standalone_group_end(c, err);
+    int rc = standalone_cgroup_end(c, err);
     if (rc < 0)
         return rc;
     if (unlinkat(c->dir, "mounted", 0) == 0 && mount_detach(c->rootfs) < 0 && errno != ENOENT &&

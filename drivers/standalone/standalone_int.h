@@ -1,4 +1,4 @@
-/* The parts of port/container/standalone.h. */
+/* Internal interfaces of the implementation of port/standalone.h. */
 #ifndef DRIVERS_STANDALONE_STANDALONE_INT_H
 #define DRIVERS_STANDALONE_STANDALONE_INT_H
 
@@ -6,9 +6,9 @@
 
 #include "drivers/launch/launcher.h"
 #include "drivers/prepare/prepare.h"
-#include "port/container/standalone.h"
+#include "port/standalone.h"
 
-/* ---- record.c ---- */
+/* ---- state.c ---- */
 /* Makes and locks the container's directory. */
 int standalone_claim(struct standalone *c, struct err *err) MUST_CHECK;
 int standalone_record(struct standalone *c, struct str config, struct err *err) MUST_CHECK;
@@ -17,19 +17,19 @@ int standalone_record_pid(struct standalone *c, int pid, struct err *err) MUST_C
 int standalone_write(int at_fd, const char *path, struct str text, struct err *err) MUST_CHECK;
 int standalone_read_fd(struct arena *a, int fd, struct str *ret_text, struct err *err) MUST_CHECK;
 
-/* ---- group.c ---- */
-int standalone_group_make(struct standalone *c, const char *path,
-                          const struct standalone_options *o, struct err *err) MUST_CHECK;
+/* ---- cgroup.c ---- */
+int standalone_cgroup_make(struct standalone *c, const char *path,
+                           const struct standalone_options *o, struct err *err) MUST_CHECK;
 /* The group that an exec is born in; -1 for none. */
-int standalone_group_of_exec(struct standalone *c, const char *sub, int *ret_fd,
+int standalone_cgroup_of_exec(struct standalone *c, const char *sub, int *ret_fd,
+                              struct err *err) MUST_CHECK;
+int standalone_cgroup_of_pid(struct arena *a, pid_t pid, const char **ret_path,
                              struct err *err) MUST_CHECK;
-int standalone_group_of_pid(struct arena *a, pid_t pid, const char **ret_path,
-                            struct err *err) MUST_CHECK;
-int standalone_group_put(int dir, const char *file, struct str value) MUST_CHECK;
+int standalone_cgroup_put(int dir, const char *file, struct str value) MUST_CHECK;
 /* Ends its processes, and removes it when it was made for the container. */
-int standalone_group_end(struct standalone *c, struct err *err) MUST_CHECK;
+int standalone_cgroup_end(struct standalone *c, struct err *err) MUST_CHECK;
 
-/* ---- programs.c ---- */
+/* ---- host_tools.c ---- */
 /* A transient scope of systemd, which a waiting process keeps from being collected. */
 struct scope {
     pid_t holder; /* 0: none */
@@ -72,7 +72,7 @@ int standalone_notify_listen(struct standalone *c, struct err *err) MUST_CHECK;
 /* Reads one message. True: it said READY=1, which was passed on with that pid. */
 bool standalone_notify_pass(struct standalone *c, pid_t main_pid);
 
-/* ---- attend.c ---- */
+/* ---- foreground.c ---- */
 /* Before the process is made, so that no signal and no orphan is missed. */
 int standalone_expect(const struct standalone_process *p, struct err *err) MUST_CHECK;
 

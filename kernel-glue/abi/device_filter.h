@@ -1,5 +1,5 @@
-/* Which devices the processes of a cgroup may make, read and write: an eBPF program on the group.
- */
+/* The cgroup v2 device controller: an eBPF program that restricts mknod, read and write access to
+ * devices. */
 #ifndef KERNEL_GLUE_ABI_DEVICE_FILTER_H
 #define KERNEL_GLUE_ABI_DEVICE_FILTER_H
 

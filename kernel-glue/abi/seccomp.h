@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "port/container/seccomp_profile.h"
+#include "port/seccomp_profile.h"
 
 /* Appends the program for a container that is bounded by these capabilities. */
 int seccomp_default_filter(uint64_t capabilities, struct buf *out) MUST_CHECK;

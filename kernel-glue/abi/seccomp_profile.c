@@ -1,6 +1,7 @@
 /*
- * A profile as classic BPF. For each architecture the call numbers are cut into runs of one
- * verdict, and a binary search finds the run; a call whose arguments count is a run of its own.
+ * Compiles a seccomp profile to classic BPF. For each architecture, system call numbers are split
+ * into runs with the same action, and a binary search finds the run; a call with argument
+ * conditions is a run of its own.
  *
  * Where rules overlap, the outcome is libseccomp's: a rule that says what the default says is
  * dropped, one without conditions wins over those with, and otherwise the first wins.

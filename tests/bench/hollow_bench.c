@@ -22,22 +22,22 @@
 #include "node/node.h"
 #include "port/file.h"
 #include "tests/bench/hollow/runtime.h"
-#include "tests/bench/hollow/trunk.h"
+#include "tests/bench/hollow/shared_conn.h"
 
-enum { NODES_A_TRUNK = 10, STARTING = 50, PEM_BYTES = 8192, CPU_MILLI = 32000 };
+enum { NODES_PER_CONN = 10, STARTING = 50, PEM_BYTES = 8192, CPU_MILLI = 32000 };
 
 struct fleet {
     struct loop *loop;
     struct tls_context *tls;
     struct net_addr server;
-    struct trunk *trunk; /* the newest */
+    struct shared_conn *shared_conn; /* the newest */
     int64_t wanted, started, ready;
     bool events;
 };
 
 struct hollow {
     struct fleet *fleet;
-    struct trunk *trunk;
+    struct shared_conn *shared_conn;
     struct client client;
     struct hollow_runtime runtime;
     struct node *node;
@@ -55,7 +55,7 @@ static int send_as_node(void *self, const struct client_request *r, const struct
         q.path = path;
     }
     bool dropped = !n->fleet->events && strstr(r->path, "/events");
-    return trunk_send(n->trunk, n->user, dropped ? NULL : &q, h, ctx, ret_call);
+    return shared_conn_send(n->shared_conn, n->user, dropped ? NULL : &q, h, ctx, ret_call);
 }
 
 static void obeyed(void)
@@ -77,12 +77,13 @@ static void reached(void *ctx, enum node_mark mark)
 
 static void start_node(struct fleet *f, int number)
 {
-    static const struct client_transport_ops ops = {.send = send_as_node, .cancel = trunk_cancel};
+    static const struct client_transport_ops ops = {.send = send_as_node,
+                                                    .cancel = shared_conn_cancel};
     struct hollow *n = mem_zalloc(sizeof *n);
-    if (number % NODES_A_TRUNK == 0 && (f->trunk = mem_alloc(sizeof *f->trunk)))
-        trunk_init(f->trunk, f->loop, f->tls, &f->server);
-    ASSERT(n && f->trunk);
-    *n = (struct hollow){.fleet = f, .trunk = f->trunk, .client = {&ops, n, f->loop}};
+    if (number % NODES_PER_CONN == 0 && (f->shared_conn = mem_alloc(sizeof *f->shared_conn)))
+        shared_conn_init(f->shared_conn, f->loop, f->tls, &f->server);
+    ASSERT(n && f->shared_conn);
+    *n = (struct hollow){.fleet = f, .shared_conn = f->shared_conn, .client = {&ops, n, f->loop}};
     snprintf(n->name, sizeof n->name, "hollow-%d", number);
     snprintf(n->user, sizeof n->user, "system:node:hollow-%d", number);
     hollow_runtime_init(&n->runtime, f->loop);

@@ -15,7 +15,7 @@ import bundles  # noqa: E402
 
 ROUNDS = int(os.environ.get("ROUNDS", "30"))
 PROGRAMS = {"keelson": "./runc", "crun": "/usr/bin/crun", "runc": "/usr/sbin/runc"}
-Figures = dict[str, float]
+Results = dict[str, float]
 
 
 def milliseconds(runtime: str, *commands: str) -> float:
@@ -26,7 +26,7 @@ def milliseconds(runtime: str, *commands: str) -> float:
     return (time.perf_counter() - began) * 1000
 
 
-def in_turns(*commands: str, rounds: int = ROUNDS) -> Figures:
+def in_turns(*commands: str, rounds: int = ROUNDS) -> Results:
     times = [{name: milliseconds(name, *(command.format(name) for command in commands)) for name in PROGRAMS} for _ in range(rounds)]
     return {name: statistics.median(one[name] for one in times) for name in PROGRAMS}
 
@@ -47,7 +47,7 @@ def podmans_profile() -> bundles.Config:
                          if rule["action"] == "SCMP_ACT_ALLOW" and "caps" not in rule["includes"]]}
 
 
-def measure(r: bundles.Runtime) -> dict[str, Figures]:
+def measure(r: bundles.Runtime) -> dict[str, Results]:
     r.base["ociVersion"] = "1.0.2"  # the newest that Debian 12's crun takes
     del r.base["linux"]["resources"]  # crun's device filter needs CAP_SYS_RESOURCE; it then loads none, and the others still do
     true = {"args": ("/bin/true",)}

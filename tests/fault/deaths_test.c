@@ -1,5 +1,5 @@
 /*
- * The runtime dies before each of its changes to the kernel in turn. With nobody to mend anything,
+ * The runtime dies before each of its changes to the kernel in turn. With nobody to fix anything,
  * new flows must pass, a connection must last and what policies forbid must stay out. Then the
  * whole state is given, as after any start, and the kernel must hold what it holds without a death.
  *
@@ -109,7 +109,7 @@ static int policies(int state, struct err *err)
     return policy_apply(&t, err);
 }
 
-/* AS_CHANGE: the session with the peer is made anew. */
+/* AS_CHANGE: the session with the peer is rebuilt. */
 static int give_routes(int node, int state, unsigned open, struct err *err)
 {
     struct runtime_route r = {.peer = end_of(!node), .kind = state & ON ? kind : TUNNEL_AUTO};
@@ -176,7 +176,12 @@ static const struct change {
     const char *subjects, *name;
     int (*give)(int state, struct err *err);
     int from, to;
-    enum { NOTHING, ISOLATION, CONNECTIONS, TRAFFIC } waived; /* see docs/networking/pod-network.md */
+    enum {
+        NOTHING,
+        ISOLATION,
+        CONNECTIONS,
+        TRAFFIC
+    } waived; /* see docs/networking/pod-network.md */
 } changes[] = {
     {"pods", "a restart", node, 0, 0, NOTHING},
     {"pods", "a new pod", pod, 0, ON, NOTHING},
@@ -189,13 +194,13 @@ static const struct change {
     {"ipvs", "the way there", services, 0, ON, NOTHING},
     {"ipvs", "other backends", services, ON, ON | OTHER | AS_CHANGE, NOTHING},
     {"ipvs", "a restart that finds others", services, ON, ON | OTHER, NOTHING},
-    {"ipvs", "the way back", services, ON, 0, CONNECTIONS},
+    {"ipvs", "switching back", services, ON, 0, CONNECTIONS},
     {"vxlan ipip wireguard", "the way there", tunnel, 0, ON, NOTHING},
     {"vxlan ipip wireguard", "a restart", tunnel, ON, ON, NOTHING},
     {"wireguard", "a new session", tunnel, ON, ON | AS_CHANGE, NOTHING},
     {"wireguard", "making the next key", next_key, 0, ON, NOTHING},
     {"wireguard", "taking an announced key", turned_key, 0, ON, TRAFFIC},
-    {"vxlan ipip wireguard", "the way back", tunnel, ON, 0, NOTHING},
+    {"vxlan ipip wireguard", "switching back", tunnel, ON, 0, NOTHING},
 };
 
 /* ---- what comes of it ---- */

@@ -124,8 +124,8 @@ static void step(struct ingress *g, char what, int fd, struct str bytes)
     struct socket *s = &world.sockets[fd];
     if (fd < 2 && !s->open) {
         s->open = true;
-        greeting_start(LIST_FIRST(&g->listeners, struct listener, link), fd,
-                       &(struct net_addr){.family = 4, .ip = {10 + fd}});
+        detection_start(LIST_FIRST(&g->listeners, struct listener, link), fd,
+                        &(struct net_addr){.family = 4, .ip = {10 + fd}});
     }
     s->input = what == 'b' ? str_make(bulk, sizeof bulk) : bytes.n ? bytes : s->input;
     s->ended |= what == 'e';
@@ -135,7 +135,7 @@ static void step(struct ingress *g, char what, int fd, struct str bytes)
     if (what == 'm')
         mem_fail_nth(bytes.n % 64);
     if (what == 'u')
-        burden_weigh(g);
+        buffer_limit_enforce(g);
     if (what == 'r')
         configure(g);
     if (what == 'g' && endpoints_put(g, STR("s"), STR("")) < 0)

@@ -138,7 +138,7 @@ def many_owners(h: Testbed) -> None:
     leads(BRIEF, 1, 2)
     h.k("delete", "service", "brief")
     leads(BRIEF)
-    expect(0 < before == sessions(), "a session was made anew")
+    expect(0 < before == sessions(), "a session was recreated")
 
 
 def graceful(h: Testbed) -> None:

@@ -212,6 +212,6 @@ STEPS = [
     ("and the change to WireGuard", partial(change_to, "wireguard")),
     ("and the turning of all keys at once", keys_turn),
     ("and the change to VXLAN everywhere", partial(change_to, "vxlan")),
-    ("and the way back, which leaves nothing behind", back_to_auto),
+    ("and switching back, which leaves nothing behind", back_to_auto),
     ("routes and tunnels that others remove come back", others_remove),
 ]

@@ -22,7 +22,7 @@ def restarts(h: Testbed) -> None:
     restart_roles(h, "node3")
     h.apply(service("web", "a", type="NodePort"))
     becomes(lambda: h.ask("c", "web"), f"a {h.ips['c']}")
-    expect(h.on("node3", "ip link show keelson-vxlan") == link, "the tunnel was made anew")
+    expect(h.on("node3", "ip link show keelson-vxlan") == link, "the tunnel was recreated")
 
 
 STEPS = [

@@ -1,6 +1,7 @@
 /*
- * Every node leads what is sent to an external IP to that Service, whoever owns the address
- * (CVE-2020-8554). So adding one takes the same right as naming a balancer's address.
+ * Admission check for Service externalIPs. Every node routes traffic for an external IP to its
+ * Service, whoever owns the address (CVE-2020-8554), so adding one needs the same permission as
+ * setting a load balancer address.
  */
 #include "api/auth/auth.h"
 #include "api/status.h"

@@ -7,7 +7,7 @@
 #include "api/auth/tokens.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "codec/url/percent.h"
+#include "codec/percent.h"
 
 static const char *const open_paths[] = {"/healthz", "/livez", "/readyz", "/version"};
 

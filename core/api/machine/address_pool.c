@@ -3,9 +3,9 @@
 
 #include "api/machine/machine.h"
 
-enum { RANGES_MOST = 256, LOOPBACK_NET = 127, MULTICAST_NET = 224, LOCAL_NET6 = 0xfe };
+enum { RANGES_MAX = 256, LOOPBACK_NET = 127, MULTICAST_NET = 224, LOCAL_NET6 = 0xfe };
 
-static const char *fault_of(struct str text)
+static const char *range_error(struct str text)
 {
     struct address_range r;
     if (address_range_parse(text, &r) < 0)
@@ -28,10 +28,10 @@ static void validate(struct write *w)
     int64_t i = 0;
     if (!json_count(list))
         field_required(&w->errors, f, "at least one address, network or range");
-    if (json_count(list) > RANGES_MOST)
-        field_too_many(&w->errors, f, json_count(list), RANGES_MOST);
-    for (const struct json *j = json_first(list); j && i < RANGES_MOST; j = j->next, i++)
-        field_faults(&w->errors, FIELD_AT(f, i), json_str(j), fault_of(json_str(j)));
+    if (json_count(list) > RANGES_MAX)
+        field_too_many(&w->errors, f, json_count(list), RANGES_MAX);
+    for (const struct json *j = json_first(list); j && i < RANGES_MAX; j = j->next, i++)
+        field_faults(&w->errors, FIELD_AT(f, i), json_str(j), range_error(json_str(j)));
 }
 
 const struct kind kind_address_pool = {

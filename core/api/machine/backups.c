@@ -6,7 +6,7 @@
 
 #include "api/server.h"
 #include "codec/names.h"
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 
 enum { KEEP_MOST = 1000, KEEP_DEFAULT = 7 };
 

@@ -1,7 +1,7 @@
 /* Which requests of the group are more than objects. See machine.h. */
 #include "api/machine/machine.h"
 
-#include "api/figures/figures.h"
+#include "api/metrics/handlers.h"
 #include "api/machine/quorum.h"
 
 static const struct {
@@ -9,7 +9,7 @@ static const struct {
     void (*handle)(struct api_request *r);
 } special[] = {
     {"backups", "content", backup_content},
-    {"costs", "", figures_costs},
+    {"costs", "", serve_costs},
     {"members", "recover", quorum_recover},
 };
 

@@ -2,7 +2,7 @@
 #include "api/machine/machine.h"
 
 #include "api/server.h"
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 
 enum { WINDOWS_MOST = 100 };
 

@@ -1,4 +1,5 @@
-/* What requests that end at kubelets share: connect.c, and usage.c for metrics.k8s.io. */
+/* Helpers for requests that are proxied to kubelets, shared by connect.c and usage.c
+ * (metrics.k8s.io). */
 #ifndef API_VERBS_CONNECT_H
 #define API_VERBS_CONNECT_H
 

@@ -1,7 +1,7 @@
 /*
- * Items of lists in protobuf. Objects are stored as JSON, and a list needs each item twice: its
- * size stands before the first. Clients also tend to list together, after a restart. So what was
- * encoded is kept, 32 MB at most, and all of it is dropped half a minute after the first.
+ * Cache of protobuf-encoded list items. Objects are stored as JSON, and a list needs each item
+ * twice because the total size precedes the first one. Clients also tend to list at the same time
+ * after a restart. The cache holds at most 32 MB and is cleared 30 seconds after its first entry.
  */
 #ifndef API_VERBS_LIST_ITEMS_H
 #define API_VERBS_LIST_ITEMS_H

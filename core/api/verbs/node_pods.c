@@ -1,4 +1,5 @@
-/* See node_pods.h. An index that has missed a pod for lack of memory is made anew when next asked.
+/* See node_pods.h. An index that has missed a pod because an allocation failed is rebuilt when next
+ * asked.
  */
 #include "api/verbs/node_pods.h"
 

@@ -1,5 +1,5 @@
-/* The pods of each node, so that a kubelet's list costs what its own pods do and not what the
- * cluster's do. Made at the first such list, and kept up by a watch. */
+/* Index of pods by node, so that the cost of a kubelet's list depends on its own pods and not on
+ * the cluster's. Built on the first such list and maintained by a watch. */
 #ifndef API_VERBS_NODE_PODS_H
 #define API_VERBS_NODE_PODS_H
 

@@ -1,8 +1,5 @@
-/*
- * metrics.k8s.io: nothing of it is stored, the kubelets are asked. One object is its node's to
- * answer; for a list the nodes that can have a part of it are chosen here, and the transport puts
- * their answers together.
- */
+/* Serves metrics.k8s.io by querying kubelets; nothing is stored. A get goes to the object's node.
+ * For a list this file selects the relevant nodes, and the transport merges their responses. */
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -24,7 +21,7 @@ struct choice {
     bool failed; /* memory ran out */
 };
 
-static bool is_heard(const struct json *node)
+static bool is_reachable(const struct json *node)
 {
     for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
         if (str_is(json_path_str(c, "type"), "Ready"))
@@ -34,7 +31,7 @@ static bool is_heard(const struct json *node)
 
 static void choose(struct choice *c, const struct json *node)
 {
-    struct api_proxy_target *to = is_heard(node) ? arena_alloc(&c->r->arena, sizeof *to) : NULL;
+    struct api_proxy_target *to = is_reachable(node) ? arena_alloc(&c->r->arena, sizeof *to) : NULL;
     if (!to || connect_find_kubelet(c->r, node, to) < 0)
         return;
     to->target = c->target;

@@ -1,7 +1,7 @@
 /* Written after the behaviour of net/url: what it takes, what it refuses, what it escapes. */
 #include "cel/lib/url.h"
 
-#include "codec/url/percent.h"
+#include "codec/percent.h"
 
 static bool is_letter(char c)
 {

@@ -1,4 +1,4 @@
-/* A kubelet makes a PodCertificateRequest for each renewal; each goes after half an hour. Source:
+/* Deletes PodCertificateRequests after 30 minutes; kubelets create one for each renewal. Source:
  * KEP-4317. */
 #include "ctl/ctl_int.h"
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "codec/time.h"
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 #include "ctl/ctl_int.h"
 
 #define COMPONENT "cronjob-controller"

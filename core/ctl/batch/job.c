@@ -102,7 +102,7 @@ static void fail(struct job_pass *j, const char *reason, const char *message)
 /* Containers that are restarted in their pods count, too. */
 static bool restarted_too_often(const struct job_pass *j)
 {
-    int64_t restarts = j->roster->weight, limit = json_path_i64(j->spec, "backoffLimit", 6);
+    int64_t restarts = j->owned_pods->weight, limit = json_path_i64(j->spec, "backoffLimit", 6);
     if (!cstr_eq(json_path_cstr(j->spec, "template.spec.restartPolicy"), "OnFailure"))
         return false;
     return limit ? restarts >= limit : restarts > 0;
@@ -184,7 +184,7 @@ static void track_adopted(struct job_pass *j)
 static bool concerns_all(const struct job_pass *j)
 {
     if (j->object->deleting)
-        return j->active && j->roster->counts[JOB_TRACKED];
+        return j->active && j->owned_pods->counts[JOB_TRACKED];
     return job_has_surplus(j) || (!j->end.type && !job_delay_known(j));
 }
 
@@ -263,12 +263,12 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     bool runs = release.job && !release.finished;
     if (runs && (rc = job_read_pods(&j)) <= 0)
         return rc;
-    if (!runs || (int64_t)cache_index_count(ctl->workload.pods, "job-tracked", key) > j.roster->counts[JOB_TRACKED])
+    if (!runs || (int64_t)cache_index_count(ctl->workload.pods, "job-tracked", key) > j.owned_pods->counts[JOB_TRACKED])
         cache_index_each(ctl->workload.pods, "job-tracked", key, release_one, &release);
     if (runs)
         return run(&j);
     if (release.job)
-        roster_forget(&ctl->workload, release.job->uid);
+        owned_pods_forget(&ctl->workload, release.job->uid);
     job_delay_forget(ctl, key);
     return 0;
 }
@@ -276,7 +276,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 static void done(struct ctl_unit *u)
 {
     job_delays_done((struct jobs *)u);
-    rosters_done(u);
+    owned_pods_done(u);
 }
 
 int job_start(struct ctl *c)
@@ -285,7 +285,7 @@ int job_start(struct ctl *c)
     int rc = workload_new(c, sizeof(struct jobs), "job", &kind, reconcile, pod_changed, &w);
     if (rc < 0)
         return rc;
-    rc = rosters_init(w);
+    rc = owned_pods_init(w);
     w->unit.done = done;
     return rc < 0 ? rc : cache_index_add(w->pods, "job-tracked", index_tracked);
 }

@@ -3,7 +3,7 @@
 #define CTL_BATCH_JOB_H
 
 #include "ctl/batch/job_indexes.h"
-#include "ctl/workloads/roster.h"
+#include "ctl/workloads/owned_pods.h"
 
 #define JOB_FINALIZER "batch.kubernetes.io/job-tracking"
 #define JOB_INDEX     "batch.kubernetes.io/job-completion-index" /* annotation and label of a pod */
@@ -53,7 +53,7 @@ struct job_pass {
     const struct json *spec;
     struct json *status;
     const struct json *before; /* the status as it was */
-    struct roster *roster; /* its weight: restarts of containers */
+    struct owned_pods *owned_pods; /* its weight: restarts of containers */
     struct job_pod *pods;  /* those that this reconcile is about, by uid */
     size_t count;
     bool indexed, per_index, suspended;
@@ -69,7 +69,7 @@ struct job_pass {
 };
 
 /* ---- job_pods.c ---- */
-/* As roster_open. */
+/* As owned_pods_open. */
 int job_read_pods(struct job_pass *j) MUST_CHECK;
 /* Takes the pods that are to be counted or tracked; or all. */
 int job_look(struct job_pass *j, bool all) MUST_CHECK;

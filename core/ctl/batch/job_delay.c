@@ -88,7 +88,7 @@ int64_t job_delay_left(struct job_pass *j)
     struct map seen = {0};
     if (!d)
         return FIRST_S; /* out of memory: later */
-    d->pods = (size_t)j->roster->counts[JOB_TRACKED];
+    d->pods = (size_t)j->owned_pods->counts[JOB_TRACKED];
     for (size_t i = 0; i < j->count; i++)
         if (j->pods[i].succeeded && is_new(d, &j->pods[i], fresh)) {
             int64_t at = j->pods[i].end_s;

@@ -47,7 +47,7 @@ static int64_t restarts_of(const struct json *pod)
     return restarts;
 }
 
-static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod *m, const struct ctl_item *item)
+static struct owned_pod_facts judge(void *ctx, struct arena *a, struct owned_pod *m, const struct ctl_item *item)
 {
     const struct job_pass *j = ctx;
     const struct json *pod = item->tree;
@@ -66,19 +66,19 @@ static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod
     a->failed |= !m->kept;
     unsigned facts = p.active << JOB_ACTIVE | (p.active || (terminating && j->replace_failed)) << JOB_BUSY |
                      (p.active && ctl_pod_ready(pod)) << JOB_READY | terminating << JOB_TERMINATING | p.tracked << JOB_TRACKED;
-    return (struct roster_verdict){facts, .open = p.active != p.tracked, .ordinal = p.index, .weight = restarts_of(pod)};
+    return (struct owned_pod_facts){facts, .open = p.active != p.tracked, .ordinal = p.index, .weight = restarts_of(pod)};
 }
 
 int job_read_pods(struct job_pass *j)
 {
     static const char *const basis[] = {"spec.podReplacementPolicy", "spec.podFailurePolicy", "spec.completionMode", NULL};
-    const struct roster_rules rules = {judge, j, basis, .ranked = 1u << JOB_ACTIVE | 1u << JOB_BUSY};
-    int rc = roster_open(&j->ctl->workload, j->plan, j->job, &rules, &j->roster);
+    const struct owned_pods_rules rules = {judge, j, basis, .ranked = 1u << JOB_ACTIVE | 1u << JOB_BUSY};
+    int rc = owned_pods_open(&j->ctl->workload, j->plan, j->job, &rules, &j->owned_pods);
     if (rc <= 0)
         return rc;
-    j->active = j->roster->counts[JOB_ACTIVE];
-    j->ready = j->roster->counts[JOB_READY];
-    j->terminating = j->roster->counts[JOB_TERMINATING];
+    j->active = j->owned_pods->counts[JOB_ACTIVE];
+    j->ready = j->owned_pods->counts[JOB_READY];
+    j->terminating = j->owned_pods->counts[JOB_TERMINATING];
     return 1;
 }
 
@@ -141,7 +141,7 @@ static int look_at_indexes(struct job_pass *j)
     return 0;
 }
 
-static void take(struct job_pass *j, const struct roster_pod *m)
+static void take(struct job_pass *j, const struct owned_pod *m)
 {
     struct job_pod *p = &j->pods[j->count];
     if (!m->kept)
@@ -153,8 +153,8 @@ static void take(struct job_pass *j, const struct roster_pod *m)
 
 int job_look(struct job_pass *j, bool all)
 {
-    const struct roster *r = j->roster;
-    const struct roster_pod *m;
+    const struct owned_pods *r = j->owned_pods;
+    const struct owned_pod *m;
     struct map_iter it;
     void *value;
     size_t open = 0;
@@ -190,7 +190,7 @@ static struct job_pod *predecessor(const struct job_pass *j, int64_t index)
 
 bool job_pod_held(const struct job_pass *j, const struct job_pod *p)
 {
-    return j->per_index && predecessor(j, p->index) == p && !roster_pods_at(j->roster, JOB_ACTIVE, p->index) &&
+    return j->per_index && predecessor(j, p->index) == p && !owned_pods_at(j->owned_pods, JOB_ACTIVE, p->index) &&
            !job_indexes_has(&j->done, p->index) && !job_indexes_has(&j->lost, p->index);
 }
 
@@ -226,7 +226,7 @@ static int64_t wanted(const struct job_pass *j)
 
 bool job_has_surplus(const struct job_pass *j)
 {
-    return j->active > wanted(j) || (j->indexed && j->active > roster_count(j->roster, JOB_ACTIVE, 0, j->completions));
+    return j->active > wanted(j) || (j->indexed && j->active > owned_pods_count(j->owned_pods, JOB_ACTIVE, 0, j->completions));
 }
 
 static int expendable(const void *a, const void *b, void *now_s)
@@ -354,7 +354,7 @@ static size_t free_indexes(struct job_pass *j, size_t most, int64_t *ret_values)
     size_t count = 0;
     for (size_t i = 0; i <= over.count && count < most; i++) {
         int64_t n = i ? over.at[i - 1].last + 1 : 0, end = i < over.count ? over.at[i].first : j->completions;
-        while (count < most && (n = roster_gap(j->roster, JOB_BUSY, n, end)) >= 0)
+        while (count < most && (n = owned_pods_gap(j->owned_pods, JOB_BUSY, n, end)) >= 0)
             ret_values[count++] = n++;
     }
     return count;

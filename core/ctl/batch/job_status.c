@@ -179,7 +179,7 @@ static void end(struct job_pass *j, const struct json *noted)
     if (!j->end.type)
         return;
     job_condition_set(j, j->end.type, true, j->end.reason, j->end.message);
-    if (open || j->roster->counts[JOB_TRACKED])
+    if (open || j->owned_pods->counts[JOB_TRACKED])
         return;
     job_condition_set(j, complete ? "Complete" : "Failed", true, j->end.reason, j->end.message);
     /* Another machine's clock may have been ahead when it began. */

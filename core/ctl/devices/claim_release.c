@@ -1,7 +1,7 @@
 /*
- * The way back of a ResourceClaim, a write at a time: pods that will not run again lose their
- * reservations; with the last goes the scheduler's allocation; a claim that was made for such a pod
- * is deleted; a deleted one loses its finalizer.
+ * Releases ResourceClaims, one write at a time: removes the reservations of terminated pods,
+ * deallocates after the last one, deletes a claim that was generated for such a pod, and removes
+ * the finalizer of a deleted claim.
  */
 #include "ctl/ctl_int.h"
 #include "devices/devices.h"

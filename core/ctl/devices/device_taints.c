@@ -1,7 +1,8 @@
 /*
- * Evicts the pods of a claim when one of its devices has a NoExecute taint, in its ResourceSlice or
- * by a DeviceTaintRule, for longer than the claim tolerates; a rule's status says how many are
- * left. Keys with a namespace are claims, the others rules. Source: KEP-5055.
+ * Device taint eviction controller: evicts the pods of a ResourceClaim when one of its devices has
+ * a NoExecute taint, from its ResourceSlice or a DeviceTaintRule, for longer than the claim
+ * tolerates. A rule's status reports the pods left. Keys with a namespace are claims, the others
+ * rules. Source: KEP-5055.
  */
 #include "base/limits.h"
 #include "codec/taint.h"
@@ -48,44 +49,44 @@ static const struct object *user_of(const struct device_taints *u, const struct 
 
 /* ---- claims ---- */
 
-struct verdict {
+struct eviction {
     const struct json *result;
     int64_t generation, due_s;
 };
 
-static void weigh(struct verdict *v, const struct json *taint)
+static void evaluate(struct eviction *v, const struct json *taint)
 {
     int64_t at_s = due_s(taint, v->result);
     if (at_s < v->due_s)
         v->due_s = at_s;
 }
 
-static bool weigh_slice(void *ctx, struct object *o)
+static bool evaluate_slice(void *ctx, struct object *o)
 {
-    struct verdict *v = ctx;
+    struct eviction *v = ctx;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *spec = json_get(object_json(o, &a), "spec"),
                       *d = json_first(json_get(spec, "devices"));
     int64_t generation = json_path_i64(spec, "pool.generation", 0);
     if (generation > v->generation)
-        *v = (struct verdict){v->result, generation, NEVER};
+        *v = (struct eviction){v->result, generation, NEVER};
     while (d && !str_eq(json_path_str(d, "name"), json_path_str(v->result, "device")))
         d = d->next;
     for (const struct json *t = json_first(json_get(d, "taints")); t && generation == v->generation;
          t = t->next)
-        weigh(v, t);
+        evaluate(v, t);
     return true;
 }
 
-static bool weigh_rule(void *ctx, struct object *o)
+static bool evaluate_rule(void *ctx, struct object *o)
 {
-    struct verdict *v = ctx;
+    struct eviction *v = ctx;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *rule = object_json(o, &a);
     if (device_rule_selects(rule, device_of_result(v->result)))
-        weigh(v, json_path(rule, "spec.taint"));
+        evaluate(v, json_path(rule, "spec.taint"));
     return true;
 }
 
@@ -109,10 +110,10 @@ static void settle_claim(struct device_taints *u, struct plan *p, const struct o
     int64_t first_s = NEVER;
     char pool[DEVICES_KEY];
     for (const struct json *r = devices_first_result(claim); r; r = r->next) {
-        struct verdict v = {r, 0, NEVER};
-        cache_index_each(u->slices, "pool", device_pool_key(device_of_result(r), pool), weigh_slice,
-                         &v);
-        cache_each(u->rules, weigh_rule, &v);
+        struct eviction v = {r, 0, NEVER};
+        cache_index_each(u->slices, "pool", device_pool_key(device_of_result(r), pool),
+                         evaluate_slice, &v);
+        cache_each(u->rules, evaluate_rule, &v);
         if (v.due_s < first_s)
             first_s = v.due_s;
     }
@@ -127,16 +128,16 @@ static void settle_claim(struct device_taints *u, struct plan *p, const struct o
 /* ---- rules ---- */
 
 /* The pods that a rule would evict, kept while its spec stays. */
-struct tally {
+struct rule_counts {
     struct arena arena; /* when it has failed the count is wrong */
     const struct json *rule;
     struct json *taint;
     struct map pods; /* uid -> by how many claims, as the pointer */
 };
 
-static void tally_free(void *tally)
+static void rule_counts_free(void *rule_counts)
 {
-    struct tally *t = tally;
+    struct rule_counts *t = rule_counts;
     if (!t)
         return;
     map_done(&t->pods, NULL);
@@ -144,7 +145,7 @@ static void tally_free(void *tally)
     mem_free(t);
 }
 
-static void count_users(struct tally *t, const struct object *o, int by)
+static void count_users(struct rule_counts *t, const struct object *o, int by)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
@@ -160,18 +161,18 @@ static void count_users(struct tally *t, const struct object *o, int by)
     t->arena.failed |= a.failed;
 }
 
-static bool add_users(void *tally, struct object *claim)
+static bool add_users(void *rule_counts, struct object *claim)
 {
-    count_users(tally, claim, 1);
+    count_users(rule_counts, claim, 1);
     return true;
 }
 
-static const struct tally *tally_of(struct device_taints *u, const struct object *rule)
+static const struct rule_counts *rule_counts_of(struct device_taints *u, const struct object *rule)
 {
-    struct tally *t = map_get(&u->tallies, str_of(rule->name));
+    struct rule_counts *t = map_get(&u->tallies, str_of(rule->name));
     if (t && !t->arena.failed)
         return t;
-    tally_free(map_remove(&u->tallies, str_of(rule->name)));
+    rule_counts_free(map_remove(&u->tallies, str_of(rule->name)));
     t = mem_zalloc(sizeof *t);
     if (!t || map_set(&u->tallies, str_of(rule->name), t, NULL) < 0) {
         mem_free(t);
@@ -189,7 +190,7 @@ static void settle_rule(struct device_taints *u, struct plan *p, const struct ob
 {
     struct arena *a = plan_arena(p);
     struct json *rule = object_json(o, a);
-    const struct tally *t = tally_of(u, o);
+    const struct rule_counts *t = rule_counts_of(u, o);
     bool evicts = str_is(json_path_str(rule, "spec.taint.effect"), "NoExecute");
     size_t pods = t ? t->pods.count : 0;
     a->failed |= !t;
@@ -242,10 +243,10 @@ static void claim_changed(void *unit, struct object *old, struct object *new)
 {
     struct device_taints *u = unit;
     struct map_iter it;
-    void *tally;
-    for (map_iter_init(&u->tallies, &it); map_iter_next(&u->tallies, &it, NULL, &tally);) {
-        count_users(tally, old, -1);
-        count_users(tally, new, 1);
+    void *rule_counts;
+    for (map_iter_init(&u->tallies, &it); map_iter_next(&u->tallies, &it, NULL, &rule_counts);) {
+        count_users(rule_counts, old, -1);
+        count_users(rule_counts, new, 1);
     }
     ctl_enqueue_self(unit, old, new);
     cache_each(u->rules, enqueue_rule, unit);
@@ -267,14 +268,14 @@ static void rule_changed(void *unit, struct object *old, struct object *new)
     if (old && new &&
         json_equal(json_get(object_read(old, &a), "spec"), json_get(object_read(new, &a), "spec")))
         return;
-    tally_free(map_remove(&u->tallies, str_of((new ? new : old)->name)));
+    rule_counts_free(map_remove(&u->tallies, str_of((new ? new : old)->name)));
     if (new)
         cache_each(u->claims, enqueue, unit);
 }
 
 static void done(struct ctl_unit *unit)
 {
-    map_done(&((struct device_taints *)unit)->tallies, tally_free);
+    map_done(&((struct device_taints *)unit)->tallies, rule_counts_free);
 }
 
 static void index_pools(const struct json *claim, void (*emit)(void *, const char *), void *arg)

@@ -1,7 +1,5 @@
-/*
- * What a pod needs of ResourceClaims: one from each template that it names, noted in its status;
- * and a reservation when it came to its node without the scheduler.
- */
+/* Creates a ResourceClaim from each template that a pod references and records it in the pod's
+ * status. Also reserves claims for pods that were bound without the scheduler. */
 #include <stdio.h>
 
 #include "base/limits.h"

@@ -1,5 +1,5 @@
 /*
- * See acme.h. One request at a time, each with the function that takes its answer:
+ * See acme.h. One request at a time, each with the function that takes its response:
  *
  *   directory -> nonce -> account -> order -> each authorization -> each of our servers, until it
  *   serves -> each challenge, and its authorization until valid -> order until ready -> finalize
@@ -40,7 +40,7 @@ struct acme {
     const struct json *directory, *at; /* at: the authorization, server or challenge in turn */
     struct json *challenges;
     int64_t deadline_ms, looking_until_ms;
-    /* the request under way */
+    /* the request in progress */
     const char *url;
     const struct json *payload;
     step_fn *step;
@@ -116,7 +116,7 @@ static void send_request(void *ctx)
                     body, own ? LOOK_MS : REQUEST_MS);
 }
 
-static void ask(struct acme *m, const char *url, const struct json *payload, step_fn *step)
+static void request(struct acme *m, const char *url, const struct json *payload, step_fn *step)
 {
     m->url = url;
     m->payload = payload;
@@ -126,13 +126,13 @@ static void ask(struct acme *m, const char *url, const struct json *payload, ste
     loop_timer_set(m->o.loop, &m->timer, 0);
 }
 
-static void ask_again(struct acme *m)
+static void retry_request(struct acme *m)
 {
     loop_timer_set(m->o.loop, &m->timer, m->pause_ms);
     m->pause_ms = 2 * m->pause_ms < LONGEST_PAUSE_MS ? 2 * m->pause_ms : LONGEST_PAUSE_MS;
 }
 
-static void answered(void *ctx, const char *failure)
+static void on_response(void *ctx, const char *failure)
 {
     struct acme *m = ctx;
     struct json *answer;
@@ -143,7 +143,7 @@ static void answered(void *ctx, const char *failure)
     else if (str_ends(json_path_str(answer, "type"), STR(":badNonce")) && m->repeats++ < REPEATS)
         send_request(m);
     else if ((failure || m->fetch.status >= 500) && m->repeats++ < REPEATS / 4)
-        ask_again(m);
+        retry_request(m);
     else if (failure)
         fail(m, failure);
     else
@@ -176,7 +176,7 @@ static void got_certificate(struct acme *m, const struct json *answer)
 static void finalized(struct acme *m, const struct json *answer)
 {
     (void)answer;
-    ask(m, m->order, NULL, got_order);
+    request(m, m->order, NULL, got_order);
 }
 
 static void finalize(struct acme *m, const struct json *order)
@@ -198,33 +198,33 @@ static void finalize(struct acme *m, const struct json *order)
         return;
     }
     json_set_cstr(&m->arena, payload, "csr", encoded(&m->arena, der));
-    ask(m, json_path_cstr(order, "finalize"), payload, finalized);
+    request(m, json_path_cstr(order, "finalize"), payload, finalized);
 }
 
 static void got_order(struct acme *m, const struct json *answer)
 {
     if (has_status(answer, "valid"))
-        ask(m, json_path_cstr(answer, "certificate"), NULL, got_certificate);
+        request(m, json_path_cstr(answer, "certificate"), NULL, got_certificate);
     else if (has_status(answer, "invalid"))
         fail_with(m, "the order is invalid", json_get(answer, "error"));
     else if (has_status(answer, "ready") && !m->key)
         finalize(m, answer);
     else
-        ask_again(m);
+        retry_request(m);
 }
 
 static void accepted(struct acme *m, const struct json *answer)
 {
     (void)answer;
-    ask(m, json_path_cstr(m->at, "authorization"), NULL, got_validation);
+    request(m, json_path_cstr(m->at, "authorization"), NULL, got_validation);
 }
 
 static void accept_from(struct acme *m, const struct json *challenge)
 {
     if ((m->at = challenge))
-        ask(m, json_path_cstr(challenge, "url"), json_new(&m->arena, JSON_OBJECT), accepted);
+        request(m, json_path_cstr(challenge, "url"), json_new(&m->arena, JSON_OBJECT), accepted);
     else
-        ask(m, m->order, NULL, got_order);
+        request(m, m->order, NULL, got_order);
 }
 
 static const struct json *http_challenge(const struct json *authorization)
@@ -240,7 +240,7 @@ static void got_validation(struct acme *m, const struct json *answer)
     if (has_status(answer, "valid"))
         accept_from(m, m->at->next);
     else if (has_status(answer, "pending"))
-        ask_again(m);
+        retry_request(m);
     else
         fail_with(m, json_path_cstr(m->at, "host"), json_get(http_challenge(answer), "error"));
 }
@@ -257,10 +257,10 @@ static void look_from(struct acme *m, const struct json *server)
         return;
     }
     addr.port = m->o.port;
-    ask(m,
-        arena_printf(&m->arena, "http://%s" ACME_CHALLENGE_PATH "%s",
-                     net_addr_format(&addr, true, text), json_path_cstr(first, "token")),
-        NULL, looked);
+    request(m,
+            arena_printf(&m->arena, "http://%s" ACME_CHALLENGE_PATH "%s",
+                         net_addr_format(&addr, true, text), json_path_cstr(first, "token")),
+            NULL, looked);
 }
 
 static void looked(struct acme *m, const struct json *answer)
@@ -271,13 +271,13 @@ static void looked(struct acme *m, const struct json *answer)
     else if (loop_now_ms(m->o.loop) > m->looking_until_ms)
         look_from(m, NULL);
     else
-        ask_again(m);
+        retry_request(m);
 }
 
 static void authorize_from(struct acme *m, const struct json *url)
 {
     if ((m->at = url)) {
-        ask(m, json_cstr(url), NULL, got_authorization);
+        request(m, json_cstr(url), NULL, got_authorization);
         return;
     }
     m->outcome.challenges = m->challenges;
@@ -326,7 +326,7 @@ static void got_account(struct acme *m, const struct json *answer)
         json_set_str(a, identifier, "value", host->key);
         json_append(a, json_array_at(a, payload, "identifiers"), identifier);
     }
-    ask(m, json_path_cstr(m->directory, "newOrder"), payload, ordered);
+    request(m, json_path_cstr(m->directory, "newOrder"), payload, ordered);
 }
 
 static void got_nonce(struct acme *m, const struct json *answer)
@@ -337,13 +337,13 @@ static void got_nonce(struct acme *m, const struct json *answer)
     if (m->o.email.n)
         json_append(a, json_array_at(a, payload, "contact"),
                     json_new_str(a, str_of(arena_printf(a, "mailto:%s", m->o.email.p))));
-    ask(m, json_path_cstr(m->directory, "newAccount"), payload, got_account);
+    request(m, json_path_cstr(m->directory, "newAccount"), payload, got_account);
 }
 
 static void got_directory(struct acme *m, const struct json *answer)
 {
     m->directory = answer;
-    ask(m, json_path_cstr(answer, "newNonce"), NULL, got_nonce);
+    request(m, json_path_cstr(answer, "newNonce"), NULL, got_nonce);
 }
 
 /* In the spelling of RFC 7638, which is hashed. A P-256 key's DER ends with its point. */
@@ -375,7 +375,7 @@ static int begin(struct acme *m, struct err *err)
     m->o.servers = json_clone(a, m->o.servers);
     m->challenges = json_new(a, JSON_ARRAY);
     m->deadline_ms = loop_now_ms(m->o.loop) + ORDER_MS;
-    ask(m, arena_str(a, m->o.directory).p, NULL, got_directory);
+    request(m, arena_str(a, m->o.directory).p, NULL, got_directory);
     int rc = describe_key(m, err);
     return rc < 0 ? rc : tls_context_new(&trust, &m->fetch.tls, err);
 }
@@ -387,7 +387,7 @@ int acme_new(const struct acme_options *o, struct acme **ret_acme, struct err *e
         return err_set(err, E_NOMEM, "out of memory");
     m->o = *o;
     m->fetch = (struct fetch){
-        .loop = o->loop, .net = o->net, .machine = o->machine, .done = answered, .ctx = m};
+        .loop = o->loop, .net = o->net, .machine = o->machine, .done = on_response, .ctx = m};
     fetch_init(&m->fetch);
     arena_init(&m->arena, ORDER_BYTES);
     loop_timer_init(&m->timer, send_request, m);

@@ -1,4 +1,4 @@
-/* One order of a certificate by ACME (RFC 8555), proven by http-01. The caller serves the
+/* ACME client (RFC 8555) for one certificate order, validated by http-01. The caller serves the
  * challenges. */
 #ifndef CTL_INGRESS_ACME_H
 #define CTL_INGRESS_ACME_H

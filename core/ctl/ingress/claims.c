@@ -1,7 +1,7 @@
 /*
- * What route sets hold of things that objects share: hosts, and places at listeners. Claims are an
- * annotation of the set and an ordered index over that, so they outlive the controller, and asking
- * costs the same however many there are.
+ * Ownership of resources that Ingresses and routes compete for: host names and listener slots.
+ * Claims are stored in an annotation of the route set, with an ordered index over it, so they
+ * survive controller restarts and lookups stay cheap.
  *
  *   Host/HOST CREATED shared|own NAMESPACE
  *   Certificate/HOST:PORT CREATED own NAMESPACE
@@ -63,7 +63,7 @@ void claims_changed(struct routing *r, const struct json *old, const struct json
 }
 
 /* Returns the namespace that is in the way, or nothing. */
-static struct str stake(struct job *j, const char *thing, bool shared)
+static struct str add_claim(struct job *j, const char *thing, bool shared)
 {
     const struct cache *sets = job_cache(j, KIND_SET);
     struct str namespace = str_of(sets ? holder_of(sets, thing) : NULL), terms;
@@ -81,7 +81,7 @@ static struct str stake(struct job *j, const char *thing, bool shared)
 
 bool claim_host(struct job *j, const char *host, bool shared)
 {
-    const struct str other = *host ? stake(j, job_text(j, "Host/%s ", host), shared) : STR("");
+    const struct str other = *host ? add_claim(j, job_text(j, "Host/%s ", host), shared) : STR("");
     if (other.n)
         job_problem(
             j,
@@ -95,7 +95,7 @@ bool claim_host(struct job *j, const char *host, bool shared)
 
 bool claim_certificate(struct job *j, const char *host, int64_t port)
 {
-    return !stake(j, job_text(j, "Certificate/%s:%ld ", host, port), false).n;
+    return !add_claim(j, job_text(j, "Certificate/%s:%ld ", host, port), false).n;
 }
 
 static const char *place_at(struct job *j, const struct json *gateway, const struct json *listener)

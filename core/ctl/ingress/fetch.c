@@ -1,11 +1,11 @@
-/* See fetch.h. Its timer is its deadline, and also how it ends. */
+/* See fetch.h. One timer serves as the deadline and to defer completion. */
 #include "ctl/ingress/fetch.h"
 
 #include "wire/resolve.h"
 
 enum { BODY_BYTES = 128 * 1024 };
 
-static void hang_up(struct fetch *f)
+static void disconnect(struct fetch *f)
 {
     resolve_cancel(f->resolve);
     http_call_free(f->call);
@@ -13,10 +13,10 @@ static void hang_up(struct fetch *f)
     f->call = NULL;
 }
 
-static void tell(void *ctx)
+static void notify(void *ctx)
 {
     struct fetch *f = ctx;
-    hang_up(f);
+    disconnect(f);
     f->failures += f->failure.code != 0;
     f->done(f->ctx, f->failure.code ? f->failure.text : NULL);
 }
@@ -24,7 +24,7 @@ static void tell(void *ctx)
 static void on_end(void *ctx, int rc, const char *message)
 {
     struct fetch *f = ctx;
-    hang_up(f);
+    disconnect(f);
     err_clear(&f->failure);
     if (rc < 0)
         err_set(&f->failure, -rc, "%s: %s", f->host, message);
@@ -105,12 +105,12 @@ void fetch_start(struct fetch *f, const struct http_url *url, const char *host, 
 void fetch_init(struct fetch *f)
 {
     buf_init(&f->body, BODY_BYTES);
-    loop_timer_init(&f->end, tell, f);
+    loop_timer_init(&f->end, notify, f);
 }
 
 void fetch_done(struct fetch *f)
 {
-    hang_up(f);
+    disconnect(f);
     loop_timer_cancel(f->loop, &f->end);
     buf_done(&f->body);
 }

@@ -1,4 +1,5 @@
-/* One HTTP request to a URL, on a connection of its own, with what ACME needs of the answer. */
+/* A single HTTP request on its own connection, returning the parts of the response that ACME needs.
+ */
 #ifndef CTL_INGRESS_FETCH_H
 #define CTL_INGRESS_FETCH_H
 
@@ -12,11 +13,11 @@ struct fetch {
     struct net net;
     const struct machine_net *machine; /* whose resolvers are asked */
     struct tls_context *tls;
-    /* Once for each start, from the loop. failure NULL: the answer is complete. */
+    /* Once for each start, from the loop. failure NULL: the response is complete. */
     void (*done)(void *ctx, const char *failure);
     void *ctx;
 
-    /* the answer, until the next start; the nonce until another comes */
+    /* the response, until the next start; the nonce until another comes */
     int status;
     char location[HTTP_URL_BYTES], nonce[256];
     struct buf body;

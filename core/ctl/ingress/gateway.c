@@ -1,5 +1,5 @@
-/* GatewayClasses, and Gateways: their sets have the ports and certificates. All Gateways share the
- * nodes' addresses. Source: gateway-api.sigs.k8s.io, "API specification". */
+/* Reconciles GatewayClasses and Gateways. A Gateway's route set holds its ports and certificates.
+ * All Gateways share the nodes' addresses. Source: gateway-api.sigs.k8s.io, "API specification". */
 #include "ctl/ingress/routing.h"
 
 static void put(struct job *j, struct json *of, const char *type, bool holds, const char *reason,
@@ -66,7 +66,7 @@ struct verdict reference_check(struct job *j, const struct json *reference, cons
         job_text(j, "No ReferenceGrant in %s allows the %s %s", namespace, kind, name)};
 }
 
-static struct verdict judge_parameters(const struct json *reference)
+static struct verdict check_parameters(const struct json *reference)
 {
     return reference
                ? (struct verdict){"InvalidParameters", "parametersRef is not supported: the "
@@ -78,10 +78,10 @@ void gateway_class_job(struct job *j)
 {
     if (str_is(json_path_str(j->object, "spec.controllerName"), ROUTING_CONTROLLER))
         condition_put(j, j->status, "Accepted",
-                      judge_parameters(json_path(j->object, "spec.parametersRef")));
+                      check_parameters(json_path(j->object, "spec.parametersRef")));
 }
 
-static struct verdict judge_gateway(const struct json *gateway)
+static struct verdict check_gateway(const struct json *gateway)
 {
     if (json_count(json_path(gateway, "spec.addresses")))
         return (struct verdict){
@@ -89,37 +89,39 @@ static struct verdict judge_gateway(const struct json *gateway)
             "spec.addresses is not supported: a Gateway has the nodes' addresses"};
     if (json_count(json_path(gateway, "spec.tls")))
         return (struct verdict){"Invalid", "spec.tls is not supported"};
-    return judge_parameters(json_path(gateway, "spec.infrastructure.parametersRef"));
+    return check_parameters(json_path(gateway, "spec.infrastructure.parametersRef"));
 }
 
-static bool speaks(const struct json *listener, const char *protocol)
+static bool supports_protocol(const struct json *listener, const char *protocol)
 {
     return str_is(json_path_str(listener, "protocol"), protocol);
 }
 
-static struct verdict judge_protocol(const struct json *listener)
+static struct verdict check_protocol(const struct json *listener)
 {
     const struct json *tls = json_get(listener, "tls");
     const bool passes = str_is(json_path_str(tls, "mode"), "Passthrough");
     if (json_count(json_get(tls, "options")) || json_get(tls, "frontendValidation"))
         return (struct verdict){"UnsupportedValue",
                                 "Of tls only mode and certificateRefs are supported"};
-    if (speaks(listener, passes ? "TLS" : "HTTPS") || (!tls && speaks(listener, "HTTP")))
+    if (supports_protocol(listener, passes ? "TLS" : "HTTPS") ||
+        (!tls && supports_protocol(listener, "HTTP")))
         return (struct verdict){0};
     return (struct verdict){
         "UnsupportedProtocol",
         "Supported are HTTP, HTTPS with the mode Terminate, and TLS with Passthrough"};
 }
 
-static struct verdict judge_conflict(struct job *j, const struct json *gateway,
+static struct verdict check_conflict(struct job *j, const struct json *gateway,
                                      const struct json *listener)
 {
     JSON_EACH (other, json_path(gateway, "spec.listeners")) {
         if (other == listener ||
             json_path_i64(other, "port", 0) != json_path_i64(listener, "port", 0) ||
-            judge_protocol(other).reason)
+            check_protocol(other).reason)
             continue;
-        const bool differs = speaks(other, "HTTP") != speaks(listener, "HTTP");
+        const bool differs =
+            supports_protocol(other, "HTTP") != supports_protocol(listener, "HTTP");
         if (differs ||
             str_eq(json_path_str(other, "hostname"), json_path_str(listener, "hostname")))
             return (struct verdict){
@@ -133,14 +135,14 @@ struct json *listener_kinds(struct job *j, const struct json *gateway, const str
 {
     const struct json *named = json_path(listener, "allowedRoutes.kinds");
     struct json *kinds = json_new(j->a, JSON_OBJECT);
-    if (judge_gateway(gateway).reason || judge_protocol(listener).reason ||
-        judge_conflict(j, gateway, listener).reason)
+    if (check_gateway(gateway).reason || check_protocol(listener).reason ||
+        check_conflict(j, gateway, listener).reason)
         return kinds;
     for (enum routing_kind kind = KIND_HTTP_ROUTE; kind <= KIND_TLS_ROUTE; kind++) {
         bool allowed = !json_count(named);
         JSON_EACH (one, named)
             allowed |= is_of(one, GATEWAY_GROUP, routing_kind_name(kind));
-        if (allowed && (kind == KIND_TLS_ROUTE) == speaks(listener, "TLS"))
+        if (allowed && (kind == KIND_TLS_ROUTE) == supports_protocol(listener, "TLS"))
             json_set_bool(j->a, kinds, routing_kind_name(kind), true);
     }
     return kinds;
@@ -173,8 +175,8 @@ static struct verdict add_certificate(struct job *j, const struct json *listener
 static bool add_listener(struct job *j, const struct json *listener)
 {
     const struct json *kinds = listener_kinds(j, j->object, listener);
-    const struct verdict conflict = judge_conflict(j, j->object, listener);
-    struct verdict accepted = conflict.reason ? conflict : judge_protocol(listener),
+    const struct verdict conflict = check_conflict(j, j->object, listener);
+    struct verdict accepted = conflict.reason ? conflict : check_protocol(listener),
                    references = {0};
     struct json *status = job_append(j, j->status, "listeners");
     job_copy(j, status, "name", json_get(listener, "name"));
@@ -188,7 +190,7 @@ static bool add_listener(struct job *j, const struct json *listener)
         json_set_str(j->a, entry, "kind", kind->key);
     }
     json_set_i64(j->a, status, "attachedRoutes", (int64_t)claims_at_listener(j, listener));
-    if (!accepted.reason && speaks(listener, "HTTPS"))
+    if (!accepted.reason && supports_protocol(listener, "HTTPS"))
         references = add_certificate(j, listener);
     const char *why = accepted.reason ? accepted.message : references.message;
     if (!why)
@@ -207,7 +209,7 @@ static bool add_listener(struct job *j, const struct json *listener)
 void gateway_job(struct job *j)
 {
     const struct json *listeners = json_path(j->object, "spec.listeners");
-    struct verdict v = judge_gateway(j->object);
+    struct verdict v = check_gateway(j->object);
     uint32_t good = 0;
     if (!(j->class =
               class_get(j, KIND_GATEWAY_CLASS, json_path_cstr(j->object, "spec.gatewayClassName"))))

@@ -1,4 +1,4 @@
-/* An Ingress as a route set. Source: kubernetes.io, "Ingress". */
+/* Compiles an Ingress into a route set. Source: kubernetes.io, "Ingress". */
 #include "ctl/ingress/routing.h"
 
 struct ingress {

@@ -1,14 +1,14 @@
 /*
- * Annotations of the nginx controller. Each works or is named in the Ingress's warning. One that
- * guards a route, and does not work, closes the route.
- * Source: kubernetes.github.io/ingress-nginx, "Annotations".
+ * Support for ingress-nginx annotations. Each is either implemented or named in a warning event on
+ * the Ingress. If an access-control annotation is unsupported, the route returns 503. Source:
+ * kubernetes.github.io/ingress-nginx, "Annotations".
  */
 #include "ctl/ingress/routing.h"
-#include "port/hash/password.h"
+#include "port/password.h"
 #include "wire/http/http_url.h"
 
 #define PREFIX "nginx.ingress.kubernetes.io/"
-enum { LONGEST_S = 24 * 24 * 3600, TRIES_MOST = 10, USERS_MOST = 1000 };
+enum { LONGEST_S = 24 * 24 * 3600, TRIES_MAX = 10, USERS_MAX = 1000 };
 
 struct reader {
     struct job *job;
@@ -102,7 +102,7 @@ static void read_limits(struct reader *r)
     for (size_t i = 0; i < sizeof timeouts / sizeof timeouts[0]; i++)
         if ((n = take_number(r, timeouts[i][0], 1, LONGEST_S)))
             json_set_i64(a, r->out.route, timeouts[i][1], n * 1000);
-    if ((n = take_number(r, "proxy-next-upstream-tries", 1, TRIES_MOST)))
+    if ((n = take_number(r, "proxy-next-upstream-tries", 1, TRIES_MAX)))
         json_set_i64(a, r->out.route, "tries", n);
     struct str size = take(r, "proxy-body-size");
     if (!size.n)
@@ -204,7 +204,7 @@ static void read_ranges(struct reader *r, const char *name, const char *member)
 static void add_user(struct job *j, struct json *users, struct str name, struct str hash)
 {
     const char *text = job_text(j, STR_FMT, STR_ARG(str_trim(hash)));
-    if (password_cost_ms(text) && json_count(users) < USERS_MOST)
+    if (password_cost_ms(text) && json_count(users) < USERS_MAX)
         json_set_key(j->a, users, name, json_new_cstr(j->a, text));
     else
         job_problem(j, "A user of auth-secret cannot log in: at most 1000 are taken, with apr1, "
@@ -292,12 +292,13 @@ static bool names_all_hosts(const struct json *ingress)
 }
 
 /* Returns what is wrong, or NULL. */
-static const char *aim_inquiry(struct job *j, struct json *inquiry, struct str text)
+static const char *resolve_auth_url(struct job *j, struct json *external_auth, struct str text)
 {
     const char *host = strstr(text.p, "://"),
                *path = host ? host + 3 + strcspn(host + 3, "/?") : "";
     struct http_url url;
-    json_set_cstr(j->a, inquiry, "target", job_text(j, "%s%s", *path == '/' ? "" : "/", path));
+    json_set_cstr(j->a, external_auth, "target",
+                  job_text(j, "%s%s", *path == '/' ? "" : "/", path));
     if (strcspn(path, "$") < strcspn(path, "?"))
         return "has a variable in its path";
     if (host && str_is(str_make(host, (size_t)(path - host)), "://$host"))
@@ -307,31 +308,31 @@ static const char *aim_inquiry(struct job *j, struct json *inquiry, struct str t
     if (!host || http_url_parse(str_make(text.p, (size_t)(path - text.p)), &url, NULL) < 0 ||
         strpbrk(url.host, "$:,"))
         return "is no http or https URL with a host's name";
-    json_set_str(j->a, inquiry, "host", str_make(host + 3, (size_t)(path - host - 3)));
-    json_set_bool(j->a, inquiry, "tls", url.https);
-    json_set_bool(j->a, inquiry, "http2", false);
-    const char *why = backend_by_host(j, url.host, url.port, inquiry);
+    json_set_str(j->a, external_auth, "host", str_make(host + 3, (size_t)(path - host - 3)));
+    json_set_bool(j->a, external_auth, "tls", url.https);
+    json_set_bool(j->a, external_auth, "http2", false);
+    const char *why = backend_by_host(j, url.host, url.port, external_auth);
     return why ? job_text(j, "cannot be asked (%s)", why) : NULL;
 }
 
-static void read_inquiry(struct reader *r)
+static void read_external_auth(struct reader *r)
 {
     struct job *j = r->job;
     struct str value = take_text(r, "auth-url", OF_REQUEST);
     if (!value.n)
         return;
-    struct json *inquiry = json_object_at(j->a, r->out.route, "inquiry");
+    struct json *external_auth = json_object_at(j->a, r->out.route, "inquiry");
     const char *why = r->out.passthrough ? "cannot be checked with ssl-passthrough"
-                                         : aim_inquiry(j, inquiry, value);
+                                         : resolve_auth_url(j, external_auth, value);
     if (why)
         refuse(r, why);
-    json_set_cstr(j->a, inquiry, "method", take_token(r, "auth-method", "", "GET"));
-    set_list(j->a, inquiry, "headers", take(r, "auth-response-headers"));
+    json_set_cstr(j->a, external_auth, "method", take_token(r, "auth-method", "", "GET"));
+    set_list(j->a, external_auth, "headers", take(r, "auth-response-headers"));
     value = take_text(r, "auth-signin", OF_REQUEST);
     if (value.n && !strstr(value.p, "?rd=") && !strstr(value.p, "&rd="))
         value = str_of(job_text(j, "%s%crd=$scheme://$http_host$escaped_request_uri", value.p,
                                 strchr(value.p, '?') ? '&' : '?'));
-    json_set_str(j->a, inquiry, "signIn", value);
+    json_set_str(j->a, external_auth, "signIn", value);
 }
 
 /* Values that ask for what happens anyway; and sizes of buffers, which grow as needed. */
@@ -380,7 +381,7 @@ struct nginx nginx_read(struct job *j)
     read_ranges(&r, "allowlist-source-range", "allow");
     read_ranges(&r, "denylist-source-range", "deny");
     read_cors(&r);
-    read_inquiry(&r);
+    read_external_auth(&r);
     read_passwords(&r);
     if (r.out.passthrough && json_get(r.out.route, "users"))
         refuse(&r, "cannot be checked with ssl-passthrough");

@@ -1,5 +1,5 @@
-/* Which nodes serve: those with the label, or all if none has it. Only they may read the route
- * sets, and a node cannot give itself that label. */
+/* Selects the nodes that serve ingress traffic: those with the label, or all if none has it. Only
+ * they may read the route sets, and a node cannot set that label on itself. */
 #include <stdlib.h>
 
 #include "ctl/ingress/routing.h"
@@ -49,7 +49,7 @@ static int labelled_first(const void *a, const void *b)
 }
 
 /* Renews the addresses. Returns the labelled nodes, as names of members. */
-static struct json *survey(struct job *j)
+static struct json *list_nodes(struct job *j)
 {
     struct routing *r = j->routing;
     struct json *names = json_new(j->a, JSON_OBJECT), *addresses = json_new(j->a, JSON_ARRAY);
@@ -106,7 +106,7 @@ static void add_subject(struct job *j, struct json *binding, const char *kind, c
     json_set_cstr(j->a, subject, "name", name);
 }
 
-static void let_read(struct job *j, const struct json *names)
+static void grant_read(struct job *j, const struct json *names)
 {
     static const char role[] = "{" ROLE ",\"kind\":\"Role\",\"rules\":[{\"apiGroups\":[\"\"],"
                                "\"resources\":[\"secrets\"],\"verbs\":[\"list\",\"watch\"]}]}";
@@ -127,7 +127,7 @@ static void announce(struct job *j, struct json *service, const struct json *nam
     struct str list = names_joined(j, names, ",");
     if (service && str_eq(annotation_of(service, ROUTE_SET_NODES), list))
         return;
-    let_read(j, names);
+    grant_read(j, names);
     if (!service)
         service = job_new_object(j, KIND_SERVICE, ROUTE_SET_SERVICE);
     json_set_path(j->a, service, "spec.clusterIP", json_new_cstr(j->a, "None"));
@@ -151,7 +151,7 @@ void nodes_job(struct job *j)
         return;
     if (cache_count(nodes) != j->routing->nodes.count)
         return; /* a new listener is yet to be told of them, which brings this job back */
-    const struct json *names = survey(j);
+    const struct json *names = list_nodes(j);
     if (cache_count(sets))
         announce(j, service, names);
 }

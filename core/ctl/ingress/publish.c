@@ -1,5 +1,5 @@
-/* What a job leaves behind: its route set, its object's status, and one warning for all its
- * problems. */
+/* Writes the results of a reconcile job: the route set, the object's status, and one warning event
+ * for all its problems. */
 #include <stdio.h>
 
 #include "base/limits.h"
@@ -155,7 +155,7 @@ static bool write_set(struct job *j, struct json *secret)
 }
 
 /* Not with a write: should that meet a conflict, the event would be lost. The job comes again. */
-static void tell_problems(struct job *j)
+static void report_problems(struct job *j)
 {
     struct str text = names_joined(j, j->problems, ". ");
     while (text.n > MESSAGE_BYTES || (text.n && (text.p[text.n] & 0xc0) == 0x80))
@@ -181,7 +181,7 @@ void job_publish(struct job *j)
     if (!j->object)
         return;
     if (json_equal(j->status, json_get(j->object, "status"))) {
-        tell_problems(j);
+        report_problems(j);
         return;
     }
     json_set(j->a, j->object, "status", j->status);

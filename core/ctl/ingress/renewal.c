@@ -1,7 +1,7 @@
 /*
- * When a certificate is ordered: its Secret is missing, lacks a host, or has lived two thirds of
- * its time. A Secret that was not made here is never replaced. Authorities count orders, so one
- * object at a time looks after a Secret, and the same order is not repeated without a pause.
+ * Decides when to order an ACME certificate: its Secret is missing, lacks a host, or has passed two
+ * thirds of its lifetime. A Secret that this controller did not create is never replaced. CAs
+ * rate-limit orders, so one object at a time owns a Secret, and a repeated order is delayed.
  */
 #include "ctl/ingress/acme.h"
 #include "ctl/ingress/routing.h"
@@ -17,8 +17,8 @@ enum { ORDERS_AT_ONCE = 4, PAUSE_S = 120, LONGEST_PAUSE_S = 6 * 3600, TRUST_BYTE
 struct renewal {
     struct routing *routing;
     struct acme *order;
-    bool running;  /* it counts among ORDERS_AT_ONCE */
-    uint64_t wish; /* a hash of what was last ordered, and how */
+    bool running;    /* it counts among ORDERS_AT_ONCE */
+    uint64_t wanted; /* a hash of what was last ordered, and how */
     int64_t next_s, pause_s;
     struct err failure;
     char owner[];
@@ -173,13 +173,13 @@ static int64_t renew(struct job *j, struct renewal *n, struct json *secret,
                      const struct json *hosts)
 {
     const struct acme_options o = options_for(j, n, hosts);
-    const uint64_t wish = str_hash(str_of(job_text(j, "%s %s %s %s", o.directory.p, o.email.p,
-                                                   o.trust_pem.p, names_joined(j, hosts, ",").p)));
+    const uint64_t wanted = str_hash(str_of(job_text(
+        j, "%s %s %s %s", o.directory.p, o.email.p, o.trust_pem.p, names_joined(j, hosts, ",").p)));
     const int64_t now_s = plan_now_s(j->plan), due = due_s(j, secret, hosts);
-    if (wish != n->wish || due > now_s) {
+    if (wanted != n->wanted || due > now_s) {
         drop_order(n);
         err_clear(&n->failure);
-        n->wish = wish;
+        n->wanted = wanted;
         n->next_s = 0;
         n->pause_s = PAUSE_S;
     }
@@ -205,7 +205,7 @@ static int64_t renew(struct job *j, struct renewal *n, struct json *secret,
     return n->next_s;
 }
 
-static int64_t look_after(struct job *j, const struct json *hosts)
+static int64_t reconcile_secret(struct job *j, const struct json *hosts)
 {
     const char *name = hosts->key.p, *key = job_text(j, "Secret/%s/%s", j->namespace, name);
     struct json *secret = job_get(j, KIND_SECRET, j->namespace, name);
@@ -258,7 +258,7 @@ void renewals_settle(struct job *j)
     int64_t wait_s = LONGEST_PAUSE_S; /* the clock may be set meanwhile */
     release_others(j);
     JSON_EACH (hosts, j->renewals) {
-        int64_t left_s = look_after(j, hosts) - plan_now_s(j->plan);
+        int64_t left_s = reconcile_secret(j, hosts) - plan_now_s(j->plan);
         wait_s = left_s > 0 && left_s < wait_s ? left_s : wait_s;
     }
     if (json_count(j->renewals))

@@ -1,11 +1,11 @@
-/* HTTPRoutes, GRPCRoutes and TLSRoutes: where they attach, and their status. What other controllers
- * say there stays as it is. */
+/* Attaches HTTPRoutes, GRPCRoutes and TLSRoutes to listeners and writes their status. Status
+ * entries of other controllers are preserved. */
 #include "codec/selector.h"
 #include "ctl/ingress/routing.h"
 
 enum attachment { NO_SUCH_LISTENER, NOT_ALLOWED, NO_COMMON_HOST, HOST_TAKEN, ATTACHED };
 
-static bool lets_namespace(struct job *j, const struct json *gateway, const struct json *listener)
+static bool allows_namespace(struct job *j, const struct json *gateway, const struct json *listener)
 {
     const struct json *rule = json_path(listener, "allowedRoutes.namespaces");
     struct selector selector;
@@ -40,9 +40,9 @@ static enum attachment add_common_host(struct job *j, const struct json *listene
     return ATTACHED;
 }
 
-static bool agrees(const struct json *wish, const struct json *fact)
+static bool agrees(const struct json *wanted, const struct json *fact)
 {
-    return !wish || json_equal(wish, fact);
+    return !wanted || json_equal(wanted, fact);
 }
 
 static enum attachment further(enum attachment a, enum attachment b)
@@ -60,7 +60,7 @@ static enum attachment attach_at(struct job *j, const struct json *parent,
         !agrees(json_get(parent, "port"), json_get(listener, "port")))
         return NO_SUCH_LISTENER;
     if (!json_get(listener_kinds(j, gateway, listener), routing_kind_name(j->kind)) ||
-        !lets_namespace(j, gateway, listener))
+        !allows_namespace(j, gateway, listener))
         return NOT_ALLOWED;
     enum attachment best =
         json_count(hosts) ? NO_COMMON_HOST : add_common_host(j, listener, "", sited);

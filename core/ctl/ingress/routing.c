@@ -1,5 +1,5 @@
-/* Caches, and which job has read what. See routing.h. A thing is named as a key is; a list has no
- * name, and a cache that is to sync has only its kind. */
+/* Informer caches and dependency tracking for reconcile jobs. See routing.h. A dependency is named
+ * like a work queue key; a list has no name, and a cache that has yet to sync has only its kind. */
 #include "ctl/ingress/routing.h"
 
 #include "base/limits.h"

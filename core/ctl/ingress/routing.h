@@ -1,17 +1,17 @@
 /*
- * The controller of Ingresses and Gateway API: each object of a class of ours becomes a route set
- * (client/route_set.h) and a status. A job notes what it reads, and runs again when that changes.
- * Caches are opened when first read, so a cluster without such objects has few.
+ * The Ingress and Gateway API controller: compiles each object of one of our classes into a route
+ * set (client/route_set.h) and a status. A job records what it reads, and runs again when that
+ * changes. Caches start on first use, so a cluster without such objects has few.
  *
- *   routing.c       caches, and who depends on what
- *   publish.c       sets, statuses and events; nodes.c: who serves, and may read the sets
- *   claims.c        whose a host is; how many routes a listener has
- *   parts.c         what all kinds share: classes' settings, backends, certificates
- *   ingress.c       Ingresses; nginx.c: their annotations
- *   gateway.c       GatewayClasses and Gateways; route.c, rule.c: their routes
- *   renewal.c       when a certificate is ordered; acme.c, fetch.c: how
+ *   routing.c   caches and dependency tracking
+ *   publish.c   writes sets, statuses and events; nodes.c: the nodes that serve them
+ *   claims.c    host ownership; routes attached to a listener
+ *   common.c    shared by all kinds: class settings, backends, certificates
+ *   ingress.c   Ingresses; nginx.c: their annotations
+ *   gateway.c   GatewayClasses and Gateways; route.c, rule.c: their routes
+ *   renewal.c   when to order a certificate; acme.c, fetch.c: the ACME client
  *
- * Where a function here has no result for lack of memory, the job's arena says so.
+ * Allocation failures are recorded in the job's arena.
  */
 #ifndef CTL_INGRESS_ROUTING_H
 #define CTL_INGRESS_ROUTING_H
@@ -65,7 +65,7 @@ struct routing {
     struct map nodes;    /* nodes.c's */
     char *addresses;     /* of those that serve, as JSON; NULL: not known yet */
     struct map renewals; /* renewal.c's */
-    unsigned orders;     /* under way */
+    unsigned orders;     /* in progress */
 };
 
 struct job {
@@ -132,7 +132,7 @@ void nodes_changed(struct routing *r, const char *name, const struct json *node)
 void nodes_job(struct job *j);
 const struct json *nodes_addresses(struct job *j);
 
-/* ---- parts.c ---- */
+/* ---- common.c ---- */
 struct verdict { /* of a condition; reason NULL: all is well */
     const char *reason, *message;
 };

@@ -1,5 +1,5 @@
-/* One rule of a route of Gateway API. What is not supported is never skipped: requests that the
- * rule matches get 500. */
+/* Compiles one rule of a Gateway API route. Unsupported features are never skipped: requests that
+ * match such a rule get status 500. */
 #include "codec/time.h"
 #include "ctl/ingress/routing.h"
 

@@ -1,10 +1,10 @@
 /*
- * What the cached objects of a namespace use of one ResourceQuota, without reading them each time:
- * running sums of the resources whose contents count, and the size of an index for the others.
- * Whether a deleted pod is overdue is judged by the time at which its sum was begun.
+ * Incremental usage accounting for one ResourceQuota: running sums for resources that depend on
+ * object contents, and index sizes for object counts. Whether a terminating pod is past its grace
+ * period is evaluated at the time its sum was started.
  *
- * A cache may be behind the quota. An object and its charge have one revision, so a cache that has
- * come to the last charge of its resource misses nothing that was charged.
+ * A cache may lag behind the quota. An object and its charge share one revision, so a cache that
+ * has reached the last charge of its resource contains everything that was charged.
  */
 #ifndef CTL_OBJECTS_QUOTA_LEDGER_H
 #define CTL_OBJECTS_QUOTA_LEDGER_H

@@ -154,7 +154,8 @@ static void on_patched(void *ctx, const struct client_reply *reply)
                              l->object && !r->refused ? RETRY_MS : 0);
 }
 
-/* Not through the plan, which does not say which of its writes were done. 1: some are under way. */
+/* Not through the plan, which does not say which of its writes were done. 1: some are in progress.
+ */
 static int patch_more(struct run *r, struct arena *a, const struct resource *of)
 {
     bool busy = false;
@@ -226,7 +227,7 @@ static int advance(struct run *r, struct plan *p, struct json *migration, const 
                       json_new_str(a, str_of(arena_printf(a, "%lld", (long long)r->revision))));
     if (r->refused) {
         report(r->unit, p, migration, "Failed",
-               arena_printf(a, "%s; mend that, then create another migration", r->trouble.text));
+               arena_printf(a, "%s; fix that, then create another migration", r->trouble.text));
     } else if (rc >
                0) { /* the first trouble stays: each change of the status brings a new attempt */
         const char *said = json_path_cstr(ctl_condition(migration, "Running"), "message");

@@ -5,7 +5,7 @@
  * HorizontalPodAutoscaler scales the workload its minReplicas are set, so that it may still add pods; none at all
  * is asked of the workload itself, which keeps the autoscaler off.
  */
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 #include "codec/time.h"
 #include "ctl/scaling/target.h"
 

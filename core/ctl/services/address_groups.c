@@ -1,14 +1,13 @@
 /*
- * Keeps an AddressGroup for each selector and named port that NetworkPolicies use
- * (client/address_group.h). Keys are "namespace/name" of groups. Pods are searched once, when a
- * group is new; from then on only the pod that changed is held against the groups that may select
- * it.
+ * Maintains an AddressGroup for each selector and named port that NetworkPolicies use
+ * (client/address_group.h). Keys are "namespace/name" of groups. Pods are scanned once, when a
+ * group is created; after that only a changed pod is matched against the groups that may select it.
  */
 #include <stdlib.h>
 
 #include "base/limits.h"
 #include "client/address_group.h"
-#include "client/shelves.h"
+#include "client/selector_index.h"
 #include "ctl/ctl_int.h"
 
 #define GROUP      "machine.keelson.dev"
@@ -16,20 +15,21 @@
 enum { GATHER_MS = 20 };
 
 struct group {
-    struct shelves *shelves;
-    struct shelved *places;
+    struct selector_index *selector_index;
+    struct selector_index_entry *places;
     struct arena arena;
     const char *key;
     struct address_group is;
     struct map members; /* uid of a pod -> its addresses, each terminated, then an empty one */
-    bool incomplete;    /* memory ran out: it is made anew */
+    bool incomplete;    /* memory ran out: it is rebuilt */
 };
 
 struct groups {
     struct ctl_unit unit;
     struct cache *policies, *pods, *namespaces, *stored;
     struct map by_key;
-    struct shelves by_pod, by_namespace; /* each group is under labels of pods, or of namespaces */
+    struct selector_index by_pod,
+        by_namespace; /* each group is under labels of pods, or of namespaces */
 };
 
 static void group_free(void *value)
@@ -37,8 +37,8 @@ static void group_free(void *value)
     struct group *g = value;
     if (!g)
         return;
-    if (g->shelves)
-        shelves_take(g->shelves, &g->places);
+    if (g->selector_index)
+        selector_index_remove(g->selector_index, &g->places);
     map_done(&g->members, mem_free);
     arena_done(&g->arena);
     mem_free(g);
@@ -157,7 +157,7 @@ struct telling {
     struct candidate candidate;
 };
 
-static void tell_group(void *ctx, void *group)
+static void update_group(void *ctx, void *group)
 {
     struct telling *t = ctx;
     struct group *g = group;
@@ -165,35 +165,35 @@ static void tell_group(void *ctx, void *group)
         controller_enqueue_after(t->groups->unit.controller, g->key, GATHER_MS);
 }
 
-static void tell_suitors(struct telling *t, const struct shelves *shelves,
-                         const struct object *labelled)
+static void update_candidates(struct telling *t, const struct selector_index *selector_index,
+                              const struct object *labelled)
 {
-    if (!labelled || !shelves->by_name.count)
+    if (!labelled || !selector_index->by_name.count)
         return;
     const struct json *labels =
         json_path(object_read(labelled, &t->candidate.arena), "metadata.labels");
-    shelves_suitors(shelves, "", labels, tell_group, t);
+    selector_index_candidates(selector_index, "", labels, update_group, t);
     if (labelled->namespace[0])
-        shelves_suitors(shelves, labelled->namespace, labels, tell_group, t);
+        selector_index_candidates(selector_index, labelled->namespace, labels, update_group, t);
 }
 
 /* before: the pod, or its namespace, as it was; or NULL. */
-static void tell_groups(struct groups *u, const struct object *pod, bool gone,
-                        const struct object *before)
+static void update_groups(struct groups *u, const struct object *pod, bool gone,
+                          const struct object *before)
 {
     struct telling t = {u, {.object = pod, .gone = gone}};
     if (!u->by_key.count)
         return;
     arena_init(&t.candidate.arena, LIMIT_RECONCILE_ARENA);
-    tell_suitors(&t, &u->by_pod, pod);
-    tell_suitors(&t, &u->by_namespace, cache_get(u->namespaces, "", pod->namespace));
+    update_candidates(&t, &u->by_pod, pod);
+    update_candidates(&t, &u->by_namespace, cache_get(u->namespaces, "", pod->namespace));
     if (before)
-        tell_suitors(&t, before->namespace[0] ? &u->by_pod : &u->by_namespace, before);
+        update_candidates(&t, before->namespace[0] ? &u->by_pod : &u->by_namespace, before);
     if (t.candidate.arena.failed) { /* any group may have missed it */
         struct map_iter it;
         void *g;
         for (map_iter_init(&u->by_key, &it); map_iter_next(&u->by_key, &it, NULL, &g);)
-            tell_group(&t, g);
+            update_group(&t, g);
     }
     arena_done(&t.candidate.arena);
 }
@@ -201,9 +201,9 @@ static void tell_groups(struct groups *u, const struct object *pod, bool gone,
 static void pod_changed(void *unit, struct object *old, struct object *new)
 {
     if (old && (!new || !cstr_eq(old->uid, new->uid)))
-        tell_groups(unit, old, true, NULL);
+        update_groups(unit, old, true, NULL);
     if (new)
-        tell_groups(unit, new, false, old);
+        update_groups(unit, new, false, old);
 }
 
 struct relabelling {
@@ -214,7 +214,7 @@ struct relabelling {
 static bool pod_of_namespace(void *ctx, struct object *pod)
 {
     const struct relabelling *r = ctx;
-    tell_groups(r->groups, pod, false, r->before);
+    update_groups(r->groups, pod, false, r->before);
     return true;
 }
 
@@ -258,16 +258,16 @@ static bool search_namespace(void *ctx, struct object *namespace)
     return true;
 }
 
-static int shelve(struct groups *u, struct group *g)
+static int index_group(struct groups *u, struct group *g)
 {
     size_t by_pod, by_namespace = SIZE_MAX;
-    shelves_rarest(&u->by_pod, "", &g->is.pods, &by_pod);
+    selector_index_rarest(&u->by_pod, "", &g->is.pods, &by_pod);
     if (!g->is.namespace)
-        shelves_rarest(&u->by_namespace, "", &g->is.namespaces, &by_namespace);
-    g->shelves = by_namespace < by_pod ? &u->by_namespace : &u->by_pod;
-    return shelves_put_selector(g->shelves, g->is.namespace ? g->is.namespace : "",
-                                by_namespace < by_pod ? &g->is.namespaces : &g->is.pods, g,
-                                &g->places);
+        selector_index_rarest(&u->by_namespace, "", &g->is.namespaces, &by_namespace);
+    g->selector_index = by_namespace < by_pod ? &u->by_namespace : &u->by_pod;
+    return selector_index_add_selector(g->selector_index, g->is.namespace ? g->is.namespace : "",
+                                       by_namespace < by_pod ? &g->is.namespaces : &g->is.pods, g,
+                                       &g->places);
 }
 
 static struct group *group_new(struct groups *u, struct arena *a, const char *key,
@@ -282,7 +282,7 @@ static struct group *group_new(struct groups *u, struct arena *a, const char *ke
     g->key = arena_strdup(&g->arena, key);
     int rc = address_group_init(&g->is, &g->arena, arena_strdup(&g->arena, policy->namespace),
                                 json_clone(&g->arena, spec));
-    if (rc < 0 || g->arena.failed || shelve(u, g) < 0 ||
+    if (rc < 0 || g->arena.failed || index_group(u, g) < 0 ||
         map_set(&u->by_key, str_of(key), g, NULL) < 0) {
         group_free(g);
         return NULL;

@@ -10,7 +10,7 @@
 #include "base/limits.h"
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"
-#include "ctl/services/zones.h"
+#include "ctl/services/topology_hints.h"
 
 enum { SLICE_ENDPOINTS = 100, SLICES_A_PASS = 32, NAME_SIZE = 254, RESHARE_MS = 1000 };
 

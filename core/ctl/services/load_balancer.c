@@ -1,7 +1,7 @@
 /*
- * Gives Services of the type LoadBalancer an address of an AddressPool for each of their families.
- * Their status is the only record. Left alone are those with a loadBalancerClass, those to which
- * somebody else has given an address, and all while there is no pool.
+ * Assigns each Service of type LoadBalancer an address per IP family from an AddressPool. The
+ * Service status is the only record. It skips Services with a loadBalancerClass or with an address
+ * from another controller, and does nothing while there is no pool.
  */
 #include "base/limits.h"
 #include "ctl/ctl_int.h"
@@ -19,7 +19,7 @@ enum { LOW_ADDRESSES = 32 };
 struct balancers {
     struct ctl_unit unit;
     struct cache *services, *pools;
-    struct map promised; /* address -> the key whose write of it may be under way */
+    struct map promised; /* address -> the key whose write of it may be in progress */
     struct map
         reached; /* first address of a range -> struct net_addr: where its last long search ended */
 };
@@ -90,7 +90,7 @@ static void index_service(const struct json *service, void (*emit)(void *, const
 
 /* Two can have one address after a change of leader: it stays with the one that was written first.
  */
-static bool find_rival(void *ctx, struct object *o)
+static bool find_conflict(void *ctx, struct object *o)
 {
     struct choice *c = ctx;
     c->taken |=
@@ -103,14 +103,14 @@ static bool take(struct choice *c, const struct net_addr *addr)
     char text[NET_ADDR_TEXT];
     net_addr_format(addr, false, text);
     c->taken = !c->keeping && map_has(&c->u->promised, str_of(text));
-    cache_index_each(c->u->services, INDEX, text, find_rival, c);
+    cache_index_each(c->u->services, INDEX, text, find_conflict, c);
     if (!c->taken)
         c->address = arena_strdup(c->a, text);
     return !c->taken;
 }
 
 /* Some devices take these for a network's own, or its broadcast. */
-static bool shunned(const struct net_addr *a)
+static bool is_excluded(const struct net_addr *a)
 {
     static const uint8_t zeros[8];
     return a->family == 6 ? memcmp(a->ip + 8, zeros, sizeof zeros) == 0
@@ -121,7 +121,7 @@ static bool shunned(const struct net_addr *a)
 static bool take_first(struct choice *c, struct address_range *r, size_t most)
 {
     do {
-        if (!shunned(&r->first) && take(c, &r->first))
+        if (!is_excluded(&r->first) && take(c, &r->first))
             return true;
     } while (--most && address_range_shift(r));
     return false;

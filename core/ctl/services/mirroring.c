@@ -1,7 +1,7 @@
 /*
- * Endpoints that somebody keeps for a Service without a selector are mirrored as EndpointSlices,
- * which are what proxies and DNS read: one slice for each subset and address family, of at most
- * 1,000 addresses. Source: kubernetes.io, "EndpointSlices", mirroring.
+ * EndpointSlice mirroring controller: mirrors the user-managed Endpoints of a Service without a
+ * selector into EndpointSlices, one per subset and address family, with at most 1,000 addresses
+ * each. Source: kubernetes.io, "EndpointSlices", mirroring.
  */
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"

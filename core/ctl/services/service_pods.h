@@ -2,7 +2,7 @@
 #ifndef CTL_SERVICE_PODS_H
 #define CTL_SERVICE_PODS_H
 
-#include "ctl/labels/selection.h"
+#include "ctl/pod_selection.h"
 
 enum { SERVICE_ADDRESSES = 1000 }; /* of an Endpoints object, and of a mirrored subset */
 

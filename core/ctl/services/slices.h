@@ -1,4 +1,5 @@
-/* EndpointSlices as objects: what the controllers for selected pods and for mirrors share. */
+/* Helpers for reading and writing EndpointSlices, shared by the EndpointSlice and mirroring
+ * controllers. */
 #ifndef CTL_SERVICES_SLICES_H
 #define CTL_SERVICES_SLICES_H
 

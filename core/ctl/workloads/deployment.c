@@ -318,7 +318,7 @@ static void set_changed(void *unit, struct object *old, struct object *new)
     if (new && new->controller_uid[0])
         cache_index_each(d->deployments, "uid", new->controller_uid, enqueue_one, d);
     else if (new)
-        labels_suitors(d->deployments, object_read(new, &a), enqueue_one, d);
+        labels_candidate_selectors(d->deployments, object_read(new, &a), enqueue_one, d);
 }
 
 static bool enqueue_owner_of(void *ctx, struct object *set)

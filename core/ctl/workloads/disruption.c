@@ -12,7 +12,7 @@
 #include "base/limits.h"
 #include "ctl/objects/question.h"
 #include "ctl/scaling/target.h"
-#include "ctl/workloads/disruption_tally.h"
+#include "ctl/workloads/disruption_counts.h"
 
 #define COMPONENT "controllermanager"
 
@@ -20,7 +20,7 @@ enum { DELETION_S = 120, CLOCKS_APART_S = 60, SCALE_BYTES = 64 * 1024, RETRY_MS 
 
 struct disruption {
     struct selecting selecting;
-    struct shelves by_owner; /* selections, under the uids of their pods' controllers */
+    struct selector_index by_owner; /* selections, under the uids of their pods' controllers */
     struct cache *budgets, *sets, *statefuls, *controllers, *deployments, *definitions;
     struct questions questions; /* uid: of the controller whose scale is asked */
 };
@@ -33,7 +33,7 @@ struct look {
     const char *key, *ns;
     const struct json *budget;
     int64_t revision; /* of the budget */
-    struct tally *tally;
+    struct disruption_counts *disruption_counts;
     bool by_scale;  /* else it is about a number of pods, and nobody is asked */
     int64_t scales; /* of the pods' controllers together */
     int64_t expected, wanted, healthy;
@@ -120,16 +120,16 @@ static void sum_scales(struct look *l)
     struct json *seen = json_new(l->a, JSON_OBJECT);
     struct map_iter it;
     void *value;
-    map_iter_init(&l->tally->owners, &it);
-    while (map_iter_next(&l->tally->owners, &it, NULL, &value)) {
-        const struct tally_owner *owner = value;
+    map_iter_init(&l->disruption_counts->owners, &it);
+    while (map_iter_next(&l->disruption_counts->owners, &it, NULL, &value)) {
+        const struct disruption_owner *owner = value;
         int64_t replicas = -1;
         const char *uid = scaled(l, ctl_tree(l->a, owner->reference), &replicas);
         if (json_get(seen, uid))
             continue;
         json_set_bool(l->a, seen, uid, true);
         if (replicas < 0 && !l->waits && l->by_scale)
-            l->failure = arena_printf(l->a, "found no controllers for pod \"%s\"", tally_any_pod(owner));
+            l->failure = arena_printf(l->a, "found no controllers for pod \"%s\"", disruption_counts_any_pod(owner));
         l->scales += replicas < 0 ? 0 : replicas;
     }
 }
@@ -140,7 +140,7 @@ static void count_expected(struct look *l)
                       *min = json_get(spec, "minAvailable");
     l->by_scale = !json_absent(max) || json_is(min, JSON_STRING);
     sum_scales(l);
-    l->expected = l->by_scale ? l->scales : l->tally->pods;
+    l->expected = l->by_scale ? l->scales : l->disruption_counts->pods;
     if (!json_absent(max))
         l->wanted = l->expected - ctl_int_or_percent(max, l->expected, true, 0);
     else
@@ -162,9 +162,9 @@ static bool is_successor(struct look *l, const char *name, int64_t evicted_s)
 static struct json *count_healthy(struct look *l, const struct selection *s)
 {
     struct json *disrupted = json_new(l->a, JSON_OBJECT);
-    l->healthy = l->tally->healthy;
+    l->healthy = l->disruption_counts->healthy;
     for (const struct json *e = json_first(json_path(l->budget, "status.disruptedPods")); e; e = e->next) {
-        const struct tally_pod *pod = tally_find(s, e->key.p);
+        const struct disruption_pod *pod = disruption_counts_find(s, e->key.p);
         int64_t left = ctl_time(e) + DELETION_S - plan_now_s(l->plan);
         bool wrong_clock = left > DELETION_S + CLOCKS_APART_S;
         if (!pod || pod->deleting || left <= 0 || wrong_clock || is_successor(l, e->key.p, ctl_time(e)))
@@ -181,12 +181,12 @@ static struct json *count_healthy(struct look *l, const struct selection *s)
 
 static void tell(struct look *l, const char *type, const char *reason, const char *message)
 {
-    ctl_tell_once(&l->tally->told, l->plan, l->budget, type, reason, COMPONENT, message);
+    ctl_tell_once(&l->disruption_counts->told, l->plan, l->budget, type, reason, COMPONENT, message);
 }
 
 static void warn(struct look *l)
 {
-    struct tally *t = l->tally;
+    struct disruption_counts *t = l->disruption_counts;
     int64_t planned = l->scales + t->unmanaged, most = l->by_scale || planned > t->active ? planned : t->active;
     const char *field = json_path(l->budget, "spec.maxUnavailable") ? "raise spec.maxUnavailable" : "lower spec.minAvailable";
     if (t->rival && map_has(&l->unit->selecting.selections, str_of(t->rival)))
@@ -283,10 +283,10 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         uint64_t basis = str_hash(str_of(o->uid)) + (uint64_t)json_path_i64(l.budget, "metadata.generation", 0);
         rc = selection_open(&l.unit->selecting, key, l.budget, false, basis, &s);
         if (rc == 0)
-            rc = selection_refresh(s, p, tally_read, &l.unit->by_owner);
+            rc = selection_refresh(s, p, disruption_counts_read, &l.unit->by_owner);
         if (rc <= 0)
             return rc;
-        l.tally = s->state;
+        l.disruption_counts = s->state;
         l.revision = o->resource_version;
         count_expected(&l);
         if (l.waits)
@@ -308,7 +308,7 @@ static void enqueue_selection(void *unit, void *selection)
 
 static bool enqueue_by_owner(void *unit, struct object *owner)
 {
-    shelves_each(&((struct disruption *)unit)->by_owner, owner->uid, enqueue_selection, unit);
+    selector_index_each(&((struct disruption *)unit)->by_owner, owner->uid, enqueue_selection, unit);
     return true;
 }
 
@@ -344,8 +344,8 @@ int disruption_start(struct ctl *c)
         return rc;
     struct disruption *d = (struct disruption *)u;
     questions_init(&d->questions, u->controller);
-    d->selecting.state_size = sizeof(struct tally);
-    d->selecting.state_done = tally_done;
+    d->selecting.state_size = sizeof(struct disruption_counts);
+    d->selecting.state_done = disruption_counts_done;
     rc = selecting_init(&d->selecting);
     u->done = done;
     if (rc == 0)

@@ -45,7 +45,7 @@ static void orphan_changed(struct workload *w, const struct object *pod)
     arena_init(&orphan.arena, LIMIT_RECONCILE_ARENA);
     const struct json *tree = object_read(pod, &orphan.arena);
     orphan.labels = json_path(tree, "metadata.labels");
-    labels_suitors(w->owners, tree, enqueue_who_selects, &orphan);
+    labels_candidate_selectors(w->owners, tree, enqueue_who_selects, &orphan);
     arena_done(&orphan.arena);
 }
 

@@ -25,7 +25,7 @@ struct workload {
     struct ctl_unit unit;
     const struct workload_kind *kind;
     struct cache *owners, *pods; /* indexes: "uid", "selects"; "controller", "orphan" */
-    struct map rosters;          /* uid of an owner -> struct roster, see roster.h */
+    struct map owned_pods_by_uid;          /* uid of an owner -> struct roster, see owned_pods.h */
 };
 
 /* A unit that is told of its owners and of their pods: a pod's change enqueues its owner, and that of

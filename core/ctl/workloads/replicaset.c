@@ -2,7 +2,7 @@
  * ReplicaSet and ReplicationController: as many pods as spec.replicas says, made from spec.template.
  * Source: kubernetes.io, "ReplicaSet"; the order in which pods are given up is upstream's.
  */
-#include "ctl/workloads/roster.h"
+#include "ctl/workloads/owned_pods.h"
 
 enum { BURST = 500, LONGEST_PAUSE_S = 60 };
 
@@ -31,7 +31,7 @@ struct pass {
     struct plan *plan;
     struct object *object;
     const struct json *set;
-    struct roster_pod *pod; /* that is being ranked */
+    struct owned_pod *pod; /* that is being ranked */
     bool unread;            /* a set of the same Deployment has yet to have its first turn */
 };
 
@@ -96,23 +96,23 @@ static bool labelled(const struct json *owner, const struct json *pod)
 
 static bool rank_anew(void *workload, struct object *pod)
 {
-    struct roster *r = map_get(&((struct workload *)workload)->rosters, str_of(pod->controller_uid));
-    struct roster_pod *m = r && r->line.root ? map_get(&r->pods, str_of(pod->name)) : NULL;
+    struct owned_pods *r = map_get(&((struct workload *)workload)->owned_pods_by_uid, str_of(pod->controller_uid));
+    struct owned_pod *m = r && r->line.root ? map_get(&r->pods, str_of(pod->name)) : NULL;
     if (m && m->in_line && list_empty(&m->open))
         list_push_back(&r->open, &m->open);
     return true;
 }
 
 /* Open are those that have yet to be lined up, or may now stand further in front. */
-static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod *m, const struct ctl_item *item)
+static struct owned_pod_facts judge(void *ctx, struct arena *a, struct owned_pod *m, const struct ctl_item *item)
 {
     const struct pass *s = ctx;
     const struct json *pod = item->tree;
     const char *node = json_path_cstr(pod, "spec.nodeName");
-    struct roster_verdict v = {.open = true, .ordinal = (int64_t)(str_hash(str_of(node)) >> 2)};
+    struct owned_pod_facts v = {.open = true, .ordinal = (int64_t)(str_hash(str_of(node)) >> 2)};
     (void)a;
     if (!ctl_pod_active(pod))
-        return (struct roster_verdict){.facts = 1u << (ctl_pod_finished(pod) ? ENDED : TERMINATING)};
+        return (struct owned_pod_facts){.facts = 1u << (ctl_pod_finished(pod) ? ENDED : TERMINATING)};
     bool available = ctl_pod_available(pod, json_path_i64(s->set, "spec.minReadySeconds", 0), plan_now_s(s->plan), &v.wait_s);
     v.facts = 1u << ACTIVE | (node[0] != 0) << PLACED | labelled(s->set, pod) << LABELLED | ctl_pod_ready(pod) << READY |
               available << AVAILABLE;
@@ -126,21 +126,21 @@ static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod
 static bool note_unread(void *ctx, struct object *set)
 {
     struct pass *s = ctx;
-    s->unread |= !map_has(&s->workload->rosters, str_of(set->uid));
+    s->unread |= !map_has(&s->workload->owned_pods_by_uid, str_of(set->uid));
     return true;
 }
 
 static bool count_beside(void *ctx, struct object *set)
 {
     struct pass *s = ctx;
-    const struct roster *r = map_get(&s->workload->rosters, str_of(set->uid));
+    const struct owned_pods *r = map_get(&s->workload->owned_pods_by_uid, str_of(set->uid));
     if (r)
-        s->pod->standing.beside -= roster_pods_at(r, PLACED, s->pod->is.ordinal);
+        s->pod->standing.beside -= owned_pods_at(r, PLACED, s->pod->is.ordinal);
     return true;
 }
 
 /* Pods that share a node with others of the same Deployment go first. True: its place has changed. */
-static bool line_up(struct pass *s, struct roster *r, struct roster_pod *m)
+static bool line_up(struct pass *s, struct owned_pods *r, struct owned_pod *m)
 {
     s->pod = m;
     m->standing.beside = 0;
@@ -149,19 +149,19 @@ static bool line_up(struct pass *s, struct roster *r, struct roster_pod *m)
         cache_index_each(s->workload->owners, "controller", s->object->controller_uid, count_beside, s);
     else
         count_beside(s, s->object);
-    return roster_line_up(r, m, plan_now_s(s->plan));
+    return owned_pods_rank(r, m, plan_now_s(s->plan));
 }
 
 /* A pod that has aged, or lost neighbours, is found out when its turn seems to have come. */
-static int give_up(struct pass *s, struct roster *r, size_t excess)
+static int give_up(struct pass *s, struct owned_pods *r, size_t excess)
 {
     const struct ordered_entry *e;
     while (!list_empty(&r->open))
-        line_up(s, r, LIST_OF(r->open.next, struct roster_pod, open));
+        line_up(s, r, LIST_OF(r->open.next, struct owned_pod, open));
     for (size_t i = 0; i < excess && (e = ordered_nth(&r->line, i));)
         i += !line_up(s, r, e->value);
     for (size_t i = 0; i < excess && (e = ordered_nth(&r->line, i)); i++) {
-        const struct roster_pod *m = e->value;
+        const struct owned_pod *m = e->value;
         const struct ctl_item item = {.object = cache_get(s->workload->pods, s->object->namespace, m->name)};
         workload_delete(s->workload, s->plan, s->set, &item);
     }
@@ -175,7 +175,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     static const char *const basis[] = {"spec.template.metadata.labels", "spec.minReadySeconds", NULL};
     struct workload *w = ctx;
     const char *ns, *name;
-    struct roster *r;
+    struct owned_pods *r;
     int rc = controller_key(a, key, &ns, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
@@ -184,7 +184,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!set)
         return o ? -E_NOMEM : 0;
     struct pass s = {w, p, o, set, NULL, false};
-    rc = roster_open(w, p, set, &(struct roster_rules){judge, &s, basis, .ranked = 1u << PLACED}, &r);
+    rc = owned_pods_open(w, p, set, &(struct owned_pods_rules){judge, &s, basis, .ranked = 1u << PLACED}, &r);
     if (rc <= 0)
         return rc;
     int64_t diff = o->deleting ? 0 : r->counts[ACTIVE] - json_path_i64(set, "spec.replicas", 1);
@@ -213,7 +213,7 @@ static int start(struct ctl *c, const char *name, const struct workload_kind *ki
     int rc = workload_new(c, sizeof *w, name, kind, reconcile, NULL, &w);
     if (rc < 0)
         return rc;
-    rc = rosters_init(w);
+    rc = owned_pods_init(w);
     if (rc == 0)
         rc = cache_index_add(w->pods, "node", ctl_index_pod_node);
     return rc < 0 ? rc : cache_index_add(w->owners, "controller", cache_index_controller);

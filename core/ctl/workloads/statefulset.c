@@ -84,12 +84,12 @@ static bool needs_mending(const struct stateful_pass *s, struct arena *a, const 
     return stateful_mend(&asking, m);
 }
 
-static struct roster_verdict judge(void *ctx, struct arena *a, struct roster_pod *m, const struct ctl_item *item)
+static struct owned_pod_facts judge(void *ctx, struct arena *a, struct owned_pod *m, const struct ctl_item *item)
 {
     const struct stateful_pass *s = ctx;
     const struct json *pod = item->tree;
     const char *revision = json_cstr(json_get(json_path(pod, "metadata.labels"), REVISION_LABEL));
-    struct roster_verdict v = {.ordinal = stateful_ordinal(s->set, m->name)};
+    struct owned_pod_facts v = {.ordinal = stateful_ordinal(s->set, m->name)};
     bool standing = !item->object->deleting, ended = ctl_pod_finished(pod);
     bool ready = cstr_eq(json_path_cstr(pod, "status.phase"), "Running") && ctl_pod_ready(pod);
     bool available = ready && ctl_pod_available(pod, json_path_i64(s->set, "spec.minReadySeconds", 0), plan_now_s(s->plan), &v.wait_s);
@@ -108,8 +108,8 @@ static int find_members(struct stateful_pass *s)
 {
     static const char *const basis[] = {"spec.minReadySeconds", "spec.persistentVolumeClaimRetentionPolicy", NULL};
     const char *revisions = arena_printf(s->arena, "%s %s", s->current->object->name, s->update->object->name);
-    const struct roster_rules rules = {judge, s, basis, revisions, (1u << STATEFUL_READY) - 1};
-    return revisions ? roster_open(&s->ctl->workload, s->plan, s->set, &rules, &s->roster) : -E_NOMEM;
+    const struct owned_pods_rules rules = {judge, s, basis, revisions, (1u << STATEFUL_READY) - 1};
+    return revisions ? owned_pods_open(&s->ctl->workload, s->plan, s->set, &rules, &s->owned_pods) : -E_NOMEM;
 }
 
 /* ---- the pods that stay ---- */
@@ -131,15 +131,15 @@ static void recreate(struct stateful_pass *s, const struct member *m)
 static void settle(struct stateful_pass *s, int64_t end)
 {
     int64_t n = s->first;
-    for (int i = 0; i < BURST && (n = roster_first(s->roster, STATEFUL_NEEDY, n, end)) >= 0; i++) {
+    for (int i = 0; i < BURST && (n = owned_pods_first(s->owned_pods, STATEFUL_NEEDY, n, end)) >= 0; i++) {
         const struct member m = stateful_member(s, n++);
         if (ctl_pod_finished(m.item.tree))
             recreate(s, &m);
         else if (!stateful_mend(s, &m)) /* by a claim that it does not use, of which it is not told */
-            roster_touch(&s->ctl->workload, m.item.object);
+            owned_pods_touch(&s->ctl->workload, m.item.object);
     }
     n = rolling(s) ? partition(s) : end;
-    for (int i = 0; i < BURST && (n = roster_first(s->roster, STATEFUL_HOPELESS, n, end)) >= 0; i++) {
+    for (int i = 0; i < BURST && (n = owned_pods_first(s->owned_pods, STATEFUL_HOPELESS, n, end)) >= 0; i++) {
         const struct member m = stateful_member(s, n++);
         stateful_delete(s, &m);
     }
@@ -162,10 +162,10 @@ static void create_all(struct stateful_pass *s, const int64_t *missing, size_t c
 /* False: something is not as it should be, and order demands to wait. */
 static bool keep(struct stateful_pass *s, bool ordered)
 {
-    int64_t missing[BURST], sick = ordered ? roster_first(s->roster, STATEFUL_SICK, s->first, s->end) : -1;
+    int64_t missing[BURST], sick = ordered ? owned_pods_first(s->owned_pods, STATEFUL_SICK, s->first, s->end) : -1;
     int64_t n = s->first, end = sick < 0 ? s->end : sick + 1;
     size_t count = 0;
-    while (count < (ordered ? 1 : BURST) && (n = roster_gap(s->roster, STATEFUL_MEMBER, n, end)) >= 0)
+    while (count < (ordered ? 1 : BURST) && (n = owned_pods_gap(s->owned_pods, STATEFUL_MEMBER, n, end)) >= 0)
         missing[count++] = n++;
     settle(s, ordered && count ? missing[0] : end);
     if (count)
@@ -177,8 +177,8 @@ static bool keep(struct stateful_pass *s, bool ordered)
 
 static int64_t last_beyond(const struct stateful_pass *s, enum stateful_fact fact, int64_t below)
 {
-    int64_t n = roster_last(s->roster, fact, s->end, below);
-    return n >= 0 ? n : roster_last(s->roster, fact, 0, below < s->first ? below : s->first);
+    int64_t n = owned_pods_last(s->owned_pods, fact, s->end, below);
+    return n >= 0 ? n : owned_pods_last(s->owned_pods, fact, 0, below < s->first ? below : s->first);
 }
 
 /* The last first. An unhealthy one may go only when no pod before it is unhealthy too. */
@@ -188,7 +188,7 @@ static bool shrink(struct stateful_pass *s, bool ordered)
     for (int i = 0; i < BURST && (n = last_beyond(s, ordered ? STATEFUL_MEMBER : STATEFUL_STANDING, n)) >= 0; i++) {
         const struct member m = stateful_member(s, n);
         if (m.item.object->deleting ||
-            (ordered && roster_pods_at(s->roster, STATEFUL_SICK, n) && last_beyond(s, STATEFUL_SICK, n) >= 0))
+            (ordered && owned_pods_at(s->owned_pods, STATEFUL_SICK, n) && last_beyond(s, STATEFUL_SICK, n) >= 0))
             return false;
         stateful_mend(s, &m); /* who takes its claims along */
         plan_barrier(s->plan);
@@ -206,8 +206,8 @@ static void update(struct stateful_pass *s)
     const struct json *most = json_path(s->set, "spec.updateStrategy.rollingUpdate.maxUnavailable");
     int64_t room = ctl_int_or_percent(most, s->end - s->first, false, 1);
     room = (room < 1 ? 1 : room) - (s->end - s->first);
-    room += roster_count(s->roster, STATEFUL_MEMBER, s->first, s->end) - roster_count(s->roster, STATEFUL_SICK, s->first, s->end);
-    for (int64_t i = 0, n = s->end; i < room && i < BURST && (n = roster_last(s->roster, STATEFUL_OLD, partition(s), n)) >= 0; i++) {
+    room += owned_pods_count(s->owned_pods, STATEFUL_MEMBER, s->first, s->end) - owned_pods_count(s->owned_pods, STATEFUL_SICK, s->first, s->end);
+    for (int64_t i = 0, n = s->end; i < room && i < BURST && (n = owned_pods_last(s->owned_pods, STATEFUL_OLD, partition(s), n)) >= 0; i++) {
         const struct member m = stateful_member(s, n);
         stateful_delete(s, &m);
     }
@@ -266,7 +266,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 static bool look_again(void *workload, struct object *pod)
 {
-    roster_touch(workload, pod);
+    owned_pods_touch(workload, pod);
     workload_pod_changed(workload, NULL, pod);
     return true;
 }
@@ -286,7 +286,7 @@ int statefulset_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct stateful *s = (struct stateful *)w;
-    rc = rosters_init(w);
+    rc = owned_pods_init(w);
     if (rc == 0)
         rc = cache_index_add(w->pods, "claim", storage_index_pod_claims);
     if (rc == 0)

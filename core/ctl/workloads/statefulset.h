@@ -3,7 +3,7 @@
 #define CTL_WORKLOADS_STATEFULSET_H
 
 #include "ctl/workloads/revisions.h"
-#include "ctl/workloads/roster.h"
+#include "ctl/workloads/owned_pods.h"
 
 struct stateful {
     struct workload workload;
@@ -38,7 +38,7 @@ struct stateful_pass {
     const struct object *object;
     int64_t first, end; /* its ordinals are first <= n < end */
     const struct ctl_item *current, *update; /* revisions */
-    struct roster *roster;
+    struct owned_pods *owned_pods;
 };
 
 /* ---- statefulset_pods.c: what a pod of the set is, and its claims ---- */

@@ -14,7 +14,7 @@ void stateful_status(struct stateful_pass *s)
     struct arena *a = s->arena;
     const struct json *before = json_clone(a, json_get(s->set, "status"));
     struct json *status = json_object_at(a, s->set, "status");
-    const int64_t *counts = s->roster->counts;
+    const int64_t *counts = s->owned_pods->counts;
     int64_t ready = counts[STATEFUL_READY], available = counts[STATEFUL_AVAILABLE], current = counts[STATEFUL_CURRENT],
             updated = counts[STATEFUL_UPDATED], wanted = json_path_i64(s->set, "spec.replicas", 1);
     const char *now = s->current->object->name, *next = s->update->object->name;

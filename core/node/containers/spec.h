@@ -19,7 +19,7 @@
 #define NODE_CONTAINERS_SPEC_H
 
 #include "node/node_int.h"
-#include "port/container/names.h"
+#include "port/container_names.h"
 
 /* image: the image's configuration. Text in the step's arena. -E_AGAIN: a source is still being
  * fetched; any other failure is a configuration that cannot run. */

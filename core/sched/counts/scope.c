@@ -19,7 +19,7 @@ bool sched_scope_has(const struct sched_scope *scope, const struct sched_node *n
 static void count(struct sched_scope *scope, const struct sched_node *node, int by)
 {
     if (sched_scope_has(scope, node))
-        sched_tally_add(&scope->nodes, node->domains[scope->topology], by);
+        sched_domain_counts_add(&scope->nodes, node->domains[scope->topology], by);
 }
 
 void sched_scopes_node(struct sched_state *s, const struct sched_node *node, int by)
@@ -41,7 +41,7 @@ void sched_scopes_trim(struct sched_state *s, size_t kept)
             continue;
         list_remove(&scope->link);
         sched_topology_unref(s, scope->topology);
-        sched_tally_clear(&scope->nodes);
+        sched_domain_counts_clear(&scope->nodes);
         arena_done(&scope->arena);
         mem_free(scope);
     }

@@ -1,10 +1,12 @@
-/* The nodes that take part in a spread constraint (KEP-3094), counted by domain. Constraints that
- * choose nodes alike share one, and the last few outlive their pods: only making one visits all
- * nodes. */
+/*
+ * The nodes that are eligible for a topology spread constraint (KEP-3094), counted by domain.
+ * Constraints with the same node selection share a scope. The last few unused ones are cached,
+ * because creating one visits all nodes.
+ */
 #ifndef SCHED_COUNTS_SCOPE_H
 #define SCHED_COUNTS_SCOPE_H
 
-#include "sched/counts/tally.h"
+#include "sched/counts/domain_counts.h"
 #include "sched/state.h"
 
 struct sched_scope {
@@ -13,7 +15,7 @@ struct sched_scope {
     uint64_t id;
     struct arena arena;
     const struct json *rule;
-    struct sched_tally nodes;
+    struct sched_domain_counts nodes;
 };
 
 /* With a reference; NULL: out of memory. rule: the members nodeSelector, affinity and tolerations

@@ -1,5 +1,5 @@
-/* The search. Its functions return 1 for yes, 0 for no, or an error that ends it. See allocate.h.
- */
+/* The backtracking search. Its functions return 1 for success, 0 for no match, or an error that
+ * aborts it. See allocate.h. */
 #include "sched/devices/allocate.h"
 
 #include "cel/device.h"
@@ -10,22 +10,22 @@ enum { STEPS = 200000 }; /* devices tried and compared on one node */
 struct search {
     struct inventory *inventory;
     struct arena *arena;
-    struct offer *offers;
+    struct candidate *candidates;
     size_t offer_count, steps;
     uint64_t cost; /* of selectors */
-    struct picks *picks;
+    struct assignments *assignments;
     const char *obstacle; /* what the user could not guess; or NULL */
     struct err *err;
 };
 
 /* A name without a domain is in the driver's. */
-static struct str short_name(const struct offer *o, struct str name)
+static struct str short_name(const struct candidate *o, struct str name)
 {
     struct str rest = name, domain;
     return str_split(&rest, '/', &domain) && rest.p && str_is(domain, o->id.driver) ? rest : name;
 }
 
-static const struct json *property(const struct offer *o, const char *part, struct str name)
+static const struct json *property(const struct candidate *o, const char *part, struct str name)
 {
     const struct json *m = json_first(json_get(o->device, part));
     name = short_name(o, name);
@@ -36,7 +36,7 @@ static const struct json *property(const struct offer *o, const char *part, stru
 
 /* ---- which devices fit an option ---- */
 
-static bool large_enough(const struct demand_option *option, const struct offer *o)
+static bool large_enough(const struct device_request_option *option, const struct candidate *o)
 {
     for (const struct json *m = json_first(json_path(option->spec, "capacity.requests")); m;
          m = m->next) {
@@ -49,7 +49,8 @@ static bool large_enough(const struct demand_option *option, const struct offer 
     return true;
 }
 
-static int selects(struct search *s, const struct demand_option *option, struct offer *o)
+static int selects(struct search *s, const struct device_request_option *option,
+                   struct candidate *o)
 {
     for (struct cel_program **p = option->selectors; *p; p++) {
         struct cel_run run = {.arena = s->arena, .variables = &o->value};
@@ -75,8 +76,8 @@ static int selects(struct search *s, const struct demand_option *option, struct 
     return large_enough(option, o);
 }
 
-static const char *obstacle_of(struct search *s, const struct demand_option *option,
-                               const struct offer *o)
+static const char *unsupported_feature(struct search *s, const struct device_request_option *option,
+                                       const struct candidate *o)
 {
     if (o->incomplete)
         return "a pool has not as many ResourceSlices as its resourceSliceCount";
@@ -91,29 +92,29 @@ static const char *obstacle_of(struct search *s, const struct demand_option *opt
     return NULL;
 }
 
-static bool is_admin(const struct demand *d)
+static bool is_admin(const struct device_request *d)
 {
     return json_path_bool(d->options[d->chosen].spec, "adminAccess", false);
 }
 
-static int find_fitting(struct search *s, struct demand *d)
+static int find_fitting(struct search *s, struct device_request *d)
 {
-    struct demand_option *option = &d->options[d->chosen];
+    struct device_request_option *option = &d->options[d->chosen];
     bool all = str_is(json_path_str(option->spec, "allocationMode"), "All");
     option->looked = true;
     option->fitting_count = 0;
     option->needed = all ? 0 : (size_t)json_path_i64(option->spec, "count", 1);
-    option->fitting = arena_alloc(s->arena, (s->offer_count + 1) * sizeof(struct offer *));
+    option->fitting = arena_alloc(s->arena, (s->offer_count + 1) * sizeof(struct candidate *));
     if (s->arena->failed)
         return err_set(s->err, E_NOMEM, "out of memory");
-    for (struct offer *o = s->offers; o; o = o->next) {
+    for (struct candidate *o = s->candidates; o; o = o->next) {
         bool available = !o->taken || is_admin(d);
         int rc = available || all ? selects(s, option, o) : 0;
         if (rc < 0)
             return rc;
         if (rc == 0)
             continue;
-        const char *obstacle = obstacle_of(s, option, o);
+        const char *obstacle = unsupported_feature(s, option, o);
         option->needed += all;
         if (obstacle)
             s->obstacle = obstacle;
@@ -125,57 +126,57 @@ static int find_fitting(struct search *s, struct demand *d)
 
 /* ---- which go together ---- */
 
-static bool constraint_holds(struct search *s, const struct json *c, const struct demand *d,
-                             const struct offer *o)
+static bool constraint_holds(struct search *s, const struct json *c, const struct device_request *d,
+                             const struct candidate *o)
 {
     bool same = json_path_str(c, "matchAttribute").n > 0;
     struct str name = json_path_str(c, same ? "matchAttribute" : "distinctAttribute");
     const struct json *own = property(o, "attributes", name);
-    for (size_t i = 0; own && i < s->picks->count; i++, s->steps++) {
-        const struct pick *p = &s->picks->at[i];
-        if (p->demand->claim == d->claim && demand_is_meant(p->demand, c) &&
-            json_equal(own, property(p->offer, "attributes", name)) != same)
+    for (size_t i = 0; own && i < s->assignments->count; i++, s->steps++) {
+        const struct assignment *p = &s->assignments->at[i];
+        if (p->device_request->claim == d->claim && device_request_is_named(p->device_request, c) &&
+            json_equal(own, property(p->candidate, "attributes", name)) != same)
             return false;
     }
     return own != NULL;
 }
 
-static bool may_pick(struct search *s, const struct demand *d, const struct offer *o)
+static bool may_pick(struct search *s, const struct device_request *d, const struct candidate *o)
 {
-    for (size_t i = 0; i < s->picks->count; i++, s->steps++) {
-        const struct pick *p = &s->picks->at[i];
-        struct device_id id = p->offer->id; /* by name: two slices may list one device */
+    for (size_t i = 0; i < s->assignments->count; i++, s->steps++) {
+        const struct assignment *p = &s->assignments->at[i];
+        struct device_id id = p->candidate->id; /* by name: two slices may list one device */
         if (cstr_eq(id.device, o->id.device) && cstr_eq(id.pool, o->id.pool) &&
             cstr_eq(id.driver, o->id.driver) &&
-            (p->demand->claim == d->claim || !(is_admin(d) || is_admin(p->demand))))
+            (p->device_request->claim == d->claim || !(is_admin(d) || is_admin(p->device_request))))
             return false;
     }
     for (const struct json *c = json_first(json_path(d->claim->tree, "spec.devices.constraints"));
          c; c = c->next)
-        if (demand_is_meant(d, c) && !constraint_holds(s, c, d, o))
+        if (device_request_is_named(d, c) && !constraint_holds(s, c, d, o))
             return false;
     return true;
 }
 
-static bool has_room(struct search *s, const struct demand *d, size_t more)
+static bool has_room(struct search *s, const struct device_request *d, size_t more)
 {
     size_t of_claim = more;
-    for (size_t i = 0; i < s->picks->count; i++)
-        of_claim += s->picks->at[i].demand->claim == d->claim;
-    if (of_claim <= ALLOCATE_OF_CLAIM && s->picks->count + more <= ALLOCATE_OF_POD)
+    for (size_t i = 0; i < s->assignments->count; i++)
+        of_claim += s->assignments->at[i].device_request->claim == d->claim;
+    if (of_claim <= ALLOCATE_OF_CLAIM && s->assignments->count + more <= ALLOCATE_OF_POD)
         return true;
     s->obstacle = "a claim gets at most 32 devices, a pod 256";
     return false;
 }
 
-static int meet(struct search *s, struct demand *d);
+static int satisfy(struct search *s, struct device_request *d);
 
 /* In rising order, so that no set is tried twice. */
-static int pick_from(struct search *s, struct demand *d, size_t from, size_t needed)
+static int pick_from(struct search *s, struct device_request *d, size_t from, size_t needed)
 {
-    const struct demand_option *option = &d->options[d->chosen];
+    const struct device_request_option *option = &d->options[d->chosen];
     if (!needed)
-        return meet(s, d->next);
+        return satisfy(s, d->next);
     for (size_t i = from; i + needed <= option->fitting_count; i++) {
         if (++s->steps > STEPS)
             return err_set(s->err, E_LIMIT,
@@ -184,22 +185,22 @@ static int pick_from(struct search *s, struct demand *d, size_t from, size_t nee
                            STEPS);
         if (!may_pick(s, d, option->fitting[i]))
             continue;
-        s->picks->at[s->picks->count++] = (struct pick){d, option->fitting[i]};
+        s->assignments->at[s->assignments->count++] = (struct assignment){d, option->fitting[i]};
         int rc = pick_from(s, d, i + 1, needed - 1);
         if (rc != 0)
             return rc;
-        s->picks->count--;
+        s->assignments->count--;
     }
     return 0;
 }
 
 /* This demand and all behind it. */
-static int meet(struct search *s, struct demand *d)
+static int satisfy(struct search *s, struct device_request *d)
 {
     if (!d)
         return 1;
     for (d->chosen = 0; d->chosen < d->option_count; d->chosen++) {
-        const struct demand_option *option = &d->options[d->chosen];
+        const struct device_request_option *option = &d->options[d->chosen];
         int rc = option->looked ? 0 : find_fitting(s, d);
         if (rc == 0 && option->needed && has_room(s, d, option->needed))
             rc = pick_from(s, d, 0, option->needed);
@@ -209,18 +210,18 @@ static int meet(struct search *s, struct demand *d)
     return 0;
 }
 
-int allocate(struct inventory *v, struct arena *a, struct demand *demands,
-             const struct sched_node *node, struct picks *picks, struct err *err)
+int allocate(struct inventory *v, struct arena *a, struct device_request *device_requests,
+             const struct sched_node *node, struct assignments *assignments, struct err *err)
 {
-    struct search s = {.inventory = v, .arena = a, .picks = picks, .err = err};
-    picks->count = 0;
-    s.offers = demands ? inventory_offers(v, a, node) : NULL;
-    for (const struct offer *o = s.offers; o; o = o->next)
+    struct search s = {.inventory = v, .arena = a, .assignments = assignments, .err = err};
+    assignments->count = 0;
+    s.candidates = device_requests ? inventory_candidates(v, a, node) : NULL;
+    for (const struct candidate *o = s.candidates; o; o = o->next)
         s.offer_count++;
-    for (struct demand *d = demands; d; d = d->next)
+    for (struct device_request *d = device_requests; d; d = d->next)
         for (size_t i = 0; i < d->option_count; i++)
             d->options[i].looked = false;
-    int rc = meet(&s, demands);
+    int rc = satisfy(&s, device_requests);
     if (rc == 0)
         return err_set(err, E_NOT_FOUND, "cannot allocate all claims%s%s", s.obstacle ? ": " : "",
                        s.obstacle ? s.obstacle : "");

@@ -1,7 +1,7 @@
 /*
- * Devices for all claims of a pod on one node: a search with backtracking and a bound on its steps.
- * Not allocated, and named in the refusal: devices that consume counters, allow multiple
- * allocations or have binding conditions.
+ * DRA allocator: assigns devices to all ResourceClaims of a pod on one node, by a backtracking
+ * search with a step limit. Devices that consume counters, allow multiple allocations or have
+ * binding conditions are unsupported, and are named in the failure reason.
  */
 #ifndef SCHED_DEVICES_ALLOCATE_H
 #define SCHED_DEVICES_ALLOCATE_H
@@ -17,43 +17,44 @@ struct pod_claim {
 };
 
 /* A request's `exactly`, or one of its `firstAvailable`. */
-struct demand_option {
+struct device_request_option {
     const char *name; /* "request" or "request/subrequest" */
     const struct json *spec, *class;
     struct cel_program **selectors; /* the class's, then its own; ends with NULL */
     /* On the node that is looked at: */
     bool looked;
-    struct offer **fitting;
+    struct candidate **fitting;
     size_t fitting_count, needed;
 };
 
 /* A request of a claim that is not allocated. Those of one claim follow each other. */
-struct demand {
-    struct demand *next;
+struct device_request {
+    struct device_request *next;
     const struct pod_claim *claim;
     const char *name;
-    struct demand_option options[ALLOCATE_OPTIONS];
+    struct device_request_option options[ALLOCATE_OPTIONS];
     size_t option_count, chosen;
 };
 
-struct picks {
-    struct pick {
-        const struct demand *demand;
-        const struct offer *offer;
+struct assignments {
+    struct assignment {
+        const struct device_request *device_request;
+        const struct candidate *candidate;
     } at[ALLOCATE_OF_POD];
     size_t count;
 };
 
 /* Errors of both are reasons for the pod's event. */
-int demands_read(const struct inventory *v, struct arena *a, const struct pod_claim *claims,
-                 struct demand **ret_first, struct err *err) MUST_CHECK;
-/* Fills picks, which point into the arena, and sets each demand's `chosen`. */
-int allocate(struct inventory *v, struct arena *a, struct demand *demands,
-             const struct sched_node *node, struct picks *picks, struct err *err) MUST_CHECK;
-/* The claim's status.allocation; it shares nothing with the picks. */
+int device_requests_read(const struct inventory *v, struct arena *a, const struct pod_claim *claims,
+                         struct device_request **ret_first, struct err *err) MUST_CHECK;
+/* Fills assignments, which point into the arena, and sets each demand's `chosen`. */
+int allocate(struct inventory *v, struct arena *a, struct device_request *device_requests,
+             const struct sched_node *node, struct assignments *assignments,
+             struct err *err) MUST_CHECK;
+/* The claim's status.allocation; it shares nothing with the assignments. */
 struct json *allocation_new(struct arena *a, const struct pod_claim *claim,
-                            const struct picks *picks, const char *node);
+                            const struct assignments *assignments, const char *node);
 /* Whether a constraint or configuration is about the demand's chosen option. */
-bool demand_is_meant(const struct demand *d, const struct json *by);
+bool device_request_is_named(const struct device_request *d, const struct json *by);
 
 #endif

@@ -86,8 +86,8 @@ static bool reaches(const struct json *reach, const struct sched_node *node)
 }
 
 /* Returns the new end of the list. */
-static struct offer **add_offers(struct gathering *g, const struct json *spec,
-                                 const struct sched_node *node, struct offer **end)
+static struct candidate **add_candidates(struct gathering *g, const struct json *spec,
+                                         const struct sched_node *node, struct candidate **end)
 {
     struct inventory *v = g->inventory;
     bool each = json_path_bool(spec, "perDeviceNodeSelection", false);
@@ -101,10 +101,11 @@ static struct offer **add_offers(struct gathering *g, const struct json *spec,
                      count_peer, g);
     for (const struct json *d = json_first(json_get(spec, "devices")); d && !g->outdated;
          d = d->next) {
-        struct offer *o = !each || reaches(d, node) ? arena_alloc(g->arena, sizeof *o) : NULL;
+        struct candidate *o = !each || reaches(d, node) ? arena_alloc(g->arena, sizeof *o) : NULL;
         if (!o)
             continue;
-        *o = (struct offer){.id = device_of_slice(spec, d), .device = d, .reach = each ? d : spec};
+        *o = (struct candidate){
+            .id = device_of_slice(spec, d), .device = d, .reach = each ? d : spec};
         o->incomplete = g->peers != json_path_i64(spec, "pool.resourceSliceCount", 0);
         o->taken = map_has(&v->promised, str_of(device_key(o->id, key)));
         o->taken |= cache_index_count(v->claims, "device", key) > 0;
@@ -114,16 +115,17 @@ static struct offer **add_offers(struct gathering *g, const struct json *spec,
     return end;
 }
 
-struct offer *inventory_offers(struct inventory *v, struct arena *a, const struct sched_node *node)
+struct candidate *inventory_candidates(struct inventory *v, struct arena *a,
+                                       const struct sched_node *node)
 {
     struct gathering g = {.inventory = v, .arena = a};
-    struct offer *first = NULL, **end = &first;
+    struct candidate *first = NULL, **end = &first;
     cache_index_each(v->slices, "node", node->name, gather, &g);
     cache_index_each(v->slices, "node", MANY_NODES, gather, &g);
     for (const struct gathered *s = g.slices; s; s = s->next) {
         const struct json *slice = tree_of(v, s->object);
         a->failed |= !slice;
-        end = add_offers(&g, json_get(slice, "spec"), node, end);
+        end = add_candidates(&g, json_get(slice, "spec"), node, end);
     }
     return first;
 }
@@ -137,7 +139,7 @@ struct tolerance {
     bool holds;
 };
 
-static bool repels(const struct json *taint, const struct json *tolerations)
+static bool taint_repels(const struct json *taint, const struct json *tolerations)
 {
     struct str effect = json_path_str(taint, "effect");
     return (str_is(effect, "NoSchedule") || str_is(effect, "NoExecute")) &&
@@ -149,15 +151,16 @@ static bool try_rule(void *ctx, struct object *o)
     struct tolerance *t = ctx;
     const struct json *rule = tree_of(t->inventory, o);
     t->holds = rule && !(device_rule_selects(rule, t->id) &&
-                         repels(json_path(rule, "spec.taint"), t->tolerations));
+                         taint_repels(json_path(rule, "spec.taint"), t->tolerations));
     return t->holds;
 }
 
-bool inventory_tolerated(struct inventory *v, const struct offer *o, const struct json *tolerations)
+bool inventory_tolerated(struct inventory *v, const struct candidate *o,
+                         const struct json *tolerations)
 {
     struct tolerance t = {v, o->id, tolerations, true};
     for (const struct json *own = json_first(json_get(o->device, "taints")); own; own = own->next)
-        if (repels(own, tolerations))
+        if (taint_repels(own, tolerations))
             return false;
     cache_each(v->rules, try_rule, &t);
     return t.holds;

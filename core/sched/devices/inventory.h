@@ -1,5 +1,5 @@
-/* Which devices there are and which are taken. All profiles share one, or two would give a device
- * twice. */
+/* The cluster's DRA devices and their allocation state. All scheduler profiles share one inventory,
+ * so that no device is allocated twice. */
 #ifndef SCHED_DEVICES_INVENTORY_H
 #define SCHED_DEVICES_INVENTORY_H
 
@@ -15,13 +15,13 @@ struct inventory {
     struct map decoded; /* slices and rules that were needed, by uid */
     struct map
         promised; /* keys of devices, and uids of claims, whose allocation is being written */
-    uint64_t generation;         /* goes up with changes that are not of single nodes */
-    struct shelves reservations; /* under the uids of their claims; see reservation.h */
+    uint64_t generation;                /* goes up with changes that are not of single nodes */
+    struct selector_index reservations; /* under the uids of their claims; see reservation.h */
 };
 
 /* A device that a node can reach. Valid until a cache changes. */
-struct offer {
-    struct offer *next;
+struct candidate {
+    struct candidate *next;
     struct device_id id;
     const struct json *device;
     const struct json
@@ -38,10 +38,11 @@ void inventory_stop(void *self);
 
 bool inventory_synced(const struct inventory *v);
 /* Those of the newest generation of each pool, by name of slice. Out of memory sets a->failed. */
-struct offer *inventory_offers(struct inventory *v, struct arena *a, const struct sched_node *node);
+struct candidate *inventory_candidates(struct inventory *v, struct arena *a,
+                                       const struct sched_node *node);
 /* Whether no taint of its own or of a DeviceTaintRule keeps a request with these tolerations off.
  */
-bool inventory_tolerated(struct inventory *v, const struct offer *o,
+bool inventory_tolerated(struct inventory *v, const struct candidate *o,
                          const struct json *tolerations);
 /* A claim has changed, or this allocation (may be NULL) was promised to it or is no longer. */
 void inventory_claim_changed(struct inventory *v, const struct json *claim,

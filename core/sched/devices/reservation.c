@@ -44,7 +44,7 @@ void reservation_done(struct reservation *r)
     mark_all(r, false);
     loop_task_cancel(&r->step);
     loop_timer_cancel(client_of(r)->loop, &r->patience);
-    shelves_take(&((struct inventory *)r->part->self)->reservations, &r->places);
+    selector_index_remove(&((struct inventory *)r->part->self)->reservations, &r->places);
     r->part = NULL;
 }
 
@@ -136,8 +136,8 @@ int reservation_init(struct reservation *r, struct sched_part *p, const struct p
     loop_task_init(&r->step, step, r);
     loop_timer_init(&r->patience, timed_out, r);
     for (const struct pod_claim *c = claims; c; c = c->next)
-        if (shelves_put(&v->reservations, json_path_cstr(c->tree, "metadata.uid"), r, &r->places) <
-            0)
+        if (selector_index_add(&v->reservations, json_path_cstr(c->tree, "metadata.uid"), r,
+                               &r->places) < 0)
             return -E_NOMEM;
     return mark_all(r, true) ? 0 : -E_NOMEM;
 }
@@ -158,5 +158,5 @@ static void wake(void *loop, void *reservation)
 
 void reservations_wake(struct inventory *v, const char *claim_uid)
 {
-    shelves_each(&v->reservations, claim_uid, wake, v->host->client->loop);
+    selector_index_each(&v->reservations, claim_uid, wake, v->host->client->loop);
 }

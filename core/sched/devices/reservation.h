@@ -1,9 +1,10 @@
 /*
- * A pod's claims between the choice of its node and its binding. Claim by claim, the finalizer and
- * then allocation and reservation are written over the version that the cache has; each step waits
- * until the cache has a newer one. So a device is promised until the cache shows it as taken.
+ * Reserve and PreBind for a pod's ResourceClaims. For each claim, first the finalizer and then the
+ * allocation and reservation are written against the cached resourceVersion; each step waits for
+ * the cache to see a newer one. A device stays assumed until the cache shows it as allocated.
  *
- * What was written stays when the binding fails, since it may have succeeded unheard.
+ * Writes are not rolled back when binding fails, because the binding may have succeeded without a
+ * response.
  */
 #ifndef SCHED_DEVICES_RESERVATION_H
 #define SCHED_DEVICES_RESERVATION_H
@@ -11,7 +12,7 @@
 #include "sched/devices/allocate.h"
 
 struct reservation { /* all zero: not begun */
-    struct shelved *places;
+    struct selector_index_entry *places;
     struct sched_part *part;
     const struct pod_claim *claims, *current;
     int64_t written_over; /* the version of the current claim */

@@ -1,5 +1,5 @@
-/* See call.h. Each call resolves, connects and closes. Its timer is its deadline, and also how it
- * ends, since a client is not freed from within its own callback. */
+/* See call.h. Each call resolves, connects and closes. One timer serves as the deadline and to
+ * defer completion, since a client cannot be freed from its own callback. */
 #include "sched/extenders/call.h"
 
 #include "base/limits.h"
@@ -27,7 +27,7 @@ struct extender_call {
     void *ctx;
 };
 
-static bool cares(const struct json *extender, const struct sched_class *class)
+static bool is_interested(const struct json *extender, const struct sched_class *class)
 {
     const struct json *managed = json_get(extender, "managedResources");
     for (const struct json *r = json_first(managed); r; r = r->next)
@@ -39,7 +39,7 @@ static bool cares(const struct json *extender, const struct sched_class *class)
 const struct json *extender_next(const struct json *from, const char *verb,
                                  const struct sched_class *class)
 {
-    while (from && !(json_path_str(from, verb).n && cares(from, class)))
+    while (from && !(json_path_str(from, verb).n && is_interested(from, class)))
         from = from->next;
     return from;
 }

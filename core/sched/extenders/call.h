@@ -1,5 +1,5 @@
-/* Extenders as they are configured, and one HTTP request to one of them.
- * Source: kubernetes.io, "kube-scheduler Configuration (v1)", Extender. */
+/* Scheduler extender configuration, and one HTTP request to an extender. Source: kubernetes.io,
+ * "kube-scheduler Configuration (v1)", Extender. */
 #ifndef SCHED_EXTENDERS_CALL_H
 #define SCHED_EXTENDERS_CALL_H
 
@@ -21,11 +21,11 @@ const struct json *extender_next(const struct json *from, const char *verb,
 /* Whether an extender counts this resource in the scheduler's place. */
 bool extenders_count(const struct json *list, const char *resource);
 
-/* A member of an answer, whose names are matched without regard to case, as Go does. */
+/* A member of a response, whose names are matched without regard to case, as Go does. */
 const struct json *extender_member(const struct json *object, const char *name);
 
 struct extender_call;
-/* Either an answer or why there is none, which names the extender; both last for the call. */
+/* Either a response or why there is none, which names the extender; both last for the call. */
 typedef void extender_done_fn(void *ctx, const struct json *answer, const char *failure);
 /* done runs once, from the loop, unless cancelled. NULL: out of memory. */
 struct extender_call *extender_call(const struct extenders *all, const struct json *extender,

@@ -1,4 +1,5 @@
-/* NodeResourcesBalancedAllocation: nodes of which CPU and memory are taken alike. */
+/* NodeResourcesBalancedAllocation: favors nodes whose CPU and memory are allocated in similar
+ * proportions. */
 #include <math.h>
 
 #include "sched/plugins/plugins.h"

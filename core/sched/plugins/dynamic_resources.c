@@ -1,12 +1,13 @@
-/* A pod goes where its ResourceClaims are allocated or can be. The parts are in sched/devices. */
+/* DynamicResources: places a pod on a node where its ResourceClaims are or can be allocated. The
+ * allocator is in sched/devices. */
 #include "base/limits.h"
 #include "codec/node_selector.h"
 #include "sched/devices/reservation.h"
 #include "sched/plugins/plugins.h"
 
-struct wishes {
+struct claim_state {
     struct pod_claim *claims;
-    struct demand *demands;
+    struct device_request *device_requests;
     struct reservation reservation;
 };
 
@@ -31,7 +32,7 @@ static const char *unusable(struct sched_part *p, const struct json *entry, cons
 static int add_claim(struct sched_part *p, const struct json *entry, struct err *err)
 {
     const struct inventory *v = p->self;
-    struct wishes *w = p->data;
+    struct claim_state *w = p->data;
     struct pod_claim **end = &w->claims;
     const char *name = devices_claim_name(p->cycle->pod.class->tree, entry);
     if (!name)
@@ -65,14 +66,14 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         json_first(json_path(p->cycle->pod.class->tree, "spec.resourceClaims"));
     if (!entry)
         return SCHED_SKIP;
-    struct wishes *w = p->data = arena_zalloc(p->cycle->arena, sizeof *w);
+    struct claim_state *w = p->data = arena_zalloc(p->cycle->arena, sizeof *w);
     struct err err = {0};
     if (!w || !inventory_synced(p->self))
         return never(p, w ? "devices are not known yet" : "out of memory");
     for (; entry; entry = entry->next)
         if (add_claim(p, entry, &err) < 0)
             return never(p, err.text);
-    return demands_read(p->self, p->cycle->arena, w->claims, &w->demands, &err) < 0
+    return device_requests_read(p->self, p->cycle->arena, w->claims, &w->device_requests, &err) < 0
                ? never(p, err.text)
                : SCHED_YES;
 }
@@ -80,8 +81,8 @@ static enum sched_verdict pre_filter(struct sched_part *p)
 /* keep: the claims get their allocations. */
 static enum sched_verdict try_node(struct sched_part *p, const struct sched_node *node, bool keep)
 {
-    struct wishes *w = p->data;
-    struct picks picks;
+    struct claim_state *w = p->data;
+    struct assignments assignments;
     struct err err = {0};
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
@@ -90,11 +91,11 @@ static enum sched_verdict try_node(struct sched_part *p, const struct sched_node
         if (!json_absent(where) && !node_selector_matches(where, node->name, node->labels))
             return never(p, "resourceclaim not available on the node");
     }
-    if (allocate(p->self, &a, w->demands, node, &picks, &err) < 0)
+    if (allocate(p->self, &a, w->device_requests, node, &assignments, &err) < 0)
         return never(p, err.text);
     for (struct pod_claim *c = w->claims; c && keep; c = c->next)
         if (!devices_allocated(c->tree))
-            c->allocation = allocation_new(p->cycle->arena, c, &picks, node->name);
+            c->allocation = allocation_new(p->cycle->arena, c, &assignments, node->name);
     return SCHED_YES;
 }
 
@@ -105,7 +106,7 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
 
 static uint64_t basis(struct sched_part *p, struct buf *key)
 {
-    const struct wishes *w = p->data;
+    const struct claim_state *w = p->data;
     for (const struct pod_claim *c = w->claims; c; c = c->next)
         json_write(key,
                    json_path(c->tree, devices_allocated(c->tree) ? "status.allocation.nodeSelector"
@@ -116,9 +117,9 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
 static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *const *nodes,
                                     size_t count)
 {
-    const struct wishes *w = p->data;
+    const struct claim_state *w = p->data;
     (void)nodes, (void)count;
-    for (const struct demand *d = w ? w->demands : NULL; d; d = d->next)
+    for (const struct device_request *d = w ? w->device_requests : NULL; d; d = d->next)
         if (d->option_count > 1)
             return SCHED_YES;
     return SCHED_SKIP;
@@ -127,9 +128,10 @@ static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *con
 /* The earlier in firstAvailable, the better. */
 static int64_t score(struct sched_part *p, const struct sched_node *node)
 {
-    const struct wishes *w = p->data;
+    const struct claim_state *w = p->data;
     int64_t sum = 0;
-    for (const struct demand *d = filter(p, node) == SCHED_YES ? w->demands : NULL; d; d = d->next)
+    for (const struct device_request *d = filter(p, node) == SCHED_YES ? w->device_requests : NULL;
+         d; d = d->next)
         if (d->option_count > 1)
             sum += ALLOCATE_OPTIONS - (int64_t)d->chosen;
     return sum;
@@ -144,7 +146,7 @@ static void normalise(struct sched_part *p, struct sched_node *const *nodes, int
 
 static int reserve(struct sched_part *p, const struct sched_node *node)
 {
-    struct wishes *w = p->data;
+    struct claim_state *w = p->data;
     if (try_node(p, node, true) != SCHED_YES)
         return -E_CONFLICT;
     return p->cycle->arena->failed ? -E_NOMEM : reservation_init(&w->reservation, p, w->claims);
@@ -152,7 +154,7 @@ static int reserve(struct sched_part *p, const struct sched_node *node)
 
 static void unreserve(struct sched_part *p, const char *node)
 {
-    struct wishes *w = p->data;
+    struct claim_state *w = p->data;
     (void)node;
     if (w)
         reservation_done(&w->reservation);
@@ -160,7 +162,7 @@ static void unreserve(struct sched_part *p, const char *node)
 
 static void pre_bind(struct sched_part *p, const char *node)
 {
-    struct wishes *w = p->data;
+    struct claim_state *w = p->data;
     (void)node;
     reservation_write(&w->reservation);
 }

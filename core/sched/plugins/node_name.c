@@ -1,6 +1,5 @@
-/* NodeName: a pod that names its node runs there or nowhere. The API takes such a pod for bound, so
- * none is ever queued: that holds in every profile, also one that turns this plugin off, as it does
- * upstream. */
+/* NodeName: a pod with spec.nodeName runs only on that node. The API treats such a pod as bound, so
+ * it is never queued. As upstream, that holds even in a profile that disables this plugin. */
 #include "sched/plugins/plugins.h"
 
 static bool enqueue(const struct json *pod)

@@ -1,4 +1,5 @@
-/* NodeUnschedulable: a cordoned node takes only pods that tolerate that. */
+/* NodeUnschedulable: filters out cordoned nodes, unless the pod tolerates the unschedulable taint.
+ */
 #include "codec/taint.h"
 #include "sched/plugins/plugins.h"
 

@@ -3,7 +3,7 @@
  * directions: those of the pod, and the anti-affinity of the pods that are there. Preferred ones score, also in
  * both directions. Source: kubernetes.io, "Inter-pod affinity and anti-affinity".
  */
-#include "sched/counts/census.h"
+#include "sched/counts/topology_counts.h"
 #include "sched/plugins/plugins.h"
 
 /* An existing pod counts for affinity only when it meets all of its terms. */
@@ -19,19 +19,19 @@ static bool sound(struct sched_cycle *c, const struct list *ties)
 {
     const struct sched_tie *tie;
     LIST_EACH(tie, ties, class_link)
-        if (!sched_census_sound(c->state, tie->census))
+        if (!sched_topology_counts_repair(c->state, tie->topology_counts))
             return false;
     return true;
 }
 
 static uint32_t selected_at(const struct sched_term *t, const struct sched_node *node)
 {
-    return sched_tally_get(&t->census->selected, node->domains[t->topology]);
+    return sched_domain_counts_get(&t->topology_counts->selected, node->domains[t->topology]);
 }
 
-static uint32_t asking_at(const struct sched_census *c, const struct sched_node *node)
+static uint32_t asking_at(const struct sched_topology_counts *c, const struct sched_node *node)
 {
-    return sched_tally_get(&c->asking, sched_census_domain(c, node));
+    return sched_domain_counts_get(&c->asking, sched_topology_counts_domain(c, node));
 }
 
 /* ---- filter ---- */
@@ -46,7 +46,7 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         return SCHED_NEVER;
     }
     LIST_EACH(tie, &own->selected_by, class_link)
-        any |= tie->census->query.repels;
+        any |= tie->topology_counts->query.repels;
     return any ? SCHED_YES : SCHED_SKIP;
 }
 
@@ -59,7 +59,7 @@ static bool is_near(const struct sched_class *own, const struct sched_node *node
         if (node->domains[t->topology] == SCHED_NO_DOMAIN)
             return false;
         all = all && selected_at(t, node);
-        first = first && !t->census->selected.domains;
+        first = first && !t->topology_counts->selected.domains;
     }
     return all || (first && meets_all(own, own));
 }
@@ -76,7 +76,7 @@ static bool is_welcome(const struct sched_class *own, const struct sched_node *n
 {
     const struct sched_tie *tie;
     LIST_EACH(tie, &own->selected_by, class_link)
-        if (tie->census->query.repels && asking_at(tie->census, node))
+        if (tie->topology_counts->query.repels && asking_at(tie->topology_counts, node))
             return false;
     return true;
 }
@@ -107,16 +107,16 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
     uint64_t digest = 0, repelling = 0; /* a sum: ties are in no order */
     for (size_t i = 0; i < own->affinity.count + own->anti_affinity.count; i++) {
         bool near = i < own->affinity.count;
-        const struct sched_census *c = (near ? own->affinity.at[i] : own->anti_affinity.at[i - own->affinity.count]).census;
+        const struct sched_topology_counts *c = (near ? own->affinity.at[i] : own->anti_affinity.at[i - own->affinity.count]).topology_counts;
         buf_append(key, &c->id, sizeof c->id);
-        digest = sched_digest(digest, sched_census_digest(s, c, &c->selected));
+        digest = sched_digest(digest, sched_topology_counts_digest(s, c, &c->selected));
         if (near && c->selected.domains < 2) /* it is the first, or may be once victims have gone */
             digest = sched_digest(digest, c->selected.domains);
     }
     LIST_EACH(tie, &own->selected_by, class_link)
-        if (tie->census->query.repels) {
-            repelling += sched_digest(0, tie->census->id);
-            digest += sched_digest(tie->census->id, sched_census_digest(s, tie->census, &tie->census->asking));
+        if (tie->topology_counts->query.repels) {
+            repelling += sched_digest(0, tie->topology_counts->id);
+            digest += sched_digest(tie->topology_counts->id, sched_topology_counts_digest(s, tie->topology_counts, &tie->topology_counts->asking));
         }
     buf_append(key, &repelling, sizeof repelling);
     buf_putc(key, meets_all(own, own));
@@ -131,7 +131,7 @@ static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *con
     const struct sched_tie *tie;
     (void)nodes, (void)count;
     LIST_EACH(tie, &own->selected_by, class_link)
-        if (tie->census->query.weight)
+        if (tie->topology_counts->query.weight)
             return SCHED_YES;
     return own->preferred.count ? SCHED_YES : SCHED_SKIP;
 }
@@ -144,7 +144,7 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
     for (size_t i = 0; i < own->preferred.count; i++)
         sum += own->preferred.at[i].weight * selected_at(&own->preferred.at[i], node);
     LIST_EACH(tie, &own->selected_by, class_link)
-        sum += tie->census->query.weight * asking_at(tie->census, node);
+        sum += tie->topology_counts->query.weight * asking_at(tie->topology_counts, node);
     return sum;
 }
 

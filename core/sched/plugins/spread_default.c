@@ -125,7 +125,7 @@ size_t spread_default_selectors(struct spread_default *d, const struct sched_cla
     k->class = class->id;
     k->generation = d->generation;
     k->count = 0;
-    labels_suitors(d->services, class->tree, add_service, &l);
+    labels_candidate_selectors(d->services, class->tree, add_service, &l);
     add_owner(d, k, class);
     return k->count;
 }

@@ -4,7 +4,7 @@
  */
 #include <math.h>
 
-#include "sched/counts/census.h"
+#include "sched/counts/topology_counts.h"
 #include "sched/plugins/plugins.h"
 #include "sched/plugins/spread_default.h"
 
@@ -19,7 +19,7 @@ struct defaults {
 
 struct rule {
     const struct sched_spread *spread;
-    struct sched_census *census;
+    struct sched_topology_counts *topology_counts;
     bool own; /* the pod counts itself */
     double weight;
 };
@@ -71,9 +71,9 @@ static bool rule_init(struct sched_cycle *c, const struct spread_data *d, struct
         terms[i].selector = selectors[i];
         r->own = r->own && selector_matches(&selectors[i], c->pod.class->labels);
     }
-    r->census = sched_census_ask(c->state, c->pod.class, r->spread, &q);
+    r->topology_counts = sched_topology_counts_get(c->state, c->pod.class, r->spread, &q);
     sched_scope_unref(c->state, q.scope);
-    return r->census != NULL;
+    return r->topology_counts != NULL;
 }
 
 /* The pod's constraints of one kind, or else the profile's. NULL: none, or the arena has failed. */
@@ -117,19 +117,19 @@ static enum sched_verdict pre_filter(struct sched_part *p)
 
 static uint32_t domains_of(const struct sched_state *s, const struct rule *r)
 {
-    const struct sched_scope *scope = r->census->query.scope;
+    const struct sched_scope *scope = r->topology_counts->query.scope;
     return scope ? scope->nodes.domains : (uint32_t)s->topologies[r->spread->topology].domains.count;
 }
 
 static int64_t least(const struct sched_state *s, const struct rule *r)
 {
     uint32_t domains = domains_of(s, r);
-    return domains < r->spread->min_domains ? 0 : sched_tally_least(&r->census->selected, domains);
+    return domains < r->spread->min_domains ? 0 : sched_domain_counts_min(&r->topology_counts->selected, domains);
 }
 
 static int64_t pods_at(const struct rule *r, const struct sched_node *node)
 {
-    return sched_tally_get(&r->census->selected, sched_census_domain(r->census, node));
+    return sched_domain_counts_get(&r->topology_counts->selected, sched_topology_counts_domain(r->topology_counts, node));
 }
 
 static enum sched_verdict filter(struct sched_part *p, const struct sched_node *node)
@@ -156,11 +156,11 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
     const struct sched_state *s = p->cycle->state;
     uint64_t digest = 0;
     for (const struct rule *r = d->rules; r < d->rules + d->count; r++) {
-        struct sched_tally *t = &r->census->selected;
-        const int64_t numbers[] = {(int64_t)r->census->id, r->spread->max_skew, r->spread->min_domains, r->own};
+        struct sched_domain_counts *t = &r->topology_counts->selected;
+        const int64_t numbers[] = {(int64_t)r->topology_counts->id, r->spread->max_skew, r->spread->min_domains, r->own};
         int64_t fewest = least(s, r), alike = fewest ? t->levels[fewest] : domains_of(s, r) - t->domains;
         buf_append(key, numbers, sizeof numbers);
-        digest = sched_digest(sched_digest(digest, (uint64_t)fewest), sched_census_digest(s, r->census, t));
+        digest = sched_digest(sched_digest(digest, (uint64_t)fewest), sched_topology_counts_digest(s, r->topology_counts, t));
         if (alike == 1 && s->nominated.count) /* pods nominated for the emptiest domain raise the least */
             digest = sched_digest(sched_digest(digest, t->digest), domains_of(s, r));
     }
@@ -172,7 +172,7 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
 /* Few domains must not drown in many. Nodes without the label are one domain. */
 static double weight_of(const struct spread_data *d, const struct rule *r, struct sched_node *const *nodes, size_t count)
 {
-    struct sched_tally seen = {0};
+    struct sched_domain_counts seen = {0};
     size_t hosts = 0;
     for (size_t i = 0; i < count; i++) {
         if (!has_labels(d, nodes[i]))
@@ -180,11 +180,11 @@ static double weight_of(const struct spread_data *d, const struct rule *r, struc
         uint32_t domain = nodes[i]->domains[r->spread->topology] + 1;
         if (r->spread->topology == SCHED_HOSTNAME)
             hosts++;
-        else if (!sched_tally_get(&seen, domain))
-            sched_tally_add(&seen, domain, 1);
+        else if (!sched_domain_counts_get(&seen, domain))
+            sched_domain_counts_add(&seen, domain, 1);
     }
     double weight = log((double)(hosts + seen.domains) + 2);
-    sched_tally_clear(&seen);
+    sched_domain_counts_clear(&seen);
     return weight;
 }
 

@@ -1,5 +1,8 @@
-/* NodeVolumeLimits: a node takes no more volumes of a CSI driver than its CSINode says. A claim
- * counts once however many pods use it. Source: kubernetes.io, "Node-specific Volume Limits". */
+/*
+ * NodeVolumeLimits: enforces the per-driver volume limit of a node's CSINode. A
+ * PersistentVolumeClaim counts once, however many pods use it. Source: kubernetes.io,
+ * "Node-specific Volume Limits".
+ */
 #include "base/limits.h"
 #include "sched/plugins/volumes.h"
 

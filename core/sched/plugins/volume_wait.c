@@ -23,7 +23,7 @@ struct part { /* one claim */
 };
 
 struct volume_wait {
-    struct shelved *places;
+    struct selector_index_entry *places;
     struct loop_task look_again;
     struct volume_binding *binding;
     char *node;
@@ -39,7 +39,7 @@ struct volume_wait {
 
 struct hosts {
     struct sched_state *state;
-    shelves_fn *fn;
+    selector_index_fn *fn;
     void *ctx;
     bool others;
 };
@@ -49,14 +49,14 @@ static void each_host(void *ctx, struct str key, struct str value)
     struct hosts *h = ctx;
     struct sched_node *named = map_get(&h->state->nodes, value);
     if (str_is(key, STORAGE_HOSTNAME))
-        shelves_each(&h->state->hosts, value.p, h->fn, h->ctx);
+        selector_index_each(&h->state->hosts, value.p, h->fn, h->ctx);
     else if (!str_is(key, STORAGE_NODE_NAME))
         h->others = true;
     else if (named)
         h->fn(h->ctx, named);
 }
 
-bool volume_hosts(struct sched_state *s, const struct json *volume, shelves_fn *fn, void *ctx)
+bool volume_hosts(struct sched_state *s, const struct json *volume, selector_index_fn *fn, void *ctx)
 {
     struct hosts h = {s, fn, ctx, false};
     return storage_places(volume, each_host, &h) && !h.others;
@@ -100,7 +100,7 @@ struct volume_wait *volume_wait_new(struct sched_part *p, const char *node)
 {
     struct volume_wait *w = mem_zalloc(sizeof *w);
     char *copy = w ? mem_strdup(node) : NULL;
-    if (!copy || shelves_put(&((struct volume_binding *)p->self)->waits, node, w, &w->places) < 0) {
+    if (!copy || selector_index_add(&((struct volume_binding *)p->self)->waits, node, w, &w->places) < 0) {
         mem_free(copy);
         mem_free(w);
         return NULL;
@@ -140,7 +140,7 @@ void volume_wait_free(struct volume_wait *w)
         part_free(LIST_FIRST(&w->parts, struct part, link));
     loop_timer_cancel(w->binding->host->client->loop, &w->timer);
     loop_task_cancel(&w->look_again);
-    shelves_take(&w->binding->waits, &w->places);
+    selector_index_remove(&w->binding->waits, &w->places);
     touch_named(w->binding, str_of(w->node));
     w->binding->host->retry(w->binding->host, &sched_volume_binding, false);
     mem_free(w->node);
@@ -191,7 +191,7 @@ int volume_wait_add(struct volume_wait *w, const char *key, const struct json *c
     t->key = mem_strdup(key);
     t->path = path ? mem_strdup(path) : NULL;
     t->body = body.failed || a.failed ? NULL : buf_take(&body, NULL);
-    if (!t->key || !t->path || !t->body || shelves_put(&w->binding->waits, key, w, &w->places) < 0)
+    if (!t->key || !t->path || !t->body || selector_index_add(&w->binding->waits, key, w, &w->places) < 0)
         return -E_NOMEM;
     if (!volume)
         return 0;
@@ -214,7 +214,7 @@ int volume_wait_join(struct volume_wait *w, const char *key)
     list_init(&t->link);
     list_push_back(&w->parts, &t->link);
     t->key = mem_strdup(key);
-    return t->key ? shelves_put(&w->binding->waits, key, w, &w->places) : -E_NOMEM;
+    return t->key ? selector_index_add(&w->binding->waits, key, w, &w->places) : -E_NOMEM;
 }
 
 /* 1: all are bound; 0: not yet; -E_*: they will not be. */
@@ -315,7 +315,7 @@ static void note_node(void *ret_node, void *wait)
 const char *volumes_promised(const struct volume_binding *b, const char *key)
 {
     const char *node = NULL;
-    shelves_each(&b->waits, key, note_node, &node);
+    selector_index_each(&b->waits, key, note_node, &node);
     return node;
 }
 
@@ -330,7 +330,7 @@ int64_t volumes_given(const struct volume_binding *b, const char *node)
 {
     const int64_t *given = map_get(&b->given, str_of(node));
     int64_t sum = given ? *given : 0;
-    shelves_each(&b->waits, node, add_sizes, &sum);
+    selector_index_each(&b->waits, node, add_sizes, &sum);
     return sum;
 }
 
@@ -343,7 +343,7 @@ static void tell_users(struct volume_binding *b, const char *ns, const char *cla
 {
     char key[LABELS_VALUE];
     snprintf(key, sizeof key, "%s/%s", ns, claim);
-    shelves_each(&b->waits, key, wake, b->host->client->loop);
+    selector_index_each(&b->waits, key, wake, b->host->client->loop);
     cache_index_each(b->pods, "claim", key, b->host->retry_pod, b->host);
 }
 

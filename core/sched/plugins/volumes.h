@@ -11,7 +11,7 @@ struct volume_binding {
     struct cache_listener *listeners[3];
     struct map given; /* node -> int64_t: bytes of its disk that volumes there have */
     struct map taken; /* volumes that a pod on its way will have */
-    struct shelves waits; /* under their node, and under the key of each of their claims */
+    struct selector_index waits; /* under their node, and under the key of each of their claims */
     uint64_t generation;  /* goes up with changes that are not of single nodes */
 };
 
@@ -23,7 +23,7 @@ int64_t volumes_given(const struct volume_binding *b, const char *node);
 const char *volumes_promised(const struct volume_binding *b, const char *key);
 
 /* Calls fn with the nodes that a volume's affinity names. True: no other reaches it. */
-bool volume_hosts(struct sched_state *s, const struct json *volume, shelves_fn *fn, void *ctx);
+bool volume_hosts(struct sched_state *s, const struct json *volume, selector_index_fn *fn, void *ctx);
 
 /* ---- claims of one pod that are being bound ---- */
 struct volume_wait;

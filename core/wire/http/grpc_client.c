@@ -11,7 +11,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "base/list.h"
-#include "codec/url/percent.h"
+#include "codec/percent.h"
 #include "wire/conn.h"
 #include "wire/http/http2_mem.h"
 

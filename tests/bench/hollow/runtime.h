@@ -1,5 +1,5 @@
 /* The runtime of a hollow node: every image is there, everything succeeds in the next turn of the
- * loop, and a container runs until it gets a signal. It serves no streams and no figures. */
+ * loop, and a container runs until it gets a signal. It serves no streams and no metrics. */
 #ifndef BENCH_HOLLOW_RUNTIME_H
 #define BENCH_HOLLOW_RUNTIME_H
 

@@ -133,7 +133,7 @@ def migration(c: Plane) -> None:
     before = revisions()
     migrate("first", "example.com", "things")
     after = revisions()
-    expect(len(after) == 20 and not before & after, "each is stored anew")
+    expect(len(after) == 20 and not before & after, "each is stored again")
     migrate("again", "example.com", "things")
     expect(revisions() == after, "none is stored twice")
     c.patch(DEFINITIONS + "/things.example.com", spec={"versions": versions("v2")})
@@ -183,13 +183,13 @@ def on_delete(c: Plane) -> None:
 
 
 def recreate(c: Plane) -> None:
-    workload(c, "deployments", "anew", strategy={"type": "Recreate"})
-    until(lambda: len(c.pods("anew")), 1)
-    c.patch(f"{CORE}pods/{c.pods('anew')[0]}/status", status={"phase": "Failed", "reason": "Evicted"})
-    until(lambda: len(c.pods("anew")), 1)
-    old = set(c.pods("anew"))
-    c.patch(APPS + "deployments/anew", spec=ROLL)
-    until(lambda: len(set(c.pods("anew")) - old), 1)
+    workload(c, "deployments", "fresh", strategy={"type": "Recreate"})
+    until(lambda: len(c.pods("fresh")), 1)
+    c.patch(f"{CORE}pods/{c.pods('fresh')[0]}/status", status={"phase": "Failed", "reason": "Evicted"})
+    until(lambda: len(c.pods("fresh")), 1)
+    old = set(c.pods("fresh"))
+    c.patch(APPS + "deployments/fresh", spec=ROLL)
+    until(lambda: len(set(c.pods("fresh")) - old), 1)
 
 
 def adoption(c: Plane) -> None:
@@ -299,6 +299,6 @@ run(Plane(), (
     ("a pod that wants to be near its kind starts when the last has gone (141354)", self_affinity),
     ("pods that waited for one node stay apart (138546)", anti_affinity),
     ("a taint without a time is tolerated as long as the pod says now (109226)", tolerations),
-    ("a migration stores objects anew, and the old version can go", migration),
+    ("a migration stores objects again, and the old version can go", migration),
     ("the nodes end", lambda c: c.hollow.stop()),
 ))

@@ -175,8 +175,8 @@ def an_applied_definition_takes_the_place_of_ours(c: Bed) -> None:
     same(json.loads(patched)["spec"]["new"], 1)
     becomes(lambda: who("renamed"), "a")
     c.k("delete", "crd", name)
-    route(c, "anew", to("b"))
-    becomes(lambda: (who("renamed"), who("anew")), (404, "b"))
+    route(c, "fresh", to("b"))
+    becomes(lambda: (who("renamed"), who("fresh")), (404, "b"))
 
 
 main(a_new_cluster_has_the_kinds_and_leaves_others_objects_alone,

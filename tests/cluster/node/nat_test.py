@@ -85,7 +85,7 @@ def slow_reader(h: Homes) -> None:
 def fronts(h: Homes) -> None:
     """A front that stands still accepts nothing: so the way is made at one, and asked for at the other."""
     def ways() -> int:
-        return int(h.log("node1", 10000).count("node node3 keeps a way back open"))
+        return int(h.log("node1", 10000).count("node node3 opened a reverse tunnel"))
 
     roles, before = h.roles("node1"), ways()
     os.kill(roles["front2"], signal.SIGSTOP)
@@ -125,9 +125,9 @@ def only_nodes(h: Homes) -> None:
 
 STEPS = [
     ("workers that cannot be dialled join, and get an image and a pod", start),
-    ("logs, exec, port-forward and metrics go the way back", verbs),
+    ("logs, exec, port-forward and metrics use the reverse tunnel", verbs),
     ("a reader that stalls holds up no other and loses nothing", slow_reader),
-    ("a way serves every front, and comes back when either end was killed", fronts),
+    ("a tunnel serves every frontend, and comes back when either end was killed", fronts),
     ("only a node opens one", only_nodes),
 ]
 

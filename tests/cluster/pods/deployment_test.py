@@ -76,7 +76,7 @@ def starting(h: hosts.Hosts) -> None:
 def environment(h: hosts.Hosts) -> None:
     # Shows PodSpec: enableServiceLinks shareProcessNamespace
     # Shows Container: env envFrom workingDir stdin tty
-    answers(h, {"pwd": "/work", "echo $GREETING $NODE $TEAM $CPU $MEMORY": "hello green node1 blue 50 400",
+    answers(h, {"pwd": "/work", "echo $MESSAGE $NODE $TEAM $CPU $MEMORY": "hello green node1 blue 50 400",
                 "echo $CONF $KEY $DB_PASSWORD": "port=80 sesame sesame", 'echo "$LEADER"': "a b\nc",
                 "echo ${ABSENT-unset} ${OTHER_SERVICE_HOST-unset} $KUBERNETES_SERVICE_PORT": "unset unset 443",
                 "pidof httpd etcd | wc -w": "3"})

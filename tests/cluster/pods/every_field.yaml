@@ -95,7 +95,7 @@ spec:
         ports: [{name: web, containerPort: 8080, hostPort: 8088}]
         envFrom: [{configMapRef: {name: settings}}, {prefix: DB_, secretRef: {name: keys}}]
         env:
-        - {name: GREETING, value: "hello $(COLOR)"}
+        - {name: MESSAGE, value: "hello $(COLOR)"}
         - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
         - {name: TEAM, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['team']"}}}
         - {name: CPU, valueFrom: {resourceFieldRef: {resource: requests.cpu, divisor: 1m}}}

@@ -61,7 +61,7 @@ def group_of_volumes(h: hosts.Hosts) -> None:
 
 
 def old_containers(h: hosts.Hosts) -> None:
-    # kubernetes#44473: /etc/hosts was written anew for each container.
+    # kubernetes#44473: /etc/hosts was written again for each container.
     apply(h, pod("renewed", volume=EMPTY, initContainers=[helper("init", "echo 192.0.2.9 mine >>/etc/hosts")]))
     wait_ready(h, "renewed")
     for count, image in enumerate(("web:v1", "busybox:latest"), 1):

@@ -1,6 +1,6 @@
-/* The same bytes as a chain of CNI plug-ins, as one more of them, and as what they answer. */
+/* The same bytes as a chain of CNI plugins, as one more of them, and as what they answer. */
 #include "base/assert.h"
-#include "codec/cni/cni.h"
+#include "codec/cni.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

@@ -1,5 +1,5 @@
 /*
- * What plug-ins say: a list of devices, an allocation, a CDI specification, a credential provider's
+ * What plugins say: a list of devices, an allocation, a CDI specification, a credential provider's
  * answer. Checked: devices can be found again, and no edit binds anything but a path of the host.
  */
 #include "base/assert.h"

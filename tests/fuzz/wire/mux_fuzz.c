@@ -1,4 +1,5 @@
-/* What the other end of a trunk sends. The first byte chooses the side and the size of the pieces.
+/* What the other end of a carrier connection sends. The first byte chooses the side and the size of
+ * the pieces.
  */
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -42,7 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct net_ops ops = *net_socket().ops;
     struct mux *m;
     struct mux_options o = {.net = {&ops, NULL}, .closed = closed, .ctx = &m};
-    struct conn *trunk;
+    struct conn *carrier;
     struct poll poll;
     int fd;
     if (!size || poll_epoll_open(&poll) < 0 || loop_new(poll, &o.loop) < 0)
@@ -50,8 +51,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ops.connect = connect_pair;
     o.target.family = data[0] & 1 ? 4 : 0;
     const struct conn_options plain = {.loop = o.loop, .net = o.net};
-    if (connect_pair(NULL, NULL, &fd) < 0 || conn_adopt(&plain, fd, &trunk) < 0 ||
-        mux_new(&o, trunk, &m) < 0 || connect_pair(NULL, NULL, &fd) < 0 || mux_carry(m, fd) < 0)
+    if (connect_pair(NULL, NULL, &fd) < 0 || conn_adopt(&plain, fd, &carrier) < 0 ||
+        mux_new(&o, carrier, &m) < 0 || connect_pair(NULL, NULL, &fd) < 0 || mux_carry(m, fd) < 0)
         abort();
     for (size_t at = 1, step = data[0] + 1u; at < size && m; at += step)
         if (send(far_ends[0], data + at, size - at < step ? size - at : step, MSG_NOSIGNAL) < 0 ||

@@ -15,7 +15,7 @@ enum { VOLUMES = 150, ROUNDS = 1500, ANY = 3 };
 
 struct shape {
     int modes, size, class, block;
-    int tier, zone; /* of a claim ANY is no wish; a volume of ANY zone is reached from all */
+    int tier, zone; /* of a claim ANY is no requirement; a volume of ANY zone is reached from all */
 };
 
 static const char *const modes[] = {"", "\"ReadWriteOnce\"", "\"ReadOnlyMany\"",
@@ -35,15 +35,16 @@ static const char *spec_of(struct arena *a, struct shape s)
                         modes[s.modes], s.class, s.block ? "Block" : "Filesystem");
 }
 
-static int best_of(const struct shape *all, struct shape wish)
+static int best_of(const struct shape *all, struct shape wanted)
 {
     int best = -1, least = 0;
     for (int i = 0; i < VOLUMES; i++) {
         const struct shape v = all[i];
         int waste = (v.modes == 3) * 100 + v.size;
-        if ((v.modes & wish.modes) == wish.modes && v.size >= wish.size && v.class == wish.class &&
-            v.block == wish.block && (wish.tier == ANY || wish.tier == v.tier) &&
-            (wish.zone == ANY || v.zone == ANY || wish.zone == v.zone) && i % 10 &&
+        if ((v.modes & wanted.modes) == wanted.modes && v.size >= wanted.size &&
+            v.class == wanted.class && v.block == wanted.block &&
+            (wanted.tier == ANY || wanted.tier == v.tier) &&
+            (wanted.zone == ANY || v.zone == ANY || wanted.zone == v.zone) && i % 10 &&
             (best < 0 || waste < least)) {
             best = i;
             least = waste;
@@ -74,7 +75,7 @@ static void the_best_by_class_modes_size_selector_and_node_is_found(void **state
         struct arena a CLEANUP_ARENA = {0};
         struct json *claim;
         arena_init(&a, 1 << 20);
-        const struct shape v = all[i % VOLUMES] = draw(&r), wish = draw(&r);
+        const struct shape v = all[i % VOLUMES] = draw(&r), wanted = draw(&r);
         echo_change(
             "persistentvolumes", "MODIFIED",
             "{'metadata':{'name':'%03d','labels':{'tier':'%d'}},'spec':{%s,'capacity':{'storage':'%"
@@ -85,17 +86,18 @@ static void the_best_by_class_modes_size_selector_and_node_is_found(void **state
             &a,
             "{\"spec\":{%s,\"resources\":{\"requests\":{\"storage\":\"%dGi\"}},\"selector\":{"
             "\"matchLabels\":{%s}}},\"node\":{\"zone\":\"%d\"}}",
-            spec_of(&a, wish), wish.size,
-            wish.tier == ANY ? "" : arena_printf(&a, "\"tier\":\"%d\"", wish.tier), wish.zone);
+            spec_of(&a, wanted), wanted.size,
+            wanted.tier == ANY ? "" : arena_printf(&a, "\"tier\":\"%d\"", wanted.tier),
+            wanted.zone);
         assert_int_equal(json_parse(&a, str_of(text), NULL, &claim, NULL), 0);
         const struct free_volumes_search s = {volumes,
                                               &a,
                                               claim,
-                                              wish.zone == ANY ? NULL : "n",
-                                              wish.zone == ANY ? NULL : json_get(claim, "node"),
+                                              wanted.zone == ANY ? NULL : "n",
+                                              wanted.zone == ANY ? NULL : json_get(claim, "node"),
                                               every_tenth,
                                               NULL};
-        int best = best_of(all, wish);
+        int best = best_of(all, wanted);
         assert_string_equal(json_path_cstr(free_volumes_find(&s), "metadata.name"),
                             best < 0 ? "" : arena_printf(&a, "%03d", best));
         found += best >= 0;

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "codec/time.h"
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 #include "zone_files.h"
 
 static struct arena arena;

@@ -2,7 +2,7 @@
 #ifndef TESTS_UNIT_CODEC_ZONE_FILES_H
 #define TESTS_UNIT_CODEC_ZONE_FILES_H
 
-#include "codec/time/zone.h"
+#include "codec/zone.h"
 
 extern const struct zone_files test_zones;
 

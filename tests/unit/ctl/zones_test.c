@@ -1,5 +1,5 @@
-/* How many endpoints each zone gets, by its processors and the endpoints that it has. */
-#include "ctl/services/zones.h"
+/* How many endpoints each zone gets, by its CPUs and the endpoints that it has. */
+#include "ctl/services/topology_hints.h"
 
 #include "unit_fixture.h"
 

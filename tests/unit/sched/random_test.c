@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "sched/sieve.h"
+#include "sched/filter_cache.h"
 
 enum { SEEDS = 100, STEPS = 70, KINDS = 5 };
 
@@ -221,7 +221,7 @@ static void check_message(struct run *r, int pod, const char *said)
     char afresh[SCHED_MESSAGE] = "";
     if (!one_in(r, 8))
         return;
-    sched_sieves_trim(&r->w.state, 0);
+    sched_filter_caches_trim(&r->w.state, 0);
     assert_null(world_place(&r->w, pod_json(r, pod), afresh, NULL, 0));
     if (strcmp(said, afresh) != 0)
         fail_msg("SEED=%llu pod %d: said '%s' for '%s'", (unsigned long long)r->seed, pod, said, afresh);

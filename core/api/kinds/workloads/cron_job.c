@@ -2,7 +2,7 @@
 #include "api/kinds/workloads/job.h"
 
 #include "api/server.h"
-#include "codec/time/cron.h"
+#include "codec/cron.h"
 
 enum { NAME_MOST = 52 }; /* the jobs' names have eleven more, and a label of pods holds 63 */
 

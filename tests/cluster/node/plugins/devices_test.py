@@ -153,7 +153,7 @@ def a_new_kubelet_knows_who_has_what(h: Node) -> None:
     same(h.driver.calls, ["prepare shared"])
 
 
-def after_a_boot_pods_get_the_same_devices_anew(h: Node) -> None:
+def after_a_boot_pods_get_the_same_devices_again(h: Node) -> None:
     h.kill("node1")
     h.start("node1")
     until(lambda: os.path.exists(h.plugin.socket), lambda there: not there)
@@ -223,7 +223,7 @@ if __name__ == "__main__":
         a_plugin_gives_the_node_a_resource, a_container_gets_preferred_devices_with_mounts_and_variables,
         sick_devices_and_failures_reject_a_pod, hooks_run_and_permissions_hold, an_edit_that_cannot_be_made_is_named,
         a_claim_waits_for_its_driver_and_is_prepared_once, a_new_kubelet_knows_who_has_what,
-        after_a_boot_pods_get_the_same_devices_anew, the_last_pod_ends_when_its_claim_is_unprepared,
+        after_a_boot_pods_get_the_same_devices_again, the_last_pod_ends_when_its_claim_is_unprepared,
         the_newest_instance_of_a_driver_is_asked_until_it_succeeds, a_resource_written_into_the_capacity_is_counted,
         a_device_plugin_registers_by_a_socket_in_plugins_registry, the_slices_of_a_driver_that_stays_away_are_deleted)])
     sys.stdout.flush()

@@ -261,7 +261,7 @@ def what_our_key_has_not_signed_does_not_run(h: Nodes) -> None:
     h.refuses(image, "has 1 signatures, and none")
 
 
-def an_image_that_is_there_is_checked_anew_only_under_other_keys(h: Nodes) -> None:
+def an_image_that_is_there_is_checked_again_only_under_other_keys(h: Nodes) -> None:
     image = h.signed + "/tag"
     names = [image, *peers.texts(h.images("ImageStatus", image), 1, 1)]
     for key in ("ours", "theirs"):
@@ -283,6 +283,6 @@ if __name__ == "__main__":
             a_neighbor_gives_the_layers_that_it_has_intact, a_neighbor_gives_nothing_that_the_registry_would_refuse,
             a_credential_provider_is_asked_once_for_its_images, signatures_are_found_by_tag_and_among_referrers,
             a_provider_that_hangs_holds_up_only_its_images_until_its_time_is_over, an_index_is_taken_when_the_child_for_this_machine_is_signed,
-            what_our_key_has_not_signed_does_not_run, an_image_that_is_there_is_checked_anew_only_under_other_keys)]))
+            what_our_key_has_not_signed_does_not_run, an_image_that_is_there_is_checked_again_only_under_other_keys)]))
     finally:
         nodes.process.kill()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A Prometheus server scrapes a node with a service account's token, and answers what dashboards ask.
-Figures that need the controllers of cgroup v2 are in tests/boot/containers/metrics.py."""
+Metrics that need the controllers of cgroup v2 are in tests/boot/containers/metrics.py."""
 import json
 import os
 import shutil

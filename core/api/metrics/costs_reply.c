@@ -1,0 +1,175 @@
+/* Parses a cost query and writes the response, as a list or as metrics. See costs.h. */
+#include <stdlib.h>
+
+#include "api/metrics/costs.h"
+#include "api/metrics/handlers.h"
+#include "api/object.h"
+#include "api/reply.h"
+#include "api/server.h"
+#include "api/status.h"
+#include "codec/names.h"
+
+enum { ROWS_A_TURN = 128, HOURS_A_MONTH = 730 };
+
+static const struct {
+    const char *name, *help;
+} families[COST_FAMILIES] = {
+    [COST_NODE_PRICE + COST_CPU] = {"node_cpu_hourly_cost", "Price of a core."},
+    [COST_NODE_PRICE + COST_MEMORY] = {"node_ram_hourly_cost", "Price of a GiB of memory."},
+    [COST_NODE_PRICE + COST_GPU] = {"node_gpu_hourly_cost", "Price of a GPU."},
+    [COST_ALLOCATION + COST_CPU] = {"container_cpu_allocation", "Cores that are charged."},
+    [COST_ALLOCATION +
+        COST_MEMORY] = {"container_memory_allocation_bytes", "Memory that is charged."},
+    [COST_ALLOCATION + COST_GPU] = {"container_gpu_allocation", "GPUs that are charged."},
+    [COST_NODE_TOTAL] = {"node_total_hourly_cost", "Price of the whole node."},
+    [COST_NODE_GPUS] = {"node_gpu_count", "GPUs of the node."},
+    [COST_VOLUME_PRICE] = {"pv_hourly_cost", "Price of a GiB of the volume."},
+    [COST_VOLUME_ALLOCATION] = {"pod_pvc_allocation", "Bytes of a volume that a pod uses."},
+    [COST_ROW] = {"keelson_hourly_cost", "The rows of kubectl get costs, part by part."},
+    [COST_UNMEASURED] = {"keelson_cost_unmeasured_nodes",
+                         "Nodes whose pods are charged by requests alone."},
+};
+
+static void write_samples(struct costs *c, const struct cost_row *row)
+{
+    struct object_scan *s = &c->object_scan;
+    for (size_t i = 0; i < COST_TOTAL; i++) {
+        buf_truncate(&s->labels, 0);
+        object_scan_label(s, STR("by"), c->by_text);
+        object_scan_label(s, STR("name"), row->name);
+        object_scan_label(s, STR("part"), str_of(cost_part_names[i]));
+        object_scan_sample(s, COST_ROW, row->of[i]);
+    }
+}
+
+static void write_item(struct costs *c, const struct cost_row *row)
+{
+    struct api_request *r = c->object_scan.request;
+    struct buf stored CLEANUP_BUF;
+    buf_init(&stored, LIMIT_REQUEST_ARENA);
+    buf_puts(&stored, OBJECT_PREFIX "\"name\":");
+    json_write_string(&stored, row->name);
+    buf_printf(&stored, "},\"pods\":%lld,\"hourly\":{", (long long)row->pods);
+    for (size_t i = 0; i < COST_PARTS; i++)
+        buf_printf(&stored, "%s\"%s\":\"%.6f\"", i ? "," : "", cost_part_names[i], row->of[i]);
+    buf_printf(&stored, "},\"monthly\":\"%.2f\"}", row->of[COST_TOTAL] * HOURS_A_MONTH);
+    if (c->written && r->accept.media != MEDIA_PROTOBUF)
+        buf_putc(&c->list, ',');
+    c->object_scan.failed |=
+        stored.failed || form_list_item(r, &c->list, r->resource, buf_str(&stored), 0) < 0;
+}
+
+static void write_rows(struct object_scan *s)
+{
+    struct costs *c = (struct costs *)s;
+    for (int n = 0; n < ROWS_A_TURN && c->written < c->rows.count; n++, c->written++)
+        (c->as_metrics ? write_samples : write_item)(c, c->sorted[c->written]);
+    if (c->written < c->rows.count)
+        object_scan_then(s, write_rows);
+    else if (c->as_metrics)
+        object_scan_send(s, object_scan_end);
+    else if (!s->failed)
+        reply_made_list(s->request, &c->list);
+}
+
+static int by_cost_descending(const void *a, const void *b)
+{
+    const struct cost_row *x = *(struct cost_row *const *)a, *y = *(struct cost_row *const *)b;
+    double more = y->of[COST_TOTAL] - x->of[COST_TOTAL];
+    return more > 0 ? 1 : more < 0 ? -1 : str_cmp(x->name, y->name);
+}
+
+static void warn_unmeasured(struct costs *c)
+{
+    const char *first = NULL;
+    unsigned count = 0;
+    for (const struct cost_node *n = c->first_node; n; n = n->next)
+        if (!n->measured) {
+            first = n->name.p;
+            count++;
+        }
+    buf_truncate(&c->object_scan.labels, 0);
+    if (c->as_metrics)
+        object_scan_sample(&c->object_scan, COST_UNMEASURED, count);
+    else if (count)
+        request_warn(c->object_scan.request,
+                     "%u node(s) did not tell what their pods use, %s first: there only requests "
+                     "are charged",
+                     count, first);
+}
+
+void costs_reply(struct object_scan *s)
+{
+    struct costs *c = (struct costs *)s;
+    struct api_request *r = s->request;
+    struct map_iter it;
+    struct str name;
+    void *row;
+    size_t count = 0;
+    c->sorted = arena_alloc(&r->arena, (c->rows.count + 1) * sizeof(struct cost_row *));
+    if (!c->sorted)
+        return;
+    for (map_iter_init(&c->rows, &it); map_iter_next(&c->rows, &it, &name, &row);)
+        c->sorted[count++] = row;
+    qsort(c->sorted, count, sizeof(struct cost_row *), by_cost_descending);
+    warn_unmeasured(c);
+    if (!c->as_metrics && r->accept.media != MEDIA_PROTOBUF)
+        s->failed |= form_list_head(r, &c->list, r->resource, 0, NULL, -1) < 0;
+    object_scan_then(s, write_rows);
+}
+
+static bool read_by(struct costs *c, struct str text)
+{
+    static const char *const names[] = {[COST_BY_NAMESPACE] = "namespace",
+                                        [COST_BY_WORKLOAD] = "workload",
+                                        [COST_BY_NODE] = "node"};
+    struct str word;
+    c->label = c->by_text = text.n ? text : STR("namespace");
+    for (c->by = 0; c->by < COST_BY_LABEL; c->by++)
+        if (str_is(c->by_text, names[c->by]))
+            return true;
+    return str_split(&c->label, ':', &word) && str_is(word, "label") && c->label.p &&
+           !names_qualified(c->label);
+}
+
+/* Nonzero: answered. */
+static int read_query(struct api_request *r, struct costs *c)
+{
+    struct str by = url_param(&r->url, c->as_metrics ? "by" : "fieldSelector"), field = STR("by");
+    struct str pods = url_param(&r->url, "labelSelector");
+    struct err err = {0};
+    if (!c->as_metrics && by.n)
+        str_split(&by, '=', &field);
+    if (!str_is(field, "by") || !read_by(c, by))
+        return fail_bad_request(
+            r, "costs are summed by=namespace, by=workload, by=node or by=label:KEY");
+    if (pods.n && selector_parse(&r->arena, pods, &c->pods, &err) < 0)
+        return fail_bad_request(r, "labelSelector: %s", err.text);
+    return 0;
+}
+
+static void done(struct object_scan *s)
+{
+    struct costs *c = (struct costs *)s;
+    costs_usage_cancel(c);
+    map_done(&c->nodes, NULL);
+    map_done(&c->rows, NULL);
+    map_done(&c->claims, NULL);
+    map_done(&c->use, NULL);
+    buf_done(&c->list);
+}
+
+void serve_costs(struct api_request *r)
+{
+    struct costs *c = (struct costs *)object_scan_new(r, sizeof *c);
+    if (!c)
+        return;
+    c->object_scan.done = done;
+    c->as_metrics = !r->resource;
+    buf_init(&c->list, LIMIT_REQUEST_ARENA);
+    for (size_t i = 0; i < COST_FAMILIES; i++)
+        object_scan_family(&c->object_scan, i, families[i].name, families[i].help);
+    c->prices = r->api->prices;
+    if (read_query(r, c) == 0)
+        object_scan_then(&c->object_scan, costs_count);
+}

@@ -1,0 +1,251 @@
+/* Route set construction shared by Ingress and Gateway API: class settings, backends and
+ * certificates. */
+#include <ctype.h>
+
+#include "cel/regex/regex.h"
+#include "codec/pem.h"
+#include "ctl/ingress/routing.h"
+#include "port/crypto.h"
+
+#define EXTERNAL       INGRESS_ANNOTATION "external-names"
+#define METRICS_FROM   INGRESS_ANNOTATION "metrics-from"
+#define PRIVATE_RANGES "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1,fc00::/7"
+enum { METRICS_PORT = 10264 };
+
+const struct json *class_get(struct job *j, enum routing_kind kind, const char *name)
+{
+    const char *field = kind == KIND_INGRESS_CLASS ? "spec.controller" : "spec.controllerName";
+    struct json *class = job_get(j, kind, "", name);
+    if (!class && cstr_eq(name, ROUTING_CLASS)) {
+        class = job_new_object(j, kind, name);
+        json_set_path(j->a, class, field, json_new_cstr(j->a, ROUTING_CONTROLLER));
+        job_store(j, kind, "", class);
+        j->waiting = true;
+    }
+    return str_is(json_path_str(class, field), ROUTING_CONTROLLER) ? class : NULL;
+}
+
+int64_t class_port(struct job *j, const char *annotation, int64_t otherwise)
+{
+    struct str text = annotation_of(j->class, annotation);
+    uint64_t port;
+    if (text.n && str_to_u64(text, &port) == 0 && port <= UINT16_MAX)
+        return (int64_t)port;
+    if (text.n)
+        job_problem(j, job_text(j, "%s of its class is no port, so none is opened", annotation));
+    return text.n ? 0 : otherwise;
+}
+
+struct json *ranges_of(struct job *j, struct str text)
+{
+    struct json *list = json_new(j->a, JSON_ARRAY);
+    struct net_prefix prefix;
+    struct str part;
+    while (str_split(&text, ',', &part)) {
+        if (!(part = str_trim(part)).n)
+            continue;
+        if (net_addr_parse(part, false, &prefix.addr) == 0)
+            part = str_of(
+                job_text(j, STR_FMT "/%d", STR_ARG(part), prefix.addr.family == 4 ? 32 : 128));
+        if (net_prefix_parse(part, &prefix) < 0)
+            return NULL;
+        json_append(j->a, list, json_new_str(j->a, part));
+    }
+    return list;
+}
+
+static struct json *class_ranges(struct job *j, const char *annotation)
+{
+    struct json *list = ranges_of(j, annotation_of(j->class, annotation));
+    if (!list)
+        job_problem(
+            j, job_text(j, "%s of its class is ignored: it takes CIDRs with commas", annotation));
+    return list;
+}
+
+/* NULL: it is there already, or 0. */
+static struct json *new_port(struct job *j, int64_t number)
+{
+    JSON_EACH (port, json_get(j->set, "ports"))
+        if (json_path_i64(port, "port", 0) == number)
+            return NULL;
+    struct json *port = number ? job_append(j, j->set, "ports") : NULL;
+    json_set_i64(j->a, port, "port", number);
+    return port;
+}
+
+void set_add_port(struct job *j, int64_t number)
+{
+    struct json *port = new_port(j, number);
+    if (!port)
+        return;
+    job_copy(j, port, "proxyFrom", class_ranges(j, INGRESS_ANNOTATION "proxy-protocol-from"));
+    job_copy(j, port, "trusted", class_ranges(j, INGRESS_ANNOTATION "trusted-proxies"));
+    json_set_bool(j->a, port, "log",
+                  !str_is(annotation_of(j->class, INGRESS_ANNOTATION "access-log"), "false"));
+    port = new_port(j, class_port(j, INGRESS_ANNOTATION "metrics-port", METRICS_PORT));
+    json_set_bool(j->a, port, "metrics", true);
+    job_copy(j, port, "metricsFrom",
+             annotation_of(j->class, METRICS_FROM).n ? class_ranges(j, METRICS_FROM)
+                                                     : ranges_of(j, STR(PRIVATE_RANGES)));
+}
+
+void route_add_site(struct job *j, struct json *route, enum route_layer layer, int64_t port,
+                    const char *host)
+{
+    struct json *site = job_append(j, route, "sites");
+    json_set_i64(j->a, site, "layer", layer);
+    json_set_i64(j->a, site, "port", port);
+    json_set_cstr(j->a, site, "host", host);
+}
+
+bool class_allows_external(const struct json *class)
+{
+    return str_is(annotation_of(class, EXTERNAL), "true");
+}
+
+static const struct json *service_port(const struct json *service, const struct json *port)
+{
+    JSON_EACH (p, port ? json_path(service, "spec.ports") : NULL)
+        if (json_equal(json_get(p, json_is(port, JSON_STRING) ? "name" : "port"), port) &&
+            str_is(json_path_str(p, "protocol"), "TCP"))
+            return p;
+    return NULL;
+}
+
+/* It need not list its ports. NULL: the port is not known. */
+static const char *external_key(struct job *j, const struct json *service, const struct json *port)
+{
+    const struct json *listed = service_port(service, port);
+    struct str host = json_path_str(service, "spec.externalName");
+    const int64_t number =
+        json_path_i64(listed, "targetPort", json_path_i64(listed, "port", json_i64(port, 0)));
+    host.n -= str_ends(host, STR("."));
+    return number ? job_text(j, STR_FMT ":%ld", STR_ARG(host), number) : NULL;
+}
+
+struct verdict backend_resolve(struct job *j, const char *namespace, const char *name,
+                               const struct json *port, struct json *backend)
+{
+    const struct json *service = job_get(j, KIND_SERVICE, namespace, name),
+                      *listed = service_port(service, port);
+    const bool external = str_is(json_path_str(service, "spec.type"), "ExternalName");
+    const struct str protocol = json_path_str(listed, "appProtocol");
+    const char *title = job_text(j, "%s/%s", namespace, name), *key = listed ? title : NULL;
+    if (!service)
+        return (struct verdict){"BackendNotFound", job_text(j, "There is no Service %s", title)};
+    if (external && !j->external)
+        return (struct verdict){
+            "RefNotPermitted",
+            job_text(j,
+                     "The Service %s is an ExternalName, which can lead anywhere. To allow that, "
+                     "annotate the class with " EXTERNAL "=true",
+                     title)};
+    if (external)
+        key = external_key(j, service, port);
+    if (!key)
+        return (struct verdict){"BackendNotFound",
+                                job_text(j, "The Service %s has no such TCP port", title)};
+    json_set_cstr(j->a, backend, "service", key);
+    json_set_str(j->a, backend, "port", external ? STR("") : json_path_str(listed, "name"));
+    if (!json_get(backend, "http2"))
+        json_set_bool(j->a, backend, "http2",
+                      str_is(protocol, "kubernetes.io/h2c") || str_is(protocol, "grpc"));
+    if (!json_get(backend, "tls"))
+        json_set_bool(j->a, backend, "tls",
+                      str_is(protocol, "kubernetes.io/wss") || str_is(protocol, "https"));
+    json_set_bool(j->a, j->services, key, true);
+    return (struct verdict){0};
+}
+
+const char *backend_by_host(struct job *j, const char *host, uint16_t port, struct json *backend)
+{
+    struct str rest = str_of(host), name, namespace;
+    rest.n -= str_ends(rest, STR("."));
+    const char *key = job_text(j, STR_FMT ":%u", STR_ARG(rest), port);
+    const bool service = str_split(&rest, '.', &name) && str_split(&rest, '.', &namespace) &&
+                         (str_is(rest, "svc") || str_is(rest, "svc.cluster.local"));
+    if (!j->external && !(service && str_is(namespace, j->namespace)))
+        return "It is no NAME.NAMESPACE.svc of this namespace. To allow that, annotate the class "
+               "with " EXTERNAL "=true";
+    if (service)
+        return backend_resolve(j, job_text(j, STR_FMT, STR_ARG(namespace)),
+                               job_text(j, STR_FMT, STR_ARG(name)), json_new_i64(j->a, port),
+                               backend)
+            .message;
+    json_set_cstr(j->a, backend, "service", key);
+    json_set_bool(j->a, j->services, key, true);
+    return NULL;
+}
+
+/* Only the blocks whose label ends so: what lies between may be no text. */
+static struct str pem_blocks(struct job *j, struct str text, struct str label)
+{
+    struct pem_block block;
+    struct str all = STR("");
+    for (int i = 0; i < CERT_MAX_NAMES && pem_next(&text, &block, NULL) == 0; i++)
+        if (str_ends(block.label, label))
+            all = arena_join(j->a, (const struct str[]){all, str_trim(block.text), STR("\n")}, 3);
+    return all;
+}
+
+struct json *certificate_route(struct job *j, const char *namespace, const char *name,
+                               const char **ret_why)
+{
+    const struct json *secret = job_get(j, KIND_SECRET, namespace, name);
+    struct str chain = pem_blocks(j, secret_get(j, secret, "tls.crt"), STR("CERTIFICATE")),
+               pem = pem_blocks(j, secret_get(j, secret, "tls.key"), STR("PRIVATE KEY"));
+    struct crypto_key *key = NULL;
+    const bool good =
+        chain.n && pem.n && crypto_key_parse(pem, &key, NULL) == 0 && cert_is_of_key(chain, key);
+    crypto_key_free(key);
+    *ret_why = job_text(
+        j,
+        secret
+            ? "The Secret %s/%s needs an RSA or ECDSA certificate in tls.crt and its key in tls.key"
+            : "There is no Secret %s/%s",
+        namespace, name);
+    if (!good)
+        return NULL;
+    struct json *route = job_append(j, j->set, "routes");
+    json_set_str(j->a, route, "certificate", chain);
+    json_set_str(j->a, route, "key", pem);
+    return route;
+}
+
+const char *regex_problem(struct job *j, const char *pattern)
+{
+    enum { REGEX_BYTES = 256 * 1024 };
+    struct arena a CLEANUP_ARENA = {0};
+    struct err err = {0};
+    struct regex *regex;
+    arena_init(&a, REGEX_BYTES);
+    if (regex_compile_groups(&a, str_of(pattern), &regex, &err) == 0)
+        return NULL;
+    return job_text(j, "%s (the syntax is RE2's)",
+                    a.failed ? "a regular expression is too large" : err.text);
+}
+
+bool is_token(struct str text)
+{
+    for (size_t i = 0; i < text.n; i++)
+        if (strchr("\"(),/:;<=>?@[\\]{}", text.p[i]))
+            return false;
+    return text.n && is_visible(text);
+}
+
+bool is_visible(struct str text)
+{
+    for (size_t i = 0; i < text.n; i++)
+        if (!isgraph((unsigned char)text.p[i]))
+            return false;
+    return true;
+}
+
+bool is_field_value(struct str text)
+{
+    for (size_t i = 0; i < text.n; i++)
+        if (iscntrl((unsigned char)text.p[i]) && text.p[i] != '\t')
+            return false;
+    return true;
+}

@@ -1,0 +1,94 @@
+/*
+ * Resolves backends that are given by DNS name, such as ExternalName Services. Names are polled at
+ * the node's cluster DNS, whose cache honors the TTL. While resolution fails, the last addresses
+ * stay in use. Loopback and link-local addresses are never accepted.
+ */
+#include "base/log.h"
+#include "ingress/ingress_int.h"
+#include "ingress/preread.h"
+#include "link/cluster_net.h"
+#include "wire/resolve.h"
+
+enum { AGAIN_MS = 5000, AGAIN_IF_NONE_MS = 1000 };
+
+struct name {
+    struct ingress *ingress;
+    struct resolve *resolve;
+    struct loop_timer again;
+    bool missing;
+    uint16_t port;
+    char host[HOST_BYTES], text[];
+};
+
+/* Those of one family. Returns how many. */
+static size_t put_addresses(struct buf *out, const struct net_addr *addrs, size_t count)
+{
+    char text[NET_ADDR_TEXT];
+    size_t taken = 0;
+    buf_puts(out, "{\"\":[");
+    for (size_t i = 0; i < count && addrs[i].family == addrs[0].family; i++)
+        if (!net_addr_is_local(&addrs[i]))
+            buf_printf(out, "%s\"%s\"", taken++ ? "," : "", net_addr_format(&addrs[i], true, text));
+    buf_puts(out, "]}");
+    return taken;
+}
+
+static void on_response(void *ctx, int rc, const struct net_addr *addrs, size_t count)
+{
+    struct name *n = ctx;
+    struct buf text CLEANUP_BUF = {0};
+    buf_init(&text, FEED_TEXT_BYTES);
+    bool missing = !put_addresses(&text, addrs, count);
+    if (rc == 0 || rc == -E_NOT_FOUND)
+        missing |= text.failed || endpoints_found(n->ingress, str_of(n->text), buf_str(&text)) < 0;
+    if (missing && !n->missing)
+        log_warn("looking up the backend %s: %s", n->host,
+                 rc < 0 ? err_text(rc) : "loopback and link-local addresses are not taken");
+    n->missing = missing;
+    n->resolve = NULL;
+    loop_timer_set(n->ingress->loop, &n->again, missing ? AGAIN_IF_NONE_MS : AGAIN_MS);
+}
+
+static void request(void *ctx)
+{
+    struct name *n = ctx;
+    const struct resolve_options o = {.loop = n->ingress->loop,
+                                      .net = n->ingress->env->net,
+                                      .resolvers = {CLUSTER_DNS},
+                                      .resolver_count = 1,
+                                      .done = on_response,
+                                      .ctx = n};
+    int rc = resolve_start(&o, n->host, n->port, &n->resolve);
+    if (rc < 0)
+        on_response(n, rc, NULL, 0);
+}
+
+int external_name_follow(struct ingress *g, struct str name)
+{
+    struct str port = name, host;
+    uint64_t number;
+    if (map_has(&g->names, name) || !str_split(&port, ':', &host) || str_to_u64(port, &number) < 0)
+        return 0;
+    struct name *n = mem_zalloc(sizeof *n + name.n + 1);
+    if (!n || map_set(&g->names, name, n, NULL) < 0) {
+        mem_free(n);
+        return -E_NOMEM;
+    }
+    n->ingress = g;
+    n->port = (uint16_t)number;
+    str_copy(n->host, sizeof n->host, host);
+    str_copy(n->text, name.n + 1, name);
+    loop_timer_init(&n->again, request, n);
+    request(n);
+    return 0;
+}
+
+void external_name_forget(struct ingress *g, struct str name)
+{
+    struct name *n = map_remove(&g->names, name);
+    if (!n)
+        return;
+    resolve_cancel(n->resolve);
+    loop_timer_cancel(g->loop, &n->again);
+    mem_free(n);
+}
