@@ -148,6 +148,9 @@ void prepared_done(struct prepared *p);
 int prepare_check(struct engine *e, struct str json, struct err *err) MUST_CHECK;
 /* ---- prepare_mounts.c ---- */
 mount_resolver_fn prepare_source; /* ctx: the task */
+/* Makes the mount points that lie in read-only volumes of the pod, where the container's process cannot (upstream's
+ * MakeNestedMountpoints). A read-only hostPath or persistent volume is not written to: it must have them. */
+int prepare_nested_mount_points(struct task *c, const struct container_spec *s, struct err *err) MUST_CHECK;
 int prepare_root(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
 
 /* ---- security.c ---- */

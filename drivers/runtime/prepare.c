@@ -161,6 +161,8 @@ static int write_plan(struct task *c, struct arena *a, struct container_spec *s,
     if (rc == 0 && p.map_all)
         rc = security_users_open(c->pod, &p.users_fd, err);
     if (rc == 0)
+        rc = prepare_nested_mount_points(c, s, err);
+    if (rc == 0)
         rc = prepare_container(&p, s, err);
     out->count += p.mount_fd_count;
     if (privileged && p.flags & PLAN_DEVICES)

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/overlay.h"
+#include "drivers/volume/links.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 
@@ -49,7 +50,8 @@ static int volume_source(struct sandbox *p, const char *what, int *ret_fd, struc
         *ret_fd = root;
         return 0;
     }
-    rc = open_sub(root, slash, ret_fd, err);
+    /* The user-visible path may be a directory of links that lead out of it. */
+    rc = links_open_payload(root, slash + 1, ret_fd) == 0 ? 0 : open_sub(root, slash, ret_fd, err);
     close(root);
     return rc < 0 ? err_wrap(err, rc, "volume %s", name) : 0;
 }
@@ -121,6 +123,60 @@ int prepare_source(void *task, const char *source, struct mount_source *ret_sour
 {
     ret_source->of_image = strncmp(source, IMAGE_VOLUME, sizeof IMAGE_VOLUME - 1) == 0;
     return open_source(task, source, &ret_source->fd, err);
+}
+
+/* ---- nested mount points ---- */
+
+/* The mount that mounts[i] will lie in: the last before it whose destination is above or at its own. */
+static const struct container_mount *parent_of(const struct container_spec *s, size_t i)
+{
+    const char *path = s->mounts[i].destination;
+    while (i-- > 0) {
+        size_t n = strlen(s->mounts[i].destination);
+        if (strncmp(path, s->mounts[i].destination, n) == 0 && (path[n] == '/' || !path[n]))
+            return path[n] ? &s->mounts[i] : NULL;
+    }
+    return NULL;
+}
+
+static bool has_option(const struct container_mount *m, const char *option)
+{
+    const char *const *o = m->options;
+    while (*o && !cstr_eq(*o, option))
+        o++;
+    return *o != NULL;
+}
+
+static int make_mount_point(struct task *c, const struct container_mount *parent, const struct container_mount *m,
+                            struct err *err)
+{
+    struct stat st = {.st_mode = S_IFDIR};
+    int fd, rc;
+    if (cstr_eq(m->type, "bind") || has_option(m, "bind") || has_option(m, "rbind")) {
+        if ((rc = open_source(c, m->source, &fd, err)) < 0)
+            return rc;
+        rc = fstat(fd, &st) < 0 ? err_set_errno(err, "bind %s", m->source) : 0;
+        close(fd);
+        if (rc < 0)
+            return rc;
+    }
+    if ((rc = open_source(c, parent->source, &fd, err)) < 0)
+        return rc;
+    if (links_make_mount_point(fd, m->destination + strlen(parent->destination) + 1, S_ISDIR(st.st_mode)) < 0)
+        rc = err_set_errno(err, "cannot create mount point %s in the volume at %s", m->destination, parent->destination);
+    close(fd);
+    return rc;
+}
+
+int prepare_nested_mount_points(struct task *c, const struct container_spec *s, struct err *err)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < s->mount_count; i++) {
+        const struct container_mount *parent = parent_of(s, i);
+        if (parent && strncmp(parent->source, "volume:", 7) == 0 && has_option(parent, "ro"))
+            rc = make_mount_point(c, parent, &s->mounts[i], err);
+    }
+    return rc;
 }
 
 /* ---- the root ---- */

@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "drivers/volume/links.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 
@@ -146,6 +147,7 @@ static size_t count_files(int dir)
     int copy = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), child;
     DIR *d = copy >= 0 ? fdopendir(copy) : NULL;
     struct dirent *e;
+    struct stat st;
     size_t n = 0;
     while (d && (e = readdir(d))) {
         if (cstr_eq(e->d_name, ".") || cstr_eq(e->d_name, ".."))
@@ -154,7 +156,7 @@ static size_t count_files(int dir)
             n += count_files(child);
             close(child);
         } else
-            n++;
+            n += fstatat(dir, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !(st.st_mode & LINKS_MOUNT_POINT);
     }
     if (d)
         closedir(d);
@@ -173,42 +175,6 @@ static bool unchanged(int volume, const char *data, const struct runtime_volume 
     same = same && count_files(dir) == v->file_count;
     close(dir);
     return same;
-}
-
-/* A link for the first component of each path, and none for those that are gone. */
-static int set_links(int volume, const struct runtime_volume *v, struct err *err)
-{
-    char first[NAME_BYTES], target[NAME_BYTES + 16];
-    for (size_t i = 0; i < v->file_count; i++) {
-        const char *slash = strchr(v->files[i].path, '/');
-        str_copy(first, sizeof first, slash ? str_make(v->files[i].path, (size_t)(slash - v->files[i].path))
-                                            : str_of(v->files[i].path));
-        snprintf(target, sizeof target, "..data/%s", first);
-        if (symlinkat(target, volume, first) < 0 && errno != EEXIST)
-            return err_set_errno(err, "volume file %s", first);
-    }
-    return 0;
-}
-
-static bool wanted(const struct runtime_volume *v, const char *name)
-{
-    size_t n = strlen(name);
-    for (size_t i = 0; i < v->file_count; i++)
-        if (strncmp(v->files[i].path, name, n) == 0 && (!v->files[i].path[n] || v->files[i].path[n] == '/'))
-            return true;
-    return false;
-}
-
-static void drop_links(int volume, const struct runtime_volume *v)
-{
-    int copy = openat(volume, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *d = copy >= 0 ? fdopendir(copy) : NULL;
-    struct dirent *e;
-    while (d && (e = readdir(d)))
-        if (strncmp(e->d_name, "..", 2) != 0 && !cstr_eq(e->d_name, ".") && !wanted(v, e->d_name))
-            unlinkat(volume, e->d_name, 0);
-    if (d)
-        closedir(d);
 }
 
 static int write_all(int dir, const struct runtime_volume *v, struct err *err)
@@ -244,11 +210,9 @@ static int replace(int volume, const char *old, const struct runtime_volume *v, 
     unlinkat(volume, "..data_tmp", 0);
     if (rc == 0 && (symlinkat(name, volume, "..data_tmp") < 0 || renameat(volume, "..data_tmp", volume, "..data") < 0))
         rc = err_set_errno(err, "volume %s", v->name);
-    if (rc == 0)
-        rc = set_links(volume, v, err);
-    if (rc == 0)
-        drop_links(volume, v);
     const char *leave = rc == 0 ? old : name;
+    if (rc == 0)
+        rc = links_update(volume, v, err);
     if (leave[0] && path_remove_tree(volume, leave) < 0 && rc == 0)
         rc = err_set(err, E_IO, "volume %s: its former contents stayed", v->name);
     return rc;
@@ -266,8 +230,8 @@ static int files(int volumes, const struct runtime_volume *v, struct err *err)
     old[n > 0 ? n : 0] = 0;
     if (strncmp(old, "..", 2) != 0 || strchr(old, '/'))
         old[0] = 0;
-    if (rc == 0 && !unchanged(volume, old, v))
-        rc = replace(volume, old, v, err);
+    if (rc == 0) /* the last update may have ended before its links */
+        rc = unchanged(volume, old, v) ? links_update(volume, v, err) : replace(volume, old, v, err);
     close(volume);
     return rc;
 }
