@@ -453,7 +453,8 @@ const struct config_key config_keys[] = {
      .default_text = "the lowest-numbered CPUs",
      .description = "CPUs reserved for the system (the kubelet's `reservedSystemCPUs`); overrides "
                     "`cpu_milli`"},
-    {"pods.system_reserved.memory", .type = CONFIG_BYTES, .max = 1LL << 50, .preset = "134217728",
+    {"pods.system_reserved.memory", .type = CONFIG_BYTES, .max = 1LL << 50,
+     .default_text = "128Mi, at most half of the memory",
      .description = "memory reserved for the system, like 512Mi"},
     {"pods.system_reserved.ephemeral_storage", .type = CONFIG_BYTES, .former = "storage",
      .max = 1LL << 50, .default_text = "none",
@@ -517,7 +518,7 @@ const struct config_key config_keys[] = {
      .required = true, .max = 3600, .description = "maximum time that these pods get to terminate"},
     {"pods.eviction", .type = CONFIG_OBJECT},
     {"pods.eviction.hard", .type = CONFIG_MAP, .ok = config_signal_ok, .expected = SIGNALS,
-     .default_text = "memory 100Mi; disk 10%, at most 2Gi; inodes 5%",
+     .default_text = "memory 10%, at most 100Mi; disk 10%, at most 2Gi; inodes 5%",
      .description =
          "hard eviction thresholds by signal, as a quantity or percentage; 0 disables one"},
     {"pods.eviction.hard.*", .type = CONFIG_ANY, .check = config_check_threshold},

@@ -408,6 +408,9 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
     loop_timer_set(n->loop, &n->tick, TICK_MS);
     look_at_machine(n);
     events_node(n, "Normal", "Starting", "Starting kubelet.");
+    if (n->o.memory_bytes && !limits_allocatable(n, STR("memory")))
+        events_node(n, "Warning", "InvalidAllocatable", "No memory is allocatable to pods: lower pods.system_reserved.memory, "
+                    "pods.eviction.hard or the number of huge pages in keelson.yaml");
     n->runtime->ops->listen(n->runtime->self, &events, n);
     *ret_node = n;
     return 0;

@@ -25,6 +25,12 @@ int64_t limits_allocatable(const struct node *n, struct str resource)
     return amount > 0 ? amount : 0;
 }
 
+static int64_t default_system_memory(int64_t capacity_bytes)
+{
+    const int64_t max_bytes = 128LL << 20;
+    return capacity_bytes / 2 < max_bytes ? capacity_bytes / 2 : max_bytes;
+}
+
 void node_reserve(struct node_options *o)
 {
     const struct json *reserved = json_path(o->settings, "pods.system_reserved");
@@ -33,7 +39,7 @@ void node_reserve(struct node_options *o)
     o->reserved_cpu_milli = json_path_i64(reserved, "cpu_milli", 0);
     if (cpu_set_parse(json_path_str(reserved, "cpus"), &named) == 0 && cpu_set_count(&named))
         o->reserved_cpu_milli = 1000LL * cpu_set_count(&named);
-    o->reserved_memory_bytes = json_path_i64(reserved, "memory", 0) +
+    o->reserved_memory_bytes = json_path_i64(reserved, "memory", default_system_memory(o->memory_bytes)) +
                                pressure_reserve(eviction, PRESSURE_MEMORY, o->memory_bytes);
     o->reserved_storage_bytes = json_path_i64(reserved, "ephemeral_storage", 0) +
                                 pressure_reserve(eviction, PRESSURE_DISK, o->storage_bytes);

@@ -202,6 +202,40 @@ static void what_is_allocatable_runs_short_before_the_machine(void **state)
     assert_string_equal(NODE("conditions.1.status"), "True");
 }
 
+static int64_t allocatable_mib(int64_t capacity_mib, const char *settings)
+{
+    struct json *tree;
+    assert_int_equal(json_parse(&a, str_of(quoted(settings)), NULL, &tree, NULL), 0);
+    struct node_options o = {.memory_bytes = capacity_mib * MIB, .settings = tree};
+    node_reserve(&o);
+    return (o.memory_bytes - o.reserved_memory_bytes) / MIB;
+}
+
+static void default_reservations_fit_small_machines(void **state)
+{
+    (void)state;
+    assert_int_equal(allocatable_mib(210, "{}"), 84); /* what the kernel leaves of 256 MB */
+    assert_int_equal(allocatable_mib(470, "{}"), 470 - 128 - 47);
+    assert_int_equal(allocatable_mib(1000, "{}"), 1000 - 128 - 100);
+    assert_int_equal(allocatable_mib(65536, "{}"), 65536 - 128 - 100);
+    assert_int_equal(allocatable_mib(210, "{'pods':{'system_reserved':{'memory':0}}}"), 189);
+    assert_int_equal(
+        allocatable_mib(210, "{'pods':{'eviction':{'hard':{'memory.available':'100Mi'}}}}"), 5);
+}
+
+static void a_small_machine_is_not_short_of_memory_when_idle(void **state)
+{
+    (void)state;
+    fake_machine.memory_bytes = 210 * MIB;
+    fake_machine.memory_available_bytes = 70 * MIB;
+    run("p", "", "");
+    world_run(&w, 2 * TICK_MS);
+    assert_string_equal(STATUS("p", "phase"), "Running");
+    fake_machine.memory_available_bytes = 20 * MIB;
+    world_run(&w, 2 * TICK_MS);
+    assert_true(says("p", "memory. Threshold quantity: 21Mi, available: 20Mi."));
+}
+
 static void a_critical_pod_makes_room_if_that_helps(void **state)
 {
     (void)state;
@@ -288,6 +322,8 @@ int main(void)
         T(a_resize_that_does_not_fit_waits_and_takes_no_room),
         T(what_is_allocatable_runs_short_before_the_machine),
         T(a_start_whose_answer_was_lost_leaves_no_second_process),
+        T(default_reservations_fit_small_machines),
+        T(a_small_machine_is_not_short_of_memory_when_idle),
         T(a_critical_pod_makes_room_if_that_helps),
         T(a_pods_own_resize_waits_over_a_restart),
         T(a_shutdown_goes_on_without_the_api_and_past_pods_that_hang),
