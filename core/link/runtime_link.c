@@ -22,6 +22,7 @@ struct call {
     } done;
     const struct runtime_state_fns *state; /* of a `state` call */
     runtime_image_fn *each;                /* of an `image_list` call */
+    runtime_rejected_fn *rejected;         /* of `rules_apply` and `policy_apply` */
     void *ctx;
 };
 
@@ -175,6 +176,8 @@ static void message(void *ctx, struct imsg_in *m)
         part_container(l, c, m);
     else if (m->type == RUNTIME_PART_IMAGE)
         part_image(l, c, m);
+    else if (m->type == RUNTIME_PART_REJECTED && c->rejected && runtime_get_cstr(&l->arena, m, RT_TEXT, &text) == 0)
+        c->rejected(c->ctx, (size_t)runtime_get_u64(m, RT_INDEX, 0), text);
     else if (m->type == RUNTIME_ANSWER) {
         int rc = -(int)runtime_get_u64(m, RT_RC, 0);
         if (runtime_get_cstr(&l->arena, m, RT_TEXT, &text) < 0 || !text[0])
@@ -527,18 +530,24 @@ static void op_usage(void *self, const char *id, runtime_usage_fn *done, void *c
     send_call(l, c, RUNTIME_USAGE, -1);
 }
 
-static void op_rules_apply(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
+static void op_rules_apply(void *self, const struct rules_table *t, runtime_rejected_fn *rejected,
+                           runtime_done_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
     struct call *c = begin(l, CALL_DONE, ctx);
+    if (c)
+        c->rejected = rejected;
     runtime_put_rules(&l->body, t);
     call_done(l, c, RUNTIME_RULES_APPLY, done, ctx);
 }
 
-static void op_policy_apply(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx)
+static void op_policy_apply(void *self, const struct policy_table *t, runtime_rejected_fn *rejected,
+                           runtime_done_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
     struct call *c = begin(l, CALL_DONE, ctx);
+    if (c)
+        c->rejected = rejected;
     runtime_put_policy(&l->body, t);
     call_done(l, c, RUNTIME_POLICY_APPLY, done, ctx);
 }

@@ -116,6 +116,17 @@ static void image_each(void *ctx, const struct runtime_result *r, const struct r
     send_body(c->s, RUNTIME_PART_IMAGE, c->id, NULL, 0);
 }
 
+static void rejected(void *ctx, size_t index, const char *reason)
+{
+    struct call *c = ctx;
+    if (!current(c))
+        return;
+    struct buf *b = begin_body(c->s);
+    field_put_u64(b, RT_INDEX, index);
+    runtime_put_cstr(b, RT_TEXT, reason);
+    send_body(c->s, RUNTIME_PART_REJECTED, c->id, NULL, 0);
+}
+
 static void room_done(void *ctx, const struct runtime_result *r, const struct runtime_room *room)
 {
     struct call *c = ctx;
@@ -318,7 +329,7 @@ static int policy_apply(struct runtime_serve *s, struct imsg_in *m, struct call 
     struct policy_table t;
     int rc = runtime_get_policy(&s->arena, m, &t);
     if (rc == 0)
-        s->rt.ops->policy_apply(s->rt.self, &t, done, c);
+        s->rt.ops->policy_apply(s->rt.self, &t, rejected, done, c);
     return rc;
 }
 
@@ -359,7 +370,7 @@ static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *
         return rc;
     case RUNTIME_RULES_APPLY:
         if ((rc = runtime_get_rules(a, m, &v.rules)) == 0)
-            o->rules_apply(self, &v.rules, done, c);
+            o->rules_apply(self, &v.rules, rejected, done, c);
         return rc;
     case RUNTIME_IMAGE_LOAD:
         if ((fd = imsg_take_fd(m)) < 0)

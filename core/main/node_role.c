@@ -258,6 +258,9 @@ static void start_when_ready(struct node_role *r)
         .pod_range = CLUSTER_POD_RANGE,
         .pod_range6 = o.pod_range6,
         .dns_addr = CLUSTER_DNS,
+        .service_rejected = node_service_rejected,
+        .host_port_rejected = node_host_port_rejected,
+        .ctx = r->node,
     };
     if ((rc = proxy_new(&p, &r->proxy)) < 0)
         give_up(r, "service proxy", rc, NULL);

@@ -19,6 +19,7 @@
 
 enum { NODE_MAX_ADDRS = 4, NODE_MAX_RESOLVERS = 4 };
 
+struct object;
 struct rules_host_port;
 
 enum node_mark { NODE_READY, NODE_FIRST_POD, NODE_MARKS };
@@ -89,6 +90,10 @@ int64_t node_shutdown_ms(const struct node *n);
 void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count);
 /* The kernel has lost the route to this range, or this address; NULL: perhaps any. */
 void node_routes_lost(struct node *n, const struct net_prefix *range);
+
+/* For the service proxy: a Warning event on the Service, or on the pod that has this address. */
+void node_service_rejected(void *node, const struct object *service, const char *message);
+void node_host_port_rejected(void *node, const struct net_addr *pod, const char *message);
 
 struct node_counts {
     unsigned pods, running;

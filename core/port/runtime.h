@@ -152,6 +152,9 @@ struct runtime_events {
     void (*connected)(void *ctx); /* the runtime (re)started: call state */
 };
 
+/* The kernel has rejected this element of a table, and taken the others. Called before `done`. */
+typedef void runtime_rejected_fn(void *ctx, size_t index, const char *reason);
+
 struct policy_table;
 struct rules_table;
 
@@ -270,15 +273,19 @@ struct runtime_ops {
      * (cpu.stat.usage_usec; "max" is 0). Machine and pods have "links", the rows of /proc/net/dev. With disks,
      * "rootfs", "logs", "volumesOnDisk" and each of "volumes" have "bytes" and "inodes". */
     void (*counters)(void *self, bool disks, runtime_streams_fn *done, void *ctx);
-    /* Replaces or changes the service rules (port/rules.h) in one transaction. */
-    void (*rules_apply)(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx);
+    /* Replaces or changes the service rules (port/rules.h) in one transaction. A whole table is applied without the
+     * services that the kernel rejects; a change may fail because of one. */
+    void (*rules_apply)(void *self, const struct rules_table *t, runtime_rejected_fn *rejected, runtime_done_fn *done,
+                        void *ctx);
     /* Bridge, forwarding, masquerade, for one family; with CNI, the plug-ins' STATUS. Idempotent. */
     void (*network_setup)(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx);
     /* Replaces or changes the routes to other nodes' pods. Those whose node cannot be reached are
      * left out, and the answer is -E_UNAVAILABLE with what they are. */
     void (*routes_apply)(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx);
-    /* Replaces all network policies (port/policy.h). After a failure the former ones hold. */
-    void (*policy_apply)(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx);
+    /* Replaces or changes the network policies (port/policy.h). In a whole table, a policy that the kernel rejects
+     * isolates its pods and allows nothing; the index is that of its first entry. */
+    void (*policy_apply)(void *self, const struct policy_table *t, runtime_rejected_fn *rejected, runtime_done_fn *done,
+                         void *ctx);
     /* In streams->out, a socket on a link of the node for the frames of wire/announcer.h. */
     void (*announcer_open)(void *self, const char *link, runtime_streams_fn *done, void *ctx);
 };

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-enum { KEY_BYTES = 20 };
+enum { KEY_BYTES = 20, TAKEN_BYTES = 64 * 1024 * 1024 };
 
 struct target {
     uint8_t key[KEY_BYTES];
@@ -14,12 +14,12 @@ struct target {
 struct claim {
     struct list link; /* in its target */
     struct target *target;
-    const char *rank;
+    const struct owner *owner;
     struct rules_service *rule;
 };
 
 struct owner {
-    char *rank;
+    char *name, *rank;
     size_t count;
     struct claim claims[];
 };
@@ -162,6 +162,7 @@ static void owner_free(void *value)
         list_remove(&o->claims[i].link);
         mem_free(o->claims[i].rule);
     }
+    mem_free(o->name);
     mem_free(o->rank);
     mem_free(o);
 }
@@ -176,7 +177,8 @@ int claims_set(struct claims *c, struct str owner, const char *rank,
     if (!count)
         return 0;
     o = mem_zalloc(sizeof *o + count * sizeof o->claims[0]);
-    if (!o || !(o->rank = mem_strdup(rank)) || map_set(&c->owners, owner, o, NULL) < 0) {
+    if (!o || !(o->name = mem_strndup(owner.p, owner.n)) || !(o->rank = mem_strdup(rank)) ||
+        map_set(&c->owners, owner, o, NULL) < 0) {
         owner_free(o);
         return -E_NOMEM;
     }
@@ -187,7 +189,7 @@ int claims_set(struct claims *c, struct str owner, const char *rank,
         touch(c, claim->target);
         if (!(claim->rule = rule_copy(&rules[o->count], NULL)))
             return -E_NOMEM;
-        claim->rank = o->rank;
+        claim->owner = o;
         list_push_back(&claim->target->claims, &claim->link);
     }
     return 0;
@@ -199,16 +201,16 @@ static bool outranks(const struct claim *a, const struct claim *b)
 {
     if (a->rule->cluster_address != b->rule->cluster_address)
         return a->rule->cluster_address;
-    return strcmp(a->rank, b->rank) < 0;
+    return strcmp(a->owner->rank, b->owner->rank) < 0;
 }
 
-static const struct rules_service *winner(struct target *t)
+static const struct claim *winner(struct target *t)
 {
     struct claim *claim, *best = NULL;
     LIST_EACH(claim, &t->claims, link)
     if (!best || outranks(claim, best))
         best = claim;
-    return best ? best->rule : NULL;
+    return best;
 }
 
 static void forget_given(struct claims *c)
@@ -229,6 +231,8 @@ int claims_take(struct claims *c, struct arena *a, struct rules_table *t)
 {
     struct target *target, *next;
     size_t most = 1;
+    buf_done(&c->taken);
+    buf_init(&c->taken, TAKEN_BYTES);
     if (!t->partial)
         forget_given(c);
     LIST_EACH(target, &c->changed, changed)
@@ -241,7 +245,8 @@ int claims_take(struct claims *c, struct arena *a, struct rules_table *t)
     t->former = go;
     LIST_EACH_SAFE(target, next, &c->changed, changed)
     {
-        const struct rules_service *now = winner(target), *before = target->given;
+        const struct claim *best = winner(target);
+        const struct rules_service *now = best ? best->rule : NULL, *before = target->given;
         list_remove(&target->changed);
         struct rules_service moved;
         if (now && before) {
@@ -262,8 +267,21 @@ int claims_take(struct claims *c, struct arena *a, struct rules_table *t)
         if (!(target->given = rule_copy(now, NULL)))
             return -E_NOMEM;
         come[t->service_count++] = *target->given;
+        buf_append(&c->taken, (const void *)&target, sizeof(void *));
     }
-    return 0;
+    return c->taken.failed ? -E_NOMEM : 0;
+}
+
+const struct rules_service *claims_taken(const struct claims *c, size_t index,
+                                         const char **ret_owner)
+{
+    struct target *const *targets = (struct target *const *)c->taken.data;
+    const struct claim *best =
+        index < buf_len(&c->taken) / sizeof(void *) ? winner(targets[index]) : NULL;
+    if (!best)
+        return NULL;
+    *ret_owner = best->owner->name;
+    return targets[index]->given;
 }
 
 void claims_init(struct claims *c)
@@ -271,10 +289,12 @@ void claims_init(struct claims *c)
     map_init(&c->owners);
     map_init(&c->targets);
     list_init(&c->changed);
+    buf_init(&c->taken, TAKEN_BYTES);
 }
 
 void claims_done(struct claims *c)
 {
     map_done(&c->owners, owner_free);
     map_done(&c->targets, target_free);
+    buf_done(&c->taken);
 }

@@ -8,6 +8,7 @@
 #define PROXY_CLAIMS_H
 
 #include "base/arena.h"
+#include "base/buf.h"
 #include "base/list.h"
 #include "base/map.h"
 #include "port/rules.h"
@@ -15,6 +16,7 @@
 struct claims {
     struct map owners, targets;
     struct list changed; /* of targets */
+    struct buf taken;    /* struct target *: those of the last table's services */
 };
 
 void claims_init(struct claims *c);
@@ -27,5 +29,9 @@ int claims_set(struct claims *c, struct str owner, const char *rank,
 /* Fills in the services of t: all, or with t->partial what differs from the last time. They live in
  * the arena, and until the next call. After -E_NOMEM the next table must be a whole one. */
 int claims_take(struct claims *c, struct arena *a, struct rules_table *t) MUST_CHECK;
+/* The service at this index of the last table, and the owner who has its address and port now.
+ * NULL: there is none. Both are valid until the next change. */
+const struct rules_service *claims_taken(const struct claims *c, size_t index,
+                                         const char **ret_owner);
 
 #endif

@@ -2,6 +2,9 @@
  * Keeps the rules in step with the objects. A change is passed on at once; those that follow it are
  * gathered for a moment, so that a rollout costs a few transactions and not one for each event.
  * Only the Services that changed are read again. See proxy.h.
+ *
+ * A change that fails is followed at once by the whole table, of which the runtime applies all that the
+ * kernel accepts. Rejected rules are reported, and retried with a back-off, again in a whole table.
  */
 #include "proxy/proxy.h"
 
@@ -17,6 +20,8 @@
 enum {
     APART_MS = 50,
     RETRY_MS = 1000,
+    MAX_RETRY_MS = 30 * 1000,
+    MESSAGE_BYTES = 768,
     KEY_BYTES = 1024,
     TABLE_BYTES = 256 * 1024 * 1024
 };
@@ -27,7 +32,9 @@ struct proxy {
     struct cache_listener *service_listener, *slice_listener, *self_listener;
     struct table_node node;
     const char *scheduler; /* of IPVS; NULL: it is not used */
-    struct loop_timer timer;
+    struct loop_timer timer, retry;
+    int64_t retry_ms;
+    struct map rejected; /* owners with a rule that the kernel has rejected since the last whole table */
     struct net_prefix ranges[2]; /* IPv4, IPv6; family 0: not known */
     struct claims claims;    /* owners: "ns/service", and HOST_PORTS */
     struct map stale;        /* "ns/service": to be read again */
@@ -35,7 +42,7 @@ struct proxy {
     struct balancers balancers;
     bool host_ports_known;
     bool in_step; /* the kernel has what was last taken of the claims */
-    bool dirty, applying;
+    bool dirty, applying, applying_whole;
     int64_t last_ms;
 };
 
@@ -197,8 +204,10 @@ static int read_stale(struct proxy *p)
         mark_all(p);
     int rc = p->all_stale ? -E_NOMEM : 0;
     map_iter_init(&p->stale, &it);
-    while (rc == 0 && map_iter_next(&p->stale, &it, &key, &value))
+    while (rc == 0 && map_iter_next(&p->stale, &it, &key, &value)) {
+        p->in_step &= !map_has(&p->rejected, key); /* the kernel lacks what a change would remove */
         rc = read_service(p, key);
+    }
     if (rc == 0) {
         map_done(&p->stale, NULL);
         map_init(&p->stale);
@@ -215,10 +224,53 @@ static void failed(struct proxy *p, const char *why)
     loop_timer_set(p->o.client->loop, &p->timer, RETRY_MS);
 }
 
+static void report(struct proxy *p, const char *owner, const struct rules_service *rule, const char *reason)
+{
+    char message[MESSAGE_BYTES], address[NET_ADDR_TEXT], namespace[KEY_BYTES];
+    const char *protocol = rule->protocol == RULES_UDP ? "UDP" : rule->protocol == RULES_SCTP ? "SCTP" : "TCP";
+    const char *slash = strchr(owner, '/');
+    snprintf(message, sizeof message, "The kernel of node %s rejected the rule for %s/%s; will retry: %s",
+             p->o.node_name, net_addr_format(&rule->vip, true, address), protocol, reason);
+    log_err("%s: %s", owner, message);
+    if (!slash) {
+        if (p->o.host_port_rejected && rule->backend_count)
+            p->o.host_port_rejected(p->o.ctx, &rule->backends[0], message);
+        return;
+    }
+    str_copy(namespace, sizeof namespace, str_make(owner, (size_t)(slash - owner)));
+    const struct object *service = cache_get(p->o.services, namespace, slash + 1);
+    if (service && p->o.service_rejected)
+        p->o.service_rejected(p->o.ctx, service, message);
+}
+
+static void on_rejected(void *ctx, size_t index, const char *reason)
+{
+    struct proxy *p = ctx;
+    const char *owner;
+    const struct rules_service *rule = claims_taken(&p->claims, index, &owner);
+    if (!rule || map_set(&p->rejected, str_of(owner), p, NULL) < 0)
+        p->in_step = false;
+    if (rule)
+        report(p, owner, rule, reason);
+    if (loop_timer_armed(&p->retry))
+        return;
+    loop_timer_set(p->o.client->loop, &p->retry, p->retry_ms);
+    p->retry_ms = 2 * p->retry_ms < MAX_RETRY_MS ? 2 * p->retry_ms : MAX_RETRY_MS;
+}
+
+static void on_retry(void *ctx)
+{
+    struct proxy *p = ctx;
+    p->in_step = false;
+    schedule(p);
+}
+
 static void on_applied(void *ctx, const struct runtime_result *r)
 {
     struct proxy *p = ctx;
     p->applying = false;
+    if (r->rc == 0 && !p->rejected.count)
+        p->retry_ms = RETRY_MS;
     if (r->rc == 0)
         route_feed_complete(p->o.routes);
     if (r->rc == -E_UNSUPPORTED && p->scheduler) {
@@ -226,6 +278,9 @@ static void on_applied(void *ctx, const struct runtime_result *r)
         p->scheduler = NULL;
         p->all_stale = true;
         proxy_resync(p);
+    } else if (r->rc < 0 && !p->applying_whole) {
+        log_warn("service rules: a change failed, the whole table follows: %s", r->message);
+        on_retry(p);
     } else if (r->rc < 0) {
         failed(p, r->message);
     } else if (p->dirty) {
@@ -238,13 +293,13 @@ static void apply(void *ctx)
     struct proxy *p = ctx;
     struct arena a CLEANUP_ARENA = {0};
     struct rules_table t = {.pods = {p->ranges[0], p->ranges[1]},
-                            .cluster = {p->o.pod_range, p->o.pod_range6},
-                            .partial = p->in_step};
+                            .cluster = {p->o.pod_range, p->o.pod_range6}};
     if (!cache_synced(p->o.services) || !cache_synced(p->slices) || p->applying ||
         !p->host_ports_known || (p->o.self && !cache_synced(p->o.self)))
         return; /* synced, on_applied and proxy_set_host_ports come back here */
     arena_init(&a, TABLE_BYTES);
     int rc = read_stale(p);
+    t.partial = p->in_step;
     if (rc < 0 || (rc = claims_take(&p->claims, &a, &t)) < 0) {
         failed(p, err_text(rc));
         return;
@@ -254,8 +309,14 @@ static void apply(void *ctx)
         return;
     str_copy(t.scheduler, sizeof t.scheduler, str_of(p->scheduler ? p->scheduler : ""));
     p->applying = p->in_step = true;
+    p->applying_whole = !t.partial;
+    if (!t.partial) {
+        map_done(&p->rejected, NULL);
+        map_init(&p->rejected);
+        loop_timer_cancel(p->o.client->loop, &p->retry);
+    }
     p->last_ms = loop_now_ms(p->o.client->loop);
-    p->o.runtime->ops->rules_apply(p->o.runtime->self, &t, on_applied, p);
+    p->o.runtime->ops->rules_apply(p->o.runtime->self, &t, on_rejected, on_applied, p);
 }
 
 void proxy_resync(struct proxy *p)
@@ -282,6 +343,7 @@ int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, s
     if (rc == 0) /* with a rank before all services */
         rc = claims_set(&p->claims, STR(HOST_PORTS), "", in.services, in.service_count);
     p->host_ports_known = rc == 0;
+    p->in_step &= !map_has(&p->rejected, STR(HOST_PORTS));
     schedule(p);
     return rc;
 }
@@ -299,6 +361,8 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
         p->scheduler = json_path_cstr(o->settings, "ipvs_scheduler");
     claims_init(&p->claims);
     loop_timer_init(&p->timer, apply, p);
+    loop_timer_init(&p->retry, on_retry, p);
+    p->retry_ms = RETRY_MS;
     int rc =
         cache_new(o->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &p->slices);
     if (rc == 0)
@@ -322,6 +386,8 @@ void proxy_free(struct proxy *p)
     if (!p)
         return;
     loop_timer_cancel(p->o.client->loop, &p->timer);
+    loop_timer_cancel(p->o.client->loop, &p->retry);
+    map_done(&p->rejected, NULL);
     if (p->service_listener)
         cache_unlisten(p->service_listener);
     if (p->self_listener)

@@ -34,6 +34,11 @@ struct proxy_options {
     const char *node_name;
     struct net_prefix pod_range, pod_range6; /* all nodes' pods; family 0: none */
     struct net_addr dns_addr; /* served on this node itself: left out of the rules */
+    /* Optional: the kernel has rejected a rule of this Service, or the hostPort that leads to this address of a
+     * pod. Again at each retry. */
+    void (*service_rejected)(void *ctx, const struct object *service, const char *message);
+    void (*host_port_rejected)(void *ctx, const struct net_addr *pod, const char *message);
+    void *ctx;
 };
 
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy) MUST_CHECK;

@@ -6,8 +6,13 @@
 #define DRIVERS_RULES_POLICY_H
 
 #include "base/err.h"
+#include "drivers/rules/bisect.h"
 #include "port/policy.h"
 
-int policy_apply(const struct policy_table *t, struct err *err) MUST_CHECK;
+/* As runtime_ops.policy_apply. If the kernel takes no table of the usual kind, this fails, and the
+ * selected pods are cut off by one that needs no connection tracking. rejected: NULL makes a
+ * rejected policy a failure, after which the former ones hold. */
+int policy_apply(const struct policy_table *t, const struct rejections *rejected,
+                 struct err *err) MUST_CHECK;
 
 #endif

@@ -170,35 +170,110 @@ static int put_frame(struct nft *n, const struct family *f, const struct rules_t
     return clients_put(n, f, err);
 }
 
-static int apply_family(const struct family *f, const struct rules_table *t, struct err *err)
+struct update {
+    const struct family *f;
+    const struct rules_table *t;
+    bool make, anew;
+    const struct rejections *rejected;
+    /* After a rejection: t without some services, and for each of its own the index in t. */
+    struct rules_table subset;
+    struct rules_service *services;
+    size_t *indexes;
+};
+
+static int send_table(const struct update *u, const struct rules_table *t, bool commit, struct err *err)
 {
     struct nft n;
-    const bool make = needed(f, t);
-    if (!make && (t->partial || !nft_chain_exists(f->number, TABLE, "dispatch")))
-        return 0;
-    /* IPv6 has a table only from its first pod range or service on. */
-    const bool anew = !t->partial || (f->number == 6 && !nft_chain_exists(6, TABLE, "dispatch"));
-    nft_begin(&n, f->number, TABLE);
-    if (anew)
-        nft_table_clear(&n, make);
-    int rc = anew && make ? put_frame(&n, f, t, err) : 0;
+    nft_begin(&n, u->f->number, TABLE);
+    if (u->anew)
+        nft_table_clear(&n, u->make);
+    int rc = u->anew && u->make ? put_frame(&n, u->f, t, err) : 0;
+    if (u->anew && u->make && t->scheduler[0])
+        virtual_put_frame(&n, u->f);
+    services_put(&n, u->f, t, u->anew);
     if (rc == 0)
-        rc = virtual_prepare(&n, f, t, anew && make, err);
-    services_put(&n, f, t, anew);
-    if (rc == 0 && (rc = nft_commit(&n, err)) == -E_UNSUPPORTED)
-        rc = -E_IO; /* that code stands for IPVS */
+        rc = commit ? nft_commit(&n, err) : nft_check(&n, err);
     nft_done(&n);
-    if (rc == 0)
-        rc = virtual_apply(f, t, err);
+    return rc == -E_UNSUPPORTED ? -E_IO : rc; /* that code stands for IPVS */
+}
+
+static int send_subset(const struct bisect *b, bool commit, struct err *err)
+{
+    struct update *u = b->ctx;
+    u->subset.service_count = 0;
+    for (const struct bisect_element *e = b->elements; e < b->elements + b->count; e++)
+        if (e->included) {
+            u->indexes[u->subset.service_count] = e->index;
+            u->services[u->subset.service_count++] = u->t->services[e->index];
+        }
+    return send_table(u, &u->subset, commit, err);
+}
+
+static void report_of_subset(void *ctx, size_t index, const char *reason)
+{
+    const struct update *u = ctx;
+    u->rejected->report(u->rejected->ctx, u->indexes[index], reason);
+}
+
+static int after_commit(const struct family *f, const struct rules_table *t, const struct rejections *rejected,
+                        struct err *err)
+{
+    int rc = virtual_apply(f, t, rejected, err);
     return rc < 0 ? rc : conntrack_flush_stale(f, t, err);
 }
 
-int rules_apply(const struct rules_table *t, struct err *err)
+/* If the kernel takes no table of this family at all, each of its services is reported, too. */
+static int apply_accepted(struct update *u, struct err *err)
+{
+    const struct rules_table *t = u->t;
+    struct bisect b = {mem_calloc(t->service_count + 1, sizeof *b.elements), 0, send_subset, u};
+    u->subset = *t;
+    u->subset.services = u->services = mem_calloc(t->service_count + 1, sizeof *u->services);
+    u->indexes = mem_calloc(t->service_count + 1, sizeof *u->indexes);
+    int rc = b.elements && u->services && u->indexes ? 0 : err_set(err, E_NOMEM, "nftables: out of memory");
+    for (size_t i = 0; i < t->service_count && rc == 0; i++)
+        if (rules_family(&t->services[i]) == u->f->number)
+            b.elements[b.count++] = (struct bisect_element){.index = i, .shape = services_shape(&t->services[i])};
+    if (rc == 0)
+        rc = bisect_commit(&b, u->rejected, err);
+    for (size_t i = 0; i < b.count && rc < 0; i++)
+        u->rejected->report(u->rejected->ctx, b.elements[i].index, err->text);
+    if (rc == 0)
+        rc = after_commit(u->f, &u->subset, &(struct rejections){report_of_subset, u}, err);
+    mem_free(b.elements);
+    mem_free(u->services);
+    mem_free(u->indexes);
+    return rc;
+}
+
+static int apply_family(const struct family *f, const struct rules_table *t, const struct rejections *rejected,
+                        struct err *err)
+{
+    struct update u = {.f = f, .t = t, .make = needed(f, t), .rejected = rejected};
+    if (!u.make && (t->partial || !nft_chain_exists(f->number, TABLE, "dispatch")))
+        return 0;
+    /* IPv6 has a table only from its first pod range or service on. */
+    u.anew = !t->partial || (f->number == 6 && !nft_chain_exists(6, TABLE, "dispatch"));
+    int rc = virtual_prepare(TABLE, f, t, u.anew && u.make, err);
+    if (rc < 0)
+        return rc;
+    if ((rc = send_table(&u, t, true, err)) == 0)
+        return after_commit(f, t, rejected, err);
+    if (t->partial || !rejected)
+        return rc;
+    *err = (struct err){0};
+    return apply_accepted(&u, err);
+}
+
+int rules_apply(const struct rules_table *t, const struct rejections *rejected, struct err *err)
 {
     int rc = check(t, err);
-    for (size_t i = 0; i < MATCH_FAMILIES && rc == 0; i++)
-        rc = apply_family(&match_families[i], t, err);
-    return rc;
+    if (rc < 0)
+        return rc;
+    struct err second = {0};
+    rc = apply_family(&match_families[0], t, rejected, err);
+    const int rc6 = apply_family(&match_families[1], t, rejected, rc < 0 ? &second : err);
+    return rc < 0 ? rc : rc6;
 }
 
 int rules_begin(const struct net_prefix *pods, const struct net_prefix *cluster, struct err *err)
@@ -207,5 +282,5 @@ int rules_begin(const struct net_prefix *pods, const struct net_prefix *cluster,
     struct rules_table empty = {0};
     empty.pods[six] = *pods;
     empty.cluster[six] = *cluster;
-    return nft_chain_exists(pods->addr.family, TABLE, "dispatch") ? 0 : apply_family(&match_families[six], &empty, err);
+    return nft_chain_exists(pods->addr.family, TABLE, "dispatch") ? 0 : apply_family(&match_families[six], &empty, NULL, err);
 }

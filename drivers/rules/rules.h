@@ -6,9 +6,12 @@
 #define DRIVERS_RULES_RULES_H
 
 #include "base/err.h"
+#include "drivers/rules/bisect.h"
 #include "port/rules.h"
 
-int rules_apply(const struct rules_table *t, struct err *err) MUST_CHECK;
+/* As runtime_ops.rules_apply. A failure in one address family does not hold up the other. rejected: NULL makes a
+ * rejected service a failure. */
+int rules_apply(const struct rules_table *t, const struct rejections *rejected, struct err *err) MUST_CHECK;
 /* A table without services for the family of `pods`, so that pods are masqueraded at once. One that is there stays: its
  * services go on working while the roles start again. */
 int rules_begin(const struct net_prefix *pods, const struct net_prefix *cluster, struct err *err) MUST_CHECK;

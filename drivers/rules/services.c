@@ -212,6 +212,12 @@ static void put_service(struct batch *b, const struct rules_service *s)
         put_hairpin(b, &s->backends[i]);
 }
 
+uint64_t services_shape(const struct rules_service *s)
+{
+    const uint64_t features = (s->affinity_s ? 4 : 0) | (s->source_count ? 2 : 0) | s->local;
+    return features << 32 | picks_number(s, false);
+}
+
 void services_put(struct nft *n, const struct family *f, const struct rules_table *t, bool anew)
 {
     struct batch b = {.elements = {.n = n, .former = true},

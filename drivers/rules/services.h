@@ -9,5 +9,7 @@ void services_put_frame(struct nft *n, const struct family *f, const struct net_
 /* The difference between t->former and t->services. anew: this batch has emptied the table. A lack
  * of memory fails the batch. */
 void services_put(struct nft *n, const struct family *f, const struct rules_table *t, bool anew);
+/* Equal for services that use the same chains. */
+uint64_t services_shape(const struct rules_service *s);
 
 #endif

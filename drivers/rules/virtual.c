@@ -18,7 +18,7 @@ static void begin_hook(struct nft *n, const struct family *f, const char *chain,
     nft_lookup(n, VIRTUAL_SET, REG_KEY, NFT_MEMBER);
 }
 
-static void put_frame(struct nft *n, const struct family *f)
+void virtual_put_frame(struct nft *n, const struct family *f)
 {
     nft_set(n, VIRTUAL_SET, match_target_type(f), f->n + 8, 0, 0);
     begin_hook(n, f, "to-ipvs", NFT_HOOK_PREROUTING, BEFORE_IPVS);
@@ -36,12 +36,6 @@ static void put_frame(struct nft *n, const struct family *f)
     nft_rule(n, "from-ipvs");
     match_change_mark(n, VIRTUAL_MARK, false);
     nft_rule_end(n);
-}
-
-static int set_up(struct nft *n, const struct family *f, struct err *err)
-{
-    put_frame(n, f);
-    return ipvs_set_up(f->number, VIRTUAL_MARK, ROUTING_TABLE, err);
 }
 
 /* ---- one service ---- */
@@ -74,6 +68,9 @@ static int apply_service(struct ipvs *v, const struct family *f, const struct ru
     struct buf list CLEANUP_BUF = {0};
     struct map unwanted = {0};
     uint8_t key[MATCH_TARGET_BYTES];
+    const struct net_addr *refused = NULL; /* the other backends are applied all the same */
+    struct err why = {0};
+    char text[NET_ADDR_TEXT];
     buf_init(&list, LIST_BYTES);
     int rc = ipvs_service_put(v, &s, &list, err);
     struct ipvs_server *servers = (void *)list.data;
@@ -85,13 +82,16 @@ static int apply_service(struct ipvs *v, const struct family *f, const struct ru
     for (size_t i = 0; i < rule->backend_count && rc == 0; i++) {
         const struct ipvs_server *had =
             map_remove(&unwanted, key_of(f, rule->protocol, &rule->backends[i], key));
-        if (!had || !had->weight)
-            rc = ipvs_server_put(v, &s, &rule->backends[i], 1, err);
+        if ((!had || !had->weight) && ipvs_server_put(v, &s, &rule->backends[i], 1, &why) < 0)
+            refused = &rule->backends[i];
     }
     for (size_t i = 0; i < count && rc == 0; i++)
         if (map_has(&unwanted, key_of(f, rule->protocol, &servers[i].at, key)))
             rc = retire(v, &s, &servers[i], err);
     map_done(&unwanted, NULL);
+    if (rc == 0 && refused)
+        rc = err_set(err, E_INVALID, "IPVS: endpoint %s: %s", net_addr_format(refused, true, text),
+                     why.text);
     return rc;
 }
 
@@ -152,7 +152,10 @@ static int take_over(void *ctx, const struct nft_element *e)
         e->key.n > sizeof(uint32_t)
             ? map_remove(&r->wanted, str_make(e->key.p, e->key.n - sizeof(uint32_t)))
             : NULL;
-    return s ? apply_service(&r->ipvs, r->f, s, r->t->scheduler, r->err) : 0;
+    struct err why = {0};
+    const int rc = s ? apply_service(&r->ipvs, r->f, s, r->t->scheduler, &why) : 0;
+    /* virtual_apply meets any other failure again, and reports it. */
+    return rc == -E_UNSUPPORTED ? err_set(r->err, E_UNSUPPORTED, "%s", why.text) : 0;
 }
 
 static int round_end(struct round *r, int rc)
@@ -162,27 +165,35 @@ static int round_end(struct round *r, int rc)
     return rc == -E_UNSUPPORTED && !r->t->scheduler[0] ? 0 : rc;
 }
 
-int virtual_prepare(struct nft *n, const struct family *f, const struct rules_table *t, bool anew,
-                    struct err *err)
+int virtual_prepare(const char *table, const struct family *f, const struct rules_table *t,
+                    bool anew, struct err *err)
 {
     struct round r = {.f = f, .t = t, .err = err};
     if (!t->scheduler[0])
         return 0;
-    int rc = anew ? set_up(n, f, err) : 0;
+    int rc = anew ? ipvs_set_up(f->number, VIRTUAL_MARK, ROUTING_TABLE, err) : 0;
     if (rc == 0)
         rc = remove_unwanted(&r);
     if (rc == 0 && !t->partial)
-        rc = nft_element_each(f->number, n->table, picks_backends[0], take_over, &r, err);
+        rc = nft_element_each(f->number, table, picks_backends[0], take_over, &r, err);
     return round_end(&r, rc);
 }
 
-int virtual_apply(const struct family *f, const struct rules_table *t, struct err *err)
+int virtual_apply(const struct family *f, const struct rules_table *t,
+                  const struct rejections *rejected, struct err *err)
 {
     struct round r = {.f = f, .t = t, .err = err};
     int rc = 0;
-    for (size_t i = 0; i < t->service_count && rc == 0; i++)
-        if (concerns(f, &t->services[i]))
-            rc = apply_service(&r.ipvs, f, &t->services[i], t->scheduler, err);
+    for (size_t i = 0; i < t->service_count && rc == 0; i++) {
+        struct err why = {0};
+        const int one = concerns(f, &t->services[i])
+                            ? apply_service(&r.ipvs, f, &t->services[i], t->scheduler, &why)
+                            : 0;
+        if (one == -E_UNSUPPORTED || (one < 0 && !rejected))
+            rc = err_set(err, -one, "%s", why.text);
+        else if (one < 0)
+            rejected->report(rejected->ctx, i, why.text);
+    }
     if (!t->scheduler[0] && !t->partial && ipvs_present()) {
         rc = remove_unwanted(&r);
         ipvs_tear_down(f->number, VIRTUAL_MARK, ROUTING_TABLE);

@@ -10,17 +10,23 @@
 #ifndef DRIVERS_RULES_VIRTUAL_H
 #define DRIVERS_RULES_VIRTUAL_H
 
+#include "drivers/rules/bisect.h"
 #include "drivers/rules/match.h"
 
 #define VIRTUAL_SET "virtual"
 /* What IPVS forwards passes the output hook, and has the mark there until this priority. */
 enum { VIRTUAL_MARK = 0x2000, VIRTUAL_UNMARK_PRIORITY = -140 };
 
-/* Removes the services that go, and makes those that the filter has served so far. With `anew` and
- * a scheduler, sets the kernel up and puts the set and its chains into the batch. Both calls:
- * -E_UNSUPPORTED without IPVS or the scheduler. */
-int virtual_prepare(struct nft *n, const struct family *f, const struct rules_table *t, bool anew,
-                    struct err *err) MUST_CHECK;
-int virtual_apply(const struct family *f, const struct rules_table *t, struct err *err) MUST_CHECK;
+/* The set and its chains, for a new table with a scheduler. */
+void virtual_put_frame(struct nft *n, const struct family *f);
+/* Removes the services that go, and makes those that the filter's `table` has served so far. With
+ * `anew` and a scheduler, sets the kernel up. Both calls: -E_UNSUPPORTED without IPVS or the
+ * scheduler. */
+int virtual_prepare(const char *table, const struct family *f, const struct rules_table *t,
+                    bool anew, struct err *err) MUST_CHECK;
+/* A service or backend that IPVS rejects is reported, and the others are applied. rejected: NULL
+ * makes it a failure. */
+int virtual_apply(const struct family *f, const struct rules_table *t,
+                  const struct rejections *rejected, struct err *err) MUST_CHECK;
 
 #endif

@@ -153,18 +153,20 @@ static void plugin_open(void *self, enum runtime_plugin_file what, const char *n
 
 /* ---- network ---- */
 
-static void rules_apply_call(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
+static void rules_apply_call(void *self, const struct rules_table *t, runtime_rejected_fn *rejected,
+                             runtime_done_fn *done, void *ctx)
 {
     struct err err = {0};
     (void)self;
-    engine_done(done, ctx, rules_apply(t, &err), &err);
+    engine_done(done, ctx, rules_apply(t, &(struct rejections){rejected, ctx}, &err), &err);
 }
 
-static void policy_apply_call(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx)
+static void policy_apply_call(void *self, const struct policy_table *t, runtime_rejected_fn *rejected,
+                             runtime_done_fn *done, void *ctx)
 {
     struct err err = {0};
     (void)self;
-    engine_done(done, ctx, policy_apply(t, &err), &err);
+    engine_done(done, ctx, policy_apply(t, &(struct rejections){rejected, ctx}, &err), &err);
 }
 
 static void announcer_open(void *self, const char *link, runtime_streams_fn *done, void *ctx)

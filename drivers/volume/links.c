@@ -69,7 +69,8 @@ int links_open_payload(int volume_fd, const char *path, int *ret_fd)
 static bool target_of(const char *path, char ret_target[PATH_MAX])
 {
     size_t n = 0;
-    for (const char *p = strchr(path, '/'); p && n + sizeof "../" < PATH_MAX; p = strchr(p + 1, '/'))
+    for (const char *p = strchr(path, '/'); p && n + sizeof "../" < PATH_MAX;
+         p = strchr(p + 1, '/'))
         n += (size_t)snprintf(ret_target + n, PATH_MAX - n, "../");
     errno = ENAMETOOLONG;
     return (size_t)snprintf(ret_target + n, PATH_MAX - n, DATA "%s", path) < PATH_MAX - n;
@@ -212,7 +213,8 @@ int links_update(int volume_fd, const struct runtime_volume *v, struct err *err)
 static int copy_directory(const struct entry *e, int payload, const struct stat *st)
 {
     char path[PATH_MAX + NAME_MAX + 1];
-    int copy, rc = path_make_dirs(e->dir, TEMPORARY, st->st_mode & 03777, st->st_uid, st->st_gid, &copy);
+    int copy,
+        rc = path_make_dirs(e->dir, TEMPORARY, st->st_mode & 03777, st->st_uid, st->st_gid, &copy);
     if (rc < 0)
         return rc;
     DIR *d = open_directory(payload, ".");
@@ -235,7 +237,8 @@ static int copy_file(const struct entry *e, int payload, const struct stat *st)
     int copy, rc = path_open_in(e->dir, TEMPORARY, O_WRONLY | O_CREAT | O_EXCL, 0600, &copy);
     if (rc < 0)
         return rc;
-    for (off_t at = 0; rc == 0 && at < st->st_size && (n = read(payload, piece, sizeof piece)) > 0; at += n)
+    for (off_t at = 0; rc == 0 && at < st->st_size && (n = read(payload, piece, sizeof piece)) > 0;
+         at += n)
         rc = status(write(copy, piece, (size_t)n) != n);
     if (rc == 0)
         rc = status(n < 0 || fchown(copy, st->st_uid, st->st_gid) < 0 ||

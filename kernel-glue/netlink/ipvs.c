@@ -185,7 +185,7 @@ int ipvs_server_put(struct ipvs *v, const struct ipvs_service *s, const struct n
     const struct ipvs_server wanted = {.at = *server, .weight = weight};
     int rc = call(v, IPVS_CMD_NEW_DEST, s, &wanted, err);
     if (rc < 0 && errno == EINVAL)
-        return 0; /* no unicast address: one user's mistake is not to stop all services */
+        return err_set(err, E_INVALID, "not a unicast address");
     return rc < 0 && errno == EEXIST ? call(v, IPVS_CMD_SET_DEST, s, &wanted, err) : rc;
 }
 

@@ -56,7 +56,7 @@ void nft_done(struct nft *n)
 }
 
 /* Only failures are answered, and the last change, which asks for it. */
-int nft_commit(struct nft *n, struct err *err)
+static int send_batch(struct nft *n, bool commit, struct err *err)
 {
     const uint32_t last = n->seq;
     int fd, rc;
@@ -65,12 +65,23 @@ int nft_commit(struct nft *n, struct err *err)
         return n->out.failed ? err_set(err, E_NOMEM, "nftables: out of memory") : 0;
     if (!n->out.failed)
         ((struct nlmsghdr *)(void *)(n->out.data + n->last_message))->nlmsg_flags |= NLM_F_ACK;
-    mark_batch(n, NFNL_MSG_BATCH_END);
+    if (commit) /* the kernel validates a batch without its end, and rolls it back */
+        mark_batch(n, NFNL_MSG_BATCH_END);
     if ((rc = netlink_open(NETLINK_NETFILTER_FAMILY, -1, &fd, err)) < 0)
         return rc;
     rc = netlink_call(fd, &n->out, last, err);
     close(fd);
     return rc < 0 ? err_wrap(err, rc, "nftables") : 0;
+}
+
+int nft_commit(struct nft *n, struct err *err)
+{
+    return send_batch(n, true, err);
+}
+
+int nft_check(struct nft *n, struct err *err)
+{
+    return send_batch(n, false, err);
 }
 
 /* ---- tables, chains, sets ---- */

@@ -30,6 +30,8 @@ struct nft {
 void nft_begin(struct nft *n, uint8_t family, const char *table);
 /* Sends the batch. The table was there or not; both is fine where it is cleared. */
 int nft_commit(struct nft *n, struct err *err) MUST_CHECK;
+/* A dry run in its place, as `nft --check`: the kernel changes nothing. */
+int nft_check(struct nft *n, struct err *err) MUST_CHECK;
 void nft_done(struct nft *n);
 
 void nft_table(struct nft *n); /* made unless it is there */

@@ -75,7 +75,7 @@ static int services(int state, struct err *err)
     t.former = all[0];
     t.former_count = t.partial ? COUNT : 0;
     str_copy(t.scheduler, sizeof t.scheduler, str_of(state & ON ? "rr" : ""));
-    return rules_apply(&t, err);
+    return rules_apply(&t, NULL, err);
 }
 
 static size_t list_policies(bool other, struct policy_entry *to)
@@ -106,7 +106,7 @@ static int policies(int state, struct err *err)
     const struct policy_table t = {now, state & ON ? list_policies(state & OTHER, now) : 0,
                                    state & AS_CHANGE, before,
                                    state & AS_CHANGE ? list_policies(false, before) : 0};
-    return policy_apply(&t, err);
+    return policy_apply(&t, NULL, err);
 }
 
 /* AS_CHANGE: the session with the peer is rebuilt. */

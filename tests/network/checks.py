@@ -23,6 +23,7 @@ MODULES = [
     "services",
     "service_fields",
     "service_reports",
+    "rejected_rules",
     "policies",
     "deaths",
     "ingresses",

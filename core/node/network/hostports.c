@@ -2,6 +2,7 @@
 #include "node/network/hostports.h"
 
 #include "base/log.h"
+#include "node/status/events.h"
 #include "port/rules.h"
 
 /* hostIP: "" is all of the node's addresses, "0.0.0.0" and "::" are all of one family. */
@@ -75,6 +76,21 @@ void hostports_forget(struct pod *p)
     p->ports = NULL;
     p->port_count = 0;
     p->ports_open = false;
+}
+
+void node_host_port_rejected(void *node, const struct net_addr *pod, const char *message)
+{
+    struct node *n = node;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        size_t i = 0;
+        while (i < p->port_count && !net_addr_same_ip(&p->ports[i].to, pod))
+            i++;
+        if (i < p->port_count)
+            events_pod(p, NULL, "Warning", "FailedHostPort", "%s", message);
+    }
 }
 
 /* ---- telling ---- */

@@ -5,6 +5,8 @@
  */
 #include "node/policy/policies.h"
 
+#include <stdio.h>
+
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/address_group.h"
@@ -15,7 +17,7 @@
 
 enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
 enum { RETELL_MS = 30 * 60 * 1000 }; /* events last an hour */
-enum { ENTRIES_MOST = 300000, ROUND_BYTES = 256 * 1024 * 1024 };
+enum { ENTRIES_MOST = 300000, MAX_RULE_ENTRIES = 250000, ROUND_BYTES = 256 * 1024 * 1024 };
 
 struct subject { /* a pod with an address */
     struct pod *pod;
@@ -29,14 +31,14 @@ struct policies {
     struct node *node;
     struct cache *policies, *groups; /* groups: NULL until one is needed */
     struct map subjects;             /* by uid */
-    struct loop_timer timer, retell;
+    struct loop_timer timer, retell, retry;
     int64_t asked_ms;
     uint64_t begun, enforced; /* rounds */
     struct members members;
     struct buf given; /* the entries of the policies */
     bool in_step;     /* the runtime has them, and the members */
     bool stale;       /* they are to be read again */
-    bool asking, again;
+    bool asking, again, asked_whole;
 };
 
 static struct subject *next_subject(struct policies *w, struct map_iter *it)
@@ -223,10 +225,31 @@ static bool note_namespace(void *ctx, struct object *policy)
     return false;
 }
 
+/* On the policy, and on the pods here that it selects. */
+static void warn_closed(struct policies *w, struct object *policy, const char *reason)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    char message[EVENTS_MESSAGE_BYTES];
+    struct map_iter it;
+    snprintf(message, sizeof message,
+             "NetworkPolicy %s isolates its pods on node %s but allows no traffic: %s",
+             policy->name, w->node->o.node_name, reason);
+    log_err("%s: %s", policy->namespace, message);
+    events_warn(w->node, "NetworkPolicy", policy, "FailedNetworkPolicy", message);
+    arena_init(&a, ROUND_BYTES);
+    const struct json *tree = object_read(policy, &a);
+    map_iter_init(&w->subjects, &it);
+    for (const struct subject *s; (s = next_subject(w, &it));)
+        if (cstr_eq(s->pod->namespace, policy->namespace) &&
+            policy_selects(&a, tree, pod_tree(s->pod, &a)))
+            events_pod(s->pod, NULL, "Warning", "FailedNetworkPolicy", "%s", message);
+}
+
 static bool add_policy(void *ctx, struct object *policy)
 {
     struct round *r = ctx;
-    policy_table_add(&r->in, object_json(policy, &r->arena));
+    if (!policy_table_add(&r->in, object_json(policy, &r->arena)))
+        warn_closed(r->w, policy, "its rules exceed the node's limit of addresses and ports");
     return !r->arena.failed;
 }
 
@@ -300,16 +323,53 @@ static void retell(void *ctx)
             tell(w, s);
 }
 
+struct rejection {
+    struct policies *w;
+    uint64_t number;
+    const char *reason;
+};
+
+static bool warn_if_rejected(void *ctx, struct object *policy)
+{
+    const struct rejection *r = ctx;
+    if (str_hash(str_of(policy->uid)) == r->number)
+        warn_closed(r->w, policy, r->reason);
+    return true;
+}
+
+/* A whole table begins with `given`; what follows are the members of groups. */
+static void rejected(void *ctx, size_t index, const char *reason)
+{
+    struct policies *w = ctx;
+    const struct policy_table t = policy_table_of(&w->given, NULL);
+    w->in_step = false;
+    loop_timer_set(w->node->loop, &w->retry, RETRY_MS);
+    if (index < t.count)
+        cache_each(w->policies, warn_if_rejected,
+                   &(struct rejection){w, t.at[index].number, reason});
+    else
+        events_node(w->node, "Warning", "FailedNetworkPolicy",
+                    "Pod and namespace selectors of NetworkPolicies match no peer: %s", reason);
+}
+
 static void done(void *ctx, const struct runtime_result *r)
 {
     struct policies *w = ctx;
     struct map_iter it;
     struct subject *s;
+    const bool was_change = w->asking && !w->asked_whole;
     w->asking = false;
+    if (r->rc < 0 &&
+        was_change) { /* only in a whole table can the runtime close what is rejected */
+        log_warn("network policies: a change failed, the whole table follows: %s", r->message);
+        w->in_step = false;
+        schedule(w);
+        return;
+    }
     if (r->rc < 0) {
         log_err("network policies: %s", r->message);
         w->in_step = false;
-        loop_timer_set(w->node->loop, &w->timer, RETRY_MS);
+        loop_timer_set(w->node->loop, &w->retry, RETRY_MS);
     } else {
         w->enforced = w->begun;
     }
@@ -319,7 +379,7 @@ static void done(void *ctx, const struct runtime_result *r)
         else if (r->rc == 0 && s->untold)
             tell(w, s);
         s->untold &= r->rc < 0;
-        if (s->awaited)
+        if (s->awaited && r->rc == 0)
             pod_wake(s->pod);
     }
     if (w->again)
@@ -386,8 +446,9 @@ static bool give(struct round *r)
         return true;
     }
     w->asking = w->in_step = true;
+    w->asked_whole = !t.partial;
     w->asked_ms = loop_now_ms(w->node->loop);
-    w->node->runtime->ops->policy_apply(w->node->runtime->self, &t, done, w);
+    w->node->runtime->ops->policy_apply(w->node->runtime->self, &t, rejected, done, w);
     return true;
 }
 
@@ -395,7 +456,9 @@ static bool give(struct round *r)
 static void run_round(void *ctx)
 {
     struct policies *w = ctx;
-    struct round r = {.w = w, .in = {.arena = &r.arena, .group = use_group, .ctx = &r}};
+    struct round r = {
+        .w = w,
+        .in = {.arena = &r.arena, .group = use_group, .ctx = &r, .max_entries = MAX_RULE_ENTRIES}};
     if (!network_up(w->node->network) || !cache_synced(w->policies))
         return;
     if (!w->in_step) {
@@ -424,6 +487,7 @@ int policies_new(struct node *n, struct policies **ret_policies)
     w->node = n;
     loop_timer_init(&w->timer, run_round, w);
     loop_timer_init(&w->retell, retell, w);
+    loop_timer_init(&w->retry, schedule, w);
     buf_init(&w->given, ENTRIES_MOST * sizeof(struct policy_entry));
     int rc = watch(w, NETWORK_POLICIES_PATH, &of_policies, &w->policies);
     if (rc < 0 || (rc = cache_index_add(w->policies, "namespace", cache_index_namespace)) < 0) {
@@ -440,6 +504,7 @@ void policies_free(struct policies *w)
         return;
     loop_timer_cancel(w->node->loop, &w->timer);
     loop_timer_cancel(w->node->loop, &w->retell);
+    loop_timer_cancel(w->node->loop, &w->retry);
     members_clear(&w->members);
     buf_done(&w->given);
     cache_free(w->policies);

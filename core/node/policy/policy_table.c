@@ -188,7 +188,7 @@ static const char *mention(struct arena *a, const char *others, const char *name
     return arena_printf(a, "%s%s%s", before, comma, length < NAMED_BYTES ? name : "...");
 }
 
-static void add_direction(const struct context *c, const struct json *policy)
+static bool add_direction(const struct context *c, const struct json *policy)
 {
     const struct direction *d = &directions[c->direction];
     const char *name = json_path_cstr(policy, "metadata.name");
@@ -196,7 +196,10 @@ static void add_direction(const struct context *c, const struct json *policy)
     const uint64_t number = str_hash(json_path_str(policy, "metadata.uid"));
     put(&c->in->entries, (struct policy_entry){.kind = c->direction, .number = number});
     add_selected(c, (struct policy_entry){.kind = POLICY_POD}, NULL);
-    for (const struct json *rule = json_first(json_path(policy, d->rules)); rule;
+    const size_t without_rules = buf_len(&c->in->entries);
+    const bool failed_before = c->in->entries.failed;
+    bool fits = true;
+    for (const struct json *rule = json_first(json_path(policy, d->rules)); rule && fits;
          rule = rule->next) {
         const struct json *port = json_first(json_get(rule, "ports"));
         put(&c->in->entries, (struct policy_entry){.kind = POLICY_RULE});
@@ -205,12 +208,21 @@ static void add_direction(const struct context *c, const struct json *policy)
             put(&c->in->entries, (struct policy_entry){.kind = POLICY_PORTS});
         for (; port; port = port->next)
             add_port(c, port);
+        fits = !c->in->max_entries ||
+               (!c->in->entries.failed &&
+                buf_len(&c->in->entries) / sizeof(struct policy_entry) <= c->in->max_entries);
+    }
+    if (!fits) {
+        c->in->entries.failed = failed_before;
+        buf_truncate(&c->in->entries, without_rules);
+        rules = explain_rules(c->in->arena, NULL, d->peers);
     }
     for (size_t i = 0; i < c->in->pod_count; i++) {
         const char **by = &c->in->pods[i].isolated_by[c->direction];
         if (c->selected[i])
             *by = mention(c->in->arena, *by, name, rules);
     }
+    return fits;
 }
 
 /* ---- policies ---- */
@@ -228,10 +240,10 @@ bool policy_selects(struct arena *a, const struct json *policy, const struct jso
     return selector_matches(&s, json_path(pod, "metadata.labels"));
 }
 
-void policy_table_add(struct policy_input *in, const struct json *policy)
+bool policy_table_add(struct policy_input *in, const struct json *policy)
 {
     const struct selector s = selector_of(in->arena, policy);
-    bool *selected = arena_zalloc(in->arena, in->pod_count + 1), any = false;
+    bool *selected = arena_zalloc(in->arena, in->pod_count + 1), any = false, fits = true;
     struct context c = {
         .in = in, .namespace = json_path_cstr(policy, "metadata.namespace"), .selected = selected};
     for (size_t i = 0; selected && i < in->pod_count; i++) {
@@ -244,8 +256,9 @@ void policy_table_add(struct policy_input *in, const struct json *policy)
         while (type && !cstr_eq(json_cstr(type), directions[c.direction].type))
             type = type->next;
         if (type)
-            add_direction(&c, policy);
+            fits &= add_direction(&c, policy);
     }
+    return fits;
 }
 
 struct policy_table policy_table_of(const struct buf *entries, const struct buf *former)

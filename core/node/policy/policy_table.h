@@ -23,14 +23,16 @@ struct policy_input {
     /* The number of the AddressGroup with this spec. */
     uint32_t (*group)(void *ctx, const char *namespace, const struct json *spec);
     void *ctx;
+    size_t max_entries; /* 0: no limit but the buffer's, which needs room beyond it */
     struct buf entries; /* the result: struct policy_entry */
 };
 
 /* Of a pod in the policy's namespace. True also when memory has run out. */
 bool policy_selects(struct arena *a, const struct json *policy, const struct json *pod);
 /* Adds nothing for a policy that selects no pod with an address. The result is worthless once the
- * arena or the buffer has failed. */
-void policy_table_add(struct policy_input *in, const struct json *policy);
+ * arena or the buffer has failed. False: its rules would exceed max_entries, so it was added
+ * without them, and allows nothing. */
+bool policy_table_add(struct policy_input *in, const struct json *policy);
 /* Of buffers of entries. former: NULL for a whole table. */
 struct policy_table policy_table_of(const struct buf *entries, const struct buf *former);
 

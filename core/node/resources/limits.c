@@ -39,8 +39,9 @@ void node_reserve(struct node_options *o)
     o->reserved_cpu_milli = json_path_i64(reserved, "cpu_milli", 0);
     if (cpu_set_parse(json_path_str(reserved, "cpus"), &named) == 0 && cpu_set_count(&named))
         o->reserved_cpu_milli = 1000LL * cpu_set_count(&named);
-    o->reserved_memory_bytes = json_path_i64(reserved, "memory", default_system_memory(o->memory_bytes)) +
-                               pressure_reserve(eviction, PRESSURE_MEMORY, o->memory_bytes);
+    o->reserved_memory_bytes =
+        json_path_i64(reserved, "memory", default_system_memory(o->memory_bytes)) +
+        pressure_reserve(eviction, PRESSURE_MEMORY, o->memory_bytes);
     o->reserved_storage_bytes = json_path_i64(reserved, "ephemeral_storage", 0) +
                                 pressure_reserve(eviction, PRESSURE_DISK, o->storage_bytes);
 }

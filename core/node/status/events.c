@@ -95,9 +95,9 @@ static struct json *first_body(struct events *e, struct arena *a, const struct r
     json_set_path(a, o, "metadata.namespace", json_new_cstr(a, r->namespace));
     about = json_object_at(a, o, "involvedObject");
     json_set_cstr(a, about, "kind", r->kind);
-    if (cstr_eq(r->kind, "Pod")) {
+    if (!cstr_eq(r->kind, "Node")) {
         json_set_cstr(a, about, "namespace", r->namespace);
-        json_set_cstr(a, about, "apiVersion", "v1");
+        json_set_cstr(a, about, "apiVersion", cstr_eq(r->kind, "NetworkPolicy") ? "networking.k8s.io/v1" : "v1");
     }
     json_set_cstr(a, about, "name", r->object);
     json_set_cstr(a, about, "uid", r->uid);
@@ -311,6 +311,17 @@ void events_pod(struct pod *p, const struct container *c, const char *type, cons
         snprintf(on.field_path, sizeof on.field_path, "spec.%s{%s}",
                  container_list(c), c->name);
     take(p->node->events, &on, type, reason, message);
+}
+
+void events_warn(struct node *n, const char *kind, const struct object *o, const char *reason, const char *message)
+{
+    const struct about on = {o->namespace, kind, o->name, o->uid, o->resource_version, ""};
+    take(n->events, &on, "Warning", reason, message);
+}
+
+void node_service_rejected(void *node, const struct object *service, const char *message)
+{
+    events_warn(node, "Service", service, "FailedProxyRule", message);
 }
 
 void events_node(struct node *n, const char *type, const char *reason, const char *fmt, ...)

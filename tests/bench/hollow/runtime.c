@@ -110,10 +110,10 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
     later(self, ctx)->done = done;
 }
 
-static void policy_apply(void *self, const struct policy_table *table, runtime_done_fn *done,
-                         void *ctx)
+static void policy_apply(void *self, const struct policy_table *table,
+                         runtime_rejected_fn *rejected, runtime_done_fn *done, void *ctx)
 {
-    (void)table;
+    (void)table, (void)rejected;
     later(self, ctx)->done = done;
 }
 

@@ -123,7 +123,7 @@ static size_t apply(const struct rules_service *services, size_t count,
                                   .former_count = former != NULL};
     struct err err = {0};
     netlink_bytes = 0;
-    if (rules_apply(&t, &err) < 0)
+    if (rules_apply(&t, NULL, &err) < 0)
         fail_msg("%s", err.text);
     return netlink_bytes;
 }
@@ -191,7 +191,7 @@ static size_t enforce(const struct policy_table t)
 {
     struct err err = {0};
     netlink_bytes = 0;
-    if (policy_apply(&t, &err) < 0)
+    if (policy_apply(&t, NULL, &err) < 0)
         fail_msg("%s", err.text);
     return netlink_bytes;
 }
@@ -223,7 +223,7 @@ static void a_change_costs_the_same_among_many_policies_and_peers(void **state)
     const size_t alone = cost_of_a_new_pod_and_peer(1, 1);
     assert_in_range(cost_of_a_new_pod_and_peer(100, MANY), 1, alone);
     assert_int_equal(system("nft flush ruleset"), 0); /* then only a whole table will do */
-    assert_int_equal(policy_apply(&(struct policy_table){.partial = true}, &(struct err){0}),
+    assert_int_equal(policy_apply(&(struct policy_table){.partial = true}, NULL, &(struct err){0}),
                      -E_NOT_FOUND);
 }
 

@@ -237,7 +237,7 @@ static void enforce(struct str text, bool whole)
     whole |= !buf_len(&given) || !buf_len(&in.entries);
     const struct policy_table t = policy_table_of(&in.entries, whole ? NULL : &given);
     enter(NODE);
-    if (policy_apply(&t, &err) < 0)
+    if (policy_apply(&t, NULL, &err) < 0)
         fail_msg("%s", err.text);
     buf_done(&members);
     buf_done(&given);

@@ -114,7 +114,7 @@ static void apply(const struct rules_service *services, size_t count)
                             .cluster = {prefix("10.244.0.0/16")}};
     struct err err = {0};
     enter(node);
-    if (rules_apply(&t, &err) < 0)
+    if (rules_apply(&t, NULL, &err) < 0)
         fail_msg("%s", err.text);
 }
 
@@ -242,11 +242,11 @@ static void a_flow_outlives_a_policy_but_not_its_pod(void **state)
     (void)state;
     apply(NULL, 0);
     assert_true(echo(fd, POD, PORT));
-    assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 2}, &err), 0);
+    assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 2}, NULL, &err), 0);
     assert_true(echo(fd, POD, PORT));
-    assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 3}, &err), 0);
+    assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 3}, NULL, &err), 0);
     assert_false(echo(fd, POD, PORT));
-    assert_int_equal(policy_apply(&(struct policy_table){0}, &err), 0);
+    assert_int_equal(policy_apply(&(struct policy_table){0}, NULL, &err), 0);
     close(fd);
 }
 
@@ -308,7 +308,7 @@ static void change(const struct rules_service *from, const struct rules_service 
     struct rules_table t = {to, to != NULL, {prefix("10.244.0.0/24")}, {prefix("10.244.0.0/16")}, true, from, from != NULL, ""};
     struct err err = {0};
     enter(node);
-    if (rules_apply(&t, &err) < 0)
+    if (rules_apply(&t, NULL, &err) < 0)
         fail_msg("%s", err.text);
 }
 
@@ -360,6 +360,61 @@ static void a_flow_follows_the_changes_of_its_service(void **state)
     close(fd);
 }
 
+static char rejected[256]; /* " INDEX" of each */
+
+static void note_rejection(void *ctx, size_t index, const char *reason)
+{
+    (void)ctx;
+    assert_non_null(strstr(reason, "nftables: "));
+    snprintf(rejected + strlen(rejected), sizeof rejected - strlen(rejected), " %zu", index);
+}
+
+static const struct rejections noted = {note_rejection, NULL};
+
+/* The kernel takes no second value for a key of a map. */
+static void a_service_that_the_kernel_rejects_blocks_no_other(void **state)
+{
+    const struct net_addr to = addr(POD, PORT), deaf = addr(POD, 9);
+    struct rules_service all[20];
+    const struct rules_table t = {.services = all, .service_count = 20, .pods = {prefix("10.244.0.0/24")}};
+    struct err err = {0};
+    (void)state;
+    for (uint16_t i = 0; i < 20; i++)
+        all[i] = (struct rules_service){.protocol = RULES_TCP, .vip = addr("10.96.0.9", 100 + i), .backends = &to, .backend_count = 1};
+    all[7].vip = all[3].vip;
+    all[7].backends = &deaf;
+    apply(NULL, 0);
+    assert_true(rules_apply(&t, NULL, &(struct err){0}) < 0);
+    rejected[0] = 0;
+    assert_int_equal(rules_apply(&t, &noted, &err), 0);
+    assert_string_equal(rejected, " 7");
+    for (uint16_t i = 0; i < 20; i++)
+        if (i != 7)
+            assert_string_equal(tcp(outside, "10.96.0.9", 100 + i), OUTSIDE);
+}
+
+/* The kernel takes no intervals that overlap. */
+static void a_policy_that_the_kernel_rejects_isolates_and_blocks_no_other(void **state)
+{
+    const struct policy_entry pod_entry = {.kind = POLICY_POD, .first = addr(POD, 0)};
+    const struct policy_entry entries[] = {
+        {.kind = POLICY_INGRESS, .number = 1}, pod_entry, {.kind = POLICY_RULE},
+        {.kind = POLICY_PEERS, .first = addr("192.0.2.0", 0), .last = addr("192.0.2.99", 0)},
+        {.kind = POLICY_PEERS, .first = addr("192.0.2.50", 0), .last = addr("192.0.2.200", 0)}, {.kind = POLICY_PORTS},
+        {.kind = POLICY_INGRESS, .number = 2}, pod_entry, {.kind = POLICY_RULE}, {.kind = POLICY_GROUP, .number = 1}, {.kind = POLICY_PORTS},
+        {.kind = POLICY_MEMBER, .number = 1, .first = addr(OUTSIDE, 0)}};
+    const struct { size_t count; const char *client; } steps[] = {{6, ""}, {12, OUTSIDE}, {0, OUTSIDE}};
+    struct err err = {0};
+    (void)state;
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        enter(node);
+        rejected[0] = 0;
+        assert_int_equal(policy_apply(&(struct policy_table){.at = entries, .count = steps[i].count}, &noted, &err), 0);
+        assert_string_equal(rejected, steps[i].count ? " 0" : "");
+        assert_string_equal(tcp(outside, POD, PORT), steps[i].client);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -373,6 +428,8 @@ int main(void)
         cmocka_unit_test(only_clients_of_the_source_ranges_are_let_in),
         cmocka_unit_test(a_service_changes_from_any_form_to_any_other_and_its_neighbour_stays),
         cmocka_unit_test(a_flow_follows_the_changes_of_its_service),
+        cmocka_unit_test(a_service_that_the_kernel_rejects_blocks_no_other),
+        cmocka_unit_test(a_policy_that_the_kernel_rejects_isolates_and_blocks_no_other),
     };
     if (geteuid() != 0) {
         printf("1..0 # SKIP network namespaces need root\n");

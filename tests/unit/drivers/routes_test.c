@@ -115,7 +115,7 @@ static void make_node(int node)
     struct rules_table t = {.pods = {p}, .cluster = {prefix("10.244.0.0/16")}};
     in.ip[3] = 2;
     assert_int_equal(netif_node_setup(&p, &none, &err), 0);
-    assert_int_equal(rules_apply(&t, &err), 0);
+    assert_int_equal(rules_apply(&t, NULL, &err), 0);
     assert_int_equal(unshare(CLONE_NEWNET), 0);
     pod[node] = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
     enter(node);
@@ -174,11 +174,11 @@ static void pods_of_two_nodes_reach_each_other_under_their_own_addresses(void **
     /* Outside of the cluster's range the node's address is what others see. */
     struct rules_table alone = {.pods = {prefix("10.244.1.0/24")}};
     enter(0);
-    assert_int_equal(rules_apply(&alone, &err), 0);
+    assert_int_equal(rules_apply(&alone, NULL, &err), 0);
     assert_string_equal(seen_from(), "192.0.2.1");
     alone.cluster[0] = prefix("10.244.0.0/16");
     enter(0);
-    assert_int_equal(rules_apply(&alone, &err), 0);
+    assert_int_equal(rules_apply(&alone, NULL, &err), 0);
     assert_string_equal(seen_from(), "10.244.1.2");
 }
 

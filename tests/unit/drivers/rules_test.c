@@ -39,12 +39,18 @@ static struct net_addr addr(const char *ip, uint16_t port)
     return a;
 }
 
+static void never_rejected(void *ctx, size_t index, const char *reason)
+{
+    (void)ctx;
+    fail_msg("service %zu: %s", index, reason);
+}
+
 static void apply(struct fixture *f, const struct rules_service *services, size_t count)
 {
     struct rules_table t = {.services = services, .service_count = count, .pods = {{addr("10.244.0.0", 0), 24}},
                             .cluster = {{addr("10.244.0.0", 0), 16}}};
     f->answered = false;
-    f->rt.ops->rules_apply(f->rt.self, &t, fixture_done, f);
+    f->rt.ops->rules_apply(f->rt.self, &t, never_rejected, fixture_done, f);
     fixture_wait(f, &f->answered);
     if (f->rc < 0)
         fail_msg("rules_apply: %s", f->message);

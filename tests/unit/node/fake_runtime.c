@@ -460,19 +460,22 @@ static void counters(void *self, bool disks, runtime_streams_fn *done, void *ctx
                     "\"stat\":{\"inactive_file\":200}}}}}");
 }
 
-static void rules_apply(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
+static void rules_apply(void *self, const struct rules_table *t, runtime_rejected_fn *rejected, runtime_done_fn *done, void *ctx)
 {
-    (void)t;
+    (void)t, (void)rejected;
     done_later(of(self), done, ctx, NULL);
 }
 
-static void policy_apply(void *self, const struct policy_table *t, runtime_done_fn *done, void *ctx)
+static void policy_apply(void *self, const struct policy_table *t, runtime_rejected_fn *rejected, runtime_done_fn *done, void *ctx)
 {
     unsigned count[POLICY_KINDS] = {0};
     for (size_t i = 0; i < t->count; i++)
         count[t->at[i].kind]++;
     note(of(self), "policy_apply %u pods, %zu entries for %zu", count[POLICY_POD], t->count, t->former_count);
-    done_later(of(self), done, ctx, of(self)->policy_error);
+    const char *rejection = count[POLICY_RULE] ? of(self)->policy_rejection : NULL;
+    if (rejection && !t->partial)
+        rejected(ctx, 0, rejection);
+    done_later(of(self), done, ctx, rejection && t->partial ? rejection : of(self)->policy_error);
 }
 
 static void network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)

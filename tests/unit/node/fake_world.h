@@ -68,7 +68,7 @@ struct fake_runtime {
     struct list pods, containers, waiting;
     struct buf log; /* one call a line */
     bool image_missing, hold_pulls;
-    const char *pull_error, *start_error, *create_error, *pod_error, *routes_error, *policy_error;
+    const char *pull_error, *start_error, *create_error, *pod_error, *routes_error, *policy_rejection, *policy_error;
     const char *update_error;
     const struct fake_usage *usages;
     const char *const *pulled; /* images of 4 GiB whose names are their ids; NULL ends them */

@@ -67,6 +67,51 @@ static void where_the_kernel_cannot_only_selected_pods_wait_and_say_why(void **s
     assert_int_equal(rt_count(&w, "pod_create"), 2);
 }
 
+static void put_policy(const char *name, const char *rules)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, 1 << 24);
+    api_put(&w, "networkpolicies", "default", name,
+            arena_printf(
+                &a,
+                "{\"metadata\":{\"name\":\"%s\",\"namespace\":\"default\",\"uid\":\"%s\"},"
+                "\"spec\":{\"podSelector\":{},\"policyTypes\":[\"Ingress\"],\"ingress\":[%s]}}",
+                name, name, rules));
+}
+
+static void a_rejected_policy_is_reported_and_retried_until_it_is_accepted(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "open", one);
+    world_run(&w, 2000);
+    w.rt.policy_rejection = "refused";
+    put_policy("all", "{}");
+    world_run(&w, 1000);
+    assert_true(api_has_event(
+        &w, "FailedNetworkPolicy",
+        "NetworkPolicy all isolates its pods on node n1 but allows no traffic: refused"));
+    w.rt.policy_rejection = NULL;
+    buf_clear(&w.rt.log);
+    world_run(&w, 30000);
+    assert_int_equal(rt_count(&w, "policy_apply"), 1);
+}
+
+static void a_policy_beyond_the_limit_allows_nothing_and_blocks_no_other(void **state)
+{
+    struct buf rules CLEANUP_BUF = {0};
+    (void)state;
+    buf_init(&rules, 1 << 20);
+    for (int i = 0; i < 70000; i++) /* four entries each */
+        buf_puts(&rules, i ? ",{}" : "{}");
+    api_put_pod(&w, "open", one);
+    put_policy("huge", buf_cstr(&rules));
+    put_policy("small", "{}");
+    world_run(&w, 2000);
+    assert_true(api_has_event(&w, "FailedNetworkPolicy", "NetworkPolicy huge isolates"));
+    assert_int_equal(rt_count(&w, "policy_apply 2 pods"), 1);
+    assert_int_equal(rt_count(&w, "pod_create"), 1);
+}
+
 #define PEER "{\"podSelector\":{\"matchLabels\":{\"app\":\"web\"}}}"
 
 static void put_group(int first, int count)
@@ -112,9 +157,10 @@ static void a_change_does_not_give_two_thousand_peers_again(void **state)
     assert_int_equal(rt_count(&w, "policy_apply 2 pods, 8 entries for 6"), 1);
     w.rt.policy_error = "refused";
     put_group(2, 2000);
+    assert_int_equal(rt_count(&w, "policy_apply 2 pods, 2007 entries for 0"), 1); /* at once */
     w.rt.policy_error = NULL;
     world_run(&w, 6000);
-    assert_int_equal(rt_count(&w, "policy_apply 2 pods, 2007 entries for 0"), 1);
+    assert_int_equal(rt_count(&w, "policy_apply 2 pods, 2007 entries for 0"), 2);
 }
 
 static void a_pod_is_told_what_its_policies_allow(void **state)
@@ -130,6 +176,10 @@ static void a_pod_is_told_what_its_policies_allow(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(
+            a_rejected_policy_is_reported_and_retried_until_it_is_accepted, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_policy_beyond_the_limit_allows_nothing_and_blocks_no_other, setup, teardown),
         T(a_pod_is_isolated_before_it_has_a_link_and_through_a_restart),
         T(where_the_kernel_cannot_only_selected_pods_wait_and_say_why),
         T(a_change_does_not_give_two_thousand_peers_again),

@@ -21,6 +21,7 @@ static struct cache *services, *nodes;
 static struct proxy *proxy;
 static struct buf given; /* "whole +80>1", " -80>1 +80>2": ports, and the last bytes of backends */
 static int answer, revision;
+static uint16_t rejected_port;
 
 static void note(char sign, const struct rules_service *s, size_t count)
 {
@@ -29,7 +30,8 @@ static void note(char sign, const struct rules_service *s, size_t count)
                    s[i].backend_count ? s[i].backends[0].ip[3] : 0);
 }
 
-static void apply(void *self, const struct rules_table *t, runtime_done_fn *done, void *ctx)
+static void apply(void *self, const struct rules_table *t, runtime_rejected_fn *rejected,
+                  runtime_done_fn *done, void *ctx)
 {
     (void)self;
     buf_puts(&given, t->partial ? "" : "whole");
@@ -37,7 +39,23 @@ static void apply(void *self, const struct rules_table *t, runtime_done_fn *done
                      24); /* from the first on, or running pods lose masquerading */
     note('-', t->former, t->former_count);
     note('+', t->services, t->service_count);
-    done(ctx, &(struct runtime_result){answer, "refused"});
+    int rc = answer;
+    answer = 0;
+    for (size_t i = 0; i < t->service_count; i++)
+        if (t->services[i].vip.port == rejected_port && t->partial)
+            rc = -E_IO;
+        else if (t->services[i].vip.port == rejected_port)
+            rejected(ctx, i, "refused");
+    done(ctx, &(struct runtime_result){rc, "refused"});
+}
+
+static void service_rejected(void *ctx, const struct object *service, const char *message)
+{
+    (void)ctx;
+    assert_string_equal(
+        message,
+        "The kernel of node n1 rejected the rule for 203.0.113.1:81/TCP; will retry: refused");
+    buf_printf(&given, " !%s", service->name);
 }
 
 static const char *settle(void)
@@ -87,6 +105,7 @@ static int setup(void **state)
                               .services = services,
                               .self = nodes,
                               .runtime = &runtime,
+                              .service_rejected = service_rejected,
                               .node_name = "n1"};
     assert_int_equal(proxy_new(&o, &proxy), 0);
     assert_int_equal(proxy_set_host_ports(proxy, NULL, 0), 0);
@@ -165,11 +184,26 @@ static void after_a_refusal_or_a_restart_the_whole_table_is_given(void **state)
     (void)state;
     answer = -E_IO;
     slice(10, 10, 2);
-    assert_string_equal(settle(), " -80>1 +80>2");
-    answer = 0;
-    assert_string_equal(settle(), "whole +80>2");
+    assert_string_equal(settle(), " -80>1 +80>2whole +80>2");
     proxy_resync(proxy);
     assert_string_equal(settle(), "whole +80>2");
+}
+
+static void a_rejected_rule_is_reported_blocks_no_other_and_is_retried(void **state)
+{
+    (void)state;
+    rejected_port = 81;
+    service("ADDED", 11, 81);
+    assert_non_null(strstr(settle(), " !s11"));
+    for (int i = 0; i < 5; i++) /* retries after 1 s and 3 s; the next is at 7 s */
+        assert_null(strstr(settle(), "!s10"));
+    slice(10, 10, 2);
+    assert_string_equal(settle(), " -80>1 +80>2");
+    rejected_port = 0;
+    int retries = 0;
+    for (int i = 0; i < 100; i++)
+        retries += strstr(settle(), " +81>0") != NULL;
+    assert_int_equal(retries, 1);
 }
 
 static void no_change_is_lost_when_memory_runs_out(void **state)
@@ -216,6 +250,7 @@ int main(void)
         T(a_change_costs_the_same_among_two_thousand_services),
         T(of_those_who_claim_a_port_a_pod_has_it_or_else_the_oldest),
         T(after_a_refusal_or_a_restart_the_whole_table_is_given),
+        T(a_rejected_rule_is_reported_blocks_no_other_and_is_retried),
         T(backends_that_stay_keep_their_places),
         T(no_change_is_lost_when_memory_runs_out),
     };
