@@ -18,6 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#undef mem_free /* lwipopts.h renames it to lwIP's, which cannot free what mem_zalloc returns */
 #include "base/log.h"
 #include "base/mem.h"
 #include "drivers/net/lwip/time.h"

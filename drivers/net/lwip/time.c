@@ -9,6 +9,7 @@
 #include <lwip/prot/iana.h>
 #include <lwip/udp.h>
 
+#undef mem_free /* lwipopts.h renames it to lwIP's, which cannot free what mem_zalloc returns */
 #include "base/log.h"
 #include "base/mem.h"
 #include "port/crypto.h"
