@@ -619,14 +619,23 @@ int runtime_link_new(struct loop *loop, struct runtime_link **ret_link)
     return 0;
 }
 
+static void drop_all(struct list *calls)
+{
+    struct call *c;
+    while ((c = LIST_FIRST(calls, struct call, link))) {
+        list_remove(&c->link);
+        mem_free(c);
+    }
+}
+
 void runtime_link_free(struct runtime_link *l)
 {
     if (!l)
         return;
     l->events = NULL;
     runtime_channel_done(&l->channel);
-    fail_all(&l->calls, -E_CLOSED, "closed");
-    fail_all(&l->failed, -E_CLOSED, "closed");
+    drop_all(&l->calls);
+    drop_all(&l->failed);
     loop_task_cancel(&l->fail_task);
     loop_task_cancel(&l->connected_task);
     buf_done(&l->body);

@@ -12,7 +12,8 @@
 struct runtime_link;
 
 int runtime_link_new(struct loop *loop, struct runtime_link **ret_link) MUST_CHECK;
-void runtime_link_free(struct runtime_link *l); /* what is open is answered with -E_CLOSED */
+/* Pending calls get no callback: their callers, which use the link, are freed before it. */
+void runtime_link_free(struct runtime_link *l);
 /* Takes fd (a non-blocking SOCK_SEQPACKET) on success, in place of a former one. */
 int runtime_link_attach(struct runtime_link *l, int fd) MUST_CHECK;
 struct runtime runtime_link_runtime(struct runtime_link *l);
