@@ -249,6 +249,12 @@ static bool reachable(struct members *m, const struct raft_member *r, int64_t no
     return !r->learner && s->at_s && now_s - s->at_s < LOST_S;
 }
 
+/* The EndpointSlice is of type IPv4, and the API rejects loopback and link-local endpoints. */
+static bool valid_endpoint(const struct net_addr *at)
+{
+    return at->family == 4 && at->ip[0] != 127 && !(at->ip[0] == 169 && at->ip[1] == 254);
+}
+
 /* Sorted, so that the same members are the same text. */
 static size_t addresses(struct members *m, struct arena *a, const struct raft_members *now, int64_t now_s,
                         const char **ret)
@@ -257,7 +263,8 @@ static size_t addresses(struct members *m, struct arena *a, const struct raft_me
     for (uint32_t i = 0; i < now->count; i++) {
         struct net_addr at;
         char text[NET_ADDR_TEXT];
-        if (!reachable(m, &now->at[i], now_s) || net_addr_parse(str_of(now->at[i].address), true, &at) < 0)
+        if (!reachable(m, &now->at[i], now_s) || net_addr_parse(str_of(now->at[i].address), true, &at) < 0 ||
+            !valid_endpoint(&at))
             continue;
         const char *ip = arena_strdup(a, net_addr_format(&at, false, text));
         size_t k = n++;
