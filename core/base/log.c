@@ -2,8 +2,11 @@
 #include "base/log.h"
 
 #include <stdarg.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -12,10 +15,13 @@ static struct {
     const char *role;
     int fd;
     enum log_level most;
-} logger = {"keelson", 2, LOG_INFO};
+    bool kmsg; /* fd is /dev/kmsg, which takes a line's level as "<N>" and shows errors on the console */
+} logger = {"keelson", 2, LOG_INFO, false};
 
 void log_init(const char *role, int fd, enum log_level most)
 {
+    struct stat st;
+    logger.kmsg = fstat(fd, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(1, 11);
     logger.role = role;
     logger.fd = fd;
     logger.most = most;
@@ -33,7 +39,8 @@ void log_write(enum log_level level, const char *fmt, ...)
     char line[1024];
     if (level > logger.most)
         return;
-    int head = snprintf(line, sizeof line, "%s %s: ", names[level], logger.role);
+    int head = logger.kmsg ? snprintf(line, sizeof line, "<%d>", (int)level) : 0;
+    head += snprintf(line + head, sizeof line - (size_t)head, "%s %s: ", names[level], logger.role);
     va_list ap;
     va_start(ap, fmt);
     int n = vsnprintf(line + head, sizeof line - (size_t)head - 1, fmt, ap);

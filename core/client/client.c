@@ -2,8 +2,10 @@
 #include "client/client.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/limits.h"
+#include "base/log.h"
 #include "codec/json.h"
 
 /* A call made by client_do. It is handed out as a struct client_call, which only client_cancel
@@ -15,6 +17,7 @@ struct whole_call {
     void *ctx;
     int status;
     struct buf body;
+    char write[]; /* "METHOD PATH"; empty for a GET */
 };
 
 static void whole_free(struct whole_call *w)
@@ -50,6 +53,15 @@ static int code_of(int status, const char *reason)
     return status >= 500 ? -E_UNAVAILABLE : -E_BAD_REQUEST;
 }
 
+/* Our components must not send what the API cannot accept, whatever their caller does with the
+ * error. Admission webhooks and policies deny with the same codes, and those are the user's rules. */
+static void log_invalid_write(const struct whole_call *w, const struct client_reply *r)
+{
+    bool denied = strstr(r->message, "denied the request") || strstr(r->message, "denied request");
+    if (w->write[0] && (r->status == 400 || r->status == 422) && !denied)
+        log_err("the API rejected %s as invalid: %s", w->write, r->message);
+}
+
 /* Reads reason and message out of a Status; anything else is reported by its HTTP status. */
 static void finish_error(struct whole_call *w, struct client_reply *r)
 {
@@ -67,6 +79,7 @@ static void finish_error(struct whole_call *w, struct client_reply *r)
         r->message = text;
     }
     r->rc = code_of(r->status, r->reason);
+    log_invalid_write(w, r);
     w->done(w->ctx, r);
 }
 
@@ -94,9 +107,11 @@ int client_do(struct client *c, const struct client_request *r, client_reply_fn 
               struct client_call **ret_call)
 {
     static const struct client_handlers handlers = {on_head, on_data, on_end};
-    struct whole_call *w = mem_zalloc(sizeof *w);
+    size_t size = cstr_eq(r->method, "GET") ? 1 : strlen(r->method) + strlen(r->path) + 2;
+    struct whole_call *w = mem_zalloc(sizeof *w + size);
     if (!w)
         return -E_NOMEM;
+    snprintf(w->write, size, "%s %s", r->method, r->path);
     w->client = c;
     w->done = done;
     w->ctx = ctx;

@@ -2,6 +2,7 @@
 #include <sys/types.h>
 #include <unistd.h>
 
+#include "base/exit_log.h"
 #include "base/log.h"
 #include "image/images_int.h"
 #include "port/image_confine.h"
@@ -20,6 +21,8 @@ static void close_sock(struct image_child *c)
 static void free_when_over(struct image_child *c)
 {
     if (!c->in_message && c->sock.fd < 0 && c->exit.fd < 0) {
+        if (c->lost || exit_signal_is_crash(c->signal))
+            exit_log(c->role, c->status, c->signal, "");
         list_remove(&c->link);
         mem_free(c);
     }
@@ -39,7 +42,8 @@ static void on_message(void *ctx, unsigned events)
         imsg_close_fds(&m);
     } else {
         close_sock(c);
-        if (!c->ended)
+        c->lost = !c->ended;
+        if (c->lost)
             c->gone(c->ctx);
     }
     c->in_message = false;
@@ -51,7 +55,7 @@ static void on_exit_ready(void *ctx, unsigned events)
     struct image_child *c = ctx;
     int fd = c->exit.fd;
     (void)events;
-    if (!image_role_reap(fd))
+    if (!image_role_reap(fd, &c->status, &c->signal))
         return;
     loop_fd_remove(c->images->o.loop, &c->exit);
     c->exit.fd = -1;
@@ -119,7 +123,7 @@ void image_child_free(struct image_child *c)
     if (c->exit.fd >= 0) {
         int fd = c->exit.fd;
         if (image_role_kill(fd) == 0)
-            image_role_reap(fd);
+            image_role_reap(fd, &c->status, &c->signal);
         loop_fd_remove(c->images->o.loop, &c->exit);
         close(fd);
     }

@@ -22,6 +22,8 @@ struct image_child {
     void (*gone)(void *ctx); /* the socket closed without image_child_end */
     void *ctx;
     bool ended, in_message;
+    bool lost;          /* `gone` was called */
+    int status, signal; /* once it is reaped */
     struct list link; /* in images->children */
 };
 

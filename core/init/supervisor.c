@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/exit_log.h"
 #include "base/log.h"
 #include "config/config.h"
 #include "drivers/net/socket/socket.h"
@@ -356,7 +357,6 @@ static enum role_state died(struct supervised *r)
         return stopped(r);
     if (undemanded(r))
         return ROLE_ABSENT;
-    log_warn("%s %s %d", role_get(r->id)->name, killed ? "was killed by signal" : "ended with status", number);
     if (!r->status[0])
         snprintf(r->status, sizeof r->status, "%s %d", killed ? "killed by signal" : "exit status", number);
     return back_off(r);
@@ -423,6 +423,10 @@ static void role_ended(struct supervised *r, int status)
     drop_control(r);
     r->pid = 0;
     r->wait_status = status;
+    if (status)
+        exit_log_wait_status(role_get(r->id)->name, status, r->status);
+    else if (!r->owner->stopping && !undemanded(r)) /* to use a new address or certificate */
+        log_info("%s exited and is restarted", role_get(r->id)->name);
     happen(r, EVENT_EXIT);
 }
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/exit_log.h"
 #include "base/log.h"
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
@@ -95,6 +96,8 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
             continue;
         if (!c->reported)
             readable(c, POLL_IN);
+        if (!c->reported || (WIFSIGNALED(status) && exit_signal_is_crash(WTERMSIG(status))))
+            exit_log_wait_status("setup", status, c->step.argv[0]);
         snprintf(message, sizeof message, WIFSIGNALED(status) ? "killed by signal %d" : "exit status %d",
                  WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
         loop_timer_cancel(s->o.loop, &c->limit);

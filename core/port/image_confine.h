@@ -14,7 +14,8 @@
 /* Runs this program again as the role. *ret_sock: our end of its socket, non-blocking, close-on-exec. */
 int image_role_spawn(const char *role, int *ret_sock, pid_t *ret_pid, int *ret_pidfd, struct err *err) MUST_CHECK;
 int image_role_kill(int pidfd) MUST_CHECK;
-bool image_role_reap(int pidfd); /* never waits; false: it still runs */
+/* Never waits; false: it still runs. *ret_signal: 0 unless a signal killed it. */
+bool image_role_reap(int pidfd, int *ret_status, int *ret_signal);
 
 /* The role `pull`: root becomes uid in an empty directory, without capabilities. For others only
  * no_new_privs. */

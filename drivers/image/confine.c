@@ -109,10 +109,9 @@ int image_role_kill(int pidfd)
     return process_signal(pidfd, SIGKILL);
 }
 
-bool image_role_reap(int pidfd)
+bool image_role_reap(int pidfd, int *ret_status, int *ret_signal)
 {
-    int code, signal;
-    return process_reap(pidfd, &code, &signal) != PROCESS_RUNNING;
+    return process_reap(pidfd, ret_status, ret_signal) != PROCESS_RUNNING;
 }
 
 int image_file_open(int dir_fd, const char *path, int *ret_fd)

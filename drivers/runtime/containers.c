@@ -246,9 +246,10 @@ void containers_kill(void *self, const char *id, int signal, runtime_done_fn *do
     struct err err = {0};
     struct reply *r = NULL;
     int rc = 0;
-    const struct sandbox *p = engine_pod(e, id);
+    struct sandbox *p = engine_pod(e, id);
     if (p) {
         char path[ENGINE_PATH_BYTES];
+        p->killed = p->alive;
         pod_cgroup_path(p, "", path);
         engine_done(done, ctx, p->alive ? cgroup_kill(e->cgroup, path) : 0, NULL);
         return;

@@ -35,6 +35,7 @@ struct sandbox {
     char uid[ENGINE_UID_BYTES];
     char *namespace, *name, *hostname, *cgroup;
     bool host_network, host_pid, host_ipc, alive, removing;
+    bool killed; /* on request, shim included */
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
     struct net_addr joined[RUNTIME_MAX_ADDRS]; /* of net1 ... */

@@ -68,7 +68,7 @@ static void clear(struct sandbox *p)
     p->namespace = p->name = p->hostname = p->cgroup = NULL;
     p->dir = p->run = p->shim_pidfd = -1;
     p->shim_pid = 0;
-    p->early_shim = false;
+    p->early_shim = p->killed = false;
     p->addr_count = p->joined_count = 0;
     p->alive = false;
 }
@@ -128,6 +128,8 @@ static void shim_closed(void *ctx)
     char path[ENGINE_PATH_BYTES];
     p->link = NULL;
     p->alive = false;
+    if (!p->removing && !p->killed)
+        log_err("the shim of pod %s/%s exited: its containers are killed", p->namespace, p->name);
     pod_cgroup_path(p, "", path);
     if (cgroup_kill(p->e->cgroup, path) < 0)
         log_warn("pod %s/%s: its cgroup could not be ended", p->namespace, p->name);

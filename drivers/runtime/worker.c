@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/exit_log.h"
 #include "base/mem.h"
 #include "kernel-glue/abi/process.h"
 
@@ -43,10 +44,13 @@ static void finish(struct worker *w, int rc)
 static void ended(void *ctx, unsigned events)
 {
     struct worker *w = ctx;
-    int code, sig;
+    int code = 0, sig = 0;
     (void)events;
-    if (process_reap(w->fd, &code, &sig) != PROCESS_RUNNING)
-        finish(w, 0);
+    if (process_reap(w->fd, &code, &sig) == PROCESS_RUNNING)
+        return;
+    if (code && !w->late)
+        exit_log("a worker process", code, sig, "");
+    finish(w, 0);
 }
 
 /* Killed; a child that hangs in the kernel even so is given up. */
