@@ -11,6 +11,7 @@ import subprocess
 
 import cluster
 import fresh_root
+import incidents
 import registries
 
 UNPACKED = os.path.join(cluster.TOP, "build", "tools", "unpacked")
@@ -60,13 +61,14 @@ class DebianGuest:
 
     def boot(self) -> None:
         command("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", self.root, self.dir / "disk", "4G")
+        incidents.watch(f"{self.dir}/console")
         self.line, theirs = socket.socketpair()
         self.line.settimeout(240)
         self.qemu = subprocess.Popen(
             ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Westmere", "-m", "1536", "-nodefaults", "-display", "none", "-no-reboot",
              "-kernel", *self.root.glob("boot/vmlinuz-*"), "-append",
              "root=/dev/nvme0n1 rootwait rw init=/lib/systemd/systemd systemd.unit=test.target console=ttyS0 quiet panic=-1 no_timer_check "
-             "mitigations=off cryptomgr.notests " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
+             "mitigations=off cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
              "-drive", f"file={self.dir}/disk,format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,drive=disk,serial=root",
              "-nic", f"user,model=virtio-net-pci,restrict=on,hostfwd=tcp:127.0.0.1:{self.api_port}-:6443",
              "-serial", f"file:{self.dir}/console", "-chardev", f"socket,id=shell,fd={theirs.fileno()}", "-serial", "chardev:shell"],

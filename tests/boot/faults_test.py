@@ -20,6 +20,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 
 POD = """
 apiVersion: v1
@@ -95,6 +96,7 @@ class Faults:
         self.until(lambda: int(self.inside("wc -l </tmp/got", "sink")) > 3, 30, "the talker is heard")
         before = {n: self.container(n) for n in ("sink", "talker", "inspector")}
         roles = "front dns lease journal keys node runtime control"
+        incidents.expect_kill(*roles.split())
         self.inside(f"ROLES='{roles}'; rm -f /tmp/killed; ({KILL_ROLES}) >/dev/null 2>&1 </dev/null &")
         out = self.until(lambda: "done" in (o := self.k("exec", "inspector", "--", "cat", "/tmp/killed", check=False)) and o, 90, "all were killed")
         times = {}
@@ -119,6 +121,7 @@ class Faults:
         for name in ("always", "never"):
             self.k("wait", "--for=condition=Ready", f"pod/{name}", "--timeout=60s", timeout=70)
             uid = self.get(name)["metadata"]["uid"]
+            incidents.expect(f"the shim of pod default/{name} exited")
             self.inside(f"for p in /proc/[0-9]*; do case $(tr '\\0' ' ' <$p/cmdline 2>/dev/null) in keelson-shim\\ {uid}*) kill -9 ${{p#/proc/}};; esac; done")
         self.until(lambda: self.get("never")["status"]["phase"] == "Failed", 40, "never restarts")
         self.until(lambda: self.container("always").get("restartCount", 0) >= 1 and self.container("always")["ready"], 60, "always restarts")
@@ -332,6 +335,7 @@ class Faults:
                     disk.write(bytes(b ^ 0xff for b in data[100:140]))
                     break
         before = len(self.node.console())
+        incidents.expect(f"control ended with status 1: .*{log}", times=100)  # until the guest is shut down
         try:
             self.node.start(seconds=25)
         except RuntimeError:

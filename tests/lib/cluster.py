@@ -1,11 +1,13 @@
 """A QEMU cluster under test: qemu/cluster, kubectl, and a registry on loopback that the guest sees."""
 
+import http.client
 import json
 import os
 import socket
 import subprocess
 import time
 
+import incidents
 import isolation
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -38,13 +40,17 @@ def own_address():
         return s.getsockname()[0]
 
 
-def retry(fn, seconds, pause=0.5):
-    """Calls fn until it does not raise; the last error when the time is over."""
+# What "not yet" looks like: a failed expectation, a failed command, no connection or file, a missing field or item.
+NOT_YET = (AssertionError, RuntimeError, subprocess.SubprocessError, OSError, http.client.HTTPException, LookupError)
+
+
+def retry(fn, seconds, pause=0.5, errors=NOT_YET):
+    """Calls fn until it does not raise one of the errors; the last one when the time is over. Any other is raised at once."""
     end = time.time() + seconds
     while True:
         try:
             return fn()
-        except Exception:
+        except errors:
             if time.time() > end:
                 raise
             time.sleep(pause)
@@ -64,6 +70,7 @@ class Cluster:
         self.registry_port = None
         self.booted = False
         self.config = ""  # more text for keelson.yaml
+        incidents.watch(os.path.join(directory, "*", "console.log"))
 
     # ---- the registry ----
     @property
@@ -88,6 +95,9 @@ class Cluster:
 
     # ---- the node ----
     def tool(self, *words, timeout=400, env=None):
+        incidents.poll()  # `up` and `wipe` remove consoles
+        if words[0] in ("kill", "cut", "pause", "slow-disk") and len(self.nodes) > 1:
+            incidents.expect_lagging_replica()
         argv = [os.path.join(TOP, "qemu", "cluster"), *words, "--dir", self.dir]
         r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, stdin=subprocess.DEVNULL,
                            env=dict(os.environ, EXTRA_CONFIG=self.extra_config(), DISK=self.disk, PORT=str(self.port), **(env or {})))

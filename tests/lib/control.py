@@ -13,6 +13,7 @@ import sys
 import tempfile
 
 import cluster
+from steps import attempt
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 KEELSON = os.path.abspath(os.environ.get("KEELSON", os.path.join(TOP, "build", "keelson")))
@@ -110,12 +111,8 @@ def run(c, steps):
     failed = 0
     try:
         for name, fn in steps:
-            try:
-                fn(c)
-                print(f"ok {name}", flush=True)
-            except Exception as e:
+            if not attempt(name, fn, c):
                 failed += 1
-                print(f"not ok {name}: {str(e)[:1500]}", flush=True)
                 if not c.process:
                     break
     finally:

@@ -30,8 +30,10 @@ import tempfile
 
 import cluster
 import host_files
+import incidents
 from control import KEELSON
 from host_node import enter_namespace  # noqa: F401  (tests call it)
+from steps import Skip, attempt
 
 OUTSIDE = "outside"
 PRCTL = ctypes.CDLL(None).prctl
@@ -63,7 +65,7 @@ def die_with_parent():
     PRCTL(1, signal.SIGKILL)
 
 
-class Unsupported(Exception):
+class Unsupported(Skip):
     """This machine cannot do it."""
 
 
@@ -166,6 +168,7 @@ class Hosts:
         for n in [a, *others]:
             if n != OUTSIDE:
                 self.host(n)
+        incidents.expect_lagging_replica()
         for n in others:
             self.lost.add((a, n))
             if not oneway:
@@ -273,6 +276,7 @@ class Hosts:
         h = self.host(name)
         if not h.running:
             raise RuntimeError(f"{name} is not running")
+        incidents.expect_lagging_replica()
         self.cgroups.kill(name)
         h.process.wait(20)
         if h.paused:
@@ -283,6 +287,7 @@ class Hosts:
         """All of it stands still, its connections stay."""
         if not self.host(name).running:
             raise RuntimeError(f"{name} is not running")
+        incidents.expect_lagging_replica()
         self.cgroups.freeze(name, True)
         self.host(name).paused = True
 
@@ -314,6 +319,7 @@ class Hosts:
         is synced is. Raises Unsupported where the directory lies on no disk of its own or the machine has
         no io controller."""
         self.host(name)
+        incidents.expect_lagging_replica()
         if not self.cgroups.throttle(name, self.dir, bytes_per_second):
             raise Unsupported(f"slow_disk: no disk under {self.dir} or no cgroup that slows one")
 
@@ -391,12 +397,8 @@ def run(h, steps):
     failed = 0
     try:
         for name, fn in steps:
-            try:
-                fn(h)
-                print(f"ok {name}", flush=True)
-            except Exception as e:
+            if not attempt(name, fn, h):
                 failed += 1
-                print(f"not ok {name}: {str(e)[:1500]}", flush=True)
                 if not any(x.running for x in h.hosts.values()):
                     break
         if failed:

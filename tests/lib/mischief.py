@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 from typing import Callable
 
+import incidents
 from pods import Object, same, until
 
 EXHAUSTIVE = bool(os.environ.get("EXHAUSTIVE"))  # every step and every fork: minutes
@@ -32,6 +33,8 @@ class Crashes:
 
     def life(self, fatal_step: int) -> list[str]:
         """The pod runs, is deleted and leaves nothing. The runtime's steps, up to "killed"; with 0 it lives."""
+        if fatal_step:
+            incidents.expect_kill("runtime")
         until(lambda: self.on_node(f"rm -f /tmp/steps; /host{self.tool} kill-at $(role runtime) {fatal_step} >/tmp/steps 2>&1 </dev/null &"
                                    "echo $! >/tmp/tracer; until [ -s /tmp/steps ]; do kill -0 $! || exit; usleep 5000; done; echo on"), bool)
         made = json.loads(self.kubectl("create", "--validate=false", "-f", "-", "-o", "json", input=json.dumps(self.pod)))["metadata"]

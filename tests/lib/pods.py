@@ -51,13 +51,14 @@ def inside(h: hosts.Hosts, name: str, script: str) -> str:
     return kubectl(h, "exec", name, "--", "sh", "-c", script)
 
 
-def until(read: Callable[[], Any], good: Callable[[Any], Any], seconds: int = 90) -> Any:
-    """What was read, once it is good."""
+def until(read: Callable[[], Any], good: Callable[[Any], Any], seconds: int = 90,
+          also: tuple[type[Exception], ...] = ()) -> Any:
+    """What was read, once it is good. also: more errors that mean "not yet"."""
     def look() -> Any:
         seen = read()
         expect(good(seen), f"still {seen}")
         return seen
-    return cluster.retry(look, seconds)
+    return cluster.retry(look, seconds, errors=cluster.NOT_YET + also)
 
 
 def wait_event(h: hosts.Hosts, name: str, text: str) -> None:

@@ -1,15 +1,28 @@
-"""A test's steps, for tests without a cluster of their own (control.run and the like have one)."""
+"""A test's steps, and the TAP line of each."""
+
+import incidents
+
+
+class Skip(Exception):
+    """This machine cannot run the step."""
+
+
+def attempt(name, step, *arguments):
+    """Calls the step and prints its result; false if it failed. An incident (incidents.py) fails it too."""
+    problems, skipped = [], ""
+    try:
+        step(*arguments)
+    except Skip as e:
+        skipped = f" # SKIP {e}"
+    except Exception as e:
+        kind = "" if isinstance(e, (AssertionError, RuntimeError)) else f"{type(e).__name__}: "
+        problems.append(f"{kind}{str(e)[:1500]} {getattr(e, 'stderr', None) or ''}".strip())
+    if found := incidents.take():
+        problems.insert(0, found)
+    print(f"not ok {name}: {'; '.join(problems)}" if problems else f"ok {name}{skipped}", flush=True)
+    return not problems
 
 
 def run(steps, *arguments):
-    """Calls each function, says `ok` or `not ok` for it by its name; the exit status."""
-    failed = 0
-    for step in steps:
-        name = step.__name__.replace("_", " ")
-        try:
-            step(*arguments)
-            print(f"ok {name}", flush=True)
-        except Exception as e:
-            failed = 1
-            print(f"not ok {name}: {str(e)[:1500]}", flush=True)
-    return failed
+    """For tests without a cluster of their own: attempts each function under its name; the exit status."""
+    return int(not all([attempt(step.__name__.replace("_", " "), step, *arguments) for step in steps]))

@@ -15,6 +15,7 @@ from typing import Callable
 
 import hosts
 import peers
+import steps
 from testbed import Testbed, merge, pod
 
 MODULES = [
@@ -54,16 +55,15 @@ def tidy(h: Testbed) -> None:
 
 
 def passes(h: Testbed, name: str, step: Callable[[Testbed], None]) -> bool:
+    def check() -> None:
+        try:
+            step(h)
+        except hosts.Unsupported as e:
+            raise AssertionError(e) if h.appliance else e
     began = time.monotonic()
-    try:
-        step(h)
-        print(f"ok {name}\n# {time.monotonic() - began:.1f} s", flush=True)
-    except Exception as e:
-        if h.appliance or not isinstance(e, hosts.Unsupported):
-            print(f"not ok {name}: {str(e)[:1500]} {getattr(e, 'stderr', '')}", flush=True)
-            return False
-        print(f"ok {name} # SKIP {e}", flush=True)
-    return True
+    good = bool(steps.attempt(name, check))
+    print(f"# {time.monotonic() - began:.1f} s", flush=True)
+    return good
 
 
 def main(testbed: type[Testbed]) -> int:

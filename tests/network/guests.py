@@ -7,6 +7,7 @@ import subprocess
 
 import cluster
 import hosts
+import incidents
 from testbed import FAR_MTU, Testbed, ipv6_of, lan, merge, pod, process_of, router_of
 
 # Not by kubectl exec: the role to be killed may carry that very call.
@@ -78,6 +79,7 @@ class Guests(Testbed):
 
     def kill_role(self, node: str, role: str) -> None:
         pid = process_of(role, self.on(node, "ps -o pid,ppid,args"))
+        incidents.expect_kill(role)
         with socket.create_connection((self.host(node).address, 9), 30) as s:
             s.sendall(f"{pid}\n".encode())
             s.recv(1)

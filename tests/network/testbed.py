@@ -7,13 +7,12 @@ The test itself is the router, which knows nothing of pods, and the world outsid
 plane. The pods a, b and c serve on node1, node2 and node3."""
 
 import json
-import os
-import signal
 import subprocess
 from typing import Any, Callable
 
 import cluster
 import hosts
+import incidents
 from control import expect
 
 FAR = "10.93.0"
@@ -97,7 +96,7 @@ class Testbed(hosts.Hosts):
 
     def kill_role(self, node: str, role: str) -> None:
         table = subprocess.run(["ps", "-o", "pid,ppid,args", *map(str, self.processes(node))], capture_output=True, text=True).stdout
-        os.kill(process_of(role, table), signal.SIGKILL)
+        incidents.kill(process_of(role, table))
 
     def k(self, *words: str) -> str:
         return str(self.kubectl("node1", *words, timeout=90))

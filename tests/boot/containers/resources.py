@@ -1,6 +1,7 @@
 """Requests and limits as the kernel has them. The guest has two NUMA nodes with one CPU each."""
 import json
 
+import incidents
 import mischief
 from control import expect
 from guest import Guest
@@ -34,6 +35,7 @@ def kibibytes(quantity: str) -> int:
 
 
 def restart_kubelet(g: Guest) -> None:
+    incidents.expect_kill("node")
     g.kubectl("exec", "inspector", "--", "sh", "-c", mischief.FIND_ROLE + "kill -9 $(role node)", check=False)
 
 

@@ -14,6 +14,7 @@ import time
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 
 
@@ -223,7 +224,7 @@ def rotated_key(c):
     before = c.k("create", "token", "old").strip()
     with open(os.path.join(c.data, "keys", "sa.rotate"), "w"):
         pass
-    os.kill(c.roles()["keys"], 9)
+    incidents.kill(c.roles()["keys"])
     def another():
         token = c.k("create", "token", "old").strip()
         expect(kid(token) != kid(before), "another key")

@@ -17,6 +17,7 @@ import time
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 
 HOME = tempfile.mkdtemp(prefix="keelson-oidc-")
@@ -120,7 +121,7 @@ def strangers(c):
 
 def new_keys(c):
     KEYS[:] = [jwk("b.key", "b")]
-    os.kill(c.roles()["control"], 9)
+    incidents.kill(c.roles()["control"])
     cluster.retry(lambda: ask(c, token(key="b.key", kid="b"), "auth", "whoami"), 30)
     out = ask(c, token(), "get", "pods", check=False)
     expect("Unauthorized" in out or "logged in" in out, out)

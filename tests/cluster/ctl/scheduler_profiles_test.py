@@ -91,7 +91,7 @@ def mistakes(c: Control) -> None:
         return {"profiles": [{"schedulerName": "x", **more}]}
 
     for scheduler, words in [
-        ({"profiles": [PROFILES[0]] * 2}, "no other profile has"),
+        ({"profiles": [PROFILES[0]] * 2}, "a unique schedulerName"),
         (profile(plugins={"score": {"enabled": [{"name": "Magic"}]}}), "one of SchedulingGates"),
         (profile(plugins={"permit": {}}), "permit"),
         (profile(pluginConfig=[{"name": "NodePorts", "args": {}}]), "no other plugin takes"),

@@ -3,11 +3,11 @@
 
 import http.client
 import os
-import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 
 FRONTS = ("front", "front2", "front3")
@@ -60,7 +60,7 @@ def killed(c):
     pids = c.roles()
     counts = {name: sockets(pids[name]) for name in FRONTS}
     victim = max(counts, key=counts.get)
-    os.kill(pids[victim], signal.SIGKILL)
+    incidents.kill(pids[victim])
     alive = sum(serves(h) for h in held)
     expect(0 < alive < 200, f"{alive} of 200 connections live on")
     for _ in range(20):

@@ -123,6 +123,7 @@ class Answer:
 
     def __call__(self, name: str) -> str:
         """What the backend was told."""
+        control.expect(self.body.startswith(b"{"), f"not from an echo server: {self.body!r:.200}")
         return str(json.loads(self.body).get(name, ""))
 
 
@@ -221,15 +222,10 @@ class Bed(host_node.HostNode):
         becomes(missing, "")
 
 
-def nothing_crashed(c: Bed) -> None:
-    with open(c.log.name, errors="replace") as f:
-        same([line for line in f if "ended with status" in line or ("by signal" in line and "signal 9" not in line)], [])
-
-
 def main(*steps: Callable[[Bed], None]) -> None:
     """Words on the command line choose among the steps."""
     host_node.enter_namespace()
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[name]
     chosen = [s for s in steps if any(word in s.__name__ for word in sys.argv[1:] or [""])]
-    control.run(Bed(), [(s.__name__.replace("_", " "), s) for s in (Bed.start, *chosen, nothing_crashed)])
+    control.run(Bed(), [(s.__name__.replace("_", " "), s) for s in (Bed.start, *chosen)])

@@ -21,6 +21,7 @@ import grpc
 import websockets.client
 import websockets.server
 
+import incidents
 from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, grpc_backend, main, same, who
 
 
@@ -211,10 +212,10 @@ def it_serves_while_other_roles_restart_and_returns_itself(c: Bed) -> None:
         count = len(c.call("GET", "Secret", "keelson-ingress/")["items"])
         c.call("DELETE", "Ingress", "drain")
         becomes(lambda: len(c.call("GET", "Secret", "keelson-ingress/")["items"]), count - 1)
-        os.kill(c.roles()["control"], signal.SIGKILL)
-        os.kill(node, signal.SIGKILL)
+        incidents.kill(c.roles()["control"])
+        incidents.kill(node)
         becomes(lambda: who("drain"), 404)
-    os.kill(c.roles()["ingress"], signal.SIGKILL)
+    incidents.kill(c.roles()["ingress"])
     becomes(lambda: c.ingress("drain"), None)
     becomes(lambda: (who("web"), who("drain")), ("a", "a"))
 

@@ -15,6 +15,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from witness import PATH, Witness  # noqa: E402
 
@@ -67,7 +68,7 @@ def after(h, what, since, most=None):
 def leader_killed(h):
     name = leader(h)
     since = time.time()
-    os.kill(h.roles(name)["control"], 9)
+    incidents.kill(h.roles(name)["control"])
     after(h, "control role of the leader killed", since, 10)
     name = leader(h)
     since = time.time()
@@ -139,11 +140,7 @@ def no_majority(h):
 def slow_disks(h):
     for what, name in (("slow disk of the leader", leader(h)), ("slow disk of a follower", followers(h)[0])):
         since = time.time()
-        try:
-            h.slow_disk(name, 64 << 10)
-        except hosts.Unsupported as e:
-            print(f"ok slow disks are not supported here: {e} # SKIP", flush=True)
-            return
+        h.slow_disk(name, 64 << 10)
         time.sleep(2)
         h.witness.settle()
         h.slow_disk(name, None)

@@ -15,6 +15,7 @@ import urllib.request
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from control import KEELSON, Control, expect, run  # noqa: E402
 
 WEB = """
@@ -223,7 +224,7 @@ def watching_over_websocket(c):
 def killed_roles_return(c):
     for role in ("front", "keys", "control"):
         before = c.roles()
-        os.kill(before[role], signal.SIGKILL)
+        incidents.kill(before[role])
         cluster.retry(lambda: expect(c.roles().get(role, before[role]) != before[role], f"{role} is back"), 5, pause=0.05)
         cluster.retry(lambda: c.k("get", "configmap/m"), 20)
         after = c.roles()

@@ -125,11 +125,7 @@ def synced(h, name, megabytes):
 
 
 def slow_disk(h):
-    try:
-        h.slow_disk("node1", 2 << 20)
-    except hosts.Unsupported as e:
-        print(f"ok slow_disk is not supported here: {e} # SKIP", flush=True)
-        return
+    h.slow_disk("node1", 2 << 20)
     slow, other = synced(h, "node1", 4), synced(h, "node2", 4)
     expect(slow > 1.5, f"4 MiB at 2 MiB/s took {slow:.2f} s")
     expect(other < slow / 2, f"node2 is slow too: {other:.2f} s")

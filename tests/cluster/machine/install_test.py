@@ -13,6 +13,7 @@ sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 import fresh_root  # noqa: E402
 import host_node  # noqa: E402
+import incidents  # noqa: E402
 import steps  # noqa: E402
 from booted_root import BootedRoot  # noqa: E402
 from control import expect  # noqa: E402
@@ -51,6 +52,9 @@ def runs_its_main_job(root, *restart):
         expect(root.run("systemctl", "show", "-P", "MainPID", "keelson") != process, f"{restart} restarted nothing")
         expect(cluster.retry(lambda: kubectl(root, "exec", "stays", "--", "echo", "here"), 20, 0.2) == "here\n", "no answer")
         expect(before.endswith(" 0") and kubectl(root, "get", "pod/stays", container) == before, "the pod was started again")
+        journal = root.run("journalctl", "-u", "keelson", "-o", "cat")
+        expect("the runtime is up" in journal, f"the journal lacks the node's log: {journal}")
+        incidents.scan(journal, "the journal")
         root.run("systemctl", "poweroff", "--no-block", check=False)
         cluster.retry(lambda: expect("imminent node shutdown" in kubectl(root, "get", "pod/stays", "-o", "yaml"),
                                      "the machine's shutdown does not end the pod"), 30, 0.2)

@@ -17,6 +17,9 @@ import tempfile
 import time
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import incidents  # noqa: E402
+
 KEELSON = os.path.abspath(os.environ.get("KEELSON", os.path.join(os.environ.get("BUILD", TOP + "/build"), "keelson")))
 NEWNET, NEWNS = 0x40000000, 0x20000
 
@@ -118,7 +121,9 @@ def stop(pid):
         os.kill(pid, signal.SIGKILL)
     except ProcessLookupError:
         pass
-    os.waitpid(pid, 0)
+    status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    if -status in incidents.CRASH_SIGNALS:
+        check("no process crashes", False, f"signal {-status}")
 
 
 def role(name, argv, log):
@@ -332,6 +337,7 @@ def fixed(near, mac, capture, log):
 def main():
     log_file = tempfile.TemporaryFile()
     log = log_file.fileno()
+    incidents.watch(f"/proc/self/fd/{log}")
     far = namespace()
     near = namespace()
     if libc.unshare(NEWNS) < 0:

@@ -34,6 +34,12 @@ within() {
     done
 }
 another_pid() { now=$(role_pid "$1"); [ -n "$now" ] && [ "$now" != "$2" ]; }
+# incidents PATTERN TIMES: the log has no others than these
+incidents() {
+    PYTHONPATH=$top/tests/lib python3 -c 'import incidents, sys
+incidents.expect(sys.argv[1], int(sys.argv[2]))
+incidents.scan(sys.stdin.read(), "the log")' "$@" <"$dir/log"
+}
 fail() {
     echo "not ok $*"
     sed 's/^/# /' "$dir/log" | tail -n 20
@@ -71,6 +77,7 @@ supervisor=
 [ $status = 0 ] || fail "ends in order: exit status $status"
 for pid in $children; do [ ! -e "/proc/$pid" ] || fail "ends in order: process $pid is left"; done
 echo "ok ends in order"
+incidents 'was killed by signal 9' 3 || fail "nothing failed but the three that were killed"
 
 "$keelson" run --data "$dir/data" --role control --listen 127.0.0.1:$port 2>"$dir/log" &
 supervisor=$!
@@ -85,6 +92,7 @@ wait "$supervisor" 2>/dev/null
 supervisor=
 gone() { for pid in $children; do [ ! -e "/proc/$pid" ] || return 1; done; }
 within 3 gone || fail "supervisor killed: roles are left"
+incidents none 0 || fail "nothing failed after the second start"
 echo "ok supervisor killed: no role is left"
 
 # Wrong words: one line, exit status 2.

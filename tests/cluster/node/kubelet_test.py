@@ -5,12 +5,12 @@
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, boot, get, inside, kubectl, pod, until, wait_ready  # noqa: E402
 
@@ -94,7 +94,7 @@ def ended_pods(h: hosts.Hosts) -> None:
     before = until(lambda: get(h, "pod", "fails")["status"], lambda s: s["podIP"])
     roles = h.roles("node2")
     for role in ("runtime", "node"):
-        os.kill(roles[role], signal.SIGKILL)
+        incidents.kill(roles[role])
     until(lambda: inside(h, "far", "echo back"), bool)
     until(lambda: kubectl(h, "logs", "fails"), lambda text: text == "one\ntwo")
     until(lambda: get(h, "pod", "fails")["status"],

@@ -13,6 +13,7 @@ import sys
 TESTS = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 sys.path[:0] = [os.path.join(TESTS, "network"), os.path.join(TESTS, "lib")]
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import peers  # noqa: E402
 from control import certificates, expect  # noqa: E402
 from testbed import BIG_BYTES, FAR, SERVER, Testbed, becomes, from_outside, pod  # noqa: E402
@@ -91,7 +92,7 @@ def fronts(h: Homes) -> None:
     os.kill(roles["front2"], signal.SIGSTOP)
     h.kill_role("node3", "node")
     becomes(lambda: ways() > before, True)
-    os.kill(roles["front2"], signal.SIGKILL)
+    incidents.kill(roles["front2"])
     os.kill(roles["front"], signal.SIGSTOP)
     try:
         client = administrator(h)
@@ -103,7 +104,7 @@ def fronts(h: Homes) -> None:
         return client.getresponse().read()
     client.auto_open = 0
     becomes(health, b"ok")
-    os.kill(roles["front"], signal.SIGKILL)
+    incidents.kill(roles["front"])
     becomes(lambda: ways() > before + 1, True)
     becomes(health, b"ok")
 

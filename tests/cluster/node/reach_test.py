@@ -13,6 +13,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 
 VIRTUAL = f"{hosts.NETWORK}.100"
@@ -84,7 +85,7 @@ def six(h):
     """kubectl through the virtual address of IPv6; it goes with the role control, and comes back."""
     expect(f"server: https://[{SIX}::100]:6443" in open(h.kubeconfig("node1")).read(), "kubeconfig")
     cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
-    os.kill(h.roles("node1")["control"], signal.SIGKILL)
+    incidents.kill(h.roles("node1")["control"])
     cluster.retry(lambda: expect(f"{SIX}::100/" not in h.inside("node1", "ip", "-o", "addr").stdout, "not given up"), 5, 0.01)
     cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
 
@@ -218,7 +219,7 @@ def killed(h):
 
 def control_killed(h):
     old = one_holder(h)
-    os.kill(h.roles(old)["control"], signal.SIGKILL)
+    incidents.kill(h.roles(old)["control"])
     moves(h, None, "its role control killed")
 
 

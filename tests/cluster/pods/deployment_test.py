@@ -4,7 +4,6 @@ import base64
 import json
 import os
 import pathlib
-import signal
 import subprocess
 import sys
 import urllib.request
@@ -12,6 +11,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import etcd  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, boot, get, kubectl, pod, same, until, wait_ready, wait_status  # noqa: E402
 
@@ -138,7 +138,7 @@ def probes(h: hosts.Hosts) -> None:
 def ending(h: hosts.Hosts) -> None:
     # Shows PodSpec: terminationGracePeriodSeconds
     # Shows Container: lifecycle
-    os.kill(h.roles("node1")["node"], signal.SIGKILL)
+    incidents.kill(h.roles("node1")["node"])
     kubectl(h, "delete", "deployment", "shop", "--cascade=foreground", timeout=120)
     same(story(h)[6:], [*STOPS, "proxy-ends"])
 

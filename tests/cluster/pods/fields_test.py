@@ -9,6 +9,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pods import (Object, apply, boot, get, helper, inside, kubectl, pod, same, thing, until, wait_event,  # noqa: E402
                   wait_ready, wait_status)
@@ -91,7 +92,7 @@ def sources_that_went(h: hosts.Hosts) -> None:
     kubelet = h.roles("node2")["node"]
     os.kill(kubelet, signal.SIGSTOP)
     kubectl(h, "delete", "secret/brief", "pod/leaves", "--grace-period=1", "--wait=false")
-    os.kill(kubelet, signal.SIGKILL)
+    incidents.kill(kubelet)
     until(lambda: kubectl(h, "get", "pod", "leaves", "--ignore-not-found"), lambda listed: not listed)
     until(lambda: inside(h, "stays", "cat /v/a"), bool)
     kubectl(h, "exec", "stays", "--", "killall", "sleep", check=False)

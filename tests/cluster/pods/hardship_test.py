@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import mischief  # noqa: E402
 from control import expect  # noqa: E402
 from pods import INSPECTOR, apply, boot, get, inside, kubectl, pod, same, until, wait_ready, wait_status  # noqa: E402
@@ -43,6 +44,7 @@ def crashes(h: hosts.Hosts) -> None:
 
 
 def orphaned_exec(h: hosts.Hosts) -> None:
+    incidents.expect_kill("runtime")
     script = mischief.FIND_ROLE + "read go; echo last words; kill -9 $(role runtime); exec sleep 10000"
     said = kubectl(h, "exec", "-i", "inspector", "--", "sh", "-c", script, input="go\n", check=False, timeout=90)
     expect("last words" in said and "the command was ended" in said, said)

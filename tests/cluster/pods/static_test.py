@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, apply, boot, get, inside, kubectl, pod, same, thing, until, wait_ready, wait_status  # noqa: E402
 
@@ -48,7 +49,7 @@ def mirrored(h: hosts.Hosts) -> None:
     first = running(h)
     same(first["metadata"]["ownerReferences"][0]["name"], "node2")
     until(lambda: kubectl(h, "logs", MIRROR).strip() + inside(h, MIRROR, "hostname"), lambda said: said == "onenode2\n")
-    os.kill(h.roles("node2")["node"], signal.SIGKILL)
+    incidents.kill(h.roles("node2")["node"])
     kubectl(h, "delete", "pod", MIRROR, "--wait=false")
     second = running(h, first["metadata"]["uid"])
     same(*(p["status"]["containerStatuses"][0]["containerID"] for p in (first, second)))

@@ -14,6 +14,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 import etcd
+import incidents
+import steps
 from control import KEELSON, Control, expect
 
 DEPLOYMENT = {"apiVersion": "apps/v1", "kind": "Deployment",
@@ -27,7 +29,7 @@ def wait(what, fn, seconds=20):
             seen = fn()
             if seen:
                 return seen
-        except Exception as e:  # a server that is going down or coming up
+        except cluster.NOT_YET as e:  # a server that is going down or coming up
             seen = e
         time.sleep(0.1)
     raise AssertionError(f"{what}: not within {seconds} s, last {seen}")
@@ -217,6 +219,7 @@ def all_of_etcd_stops_and_comes_back(w):
 
 
 def a_state_lost_to_compaction_is_read_anew(w):
+    incidents.expect("control ended with status 1: etcd has compacted", times=2)  # a may be too late as well
     pid = w.b.roles()["control"]
     os.kill(pid, signal.SIGSTOP)
     try:
@@ -265,12 +268,8 @@ def main():
     try:
         for name, fn in STEPS:
             began = time.time()
-            try:
-                fn(w)
-                print(f"ok {name}", flush=True)
-            except Exception as e:
+            if not steps.attempt(name, fn, w):
                 failed += 1
-                print(f"not ok {name}: {str(e)[:1500]}", flush=True)
                 if len(w.nodes) < 2:
                     break
             print(f"# {time.time() - began:.1f} s", flush=True)

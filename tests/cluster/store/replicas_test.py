@@ -12,6 +12,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
+import steps
 from control import Control, expect
 
 TOKEN = "abcdef.0123456789abcdef"
@@ -79,7 +80,7 @@ def wait(what, fn, seconds=20):
             seen = fn()
             if seen:
                 return seen
-        except Exception as e:  # an API server that is going down or coming up
+        except cluster.NOT_YET as e:  # an API server that is going down or coming up
             seen = e
         time.sleep(0.2)
     raise AssertionError(f"{what}: not within {seconds} s, last {seen}")
@@ -227,12 +228,8 @@ def main():
     c, failed = Nodes(), 0
     try:
         for name, fn in STEPS:
-            try:
-                fn(c)
-                print(f"ok {name}", flush=True)
-            except Exception as e:
+            if not steps.attempt(name, fn, c):
                 failed += 1
-                print(f"not ok {name}: {str(e)[:1500]}", flush=True)
                 if len(c.living()) < 2:
                     break
     finally:

@@ -18,6 +18,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 import control
+import incidents
 import replicas_test
 from control import Control, expect
 
@@ -137,6 +138,7 @@ def keys_turn_under_load_and_nothing_is_lost(c):
     print(f"# {len(done[0]) + len(done[1])} writes, 3 changes of keys", flush=True)
 
 
+@incidents.allowed("control ended with status 1: file keys/store.key")
 def refuses(c, words):
     """Starts, sees it say all the words, stops; nothing of the store has changed."""
     def state():

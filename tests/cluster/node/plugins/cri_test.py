@@ -4,7 +4,6 @@ import importlib
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +14,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 import grpc  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
@@ -51,7 +51,7 @@ class Node(HostNode):
             "state": {"state": "CONTAINER_" + state}, "label_selector": {"io.kubernetes.pod.name": pod}}).containers
 
     def kill_role(self, role: str) -> None:
-        os.kill(int(subprocess.check_output(["pgrep", "-P", str(self.process.pid), "-f", f"^keelson: {role}"])), signal.SIGKILL)
+        incidents.kill(int(subprocess.check_output(["pgrep", "-P", str(self.process.pid), "-f", f"^keelson: {role}"])))
 
     @property
     def web(self) -> str:
@@ -242,11 +242,13 @@ def a_clients_sandbox_outlives_the_runtime_but_not_the_kubelet(n: Node) -> None:
         cut_off = pool.submit(n.refuses, "failed to exec", "ExecSync", container_id=one, cmd=["sh", "-c", "touch /here; while [ -e /here ]; do sleep 0.1; done"])
         pods.until(lambda: n.cri("ExecSync", container_id=one, cmd=["ls", "/here"]).stdout, len)
         n.kill_role("runtime")
-        pods.until(lambda: n.cri("ExecSync", container_id=one, cmd=["rm", "-f", "/here"]).exit_code, lambda code: code == 0)
+        pods.until(lambda: n.cri("ExecSync", container_id=one, cmd=["rm", "-f", "/here"]).exit_code, lambda code: code == 0,
+                   also=(grpc.RpcError,))
         cut_off.result()
     web = n.web
     n.kill_role("node")
-    pods.until(lambda: (os.path.exists(f"{n.data}/node/pods/{sandbox}"), n.web), lambda seen: seen == (False, web))
+    pods.until(lambda: (os.path.exists(f"{n.data}/node/pods/{sandbox}"), n.web), lambda seen: seen == (False, web),
+               also=(grpc.RpcError,))
 
 
 if __name__ == "__main__":

@@ -2,13 +2,13 @@
 """Devices reach containers from a device plug-in and from a DRA driver, over the kubelet's sockets."""
 import json
 import os
-import signal
 import sys
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
 import grpc  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import peers  # noqa: E402
 import pods  # noqa: E402
 from pods import Object, apply, get, inside, kubectl, until, wait_event, wait_ready  # noqa: E402
@@ -139,7 +139,7 @@ def a_claim_waits_for_its_driver_and_is_prepared_once(h: Node) -> None:
 
 
 def a_new_kubelet_knows_who_has_what(h: Node) -> None:
-    os.kill(h.roles("node1")["node"], signal.SIGKILL)
+    incidents.kill(h.roles("node1")["node"])
     until(lambda: os.path.exists(h.plugin.socket), lambda there: not there)
     h.plugin.stop()
     h.offers("0", "0")
@@ -185,7 +185,7 @@ def the_newest_instance_of_a_driver_is_asked_until_it_succeeds(h: Node) -> None:
     wait_ready(h, "own")
     newer.stop()
     h.driver.stop()
-    os.kill(h.roles("node1")["node"], signal.SIGKILL)  # the next one has never seen the driver
+    incidents.kill(h.roles("node1")["node"])  # the next one has never seen the driver
 
 
 def a_resource_written_into_the_capacity_is_counted(h: Node) -> None:

@@ -3,7 +3,6 @@
 import http.client
 import json
 import os
-import signal
 import socket
 import ssl
 import subprocess
@@ -15,6 +14,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
 import grpc  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import layers  # noqa: E402
 import peers  # noqa: E402
 import pods  # noqa: E402
@@ -152,12 +152,12 @@ def a_download_goes_on_after_the_runtime_was_killed(h: Nodes) -> None:
             body = h.open.files[handler.path]
             handler.give(200, {"Content-Length": str(len(body))}, bytes(500000) if damaged else body[:500000])
             pods.until(lambda: os.path.getsize(begun), lambda size: size == 500000)
-            os.kill(h.roles("node1")["runtime"], signal.SIGKILL)
+            incidents.kill(h.roles("node1")["runtime"])
             return True
         h.open.rule = rule
         h.refuses(image, "")
         pods.until(lambda: h.roles("node1"), lambda roles: "pull" not in roles, 20)
-        pods.until(lambda: h.images("PullImage", image), len)
+        pods.until(lambda: h.images("PullImage", image), len, also=(grpc.RpcError,))
         assert ranges == [None, "bytes=500000-", *[None] * damaged] and not os.path.exists(begun), ranges
 
 

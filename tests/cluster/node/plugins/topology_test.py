@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """A plug-in's devices by NUMA node. The node's sysfs is made to show two."""
 import os
-import signal
 import subprocess
 import sys
 from typing import Any, Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import peers  # noqa: E402
 from devices_test import Node, with_gpus  # noqa: E402
 from pods import apply, boot, inside, same, until, wait_ready, wait_status  # noqa: E402
@@ -29,7 +29,7 @@ def aligned(h: Node) -> None:
                     "cd /sys/devices/system; mount -t tmpfs tmpfs node; cd node; echo 0-1 >online; mkdir node0; echo 0 >node0/cpulist"], check=True)
     socket = h.kubelet + "/device-plugins/kubelet.sock"
     until(lambda: os.unlink(socket), lambda _: True)
-    os.kill(h.roles("node1")["node"], signal.SIGKILL)
+    incidents.kill(h.roles("node1")["node"])
     until(lambda: os.path.exists(socket), bool)
     h.plugin = Interleaved(h.kubelet, h.cdi)
     h.plugin.start()
