@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# shellcheck disable=SC2034 # the caller reads the variables
 # The hardware profiles of `qemu/cluster --hardware`. Sourced by lib.sh.
 
 PROFILES='virtio mini-pc server thin-client vmware proxmox'
@@ -10,7 +11,6 @@ PROFILES='virtio mini-pc server thin-client vmware proxmox'
 #   has_uefi     0 if OVMF has no driver for the disk controller, so the kernel is booted directly
 #   has_serial   0 if the machine has only a screen
 #   unplugged    the netdev of a NIC without a cable, if there is one
-# shellcheck disable=SC2034 # the caller reads them
 load_profile() {
     board=q35 drive=cache=writeback has_uefi=1 has_serial=1 unplugged=''
     nic="netdev=net0,mac=$2"

@@ -27,7 +27,7 @@ const struct config_key config_keys[] = {
     {"", .type = CONFIG_OBJECT, .check = config_check_whole},
     {"name", .type = CONFIG_TEXT, KEEP(name), .ok = config_name_ok,
      .expected = "a DNS label: lower-case letters, digits and '-', at most 63 characters",
-     .default_text = "`keelson`; on a Linux host, its host name",
+     .default_text = "its stored name, else from DHCP or hardware; on a Linux host, its host name",
      .description =
          "node name: a DNS label (lower-case letters, digits and `-`, up to 63 characters)"},
     {"endpoint", .type = CONFIG_TEXT, KEEP(endpoint), .ok = config_endpoint_ok,

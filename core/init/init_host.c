@@ -1,10 +1,7 @@
 /* See init_host.h. */
 #include "init/init_host.h"
 
-#include <fcntl.h>
 #include <stdio.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "drivers/host/host_paths.h"
@@ -14,20 +11,20 @@
 
 enum { RETRY_MS = 5000 };
 
-/* In place and in memory: the file is a mount's source, and writing it cannot block. */
 static void write_resolv_conf(struct init *i)
 {
     const struct machine_net *net = &i->sup.start.net;
     char text[MACHINE_MAX_RESOLVERS * (NET_ADDR_TEXT + 16) + MACHINE_SEARCH + 16];
     char addr[NET_ADDR_TEXT];
-    int n = 0, fd = i->host.resolv_conf_fd;
+    struct err err = {0};
+    int n = 0;
     for (size_t r = 0; r < net->resolver_count; r++)
         n += snprintf(text + n, sizeof text - (size_t)n, "nameserver %s\n",
                       net_addr_format(&net->resolvers[r], false, addr));
     if (net->search[0])
         n += snprintf(text + n, sizeof text - (size_t)n, "search %s\n", net->search);
-    if (pwrite(fd, text, (size_t)n, 0) != n || ftruncate(fd, n) < 0)
-        log_warn("cannot write /etc/resolv.conf");
+    if (host_paths_set_resolv_conf(str_make(text, (size_t)n), &err) < 0)
+        log_warn("%s", err.text);
 }
 
 static void set_name(struct init *i, struct str name)
@@ -112,7 +109,4 @@ void init_host_configured(struct init *i, const char *name)
 void init_host_start(struct init *i)
 {
     init_timer(i, &i->host.retry, run_step);
-    mkdir(HOST_RUN_DIR, 0755);
-    i->host.resolv_conf_fd =
-        open(HOST_RUN_DIR "/resolv.conf", O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 }

@@ -22,7 +22,6 @@ struct init_host {
     bool busy; /* the step runs, or waits for its retry */
     struct loop_timer retry;
     char configured_name[START_NAME];
-    int resolv_conf_fd;
 };
 
 /* Before the first call of init_meet. */

@@ -136,3 +136,12 @@ int host_paths_mount(const char *state_dir, struct err *err)
     }
     return first;
 }
+
+int host_paths_set_resolv_conf(struct str text, struct err *err)
+{
+    mkdir(HOST_RUN_DIR, 0755);
+    CLEANUP_FD int fd = open(HOST_RUN_DIR "/resolv.conf", O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    if (fd < 0 || write(fd, text.p, text.n) != (ssize_t)text.n || ftruncate(fd, (off_t)text.n) < 0)
+        return err_set_errno(err, "cannot write /etc/resolv.conf");
+    return 0;
+}

@@ -8,7 +8,7 @@
 #ifndef DRIVERS_HOST_HOST_PATHS_H
 #define DRIVERS_HOST_HOST_PATHS_H
 
-#include "base/err.h"
+#include "base/str.h"
 
 /* A file here replaces the image's file of the same name in /etc. Rewrite it in place: a mount
  * does not follow a rename. */
@@ -17,5 +17,9 @@
 /* Mounts all that is not mounted yet. A directory that fails stays read-only and does not stop the
  * others; the first error is returned. */
 int host_paths_mount(const char *state_dir, struct err *err) MUST_CHECK;
+
+/* Creates HOST_RUN_DIR if necessary and sets the content of /etc/resolv.conf. Writes only to
+ * memory, so it neither blocks nor allocates. */
+int host_paths_set_resolv_conf(struct str text, struct err *err) MUST_CHECK;
 
 #endif
