@@ -12,6 +12,7 @@
 
 #define ANNOTATION "keelson.dev/name-claim"
 #define NAMESPACE  "kube-node-lease"
+#define LEASES     "/apis/coordination.k8s.io/v1/namespaces/" NAMESPACE "/leases"
 
 enum {
     OBSERVE_MS = 15000, /* a live kubelet renews its Lease every 10 s */
@@ -99,20 +100,20 @@ static void failed(struct name_claim *c, const char *message)
     c->o.status(c->o.ctx, text);
 }
 
-static void send_request(struct name_claim *c, const char *method, bool named, struct str body,
-                         client_reply_fn *done)
+/* A POST goes to the collection, any other request to this node's object in it. */
+static void send_request(struct name_claim *c, const char *method, const char *collection,
+                         struct str body, client_reply_fn *done)
 {
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
+    char path[256];
+    snprintf(path, sizeof path, "%s/%s", collection, c->o.node_name);
     const struct client_request request = {
         .method = method,
-        .path = client_path(&a, "coordination.k8s.io", "v1", NAMESPACE, "leases",
-                            named ? c->o.node_name : NULL, NULL),
+        .path = cstr_eq(method, "POST") ? collection : path,
         .content_type = cstr_eq(method, "PATCH") ? "application/merge-patch+json" : NULL,
         .body = body,
         .timeout_ms = TIMEOUT_MS,
     };
-    int rc = request.path ? client_do(c->o.client, &request, done, c, &c->call) : -E_NOMEM;
+    int rc = client_do(c->o.client, &request, done, c, &c->call);
     if (rc < 0)
         failed(c, err_text(rc));
 }
@@ -143,7 +144,7 @@ static void claim(struct name_claim *c, const char *version)
              "\"annotations\":{\"" ANNOTATION "\":\"%s\"}},\"spec\":{\"holderIdentity\":\"%s\","
              "\"leaseDurationSeconds\":%d,\"renewTime\":\"%s\"}}",
              c->o.node_name, version, c->text, c->o.node_name, LEASE_SECONDS, now);
-    send_request(c, version[0] ? "PATCH" : "POST", version[0] != 0, str_of(body), claimed);
+    send_request(c, version[0] ? "PATCH" : "POST", LEASES, str_of(body), claimed);
 }
 
 /* From here on this disk is a stranger to the name, also after a restart. */
@@ -154,17 +155,41 @@ static void disown(struct name_claim *c)
     set_id(c, (struct claim_id){.owner = random_number()});
 }
 
-static void say_taken(struct name_claim *c)
+static void say_taken(struct name_claim *c, const char *holder, const char *remedy)
 {
     char text[256];
     snprintf(text, sizeof text,
-             "the name %s is taken by another machine: set another name in keelson.yaml, or "
-             "switch that one off",
-             c->o.node_name);
+             "the name %s is taken by %s: set another name in keelson.yaml, or %s", c->o.node_name,
+             holder, remedy);
     if (!c->told_taken)
         log_warn("%s", text);
     c->told_taken = true;
     c->o.status(c->o.ctx, text);
+}
+
+static void take_over(struct name_claim *c)
+{
+    log_info("the Lease of node %s is not being renewed: taking it over", c->o.node_name);
+    claim(c, c->observed_version);
+}
+
+static void node_read(void *ctx, const struct client_reply *reply)
+{
+    struct name_claim *c = ctx;
+    struct arena a CLEANUP_ARENA;
+    struct json *node = NULL;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    c->call = NULL;
+    if (reply->status != 404 &&
+        (reply->rc < 0 || json_parse(&a, reply->body, NULL, &node, NULL) < 0)) {
+        failed(c, reply->rc < 0 ? reply->message : "malformed Node");
+    } else if (json_get(json_path(node, "metadata.labels"),
+                        "node-role.kubernetes.io/control-plane")) {
+        say_taken(c, "a control-plane node", "delete that Node if its machine is gone");
+        look_in(c, OBSERVE_MS);
+    } else {
+        take_over(c);
+    }
 }
 
 static void held_by_another(struct name_claim *c, const char *version)
@@ -178,12 +203,14 @@ static void held_by_another(struct name_claim *c, const char *version)
         return;
     }
     if (cstr_eq(version, c->observed_version)) {
-        log_info("the Lease of node %s is not being renewed: taking it over", c->o.node_name);
-        claim(c, version);
+        if (c->o.worker)
+            send_request(c, "GET", "/api/v1/nodes", STR(""), node_read);
+        else
+            take_over(c);
         return;
     }
     if (c->observed_version[0])
-        say_taken(c);
+        say_taken(c, "another machine", "switch that one off");
     else
         c->o.status(c->o.ctx, "checking whether another machine uses this node's name");
     str_copy(c->observed_version, sizeof c->observed_version, str_of(version));
@@ -228,7 +255,7 @@ static void looked(void *ctx, const struct client_reply *reply)
 
 static void look(void *ctx)
 {
-    send_request(ctx, "GET", true, STR(""), looked);
+    send_request(ctx, "GET", LEASES, STR(""), looked);
 }
 
 int name_claim_new(const struct name_claim_options *o, struct name_claim **ret_claim)

@@ -3,6 +3,7 @@
 """Two machines never act as one Node: twins, a replaced machine that returns, a cloned disk."""
 
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -91,6 +92,13 @@ def cloned(h: hosts.Hosts) -> None:
     one_holds(h, WORKERS, "worker")
 
 
+def founder(h: hosts.Hosts) -> None:
+    os.kill(h.roles("node1")["node"], signal.SIGSTOP)
+    h.kill(WORKERS[1])
+    start_as(h, WORKERS[1], "node1")
+    wait_for(h, WORKERS[1], "is taken by a control-plane node")
+
+
 hosts.enter_namespace()
 sys.exit(hosts.run(hosts.Hosts(5, control=3), (
     ("of twins that start together one gets the name, as workers and as control planes", twins),
@@ -98,4 +106,5 @@ sys.exit(hosts.run(hosts.Hosts(5, control=3), (
     ("a twin replaces a machine that is off, and that one waits when it returns", replaced_returns),
     ("with another name the loser joins", renamed),
     ("of a disk and its clone one gets the name", cloned),
+    ("a worker does not replace a founder whose kubelet is down", founder),
 )))
