@@ -97,7 +97,7 @@ static int64_t on_body(void *ctx, struct str bytes)
         c->request = NULL;
         c->ended = true;
         c->rc = -E_NOMEM;
-        c->message = "the answer found no memory";
+        c->message = "out of memory for the response";
         loop_defer(loop_of(c), &c->task);
         return -1;
     }
@@ -187,7 +187,7 @@ static void on_timeout(void *ctx)
     c->request = NULL;
     c->ended = true;
     c->rc = -E_TIMEOUT;
-    c->message = "no answer in time";
+    c->message = "timed out waiting for the response";
     loop_defer(loop_of(c), &c->task);
 }
 

@@ -15,7 +15,7 @@ static int decode_segment(struct arena *a, struct str raw, struct str *ret, stru
         return err_set(err, E_BAD_REQUEST, "malformed escape in the path");
     if (str_is(*ret, ".") || str_is(*ret, "..") || str_find_byte(*ret, '/') >= 0 ||
         str_find_byte(*ret, 0) >= 0)
-        return err_set(err, E_BAD_REQUEST, "a path may not hold '.', '..' or an encoded slash");
+        return err_set(err, E_BAD_REQUEST, "a path may not contain '.', '..' or an encoded slash");
     return 0;
 }
 
@@ -124,7 +124,7 @@ static int parse_resource(struct arena *a, struct url *u, const struct segments 
     u->subresource = i + 2 < n ? part[i + 2] : STR("");
     for (size_t k = 0; k < n && k < i + 3; k++)
         if (!part[k].n && !(k > i && k + 1 == n))
-            return err_set(err, E_BAD_REQUEST, "empty part in the path");
+            return err_set(err, E_BAD_REQUEST, "empty segment in the path");
     if (first + i + 3 < s->count) {
         const char *from = s->rest[first + i + 3];
         u->rest = str_make(from, (size_t)(u->path.p + u->path.n - from));

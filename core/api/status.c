@@ -95,14 +95,14 @@ int fail_store(struct api_request *r, int rc)
     if (rc == -E_TOO_LARGE)
         return fail_code(r, rc, "Request entity too large: limit is 1572864");
     if (rc == -E_NO_SPACE)
-        return fail_code(r, rc, "the disk of the store is full: the change was not stored");
+        return fail_code(r, rc, "the datastore's disk is full: the change was not stored");
     if (rc != -E_QUOTA)
         return fail_code(r, rc, NULL);
     store_stats(r->api->store, &s);
     fail_status(r, err_http_status(rc), err_reason(rc), NULL,
-                "the change was not stored: the cluster's objects take %.1f MiB, and the quota is %.1f MiB. Delete "
-                "what is not needed (that goes on), or give store.quota in keelson.yaml of the control-plane nodes a "
-                "higher value and restart them", (double)s.used_bytes / MIB, (double)s.quota_bytes / MIB);
+                "the change was not stored: the cluster's objects use %.1f MiB, and the quota is %.1f MiB. Delete "
+                "unneeded objects (deletes still work), or raise store.quota in keelson.yaml on the control plane "
+                "nodes and restart them", (double)s.used_bytes / MIB, (double)s.quota_bytes / MIB);
     return rc;
 }
 

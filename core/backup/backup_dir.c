@@ -168,7 +168,7 @@ static int found(void *ctx, const char *name)
         return rc;
     rc = d->disk.ops->size(d->disk.ctx, source.file, &file.size_bytes);
     if (rc == 0 && backup_read(&bytes, STR(""), &visitor, NULL, &why) != -E_EOF)
-        log_warn("%s: passed over", why.text);
+        log_warn("%s: skipped", why.text);
     d->disk.ops->close(d->disk.ctx, source.file);
     if (rc < 0 || !source.revision)
         return rc;
@@ -209,8 +209,8 @@ static int room_check(struct job *j)
     int rc = j->disk->ops->free_bytes(j->disk->ctx, &left);
     if (rc < 0 || left >= j->wanted_bytes + BACKUP_SPARE_BYTES)
         return rc;
-    return err_set(&j->err, E_NO_SPACE, "the disk has %.0f MiB left, and the backup wants about %.0f beside %d that "
-                   "stay free: keep fewer, or make room", (double)left / MIB, (double)j->wanted_bytes / MIB,
+    return err_set(&j->err, E_NO_SPACE, "the disk has %.0f MiB free, but the backup needs about %.0f MiB plus a "
+                                        "reserve of %d MiB: keep fewer backups, or free up space", (double)left / MIB, (double)j->wanted_bytes / MIB,
                    BACKUP_SPARE_BYTES / MIB);
 }
 

@@ -203,10 +203,11 @@ static void sealed(void *arg, int rc, const struct backup_seal *seal)
         return;
     }
     if (rc == -E_NOT_FOUND)
-        err_set(&err, E_NOT_FOUND, "there is no passphrase to seal it with: give backup.passphrase in keelson.yaml, or "
-                "set spec.plain for files that hold every Secret in the clear, and no keys");
+        err_set(&err, E_NOT_FOUND, "no passphrase to encrypt the backup with: set backup.passphrase in "
+                                   "keelson.yaml, or set spec.plain for backups with unencrypted Secrets and "
+                                   "without the cluster's keys");
     else
-        err_set(&err, -rc, "its seal could not be had: %s", err_text(rc));
+        err_set(&err, -rc, "cannot get the backup encryption key: %s", err_text(rc));
     write_ended(b, rc, &err);
 }
 
@@ -398,7 +399,7 @@ static void state_known(void *arg, int rc)
     if (rc < 0)
         loop_timer_set(b->loop, &b->begin, READ_AGAIN_MS);
     else if ((rc = run(b)) < 0)
-        log_err("backups: none are written: %s", err_text(rc));
+        log_err("backups are disabled: %s", err_text(rc));
 }
 
 static void begin(void *ctx)

@@ -33,7 +33,7 @@ static int hand_over(struct bgp_listener *l, int fd, const struct net_addr *from
             bgp_session_accept(l->sessions[i], fd);
         return rc;
     }
-    return err_set(err, E_PERM, "bgp.peers does not have that address");
+    return err_set(err, E_PERM, "the address is not in bgp.peers");
 }
 
 static void on_connection(void *ctx, unsigned events)
@@ -52,7 +52,7 @@ static void on_connection(void *ctx, unsigned events)
     if (loop_now_ms(env->loop) < d->quiet_until_ms)
         return;
     d->quiet_until_ms = loop_now_ms(env->loop) + QUIET_MS;
-    log_warn("a connection from %s is refused: %s", net_addr_format(&from, false, text), why.text);
+    log_warn("rejected a connection from %s: %s", net_addr_format(&from, false, text), why.text);
 }
 
 static int open_socket(struct listen_socket *d, int fd, struct err *err)
@@ -92,7 +92,7 @@ static void bound(void *ctx, struct imsg_in *m)
     if (!imsg_get(m, TAG_TEXT, &why))
         why = str_of(err.text);
     if (!d->complained)
-        log_warn("routers cannot connect to port %u: " STR_FMT "; see bgp.port", at.port,
+        log_warn("BGP peers cannot connect to port %u: " STR_FMT "; see bgp.port", at.port,
                  STR_ARG(why));
     d->complained = true;
     loop_timer_set(l->env->loop, &d->ask, REBIND_MS);

@@ -139,7 +139,7 @@ const char *bgp_error_text(unsigned error)
                                           "cease"};
     switch (error) {
     case BGP_BAD_AS:
-        return "wrong AS number: compare bgp.as and bgp.peers[].as with the router's";
+        return "wrong AS number: compare bgp.as and bgp.peers[].as with the peer's configuration";
     case BGP_BAD_IDENTIFIER:
         return "unacceptable router id";
     case BGP_BAD_HOLD_TIME:

@@ -82,7 +82,7 @@ static void fail(struct connection *c, const char *why)
     struct bgp_session *s = c->session;
     const bool spare = c->other->state >= OPEN_CONFIRM;
     if (!spare && !cstr_eq(why, s->told.text)) {
-        log_warn("router %s: %s", json_path_cstr(s->peer, "address"), why);
+        log_warn("BGP peer %s: %s", json_path_cstr(s->peer, "address"), why);
         err_set(&s->told, E_UNAVAILABLE, "%s", why);
     }
     disconnect(c);
@@ -101,7 +101,7 @@ static void object(struct connection *c, unsigned error, struct str data)
 static void on_send(void *ctx)
 {
     if (flush(ctx) < 0)
-        fail(ctx, "it takes no more messages");
+        fail(ctx, "the peer stopped reading messages");
 }
 
 /* ---- routes ---- */
@@ -242,9 +242,9 @@ static void on_closed(void *ctx, int rc, const char *message)
 {
     struct connection *c = ctx;
     fail(c, c->state == OPEN_SENT && !c->accepted
-                ? "no connection: it must accept one from this node, as its neighbor"
+                ? "cannot connect: the peer must have this node configured as a neighbor"
             : rc ? message
-                 : "it has closed the connection");
+                 : "the peer closed the connection");
 }
 
 /* ---- connecting ---- */
@@ -333,7 +333,8 @@ static void on_hold(void *ctx)
 {
     struct connection *c = ctx;
     if (c->state == OPEN_SENT)
-        fail(c, "no answer: is it reachable, and do password and gtsm_hops agree with it?");
+        fail(c,
+             "no response: check that the peer is reachable and that password and gtsm_hops match");
     else
         object(c, BGP_HOLD_EXPIRED, STR(""));
 }

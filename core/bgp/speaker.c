@@ -134,7 +134,7 @@ int bgp_speaker_run(struct role_env *env, struct err *err)
 static void speaker_linked(void *feed, int fd)
 {
     if (route_feed_attach(feed, fd) < 0)
-        log_err("nothing is announced by BGP: out of memory");
+        log_err("no BGP routes are advertised: out of memory");
 }
 
 int bgp_speaker_demand(struct role_env *env, struct route_feed **ret_feed, struct err *err)

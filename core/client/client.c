@@ -75,7 +75,7 @@ static void finish_error(struct whole_call *w, struct client_reply *r)
     r->reason = json_path_cstr(status, "reason");
     r->message = json_path_cstr(status, "message");
     if (!r->message[0]) {
-        snprintf(text, sizeof text, "the server answered with status %d", r->status);
+        snprintf(text, sizeof text, "the server responded with status %d", r->status);
         r->message = text;
     }
     r->rc = code_of(r->status, r->reason);

@@ -397,7 +397,7 @@ static void on_start(void *ctx)
 {
     struct client_call *c = ctx;
     if (c->left) {
-        call_end(c, -E_CLOSED, "another API server is used from now on");
+        call_end(c, -E_CLOSED, "switching to another API server");
         return;
     }
     struct conn *kept = c->reused ? NULL : idle_take(c->https);

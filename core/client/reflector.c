@@ -42,7 +42,7 @@ static void failed(struct cache *c, const char *why)
 {
     struct reflector *r = &c->reflector;
     if (r->retry_ms >= RETRY_FIRST_MS * 64)
-        log_warn("%s %s: %s; again in %lld ms", r->watching ? "watch" : "list", c->path, why,
+        log_warn("%s %s: %s; retrying in %lld ms", r->watching ? "watch" : "list", c->path, why,
                  (long long)r->retry_ms);
     again(c, r->retry_ms);
     r->retry_ms = r->retry_ms * 2 < RETRY_LONGEST_MS ? r->retry_ms * 2 : RETRY_LONGEST_MS;
@@ -187,7 +187,7 @@ static void watch_data(struct cache *c)
         c->client->ops->cancel(c->client->self, r->call);
         r->call = NULL;
         buf_done(&r->input);
-        failed(c, "the watch was ended by the server");
+        failed(c, "the server closed the watch");
     } else if (buf_len(&r->input) == 0) {
         buf_done(&r->input); /* idle watches hold no memory */
     }

@@ -44,7 +44,7 @@ static cJSON *parse_object(struct str text, struct err *err)
     if (cJSON_IsObject(j))
         return j;
     cJSON_Delete(j);
-    err_set(err, E_SYNTAX, "no JSON object (at byte %td)", end - text.p);
+    err_set(err, E_SYNTAX, "not a JSON object (at byte %td)", end - text.p);
     return NULL;
 }
 
@@ -69,7 +69,7 @@ static int check_name(const cJSON *object, const char *key, struct err *err)
     const char *name = text_of(get(object, key));
     return name[0] && name[0] != '.' && !strchr(name, '/')
                ? 0
-               : err_set(err, E_SYNTAX, "\"%s\" must be given, and be no path", key);
+               : err_set(err, E_SYNTAX, "\"%s\" is required and must not be a path", key);
 }
 
 static int newest_version(const cJSON *root)
@@ -88,7 +88,7 @@ static int read_chain(struct cni_chain *c, struct str text, struct err *err)
     if (!(c->root = parse_object(text, err)))
         return -E_SYNTAX;
     if ((c->version = newest_version(c->root)) < 0)
-        return err_set(err, E_UNSUPPORTED, "\"cniVersion\" must be one from 0.3.0 to 1.1.0");
+        return err_set(err, E_UNSUPPORTED, "\"cniVersion\" must be between 0.3.0 and 1.1.0");
     int rc = check_name(c->root, "name", err);
     if (rc == 0 && !(c->plugins = get(c->root, "plugins"))) {
         if (!(c->plugins = cJSON_AddArrayToObject(c->root, "plugins")))
@@ -180,7 +180,7 @@ int cni_chain_bind(struct cni_chain *c, const char *args, struct str capabilitie
     while (j && !declares(j, "bandwidth"))
         j = j->next;
     if (!j && get(get(c->root, CAPABILITIES), "bandwidth"))
-        return err_set(err, E_UNSUPPORTED, "no plug-in has the capability \"bandwidth\"");
+        return err_set(err, E_UNSUPPORTED, "no plugin has the capability \"bandwidth\"");
     return 0;
 }
 
@@ -239,7 +239,7 @@ void cni_request(const struct cni_chain *c, int plugin, enum cni_verb verb, stru
 int cni_result_take(struct cni_chain *c, struct str answer, struct err *err)
 {
     return set(c->root, RESULT, parse_object(answer, err)) ? 0
-                                                           : err_wrap(err, -E_SYNTAX, "its answer");
+                                                           : err_wrap(err, -E_SYNTAX, "its output");
 }
 
 bool cni_result_given(const struct cni_chain *c)

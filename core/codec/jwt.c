@@ -23,7 +23,7 @@ static int decode_object(struct arena *a, struct str part, const struct json **r
     if (rc)
         return err_wrap(err, rc, "token");
     if (!json_is(j, JSON_OBJECT))
-        return err_set(err, E_SYNTAX, "token part is no JSON object");
+        return err_set(err, E_SYNTAX, "token part is not a JSON object");
     *ret = j;
     return 0;
 }

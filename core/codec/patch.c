@@ -149,7 +149,7 @@ static int check_depth(struct patcher *p, const char *op, struct str path, const
     if (depth > DEPTH_MOST)
         return fail(p, E_INVALID, op, path, "the document would be nested too deeply");
     if (p->walked_nodes > WALK_MOST)
-        return err_set(p->err, E_TOO_LARGE, "the JSON Patch moves too much");
+        return err_set(p->err, E_TOO_LARGE, "the JSON Patch moves too much data");
     return 0;
 }
 
@@ -183,7 +183,7 @@ static int take_at(struct patcher *p, const char *op, struct str path, struct js
     if (rc)
         return rc;
     if (!place.value)
-        return fail(p, E_INVALID, op, path, "nothing is there");
+        return fail(p, E_INVALID, op, path, "the path does not exist");
     if (!place.parent)
         return fail(p, E_INVALID, op, path, "the whole document cannot be removed");
     if (place.parent->type == JSON_OBJECT)
@@ -201,7 +201,7 @@ static int replace_at(struct patcher *p, struct str path, struct json *value)
     int rc = locate_for(p, "replace", path, &place);
     bool element = rc == 0 && place.parent && place.parent->type == JSON_ARRAY;
     if (element && !place.value)
-        return fail(p, E_INVALID, "replace", path, "nothing is there");
+        return fail(p, E_INVALID, "replace", path, "the path does not exist");
     rc = rc ? rc : check_depth(p, "replace", path, value);
     if (rc)
         return rc;
@@ -227,7 +227,7 @@ static int copy_to(struct patcher *p, struct str from, struct str path)
     if (rc)
         return rc;
     if (!place.value && place.parent->type == JSON_ARRAY)
-        return fail(p, E_INVALID, "copy", from, "nothing is there");
+        return fail(p, E_INVALID, "copy", from, "the path does not exist");
     const struct json *value = place.value ? place.value : &null;
     weigh(value, &p->copied_nodes, &p->copied_bytes);
     if (p->copied_nodes > LIMIT_JSON_NODES || p->copied_bytes > LIMIT_BODY_BYTES)
@@ -244,7 +244,7 @@ static int move_to(struct patcher *p, struct str from, struct str path)
     if (str_eq(from, path))
         return 0;
     if (str_starts(path, from) && path.p[from.n] == '/')
-        return fail(p, E_INVALID, "move", path, "it lies within what is moved");
+        return fail(p, E_INVALID, "move", path, "cannot move a value into itself");
     int rc = take_at(p, "move", from, &value);
     return rc ? rc : add_at(p, "move", path, value);
 }

@@ -44,11 +44,11 @@ int pem_next(struct str *rest, struct pem_block *ret, struct err *err)
         return err_set(err, E_SYNTAX, "a PEM block begins with a malformed line");
     n = str_find(at, STR(END));
     if (n < 0)
-        return err_set(err, E_SYNTAX, "PEM block " STR_FMT " has no end", STR_ARG(b.label));
+        return err_set(err, E_SYNTAX, "PEM block " STR_FMT " has no END line", STR_ARG(b.label));
     b.body = str_make(at.p, (size_t)n);
     skip(&at, (size_t)n + sizeof(END) - 1);
     if (!take_label(&at, &closing) || !str_eq(closing, b.label))
-        return err_set(err, E_SYNTAX, "PEM block " STR_FMT " ends as another one",
+        return err_set(err, E_SYNTAX, "PEM block " STR_FMT " has a mismatched END line",
                        STR_ARG(b.label));
     if (str_find_byte(b.body, ':') >= 0 || str_find_byte(b.body, '-') >= 0)
         return err_set(err, E_SYNTAX, "PEM block " STR_FMT " has headers or dashes within",

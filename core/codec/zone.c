@@ -309,7 +309,7 @@ int zone_find(const struct zone_files *files, struct arena *a, struct str name, 
         return err_set(err, E_NOMEM, "out of memory");
     if (rc == -E_UNSUPPORTED)
         return err_set(err, E_UNSUPPORTED,
-                       "the rules of time zone " STR_FMT " are not on this machine: install the package tzdata",
+                       "time zone " STR_FMT " is not installed on this node: install the package tzdata",
                        STR_ARG(name));
     return rc < 0 ? err_set(err, E_INVALID, "unknown time zone " STR_FMT, STR_ARG(name)) : 0;
 }

@@ -141,9 +141,10 @@ static int trust_public(struct forward *f, struct err *err)
     if (!pem)
         return -E_NOMEM;
     if (file_open_authorities(&fd) < 0)
-        return err_set(err, E_NOT_FOUND,
-                       "dns.forward: this machine knows no public authorities: "
-                       "install ca-certificates, or give tls.ca");
+        return err_set(
+            err, E_NOT_FOUND,
+            "dns.forward: this node has no public CA certificates: install ca-certificates, or set "
+            "tls.ca");
     const int rc = file_read_fd(fd, pem, AUTHORITIES_BYTES, &n, err);
     f->o.net.ops->close(f->o.net.ctx, fd);
     return rc < 0 ? rc : trust(str_make(pem, n), &f->public_tls, err);

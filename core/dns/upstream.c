@@ -187,7 +187,7 @@ static void stream_closed(void *ctx, int rc, const char *message)
     char text[NET_ADDR_TEXT];
     if (!s->proven && !s->told)
         log_warn("name server %s: %s", net_addr_format(&s->addr, true, text),
-                 rc ? message : "closed without an answer");
+                 rc ? message : "closed without a response");
     s->told = !s->proven;
     disconnect(s);
 }
@@ -314,10 +314,10 @@ int upstream_ask(struct upstream *u, const struct dns_query *q, upstream_fn *don
         if (!s->probe[0] || !cstr_eq(s->probe, q->name))
             continue;
         if (!s->loops)
-            log_err(
-                "name server %s sends our questions back to us and is passed over: name another "
-                "one in dns.forward",
-                net_addr_format(&s->addr, true, text));
+            log_err("forwarding loop: DNS server %s sends queries back to this node and is "
+                    "skipped: set another one in "
+                    "dns.forward",
+                    net_addr_format(&s->addr, true, text));
         s->loops = true;
         return -E_UNAVAILABLE;
     }

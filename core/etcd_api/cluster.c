@@ -56,7 +56,7 @@ void cluster_member_add(void *ctx, struct grpc_call *c, struct str m)
     (void)ctx;
     (void)m;
     grpc_finish(c, GRPC_FAILED_PRECONDITION,
-                "etcdserver: a member adds itself when its machine joins the cluster with a token");
+                "etcdserver: members are added by joining a node to the cluster with a token");
 }
 
 static void changed(void *ctx, int rc)
@@ -81,7 +81,7 @@ static void change(struct job *j, const struct raft_members *wanted)
     else if (rc == -E_BAD_REQUEST)
         p = (struct etcd_problem){GRPC_FAILED_PRECONDITION, "etcdserver: re-configuration failed"};
     else if (rc == -E_BUSY)
-        p = (struct etcd_problem){GRPC_UNAVAILABLE, "etcdserver: another change of members is under way"};
+        p = (struct etcd_problem){GRPC_UNAVAILABLE, "etcdserver: another membership change is in progress"};
     if (p.status)
         job_finish(j, p, NULL);
 }

@@ -228,7 +228,7 @@ static bool settle(struct watcher *w)
     if (!send_queue(w))
         return false;
     if (w->broken)
-        return cancel(w, "etcdserver: too much happened in one revision", 0);
+        return cancel(w, "etcdserver: too many events in one revision", 0);
     if (!w->watch && !stalled(s)) {
         int rc = watch_from(w);
         if (rc == -E_EXPIRED)

@@ -87,7 +87,7 @@ static int own_id(int dir_fd, uint64_t *ret_id, struct err *err)
         if (rc < 0)
             return rc;
         if (str_to_u64(str_trim(str_make(text, n)), &id) < 0 || !id)
-            return err_set(err, E_CORRUPT, "store/%s is damaged: remove it", name);
+            return err_set(err, E_CORRUPT, "store/%s is corrupt: remove it", name);
     } else {
         while (!id)
             crypto_random(&id, sizeof id);

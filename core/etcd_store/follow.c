@@ -50,7 +50,7 @@ static bool same_cluster(struct mirror *m, const struct mirror_answer *a)
     if (m->cluster == a->cluster)
         return true;
     if (m->loaded)
-        mirror_fail(m, "another etcd cluster (%llx) answers at its endpoints than before (%llx): the state is read anew",
+        mirror_fail(m, "the etcd cluster ID changed to %llx (was %llx): reloading the state",
                     (unsigned long long)a->cluster, (unsigned long long)m->cluster);
     else
         mirror_drop(m, "its endpoints belong to different etcd clusters");
@@ -177,7 +177,8 @@ static int stage(struct mirror *m, const struct mirror_kv *kv)
 {
     int rc = m->op_count && kv->mod_revision != m->op_revision ? apply_staged(m) : 0;
     if (!rc && kv->mod_revision <= store_revision(m->store)) {
-        mirror_fail(m, "etcd told of revision %lld too late (etcd before 3.4.25 and 3.5.8 does that): the state is read anew",
+        mirror_fail(m, "etcd delivered revision %lld out of order (a bug of etcd before 3.4.25 and 3.5.8): "
+                       "reloading the state",
                     (long long)kv->mod_revision);
         return -E_CORRUPT;
     }
@@ -215,11 +216,11 @@ static void on_canceled(struct mirror *m, const struct mirror_answer *a)
 {
     char text[300];
     if (a->numbers[WATCH_COMPACTED]) {
-        mirror_fail(m, "etcd has compacted what happened since revision %lld: the state is read anew",
+        mirror_fail(m, "etcd has compacted the history after revision %lld: reloading the state",
                     (long long)store_revision(m->store));
         return;
     }
-    snprintf(text, sizeof text, "the watch was ended: " STR_FMT, a->reason.n > 200 ? 200 : (int)a->reason.n, a->reason.p);
+    snprintf(text, sizeof text, "the watch was canceled: " STR_FMT, a->reason.n > 200 ? 200 : (int)a->reason.n, a->reason.p);
     mirror_drop(m, text);
 }
 
@@ -313,7 +314,7 @@ static void on_checked(void *ctx, struct str bytes)
 
 static void went_back(struct mirror *m)
 {
-    mirror_fail(m, "etcd has another state than before (restored from a snapshot?): it lacks revision %lld, the state is read anew",
+    mirror_fail(m, "etcd lacks revision %lld (was it restored from a snapshot?): reloading the state",
                 (long long)store_revision(m->store));
 }
 
@@ -369,7 +370,7 @@ void follow_tick(struct mirror *m)
     if (!m->watch && !m->check)
         return;
     if (now - m->heard_ms > QUIET_MS + SILENT_MS) {
-        mirror_drop(m, "it does not answer");
+        mirror_drop(m, "it does not respond");
         return;
     }
     /* One that is behind does not answer at all, and is asked again. */

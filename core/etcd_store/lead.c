@@ -50,7 +50,7 @@ static void on_end(void *ctx, enum grpc_status status, const char *message, bool
     if (lost) {
         mirror_drop(m, message);
     } else if (status != GRPC_OK) {
-        log_warn("etcd: no lease to lead with: %s", message);
+        log_warn("etcd: cannot get a lease for leader election: %s", message);
         m->lead_again_ms = loop_now_ms(m->o.loop) + AGAIN_MS;
     } else {
         loop_defer(m->o.loop, &m->settle);
@@ -147,8 +147,8 @@ void lead_check(struct mirror *m)
         m->compact_revision = m->compact_ms = 0;
     if (mine != store_leading(m->store))
         log_info("etcd: this control plane %s", mine ? "leads" : key && key->mod_revision == m->lead_revision
-                                                            ? "leads no more: its lease was not renewed in time"
-                                                            : "leads no more: its lease has ended");
+                                                            ? "lost leadership: the lease was not renewed in time"
+                                                            : "lost leadership: the lease expired");
     if (m->following || mine != store_leading(m->store))
         store_order_lead(m->store, mine ? m->o.id : who == m->o.id ? 0 : who);
     else if (m->troubled && !mine)

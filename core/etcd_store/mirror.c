@@ -123,7 +123,7 @@ static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t 
     if (count)
         loop_timer_set(m->o.loop, &m->connect, 0);
     else
-        mirror_drop(m, rc == -E_NOT_FOUND ? "no such host" : "its name cannot be resolved: no resolver answers");
+        mirror_drop(m, rc == -E_NOT_FOUND ? "no such host" : "its name cannot be resolved: no DNS server responds");
 }
 
 static void ask_name(struct mirror *m, const struct mirror_endpoint *e)

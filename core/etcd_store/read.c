@@ -47,7 +47,7 @@ static void on_revision(void *ctx, struct str bytes)
     struct mirror_answer a;
     struct reader *r;
     if (mirror_read(bytes, &a) < 0 || !a.revision) {
-        mirror_drop(m, "an answer that is none of etcd's");
+        mirror_drop(m, "not a valid etcd response");
         return;
     }
     LIST_EACH(r, &m->readers, link)

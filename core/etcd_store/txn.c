@@ -103,12 +103,12 @@ static void on_end(void *ctx, enum grpc_status status, const char *message, bool
         if (!t->result.changes && t->result.revision > store_revision(m->store))
             follow_ask(m); /* no event will tell of it */
     } else if (rc < 0) {
-        log_warn("etcd refuses a command: %s", message);
+        log_warn("etcd rejected a request: %s", message);
         answer(t, rc, store_revision(m->store));
     } else {
         t->state = UNSURE;
         m->unsure = true;
-        mirror_drop(m, message[0] ? message : "an answer that is none of etcd's");
+        mirror_drop(m, message[0] ? message : "not a valid etcd response");
     }
 }
 

@@ -117,12 +117,12 @@ static void finish(void *ctx)
     struct buf out CLEANUP_BUF;
     buf_init(&out, ALL_BYTES);
     leave_out_the_rest(g);
-    snprintf(silent, sizeof silent, "%zu of %zu nodes did not tell their metrics, first of them %s",
+    snprintf(silent, sizeof silent, "%zu of %zu nodes did not report metrics, starting with %s",
              g->count - g->answered, g->count, g->first_silent);
     write_list(g, &out);
     if (!g->answered || out.failed || g->arena.failed) {
         front_refuse(c, 503, "ServiceUnavailable",
-                     g->answered ? "too many metrics for one answer: ask by namespace or label"
+                     g->answered ? "too many metrics for one response: filter by namespace or label"
                                  : silent);
         return;
     }

@@ -205,7 +205,7 @@ static void fetch_head(void *ctx, const struct http_head *head)
     }
     if (!c->prefix && head->status >= 300 && head->status < 400 && head->status != 304) {
         front_refuse(c, 502, "InternalError",
-                     "the node answered with a redirect, which is not followed");
+                     "the node responded with a redirect, which is not followed");
         return;
     }
     if (read_page(c, head) < 0) {
@@ -257,7 +257,7 @@ static void fetch_end(void *ctx, int rc, const char *message)
     if (rc < 0 || !c->answered) {
         char text[600];
         snprintf(text, sizeof text, "error dialing backend: %s",
-                 message[0] ? message : "no answer");
+                 message[0] ? message : "no response");
         front_refuse(c, 502, "InternalError", text);
         return;
     }
@@ -413,7 +413,7 @@ void front_proxy(struct front_call *c, const struct front_place *to)
 
     if (net_addr_parse(str_of(to->host), false, &at) < 0) {
         front_refuse(c, 502, "InternalError",
-                     "the address to fetch the answer from is no IP address");
+                     "the backend address is not an IP address");
         return;
     }
     at.port = to->port;

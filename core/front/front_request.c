@@ -114,7 +114,7 @@ static void put_peer(struct imsg_out *m, struct http_request *r)
     char addr[NET_ADDR_TEXT], print[SHA256_HEX];
     int rc = http_request_peer_cert(r, &cert, &err);
     if (rc == 0 && !(cert.use & CERT_USE_CLIENT))
-        imsg_put_cstr(m, FRONT_TAG_PROBLEM, "the certificate is not for clients");
+        imsg_put_cstr(m, FRONT_TAG_PROBLEM, "the certificate is not valid for client authentication");
     else if (rc == 0) {
         hex_encode(print, cert.fingerprint, sizeof cert.fingerprint);
         imsg_put_cstr(m, FRONT_TAG_USER, cert.common_name);
@@ -401,7 +401,7 @@ static void on_proxy(struct front_call *c, struct imsg_in *m)
         !str_copy(host, sizeof host, h) || !str_copy(target, sizeof target, t) ||
         (named && !str_copy(server_name, sizeof server_name, name)) ||
         (proxied && !str_copy(prefix, sizeof prefix, under))) {
-        front_refuse(c, 502, "InternalError", "the address to fetch the answer from is malformed");
+        front_refuse(c, 502, "InternalError", "the backend address is malformed");
         return;
     }
     if (!c->held) { /* the body has gone to control already: only a GET can be sent on */

@@ -132,7 +132,7 @@ static int docker_image(struct archive *a, const struct json *entry, struct err 
     const struct json *layers = json_get(entry, "Layers");
     memset(&a->image, 0, sizeof a->image);
     if (json_count(layers) > LIMIT_IMAGE_LAYERS)
-        return err_set(err, E_LIMIT, "an image of %u layers; %d are possible", json_count(layers), LIMIT_IMAGE_LAYERS);
+        return err_set(err, E_LIMIT, "the image has %u layers; the maximum is %d", json_count(layers), LIMIT_IMAGE_LAYERS);
     for (const struct json *l = json_first(layers); l; l = l->next)
         a->image.layer_paths[m->layer_count++] = json_cstr(l);
     for (const struct json *t = json_first(json_get(entry, "RepoTags")); t; t = t->next)
@@ -183,7 +183,7 @@ int archive_each(int dir_fd, int (*found)(void *ctx, const struct archive_image 
             err_set(err, E_NOT_FOUND, "not an image archive: neither index.json nor manifest.json is in it");
     }
     if (rc == 0 && a->count == 0)
-        rc = err_set(err, E_NOT_FOUND, "the archive holds no image for linux/amd64");
+        rc = err_set(err, E_NOT_FOUND, "the archive contains no image for linux/amd64");
     arena_done(&a->paths);
     buf_done(&a->config);
     mem_free(a);

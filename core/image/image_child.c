@@ -88,7 +88,7 @@ int image_child_start(struct images *im, const char *role, void (*message)(void 
     if (rc < 0) {
         close(sock);
         image_child_free(c);
-        return err_set(err, -rc, "cannot watch the role %s: %s", role, err_text(rc));
+        return err_set(err, -rc, "cannot watch the %s process: %s", role, err_text(rc));
     }
     *ret_child = c;
     return 0;
@@ -97,7 +97,7 @@ int image_child_start(struct images *im, const char *role, void (*message)(void 
 int image_child_send(struct image_child *c, const struct imsg_out *m, struct err *err)
 {
     int rc = m->failed ? -E_TOO_LARGE : c->sock.fd < 0 ? -E_CLOSED : imsg_send(c->sock.fd, m);
-    return rc < 0 ? err_set(err, -rc, "cannot reach the role %s: %s", c->role, err_text(rc)) : 0;
+    return rc < 0 ? err_set(err, -rc, "cannot reach the %s process: %s", c->role, err_text(rc)) : 0;
 }
 
 void image_child_pause(struct image_child *c, bool paused)
@@ -113,7 +113,7 @@ void image_child_end(struct image_child *c)
     c->ended = true;
     close_sock(c);
     if (c->exit.fd >= 0 && image_role_kill(c->exit.fd) < 0)
-        log_warn("the role %s could not be ended", c->role);
+        log_warn("the %s process could not be terminated", c->role);
     free_when_over(c);
 }
 

@@ -90,7 +90,7 @@ void image_job_role_failed(struct image_job *j, const struct imsg_in *m)
 static void source_gone(void *ctx)
 {
     const struct image_worker *w = ctx;
-    image_job_finish(w->job, -E_CLOSED, "the process that reads the image ended unexpectedly");
+    image_job_finish(w->job, -E_CLOSED, "the image reader process exited unexpectedly");
 }
 
 static int put(struct image_job *j, struct err *err)
@@ -136,7 +136,7 @@ static void take_plan(struct image_job *j, struct imsg_in *m)
 {
     struct err err = {0};
     if (j->plan) {
-        image_job_finish(j, -E_SYNTAX, "a second image before the first was whole");
+        image_job_finish(j, -E_SYNTAX, "a second image before the first was complete");
         return;
     }
     j->handed = 0;
@@ -147,7 +147,7 @@ static void take_plan(struct image_job *j, struct imsg_in *m)
     for (size_t i = 0; i < j->plan->layer_count; i++)
         j->plan->states[i] = image_layer_needless(j, i) ? LAYER_KEPT : LAYER_WANTED;
     if (j->archive_fd < 0 && j->plan->digest_count != j->plan->layer_count)
-        image_job_finish(j, -E_SYNTAX, "an image without its layers' digests");
+        image_job_finish(j, -E_SYNTAX, "an image without layer digests");
     else if (j->archive_fd < 0 || j->plan->layer_count == 0)
         image_job_advance(j);
 }
@@ -155,7 +155,7 @@ static void take_plan(struct image_job *j, struct imsg_in *m)
 static void layer_done(struct image_worker *w)
 {
     if (!w->busy) {
-        image_job_finish(w->job, -E_SYNTAX, "a layer that was not asked for");
+        image_job_finish(w->job, -E_SYNTAX, "a layer that was not requested");
         return;
     }
     w->busy = false;
@@ -198,7 +198,7 @@ static void source_message(void *ctx, struct imsg_in *m)
         if (j->archive_fd >= 0 && !j->plan && j->loaded[0])
             image_job_finish(j, 0, "");
         else
-            image_job_finish(j, -E_SYNTAX, "the archive holds no image");
+            image_job_finish(j, -E_SYNTAX, "the archive contains no image");
         break;
     default: image_job_finish(j, -E_SYNTAX, "an unknown message"); break;
     }

@@ -110,7 +110,7 @@ static void unpack_message(void *ctx, struct imsg_in *m)
 static void unpack_gone(void *ctx)
 {
     const struct image_worker *w = ctx;
-    image_job_finish(w->job, -E_CLOSED, "the process that unpacks a layer ended unexpectedly");
+    image_job_finish(w->job, -E_CLOSED, "the layer unpacking process exited unexpectedly");
 }
 
 static int start_unpack(struct image_job *j, size_t i, struct err *err)

@@ -111,7 +111,7 @@ int image_plan_take(struct imsg_in *m, struct image_plan **ret_plan, struct err 
     }
     if (rc < 0) {
         image_plan_free(p);
-        return err_set(err, -rc, "the description of the image is not acceptable: %s", err_text(rc));
+        return err_set(err, -rc, "invalid image metadata: %s", err_text(rc));
     }
     *ret_plan = p;
     return 0;

@@ -20,7 +20,7 @@ int image_role_receive(unsigned char *buffer, struct imsg_in *ret_m, struct err 
 int image_role_send(const struct imsg_out *m, struct err *err)
 {
     int rc = m->failed ? -E_TOO_LARGE : imsg_send(IMAGE_ROLE_SOCKET, m);
-    return rc < 0 ? err_set(err, -rc, "cannot answer runtime: %s", err_text(rc)) : 0;
+    return rc < 0 ? err_set(err, -rc, "cannot respond to runtime: %s", err_text(rc)) : 0;
 }
 
 void image_role_fail(const struct err *err)

@@ -266,7 +266,7 @@ static void sweep(void *ctx)
     if (rc == 0)
         rc = image_child_send(im->sweeper, &m, &err);
     if (rc < 0) {
-        log_warn("a removed layer stays until the next start: %s", err.text);
+        log_warn("a removed layer stays on disk until the next start: %s", err.text);
         image_child_end(im->sweeper);
         im->sweeper = NULL;
     }
@@ -313,7 +313,7 @@ void images_remove(struct images *im, const char *id, runtime_done_fn *done, voi
     int rc = i ? 0 : err_set(&err, E_NOT_FOUND, "image \"%.300s\" is not present", id);
     for (size_t n = 0; i && rc == 0 && n < i->layer_count; n++)
         if (image_layer_wanted(im, i->diff_ids[n], false))
-            rc = err_set(&err, E_BUSY, "an image that is being pulled has one of its layers");
+            rc = err_set(&err, E_BUSY, "an image that is being pulled uses one of its layers");
     if (rc == 0)
         rc = image_store_remove(im->store, i->id, &err);
     if (rc == 0) {

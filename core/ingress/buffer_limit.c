@@ -43,7 +43,8 @@ void buffer_limit_enforce(void *ingress)
     g->unchecked_bytes = 0;
     if (sum <= BUDGET_BYTES)
         return;
-    log_warn("%zu MB wait for slow clients and backends: closing the heaviest connections",
+    log_warn("%zu MB are buffered for slow clients and backends: closing the connections that use "
+             "the most",
              sum >> 20);
     w.close_bytes = sum - BUDGET_BYTES;
     for (w.close_from_bytes = sum; w.close_bytes && w.close_from_bytes; w.close_from_bytes /= 2)

@@ -43,7 +43,7 @@ static void on_response(void *ctx, int rc, const struct net_addr *addrs, size_t 
         missing |= text.failed || endpoints_found(n->ingress, str_of(n->text), buf_str(&text)) < 0;
     if (missing && !n->missing)
         log_warn("looking up the backend %s: %s", n->host,
-                 rc < 0 ? err_text(rc) : "loopback and link-local addresses are not taken");
+                 rc < 0 ? err_text(rc) : "loopback and link-local addresses are not allowed");
     n->missing = missing;
     n->resolve = NULL;
     loop_timer_set(n->ingress->loop, &n->again, missing ? AGAIN_IF_NONE_MS : AGAIN_MS);

@@ -236,7 +236,7 @@ static int report_problem(void *ctx, const char *key, struct arena *a, struct pl
     struct ingress_feed *f = ctx;
     const size_t n = strcspn(key, " ");
     const char *name = arena_strndup(a, key, n),
-               *text = arena_printf(a, "On the node %s%s", f->env->start.node_name, key + n);
+               *text = arena_printf(a, "On node %s%s", f->env->start.node_name, key + n);
     struct json *set;
     if (a->failed)
         return err_set(err, E_NOMEM, "out of memory");
@@ -349,7 +349,7 @@ static void linked(void *ctx, int fd)
     struct ingress_feed *f = ctx;
     unlinked(f, 0);
     if (role_link_new(f->env->loop, fd, &handlers, f, &f->link) < 0) {
-        log_err("no memory for the link to ingress: starting again");
+        log_err("out of memory for the connection to the ingress process: restarting");
         close(fd);
         loop_stop(f->env->loop);
     }

@@ -15,7 +15,7 @@ void ingress_problem(struct ingress *g, const struct route_set *s, const char *t
     imsg_put_cstr(&m, TAG_VALUE, s->name);
     imsg_put_cstr(&m, TAG_TEXT, text);
     bool told = g->link && role_link_send(g->link, &m) == 0;
-    log_warn("%s: %s%s", s->label, text, told ? "" : " (no event says so)");
+    log_warn("%s: %s%s", s->label, text, told ? "" : " (no event was recorded)");
 }
 
 static int put_set(struct ingress *g, struct str name, struct str text)
@@ -23,7 +23,7 @@ static int put_set(struct ingress *g, struct str name, struct str text)
     struct route_set *s = NULL;
     struct err err = {0};
     if (text.n && route_set_new(name, text, &s, &err) < 0)
-        log_err("the route set " STR_FMT " is left out: %s", STR_ARG(name), err.text);
+        log_err("route set " STR_FMT " is ignored: %s", STR_ARG(name), err.text);
     if (g->complete &&
         (listeners_depend_on(g, map_get(&g->table.sets, name)) || listeners_depend_on(g, s)))
         loop_defer(g->loop, &g->settle);
@@ -65,7 +65,7 @@ static void fed(void *ctx, struct imsg_in *m)
         sweep(g);
     buf_done(&g->text);
     if (rc < 0) {
-        log_err(STR_FMT ": %s: starting again", STR_ARG(name), err_text(rc));
+        log_err(STR_FMT ": %s: restarting", STR_ARG(name), err_text(rc));
         loop_stop(g->loop);
     }
 }

@@ -127,7 +127,7 @@ static void report_bind_error(struct listener *l, const struct imsg_in *m)
     struct str why = STR("out of memory");
     char text[256];
     imsg_get(m, TAG_TEXT, &why);
-    snprintf(text, sizeof text, "port %u is not served: " STR_FMT "; free it or choose another",
+    snprintf(text, sizeof text, "cannot listen on port %u: " STR_FMT "; free it or choose another",
              l->port, STR_ARG(why));
     if (s && !l->complained)
         ingress_problem(g, s, text);

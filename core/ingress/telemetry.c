@@ -164,11 +164,13 @@ static void put_metrics(struct ingress *g, struct buf *b)
         const char *name, *type, *help;
         void (*put)(struct buf *b, const char *route, const struct route_metrics *t);
     } families[] = {
-        {"requests_total", "counter", "Requests that have ended.", put_requests},
-        {"request_duration_seconds", "histogram", "From the head to the answer's end.",
+        {"requests_total", "counter", "Number of completed requests.", put_requests},
+        {"request_duration_seconds", "histogram",
+         "Request duration in seconds, from the request headers to the "
+         "end of the response.",
          put_durations},
-        {"body_bytes_total", "counter", "Bodies from and to clients.", put_bytes},
-        {"retries_total", "counter", "Attempts after a request's first.", put_retries},
+        {"body_bytes_total", "counter", "Body bytes received from and sent to clients.", put_bytes},
+        {"retries_total", "counter", "Number of retried backend attempts.", put_retries},
     };
     struct map_iter it;
     void *value;
@@ -185,7 +187,7 @@ static void put_metrics(struct ingress *g, struct buf *b)
     }
     for (struct list *at = g->listeners.next; at != &g->listeners; at = at->next)
         connections += listener_connections(LIST_OF(at, struct listener, link));
-    put_heading(b, "connections", "gauge", "Open connections of clients.");
+    put_heading(b, "connections", "gauge", "Number of open client connections.");
     buf_printf(b, METRIC "connections %zu\n", connections);
 }
 

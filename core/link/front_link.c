@@ -68,7 +68,7 @@ static void send_out(struct front_stream *s, struct imsg_out *m)
 {
     int rc = role_link_send(s->owner->link, m);
     if (rc == -E_TOO_LARGE)
-        log_warn("front: an answer's head does not fit into a message");
+        log_warn("front: the response headers do not fit into a message");
 }
 
 static void put_headers(struct imsg_out *m, const struct http_header *headers, size_t count)

@@ -78,7 +78,7 @@ static void handle(struct role_env *env, struct imsg_in *m)
         if (env->message_fn)
             env->message_fn(env->message_ctx, m);
         else
-            log_warn("message %u from the supervisor is unknown", m->type);
+            log_warn("unknown message %u from the supervisor", m->type);
     }
     imsg_close_fds(m);
 }
@@ -107,7 +107,7 @@ static int wait_for_start(struct role_env *env, struct err *err)
         struct pollfd p = {.fd = env->control_fd, .events = POLLIN};
         struct imsg_in m;
         if (poll(&p, 1, 30000) <= 0)
-            return err_set(err, E_TIMEOUT, "the supervisor said nothing");
+            return err_set(err, E_TIMEOUT, "timed out waiting for the supervisor");
         int rc = imsg_recv(env->control_fd, env->buffer, LIMIT_IMSG_BYTES, &m);
         if (rc == -E_AGAIN)
             continue;

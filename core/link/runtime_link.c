@@ -75,7 +75,7 @@ static void answer(struct call *c, const struct runtime_result *r, const struct 
     struct runtime_usage u;
     struct runtime_room room;
     struct runtime_image i;
-    struct runtime_result bad = {-E_SYNTAX, "malformed answer"};
+    struct runtime_result bad = {-E_SYNTAX, "malformed response"};
     bool ok = m && r->rc == 0;
     switch (c->kind) {
     case CALL_DONE:
@@ -192,12 +192,12 @@ static void message(void *ctx, struct imsg_in *m)
 static void closed(void *ctx)
 {
     struct runtime_link *l = ctx;
-    fail_all(&l->calls, -E_UNAVAILABLE, "the runtime went away");
+    fail_all(&l->calls, -E_UNAVAILABLE, "the connection to the runtime was lost");
 }
 
 static void run_failed(void *ctx)
 {
-    fail_all(&((struct runtime_link *)ctx)->failed, -E_UNAVAILABLE, "the runtime is not there");
+    fail_all(&((struct runtime_link *)ctx)->failed, -E_UNAVAILABLE, "the runtime is not running");
 }
 
 /* ---- calls ---- */

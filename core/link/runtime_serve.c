@@ -50,7 +50,7 @@ static void send_body(struct runtime_serve *s, uint16_t type, uint32_t id, const
 {
     int rc = runtime_channel_send(&s->channel, type, id, &s->body, fds, n);
     if (rc < 0 && rc != -E_UNAVAILABLE && rc != -E_CLOSED)
-        log_warn("answer to node: %s", err_text(rc));
+        log_warn("response to node: %s", err_text(rc));
 }
 
 static struct buf *begin_answer(struct call *c, const struct runtime_result *r)
@@ -406,7 +406,7 @@ static void message(void *ctx, struct imsg_in *m)
     }
     struct call *c = mem_zalloc(sizeof *c);
     if (!c) {
-        log_warn("a call of node was dropped: out of memory");
+        log_warn("dropped a request from node: out of memory");
         return;
     }
     *c = (struct call){s, s->generation, m->id};

@@ -47,7 +47,7 @@ int dns_role_run(struct role_env *env, struct err *err)
     struct dns_role r = {.env = env};
     int rc = api_client_new(env, KEYS_DNS_CLIENT, "keelson-dns", connected, &r, &r.api, err);
     if (rc < 0)
-        return err_wrap(err, rc, "client of the API");
+        return err_wrap(err, rc, "API client");
     role_env_on_addrs(env, set_resolvers, &r);
     rc = role_env_loop(env, err);
     if (rc == 0 && r.failure.code)

@@ -21,7 +21,7 @@ static void control_closed(void *ctx, int rc)
     f->control = NULL;
     front_control_gone(f);
     if (rc == -E_TOO_LARGE) { /* broken although control lives: only a restart makes another */
-        err_set(&f->failure, E_LIMIT, "control takes no requests: the link's queue is full");
+        err_set(&f->failure, E_LIMIT, "control is not reading requests: the send queue is full");
         loop_stop(f->loop);
     }
 }
@@ -83,8 +83,8 @@ static void serving_ready(void *ctx, const struct keys_identity *id)
                                     .ctx = f};
     int rc = o.listen_fd < 0 ? -E_NOT_FOUND : http_server_new(&o, &f->server);
     if (rc < 0) {
-        role_env_status(role->env, "the API's socket: %s", err_text(rc));
-        log_err("the API's socket: %s", err_text(rc));
+        role_env_status(role->env, "API socket: %s", err_text(rc));
+        log_err("API socket: %s", err_text(rc));
         return;
     }
     role_env_ready(role->env);

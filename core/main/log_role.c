@@ -79,7 +79,7 @@ int log_role_run(struct role_env *env, struct err *err)
     struct journal j = {.env = env, .file_fd = -1, .kmsg_fd = -1};
     j.dir_fd = role_env_socket(env, ROLE_SOCKET_DIR);
     if (j.dir_fd < 0)
-        return err_set(err, E_NOT_FOUND, "directory of the log");
+        return err_set(err, E_NOT_FOUND, "log directory");
     loop_fd_init(&j.watch, readable, &j);
     int rc = open_file(&j, err);
     if (rc == 0)

@@ -25,7 +25,7 @@ const char *__asan_default_options(void)
 static int version_main(int argc, char **argv)
 {
     if (argc > 0)
-        return args_error("unexpected word '%s'", argv[0]);
+        return args_error("unexpected argument '%s'", argv[0]);
     puts("keelson " KEELSON_VERSION);
     return 0;
 }
@@ -33,7 +33,7 @@ static int version_main(int argc, char **argv)
 static int keys_main(int argc, char **argv)
 {
     if (argc > 0)
-        return args_error("unexpected word '%s'", argv[0]);
+        return args_error("unexpected argument '%s'", argv[0]);
     config_print_keys(stdout);
     return 0;
 }
@@ -47,42 +47,44 @@ static const struct command {
     const char *arguments, *help;
 } commands[] = {
     {"run", "", host_main, "--data DIR [FLAG...]",
-     "Kubernetes on this host: all roles as children of one process, until it gets SIGTERM.\n"
+     "Runs Kubernetes on this host, as one supervised process tree, until SIGTERM.\n"
      "Writes DIR/admin.kubeconfig for kubectl.\n"
-     "  --data DIR                where everything is kept; made when missing\n"
-     "  --role ROLE               what runs here: all, control or node (all); control needs no root\n"
-     "  --config FILE             a keelson.yaml; flags win over it\n"
-     "  --listen ADDR:PORT        the API's address (127.0.0.1:6443)\n"
-     "  --peer-listen ADDR:PORT   where other control-plane nodes reach this one (none)\n"
-     "  --etcd-listen ADDR:PORT   etcd's v3 API, on a loopback address (none)\n"
-     "  --restore FILE            a backup that an empty data directory begins with\n"
-     "  --tpm PATH                seals the key of the store: a device, or swtpm's socket (/dev/tpmrm0,\n"
-     "                            where there is one)\n"
-     "To join a cluster that there is already:\n"
-     "  --token ID.SECRET         a bootstrap token of it\n"
-     "  --join HOST:PORT[,...]    its API servers (looked for on the LAN)\n"
-     "  --ca-hash sha256:HEX      of its CA's public key (none: the token's signature is enough)\n"
-     "  --join-role ROLE          worker or control-plane (worker)"},
+     "  --data DIR                data directory; created if missing\n"
+     "  --role ROLE               all (default), control or node; control does not need root\n"
+     "  --config FILE             path of keelson.yaml; flags take precedence\n"
+     "  --listen ADDR:PORT        API server address (default 127.0.0.1:6443)\n"
+     "  --peer-listen ADDR:PORT   address for other control plane nodes (default: none)\n"
+     "  --etcd-listen ADDR:PORT   serve the etcd v3 API on this loopback address\n"
+     "  --restore FILE            backup to restore if the data directory is empty\n"
+     "  --tpm PATH                TPM device or swtpm socket that seals the encryption key\n"
+     "                            (default /dev/tpmrm0, if present)\n"
+     "To join an existing cluster:\n"
+     "  --token ID.SECRET         bootstrap token\n"
+     "  --join HOST:PORT[,...]    API servers to join (default: discovered by mDNS)\n"
+     "  --ca-hash sha256:HEX      hash of the CA's public key (default: trust the token's signature)\n"
+     "  --join-role ROLE          worker (default) or control-plane"},
     {"config", "new", config_new_main, "--image IMAGE | --name NAME --out DIR [FLAG...]",
-     "Makes a cluster's CA, keelson.yaml for its first machine, and admin.kubeconfig for kubectl.\n"
-     "  --image IMAGE             puts keelson.yaml into this disk image instead of a file\n"
-     "  --out DIR                 where the files go (with --image: here, if admin.kubeconfig is not)\n"
-     "  --name NAME               of the machine and its cluster (with --image: from DHCP or hardware)\n"
-     "  --endpoint HOST:PORT      where kubectl reaches the API (127.0.0.1:6443)"},
+     "Generates a cluster CA, keelson.yaml for the first node, and admin.kubeconfig for kubectl.\n"
+     "  --image IMAGE             write keelson.yaml into this disk image instead of a file\n"
+     "  --out DIR                 output directory (with --image: the current directory, unless\n"
+     "                            it already has an admin.kubeconfig)\n"
+     "  --name NAME               node and cluster name (with --image: from DHCP or hardware)\n"
+     "  --endpoint HOST:PORT      API server address for kubectl (default 127.0.0.1:6443)"},
     {"config", "put", config_put_main, "--image IMAGE FILE",
-     "Puts a keelson.yaml that you wrote into a disk image, when a machine would take it.\n"
-     "  --image IMAGE             the image, as keelson.img; its ca, name and endpoint are kept\n"
-     "                            unless FILE sets them or joins a cluster"},
-    {"config", "keys", keys_main, "", "Prints every key of keelson.yaml with its meaning and default."},
+     "Validates a keelson.yaml and writes it into a disk image.\n"
+     "  --image IMAGE             disk image, such as keelson.img; its ca, name and endpoint are\n"
+     "                            kept unless FILE sets them or joins a cluster"},
+    {"config", "keys", keys_main, "", "Prints every key of keelson.yaml with its description, default and former "
+                                      "name."},
     {"image", "load", image_cli_main, "--kubeconfig FILE [--node NAME] ARCHIVE",
-     "An OCI or docker archive into the nodes' image stores, under the name it carries.\n"
-     "  --kubeconfig FILE         of the cluster\n"
-     "  --node NAME               one node (every node)"},
+     "Imports an OCI or Docker image archive on the nodes, under the image name in the archive.\n"
+     "  --kubeconfig FILE         kubeconfig of the cluster\n"
+     "  --node NAME               import only on this node (default: all nodes)"},
     {"oci", "", oci_cli_main, "[OPTION...] COMMAND [ARGUMENT...]",
-     "An OCI runtime with the command line of runc, as this program is under the name runc.\n"
+     "A runc-compatible OCI runtime; also selected by invoking this program as runc.\n"
      "keelson oci help lists its commands."},
     {"version", "", version_main, "", "Prints the version."},
-    {"help", "", help_main, "[WORD...]", "Prints this, or what is to know of a command."},
+    {"help", "", help_main, "[WORD...]", "Prints help for all commands, or for one."},
 };
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
 
@@ -113,12 +115,12 @@ static int help_main(int argc, char **argv)
                 puts("");
             print_help(&commands[i]);
         }
-    return found ? 0 : args_error("unknown word '%s'", argv[argc > 1]);
+    return found ? 0 : args_error("unknown command '%s'", argv[argc > 1]);
 }
 
 static int wants_second(const char *word)
 {
-    fprintf(stderr, "keelson: %s wants one of these words behind it:", word);
+    fprintf(stderr, "keelson: %s requires a subcommand:", word);
     for (size_t i = 0; i < COMMANDS; i++)
         if (strcmp(commands[i].word, word) == 0)
             fprintf(stderr, " %s", commands[i].second);
@@ -144,7 +146,7 @@ static int command_main(int argc, char **argv)
             return c->main(argc - words, argv + words);
         family = c;
     }
-    return family ? wants_second(argv[0]) : args_error("unknown word '%s'", argv[0]);
+    return family ? wants_second(argv[0]) : args_error("unknown command '%s'", argv[0]);
 }
 
 int main(int argc, char **argv)
@@ -157,7 +159,7 @@ int main(int argc, char **argv)
     if (argc > 0 && (cstr_eq(argv[0], "runc") || str_ends(str_of(argv[0]), STR("/runc"))))
         return oci_cli_main(argc - 1, argv + 1);
     if (argc < 2)
-        return args_error("a word is missing: run, config, image, oci, version or help");
+        return args_error("a command is required: run, config, image, oci, version or help");
     if (strcmp(argv[1], "--version") == 0)
         return version_main(0, NULL);
     return command_main(argc - 1, argv + 1);

@@ -108,7 +108,7 @@ static void learn(struct node_role *r)
         f->storage_bytes = (int64_t)fs.f_blocks * (int64_t)fs.f_frsize;
     f->no_cgroup_limits = !has_controllers();
     if (f->no_cgroup_limits)
-        log_warn("this host lacks the cgroup v2 controllers: pods run without limits");
+        log_warn("this host lacks the cgroup v2 controllers: pods run without resource limits");
 }
 
 /* ---- start ---- */
@@ -162,7 +162,7 @@ static void host_ports(void *ctx, const struct rules_host_port *ports, size_t co
 {
     struct node_role *r = ctx;
     if (r->proxy && proxy_set_host_ports(r->proxy, ports, count) < 0)
-        give_up(r, "ports of the node", -E_NOMEM, NULL);
+        give_up(r, "host ports", -E_NOMEM, NULL);
 }
 
 static bool link_of(const struct net_addr *addr, struct proxy_link *ret_link)
@@ -242,7 +242,7 @@ static void start_when_ready(struct node_role *r)
     api_client_keep_way_back(r->api, false);
     r->routes = (struct route_watch){.lost = routes_lost, .ctx = r->node};
     if (route_watch_open(&r->routes, r->env->loop, &err) < 0)
-        log_warn("routes that others remove will not be noticed: %s", err.text);
+        log_warn("cannot watch for routes removed by other programs: %s", err.text);
     tell(r, MSG_SHUTDOWN, (uint64_t)node_shutdown_ms(r->node));
     struct proxy_options p = {
         .client = r->client,
@@ -265,7 +265,7 @@ static void start_when_ready(struct node_role *r)
     if ((rc = proxy_new(&p, &r->proxy)) < 0)
         give_up(r, "service proxy", rc, NULL);
     else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), &r->ingress)) < 0)
-        give_up(r, "feed of ingress", rc, NULL);
+        give_up(r, "ingress configuration feed", rc, NULL);
     else
         role_env_ready(r->env);
 }

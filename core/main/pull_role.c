@@ -189,7 +189,7 @@ static int start(struct pull_role *r, struct err *err)
     if (rc < 0)
         return rc;
     if (m.type != PULL_START)
-        return err_set(err, E_SYNTAX, "the role pull expects to be told what to pull");
+        return err_set(err, E_SYNTAX, "the pull process expected a pull request");
     int empty_fd = imsg_take_fd(&m);
     int authorities_fd = imsg_take_fd(&m);
     rc = image_confine_network(empty_fd, role_get(ROLE_PULL)->uid, err);
@@ -200,7 +200,7 @@ static int start(struct pull_role *r, struct err *err)
         if (rc == 0)
             rc = loop_new(poll, &r->io.loop);
         if (rc < 0)
-            err_set(err, -rc, "cannot make an event loop: %s", err_text(rc));
+            err_set(err, -rc, "cannot create an event loop: %s", err_text(rc));
     }
     r->io.net = net_socket();
     if (rc == 0)
@@ -281,7 +281,7 @@ static int fetch(struct pull_role *r, struct imsg_in *m, struct err *err)
     int fd = imsg_take_fd(m);
     if (m->type != PULL_LAYER || fd < 0 || !imsg_get(m, IMAGE_TAG_DIGEST, &digest) ||
         !imsg_get(m, IMAGE_TAG_DIFF_ID, &diff_id) || !imsg_get_u64(m, IMAGE_TAG_SIZE, &size))
-        return err_set(err, E_SYNTAX, "the role pull was asked for what it does not know");
+        return err_set(err, E_SYNTAX, "the pull process received an unknown request");
     str_copy(layer.digest, sizeof layer.digest, digest);
     str_copy(layer.diff_id, sizeof layer.diff_id, diff_id);
     layer.size_bytes = (int64_t)size;

@@ -33,9 +33,9 @@ static int unpack_one(struct unpack_role *r, struct imsg_in *m, struct err *err)
         rc = unpack_layer(&o, &result, err);
     /* A layer is kept under its name only when it is all on disk. */
     if (rc == 0 && syncfs(o.root_fd) < 0)
-        rc = err_set_errno(err, "cannot bring the layer to disk");
+        rc = err_set_errno(err, "cannot sync the layer to disk");
     if (rc == 0 && result.skipped)
-        log_warn("layer %s: %llu device nodes were left out", text, (unsigned long long)result.skipped);
+        log_warn("layer %s: skipped %llu device nodes", text, (unsigned long long)result.skipped);
     if (rc < 0)
         (void)!tree_clear(o.root_fd); /* what this leaves, runtime removes */
     return rc < 0 ? err_wrap(err, rc, "layer %s", text) : 0;
@@ -109,7 +109,7 @@ static int run(struct unpack_role *r, struct err *err)
         if (rc == 0 && (rc = tree_clear(r->root_fd)) < 0)
             err_set(err, -rc, "cannot empty a directory: %s", err_text(rc));
         break;
-    default: rc = err_set(err, E_SYNTAX, "the role unpack does not know message %u", m.type);
+    default: rc = err_set(err, E_SYNTAX, "the unpack process received unknown message %u", m.type);
     }
     imsg_close_fds(&m);
     return rc;

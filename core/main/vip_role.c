@@ -55,7 +55,7 @@ static void say_refused(struct vip_role *r)
         role_env_status(r->env, "%s", "");
         return;
     }
-    log_err("the virtual address %s is used by the machine with the hardware address %02x:%02x:%02x:%02x:%02x:%02x",
+    log_err("the virtual IP %s is already in use by MAC address %02x:%02x:%02x:%02x:%02x:%02x",
             r->text, m[0], m[1], m[2], m[3], m[4], m[5]);
     role_env_status(r->env, "%s is used by %02x:%02x:%02x:%02x:%02x:%02x", r->text, m[0], m[1], m[2], m[3], m[4], m[5]);
 }
@@ -64,7 +64,7 @@ static void hold(struct vip_role *r)
 {
     struct err err = {0};
     if (route_address_lend(r->netlink_fd, r->index, whole(&r->vip.addr), VIP_LEASE_S, &err) < 0)
-        log_err("virtual address %s: %s", r->text, err.text);
+        log_err("virtual IP %s: %s", r->text, err.text);
     else if (!r->held)
         log_info("this node has the virtual address %s on %s", r->text, r->link);
     r->held = true;
@@ -74,7 +74,7 @@ static void drop(struct vip_role *r)
 {
     struct err err = {0};
     if (route_address_remove(r->netlink_fd, r->index, whole(&r->vip.addr), &err) < 0)
-        log_err("virtual address %s: %s", r->text, err.text);
+        log_err("virtual IP %s: %s", r->text, err.text);
     if (r->held)
         log_info("this node gives up the virtual address %s", r->text);
     r->held = false;
@@ -168,10 +168,10 @@ static void look(void *ctx)
     struct vip_role *r = ctx;
     struct err err = {0};
     if (!machine_link_of(&r->env->start.network.virtual_addr, r->link)) {
-        role_env_status(r->env, "no network of this machine has room for the virtual address %s", r->text);
+        role_env_status(r->env, "no subnet of this node contains the virtual IP %s", r->text);
         loop_timer_set(r->env->loop, &r->timer, LOOK_MS);
     } else if (open_link(r, &err) < 0) {
-        log_err("virtual address %s: %s", r->text, err.text);
+        log_err("virtual IP %s: %s", r->text, err.text);
         role_env_status(r->env, "%s", err.text);
         loop_stop(r->env->loop);
     } else {

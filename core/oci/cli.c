@@ -24,21 +24,24 @@ static const struct command {
     int words; /* at most, behind the id. ANY: and options end at the id */
     const char *arguments, *help;
 } commands[] = {
-    {"create", oci_create, NAMED, 0, "ID", "makes a container whose program waits for start"},
-    {"start", oci_start, EXISTING, 0, "ID", "begins the program of a created container"},
-    {"run", oci_run, NAMED, 0, "ID", "creates, starts, waits for the end and deletes"},
-    {"exec", oci_exec, EXISTING, ANY, "ID [COMMAND...]", "runs another process in a container"},
-    {"state", oci_state, EXISTING, 0, "ID", "prints the state of a container"},
-    {"list", oci_list, NONE, 0, "", "prints the containers"},
-    {"ps", oci_ps, EXISTING, ANY, "ID [PS OPTION...]", "prints the processes of a container"},
-    {"events", oci_events, EXISTING, 0, "ID", "prints usage and out-of-memory kills"},
-    {"update", oci_update, EXISTING, 0, "ID", "changes limits"},
-    {"pause", oci_pause, EXISTING, 0, "ID", "freezes all processes"},
-    {"resume", oci_resume, EXISTING, 0, "ID", "thaws them"},
-    {"kill", oci_kill, EXISTING, 1, "ID [SIGNAL]", "sends a signal (TERM) to the first process"},
-    {"delete", oci_delete, NAMED, 0, "ID", "removes a container that does not run"},
-    {"spec", oci_spec, NONE, 0, "", "writes a config.json to begin with"},
-    {"features", oci_features, NONE, 0, "", "prints what this runtime understands"},
+    {"create", oci_create, NAMED, 0, "ID", "create a container without starting its process"},
+    {"start", oci_start, EXISTING, 0, "ID", "start the process of a created container"},
+    {"run", oci_run, NAMED, 0, "ID",
+     "create and start a container, wait for it to exit, and delete it"},
+    {"exec", oci_exec, EXISTING, ANY, "ID [COMMAND...]",
+     "run an additional process in a container"},
+    {"state", oci_state, EXISTING, 0, "ID", "print the state of a container"},
+    {"list", oci_list, NONE, 0, "", "list containers"},
+    {"ps", oci_ps, EXISTING, ANY, "ID [PS OPTION...]", "list the processes of a container"},
+    {"events", oci_events, EXISTING, 0, "ID", "print resource usage and OOM events"},
+    {"update", oci_update, EXISTING, 0, "ID", "update resource limits"},
+    {"pause", oci_pause, EXISTING, 0, "ID", "suspend all processes of a container"},
+    {"resume", oci_resume, EXISTING, 0, "ID", "resume a paused container"},
+    {"kill", oci_kill, EXISTING, 1, "ID [SIGNAL]",
+     "send a signal (default TERM) to the container's init process"},
+    {"delete", oci_delete, NAMED, 0, "ID", "delete a stopped container"},
+    {"spec", oci_spec, NONE, 0, "", "write a default config.json"},
+    {"features", oci_features, NONE, 0, "", "print the supported features"},
     {0},
 };
 
@@ -49,60 +52,61 @@ static const struct option_row {
     const char *value; /* "": a switch */
     const char *help;
 } options[] = {
-    {"", "root", 0, "DIR", "where the state is kept (/run/keelson-oci)"},
-    {"", "log", 0, "FILE", "gets warnings and errors"},
-    {"", "log-format", 0, "FORMAT", "text or json (text)"},
-    {"", "debug", 0, "", "logs each command"},
-    {"", "systemd-cgroup", 0, "", "cgroupsPath is slice:prefix:name, a scope of systemd"},
-    {"", "rootless", 0, "WHEN", "do without a cgroup that is denied: true, false, auto"},
-    {"", "criu", 0, "PATH", "has no effect, as in runc"},
-    {"", "version", 'v', "", "prints the version"},
-    {"create run spec", "bundle", 'b', "DIR", "holds config.json (.)"},
-    {"create run exec", "console-socket", 0, "PATH", "gets the master of the terminal"},
-    {"create run exec", "pidfd-socket", 0, "PATH", "gets a pidfd of the process"},
-    {"create run exec", "pid-file", 0, "FILE", "gets the pid of the process"},
-    {"create run exec", "preserve-fds", 0, "N", "passes N more descriptors on"},
-    {"create run", "no-pivot", 0, "", "no pivot_root, for a machine that runs from a ramdisk"},
-    {"create run", "no-new-keyring", 0, "", "keeps the caller's session keyring"},
-    {"run exec", "detach", 'd', "", "returns when the program runs"},
-    {"run", "keep", 0, "", "does not delete the container"},
-    {"run", "no-subreaper", 0, "", "does not adopt orphans"},
-    {"exec", "process", 'p', "FILE", "the process, as in config.json"},
-    {"exec", "cwd", 0, "DIR", "the working directory"},
-    {"exec", "env", 'e', "NAME=VALUE", "a variable; may be repeated"},
+    {"", "root", 0, "DIR", "state directory (default /run/keelson-oci)"},
+    {"", "log", 0, "FILE", "log file for warnings and errors"},
+    {"", "log-format", 0, "FORMAT", "text (default) or json"},
+    {"", "debug", 0, "", "enable debug logging"},
+    {"", "systemd-cgroup", 0, "", "use a systemd scope; cgroupsPath is slice:prefix:name"},
+    {"", "rootless", 0, "WHEN", "ignore cgroup permission errors: true, false or auto"},
+    {"", "criu", 0, "PATH", "ignored, as in runc"},
+    {"", "version", 'v', "", "print the version"},
+    {"create run spec", "bundle", 'b', "DIR", "bundle directory with config.json (default .)"},
+    {"create run exec", "console-socket", 0, "PATH",
+     "socket that receives the terminal's master descriptor"},
+    {"create run exec", "pidfd-socket", 0, "PATH", "socket that receives a pidfd of the process"},
+    {"create run exec", "pid-file", 0, "FILE", "file to write the PID to"},
+    {"create run exec", "preserve-fds", 0, "N", "pass N additional file descriptors"},
+    {"create run", "no-pivot", 0, "", "do not use pivot_root; for hosts that run from a ramdisk"},
+    {"create run", "no-new-keyring", 0, "", "keep the caller's session keyring"},
+    {"run exec", "detach", 'd', "", "return once the process has started"},
+    {"run", "keep", 0, "", "do not delete the container after it exits"},
+    {"run", "no-subreaper", 0, "", "do not act as a subreaper"},
+    {"exec", "process", 'p', "FILE", "process specification, as in config.json"},
+    {"exec", "cwd", 0, "DIR", "working directory"},
+    {"exec", "env", 'e', "NAME=VALUE", "environment variable; may be repeated"},
     {"exec", "tty", 't', "", "with a terminal"},
-    {"exec", "user", 'u', "UID[:GID]", "as this user"},
-    {"exec", "additional-gids", 'g', "GID", "a further group; may be repeated"},
-    {"exec", "cap", 'c', "NAME", "a further capability; may be repeated"},
-    {"exec", "apparmor", 0, "PROFILE", "under this AppArmor profile"},
-    {"exec", "process-label", 0, "LABEL", "refused: SELinux is not supported"},
-    {"exec", "no-new-privs", 0, "", "set-user-id programs gain nothing"},
-    {"exec", "cgroup", 0, "PATH", "in this group below the container's"},
-    {"exec", "ignore-paused", 0, "", "waits for a paused container"},
-    {"list ps", "format", 'f', "FORMAT", "table or json (table)"},
-    {"list", "quiet", 'q', "", "only the ids"},
-    {"events", "interval", 0, "TIME", "between two reports of usage (5s)"},
-    {"events", "stats", 0, "", "one report of usage"},
-    {"kill", "all", 'a', "", "to all of its processes"},
-    {"delete", "force", 'f', "", "kills it first; no error when there is none"},
-    {"spec", "rootless", 0, "", "for a user who is not root"},
-    {"update", "resources", 'r', "FILE", "as linux.resources of config.json; - is stdin"},
-    {"update", "memory", 0, "BYTES", "as 512m; -1 lifts a limit"},
-    {"update", "memory-reservation", 0, "BYTES", "not reclaimed while others can be"},
-    {"update", "memory-swap", 0, "BYTES", "memory and swap together"},
-    {"update", "cpu-quota", 0, "MICROSECONDS", "of CPU in a period"},
-    {"update", "cpu-period", 0, "MICROSECONDS", "that period"},
-    {"update", "cpu-burst", 0, "MICROSECONDS", "of unused quota that may be saved"},
-    {"update", "cpu-share", 0, "N", "weight, 2 to 262144"},
-    {"update", "cpu-idle", 0, "N", "1: runs only when others do not"},
-    {"update", "cpuset-cpus", 0, "LIST", "CPUs, as 0-3,7"},
-    {"update", "cpuset-mems", 0, "LIST", "memory nodes"},
-    {"update", "pids-limit", 0, "N", "processes and threads"},
-    {"update", "blkio-weight", 0, "N", "weight at disks, 10 to 1000"},
-    {"update", "cpu-rt-period", 0, "N", "refused: only cgroup v1 has it"},
-    {"update", "cpu-rt-runtime", 0, "N", "refused: only cgroup v1 has it"},
-    {"update", "l3-cache-schema", 0, "TEXT", "refused: Intel RDT is not supported"},
-    {"update", "mem-bw-schema", 0, "TEXT", "refused: Intel RDT is not supported"},
+    {"exec", "user", 'u', "UID[:GID]", "user and group to run as"},
+    {"exec", "additional-gids", 'g', "GID", "supplementary group; may be repeated"},
+    {"exec", "cap", 'c', "NAME", "additional capability; may be repeated"},
+    {"exec", "apparmor", 0, "PROFILE", "AppArmor profile"},
+    {"exec", "process-label", 0, "LABEL", "unsupported: SELinux is not implemented"},
+    {"exec", "no-new-privs", 0, "", "set no_new_privs"},
+    {"exec", "cgroup", 0, "PATH", "run in this sub-cgroup of the container"},
+    {"exec", "ignore-paused", 0, "", "allow exec in a paused container; it runs after resume"},
+    {"list ps", "format", 'f', "FORMAT", "table (default) or json"},
+    {"list", "quiet", 'q', "", "print only container IDs"},
+    {"events", "interval", 0, "TIME", "interval between usage reports (default 5s)"},
+    {"events", "stats", 0, "", "print one usage report and exit"},
+    {"kill", "all", 'a', "", "signal all processes of the container"},
+    {"delete", "force", 'f', "", "kill it if it is running; succeed if it does not exist"},
+    {"spec", "rootless", 0, "", "generate a configuration for a non-root user"},
+    {"update", "resources", 'r', "FILE", "file in the format of linux.resources; - is stdin"},
+    {"update", "memory", 0, "BYTES", "memory limit, like 512m; -1 removes the limit"},
+    {"update", "memory-reservation", 0, "BYTES", "memory protected from reclaim (soft limit)"},
+    {"update", "memory-swap", 0, "BYTES", "limit of memory plus swap"},
+    {"update", "cpu-quota", 0, "MICROSECONDS", "CPU time per period"},
+    {"update", "cpu-period", 0, "MICROSECONDS", "CPU scheduling period"},
+    {"update", "cpu-burst", 0, "MICROSECONDS", "unused CPU quota that may accumulate"},
+    {"update", "cpu-share", 0, "N", "CPU shares, 2 to 262144"},
+    {"update", "cpu-idle", 0, "N", "1: run only when the CPU is otherwise idle"},
+    {"update", "cpuset-cpus", 0, "LIST", "allowed CPUs, like 0-3,7"},
+    {"update", "cpuset-mems", 0, "LIST", "allowed NUMA memory nodes"},
+    {"update", "pids-limit", 0, "N", "maximum number of processes and threads"},
+    {"update", "blkio-weight", 0, "N", "block I/O weight, 10 to 1000"},
+    {"update", "cpu-rt-period", 0, "N", "unsupported: requires cgroup v1"},
+    {"update", "cpu-rt-runtime", 0, "N", "unsupported: requires cgroup v1"},
+    {"update", "l3-cache-schema", 0, "TEXT", "unsupported: Intel RDT is not implemented"},
+    {"update", "mem-bw-schema", 0, "TEXT", "unsupported: Intel RDT is not implemented"},
     {0},
 };
 
@@ -173,7 +177,7 @@ static void put_help(struct buf *out, const struct command *c)
         buf_puts(
             out,
             "keelson oci [OPTION...] COMMAND [OPTION...] [ID]\n"
-            "    An OCI runtime with the command line of runc. COMMAND --help tells more.\n\n");
+            "    A runc-compatible OCI runtime. Use COMMAND --help for a command's options.\n\n");
     for (const struct command *each = commands; !c && each->name; each++)
         buf_printf(out, "  %-10s%s\n", each->name, each->help);
     buf_putc(out, '\n');
@@ -204,7 +208,7 @@ static int read_option(struct oci_call *call, const struct command *c, char ***a
     if (!o->name)
         return err_set(err, E_BAD_REQUEST, "unknown option %s (see --help)", word);
     if (!value.p && o->value[0] && !**at)
-        return err_set(err, E_BAD_REQUEST, "%s wants a value: %s", word, o->value);
+        return err_set(err, E_BAD_REQUEST, "%s requires a value: %s", word, o->value);
     if (!value.p)
         value = str_of(o->value[0] ? *(*at)++ : "true");
     if (!o->value[0] && !str_is(value, "true") && !str_is(value, "false"))
@@ -232,7 +236,7 @@ static int read_rest(struct oci_call *call, const struct command *c, char **at, 
             call->container.id = *at++;
             plain |= c->words == ANY;
         } else if (count == c->words)
-            rc = err_set(err, E_BAD_REQUEST, "unexpected word '%s' (see --help)", *at);
+            rc = err_set(err, E_BAD_REQUEST, "unexpected argument '%s' (see --help)", *at);
         else
             call->words[count++] = *at++;
     }
@@ -287,7 +291,7 @@ static int perform(struct oci_call *call, const struct command *c, struct err *e
         (rc = check_choice(call, "rootless", "true|false|auto", err)) < 0)
         return rc;
     if (c->subject != NONE && !call->container.id)
-        return err_set(err, E_BAD_REQUEST, "the container's id is missing");
+        return err_set(err, E_BAD_REQUEST, "a container ID is required");
     call->container.root =
         root ? root
              : arena_printf(call->a, "%s/keelson-oci",

@@ -82,7 +82,7 @@ static int read_options(struct oci_call *call, struct json *resources, struct er
         if (rows[i].kind != TEXT &&
             (rows[i].kind == BYTES ? read_bytes(text, &n) : str_to_i64(str_of(text), &n)) < 0)
             return err_set(err, E_BAD_REQUEST, "--%s %s: must be %s", rows[i].option, text,
-                           rows[i].kind == BYTES ? "a size, as 512m" : "a number");
+                           rows[i].kind == BYTES ? "a size, like 512m" : "a number");
         json_set_path(call->a, resources, rows[i].path,
                       rows[i].kind == TEXT ? json_new_cstr(call->a, text)
                                            : json_new_i64(call->a, n));
@@ -120,7 +120,7 @@ int oci_update(struct oci_call *call, struct err *err)
         json_set_path(r.a, resources, "memory.limit",
                       json_new_i64(r.a, statistic(call, "memory.max")));
     if (json_count(json_get(resources, "devices")))
-        oci_warn(call, "update leaves the device rules as they are");
+        oci_warn(call, "update does not change device rules");
     const struct container_pair *limits =
         oci_read_limits(&r, resources, standalone_cgroup_file(c, r.a, "cpu.max").p, &count);
     return r.rc < 0 ? r.rc : standalone_limit(c, limits, count, err);

@@ -166,7 +166,7 @@ int oci_events(struct oci_call *call, struct err *err)
     int64_t ns;
     if (duration_parse(str_of(interval ? interval : "5s"), &ns, NULL) < 0 || ns < NS_PER_MS ||
         ns / NS_PER_MS > INT32_MAX)
-        return err_set(err, E_BAD_REQUEST, "--interval: must be a time from 1ms to 596h");
+        return err_set(err, E_BAD_REQUEST, "--interval: must be a duration from 1ms to 596h");
     if (!c->pid)
         return err_set(err, E_CONFLICT, "container with id %s is not running", c->id);
     if (!c->cgroup[0])

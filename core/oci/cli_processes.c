@@ -322,7 +322,7 @@ int oci_exec(struct oci_call *call, struct err *err)
         change_process(call, &r, json_object_at(r.a, config, "process"));
     int rc = read_process(call, &r, config, &s, &p);
     if (rc == 0 && !s.args[0])
-        rc = err_set(err, E_BAD_REQUEST, "a command is missing");
+        rc = err_set(err, E_BAD_REQUEST, "a command is required");
     if (rc == 0 && (rc = standalone_exec(c, &s, &p, err)) == 0 && p.foreground)
         call->status = standalone_foreground(&call->container, &p);
     return rc;

@@ -112,7 +112,7 @@ static int put_processes(struct oci_call *call, const struct map *pids, struct e
     str_split(&lines, '\n', &line);
     while (!str_is(column_of(line, column), "PID"))
         if (!column_of(line, column++).n)
-            return err_set(err, E_BAD_REQUEST, "the output of ps has no column PID");
+            return err_set(err, E_BAD_REQUEST, "the output of ps has no PID column");
     buf_printf(&call->out, STR_FMT "\n", STR_ARG(line));
     while (str_split(&lines, '\n', &line))
         if (map_has(pids, column_of(line, column)))

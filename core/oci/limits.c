@@ -3,7 +3,7 @@
 #include "oci/reader.h"
 
 enum { LIMITS = 1024 };
-static const char only_v1[] = "only cgroup v1 has it, and this runtime uses cgroup v2";
+static const char only_v1[] = "requires cgroup v1, but this runtime uses cgroup v2";
 
 struct limits {
     struct oci_reader *r;
@@ -21,8 +21,7 @@ static void put(struct limits *l, const char *file, const char *value)
     else if (l->count == LIMITS)
         l->r->rc = err_set(l->r->err, E_LIMIT, "linux.resources: more than %d limits", LIMITS);
     else if (strchr(file, '/') || !strchr(file, '.'))
-        oci_wrong(l->r, "linux.resources", file,
-                  "the name of a file of the cgroup, as memory.high");
+        oci_wrong(l->r, "linux.resources", file, "the name of a cgroup file, like memory.high");
     else
         l->at[l->count++] = (struct container_pair){file, value};
 }
@@ -43,7 +42,7 @@ static void read_memory(struct limits *l, const struct json *o)
     int64_t reservation = oci_number(l->r, o, where, "reservation", 0);
     if (both > 0 && (!limit || both < limit))
         oci_wrong(l->r, where, "swap",
-                  "memory and swap together: given with a limit, and not below it");
+                  "the sum of memory and swap: at least the memory limit, which must also be set");
     if (both || limit < 0)
         put(l, "memory.swap.max", amount(l, both <= 0 ? -1 : limit < 0 ? both : both - limit));
     if (limit)

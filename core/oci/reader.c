@@ -65,7 +65,7 @@ void oci_refuse(struct oci_reader *r, const struct json *o, const char *where, c
 {
     const struct json *j = json_get(o, name);
     if (r->rc == 0 && (json_count(j) || json_str(j).n || json_i64(j, 0) || json_bool(j, false)))
-        r->rc = err_set(r->err, E_UNSUPPORTED, "%s.%s: %s; leave it out", where, name, why);
+        r->rc = err_set(r->err, E_UNSUPPORTED, "%s.%s: %s; remove it", where, name, why);
 }
 
 void *oci_room(struct oci_reader *r, size_t count, size_t size)
@@ -170,7 +170,7 @@ static unsigned find(struct oci_reader *r, const char *word, const char *where, 
     for (unsigned i = 0; known[i]; i++)
         buf_printf(&all, "%s%s", i ? ", " : "", known[i]);
     if (r->rc == 0)
-        r->rc = err_set(r->err, E_INVALID, "%s.%s: \"%s\" is none of %s", where, name, word,
+        r->rc = err_set(r->err, E_INVALID, "%s.%s: \"%s\" is not one of %s", where, name, word,
                         buf_cstr(&all));
     return 0;
 }

@@ -37,7 +37,7 @@ static void read_maps(struct oci_reader *r, const struct json *o, const char *wh
     ids->uids = read_map(r, o, where, "uidMappings", &ids->uid_count);
     ids->gids = read_map(r, o, where, "gidMappings", &ids->gid_count);
     if (!ids->uid_count != !ids->gid_count)
-        oci_wrong(r, where, "uidMappings", "given together with gidMappings");
+        oci_wrong(r, where, "uidMappings", "set together with gidMappings");
 }
 
 static void read_mounts(struct oci_reader *r, const struct json *root, struct container_spec *s)
@@ -72,7 +72,7 @@ static void read_namespaces(struct oci_reader *r, const struct json *section,
     for (const struct json *j = json_first(array); r->rc == 0 && j; j = j->next) {
         const char *type = oci_namespaces[oci_choice(r, j, where, "type", oci_namespaces)];
         if (container_namespace(s, type))
-            oci_wrong(r, where, "type", "a namespace of Linux, named once");
+            oci_wrong(r, where, "type", "a Linux namespace type, listed only once");
         out[s->namespace_count++] =
             (struct container_namespace){type, oci_text(r, j, where, "path")};
     }
@@ -137,7 +137,7 @@ static void read_device_rules(struct oci_reader *r, const struct json *resources
         if (!strchr("abc", d->type) || strlen(type) > 1)
             oci_wrong(r, where, "type", "a, b or c");
         if (access[strspn(access, "rwm")])
-            oci_wrong(r, where, "access", "made of r, w and m");
+            oci_wrong(r, where, "access", "a combination of r, w and m");
     }
     s->device_rules = out;
 }

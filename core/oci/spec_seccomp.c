@@ -71,7 +71,7 @@ static void read_conditions(struct oci_reader *r, const struct json *array,
 static void read_rule(struct oci_reader *r, const struct json *j, struct seccomp_rule *rule)
 {
     static const char where[] = "linux.seccomp.syscalls";
-    static const char docker[] = "belongs to Docker's form of a profile, not to OCI's";
+    static const char docker[] = "is part of Docker's profile format, not OCI's";
     rule->names = oci_texts(r, j, where, "names");
     rule->verdict = read_verdict(r, j, where, "action", "errnoRet");
     read_conditions(r, oci_array(r, j, where, "args"), rule);
@@ -81,8 +81,9 @@ static void read_rule(struct oci_reader *r, const struct json *j, struct seccomp
     oci_refuse(r, j, where, "excludes", docker);
     for (const char *const *name = rule->names; *name; name++)
         if (rule->verdict.action == SECCOMP_NOTIFY && cstr_eq(*name, "sendmsg"))
-            oci_wrong(r, where, "action",
-                      "other than SCMP_ACT_NOTIFY for sendmsg, which hands the listener over");
+            oci_wrong(
+                r, where, "action",
+                "other than SCMP_ACT_NOTIFY for sendmsg, which is needed to pass the listener");
 }
 
 const struct seccomp_profile *oci_read_seccomp(struct oci_reader *r, const struct json *profile)
@@ -111,7 +112,7 @@ const struct seccomp_profile *oci_read_seccomp(struct oci_reader *r, const struc
     if (p->otherwise.action == SECCOMP_NOTIFY)
         oci_wrong(r, where, "defaultAction", "other than SCMP_ACT_NOTIFY");
     if (p->notifies && !p->listener_path[0])
-        oci_wrong(r, where, "listenerPath", "given when a rule has SCMP_ACT_NOTIFY");
+        oci_wrong(r, where, "listenerPath", "set when a rule has SCMP_ACT_NOTIFY");
     return p;
 }
 

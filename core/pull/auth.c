@@ -110,7 +110,7 @@ static int take_token(struct registry *r, struct err *err)
         if ((unsigned char)token.p[i] <= ' ' || (unsigned char)token.p[i] >= 127)
             return err_set(err, E_SYNTAX, "token server: a malformed token");
     if (!token.n)
-        return err_set(err, E_UNAUTHORIZED, "token server: no token in its answer");
+        return err_set(err, E_UNAUTHORIZED, "token server: no token in the response");
     buf_clear(&r->authorization);
     buf_puts(&r->authorization, "Bearer ");
     buf_append_str(&r->authorization, token);
@@ -131,7 +131,7 @@ static int bearer(struct registry *r, struct challenge *c, struct err *err)
         snprintf(c->scope, sizeof c->scope, "repository:%s:pull", r->o.repository);
     int rc = http_url_parse(str_of(c->realm), url, err);
     if (rc == 0 && r->o.endpoint.https && !url->https)
-        rc = err_set(err, E_FORBIDDEN, "refused to ask for a token over http: %.200s", c->realm);
+        rc = err_set(err, E_FORBIDDEN, "refusing to request a token over http: %.200s", c->realm);
     if (rc == 0)
         rc = token_request(r, c, url, &basic, &form, err);
     if (rc < 0)

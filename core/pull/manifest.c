@@ -22,7 +22,7 @@ static int take_descriptor(const struct json *d, char digest[PULL_DIGEST_BYTES],
     struct str text = json_path_str(d, "digest");
     *size_bytes = json_path_i64(d, "size", -1);
     if (!pull_digest_ok(text))
-        return err_set(err, E_SYNTAX, "manifest: %s has no digest of sha256 or sha512", what);
+        return err_set(err, E_SYNTAX, "manifest: %s has no sha256 or sha512 digest", what);
     if (*size_bytes < 0)
         return err_set(err, E_SYNTAX, "manifest: %s has no size", what);
     str_copy(digest, PULL_DIGEST_BYTES, text);
@@ -74,7 +74,7 @@ static bool layer_type_ok(struct str type)
 static int take_layers(const struct json *list, struct pull_manifest *m, struct err *err)
 {
     if (json_count(list) > LIMIT_IMAGE_LAYERS)
-        return err_set(err, E_LIMIT, "an image of %u layers; %d are possible", json_count(list), LIMIT_IMAGE_LAYERS);
+        return err_set(err, E_LIMIT, "the image has %u layers; the maximum is %d", json_count(list), LIMIT_IMAGE_LAYERS);
     for (const struct json *d = json_first(list); d; d = d->next) {
         struct pull_layer *l = &m->layers[m->layer_count];
         struct str type = json_path_str(d, "mediaType");
@@ -103,7 +103,7 @@ int pull_manifest_parse(struct str text, struct str media_type, struct pull_mani
         type = media_type;
     memset(ret_manifest, 0, sizeof *ret_manifest);
     if (json_path_i64(o, "schemaVersion", 0) != 2)
-        return err_set(err, E_UNSUPPORTED, "the manifest is of schema version %lld; 2 is supported",
+        return err_set(err, E_UNSUPPORTED, "unsupported manifest schema version %lld; only 2 is supported",
                        (long long)json_path_i64(o, "schemaVersion", 0));
     /* A document that is both would let two readers see two images (CVE-2021-41190). */
     bool index = json_is(json_get(o, "manifests"), JSON_ARRAY);
@@ -129,16 +129,16 @@ int pull_config_parse(struct str text, struct pull_manifest *m, struct err *err)
         return err_wrap(err, rc, "image configuration");
     const char *os = json_path_cstr(o, "os"), *architecture = json_path_cstr(o, "architecture");
     if (!pull_platform_is_here(os[0] ? os : "linux", architecture[0] ? architecture : "amd64"))
-        return err_set(err, E_UNSUPPORTED, "the image is for %.40s/%.40s, this machine is linux/amd64", os, architecture);
+        return err_set(err, E_UNSUPPORTED, "the image is for %.40s/%.40s, but this node is linux/amd64", os, architecture);
     const struct json *ids = json_path(o, "rootfs.diff_ids");
     if (json_count(ids) != m->layer_count)
         return err_set(err, E_SYNTAX, "image configuration: %u diff_ids for %zu layers", json_count(ids), m->layer_count);
     size_t i = 0;
     for (const struct json *id = json_first(ids); id; id = id->next, i++) {
         if (!pull_digest_ok(json_str(id)))
-            return err_set(err, E_SYNTAX, "image configuration: a diff_id is no digest");
+            return err_set(err, E_SYNTAX, "image configuration: a diff_id is not a digest");
         if (!pull_digest_is_sha256(json_str(id)))
-            return err_set(err, E_UNSUPPORTED, "image configuration: a diff_id that is not of sha256");
+            return err_set(err, E_UNSUPPORTED, "image configuration: a diff_id is not a sha256 digest");
         str_copy(m->layers[i].diff_id, PULL_DIGEST_BYTES, json_str(id));
     }
     return 0;

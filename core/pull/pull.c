@@ -79,7 +79,7 @@ static int document_head(void *ctx, const struct response *r, struct err *err)
     struct pull *p = ctx;
     p->head = *r;
     if (r->content_length > PULL_MANIFEST_BYTES)
-        return err_set(err, E_TOO_LARGE, "a document of %lld bytes; at most %d are read",
+        return err_set(err, E_TOO_LARGE, "a document of %lld bytes exceeds the limit of %d",
                        (long long)r->content_length, PULL_MANIFEST_BYTES);
     return 0;
 }
@@ -127,7 +127,7 @@ static int find_manifest(struct pull *p, struct err *err)
     /* An index may hold an index; no deeper. */
     for (unsigned depth = 0; rc == 0 && m->is_index; depth++) {
         if (depth == 2)
-            return err_set(err, E_LIMIT, "an index in an index in an index");
+            return err_set(err, E_LIMIT, "image indexes are nested too deeply");
         memcpy(want, m->digest, sizeof want);
         rc = pull_document(p, "manifests", want, want, p->chosen, err);
         if (rc == 0)
@@ -223,7 +223,7 @@ static int ask_all(struct pull *p, ask_fn *ask, void *ctx, struct err *err)
         if (rc == 0 || wanted < 0 || i == PULL_TRIES)
             return rc;
         if (wanted > PULL_PAUSE_MOST_MS)
-            return err_wrap(err, rc, "the registry wants to be left alone for %lld s", (long long)wanted / 1000);
+            return err_wrap(err, rc, "the registry is rate limiting: retry after %lld s", (long long)wanted / 1000);
         if (wait_ms(p, wanted > pause ? wanted : pause) < 0)
             return rc;
         err_clear(err);
@@ -258,7 +258,7 @@ static int transfer_head(void *ctx, const struct response *r, struct err *err)
     if (r->status == 206) {
         snprintf(want, sizeof want, "bytes %llu-", (unsigned long long)t->done);
         return str_starts(str_of(r->content_range), str_of(want))
-                   ? 0 : err_set(err, E_SYNTAX, "the registry resumed at another place than asked");
+                   ? 0 : err_set(err, E_SYNTAX, "the registry resumed at a different offset than requested");
     }
     if (r->content_length >= 0 && r->content_length != t->layer->size_bytes)
         return err_set(err, E_CORRUPT, "layer %s: expected %lld bytes, the registry has %lld", t->layer->digest,
@@ -306,7 +306,7 @@ static int fetch_rest(struct registry *from, struct transfer *t, const char *pat
     err_clear(err);
     int rc = registry_get(from, &q, err);
     if (rc == 0 && t->done < size)
-        rc = err_set(err, E_CLOSED, "only %llu of %lld bytes came", (unsigned long long)t->done, (long long)size);
+        rc = err_set(err, E_CLOSED, "received only %llu of %lld bytes", (unsigned long long)t->done, (long long)size);
     if (rc == 0 || (interrupted(rc) && t->done == size && size))
         return check(t, err); /* all is here; how the connection ended does not matter */
     return rc;
@@ -359,7 +359,7 @@ static bool fetch_from_neighbors(struct pull *p, struct transfer *t)
         }
         p->shunned[i] = rc != -E_NOT_FOUND;
         if (p->shunned[i])
-            log_warn("node %s does not give layer %s: %s", o.endpoint.host, t->layer->digest, why.text);
+            log_warn("node %s cannot provide layer %s: %s", o.endpoint.host, t->layer->digest, why.text);
     }
     return false;
 }

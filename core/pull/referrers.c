@@ -123,9 +123,8 @@ int pull_find_signature(struct pull *p, void *unused, struct err *err)
     if (s.trouble.code)
         return err_set(err, s.trouble.code, "cannot read the image's signatures: %s",
                        s.trouble.text);
-    return err_set(
-        err, E_FORBIDDEN,
-        COSIGN_REFUSAL
-        ": %s has %u signatures, and none for it by a key of images.signatures in keelson.yaml",
-        p->image.digest, s.signatures);
+    return err_set(err, E_FORBIDDEN,
+                   COSIGN_REFUSAL ": %s has %u signatures, but none is valid for it with a key of "
+                                  "images.signatures in keelson.yaml",
+                   p->image.digest, s.signatures);
 }

@@ -80,7 +80,7 @@ static void on_head(void *ctx, const struct http_head *head)
     str_copy(a->retry_after, sizeof a->retry_after, http_header_get(head, "retry-after"));
     str_copy(a->link, sizeof a->link, http_header_get(head, "link"));
     if (!fit)
-        stop(w, err_set(&w->err, E_SYNTAX, "a header of the answer is too long"));
+        stop(w, err_set(&w->err, E_SYNTAX, "a response header is too long"));
     else if (for_sink(w) && w->x->sink->head && (w->rc = w->x->sink->head(w->x->sink->ctx, a, &w->err)) < 0)
         stop(w, w->rc);
 }
@@ -202,7 +202,7 @@ static int find_addrs(struct registry *r, const struct http_url *url, struct net
     if (http_url_same_origin(url, &r->o.endpoint))
         r->local = local > 0;
     else if (local && !r->local && !(r->o.configured && r->o.configured(r->o.ctx, url)))
-        return err_set(err, E_FORBIDDEN, "refused to follow the registry to %s, a local address", url->host);
+        return err_set(err, E_FORBIDDEN, "refused to follow the registry's redirect to %s, a local address", url->host);
     return 0;
 }
 
@@ -217,7 +217,7 @@ static int run_on_new(struct registry *r, const struct exchange *x, struct respo
     if (rc < 0)
         return rc;
     if (x->url->https && !tls)
-        return err_set(err, E_UNSUPPORTED, "https needs certificate authorities, and this machine has none");
+        return err_set(err, E_UNSUPPORTED, "https requires CA certificates, and this node has none");
     struct conn_options o = {.loop = io->loop, .net = io->net, .tls = x->url->https ? tls : NULL,
                              .server_name = x->url->host, .handlers = &none,
                              .handshake_ms = (int)(io->connect_ms ? io->connect_ms : PULL_CONNECT_MS)};
@@ -311,7 +311,7 @@ static int follow(struct registry *r, struct http_url *url, const struct respons
     if (rc < 0)
         return err_wrap(err, rc, "redirect");
     if (url->https && !next.https && !r->o.to_http)
-        return err_set(err, E_FORBIDDEN, "refused to follow the registry from https to http://%s", next.host);
+        return err_set(err, E_FORBIDDEN, "refused to follow the registry's redirect from https to http://%s", next.host);
     *url = next;
     return 0;
 }

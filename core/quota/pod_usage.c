@@ -218,5 +218,5 @@ const char *quota_missing(const struct quota_item *item, const struct amounts *b
     if (!buf_len(&text))
         return NULL;
     const char *said = arena_strdup(bounded->arena, buf_cstr(&text));
-    return said ? said : "must specify what the quota bounds";
+    return said ? said : "must specify the resources that the quota limits";
 }

@@ -216,7 +216,7 @@ static enum sched_verdict judge(struct sched_cycle *c, struct sched_node *node)
         return SCHED_YES;
     c->advice->refused = true;
     if (o && c->reasons)
-        sched_reasons_add(c->reasons, o->reason ? o->reason : "node(s) were refused by an extender", 1);
+        sched_reasons_add(c->reasons, o->reason ? o->reason : "node(s) were rejected by an extender", 1);
     return SCHED_NEVER;
 }
 

@@ -187,7 +187,7 @@ static bool advised(struct sched_cycle *c, struct candidate *one)
     if (one->count)
         return true;
     a->refused = true;
-    sched_reason(&c->parts[0], "node(s) were refused by an extender");
+    sched_reason(&c->parts[0], "node(s) were rejected by an extender");
     return false;
 }
 

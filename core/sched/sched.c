@@ -241,7 +241,7 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
         return;
     if (buf_len(&why))
         buf_printf(&message, " preemption: %s", buf_cstr(&why));
-    const char *text = message.failed ? "no node will do" : buf_cstr(&message);
+    const char *text = message.failed ? "no feasible node" : buf_cstr(&message);
     struct sched_refusal refusal = {c->refused_by, sched_refusal_hash(c), c->refused != NULL};
     if (p.node) {
         displace(s, p.node, it->class);
@@ -331,7 +331,7 @@ static void on_advice(void *ctx, const char *failure)
         return;
     }
     if (it)
-        fail(s, it, failure ? failure : "the pod changed while extenders were asked about it");
+        fail(s, it, failure ? failure : "the pod changed while extenders were being called");
     extender_chain_end(&s->extender_chain);
 }
 

@@ -164,7 +164,7 @@ static int merge_element(struct merger *m, const struct schema_type *type, struc
 {
     struct json *merged, *there = NULL;
     if (!json_is(element, JSON_OBJECT))
-        return fail(m, "an element of a list of objects is no object; merge key", str_of(key));
+        return fail(m, "an element of a list of objects is not an object; merge key", str_of(key));
     if (!identity(element, key))
         return fail(m, "an element lacks the merge key", str_of(key));
     there = find(list, element, key);
@@ -258,7 +258,7 @@ static int apply_order(struct merger *m, const struct schema_type *type, struct 
     if (!json_is(order, JSON_ARRAY))
         return fail(m, "not a list:", order->key);
     if (!f || !(f->patch & SCHEMA_PATCH_MERGE))
-        return fail(m, "an order for what is no merged list:", name);
+        return fail(m, "$setElementOrder for a list that is not merged:", name);
     if (json_get_str(patch, name) || !json_is(list, JSON_ARRAY))
         return 0; /* merge_list takes care of it */
     if (json_count(list) + json_count(order) > MERGED_MOST)

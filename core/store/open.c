@@ -255,7 +255,7 @@ static int start(struct store *s, struct err *err)
     if (rc)
         return rc;
     if (s->failed)
-        return err_set(err, E_CORRUPT, "store: the log holds what is no command of this version");
+        return err_set(err, E_CORRUPT, "store: the log contains a command that this version does not know");
     if (replica_alone(s))
         ASSERT(s->raft.role == RAFT_LEADER && s->applied == raft_last_index(&s->raft));
     return 0;

@@ -66,6 +66,5 @@ void removal_receive(struct store *s, const struct peer_msg *m)
 void removal_check(struct store *s)
 {
     if (s->removed && s->worker.hard.removed)
-        replica_fail(s, "the other members of the cluster went on without this replica, which was removed: it "
-                        "starts again, and serves nothing any more");
+        replica_fail(s, "this replica was removed from the cluster: it restarts and no longer serves requests");
 }

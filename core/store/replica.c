@@ -161,8 +161,7 @@ static void install(struct store *s)
     ASSERT(s->incoming.complete);
     if (!watch_index_empty(&s->watches)) {
         /* Watches cannot be told what they missed; at the next start they begin anew. */
-        replica_fail(s, "this replica fell too far behind and was sent the whole state: it starts "
-                        "again with that");
+        replica_fail(s, "this replica fell too far behind and received a snapshot: restarting from it");
         return;
     }
     struct snapfile_meta meta = {.index = c->index, .term = c->log_term, .revision = c->revision,
@@ -324,7 +323,7 @@ static int apply_next(struct store *s)
         rc = members_apply(s, e);
     if (rc == -E_CORRUPT) {
         char text[96];
-        snprintf(text, sizeof(text), "store: log entry %llu is no command of this version",
+        snprintf(text, sizeof(text), "store: log entry %llu is a command that this version does not know",
                  (unsigned long long)e->index);
         replica_fail(s, text);
     }
@@ -509,8 +508,8 @@ static void hash_compare(struct store *s, const struct peer_msg *m)
         return;
     char text[256];
     snprintf(text, sizeof(text),
-             "store: the state of this replica differs from the leader's after log entry %llu. "
-             "Remove this member, empty its store directory, and let it join again",
+             "store: the state of this replica differs from the leader's after log entry %llu. Remove this member, "
+             "wipe its store directory, and join it again",
              (unsigned long long)m->index);
     replica_fail(s, text);
 }

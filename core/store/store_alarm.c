@@ -36,14 +36,14 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
     static const struct {
         const char *type, *reason, *what;
     } words[] = {
-        [WELL] = {"Normal", "StoreHasRoom", "there is room again"},
-        [NEAR] = {"Warning", "StoreNearQuota", "at the quota what adds or grows will be refused; delete what is not "
-                                               "needed, or raise store.quota in keelson.yaml"},
-        [REACHED] = {"Warning", "StoreAtQuota", "what adds or grows is refused; delete what is not needed, or raise "
-                                                "store.quota in keelson.yaml"},
+        [WELL] = {"Normal", "StoreHasRoom", "usage is back to normal"},
+        [NEAR] = {"Warning", "StoreNearQuota", "at the quota, writes that add or grow objects will be rejected; "
+                                               "delete unneeded objects, or raise store.quota in keelson.yaml"},
+        [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected; delete unneeded "
+                                                "objects, or raise store.quota in keelson.yaml"},
     };
     struct json *node = json_new(a, JSON_OBJECT), *meta = json_object_at(a, node, "metadata");
-    const char *text = arena_printf(a, "The cluster's objects take %.1f MiB of a quota of %.1f MiB: %s",
+    const char *text = arena_printf(a, "The cluster's objects use %.1f MiB of a quota of %.1f MiB: %s",
                                     (double)s->used_bytes / MIB, (double)s->quota_bytes / MIB, words[level].what);
     json_set_cstr(a, node, "apiVersion", "v1");
     json_set_cstr(a, node, "kind", "Node");

@@ -452,8 +452,8 @@ static void on_timer(void *ctx)
         end(c, -E_CLOSED, NULL);
     else
         end(c, -E_TIMEOUT,
-            c->state == OPEN ? "the peer was silent for too long"
-                             : "no connection within the time limit");
+            c->state == OPEN ? "the connection was idle for too long"
+                             : "the connection attempt timed out");
     leave(c);
 }
 

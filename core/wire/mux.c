@@ -183,7 +183,7 @@ static void carrier_data(void *ctx, struct str bytes)
             buf_consume(&m->in, HEAD + size);
     }
     if (!good)
-        m->o.closed(m->o.ctx, m->in.failed ? "out of memory" : "the peer broke the protocol");
+        m->o.closed(m->o.ctx, m->in.failed ? "out of memory" : "protocol violation by the peer");
 }
 
 static void carrier_drained(void *ctx)
@@ -207,7 +207,7 @@ static void ping(void *ctx)
 {
     struct mux *m = ctx;
     if (m->broken) {
-        m->o.closed(m->o.ctx, "the peer takes nothing more");
+        m->o.closed(m->o.ctx, "the peer stopped reading");
         return;
     }
     loop_timer_set(m->o.loop, &m->ping, PING_MS);

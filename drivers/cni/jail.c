@@ -86,7 +86,7 @@ static int make_root(const char *path, int namespace_fd, struct err *err)
     static const char *const options[] = {"size=16777216", "mode=755", NULL};
     int dir, root, rc;
     if (mount_set_root_propagation(MOUNT_PRIVATE) < 0)
-        return err_set_errno(err, "mounts of its own");
+        return err_set_errno(err, "create a mount namespace");
     if ((rc = file_open_dir(FILE_HERE, path, &dir, err)) < 0 ||
         (rc = mount_new("tmpfs", "cni", options, OWN, &root, err)) < 0 ||
         (rc = attach(root, dir, ".root", err)) < 0 || (rc = show_machine(root, err)) < 0 ||
@@ -119,7 +119,7 @@ static int drop_rights(struct err *err)
         seccomp_profile_filter(&less, &first, err) < 0 ||
         seccomp_default_filter(kept, &second) < 0 || seccomp_install(buf_str(&first), 0) < 0 ||
         seccomp_install(buf_str(&second), 0) < 0)
-        return err_set_errno(err, "give up rights");
+        return err_set_errno(err, "drop privileges");
     return 0;
 }
 
@@ -131,7 +131,7 @@ int jail_run(const char *dir, int namespace_fd, int (*fn)(const void *ctx, struc
     int pidfd, status = -1;
     pid_t pid;
     if (shared == MAP_FAILED)
-        return err_set_errno(said, "a process for CNI");
+        return err_set_errno(said, "start the CNI process");
     int rc = process_clone(PROCESS_NEW_MOUNT | PROCESS_NEW_PID | PROCESS_NEW_IPC | PROCESS_NEW_UTS,
                            -1, &pid, &pidfd);
     if (rc == 0 && pid == 0) {
@@ -144,7 +144,7 @@ int jail_run(const char *dir, int namespace_fd, int (*fn)(const void *ctx, struc
         close(pidfd);
     }
     err_set(said, E_UNAVAILABLE, "%.*s", (int)sizeof shared->text - 1,
-            status == 0 || shared->text[0] ? shared->text : "the process for CNI has failed");
+            status == 0 || shared->text[0] ? shared->text : "the CNI process failed");
     munmap(shared, sizeof *shared);
     return status == 0 ? 0 : -E_UNAVAILABLE;
 }

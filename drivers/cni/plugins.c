@@ -64,11 +64,10 @@ static int load_configured(struct work *w, struct cni_chain **chain, struct err 
             rc = load(w, folder, more[i]->d_name, chain, err);
     }
     if (rc == 0 && !cni_chain_count(*chain))
-        return err_set(err, E_SYNTAX, "%s: it has no plug-ins", files[0]->d_name);
+        return err_set(err, E_SYNTAX, "%s: it has no plugins", files[0]->d_name);
     for (int i = 0; rc == 0 && i < cni_chain_count(*chain); i++)
         if (access(join(w, JAIL_PLUGINS, "/", cni_chain_type(*chain, i)), X_OK) < 0)
-            rc =
-                err_set_errno(err, "the plug-in %s/bin/%s", w->call.dir, cni_chain_type(*chain, i));
+            rc = err_set_errno(err, "the plugin %s/bin/%s", w->call.dir, cni_chain_type(*chain, i));
     return rc;
 }
 
@@ -78,7 +77,7 @@ static int save(struct work *w, const struct cni_chain *chain, struct err *err)
     buf_init(&text, CNI_DOCUMENT_BYTES - 1);
     cni_chain_write(chain, &text);
     mkdir(ATTACHMENTS, 0700);
-    return text.failed ? err_set(err, E_TOO_LARGE, "configuration and result have more than 1 MiB")
+    return text.failed ? err_set(err, E_TOO_LARGE, "configuration and result exceed 1 MiB")
                        : file_write_atomic(FILE_HERE, join(w, ATTACHMENTS, "/", w->call.id),
                                            buf_str(&text), 0600, err);
 }
@@ -103,7 +102,7 @@ static void exec_child(struct work *w, const struct cni_chain *chain, int plugin
     sigprocmask(SIG_SETMASK, &none, NULL);
     signal(SIGPIPE, SIG_DFL);
     execve(argv[0], (char **)(uintptr_t)argv, (char **)(uintptr_t)envp);
-    perror("it cannot be started, or needs libraries that this machine lacks");
+    perror("it cannot be executed, or needs libraries that this node lacks");
 }
 
 /* Its three streams are files of the jail's small root, which bounds them. */
@@ -118,7 +117,7 @@ static int run_one(struct work *w, struct cni_chain *chain, int plugin, enum cni
     for (int i = 0; i < 3; i++)
         streams[i] = open("/tmp", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (request.failed || pwrite(streams[0], request.data, request.len, 0) != (ssize_t)request.len)
-        return err_set(err, E_TOO_LARGE, "its input finds no room");
+        return err_set(err, E_TOO_LARGE, "cannot buffer its input");
     const pid_t pid = fork();
     if (pid == 0) {
         for (int i = 0; i < 3; i++)
@@ -146,7 +145,7 @@ static int run_all(struct work *w, struct cni_chain *chain, enum cni_verb verb, 
     for (int i = 0; i < count && (rc == 0 || go_on); i++) {
         const int plugin = verb == CNI_DEL ? count - 1 - i : i;
         if (run_one(w, chain, plugin, verb, err) < 0)
-            rc = err_wrap(err, -E_UNAVAILABLE, "%s of the plug-in %s", cni_verb_name(verb),
+            rc = err_wrap(err, -E_UNAVAILABLE, "%s of the plugin %s", cni_verb_name(verb),
                           cni_chain_type(chain, plugin));
     }
     return rc;

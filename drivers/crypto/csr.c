@@ -143,7 +143,7 @@ static int ed25519_public_hash(struct str info, struct str key, struct str rest,
     const struct str key_head = STR(ED25519_KEY_HEAD), head = STR(ED25519_ALGORITHM "\x03\x41\x00");
     if (key.n < key_head.n + ED25519_BYTES || rest.n != head.n + ED25519_SIGNATURE_BYTES || !str_starts(rest, head) ||
         !ed25519_verify((const uint8_t *)key.p + key_head.n, info, (const uint8_t *)rest.p + head.n))
-        return err_set(err, E_INVALID, "certificate request: its Ed25519 signature is wrong");
+        return err_set(err, E_INVALID, "certificate request: its Ed25519 signature is invalid");
     sha256_of(str_make(key.p, key_head.n + ED25519_BYTES), ret_digest);
     return 0;
 }

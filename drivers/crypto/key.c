@@ -19,7 +19,7 @@ int crypto_setup_tls(struct err *err)
     if (status == PSA_SUCCESS)
         return 0;
     return err_set(err, status == PSA_ERROR_INSUFFICIENT_MEMORY ? E_NOMEM : E_UNAVAILABLE,
-                   "TLS cannot seed its random numbers (PSA error %d): can /dev/random be opened?", (int)status);
+                   "TLS cannot seed its random number generator (PSA error %d): can /dev/random be opened?", (int)status);
 }
 
 void crypto_setup(void)
@@ -79,7 +79,7 @@ int crypto_key_generate(struct crypto_key **ret_key, struct err *err)
         rc = mbedtls_ecp_gen_key(MBEDTLS_ECP_DP_SECP256R1, mbedtls_pk_ec(k->pk), crypto_rng, NULL);
     if (rc) {
         crypto_key_free(k);
-        return crypto_failed(err, rc, "making a key");
+        return crypto_failed(err, rc, "generating a key");
     }
     *ret_key = k;
     return 0;

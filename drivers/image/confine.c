@@ -38,14 +38,14 @@ int image_role_spawn(const char *role, int *ret_sock, pid_t *ret_pid, int *ret_p
     int pair[2], pidfd;
     pid_t pid;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0)
-        return err_set_errno(err, "cannot start the role %s", role);
+        return err_set_errno(err, "cannot start the %s process", role);
     int rc = process_clone(0, -1, &pid, &pidfd);
     if (rc == 0 && pid == 0)
         run_role(role, pair[1]);
     close(pair[1]);
     if (rc < 0) {
         close(pair[0]);
-        return err_set(err, -rc, "cannot start the role %s: %s", role, err_text(rc));
+        return err_set(err, -rc, "cannot start the %s process: %s", role, err_text(rc));
     }
     fcntl(pair[0], F_SETFL, O_NONBLOCK);
     *ret_sock = pair[0];
@@ -57,7 +57,7 @@ int image_role_spawn(const char *role, int *ret_sock, pid_t *ret_pid, int *ret_p
 static int enter(int dir_fd, struct err *err)
 {
     if (fchdir(dir_fd) < 0 || chroot(".") < 0)
-        return err_set_errno(err, "cannot confine the role to its directory");
+        return err_set_errno(err, "cannot confine the process to its directory");
     return 0;
 }
 
@@ -67,7 +67,7 @@ static int settle(struct err *err)
     setrlimit(RLIMIT_CORE, &none);
     umask(0);
     int rc = process_no_new_privs();
-    return rc < 0 ? err_set(err, -rc, "cannot give up privileges: %s", err_text(rc)) : 0;
+    return rc < 0 ? err_set(err, -rc, "cannot drop privileges: %s", err_text(rc)) : 0;
 }
 
 int image_confine_network(int empty_dir_fd, uint32_t uid, struct err *err)
@@ -79,7 +79,7 @@ int image_confine_network(int empty_dir_fd, uint32_t uid, struct err *err)
         int rc = empty_dir_fd >= 0 ? enter(empty_dir_fd, err) : 0;
         if (rc == 0 && ((rc = caps_bound(0)) < 0 || (rc = caps_user(uid, uid, NULL, 0)) < 0 ||
                         (rc = caps_set(0, 0, 0)) < 0))
-            err_set(err, -rc, "cannot give up privileges: %s", err_text(rc));
+            err_set(err, -rc, "cannot drop privileges: %s", err_text(rc));
         if (rc < 0)
             return rc;
         process_die_with_parent(); /* the change of user has cleared it */
@@ -97,7 +97,7 @@ int image_confine_files(int root_fd, bool restore, struct err *err)
         int rc = enter(root_fd, err);
         if (rc == 0 && ((rc = process_unshare(PROCESS_NEW_NET)) < 0 || (rc = caps_bound(mask)) < 0 ||
                         (rc = caps_set(mask, mask, 0)) < 0))
-            err_set(err, -rc, "cannot give up privileges: %s", err_text(rc));
+            err_set(err, -rc, "cannot drop privileges: %s", err_text(rc));
         if (rc < 0)
             return rc;
     }

@@ -16,7 +16,8 @@ int image_space_check(int fd, uint64_t bytes, struct err *err)
     bool blocks = fs.f_bavail < (share < most ? share : most) + bytes / fs.f_frsize;
     if (!blocks && fs.f_favail >= fs.f_files / 100 * RESERVE_PERCENT)
         return 0;
-    return err_set(err, E_NO_SPACE,
-                   "the image would leave less than %d %% of the disk's %s: make room on the node",
-                   RESERVE_PERCENT, blocks ? "space" : "inodes");
+    return err_set(
+        err, E_NO_SPACE,
+        "the image would leave less than %d %% of the disk's %s: free up space on the node",
+        RESERVE_PERCENT, blocks ? "space" : "inodes");
 }

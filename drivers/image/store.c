@@ -24,7 +24,7 @@ bool image_digest_ok(struct str digest)
 static int open_directory(int at_fd, const char *name, int *ret_fd, struct err *err)
 {
     if (mkdirat(at_fd, name, 0700) < 0 && errno != EEXIST)
-        return err_set_errno(err, "cannot make %s", name);
+        return err_set_errno(err, "cannot create %s", name);
     int fd = openat(at_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return err_set_errno(err, "cannot open %s", name);
@@ -72,7 +72,7 @@ static int load(struct image_store *s, const char *file)
     if (rc == -E_NOMEM)
         return rc;
     if (rc < 0 || !layers_present(s, i)) {
-        log_warn("image %.64s is left out: %s", file, rc < 0 ? err.text : "a layer is missing");
+        log_warn("image %.64s is skipped: %s", file, rc < 0 ? err.text : "a layer is missing");
         if (rc == 0)
             image_free(i);
         return 0;
@@ -140,7 +140,7 @@ static int condemn_unused(struct image_store *s, struct err *err)
 void image_store_tidy(struct image_store *s)
 {
     if (image_parts_remove(s->blobs_fd, STORE_BEGUN) < 0 || condemn_unused(s, NULL) < 0)
-        log_warn("what failed pulls have left in %s cannot be removed", s->dir);
+        log_warn("cannot remove leftovers of failed pulls in %s", s->dir);
 }
 
 int image_store_open(const char *dir, struct image_store **ret_store, struct err *err)
@@ -164,13 +164,13 @@ int image_store_open(const char *dir, struct image_store **ret_store, struct err
     if (rc == 0 && (rc = image_parts_remove(s->blobs_fd, ".part")) == 0)
         rc = image_parts_remove(s->meta_fd, ".part");
     if (rc < 0 && err && !err->code)
-        err_set(err, -rc, "cannot remove what is left of former pulls: %s", err_text(rc));
+        err_set(err, -rc, "cannot remove leftovers of earlier pulls: %s", err_text(rc));
     if (rc == 0)
         rc = load_all(s, err);
     if (rc == 0)
         rc = condemn_unused(s, err);
     if (rc == 0 && (rc = image_tops_clean(s)) < 0)
-        err_set(err, -rc, "cannot remove what is left of former images: %s", err_text(rc));
+        err_set(err, -rc, "cannot remove leftovers of deleted images: %s", err_text(rc));
     if (fd >= 0)
         close(fd);
     if (rc < 0) {
@@ -301,7 +301,7 @@ int image_store_put(struct image_store *s, const char *id, const char *name, con
     struct image *i = map_get(&s->images, str_of(id));
     bool is_new = !i;
     if (layer_count > LIMIT_IMAGE_LAYERS || !image_digest_ok(str_of(id)))
-        return err_set(err, E_LIMIT, "an image of %zu layers; %d are possible", layer_count, LIMIT_IMAGE_LAYERS);
+        return err_set(err, E_LIMIT, "the image has %zu layers; the maximum is %d", layer_count, LIMIT_IMAGE_LAYERS);
     if (is_new && image_make(id, diff_ids, layer_count, size_bytes, config, &i) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image");
     if (is_new) /* before the image is known on disk */
@@ -320,7 +320,7 @@ int image_store_mark(struct image_store *s, const char *id, const char *mark, st
 {
     struct image *i = map_get(&s->images, str_of(id));
     if (!i || list_add(i->marks, mark) < 0)
-        return err_set(err, i ? E_NOMEM : E_NOT_FOUND, "cannot note that image %s is signed", id);
+        return err_set(err, i ? E_NOMEM : E_NOT_FOUND, "cannot record that image %s is signed", id);
     return image_meta_write(s, i, err);
 }
 

@@ -44,9 +44,9 @@ static int fresh_directory(int dir_fd, const char *name, int *ret_fd, struct err
 {
     int rc = tree_remove(dir_fd, name);
     if (rc < 0)
-        return err_set(err, -rc, "cannot remove what is left of %s: %s", name, err_text(rc));
+        return err_set(err, -rc, "cannot remove leftovers of %s: %s", name, err_text(rc));
     if (mkdirat(dir_fd, name, 0755) < 0)
-        return err_set_errno(err, "cannot make %s", name);
+        return err_set_errno(err, "cannot create %s", name);
     int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return err_set_errno(err, "cannot open %s", name);
@@ -67,7 +67,7 @@ int image_store_layer_commit(struct image_store *s, const char *diff_id, struct 
     image_layer_name(diff_id, true, part);
     image_layer_name(diff_id, false, name);
     if (renameat(s->layers_fd, part, s->layers_fd, name) < 0 || fsync(s->layers_fd) < 0)
-        return err_set_errno(err, "cannot keep layer %s", diff_id);
+        return err_set_errno(err, "cannot store layer %s", diff_id);
     return 0;
 }
 
@@ -95,7 +95,7 @@ int image_store_blob_begin(struct image_store *s, const char *diff_id, uint64_t 
         return rc;
     int fd = openat(s->blobs_fd, begun_name(diff_id, name), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
-        return err_set_errno(err, "cannot make a file for %s", diff_id);
+        return err_set_errno(err, "cannot create a file for %s", diff_id);
     *ret_fd = fd;
     return 0;
 }

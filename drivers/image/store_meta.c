@@ -42,7 +42,7 @@ int image_file_write(int dir_fd, const char *name, struct str content, struct er
     snprintf(part, sizeof part, "%s.part", name);
     int fd = openat(dir_fd, part, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
-        return err_set_errno(err, "cannot make %s", part);
+        return err_set_errno(err, "cannot create %s", part);
     int rc = write_all(fd, content) < 0 || fsync(fd) < 0 ? err_set_errno(err, "cannot write %s", part) : 0;
     close(fd);
     if (rc == 0 && (renameat(dir_fd, part, dir_fd, name) < 0 || fsync(dir_fd) < 0))

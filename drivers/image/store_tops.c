@@ -24,7 +24,7 @@ int image_store_layer_list(struct image_store *s, const char *diff_id, int *ret_
     list_name(diff_id, name);
     int fd = openat(s->layers_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
-        return err_set_errno(err, "cannot make %s", name);
+        return err_set_errno(err, "cannot create %s", name);
     *ret_fd = fd;
     return 0;
 }
@@ -91,24 +91,24 @@ void image_top_make(struct image_store *s, const struct image *i)
     int fd = -1, rc = tree_remove(s->tops_fd, part);
     if (rc == 0 && (mkdirat(s->tops_fd, part, 0755) < 0 ||
                     (fd = openat(s->tops_fd, part, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)) < 0))
-        rc = err_set_errno(&err, "cannot make %s", part);
+        rc = err_set_errno(&err, "cannot create %s", part);
     if (rc == 0)
         rc = dress(s, i, fd, &needed, &err);
     image_top_remove(s, i->id);
     if (rc == 0 && needed && (syncfs(fd) < 0 || renameat(s->tops_fd, part, s->tops_fd, i->id + 7) < 0))
-        rc = err_set_errno(&err, "cannot keep %s", part);
+        rc = err_set_errno(&err, "cannot store %s", part);
     if (fd >= 0)
         close(fd);
     if (rc < 0)
-        log_warn("image %s: directories that its layers do not list are root's: %s", i->id, err.code ? err.text : err_text(rc));
+        log_warn("image %s: directories that its layers do not list will be owned by root: %s", i->id, err.code ? err.text : err_text(rc));
     if ((rc < 0 || !needed) && tree_remove(s->tops_fd, part) < 0)
-        log_warn("image %s: what is left of its top stays until the next start", i->id);
+        log_warn("image %s: leftovers of its top layer stay until the next start", i->id);
 }
 
 void image_top_remove(struct image_store *s, const char *id)
 {
     if (tree_remove(s->tops_fd, id + 7) < 0)
-        log_warn("image %s: its top stays until the next start", id);
+        log_warn("image %s: its top layer stays until the next start", id);
 }
 
 int image_tops_clean(struct image_store *s)

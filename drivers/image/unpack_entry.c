@@ -17,10 +17,10 @@ static int whiteout(int dir_fd, const char *name, struct err *err)
 {
     struct stat st;
     if (!name[0] || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
-        return err_set(err, E_SYNTAX, "a whiteout of nothing");
+        return err_set(err, E_SYNTAX, "a whiteout without a name");
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
         if (mknodat(dir_fd, name, S_IFCHR, makedev(0, 0)) < 0)
-            return err_set_errno(err, "cannot make the whiteout");
+            return err_set_errno(err, "cannot create the whiteout");
         return 0;
     }
     if (!S_ISDIR(st.st_mode))
@@ -47,7 +47,7 @@ static int clear_place(int dir_fd, const char *name, const struct tar_entry *e,
         return 0;
     int rc = tree_remove(dir_fd, name);
     if (rc < 0)
-        return err_set(err, -rc, "cannot replace what was there: %s", err_text(rc));
+        return err_set(err, -rc, "cannot replace the existing entry: %s", err_text(rc));
     return 0;
 }
 
@@ -55,7 +55,7 @@ static int make_directory(struct unpack *u, int dir_fd, const char *name, const 
                           bool opaque, bool kept, struct err *err)
 {
     if (!kept && mkdirat(dir_fd, name, 0700) < 0)
-        return err_set_errno(err, "cannot make the directory");
+        return err_set_errno(err, "cannot create the directory");
     int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return err_set_errno(err, "cannot open the directory");
@@ -85,7 +85,7 @@ static int make_hardlink(struct unpack *u, int dir_fd, const char *name, const s
     if (rc < 0)
         return err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is not in the layer", target);
     if (fstatat(fd, last, &st, AT_SYMLINK_NOFOLLOW) < 0 || S_ISDIR(st.st_mode) || unpack_is_whiteout(&st))
-        rc = err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is no file of the layer", target);
+        rc = err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is not a file in the layer", target);
     else if (linkat(fd, last, dir_fd, name, 0) < 0)
         rc = err_set_errno(err, "cannot link to \"%.200s\"", target);
     close(fd);
@@ -102,7 +102,7 @@ static int make_device(struct unpack *u, int dir_fd, const char *name, const str
     if (mknodat(dir_fd, name, type | e->mode, device) == 0)
         return unpack_attributes_at(dir_fd, name, e, err);
     if (errno != EPERM)
-        return err_set_errno(err, "cannot make the device node");
+        return err_set_errno(err, "cannot create the device node");
     u->skipped++;
     return 0;
 }
@@ -120,10 +120,10 @@ static int make(struct unpack *u, int dir_fd, const char *name, const struct tar
     case TAR_HARDLINK: return make_hardlink(u, dir_fd, name, e, err);
     case TAR_FILE:
         u->file_fd = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-        return u->file_fd < 0 ? err_set_errno(err, "cannot make the file") : 0;
+        return u->file_fd < 0 ? err_set_errno(err, "cannot create the file") : 0;
     case TAR_SYMLINK:
         if (symlinkat(e->link, dir_fd, name) < 0)
-            return err_set_errno(err, "cannot make the symbolic link");
+            return err_set_errno(err, "cannot create the symbolic link");
         return u->o->bare ? 0 : unpack_attributes_at(dir_fd, name, e, err);
     default: return make_device(u, dir_fd, name, e, err);
     }
@@ -135,7 +135,7 @@ static int place(struct unpack *u, const struct tar_entry *e, struct err *err)
     int dir_fd, rc;
     if (!u->path[0]) {
         if (e->type != TAR_DIRECTORY)
-            return err_set(err, E_SYNTAX, "the layer's root is no directory");
+            return err_set(err, E_SYNTAX, "the layer's root is not a directory");
         rc = unpack_attributes(u, u->o->root_fd, e, err);
         return rc < 0 ? rc : unpack_keep_times(u, e, err);
     }

@@ -17,7 +17,7 @@ int unpack_clean(const char *path, char ret_clean[UNPACK_PATH_BYTES], struct err
             continue;
         if (str_is(part, "..")) {
             if (n == 0)
-                return err_set(err, E_SYNTAX, "path \"%.200s\" leaves the layer", path);
+                return err_set(err, E_SYNTAX, "path \"%.200s\" escapes the layer", path);
             while (n > 0 && ret_clean[--n] != '/')
                 ;
             continue;
@@ -58,7 +58,7 @@ static int make_part(int dir_fd, const char *name, struct err *err)
     if (hidden && unlinkat(dir_fd, name, 0) < 0)
         return err_set_errno(err, "cannot replace a whiteout");
     if (mkdirat(dir_fd, name, 0755) < 0)
-        return err_set_errno(err, "cannot make the directory \"%s\" above it", name);
+        return err_set_errno(err, "cannot create the parent directory \"%s\"", name);
     if (!hidden)
         return 0;
     int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -81,7 +81,7 @@ static int make_parents(struct unpack *u, const char *clean, struct err *err)
         str_copy(name, sizeof name, str_make(clean + n, end - n));
         int rc = unpack_open(u, prefix, O_RDONLY | O_DIRECTORY, &dir_fd);
         if (rc < 0)
-            return err_set(err, -rc, "a part of its path is no directory: \"%s\"", prefix);
+            return err_set(err, -rc, "a component of its path is not a directory: \"%s\"", prefix);
         str_copy(prefix, sizeof prefix, str_make(clean, end));
         rc = unpack_open(u, prefix, O_RDONLY | O_DIRECTORY, &fd);
         bool had = rc == 0;

@@ -235,7 +235,7 @@ static int guard(const char *name, int fd, int port, const struct guard_macs *ma
     struct err why = {0};
     int rc = guard_set(name, macs, addrs, count, &why);
     if (rc == -E_UNSUPPORTED)
-        log_warn("the pod on %s can speak with others' addresses: %s", name, why.text);
+        log_warn("the pod on %s is not prevented from spoofing addresses: %s", name, why.text);
     else if (rc < 0)
         return err_set(err, -rc, "filter of %s: %s", name, why.text);
     return rc == 0 ? 0 : route_link_isolate(fd, port, err);

@@ -75,7 +75,7 @@ int relay_socket(uint16_t port, int *ret_fd, struct err *err)
 int relay_new(struct loop *loop, uint16_t port, struct relay **ret_relay, struct err *err)
 {
     if (!if_nametoindex(TUNNEL_UDP_LINK))
-        return err_set(err, E_NOT_FOUND, "the link " TUNNEL_UDP_LINK " is not made yet");
+        return err_set(err, E_NOT_FOUND, "the link " TUNNEL_UDP_LINK " does not exist yet");
     struct relay *r = mem_zalloc(sizeof *r);
     if (!r)
         return -E_NOMEM;

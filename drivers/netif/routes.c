@@ -118,7 +118,7 @@ static void apply_all(struct tunnels *t, struct buf *told)
     for (size_t i = 0; i < t->routes->count; i++) {
         const struct runtime_route *r = &t->routes->at[i];
         if (apply_one(t, r, &why) < 0 && missing++ < TOLD_MAX)
-            buf_printf(told, "; %s/%u by way of %s: %s",
+            buf_printf(told, "; %s/%u via %s: %s",
                        net_addr_format(&r->peer.pods[0].addr, false, to), r->peer.pods[0].bits,
                        net_addr_format(&r->peer.address[0], false, via), why.text);
     }

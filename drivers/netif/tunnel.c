@@ -119,7 +119,8 @@ static int bring_up(struct tunnels *t, enum tunnel_kind kind, struct err *err)
     if (rc == 0 && kind == TUNNEL_WIREGUARD)
         rc = tunnel_keys_take(t, err);
     if (rc == 0 && (rc = route_link_up(t->fd, index, err)) < 0)
-        return err_wrap(err, rc, "%s, whose port no other program may have", kinds[kind].link);
+        return err_wrap(err, rc, "%s, whose port must not be used by another program",
+                        kinds[kind].link);
     return rc;
 }
 

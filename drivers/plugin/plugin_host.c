@@ -105,7 +105,7 @@ void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data
         if (rc < 0)
             mkdir(own, 0750);
         else if ((rc = show(own, shown)) < 0)
-            log_warn("%s: %s; give plug-ins %s as the kubelet's directory", shown,
+            log_warn("%s: %s; configure plugins with %s as the kubelet directory", shown,
                      rc == -E_BUSY ? "another kubelet has files there" : err_text(rc), h->dir);
     }
 }
@@ -134,7 +134,7 @@ static int listen_at(const char *dir, const char *below, const char *name, bool 
     snprintf(a.sun_path, sizeof a.sun_path, "%s/%s", path_of_fd(at, text), name);
     if (fd < 0 || fchmod(fd, 0600) < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 ||
         listen(fd, SOMAXCONN) < 0)
-        return err_set_errno(err, "cannot listen at %s/%s/%s", dir, below, name);
+        return err_set_errno(err, "cannot listen on %s/%s/%s", dir, below, name);
     *ret_fd = fd;
     fd = -1;
     return 0;
@@ -148,7 +148,7 @@ static int connect_to(const struct plugin_host *h, const char *path, int *ret_fd
         str_starts(str_of(path), str_of(h->dir)) ? str_of(h->dir) : STR(RUNTIME_KUBELET_DIR);
     if (!str_starts(str_of(path), dir) || path[dir.n] != '/')
         return err_set(err, E_FORBIDDEN,
-                       "%.200s: a plug-in's socket must lie below " RUNTIME_KUBELET_DIR, path);
+                       "%.200s: a plugin's socket must be under " RUNTIME_KUBELET_DIR, path);
     int rc = open_below(h->dir, path + dir.n + 1, O_PATH, &at, err);
     if (rc < 0)
         return rc;
@@ -204,14 +204,13 @@ static void put_spec(const struct entry *e, struct buf *out)
     if (rc == 0)
         put_entry(e, str_make(text, n), out);
     else
-        log_warn("the CDI specification %s/%s is left out: %s", e->dir, e->name, err_text(rc));
+        log_warn("the CDI specification %s/%s is skipped: %s", e->dir, e->name, err_text(rc));
 }
 
 static int hand_over(const struct buf *listing, int *ret_fd, struct err *err)
 {
     if (listing->failed)
-        return err_set(err, E_TOO_LARGE, "the files have more than %d bytes together",
-                       LISTING_BYTES);
+        return err_set(err, E_TOO_LARGE, "the files exceed %d bytes in total", LISTING_BYTES);
     return file_memory("listing", buf_str(listing), ret_fd, err);
 }
 
@@ -259,7 +258,7 @@ static int open_file(const struct plugin_host *h, enum runtime_plugin_file what,
     case RUNTIME_CDI_SPECS:
         return list_specs(h, ret_fd, err);
     default:
-        return err_set(err, E_UNSUPPORTED, "the runtime has no file %d of plug-ins", what);
+        return err_set(err, E_UNSUPPORTED, "unknown plugin file type %d", what);
     }
 }
 

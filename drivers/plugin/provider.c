@@ -90,7 +90,7 @@ static void ended(void *ctx, unsigned events)
         s.out = p->files[1];
         p->files[1] = -1;
     } else if (p->late) {
-        err_set(&err, E_TIMEOUT, "no answer within %lld s", p->timeout_s);
+        err_set(&err, E_TIMEOUT, "no response within %lld s", p->timeout_s);
     } else {
         (void)!pread(p->files[2], said, sizeof said - 1, 0);
         err_set(&err, E_UNAVAILABLE, "exit status %d: " STR_FMT, code,

@@ -162,7 +162,7 @@ int proc_start(struct shim *s, struct shim_msg *m, struct err *err)
         !field_get(m->fields, SHIM_F_LOG_NAME, &name))
         return err_set(err, E_SYNTAX, "malformed start request");
     if (proc_find(s, id))
-        return err_set(err, E_EXISTS, "container is there already");
+        return err_set(err, E_EXISTS, "container already exists");
     int rc = load_plan(&a, m->fds[0], &plan, err);
     if (rc < 0)
         return rc;

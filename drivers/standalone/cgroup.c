@@ -82,7 +82,7 @@ static int put_limit(struct standalone *c, const struct container_pair *limit, s
         return 0;
     if (is_bound_to_v1(c->a, controller))
         return err_set(err, E_UNSUPPORTED,
-                       "%s = %s: this machine has the " STR_FMT
+                       "%s = %s: this host has the " STR_FMT
                        " controller in cgroup v1, and " V1_REMEDY ", or set no such limit",
                        limit->name, limit->value, STR_ARG(controller));
     if (cstr_eq(limit->name, "memory.swap.max") &&
@@ -108,7 +108,7 @@ static int make(struct standalone *c, const char *path, struct err *err)
     int fd, rc = 0;
     if (file_exists(FILE_HERE, "/sys/fs/cgroup/memory/tasks") &&
         !file_exists(FILE_HERE, "/sys/fs/cgroup/unified/cgroup.procs"))
-        return err_set(err, E_UNSUPPORTED, "this machine has only cgroup v1, and " V1_REMEDY);
+        return err_set(err, E_UNSUPPORTED, "this host has only cgroup v1, and " V1_REMEDY);
     if (c->cgroup_root < 0 && (rc = cgroup_root_open(&c->cgroup_root, err)) < 0)
         return rc;
     const char *below = path + strspn(path, "/");
@@ -196,7 +196,7 @@ int standalone_freeze(struct standalone *c, bool frozen, struct err *err)
     rc = standalone_freeze(c, false, err);
     return rc < 0 ? rc
                   : err_set(err, E_TIMEOUT,
-                            "a process did not freeze within %d s; the container runs on",
+                            "a process did not freeze within %d s; the container keeps running",
                             PATIENCE_MS / 1000);
 }
 
@@ -241,7 +241,7 @@ int standalone_cgroup_end(struct standalone *c, struct err *err)
         return 0;
     if (cgroup_read(c->cgroup_dir, "cgroup.events", "populated") == 1 &&
         standalone_signal(c, SIGKILL, true, err) == 0 && !reaches(c, "populated", 0))
-        return err_set(err, E_BUSY, "processes of cgroup %s did not end within %d s", c->cgroup,
+        return err_set(err, E_BUSY, "processes of cgroup %s did not exit within %d s", c->cgroup,
                        PATIENCE_MS / 1000);
     if (c->own_cgroup && cgroup_remove(c->cgroup_root, c->cgroup) < 0 &&
         file_exists(c->cgroup_dir, "cgroup.procs"))

@@ -32,7 +32,7 @@ static int open_path(const struct kind *k, const char *path, int *ret_fd, struct
     if (fd < 0)
         return err_set_errno(err, "%s namespace %s", k->type, path);
     if (!process_namespace_is(fd, k->flag))
-        return err_set(err, E_INVALID, "linux.namespaces: %s is no %s namespace", path, k->type);
+        return err_set(err, E_INVALID, "linux.namespaces: %s is not a %s namespace", path, k->type);
     *ret_fd = fd;
     return 0;
 }
@@ -42,11 +42,10 @@ static int enter_now(int users, unsigned unshared, struct err *err)
 {
     if (process_enter(users, PROCESS_NEW_USER) < 0 || process_unshare(unshared) < 0)
         return err_set_errno(err, "enter the user namespace");
-    return geteuid()
-               ? err_set(
-                     err, E_PERM,
-                     "linux.uidMappings: a caller who is not root must be the container's user 0")
-               : 0;
+    return geteuid() ? err_set(err, E_PERM,
+                               "linux.uidMappings: a non-root caller must be mapped to the "
+                               "container's user 0")
+                     : 0;
 }
 
 /* `apart`: the namespaces that are not ours. In the others a setting would reach the machine. */
@@ -77,9 +76,9 @@ static int check(const struct container_spec *s, struct err *err)
         return err_set(err, E_INVALID,
                        "linux.uidMappings need a user namespace in linux.namespaces");
     if (geteuid() != 0 && !users)
-        return err_set(err, E_PERM,
-                       "a caller who is not root needs a user namespace in linux.namespaces: see "
-                       "spec --rootless");
+        return err_set(
+            err, E_PERM,
+            "a non-root caller needs a user namespace in linux.namespaces: see spec --rootless");
     if (users && !container_namespace(s, "mount"))
         return err_set(err, E_INVALID,
                        "a user namespace needs a mount namespace in linux.namespaces");

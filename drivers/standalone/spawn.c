@@ -137,7 +137,7 @@ static int run_launcher(struct spawning *w, pid_t *ret_pid, struct err *err)
     field_put(&w->fields, LAUNCHER_PLAN, buf_str(&w->p.plan));
     if (w->p.plan.failed || w->fields.failed)
         return err_set(err, E_TOO_LARGE,
-                       "the launch plan is too large, or descriptors have run out");
+                       "the launch plan is too large, or there are too many open files");
     if (process_sealed_memory("plan", w->fields.data, buf_len(&w->fields), false, &fields) < 0)
         return err_set_errno(err, "launch plan");
     snprintf(number, sizeof number, "%d", fields);
@@ -154,7 +154,7 @@ static int died(const struct spawning *w, struct err *err)
 {
     if (cgroup_read(w->c->cgroup_dir, "memory.events", "oom_kill") > 0)
         return err_set(err, E_NOMEM, "container init was OOM-killed (memory limit too low?)");
-    return err_set(err, E_CLOSED, "the process ended before it was ready%s",
+    return err_set(err, E_CLOSED, "the process exited before it was ready%s",
                    w->s->seccomp ? " (its seccomp profile must allow read, write and execve)" : "");
 }
 

@@ -54,9 +54,9 @@ int standalone_start(struct standalone *c, const struct container_spec *s, struc
     if (gate < 0 || report < 0 || unlinkat(c->dir, "gate", 0) < 0)
         return errno == ENOENT
                    ? err_set(err, E_CONFLICT, "cannot start an already running container")
-                   : err_set_errno(err, "open the gate");
+                   : err_set_errno(err, "signal the container to start");
     if (write(gate, "", 1) < 0 || fcntl(report, F_SETFL, 0) < 0)
-        return err_set_errno(err, "open the gate");
+        return err_set_errno(err, "signal the container to start");
     launch_report_receive(report, &r);
     if (r.err.code) {
         ends(c);
@@ -124,7 +124,7 @@ int standalone_delete(struct standalone *c, const struct container_spec *s, stru
     /* With a cgroup, that tells of the end: a process 1 lingers until others have reaped their
      * execs. */
     if (c->pid && process_signal(c->pidfd, SIGKILL) == 0 && c->cgroup_dir < 0 && !ends(c))
-        return err_set(err, E_BUSY, "process %d did not end within %d s", c->pid,
+        return err_set(err, E_BUSY, "process %d did not exit within %d s", c->pid,
                        END_PATIENCE_MS / 1000);
     /* A foreground `run` and a `delete --force` both come here. The second must not touch what has
      * the same name by then. */

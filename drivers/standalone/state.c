@@ -183,11 +183,12 @@ static int read_record(struct standalone *c, struct err *err)
     int rc = standalone_read(c->a, c->dir, "container.json", &text, err);
     if (rc == -E_NOT_FOUND && (file_exists(c->dir, "state.json") || file_exists(c->dir, "status")))
         return err_set(err, E_CONFLICT,
-                       "container %s was made by another runtime: use that one for it", c->id);
+                       "container %s was created by another runtime: use that runtime to manage it",
+                       c->id);
     if (rc == -E_NOT_FOUND) /* its creation did not get so far */
         return 0;
     if (rc < 0 || (rc = json_parse(c->a, text, NULL, &j, err)) < 0)
-        return err_wrap(err, rc, "%s/%s is damaged; remove it", c->root, c->id);
+        return err_wrap(err, rc, "%s/%s is corrupt; remove it", c->root, c->id);
     c->bundle = json_path_cstr(j, "bundle");
     c->rootfs = json_path_cstr(j, "rootfs");
     c->state = json_path_cstr(j, "state");

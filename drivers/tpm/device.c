@@ -14,7 +14,7 @@ static int wait_for(int fd, short events, struct err *err)
     do
         n = poll(&p, 1, ANSWER_MS);
     while (n < 0 && errno == EINTR);
-    return n > 0 ? 0 : n ? err_set_errno(err, "poll") : err_set(err, E_TIMEOUT, "no answer within %d s", ANSWER_MS / 1000);
+    return n > 0 ? 0 : n ? err_set_errno(err, "poll") : err_set(err, E_TIMEOUT, "no response within %d s", ANSWER_MS / 1000);
 }
 
 static size_t size_of(const uint8_t *head)
@@ -46,7 +46,7 @@ static int exchange(void *ctx, struct str command, uint8_t answer[TPM_MESSAGE_MO
         if (got < 0)
             return err_set_errno(err, "read");
         if (got == 0)
-            return err_set(err, E_IO, "an answer that ends early, or is too long");
+            return err_set(err, E_IO, "a truncated or oversized response");
         n += (size_t)got;
     }
     *ret_n = n;

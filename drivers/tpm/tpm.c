@@ -109,10 +109,11 @@ static int refused(uint32_t code, const char *what, struct err *err)
 {
     uint32_t kind = code & RC_FORMAT_ONE ? code & RC_FORMAT_ONE_MASK : code;
     if (kind == RC_AUTH_FAIL || kind == RC_BAD_AUTH)
-        return err_set(err, E_PERM, "TPM: %s: its owner has set a password (0x%x)", what, code);
+        return err_set(err, E_PERM, "TPM: %s: an owner password is set (0x%x)", what, code);
     if (kind == RC_INTEGRITY)
-        return err_set(err, E_INVALID, "TPM: %s: this chip has not sealed that, or was cleared since (0x%x)", what, code);
-    return err_set(err, E_IO, "TPM: %s: refused with 0x%x", what, code);
+        return err_set(err, E_INVALID, "TPM: %s: the key was sealed by a different TPM, or the TPM was cleared "
+                                       "since (0x%x)", what, code);
+    return err_set(err, E_IO, "TPM: %s: failed with 0x%x", what, code);
 }
 
 /* Sends the command; *ret_reader begins behind the head, *ret_handle is set where one is wanted. */
@@ -126,7 +127,7 @@ static int run(struct chip *c, const char *what, uint32_t *ret_handle, struct re
             c->command[2 + b] = (uint8_t)(size >> (24 - 8 * b));
         int rc = size < sizeof c->command
                      ? c->wire.exchange(c->wire.ctx, str_make(c->command, size), c->answer, &n, err)
-                     : err_set(err, E_TOO_LARGE, "too much for one command");
+                     : err_set(err, E_TOO_LARGE, "the command is too large");
         if (rc < 0)
             return err_wrap(err, rc, "TPM: %s", what);
         r = (struct reader){.rest = str_make(c->answer, n < TPM_MESSAGE_MOST ? n : TPM_MESSAGE_MOST)};
@@ -135,7 +136,7 @@ static int run(struct chip *c, const char *what, uint32_t *ret_handle, struct re
             r.bad = true;
         code = take(&r, 4);
         if (r.bad)
-            return err_set(err, E_IO, "TPM: %s: a malformed answer", what);
+            return err_set(err, E_IO, "TPM: %s: malformed response", what);
     }
     if (code)
         return refused(code, what, err);
@@ -143,7 +144,7 @@ static int run(struct chip *c, const char *what, uint32_t *ret_handle, struct re
     if (c->command[1] == (uint8_t)SESSIONS)
         take(&r, 4); /* size of what follows, before the session's part */
     if (r.bad)
-        return err_set(err, E_IO, "TPM: %s: an answer that ends early", what);
+        return err_set(err, E_IO, "TPM: %s: truncated response", what);
     if (ret_handle)
         *ret_handle = handle;
     *ret_reader = r;
@@ -157,7 +158,7 @@ static void flush(struct chip *c, uint32_t handle)
     struct reader r;
     begin(c, FLUSH_CONTEXT, 0);
     put(c, handle, 4);
-    (void)!run(c, "letting a key go", NULL, &r, NULL);
+    (void)!run(c, "flushing a key", NULL, &r, NULL);
 }
 
 /* The same key each time: TCG's template of a storage root key on P-256. */
@@ -180,7 +181,7 @@ static int storage_key(struct chip *c, uint32_t *ret_handle, struct err *err)
     put(c, 0x0010, 2); /* no derivation */
     put(c, 0, 4); /* an empty point */
     end_create(c);
-    return run(c, "making the storage key", ret_handle, &r, err);
+    return run(c, "creating the storage key", ret_handle, &r, err);
 }
 
 static int create(struct chip *c, uint32_t parent, struct str secret, struct buf *out, struct err *err)
@@ -204,7 +205,7 @@ static int create(struct chip *c, uint32_t parent, struct str secret, struct buf
         return rc;
     struct str private = take_sized(&r, true), public = take_sized(&r, true);
     if (r.bad || private.n + public.n > TPM_SEALED_MOST)
-        return err_set(err, E_IO, "TPM: sealing: an answer that makes no sense");
+        return err_set(err, E_IO, "TPM: sealing: invalid response");
     buf_append_str(out, private);
     buf_append_str(out, public);
     return out->failed ? err_set(err, E_NOMEM, "TPM: sealing: %s", err_text(E_NOMEM)) : 0;
@@ -234,11 +235,11 @@ static int unseal(struct chip *c, uint32_t object, struct buf *out, struct err *
         return rc;
     struct str secret = take_sized(&r, false);
     if (r.bad || secret.n > TPM_SECRET_MOST)
-        rc = err_set(err, E_IO, "TPM: opening: an answer that makes no sense");
+        rc = err_set(err, E_IO, "TPM: unsealing: invalid response");
     else
         buf_append_str(out, secret);
     mem_wipe(c->answer, sizeof c->answer);
-    return rc == 0 && out->failed ? err_set(err, E_NOMEM, "TPM: opening: %s", err_text(E_NOMEM)) : rc;
+    return rc == 0 && out->failed ? err_set(err, E_NOMEM, "TPM: unsealing: %s", err_text(E_NOMEM)) : rc;
 }
 
 static int chip_unseal(void *ctx, struct str sealed, struct buf *out, struct err *err)
@@ -249,13 +250,13 @@ static int chip_unseal(void *ctx, struct str sealed, struct buf *out, struct err
     take_sized(&r, true);
     take_sized(&r, true);
     if (r.bad || r.rest.n || sealed.n > TPM_SEALED_MOST)
-        return err_set(err, E_INVALID, "nothing that a TPM has sealed");
+        return err_set(err, E_INVALID, "not a TPM-sealed object");
     int rc = storage_key(c, &parent, err);
     if (rc < 0)
         return rc;
     begin(c, LOAD, parent);
     put_bytes(c, sealed);
-    rc = run(c, "loading what is sealed", &object, &r, err);
+    rc = run(c, "loading the sealed object", &object, &r, err);
     if (rc == 0) {
         rc = unseal(c, object, out, err);
         flush(c, object);

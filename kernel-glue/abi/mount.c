@@ -107,7 +107,7 @@ int mount_by_text(const char *type, const char *options, int dir_fd, const char 
 {
     char path[300];
     if (snprintf(path, sizeof path, "/proc/self/fd/%d/%s", dir_fd, name) >= (int)sizeof path)
-        return err_set(err, E_LIMIT, "mount %s: the name of its place is too long", type);
+        return err_set(err, E_LIMIT, "mount %s: the mount point's name is too long", type);
     if (syscall(SYS_mount, type, path, type, 0, options) < 0)
         return err_set_errno(err, "mount %s", type);
     int top = openat(dir_fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -115,7 +115,7 @@ int mount_by_text(const char *type, const char *options, int dir_fd, const char 
     if (top >= 0)
         close(top);
     if (mount_detach(path) < 0 && rc == 0) {
-        rc = err_set_errno(err, "mount %s: take it from its place", type);
+        rc = err_set_errno(err, "mount %s: unmount it from its old location", type);
         close(*ret_fd);
     }
     return rc;

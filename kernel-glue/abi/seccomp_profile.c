@@ -314,10 +314,9 @@ int seccomp_profile_filter(const struct seccomp_profile *p, struct buf *out, str
     load(c, offsetof(struct seccomp_data, nr));
     put_architecture(c, p, SECCOMP_X86);
     if (c->n == BPF_MAXINSNS || a.failed)
-        return err_set(
-            err, E_LIMIT,
-            "the seccomp profile needs more than the %d instructions that the kernel takes",
-            BPF_MAXINSNS);
+        return err_set(err, E_LIMIT,
+                       "the seccomp profile exceeds the kernel's limit of %d instructions",
+                       BPF_MAXINSNS);
     buf_append(out, c->code, c->n * sizeof c->code[0]);
     return out->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }

@@ -71,7 +71,7 @@ static int find_group(uint32_t *ret_group, struct err *err)
     buf_done(&out);
     close(fd);
     if (rc == 0 && !s.found)
-        rc = err_set(err, E_NOT_FOUND, "the kernel tells of no power button");
+        rc = err_set(err, E_NOT_FOUND, "the kernel reports no power button");
     if (rc == 0)
         *ret_group = s.group;
     return rc;

@@ -76,7 +76,7 @@ static int filter_apply(struct err *err)
 #undef PUT
     struct sock_fprog program = {.len = n, .filter = code};
     if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_TSYNC, &program) != 0)
-        return err_set_errno(err, "filter of system calls");
+        return err_set_errno(err, "install the seccomp filter");
     return 0;
 }
 
@@ -131,7 +131,7 @@ int confine_apply(const struct confine *c, struct err *err)
         return rc;
     prctl(PR_SET_PDEATHSIG, end_signal, 0, 0, 0); /* a change of user has cleared it */
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
-        return err_set_errno(err, "give up new privileges");
+        return err_set_errno(err, "set no_new_privs");
     if (c->secret)
         prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
     return c->syscall_filter ? filter_apply(err) : 0;

@@ -637,7 +637,7 @@ static void a_state_that_was_set_back_is_noticed(void **state)
         put(p, "/x/1", "two");
         replace_below(w, i ? 100 : 0); /* fewer revisions than were seen; more, but others */
         UNTIL(w, p->fatal[0]);
-        assert_non_null(strstr(p->fatal, "another state than before"));
+        assert_non_null(strstr(p->fatal, "restored from a snapshot"));
         for (int k = 0; k < 2; k++) {
             UNTIL(w, w->planes[k].fatal[0]);
             store_close(w->planes[k].store);

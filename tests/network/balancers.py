@@ -38,7 +38,7 @@ def pools(h: Testbed) -> None:
     for ip in given("services"):
         becomes(lambda: from_outside(ip, 8080)[:1], "a")
     h.apply(service("late", "b", type="LoadBalancer"))
-    becomes(lambda: "has a free address" in h.k("describe", "service", "late"), True)
+    becomes(lambda: "has a free IPv4 address" in h.k("describe", "service", "late"), True)
     freed = given("service/lb0")
     h.apply(service("lb0", "a", type="ClusterIP"))
     becomes(lambda: given("service/late"), freed)
@@ -63,7 +63,7 @@ def local_balancer(h: Testbed) -> None:
 
 
 def second_family(h: Testbed) -> None:
-    becomes(lambda: "a free address of IPv6" in h.field("service/local", ".status.conditions"), True)
+    becomes(lambda: "a free IPv6 address" in h.field("service/local", ".status.conditions"), True)
     h.apply(pool("six", f"{LOCAL6}/124"))
     becomes(lambda: h.field("service/local", "..ingress[*].ip").split(), [LOCAL, LOCAL6])
     becomes(lambda: from_outside(LOCAL6, 8080)[2:], ipv6_of(lan(1)))

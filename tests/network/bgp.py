@@ -165,10 +165,10 @@ def failures(h: Testbed) -> None:
         becomes(lambda: "Established" in bird(h, "show protocols node3"), True)
         expect(f"{ipv6_of(FAR + '.1')}: established" not in h.log("node3", 10000), "a packet with a low hop limit is taken")
         expect(call(lan(12), 179) == ("silence", ""), "the router's address is let in without its password")
-        for node, source, why in (("node2", f"{FAR}.1", "bgp.peers does not have"), ("node3", ipv6_of(f"{FAR}.1"), "it is too many hops")):
+        for node, source, why in (("node2", f"{FAR}.1", "the address is not in bgp.peers"), ("node3", ipv6_of(f"{FAR}.1"), "it is too many hops")):
             with connect(ipv6_of(h.host(node).address) if ":" in source else h.host(node).address, 179, source) as s:
                 expect(s.recv(1) == b"", f"{source} is spoken to")
-            says(lambda: h.log(node, 10000), f"from {source} is refused: {why}")
+            says(lambda: h.log(node, 10000), f"rejected a connection from {source}: {why}")
         routers[0].send_signal(signal.SIGSTOP)
         becomes(lambda: "hold time expired" in h.log("node3", 10000), True)
     finally:

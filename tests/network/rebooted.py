@@ -60,7 +60,7 @@ def reboot(h: Testbed) -> None:
 
 def status_and_gc(h: Testbed) -> None:
     configure(h, {"cniVersion": "1.0.0", "cniVersions": ["1.1.0", "9.0.0"], "name": "own", "type": "witness"})
-    not_ready(h, "STATUS of the plug-in witness: the witness sleeps (code 50)")
+    not_ready(h, "STATUS of the plugin witness: the witness sleeps (code 50)")
     becomes(lambda: h.shell("installer", "cat /cni/state/allowed"), "touch /tmp/x")
     lost = {"cniVersion": "1.1.0", "name": "lost", "type": "witness"}
     h.shell("installer", f"cd /cni/state; mkdir -p attachments; echo '{json.dumps(lost)}' >attachments/gone; touch ready")
@@ -119,15 +119,15 @@ def check_and_delete(h: Testbed) -> None:
     configure(h, {**CHAIN, "name": "another", "plugins": [{"type": "host-local"}]})
     h.shell("installer", f"rm /cni/state/networks/own/{h.ips['b']} /cni/state/networks/own/{h.ips['b6']}")
     h.kill_role("node2", "runtime")
-    says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plug-in ptp")
+    says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plugin ptp")
     says(lambda: calls(h, "CHECK"), "K8S_POD_NAME=brief;")
     h.k("delete", "pod", "brief")
     expect("addresses changed" not in h.log("node2", 1000).split("no CNI configuration")[-1], "a gateway of pods counts as the machine's address")
     becomes(lambda: h.ips["brief"] in h.shell("installer", "ls /cni/state/networks/own").split(), False)
     h.apply(pod("failing", "node2"))
-    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plug-in host-local: ")
+    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plugin host-local: ")
     configure(h, CHAIN)
-    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=b,reason=FailedNetworkCheck"), "CHECK of the plug-in ptp")
+    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=b,reason=FailedNetworkCheck"), "CHECK of the plugin ptp")
 
 
 STEPS = [

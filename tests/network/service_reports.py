@@ -122,7 +122,7 @@ def no_theft(h: Testbed) -> None:
     becomes(lambda: h.ask("a", "early")[:1] + h.ask("a", "10.96.0.77")[:1], "cb")
     becomes(lambda: attempt("service/early", {"metadata": {"labels": {"a": "b"}}}, "--as=editor"), "service/early patched\n")
     for said, wanted in (
-            (attempt("service/early", {"spec": {"externalIPs": [lan(1)]}}, "--as=editor"), "right to update services/status"),
+            (attempt("service/early", {"spec": {"externalIPs": [lan(1)]}}, "--as=editor"), "permission to update services/status"),
             (attempt("service/early", {"status": {"loadBalancer": {}}}, "--as=editor", "--subresource=status"), "Forbidden"),
             (attempt("endpointslice/early-0", {"endpoints": []}, "--as=editor"), "Forbidden"),
             (attempt("endpointslice/early-0", {"endpoints": [{"addresses": ["127.0.0.1"]}]}, "--dry-run=server"), "loopback"),

@@ -211,7 +211,7 @@ def a_user_runs_containers_without_root(r: Runtime) -> None:
 
 def what_cannot_be_done_is_refused_by_name(r: Runtime) -> None:
     for why, *words in (("CRIU", "checkpoint", "--image-path", "x", "c"), ("CRIU", "restore", "c"), ("unknown option --x", "run", "--x", "c"),
-                        ("invalid container ID", "delete", "-f", ".."), ("id is missing", "state"), ("table|json", "list", "-f", "x")):
+                        ("invalid container ID", "delete", "-f", ".."), ("ID is required", "state"), ("table|json", "list", "-f", "x")):
         r.refuses(why, *words)
     r.refuses("does not exist", "--log", "log", "--log-format", "json", "--debug", "start", "none")
     same([json.loads(line)["level"] for line in shell("cat log").splitlines()], ["debug", "error"])

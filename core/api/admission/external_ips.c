@@ -45,7 +45,8 @@ int admit_external_ips(struct write *w)
     buf_init(&reason, REASON_BYTES);
     if (auth_allows(w->api, &ask, &reason))
         return 0;
-    return fail_forbidden(w->r, w->resource, w->name,
-                          "adding to spec.externalIPs takes the right to update services/status in "
-                          "this namespace: ask for it, or use the type LoadBalancer");
+    return fail_forbidden(
+        w->r, w->resource, w->name,
+        "adding to spec.externalIPs requires permission to update services/status in this "
+        "namespace: request that permission, or use type LoadBalancer");
 }

@@ -264,7 +264,7 @@ static int write_volume(struct write *w, const char *node)
     level_volume(was);
     return !w->is_create && !w->is_delete && json_equal(now, was)
                ? 0
-               : refuse(w, "node \"%s\" may only say of a volume on its disk that it was made or is gone", node);
+               : refuse(w, "node \"%s\" may only report that a volume on its own disk was created or deleted", node);
 }
 
 static int write_lease(struct write *w, const char *node)
@@ -322,7 +322,7 @@ static int request_certificate(struct write *w, const char *node)
                  {"serviceAccountUID", json_path_str(owner, "metadata.uid")}};
     for (size_t i = 0; i < sizeof facts / sizeof facts[0]; i++)
         if (!str_eq(json_path_str(spec, facts[i].field), facts[i].value))
-            return refuse(w, "spec.%s must be \"" STR_FMT "\", as the running pod has it", facts[i].field,
+            return refuse(w, "spec.%s must be \"" STR_FMT "\", to match the running pod", facts[i].field,
                           STR_ARG(facts[i].value));
     if (!projects(pod, "podCertificate", json_path_cstr(spec, "signerName")))
         return refuse(w, "spec.signerName: the pod has no podCertificate volume of this signer");

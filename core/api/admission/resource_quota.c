@@ -71,7 +71,7 @@ static int load(struct charge *c, struct store_snapshot *snap)
     c->room = store_snapshot_count(snap, from, str_make(to, from.n));
     if (c->room > QUOTAS_MOST)
         return fail_forbidden(c->w->r, c->w->resource, c->w->name,
-                              "its namespace has more than 50 quotas");
+                              "the namespace has more than 50 ResourceQuotas");
     c->at = c->room ? arena_zalloc(a, c->room * sizeof *c->at) : NULL;
     if (c->at)
         store_snapshot_range(snap, from, str_make(to, from.n), keep, c);

@@ -164,7 +164,7 @@ static int take_document(struct aggregate *g, struct str body, struct err *err)
     g->resource_count = 0;
     g->resources = arena_alloc(&g->served, AGGREGATE_RESOURCES * sizeof *g->resources);
     if (rc == 0 && (!json_is(list, JSON_OBJECT) || !g->resources))
-        rc = err_set(err, E_SYNTAX, "it is no APIResourceList");
+        rc = err_set(err, E_SYNTAX, "the response is not an APIResourceList");
     for (const struct json *r = json_first(json_get(list, "resources"));
          rc == 0 && r && g->resource_count < AGGREGATE_RESOURCES; r = r->next)
         rc = add_resource(g, r);

@@ -16,10 +16,10 @@ struct audit {
 int audit_new(struct api *api, const struct json *policy, struct err *err)
 {
     static const struct metric_spec events = {"apiserver_audit_event_total",
-                                              "Audit events given to the log.", METRIC_COUNTER, NULL,
+                                              "Number of audit events sent to the audit log.", METRIC_COUNTER, NULL,
                                               NULL},
                                     dropped = {"apiserver_audit_error_total",
-                                               "Audit events that the log could not take.",
+                                               "Number of audit events that could not be written to the audit log.",
                                                METRIC_COUNTER, NULL, NULL};
     struct audit *a = mem_zalloc(sizeof *a);
     if (!a)

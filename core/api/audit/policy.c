@@ -45,10 +45,10 @@ static int read_stages(const struct json *list, bool omits[AUDIT_STAGES], int64_
 static int check_texts(const struct json *list, const char *path, int64_t at, struct err *err)
 {
     if (!json_absent(list) && !json_is(list, JSON_ARRAY))
-        return wrong(err, path, at, "a list of texts");
+        return wrong(err, path, at, "a list of strings");
     for (const struct json *m = json_first(list); m; m = m->next)
         if (!json_is(m, JSON_STRING))
-            return wrong(err, path, at, "a list of texts");
+            return wrong(err, path, at, "a list of strings");
     return 0;
 }
 

@@ -68,9 +68,9 @@ static int check_claims(struct api *api, const struct jwt *t, struct audiences *
 {
     int64_t now = api_now_us(api) / 1000000;
     if (!str_is(json_path_str(t->payload, "iss"), api->issuer))
-        return err_set(err, E_UNAUTHORIZED, "the token has another issuer");
+        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected issuer");
     if (!meet_audiences(api, t, audiences))
-        return err_set(err, E_UNAUTHORIZED, "the token is for another audience");
+        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
     if (json_path_i64(t->payload, "exp", 0) <= now)
         return err_set(err, E_UNAUTHORIZED, "the token has expired");
     if (json_path_i64(t->payload, "nbf", 0) > now + SLACK_S)
@@ -117,10 +117,10 @@ static int make_secret_user(struct api *api, struct arena *a, const struct jwt *
         return err_set(err, E_NOMEM, "out of memory");
     if (!secret || json_path(secret, "metadata.deletionTimestamp") ||
         base64_decode(plain, &n, kept) < 0 || n != text.n || !crypto_equal(plain, text.p, n))
-        return err_set(err, E_UNAUTHORIZED, "the token's secret is gone");
+        return err_set(err, E_UNAUTHORIZED, "the token's secret no longer exists");
     if (!account || !uid.n || !str_eq(json_path_str(account, "metadata.uid"), uid) ||
         !str_is(json_path_str(t->payload, "sub"), full))
-        return err_set(err, E_UNAUTHORIZED, "the token's service account is gone");
+        return err_set(err, E_UNAUTHORIZED, "the token's service account no longer exists");
     *u = (struct user){.name = full, .uid = arena_strndup(a, uid.p, uid.n)};
     user_add_group(a, u, "system:serviceaccounts");
     user_add_group(a, u, arena_printf(a, "system:serviceaccounts:" STR_FMT, STR_ARG(ns)));
@@ -134,12 +134,12 @@ static int check_bound(struct api *api, struct arena *a, const struct json *k8s,
     const struct json *pod = json_get(k8s, "pod"), *secret = json_get(k8s, "secret"),
                       *node = json_get(k8s, "node");
     if (pod && !still_there(api, a, "pods", ns, pod))
-        return err_set(err, E_UNAUTHORIZED, "the token's pod is gone");
+        return err_set(err, E_UNAUTHORIZED, "the token's pod no longer exists");
     if (secret && !still_there(api, a, "secrets", ns, secret))
-        return err_set(err, E_UNAUTHORIZED, "the token's secret is gone");
+        return err_set(err, E_UNAUTHORIZED, "the token's secret no longer exists");
     /* Beside a pod the node only says where that ran; alone the token is bound to it. */
     if (node && !pod && !still_there(api, a, "nodes", STR(""), node))
-        return err_set(err, E_UNAUTHORIZED, "the token's node is gone");
+        return err_set(err, E_UNAUTHORIZED, "the token's node no longer exists");
     return 0;
 }
 
@@ -157,7 +157,7 @@ static int make_user(struct api *api, struct arena *a, const struct jwt *t, stru
     if (!ns.n || !name.n || !str_is(json_path_str(t->payload, "sub"), full))
         return err_set(err, E_UNAUTHORIZED, "the token names no service account");
     if (!still_there(api, a, "serviceaccounts", ns, account))
-        return err_set(err, E_UNAUTHORIZED, "the token's service account is gone");
+        return err_set(err, E_UNAUTHORIZED, "the token's service account no longer exists");
     int rc = check_bound(api, a, k8s, ns, err);
     if (rc < 0)
         return rc;
@@ -180,13 +180,13 @@ int account_token_verify(struct api *api, struct arena *a, struct str text,
     if (rc == -E_NOMEM)
         return rc;
     if (rc < 0 || !jwt_header_is(&t, "ES256"))
-        return err_set(err, E_UNAUTHORIZED, "the token is no ES256 JWT");
+        return err_set(err, E_UNAUTHORIZED, "the token is not an ES256 JWT");
     if (!signature_valid(api, &t, text))
-        return err_set(err, E_UNAUTHORIZED, "the token's signature is wrong");
+        return err_set(err, E_UNAUTHORIZED, "the token's signature is invalid");
     if (str_is(json_path_str(t.payload, "iss"), "kubernetes/serviceaccount")) {
         /* It names no audience: it is the API's only. */
         if (audiences && audiences->count)
-            return err_set(err, E_UNAUTHORIZED, "the token is for another audience");
+            return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
         if (audiences)
             audiences->at[audiences->count++] = str_of(api->issuer);
         return make_secret_user(api, a, &t, text, ret, err);

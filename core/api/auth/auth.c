@@ -85,7 +85,7 @@ int auth_new(struct api *api, const struct api_options *o, struct err *err)
     if (rc < 0)
         return rc;
     if (o->oidc && (rc = oidc_new(o->oidc, &api->oidc)) < 0)
-        return err_set(err, -rc, "OIDC: an issuer and a client id, of up to 255 bytes, are needed");
+        return err_set(err, -rc, "OIDC: an issuer URL and a client ID of up to 255 bytes are required");
     rc = default_rules_of(&api->rules_arena, "system:node", &api->node_rules);
     if (rc == 0)
         rc = rbac_new(api->store, &api->rbac);

@@ -187,7 +187,7 @@ int auth_impersonate(struct api_request *r)
     if (!as->name[0])
         return fail_bad_request(r, "requested groups, uid or extra without impersonating a user");
     if (r->as_too_many)
-        return fail_bad_request(r, "more groups than can be impersonated at once");
+        return fail_bad_request(r, "too many groups to impersonate");
     if (split_account(&r->arena, as->name, &ns, &name))
         rc = may_act_as(r, "", "serviceaccounts", "", ns, name);
     else

@@ -209,7 +209,7 @@ static void keep(struct node_graph *g, const struct edges *n, struct store_value
     }
     for (size_t i = 0; i < n->count; i++)
         edge_drop(g, n->at[i]);
-    log_err("a pod finds no memory: its node may not read what it names");
+    log_err("out of memory indexing a pod: its node is denied access to the objects that it references");
 }
 
 static void read_pod(struct node_graph *g, struct store_value *v)

@@ -262,7 +262,7 @@ static int take(struct rbac *r, struct str key, struct store_value *value)
         return 0;
     name = rest;
     if (value && json_parse(&a, store_value_bytes(value), &json_options_trusted, &object, NULL) < 0) {
-        log_err("a role or binding cannot be read: it grants nothing");
+        log_err("cannot decode a role or binding: it grants no permissions");
         object = NULL;
     }
     if (str_is(kind, "roles") || str_is(kind, "clusterroles"))
@@ -276,13 +276,13 @@ static void changed(void *ctx, const struct store_event *e)
 {
     struct store_value *v = e->value ? e->value : e->previous;
     if (v && take(ctx, store_value_key(v), e->value) < 0)
-        log_err("a role or binding finds no memory: it grants nothing");
+        log_err("out of memory loading a role or binding: it grants no permissions");
 }
 
 static bool loaded(void *ctx, struct store_value *v)
 {
     if (take(ctx, store_value_key(v), v) < 0)
-        log_err("a role or binding finds no memory: it grants nothing");
+        log_err("out of memory loading a role or binding: it grants no permissions");
     return true;
 }
 

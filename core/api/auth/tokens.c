@@ -59,7 +59,7 @@ static int add_groups(struct arena *a, struct user *u, struct str list, struct e
     user_add_group(a, u, "system:bootstrappers");
     while (list.n && str_split(&list, ',', &g)) {
         if (!group_ok(g))
-            return err_set(err, E_UNAUTHORIZED, "the bootstrap token names a group it may not");
+            return err_set(err, E_UNAUTHORIZED, "the bootstrap token names a group that is not allowed");
         if (!user_add_group(a, u, arena_strndup(a, g.p, g.n)))
             return err_set(err, E_UNAUTHORIZED, "the bootstrap token has too many groups");
     }

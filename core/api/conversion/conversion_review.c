@@ -69,11 +69,10 @@ static int take_metadata(struct arena *a, const struct json *before, struct json
         if (json_absent(map))
             continue;
         if (!json_is(map, JSON_OBJECT))
-            return err_set(err, E_INVALID, "metadata.%s: is no object", theirs[i]);
+            return err_set(err, E_INVALID, "metadata.%s: is not an object", theirs[i]);
         for (const struct json *m = json_first(map); m; m = m->next)
             if (!json_is(m, JSON_STRING))
-                return err_set(err, E_INVALID, "metadata.%s: Invalid value: the value of " STR_FMT
-                                               " is no string", theirs[i], STR_ARG(m->key));
+                return err_set(err, E_INVALID, "metadata.%s: Invalid value: the value of " STR_FMT " is not a string", theirs[i], STR_ARG(m->key));
         json_set(a, meta, theirs[i], json_clone(a, map));
     }
     json_set(a, object, "metadata", meta);
@@ -86,7 +85,7 @@ static int check_object(const struct conversion_question *q, struct arena *a,
     static const char *const same[] = {"name", "namespace", "uid"};
     static const char *const shown[] = {"name", "namespace", "UID"};
     if (!json_is(object, JSON_OBJECT))
-        return err_set(err, E_INVALID, "is no object");
+        return err_set(err, E_INVALID, "is not an object");
     if (!str_is(json_path_str(object, "apiVersion"), q->desired))
         return err_set(err, E_INVALID, "invalid groupVersion (expected %s, received %.200s)",
                        q->desired, json_path_cstr(object, "apiVersion"));

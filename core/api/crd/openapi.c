@@ -45,10 +45,9 @@ static void set_type_meta(struct arena *a, struct json *properties)
 {
     json_set(a, properties, "apiVersion",
              described(a, "string",
-                       "APIVersion defines the version of the schema that this object is "
-                       "written in, as group/version."));
+                       "APIVersion defines the versioned schema of this object, as group/version."));
     json_set(a, properties, "kind",
-             described(a, "string", "Kind names what this is, in CamelCase."));
+             described(a, "string", "Kind is the type of this object, in CamelCase."));
 }
 
 /* In version 3 nothing may stand beside a reference. */
@@ -61,7 +60,7 @@ static void set_metadata(struct publishing *p, struct json *properties)
         json_append(a, json_array_at(a, metadata, "allOf"), type);
     }
     json_set_cstr(a, metadata, "description",
-                  "Standard object's metadata: name, namespace, labels and the like.");
+                  "Standard object's metadata: name, namespace, labels and annotations.");
     json_set(a, properties, "metadata", metadata);
 }
 

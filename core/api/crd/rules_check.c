@@ -193,7 +193,7 @@ void crd_rules_check_expressions(struct field_errors *e, const struct field *pat
         return;
     if (cel_type_of_schema(&a, schema, "object", resource, &type) < 0 || !type) {
         field_add(e, FIELD(path, "x-kubernetes-validations"), "InternalError",
-                  "Internal error: the schema is too large for rules, or of no type");
+                  "Internal error: the schema is too large for validation rules, or has no type");
         return;
     }
     if (times == CRD_UNBOUNDED) /* as often as a request can hold it, with a comma */

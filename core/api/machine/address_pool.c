@@ -9,7 +9,7 @@ static const char *range_error(struct str text)
 {
     struct address_range r;
     if (address_range_parse(text, &r) < 0)
-        return "must be an address (192.0.2.7), a network (2001:db8::10/124) or a range "
+        return "must be an IP address (192.0.2.7), a CIDR (2001:db8::10/124) or a range "
                "(192.0.2.10-192.0.2.20)";
     const unsigned first = r.first.ip[0], last = r.last.ip[0];
     if (r.first.family == 6)
@@ -27,7 +27,7 @@ static void validate(struct write *w)
     const struct json *list = json_path(w->object, "spec.addresses");
     int64_t i = 0;
     if (!json_count(list))
-        field_required(&w->errors, f, "at least one address, network or range");
+        field_required(&w->errors, f, "at least one IP address, CIDR or range");
     if (json_count(list) > RANGES_MAX)
         field_too_many(&w->errors, f, json_count(list), RANGES_MAX);
     for (const struct json *j = json_first(list); j && i < RANGES_MAX; j = j->next, i++)

@@ -95,7 +95,7 @@ static void pump(struct api_request *r)
     while (!r->ended) {
         int rc = next_piece(c);
         if (rc < 0) {
-            log_warn("backup: given up half-way: %s", err_text(rc));
+            log_warn("backup aborted: %s", err_text(rc));
             request_abort(r);
             return;
         }
@@ -166,11 +166,11 @@ static void sealed(void *arg, int rc, const struct backup_seal *seal)
     }
     request_enter(r);
     if (rc == -E_NOT_FOUND)
-        fail_bad_request(r, "there is no passphrase to seal the backup with: give backup.passphrase in "
-                            "keelson.yaml, or ask with ?plain=true for a backup that holds every Secret in "
-                            "the clear, and no keys");
+        fail_bad_request(r, "no passphrase to encrypt the backup with: set backup.passphrase in keelson.yaml, or "
+                            "request ?plain=true for a backup with unencrypted Secrets and without the cluster's "
+                            "keys");
     else if (rc < 0)
-        fail_code(r, rc, "the backup's seal could not be had");
+        fail_code(r, rc, "cannot get the backup encryption key");
     else
         stream_now(c, seal);
     request_leave(r);
@@ -187,7 +187,7 @@ static void may_read(void *arg, int rc)
     }
     request_enter(r);
     if (rc < 0) {
-        fail_code(r, rc, "the state could not be confirmed by a majority of the control plane");
+        fail_code(r, rc, "the state could not be confirmed by a quorum of the control plane");
     } else if (url_flag(&r->url, "plain")) {
         stream_now(c, NULL);
     } else if (!r->api->backups.seal) {
@@ -245,7 +245,7 @@ static void begin_file(struct content *c)
     int rc = !c->disk ? -E_NOT_FOUND : name ? c->disk->ops->open(c->disk->ctx, name, false, &c->file) : -E_NOMEM;
     if (rc == -E_NOT_FOUND) /* this node was not there then, or not able to */
         fail_status(r, 503, "ServiceUnavailable", NULL,
-                    "this node has no copy of the file, but node \"" STR_FMT "\" has: ask the API there", STR_ARG(node));
+                    "the file is not on this node but on node \"" STR_FMT "\": send the request to its API server", STR_ARG(node));
     else if (rc < 0)
         fail_code(r, rc, NULL);
     else

@@ -33,7 +33,7 @@ static void validate(struct write *w)
     int64_t keep = json_path_i64(spec, "keep", KEEP_DEFAULT);
     if (w->is_create && str_is(w->name, "now"))
         field_invalid_str(&w->errors, FIELD(FIELD(NULL, "metadata"), "name"), w->name,
-                          "this name stands for a backup of this moment, which needs no object");
+                          "this name is reserved for on-demand backups, which need no object");
     check_schedule(w, FIELD(f, "schedule"), json_path_str(spec, "schedule"));
     if (keep < 1 || keep > KEEP_MOST)
         field_invalid_int(&w->errors, FIELD(f, "keep"), keep, "must be between 1 and 1000");

@@ -27,7 +27,8 @@ static void validate(struct write *w)
     if (!is_id(id))
         field_invalid_str(&w->errors, FIELD(f, "id"), id, "must be 16 lower-case hexadecimal digits, not all 0");
     if (address.n > ADDRESS_MOST || net_addr_parse(address, true, &at) < 0 || !at.port)
-        field_invalid_str(&w->errors, FIELD(f, "address"), address, "must be IP:PORT, where the other members reach it");
+        field_invalid_str(&w->errors, FIELD(f, "address"), address, "must be the IP:PORT at which the other members "
+                                                                    "reach it");
     if (key.n > KEY_MOST)
         field_too_long(&w->errors, FIELD(f, "key"), KEY_MOST);
 }

@@ -84,8 +84,8 @@ static void put_others(const struct api *api, struct buf *out)
 
 static void explain_removed(const struct api *api, struct buf *out)
 {
-    buf_printf(out, "%s is no member of its cluster any more, which went on without it: empty its disk and let it join "
-               "again; until then ask another control-plane node", api->node_name);
+    buf_printf(out, "%s was removed from its cluster: wipe its disk and join it again; until then, use another "
+                    "control plane node", api->node_name);
 }
 
 static void explain_leader(struct api *api, unsigned here, unsigned all, struct buf *out)
@@ -95,7 +95,8 @@ static void explain_leader(struct api *api, unsigned here, unsigned all, struct 
     store_stats(api->store, &stats);
     if (m)
         put_member(api, m, out);
-    buf_printf(out, "%s leads, %u of %u voting members are connected to %s, revision %lld, %llu MB free for its store",
+    buf_printf(out, "%s is the leader, %u of %u voting members are connected to %s, revision %lld, %llu MB free "
+                    "for its datastore",
                m ? "" : "another", here, all, api->node_name, (long long)store_revision(api->store),
                (unsigned long long)(stats.free_bytes / 1000000));
 }
@@ -106,16 +107,16 @@ static void explain_missing(struct api *api, unsigned here, unsigned all, struct
     const char *between = "";
     uint64_t term, index;
     survivor_log_end(api->store, &term, &index);
-    buf_printf(out, "the store has no majority: only %u of %u voting members can be reached from %s, whose log ends at %llu.%llu. "
-               "Missing: ", here, all, api->node_name, (unsigned long long)term, (unsigned long long)index);
+    buf_printf(out, "the datastore has lost quorum: only %u of %u voting members are reachable from %s, whose log "
+                    "ends at %llu.%llu. Missing: ", here, all, api->node_name, (unsigned long long)term, (unsigned long long)index);
     for (uint32_t i = 0; i < m->count; i++)
         if (!connected(api, &m->at[i])) {
             buf_append_str(out, str_of(between));
             put_member(api, &m->at[i], out);
             between = ", ";
         }
-    buf_printf(out, ". Bring them back. Only if they are gone for good, let this node go on alone, without what only "
-               "they had: kubectl create --raw '/apis/" MACHINE_GROUP "/v1alpha1/members/%s/recover?lost=", api->node_name);
+    buf_printf(out, ". Restart them. Only if they are permanently lost, recover with this node as the only member, "
+                    "losing writes that only they had: kubectl create --raw '/apis/" MACHINE_GROUP "/v1alpha1/members/%s/recover?lost=", api->node_name);
     put_others(api, out);
     buf_printf(out, "' -f /dev/null");
 }
@@ -135,17 +136,18 @@ void quorum_explain(struct api *api, struct buf *out)
     if (store_removed(api->store))
         explain_removed(api, out);
     else if (!all)
-        buf_printf(out, "the database that keeps the cluster's state %s", store_leader(api->store) ? "answers" : "does not answer");
+        buf_printf(out, "the external datastore %s", store_leader(api->store) ? "responds" : "does not respond");
     else if (store_leader(api->store))
         explain_leader(api, here, all, out);
     else if (here < all / 2 + 1)
         explain_missing(api, here, all, out);
     else if (moved(api))
-        buf_printf(out, "the other members do not look for %s at its new address. Tell them, at the API of one of them: "
-                   "kubectl patch member %s --type merge -p '{\"spec\":{\"address\":\"%s\"}}'", api->node_name, api->node_name,
+        buf_printf(out, "the other members do not know the new address of %s. Update it through the API server of "
+                        "one of them: kubectl patch member %s --type merge -p '{\"spec\":{\"address\":\"%s\"}}'", api->node_name, api->node_name,
                    api->replicas.address);
     else
-        buf_printf(out, "the store has no leader yet: %u of %u voting members are connected and elect one", here, all);
+        buf_printf(out, "the datastore has no leader yet: %u of %u voting members are connected and an election is "
+                        "in progress", here, all);
 }
 
 void quorum_fail(struct api_request *r)
@@ -180,9 +182,9 @@ int quorum_may_leave(struct api_request *r, struct str hex)
     if (!votes || (left && here >= left / 2 + 1))
         return 0;
     if (!left)
-        return refuse(r, "it is the only member that votes: without it there is no cluster");
-    return refuse(r, arena_printf(&r->arena, "of the %u voting members that would be left only %u can be reached from %s: they "
-                                  "could decide nothing any more. Remove those first that are gone", left, here, api->node_name));
+        return refuse(r, "it is the only voting member: removing it would destroy the cluster");
+    return refuse(r, arena_printf(&r->arena, "of the %u remaining voting members only %u are reachable from %s, so "
+                                             "the cluster would lose quorum. Remove the unreachable members first", left, here, api->node_name));
 }
 
 /* ---- the act ---- */
@@ -215,22 +217,25 @@ static int check(struct api_request *r)
     struct api *api = r->api;
     unsigned here, all;
     if (!str_is(r->url.name, api->node_name))
-        return refuse(r, arena_printf(&r->arena, "this is the API of %s: the node that shall go on is asked itself", api->node_name));
+        return refuse(r, arena_printf(&r->arena, "this is the API server of %s: send the request to the node that "
+                                                 "is to be recovered", api->node_name));
     if (store_removed(api->store))
-        return refuse(r, "the cluster went on without this node");
+        return refuse(r, "this node was removed from the cluster");
     if (store_leader(api->store))
-        return refuse(r, "the control plane has a majority: a member that is dead is removed with `kubectl delete member`");
+        return refuse(r, "the control plane has quorum: remove a failed member with `kubectl delete member`");
     count_voters(api, &here, &all);
     if (here >= all / 2 + 1)
-        return refuse(r, "a majority of the members is connected, and elects a leader");
+        return refuse(r, "a quorum of the members is connected and is electing a leader");
     if (store_damaged(api->store))
-        return refuse(r, "this node's disk has lost a part of the log: let another survivor go on, or restore a backup");
+        return refuse(r, "this node has lost part of its log: recover from another surviving node, or restore a "
+                         "backup");
     if (names_all_others(api, url_param(&r->url, "lost")))
         return 0;
     CLEANUP_BUF struct buf others;
     buf_init(&others, TEXT_MOST);
     put_others(api, &others);
-    return fail_bad_request(r, "lost must name all other members, which are given up with whatever only they had: lost=%s",
+    return fail_bad_request(r, "lost must list all other members; they are removed, and writes that only they had "
+                               "are lost: lost=%s",
                             buf_cstr(&others));
 }
 
@@ -249,7 +254,7 @@ void quorum_recover(struct api_request *r)
     json_set_cstr(&r->arena, status, "apiVersion", "v1");
     json_set_cstr(&r->arena, status, "status", "Success");
     json_set_cstr(&r->arena, status, "message",
-                  arena_printf(&r->arena, "%s goes on alone and answers again in a few seconds. The disks of the lost members "
-                               "must be emptied before they join again", api->node_name));
+                  arena_printf(&r->arena, "%s continues as the only member and will respond again in a few "
+                                          "seconds. Wipe the disks of the lost members before they rejoin", api->node_name));
     reply_tree(r, 200, status);
 }

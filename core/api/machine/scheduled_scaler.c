@@ -24,15 +24,15 @@ static void check_time(struct write *w, const struct field *f, const struct json
     struct err why = {0};
     int64_t next;
     if (!text.n)
-        field_required(&w->errors, f, "a time of each day as 08:00, or a schedule as in a CronJob");
+        field_required(&w->errors, f, "a time of day like 08:00, or a cron schedule as in a CronJob");
     else if (str_find(text, STR("TZ")) >= 0)
         field_invalid(&w->errors, f, time, "the time zone belongs in spec.timeZone");
     else if (cron_parse_daily(text, NULL, w->a, &cron, &why) < 0)
         field_invalid(&w->errors, f, time, arena_strdup(w->a, why.text));
     else if (cron.every_s)
-        field_invalid(&w->errors, f, time, "must name times, not a distance");
+        field_invalid(&w->errors, f, time, "must be a schedule of times, not an interval");
     else if (cron_next(&cron, api_now_us(w->r->api), NULL, &next) < 0)
-        field_invalid(&w->errors, f, time, "this time never comes");
+        field_invalid(&w->errors, f, time, "this schedule never fires");
 }
 
 static void check_target(struct write *w, const struct field *f, const struct json *target)

@@ -90,8 +90,7 @@ static bool annotated(struct object_scan *s, const struct json *object, size_t p
     const struct json *text = key ? json_get(json_path(object, "metadata.annotations"), key) : NULL;
     if (!text || price_read(json_str(text), ret_price))
         return text != NULL;
-    request_warn(s->request,
-                 "%s: annotation %s is ignored: it must be the price of an hour, a number as 0.03",
+    request_warn(s->request, "%s: annotation %s is ignored: it must be an hourly price, like 0.03",
                  json_path_cstr(object, "metadata.name"), key);
     return false;
 }

@@ -14,20 +14,22 @@ enum { ROWS_A_TURN = 128, HOURS_A_MONTH = 730 };
 static const struct {
     const char *name, *help;
 } families[COST_FAMILIES] = {
-    [COST_NODE_PRICE + COST_CPU] = {"node_cpu_hourly_cost", "Price of a core."},
-    [COST_NODE_PRICE + COST_MEMORY] = {"node_ram_hourly_cost", "Price of a GiB of memory."},
-    [COST_NODE_PRICE + COST_GPU] = {"node_gpu_hourly_cost", "Price of a GPU."},
-    [COST_ALLOCATION + COST_CPU] = {"container_cpu_allocation", "Cores that are charged."},
+    [COST_NODE_PRICE + COST_CPU] = {"node_cpu_hourly_cost", "Hourly cost of one CPU core."},
+    [COST_NODE_PRICE + COST_MEMORY] = {"node_ram_hourly_cost", "Hourly cost of one GiB of memory."},
+    [COST_NODE_PRICE + COST_GPU] = {"node_gpu_hourly_cost", "Hourly cost of one GPU."},
     [COST_ALLOCATION +
-        COST_MEMORY] = {"container_memory_allocation_bytes", "Memory that is charged."},
-    [COST_ALLOCATION + COST_GPU] = {"container_gpu_allocation", "GPUs that are charged."},
-    [COST_NODE_TOTAL] = {"node_total_hourly_cost", "Price of the whole node."},
-    [COST_NODE_GPUS] = {"node_gpu_count", "GPUs of the node."},
-    [COST_VOLUME_PRICE] = {"pv_hourly_cost", "Price of a GiB of the volume."},
-    [COST_VOLUME_ALLOCATION] = {"pod_pvc_allocation", "Bytes of a volume that a pod uses."},
-    [COST_ROW] = {"keelson_hourly_cost", "The rows of kubectl get costs, part by part."},
-    [COST_UNMEASURED] = {"keelson_cost_unmeasured_nodes",
-                         "Nodes whose pods are charged by requests alone."},
+        COST_CPU] = {"container_cpu_allocation", "CPU cores charged to the container."},
+    [COST_ALLOCATION + COST_MEMORY] = {"container_memory_allocation_bytes",
+                                       "Memory charged to the container, in bytes."},
+    [COST_ALLOCATION + COST_GPU] = {"container_gpu_allocation", "GPUs charged to the container."},
+    [COST_NODE_TOTAL] = {"node_total_hourly_cost", "Total hourly cost of the node."},
+    [COST_NODE_GPUS] = {"node_gpu_count", "Number of GPUs of the node."},
+    [COST_VOLUME_PRICE] = {"pv_hourly_cost", "Hourly cost of one GiB of the volume."},
+    [COST_VOLUME_ALLOCATION] = {"pod_pvc_allocation", "Bytes of a volume allocated to the pod."},
+    [COST_ROW] = {"keelson_hourly_cost", "Costs by component, as in kubectl get costs."},
+    [COST_UNMEASURED] =
+        {"keelson_cost_unmeasured_nodes",
+         "Number of nodes without usage metrics, whose pods are charged by requests only."},
 };
 
 static void write_samples(struct costs *c, const struct cost_row *row)
@@ -93,8 +95,8 @@ static void warn_unmeasured(struct costs *c)
         object_scan_sample(&c->object_scan, COST_UNMEASURED, count);
     else if (count)
         request_warn(c->object_scan.request,
-                     "%u node(s) did not tell what their pods use, %s first: there only requests "
-                     "are charged",
+                     "%u node(s) did not report pod usage, starting with %s: only requests are "
+                     "charged there",
                      count, first);
 }
 
@@ -142,7 +144,7 @@ static int read_query(struct api_request *r, struct costs *c)
         str_split(&by, '=', &field);
     if (!str_is(field, "by") || !read_by(c, by))
         return fail_bad_request(
-            r, "costs are summed by=namespace, by=workload, by=node or by=label:KEY");
+            r, "costs can be grouped by=namespace, by=workload, by=node or by=label:KEY");
     if (pods.n && selector_parse(&r->arena, pods, &c->pods, &err) < 0)
         return fail_bad_request(r, "labelSelector: %s", err.text);
     return 0;

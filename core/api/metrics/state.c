@@ -271,7 +271,8 @@ static struct str resource_of(const struct state_kind *kind)
 static void name_family(struct scrape *c, size_t index, const char *name)
 {
     struct arena *a = &c->object_scan.request->arena;
-    char *help = arena_printf(a, "Of each %s: %s.", c->kind->name, name[0] ? name : "its amounts");
+    char *help =
+        arena_printf(a, "Per-%s metric: %s.", c->kind->name, name[0] ? name : "quantities");
     for (char *gap = help; gap && (gap = strchr(gap, '_'));)
         *gap = ' ';
     object_scan_family(&c->object_scan, index,
@@ -311,12 +312,12 @@ static int check_query(struct api_request *r, struct str resources, struct str l
     struct buf known CLEANUP_BUF;
     buf_init(&known, PARAMETER_BYTES);
     if (labels.n > PARAMETER_BYTES)
-        return fail_bad_request(r, "labels: at most %d bytes; * stands for all", PARAMETER_BYTES);
+        return fail_bad_request(r, "labels: at most %d bytes; * selects all", PARAMETER_BYTES);
     for (const struct state_kind *k = state_kinds; k->prefix; k++)
         buf_printf(&known, "%s%s", resource_of(k).p, k[1].prefix ? "," : "");
     for (struct str one; resources.n && str_split(&resources, ',', &one);)
         if (!listed(buf_str(&known), one))
-            return fail_bad_request(r, "resources: no metrics of \"" STR_FMT "\"; there are %s",
+            return fail_bad_request(r, "resources: no metrics for \"" STR_FMT "\"; available: %s",
                                     STR_ARG(one), buf_cstr(&known));
     return 0;
 }

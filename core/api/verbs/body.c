@@ -72,7 +72,7 @@ int body_parse(struct api_request *r, struct arena *a, struct str body,
             "application/vnd.kubernetes.protobuf");
     if (rc == -E_NOMEM)
         return fail_status(r, 413, "RequestEntityTooLarge", NULL,
-                           "the body of the request needs more memory than one request may have");
+                           "the request body exceeds the per-request memory limit");
     if (rc < 0 && cstr_eq(r->url.verb, "patch"))
         return fail_bad_request(r, "error decoding patch: %s", err.text);
     if (rc < 0)

@@ -14,8 +14,8 @@ static const char *store_problem(const struct api *api)
 {
     struct store_stats s;
     store_stats(api->store, &s);
-    return s.disk_full       ? "the disk is full: changes are refused"
-           : s.quota_reached ? "the quota is reached: what adds or grows is refused"
+    return s.disk_full       ? "the disk is full: writes are rejected"
+           : s.quota_reached ? "the quota is reached: writes that add or grow objects are rejected"
                              : NULL;
 }
 

@@ -360,7 +360,7 @@ static void service_proxy(struct place *p)
         return;
     const struct json *port = find_port(p);
     if (!port) {
-        fail_elsewhere(r, "no service port found for the name or number asked for");
+        fail_elsewhere(r, "no service port found for the requested name or number");
         return;
     }
     int rc = endpoint_choose(r->api, p->a, p->object, port, &chosen);

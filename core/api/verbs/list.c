@@ -329,7 +329,7 @@ static void finish_shaped(struct api_request *r, struct list_state *l)
         reply_bytes(r, 200, reply_content_type(r), buf_str(&l->out));
     else if (rc < 0)
         fail_status(r, 413, "RequestEntityTooLarge", NULL,
-                    "the list is too large for this form: use a limit");
+                    "the list is too large for this format: use a limit");
     else
         reply_tree(r, 200, tree);
 }

@@ -254,7 +254,7 @@ int patch_apply(struct api_request *r, struct arena *a, const struct schema_reso
     if (rc != 0)
         return rc;
     if (!json_is(object, JSON_OBJECT))
-        return fail_bad_request(r, "the patch leaves no object behind");
+        return fail_bad_request(r, "the patch result is not an object");
     if (kind != PATCH_STRATEGIC && (changed(current, object, "kind") || changed(current, object, "apiVersion")))
         return fail_result(r, shown_as(a, kind, asked, object), "kind and apiVersion cannot be changed");
     body_keep_reset(a, object);

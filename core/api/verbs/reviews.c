@@ -122,7 +122,7 @@ static int access_review(struct api_request *r, struct json *o, const char *plur
                                    : "spec.resourceAttributes.namespace: Invalid value: \"\": "
                                      "must match metadata.namespace");
     if (!other_user(&r->work, spec, &other))
-        return fail_bad_request(r, "more groups than can be looked at");
+        return fail_bad_request(r, "too many groups");
     set_answer(r, o, &other);
     return 0;
 }
@@ -175,7 +175,7 @@ static int token_review(struct api_request *r, struct json *o)
         return fail_bad_request(r, "token is required for TokenReview in authentication");
     for (const struct json *m = json_first(json_path(o, "spec.audiences")); m; m = m->next) {
         if (audiences.count == sizeof audiences.at / sizeof audiences.at[0])
-            return fail_bad_request(r, "more audiences than can be looked at");
+            return fail_bad_request(r, "too many audiences");
         audiences.at[audiences.count++] = json_str(m);
     }
     int rc = tokens_verify(r->api, a, token, &audiences, &u, &err);

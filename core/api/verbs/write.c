@@ -112,7 +112,7 @@ struct str write_bytes(const struct write *w)
 static void too_many(struct write *w)
 {
     field_forbidden(&w->errors, FIELD(NULL, "spec"),
-                    "the object needs more reservations than one write may make");
+                    "the object needs too many allocations for one write");
 }
 
 void write_compare(struct write *w, struct str key, int64_t revision)
@@ -405,7 +405,7 @@ static int take_made(struct write *w, struct json *object)
     struct json *before = json_get(w->object, "metadata"), *meta = json_get(object, "metadata");
     struct json *managed = json_get(before, "managedFields");
     if (!json_is(meta, JSON_OBJECT))
-        return fail_bad_request(w->r, "metadata is missing from the object that webhooks made");
+        return fail_bad_request(w->r, "metadata is missing from the object after mutating webhooks");
     if (managed && !json_get(meta, "managedFields"))
         json_set(w->a, meta, "managedFields", json_clone(w->a, managed));
     w->object = object;

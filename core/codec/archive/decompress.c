@@ -86,7 +86,7 @@ const char *decompress_kind(const struct decompress *d)
 static int give(struct decompress *d, const void *p, size_t n, struct err *err)
 {
     if (n > d->left)
-        return err_set(err, E_TOO_LARGE, "unpacks to more than is allowed");
+        return err_set(err, E_TOO_LARGE, "decompressed size exceeds the limit");
     d->left -= n;
     return n ? d->sink(d->ctx, str_make(p, n), err) : 0;
 }
@@ -211,5 +211,5 @@ int decompress_finish(struct decompress *d, struct err *err)
         if (rc < 0)
             return rc;
     }
-    return d->complete ? 0 : err_set(err, E_CORRUPT, "%s data is cut short", decompress_kind(d));
+    return d->complete ? 0 : err_set(err, E_CORRUPT, "%s data is truncated", decompress_kind(d));
 }

@@ -257,7 +257,7 @@ static int header(struct tar *t, struct err *err)
         return 0;
     }
     if (t->zero_blocks)
-        return tar_syntax(t, err, "data behind a zero block");
+        return tar_syntax(t, err, "data after a zero block");
     if (!checksum_ok(t->block))
         return tar_syntax(t, err, "a header with a wrong checksum");
     if (!flag || !strchr("xgLKV", flag))
@@ -338,7 +338,7 @@ static int map_step(struct tar *t, struct str in, size_t *ret_used, struct err *
     bool done = false;
     size_t n = 0;
     if (t->left == 0)
-        return tar_syntax(t, err, "a sparse map that does not end");
+        return tar_syntax(t, err, "an unterminated sparse map");
     while (!done && n < in.n && t->left) {
         int rc = tar_sparse_map_byte(t, (unsigned char)in.p[n++], &done, err);
         if (rc < 0)
@@ -358,7 +358,7 @@ static int map_pad_step(struct tar *t, size_t available, size_t *ret_used, struc
 {
     size_t n = TAR_BLOCK_BYTES - t->filled < available ? TAR_BLOCK_BYTES - t->filled : available;
     if (n > t->left)
-        return tar_syntax(t, err, "a sparse map that does not fit its data");
+        return tar_syntax(t, err, "a sparse map that does not match its data");
     t->left -= n;
     t->filled = (t->filled + n) % TAR_BLOCK_BYTES;
     *ret_used = n;
@@ -430,6 +430,6 @@ int tar_finish(struct tar *t, struct err *err)
     bool pending = t->next.path || t->next.link || t->xattr_count;
     if (t->state == TAR_S_END || (t->state == TAR_S_HEADER && t->filled == 0 && !pending))
         return 0;
-    t->failed = tar_syntax(t, &t->why, "it is cut short");
+    t->failed = tar_syntax(t, &t->why, "it is truncated");
     return repeat(t, err);
 }

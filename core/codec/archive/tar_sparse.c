@@ -83,7 +83,7 @@ int tar_sparse_check(struct tar *t, uint64_t data_bytes, struct err *err)
         total += p->bytes;
     }
     if (total != data_bytes)
-        return tar_syntax(t, err, "a sparse map that does not fit its data");
+        return tar_syntax(t, err, "a sparse map that does not match its data");
     return 0;
 }
 

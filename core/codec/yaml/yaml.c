@@ -373,7 +373,7 @@ static int read_document(struct reader *r, yaml_event_t *e, struct json **root)
         return rc;
     if (*root)
         return fail(r, E_SYNTAX, e->start_mark,
-                    "only one document is expected, and a second begins here: give each alone");
+                    "only one document is expected, but a second begins here: send each separately");
     mark(r, found, e->start_mark);
     *root = found;
     return 0;

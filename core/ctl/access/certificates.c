@@ -183,7 +183,8 @@ static int approve_serving(struct certificates *c, struct arena *a, struct plan 
         plan_requeue(p, SERVING_AGAIN_MS); /* addresses change hands */
         return 0;
     }
-    set_condition(a, request, "Approved", "AutoApproved", "Auto approving kubelet serving certificate: the names are the node's.",
+    set_condition(a, request, "Approved", "AutoApproved", "Auto approving kubelet serving certificate: its names "
+                                                          "belong to the node.",
                   plan_now_text(p));
     write_part(c, p, a, request, "approval");
     return 0;

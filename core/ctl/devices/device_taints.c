@@ -195,9 +195,9 @@ static void settle_rule(struct device_taints *u, struct plan *p, const struct ob
     size_t pods = t ? t->pods.count : 0;
     a->failed |= !t;
     struct json *conditions = json_array_at(a, json_object_at(a, rule, "status"), "conditions");
-    char *message =
-        arena_printf(a, "%zu pod(s) %s.", pods,
-                     evicts ? "have yet to go" : "would be evicted with the effect NoExecute");
+    char *message = arena_printf(a, "%zu pod(s) %s.", pods,
+                                 evicts ? "remain to be evicted"
+                                        : "would be evicted with the effect NoExecute");
     char *path = client_path(a, DEVICES_GROUP, "v1", NULL, "devicetaintrules", o->name, "status");
     const char *reason = !evicts ? "NoEffect" : pods ? "PodsPendingEviction" : "Completed";
     if (!a->failed &&

@@ -110,7 +110,8 @@ static void send_request(void *ctx)
         fail(m, "the order took more than ten minutes");
     else if (http_url_parse(str_of(m->url), &url, NULL) < 0 ||
              (!own && !http_url_same_origin(&url, &m->origin)))
-        fail(m, "the server named no URL of its own for the next step: is it an ACME directory?");
+        fail(m,
+             "the server returned no same-origin URL for the next step: is it an ACME directory?");
     else
         fetch_start(&m->fetch, &url, own ? json_path_cstr(json_first(m->challenges), "host") : NULL,
                     body, own ? LOOK_MS : REQUEST_MS);
@@ -147,7 +148,7 @@ static void on_response(void *ctx, const char *failure)
     else if (failure)
         fail(m, failure);
     else
-        fail(m, arena_printf(&m->arena, "%s answers %d: %s", m->fetch.host, m->fetch.status,
+        fail(m, arena_printf(&m->arena, "%s responded with %d: %s", m->fetch.host, m->fetch.status,
                              json_path_cstr(answer, "detail")));
 }
 
@@ -163,7 +164,7 @@ static void got_certificate(struct acme *m, const struct json *answer)
     (void)answer;
     buf_init(&key, TEXT_BYTES);
     if (!m->key || !cert_is_of_key(chain, m->key)) {
-        fail(m, "what the server sent is no certificate for our key");
+        fail(m, "the server's response is not a certificate for the requested key");
     } else if (crypto_key_private_pem(m->key, &key) < 0 ||
                !(kept = arena_str(&m->arena, buf_str(&key))).p) {
         fail(m, NULL);
@@ -367,9 +368,9 @@ static int begin(struct acme *m, struct err *err)
     struct tls_config trust = {.trust_pem = m->o.trust_pem, .peer = TLS_PEER_REQUIRED};
     struct arena *a = &m->arena;
     if (json_count(m->o.hosts) > CERT_MAX_NAMES)
-        return err_set(err, E_LIMIT, "one certificate takes at most %d hosts", CERT_MAX_NAMES);
+        return err_set(err, E_LIMIT, "a certificate can have at most %d hosts", CERT_MAX_NAMES);
     if (http_url_parse(m->o.directory, &m->origin, NULL) < 0 || !m->origin.https)
-        return err_set(err, E_INVALID, "the directory is no https URL");
+        return err_set(err, E_INVALID, "the directory is not an https URL");
     m->o.email = arena_str(a, m->o.email);
     m->o.hosts = json_clone(a, m->o.hosts);
     m->o.servers = json_clone(a, m->o.servers);

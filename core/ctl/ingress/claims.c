@@ -83,13 +83,11 @@ bool claim_host(struct job *j, const char *host, bool shared)
 {
     const struct str other = *host ? add_claim(j, job_text(j, "Host/%s ", host), shared) : STR("");
     if (other.n)
-        job_problem(
-            j,
-            job_text(
-                j,
-                "The host %s is left out: the namespace %s has it. To let namespaces share hosts, "
-                "annotate the IngressClass with " ROUTING_SHARED "=true",
-                host, other.p));
+        job_problem(j, job_text(j,
+                                "Host %s is ignored: namespace %s already uses it. To let "
+                                "namespaces share hosts, annotate the "
+                                "IngressClass with " ROUTING_SHARED "=true",
+                                host, other.p));
     return !other.n;
 }
 

@@ -32,7 +32,8 @@ int64_t class_port(struct job *j, const char *annotation, int64_t otherwise)
     if (text.n && str_to_u64(text, &port) == 0 && port <= UINT16_MAX)
         return (int64_t)port;
     if (text.n)
-        job_problem(j, job_text(j, "%s of its class is no port, so none is opened", annotation));
+        job_problem(j, job_text(j, "%s of its class is not a valid port, so no port is opened",
+                                annotation));
     return text.n ? 0 : otherwise;
 }
 
@@ -59,7 +60,8 @@ static struct json *class_ranges(struct job *j, const char *annotation)
     struct json *list = ranges_of(j, annotation_of(j->class, annotation));
     if (!list)
         job_problem(
-            j, job_text(j, "%s of its class is ignored: it takes CIDRs with commas", annotation));
+            j, job_text(j, "%s of its class is ignored: it must be a comma-separated list of CIDRs",
+                        annotation));
     return list;
 }
 
@@ -133,19 +135,19 @@ struct verdict backend_resolve(struct job *j, const char *namespace, const char 
     const struct str protocol = json_path_str(listed, "appProtocol");
     const char *title = job_text(j, "%s/%s", namespace, name), *key = listed ? title : NULL;
     if (!service)
-        return (struct verdict){"BackendNotFound", job_text(j, "There is no Service %s", title)};
+        return (struct verdict){"BackendNotFound", job_text(j, "Service %s not found", title)};
     if (external && !j->external)
-        return (struct verdict){
-            "RefNotPermitted",
-            job_text(j,
-                     "The Service %s is an ExternalName, which can lead anywhere. To allow that, "
-                     "annotate the class with " EXTERNAL "=true",
-                     title)};
+        return (struct verdict){"RefNotPermitted",
+                                job_text(j,
+                                         "Service %s is of type ExternalName, which can point "
+                                         "anywhere. To allow that, annotate the "
+                                         "class with " EXTERNAL "=true",
+                                         title)};
     if (external)
         key = external_key(j, service, port);
     if (!key)
         return (struct verdict){"BackendNotFound",
-                                job_text(j, "The Service %s has no such TCP port", title)};
+                                job_text(j, "Service %s has no such TCP port", title)};
     json_set_cstr(j->a, backend, "service", key);
     json_set_str(j->a, backend, "port", external ? STR("") : json_path_str(listed, "name"));
     if (!json_get(backend, "http2"))
@@ -166,8 +168,8 @@ const char *backend_by_host(struct job *j, const char *host, uint16_t port, stru
     const bool service = str_split(&rest, '.', &name) && str_split(&rest, '.', &namespace) &&
                          (str_is(rest, "svc") || str_is(rest, "svc.cluster.local"));
     if (!j->external && !(service && str_is(namespace, j->namespace)))
-        return "It is no NAME.NAMESPACE.svc of this namespace. To allow that, annotate the class "
-               "with " EXTERNAL "=true";
+        return "The host is not a NAME.NAMESPACE.svc of this namespace. To allow that, annotate "
+               "the class with " EXTERNAL "=true";
     if (service)
         return backend_resolve(j, job_text(j, STR_FMT, STR_ARG(namespace)),
                                job_text(j, STR_FMT, STR_ARG(name)), json_new_i64(j->a, port),
@@ -202,8 +204,8 @@ struct json *certificate_route(struct job *j, const char *namespace, const char 
     *ret_why = job_text(
         j,
         secret
-            ? "The Secret %s/%s needs an RSA or ECDSA certificate in tls.crt and its key in tls.key"
-            : "There is no Secret %s/%s",
+            ? "Secret %s/%s must have an RSA or ECDSA certificate in tls.crt and its key in tls.key"
+            : "Secret %s/%s not found",
         namespace, name);
     if (!good)
         return NULL;
@@ -222,7 +224,7 @@ const char *regex_problem(struct job *j, const char *pattern)
     arena_init(&a, REGEX_BYTES);
     if (regex_compile_groups(&a, str_of(pattern), &regex, &err) == 0)
         return NULL;
-    return job_text(j, "%s (the syntax is RE2's)",
+    return job_text(j, "%s (RE2 syntax)",
                     a.failed ? "a regular expression is too large" : err.text);
 }
 

@@ -47,7 +47,7 @@ static void on_body(void *ctx, struct str bytes)
     struct fetch *f = ctx;
     buf_append_str(&f->body, bytes);
     if (f->body.failed)
-        on_end(f, -E_TOO_LARGE, "its answer is too large");
+        on_end(f, -E_TOO_LARGE, "its response is too large");
 }
 
 static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
@@ -74,7 +74,7 @@ static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t 
     struct conn *c = NULL;
     f->resolve = NULL;
     if (rc < 0 || !count) {
-        on_end(f, -E_NOT_FOUND, "the machine's resolvers do not know it");
+        on_end(f, -E_NOT_FOUND, "the host name cannot be resolved");
     } else if ((rc = conn_connect(&to, &addrs[f->failures % count], &c)) < 0 ||
                (rc = http_call_new(&o, c, &f->call)) < 0) {
         conn_free(c);
@@ -95,7 +95,7 @@ void fetch_start(struct fetch *f, const struct http_url *url, const char *host, 
         str_copy(f->host, sizeof f->host, str_of(host));
     buf_done(&f->body);
     buf_append_str(&f->body, body);
-    err_set(&f->failure, E_TIMEOUT, "%s does not answer", f->host);
+    err_set(&f->failure, E_TIMEOUT, "%s does not respond", f->host);
     loop_timer_set(f->loop, &f->end, limit_ms);
     int rc = f->body.failed ? -E_NOMEM : resolve_start(&o, url->host, url->port, &f->resolve);
     if (rc < 0)

@@ -68,10 +68,10 @@ struct verdict reference_check(struct job *j, const struct json *reference, cons
 
 static struct verdict check_parameters(const struct json *reference)
 {
-    return reference
-               ? (struct verdict){"InvalidParameters", "parametersRef is not supported: the "
-                                                       "settings are annotations of the class"}
-               : (struct verdict){0};
+    return reference ? (struct verdict){"InvalidParameters",
+                                        "parametersRef is not supported: use annotations on the "
+                                        "class"}
+                     : (struct verdict){0};
 }
 
 void gateway_class_job(struct job *j)
@@ -86,7 +86,7 @@ static struct verdict check_gateway(const struct json *gateway)
     if (json_count(json_path(gateway, "spec.addresses")))
         return (struct verdict){
             "UnsupportedAddress",
-            "spec.addresses is not supported: a Gateway has the nodes' addresses"};
+            "spec.addresses is not supported: a Gateway uses the nodes' addresses"};
     if (json_count(json_path(gateway, "spec.tls")))
         return (struct verdict){"Invalid", "spec.tls is not supported"};
     return check_parameters(json_path(gateway, "spec.infrastructure.parametersRef"));
@@ -103,13 +103,12 @@ static struct verdict check_protocol(const struct json *listener)
     const bool passes = str_is(json_path_str(tls, "mode"), "Passthrough");
     if (json_count(json_get(tls, "options")) || json_get(tls, "frontendValidation"))
         return (struct verdict){"UnsupportedValue",
-                                "Of tls only mode and certificateRefs are supported"};
+                                "In tls, only mode and certificateRefs are supported"};
     if (supports_protocol(listener, passes ? "TLS" : "HTTPS") ||
         (!tls && supports_protocol(listener, "HTTP")))
         return (struct verdict){0};
-    return (struct verdict){
-        "UnsupportedProtocol",
-        "Supported are HTTP, HTTPS with the mode Terminate, and TLS with Passthrough"};
+    return (struct verdict){"UnsupportedProtocol", "The supported protocols are HTTP, HTTPS with "
+                                                   "mode Terminate, and TLS with mode Passthrough"};
 }
 
 static struct verdict check_conflict(struct job *j, const struct json *gateway,
@@ -124,9 +123,9 @@ static struct verdict check_conflict(struct job *j, const struct json *gateway,
             supports_protocol(other, "HTTP") != supports_protocol(listener, "HTTP");
         if (differs ||
             str_eq(json_path_str(other, "hostname"), json_path_str(listener, "hostname")))
-            return (struct verdict){
-                differs ? "ProtocolConflict" : "HostnameConflict",
-                job_text(j, "It cannot share its port with %s", json_path_cstr(other, "name"))};
+            return (struct verdict){differs ? "ProtocolConflict" : "HostnameConflict",
+                                    job_text(j, "The listener cannot share its port with %s",
+                                             json_path_cstr(other, "name"))};
     }
     return (struct verdict){0};
 }
@@ -159,8 +158,9 @@ static struct verdict add_certificate(struct job *j, const struct json *listener
     if (v.reason)
         return v;
     if (reference->next)
-        job_problem(j, "Only the first of a listener's certificateRefs is used: make a listener "
-                       "for each host");
+        job_problem(
+            j,
+            "Only the first of a listener's certificateRefs is used: add a listener for each host");
     if (cstr_eq(namespace, j->namespace))
         renewal_want(j, name, host);
     struct json *route = certificate_route(j, namespace, name, &why);
@@ -196,8 +196,9 @@ static bool add_listener(struct job *j, const struct json *listener)
     if (!why)
         set_add_port(j, json_path_i64(listener, "port", 0));
     if (!why && json_count(kinds) < json_count(json_path(listener, "allowedRoutes.kinds")))
-        references = (struct verdict){"InvalidRouteKinds",
-                                      "allowedRoutes names a kind that its protocol does not take"};
+        references = (struct verdict){
+            "InvalidRouteKinds",
+            "allowedRoutes names a kind that the listener's protocol does not support"};
     condition_put(j, status, "Accepted", accepted);
     condition_put(j, status, "ResolvedRefs", references);
     condition_put(j, status, "Programmed", (struct verdict){why ? "Invalid" : NULL, why});
@@ -229,11 +230,11 @@ void gateway_job(struct job *j)
         v = (struct verdict){"ListenersNotValid", "See status.listeners"};
     put(j, j->status, "Accepted", good, v.reason ? v.reason : "Accepted", v.message);
     if (!json_get(j->set, "ports"))
-        v = (struct verdict){"Invalid", "No listener can serve"};
+        v = (struct verdict){"Invalid", "No listener is valid"};
     else
         v = json_get(j->status, "addresses")
                 ? (struct verdict){0}
-                : (struct verdict){"AddressNotAssigned", "No node that serves is ready"};
+                : (struct verdict){"AddressNotAssigned", "No ingress node is ready"};
     condition_put(j, j->status, "Programmed", v);
     if (json_path(j->object, "spec.allowedListeners"))
         job_problem(j, "spec.allowedListeners is ignored: ListenerSets are not supported");

@@ -14,11 +14,13 @@ static const struct json *class_of(struct job *j)
     struct str name = json_path_str(j->object, "spec.ingressClassName");
     const struct json *chosen = NULL;
     if (name.n && !str_is(name, ROUTING_CLASS) && !job_get(j, KIND_INGRESS_CLASS, "", name.p))
-        job_problem(j, job_text(j,
-                                "There is no IngressClass %s. For Keelson to serve it, make one "
-                                "with spec.controller: " ROUTING_CONTROLLER
-                                ", or set spec.ingressClassName: " ROUTING_CLASS,
-                                name.p));
+        job_problem(
+            j,
+            job_text(j,
+                     "IngressClass %s not found. For Keelson to serve this Ingress, create it with "
+                     "spec.controller: " ROUTING_CONTROLLER
+                     ", or set spec.ingressClassName: " ROUTING_CLASS,
+                     name.p));
     if (name.n || (name = annotation_of(j->object, "kubernetes.io/ingress.class")).n)
         return class_get(j, KIND_INGRESS_CLASS, name.p);
     const struct json *all = job_list(j, KIND_INGRESS_CLASS, "");
@@ -32,9 +34,8 @@ static const struct json *class_of(struct job *j)
             chosen = class;
     }
     if (!json_count(all))
-        job_problem(
-            j,
-            "It has no class. For Keelson to serve it, set spec.ingressClassName: " ROUTING_CLASS);
+        job_problem(j, "The Ingress has no class. For Keelson to serve it, set "
+                       "spec.ingressClassName: " ROUTING_CLASS);
     return chosen;
 }
 
@@ -53,7 +54,7 @@ static struct json *add_route(struct ingress *n, const struct json *to)
     const char *why =
         service ? backend_resolve(j, j->namespace, json_path_cstr(service, "name"), port, backend)
                       .message
-                : "A backend is a resource: only Services are supported";
+                : "Resource backends are not supported, only Services";
     if (why) {
         job_problem(j, why);
         json_set_i64(j->a, backend, "status", 503);
@@ -107,14 +108,13 @@ static void add_path(struct ingress *n, const char *host, const struct json *ent
     const enum route_path type = path_type(n, json_path_str(entry, "pathType"), path);
     const char *pattern = type == ROUTE_REGEX ? job_text(j, "(?is)^(?:%s)", path) : NULL;
     if (pattern && (why = regex_problem(j, pattern))) {
-        job_problem(j, job_text(j, "The path %s is left out: %s", path, why));
+        job_problem(j, job_text(j, "Path %s is ignored: %s", path, why));
         return;
     }
     if (!pattern && strpbrk(path, "*("))
         job_problem(
-            j,
-            job_text(j, "The path %s is taken letter by letter: write a Prefix, or set use-regex",
-                     path));
+            j, job_text(j, "Path %s is matched literally: use pathType Prefix, or set use-regex",
+                        path));
     struct json *route = add_route(n, json_get(entry, "backend"));
     add_sites(n, route, host);
     if (tls_of(j, host)) /* also with the default certificate, and while its own is missing */
@@ -146,8 +146,9 @@ static void add_rule(struct ingress *n, const struct json *rule)
     JSON_EACH (entry, paths)
         add_path(n, host, entry);
     if (n->nginx.passthrough && (!*host || *host == '*')) {
-        job_problem(j, "ssl-passthrough is ignored for a rule without a host's whole name: it "
-                       "would take the connections of others");
+        job_problem(
+            j, "ssl-passthrough is ignored for a rule without an exact host name: it would capture "
+               "connections for other hosts");
     } else if (n->nginx.passthrough) {
         route_add_site(j, add_route(n, json_get(json_first(paths), "backend")), ROUTE_HANDSHAKE,
                        n->https_port, host);
@@ -174,8 +175,10 @@ static void show_certificate(struct ingress *n, struct json *route, const char *
     if (route && claim_certificate(j, host, n->https_port))
         route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, host);
     else if (route && *host != '*')
-        job_problem(j, job_text(j, "Its certificate for %s is not shown: another namespace has one",
-                                *host ? host : "any host"));
+        job_problem(
+            j,
+            job_text(j, "The certificate for %s is not served: another namespace already has one",
+                     *host ? host : "any host"));
     JSON_EACH (own, *host == '*' ? n->hosts : NULL)
         if (cstr_eq(strchr(own->key.p, '.'), host + 1) && !tls_of(j, own->key.p))
             show_certificate(n, route, own->key.p);
@@ -217,7 +220,7 @@ static void compile(struct job *j)
     if (!n.nginx.plain || json_path_bool(n.nginx.route, "alwaysSecure", false))
         json_set_i64(j->a, n.nginx.route, "securePort", n.https_port);
     if (json_path(j->class, "spec.parameters"))
-        job_problem(j, "spec.parameters of its class is ignored: the settings are annotations");
+        job_problem(j, "spec.parameters of its class is ignored: use annotations on the class");
     set_add_port(j, n.http_port);
     JSON_EACH (rule, json_get(spec, "rules"))
         add_rule(&n, rule);

@@ -65,7 +65,7 @@ static int64_t take_number(struct reader *r, const char *name, int64_t least, in
     if (value.n && str_to_i64(value, &n) == 0 && n >= least && n <= most)
         return n;
     if (value.n)
-        refuse(r, job_text(r->job, "is no number from %ld to %ld", least, most));
+        refuse(r, job_text(r->job, "is not a number from %ld to %ld", least, most));
     return 0;
 }
 
@@ -87,7 +87,7 @@ static struct str take_text(struct reader *r, const char *name, enum variables a
     for (const char *p = strchr(value.p, '$'); p; p = strchr(p + 1, '$'))
         good &= is_variable(p + 1, allowed);
     if (!good)
-        refuse(r, "has a variable that is not known there, or a character that needs a % escape");
+        refuse(r, "has an unsupported variable, or a character that must be %-encoded");
     return good ? value : STR("");
 }
 
@@ -111,7 +111,7 @@ static void read_limits(struct reader *r)
     const int shift = unit ? 10 * ((int)(unit - units) / 2 + 1) : 0;
     if (str_to_i64(str_make(size.p, size.n - (unit != NULL)), &n) < 0 || n < 0 ||
         n > INT64_MAX >> shift)
-        refuse(r, "is no size like 8m");
+        refuse(r, "is not a size like 8m");
     else
         json_set_i64(a, r->out.route, "bodyBytes", n << shift);
 }
@@ -125,7 +125,7 @@ static void read_protocol(struct reader *r)
         json_set_bool(r->job->a, r->out.backend, "http2", http2);
         json_set_bool(r->job->a, r->out.backend, "tls", tls);
     } else if (value.n) {
-        refuse(r, "is none of HTTP, HTTPS, GRPC and GRPCS");
+        refuse(r, "is not one of HTTP, HTTPS, GRPC and GRPCS");
     }
 }
 
@@ -165,7 +165,7 @@ static const char *take_token(struct reader *r, const char *name, const char *be
 {
     struct str value = take(r, name);
     if (value.n && !is_token(value))
-        refuse(r, "has a character that it cannot have in HTTP");
+        refuse(r, "has a character that is invalid in HTTP");
     return is_token(value) ? job_text(r->job, "%s%s", before, value.p) : otherwise;
 }
 
@@ -197,7 +197,7 @@ static void read_ranges(struct reader *r, const char *name, const char *member)
     if (json_count(list))
         json_set(r->job->a, r->out.route, member, list);
     else if (value.n)
-        refuse(r, "is no list of CIDRs with commas");
+        refuse(r, "is not a comma-separated list of CIDRs");
 }
 
 /* Nothing of the Secret is quoted: who reads events need not be allowed to read that. */
@@ -207,7 +207,8 @@ static void add_user(struct job *j, struct json *users, struct str name, struct 
     if (password_cost_ms(text) && json_count(users) < USERS_MAX)
         json_set_key(j->a, users, name, json_new_cstr(j->a, text));
     else
-        job_problem(j, "A user of auth-secret cannot log in: at most 1000 are taken, with apr1, "
+        job_problem(j, "A user in auth-secret cannot log in: at most 1000 users are supported, "
+                       "hashed with apr1, "
                        "SHA, or bcrypt up to cost 12");
 }
 
@@ -244,14 +245,14 @@ static void read_passwords(struct reader *r)
               job_get(j, KIND_SECRET, j->namespace, name.p + (str_starts(name, own) ? own.n : 0)),
               map);
     if (!json_count(users))
-        refuse(r, "names no Secret of this namespace that has users");
+        refuse(r, "does not name a Secret with users in this namespace");
 }
 
 static struct str take_field(struct reader *r, const char *name, const char *otherwise)
 {
     struct str value = take(r, name);
     if (!is_field_value(value))
-        refuse(r, "has a character that a header cannot have");
+        refuse(r, "has a character that is invalid in a header");
     return value.n && is_field_value(value) ? value : str_of(otherwise);
 }
 
@@ -302,17 +303,18 @@ static const char *resolve_auth_url(struct job *j, struct json *external_auth, s
     if (strcspn(path, "$") < strcspn(path, "?"))
         return "has a variable in its path";
     if (host && str_is(str_make(host, (size_t)(path - host)), "://$host"))
-        return names_all_hosts(j->object) ? NULL
-                                          : "has $host, which needs a host's whole name in every "
-                                            "rule and no default backend";
+        return names_all_hosts(j->object)
+                   ? NULL
+                   : "uses $host, which requires an exact host name in every rule and no "
+                     "default backend";
     if (!host || http_url_parse(str_make(text.p, (size_t)(path - text.p)), &url, NULL) < 0 ||
         strpbrk(url.host, "$:,"))
-        return "is no http or https URL with a host's name";
+        return "is not an http or https URL with a host name";
     json_set_str(j->a, external_auth, "host", str_make(host + 3, (size_t)(path - host - 3)));
     json_set_bool(j->a, external_auth, "tls", url.https);
     json_set_bool(j->a, external_auth, "http2", false);
     const char *why = backend_by_host(j, url.host, url.port, external_auth);
-    return why ? job_text(j, "cannot be asked (%s)", why) : NULL;
+    return why ? job_text(j, "is not a usable backend (%s)", why) : NULL;
 }
 
 static void read_external_auth(struct reader *r)
@@ -322,7 +324,7 @@ static void read_external_auth(struct reader *r)
     if (!value.n)
         return;
     struct json *external_auth = json_object_at(j->a, r->out.route, "inquiry");
-    const char *why = r->out.passthrough ? "cannot be checked with ssl-passthrough"
+    const char *why = r->out.passthrough ? "cannot be enforced with ssl-passthrough"
                                          : resolve_auth_url(j, external_auth, value);
     if (why)
         refuse(r, why);
@@ -371,8 +373,8 @@ struct nginx nginx_read(struct job *j)
     if (take_bool(&r, "force-ssl-redirect", false))
         json_set_bool(j->a, r.out.route, "alwaysSecure", true);
     if ((r.out.left_out = take_bool(&r, "canary", false)))
-        job_problem(j, PREFIX
-                    "canary is not supported, so it gets no request: use an HTTPRoute's weights");
+        job_problem(j, PREFIX "canary is not supported, so this Ingress gets no requests: use "
+                              "weights in an HTTPRoute");
     read_limits(&r);
     read_protocol(&r);
     read_rewrites(&r);
@@ -384,14 +386,14 @@ struct nginx nginx_read(struct job *j)
     read_external_auth(&r);
     read_passwords(&r);
     if (r.out.passthrough && json_get(r.out.route, "users"))
-        refuse(&r, "cannot be checked with ssl-passthrough");
+        refuse(&r, "cannot be enforced with ssl-passthrough");
     JSON_EACH (other, r.unread) {
         r.name = other->key.p;
         if (str_starts(other->key, STR(PREFIX)) &&
             !is_so_already(r.name + strlen(PREFIX), json_str(other)))
             refuse(&r, "is not supported");
         else if (json_str(other).n && is_foreign(j, other->key))
-            refuse(&r, "is another controller's");
+            refuse(&r, "belongs to another ingress controller");
     }
     if (r.closed) {
         r.out.route = ctl_tree(j->a, "{\"answer\":{\"status\":503}}");

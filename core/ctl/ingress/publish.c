@@ -130,8 +130,9 @@ static bool write_set(struct job *j, struct json *secret)
     name_source(j);
     CLEANUP_FREE char *text = ctl_text(j->set);
     if (!text || strlen(text) > ROUTE_SET_BYTES) {
-        job_problem(j,
-                    "It is not served: its routes and certificates take more than 1 MB. Split it");
+        job_problem(
+            j,
+            "Not served: its routes and certificates exceed 1 MB. Split it into several objects");
         return false;
     }
     if (str_is(secret_get(j, secret, ROUTE_SET_DATA), text) &&
@@ -150,7 +151,7 @@ static bool write_set(struct job *j, struct json *secret)
     secret_put(j, secret, ROUTE_SET_DATA, str_of(text));
     job_store(j, KIND_SET, ROUTE_SET_NAMESPACE, secret);
     plan_event_failed(j->plan, j->object, "NotServed", ROUTING_COMPONENT,
-                      "Its routes cannot be stored");
+                      "Failed to store its routes");
     return true;
 }
 

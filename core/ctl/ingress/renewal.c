@@ -57,8 +57,7 @@ void renewal_want(struct job *j, const char *secret, const char *host)
     if (!annotation_of(j->class, DIRECTORY).n)
         job_problem(j, ASKS " needs the annotation " DIRECTORY " on its class");
     else if (!*host || *host == '*')
-        job_problem(j,
-                    ASKS " needs hosts by their whole names: a wildcard cannot be proven by HTTP");
+        job_problem(j, ASKS " needs exact host names: a wildcard cannot be validated by http-01");
     else
         json_set_bool(j->a, json_object_at(j->a, j->renewals, secret), host, true);
 }
@@ -163,9 +162,9 @@ static void store(struct job *j, struct json *secret, const struct json *hosts,
     secret_put(j, secret, "tls.key", got->key_pem);
     job_store(j, KIND_SECRET, j->namespace, secret);
     plan_event_done(j->plan, j->object, "CertificateIssued", ROUTING_COMPONENT,
-                    job_text(j, "The Secret %s has a new certificate", hosts->key.p));
+                    job_text(j, "Secret %s has a new certificate", hosts->key.p));
     plan_event_failed(j->plan, j->object, "CertificateNotStored", ROUTING_COMPONENT,
-                      "The new certificate cannot be stored");
+                      "Failed to store the new certificate");
 }
 
 /* Returns when to look again. The order is kept until the Secret shows its certificate. */
@@ -199,9 +198,8 @@ static int64_t renew(struct job *j, struct renewal *n, struct json *secret,
         store(j, secret, hosts, got);
     }
     if (n->failure.code)
-        job_problem(j,
-                    job_text(j, "Ordering the certificate %s failed and is tried again later: %s",
-                             hosts->key.p, n->failure.text));
+        job_problem(j, job_text(j, "Ordering the certificate %s failed and will be retried: %s",
+                                hosts->key.p, n->failure.text));
     return n->next_s;
 }
 
@@ -222,15 +220,20 @@ static int64_t reconcile_secret(struct job *j, const struct json *hosts)
         j->a->failed = true;
     } else if (secret && !annotation_of(secret, DIRECTORY).n) {
         drop_order(n);
-        job_problem(j, job_text(j,
-                                "The Secret %s was not made by ACME and is not renewed: delete it "
-                                "to get one that is",
-                                name));
+        job_problem(
+            j, job_text(
+                   j,
+                   "Secret %s was not created by ACME and is not renewed: delete it to get an ACME "
+                   "certificate",
+                   name));
     } else if (cstr_eq(n->owner, j->key)) {
         return renew(j, n, secret, hosts);
     } else if (secret && !due_s(j, secret, hosts)) {
-        job_problem(j, job_text(j, "The Secret %s is ordered for the hosts of %s: name another",
-                                name, n->owner));
+        job_problem(
+            j, job_text(j,
+                        "Secret %s already holds the certificate for the hosts of %s: use another "
+                        "secretName",
+                        name, n->owner));
     }
     return 0;
 }

@@ -126,13 +126,14 @@ void route_job(struct job *j)
     struct verdict references = {0},
                    verdicts[ATTACHED + 1] = {
                        [NO_SUCH_LISTENER] = {"NoMatchingParent",
-                                             "The Gateway has no listener of that name and port"},
+                                             "The Gateway has no listener with that name and port"},
                        [NOT_ALLOWED] = {"NotAllowedByListeners",
-                                        "No listener takes this kind from this namespace"},
+                                        "No listener allows this kind from this namespace"},
                        [NO_COMMON_HOST] = {"NoMatchingListenerHostname",
-                                           "No listener has one of its hostnames"},
-                       [HOST_TAKEN] = {"HostnameTaken",
-                                       "An Ingress of another namespace has its hostnames"},
+                                           "No listener matches the route's hostnames"},
+                       [HOST_TAKEN] =
+                           {"HostnameTaken",
+                            "An Ingress in another namespace already uses the route's hostnames"},
                    };
     struct json *base = json_new(j->a, JSON_OBJECT), *parents = json_new(j->a, JSON_ARRAY);
     unsigned index = 0;

@@ -22,13 +22,13 @@ static const char *add_cors(struct job *j, struct json *route, const struct json
     static const char *const lists[][2] = {
         {"allowMethods", "methods"}, {"allowHeaders", "headers"}, {"exposeHeaders", "expose"}};
     if (!settings || json_get(route, "cors"))
-        return "the filter CORS needs cors, and may stand once";
+        return "the CORS filter requires cors, and may appear only once";
     struct json *cors = json_object_at(j->a, route, "cors");
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         struct json *names = json_new(j->a, JSON_OBJECT);
         JSON_EACH (name, json_get(settings, lists[i][0])) {
             if (!is_token(json_str(name)))
-                return "cors has a character that HTTP does not allow there";
+                return "cors has a character that is invalid in HTTP";
             json_set_bool(j->a, names, json_cstr(name), true);
         }
         json_set_str(j->a, cors, lists[i][1], names_joined(j, names, ", "));
@@ -52,9 +52,10 @@ static const char *add_filter(struct job *j, struct json *route, const struct js
         if (!str_eq_nocase(type, str_of(known[i])))
             continue;
         if (!settings || json_get(route, known[i]))
-            return job_text(j, "the filter %s needs %s, and may stand once", type.p, known[i]);
+            return job_text(j, "the filter %s requires %s, and may appear only once", type.p,
+                            known[i]);
         if (!is_well_spelled(settings))
-            return job_text(j, "%s has a character that HTTP does not allow there", known[i]);
+            return job_text(j, "%s has a character that is invalid in HTTP", known[i]);
         job_copy(j, route, known[i], settings);
         return NULL;
     }

@@ -155,7 +155,7 @@ static void add_one(struct members *m, const struct entries *e, const struct raf
         if (x->object->deleting || !x->id || raft_members_find(now, x->id) || !keyed)
             continue;
         if (now->count == RAFT_NODES_MAX) {
-            log_warn("members: there are %d already: %016llx waits", RAFT_NODES_MAX, (unsigned long long)x->id);
+            log_warn("members: the limit of %d is reached: %016llx cannot join yet", RAFT_NODES_MAX, (unsigned long long)x->id);
             return;
         }
         to.at[to.count] = (struct raft_member){.id = x->id, .learner = true};

@@ -161,7 +161,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     u->told_s = g.refused ? plan_now_s(p) : 0;
     if (!g.refused)
         return 0;
-    log_warn("pod range %s/%u is used up: nodes that come get no block until others go",
+    log_warn("cluster CIDR %s/%u is exhausted: new nodes get no pod CIDR until other nodes are deleted",
              net_addr_format(&g.full->range.addr, false, text), g.full->range.bits);
     plan_requeue(p, AGAIN_MS);
     return 0;

@@ -295,8 +295,8 @@ static void tell_nowhere(struct garbage *g, struct plan *p, const struct graph_r
     json_set_cstr(a, about, "kind", r->kind);
     json_set_str(a, about, "apiVersion", str_of(arena_printf(a, "%s%s%s", r->group, r->group[0] ? "/" : "", r->version)));
     ctl_tell_once(&g->told, p, about, "Warning", "OwnerRefInvalidNamespace", "garbage-collector-controller",
-                  arena_printf(a, "%s %s lies in a namespace and cannot own what lies in none, which is therefore never "
-                                  "collected: remove it from metadata.ownerReferences",
+                  arena_printf(a, "%s %s is namespaced and cannot own a cluster-scoped object, which is therefore "
+                                  "never garbage collected: remove it from metadata.ownerReferences",
                                json_path_cstr(ref, "kind"), json_path_cstr(ref, "name")));
 }
 

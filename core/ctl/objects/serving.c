@@ -78,26 +78,26 @@ const char *serving_refused(struct arena *a, const struct serving_request *r)
     const char *why = NULL;
     char key[NET_ADDR_TEXT];
     if (!str_starts(r->user, STR(NODE_USER)) || !str_is(r->user, info->common_name))
-        return "it is not of a node for itself";
+        return "it was not requested by the node itself";
     s.node = str_make(r->user.p + strlen(NODE_USER), r->user.n - strlen(NODE_USER));
     if (info->org_count != 1 || !cstr_eq(info->orgs[0], "system:nodes") || info->other_names || info->other_attributes)
-        return "its subject is not a node's, or it has names of another kind";
+        return "its subject is not a node, or it has unsupported subject alternative names";
     if (!(r->usages & CTL_USAGE_SERVER) || (r->usages & (CTL_USAGE_CLIENT | CTL_USAGE_OTHER)))
-        return "its usages are not a server's";
+        return "its usages are not those of a serving certificate";
     for (size_t i = 0; i < info->dns_count; i++)
         if (!str_is(s.node, info->dns[i]))
             return arena_printf(a, "%s is not the node's name", info->dns[i]);
     for (size_t i = 0; i < info->ip_count; i++)
         if (is_special(&info->ips[i]))
-            return "an address is none that a machine has";
+            return "it has an IP address that is not a valid node address";
         else if (is_api(r, &info->ips[i]))
-            return "an address is that of the API";
+            return "it has an IP address of the API server";
     for (size_t i = 0; i < info->ip_count && !why; i++) {
         cache_index_each(r->nodes, INDEX, net_addr_format(&info->ips[i], false, key), look_at_node, &s);
         if (s.other)
             why = arena_printf(a, "%s is an address of node %s", key, s.other);
         else if (cache_index_count(r->slices, INDEX, key))
-            why = arena_printf(a, "%s is an address of the API", key);
+            why = arena_printf(a, "%s is an address of the API server", key);
     }
     return a->failed ? "out of memory" : why;
 }

@@ -267,10 +267,11 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         plan_requeue(p, RETRY_MS); /* its definition may come in the same breath */
     else
         report(u, p, migration, "Failed",
-               arena_printf(a,
-                            "spec.resource: no resource \"%s\" is stored in group \"%s\"; `kubectl "
-                            "api-resources` names those that are",
-                            of.plural, of.group));
+               arena_printf(
+                   a,
+                   "spec.resource: no resource \"%s\" is stored in group \"%s\"; see `kubectl "
+                   "api-resources`",
+                   of.plural, of.group));
     return 0;
 }
 

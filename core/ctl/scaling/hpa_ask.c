@@ -17,7 +17,7 @@ static void answered(void *ctx, const struct client_reply *r)
     }
     q->rc = r->rc < 0 ? r->rc : json_parse(&s->arena, r->body, &json_options_trusted, &q->answer, NULL);
     if (q->rc < 0)
-        q->message = arena_strdup(&s->arena, r->rc < 0 ? r->message : "the answer is not understood");
+        q->message = arena_strdup(&s->arena, r->rc < 0 ? r->message : "the response cannot be parsed");
     s->asked++;
     ask_next(s);
 }

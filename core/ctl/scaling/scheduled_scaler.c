@@ -133,7 +133,7 @@ static const char *rescale(struct scaler_pass *s, int64_t replicas, struct err *
     const char *kind = json_path_cstr(target, "kind"), *name = json_path_cstr(target, "name");
     int64_t most = json_path_i64(s->hpa, "spec.maxReplicas", replicas), before = json_path_i64(s->status, "replicas", -1);
     if (!scale) {
-        err_set(why, E_NOT_FOUND, "%s", cstr_eq(kind, "HorizontalPodAutoscaler") ? "the autoscaler is not there" : "a thing of this kind cannot be scaled");
+        err_set(why, E_NOT_FOUND, "%s", cstr_eq(kind, "HorizontalPodAutoscaler") ? "the autoscaler was not found" : "objects of this kind cannot be scaled");
         return NULL;
     }
     if (!s->hpa || replicas == 0 || before == 0)

@@ -200,15 +200,16 @@ static void choose(struct choice *c, const struct json *service)
 static const char *outcome(const struct choice *c)
 {
     if (c->pool)
-        return arena_printf(c->a, "%s is from the AddressPool %s", c->address, c->pool);
+        return arena_printf(c->a, "Assigned %s from AddressPool %s", c->address, c->pool);
     if (*c->pool_wanted && !cache_get(c->u->pools, "", c->pool_wanted))
-        return "The annotation " POOL_ANNOTATION " names no AddressPool";
-    return *c->address_wanted
-               ? "spec.loadBalancerIP is another Service's, or in no AddressPool for this one"
-               : arena_printf(c->a,
-                              "No AddressPool for this Service has a free address of IPv%d: add "
-                              "addresses to one",
-                              c->family);
+        return "The annotation " POOL_ANNOTATION " does not name an AddressPool";
+    return *c->address_wanted ? "spec.loadBalancerIP is in use by another Service, or is not in an "
+                                "AddressPool available to this "
+                                "one"
+                              : arena_printf(c->a,
+                                             "No AddressPool for this Service has a free IPv%d "
+                                             "address: add addresses to one",
+                                             c->family);
 }
 
 /* ---- writing ---- */

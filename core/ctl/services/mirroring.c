@@ -114,11 +114,13 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     cache_index_each(s.unit->slices, SLICES_MIRRORED, key, drop_unwanted, &s);
     map_done(&s.wanted, NULL);
     if (s.skipped && s.wrote)
-        plan_event(p, s.endpoints, "Warning", "TooManyAddressesToMirror", COMPONENT,
-                   arena_printf(a,
-                                "%zu addresses get no traffic: only %d of a subset are mirrored. "
-                                "Split subsets, or write EndpointSlices",
-                                s.skipped, SERVICE_ADDRESSES));
+        plan_event(
+            p, s.endpoints, "Warning", "TooManyAddressesToMirror", COMPONENT,
+            arena_printf(
+                a,
+                "%zu addresses get no traffic: only %d per subset are mirrored. Split the subsets, "
+                "or create EndpointSlices directly",
+                s.skipped, SERVICE_ADDRESSES));
     return rc;
 }
 

@@ -195,8 +195,8 @@ static void ask_provisioner(struct look *l, const char *provisioner)
         return;
     }
     if (cstr_eq(provisioner, STORAGE_LOCAL) && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n) {
-        fail(l, "classes of " STORAGE_LOCAL " must have volumeBindingMode WaitForFirstConsumer: the scheduler chooses "
-                "whose disk it is");
+        fail(l, "classes of " STORAGE_LOCAL " must have volumeBindingMode WaitForFirstConsumer: the scheduler "
+                                            "selects the node for the volume");
         return;
     }
     bool asked = binder_annotate(l->a, l->claim, OLD_PROVISIONER, provisioner);

@@ -41,7 +41,7 @@ static void reclaim(struct binder *b, struct plan *p, struct json *volume)
         return;
     if (cstr_eq(policy, "Recycle")) {
         fail(b, p, volume, "VolumeFailedRecycle",
-             "volumes are not recycled here: delete the volume's data and its claimRef by hand, or use "
+             "the Recycle policy is not supported: delete the volume's data and its claimRef manually, or use "
              "persistentVolumeReclaimPolicy Delete or Retain");
         return;
     }

@@ -50,8 +50,8 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
 {
     for (const struct json *m = json_first(json_path(claim, "spec.accessModes")); m; m = m->next)
         if (!str_is(json_str(m), "ReadWriteOnce") && !str_is(json_str(m), "ReadWriteOncePod"))
-            return arena_printf(d->a, "a volume on one node's disk has no access mode " STR_FMT
-                                      "; it has ReadWriteOnce and ReadWriteOncePod", STR_ARG(json_str(m)));
+            return arena_printf(d->a, "local volumes do not support access mode " STR_FMT ", only ReadWriteOnce and "
+                                      "ReadWriteOncePod", STR_ARG(json_str(m)));
     if (str_is(json_path_str(claim, "spec.volumeMode"), "Block"))
         return "volumeMode Block is not supported by " STORAGE_LOCAL;
     if (!json_absent(json_path(claim, "spec.selector")))
@@ -61,7 +61,7 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
     if (json_count(json_get(class, "parameters")) || json_count(json_get(class, "mountOptions")))
         return "the class has parameters or mountOptions; " STORAGE_LOCAL " takes none";
     if (!storage_annotation(d->object, STORAGE_LOCAL_PATH).n)
-        return arena_printf(d->a, "node %s has no place for volumes", d->node);
+        return arena_printf(d->a, "node %s has no storage for volumes", d->node);
     return NULL;
 }
 
@@ -138,7 +138,7 @@ static bool provision(void *ctx, struct object *o)
     if (!d->object || (!why && size > left)) {
         tell(d, claim, "Warning", "ProvisioningFailed",
              !d->object ? arena_printf(d->a, "node \"%s\" not found", d->node)
-                        : arena_printf(d->a, "node %s has %s left for volumes, and the claim asks for " STR_FMT, d->node,
+                        : arena_printf(d->a, "node %s has %s left for volumes, but the claim requests " STR_FMT, d->node,
                                        amount(d, left), STR_ARG(json_path_str(claim, "spec.resources.requests.storage"))));
         send_back(d, claim);
     } else if (why) {
@@ -166,7 +166,7 @@ static void grow(struct disk *d, struct json *volume, struct json *claim)
     char *path = ctl_object_path(d->a, NULL, "v1", resource, object, more > 0 ? NULL : "status");
     if (more > d->size - d->given) {
         tell(d, claim, "Warning", "VolumeResizeFailed",
-             arena_printf(d->a, "node %s has %s left for volumes, and the claim asks for %s more", d->node,
+             arena_printf(d->a, "node %s has %s left for volumes, but the claim requests %s more", d->node,
                           amount(d, d->size - d->given), amount(d, more)));
         return;
     }

@@ -191,18 +191,18 @@ static void warn(struct look *l)
     const char *field = json_path(l->budget, "spec.maxUnavailable") ? "raise spec.maxUnavailable" : "lower spec.minAvailable";
     if (t->rival && map_has(&l->unit->selecting.selections, str_of(t->rival)))
         tell(l, "Warning", "DrainBlocked",
-             arena_printf(l->a, "Pods that budget %s selects too cannot be evicted: change spec.selector so that each "
-                                "pod has one budget", t->rival));
+             arena_printf(l->a, "Pods that PodDisruptionBudget %s also selects cannot be evicted: change "
+                                "spec.selector so that each pod has only one budget", t->rival));
     else if (!t->pods)
         tell(l, "Normal", "NoPods", "No matching pods found");
     else if (l->by_scale && t->unmanaged)
         tell(l, "Warning", "UnmanagedPods",
-             "Pods without a controller count for nothing in a percentage or in spec.maxUnavailable: set "
-             "spec.minAvailable to a number, or leave them out of spec.selector");
+             "Pods without a controller are not counted for a percentage or for spec.maxUnavailable: set "
+             "spec.minAvailable to a number, or exclude them from spec.selector");
     else if (!l->failure && most > 0 && l->wanted >= most)
         tell(l, "Warning", "DrainBlocked",
-             arena_printf(l->a, "%lld of %lld pods must stay, so none can ever be evicted and a drain of their nodes "
-                                "does not end: %s, or run more replicas", (long long)l->wanted, (long long)most, field));
+             arena_printf(l->a, "%lld of %lld pods must stay available, so none can ever be evicted and draining "
+                                "their nodes will hang: %s, or run more replicas", (long long)l->wanted, (long long)most, field));
     else
         map_done(&t->told, NULL);
     mem_free(t->rival);

@@ -36,7 +36,7 @@ static bool take_option(int argc, char **argv, int *at, const struct args_option
     else if (equals)
         *o->ret_value = equals + 1;
     else if (*at + 1 >= argc)
-        args_error("option %s wants a value", o->name);
+        args_error("option %s requires a value", o->name);
     else
         *o->ret_value = argv[++*at];
     return o && *o->ret_value;
@@ -51,7 +51,7 @@ bool args_parse(int argc, char **argv, const struct args_option *options, const 
         } else if (ret_word && !*ret_word) {
             *ret_word = argv[i];
         } else {
-            args_error("unexpected word '%s'", argv[i]);
+            args_error("unexpected argument '%s'", argv[i]);
             return false;
         }
     }

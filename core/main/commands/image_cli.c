@@ -197,7 +197,7 @@ static int answer(struct image_cli *c, struct json **ret_tree, struct err *err)
                        (int)(message.n < 300 ? message.n : 300), message.n ? message.p : "");
     }
     if (rc < 0)
-        return err_set(err, E_SYNTAX, "the answer is no JSON");
+        return err_set(err, E_SYNTAX, "the response is not JSON");
     *ret_tree = tree;
     return 0;
 }
@@ -237,7 +237,7 @@ static int load(struct image_cli *c, const char *node, const char *archive, stru
     if (rc < 0)
         return rc;
     if (!json_first(json_get(nodes, "items")))
-        return err_set(err, E_NOT_FOUND, "the cluster has no node");
+        return err_set(err, E_NOT_FOUND, "the cluster has no nodes");
     for (const struct json *n = json_first(json_get(nodes, "items")); n && rc == 0; n = n->next)
         rc = load_into(c, json_path_cstr(n, "metadata.name"), archive, err);
     return rc;
@@ -253,14 +253,14 @@ int image_cli_main(int argc, char **argv)
     if (!args_parse(argc, argv, options, &archive))
         return 2;
     if (!kubeconfig || !archive)
-        return args_error("image load wants --kubeconfig FILE and an ARCHIVE");
+        return args_error("image load requires --kubeconfig FILE and an ARCHIVE");
     arena_init(&c.memory, 4 * ANSWER_BYTES);
     buf_init(&c.answer, ANSWER_BYTES);
     int rc = poll_epoll_open(&poll);
     if (rc == 0)
         rc = loop_new(poll, &c.loop);
     if (rc < 0)
-        err_set(&err, -rc, "cannot make an event loop: %s", err_text(rc));
+        err_set(&err, -rc, "cannot create an event loop: %s", err_text(rc));
     if (rc == 0)
         rc = read_kubeconfig(&c, kubeconfig, &err);
     if (rc == 0)

@@ -87,8 +87,7 @@ static void store_failed(void *ctx, const char *message)
 static void store_damaged_told(void *ctx, const char *message)
 {
     (void)ctx;
-    log_err("%s; as one of several this replica drops it, and votes again once the others have brought "
-            "everything", message);
+    log_err("%s; this replica discards it, and votes again after it has caught up from the other members", message);
 }
 
 static int open_audit(struct control *c, int dir, struct err *err)
@@ -96,7 +95,7 @@ static int open_audit(struct control *c, int dir, struct err *err)
     struct disk disk;
     int rc = disk_dir_open(dir, &disk);
     if (rc < 0)
-        return err_set(err, -rc, "directory of the audit log: %s", err_text(rc));
+        return err_set(err, -rc, "audit log directory: %s", err_text(rc));
     rc = audit_log_new(disk, &c->audit, err);
     if (rc < 0)
         disk.ops->done(disk.ctx);
@@ -206,7 +205,7 @@ static int open_directory(struct control *c, struct err *err)
 {
     c->dir_fd = role_env_socket(c->env, ROLE_SOCKET_DIR);
     int etcd = role_env_socket(c->env, ROLE_SOCKET_DATASTORE);
-    int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "directory of the store: %s", err_text(E_NOT_FOUND)) : 0;
+    int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "datastore directory: %s", err_text(E_NOT_FOUND)) : 0;
     if (rc == 0 && json_path(c->env->settings, "api.audit_policy"))
         rc = open_audit(c, c->dir_fd, err);
     if (rc == 0)
@@ -240,7 +239,7 @@ static int open_store(struct control *c, struct seal *seal, struct err *err)
     int rc = disk_dir_open(c->dir_fd, &o.disk);
     if (rc < 0) {
         seal_free(seal);
-        return err_set(err, -rc, "directory of the store: %s", err_text(rc));
+        return err_set(err, -rc, "datastore directory: %s", err_text(rc));
     }
     o.seal = seal;
     o.transport = peers_transport(c->peers);
@@ -264,7 +263,7 @@ static int start_peers(struct control *c, struct err *err)
     int rc = peers_start(c->peers, c->store, c->peer_address, role_env_socket(c->env, ROLE_SOCKET_PEERS));
     if (rc == 0)
         rc = keys_client_peer(c->keys, store_id(c->store), peer_certified, c);
-    return rc < 0 ? err_set(err, -rc, "port of the replicas: %s", err_text(rc)) : 0;
+    return rc < 0 ? err_set(err, -rc, "peer port: %s", err_text(rc)) : 0;
 }
 
 /* ---- the API ---- */
@@ -275,7 +274,7 @@ static void accounts_changed(void *ctx, struct str public_pem)
     struct err err = {0};
     int rc = c->api ? api_account_keys(c->api, public_pem, &err) : 0;
     if (rc < 0)
-        log_err("keys of service accounts: %s", err.text);
+        log_err("service account keys: %s", err.text);
 }
 
 /* The API answers from here on; what the cluster starts with is written meanwhile. */
@@ -299,7 +298,7 @@ static void scaler_identified(void *ctx, const struct keys_identity *id)
     }
     api_front(c->api, NULL);
     if (own_front_open(&c->front, c->env, id, &err) < 0)
-        log_err("autoscalers get no figures of pods: %s", err.text);
+        log_err("autoscalers cannot get pod metrics: %s", err.text);
     else
         api_front(c->api, &c->front.client);
 }
@@ -360,7 +359,7 @@ static void start_api(struct control *c)
     }
     int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : api_new(&o, &c->api, &err);
     if (rc == 0 && (rc = account_share_new(c->env->loop, c->store, accounts_changed, c, &c->accounts)) < 0)
-        err_set(&err, -rc, "keys of service accounts: %s", err_text(rc));
+        err_set(&err, -rc, "service account keys: %s", err_text(rc));
     if (rc == 0)
         account_share_set(c->accounts, buf_str(&c->account_pem));
     if (rc == 0 && o.oidc)
@@ -429,7 +428,7 @@ static int read_token(struct control *c, struct err *err)
     size_t n;
     int fd = role_env_socket(c->env, ROLE_SOCKET_TOKEN);
     if (fd < 0)
-        return err_set(err, E_NOT_FOUND, "a control-plane node that joins needs join.token");
+        return err_set(err, E_NOT_FOUND, "joining as a control plane node requires join.token");
     int rc = file_read_fd(fd, text, sizeof text, &n, err);
     close(fd);
     if (rc == 0)
@@ -442,14 +441,14 @@ static int read_token(struct control *c, struct err *err)
 static int start_join(struct control *c, struct err *err)
 {
     if (store_removed(c->store)) {
-        log_err("this node was removed from its cluster: its disk must be emptied before it can join again");
-        role_env_status(c->env, "removed from its cluster: empty the disk to join again");
+        log_err("this node was removed from its cluster: wipe its disk before it joins again");
+        role_env_status(c->env, "removed from its cluster: wipe the disk to join again");
         return 0;
     }
     if (c->env->start.join.role != JOIN_CONTROL_PLANE || is_member(c))
         return 0;
     if (!c->peer_address[0])
-        return err_set(err, E_BAD_REQUEST, "a control-plane node that joins needs an address for the other replicas (--peer-listen)");
+        return err_set(err, E_BAD_REQUEST, "joining as a control plane node requires a peer address (--peer-listen)");
     int rc = read_token(c, err);
     if (rc < 0)
         return rc;
@@ -530,7 +529,7 @@ static int open_etcd(struct control *c, struct err *err)
     if (rc == 0)
         return 0;
     o.net.ops->close(o.net.ctx, o.listen_fd);
-    return err_set(err, -rc, "etcd's API: %s", err_text(rc));
+    return err_set(err, -rc, "etcd API: %s", err_text(rc));
 }
 
 /* What wants the store. */

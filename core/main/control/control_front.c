@@ -140,7 +140,7 @@ static void on_closed(void *ctx, int rc)
     front_link_free(f->link);
     f->link = NULL;
     if (rc == -E_TOO_LARGE)
-        f->broken(f->ctx, E_LIMIT, "front does not take its answers: the link's queue is full");
+        f->broken(f->ctx, E_LIMIT, "front is not reading responses: the send queue is full");
 }
 
 static void linked(void *ctx, int fd)

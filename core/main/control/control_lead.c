@@ -99,7 +99,7 @@ static void changed(void *ctx, int rc)
 {
     (void)ctx;
     if (rc < 0 && rc != -E_CLOSED)
-        log_warn("change of the membership: %s", err_text(rc));
+        log_warn("membership change: %s", err_text(rc));
 }
 
 static int replicas_change(void *ctx, const struct raft_members *members)
@@ -172,7 +172,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     if ((rc = sched_new(&sched, &l->sched, err)) < 0)
         return err_wrap(err, rc, "scheduler");
     if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, &l->alarm)) < 0)
-        return err_set(err, -rc, "alarm of the store: %s", err_text(rc));
+        return err_set(err, -rc, "datastore alarm: %s", err_text(rc));
     return 0;
 }
 
@@ -197,7 +197,7 @@ int control_lead_new(const struct control_lead_options *o, struct control_lead *
     int rc = api_bootstrap(o->api, bootstrapped, l);
     if (rc < 0) {
         mem_free(l);
-        return err_set(err, -rc, "first objects: %s", err_text(rc));
+        return err_set(err, -rc, "creating the default objects: %s", err_text(rc));
     }
     *ret_lead = l;
     return 0;

@@ -63,7 +63,7 @@ static void attach(struct listener *l, int fd)
         gone(l, 0);
     int rc = role_link_new(env->loop, fd, &handlers, l, &l->link);
     if (rc < 0) {
-        log_err("link to who makes this node reachable: %s", err_text(rc));
+        log_err("link to the mdns or vip process: %s", err_text(rc));
         env->net.ops->close(env->net.ctx, fd);
     }
 }

@@ -35,7 +35,7 @@ int own_front_open(struct own_front *f, struct role_env *env, const struct keys_
     rc = client_https_new(&o, &f->client);
     if (rc < 0) {
         own_front_close(f);
-        return err_set(err, -rc, "client of the own front: %s", err_text(rc));
+        return err_set(err, -rc, "client of the local frontend: %s", err_text(rc));
     }
     f->since_ms = loop_now_ms(env->loop);
     return 0;

@@ -34,7 +34,7 @@ static int choose(int dir, struct err *err)
     uint64_t seed;
     int rc = disk_dir_open(dir, &disk);
     if (rc < 0)
-        return err_set(err, -rc, "directory of the store: %s", err_text(rc));
+        return err_set(err, -rc, "datastore directory: %s", err_text(rc));
     crypto_random(&seed, sizeof seed);
     rc = survivor_choose(&disk, seed, err);
     disk.ops->done(disk.ctx);
@@ -46,7 +46,8 @@ void recovery_done(struct recovery *r, int dir)
     struct err err = {0};
     loop_timer_cancel(r->loop, &r->stop);
     if (r->wanted && choose(dir, &err) < 0)
-        log_err("this replica cannot go on alone: %s", err.text);
+        log_err("quorum recovery failed: %s", err.text);
     else if (r->wanted)
-        log_warn("this replica goes on alone, as it was told: the others' disks must be emptied before they join again");
+        log_warn("quorum recovery: this replica continues as the only member; wipe the disks of the others before "
+                 "they rejoin");
 }

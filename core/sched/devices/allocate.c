@@ -63,7 +63,7 @@ static int selects(struct search *s, const struct device_request_option *option,
             rc = cel_eval(*p, &run, &result, &why);
         s->cost += run.cost;
         if (rc == 0 && result.kind != CEL_BOOL)
-            rc = err_set(&why, E_INVALID, "the selector's result is no bool");
+            rc = err_set(&why, E_INVALID, "the selector's result is not a bool");
         if (rc == 0 && s->cost > CEL_LIMIT_CALL)
             rc = err_set(&why, E_LIMIT, "the selectors cost more than %d on one node",
                          CEL_LIMIT_CALL);
@@ -80,7 +80,7 @@ static const char *unsupported_feature(struct search *s, const struct device_req
                                        const struct candidate *o)
 {
     if (o->incomplete)
-        return "a pool has not as many ResourceSlices as its resourceSliceCount";
+        return "a pool's number of ResourceSlices does not match its resourceSliceCount";
     if (json_count(json_get(o->device, "consumesCounters")))
         return "devices with consumesCounters are not supported";
     if (json_path_bool(o->device, "allowMultipleAllocations", false))
@@ -180,7 +180,7 @@ static int pick_from(struct search *s, struct device_request *d, size_t from, si
     for (size_t i = from; i + needed <= option->fitting_count; i++) {
         if (++s->steps > STEPS)
             return err_set(s->err, E_LIMIT,
-                           "cannot allocate all claims in %d steps: ask for fewer devices or "
+                           "cannot allocate all claims in %d steps: request fewer devices or "
                            "narrow the selectors",
                            STEPS);
         if (!may_pick(s, d, option->fitting[i]))

@@ -123,7 +123,7 @@ static void step(void *ctx)
             same_at(claim, was, "status.allocation"))
             write_next(r, &a, o, claim);
         else
-            end(r, -E_CONFLICT, "a resource claim was deleted or allocated otherwise meanwhile");
+            end(r, -E_CONFLICT, "a resource claim was concurrently deleted or allocated");
         return;
     }
     end(r, 0, "");

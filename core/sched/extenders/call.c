@@ -89,7 +89,7 @@ static void on_end(void *ctx)
 {
     struct extender_call *c = ctx;
     if (!c->answer && !c->failure.code)
-        fail(c, "no answer within its httpTimeout");
+        fail(c, "no response within its httpTimeout");
     c->done(c->ctx, c->answer, c->answer ? NULL : c->failure.text);
     extender_cancel(c);
 }
@@ -101,7 +101,7 @@ static void on_reply(void *ctx, const struct client_reply *reply)
     if (reply->rc < 0)
         fail(c, reply->message);
     else if (json_parse(&c->arena, reply->body, NULL, &c->answer, NULL) < 0)
-        fail(c, "its answer is not JSON, or too large");
+        fail(c, "its response is not JSON, or is too large");
     else if (json_str(extender_member(c->answer, "Error")).n)
         fail(c, json_cstr(extender_member(c->answer, "Error")));
     else
@@ -114,7 +114,7 @@ static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t 
     char host[HTTP_HOST_BYTES + 16];
     c->resolve = NULL;
     if (rc < 0 || count == 0) {
-        fail(c, "the machine's resolvers do not know its host");
+        fail(c, "its host name cannot be resolved");
         return;
     }
     http_url_host(&c->url, host);
@@ -142,7 +142,7 @@ static int begin(struct extender_call *c, const struct json *extender, struct er
                                .peer = TLS_PEER_REQUIRED};
     if (c->body.failed)
         return err_set(err, E_TOO_LARGE,
-                       "the nodes are too much for one request: set nodeCacheCapable");
+                       "the node list is too large for one request: set nodeCacheCapable");
     int rc = http_url_parse(str_of(c->address), &c->url, err);
     if (rc == 0 && c->url.https)
         rc = tls_context_new(&trust, &c->tls, err);

@@ -154,7 +154,7 @@ static void on_response(void *ctx, const struct json *answer, const char *failur
         return;
     }
     if (failure)
-        log_warn("%s; pod %s/%s goes on without it", failure, c->pod->namespace, c->pod->name);
+        log_warn("%s; scheduling pod %s/%s without it", failure, c->pod->namespace, c->pod->name);
     else
         steps[c->step].read(c, answer);
     request_from(c, c->asked->next);

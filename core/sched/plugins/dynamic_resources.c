@@ -25,7 +25,7 @@ static const char *unusable(struct sched_part *p, const struct json *entry, cons
         return "is in the process of being allocated";
     if (json_count(json_path(claim, "status.reservedFor")) >= DEVICES_CONSUMERS &&
         !devices_reserved_for(claim, uid))
-        return "is in use by 256 pods, which is the most";
+        return "is already in use by the maximum of 256 pods";
     return NULL;
 }
 

@@ -183,7 +183,7 @@ static int read_shape(struct strategy *s, const struct json *list, struct err *e
         if (s->points == SHAPE_POINTS)
             return err_set(err, E_INVALID, "%s: more than %d points", field, SHAPE_POINTS);
         if (u < 0 || u > 100 || (s->points && u <= s->utilization[s->points - 1]))
-            return err_set(err, E_INVALID, "%s[%zu].utilization: must rise, from 0 to 100", field, s->points);
+            return err_set(err, E_INVALID, "%s[%zu].utilization: must be increasing, from 0 to 100", field, s->points);
         if (score10 < 0 || score10 > 10)
             return err_set(err, E_INVALID, "%s[%zu].score: must be 0 to 10", field, s->points);
         s->utilization[s->points] = u;

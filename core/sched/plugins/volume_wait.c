@@ -240,7 +240,7 @@ static int look(struct volume_wait *w, const char **ret_why)
             continue;
         all = 0;
         if (!t->volume && t->path && o->resource_version >= t->version && !storage_annotation(claim, STORAGE_SELECTED_NODE).n) {
-            *ret_why = "the provisioner has nothing on this node; see the claim's events";
+            *ret_why = "the provisioner cannot create the volume on this node; see the claim's events";
             return -E_UNAVAILABLE;
         }
     }

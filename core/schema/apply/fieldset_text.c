@@ -34,7 +34,7 @@ struct str fieldset_value(struct arena *a, const struct json *value)
 
 static int fail_element(struct err *err, struct str text)
 {
-    return err_set(err, E_SYNTAX, "\"%.*s\" is no path element", (int)(text.n < 120 ? text.n : 120),
+    return err_set(err, E_SYNTAX, "\"%.*s\" is not a path element", (int)(text.n < 120 ? text.n : 120),
                    text.p);
 }
 

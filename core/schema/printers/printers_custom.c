@@ -20,7 +20,7 @@ struct json *printers_custom_columns(struct arena *a, const struct schema_resour
         json_set_cstr(a, c, "name", "Age");
         json_set_cstr(a, c, "type", "date");
         json_set_cstr(a, c, "format", "");
-        json_set_cstr(a, c, "description", "When the object was created.");
+        json_set_cstr(a, c, "description", "Creation time of the object.");
         json_set_i64(a, c, "priority", 0);
     }
     for (const struct json *m = json_first(own); m; m = m->next) {

@@ -191,7 +191,7 @@ static int put_double(struct decode *d, uint64_t bits, struct json **ret)
     double v;
     memcpy(&v, &bits, sizeof(v));
     if (!isfinite(v))
-        return malformed(d, "a number that JSON does not have");
+        return malformed(d, "a number that JSON cannot represent");
     if (v > -exact && v < exact && v == (double)(int64_t)v) {
         *ret = json_new_i64(d->arena, (int64_t)v);
         return *ret ? 0 : no_memory(d);

@@ -27,7 +27,7 @@ struct reader {
 static int corrupt(struct reader *r, const char *what)
 {
     return err_set(r->err, E_CORRUPT,
-                   "backup %s, offset %" PRIu64 ": %s; it is damaged or incomplete: take another one",
+                   "backup %s, offset %" PRIu64 ": %s; it is corrupt or incomplete: use another backup",
                    r->source->name, r->at, what);
 }
 
@@ -47,7 +47,7 @@ static int read_bytes(struct reader *r, struct buf *b, size_t n)
     if (rc < 0)
         return failed(r, rc);
     if (got < n)
-        return corrupt(r, "it ends too early");
+        return corrupt(r, "unexpected end of file");
     buf_commit(b, n);
     r->at += n;
     return 0;
@@ -61,15 +61,15 @@ static int read_preamble(struct reader *r)
         return rc;
     const char *p = buf_str(&r->section).p;
     if (memcmp(p, backup_magic, sizeof backup_magic) != 0)
-        return err_set(r->err, E_CORRUPT, "backup %s: this is no backup", r->source->name);
+        return err_set(r->err, E_CORRUPT, "backup %s: not a backup file", r->source->name);
     uint32_t version = get_u32(p + 8), least = get_u32(p + 12);
     if (least > BACKUP_VERSION)
         return err_set(r->err, E_UNSUPPORTED,
-                       "backup %s: its format version %" PRIu32 " is for readers of version %" PRIu32
-                       " and later, and this program reads up to %d: use a newer one",
+                       "backup %s: format version %" PRIu32 " requires reader version %" PRIu32 " or later, but this "
+                       "program supports up to %d: use a newer release",
                        r->source->name, version, least, BACKUP_VERSION);
     if (version < 1 || least < 1 || least > version)
-        return corrupt(r, "a version that makes no sense");
+        return corrupt(r, "an invalid version");
     r->info.version = version;
     sha256_update(&r->sum, p, BACKUP_PREAMBLE);
     return 0;
@@ -119,12 +119,12 @@ static int read_seal(struct reader *r, struct str payload)
     r->have_seal = true;
     memcpy(r->id, payload.p + 4 + BACKUP_SALT, BACKUP_SALT);
     if (!r->passphrase.n)
-        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is sealed: its passphrase is wanted (backup.passphrase of keelson.yaml)",
+        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted: set backup.passphrase in keelson.yaml",
                        r->source->name);
     crypto_pbkdf2(r->passphrase, str_make(payload.p + 4, BACKUP_SALT), rounds, r->master);
     backup_derive(r->master, "check", r->id, key);
     if (!crypto_equal(key, payload.p + 4 + 2 * BACKUP_SALT, SHA256_BYTES))
-        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is sealed with another passphrase",
+        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted with a different passphrase",
                        r->source->name);
     backup_derive(r->master, "values", r->id, key);
     int rc = crypto_aead_new(key, &r->aead);
@@ -140,7 +140,7 @@ static int read_keys(struct reader *r, struct str payload)
     buf_clear(&r->plain);
     int rc = backup_keys_open(r->master, r->id, payload, &r->plain);
     if (rc == -E_CORRUPT)
-        return corrupt(r, "keys that cannot be opened");
+        return corrupt(r, "keys that cannot be decrypted");
     if (rc < 0)
         return failed(r, rc);
     if (r->visitor->keys)
@@ -155,16 +155,16 @@ static int take_value(struct reader *r, struct str *rest)
 {
     const char *p = rest->p;
     if (rest->n < BACKUP_VALUE_HEAD)
-        return corrupt(r, "a value that is cut off");
+        return corrupt(r, "a truncated value");
     size_t key_size = get_u16(p), size = get_u32(p + 2), left = rest->n - BACKUP_VALUE_HEAD;
     int64_t created = (int64_t)get_u64(p + 6), modified = (int64_t)get_u64(p + 14),
             version = (int64_t)get_u64(p + 22);
     struct str key = str_make(p + BACKUP_VALUE_HEAD, key_size);
     if (key_size == 0 || key_size > STORE_KEY_MAX || size > LIMIT_OBJECT_BYTES || left < key_size ||
         left - key_size < size)
-        return corrupt(r, "a value that is cut off");
+        return corrupt(r, "a truncated value");
     if (created < 1 || modified < created || modified > r->info.revision || version < 1)
-        return corrupt(r, "a value with revisions that make no sense");
+        return corrupt(r, "a value with invalid revisions");
     if (r->last_size && str_cmp(str_make(r->last, r->last_size), key) >= 0)
         return corrupt(r, "keys out of order");
     struct store_value *v;
@@ -197,7 +197,7 @@ static int read_values(struct reader *r, struct str payload)
         buf_clear(&r->plain);
         int rc = crypto_aead_open(r->aead, nonce, str_make(extra, sizeof extra), payload, &r->plain);
         if (rc == -E_CORRUPT)
-            return corrupt(r, "values that cannot be opened");
+            return corrupt(r, "values that cannot be decrypted");
         if (rc < 0)
             return failed(r, rc);
         payload = buf_str(&r->plain);
@@ -217,13 +217,13 @@ static int read_trailer(struct reader *r, struct str payload)
     sha256_final(&r->sum, sum);
     if (payload.n != BACKUP_TRAILER_BYTES || !r->values_end || get_u64(payload.p) != r->number ||
         get_u64(payload.p + 8) != r->info.values)
-        return corrupt(r, "an end that does not fit what came before it");
+        return corrupt(r, "a trailer that does not match the contents");
     if (memcmp(payload.p + 16, sum, SHA256_BYTES) != 0)
-        return corrupt(r, "its SHA-256 is another one");
+        return corrupt(r, "SHA-256 checksum mismatch");
     int rc = r->source->read(r->source->ctx, r->at, &more, 1, &got);
     if (rc < 0)
         return failed(r, rc);
-    return got ? corrupt(r, "something follows its end") : 0;
+    return got ? corrupt(r, "data after the trailer") : 0;
 }
 
 static int dispatch(struct reader *r, uint32_t kind, struct str payload)
@@ -243,8 +243,7 @@ static int dispatch(struct reader *r, uint32_t kind, struct str payload)
         if (kind & (uint32_t)BACKUP_OPTIONAL)
             return 0;
         return err_set(r->err, E_UNSUPPORTED,
-                       "backup %s, offset %" PRIu64 ": a section of kind %" PRIu32
-                       " that this program does not know: use a newer one",
+                       "backup %s, offset %" PRIu64 ": unknown section type %" PRIu32 ": use a newer release",
                        r->source->name, r->at, kind);
     }
 }

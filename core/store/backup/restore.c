@@ -48,7 +48,7 @@ static int read_backup(struct store *s, struct err *err)
     if (rc < 0)
         return rc;
     if (info.revision > INT64_MAX / 4)
-        return err_set(err, E_CORRUPT, "backup %s: a revision that makes no sense", o->source->name);
+        return err_set(err, E_CORRUPT, "backup %s: invalid revision", o->source->name);
     s->revision = first_revision(&info, o->now_s);
     if (o->ret_info)
         *o->ret_info = info;
@@ -117,8 +117,8 @@ int restore_begin(struct store *s, struct err *err)
         return rc;
     if (c.any && !c.marked)
         return err_set(err, E_EXISTS,
-                       "the store directory holds a store already; a backup is restored into an empty one. "
-                       "Move it away to go back to the backup's state");
+                       "the store directory already contains a datastore; a backup can only be restored into an "
+                       "empty one. Move it away to restore the backup");
     if ((rc = read_backup(s, err)) < 0 || (rc = mark(s, err)) < 0)
         return rc;
     return clear(s, &c, err);

@@ -82,7 +82,7 @@ int hard_create(struct disk *d, uint64_t log_id, bool joins, struct err *err)
     rc = d->ops->rename(d->ctx, "hard.tmp", "hard");
     if (!rc)
         rc = d->ops->sync_dir(d->ctx);
-    return rc ? err_set(err, -rc, "store file hard: naming it: %s", err_text(rc)) : 0;
+    return rc ? err_set(err, -rc, "store file hard: rename: %s", err_text(rc)) : 0;
 }
 
 static int slots_read(struct disk *d, struct disk_file *file, struct hard_file *ret_slot, struct err *err)
@@ -104,8 +104,8 @@ static int slots_read(struct disk *d, struct disk_file *file, struct hard_file *
     }
     if (first_rc[0] == -E_UNSUPPORTED || first_rc[1] == -E_UNSUPPORTED)
         return err_set(err, E_UNSUPPORTED,
-                       "store file hard, offset 8: a format version this program does not know; "
-                       "use the program that wrote it, or a newer one");
+                       "store file hard, offset 8: unknown format version; use the release that wrote it, or a "
+                       "newer one");
     if (!good)
         return err_set(err, E_CORRUPT,
                        "store file hard, offset 0: both copies of term and vote are corrupt; "

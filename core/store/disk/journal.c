@@ -144,7 +144,7 @@ int journal_segment_create(struct journal *j, uint64_t frame_bytes, struct err *
         }
     }
     if (rc)
-        return err_set(err, -rc, "store file %s: making it: %s", name, err_text(rc));
+        return err_set(err, -rc, "store file %s: create: %s", name, err_text(rc));
     if (j->file) {
         /* Gives back what was allocated but not used; nothing depends on it. */
         (void)d->ops->truncate(d->ctx, j->file, j->at);

@@ -95,9 +95,9 @@ static int corrupt(struct recovery *r, uint64_t at, const char *what)
     r->j->damage.at = at;
     (void)journal_segment_parse(r->name, &r->j->damage.first_sequence);
     return err_set(r->err, E_CORRUPT,
-                   "store file %s, offset %" PRIu64 ": %s; acknowledged data is damaged. Restore "
-                   "the store directory from a backup; or, to give up everything from there on, "
-                   "cut this file to %" PRIu64 " bytes and remove the log files after it",
+                   "store file %s, offset %" PRIu64 ": %s; acknowledged data is corrupt. Restore the store directory "
+                   "from a backup; or, to discard everything from that offset on, truncate this file to %" PRIu64 " "
+                   "bytes and remove the later log files",
                    r->name, at, what, at);
 }
 
@@ -106,7 +106,7 @@ static int entries_read(struct recovery *r, uint64_t at, const char *p, size_t n
     const char *end = p + n;
     while (p < end) {
         if (end - p < ENTRY_HEAD)
-            return corrupt(r, at, "an entry is cut short inside a good frame");
+            return corrupt(r, at, "a truncated entry inside a valid frame");
         struct raft_entry head = {
             .kind = (uint8_t)p[0],
             .size = get_u32(p + 4),
@@ -124,7 +124,7 @@ static int entries_read(struct recovery *r, uint64_t at, const char *p, size_t n
         if (head.index > r->snapshot_index) {
             int rc = r->fn(r->ctx, &head, str_make(p + ENTRY_HEAD, head.size));
             if (rc == -E_CORRUPT)
-                return corrupt(r, at, "an entry that makes no sense");
+                return corrupt(r, at, "an invalid entry");
             if (rc)
                 return err_set(r->err, -rc, "store file %s, offset %" PRIu64 ": applying: %s",
                                r->name, at, err_text(rc));
@@ -143,10 +143,10 @@ static int payload_open(struct recovery *r, uint64_t at, char *p, size_t n)
     int rc = seal_open(r->j->seal, str_make(where, sizeof(where)), p, n, &number);
     if (rc == -E_NOT_FOUND)
         return err_set(r->err, E_PERM,
-                       "store file %s, offset %" PRIu64 ": sealed with key %" PRIu32 ", which the store file keys does "
-                       "not hold. Restore the store directory, with its file keys, from one backup", r->name, at, number);
+                       "store file %s, offset %" PRIu64 ": encrypted with key %" PRIu32 ", which is not in the store "
+                       "file keys. Restore the store directory, including its file keys, from a single backup", r->name, at, number);
     if (rc == -E_CORRUPT)
-        return corrupt(r, at, "a record was altered since it was sealed");
+        return corrupt(r, at, "a record failed authentication: it was modified after encryption");
     if (rc)
         return read_error(r, rc, at);
     if (r->segment->least_key > number)
@@ -254,7 +254,7 @@ static int segment_replay(struct recovery *r, struct journal_segment *s, bool la
     if (rc)
         return rc;
     if (proof)
-        return corrupt(r, at, "a bad record before good ones");
+        return corrupt(r, at, "a corrupt record followed by valid ones");
     return 0;
 }
 
@@ -301,12 +301,12 @@ static int segments_check(struct recovery *r)
         rc = segment_head_read(r, s);
         if (rc == -E_UNSUPPORTED)
             return err_set(r->err, E_UNSUPPORTED,
-                           "store file %s, offset 8: a format version this program does not know; "
-                           "use the program that wrote it, or a newer one", r->name);
+                           "store file %s, offset 8: unknown format version; use the release that wrote it, or a "
+                           "newer one", r->name);
         if (rc && rc != -E_CORRUPT)
             return read_error(r, rc, 0);
         if (!rc && s->sealed && !j->seal)
-            return err_set(r->err, E_PERM, "store file %s, offset 8: it is sealed, and no key was given", r->name);
+            return err_set(r->err, E_PERM, "store file %s, offset 8: it is encrypted, and no key was given", r->name);
         if (!rc)
             continue;
         uint64_t proof = 1;
@@ -317,7 +317,7 @@ static int segments_check(struct recovery *r)
                 return rc;
         }
         if (proof)
-            return corrupt(r, 0, "the header of the log file is bad");
+            return corrupt(r, 0, "the log file header is corrupt");
         r->leftover = s->first_sequence;
         j->segment_count--;
     }
@@ -424,7 +424,7 @@ static int take_over(struct recovery *r)
         return 0;
     if (!journal_segment_empty(s)) {
         int rc = journal_segment_create(j, 0, r->err);
-        return rc ? err_wrap(r->err, rc, "beginning to seal the log, which takes a new file") : 0;
+        return rc ? err_wrap(r->err, rc, "starting a new log file to enable encryption") : 0;
     }
     /* A new one would have its name: its head, which lies in one sector, is written anew. */
     char head[SEGMENT_HEAD];
@@ -544,6 +544,6 @@ int journal_cut(struct disk *d, const struct journal_damage *damage, struct err 
     }
     if (!rc)
         rc = d->ops->sync_dir(d->ctx);
-    return rc ? err_set(err, -rc, "store file %s: dropping what is damaged: %s", c.name, err_text(rc))
+    return rc ? err_set(err, -rc, "store file %s: discarding corrupt data: %s", c.name, err_text(rc))
               : 0;
 }

@@ -125,11 +125,11 @@ static int file_missing(struct disk *d, struct seal_keys *ret_keys, struct err *
     struct sealed_search s = {.disk = d};
     int rc = d->ops->list(d->ctx, sealed_fn, &s);
     if (rc)
-        return err_set(err, -rc, "store directory: looking for sealed files: %s", err_text(rc));
+        return err_set(err, -rc, "store directory: looking for encrypted files: %s", err_text(rc));
     if (s.found[0])
         return err_set(err, E_CORRUPT,
-                       "store file keys: missing, though %s is sealed with a key of it. Restore the store directory "
-                       "from a backup, or move it away to start empty", s.found);
+                       "store file keys: missing, but %s is encrypted with one of its keys. Restore the store "
+                       "directory from a backup, or move it away to start empty", s.found);
     *ret_keys = (struct seal_keys){0};
     return 0;
 }
@@ -153,12 +153,12 @@ int seal_keys_read(struct disk *d, struct seal_keys *ret_keys, struct err *err)
     rc = copies_decode(p, size, ret_keys);
     mem_free(p);
     if (rc == -E_UNSUPPORTED)
-        return err_set(err, E_UNSUPPORTED, "store file keys, offset 8: a format version this program does not know; "
-                                           "use the program that wrote it, or a newer one");
+        return err_set(err, E_UNSUPPORTED, "store file keys, offset 8: unknown format version; use the release "
+                                           "that wrote it, or a newer one");
     if (rc)
-        return err_set(err, E_CORRUPT, "store file keys: both copies in it are damaged; without it the log and the "
-                                       "snapshots cannot be read. Restore the store directory from a backup, or move "
-                                       "it away to start empty");
+        return err_set(err, E_CORRUPT, "store file keys: both copies are corrupt, so the log and the snapshots "
+                                       "cannot be decrypted. Restore the store directory from a backup, or move it "
+                                       "away to start empty");
     return 0;
 }
 

@@ -200,8 +200,8 @@ struct loader {
 static int corrupt(struct loader *l, const char *what)
 {
     return err_set(l->err, E_CORRUPT,
-                   "store file %s, offset %" PRIu64 ": %s; the snapshot is damaged. Restore the "
-                   "store directory from a backup, or move it away to start empty",
+                   "store file %s, offset %" PRIu64 ": %s; the snapshot is corrupt. Restore the store directory from "
+                   "a backup, or move it away to start empty",
                    l->name, l->at, what);
 }
 
@@ -222,7 +222,7 @@ static int read_bytes(struct loader *l, size_t n)
     if (rc)
         return load_error(l, rc, "reading");
     if (got < n)
-        return corrupt(l, "it ends too early");
+        return corrupt(l, "unexpected end of file");
     buf_commit(&l->block, n);
     return 0;
 }
@@ -239,10 +239,10 @@ static int head_load(struct loader *l, uint64_t log_id, uint64_t index)
     l->is.sealed = get_u32(p + 8) == VERSION_SEALED;
     if (!l->is.sealed && get_u32(p + 8) != VERSION_PLAIN)
         return err_set(l->err, E_UNSUPPORTED,
-                       "store file %s, offset 8: a format version this program does not know; use "
-                       "the program that wrote it, or a newer one", l->name);
+                       "store file %s, offset 8: unknown format version; use the release that wrote it, or a newer "
+                       "one", l->name);
     if (l->is.sealed && !l->seal)
-        return err_set(l->err, E_PERM, "store file %s, offset 8: it is sealed, and no key was given", l->name);
+        return err_set(l->err, E_PERM, "store file %s, offset 8: it is encrypted, and no key was given", l->name);
     sha256_of(str_make(p, HEAD), l->head_hash);
     l->is.meta.log_id = get_u64(p + 16);
     l->is.meta.index = get_u64(p + 24);
@@ -251,7 +251,7 @@ static int head_load(struct loader *l, uint64_t log_id, uint64_t index)
     l->keys = get_u64(p + 48);
     uint32_t size = get_u32(p + 56);
     if (size > HEAD - HEAD_FIXED || raft_members_decode(p + HEAD_FIXED, size, &l->is.meta.members))
-        return corrupt(l, "a header with members that make no sense");
+        return corrupt(l, "a header with an invalid member list");
     if (l->is.meta.log_id != log_id || l->is.meta.index != index)
         return corrupt(l, "it belongs to another store or position");
     l->at = HEAD;
@@ -272,7 +272,7 @@ static int record_load(struct loader *l, const char **at, const char *end)
         return load_error(l, rc, "loading");
     if (old) {
         store_value_unref(old);
-        return corrupt(l, "a key is there twice");
+        return corrupt(l, "a duplicate key");
     }
     return 0;
 }
@@ -286,11 +286,11 @@ static int payload_open(struct loader *l, char *p, size_t n)
     int rc = seal_open(l->seal, str_make(where, sizeof(where)), p, n, &number);
     if (rc == -E_NOT_FOUND)
         return err_set(l->err, E_PERM,
-                       "store file %s, offset %" PRIu64 ": sealed with key %" PRIu32 ", which the store file keys does "
-                       "not hold. Restore the store directory, with its file keys, from one backup", l->name, l->at,
+                       "store file %s, offset %" PRIu64 ": encrypted with key %" PRIu32 ", which is not in the store "
+                       "file keys. Restore the store directory, including its file keys, from a single backup", l->name, l->at,
                        number);
     if (rc == -E_CORRUPT)
-        return corrupt(l, "a block was altered since it was sealed");
+        return corrupt(l, "a block failed authentication: it was modified after encryption");
     if (rc)
         return load_error(l, rc, "loading");
     if (l->is.least_key > number)
@@ -307,7 +307,7 @@ static int block_load(struct loader *l)
         return rc;
     uint32_t size = get_u32(buf_str(&l->block).p + 4);
     if (size > BLOCK_MAX)
-        return corrupt(l, "a bad block head");
+        return corrupt(l, "a corrupt block header");
     l->at += BLOCK_HEAD;
     rc = size ? read_bytes(l, size) : 0;
     l->at -= BLOCK_HEAD;
@@ -352,9 +352,9 @@ static int load_file(struct loader *l, uint64_t log_id, uint64_t index)
         if (rc)
             rc = load_error(l, rc, "size");
         else if (size != l->at)
-            rc = corrupt(l, "something follows its end");
+            rc = corrupt(l, "data after the trailer");
         else if (tree_total(l->is.root) != l->keys)
-            rc = corrupt(l, "it does not hold as many keys as it says");
+            rc = corrupt(l, "the number of keys does not match the header");
     }
     l->disk->ops->close(l->disk->ctx, l->file);
     return rc;

@@ -124,12 +124,12 @@ static void got_hello(struct peer_link *l, struct str p)
 {
     char name[PEER_TLS_NAME], address[PEER_LINK_ADDRESS];
     if (p.n < HELLO_LEAST || get(p.p, 4) != VERSION) {
-        end(l, -E_UNSUPPORTED, "it speaks another version between replicas: upgrade the older one");
+        end(l, -E_UNSUPPORTED, "it uses a different peer protocol version: upgrade the older node");
         return;
     }
     size_t n = (unsigned char)p.p[20];
     if (p.n != HELLO_LEAST + n || n >= sizeof address) {
-        end(l, -E_SYNTAX, "its greeting is malformed");
+        end(l, -E_SYNTAX, "its handshake is malformed");
         return;
     }
     memcpy(address, p.p + HELLO_LEAST, n);
@@ -137,11 +137,11 @@ static void got_hello(struct peer_link *l, struct str p)
     uint64_t from = get(p.p + 4, 8), to = get(p.p + 12, 8);
     peer_link_name(from, name);
     if (to != l->o.self || !from || (l->peer && from != l->peer)) {
-        end(l, -E_CONFLICT, "another replica is at that address");
+        end(l, -E_CONFLICT, "a different replica is at that address");
         return;
     }
     if (strcmp(name, peer_tls_name(l->tls)) != 0) {
-        end(l, -E_UNAUTHORIZED, "its certificate names another");
+        end(l, -E_UNAUTHORIZED, "its certificate is for a different replica");
         return;
     }
     l->peer = from;
@@ -158,7 +158,7 @@ static void got_frame(struct peer_link *l, enum kind kind, struct str p)
         if (kind == HELLO)
             got_hello(l, p);
         else
-            end(l, -E_SYNTAX, "it does not greet");
+            end(l, -E_SYNTAX, "it sent no handshake");
     } else if (kind == MESSAGE && !l->dialed) {
         l->o.handlers->message(l->o.ctx, l->peer, p);
     } else if (kind == PING && !l->dialed && p.n == 8) {
@@ -167,7 +167,7 @@ static void got_frame(struct peer_link *l, enum kind kind, struct str p)
     } else if (kind == PONG && l->dialed && p.n == 8) {
         l->heard_ms = loop_now_ms(l->o.loop);
     } else {
-        end(l, -E_SYNTAX, "it sends what is no frame between replicas");
+        end(l, -E_SYNTAX, "it sent an invalid frame");
     }
 }
 
@@ -294,7 +294,7 @@ static void receive(struct peer_link *l)
         if (n == -E_AGAIN)
             return;
         if (n <= 0) {
-            end(l, n < 0 ? (int)n : -E_CLOSED, n < 0 ? NULL : "the other end has closed");
+            end(l, n < 0 ? (int)n : -E_CLOSED, n < 0 ? NULL : "connection closed by the peer");
             return;
         }
         peer_tls_done(l->tls, PEER_TLS_FROM_NETWORK, (size_t)n);
@@ -339,11 +339,11 @@ static void tick(void *ctx)
     int64_t now = loop_now_ms(l->o.loop);
     enter(l);
     if (l->state != OPEN && now - l->begun_ms >= PEER_LINK_OPEN_MS) {
-        end(l, -E_TIMEOUT, "no answer");
+        end(l, -E_TIMEOUT, "no response");
     } else if (l->state == OPEN && l->dialed) {
         char p[8];
         if (now - l->heard_ms >= PEER_LINK_SILENT_MS) {
-            end(l, -E_TIMEOUT, "it has fallen silent");
+            end(l, -E_TIMEOUT, "it stopped responding");
         } else if (buf_len(&l->out) < KEEP_BYTES) {
             put64(p, (uint64_t)now);
             frame_head(&l->out, sizeof p, PING);

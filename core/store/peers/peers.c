@@ -99,7 +99,7 @@ static void out_opened(void *ctx, uint64_t id, const char *address)
     p->said_ms = 0;
     log_info("replica %016llx at %s: connected", (unsigned long long)id, p->address);
     if (p->dismissed) {
-        log_warn("replica %016llx at %s is back, and is told that the cluster went on without it", (unsigned long long)id,
+        log_warn("removed replica %016llx at %s reconnected, and was notified of its removal", (unsigned long long)id,
                  p->address);
         store_dismiss(p->peers->store, id);
     }
@@ -223,7 +223,7 @@ static void in_message(void *ctx, uint64_t id, struct str message)
     struct accepted *a = ctx;
     int rc = store_receive(a->peers->store, id, message);
     if (rc == -E_CORRUPT) {
-        log_err("replica %016llx sends what no replica sends: connection closed", (unsigned long long)id);
+        log_err("replica %016llx sent an invalid message: connection closed", (unsigned long long)id);
         loop_defer(a->peers->loop, &a->gone);
     }
 }
@@ -232,7 +232,7 @@ static void in_closed(void *ctx, int rc, const char *why)
 {
     struct accepted *a = ctx;
     if (!a->id && rc != -E_CLOSED)
-        log_warn("a connection to the replicas' port: %s", why);
+        log_warn("connection to the peer port: %s", why);
     else if (a->id)
         store_lost(a->peers->store, a->id);
     accepted_free(a);
@@ -287,7 +287,7 @@ static void transport_members(void *ctx, const struct raft_members *members)
             continue;
         p = find(ps, m->id);
         if (!p && !(p = add(ps, m->id, m->address))) {
-            log_err("out of memory: replica %016llx is not reached", (unsigned long long)m->id);
+            log_err("out of memory: cannot connect to replica %016llx", (unsigned long long)m->id);
             continue;
         }
         p->member = true;
@@ -362,7 +362,7 @@ int peers_identity(struct peers *ps, struct str cert_pem, struct str key_pem, st
     ps->identity = id;
     dial_all(ps);
     if (first && ps->listen_fd >= 0 && (rc = loop_fd_add(ps->loop, &ps->listen, ps->listen_fd, POLL_IN)) < 0)
-        err_set(err, -rc, "port of the replicas: %s", err_text(rc));
+        err_set(err, -rc, "peer port: %s", err_text(rc));
     return rc;
 }
 

@@ -101,9 +101,9 @@ static int on_close(nghttp2_session *session, int32_t id, uint32_t code, void *u
         return 0;
     }
     if (call->http && call->http != 200)
-        snprintf(text, sizeof text, "the server answers with HTTP status %d: it speaks no gRPC", call->http);
+        snprintf(text, sizeof text, "the server responded with HTTP status %d: it is not a gRPC server", call->http);
     else
-        snprintf(text, sizeof text, "the server gave the call up (%s)", nghttp2_http2_strerror(code));
+        snprintf(text, sizeof text, "the server aborted the call (%s)", nghttp2_http2_strerror(code));
     call_end(call, GRPC_UNAVAILABLE, text, true);
     return 0;
 }
@@ -158,11 +158,11 @@ static void give(struct grpc_client_call *call)
         const unsigned char *p = (const unsigned char *)buf_str(&call->in).p;
         uint32_t n = (uint32_t)p[1] << 24 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 8 | p[4];
         if (p[0]) {
-            refuse(call, GRPC_UNIMPLEMENTED, "the server compresses its messages");
+            refuse(call, GRPC_UNIMPLEMENTED, "the server sent a compressed message, which is not supported");
             return;
         }
         if (n > GRPC_CLIENT_MESSAGE_MAX) {
-            refuse(call, GRPC_RESOURCE_EXHAUSTED, "the answer is larger than can be taken");
+            refuse(call, GRPC_RESOURCE_EXHAUSTED, "the response is too large");
             return;
         }
         if (buf_len(&call->in) - HEAD < n)
@@ -183,7 +183,7 @@ static int on_chunk(nghttp2_session *session, uint8_t flags, int32_t id, const u
         return 0;
     buf_append(&call->in, data, n);
     if (call->in.failed)
-        refuse(call, GRPC_RESOURCE_EXHAUSTED, "out of memory for the answer");
+        refuse(call, GRPC_RESOURCE_EXHAUSTED, "out of memory for the response");
     else
         give(call);
     return 0;
@@ -324,7 +324,7 @@ static void on_closed(void *ctx, int rc, const char *message)
 {
     struct grpc_client *c = ctx;
     lose(c, c->broken                             ? "out of memory"
-            : rc == -E_UNAVAILABLE && !c->open    ? "nobody answers there (connection refused)"
+            : rc == -E_UNAVAILABLE && !c->open    ? "connection refused"
             : rc && rc != -E_CLOSED && message[0] ? message
             : c->open && !c->heard && !c->o.tls   ? "the server closed the connection at once: is it an https:// address?"
                                                   : "the server closed the connection");

@@ -85,7 +85,7 @@ bool grpc_send(struct grpc_call *c, struct buf *message)
 {
     if (message->failed) {
         finish_over_bound(c, GRPC_RESOURCE_EXHAUSTED,
-                    "the answer is too large: ask for less, with a limit");
+                    "the response is too large: use a limit");
         return false;
     }
     size_t n = buf_len(message) - HEAD;
@@ -189,7 +189,7 @@ static void refuse(struct grpc_call *c, int rc)
     if (rc == -E_TOO_LARGE)
         finish_over_bound(c, GRPC_INVALID_ARGUMENT, "request is too large");
     else if (rc == -E_UNSUPPORTED)
-        grpc_finish(c, GRPC_UNIMPLEMENTED, "compressed messages are not taken");
+        grpc_finish(c, GRPC_UNIMPLEMENTED, "compressed messages are not supported");
     else if (rc == -E_BUSY)
         finish_over_bound(c, GRPC_RESOURCE_EXHAUSTED, "too many requests");
     else
@@ -253,7 +253,7 @@ static void on_complete(void *ctx, struct http_request *r)
     if (rc < 0) {
         refuse(c, rc);
     } else if (rc == 0 || in.n) {
-        grpc_finish(c, GRPC_INVALID_ARGUMENT, "one whole message was expected");
+        grpc_finish(c, GRPC_INVALID_ARGUMENT, "expected exactly one complete message");
     } else {
         c->busy = true;
         c->method->message(c->server->ctx, c, message);

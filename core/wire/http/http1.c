@@ -193,7 +193,7 @@ static int check_request(struct http1 *h, const struct http_head *head)
     if (head->target.n == 0 || (head->target.p[0] != '/' && !str_is(head->target, "*")))
         return refuse(h, E_SYNTAX, "the request target must be a path");
     if (head->minor == 0 && (h->parser.flags & F_TRANSFER_ENCODING))
-        return refuse(h, E_SYNTAX, "HTTP/1.0 knows no Transfer-Encoding");
+        return refuse(h, E_SYNTAX, "HTTP/1.0 does not support Transfer-Encoding");
     if (head->upgrade && head->has_body)
         return refuse(h, E_SYNTAX, "an upgrade request cannot have a body");
     return 0;
@@ -227,7 +227,7 @@ static int on_head(llhttp_t *p)
 {
     struct http1 *h = self(p);
     if (p->http_major != 1 || p->http_minor > 1)
-        return refuse(h, E_UNSUPPORTED, "only HTTP/1.1 and HTTP/1.0 are spoken here");
+        return refuse(h, E_UNSUPPORTED, "only HTTP/1.1 and HTTP/1.0 are supported");
     struct http_head whole, *head = &whole;
     memset(head, 0, offsetof(struct http_head, headers));
     describe(h, head);

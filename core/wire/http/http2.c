@@ -192,7 +192,7 @@ static void go_on(struct http2 *h, int32_t id)
     static uint8_t name[] = ":status", value[] = "100";
     nghttp2_nv nv = {name, value, sizeof name - 1, sizeof value - 1, NGHTTP2_NV_FLAG_NONE};
     if (nghttp2_submit_headers(h->session, NGHTTP2_FLAG_NONE, id, NULL, &nv, 1, NULL) < 0)
-        log_warn("out of memory: a client that waits for 100 Continue is not answered");
+        log_warn("out of memory: cannot send 100 Continue to a client");
     flush_soon(h);
 }
 

@@ -134,7 +134,7 @@ static void on_closed(void *ctx, int rc, const char *message)
     if (rc == 0 && http1_finish(h->parser) == 0 && h->complete)
         end(h, 0, "");
     else if (rc == 0)
-        end(h, -E_CLOSED, "the server closed the connection before its answer was complete");
+        end(h, -E_CLOSED, "the server closed the connection before its response was complete");
     else
         end(h, rc, message);
     leave(h);
@@ -155,7 +155,7 @@ static void on_timer(void *ctx)
     struct http_call *h = ctx;
     h->reading = true;
     h->keep_alive = false;
-    end(h, -E_TIMEOUT, "no complete answer within the time limit");
+    end(h, -E_TIMEOUT, "timed out waiting for the complete response");
     leave(h);
 }
 

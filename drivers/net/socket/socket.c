@@ -286,7 +286,7 @@ static int set_guard(int fd, const struct net_addr *peer, const struct socket_gu
         return err_set_errno(err, "a password needs a kernel with CONFIG_TCP_MD5SIG");
     if (setsockopt(fd, level, six ? IPV6_UNICAST_HOPS : IP_TTL, &guard->ttl, sizeof(int)) < 0 ||
         setsockopt(fd, level, six ? IPV6_MINHOPCOUNT : IP_MINTTL, &guard->least_ttl, sizeof(int)) < 0)
-        return err_set_errno(err, "limiting the hops");
+        return err_set_errno(err, "setting the TTL limit");
     return 0;
 }
 

@@ -267,12 +267,12 @@ bool peer_tls_open(const struct peer_tls *t)
 static const char *describe(int error)
 {
     switch (error) {
-    case BR_ERR_X509_BAD_SERVER_NAME: return "its certificate names another";
-    case BR_ERR_X509_EXPIRED: return "its certificate is not valid now";
-    case BR_ERR_X509_NOT_TRUSTED: return "its certificate is not of this cluster's peer CA";
+    case BR_ERR_X509_BAD_SERVER_NAME: return "its certificate is for a different replica";
+    case BR_ERR_X509_EXPIRED: return "its certificate is expired or not yet valid";
+    case BR_ERR_X509_NOT_TRUSTED: return "its certificate is not signed by this cluster's peer CA";
     case BR_ERR_NO_CLIENT_AUTH: return "it presents no certificate";
-    case BR_ERR_BAD_SIGNATURE: return "a signature is wrong";
-    case BR_ERR_BAD_MAC: return "a record was changed on the way";
+    case BR_ERR_BAD_SIGNATURE: return "a signature is invalid";
+    case BR_ERR_BAD_MAC: return "a record failed authentication";
     default: return NULL;
     }
 }
@@ -280,7 +280,7 @@ static const char *describe(int error)
 int peer_tls_error(const struct peer_tls *t, const char **ret_text)
 {
     int error = br_ssl_engine_last_error(t->engine);
-    *ret_text = "the other end has closed";
+    *ret_text = "connection closed by the peer";
     if (error == BR_ERR_OK)
         return br_ssl_engine_current_state(t->engine) & BR_SSL_CLOSED ? -E_CLOSED : 0;
     const char *known = describe(error);
@@ -290,7 +290,7 @@ int peer_tls_error(const struct peer_tls *t, const char **ret_text)
     else if (certificate)
         *ret_text = "its certificate is not acceptable";
     else if (error >= BR_ERR_RECV_FATAL_ALERT)
-        *ret_text = "the other end refuses";
+        *ret_text = "the peer rejected the handshake";
     else
         *ret_text = "no TLS between replicas";
     return certificate || error == BR_ERR_NO_CLIENT_AUTH ? -E_UNAUTHORIZED : -E_INVALID;

@@ -287,9 +287,9 @@ static const char *verify_problem(uint32_t flags)
     if (flags & MBEDTLS_X509_BADCERT_FUTURE)
         return "it is not valid yet";
     if (flags & MBEDTLS_X509_BADCERT_CN_MISMATCH)
-        return "it is for another name";
+        return "it is for a different name";
     if (flags & (MBEDTLS_X509_BADCERT_EXT_KEY_USAGE | MBEDTLS_X509_BADCERT_KEY_USAGE))
-        return "it is not for this usage";
+        return "it is not valid for this usage";
     if (flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED)
         return "it is signed by an unknown authority";
     return "it could not be verified";
@@ -312,7 +312,7 @@ int tls_handshake(struct tls *t, struct err *err)
     if (rc == MBEDTLS_ERR_SSL_WANT_READ || rc == MBEDTLS_ERR_SSL_WANT_WRITE)
         return -E_AGAIN;
     if (rc == MBEDTLS_ERR_X509_CERT_VERIFY_FAILED)
-        return err_set(err, E_UNAUTHORIZED, "the peer's certificate is refused: %s",
+        return err_set(err, E_UNAUTHORIZED, "the peer's certificate was rejected: %s",
                        verify_problem(mbedtls_ssl_get_verify_result(&t->ssl)));
     if (rc == MBEDTLS_ERR_SSL_CONN_EOF)
         return err_set(err, E_CLOSED, "the peer closed the connection during the TLS handshake");

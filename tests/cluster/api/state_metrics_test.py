@@ -108,7 +108,7 @@ def costs(c: Control) -> None:
         expect(list(got.items()) == list(wanted.items()), f"{by}: {got}")
     expect(hourly("-l", "app=web") == {"shop": 3}, "some pods alone")
     said = c.k("get", "costs", "-o", "yaml", check=False)
-    for words in ('monthly: "4380.00"', "n2: annotation costs.keelson.dev/cpu is ignored", "2 node(s) did not tell"):
+    for words in ('monthly: "4380.00"', "n2: annotation costs.keelson.dev/cpu is ignored", "2 node(s) did not report"):
         expect(words in said, said)
     has(scrape(c, "/metrics/costs"), {
         "node_cpu_hourly_cost": [1, 2], "node_total_hourly_cost": [12, 12], "pv_hourly_cost": [0.1],

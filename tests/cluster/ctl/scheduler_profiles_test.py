@@ -137,7 +137,7 @@ def extenders_decide(c: Control) -> None:
     apply(c, asking("trainer", "gpu"), asking("licensed", "whole"))
     expect(placed(c, "trainer") == "n3" == ASKED["/gpu/bind"]["Node"], "the fullest node, by its score")
     expect(sorted(ASKED["/gpu/score"]["NodeNames"]) == ["n2", "n3"], ASKED)
-    says(c, "licensed", "Unschedulable", "1 node(s) were refused by an extender, 2 no licence")
+    says(c, "licensed", "Unschedulable", "1 node(s) were rejected by an extender, 2 no licence")
     nodes = ASKED["/whole/filter"]["Nodes"]["items"]
     ANSWERS["/whole/filter"] = {"Nodes": {"items": [n for n in nodes if n["metadata"]["name"] == "n3"]}}
     c.k("wait", "--for=jsonpath={.spec.nodeName}=n3", "pod/licensed")
@@ -146,7 +146,7 @@ def extenders_decide(c: Control) -> None:
 def extenders_fail(c: Control) -> None:
     ANSWERS.update({"/slow/filter": None, "/optional/filter": {"Error": "broken"}, "/whole/filter": {"Error": "broken"}})
     apply(c, *[asking(name, name) for name in ("slow", "whole", "optional")])
-    says(c, "slow", "SchedulerError", "/slow/filter: no answer within its httpTimeout")
+    says(c, "slow", "SchedulerError", "/slow/filter: no response within its httpTimeout")
     says(c, "whole", "SchedulerError", "/whole/filter: broken")
     placed(c, "optional")
 

@@ -57,14 +57,14 @@ def a_further_host_gets_in_and_others_secrets_stay(c: Bed) -> None:
     becomes(lambda: who("www.shop.test", port=443, trust=f"{c.data}/14000.pem"), 404)
     c.told("shop.test", "a wildcard cannot")
     c.ingress("own.test", notes=ASKS, tls=[{"secretName": "own"}, {"secretName": "shop", "hosts": ["rival.test"]}])
-    c.told("own.test", "was not made by ACME", "is ordered for the hosts of Ingress/default/shop.test")
+    c.told("own.test", "was not created by ACME", "already holds the certificate for the hosts of Ingress/default/shop.test")
     becomes(lambda: who("own.test", port=443, trust=own), "a")
 
 
 def a_failed_challenge_is_told_in_the_authoritys_words(c: Bed) -> None:
     urllib.request.urlopen(f"http://{NODE}:8055/set-servfail", json.dumps({"host": "lost.test"}).encode())
     c.ingress("lost.test", notes=ASKS, tls=[{"secretName": "lost"}])
-    c.told("lost.test", "is tried again later: lost.test: ", "resolve")
+    c.told("lost.test", "will be retried: lost.test: ", "resolve")
 
 
 def a_gateway_gets_one_and_it_is_renewed(c: Bed) -> None:

@@ -23,7 +23,7 @@ def others_ingresses_cost_no_process_and_no_port(c: Bed) -> None:
 def a_taken_port_is_reported_and_served_once_it_is_free(c: Bed) -> None:
     with socket.create_server(("", 80)):
         c.ingress("first")
-        c.told("first", "port 80 is not served", "in use")
+        c.told("first", "cannot listen on port 80", "in use")
     becomes(lambda: who("first"), "a")
     becomes(lambda: c.call("GET", "Ingress", "first")["status"], {"loadBalancer": {"ingress": [{"ip": NODE}]}})
     same((who("foreign"), who("classless"), is_open(443)), (404, 404, False))
@@ -108,7 +108,7 @@ def rewrite_target(c: Bed) -> None:
     wanted = {"/api": "/", "/API/v1/x?y=1": "/v1/x?y=1", "/api/a%20b%0d%0a%3f": "/a%20b%0D%0A%3F"}
     becomes(lambda: {path: ask("rewrite", path)("target") for path in wanted}, wanted)
     same((who("rewrite", "/apix"), *map(ask("rewrite"), ("host", "x-forwarded-prefix"))), ("b", "inner", "/api"))
-    c.told("rewrite", "/(?!x) is left out")
+    c.told("rewrite", "/(?!x) is ignored")
     c.ingress("loose", "ImplementationSpecific /api(.*) a", nginx={"rewrite-target": "/public/$1"})
     becomes(lambda: (who("loose", "/apix"), who("loose", "/api../private")), ("a", 400))
 
@@ -208,9 +208,9 @@ def what_does_not_work_is_named_and_a_guard_closes_its_route(c: Bed) -> None:
     c.ingress("odd", nginx={"server-snippet": "x", "proxy-body-size": "big"})
     c.ingress("closed", nginx={"auth-tls-secret": "ca"})
     c.ingress("traefik", "Prefix / a", "ImplementationSpecific /* a", notes={"traefik.ingress.kubernetes.io/router.middlewares": "login"})
-    c.told("traefik", "middlewares is another controller's, so requests get 503", "/* is taken letter by letter")
+    c.told("traefik", "middlewares belongs to another ingress controller, so requests get 503", "/* is matched literally")
     c.ingress("typo", nginx={"whitelist-source-range": "10.0.0.0/33"})
-    c.told("odd", "server-snippet is not supported", "proxy-body-size is no size")
+    c.told("odd", "server-snippet is not supported", "proxy-body-size is not a size")
     c.told("closed", "auth-tls-secret is not supported, so requests get 503")
     becomes(lambda: [who(host) for host in ("odd", "closed", "typo")], ["a", 503, 503])
 

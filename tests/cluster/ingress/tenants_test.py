@@ -21,7 +21,7 @@ def a_host_stays_with_the_namespace_that_had_it_first(c: Bed) -> None:
     paths = {"paths": [{"pathType": "Exact", "path": "/shop/login", "backend": {"service": {"name": "other", "port": {"number": 80}}}}]}
     c.ingress("aaa/older", rules=[{"host": host, "http": paths} for host in ("shop.w.test", "own")],
               tls=[{"hosts": ["shop.w.test", "*.w.test", "own"], "secretName": "other"}])
-    c.told("older", "shop.w.test is left out: the namespace default has it")
+    c.told("older", "shop.w.test is ignored: namespace default already uses it")
     becomes(lambda: who("own", "/shop/login"), 308)
     same([who("shop.w.test", path, port=443, trust=pem) for path in ("/shop/login", "/else")], ["a", 404])
     connect("new.w.test", 443, pem).close()

@@ -79,7 +79,7 @@ def worker(h):
 def dead(h):
     """The founder is dead; who would remove another first is stopped; a blank machine takes its name."""
     h.kill("node1")
-    wait("node2 misses node1", lambda: "could decide nothing" in h.kubectl("node2", "delete", "member", "node3", "--dry-run=server", check=False))
+    wait("node2 misses node1", lambda: "would lose quorum" in h.kubectl("node2", "delete", "member", "node3", "--dry-run=server", check=False))
     follow(h, RECOVERY, "Replace a failed control-plane node")
     wait("it is out", lambda: "2 of 2" in h.kubectl("node2", "get", "--raw", "/readyz?verbose", check=False))
     h.token = follow(h, NODES, "Create a bootstrap token").split()[-1]
@@ -114,7 +114,7 @@ def majority(h):
     before = int(h.kubectl("node2", "get", "configmap", "last", "-o", "jsonpath={.metadata.resourceVersion}"))
     command = [b.text for b in pages.commands(RECOVERY) if b.heading == QUORUM][1].split(" create ")[1].strip()
     refused = h.kubectl("node2", "create", *command.replace("'", "").split(), check=False)
-    expect("has a majority" in refused, refused)
+    expect("has quorum" in refused, refused)
     h.kill("node1")
     h.kill("node3")
     wait("it says what to do", lambda: command in h.kubectl("node2", "get", "ns", check=False))
@@ -131,7 +131,7 @@ def majority(h):
     for name in ("node1", "node3"):
         h.start(name, wait=False)
     for name in ("node1", "node3"):
-        wait(f"{name} stands aside", lambda: "no member of its cluster any more" in h.kubectl(name, "get", "ns", check=False))  # noqa: B023
+        wait(f"{name} stands aside", lambda: "was removed from its cluster" in h.kubectl(name, "get", "ns", check=False))  # noqa: B023
     for name in ("node1", "node3"):
         h.kill(name)
         h.wipe(name)
@@ -144,7 +144,7 @@ def majority(h):
 
 def leaves(h):
     follow(h, NODES, "Remove a control-plane node")
-    wait("it is out", lambda: "no member of its cluster any more" in h.kubectl("node3", "get", "ns", check=False))
+    wait("it is out", lambda: "was removed from its cluster" in h.kubectl("node3", "get", "ns", check=False))
     h.stop("node3")
     h.kubectl("node2", "delete", "node", "node3")
 

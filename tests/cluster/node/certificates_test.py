@@ -140,7 +140,7 @@ def what_a_node_may_ask(h: hosts.Hosts) -> None:
     foreign = "".join(openssl(h, "req -new -key other.key -subj /CN=x").splitlines()[1:-1])
     spoilt = base64.b64encode(base64.b64decode(foreign).replace(b"\x0c\x01x", b"\x0c\x01y")).decode()
     for node, change, words in (("node2", {"stubPKCS10Request": foreign}, "created"),
-                                ("node2", {"stubPKCS10Request": spoilt}, "signature is wrong"),
+                                ("node2", {"stubPKCS10Request": spoilt}, "signature is invalid"),
                                 ("node1", {"nodeName": "node1"}, "pods that are scheduled on it"),
                                 ("node2", {"serviceAccountName": "admin"}, "spec.serviceAccountName must be"),
                                 ("node2", {"podUID": "1"}, "spec.podUID must be"),

@@ -118,7 +118,7 @@ def a_server_that_forwards_to_us_is_named_and_passed_over(server: Scripted, node
 
     def named() -> None:
         with open(node.log.name) as f:
-            expect("127.0.0.1:5302 sends our questions back" in f.read(), "not named")
+            expect("127.0.0.1:5302 sends queries back" in f.read(), "not named")
     looping = Scripted("127.0.0.1", 5302)
     looping.script = back
     expect(address(ask("first.two.example")) == RIGHT, "the second server is not asked")

@@ -131,7 +131,7 @@ def top_without_one(h: hosts.Hosts) -> None:
     h.kill("node2")
     said = kubectl(h, "top", "nodes", "--no-headers", check=False)
     expect([line.split()[0] for line in said.splitlines() if "Mi " in line] == ["node1", "node3"], said)
-    expect("1 of 3 nodes did not tell their metrics, first of them node2" in said, said)
+    expect("1 of 3 nodes did not report metrics, starting with node2" in said, said)
 
 
 if __name__ == "__main__":

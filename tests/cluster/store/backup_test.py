@@ -112,7 +112,7 @@ def what_makes_no_sense_is_refused(c):
         expect(words in out, f"{spec}: {out}")
     refused({"schedule": "61 * * * *"}, "spec.schedule")
     refused({"keep": 0}, "between 1 and 1000")
-    refused({}, "a backup of this moment", name="now")
+    refused({}, "reserved for on-demand backups", name="now")
     expect("not found" in c.k("get", "--raw", NOW.replace("/now/", "/none/"), check=False).lower(), "an absent one has content")
 
 
@@ -207,9 +207,9 @@ def a_sealed_one_brings_the_keys(c):
         expect(Backup(fetch(s, NOW + "?plain=true")).values, "plain, when asked for, has no values")
         path = save(s, "sealed", sealed)
         code, out = refused_start("--restore", path)
-        expect(code != 0 and "passphrase is wanted" in out, f"without a passphrase: {code} {out}")
+        expect(code != 0 and "it is encrypted: set backup.passphrase" in out, f"without a passphrase: {code} {out}")
         code, out = refused_start("--restore", path, *configured(s, "backup:\n  passphrase: some other passphrase\n"))
-        expect(code != 0 and "another passphrase" in out, f"with another passphrase: {code} {out}")
+        expect(code != 0 and "different passphrase" in out, f"with another passphrase: {code} {out}")
         s.stop()
         with open(os.path.join(s.data, "admin.kubeconfig")) as f:
             kubeconfig = f.read().replace(str(s.port), str(d.port))
@@ -238,8 +238,8 @@ def a_damaged_one_leaves_nothing_behind(c):
     good = fetch(c)
     bad = bytearray(good)
     bad[len(bad) // 2] ^= 4
-    for name, data, words in (("flipped", bytes(bad), "damaged or incomplete"), ("cut", good[:len(good) * 2 // 3], "ends too early"),
-                              ("other", b"\x7fELF" * 100, "this is no backup"), ("newer", good[:8] + b"\2\0\0\0\2\0\0\0" + good[16:], "use a newer one")):
+    for name, data, words in (("flipped", bytes(bad), "corrupt or incomplete"), ("cut", good[:len(good) * 2 // 3], "unexpected end of file"),
+                              ("other", b"\x7fELF" * 100, "not a backup file"), ("newer", good[:8] + b"\2\0\0\0\2\0\0\0" + good[16:], "use a newer release")):
         path = save(c, name, data)
         d = Control("--restore", path)
         try:

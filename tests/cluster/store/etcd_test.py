@@ -236,8 +236,8 @@ def administration(c):
     hashes = [j("endpoint", "hashkv")[0]["HashKV"]["hash"] for _ in range(2)]
     e("put", "h", "1")
     expect(hashes[0] == hashes[1] != j("endpoint", "hashkv")[0]["HashKV"]["hash"], "hash of the keys")
-    expect("taken through the Kubernetes API" in e("snapshot", "save", os.path.join(c.data, "db"), check=False), "snapshot")
-    expect("joins the cluster" in e("member", "add", "x", "--peer-urls=http://127.0.0.1:1", check=False), "member add")
+    expect("backups through the Kubernetes API" in e("snapshot", "save", os.path.join(c.data, "db"), check=False), "snapshot")
+    expect("joining a node" in e("member", "add", "x", "--peer-urls=http://127.0.0.1:1", check=False), "member add")
     expect("member not found" in e("member", "remove", "1234", check=False), "member remove")
     expect("not found" in e("member", "promote", "1234", check=False), "member promote")
     expect("unknown service" in e("role", "list", check=False), "what is not there is said not to be")

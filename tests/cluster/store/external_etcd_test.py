@@ -211,7 +211,7 @@ def writes_go_on_without_one_member(w):
 def all_of_etcd_stops_and_comes_back(w):
     w.etcd.kill()
     wait("it says so", lambda: "connection refused" in w.a.text())
-    wait("so does /readyz", lambda: b"state does not answer" in w.b.request("GET", "/readyz?verbose")[2])
+    wait("so does /readyz", lambda: b"datastore does not respond" in w.b.request("GET", "/readyz?verbose")[2])
     expect(w.a.k("get", "--raw", "/api/v1/namespaces/default/configmaps/first?resourceVersion=0"), "what is known is still served")
     w.etcd.start()
     w.a.put_when_possible("after")
@@ -246,7 +246,7 @@ def what_is_wrong_is_said(w):
             p.wait(20)
 
     nobody = f"127.0.0.1:{cluster.free_port()}"
-    says(w.node("x1", [f"https://{nobody}"]), f"{nobody}: nobody answers there (connection refused)")
+    says(w.node("x1", [f"https://{nobody}"]), f"{nobody}: connection refused")
     says(w.node("x2", [w.etcd.urls[0].replace("https", "http")]), "is it an https:// address?")
     other = etcd.Certificates(w.etcd.dir, "other")
     says(w.node("x3", certs=other), "certificate")

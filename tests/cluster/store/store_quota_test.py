@@ -62,7 +62,7 @@ def at_the_quota_what_adds_is_refused_with_a_remedy(c):
         c.filled += 1
     expect(status == 507, f"{status} {body}")
     out = c.k("create", "configmap", "small", check=False)
-    for words in ("quota is 8.0 MiB", "Delete what is not needed", "store.quota in keelson.yaml"):
+    for words in ("quota is 8.0 MiB", "Delete unneeded objects", "store.quota in keelson.yaml"):
         expect(words in out, out)
     expect(metric(c, "keelson_store_used_bytes") >= QUOTA, "refused below the quota")
 

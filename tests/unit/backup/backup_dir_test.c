@@ -266,7 +266,7 @@ static void a_disk_that_is_nearly_full_is_left_alone(void **state)
     w->free_bytes = BACKUP_SPARE_BYTES + MIB;
     w->writes_left = 0;
     assert_int_equal(write_one(w, "b", TIME_S), -E_NO_SPACE);
-    assert_non_null(strstr(w->err.text, "33 MiB left, and the backup wants about 5"));
+    assert_non_null(strstr(w->err.text, "33 MiB free, but the backup needs about 5"));
     assert_int_equal(files_there(w), 0);
 }
 

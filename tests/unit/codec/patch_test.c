@@ -67,9 +67,9 @@ static void json_patch_does_what_upstream_does(void **state)
     expect("{\"a\":[[1,2]]}", "[{\"op\":\"add\",\"path\":\"/a/-1/-1\",\"value\":3}]", "{\"a\":[[1,2,3]]}");
     expect_error("[1]", "[{\"op\":\"remove\",\"path\":\"/-2\"}]", E_INVALID, "missing path");
     expect_error("[1]", "[{\"op\":\"add\",\"path\":\"/-3\",\"value\":1}]", E_INVALID, "missing path");
-    expect_error("[1]", "[{\"op\":\"replace\",\"path\":\"/1\",\"value\":1}]", E_INVALID, "nothing is there");
+    expect_error("[1]", "[{\"op\":\"replace\",\"path\":\"/1\",\"value\":1}]", E_INVALID, "does not exist");
     expect_error("{}", "[{\"op\":\"replace\",\"path\":\"/a/b\",\"value\":1}]", E_INVALID, "missing path");
-    expect_error("{}", "[{\"op\":\"move\",\"from\":\"/a\",\"path\":\"/b\"}]", E_INVALID, "nothing is there");
+    expect_error("{}", "[{\"op\":\"move\",\"from\":\"/a\",\"path\":\"/b\"}]", E_INVALID, "does not exist");
 }
 
 static void what_does_not_apply_is_refused(void **state)

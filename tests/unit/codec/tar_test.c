@@ -213,7 +213,7 @@ static void malformed_archives_are_refused(void **state)
         {"size=-1", "bad number"}, {"uid=4294967295", "bad number"}, {"mtime=x", "bad time"},
         {"GNU.sparse.map=1,2\nGNU.sparse.size=2", "overlap or leave"},
         {"GNU.sparse.map=5,1,1,1\nGNU.sparse.size=99", "overlap or leave"},
-        {"GNU.sparse.map=0,9\nGNU.sparse.size=99", "does not fit"},
+        {"GNU.sparse.map=0,9\nGNU.sparse.size=99", "does not match"},
         {"GNU.sparse.numbytes=1", "without offset"}, {"GNU.sparse.map=1", "malformed sparse map"},
         {"GNU.sparse.major=1", "without its size"},
     };
@@ -248,7 +248,7 @@ static void malformed_archives_are_refused(void **state)
     memset(h, 0, sizeof h);
     buf_append(&b, h, sizeof h);
     tar_make_add(&b, (struct tar_make){.name = "x"});
-    refuse(&b, E_SYNTAX, "behind a zero block");
+    refuse(&b, E_SYNTAX, "after a zero block");
 }
 
 static void truncation_at_every_block_is_noticed(void **state)
@@ -265,7 +265,7 @@ static void truncation_at_every_block_is_noticed(void **state)
         buf_init(&cut, 1 << 20);
         buf_append(&cut, whole.data, n);
         assert_int_equal(read_tar(&cut, 64, &h, &err), -E_SYNTAX);
-        assert_non_null(strstr(err.text, "cut short"));
+        assert_non_null(strstr(err.text, "truncated"));
         buf_done(&h.text);
         buf_done(&cut);
     }

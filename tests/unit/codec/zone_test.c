@@ -83,7 +83,7 @@ static void unknown_names_are_refused(void **state)
         assert_string_equal(err.text + 18, names[i]);
     }
     assert_int_equal(zone_find(NULL, &a, STR("Europe/Berlin"), &zone, &err), -E_UNSUPPORTED);
-    assert_string_equal(err.text, "the rules of time zone Europe/Berlin are not on this machine: install the package tzdata");
+    assert_string_equal(err.text, "time zone Europe/Berlin is not installed on this node: install the package tzdata");
 }
 
 int main(void)

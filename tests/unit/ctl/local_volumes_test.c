@@ -76,7 +76,7 @@ static void two_claims_are_not_promised_the_same_bytes(void **state)
     assert_null(unit_write(&f, "POST", VOLUMES));
     script_answer(back, 200, "{}");
     unit_pass(&f, 1);
-    assert_non_null(strstr(f.events, "node n1 has 2Gi left for volumes, and the claim asks for 3Gi"));
+    assert_non_null(strstr(f.events, "node n1 has 2Gi left for volumes, but the claim requests 3Gi"));
     unit_close(&f);
 }
 
@@ -129,7 +129,7 @@ static void a_claim_grows_while_there_is_room(void **state)
 
     open_with(&f, NODE, volume("5Gi", "", "Bound"), claim("old", "11Gi", ",\"volumeName\":\"pvc-u-old\""));
     assert_null(unit_write(&f, "PUT", VOLUMES));
-    assert_non_null(strstr(f.events, "node n1 has 5Gi left for volumes, and the claim asks for 6Gi more"));
+    assert_non_null(strstr(f.events, "node n1 has 5Gi left for volumes, but the claim requests 6Gi more"));
     unit_close(&f);
 }
 

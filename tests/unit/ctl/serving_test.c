@@ -26,9 +26,9 @@ static void other_names_and_addresses_of_the_api_are_refused(void **state)
     struct arena a CLEANUP_ARENA;
     (void)state;
     arena_init(&a, 65536);
-    assert_non_null(strstr(asked(&a, "n1", "192.0.2.100"), "that of the API"));
+    assert_non_null(strstr(asked(&a, "n1", "192.0.2.100"), "address of the API server"));
     assert_non_null(strstr(asked(&a, "kubernetes", "192.0.2.7"), "not the node's name"));
-    assert_non_null(strstr(asked(&a, "n1", "10.96.0.1"), "none that a machine has"));
+    assert_non_null(strstr(asked(&a, "n1", "10.96.0.1"), "not a valid node address"));
 }
 
 int main(void)

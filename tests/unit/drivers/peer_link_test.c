@@ -260,11 +260,11 @@ static void refused(struct peer_tls_identity *a, struct peer_tls_identity *b, ui
 static void who_is_not_who_it_should_be_is_refused(void **state)
 {
     (void)state;
-    refused(identity(A, 0, 0), identity(STRANGER, 0, 0), B, "its certificate names another");
-    refused(identity(STRANGER, 0, 0), identity(B, 0, 0), B, "its certificate names another");
-    refused(identity(A, 0, 0), identity(B, 0, 0), STRANGER, "another replica is at that address");
-    refused(identity(A, 0, 0), identity(B, 1, 0), B, "its certificate is not of this cluster's peer CA");
-    refused(identity(A, 1, 0), identity(B, 0, 0), B, "its certificate is not of this cluster's peer CA");
+    refused(identity(A, 0, 0), identity(STRANGER, 0, 0), B, "its certificate is for a different replica");
+    refused(identity(STRANGER, 0, 0), identity(B, 0, 0), B, "its certificate is for a different replica");
+    refused(identity(A, 0, 0), identity(B, 0, 0), STRANGER, "a different replica is at that address");
+    refused(identity(A, 0, 0), identity(B, 1, 0), B, "its certificate is not signed by this cluster's peer CA");
+    refused(identity(A, 1, 0), identity(B, 0, 0), B, "its certificate is not signed by this cluster's peer CA");
 }
 
 /* Bytes that are no TLS end the connection, and nothing else. */

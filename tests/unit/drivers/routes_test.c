@@ -209,8 +209,8 @@ static void an_address_without_a_way_is_told_and_the_others_are_routed(void **st
     (void)state;
     enter(0);
     assert_int_equal(routes(0, r, 3, &err), -E_UNAVAILABLE);
-    assert_non_null(strstr(err.text, "10.244.5.0/24 by way of 203.0.113.5: this node has no route to the address"));
-    assert_non_null(strstr(err.text, "10.244.7.0/24 by way of 192.0.2.1")); /* the node's own */
+    assert_non_null(strstr(err.text, "10.244.5.0/24 via 203.0.113.5: this node has no route to the address"));
+    assert_non_null(strstr(err.text, "10.244.7.0/24 via 192.0.2.1")); /* the node's own */
     assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-3"), "10.244.6.0/24 via 192.0.2.6");
     /* A node that moves away takes its old route with it. */
     r[1].peer.address[0] = addr("203.0.113.6");

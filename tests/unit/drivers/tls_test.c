@@ -262,7 +262,7 @@ static void a_client_refuses_the_wrong_server(void **state)
     end(&x);
     start(&x, NULL, &ca, "elsewhere.example");
     assert_int_equal(x.rc_c, -E_UNAUTHORIZED);
-    assert_non_null(strstr(x.err.text, "another name"));
+    assert_non_null(strstr(x.err.text, "different name"));
     end(&x);
 }
 

@@ -159,7 +159,7 @@ static void a_layer_resumed_at_another_place_is_refused(void **state)
     liar_sends(&w->liar, w->layer_path, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%.20s", LAYER_BYTES, layer_body);
     assert_int_equal(find(w, NULL), 0);
     assert_int_equal(fetch(w), -E_SYNTAX);
-    says(w, "another place");
+    says(w, "different offset");
 }
 
 static void a_layer_that_stays_truncated_fails(void **state)
@@ -426,7 +426,7 @@ static void who_wants_a_long_pause_is_not_waited_for(void **state)
     struct world *w = *state;
     liar_says(&w->liar, "/v2/x/manifests/v1", "429 Too Many Requests", "Retry-After: 3600\r\n", STR(""));
     assert_int_equal(find(w, NULL), -E_TOO_MANY);
-    says(w, "left alone for 3600 s");
+    says(w, "retry after 3600 s");
     pull_free(w->pull);
     w->pull = NULL;
     liar_stop(&w->liar);
@@ -434,7 +434,7 @@ static void who_wants_a_long_pause_is_not_waited_for(void **state)
     snprintf(w->name, sizeof w->name, "127.0.0.1:%u/x:v1", w->liar.port);
     liar_says(&w->liar, "/v2/x/manifests/v1", "503 Unavailable", "Retry-After: Fri, 31 Dec 2100 23:59:59 GMT\r\n", STR(""));
     assert_int_equal(find(w, NULL), -E_UNAVAILABLE);
-    says(w, "left alone for ");
+    says(w, "retry after ");
 }
 
 static void a_cache_may_take_its_time_before_a_layer_begins(void **state)

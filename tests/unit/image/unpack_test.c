@@ -207,14 +207,14 @@ static void a_path_that_climbs_out_is_refused(void **state)
 {
     struct place *p = *state;
     add(p, (struct tar_make){.name = "a/../../canary", .data = "dead"});
-    refuses(p, E_SYNTAX, "leaves the layer");
+    refuses(p, E_SYNTAX, "escapes the layer");
 }
 
 static void a_climbing_whiteout_is_refused(void **state)
 {
     struct place *p = *state;
     add(p, (struct tar_make){.name = "a/.wh..."});
-    refuses(p, E_SYNTAX, "whiteout of nothing");
+    refuses(p, E_SYNTAX, "whiteout without a name");
 }
 
 static void a_write_through_a_symlink_stays_inside(void **state)
@@ -244,7 +244,7 @@ static void a_hard_link_out_of_the_layer_is_refused(void **state)
 {
     struct place *p = *state;
     add(p, (struct tar_make){.name = "x", .type = '1', .link = "../canary"});
-    refuses(p, E_SYNTAX, "leaves the layer");
+    refuses(p, E_SYNTAX, "escapes the layer");
 }
 
 static void a_hard_link_through_a_symlink_stays_inside(void **state)
@@ -252,7 +252,7 @@ static void a_hard_link_through_a_symlink_stays_inside(void **state)
     struct place *p = *state;
     add(p, (struct tar_make){.name = "up", .type = '2', .link = "/.."});
     add(p, (struct tar_make){.name = "x", .type = '1', .link = "up/canary"});
-    refuses(p, E_SYNTAX, "no file of the layer");
+    refuses(p, E_SYNTAX, "not a file in the layer");
 }
 
 static void a_hard_link_to_a_symlink_links_the_symlink(void **state)

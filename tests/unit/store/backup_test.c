@@ -231,7 +231,7 @@ static void what_a_newer_program_added_is_skipped_if_it_says_so(void **state)
     assert_non_null(strstr(f->err.text, "kind 99"));
     write_newer(&f->bytes, 7, 2, 99 | (uint32_t)BACKUP_OPTIONAL);
     assert_int_equal(read_it(f, buf_str(&f->bytes), STR("")), -E_UNSUPPORTED);
-    assert_non_null(strstr(f->err.text, "version 7 is for readers of version 2 and later"));
+    assert_non_null(strstr(f->err.text, "version 7 requires reader version 2 or later"));
 }
 
 /* Even with all sums made good. */
@@ -247,7 +247,7 @@ static void values_sealed_for_one_header_open_under_no_other(void **state)
     size_t head = BACKUP_PREAMBLE + 16 + get_u32(buf_str(&other).p + BACKUP_PREAMBLE + 4) + 4;
     memcpy(f->bytes.data + f->bytes.head, buf_str(&other).p, head);
     assert_int_equal(read_it(f, buf_str(&f->bytes), PASSPHRASE), -E_CORRUPT);
-    assert_non_null(strstr(f->err.text, "cannot be opened"));
+    assert_non_null(strstr(f->err.text, "cannot be decrypted"));
 }
 
 static void memory_that_runs_out_is_an_error(void **state)

@@ -102,7 +102,7 @@ static int patch_over(struct mutating *m, struct json *object, const struct json
             return rc;
     }
     if (!json_is(made, JSON_OBJECT))
-        return err_set(err, E_INVALID, "the patch leaves no object behind");
+        return err_set(err, E_INVALID, "the patch result is not an object");
     *ret = made;
     return 0;
 }

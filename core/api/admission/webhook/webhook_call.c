@@ -155,7 +155,7 @@ static int client_at(struct api *api, struct webhook *h, const struct place *p,
             c = &h->clients[i];
         }
     if (!c)
-        return err_set(err, E_BUSY, "too many calls under way");
+        return err_set(err, E_BUSY, "too many calls in flight");
     int rc = h->tls ? 0 : make_tls(h, err);
     if (rc < 0)
         return rc;
@@ -278,7 +278,7 @@ int webhook_call_new(struct api *api, struct webhook *h, struct str body, webhoo
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     if (api->hooks->calls >= WEBHOOK_CALLS)
-        return err_set(err, E_BUSY, "too many calls of webhooks are under way");
+        return err_set(err, E_BUSY, "too many webhook calls in flight");
     if (!api->net.ops)
         return err_set(err, E_UNSUPPORTED, "this API server has no network");
     struct webhook_call *c = mem_zalloc(sizeof *c);

@@ -183,7 +183,7 @@ static bool take_patch(struct hook_call *c, struct json *patch, struct failure *
     copy = json_clone(a, c->shown);
     int rc = copy ? patch_json(a, copy, patch, &made, &err) : -E_NOMEM;
     if (rc == 0 && !json_is(made, JSON_OBJECT))
-        rc = err_set(&err, E_INVALID, "the patch leaves no object behind");
+        rc = err_set(&err, E_INVALID, "the patch result is not an object");
     if (rc == 0 && (rc = match_convert(&run->q, c->as, run->q.resource, made, &made)) == 0)
         rc = match_adopt(&run->q, run->q.resource, made, &err);
     if (rc < 0) {

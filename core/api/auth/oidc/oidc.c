@@ -107,7 +107,7 @@ int oidc_set_keys(struct oidc *o, struct str jwks, struct err *err)
     if (rc < 0)
         return rc;
     if (!json_is(json_get(set, "keys"), JSON_ARRAY))
-        return err_set(err, E_SYNTAX, "the issuer's keys are no JWK set");
+        return err_set(err, E_SYNTAX, "the issuer's keys are not a JWK set");
     for (const struct json *j = json_first(json_get(set, "keys")); j && count < KEYS_MOST && rc >= 0;
          j = j->next)
         if ((rc = read_key(&a, j, &keys[count])) == 1)
@@ -152,7 +152,7 @@ static int add_groups(const struct oidc *o, struct arena *a, const struct json *
     const struct json *g = json_is(claim, JSON_ARRAY) ? json_first(claim) : claim;
     for (; g; g = json_is(claim, JSON_ARRAY) ? g->next : NULL) {
         if (!json_is(g, JSON_STRING))
-            return err_set(err, E_UNAUTHORIZED, "the token's groups are no list of texts");
+            return err_set(err, E_UNAUTHORIZED, "the token's groups claim is not a list of strings");
         if (!user_add_group(a, u, arena_printf(a, "%s%s", o->groups_prefix, json_cstr(g))))
             return err_set(err, E_UNAUTHORIZED, "the token has too many groups");
     }
@@ -185,13 +185,13 @@ int oidc_verify(struct oidc *o, struct api *api, struct arena *a, struct str tex
     int64_t now = api_now_us(api) / 1000000;
     int rc = jwt_parse(a, text, &t, err);
     if (rc < 0)
-        return rc == -E_NOMEM ? rc : err_set(err, E_UNAUTHORIZED, "the token is no JWT");
+        return rc == -E_NOMEM ? rc : err_set(err, E_UNAUTHORIZED, "the token is not a JWT");
     if (json_get(t.header, "crit") || !signature_valid(o, &t, text))
         return err_set(err, E_UNAUTHORIZED, "no key of the issuer signed the token");
     if (!oidc_claims(o, t.payload))
-        return err_set(err, E_UNAUTHORIZED, "the token has another issuer");
+        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected issuer");
     if (!jwt_claim_has(&t, "aud", str_of(o->client_id)))
-        return err_set(err, E_UNAUTHORIZED, "the token is for another client");
+        return err_set(err, E_UNAUTHORIZED, "the token's audience does not include the client ID");
     if (json_path_i64(t.payload, "exp", 0) <= now)
         return err_set(err, E_UNAUTHORIZED, "the token has expired");
     if (json_path_i64(t.payload, "nbf", 0) > now + SLACK_S)

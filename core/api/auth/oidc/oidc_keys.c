@@ -87,9 +87,9 @@ static void take_discovery(struct oidc_keys *k, struct str body)
     if (json_parse(&a, body, NULL, &doc, &err) < 0) {
         again(k, err.text);
     } else if (!str_is(json_path_str(doc, "issuer"), k->issuer)) {
-        again(k, "its discovery document is another issuer's");
+        again(k, "its discovery document names a different issuer");
     } else if (http_url_parse(json_path_str(doc, "jwks_uri"), &k->url, &err) < 0 || !k->url.https) {
-        again(k, "its discovery document names no https address of keys");
+        again(k, "its discovery document has no https jwks_uri");
     } else {
         k->step = STEP_KEYS;
         loop_timer_set(k->loop, &k->timer, 0);
@@ -102,7 +102,7 @@ static void answered(void *ctx, const struct client_reply *reply)
     struct err err = {0};
     k->call = NULL;
     if (reply->rc < 0 || reply->body.n > DOCUMENT_BYTES) {
-        again(k, reply->rc < 0 ? reply->message : "its answer is too large");
+        again(k, reply->rc < 0 ? reply->message : "its response is too large");
     } else if (k->step == STEP_DISCOVERY) {
         take_discovery(k, reply->body);
     } else if (api_oidc_keys(k->api, reply->body, &err) < 0) {
@@ -139,7 +139,7 @@ static void resolved(void *ctx, int rc, const struct net_addr *addrs, size_t cou
     (void)count;
     k->resolve = NULL;
     if (rc < 0)
-        again(k, rc == -E_NOT_FOUND ? "its host has no address" : "no resolver knows its host");
+        again(k, rc == -E_NOT_FOUND ? "its host has no address" : "its host name cannot be resolved");
     else
         fetch(k, addrs[0]);
 }

@@ -170,7 +170,7 @@ static void check_issued(struct write *w)
     int64_t most = json_path_i64(w->old, "spec.maxExpirationSeconds", LONGEST_OWN_S);
     if (leaf.not_after_s - leaf.not_before_s > most || leaf.not_after_s - leaf.not_before_s < SHORTEST_S)
         field_invalid(&w->errors, f, chain,
-                      "leaf certificate must be valid for an hour at least and maxExpirationSeconds at most");
+                      "leaf certificate must be valid for at least one hour and at most maxExpirationSeconds");
 }
 
 static void validate_status(struct write *w)

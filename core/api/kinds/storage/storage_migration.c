@@ -30,7 +30,7 @@ static void validate_status(struct write *w)
                       "Both success and failed conditions cannot be true at the same time");
     if ((is_true(w->old, "Succeeded") && !done) || (is_true(w->old, "Failed") && !failed))
         field_invalid(&w->errors, conditions, json_path(w->object, "status.conditions"),
-                      "a migration that has ended stays so");
+                      "a finished migration cannot be changed");
 }
 
 static void validate_update(struct write *w)

@@ -254,7 +254,7 @@ static void check_source(struct field_errors *e, const struct field *f, const ch
     else if (cstr_eq(kind, "projected"))
         check_projected(e, f, source);
     else if (cstr_eq(kind, "gitRepo"))
-        field_forbidden(e, f, "gitRepo volumes are not served");
+        field_forbidden(e, f, "gitRepo volumes are not supported");
     else if (cstr_eq(kind, "persistentVolumeClaim") && !json_path_str(source, "claimName").n)
         field_required(e, FIELD(f, "claimName"), NULL);
     else if (cstr_eq(kind, "csi"))

@@ -244,8 +244,8 @@ def signatures_are_found_by_tag_and_among_referrers(h: Nodes) -> None:
         f.write("{}")
     bundle = ("attest", "--new-bundle-format", "--predicate=empty", "--type")
     h.pull(h.publish("bundle", *bundle, "https://sigstore.dev/cosign/sign/v1"))  # what `sign` is in cosign 3
-    h.refuses(h.publish("report", *bundle, "https://example.com/report"), "has 1 signatures, and none")
-    h.refuses(h.publish("foreign", *bundle, "https://sigstore.dev/cosign/sign/v1", key="theirs"), "has 1 signatures, and none")
+    h.refuses(h.publish("report", *bundle, "https://example.com/report"), "has 1 signatures, but none")
+    h.refuses(h.publish("foreign", *bundle, "https://sigstore.dev/cosign/sign/v1", key="theirs"), "has 1 signatures, but none")
 
 
 def what_our_key_has_not_signed_does_not_run(h: Nodes) -> None:
@@ -253,12 +253,12 @@ def what_our_key_has_not_signed_does_not_run(h: Nodes) -> None:
         manifest = registries.forward(h.port, f"/v2/{name}/manifests/latest", {"Accept": layers.MANIFEST})[2]
         return f"{name}:{registries.digest_of(manifest).replace(':', '-')}.sig"
     h.pull(h.publish("free"))
-    h.refuses(h.publish("theirs", "sign", key="theirs"), "has 1 signatures, and none")
+    h.refuses(h.publish("theirs", "sign", key="theirs"), "has 1 signatures, but none")
     image = h.publish("freedom")
     pods.apply(h, pods.pod("unsigned", container={"image": image, "imagePullPolicy": "IfNotPresent"}))
     pods.wait_event(h, "unsigned", "Error: SignatureValidationFailed")
     h.copy(f"127.0.0.1:{h.port}/{signature('tag')}", signature("freedom"))
-    h.refuses(image, "has 1 signatures, and none")
+    h.refuses(image, "has 1 signatures, but none")
 
 
 def an_image_that_is_there_is_checked_again_only_under_other_keys(h: Nodes) -> None:

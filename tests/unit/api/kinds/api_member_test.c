@@ -23,7 +23,7 @@ static void the_last_voter_cannot_leave(void **state)
     expect(ask(f, "POST", MEMBERS, member("node-2", 5)), 201);
     struct answer *a = ask(f, "DELETE", MEMBERS "/node-1", NULL);
     expect(a, 409);
-    assert_non_null(strstr(at(a, "message"), "the only member that votes"));
+    assert_non_null(strstr(at(a, "message"), "the only voting member"));
     expect(ask(f, "DELETE", MEMBERS "/node-2", NULL), 200); /* which is none yet */
 }
 
@@ -34,10 +34,10 @@ static void nobody_goes_on_alone_while_there_is_a_majority(void **state)
     struct api_peer jane = {.has_cert = true, .cert_user = "jane", .cert_groups = none};
     struct answer *a = ask(f, "POST", MEMBERS "/node-1/recover?lost=192.0.2.2:2380", "");
     expect(a, 409);
-    assert_non_null(strstr(at(a, "message"), "has a majority"));
+    assert_non_null(strstr(at(a, "message"), "has quorum"));
     a = ask(f, "POST", MEMBERS "/node-9/recover", "");
     expect(a, 409);
-    assert_non_null(strstr(at(a, "message"), "this is the API of node-1"));
+    assert_non_null(strstr(at(a, "message"), "this is the API server of node-1"));
     expect(ask(f, "GET", MEMBERS "/node-1/recover", NULL), 405);
     expect(ask_with(f, &jane, "POST", MEMBERS "/node-1/recover", "", NULL, NULL), 403);
 }
