@@ -155,7 +155,7 @@ def drain(c: Plane) -> None:
     until(lambda: c.get(BUDGETS + "/kept")["status"]["disruptionsAllowed"], 1)
     c.patch(f"/api/v1/nodes/{node}", spec={"unschedulable": False})
     c.make(BUDGETS, "twice", spec={"minAvailable": 1, "selector": {"matchLabels": {"app": "kept"}}})
-    until(lambda: "budget default/kept selects too" in c.told("twice", "DrainBlocked"))
+    until(lambda: "PodDisruptionBudget default/kept also selects" in c.told("twice", "DrainBlocked"))
 
 
 def wrong_owners(c: Plane) -> None:

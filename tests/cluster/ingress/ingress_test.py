@@ -14,7 +14,7 @@ from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, is_open, main, same,
 def others_ingresses_cost_no_process_and_no_port(c: Bed) -> None:
     c.ingress("foreign", ingressClassName="nginx")
     c.ingress("classless", ingressClassName=None)
-    c.told("foreign", "no IngressClass nginx")
+    c.told("foreign", "IngressClass nginx not found")
     c.told("classless", "ingressClassName: keelson")
     same(("ingress" in c.roles(), is_open(80), "keelson-ingress" in c.k("get", "namespaces")), (False, False, False))
     same(c.call("GET", "Ingress", "foreign")["status"], {"loadBalancer": {}})
@@ -66,7 +66,7 @@ def hosts_wildcards_and_the_default_backend(c: Bed) -> None:
 
 def a_missing_service_is_named_until_it_comes(c: Bed) -> None:
     c.ingress("early", "Prefix / late")
-    c.told("early", "no Service default/late")
+    c.told("early", "Service default/late not found")
     becomes(lambda: who("early"), 503)
     c.serve("late")
     becomes(lambda: who("early"), "late")

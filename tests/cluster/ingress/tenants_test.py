@@ -48,7 +48,7 @@ def a_class_can_share_hosts_and_a_free_one_is_taken_over(c: Bed) -> None:
     c.call("DELETE", "Ingress", "one")
     becomes(lambda: who("both", "/two"), "aaa/other")
     c.ingress("one", "Prefix /one a", host="both")
-    c.told("one", "the namespace aaa has it")
+    c.told("one", "namespace aaa already uses it")
     c.configure(shared_hosts="true")
     becomes(lambda: (who("both", "/one"), who("both", "/two")), ("a", "aaa/other"))
 
