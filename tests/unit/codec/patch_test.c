@@ -89,7 +89,7 @@ static void what_does_not_apply_is_refused(void **state)
     expect_error("[1]", "[{\"op\":\"add\",\"path\":\"/18446744073709551617\",\"value\":1}]",
                  E_INVALID, "malformed");
     expect_error("{\"a\":{}}", "[{\"op\":\"move\",\"from\":\"/a\",\"path\":\"/a/b\"}]", E_INVALID,
-                 "within");
+                 "into itself");
     expect_error("{}", "[{\"op\":\"remove\",\"path\":\"\"}]", E_INVALID, "whole document");
     expect_error("{}", "{}", E_BAD_REQUEST, "array of operations");
     expect_error("{}", "[{\"op\":\"add\",\"path\":\"/a\"}]", E_BAD_REQUEST, "needs a \"value\"");

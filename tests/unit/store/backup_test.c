@@ -228,7 +228,7 @@ static void what_a_newer_program_added_is_skipped_if_it_says_so(void **state)
     assert_int_equal(f->info.version, 7);
     write_newer(&f->bytes, 7, 1, 99);
     assert_int_equal(read_it(f, buf_str(&f->bytes), STR("")), -E_UNSUPPORTED);
-    assert_non_null(strstr(f->err.text, "kind 99"));
+    assert_non_null(strstr(f->err.text, "type 99"));
     write_newer(&f->bytes, 7, 2, 99 | (uint32_t)BACKUP_OPTIONAL);
     assert_int_equal(read_it(f, buf_str(&f->bytes), STR("")), -E_UNSUPPORTED);
     assert_non_null(strstr(f->err.text, "version 7 requires reader version 2 or later"));
