@@ -14,6 +14,7 @@ import yaml
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import empty_image  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
 
@@ -24,7 +25,7 @@ class World:
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="keelson-manual-")
         self.image, self.file = os.path.join(self.dir, "keelson.img"), os.path.join(self.dir, "keelson.yaml")
-        subprocess.run([os.path.join(TOP, "image", "mkdisk"), "/dev/null", self.image], check=True, stdout=subprocess.DEVNULL)
+        empty_image.make(self.image)
         subprocess.run([KEELSON, "config", "new", "--name", "any", "--out", self.dir], check=True, stdout=subprocess.DEVNULL)
         with open(self.file) as f:
             self.pem = {m[1]: re.split(r"\s*\n\s*", m[0]) for m in re.finditer(r"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", f.read(), re.S)}

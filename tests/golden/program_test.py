@@ -11,6 +11,7 @@ import tempfile
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import empty_image  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
 
@@ -53,6 +54,21 @@ def new_goes_into_an_image(c):
     expect(re.match(r"#.*\nname: node1\nendpoint: 192.0.2.10:6443\nca:\n", in_image(c)), in_image(c))
     expect(os.listdir(out) == ["admin.kubeconfig"], f"{os.listdir(out)}")
     expect(in_image(c, "EFI/BOOT/BOOTX64.EFI") == "a kernel\n", "the image has lost its kernel")
+
+
+def a_first_configuration_renews_the_guids(c):
+    def guids():
+        return set(re.findall(r"[0-9A-F-]{36}(?=, name|\n)", subprocess.check_output(["sfdisk", "--dump", c.image], text=True)))
+    empty_image.make(c.image)
+    shipped = guids()
+    keelson("config", "new", "--image", c.image, "--name", "no", "--endpoint", "[2001:db8::1]:6443",
+            "--out", os.path.join(c.dir, "renewed"))
+    own = guids()
+    expect(own and not own & shipped, f"{shipped} became {own}")
+    with open(os.path.join(c.dir, "more.yaml"), "w") as f:
+        f.write("pods: {max_pods: 20}\n")
+    keelson("config", "put", "--image", c.image, f.name)
+    expect(guids() == own, "a later configuration changed them")
 
 
 def defaults_lose_nothing(c):
@@ -112,7 +128,7 @@ def put_checks_first(c):
     subprocess.run(["mcopy", "-o", "-i", f"{c.image}@@{OFFSET}", bad, "::/KEELSON.YAML"], check=True)
     keelson("config", "put", "--image", c.image, good)
     names = subprocess.run(["mdir", "-b", "-i", f"{c.image}@@{OFFSET}", "::/"], check=True, capture_output=True, text=True).stdout.split()
-    expect(len(names) == 2 and in_image(c).startswith("join:"), f"{names}")
+    expect(len(names) == 3 and in_image(c).startswith("join:"), f"{names}")
 
 
 def what_is_no_image_is_refused(c):
@@ -127,16 +143,14 @@ class World:
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="keelson-program-")
         self.image, self.esp = os.path.join(self.dir, "keelson.img"), os.path.join(self.dir, "esp")
-        kernel = os.path.join(self.dir, "kernel")
-        with open(kernel, "w") as f:
-            f.write("a kernel\n")
-        subprocess.run([os.path.join(TOP, "image", "mkdisk"), kernel, self.image], check=True, stdout=subprocess.DEVNULL)
+        empty_image.make(self.image)
 
 
 if __name__ == "__main__":
     world = World()
     try:
         sys.exit(steps.run([help_is_one, new_goes_into_an_image, defaults_lose_nothing, put_keeps_the_identity,
-                            a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused], world))
+                            a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
+                            a_first_configuration_renews_the_guids], world))
     finally:
         shutil.rmtree(world.dir)

@@ -1,51 +1,87 @@
-/* See esp.h. The table's checksums are firmware's business: a wrong place is found out by its contents. */
+/* See esp.h. */
 #include "config/disk_image/esp.h"
 
-#include <string.h>
+#include "codec/gpt.h"
+#include "port/crypto.h"
 
-enum { SECTOR = 512, ENTRY = 128, ENTRIES = 128 };
-enum { AT_TABLE = 72, AT_COUNT = 80, AT_ENTRY_SIZE = 84, AT_FIRST = 32, AT_LAST = 40 }; /* little endian */
+enum { SECTOR = 512, FLASHED_PARTITIONS = 2 };
 
-static uint64_t get(const uint8_t *p, int bytes)
+static int read_at(void *ctx, uint64_t at, void *to, size_t n)
 {
-    uint64_t v = 0;
-    for (int i = bytes - 1; i >= 0; i--)
-        v = v << 8 | p[i];
-    return v;
-}
-
-static int read_at(const struct fat_place *p, uint64_t at, void *to, size_t n)
-{
+    const struct fat_place *p = ctx;
     size_t got;
     int rc = p->disk->ops->read(p->disk->ctx, p->file, at, to, n, &got);
     return rc == 0 && got < n ? -E_EOF : rc;
 }
 
-int esp_find(struct fat_place *place, struct err *err)
+static int write_at(void *ctx, uint64_t at, const void *from, size_t n)
 {
-    static const uint8_t esp[16] = {0x28, 0x73, 0x2a, 0xc1, 0x1f, 0xf8, 0xd2, 0x11,
-                                    0xba, 0x4b, 0x00, 0xa0, 0xc9, 0x3e, 0xc9, 0x3b};
-    uint8_t header[SECTOR], entry[ENTRY];
+    const struct fat_place *p = ctx;
+    return p->disk->ops->write(p->disk->ctx, p->file, at, from, n);
+}
+
+static int flush(void *ctx)
+{
+    const struct fat_place *p = ctx;
+    return p->disk->ops->sync(p->disk->ctx, p->file);
+}
+
+static int read_table(struct fat_place *place, struct gpt_disk *disk, struct gpt *table,
+                      struct err *err)
+{
     uint64_t size;
     int rc = place->disk->ops->size(place->disk->ctx, place->file, &size);
     if (rc < 0)
         return err_set(err, -rc, "%s", err_text(rc));
-    uint64_t sectors = size / SECTOR;
-    if (read_at(place, SECTOR, header, sizeof header) < 0 || memcmp(header, "EFI PART", 8) != 0 ||
-        get(header + AT_ENTRY_SIZE, 4) != ENTRY || get(header + AT_TABLE, 8) >= sectors)
-        return err_set(err, E_NOT_FOUND, "is no disk image with a GPT");
-    for (uint32_t i = 0; i < ENTRIES && i < get(header + AT_COUNT, 4); i++) {
-        rc = read_at(place, get(header + AT_TABLE, 8) * SECTOR + i * ENTRY, entry, sizeof entry);
-        if (rc < 0)
-            return err_set(err, -rc, "its partition table cannot be read: %s", err_text(rc));
-        uint64_t first = get(entry + AT_FIRST, 8), last = get(entry + AT_LAST, 8);
-        if (memcmp(entry, esp, sizeof esp) != 0)
+    *disk = (struct gpt_disk){read_at, write_at, flush, place, size / SECTOR, SECTOR};
+    rc = gpt_read(disk, table, err);
+    return rc == -E_NOT_FOUND ? err_set(err, E_NOT_FOUND, "is no disk image with a GPT") : rc;
+}
+
+int esp_find(struct fat_place *place, struct err *err)
+{
+    struct gpt_disk disk;
+    struct gpt table;
+    struct gpt_partition p;
+    int rc = read_table(place, &disk, &table, err);
+    if (rc < 0)
+        return rc;
+    for (unsigned number = 1; number <= GPT_ENTRIES; number++) {
+        if (!gpt_get(&table, number, &p) || memcmp(p.type, gpt_type_esp, GPT_GUID) != 0)
             continue;
-        if (first > last || last >= sectors)
-            return err_set(err, E_CORRUPT, "its EFI system partition does not lie within it: the image is cut off");
-        place->at = first * SECTOR;
-        place->size_bytes = (last - first + 1) * SECTOR;
+        if (p.last >= disk.sectors)
+            return err_set(err, E_CORRUPT,
+                           "its EFI system partition does not lie within it: the image is cut off");
+        place->at = p.first * SECTOR;
+        place->size_bytes = (p.last - p.first + 1) * SECTOR;
         return 0;
     }
     return err_set(err, E_NOT_FOUND, "has no EFI system partition");
+}
+
+static void new_guid(uint8_t guid[GPT_GUID])
+{
+    crypto_random(guid, GPT_GUID);
+    gpt_guid_from_random(guid);
+}
+
+int esp_renew_guids(struct fat_place *place, struct err *err)
+{
+    struct gpt_disk disk;
+    struct gpt table;
+    struct gpt_partition p;
+    int rc = read_table(place, &disk, &table, err);
+    if (rc < 0)
+        return rc;
+    new_guid(table.disk_guid);
+    for (unsigned number = 1; number <= GPT_ENTRIES; number++) {
+        if (!gpt_get(&table, number, &p))
+            continue;
+        if (number > FLASHED_PARTITIONS || p.attributes)
+            return 0;
+        new_guid(p.guid);
+        gpt_set(&table, number, &p);
+    }
+    rc = gpt_write(&disk, &table, err);
+    return rc == -E_NO_SPACE ? err_wrap(err, rc, "the image is cut off") : rc;
 }

@@ -1,11 +1,14 @@
-/* Where a disk image has its EFI system partition (UEFI specification 2.10, chapter 5). */
+/* The partition table of a disk image with 512-byte sectors: where its EFI system partition is. */
 #ifndef CONFIG_DISK_IMAGE_ESP_H
 #define CONFIG_DISK_IMAGE_ESP_H
 
 #include "config/disk_image/fat.h"
 
-/* For a GPT in sectors of 512 bytes. Fills at and size_bytes of a place whose disk and file are set, within the
- * file; -E_NOT_FOUND: there is none; -E_CORRUPT: it ends behind the file. */
+/* Fills at and size_bytes of a place whose disk and file are set. -E_NOT_FOUND: there is no ESP;
+ * -E_CORRUPT: it ends beyond the file. */
 int esp_find(struct fat_place *place, struct err *err) MUST_CHECK;
+/* Gives the disk and its partitions new GUIDs, so that a machine can tell it from other copies of
+ * the image. A disk that has booted keeps them: a boot entry may name them. */
+int esp_renew_guids(struct fat_place *place, struct err *err) MUST_CHECK;
 
 #endif

@@ -10,6 +10,17 @@
 #include "port/disk_dir.h"
 #include "port/file.h"
 
+/* With its first keelson.yaml an image becomes a machine of its own. */
+static int put(struct fat_place *place, struct str yaml, struct err *err)
+{
+    CLEANUP_BUF struct buf former;
+    buf_init(&former, CONFIG_FILE_MOST);
+    int rc = fat_get(place, "keelson.yaml", &former, NULL) == -E_NOT_FOUND ? esp_renew_guids(place, err) : 0;
+    if (former.data)
+        mem_wipe(former.data, former.cap);
+    return rc < 0 ? rc : fat_put(place, "keelson.yaml", yaml, (int64_t)time(NULL), err);
+}
+
 /* Reads keelson.yaml into out, or, if out is NULL, writes yaml. */
 static int transfer(const struct disk *disk, const char *name, struct str yaml, struct buf *out, struct err *err)
 {
@@ -21,7 +32,7 @@ static int transfer(const struct disk *disk, const char *name, struct str yaml, 
         return err_set(err, -rc, "cannot open it for writing: %s", err_text(rc));
     rc = esp_find(&place, err);
     if (rc == 0 && !out)
-        rc = fat_put(&place, "keelson.yaml", yaml, (int64_t)time(NULL), err);
+        rc = put(&place, yaml, err);
     else if (rc == 0 && (rc = fat_get(&place, "keelson.yaml", out, err)) == -E_NOT_FOUND)
         rc = 0;
     disk->ops->close(disk->ctx, place.file);

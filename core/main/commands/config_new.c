@@ -5,11 +5,24 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "codec/yaml/yaml.h"
 #include "config/config.h"
 #include "keys/pki.h"
 #include "main/commands/args.h"
 #include "main/commands/config_image.h"
 #include "port/file.h"
+
+/* In quotes only if YAML would not read it as this text: `no`, `42`, `[::1]:6443`. */
+static void put_setting(struct buf *yaml, const char *key, const char *value)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *plain;
+    arena_init(&a, 1 << 20);
+    if (!value)
+        return;
+    bool same = yaml_parse(&a, str_of(value), NULL, &plain, NULL, NULL) == 0 && str_is(json_str(plain), value);
+    buf_printf(yaml, same ? "%s: %s\n" : "%s: \"%s\"\n", key, value);
+}
 
 static void put_block(struct buf *out, const char *key, struct str pem)
 {
@@ -34,10 +47,8 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
     if (rc < 0)
         return rc;
     buf_puts(&yaml, "# For the ESP of a Keelson machine. Holds the cluster's CA key: keep it secret.\n");
-    if (node_name)
-        buf_printf(&yaml, "name: %s\n", node_name);
-    if (endpoint)
-        buf_printf(&yaml, "endpoint: %s\n", endpoint);
+    put_setting(&yaml, "name", node_name);
+    put_setting(&yaml, "endpoint", endpoint);
     buf_puts(&yaml, "ca:\n");
     put_block(&yaml, "cert", buf_str(&ca.cert_pem));
     put_block(&yaml, "key", buf_str(&ca.key_pem));
