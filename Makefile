@@ -184,13 +184,13 @@ kernel: $(FWDIR)
 $(FWDIR):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.firmware-lock \
 	    sh -c 'test -d $@ || { image/firmware $@-new $(FIRMWARE_PACKAGES) && mv $@-new $@; }'
-export MODULES FIRMWARE MICROCODE CMDLINE MODULE_SIGNATURES
+export MODULES FIRMWARE MICROCODE CMDLINE MODULE_SIGNATURES ESP_MIB
 # record FILE TEXT: rewrites the file only when the text has changed
 record = mkdir -p $(dir $(1)) && { printf '%s\n' "$(2)" | cmp -s - $(1) || printf '%s\n' "$(2)" >$(1); }
 $(BUILD)/kernel-choice: FORCE
 	@$(call record,$@,$(KERNEL))
 $(BUILD)/image-options: FORCE
-	@$(call record,$@,$$MODULES|$$FIRMWARE|$$MICROCODE|$$CMDLINE|$$MODULE_SIGNATURES|$(FWDIR)|$(TOOLS))
+	@$(call record,$@,$$MODULES|$$FIRMWARE|$$MICROCODE|$$CMDLINE|$$MODULE_SIGNATURES|$$ESP_MIB|$(FWDIR)|$(TOOLS))
 MODULE_INPUTS := $(KSTAMP) $(FWDIR) $(TOOLS) $(BUILD)/kernel-choice $(BUILD)/image-options image/modules \
     kernel-glue/config/modules.txt $(shell find $(wildcard $(FIRMWARE) $(filter %.ko %.ko.xz,$(MODULES))) /dev/null -type f)
 image: $(BUILD)/keelson.img

@@ -8,7 +8,7 @@
 #include "kernel-glue/boot/early.h"
 #include "port/file.h"
 
-enum { FIND_AGAIN_MS = 1000, MOUNT_AGAIN_MS = 10000, CHECK_AGAIN_MS = 60000 };
+enum { FIND_AGAIN_MS = 1000, MOUNT_AGAIN_MS = 10000, CHECK_AGAIN_MS = 60000, SLOW_MS = 15000 };
 
 static void notice(struct init *i, const char *what, const char *why)
 {
@@ -138,6 +138,9 @@ static void disk_found(void *ctx, int rc, const char *message, struct imsg_in *r
     }
     i->storage.was_in_use = i->storage.marked = in_use;
     i->storage.checked = false;
+    if (!i->storage.found)
+        console_notice(&i->console, NOTICE_DISK, "");
+    loop_timer_set(i->loop, &i->storage.slow, SLOW_MS);
     mount_state(i);
     if (!i->storage.found)
         init_config_start(i);
@@ -168,11 +171,20 @@ void init_storage_mark_in_use(struct init *i)
     init_step(i, (struct setup_step){.argv = {"mark-in-use"}, .fd = -1, .done = marked});
 }
 
+static void is_slow(void *ctx)
+{
+    struct init *i = ctx;
+    if (!(i->met & NEED_STATE) && !i->console.notices[NOTICE_DISK][0])
+        notice(i, "waiting for the boot disk: ", "it is slow to respond");
+}
+
 void init_storage_start(struct init *i)
 {
     struct init_storage *s = &i->storage;
     struct err err = {0};
     init_timer(i, &s->retry, find_disk);
+    init_timer(i, &s->slow, is_slow);
+    loop_timer_set(i->loop, &s->slow, SLOW_MS);
     s->without_disk =
         early_cmdline("keelson.disk", s->named, sizeof s->named) && cstr_eq(s->named, "none");
     if (!s->without_disk) {

@@ -22,7 +22,7 @@ struct init_storage {
     bool checked, repaired;
     bool was_in_use; /* STATE_ATTRIBUTE_IN_USE at boot */
     bool marked;
-    struct loop_timer retry;
+    struct loop_timer retry, slow;
     struct loop_fd errors;
 };
 

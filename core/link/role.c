@@ -99,7 +99,7 @@ static const struct role roles[ROLE__COUNT] = {
                    .dir = "node",
                    .oom_score_adj = -999,
                    .syscall_filter = true,
-                   .needs = NEED_DATA | NEED_ADDRESS,
+                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CONTAINERS,
                    .stops = STOPS_WITH_NODE,
                    .supervised = true},
     [ROLE_DNS] = {.name = "dns",

@@ -36,6 +36,9 @@ void early_mounts(void)
 {
     const unsigned long plain = MS_NOSUID | MS_NOEXEC | MS_NODEV;
     root_over_itself();
+    /* Not in the image: the kernel would run it, in vain, for its self-tests before PID 1. */
+    if (symlink("kmod", "/sbin/modprobe") < 0)
+        log_err("/sbin/modprobe: %s", strerror(errno));
     mount_one("devtmpfs", "/dev", MS_NOSUID, "mode=0755");
     mount_one("proc", "/proc", plain, NULL);
     mount_one("sysfs", "/sys", plain, NULL);
@@ -47,6 +50,22 @@ void early_mounts(void)
     mount_one("mqueue", "/dev/mqueue", plain, NULL);
     /* Volumes mounted here show in containers that ask for it, as with other distributions. */
     mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL);
+}
+
+/* For transparent huge pages the kernel keeps up to 5 % of the memory free, and with its watermarks
+ * 68 of 1,024 MiB. From 8 GiB on this changes nothing. */
+static void limit_free_reserve(void)
+{
+    static const char path[] = "/proc/sys/vm/min_free_kbytes";
+    char text[32];
+    size_t n;
+    uint64_t kib, limit = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE) / 1024 / 100;
+    if (file_read(FILE_HERE, path, text, sizeof text, &n, NULL) < 0 ||
+        str_to_u64(str_trim(str_make(text, n)), &kib) < 0 || kib <= limit)
+        return;
+    snprintf(text, sizeof text, "%llu", (unsigned long long)limit);
+    if (file_put(path, text, NULL) < 0)
+        log_warn("cannot set %s", path);
 }
 
 void early_limits(void)
@@ -83,6 +102,7 @@ void early_limits(void)
         int rc = file_put(settings[i].path, settings[i].value, NULL);
         (void)rc; /* belongs to a module that is not loaded yet, or to a kernel built without it */
     }
+    limit_free_reserve();
 }
 
 void early_hurry(bool on)
