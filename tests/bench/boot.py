@@ -1,0 +1,69 @@
+"""Boot time and idle memory of the appliance, beside those of the last release, in alternating runs.
+RELEASE_BUILD names that release's build directory; without it the release is built from git."""
+
+import json
+import os
+import statistics
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+import host
+
+sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
+from pc import MIB, Disk, Pc, run  # noqa: E402
+
+RELEASE = "a5e3c93"
+RUNS = int(os.environ.get("RUNS", "5"))
+MEMORY_MIB = 1024
+IDLE_SECONDS = 20
+
+
+def release_build() -> Path:
+    if "RELEASE_BUILD" in os.environ:
+        return Path(os.environ["RELEASE_BUILD"])
+    tree = Path(host.BUILD, f"release-{RELEASE}").absolute()
+    if not (tree / "build/keelson.img").exists():
+        tree.mkdir(exist_ok=True)
+        run("git", "-C", host.TOP, "archive", "-o", tree / "source.tar", RELEASE)
+        run("tar", "-C", tree, "-xf", tree / "source.tar")
+        if os.spawnvpe(os.P_WAIT, "make", ["make", "-s", "-C", str(tree), f"-j{os.cpu_count()}", "image"],
+                       {"PATH": os.environ["PATH"]}):
+            raise RuntimeError(f"release {RELEASE} does not build")
+    return tree / "build"
+
+
+def boot(pc: Pc, disk: Disk, name: str) -> dict[str, float]:
+    began = time.monotonic()
+    pc.start(disk.drive("virtio-blk-pci"), firmware=True, memory_mib=MEMORY_MIB)
+    own = pc.wait(r"boot ms: .*Ready (\d+)[,\s]")
+    took = time.monotonic() - began
+    assert pc.process
+    ticks = Path(f"/proc/{pc.process.pid}/stat").read_text().rsplit(")")[1].split()[11:13]
+    return {f"{name}: power-on to Ready, s": took, f"{name}: of that from PID 1 on, s": int(own[1]) / 1000,
+            f"{name}: CPU time of QEMU, s": sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")}
+
+
+def measure(build: Path) -> dict[str, float]:
+    pc = Pc(Path(host.BUILD, "bench-boot"), build)
+    try:
+        disk = pc.flash("bench")
+        result = boot(pc, disk, "first boot")
+        time.sleep(IDLE_SECONDS)
+        memory = json.loads(pc.kubectl("get", "--raw", "/api/v1/nodes/bench/proxy/stats/summary"))["node"]["memory"]
+        result["idle memory as in `kubectl top node`, MiB"] = memory["workingSetBytes"] / MIB
+        result["the same with what kernel and firmware reserve, MiB"] = MEMORY_MIB - memory["availableBytes"] / MIB
+        pc.power_off()
+        return result | boot(pc, disk, "second boot")
+    finally:
+        pc.close()
+
+
+def rows(table: Any) -> None:
+    builds = Path(host.BUILD), release_build()
+    runs = [[measure(build) for build in builds] for _ in range(RUNS)]
+    table.title(f"**Boot** in QEMU ({os.environ.get('ACCEL', 'tcg')}, UEFI, 1 GiB) beside {RELEASE}; medians of {RUNS}")
+    for what in runs[0][0]:
+        ours, theirs = (statistics.median(pair[side][what] for pair in runs) for side in (0, 1))
+        table.beside(what, f"{ours:.2f}", f"{theirs:.2f}", theirs / ours)

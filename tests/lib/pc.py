@@ -1,0 +1,149 @@
+"""One emulated machine with any disks and devices, for what the profiles of qemu/cluster cannot express."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+from pathlib import Path
+from typing import Any
+
+import cluster
+import incidents
+import isolation
+
+os.environ["PATH"] += ":/usr/sbin:/sbin"
+MIB = 1 << 20
+
+
+def run(*argv: str | Path, **options: Any) -> str:
+    result = subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=300, **options)
+    if result.returncode:
+        raise RuntimeError(f"{' '.join(map(str, argv))}: {result.stdout[-800:]}{result.stderr[-800:]}")
+    return str(result.stdout)
+
+
+class Disk:
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def drive(self, device: str) -> str:
+        """QEMU's options for it, behind this -device."""
+        name = self.path.stem
+        return f"-drive id={name},file={self.path},format=raw,if=none,cache=unsafe -device {device},drive={name}"
+
+    def partitions(self) -> dict[str, dict[str, Any]]:
+        text = run("sfdisk", "--json", self.path)
+        return {p["name"]: p for p in json.loads(text[text.index("{"):])["partitiontable"]["partitions"]}
+
+    def offset(self, name: str = "KEELSON-STATE") -> int:
+        return int(self.partitions()[name]["start"]) * 512
+
+    @property
+    def state(self) -> str:
+        """The state partition, as e2fsprogs take it."""
+        return f"{self.path}?offset={self.offset()}"
+
+    def debugfs(self, command: str) -> str:
+        return run("debugfs", "-w", "-R", command, self.state)
+
+    def write(self, offset: int, data: bytes) -> None:
+        with self.path.open("r+b") as f:
+            f.seek(offset)
+            f.write(data)
+
+    def copy(self, name: str) -> "Disk":
+        run("cp", "--sparse=always", self.path, self.path.with_stem(name))
+        return Disk(self.path.with_stem(name))
+
+
+class Pc:
+    """Its files are in `directory`, which it empties first and removes in close()."""
+
+    def __init__(self, directory: Path, build: Path = Path(cluster.BUILD)) -> None:
+        isolation.leave_network()
+        self.dir, self.build = directory.absolute(), build.absolute()
+        self.port = cluster.free_port()
+        self.process: subprocess.Popen[bytes] | None = None
+        shutil.rmtree(self.dir, ignore_errors=True)
+        self.dir.mkdir(parents=True)
+        incidents.watch(str(self.dir / "console.log"))
+
+    def flash(self, name: str, size_mib: int | None = 4096, config: str = "") -> Disk:
+        """The README's steps. kubectl() then has this node's credentials."""
+        disk, keelson = Disk(self.dir / f"{name}.img"), self.build / "keelson"
+        self.kubeconfig = self.dir / name / "admin.kubeconfig"
+        run("cp", "--sparse=always", self.build / "keelson.img", disk.path)
+        run(keelson, "config", "new", "--name", name, "--endpoint", f"127.0.0.1:{self.port}", "--out", self.dir / name)
+        with (self.dir / name / "keelson.yaml").open("a") as f:
+            f.write(config)
+        run(keelson, "config", "put", "--image", disk.path, self.dir / name / "keelson.yaml")
+        if size_mib:
+            os.truncate(disk.path, size_mib * MIB)
+        return disk
+
+    def start(self, devices: str, firmware: bool = False, memory_mib: int = 512, append: str = "",
+              nic: str = "virtio-net-pci") -> None:
+        self.unplug()
+        accel = os.environ.get("ACCEL", "tcg")
+        argv = (f"qemu-system-x86_64 -accel {accel} -cpu max -M q35 -smp {os.environ['SMP']} -m {memory_mib} -nodefaults "
+                f"-display none -qmp unix:qmp,server=on,wait=off -serial file:console.log -device virtio-rng-pci "
+                f"{devices} -netdev user,id=net0,hostfwd=tcp:127.0.0.1:{self.port}-:6443 "
+                f"-device {nic},netdev=net0,romfile=").split()
+        if firmware:
+            shutil.copy("/usr/share/OVMF/OVMF_VARS_4M.fd", self.dir / "vars.fd")
+            argv += ["-drive", "if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd",
+                     "-drive", "if=pflash,format=raw,file=vars.fd"]
+        else:
+            deps = Path(os.environ.get("KEELSON_DEPS", Path(cluster.TOP, "build/deps")))
+            kernel = deps / f"kernel-{(self.build / 'kernel-choice').read_text().strip()}/vmlinuz"
+            argv += ["-kernel", str(kernel), "-initrd", str(self.build / "initramfs.cpio.zst"),
+                     "-append", f"{(self.build / 'cmdline').read_text()} {append}"]
+        (self.dir / "console.log").unlink(missing_ok=True)
+        self.process = subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL)
+
+    def console(self) -> str:
+        path = self.dir / "console.log"
+        return path.read_text(errors="replace") if path.exists() else ""
+
+    def wait(self, pattern: str, seconds: int = 300, after: int = 0) -> re.Match[str]:
+        """For the console to show this, from a position on."""
+        end = time.time() + seconds
+        while not (found := re.search(pattern, self.console()[after:])):
+            if time.time() > end or not self.process or self.process.poll() is not None:
+                raise AssertionError(f"the console does not show {pattern!r}: {self.console()[-1500:]}")
+            time.sleep(0.05)
+        return found
+
+    def wait_ready(self, after: int = 0) -> None:
+        self.wait(r"boot ms: .*Ready \d+[,\s]", after=after)
+
+    def monitor(self, line: str) -> None:
+        said = run(Path(cluster.TOP, "qemu/monitor"), "qmp", "human-monitor-command", f"command-line={line}", cwd=self.dir)
+        if "Error" in said:
+            raise RuntimeError(f"{line}: {said}")
+
+    def kubectl(self, *words: str, text: str = "") -> str:
+        return run("kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", self.dir / "cache", *words, input=text)
+
+    def load_busybox(self) -> None:
+        run(Path(cluster.IMAGES, "make"), self.dir / "images")
+        run("tar", "-C", self.dir / "images/busybox", "-cf", self.dir / "busybox.tar", ".")
+        run(self.build / "keelson", "image", "load", "--kubeconfig", self.kubeconfig, self.dir / "busybox.tar")
+
+    def power_off(self) -> None:
+        assert self.process
+        self.monitor("system_powerdown")
+        self.process.wait(180)
+
+    def unplug(self) -> None:
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+        self.process = None
+        incidents.poll()
+
+    def close(self) -> None:
+        self.unplug()
+        shutil.rmtree(self.dir)
