@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+# timeout: 1200
+"""The life of one disk: a USB stick that boots a 256 MB machine beside an inner copy of itself, gets drivers on demand,
+is damaged in several ways and moved to a larger disk. It stays the same cluster throughout, or starts nothing."""
+
+import json
+import os
+import re
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+import cluster  # noqa: E402
+import incidents  # noqa: E402
+import pods  # noqa: E402
+import steps  # noqa: E402
+from pc import MIB, Disk, Pc, run  # noqa: E402
+
+VIRTIO = "virtio-blk-pci,serial=boot-disk"
+
+
+class Machine(Pc):
+    disk: Disk
+    inner: Disk
+
+    def inside(self, script: str) -> str:
+        return self.kubectl("exec", "inspector", "--", "sh", "-c", script)
+
+    def until(self, script: str) -> str:
+        return str(cluster.retry(lambda: self.inside(script), 120))
+
+    def is_the_same_cluster(self) -> None:
+        assert self.until("cat /host/var/lib/kept") == "precious\n"
+        assert self.kubectl("get", "configmap", "kept", "-o", "name") == "configmap/kept\n"
+
+    def serves_nothing(self) -> None:
+        assert not re.search(r"(control|front) +running", self.console()), self.console()
+
+
+def boots_the_stick_and_not_its_inner_copy(m: Machine) -> None:
+    m.disk = m.flash("stick", 2048)
+    m.inner = m.disk.copy("inner")
+    before = run("md5sum", m.inner.path)
+    m.start(f"{m.inner.drive('ide-hd,bus=ide.1,bootindex=2,serial=INNER-1')} -device qemu-xhci "
+            f"{m.disk.drive('usb-storage,bootindex=1,serial=STICK-1')}", firmware=True, memory_mib=256)
+    m.wait_ready()
+    assert "KEELSON-BOOT" in pods.until(m.disk.partitions, lambda found: len(found) == 3)
+    assert run("md5sum", m.inner.path) == before, "the inner disk was written"
+
+
+def a_machine_of_256_mb_runs_a_pod(m: Machine) -> None:
+    m.load_busybox()
+    inspector = pods.pod("inspector", nodeName=None, **pods.INSPECTOR)
+    del inspector["spec"]["priorityClassName"]
+    inspector["spec"]["containers"][0]["resources"] = {"requests": {"memory": "16Mi"}}
+    m.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(inspector))
+    m.kubectl("create", "configmap", "kept")
+    m.until("echo precious >/host/var/lib/kept")
+
+
+def modules_load_on_demand_from_the_verified_image(m: Machine) -> None:
+    assert not re.search(r"^(wireguard|tun|xfs|nft_compat) ", m.inside("cat /proc/modules"), re.M)
+    m.inside("ip link add wg9 type wireguard && ip link del wg9; exec 3<>/dev/net/tun; chroot /host /sbin/modprobe nft_compat")
+    assert len(re.findall(r"^(wireguard|tun|nft_compat) ", m.inside("cat /proc/modules"), re.M)) == 3
+    assert re.search(r"/dev/dm-\d+ /lib/modules erofs ro", m.inside("cat /proc/1/mounts"))
+    m.inside("cd /host/lib; test -e modules/$(uname -r)/modules.dep && ls firmware/rtl_nic firmware/bnx2x firmware/i915")
+    m.until("test -c /host/dev/watchdog")
+
+
+def plugged_devices_get_drivers_and_names(m: Machine) -> None:
+    data = Disk(m.dir / "data.img")
+    run("mke2fs", "-q", "-t", "ext4", "-L", "my data/1", data.path, "8M")
+    for line in ("chardev-add null,id=line", "device_add usb-serial,id=adapter,chardev=line,serial=FT1,always-plugged=on",
+                 "drive_add 0 id=data,file=data.img,format=raw,if=none", "device_add usb-storage,id=usb2,drive=data"):
+        m.monitor(line)
+    assert m.until("readlink /host/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_FT1-if00-port0") == "../../ttyUSB0\n"
+    m.until(r"test -b '/host/dev/disk/by-label/my\x20data\x2f1'")
+    stick, label, inner = m.inside("cd /host/dev/disk; readlink by-id/usb-QEMU_QEMU_HARDDISK_STICK-1-0:0-part2; readlink "
+                                   "by-partlabel/KEELSON-STATE; readlink by-id/ata-QEMU_HARDDISK_INNER-1-part2").split()
+    assert stick == label != inner and m.inside("readlink /host/dev/disk/by-path/pci-0000:00:1f.2-ata-2-part2") == inner + "\n"
+    m.monitor("device_del adapter")
+    m.monitor("device_del usb2")
+    m.until("cd /host/dev; ! ls serial/by-id/* && ! ls disk/by-label/my*")
+
+
+def check_layout(disk: Disk, journal: str) -> None:
+    assert "No errors detected" in run("sh", "-c", f"sfdisk --verify {disk.path} 2>&1 | head -n 2")
+    boot, state = (disk.partitions()[f"KEELSON-{name}"] for name in ("BOOT", "STATE"))
+    assert boot["type"] == "BC13C2FF-59E6-4262-A352-B275FD6F7172" and boot["size"] * 512 == 64 * MIB
+    assert state["start"] + state["size"] == boot["start"] and (boot["start"] * 512 + 66 * MIB) > disk.path.stat().st_size
+    assert re.search(rf"Total journal size: +{journal}\n", run("dumpe2fs", "-h", disk.state))
+    run("e2fsck", "-fn", disk.state)
+
+
+def the_disk_has_the_layout_for_upgrades(m: Machine) -> None:
+    m.power_off()
+    check_layout(m.disk, "32M")
+    run("mcopy", "-i", f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}", m.build / "keelson.efi", "::slot-b.efi")
+
+
+def a_late_disk_is_waited_for(m: Machine) -> None:
+    """The inner copy is there from the start, with other GUIDs."""
+    guid = m.disk.partitions()["KEELSON-ESP"]["uuid"]
+    run("sfdisk", "--part-uuid", m.inner.path, "1", "11111111-2222-4333-8444-555555555555")
+    m.disk.write(m.disk.offset() + 1024, bytes(512))
+    os.truncate(m.disk.path, 4096 * MIB)
+    m.start(m.inner.drive("virtio-blk-pci") + " -device virtio-scsi-pci", append=f"keelson.disk=PARTUUID={guid}")
+    m.wait(r"waiting for the boot disk: .*vda \(another Keelson disk\)")
+    m.serves_nothing()
+    m.monitor(f"drive_add 0 id=late,file={m.disk.path},format=raw,if=none")
+    m.monitor("device_add scsi-hd,drive=late")
+
+
+def a_destroyed_superblock_is_repaired(m: Machine) -> None:
+    m.wait("e2fsck repaired the state partition")
+    m.wait_ready()
+    m.is_the_same_cluster()
+
+
+def an_error_at_run_time_leads_to_a_restart_and_a_check(m: Machine) -> None:
+    position = len(m.console())
+    with incidents.allowed("ended with status 1|Read-only file system"):
+        m.inside("(sleep 1; echo test | tee /sys/fs/ext4/sd*/trigger_fs_error) >/dev/null 2>&1 &")
+        m.wait("restarting to repair it", after=position)
+        m.wait("checking the state partition", after=position)
+    m.wait_ready(after=position)
+    m.is_the_same_cluster()
+
+
+def an_enlarged_disk_keeps_its_second_boot_partition(m: Machine) -> None:
+    m.power_off()
+    check_layout(m.disk, "64M")
+    run("mcopy", "-i", f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}", "::slot-b.efi", m.dir / "slot-b.efi")
+    run("cmp", m.dir / "slot-b.efi", m.build / "keelson.efi")
+
+
+def a_lost_store_does_not_become_an_empty_cluster(m: Machine) -> None:
+    m.disk.debugfs("clri /store")
+    m.disk.debugfs("clri /keys")
+    m.disk.debugfs("ssv state 3")
+    m.start(m.disk.drive(VIRTIO))
+    m.wait("It will not create a new cluster")
+    m.serves_nothing()
+
+
+def a_small_disk_is_told_the_minimum(m: Machine) -> None:
+    m.start(m.flash("small", 256).drive(VIRTIO))
+    m.wait("/dev/vda is too small: it has 256 MiB, and the minimum is 512 MiB")
+    m.serves_nothing()
+
+
+STEPS = [boots_the_stick_and_not_its_inner_copy, a_machine_of_256_mb_runs_a_pod, modules_load_on_demand_from_the_verified_image,
+         plugged_devices_get_drivers_and_names, the_disk_has_the_layout_for_upgrades, a_late_disk_is_waited_for,
+         a_destroyed_superblock_is_repaired, an_error_at_run_time_leads_to_a_restart_and_a_check,
+         an_enlarged_disk_keeps_its_second_boot_partition, a_lost_store_does_not_become_an_empty_cluster,
+         a_small_disk_is_told_the_minimum]
+
+if __name__ == "__main__":
+    machine = Machine(Path(cluster.BUILD, "test-boot-disk"))
+    try:
+        sys.exit(steps.run(STEPS, machine))
+    finally:
+        machine.close()
