@@ -40,7 +40,7 @@ def namespaces_are_made_joined_or_inherited(r: Runtime) -> None:
         assert p.stdout
         theirs = p.stdout.readline().decode().strip()
         has(r.run(SHOW, linux={"namespaces": ({"type": "uts"}, {"type": "mount", "path": f"/proc/{p.pid}/ns/mnt"})}), theirs)
-    r.cannot_create("is no time namespace", linux={"namespaces": [{"type": "time", "path": f"/proc/{pid}/ns/net"}]})
+    r.cannot_create("is not a time namespace", linux={"namespaces": [{"type": "time", "path": f"/proc/{pid}/ns/net"}]})
     r.cannot_create("uts namespace", linux={"namespaces": ({"type": "mount"},)})
     r.cannot_create("not in a separate", hostname=None, linux={"namespaces": ({"type": "network", "path": "/proc/self/ns/net"},),
                                                                "sysctl": {"net.ipv4.ip_default_ttl": "17"}})

@@ -47,7 +47,7 @@ def up(h):
     h.up()
     wait("two follow", lambda: [role(h, n) for n in h.controls].count("Voter") == 2)
     said = follow(h, TROUBLE, "Check the cluster")
-    expect(re.search(r"leads, 3 of 3 voting members are connected to node2, revision \d+, \d+ MB free", said) and "node4" in said, said)
+    expect(re.search(r"is the leader, 3 of 3 voting members are connected to node2, revision \d+, \d+ MB free", said) and "node4" in said, said)
     put(h, "first", "node1")
 
 
