@@ -92,12 +92,12 @@ def mistakes(c: Control) -> None:
 
     for scheduler, words in [
         ({"profiles": [PROFILES[0]] * 2}, "a unique schedulerName"),
-        (profile(plugins={"score": {"enabled": [{"name": "Magic"}]}}), "one of SchedulingGates"),
+        (profile(plugins={"score": {"enabled": [{"name": "Magic"}]}}), "expected SchedulingGates"),
         (profile(plugins={"permit": {}}), "permit"),
         (profile(pluginConfig=[{"name": "NodePorts", "args": {}}]), "no other plugin takes"),
         (profile(pluginConfig=[{"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "RequestedToCapacityRatio"}}}]), "shape"),
         ({"extenders": [{"urlPrefix": "https://127.0.0.1"}]}, "https with ca"),
-        ({"extenders": [{"urlPrefix": "http://127.0.0.1", "bindVerb": "b"}] * 2}, "only one"),
+        ({"extenders": [{"urlPrefix": "http://127.0.0.1", "bindVerb": "b"}] * 2}, "at most one"),
     ]:
         r = subprocess.run([*c.become, c.binary, "run", "--role", "control", "--data", c.data, "--listen", f"127.0.0.1:{c.port}",
                             "--config", configure(c, scheduler)], capture_output=True, text=True, timeout=30)

@@ -1,9 +1,7 @@
-/*
- * An order whose authority answers anything: it asks nobody else, and offers no challenge but for
- * its own hosts and below the well-known path. The input is answers with 0xfe between them: a digit
- * for the hundreds of the status (0: the request fails), the Location up to a line feed, and the
- * body. This file takes the place of fetch.c.
- */
+/* Fuzzes the ACME client with arbitrary CA responses. It must contact no other origin, and serve
+ * challenges only for its own hosts and under the well-known path. The input is responses separated
+ * by 0xfe: a digit for the status class (0: the request fails), the Location up to a line feed, and
+ * the body. This file replaces fetch.c. */
 #include <stdlib.h>
 
 #include "ctl/ingress/acme.h"

@@ -1,8 +1,6 @@
-/*
- * The whole proxy between clients and backends that say anything at any time: nothing is touched
- * after its end, and nothing is left. The input is steps with 0xfe between them: a letter for what
- * happens (see `step`), a digit for the socket, and bytes.
- */
+/* Fuzzes the whole proxy with arbitrary client and backend behavior, checking for use after free
+ * and leaks. The input is steps separated by 0xfe: a letter for the action (see `step`), a digit
+ * for the socket, and bytes. */
 #include "tests/lib/ingress_world.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,5 +1,4 @@
-/* PROXY headers and ClientHellos: what is accepted whole was not refused when less of it had come.
- */
+/* Fuzzes the PROXY header and ClientHello parsers: no prefix of an accepted input is rejected. */
 #include <stdlib.h>
 
 #include "ingress/preread.h"

@@ -1,5 +1,5 @@
-/* A host, a path and a route set, each on its line. A path that was made normal stays as it is when
- * a backend reads it again, and a set that leaves the table leaves nothing there. */
+/* Fuzzes a host, a path and a route set, one per line. Path normalization must be idempotent, and
+ * removing a set must leave nothing in the table. */
 #include <stdlib.h>
 
 #include "ingress/routes.h"

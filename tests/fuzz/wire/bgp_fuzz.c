@@ -1,4 +1,4 @@
-/* What a router sends. Whatever we would write of it can be read again. */
+/* Fuzzes the BGP message parser. Whatever it accepts must survive encoding and parsing again. */
 #include <stdlib.h>
 
 #include "bgp/message.h"

@@ -1,4 +1,4 @@
-/* What a router is told of a message that is wrong (RFC 4271, 6). */
+/* NOTIFICATION codes for malformed BGP messages (RFC 4271, 6). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* A session whose clock and connections are in memory: the test is its router. */
+/* A BGP session with a fake clock and in-memory connections; the test acts as its peer. */
 #ifndef TESTS_UNIT_BGP_ROUTER_H
 #define TESTS_UNIT_BGP_ROUTER_H
 

@@ -1,4 +1,4 @@
-/* Who connects, which connection stays when both do, and the timers. */
+/* BGP connection setup, collision detection and timers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,4 @@
-/* The index finds the volume that a look at all of them finds, while random volumes come and
- * change. */
+/* The volume index finds the same PersistentVolume as a linear scan, under random changes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>

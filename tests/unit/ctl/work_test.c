@@ -1,7 +1,5 @@
-/*
- * What one change costs all controllers together, in a cluster and in one ten times its size, all
- * in one namespace. Work is counted in steps and bytes (tests/lib/steps.h).
- */
+/* The cost of one change to all controllers, in a cluster and in one ten times its size, all in one
+ * namespace. Work is counted in steps and bytes (tests/lib/steps.h). */
 #include "../client/echo.h"
 #include "ctl/batch/job.h"
 #include "ctl/objects/serving.h"

@@ -1,4 +1,5 @@
-/* How many endpoints each zone gets, by its CPUs and the endpoints that it has. */
+/* Topology-aware hints: the number of endpoints that each zone gets, by its CPUs and its own
+ * endpoints. */
 #include "ctl/services/topology_hints.h"
 
 #include "unit_fixture.h"
