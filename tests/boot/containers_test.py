@@ -13,6 +13,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
 from guest import Guest  # noqa: E402
+from steps import attempt  # noqa: E402
 
 
 def main() -> int:
@@ -25,14 +26,11 @@ def main() -> int:
     try:
         for name, step in [("the node boots", Guest.boot), *(step for module in modules for step in module.STEPS)]:
             began = time.time()
-            try:
-                step(guest)
-                print(f"ok {name}\n# {time.time() - began:.1f} s", flush=True)
-            except Exception as e:
+            if not attempt(name, step, guest):
                 failed = True
-                print(f"not ok {name}: {e!r:.2500}", flush=True)
                 if step is Guest.boot:
                     break
+            print(f"# {time.time() - began:.1f} s", flush=True)
         if failed:
             guest.node.show_console()
     finally:
