@@ -390,8 +390,11 @@ void container_adopt(struct container *c, const char *id, uint32_t attempt, cons
         c->now.started_ns = e->started_ns;
     if (state == RUNTIME_EXITED) {
         const struct runtime_exit unknown = {.code = EXIT_LOST, .signal = SIGKILL};
-        if (!c->now.exited) /* else the API has told how */
-            record_exit(c, e ? e : &unknown);
+        if (c->now.exited) { /* known from the API; while REAPING it would be reported as running */
+            reaped(c);
+            return;
+        }
+        record_exit(c, e ? e : &unknown);
         container_enter(c, CONTAINER_REAPING);
         termination_read(c, reaped);
         return;
