@@ -16,17 +16,46 @@ static void check_conditions(struct field_errors *e, const struct json *conditio
     }
 }
 
-/* What has ended for good does not run again. */
+static bool policy_restarts(const struct json *pod_or_container, int64_t exit_code)
+{
+    struct str policy = json_path_str(pod_or_container, "restartPolicy");
+    return str_is(policy, "Always") || (str_is(policy, "OnFailure") && exit_code != 0);
+}
+
+static bool rule_matches(const struct json *rule, int64_t exit_code)
+{
+    bool listed = false;
+    for (const struct json *v = json_first(json_path(rule, "exitCodes.values")); v; v = v->next)
+        listed |= json_i64(v, -1) == exit_code;
+    return listed != str_is(json_path_str(rule, "exitCodes.operator"), "NotIn");
+}
+
+/* By the pod's policy, by its own policy or rules (KEP-5307), or by any container's rule that
+ * restarts them all (KEP-5532). */
+static bool may_restart(const struct json *spec, struct str name, int64_t exit_code)
+{
+    static const char *const lists[] = {"initContainers", "containers"};
+    bool may = policy_restarts(spec, exit_code);
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        for (const struct json *c = json_first(json_get(spec, lists[i])); c; c = c->next) {
+            bool own = str_eq(json_path_str(c, "name"), name);
+            may |= own && policy_restarts(c, exit_code);
+            for (const struct json *r = json_first(json_get(c, "restartPolicyRules")); r; r = r->next)
+                may |= (own && rule_matches(r, exit_code)) ||
+                       str_is(json_path_str(r, "action"), "RestartAllContainers");
+        }
+    return may;
+}
+
+/* What has ended for good does not run again. spec: NULL for containers that never restart. */
 static void check_containers(struct field_errors *e, const char *list, const struct json *now,
-                             const struct json *was, struct str policy)
+                             const struct json *was, const struct json *spec)
 {
     int64_t i = 0;
-    if (str_is(policy, "Always"))
-        return;
     for (const struct json *o = json_first(was); o; o = o->next, i++) {
         const struct json *ended = json_path(o, "state.terminated");
         if (json_absent(ended) ||
-            (json_path_i64(ended, "exitCode", 0) != 0 && str_is(policy, "OnFailure")))
+            may_restart(spec, json_path_str(o, "name"), json_path_i64(ended, "exitCode", 0)))
             continue;
         for (const struct json *n = json_first(now); n; n = n->next)
             if (str_eq(json_path_str(n, "name"), json_path_str(o, "name")) &&
@@ -63,16 +92,15 @@ void pod_status_validate(struct write *w)
 {
     struct field_errors *e = &w->errors;
     const struct json *now = json_get(w->object, "status"), *was = json_get(w->old, "status");
-    struct str node = json_path_str(now, "nominatedNodeName"),
-               policy = json_path_str(w->old, "spec.restartPolicy");
+    struct str node = json_path_str(now, "nominatedNodeName");
     const struct json *hosts = json_get(now, "hostIPs");
     check_conditions(e, json_get(now, "conditions"));
     if (node.n && !str_eq(node, json_path_str(was, "nominatedNodeName")))
         field_check_name(e, FIELD(&status, "nominatedNodeName"), node, names_dns1123_subdomain);
     check_containers(e, "containerStatuses", json_get(now, "containerStatuses"),
-                     json_get(was, "containerStatuses"), policy);
+                     json_get(was, "containerStatuses"), json_get(w->old, "spec"));
     check_containers(e, "ephemeralContainerStatuses", json_get(now, "ephemeralContainerStatuses"),
-                     json_get(was, "ephemeralContainerStatuses"), STR("Never"));
+                     json_get(was, "ephemeralContainerStatuses"), NULL);
     field_check_not_negative(e, FIELD(&status, "observedGeneration"), json_get(now, "observedGeneration"));
     if (json_path_str(now, "podIP").n && !json_count(json_get(now, "podIPs")))
         field_check_name(e, FIELD_AT(FIELD(&status, "podIPs"), 0), json_path_str(now, "podIP"), names_ip);
