@@ -21,8 +21,8 @@ import grpc
 import websockets.client
 import websockets.server
 
-import incidents
 from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, grpc_backend, main, same, who
+import incidents  # after bed, which extends the module path
 
 
 def curl(*words: str, body: bytes = b"") -> bytes:

@@ -11,11 +11,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
 import cluster  # noqa: E402
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
 
 NODES, RECOVERY = "docs/install/nodes.md", "docs/operate/disaster-recovery.md"
 TROUBLE, QUORUM = "docs/operate/troubleshooting.md", "Recover from quorum loss"
+REMOVED = "control ended with status 1: .*this replica, which was removed"
 
 
 def follow(h, page, heading, at="node2", which=None):
@@ -109,6 +111,8 @@ def moves(h):
 
 def majority(h):
     """Two of three die. The survivor says so, goes on alone by one command, and those that come back stand aside."""
+    incidents.expect_restart("control")
+    incidents.expect(REMOVED, times=2)
     put(h, "last", "node1")
     wait("node2 has it", lambda: has(h, "last", "node2"))
     before = int(h.kubectl("node2", "get", "configmap", "last", "-o", "jsonpath={.metadata.resourceVersion}"))
@@ -143,6 +147,7 @@ def majority(h):
 
 
 def leaves(h):
+    incidents.expect(REMOVED)
     follow(h, NODES, "Remove a control-plane node")
     wait("it is out", lambda: "was removed from its cluster" in h.kubectl("node3", "get", "ns", check=False))
     h.stop("node3")
