@@ -210,7 +210,8 @@ $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
 build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) -o $(MUSL_LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
-    $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) $(if $(2),kernel) $(1) $(2)
+    $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) \
+    $(if $(2),kernel $(BUILD)/boot.cpio.zst) $(1) $(2)
 
 # ---- on an ordinary Linux ----
 PREFIX ?= /usr/local
