@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 """Server-side apply with the real kubectl against the control plane on the host: creation, ownership, conflicts, force,
 diff, dry run, subresources, and the way from client-side apply to server-side apply."""
 

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 """Custom resources with the real kubectl against the control plane on the host: definitions, every verb, schemas,
 subresources, columns, selectors, versions, discovery, explain, and what deleting a definition does."""
 

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 """What people deploy, driven by kubectl on a control plane whose nodes run nothing (tests/lib/hollow.py):
 StatefulSets, DaemonSets and Deployments are rolled out, broken, taken back, scaled and deleted."""
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# binary: asan
 """Ingresses by what clients get: classes, routes, certificates and annotations. Needs root."""
 
 import base64

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 # timeout: 400
 """What people expect of a node, seen through kubectl on a control plane and two workers."""
 

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 """The Deployment of every_field.yaml: each field by its effect, in the running container where it has one."""
 import base64
 import json

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 """Fields of a pod that one Deployment cannot show, those that are refused, and bugs reported of upstream's kubelet."""
 import glob
 import json

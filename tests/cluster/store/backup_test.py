@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: asan
 """Backups of a working cluster through its API: one moment of it, read back by other means and by a fresh node."""
 
 import base64
