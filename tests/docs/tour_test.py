@@ -9,6 +9,7 @@ import tempfile
 import pages
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
+import incidents  # noqa: E402
 import isolation  # noqa: E402
 import steps  # noqa: E402
 
@@ -65,6 +66,7 @@ if __name__ == "__main__":
     isolation.leave_network()
     with tempfile.TemporaryDirectory(prefix="keelson-tour-") as directory:
         terminal = pages.Shell(directory)
+        incidents.watch(f"{terminal.dir}/build/cluster/*/console.log")
         terminal.env.update(SMP="1", ACCEL="tcg")
         try:
             sys.exit(steps.run([a_node_starts, the_tour_works_without_a_registry, an_app_is_served_over_https,
