@@ -5,7 +5,13 @@ DEPS ?= build/deps
 KERNEL ?= debian
 TIME ?= 60
 JOBS ?= $(shell image/cores)
-MAKEFLAGS += --no-builtin-rules
+# No built-in rules. Not by --no-builtin-rules: the makefiles of third parties would inherit it, and lose their suffix rules.
+.SUFFIXES:
+%:: %,v
+%:: RCS/%,v
+%:: RCS/%
+%:: s.%
+%:: SCCS/s.%
 export KEELSON_DEPS := $(abspath $(DEPS))
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
