@@ -100,6 +100,9 @@ static int read_identity(int state_fd, struct host_identity *ret_identity, struc
     char line[LINE_BYTES], end = 0;
     size_t n;
     int rc = file_read(state_fd, identity_file, line, sizeof line, &n, err);
+    /* `host` is created after the identity, so this is not the data of an earlier release. */
+    if (rc == -E_NOT_FOUND && file_exists(state_fd, "host") && has_node_data(state_fd))
+        return err_set(err, E_CORRUPT, "the file 'identity' of the state partition is missing");
     if (rc < 0)
         return rc;
     if (sscanf(line, "%32[0-9a-f] %63[a-z0-9-]%c", id.machine_id, id.name, &end) != 3 ||

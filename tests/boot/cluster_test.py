@@ -174,7 +174,7 @@ def say(text):
 class Test:
     def __init__(self):
         self.c = cluster.Cluster(os.path.join(cluster.BUILD, "test-cluster"), memory=512, nodes=3, control=3,
-                                 options=["--direct", "--power-loss"])
+                                 options=["--direct", "--power-loss", "--hardware", "virtio,proxmox,vmware"])
         self.history = History(self.c)
         self.database = Database(self.c)
         self.backup = self.c.dir + "-backup"

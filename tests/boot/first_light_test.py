@@ -134,7 +134,7 @@ class Steps:
 
 class FirstLight:
     def __init__(self):
-        self.node = cluster.Cluster(os.path.join(BUILD, "test-first-light"), options=("--tpm",))
+        self.node = cluster.Cluster(os.path.join(BUILD, "test-first-light"), options=("--tpm", "--hardware", "proxmox"))
         self.k = self.node.kubectl
 
     # ---- helpers ----

@@ -68,21 +68,14 @@ class FlashedMachine:
         def once() -> str:
             with urllib.request.urlopen(f"http://127.0.0.1:{self.c.node_port(30080)}/", timeout=5) as response:
                 return str(response.read().decode())
-        end = time.time() + 300
-        while True:
-            try:
-                return once()
-            except OSError:
-                if time.time() > end:
-                    raise
-                time.sleep(1)
+        return str(cluster.retry(once, 300, pause=1))
 
     def flash_and_boot(self) -> None:
         shutil.rmtree(self.home, ignore_errors=True)
         self.home.mkdir()
         (self.home / "build").symlink_to(os.path.abspath(cluster.BUILD))
         for command in readme_commands():
-            subprocess.run(command.replace("ADDRESS", "127.0.0.1").replace("/dev/sdX", "disk"), shell=True, check=True,
+            subprocess.run(re.sub(r"\S+:6443", "127.0.0.1:6443", command).replace("/dev/sdX", "disk"), shell=True, check=True,
                            cwd=self.home, capture_output=True)
         os.truncate(self.home / "disk", 2 << 30)
         self.c.tool("up", "--hardware", self.profile, "--power-loss", "--timeout", "600", "--disk", str(self.home / "disk"),

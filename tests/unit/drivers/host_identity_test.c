@@ -134,6 +134,9 @@ static void a_damaged_identity_never_renames_the_node(void **state)
     struct host_identity id;
     struct err err = {0};
     (void)state;
+    put(&m, "keys", "file", "x");
+    put(&m, "host", "file", "x");
+    assert_int_equal(host_identity_resolve(&sources, &id, &err), -E_CORRUPT);
     assert_int_equal(file_write_atomic(m.fd, "identity", STR("0123 att"), 0600, &err), 0);
     assert_int_equal(host_identity_resolve(&sources, &id, &err), -E_CORRUPT);
     assert_non_null(strstr(err.text, "keelson.yaml"));
