@@ -23,7 +23,8 @@ load_profile() {
             -netdev hubport,id=nocable,hubid=1 -netdev hubport,id=nowhere,hubid=1
             -device e1000e,netdev=nocable,mac=56${2#52},romfile= -device e1000e,$nic,romfile=" ;;
     server)
-        has_uefi=0 drive=$drive,throttling.bps-total=20000000,throttling.iops-total=200
+        # Linux sends a MegaRAID no flushes, because its cache has a battery: a completed write is durable.
+        has_uefi=0 drive=cache=writethrough,throttling.bps-total=20000000,throttling.iops-total=200
         devices="-device megasas-gen2,id=raid -device scsi-hd,bus=raid.0,drive=disk0
             -device e1000e,$nic,romfile= -device VGA" ;;
     thin-client)
