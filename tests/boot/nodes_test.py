@@ -138,7 +138,8 @@ STEPS = (
 
 
 def main():
-    c = cluster.Cluster(os.path.join(cluster.BUILD, "test-nodes"), memory=512, nodes=3, options=["--separate", "--direct"])
+    c = cluster.Cluster(os.path.join(cluster.BUILD, "test-nodes"), memory=512, nodes=3,
+                        options=["--separate", "--direct", "--hardware", "virtio,virtio,server"])
     failed = 0
     try:
         for name, fn in STEPS:
