@@ -33,7 +33,7 @@ static void error_found(void *ctx, unsigned events)
     loop_fd_remove(i->loop, &i->storage.errors);
     if (i->sup.stopping)
         return;
-    notice(i, "the state partition has errors: restarting to repair it", "");
+    console_line(&i->console, "Keelson: the state partition has errors: restarting to repair it");
     i->restart = true;
     supervisor_stop(&i->sup);
 }
