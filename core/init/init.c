@@ -126,6 +126,7 @@ static void node_reached(struct init *i, uint64_t mark)
     boot_times_reached(&i->times, mark ? BOOT_POD : BOOT_READY);
     calm(i);
     init_storage_mark_in_use(i);
+    init_devices_node_reached(i);
 }
 
 static void heard(void *ctx, enum role_id from, struct imsg_in *m)

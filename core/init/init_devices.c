@@ -7,7 +7,7 @@
 #include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/uevent.h"
 
-enum { WATCHDOG_S = 30, HOTPLUG_DELAY_MS = 100, RETRY_MS = 5000 };
+enum { WATCHDOG_S = 30, HOTPLUG_DELAY_MS = 100, RETRY_MS = 5000, NEW_NODE_DELAY_MS = 10000 };
 
 static void report(struct init *i, int rc, const char *message)
 {
@@ -103,6 +103,14 @@ static void system_mounted(void *ctx, int rc, const char *message, struct imsg_i
     }
     init_meet(i, NEED_CONTAINERS);
     i->devices.running = false;
+    if (!i->storage.was_in_use && i->sup.start.net.addr_count)
+        loop_timer_set(i->loop, &i->devices.timer, NEW_NODE_DELAY_MS);
+    else
+        run_pending(i);
+}
+
+void init_devices_node_reached(struct init *i)
+{
     run_pending(i);
 }
 

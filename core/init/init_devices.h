@@ -6,7 +6,9 @@
  *                                        v                 +-- each device that is plugged in
  *                                 NEED_CONTAINERS
  *
- * All but the NICs run at the lowest priority: they get the CPU when the boot is waiting anyway.
+ * All but the NICs run at the lowest priority: they get the CPU when the boot is waiting anyway. A
+ * new node has no pod that could need a device, so once it has an address, the pass over all
+ * devices waits until the node is Ready, for at most 10 s.
  */
 #ifndef INIT_INIT_DEVICES_H
 #define INIT_INIT_DEVICES_H
@@ -28,5 +30,7 @@ struct init_devices {
 void init_devices_start(struct init *i);
 /* The state partition is mounted, or the node runs without a disk. */
 void init_devices_state_mounted(struct init *i);
+/* The node is Ready or runs a pod. */
+void init_devices_node_reached(struct init *i);
 
 #endif

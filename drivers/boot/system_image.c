@@ -75,8 +75,11 @@ int system_image_mount(const char *state_dir, struct err *err)
 
 int system_image_protect_root(struct err *err)
 {
-    unlink("/sbin/e2fsck");
-    unlink("/sbin/tune2fs");
+    static const char *const spent[] = {"/sbin/e2fsck", "/sbin/tune2fs",
+                                        "/kernel/x86/microcode/GenuineIntel.bin",
+                                        "/kernel/x86/microcode/AuthenticAMD.bin"};
+    for (size_t i = 0; i < sizeof spent / sizeof spent[0]; i++)
+        unlink(spent[i]);
     /* Busy while a modprobe that the kernel started has a deleted file open. */
     for (int i = 0; mount(NULL, "/", NULL, MS_REMOUNT | MS_RDONLY, NULL) < 0; i++) {
         if (errno != EBUSY || i == BUSY_TRIES)

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -56,11 +57,21 @@ static int volume_source(struct sandbox *p, const char *what, int *ret_fd, struc
     return rc < 0 ? err_wrap(err, rc, "volume %s", name) : 0;
 }
 
+/* A directory in its place would keep the device from appearing when it is plugged in. */
+static bool names_a_device(const char *path)
+{
+    static const char *const patterns[] = {"/dev/tty*", "/dev/serial/*/?*", "/dev/disk/*/?*", "/dev/dri/?*"};
+    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+        if (fnmatch(patterns[i], path, FNM_PATHNAME) == 0)
+            return true;
+    return false;
+}
+
 /* What lies at a path of the machine; a directory is made when nothing does, as other runtimes do. */
 static int open_host(const char *path, int *ret_fd)
 {
     int fd = open(path, O_PATH | O_CLOEXEC), rc;
-    if (fd >= 0 || errno != ENOENT) {
+    if (fd >= 0 || errno != ENOENT || names_a_device(path)) {
         *ret_fd = fd;
         return fd < 0 ? -err_from_errno(errno) : 0;
     }

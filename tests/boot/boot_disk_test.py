@@ -68,12 +68,17 @@ def modules_load_on_demand_from_the_verified_image(m: Machine) -> None:
 
 
 def plugged_devices_get_drivers_and_names(m: Machine) -> None:
-    data = Disk(m.dir / "data.img")
+    data, adapter = Disk(m.dir / "data.img"), "/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_FT1-if00-port0"
+    m.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(
+        pods.pod("early", "test -c /v && echo device; sleep 1000", {"hostPath": {"path": adapter}}, nodeName="stick")))
+    pods.until(lambda: m.kubectl("get", "events"), lambda events: adapter in events)
     run("mke2fs", "-q", "-t", "ext4", "-L", "my data/1", data.path, "8M")
     for line in ("chardev-add null,id=line", "device_add usb-serial,id=adapter,chardev=line,serial=FT1,always-plugged=on",
                  "drive_add 0 id=data,file=data.img,format=raw,if=none", "device_add usb-storage,id=usb2,drive=data"):
         m.monitor(line)
-    assert m.until("readlink /host/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_FT1-if00-port0") == "../../ttyUSB0\n"
+    assert m.until(f"readlink /host{adapter}") == "../../ttyUSB0\n"
+    pods.until(lambda: m.kubectl("logs", "early"), lambda log: log == "device\n", 200)
+    m.kubectl("delete", "pod", "early")
     m.until(r"test -b '/host/dev/disk/by-label/my\x20data\x2f1'")
     stick, label, inner = m.inside("cd /host/dev/disk; readlink by-id/usb-QEMU_QEMU_HARDDISK_STICK-1-0:0-part2; readlink "
                                    "by-partlabel/KEELSON-STATE; readlink by-id/ata-QEMU_HARDDISK_INNER-1-part2").split()
