@@ -47,7 +47,7 @@ def three_nodes_form_a_cluster(site: Site) -> None:
     site.shell.run(HA, "2. Install the nodes")
     for name in ("node3", "node2", "node1"):
         site.flash(name, f"cluster/{name}.img")
-    output = site.shell.run(HA, "3. Let the other nodes join")
+    output = site.shell.run(HA, "3. Let the other nodes join").rpartition("NAME")[2]
     assert len(members(output, "Leader")) == 1 and len(members(output, "Voter")) == 2, output
 
 
