@@ -21,6 +21,8 @@ bool config_server_ok(struct str text); /* IP or IP:PORT */
 bool config_forwarded_domain_ok(struct str text);
 bool config_name_pattern_ok(struct str text);
 bool config_interface_ok(struct str text);
+bool config_link_ok(struct str text); /* an interface name or a MAC address */
+bool config_ntp_server_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);
 bool config_signal_ok(struct str text);
@@ -32,8 +34,10 @@ bool config_etcd_prefix_ok(struct str text);
 
 const char *config_take_ca(struct config_value *v);
 const char *config_take_join(struct config_value *v);
-const char *config_take_address(struct config_value *v);
-const char *config_take_domain(struct config_value *v);
+const char *config_check_address(struct config_value *v);
+const char *config_check_domain(struct config_value *v);
+const char *config_check_route(struct config_value *v);
+const char *config_check_interface(struct config_value *v);
 const char *config_check_pod_network(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);

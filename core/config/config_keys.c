@@ -5,12 +5,14 @@
 #include "config/config_check.h"
 #include "config/config_pods.h"
 #include "config/config_scheduler.h"
+#include "config/host_network.h"
 #include "etcd_store/datastore.h"
 #include "link/route_feed.h"
 #include "port/signature.h"
 #include "port/sockets.h"
 #include "pull/pull.h"
 #include "store/backup/backup.h"
+#include "wire/ntp_client.h"
 
 #define KEEP(member) \
     .offset = offsetof(struct config, member), .size = sizeof(((struct config *)0)->member)
@@ -20,8 +22,23 @@
 #define SCORING      ARGS ".scoringStrategy"
 #define EXTENDER     "scheduler.extenders[]."
 #define CERTIFICATES "valid PEM certificates"
-#define ONE_OF(...)  .choices = CONFIG_CHOICES(__VA_ARGS__)
-#define SHUTDOWN     "pods.shutdown_grace_period_by_pod_priority"
+#define INTERFACE    "network.interfaces[]."
+#define MTU          .type = CONFIG_INTEGER, .min = 576, .max = UINT16_MAX
+#define LINK                                   \
+    .type = CONFIG_TEXT, .ok = config_link_ok, \
+    .expected = "the name of a network interface, at most 15 characters, or a MAC address"
+#define ROUTES(parent)                                                                     \
+    {parent "routes", .type = CONFIG_LIST, .max = HOST_MAX_ROUTES, .default_text = "none", \
+     .description = "up to 16 static routes, each with `to` (a CIDR or `default`) and "    \
+                    "optionally `via` and `metric`"},                                      \
+        {parent "routes[]", .type = CONFIG_OBJECT, .check = config_check_route},           \
+        {parent "routes[].to", .type = CONFIG_TEXT, .required = true},                     \
+        {parent "routes[].via", .type = CONFIG_IP},                                        \
+    {                                                                                      \
+        parent "routes[].metric", .type = CONFIG_INTEGER, .min = 1, .max = INT32_MAX       \
+    }
+#define ONE_OF(...) .choices = CONFIG_CHOICES(__VA_ARGS__)
+#define SHUTDOWN    "pods.shutdown_grace_period_by_pod_priority"
 
 const struct config_key config_keys[] = {
     {"", .type = CONFIG_OBJECT, .check = config_check_whole},
@@ -67,26 +84,67 @@ const struct config_key config_keys[] = {
          "next to `keelson.yaml` on the appliance. Ignored once a datastore exists"},
 
     {"network", .type = CONFIG_OBJECT, .check = config_take_network},
-    {"network.interface", .type = CONFIG_TEXT, KEEP(network.interface), .ok = config_interface_ok,
-     .expected = "the name of a network interface, at most 15 characters",
-     .default_text = "the first wired NIC", .description = "network interface to configure"},
-    {"network.addresses", .type = CONFIG_LIST, .max = CONFIG_ADDRS, .default_text = "DHCP",
+    {"network.interface", LINK, .default_text = "the wired NICs that have a link",
+     .description = "NIC to configure, by name or MAC address"},
+    {"network.addresses", .type = CONFIG_LIST, .max = HOST_MAX_ADDRESSES, .default_text = "DHCP",
      .description = "up to 4 static IP addresses in CIDR notation"},
-    {"network.addresses[]", .type = CONFIG_ANY, .check = config_take_address},
-    {"network.gateway", .type = CONFIG_IP, KEEP(network.gateway), .default_text = "from DHCP",
+    {"network.addresses[]", .type = CONFIG_ANY, .check = config_check_address},
+    {"network.gateway", .type = CONFIG_IP, .default_text = "from DHCP",
      .description = "default gateway"},
     {"network.gateway6", .type = CONFIG_IP,
      .default_text = "with dual stack, from router advertisements",
      .description = "IPv6 default gateway, when `addresses` has both IP families"},
+    {"network.mtu", MTU, .default_text = "from DHCP, or the NIC's", .description = "MTU in bytes"},
+    ROUTES("network."),
+    {"network.interfaces", .type = CONFIG_LIST, .max = HOST_MAX_INTERFACES, .default_text = "none",
+     .description = "up to 8 NICs, bonds and VLANs, in place of the six keys above. The first one "
+                    "with an address provides the node IP"},
+    {"network.interfaces[]", .type = CONFIG_OBJECT, .check = config_check_interface},
+    {INTERFACE "interface", LINK, .required = true,
+     .description = "a NIC's name or MAC address, or the name of the bond or VLAN to create"},
+    {INTERFACE "dhcp", .type = CONFIG_BOOL, .default_text = "`false`", .description = "use DHCPv4"},
+    {INTERFACE "addresses", .type = CONFIG_LIST, .max = HOST_MAX_ADDRESSES, .default_text = "none",
+     .description = "up to 4 static IP addresses in CIDR notation"},
+    {INTERFACE "addresses[]", .type = CONFIG_ANY, .check = config_check_address},
+    {INTERFACE "gateway", .type = CONFIG_IP, .default_text = "from DHCP",
+     .description = "default gateway"},
+    {INTERFACE "gateway6", .type = CONFIG_IP,
+     .default_text = "with dual stack, from router advertisements",
+     .description = "IPv6 default gateway"},
+    {INTERFACE "mtu", MTU, .default_text = "from DHCP, or the NIC's",
+     .description = "MTU in bytes"},
+    ROUTES(INTERFACE),
+    {INTERFACE "vlan", .type = CONFIG_OBJECT, .default_text = "none",
+     .description = "creates an 802.1Q VLAN with this `id` on `link`, a name or MAC address"},
+    {INTERFACE "vlan.id", .type = CONFIG_INTEGER, .required = true, .min = 1, .max = 4094},
+    {INTERFACE "vlan.link", LINK, .required = true},
+    {INTERFACE "bond", .type = CONFIG_OBJECT},
+    {INTERFACE "bond.interfaces", .type = CONFIG_LIST, .required = true, .min = 1,
+     .max = HOST_MAX_MEMBERS,
+     .description = "creates a bond of up to 8 NICs, given by name or MAC address"},
+    {INTERFACE "bond.interfaces[]", LINK},
+    {INTERFACE "bond.mode", .type = CONFIG_TEXT, ONE_OF(HOST_BOND_MODES),
+     .default_text = "`active-backup`",
+     .description = "`active-backup`, `802.3ad` (LACP), `balance-rr`, `balance-xor`, `broadcast`, "
+                    "`balance-tlb` or `balance-alb`"},
+    {INTERFACE "bond.xmit_hash_policy", .type = CONFIG_TEXT, ONE_OF(HOST_BOND_HASH_POLICIES),
+     .default_text = "`layer2`",
+     .description = "`layer2`, `layer2+3`, `layer3+4`, `encap2+3` or `encap3+4`"},
+    {INTERFACE "bond.lacp_rate", .type = CONFIG_TEXT, ONE_OF(HOST_BOND_LACP_RATES),
+     .default_text = "`slow`", .description = "`slow` or `fast`"},
+    {INTERFACE "bond.miimon", .type = CONFIG_INTEGER, .min = 1, .max = 10000,
+     .default_text = "`100`", .description = "link monitoring interval in milliseconds"},
     {"network.dns", .type = CONFIG_LIST, .max = MACHINE_MAX_RESOLVERS, .default_text = "from DHCP",
      .description = "up to 4 upstream DNS servers"},
     {"network.dns[]", .type = CONFIG_IP},
-    {"network.ntp", .type = CONFIG_LIST, .max = CONFIG_SERVERS, .default_text = "from DHCP",
-     .description = "up to 4 NTP servers. Without any, the hardware clock is used"},
-    {"network.ntp[]", .type = CONFIG_IP},
+    {"network.ntp", .type = CONFIG_LIST, .max = NTP_MAX_SERVERS,
+     .default_text = "from DHCP, or else `" HOST_DEFAULT_NTP_SERVER "`",
+     .description = "up to 4 NTP servers, by name or address. `[]` disables the default server"},
+    {"network.ntp[]", .type = CONFIG_TEXT, .max = NTP_SERVER_NAME - 1, .ok = config_ntp_server_ok,
+     .expected = "an IP address or a lower-case host name"},
     {"network.search", .type = CONFIG_LIST, .default_text = "from DHCP",
      .description = "DNS search domains"},
-    {"network.search[]", .type = CONFIG_TEXT, .check = config_take_domain},
+    {"network.search[]", .type = CONFIG_TEXT, .check = config_check_domain},
     {"network.reverse_tunnel", .type = CONFIG_BOOL, .former = "way_back",
      .default_text = "enabled when NAT is detected",
      .description =

@@ -135,6 +135,8 @@ static void heard(void *ctx, enum role_id from, struct imsg_in *m)
     uint64_t mark;
     if (m->type == MSG_CA && from == ROLE_KEYS)
         told_ca(i, m);
+    else if (m->type == MSG_CLOCK_FLOOR)
+        init_clock_floor(i, from, m);
     else if (from == ROLE_LEASE)
         init_network_message(i, m);
     else if (m->type == MSG_REACHED && from == ROLE_NODE && imsg_get_u64(m, TAG_VALUE, &mark))

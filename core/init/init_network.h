@@ -1,25 +1,22 @@
-/* PID 1: applies the addresses and the time that the process `lease` reports. */
+/* PID 1: passes on what the process `lease` reports, and decides when NEED_ADDRESS is met. */
 #ifndef INIT_INIT_NETWORK_H
 #define INIT_INIT_NETWORK_H
 
-#include "link/start_msg.h"
-#include "loop/loop.h"
-
-struct init;
+#include "init/init_clock.h"
 
 struct init_network {
     struct loop_timer address_wait;
-    struct config_network lease;
-    char address_text[CONFIG_ADDRS * (NET_ADDR_TEXT + 5)], gateway_text[NET_ADDR_TEXT];
-    char mtu_text[8], routes_text[CONFIG_ROUTES * (2 * NET_ADDR_TEXT + 6)];
+    struct init_clock clock;
 };
 
 /* Before any setup step. */
 void init_network_start(struct init *i);
 /* The configuration has been applied. */
 void init_network_configured(struct init *i);
-/* The state partition is mounted. */
+/* The state partition is mounted, and the processes' directories exist. */
 void init_network_state_mounted(struct init *i);
+/* Addresses or the clock have changed: meets NEED_ADDRESS if both are ready. */
+void init_network_update(struct init *i);
 /* A message of `lease`. */
 void init_network_message(struct init *i, struct imsg_in *m);
 

@@ -61,94 +61,18 @@ int machine_net_get(const struct imsg_in *m, struct machine_net *ret_net)
 
 void config_network_put(struct imsg_out *m, const struct config_network *n)
 {
-    imsg_put_cstr(m, TAG_INTERFACE, n->interface);
-    for (size_t i = 0; i < n->addr_count; i++) {
-        struct net_addr a = n->addrs[i];
-        a.port = n->prefix_lens[i];
-        start_msg_put_addr(m, TAG_ADDRESS, &a);
-    }
-    if (n->gateway.family)
-        start_msg_put_addr(m, TAG_GATEWAY, &n->gateway);
-    for (size_t i = 0; i < n->dns_count; i++)
-        start_msg_put_addr(m, TAG_DNS, &n->dns[i]);
-    for (size_t i = 0; i < n->ntp_count; i++)
-        start_msg_put_addr(m, TAG_NTP, &n->ntp[i]);
-    imsg_put_cstr(m, TAG_DOMAINS, n->search);
-    if (n->mtu)
-        imsg_put_u64(m, TAG_MTU, n->mtu);
-    for (size_t i = 0; i < n->route_count; i++) {
-        struct net_addr to = n->routes[i].to;
-        to.port = n->routes[i].bits;
-        start_msg_put_addr(m, TAG_ROUTE, &to);
-        start_msg_put_addr(m, TAG_VIA, &n->routes[i].via);
-    }
     if (n->mdns_off)
         imsg_put(m, TAG_MDNS_OFF, STR(""));
     if (n->virtual_addr.family)
         start_msg_put_addr(m, TAG_VIRTUAL, &n->virtual_addr);
 }
 
-static bool take_address(struct config_network *n, struct str bytes)
-{
-    struct net_addr a;
-    if (n->addr_count == CONFIG_ADDRS || !start_msg_get_addr(bytes, &a))
-        return false;
-    n->prefix_lens[n->addr_count] = (uint8_t)a.port;
-    a.port = 0;
-    n->addrs[n->addr_count++] = a;
-    return true;
-}
-
-static bool take_route(struct config_network *n, struct str bytes)
-{
-    struct config_route *r = &n->routes[n->route_count];
-    if (n->route_count == CONFIG_ROUTES || !start_msg_get_addr(bytes, &r->to) || r->to.port > 128)
-        return false;
-    r->bits = (uint8_t)r->to.port;
-    r->to.port = 0;
-    n->route_count++;
-    return true;
-}
-
-static bool take_server(struct net_addr *list, size_t *count, size_t room, struct str bytes)
-{
-    return *count < room && start_msg_get_addr(bytes, &list[(*count)++]);
-}
-
 int config_network_get(const struct imsg_in *m, struct config_network *ret_network)
 {
-    struct config_network n = {0};
-    struct imsg_cursor at = {0};
     struct str bytes;
-    uint8_t tag;
-    uint64_t mtu;
-    if (imsg_get_u64(m, TAG_MTU, &mtu))
-        n.mtu = (uint16_t)mtu;
-    while (imsg_next(m, &at, &tag, &bytes)) {
-        bool ok = true;
-        if (tag == TAG_INTERFACE)
-            ok = str_copy(n.interface, sizeof n.interface, bytes);
-        else if (tag == TAG_ADDRESS)
-            ok = take_address(&n, bytes);
-        else if (tag == TAG_GATEWAY)
-            ok = start_msg_get_addr(bytes, &n.gateway);
-        else if (tag == TAG_DNS)
-            ok = take_server(n.dns, &n.dns_count, MACHINE_MAX_RESOLVERS, bytes);
-        else if (tag == TAG_NTP)
-            ok = take_server(n.ntp, &n.ntp_count, CONFIG_SERVERS, bytes);
-        else if (tag == TAG_DOMAINS)
-            ok = str_copy(n.search, sizeof n.search, bytes);
-        else if (tag == TAG_ROUTE)
-            ok = take_route(&n, bytes);
-        else if (tag == TAG_VIA)
-            ok = n.route_count && start_msg_get_addr(bytes, &n.routes[n.route_count - 1].via);
-        else if (tag == TAG_MDNS_OFF)
-            n.mdns_off = true;
-        else if (tag == TAG_VIRTUAL)
-            ok = start_msg_get_addr(bytes, &n.virtual_addr);
-        if (!ok)
-            return -E_SYNTAX;
-    }
+    struct config_network n = {.mdns_off = imsg_get(m, TAG_MDNS_OFF, &bytes)};
+    if (imsg_get(m, TAG_VIRTUAL, &bytes) && !start_msg_get_addr(bytes, &n.virtual_addr))
+        return -E_SYNTAX;
     *ret_network = n;
     return 0;
 }

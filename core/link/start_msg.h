@@ -25,14 +25,18 @@ enum start_msg_type {
     MSG_STATUS, /* TEXT: one line for the console; empty: all is well */
     MSG_CA,     /* keys: TEXT: fingerprint of the cluster's CA; descriptor: admin.kubeconfig if it is
                    to be left where the administrator finds it */
-    MSG_LEASE,  /* lease: struct config_network: what is to be used */
-    MSG_CLOCK,  /* lease: VALUE: nanoseconds since 1970, as time servers tell */
+    MSG_LEASE,  /* lease: struct machine_net: what it has configured */
+    MSG_CLOCK,  /* lease: an NTP sample (wire/ntp_client.h): VALUE base_ns, ERROR_NS, POLL_S, CLOCK_STEP */
     MSG_REACHED, /* node: VALUE: 0 the node is Ready, 1 its first pod runs; each once */
     MSG_SHUTDOWN, /* node: VALUE: the milliseconds that it needs before the machine goes down, 0 for none (any more).
                      To it: the machine is going down */
     MSG_DONE,   /* setup: the step's result: VALUE 0 or E_*, TEXT, STEP fields */
     MSG_DEMAND, /* PEER: a role whose `asked_by` the sender is; VALUE: 1 it is to run, 0 to stop */
     MSG_LISTEN, /* LISTEN: a TCP address. Answered alike, with the descriptor or with TEXT: why not */
+    MSG_NETWORK_NOTICE, /* lease: TEXT: problems, for the console; empty: none */
+    MSG_TIME_NOTICE,    /* likewise */
+    MSG_CLOCK_FLOOR,    /* VALUE: the start of the cluster CA's validity, in seconds since 1970 */
+    MSG_STATE_DIR,      /* to lease, which may start before the state is mounted: descriptor: its directory */
 };
 
 enum { MACHINE_MAX_ADDRS = 8, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 256 };
@@ -50,26 +54,9 @@ struct machine_net {
 
 enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768, CONFIG_REGISTRIES = 8192, CONFIG_BGP_PEERS = 8192 }; /* of those sockets' files */
 
-/* Addresses with all that belongs to them: as configured, and as leased. */
-enum { CONFIG_ROUTES = 8, CONFIG_ADDRS = 4, CONFIG_SERVERS = 4, CONFIG_INTERFACE = 16 };
-struct config_route {
-    struct net_addr to, via; /* via.family 0: on the link */
-    uint8_t bits;
-};
+/* What the supervisor needs of `network:`. Roles read the rest from their settings. */
+enum { CONFIG_INTERFACE = 16 };
 struct config_network {
-    char interface[CONFIG_INTERFACE];
-    struct net_addr addrs[CONFIG_ADDRS];
-    uint8_t prefix_lens[CONFIG_ADDRS];
-    size_t addr_count; /* 0: DHCP */
-    struct net_addr gateway;
-    struct net_addr dns[MACHINE_MAX_RESOLVERS];
-    size_t dns_count;
-    struct net_addr ntp[CONFIG_SERVERS];
-    size_t ntp_count;
-    char search[MACHINE_SEARCH];
-    uint16_t mtu; /* of a lease; 0: the card's own */
-    struct config_route routes[CONFIG_ROUTES];
-    size_t route_count;
     bool mdns_off; /* a control-plane node does not announce itself */
     struct net_addr virtual_addr; /* of whichever control-plane node leads; family 0: none */
 };
@@ -97,7 +84,7 @@ struct role_start {
     bool with_node, with_control;  /* which roles run here */
     uint64_t restarts;             /* of this role, since the supervisor started */
     struct machine_net net;
-    struct config_network network; /* as keelson.yaml says; for lease */
+    struct config_network network;
     struct start_join join;
     uint64_t fronts;            /* how many of them run */
     uint64_t store_quota_bytes; /* store_options.quota_bytes */
@@ -135,18 +122,12 @@ enum { /* field tags */
     TAG_JOIN_CA_HASH,
     TAG_QUOTA,
     TAG_FRONTS,
-    TAG_INTERFACE,
-    TAG_ADDRESS, /* the prefix length in place of the port */
-    TAG_GATEWAY,
-    TAG_DNS,
-    TAG_NTP,
-    TAG_DOMAINS,
     TAG_MDNS_OFF,
     TAG_VIRTUAL,
-    TAG_MTU,
-    TAG_ROUTE, /* in the form of TAG_ADDRESS; its TAG_VIA follows */
-    TAG_VIA,
     TAG_HOST_NAME,
+    TAG_ERROR_NS,
+    TAG_POLL_S,
+    TAG_CLOCK_STEP,
     TAG_STEP_FIRST = 64, /* and above: each setup step's own */
 };
 

@@ -18,7 +18,7 @@
 #include "main/dns_role.h"
 #include "main/front_role.h"
 #include "main/keys_role.h"
-#include "main/lease_role.h"
+#include "main/lease/lease_role.h"
 #include "main/log_role.h"
 #include "main/mdns_role.h"
 #include "main/node_role.h"

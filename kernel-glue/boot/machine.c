@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/random.h>
-#include <linux/rtc.h>
 #include <linux/watchdog.h>
 #include <net/if.h>
 #include <net/if_arp.h>
@@ -13,36 +12,11 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "base/str.h"
 #include "port/file.h"
-
-bool machine_clock_at_least(int64_t seconds)
-{
-    struct timespec t = {.tv_sec = (time_t)seconds};
-    return time(NULL) < (time_t)seconds && clock_settime(CLOCK_REALTIME, &t) == 0;
-}
-
-int machine_clock_set(int64_t nanoseconds)
-{
-    struct timespec t = {.tv_sec = (time_t)(nanoseconds / 1000000000), .tv_nsec = (long)(nanoseconds % 1000000000)};
-    struct tm tm;
-    if (clock_settime(CLOCK_REALTIME, &t) < 0)
-        return -err_from_errno(errno);
-    int fd = open("/dev/rtc0", O_RDONLY | O_CLOEXEC);
-    if (fd >= 0 && gmtime_r(&t.tv_sec, &tm)) {
-        struct rtc_time rtc = {.tm_sec = tm.tm_sec, .tm_min = tm.tm_min, .tm_hour = tm.tm_hour,
-                               .tm_mday = tm.tm_mday, .tm_mon = tm.tm_mon, .tm_year = tm.tm_year};
-        if (ioctl(fd, RTC_SET_TIME, &rtc) < 0)
-            log_debug("clock of the machine: %s", strerror(errno));
-    }
-    if (fd >= 0)
-        close(fd);
-    return 0;
-}
 
 int machine_watchdog_open(int timeout_s)
 {
@@ -112,31 +86,6 @@ static bool is_wired(int fd, const char *name)
     snprintf(path, sizeof path, "/sys/class/net/%s/wireless", name);
     return !file_exists(FILE_HERE, path) && ioctl(fd, SIOCGIFHWADDR, &r) == 0 &&
            r.ifr_hwaddr.sa_family == ARPHRD_ETHER;
-}
-
-bool machine_wired_card(char ret_name[16])
-{
-    struct if_nameindex *list = if_nameindex();
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    char best[16] = "";
-    for (struct if_nameindex *i = list; i && i->if_name; i++)
-        if (is_wired(fd, i->if_name) && (!best[0] || strcmp(i->if_name, best) < 0))
-            snprintf(best, sizeof best, "%s", i->if_name);
-    if (list)
-        if_freenameindex(list);
-    if (fd >= 0)
-        close(fd);
-    if (best[0])
-        memcpy(ret_name, best, sizeof best);
-    return best[0] != 0;
-}
-
-bool machine_card_ready(const char *name)
-{
-    char path[80], carrier[8];
-    size_t n;
-    snprintf(path, sizeof path, "/sys/class/net/%s/carrier", name);
-    return file_read(FILE_HERE, path, carrier, sizeof carrier, &n, NULL) == 0 && n > 0 && carrier[0] == '1';
 }
 
 void machine_cards_up(void)

@@ -12,24 +12,27 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { DHCP_CLIENT = 68, NTP = 123, ICMPV6 = 58, SOLICITATION = 135, ADVERTISEMENT = 136, WHOLE = 0x40000 };
+enum { DHCP_CLIENT = 68, ICMPV6 = 58, SOLICITATION = 135, ADVERTISEMENT = 136, WHOLE = 0x40000 };
 
-/* Offsets within an Ethernet frame with an IPv4 packet; X is the length of the IP header. */
+/* ARP, and UDP to the DHCP client. Frames of a VLAN belong to another interface; VLAN 0 only
+ * carries a priority. X is the length of the IP header. */
 static const struct sock_filter lease_filter[] = {
-    /*  0 */ BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 12), /* EtherType */
-    /*  1 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_ARP, 10, 0),
-    /*  2 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_IP, 0, 10),
-    /*  3 */ BPF_STMT(BPF_LD | BPF_B | BPF_ABS, 23), /* protocol */
-    /*  4 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 17, 0, 8),
-    /*  5 */ BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 20), /* fragment offset */
-    /*  6 */ BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, 0x1fff, 6, 0),
-    /*  7 */ BPF_STMT(BPF_LDX | BPF_B | BPF_MSH, 14),
-    /*  8 */ BPF_STMT(BPF_LD | BPF_H | BPF_IND, 16), /* destination port */
-    /*  9 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, DHCP_CLIENT, 2, 0),
-    /* 10 */ BPF_STMT(BPF_LD | BPF_H | BPF_IND, 14), /* source port */
-    /* 11 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, NTP, 0, 1),
-    /* 12 */ BPF_STMT(BPF_RET | BPF_K, WHOLE),
-    /* 13 */ BPF_STMT(BPF_RET | BPF_K, 0),
+    /*  0 */ BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT)),
+    /*  1 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 2, 0),
+    /*  2 */ BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_VLAN_TAG)),
+    /*  3 */ BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, 0xfff, 11, 0),
+    /*  4 */ BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 12), /* EtherType */
+    /*  5 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_ARP, 8, 0),
+    /*  6 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_IP, 0, 8),
+    /*  7 */ BPF_STMT(BPF_LD | BPF_B | BPF_ABS, 23), /* protocol */
+    /*  8 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 17, 0, 6),
+    /*  9 */ BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 20), /* fragment offset */
+    /* 10 */ BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, 0x1fff, 4, 0),
+    /* 11 */ BPF_STMT(BPF_LDX | BPF_B | BPF_MSH, 14),
+    /* 12 */ BPF_STMT(BPF_LD | BPF_H | BPF_IND, 16), /* destination port */
+    /* 13 */ BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, DHCP_CLIENT, 0, 1),
+    /* 14 */ BPF_STMT(BPF_RET | BPF_K, WHOLE),
+    /* 15 */ BPF_STMT(BPF_RET | BPF_K, 0),
 };
 
 static const struct sock_filter neighbors_filter[] = {

@@ -18,7 +18,7 @@ struct packet_card {
 };
 
 enum packet_use {
-    PACKET_LEASE,  /* what lwIP wants: ARP, UDP to the port of DHCP clients (68) and from that of time servers (123) */
+    PACKET_LEASE,  /* what lwIP wants: untagged ARP, and UDP to the port of DHCP clients (68) */
     PACKET_ARP,
     PACKET_ANNOUNCER, /* ARP, neighbour solicitations, and the claims of wire/announcer.h */
     PACKET_IPV6_NEIGHBORS, /* neighbour solicitations and advertisements */

@@ -136,6 +136,27 @@ int link_make_child(int fd, const char *name, bool ipvlan, int parent, int names
     return make_end(fd, &m, err);
 }
 
+int link_make_vlan(int fd, const char *name, int parent, uint16_t id, struct err *err)
+{
+    struct making m = make_begin(name);
+    netlink_put_u32(&m.out, IFLA_LINK, (uint32_t)parent);
+    kind_begin(&m, "vlan");
+    netlink_put_u16(&m.out, IFLA_VLAN_ID, id);
+    return make_end(fd, &m, err);
+}
+
+int link_make_bond(int fd, const char *name, const struct link_bond *bond, struct err *err)
+{
+    struct making m = make_begin(name);
+    kind_begin(&m, "bond");
+    netlink_put_u8(&m.out, IFLA_BOND_MODE, bond->mode);
+    netlink_put_u32(&m.out, IFLA_BOND_MIIMON, bond->miimon_ms);
+    netlink_put_u8(&m.out, IFLA_BOND_XMIT_HASH_POLICY, bond->xmit_hash_policy);
+    if (bond->lacp_rate) /* other modes than 802.3ad reject the attribute */
+        netlink_put_u8(&m.out, IFLA_BOND_AD_LACP_RATE, bond->lacp_rate);
+    return make_end(fd, &m, err);
+}
+
 int link_open_tap(const char *name, int *ret_fd, struct err *err)
 {
     struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};

@@ -22,6 +22,13 @@ int link_make_ipip(int fd, const char *name, const uint8_t local[4], struct err 
 /* A macvlan in bridge mode or an ipvlan in L2 mode on `parent`, inside of the namespace. */
 int link_make_child(int fd, const char *name, bool ipvlan, int parent, int namespace_fd,
                     struct err *err) MUST_CHECK;
+int link_make_vlan(int fd, const char *name, int parent, uint16_t id, struct err *err) MUST_CHECK;
+struct link_bond { /* numbered as in the kernel's Documentation/networking/bonding.rst */
+    uint8_t mode, xmit_hash_policy, lacp_rate;
+    uint32_t miimon_ms;
+};
+int link_make_bond(int fd, const char *name, const struct link_bond *bond,
+                   struct err *err) MUST_CHECK;
 /* A tap, made unless it is there; it outlives the descriptor, which does not block. */
 int link_open_tap(const char *name, int *ret_fd, struct err *err) MUST_CHECK;
 

@@ -95,6 +95,16 @@ int route_link_up(int fd, int index, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "link %d up", index) : 0;
 }
 
+int route_link_down(int fd, int index, struct err *err)
+{
+    struct buf out;
+    struct ifinfomsg info = {.ifi_index = index, .ifi_change = LINK_UP};
+    buf_init(&out, REQUEST_BYTES);
+    size_t at = netlink_begin(&out, RTM_NEWLINK, ACK, 1, &info, sizeof info);
+    int rc = netlink_finish(fd, &out, at, err);
+    return rc < 0 ? err_wrap(err, rc, "link %d down", index) : 0;
+}
+
 int route_link_mac(int fd, int index, const uint8_t mac[6], struct err *err)
 {
     struct buf out;
@@ -114,7 +124,7 @@ int route_link_master(int fd, int index, int master, struct err *err)
     size_t at = netlink_begin(&out, RTM_NEWLINK, ACK, 1, &info, sizeof info);
     netlink_put_u32(&out, IFLA_MASTER, (uint32_t)master);
     int rc = netlink_finish(fd, &out, at, err);
-    return rc < 0 ? err_wrap(err, rc, "link %d into bridge", index) : 0;
+    return rc < 0 ? err_wrap(err, rc, "master of link %d", index) : 0;
 }
 
 int route_link_isolate(int fd, int index, struct err *err)

@@ -26,6 +26,7 @@ int route_link_mac(int fd, int index, const uint8_t mac[6], struct err *err) MUS
 /* Of the link that the default route leads over. -E_NOT_FOUND: there is none. */
 int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err) MUST_CHECK;
 int route_link_up(int fd, int index, struct err *err) MUST_CHECK;
+int route_link_down(int fd, int index, struct err *err) MUST_CHECK;
 int route_link_master(int fd, int index, int master, struct err *err) MUST_CHECK;
 /* The port of a bridge exchanges no frames with others that are isolated. */
 int route_link_isolate(int fd, int index, struct err *err) MUST_CHECK;

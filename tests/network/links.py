@@ -195,8 +195,8 @@ def back_to_auto(h: Testbed) -> None:
 def others_remove(h: Testbed) -> None:
     """flannel-io/flannel#869 and #1070: a restart of the host's network takes the tunnel and direct routes with it."""
     for harm in ("ip link del keelson-vxlan", f"ip route del {h.field('node/node1', '.spec.podCIDR')}",
-                 "ip link set eth0 down; ip link set eth0 up; ip route add default via 10.92.0.1;"
-                 "ip addr add fd00:92::12/64 dev eth0; ip -6 route add default via fd00:92::1"):
+                 "ip link set eth0 down; ip link set eth0 up; ip route replace default via 10.92.0.1;"
+                 "ip addr add fd00:92::12/64 dev eth0; ip -6 route replace default via fd00:92::1"):
         h.on("node2", harm)
         becomes(lambda: links_of(h, "node2"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
         becomes(lambda: h.ask("b", "a")[:1], "a")

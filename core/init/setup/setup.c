@@ -33,7 +33,6 @@ static const struct step {
     {"system", setup_system, false},
     {"modules", setup_modules, false},
     {"links", setup_links, false},
-    {"address", setup_address, false},
     {"host", setup_host, false},
     {"seed", setup_seed, false},
 };

@@ -17,7 +17,6 @@
  *   system [DIRECTORY]       mounts the system image from there, and makes the root read-only
  *   modules                  loads the drivers of all devices; STEP: those that are left without
  *   links                    updates /dev/disk and /dev/serial
- *   address CARD ADDRESS/PREFIX,... [GATEWAY]
  *   host STATE NAME [DHCP-NAME]   see setup_host.h
  *   seed DIRECTORY           feeds the saved random seed to the kernel and saves the next one
  *

@@ -52,7 +52,6 @@ int setup_modules(struct setup *s, struct err *err)
     CLEANUP_BUF struct buf without;
     buf_init(&without, LIST_BYTES);
     int rc = modules_load_for_all_devices(err);
-    machine_cards_up();
     modules_list_without_driver(PCI_CLASS_STORAGE, &without);
     modules_list_without_driver(PCI_CLASS_ETHERNET, &without);
     imsg_put_cstr(s->result, TAG_STEP_FIRST, buf_cstr(&without));

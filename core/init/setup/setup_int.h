@@ -23,7 +23,6 @@ int setup_nics(struct setup *s, struct err *err) MUST_CHECK;
 int setup_pod_modules(struct setup *s, struct err *err) MUST_CHECK;
 int setup_system(struct setup *s, struct err *err) MUST_CHECK;
 int setup_links(struct setup *s, struct err *err) MUST_CHECK;
-int setup_address(struct setup *s, struct err *err) MUST_CHECK;
 int setup_seed(struct setup *s, struct err *err) MUST_CHECK;
 
 /* keelson.yaml, already open, parsed after all rights are gone; file: its name in messages. */

@@ -1,113 +1,307 @@
 /* See dhcp.h. */
 #include "drivers/net/lwip/dhcp.h"
 
-enum { OPTIONS = 240, COOKIE = 236, ID = 4, OPTION_PAD = 0, OPTION_MTU = 26, OPTION_TYPE = 53, OPTION_WANTED = 55,
-       OPTION_ROUTES = 121, OPTION_END = 255, ACK = 5, REPLY = 2, LEAST_MTU = 576, ROUTE_BYTES = 1024 };
+#include <ctype.h>
 
-static uint32_t u32(const char *p)
+#include "codec/names.h"
+
+enum { YIADDR = 16, SNAME = 44, BOOT_FILE = 108, COOKIE = 236, OPTIONS = 240 }; /* offsets */
+enum { BOOTREPLY = 2, ACK = 5, OVERLOAD_FILE = 1, OVERLOAD_SNAME = 2, MIN_MTU = 576 };
+enum { MAX_DOMAIN = 253, MAX_LABEL = 63, POINTER = 0xc0 };
+enum {
+    OPTION_PAD = 0,
+    OPTION_NETMASK = 1,
+    OPTION_ROUTER = 3,
+    OPTION_DNS = 6,
+    OPTION_HOST_NAME = 12,
+    OPTION_DOMAIN = 15,
+    OPTION_MTU = 26,
+    OPTION_NTP = 42,
+    OPTION_LEASE_TIME = 51,
+    OPTION_OVERLOAD = 52,
+    OPTION_TYPE = 53,
+    OPTION_SERVER = 54,
+    OPTION_REQUEST_LIST = 55,
+    OPTION_SEARCH = 119,
+    OPTION_ROUTES = 121,
+    OPTION_END = 255,
+};
+
+struct options {
+    struct str fields[3];         /* options, file, sname: the order of concatenation */
+    char value[DHCP_MAX_MESSAGE]; /* of the last option() */
+};
+
+static uint32_t number(struct str s)
 {
-    const unsigned char *b = (const unsigned char *)p;
-    return (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
+    uint32_t v = 0;
+    for (size_t i = 0; i < s.n; i++)
+        v = v << 8 | (unsigned char)s.p[i];
+    return v;
 }
 
-/* The next option; false at the end, or where it is cut off. */
-static bool next_option(struct str message, size_t *at, unsigned char *ret_code, struct str *ret_value)
+static struct net_addr ipv4(const char *p)
 {
-    while (*at < message.n && message.p[*at] == OPTION_PAD)
-        ++*at;
-    if (*at + 2 > message.n || (unsigned char)message.p[*at] == OPTION_END)
+    struct net_addr a = {.family = number(str_make(p, 4)) ? 4 : 0};
+    memcpy(a.ip, p, 4);
+    return a;
+}
+
+static bool unicast(const struct net_addr *a)
+{
+    return a->ip[0] != 0 && a->ip[0] != 127 && a->ip[0] < 224;
+}
+
+/* False at the end of the field, and at a truncated option. */
+static bool next_option(struct str *field, uint8_t *ret_code, struct str *ret_value)
+{
+    while (field->n && field->p[0] == OPTION_PAD)
+        *field = str_make(field->p + 1, field->n - 1);
+    if (field->n < 2 || (uint8_t)field->p[0] == OPTION_END)
         return false;
-    size_t n = (unsigned char)message.p[*at + 1];
-    if (*at + 2 + n > message.n)
+    size_t n = (uint8_t)field->p[1];
+    if (2 + n > field->n)
         return false;
-    *ret_code = (unsigned char)message.p[*at];
-    *ret_value = str_make(message.p + *at + 2, n);
-    *at += 2 + n;
+    *ret_code = (uint8_t)field->p[0];
+    *ret_value = str_make(field->p + 2, n);
+    *field = str_make(field->p + 2 + n, field->n - 2 - n);
     return true;
+}
+
+/* All instances of the option, concatenated. Valid until the next call. */
+static struct str option(struct options *o, uint8_t wanted)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < 3; i++) {
+        struct str field = o->fields[i], value;
+        uint8_t code;
+        while (next_option(&field, &code, &value))
+            if (code == wanted) {
+                memcpy(o->value + n, value.p, value.n);
+                n += value.n;
+            }
+    }
+    return str_make(o->value, n);
+}
+
+static uint32_t number_option(struct options *o, uint8_t code, size_t bytes, uint32_t otherwise)
+{
+    struct str value = option(o, code);
+    return value.n >= bytes ? number(str_make(value.p, bytes)) : otherwise;
 }
 
 static bool has_options(struct str message)
 {
-    static const char cookie[] = {0x63, (char)0x82, 0x53, 0x63};
-    return message.n >= OPTIONS && memcmp(message.p + COOKIE, cookie, sizeof cookie) == 0;
+    return message.n >= OPTIONS && number(str_make(message.p + COOKIE, 4)) == 0x63825363;
 }
 
-/* One destination: its length, as many bytes of it as that needs, the gateway. 0 at the end. */
-static int read_route(struct str *in, struct dhcp_route *ret)
+static size_t read_servers(struct str value, struct net_addr *list, size_t max)
 {
-    if (!in->n)
-        return 0;
-    unsigned bits = (unsigned char)in->p[0], bytes = (bits + 7) / 8;
-    if (bits > 32 || in->n < 1 + bytes + 4)
-        return -E_SYNTAX;
-    struct dhcp_route r = {.to = {.addr = {.family = 4}, .bits = bits}, .via = {.family = 4}};
-    memcpy(r.to.addr.ip, in->p + 1, bytes);
-    memcpy(r.via.ip, in->p + 1 + bytes, 4);
-    r.to.addr = net_prefix_base(&r.to);
-    if (!(r.via.ip[0] | r.via.ip[1] | r.via.ip[2] | r.via.ip[3]))
-        r.via.family = 0;
-    *in = str_make(in->p + 5 + bytes, in->n - 5 - bytes);
-    *ret = r;
-    return 1;
+    size_t count = 0;
+    for (size_t at = 0; at + 4 <= value.n && count < max; at += 4) {
+        struct net_addr a = ipv4(value.p + at);
+        if (unicast(&a))
+            list[count++] = a;
+    }
+    return count;
 }
 
-static int read_routes(struct str in, struct dhcp_more *m)
-{
-    struct dhcp_route r;
-    int rc;
-    m->classless = in.n > 0;
-    while ((rc = read_route(&in, &r)) > 0)
-        if (r.to.bits == 0)
-            m->gateway = r.via;
-        else if (m->route_count < DHCP_ROUTES)
-            m->routes[m->route_count++] = r;
-    return rc;
-}
+/* ---- routes ---- */
 
-int dhcp_read_more(struct str message, uint32_t id, struct dhcp_more *ret_more)
+static bool read_classless_routes(struct str in, struct dhcp_lease *l)
 {
-    struct dhcp_more m = {.mtu = 0};
-    char routes[ROUTE_BYTES]; /* a long option comes in several (RFC 3396) */
-    size_t n = 0, at = OPTIONS;
-    unsigned char code, type = 0;
-    struct str value;
-    if (!has_options(message) || message.p[0] != REPLY || u32(message.p + ID) != id)
-        return -E_NOT_FOUND;
-    while (next_option(message, &at, &code, &value))
-        if (code == OPTION_TYPE && value.n == 1)
-            type = (unsigned char)value.p[0];
-        else if (code == OPTION_MTU && value.n == 2)
-            m.mtu = (uint16_t)((unsigned char)value.p[0] << 8 | (unsigned char)value.p[1]);
-        else if (code == OPTION_ROUTES && n + value.n <= sizeof routes) {
-            memcpy(routes + n, value.p, value.n);
-            n += value.n;
+    while (in.n) {
+        unsigned bits = (uint8_t)in.p[0], bytes = (bits + 7) / 8;
+        if (bits > 32 || in.n < 5 + bytes)
+            return false;
+        struct dhcp_route r = {{{.family = 4}, bits}, ipv4(in.p + 1 + bytes)};
+        memcpy(r.to.addr.ip, in.p + 1, bytes);
+        r.to.addr = net_prefix_base(&r.to);
+        if (l->route_count < DHCP_MAX_ROUTES) {
+            l->routes[l->route_count++] = r;
+        } else {
+            l->ignored = "routes after the 32nd (option 121)";
+            if (!bits) /* the default route usually comes last, and matters most */
+                l->routes[DHCP_MAX_ROUTES - 1] = r;
         }
-    if (type != ACK)
-        return -E_NOT_FOUND;
-    if (m.mtu < LEAST_MTU) /* nothing on IPv4 is smaller: somebody's mistake */
-        m.mtu = 0;
-    int rc = read_routes(str_make(routes, n), &m);
-    if (rc == 0)
-        *ret_more = m;
-    return rc;
+        in = str_make(in.p + 5 + bytes, in.n - 5 - bytes);
+    }
+    return true;
 }
 
-size_t dhcp_ask_more(unsigned char *message, size_t n)
+static void read_routes(struct options *o, struct dhcp_lease *l)
 {
-    struct str m = str_make(message, n), value;
-    size_t at = OPTIONS;
-    unsigned char code;
-    if (!has_options(m))
+    if (!read_classless_routes(option(o, OPTION_ROUTES), l)) {
+        l->ignored = "malformed routes (option 121)";
+        l->route_count = 0;
+    }
+    if (l->route_count)
+        return;
+    l->routes[0] = (struct dhcp_route){.to.addr.family = 4};
+    l->route_count = read_servers(option(o, OPTION_ROUTER), &l->routes[0].via, 1);
+}
+
+/* ---- names ---- */
+
+/* Some servers count a terminating NUL (RFC 2132 section 2). */
+static struct str text_option(struct options *o, uint8_t code)
+{
+    struct str s = option(o, code);
+    while (s.n && !s.p[s.n - 1])
+        s.n--;
+    return s;
+}
+
+static bool copy_lower(char *to, size_t size, struct str s)
+{
+    bool fits = str_copy(to, size, s);
+    for (; *to; to++)
+        *to = (char)tolower((unsigned char)*to);
+    return fits;
+}
+
+/* The names end up in resolv.conf files, so only valid ones pass. */
+static void add_domain(struct dhcp_lease *l, struct str text)
+{
+    char name[MAX_DOMAIN + 1];
+    size_t used = strlen(l->search);
+    text.n -= str_ends(text, STR("."));
+    if (!text.n)
+        return;
+    if (!copy_lower(name, sizeof name, text) || names_dns1123_subdomain(str_make(name, text.n))) {
+        l->ignored = "an invalid search domain (option 15 or 119)";
+    } else if (used + 1 + text.n >= sizeof l->search) {
+        l->ignored = "search domains beyond 255 characters (option 119)";
+    } else {
+        if (used)
+            l->search[used++] = ' ';
+        memcpy(l->search + used, name, text.n + 1);
+    }
+}
+
+/* Decodes the DNS name at *at and moves *at behind it. Pointers must lead backwards, so it ends. */
+static bool read_name(struct str list, size_t *at, char name[MAX_DOMAIN + 1], size_t *ret_n)
+{
+    size_t next = *at, start = *at, n = 0;
+    bool jumped = false;
+    while (next < list.n) {
+        size_t length = (uint8_t)list.p[next++];
+        if (length >= POINTER && next < list.n) {
+            size_t target = (length - POINTER) << 8 | (uint8_t)list.p[next++];
+            if (target >= start)
+                return false;
+            *at = jumped ? *at : next;
+            jumped = true;
+            next = start = target;
+        } else if (length == 0) {
+            *at = jumped ? *at : next;
+            *ret_n = n;
+            return true;
+        } else if (length > MAX_LABEL || next + length > list.n || n + length > MAX_DOMAIN) {
+            return false;
+        } else {
+            memcpy(name + n, list.p + next, length);
+            name[n + length] = '.';
+            n += length + 1;
+            next += length;
+        }
+    }
+    return false;
+}
+
+static void read_search(struct options *o, struct dhcp_lease *l)
+{
+    struct str list = option(o, OPTION_SEARCH), word;
+    for (size_t at = 0, n; at < list.n;) {
+        char name[MAX_DOMAIN + 1];
+        if (!read_name(list, &at, name, &n)) {
+            l->ignored = "a malformed search list (option 119)";
+            break;
+        }
+        add_domain(l, str_make(name, n));
+    }
+    if (l->search[0])
+        return;
+    /* It predates option 119, and some servers put several domains into it. */
+    list = text_option(o, OPTION_DOMAIN);
+    while (str_split(&list, ' ', &word))
+        add_domain(l, word);
+}
+
+static void read_host_name(struct options *o, struct dhcp_lease *l)
+{
+    struct str text = text_option(o, OPTION_HOST_NAME), label;
+    if (!text.n || !str_split(&text, '.', &label))
+        return;
+    if (!copy_lower(l->host_name, sizeof l->host_name, label) ||
+        names_dns1123_label(str_make(l->host_name, label.n))) {
+        memset(l->host_name, 0, sizeof l->host_name);
+        l->ignored = "an invalid host name (option 12)";
+    }
+}
+
+/* ---- messages ---- */
+
+static int read_address(struct options *o, struct str message, struct net_prefix *ret_address)
+{
+    struct net_addr addr = ipv4(message.p + YIADDR);
+    unsigned classful = addr.ip[0] < 128 ? 8 : addr.ip[0] < 192 ? 16 : 24;
+    uint32_t hosts = ~number_option(o, OPTION_NETMASK, 4, UINT32_MAX << (32 - classful));
+    if (!unicast(&addr) || hosts == UINT32_MAX || (hosts & (hosts + 1)))
+        return -E_INVALID;
+    *ret_address = (struct net_prefix){addr, 32 - (unsigned)__builtin_popcount(hosts)};
+    return 0;
+}
+
+int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease)
+{
+    struct dhcp_lease l = {0};
+    if (!has_options(message) || message.n > DHCP_MAX_MESSAGE || message.p[0] != BOOTREPLY)
+        return -E_NOT_FOUND;
+    struct options o = {.fields = {str_make(message.p + OPTIONS, message.n - OPTIONS)}};
+    uint32_t overload = number_option(&o, OPTION_OVERLOAD, 1, 0);
+    if (overload & OVERLOAD_FILE)
+        o.fields[1] = str_make(message.p + BOOT_FILE, COOKIE - BOOT_FILE);
+    if (overload & OVERLOAD_SNAME)
+        o.fields[2] = str_make(message.p + SNAME, BOOT_FILE - SNAME);
+    if (number_option(&o, OPTION_TYPE, 1, 0) != ACK)
+        return -E_NOT_FOUND;
+    int rc = read_address(&o, message, &l.address);
+    if (rc < 0)
+        return rc;
+    read_servers(option(&o, OPTION_SERVER), &l.server, 1);
+    l.seconds = number_option(&o, OPTION_LEASE_TIME, 4, UINT32_MAX);
+    l.mtu = (uint16_t)number_option(&o, OPTION_MTU, 2, 0);
+    if (l.mtu && l.mtu < MIN_MTU) {
+        l.mtu = 0;
+        l.ignored = "an MTU below 576 (option 26)";
+    }
+    l.dns_count = read_servers(option(&o, OPTION_DNS), l.dns, DHCP_MAX_SERVERS);
+    l.ntp_count = read_servers(option(&o, OPTION_NTP), l.ntp, DHCP_MAX_SERVERS);
+    read_routes(&o, &l);
+    read_search(&o, &l);
+    read_host_name(&o, &l);
+    *ret_lease = l;
+    return 0;
+}
+
+size_t dhcp_request_options(unsigned char *message, size_t n)
+{
+    /* In front, since RFC 3442 wants option 121 listed before option 3. */
+    static const uint8_t extra[DHCP_EXTRA_OPTIONS] = {OPTION_ROUTES, OPTION_MTU, OPTION_HOST_NAME,
+                                                      OPTION_DOMAIN, OPTION_SEARCH};
+    if (!has_options(str_make(message, n)))
         return 0;
-    while (next_option(m, &at, &code, &value)) {
-        if (code != OPTION_WANTED || value.n > 255 - DHCP_ADDED)
+    struct str field = str_make(message + OPTIONS, n - OPTIONS), value;
+    uint8_t code;
+    while (next_option(&field, &code, &value)) {
+        if (code != OPTION_REQUEST_LIST || value.n > UINT8_MAX - sizeof extra)
             continue;
-        size_t list = (size_t)(value.p - m.p);
-        memmove(message + list + DHCP_ADDED, message + list, n - list);
-        message[list - 1] = (unsigned char)(value.n + DHCP_ADDED);
-        message[list] = OPTION_ROUTES; /* before the gateway, which it replaces */
-        message[list + 1] = OPTION_MTU;
-        return DHCP_ADDED;
+        size_t list = (size_t)(value.p - (const char *)message);
+        memmove(message + list + sizeof extra, message + list, n - list);
+        memcpy(message + list, extra, sizeof extra);
+        message[list - 1] = (unsigned char)(value.n + sizeof extra);
+        return sizeof extra;
     }
     return 0;
 }

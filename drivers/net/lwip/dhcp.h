@@ -1,6 +1,7 @@
 /*
- * What DHCP brings beyond address, gateway and servers (RFC 2132, RFC 3442): classless routes and the
- * MTU. Sans-I/O, on the messages of a client that asks and reads the rest.
+ * The options of DHCP messages (RFC 2131, 2132), with overloaded fields, long options (RFC 3396),
+ * the domain search list (RFC 3397) and classless routes (RFC 3442). Sans-I/O. lwIP runs the
+ * protocol; the content of a lease is read here.
  */
 #ifndef DRIVERS_NET_LWIP_DHCP_H
 #define DRIVERS_NET_LWIP_DHCP_H
@@ -8,25 +9,40 @@
 #include "base/err.h"
 #include "port/net_prefix.h"
 
-enum { DHCP_ROUTES = 8, DHCP_ADDED = 2 /* bytes by which a request grows */ };
+enum {
+    DHCP_MAX_MESSAGE = 1500,
+    DHCP_MAX_ROUTES = 32,
+    DHCP_MAX_SERVERS = 4,
+    DHCP_SEARCH = 256,
+    DHCP_HOST_NAME = 64,
+    DHCP_EXTRA_OPTIONS = 5, /* see dhcp_request_options */
+};
 
 struct dhcp_route {
     struct net_prefix to;
-    struct net_addr via; /* family 0: on the link */
+    struct net_addr via; /* family 0: on-link */
 };
 
-struct dhcp_more {
-    uint16_t mtu; /* 0: not said */
-    bool classless; /* routes were given: the gateway of option 3 does not count */
-    struct dhcp_route routes[DHCP_ROUTES]; /* but the default one; those that do not fit are left out */
+struct dhcp_lease {
+    struct net_prefix address;
+    struct net_addr server;
+    uint32_t seconds; /* UINT32_MAX: infinite */
+    uint16_t mtu;     /* 0: not given */
+    /* The classless routes, or else the default route of option 3. */
+    struct dhcp_route routes[DHCP_MAX_ROUTES];
     size_t route_count;
-    struct net_addr gateway; /* the default one; family 0: none */
+    struct net_addr dns[DHCP_MAX_SERVERS], ntp[DHCP_MAX_SERVERS]; /* the first ones */
+    size_t dns_count, ntp_count;
+    char search[DHCP_SEARCH];       /* option 119, or else 15: lower case, space-separated */
+    char host_name[DHCP_HOST_NAME]; /* first label of option 12, in lower case; or "" */
+    const char *ignored;            /* static: an option that is invalid or too long; or NULL */
 };
 
-/* Of the answer to request `id` that gives a lease, and of no other: -E_NOT_FOUND. -E_SYNTAX. */
-int dhcp_read_more(struct str message, uint32_t id, struct dhcp_more *ret_more) MUST_CHECK;
-/* Asks for both in a request that has a list of what is wanted; the message has room for DHCP_ADDED more
- * bytes, of which the number used is returned. */
-size_t dhcp_ask_more(unsigned char *message, size_t n);
+/* Reads a DHCPACK. -E_NOT_FOUND: another message. -E_INVALID: it grants no usable address. */
+int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease) MUST_CHECK;
+
+/* Adds the options that lwIP does not request to a message's parameter request list. The buffer has
+ * room for DHCP_EXTRA_OPTIONS more bytes. Returns by how many the message has grown. */
+size_t dhcp_request_options(unsigned char *message, size_t n);
 
 #endif

@@ -1,55 +1,53 @@
 /*
- * lwIP on one network card beside the kernel's own stack, for what must work before the kernel has
- * an address: DHCP with renewal (RFC 2131) and classless routes (RFC 3442), address conflict detection
- * (RFC 5227) and time (SNTP, RFC 4330). It sees only the packets that kernel-glue/boot/packet.h lets through.
+ * lwIP beside the kernel's stack, on packet sockets: the DHCP client (RFC 2131) and address
+ * conflict detection (RFC 5227) of any number of interfaces. An address is usable at once; conflict
+ * detection runs alongside. A lease is never released, so that it is still valid after a reboot.
  *
- * lwIP keeps its state in globals: one stack in a process.
+ * lwIP keeps its state in globals: one stack per process.
  */
 #ifndef DRIVERS_NET_LWIP_LWIP_H
 #define DRIVERS_NET_LWIP_LWIP_H
 
-#include "loop/loop.h"
-#include "port/net.h"
 #include "drivers/net/lwip/dhcp.h"
+#include "loop/loop.h"
 
-enum { LWIP_MOST_SERVERS = 3, LWIP_HOST_NAME = 64 };
+struct lwip_stack;
+struct lwip_port;
 
-struct lwip_lease {
-    struct net_addr addr, gateway; /* gateway.family 0: none */
-    uint8_t prefix_len;
-    struct net_addr dns[LWIP_MOST_SERVERS];
-    size_t dns_count;
-    uint16_t mtu; /* of the network; 0: the card's own */
-    struct dhcp_route routes[DHCP_ROUTES]; /* beside the default one */
-    size_t route_count;
-};
-
+/* None of these may call into the stack. */
 struct lwip_events {
-    void (*leased)(void *ctx, const struct lwip_lease *lease); /* also when a renewal changed something */
-    void (*lost)(void *ctx, const char *why);
-    void (*time)(void *ctx, int64_t realtime_ns);
+    /* Each DHCPACK, renewals included. The caller keeps track of the lease's expiry. */
+    void (*leased)(void *ctx, const struct dhcp_lease *lease, struct str message);
+    /* DHCPNAK: the address is no longer valid. Discovery starts over. */
+    void (*rejected)(void *ctx);
+    /* Another host uses the address. A leased one is declined, and discovery starts over. */
+    void (*conflict)(void *ctx);
+    /* Linux answers ARP for all of its addresses on all NICs, which is not a conflict. */
+    bool (*is_local_mac)(void *ctx, const uint8_t mac[6]);
 };
 
-struct lwip_options {
-    struct loop *loop;
-    int packet_fd; /* taken over on success */
+struct lwip_port_options {
+    int packet_fd; /* PACKET_LEASE; taken over on success */
     uint8_t mac[6];
-    uint16_t mtu;
-    const char *host_name; /* kept: sent to the DHCP server */
+    const char *host_name; /* borrowed; sent to the DHCP server unless NULL */
     const struct lwip_events *events;
     void *ctx;
 };
 
-struct lwip_stack;
+int lwip_stack_new(struct loop *loop, struct lwip_stack **ret_stack) MUST_CHECK;
+void lwip_stack_free(struct lwip_stack *s); /* after its ports; accepts NULL */
 
-int lwip_stack_new(const struct lwip_options *o, struct lwip_stack **ret_stack) MUST_CHECK;
-void lwip_stack_free(struct lwip_stack *s);
+/* A new port is stopped. */
+int lwip_port_new(struct lwip_stack *s, const struct lwip_port_options *o,
+                  struct lwip_port **ret_port) MUST_CHECK;
+void lwip_port_free(struct lwip_port *p); /* accepts NULL */
 
-int lwip_dhcp_start(struct lwip_stack *s) MUST_CHECK;
-/* Uses a given address for its own packets in place of DHCP. */
-void lwip_static_address(struct lwip_stack *s, const struct net_addr *addr, uint8_t prefix_len,
-                         const struct net_addr *gateway);
-/* Asks these, or none: those that DHCP names, as soon as there is an address. */
-void lwip_time_start(struct lwip_stack *s, const struct net_addr *servers, size_t count);
+/* Starts DHCP from the beginning: requests the previous address (INIT-REBOOT) unless that is NULL,
+ * and discovers if no server responds to that. */
+int lwip_port_start_dhcp(struct lwip_port *p, const struct net_addr *previous) MUST_CHECK;
+/* Probes for and announces an IPv4 address that no DHCPACK has brought. */
+void lwip_port_probe(struct lwip_port *p, const struct net_addr *addr);
+/* Stops both, without sending anything. */
+void lwip_port_stop(struct lwip_port *p);
 
 #endif

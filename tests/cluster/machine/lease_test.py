@@ -1,35 +1,40 @@
 #!/usr/bin/env python3
-"""The lease role and init's address step, as processes of the binary, on a veth pair between two
-network namespaces. Debian's dnsmasq leases; a time server of our own answers. The role's control
-socket is this program's: what it tells is put into the kernel by the address step, as init does it.
-Every frame that leaves the card is seen. Needs root.
-By hand: tests/cluster/machine/lease_test.py (with build/keelson made)."""
+"""The process `lease` on veth pairs, against dnsmasq and an NTP server. This program plays PID 1, and
+mocks /sys/class/net so that the veths count as NICs. The scenarios run in parallel, each in
+namespaces of its own. Needs root. Usage: lease_test.py [SCENARIO]"""
+
+import contextlib
 import ctypes
+import json
 import os
 import re
-import shutil
-import signal
 import socket
 import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+from pathlib import Path
+from typing import Any, Callable, Iterator
 
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import incidents  # noqa: E402
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster  # noqa: E402
+from control import expect  # noqa: E402
+from lan import Dnsmasq, NtpServer, sh  # noqa: E402
+from pods import same, until  # noqa: E402
+from steps import attempt  # noqa: E402
 
-KEELSON = os.path.abspath(os.environ.get("KEELSON", os.path.join(os.environ.get("BUILD", TOP + "/build"), "keelson")))
+KEELSON = os.path.abspath(os.environ.get("KEELSON", os.path.join(cluster.BUILD, "keelson")))
 NEWNET, NEWNS = 0x40000000, 0x20000
+libc = ctypes.CDLL(None, use_errno=True)
 
 
-def enumerators(*sources):
-    """What messages and their fields are numbered, as the program's own sources have it."""
-    known = {}
+def enumerators(*sources: str) -> dict[str, int]:
+    """The numbers of messages and fields, from the headers."""
+    known: dict[str, int] = {}
     for source in sources:
-        with open(os.path.join(TOP, "core", source)) as f:
-            text = re.sub(r"/\*.*?\*/", "", f.read(), flags=re.S)
+        text = re.sub(r"/\*.*?\*/", "", Path(cluster.TOP, "core", source).read_text(), flags=re.S)
         for body in re.findall(r"enum[ \w]*{([^}]*)}", text):
             value = -1
             for name, given in re.findall(r"(\w+)\s*(?:=\s*(\w+))?\s*(?:,|$)", body):
@@ -38,338 +43,399 @@ def enumerators(*sources):
     return known
 
 
-NUMBERS = enumerators("link/start_msg.h")
-START, STOP, LEASE, CLOCK, DONE = (NUMBERS["MSG_" + n] for n in ("START", "STOP", "LEASE", "CLOCK", "DONE"))
-VALUE, NODE_NAME, LISTEN, API, FLAGS, RESTARTS, INTERFACE, ADDRESS, GATEWAY, NTP, DOMAINS, MTU, ROUTE, VIA = (
-    NUMBERS["TAG_" + n] for n in ("VALUE", "NODE_NAME", "LISTEN", "API", "FLAGS", "RESTARTS", "INTERFACE", "ADDRESS", "GATEWAY", "NTP",
-                                  "DOMAINS", "MTU", "ROUTE", "VIA"))
-libc = ctypes.CDLL(None, use_errno=True)
-children = []
-results = []
+N = enumerators("link/start_msg.h", "link/role.h")
 
 
-def check(what, good, detail=""):
-    results.append(good)
-    print(f"{'ok' if good else 'not ok'} {len(results)} - {what}{'' if good else f': {detail}'}", flush=True)
+def message(kind: str, **fields: bytes | int) -> bytes:
+    values = {tag: struct.pack("<Q", v) if isinstance(v, int) else v for tag, v in fields.items()}
+    return struct.pack("<BBHI", 1, 0, N[kind], 0) + b"".join(
+        struct.pack("<BI", N["TAG_" + tag], len(v)) + v for tag, v in values.items())
 
 
-# ---- messages between roles (core/link/imsg.h) ----
-
-def message(kind, fields):
-    return struct.pack("<BBHI", 1, 0, kind, 0) + b"".join(struct.pack("<BI", t, len(b)) + b for t, b in fields)
-
-
-def parse(data):
-    fields, at = [], 8
+def field(data: bytes, tag: str) -> list[bytes]:
+    found, at = [], 8
     while at < len(data):
-        tag, n = struct.unpack_from("<BI", data, at)
-        fields.append((tag, data[at + 5:at + 5 + n]))
+        number, n = struct.unpack_from("<BI", data, at)
+        found += [data[at + 5:at + 5 + n]] * (number == N["TAG_" + tag])
         at += 5 + n
-    return struct.unpack_from("<H", data, 2)[0], fields
+    return found
 
 
-def address(text, port=0):
-    return struct.pack("<BHI", 4, port, 0) + socket.inet_aton(text)
+def ip_text(data: bytes) -> str:
+    return socket.inet_ntop(socket.AF_INET6 if data[0] == 6 else socket.AF_INET, data[7:])
 
 
-def start_message(network):
-    u64 = lambda v: struct.pack("<Q", v)
-    return message(START, [
-        (NODE_NAME, b"near"), (LISTEN, address("127.0.0.1", 6443)), (API, address("127.0.0.1", 6443)), (FLAGS, u64(3)),
-        (RESTARTS, u64(0)), (INTERFACE, b"near0"), (DOMAINS, b"")] + network)
+class Machine:
+    """NIC ethN has its cable's other end, portN, in the namespace that the test runs in."""
 
+    def __init__(self, directory: str) -> None:
+        self.directory = directory
+        expect(libc.unshare(NEWNET | NEWNS) == 0, "unshare")
+        self.inside = os.open("/proc/self/ns/net", os.O_RDONLY)
+        sh("mount --make-rprivate / && mount -t tmpfs none /sys/class/net && ip link set lo up")
+        expect(libc.unshare(NEWNET) == 0, "unshare")
+        self.outside = os.open("/proc/self/ns/net", os.O_RDONLY)
+        sh("ip link set lo up")
+        self.process: subprocess.Popen[bytes] | None = None
+        self.heard: list[bytes] = []
 
-# ---- the two sides of the wire ----
-
-def namespace():
-    if libc.unshare(NEWNET) < 0:
-        raise OSError(ctypes.get_errno(), "unshare")
-    return os.open("/proc/self/ns/net", os.O_RDONLY)
-
-
-def enter(fd):
-    if libc.setns(fd, NEWNET) < 0:
-        raise OSError(ctypes.get_errno(), "setns")
-
-
-def sh(command):
-    return subprocess.run(command, shell=True, check=True, text=True, capture_output=True).stdout
-
-
-def spawn(argv, title=None, control=None, out=None):
-    """A child; its descriptor 3 is the control socket."""
-    pid = os.fork()
-    if pid == 0:
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        libc.setns(self.inside, NEWNET)
         try:
-            libc.prctl(1, signal.SIGKILL)
-            if out is not None:
-                os.dup2(out, 1)
-                os.dup2(out, 2)
-            if control is not None:
-                os.dup2(control.fileno(), 3)
-                os.set_inheritable(3, True)
-            os.execv(argv[0], [title or argv[0]] + argv[1:])
+            yield
         finally:
-            os._exit(127)
-    children.append(pid)
-    return pid
+            libc.setns(self.outside, NEWNET)
+
+    def sh(self, command: str) -> str:
+        with self.entered():
+            return sh(command)
+
+    def add_nic(self, n: int, address: str = "", cable: bool = True) -> None:
+        os.makedirs(f"/sys/class/net/eth{n}/device", exist_ok=True)
+        sh(f"ip link add port{n} type veth peer name eth{n} address 52:54:00:00:00:0{n} "
+           f"netns /proc/{os.getpid()}/fd/{self.inside}")
+        if address:
+            sh(f"ip addr add {address} dev port{n}")
+        self.cable(n, cable)
+
+    def cable(self, n: int, plugged: bool) -> None:
+        sh(f"ip link set port{n} {'up' if plugged else 'down'}")
+
+    def start(self, restarts: int = 0, **settings: Any) -> None:
+        self.control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self.heard = []
+        with self.entered():
+            self.process = subprocess.Popen(["bash", "-c", 'exec -a "keelson: lease" "$0" 3<&0', KEELSON], stdin=theirs)
+        theirs.close()
+        state = os.open(self.directory, os.O_RDONLY)
+        start = message("MSG_START", NODE_NAME=b"default", FLAGS=3, RESTARTS=restarts, SETTINGS=json.dumps(settings).encode())
+        if restarts:
+            socket.send_fds(self.control, [message("MSG_SOCKET", SOCKET=N["ROLE_SOCKET_DIR"])], [state])
+        self.control.send(start)
+        socket.send_fds(self.control, [message("MSG_STATE_DIR")], [state])
+        threading.Thread(target=self.listen, args=(self.control, self.heard), daemon=True).start()
+
+    @staticmethod
+    def listen(control: socket.socket, heard: list[bytes]) -> None:
+        with contextlib.suppress(ConnectionResetError):
+            while data := control.recv(65536):
+                heard.append(data)
+
+    def stop(self) -> None:
+        if self.process:
+            self.control.send(message("MSG_STOP"))
+            same(self.process.wait(60), 0)
+            self.process = None
+
+    def reboot(self, **settings: Any) -> None:
+        self.stop()
+        self.sh("ip -4 addr flush scope global")
+        self.start(**settings)
+
+    def messages(self, kind: str) -> list[bytes]:
+        return [m for m in self.heard if struct.unpack_from("<H", m, 2)[0] == N[kind]]
+
+    def last(self, kind: str, tag: str) -> list[bytes]:
+        return field(self.messages(kind)[-1], tag)
+
+    def reports(self) -> list[list[str]]:
+        return [[ip_text(a) for a in field(m, "ADDR")] for m in self.messages("MSG_LEASE")]
+
+    def in_kernel(self) -> list[str]:
+        return sorted(line.split()[3].split("/")[0] for line in self.sh("ip -o addr show scope global").splitlines())
+
+    def has(self, *addresses: str) -> None:
+        """It reports these, in this order, and the kernel has no others."""
+        until(lambda: (self.reports()[-1], self.in_kernel()), lambda got: got == (list(addresses), sorted(addresses)))
+
+    def routes(self, *lines: str) -> None:
+        until(lambda: self.sh("ip route; ip -6 route"), lambda table: all(line in table for line in lines))
+
+    def shows(self, pattern: str, kind: str = "MSG_NETWORK_NOTICE") -> None:
+        until(lambda: self.last(kind, "TEXT")[0].decode(), lambda text: re.fullmatch(pattern, text))
+
+    def offsets(self) -> list[float]:
+        """Of the reported times against this machine's clock."""
+        return [struct.unpack("<q", field(m, "VALUE")[0])[0] / 1e9 + time.monotonic() - time.time()
+                for m in self.messages("MSG_CLOCK")]
 
 
-def stop(pid):
-    children.remove(pid)
-    try:
-        os.kill(pid, signal.SIGKILL)
-    except ProcessLookupError:
-        pass
-    status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-    if -status in incidents.CRASH_SIGNALS:
-        check("no process crashes", False, f"signal {-status}")
+def bridge(m: Machine, *nics: int) -> None:
+    sh("ip link add lan type bridge; ip addr add 192.0.2.1/24 dev lan; ip link set lan up")
+    for n in nics:
+        m.add_nic(n, cable=False)
+        sh(f"ip link set port{n} master lan")
 
 
-def role(name, argv, log):
-    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    pid = spawn([KEELSON] + argv, f"keelson: {name}", theirs, log)
-    theirs.close()
-    return ours, pid
+def options(m: Machine) -> None:
+    """a lease brings address, routes, MTU, DNS, search domains, host name and time"""
+    m.add_nic(0, "192.0.2.1/24")
+    server = Dnsmasq("port0", "192.0.2.10", "", "6,192.0.2.53", "12,Attic.lan.test", "15,ignored.test", "26,1400",
+                     "42,192.0.2.1", "119,a.lan.test,b.lan.test")
+    NtpServer("192.0.2.1", offset=1000).forge_first = True
+    m.start()
+    m.has("192.0.2.10")
+    m.routes("default via 192.0.2.1 dev eth0")
+    same([ip_text(a) for a in m.last("MSG_LEASE", "RESOLVER")], ["192.0.2.53"])
+    same(m.last("MSG_LEASE", "SEARCH") + m.last("MSG_LEASE", "HOST_NAME"), [b"a.lan.test b.lan.test", b"attic"])
+    expect(" mtu 1400 " in m.sh("ip link show eth0"), "the MTU")
+    expect(abs(until(m.offsets, bool)[0] - 1000) < 5, m.offsets())
+    expect("client provides name" not in server.log(), "it sent a default name")
+    m.reboot(name="mine", network={"dns": ["192.0.2.54"], "search": ["own.test"], "gateway": "192.0.2.2", "mtu": 1300})
+    m.routes("default via 192.0.2.2 dev eth0")
+    m.has("192.0.2.10")
+    same(([ip_text(a) for a in m.last("MSG_LEASE", "RESOLVER")], m.last("MSG_LEASE", "SEARCH")), (["192.0.2.54"], [b"own.test"]))
+    expect(" mtu 1300 " in m.sh("ip link show eth0") and "client provides name: mine" in server.log(), server.log())
 
 
-def await_message(control, kind, seconds):
-    """The fields of the next message of this kind, or None."""
-    end = time.monotonic() + seconds
-    while (left := end - time.monotonic()) > 0:
-        control.settimeout(left)
+def cloud(m: Machine) -> None:
+    """a /32 lease reaches its gateway, and classless routes replace option 3"""
+    m.add_nic(0, "192.0.2.1/24")
+    server = Dnsmasq("port0", "192.0.2.10", "", "1,255.255.255.255", "3,10.9.9.1")
+    m.start()
+    m.routes("default via 10.9.9.1 dev eth0")
+    server.stop()
+    Dnsmasq("port0", "192.0.2.11", "", "1,255.255.255.255", "3,192.0.2.9",
+            "121,10.9.9.2/32,0.0.0.0,172.20.0.0/16,10.9.9.2,0.0.0.0/0,10.9.9.2")
+    m.reboot()
+    m.has("192.0.2.11")
+    m.routes("default via 10.9.9.2 dev eth0", "172.20.0.0/16 via 10.9.9.2")
+    expect("192.0.2.9" not in m.sh("ip route"), m.sh("ip route"))
+
+
+def late(m: Machine) -> None:
+    """the console names what is missing, until a hot-plugged NIC beside a dead link gets a lease"""
+    m.start()
+    m.shows("no address yet: no wired NIC found.*")
+    m.add_nic(0, cable=False)
+    m.shows("no address yet: eth0 has no link.*")
+    m.cable(0, True)
+    m.shows("no address yet: eth0 has a link, but no DHCP server responds.*")
+    m.add_nic(1, "192.0.2.1/24")
+    Dnsmasq("port1", "192.0.2.10")
+    m.has("192.0.2.10")
+    m.shows("")
+    same(m.last("MSG_STATUS", "TEXT"), [b""])
+    sh("ip link del port1")
+    m.has()
+
+
+def link_returns(m: Machine) -> None:
+    """when the link returns the lease is confirmed, or replaced on another network"""
+    m.add_nic(0, "192.0.2.1/24")
+    server = Dnsmasq("port0", "192.0.2.10")
+    m.start()
+    m.has("192.0.2.10")
+    m.cable(0, False)
+    m.cable(0, True)
+    until(server.log, lambda log: log.count("DHCPACK") >= 2)
+    same((m.reports(), server.log().count("DHCPDISCOVER")), ([["192.0.2.10"]], 1))
+    server.stop()
+    sh("ip addr flush dev port0; ip addr add 198.51.100.1/24 dev port0")
+    Dnsmasq("port0", "198.51.100.10")
+    m.cable(0, False)
+    m.cable(0, True)
+    m.has("198.51.100.10")
+    m.routes("default via 198.51.100.1")
+
+
+def cable_moves(m: Machine) -> None:
+    """the address follows the cable to another port, by DHCP and statically"""
+    bridge(m, 0, 1)
+    server = Dnsmasq("lan", "192.0.2.10")
+    m.cable(0, True)
+    m.start()
+    m.has("192.0.2.10")
+    server.stop()
+    Dnsmasq("lan", "192.0.2.11")
+    m.cable(0, False)
+    m.cable(1, True)
+    m.has("192.0.2.11")
+    m.routes("default via 192.0.2.1 dev eth1")
+    m.reboot(network={"addresses": ["192.0.2.77/24"], "gateway": "192.0.2.1"})
+    m.has("192.0.2.77")
+    m.routes("default via 192.0.2.1 dev eth1")
+    m.cable(1, False)
+    m.cable(0, True)
+    m.routes("default via 192.0.2.1 dev eth0")
+    m.has("192.0.2.77")
+
+
+def same_lan(m: Machine) -> None:
+    """two NICs on one LAN do not take each other for a conflict"""
+    bridge(m, 0, 1)
+    server = Dnsmasq("lan", "192.0.2.10", "192.0.2.11")
+    m.cable(0, True)
+    m.cable(1, True)
+    m.start()
+    until(m.in_kernel, lambda got: len(got) == 2)
+    time.sleep(12)  # probing takes up to 9 s
+    expect("DHCPDECLINE" not in server.log() and len(m.in_kernel()) == 2, server.log())
+
+
+def home(m: Machine) -> None:
+    """the NIC that had the node IP keeps it, whichever comes first at the next boot"""
+    m.add_nic(1, "198.51.100.1/24")
+    Dnsmasq("port1", "198.51.100.10")
+    m.start()
+    m.has("198.51.100.10")
+    m.add_nic(0, "192.0.2.1/24")
+    Dnsmasq("port0", "192.0.2.10")
+    m.has("198.51.100.10", "192.0.2.10")
+    m.reboot()
+    m.has("198.51.100.10", "192.0.2.10")
+    same({report[0] for report in m.reports()}, {"198.51.100.10"})
+    expect("dev eth1" in m.sh("ip route get 203.0.113.1"), m.sh("ip route"))
+
+
+def remembered(m: Machine) -> None:
+    """the lease survives restarts and reboots, with or without a server, until it expires"""
+    m.add_nic(0, "192.0.2.1/24")
+    server = Dnsmasq("port0", "192.0.2.10")
+    m.start()
+    m.has("192.0.2.10")
+    m.stop()
+    expect("DHCPRELEASE" not in server.log(), server.log())
+    server.stop()
+    server = Dnsmasq("port0", "192.0.2.2", "192.0.2.250")  # it has forgotten the client
+    m.reboot()
+    m.has("192.0.2.10")
+    expect("DHCPDISCOVER" not in server.log(), server.log())
+    server.stop()
+    m.stop()
+    m.start(restarts=1)
+    m.has("192.0.2.10")
+    m.reboot()
+    m.has("192.0.2.10")
+    m.routes("default via 192.0.2.1")
+    m.stop()
+    saved = Path(m.directory, "525400000000-0")
+    saved.write_bytes(b"%d\n" % (time.time() + 20) + saved.read_bytes().split(b"\n", 1)[1])
+    m.reboot()
+    m.has("192.0.2.10")
+    m.has()
+
+
+def tagged(m: Machine) -> None:
+    """a DHCP server in a VLAN is not heard on the NIC below, but priority-tagged frames are"""
+    m.add_nic(0)
+    wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x800))
+    wire.bind(("port0", 0))
+    wire.settimeout(60)
+    m.start()
+    for kind in 2, 5:  # OFFER, ACK
+        request = wire.recv(2048)
+        while kind == 5 and b"\x35\x01\x03" not in request[282:]:
+            request = wire.recv(2048)
+        for tag, address in (7, "198.51.100.10"), (0xa000, "192.0.2.10"):
+            dhcp = (b"\x02" + request[43:58] + socket.inet_aton(address) + request[62:282] +
+                    bytes([53, 1, kind, 54, 4, 192, 0, 2, 1, 51, 4, 0, 0, 14, 16, 255]))
+            ip = struct.pack("!BBHIBBH4s4s", 0x45, 0, 28 + len(dhcp), 0, 64, 17, 0, bytes([192, 0, 2, 1]), b"\xff" * 4)
+            ip = ip[:10] + struct.pack("!H", -sum(struct.unpack("!10H", ip)) % 0xffff) + ip[12:]
+            wire.send(b"\xff" * 6 + b"\x02" * 6 + struct.pack("!HHH", 0x8100, tag, 0x800) + ip +
+                      struct.pack("!4H", 67, 68, 8 + len(dhcp), 0) + dhcp)
+    m.has("192.0.2.10")
+
+
+def listed(m: Machine) -> None:
+    """interfaces by name and MAC get addresses, MTU and routes; what is wrong is shown"""
+    for n, address in enumerate(("198.51.100.1/24", "192.0.2.1/24", "203.0.113.1/24")):
+        m.add_nic(n, address)
+    Dnsmasq("port1", "192.0.2.10")
+    unused = Dnsmasq("port2", "203.0.113.10")
+    sh("ip addr add 198.51.100.10/32 dev port0")
+    m.start(network={"interfaces": [
+        {"interface": "52:54:00:00:00:01", "dhcp": True},
+        {"interface": "eth0", "addresses": ["198.51.100.10/24", "2001:db8::10/64"], "gateway6": "fe80::1", "mtu": 9000,
+         "routes": [{"to": "172.16.0.0/12", "via": "10.1.1.1", "metric": 7}, {"to": "10.1.1.1/32"},
+                    {"to": "10.2.0.0/16", "via": "10.3.3.3"}]},
+        {"interface": "52:54:00:00:00:09", "dhcp": True}]})
+    m.has("192.0.2.10", "198.51.100.10", "2001:db8::10")
+    table = ("172.16.0.0/12 via 10.1.1.1 dev eth0 proto 108 metric 7", "default via fe80::1 dev eth0",
+             "default via 192.0.2.1 dev eth1")
+    m.routes(*table)
+    expect(" mtu 9000 " in m.sh("ip link show eth0"), "the MTU")
+    for problem in ("52:54:00:00:00:09, which does not exist .*eth2 52:54:00:00:00:02", "route to 10.2.0.0/16",
+                    "eth0: another host uses the address 198.51.100.10"):
+        m.shows(f".*{problem}.*")
+    m.sh("ip addr add 192.0.2.200/32 dev eth1; ip link set eth0 down")
+    m.routes(*table)
+    expect("192.0.2.200" in m.in_kernel(), "it removed an address of somebody else")
+    expect("DHCPDISCOVER" not in unused.log(), "DHCP on a NIC that is not listed")
+
+
+def time_servers(m: Machine) -> None:
+    """NTP servers are tried in order, by name and over IPv6, and the round trip is corrected"""
+    m.add_nic(0, "192.0.2.1/24")
+    sh("ip addr add 2001:db8::1/64 dev port0 nodad")
+    Dnsmasq("port0", "192.0.2.10", dns={"ntp.lan.test": "2001:db8::1"})
+    refusing = NtpServer("192.0.2.1")
+    refusing.kiss = b"DENY"
+    NtpServer("2001:db8::1", offset=100, delay=1.5)
+    m.start(network={"addresses": ["192.0.2.10/24", "2001:db8::10/64"], "dns": ["192.0.2.1"],
+                     "ntp": ["192.0.2.1", "nosuch.lan.test", "ntp.lan.test"]})
+    expect(abs(until(m.offsets, bool)[0] - 100) < 1, m.offsets())
+    same(refusing.requests, 1)
+
+
+def default_time_server(m: Machine) -> None:
+    """without other NTP servers the default is used, unless it is switched off"""
+    m.add_nic(0, "192.0.2.1/24")
+    server = Dnsmasq("port0", "192.0.2.10", dns={"time.cloudflare.com": "192.0.2.1"})
+    ntp = NtpServer("192.0.2.1")
+    m.start(network={"ntp": []})
+    m.has("192.0.2.10")
+    time.sleep(3)
+    expect("query[" not in server.log() and not ntp.requests, server.log())
+    ntp.silent = True
+    m.reboot()
+    m.shows(r"no time from NTP \(time.cloudflare.com: no response\).*", "MSG_TIME_NOTICE")
+    ntp.silent = False
+    until(m.offsets, bool)
+    m.shows("", "MSG_TIME_NOTICE")
+
+
+def false_time(m: Machine) -> None:
+    """once synchronized, one wild response does not step the clock, but two that agree do"""
+    m.add_nic(0, "192.0.2.1/24")
+    ntp = NtpServer("192.0.2.1")
+    m.start(network={"addresses": ["192.0.2.10/24"], "ntp": ["192.0.2.1"]})
+    until(m.offsets, bool)
+    ntp.offset = 5000
+    until(lambda: ntp.requests, lambda n: n == 2)
+    time.sleep(2)
+    ntp.offset = 9000
+    same([round(offset, -3) for offset in until(m.offsets, lambda all: len(all) > 1)], [0, 9000])
+    same((ntp.requests, m.last("MSG_CLOCK", "CLOCK_STEP")), (4, [struct.pack("<Q", 1)]))
+
+
+SCENARIOS: tuple[Callable[[Machine], None], ...] = (
+    options, cloud, late, link_returns, cable_moves, same_lan, home, remembered, tagged, listed, time_servers,
+    default_time_server, false_time)
+
+
+def run(scenario: Callable[[Machine], None]) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        os.chmod(directory, 0o777)
+        m = Machine(directory)
         try:
-            data = control.recv(65536)
-        except (socket.timeout, ConnectionResetError):
-            return None
-        if not data:
-            return None
-        got, fields = parse(data)
-        if got == kind:
-            return fields
-    return None
+            scenario(m)
+        finally:
+            m.stop()
 
 
-def addresses(fields, tag=ADDRESS):
-    return [f"{socket.inet_ntoa(b[7:11])}/{struct.unpack_from('<H', b, 1)[0]}" for t, b in fields or [] if t == tag]
-
-
-def routes(fields):
-    """As the address step takes them."""
-    vias = [socket.inet_ntoa(b[7:11]) if b[0] else "" for t, b in fields or [] if t == VIA]
-    return ",".join(f"{to}>{via}" for to, via in zip(addresses(fields, ROUTE), vias))
-
-
-def mtu(fields):
-    return next((struct.unpack("<Q", b)[0] for t, b in fields or [] if t == MTU), 0)
-
-
-def gateways(fields):
-    return [socket.inet_ntoa(b[7:11]) for t, b in fields or [] if t == GATEWAY]
-
-
-def address_step(*words):
-    """As init has it done; the result's code."""
-    control, pid = role("setup", ["address", "near0", *words], None)
-    fields = await_message(control, DONE, 5)
-    control.close()
-    stop(pid)
-    return struct.unpack("<Q", dict(fields)[VALUE])[0] if fields else -1
-
-
-def in_kernel():
-    lines = sh("ip -4 -o addr show dev near0 scope global").splitlines()
-    route = sh("ip -4 route show default").split()
-    return [l.split()[3] for l in lines], route[2] if len(route) > 2 else None
-
-
-def serve_time():
-    """SNTP: always the first second of 2030."""
-    pid = os.fork()
-    if pid:
-        children.append(pid)
-        return
-    libc.prctl(1, signal.SIGKILL)
-    s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    s.bind(("192.168.7.1", 123))
-    now = struct.pack("!II", 2208988800 + 1893456000, 0)
-    while True:
-        m, who = s.recvfrom(512)
-        if len(m) >= 48:
-            s.sendto(b"\x24\x01" + bytes(22) + m[40:48] + now + now, who)
-
-
-def lease_server(first, gateway, log, *options):
-    pid = spawn([shutil.which("dnsmasq", path=os.environ.get("PATH", "") + ":/usr/sbin"), "-k", "--port=0", "--interface=far0",
-                 "--bind-interfaces", "--user=root", "--leasefile-ro", "--no-ping", "--conf-file=/dev/null", "--pid-file=",
-                 f"--dhcp-range={first},{first},255.255.255.0,2m", f"--dhcp-option=3,{gateway}",
-                 "--dhcp-option=42,192.168.7.1", *(f"--dhcp-option={o}" for o in options)], out=log)
-    time.sleep(0.5)
-    return pid
-
-
-def frames(capture, mac):
-    """What the card near0 sent until now, by kind; who asked for time, from which ports."""
-    kinds = {}
-    capture.setblocking(False)
-    while True:
-        try:
-            f = capture.recv(2048)
-        except BlockingIOError:
-            return kinds
-        if f[6:12] != mac:
-            continue
-        kind = "ethertype " + f[12:14].hex()
-        if f[12:14] == b"\x08\x06":
-            kind = "ARP"
-        elif f[12:14] == b"\x08\x00":
-            at = 14 + 4 * (f[14] & 15)
-            ports = struct.unpack_from("!HH", f, at)
-            kind = f"IP protocol {f[23]}"
-            if f[23] == 17:
-                kind = {67: "DHCP", 123: "SNTP"}.get(ports[1], f"UDP {ports[0]} to {ports[1]}")
-            elif f[23] == 1:
-                kind = f"ICMP type {f[at]} code {f[at + 1]}"
-        kinds[kind] = kinds.get(kind, 0) + 1
-
-
-def told_time(control, what):
-    fields = await_message(control, CLOCK, 25)
-    check(what, fields and struct.unpack("<Q", dict(fields)[VALUE])[0] // 10**9 == 1893456000, fields)
-
-
-def leased(near, far, mac, capture, log):
-    enter(far)
-    server = lease_server("192.168.7.100", "192.168.7.1", log)
-    enter(near)
-    began = time.monotonic()
-    control, pid = role("lease", [], log)
-    control.send(start_message([]))
-    fields = await_message(control, LEASE, 10)
-    took = time.monotonic() - began
-    check("the role tells the address that dnsmasq leased", addresses(fields) == ["192.168.7.100/24"], fields)
-    check("at once: it is not probed first", took < 3, f"{took:.1f} s")
-    check("the address step succeeds", address_step("192.168.7.100/24", gateways(fields)[0] if gateways(fields) else "0.0.0.0") == 0)
-    check("address and default route are in the kernel", in_kernel() == (["192.168.7.100/24"], "192.168.7.1"), in_kernel())
-    told_time(control, "the time comes from the server of option 42, with the kernel owning the address")
-    time.sleep(0.5)
-    kinds = frames(capture, mac)
-    check("DHCP, ARP and SNTP left the card", {"DHCP", "ARP", "SNTP"} <= set(kinds), kinds)
-    check("and nothing else, neither from lwIP nor from the kernel", set(kinds) <= {"DHCP", "ARP", "SNTP"}, kinds)
-    control.close()
-    stop(pid)
-    stop(server)
-
-
-def leased_anew(near, far, log):
-    """The lease was lost; the role comes again and gets another address and another gateway."""
-    check("a lost lease leaves no address", address_step("none") == 0 and in_kernel() == ([], None), in_kernel())
-    enter(far)
-    server = lease_server("192.168.7.101", "192.168.7.2", log)
-    enter(near)
-    control, pid = role("lease", [], log)
-    control.send(start_message([]))
-    fields = await_message(control, LEASE, 10)
-    check("another lease brings another address", addresses(fields) == ["192.168.7.101/24"], fields)
-    check("its address step succeeds", address_step("192.168.7.101/24", "192.168.7.2") == 0)
-    check("the new address and the new gateway are in the kernel, no others",
-          in_kernel() == (["192.168.7.101/24"], "192.168.7.2"), in_kernel())
-    check("an address of the same network takes its place", address_step("192.168.7.102/24", "192.168.7.1") == 0
-          and in_kernel() == (["192.168.7.102/24"], "192.168.7.1"), in_kernel())
-    control.send(message(STOP, []))
-    check("a role that is told to stop does not call its lease lost", await_message(control, LEASE, 2) is None)
-    control.close()
-    stop(pid)
-    stop(server)
-    address_step("none")
-
-
-def leased_as_clouds_do(near, far, log):
-    """An address that is a network of its own, its gateway outside; then with classless routes, and a gateway that
-    these replace."""
-    def lease(first, gateway, *options):
-        enter(far)
-        server = lease_server(first, gateway, log, "1,255.255.255.255", "26,1400", *options)
-        enter(near)
-        control, pid = role("lease", [], log)
-        control.send(start_message([]))
-        fields = await_message(control, LEASE, 10)
-        step = address_step(addresses(fields)[0], gateways(fields)[0], str(mtu(fields)), routes(fields)) if fields else -1
-        check(f"the address step succeeds with {options or 'a gateway outside'}", step == 0, fields)
-        return fields, (control, pid, server)
-
-    def end(control, pid, server):
-        control.close()
-        stop(pid)
-        stop(server)
-        address_step("none")
-    sh("ip link set near0 mtu 1500")
-    fields, running = lease("192.168.7.103", "10.9.9.1")
-    check("the gateway of another network is that of the default route", in_kernel() == (["192.168.7.103/32"], "10.9.9.1"), in_kernel())
-    check("the network's MTU is the card's", " mtu 1400 " in sh("ip link show near0"), sh("ip link show near0"))
-    told_time(running[0], "the time comes by way of that gateway")
-    end(*running)
-    fields, running = lease("192.168.7.104", "192.168.7.9", "121,10.9.9.1/32,0.0.0.0,172.20.0.0/16,10.9.9.1,0.0.0.0/0,10.9.9.1")
-    check("a default route among the classless ones is the one that counts", in_kernel() == (["192.168.7.104/32"], "10.9.9.1"), in_kernel())
-    check("the others are there", "172.20.0.0/16 via 10.9.9.1 " in sh("ip route"), sh("ip route"))
-    end(*running)
-    sh("ip link set near0 mtu 1500")
-
-
-def fixed(near, mac, capture, log):
-    enter(near)
-    frames(capture, mac)
-    control, pid = role("lease", [], log)
-    control.send(start_message([(ADDRESS, address("192.168.7.77", 24)), (GATEWAY, address("192.168.7.1")), (NTP, address("192.168.7.1"))]))
-    fields = await_message(control, LEASE, 5)
-    check("an address of keelson.yaml is told as it is",
-          addresses(fields) == ["192.168.7.77/24"] and gateways(fields) == ["192.168.7.1"], fields)
-    check("it goes into the kernel", address_step("192.168.7.77/24", "192.168.7.1") == 0
-          and in_kernel() == (["192.168.7.77/24"], "192.168.7.1"), in_kernel())
-    told_time(control, "its own time server is asked")
-    time.sleep(0.5)
-    kinds = frames(capture, mac)
-    check("nobody is asked for a lease, nothing else leaves", set(kinds) <= {"ARP", "SNTP"} and "SNTP" in kinds, kinds)
-    control.close()
-    stop(pid)
-
-
-def main():
-    log_file = tempfile.TemporaryFile()
-    log = log_file.fileno()
-    incidents.watch(f"/proc/self/fd/{log}")
-    far = namespace()
-    near = namespace()
-    if libc.unshare(NEWNS) < 0:
-        raise OSError(ctypes.get_errno(), "unshare")
-    sh("mount --make-rprivate / && mount -t sysfs sysfs /sys")  # whose cards are those of the namespace it is mounted in
-    sh(f"sysctl -qw net.ipv6.conf.default.disable_ipv6=1; ip link set lo up; ip link add near0 type veth peer name far0 netns /proc/{os.getpid()}/fd/{far}")
-    mac = bytes.fromhex(sh("ip -o link show near0").split("link/ether ")[1].split()[0].replace(":", ""))
-    held = [socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in (68, 5353)]
-    for s, port in zip(held, (68, 5353)):  # as init holds them: the kernel answers nobody
-        s.bind(("0.0.0.0", port))
-    sh("ip link set near0 up")
-    enter(far)
-    sh("sysctl -qw net.ipv6.conf.all.disable_ipv6=1; ip link set lo up; ip addr add 192.168.7.1/24 dev far0; ip addr add 10.9.9.1/32 dev far0; ip link set far0 up")
-    capture = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
-    capture.bind(("far0", 0))
-    serve_time()
-    done = False
-    try:
-        leased(near, far, mac, capture, log)
-        leased_anew(near, far, log)
-        leased_as_clouds_do(near, far, log)
-        fixed(near, mac, capture, log)
-        done = True
-    finally:
-        for pid in list(children):
-            stop(pid)
-        if not done or not all(results):
-            log_file.seek(0)
-            sys.stderr.write(log_file.read().decode(errors="replace"))
-    print(f"1..{len(results)}")
-    return 0 if results and all(results) else 1
+def main() -> bool:
+    if len(sys.argv) > 1:
+        scenario = next(s for s in SCENARIOS if s.__name__ == sys.argv[1])
+        return bool(attempt(scenario.__doc__, run, scenario))
+    children = [subprocess.Popen([sys.executable, __file__, s.__name__], text=True, stdout=subprocess.PIPE,
+                                 stderr=subprocess.PIPE) for s in SCENARIOS]
+    for child in children:
+        result, log = child.communicate()
+        print(result + "".join(f"# {line}\n" for line in log.splitlines() if child.returncode), end="", flush=True)
+    return not any(child.returncode for child in children)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(0 if main() else 1)

@@ -18,8 +18,8 @@ static void check(const struct config *c)
     ASSERT(strcmp(c->name, again.name) == 0);
     ASSERT(strcmp(c->endpoint, again.endpoint) == 0 && strcmp(c->settings, again.settings) == 0);
     ASSERT(c->join.role == again.join.role && strcmp(c->join.endpoints, again.join.endpoints) == 0);
-    ASSERT(c->network.addr_count == again.network.addr_count);
-    ASSERT(memcmp(c->network.prefix_lens, again.network.prefix_lens, sizeof again.network.prefix_lens) == 0);
+    ASSERT(c->network.mdns_off == again.network.mdns_off);
+    ASSERT(cstr_eq(c->settings, again.settings));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (imsg_parse(&m, data, size) < 0)
         return 0;
     if (config_get(&m, &c) == 0)
-        ASSERT(strlen(c.name) < sizeof c.name && c.network.addr_count <= CONFIG_ADDRS && !c.ca_pem[0]);
+        ASSERT(strlen(c.name) < sizeof c.name && !c.ca_pem[0]);
     if (start_msg_get(&m, &start) == 0)
         ASSERT(strlen(start.node_name) < sizeof start.node_name && strlen(start.data_dir) < sizeof start.data_dir &&
                start.net.addr_count <= MACHINE_MAX_ADDRS && start.join.role <= JOIN_CONTROL_PLANE);

@@ -1,33 +1,41 @@
-/* What servers on the network say to a machine without an address: leases and the time. */
+/* DHCP and SNTP messages from the network. */
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "drivers/net/lwip/dhcp.h"
-#include "drivers/net/lwip/sntp.h"
+#include "wire/sntp.h"
+
+#define LABEL "abcdefghijklmnopqrstuvwxyz0123456789-"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_lease(const struct dhcp_lease *l)
+{
+    ASSERT(l->address.bits > 0 && l->address.bits <= 32 && l->route_count <= DHCP_MAX_ROUTES);
+    for (size_t i = 0; i < l->route_count; i++)
+        ASSERT(l->routes[i].to.bits <= 32);
+    ASSERT(!l->search[strspn(l->search, LABEL ". ")]);
+    ASSERT(!l->host_name[strspn(l->host_name, LABEL)]);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct str m = str_make(data, size);
-    struct dhcp_more more;
-    enum sntp_kiss kiss;
-    int64_t ns;
-    if (size >= 8 && dhcp_read_more(m, (uint32_t)data[4] << 24 | (uint32_t)data[5] << 16 | (uint32_t)data[6] << 8 | data[7], &more) == 0)
-        for (size_t i = 0; i < more.route_count; i++)
-            if (more.routes[i].to.bits == 0 || more.routes[i].to.bits > 32)
-                __builtin_trap();
-    unsigned char *copy = mem_alloc(size + DHCP_ADDED);
-    if (copy) {
-        if (size)
-            memcpy(copy, data, size);
-        dhcp_ask_more(copy, size);
-        mem_free(copy);
+    struct dhcp_lease lease;
+    struct sntp_response response;
+    if (dhcp_parse_ack(m, &lease) == 0)
+        check_lease(&lease);
+    CLEANUP_FREE unsigned char *copy = mem_alloc(size + DHCP_EXTRA_OPTIONS);
+    if (copy && size) {
+        memcpy(copy, data, size);
+        dhcp_request_options(copy, size);
     }
-    uint64_t number = 0;
+    uint64_t nonce = 0;
     for (size_t i = 24; i < 32 && size >= 32; i++)
-        number = number << 8 | data[i];
-    (void)!sntp_read(m, number, &kiss, &ns);
+        nonce = nonce << 8 | data[i];
+    if (sntp_parse(m, nonce, 1000000, &response) == 0)
+        ASSERT(response.error_ns >= 0 && response.error_ns <= 500000);
     return 0;
 }

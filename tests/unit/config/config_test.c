@@ -125,16 +125,8 @@ static void every_key_is_read(void **state)
     assert_non_null(strstr(c.ca_pem, "PRIVATE KEY"));
     assert_int_equal(c.quota_bytes, 1 << 30);
     assert_int_equal(processes(&c), 0);
-    assert_string_equal(c.network.interface, "eth1");
-    assert_int_equal(c.network.addr_count, 2);
-    assert_int_equal(c.network.addrs[0].ip[3], 10);
-    assert_int_equal(c.network.prefix_lens[1], 64);
-    assert_int_equal(c.network.gateway.ip[3], 1);
-    assert_int_equal(c.network.dns_count, 1);
-    assert_int_equal(c.network.ntp_count, 1);
     assert_int_equal(c.network.virtual_addr.ip[3], 100);
     assert_true(c.network.mdns_off);
-    assert_string_equal(c.network.search, "example.org example.net");
     assert_string_equal(c.registries, "[{\"host\":\"10.0.2.2:5000\",\"plain_http\":true}]");
 }
 
@@ -146,7 +138,6 @@ static void an_empty_file_means_defaults(void **state)
     assert_int_equal(config_parse("keelson.yaml", STR("# nothing\n"), &c, &err), 0);
     assert_string_equal(c.name, "");
     assert_int_equal(processes(&c), 4096);
-    assert_int_equal(c.network.addr_count, 0);
 }
 
 static void what_is_wrong_is_named_with_its_place(void **state)
@@ -280,10 +271,6 @@ static void it_survives_the_way_to_init(void **state)
     assert_string_equal(got.restore, "there");
     assert_string_equal(c.passphrase, "twelve bytes and more");
     assert_string_equal(got.passphrase, "");
-    assert_int_equal(got.network.addr_count, 2);
-    assert_int_equal(got.network.prefix_lens[0], 24);
-    assert_memory_equal(got.network.gateway.ip, c.network.gateway.ip, 4);
-    assert_int_equal(got.network.ntp_count, 1);
     assert_true(got.network.mdns_off && net_addr_same_ip(&got.network.virtual_addr, &c.network.virtual_addr));
 }
 

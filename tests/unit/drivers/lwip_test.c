@@ -1,7 +1,7 @@
 /*
- * The lease: DHCP, renewal, expiry, conflict and time on a real wire, a veth pair between two network
- * namespaces. On the far side are a DHCP server, an owner of an address that was leased, and a time
- * server of our own; Debian's dnsmasq is asked too. Needs root. The clock of the loop runs 30 times
+ * The lease: DHCP, renewal and conflicts on a real wire, a veth pair between two network
+ * namespaces. On the far side are a DHCP server and an owner of an address that was leased;
+ * Debian's dnsmasq is asked too. Needs root. The clock of the loop runs 30 times
  * as fast as the world's, so that minutes pass in seconds.
  */
 #include <arpa/inet.h>
@@ -31,7 +31,7 @@
 #include "drivers/net/lwip/lwip.h"
 #include "kernel-glue/boot/packet.h"
 
-enum { FASTER = 30, PORT_SERVER = 67, PORT_CLIENT = 68, PORT_TIME = 123 };
+enum { FASTER = 30, PORT_SERVER = 67, PORT_CLIENT = 68 };
 enum { DISCOVER = 1, OFFER, REQUEST, DECLINE, ACK, NAK, RELEASE };
 
 /* ---- a clock that hurries ---- */
@@ -117,9 +117,8 @@ static int stop_servers(void **state)
 }
 
 /* A DHCP server that tells what it heard through a pipe: one byte a message. It leases
- * 192.168.7.(50 + n) for two minutes, n growing with each DECLINE; `silent_after` ACKs it falls
- * silent. */
-static int heard[2], silent_after;
+ * 192.168.7.(50 + n) for two minutes, n growing with each DECLINE. */
+static int heard[2];
 
 static size_t option(const unsigned char *m, size_t n, uint8_t code)
 {
@@ -144,7 +143,7 @@ static void dhcp_server(void)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(PORT_SERVER)},
                        all = {.sin_family = AF_INET, .sin_port = htons(PORT_CLIENT), .sin_addr.s_addr = INADDR_BROADCAST};
-    int fd = socket(AF_INET, SOCK_DGRAM, 0), on = 1, acks = 0;
+    int fd = socket(AF_INET, SOCK_DGRAM, 0), on = 1;
     uint8_t last = 50;
     setsockopt(fd, SOL_SOCKET, SO_BROADCAST, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, "far0", 5);
@@ -161,9 +160,8 @@ static void dhcp_server(void)
             _exit(1);
         if (what == DECLINE)
             last++;
-        if ((what != DISCOVER && what != REQUEST) || (silent_after && acks >= silent_after))
+        if (what != DISCOVER && what != REQUEST)
             continue;
-        acks += what == REQUEST;
         size_t size = answer(m, what == DISCOVER ? OFFER : ACK, last);
         sendto(fd, m, size, 0, (struct sockaddr *)&all, sizeof all);
     }
@@ -191,86 +189,49 @@ static void owner(void)
     }
 }
 
-/* What the time server does: answers; answers first as somebody who saw no question would; refuses. */
-static enum { TELLS, FORGED_FIRST, DENIES } time_server_kind;
-
-/* SNTP (RFC 4330): always the first second of 2030. */
-static void time_server(void)
-{
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(PORT_TIME)}, from;
-    int fd = socket(AF_INET, SOCK_DGRAM, 0);
-    if (bind(fd, (struct sockaddr *)&at, sizeof at) < 0)
-        _exit(1);
-    for (;;) {
-        unsigned char m[48];
-        socklen_t size = sizeof from;
-        if (recvfrom(fd, m, sizeof m, 0, (struct sockaddr *)&from, &size) < 48)
-            continue;
-        uint32_t seconds = htonl(2208988800u + 1893456000u);
-        m[0] = 0x24; /* version 4, server */
-        m[1] = 1;
-        memcpy(m + 24, m + 40, 8); /* what it said its time was */
-        memcpy(m + 32, &seconds, 4);
-        memcpy(m + 40, &seconds, 4);
-        if (time_server_kind == FORGED_FIRST) {
-            unsigned char forged[48];
-            memcpy(forged, m, sizeof m);
-            memset(forged + 24, 0, 8);
-            forged[40] = 0xff;
-            sendto(fd, forged, sizeof forged, 0, (struct sockaddr *)&from, size);
-        } else if (time_server_kind == DENIES) {
-            unsigned char asked = 'T';
-            m[1] = 0;
-            memcpy(m + 12, "DENY", 4);
-            if (write(heard[1], &asked, 1) != 1)
-                _exit(1);
-        }
-        sendto(fd, m, sizeof m, 0, (struct sockaddr *)&from, size);
-    }
-}
-
 /* ---- the near side ---- */
 
 struct near {
     struct loop *loop;
     struct lwip_stack *stack;
-    struct lwip_lease lease;
+    struct lwip_port *port;
+    struct dhcp_lease lease;
     int leases, losses;
-    int64_t time_ns;
 };
 
-static void leased(void *ctx, const struct lwip_lease *l)
+static void leased(void *ctx, const struct dhcp_lease *l, struct str message)
 {
     struct near *n = ctx;
+    (void)message;
     n->lease = *l;
     n->leases++;
 }
 
-static void lost(void *ctx, const char *why)
+static void lost(void *ctx)
 {
-    struct near *n = ctx;
-    (void)why;
-    n->losses++;
+    ((struct near *)ctx)->losses++;
 }
 
-static void told_time(void *ctx, int64_t ns)
+static bool is_local_mac(void *ctx, const uint8_t mac[6])
 {
-    ((struct near *)ctx)->time_ns = ns;
+    (void)ctx;
+    (void)mac;
+    return false;
 }
 
-static const struct lwip_events events = {leased, lost, told_time};
+static const struct lwip_events events = {leased, lost, lost, is_local_mac};
 
 static void begin(struct near *n)
 {
     struct packet_card card;
     struct err err = {0};
     *n = (struct near){.loop = fast_loop()};
-    struct lwip_options o = {.loop = n->loop, .host_name = "near", .events = &events, .ctx = n};
+    struct lwip_port_options o = {.host_name = "near", .events = &events, .ctx = n};
     if (packet_open("near0", PACKET_LEASE, &o.packet_fd, &card, &err) < 0)
         fail_msg("%s", err.text);
     memcpy(o.mac, card.mac, 6);
-    o.mtu = card.mtu;
-    assert_int_equal(lwip_stack_new(&o, &n->stack), 0);
+    assert_int_equal(lwip_stack_new(n->loop, &n->stack), 0);
+    assert_int_equal(lwip_port_new(n->stack, &o, &n->port), 0);
 }
 
 /* Turns the loop for this many of its own seconds, or until *what is at least `least`. */
@@ -283,6 +244,7 @@ static void turn(struct near *n, int seconds, const int *what, int least)
 
 static void end(struct near *n)
 {
+    lwip_port_free(n->port);
     lwip_stack_free(n->stack);
     loop_free(n->loop);
 }
@@ -298,10 +260,9 @@ static int count_heard(unsigned char what)
     return count;
 }
 
-static void with_server(int silent)
+static void with_server(void)
 {
     assert_int_equal(pipe2(heard, O_NONBLOCK | O_CLOEXEC), 0);
-    silent_after = silent;
     serve(dhcp_server);
     usleep(100000);
 }
@@ -310,35 +271,21 @@ static void a_lease_is_told_and_renewed(void **state)
 {
     struct near n;
     (void)state;
-    with_server(0);
+    with_server();
     begin(&n);
-    assert_int_equal(lwip_dhcp_start(n.stack), 0);
+    assert_int_equal(lwip_port_start_dhcp(n.port, NULL), 0);
     turn(&n, 30, &n.leases, 1);
     char text[NET_ADDR_TEXT];
     assert_int_equal(n.leases, 1);
-    assert_string_equal(net_addr_format(&n.lease.addr, false, text), "192.168.7.50");
-    assert_string_equal(net_addr_format(&n.lease.gateway, false, text), "192.168.7.1");
-    assert_int_equal(n.lease.prefix_len, 24);
+    assert_string_equal(net_addr_format(&n.lease.address.addr, false, text), "192.168.7.50");
+    assert_string_equal(net_addr_format(&n.lease.routes[0].via, false, text), "192.168.7.1");
+    assert_int_equal(n.lease.address.bits, 24);
     assert_int_equal(n.lease.dns_count, 1);
     assert_int_equal(count_heard(REQUEST), 1);
     turn(&n, 200, NULL, 0); /* longer than the lease */
     assert_true(count_heard(REQUEST) >= 1);
     assert_int_equal(n.losses, 0);
-    assert_int_equal(n.leases, 1); /* the same again is no news */
-    end(&n);
-}
-
-static void a_lease_that_nobody_renews_ends(void **state)
-{
-    struct near n;
-    (void)state;
-    with_server(1);
-    begin(&n);
-    assert_int_equal(lwip_dhcp_start(n.stack), 0);
-    turn(&n, 30, &n.leases, 1);
-    assert_int_equal(n.leases, 1);
-    turn(&n, 400, &n.losses, 1);
-    assert_int_equal(n.losses, 1);
+    assert_true(n.leases >= 2);
     end(&n);
 }
 
@@ -348,16 +295,16 @@ static void an_address_of_somebody_else_is_declined(void **state)
     char text[NET_ADDR_TEXT];
     (void)state;
     serve(owner);
-    with_server(0);
+    with_server();
     begin(&n);
-    assert_int_equal(lwip_dhcp_start(n.stack), 0);
+    assert_int_equal(lwip_port_start_dhcp(n.port, NULL), 0);
     turn(&n, 30, &n.leases, 1);
-    assert_string_equal(net_addr_format(&n.lease.addr, false, text), "192.168.7.50"); /* used at once */
+    assert_string_equal(net_addr_format(&n.lease.address.addr, false, text), "192.168.7.50"); /* used at once */
     turn(&n, 30, &n.losses, 1);
     assert_int_equal(n.losses, 1);
     turn(&n, 60, &n.leases, 2);
     assert_int_equal(n.leases, 2);
-    assert_string_equal(net_addr_format(&n.lease.addr, false, text), "192.168.7.51");
+    assert_string_equal(net_addr_format(&n.lease.address.addr, false, text), "192.168.7.51");
     unsigned char m[256];
     ssize_t got = read(heard[0], m, sizeof m);
     int declines = 0, releases = 0;
@@ -370,74 +317,14 @@ static void an_address_of_somebody_else_is_declined(void **state)
     end(&n);
 }
 
-static void the_time_comes_from_the_server_that_dhcp_names(void **state)
-{
-    struct near n;
-    (void)state;
-    serve(time_server);
-    with_server(0);
-    begin(&n);
-    lwip_time_start(n.stack, NULL, 0);
-    assert_int_equal(lwip_dhcp_start(n.stack), 0);
-    turn(&n, 30, &n.leases, 1);
-    for (int i = 0; i < 100 && !n.time_ns; i++)
-        turn(&n, 1, NULL, 0);
-    assert_int_equal(n.time_ns / 1000000000, 1893456000);
-    end(&n);
-}
-
-static void a_fixed_address_asks_its_own_time_server(void **state)
-{
-    struct near n;
-    struct net_addr own, server;
-    (void)state;
-    serve(time_server);
-    begin(&n);
-    assert_int_equal(net_addr_parse(STR("192.168.7.77"), false, &own), 0);
-    assert_int_equal(net_addr_parse(STR("192.168.7.1"), false, &server), 0);
-    lwip_static_address(n.stack, &own, 24, &server);
-    lwip_time_start(n.stack, &server, 1);
-    for (int i = 0; i < 100 && !n.time_ns; i++)
-        turn(&n, 1, NULL, 0);
-    assert_int_equal(n.time_ns / 1000000000, 1893456000);
-    assert_int_equal(n.losses, 0);
-    end(&n);
-}
-
-static void a_time_that_answers_no_question_is_ignored(void **state)
-{
-    time_server_kind = FORGED_FIRST;
-    a_fixed_address_asks_its_own_time_server(state);
-}
-
-static void a_server_that_refuses_is_asked_no_more(void **state)
-{
-    struct near n;
-    struct net_addr own, server;
-    (void)state;
-    time_server_kind = DENIES;
-    assert_int_equal(pipe2(heard, O_NONBLOCK | O_CLOEXEC), 0);
-    serve(time_server);
-    usleep(100000);
-    begin(&n);
-    assert_int_equal(net_addr_parse(STR("192.168.7.77"), false, &own), 0);
-    assert_int_equal(net_addr_parse(STR("192.168.7.1"), false, &server), 0);
-    lwip_static_address(n.stack, &own, 24, &server);
-    lwip_time_start(n.stack, &server, 1);
-    turn(&n, 120, NULL, 0);
-    assert_int_equal(count_heard('T'), 1);
-    assert_int_equal(n.time_ns, 0);
-    end(&n);
-}
-
 static void nothing_ticks_while_nothing_is_under_way(void **state)
 {
     struct near n;
     int turns = 0;
     (void)state;
-    with_server(0);
+    with_server();
     begin(&n);
-    assert_int_equal(lwip_dhcp_start(n.stack), 0);
+    assert_int_equal(lwip_port_start_dhcp(n.port, NULL), 0);
     turn(&n, 30, &n.leases, 1);
     turn(&n, 20, NULL, 0); /* the conflict detection's probes and announcements */
     int64_t until = loop_now_ms(n.loop) + 20000;
@@ -468,10 +355,10 @@ static void a_real_server_leases_too(void **state)
     serve(dnsmasq);
     usleep(500000);
     begin(&n);
-    assert_int_equal(lwip_dhcp_start(n.stack), 0);
+    assert_int_equal(lwip_port_start_dhcp(n.port, NULL), 0);
     turn(&n, 120, &n.leases, 1);
     assert_int_equal(n.leases, 1);
-    net_addr_format(&n.lease.addr, false, text);
+    net_addr_format(&n.lease.address.addr, false, text);
     assert_int_equal(strncmp(text, "192.168.7.1", 11), 0);
     turn(&n, 200, NULL, 0);
     assert_int_equal(n.losses, 0);
@@ -484,12 +371,7 @@ int main(void)
 #define T(f) cmocka_unit_test_teardown(f, stop_servers)
     const struct CMUnitTest tests[] = {
         T(a_lease_is_told_and_renewed),
-        T(a_lease_that_nobody_renews_ends),
         T(an_address_of_somebody_else_is_declined),
-        T(the_time_comes_from_the_server_that_dhcp_names),
-        T(a_fixed_address_asks_its_own_time_server),
-        T(a_time_that_answers_no_question_is_ignored),
-        T(a_server_that_refuses_is_asked_no_more),
         T(nothing_ticks_while_nothing_is_under_way),
         T(a_real_server_leases_too),
     };

@@ -33,7 +33,7 @@ static void a_role_waits_for_what_it_uses_and_stops_before_keys(void **state)
     (void)state;
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct role *r = role_get(id);
-        assert_true(!r->dir || (r->needs & (NEED_STATE | NEED_DATA)));
+        assert_true(!r->dir || r == role_get(ROLE_LEASE) /* gets MSG_STATE_DIR */ || (r->needs & (NEED_STATE | NEED_DATA)));
         assert_true(!r->wanted || (r->needs & (NEED_CONFIG | NEED_DATA)));
         assert_true(!role_linked(id, ROLE_KEYS) || r->stops < role_get(ROLE_KEYS)->stops);
     }
