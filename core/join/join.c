@@ -18,9 +18,10 @@
 #include "base/log.h"
 #include "join/join_info.h"
 #include "join/join_int.h"
+#include "keys/clock_floor.h"
 #include "port/file.h"
 
-enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, LOOK_MS = 60 * 60 * 1000 };
+enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, LOOK_MS = 60 * 60 * 1000, DAY_S = 24 * 3600 };
 
 static const char client_file[] = "client.pem", serving_file[] = "serving.pem";
 
@@ -37,10 +38,14 @@ static bool usable(const struct join_pair *p)
 }
 
 /* When it is to be renewed: with 10 to 30 of 100 parts of its life left, so that nodes which joined
- * together do not ask together. */
+ * together do not ask together. Its age also counts by this node's clock, in case either clock was
+ * wrong when it was issued; and at once if that clock has gone back since. */
 static int64_t due_s(const struct join *j, const struct join_pair *p)
 {
-    return p->until_s - (p->until_s - p->from_s) * j->share / 100;
+    int64_t life_s = p->until_s - p->from_s, from_s = p->obtained_s < p->from_s ? p->obtained_s : p->from_s;
+    if (p->obtained_s > (int64_t)time(NULL) + DAY_S)
+        return 0;
+    return from_s + life_s - life_s * j->share / 100;
 }
 
 void join_serving_names(const struct join *j, char text[JOIN_NAMES])
@@ -93,6 +98,7 @@ void join_next(struct join *j)
 
 void join_found_cluster(struct join *j)
 {
+    clock_floor_report(j->env, buf_str(&j->ca_pem));
     tell(j);
     loop_timer_set(j->env->loop, &j->next, 0); /* a delay that has grown stays: it may be the same as before */
 }
@@ -377,6 +383,7 @@ int join_open(struct role_env *env, struct identity *ret_identity, struct err *e
     }
     j->known_count = join_files_read_servers(j->dir_fd, j->known, CLIENT_SERVERS);
     read_kept(j);
+    clock_floor_report(env, buf_str(&j->ca_pem));
     *ret_identity = (struct identity){&ops, j};
     return 0;
 }

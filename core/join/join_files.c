@@ -1,6 +1,8 @@
 /* See join_files.h. A pair is one file, so that certificate and key change together. */
 #include "join/join_files.h"
 
+#include <time.h>
+
 #include "base/log.h"
 #include "join/identity_share.h"
 #include "port/file.h"
@@ -41,6 +43,7 @@ static int fill(struct join_pair *p, struct str names, struct str cert_pem, stru
         return err_set(err, E_INVALID, "the certificate is not of the key beside it");
     p->from_s = info.not_before_s;
     p->until_s = info.not_after_s;
+    p->obtained_s = (int64_t)time(NULL);
     buf_append_str(&p->names, names);
     buf_append_str(&p->cert_pem, cert_pem);
     rc = crypto_key_private_pem(p->key, &p->key_pem);
@@ -92,6 +95,8 @@ void join_files_read_pair(int dir_fd, const char *file, struct join_pair *p)
     mem_wipe(text, JOIN_PEM_MOST);
     if (rc < 0)
         log_warn("%s of this node is of no use: %s", file, err.text);
+    else
+        p->obtained_s = file_time(dir_fd, file);
 }
 
 int join_files_write_pair(int dir_fd, const char *file, const struct join_pair *p, struct err *err)

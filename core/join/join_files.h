@@ -18,7 +18,8 @@ enum { JOIN_PEM_MOST = 64 * 1024 };
 struct join_pair { /* a certificate with its key; empty: there is none */
     struct buf names, cert_pem, key_pem;
     struct crypto_key *key;
-    int64_t from_s, until_s;
+    int64_t from_s, until_s; /* by the issuer's clock */
+    int64_t obtained_s;      /* by this node's */
 };
 
 void join_pair_init(struct join_pair *p);

@@ -13,6 +13,7 @@
 #include "client/https.h"
 #include "codec/json.h"
 #include "join/find.h"
+#include "keys/clock_floor.h"
 
 enum { RETRY_MS = 2000, LOOK_MS = 500, MEMORY_MOST = 1024 * 1024, DER_MOST = 512, SEALED_MOST = 16 * 1024 };
 
@@ -94,6 +95,7 @@ static int dial(struct join_member *j)
     };
     str_copy(j->token, sizeof j->token, j->o.token);
     hang_up(j);
+    clock_floor_report(j->o.env, c.trust_pem);
     int rc = tls_context_new(&c, &j->tls, &err);
     o.tls = j->tls;
     if (rc == 0)

@@ -119,9 +119,21 @@ static int rotate(struct account_keys *k, int dir_fd, int64_t now_s, struct err 
     return rc < 0 ? err_set(err, -rc, "service-account keys: %s", err_text(rc)) : 1;
 }
 
+/* A key that is dated in the future would not be rotated until then. */
+static int redate(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err)
+{
+    int rc = write_signing(k->signing, dir_fd, now_s, err);
+    if (rc < 0)
+        return rc;
+    k->created_s = now_s;
+    return 1;
+}
+
 int account_keys_turn(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err)
 {
     bool asked = file_exists(dir_fd, "sa.rotate");
+    if (!asked && now_s < k->created_s - ROTATE_S)
+        return redate(k, dir_fd, now_s, err);
     if (!asked && now_s < k->created_s + ROTATE_S)
         return 0;
     int rc = rotate(k, dir_fd, now_s > k->created_s ? now_s : k->created_s + 1, err);

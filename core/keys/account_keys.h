@@ -24,7 +24,7 @@ struct account_keys {
 /* Reads the directory's files, or makes the first key. On failure *ret is done. */
 int account_keys_open(struct account_keys *ret, int dir_fd, int64_t now_s, struct err *err) MUST_CHECK;
 void account_keys_done(struct account_keys *k);
-/* A new key if the time has come. 1: public_pem is another one now. */
+/* A new key if the time has come. 1: public_pem or created_s has changed. */
 int account_keys_turn(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err) MUST_CHECK;
 /* The key that was the signing one when it was created at that second; NULL: no more. 0: today's. */
 const struct crypto_key *account_keys_find(const struct account_keys *k, int64_t created_s);

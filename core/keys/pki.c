@@ -28,13 +28,13 @@ void pki_ca_done(struct pki_ca *ca)
     *ca = (struct pki_ca){0};
 }
 
-int pki_ca_make(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err)
+static int ca_make(const char *name, int64_t not_before_s, int64_t now_s, struct pki_ca *ret_ca, struct err *err)
 {
     struct pki_ca ca;
     struct cert_profile profile = {
         .common_name = name,
         .use = CERT_USE_CA,
-        .not_before_s = now_s - DAY_S,
+        .not_before_s = not_before_s,
         .not_after_s = now_s + ca_life_s,
     };
     ca_init(&ca);
@@ -49,6 +49,17 @@ int pki_ca_make(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct e
     }
     *ret_ca = ca;
     return 0;
+}
+
+int pki_ca_make(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err)
+{
+    return ca_make(name, now_s - DAY_S, now_s, ret_ca, err);
+}
+
+int pki_ca_make_backdated(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err)
+{
+    const int64_t year_2000_s = 946684800, year_2026_s = 1767225600;
+    return ca_make(name, year_2000_s, now_s > year_2026_s ? now_s : year_2026_s, ret_ca, err);
 }
 
 /* The key must be the one that the certificate is about: its public half stands in it. */
@@ -186,7 +197,7 @@ static int64_t min64(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
-/* No certificate outlives its CA or is older than it. */
+/* Valid from the start of the CA, so that it survives the correction of a clock that was ahead. */
 static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct crypto_key *key, int64_t now_s,
                  int64_t life_s, struct buf *out, int64_t *ret_not_after_s, struct err *err)
 {
@@ -194,10 +205,8 @@ static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct c
     int rc = cert_parse(buf_str(&ca->cert_pem), &ca_info, err);
     if (rc < 0)
         return rc;
-    p->not_before_s = now_s - DAY_S;
-    if (p->not_before_s < ca_info.not_before_s)
-        p->not_before_s = ca_info.not_before_s;
-    p->not_after_s = min64(p->not_before_s + DAY_S + life_s, ca_info.not_after_s);
+    p->not_before_s = ca_info.not_before_s;
+    p->not_after_s = min64((now_s > p->not_before_s ? now_s : p->not_before_s) + life_s, ca_info.not_after_s);
     rc = cert_issue(p, key, ca->key, buf_str(&ca->cert_pem), out, err);
     if (rc == 0 && ret_not_after_s)
         *ret_not_after_s = p->not_after_s;

@@ -12,9 +12,10 @@ struct pki_ca {
     struct buf cert_pem, key_pem;
 };
 
-/* now_s: seconds since 1970. Certificates begin a day earlier, so that a clock that is behind locks
- * nobody out. */
+/* now_s: seconds since 1970. The CA is valid from a day earlier. */
 int pki_ca_make(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
+/* The same, valid from the year 2000: for a node, whose clock may be wrong by years. */
+int pki_ca_make_backdated(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
 /* From PEM text that holds the certificate and its private key, checked to belong together. */
 int pki_ca_parse(struct str pem, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
 void pki_ca_done(struct pki_ca *ca);

@@ -2,11 +2,13 @@
 #include "main/keys_role.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "drivers/tpm/tpm.h"
 #include "keys/account_keys.h"
+#include "keys/clock_floor.h"
 #include "keys/hand_over.h"
 #include "keys/keys_backup.h"
 #include "keys/pki.h"
@@ -14,6 +16,7 @@
 #include "port/file.h"
 
 enum { FILE_MOST = 32 * 1024, RENEW_MS = 12 * 3600 * 1000, SEALING_MOST = 16 };
+enum { CLOCK_WATCH_MS = 10000, CLOCK_STEP_MS = 60000 };
 
 struct issued { /* what one link asked to be certified: issued again when addresses change */
     enum keys_profile profile;
@@ -46,7 +49,8 @@ struct keys {
     struct wrap_keys wraps;
     struct keys_link links[ROLE__COUNT];
     struct crypto_key *wanting; /* this node joins: what the cluster's keys are to be sealed for */
-    struct loop_timer renew;
+    struct loop_timer renew, clock_watch;
+    int64_t clock_base_ms; /* wall clock minus monotonic clock */
     unsigned char in[LIMIT_IMSG_BYTES], out[LIMIT_IMSG_BYTES];
 };
 
@@ -268,6 +272,24 @@ static void renew(void *ctx)
     turn_accounts(ctx);
 }
 
+static int64_t clock_base_ms(struct keys *k)
+{
+    return loop_realtime_ns(k->env->loop) / 1000000 - loop_now_ms(k->env->loop);
+}
+
+/* On an ordinary host, others step the clock. On the appliance PID 1 does, and restarts this process. */
+static void watch_clock(void *ctx)
+{
+    struct keys *k = ctx;
+    int64_t before_ms = k->clock_base_ms;
+    k->clock_base_ms = clock_base_ms(k);
+    loop_timer_set(k->env->loop, &k->clock_watch, CLOCK_WATCH_MS);
+    if (llabs(k->clock_base_ms - before_ms) < CLOCK_STEP_MS)
+        return;
+    log_info("the clock was stepped: renewing certificates");
+    renew(k);
+}
+
 /* ---- what is on disk ---- */
 
 /* A CA and its two files. */
@@ -323,7 +345,7 @@ static int obtain_ca(struct keys *k, struct err *err)
         if (rc == 0)
             rc = keep_ca(k, &cluster_ca, &k->ca, err);
     } else {
-        rc = pki_ca_make("keelson", now_s(k), &k->ca, err);
+        rc = pki_ca_make_backdated("keelson", now_s(k), &k->ca, err);
         if (rc == 0)
             rc = file_write_atomic(k->dir_fd, "kubeconfig.due", STR("admin.kubeconfig is to be left once\n"), 0600,
                                    err);
@@ -339,7 +361,7 @@ static int obtain_peer_ca(struct keys *k, struct err *err)
 {
     if (file_exists(k->dir_fd, peer_ca.cert))
         return load_ca(k, &peer_ca, &k->peer_ca, err);
-    int rc = pki_ca_make("keelson peers", now_s(k), &k->peer_ca, err);
+    int rc = pki_ca_make_backdated("keelson peers", now_s(k), &k->peer_ca, err);
     return rc < 0 ? rc : keep_ca(k, &peer_ca, &k->peer_ca, err);
 }
 
@@ -666,6 +688,8 @@ int keys_run(struct role_env *env, struct err *err)
         loop_fd_init(&l->watch, readable, l);
     }
     loop_timer_init(&k->renew, renew, k);
+    loop_timer_init(&k->clock_watch, watch_clock, k);
+    k->clock_base_ms = clock_base_ms(k);
     loop_timer_init(&k->deriving, derive, k);
     bool wanting = env->start.join.role == JOIN_CONTROL_PLANE && !file_exists(k->dir_fd, cluster_ca.cert);
     int rc = wanting ? crypto_key_generate(&k->wanting, err) : obtain_all(k, err);
@@ -682,6 +706,9 @@ int keys_run(struct role_env *env, struct err *err)
         role_env_on_addrs(env, addresses_changed, k);
         role_env_on_message(env, told, k);
         loop_timer_set(env->loop, &k->renew, RENEW_MS);
+        if (!env->start.appliance)
+            watch_clock(k);
+        clock_floor_report(env, buf_str(&k->ca.cert_pem));
     }
     role_env_ready(env);
     if (!wanting)
@@ -690,6 +717,7 @@ int keys_run(struct role_env *env, struct err *err)
     for (int i = 0; i < ROLE__COUNT; i++)
         unlink_peer(&k->links[i]);
     loop_timer_cancel(env->loop, &k->renew);
+    loop_timer_cancel(env->loop, &k->clock_watch);
     loop_timer_cancel(env->loop, &k->deriving);
     pki_ca_done(&k->ca);
     pki_ca_done(&k->peer_ca);

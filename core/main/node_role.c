@@ -38,6 +38,8 @@ struct facts { /* of the machine, for the Node object */
     bool no_cgroup_limits;
 };
 
+enum { RENEW_BEFORE_S = 30 * 24 * 3600 };
+
 struct node_role {
     struct role_env *env;
     struct api_client *api;
@@ -45,6 +47,7 @@ struct node_role {
     struct runtime_link *link;
     struct runtime runtime;
     struct tls_context *serving;
+    int64_t serving_until_s; /* notAfter of its certificate */
     struct node *node;
     struct proxy *proxy;
     struct route_watch routes;
@@ -290,8 +293,16 @@ static void identified(void *ctx, const struct keys_identity *id)
         .trust_pem = id->ca_pem,
         .peer = TLS_PEER_OPTIONAL,
     };
+    struct cert_info cert;
+    int64_t until_s = cert_parse(id->cert_pem, &cert, NULL) == 0 ? cert.not_after_s : 0;
+    if (r->node && until_s > r->serving_until_s &&
+        r->serving_until_s - loop_realtime_ns(r->env->loop) / 1000000000 < RENEW_BEFORE_S) {
+        log_info("the kubelet's serving certificate is renewed: restarting");
+        loop_stop(r->env->loop);
+    }
     if (r->node)
         return;
+    r->serving_until_s = until_s;
     if (r->serving)
         tls_context_free(r->serving);
     r->serving = NULL;
