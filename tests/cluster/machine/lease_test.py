@@ -106,7 +106,8 @@ class Machine:
         self.control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.heard = []
         with self.entered():
-            self.process = subprocess.Popen(["bash", "-c", 'exec -a "keelson: lease" "$0" 3<&0', KEELSON], stdin=theirs)
+            self.process = subprocess.Popen(["bash", "-c", 'exec -a "keelson: lease" "$0" 3<&0', KEELSON],
+                                            stdin=theirs.fileno())
         theirs.close()
         state = os.open(self.directory, os.O_RDONLY)
         start = message("MSG_START", NODE_NAME=b"default", FLAGS=3, RESTARTS=restarts, SETTINGS=json.dumps(settings).encode())

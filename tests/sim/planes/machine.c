@@ -106,6 +106,11 @@ void role_env_status(struct role_env *env, const char *fmt, ...)
     trace(plane_of(env)->world, "plane %d: status: %s", plane_of(env)->number, fmt);
 }
 
+void role_env_send(struct role_env *env, const struct imsg_out *m)
+{
+    (void)env, (void)m;
+}
+
 void role_env_on_addrs(struct role_env *env, void (*fn)(void *ctx), void *ctx)
 {
     (void)env, (void)fn, (void)ctx; /* addresses stay */

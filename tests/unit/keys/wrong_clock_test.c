@@ -45,7 +45,8 @@ static int advance(struct tls *t, int rc, struct tls *peer)
 
 static void issue(enum keys_profile profile, int64_t now_s, struct buf *pem)
 {
-    const struct pki_subject subject = {"n1", &(struct machine_net){.addr_count = 0}, .endpoint = ""};
+    const struct pki_subject subject = {"n1", &(struct machine_net){.addr_count = 0},
+                                        .endpoint = ""};
     buf_init(pem, 4096);
     assert_int_equal(pki_issue(&ca, profile, &subject, key, now_s, pem, NULL, &err), 0);
 }
