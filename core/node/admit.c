@@ -3,17 +3,22 @@
 
 #include "base/limits.h"
 #include "codec/node_selector.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/plugins/plugins.h"
+#include "node/pod.h"
 #include "node/qos.h"
+#include "node/resources/allocation.h"
 #include "node/resources/eviction.h"
 #include "node/resources/limits.h"
 #include "node/resources/placement.h"
+#include "node/sandbox.h"
 #include "node/status/events.h"
 
 /* What a pod had that was deleted by force, the scheduler has given away already. */
 bool admit_counts(const struct pod *p)
 {
-    return !p->api_gone && (p->state > POD_ADMITTING || p->sandbox) && p->state < POD_ENDED;
+    return !p->api_gone && (p->state > POD_ADMITTING || sandbox_is_running(p)) && p->state < POD_ENDED;
 }
 
 enum { PODS, CPU, MEMORY, STORAGE, HUGE_2M, HUGE_1G, RESOURCES };
@@ -28,9 +33,9 @@ struct taken {
 
 static struct taken taken_by(const struct pod *p)
 {
-    return (struct taken){{[PODS] = 1, [CPU] = p->request_cpu_milli, [MEMORY] = p->request_memory_bytes,
-                           [STORAGE] = p->request_storage_bytes, [HUGE_2M] = p->request_huge_bytes[MEMORY_HUGE_2M],
-                           [HUGE_1G] = p->request_huge_bytes[MEMORY_HUGE_1G]}};
+    const struct pod_requests *r = allocation_requests(p);
+    return (struct taken){{[PODS] = 1, [CPU] = r->cpu_milli, [MEMORY] = r->memory_bytes, [STORAGE] = r->storage_bytes,
+                           [HUGE_2M] = r->huge_bytes[MEMORY_HUGE_2M], [HUGE_1G] = r->huge_bytes[MEMORY_HUGE_1G]}};
 }
 
 static bool may_yield(const struct pod *p)
@@ -52,7 +57,7 @@ static struct taken taken_by_others(struct step *s, enum others which)
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         const struct pod *p = value;
-        if (p == s->pod || !admit_counts(p) || (which != ALL && p->hurried) || (which == CRITICAL && may_yield(p)))
+        if (p == s->pod || !admit_counts(p) || (which != ALL && pod_has_grace_override(p)) || (which == CRITICAL && may_yield(p)))
             continue;
         for (size_t r = 0; r < RESOURCES; r++)
             t.of[r] += taken_by(p).of[r];
@@ -64,7 +69,7 @@ int admit_resize(struct step *s, struct err *err)
 {
     static const char *const names[] = {"cpu", "memory"};
     const struct node *n = s->pod->node;
-    const long long has[] = {s->pod->request_cpu_milli, s->pod->request_memory_bytes};
+    const long long has[] = {allocation_requests(s->pod)->cpu_milli, allocation_requests(s->pod)->memory_bytes};
     const long long wants[] = {qos_pod_request(s->spec, "cpu", true), qos_pod_request(s->spec, "memory", false)};
     const long long room[] = {limits_allocatable(n, STR("cpu")), limits_allocatable(n, STR("memory"))};
     int rc = 0;
@@ -108,8 +113,8 @@ static struct pod *victim_for(const struct node *n, size_t r)
     void *value;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
-        if (admit_counts(p) && !p->hurried && taken_by(p).of[r] && may_yield(p) &&
-            (!victim || (p->qos != victim->qos ? p->qos > victim->qos : taken_by(p).of[r] > taken_by(victim).of[r])))
+        if (admit_counts(p) && !pod_has_grace_override(p) && taken_by(p).of[r] && may_yield(p) &&
+            (!victim || (allocation_qos(p) != allocation_qos(victim) ? allocation_qos(p) > allocation_qos(victim) : taken_by(p).of[r] > taken_by(victim).of[r])))
             victim = p;
     }
     return victim;
@@ -218,7 +223,7 @@ static int check_new(struct step *s, const char **ret_reason, struct err *err)
         *ret_reason = "PodOSNotSupported";
         return err_set(err, E_FORBIDDEN, "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS");
     }
-    if (s->pod->node->shutdown.done) {
+    if (node_is_shutting_down(s->pod->node)) {
         *ret_reason = "NodeShutdown";
         return err_set(err, E_FORBIDDEN, "Pod was rejected as the node is shutting down.");
     }
@@ -246,7 +251,7 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
     int rc = s->pod->recovered ? 0 : check_new(s, ret_reason, err);
     if (rc == 0)
         rc = placement_admit(s, ret_reason, err);
-    if (rc == 0 || !s->pod->sandbox)
+    if (rc == 0 || !sandbox_is_running(s->pod))
         return rc;
     events_pod(s->pod, NULL, "Warning", *ret_reason, "It runs on, with the shared CPUs and memory: %s", err->text);
     return 0;

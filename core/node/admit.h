@@ -2,7 +2,7 @@
 #ifndef NODE_ADMIT_H
 #define NODE_ADMIT_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* 0, or -E_FORBIDDEN with upstream's reason ("OutOfcpu", "NodeAffinity") and message. One that was here before
  * is not asked again; a critical one ends others to make room. */

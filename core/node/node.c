@@ -14,12 +14,15 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/containers/container.h"
 #include "node/metrics/tally.h"
 #include "node/cri/cri.h"
 #include "node/images/lending.h"
 #include "node/images/pulls.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/policy/policies.h"
 #include "node/network/routes.h"
 #include "node/plugins/plugins.h"
@@ -29,12 +32,14 @@
 #include "node/resources/limits.h"
 #include "node/resources/machine.h"
 #include "node/resources/placement.h"
+#include "node/sandbox.h"
 #include "node/server/server.h"
 #include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
+#include "node/volumes/volumes.h"
 #include "port/crypto.h"
 
 enum { TICK_MS = 10 * 1000, TICKS_A_LOOK = 6 /* at every pod, needed or not */, STRINGS_BYTES = 64 * 1024, SETUP_RETRY_MS = 1000 };
@@ -92,38 +97,26 @@ struct cache *node_services(const struct node *n)
     return n->services;
 }
 
-int node_watch_open(struct node *n, struct node_watch *w, const char *path, const char *field_selector,
-                    const struct cache_handlers *handlers)
+bool node_recovered(const struct node *n)
 {
-    if (w->cache)
-        return 0;
-    int rc = cache_new(n->client, path, field_selector, NULL, &w->cache);
-    if (rc == 0)
-        rc = cache_listen(w->cache, handlers, n, &w->listener);
-    if (rc < 0)
-        node_watch_close(w);
-    return rc;
+    return node_private(n)->recovered == RECOVERED_ALL_PODS;
 }
 
-void node_watch_close(struct node_watch *w)
+bool node_pod_recovered(const struct node *n, const char *uid)
 {
-    if (w->listener)
-        cache_unlisten(w->listener);
-    if (w->cache)
-        cache_free(w->cache);
-    *w = (struct node_watch){0};
+    return node_private(n)->recovered >= (static_pods_is_uid(uid) ? RECOVERED_STATIC_PODS : RECOVERED_ALL_PODS);
 }
 
 bool node_ready(const struct node *n)
 {
-    return n->recovered && network_up(n->network);
+    return node_recovered(n) && network_up(n->network);
 }
 
 void node_reached(struct node *n, enum node_mark mark)
 {
-    if (n->reached[mark] || !n->o.reached)
+    if (node_private(n)->reached[mark] || !n->o.reached)
         return;
-    n->reached[mark] = true;
+    node_private(n)->reached[mark] = true;
     n->o.reached(n->o.ctx, mark);
     plugins_look(n->plugins);
 }
@@ -160,7 +153,7 @@ static void on_exec_exited(void *ctx, uint64_t session, const struct runtime_exi
 /* Static pods are read back once, with or without the API; the others only with it. */
 static bool is_read_now(const struct node *n, const char *uid)
 {
-    return static_pods_is_uid(uid) ? !n->statics_recovered : !n->reading_alone;
+    return static_pods_is_uid(uid) ? !node_pod_recovered(n, uid) : node_private(n)->last_read != READ_STATIC_PODS;
 }
 
 static void state_pod(void *ctx, const char *uid, const char *ns, const char *name,
@@ -169,23 +162,16 @@ static void state_pod(void *ctx, const char *uid, const char *ns, const char *na
     struct node *n = ctx;
     struct pod *p = pods_get(n, uid);
     if (p)
-        p->reported = true;
+        sandbox_set_reported(p, true);
     if (!is_read_now(n, uid))
         return;
     if (!p)
         p = pods_add_orphan(n, uid, ns, name);
     if (!p)
         return;
-    p->sandbox = alive;
-    p->sandbox_once = true;
-    p->sandbox_files = false; /* unless it has come as far as a container */
     p->recovered = true;
-    p->reported = true;
-    if (addr_count > RUNTIME_MAX_ADDRS)
-        addr_count = RUNTIME_MAX_ADDRS;
-    memcpy(p->addrs, addrs, addr_count * sizeof addrs[0]);
-    p->addr_count = addr_count;
-    network_take(n->network, p);
+    sandbox_adopt(p, alive);
+    network_adopt(p, addrs, addr_count);
 }
 
 static void state_container(void *ctx, const char *pod_uid, const char *id, const char *name,
@@ -196,7 +182,7 @@ static void state_container(void *ctx, const char *pod_uid, const char *id, cons
     struct pod *p = pods_get(n, pod_uid);
     struct container *c = p ? pod_container(p, name) : NULL;
     if (p && is_read_now(n, pod_uid))
-        p->sandbox_files = p->sandbox;
+        sandbox_files_exist(p);
     if (c && is_read_now(n, pod_uid))
         container_adopt(c, id, attempt, image_id, state, exit);
 }
@@ -204,23 +190,24 @@ static void state_container(void *ctx, const char *pod_uid, const char *id, cons
 static void state_done(void *ctx, const struct runtime_result *r)
 {
     struct node *n = ctx;
-    n->reading_state = false;
+    node_private(n)->reading = false;
     if (r->rc < 0) {
         log_err("reading the runtime's state: %s", r->message);
-        loop_timer_set(n->loop, &n->tick, SETUP_RETRY_MS);
+        loop_timer_set(n->loop, &node_private(n)->tick, SETUP_RETRY_MS);
         return;
     }
     machine_memory_read(&n->memory);
     placement_start(n);
     pods_state_read(n);
-    n->statics_recovered = true;
-    if (n->reading_alone) {
+    if (!node_recovered(n))
+        node_private(n)->recovered = RECOVERED_STATIC_PODS;
+    if (node_private(n)->last_read == READ_STATIC_PODS) {
         node_pods_wake(n);
         node_recover(n);
         return;
     }
     plugins_recover(n->plugins);
-    n->runtime_up = n->recovered = true;
+    node_private(n)->recovered = RECOVERED_ALL_PODS;
     placement_release(n);
     network_start(n->network);
     registration_refresh(n->registration);
@@ -235,10 +222,10 @@ static void read_state(struct node *n)
 {
     static const struct runtime_state_fns fns = {state_pod, state_container};
     bool alone = !cache_synced(n->pods_cache);
-    if (n->reading_state || (alone && (n->statics_recovered || !static_pods_any(n))))
+    if (node_private(n)->reading || (alone && (node_private(n)->recovered != RECOVERED_NOTHING || !static_pods_any(n))))
         return; /* orphans can be told from pods only once the API's list is known */
-    n->reading_state = true;
-    n->reading_alone = alone;
+    node_private(n)->reading = true;
+    node_private(n)->last_read = alone ? READ_STATIC_PODS : READ_ALL_PODS;
     pods_reading_state(n);
     n->runtime->ops->state(n->runtime->self, &fns, state_done, n);
 }
@@ -246,9 +233,8 @@ static void read_state(struct node *n)
 static void on_connected(void *ctx)
 {
     struct node *n = ctx;
-    n->runtime_up = false;
-    n->recovered = n->statics_recovered = false;
-    n->reading_state = false;
+    node_private(n)->recovered = RECOVERED_NOTHING;
+    node_private(n)->reading = false;
     actions_runtime_lost(n->actions);
     server_exec_exited(n->server, 0, NULL);
     cri_exec_exited(n->cri, 0, NULL);
@@ -258,7 +244,7 @@ static void on_connected(void *ctx)
 
 void node_recover(struct node *n)
 {
-    if (!n->runtime_up)
+    if (!node_recovered(n))
         read_state(n);
 }
 
@@ -267,24 +253,24 @@ static void look_at_machine(void *ctx)
     struct node *n = ctx;
     struct machine_reading reading = {0};
     int rc = machine_measure(n, &reading);
-    loop_timer_set(n->loop, &n->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
+    loop_timer_set(n->loop, &node_private(n)->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
     n->pids = reading.usage.pids;
     if (rc == 0)
         eviction_look(n->eviction, &reading.usage);
-    else if (!n->ticks)
+    else if (!node_private(n)->ticks)
         log_warn("what the machine uses cannot be read from /proc: %s", err_text(rc));
 }
 
 static void on_tick(void *ctx)
 {
     struct node *n = ctx;
-    loop_timer_set(n->loop, &n->tick, TICK_MS);
-    if (n->recovered)
+    loop_timer_set(n->loop, &node_private(n)->tick, TICK_MS);
+    if (node_recovered(n))
         pods_reconcile(n);
     plugins_look(n->plugins);
-    if (++n->ticks % TICKS_A_LOOK == 0)
+    if (++node_private(n)->ticks % TICKS_A_LOOK == 0)
         node_pods_wake(n);
-    if (!n->recovered)
+    if (!node_recovered(n))
         node_recover(n);
 }
 
@@ -292,7 +278,7 @@ static void on_tick(void *ctx)
 
 static const char *keep(struct node *n, const char *s)
 {
-    return arena_strdup(&n->strings, s ? s : "");
+    return arena_strdup(&node_private(n)->strings, s ? s : "");
 }
 
 static int copy_options(struct node *n, const struct node_options *o)
@@ -315,13 +301,13 @@ static int copy_options(struct node *n, const struct node_options *o)
     size_t count = 0;
     while (o->labels && o->labels[count])
         count++;
-    const char **labels = arena_alloc(&n->strings, (count + 1) * sizeof *labels);
+    const char **labels = arena_alloc(&node_private(n)->strings, (count + 1) * sizeof *labels);
     for (size_t i = 0; labels && i < count; i++)
         labels[i] = keep(n, o->labels[i]);
     if (labels)
         labels[count] = NULL;
     n->o.labels = labels;
-    return n->strings.failed ? -E_NOMEM : 0;
+    return node_private(n)->strings.failed ? -E_NOMEM : 0;
 }
 
 static void services_synced(void *ctx)
@@ -334,6 +320,14 @@ static int start_parts(struct node *n)
     static const struct cache_handlers services = {NULL, services_synced};
     char selector[320];
     int rc = events_new(n, &n->events);
+    if (rc == 0)
+        rc = tiers_new(n, &n->tiers);
+    if (rc == 0)
+        rc = hostports_new(n, &n->hostports);
+    if (rc == 0)
+        rc = machine_sampler_new(&n->sampler);
+    if (rc == 0)
+        rc = volume_manager_new(&n->volumes);
     if (rc == 0)
         rc = eviction_new(n, json_path(n->o.settings, "pods.eviction"), &n->eviction);
     if (rc == 0)
@@ -355,7 +349,7 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = cache_index_add(n->services, "namespace", cache_index_namespace);
     if (rc == 0)
-        rc = cache_listen(n->services, &services, n, &n->services_listener);
+        rc = cache_listen(n->services, &services, n, &node_private(n)->services_listener);
     snprintf(selector, sizeof selector, "metadata.name=%s", n->o.node_name);
     if (rc == 0)
         rc = cache_new(n->client, "/api/v1/nodes", selector, NULL, &n->self);
@@ -380,20 +374,18 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
 {
     static const struct runtime_events events = {on_exited, on_pod_died, on_exec_exited,
                                                  on_connected};
-    struct node *n = mem_zalloc(sizeof *n);
+    struct node *n = mem_zalloc(sizeof(struct node_private));
     if (!n)
         return err_set(err, E_NOMEM, "kubelet: out of memory");
-    arena_init(&n->strings, STRINGS_BYTES);
-    list_init(&n->removed);
+    arena_init(&node_private(n)->strings, STRINGS_BYTES);
+    list_init(&node_private(n)->removed);
     n->loop = o->loop;
     n->client = o->client;
     n->runtime = o->runtime;
     n->started_s = node_now_s(n);
-    loop_timer_init(&n->tick, on_tick, n);
-    loop_timer_init(&n->look, look_at_machine, n);
-    tiers_init(n);
+    loop_timer_init(&node_private(n)->tick, on_tick, n);
+    loop_timer_init(&node_private(n)->look, look_at_machine, n);
     machine_memory_read(&n->memory);
-    hostports_init(n);
     int rc = copy_options(n, o);
     n->o.listen_fd = -1;
     if (rc == 0)
@@ -405,7 +397,7 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
         return err_set(err, -rc, "kubelet: %s", err_text(rc));
     }
     n->o.listen_fd = o->listen_fd;
-    loop_timer_set(n->loop, &n->tick, TICK_MS);
+    loop_timer_set(n->loop, &node_private(n)->tick, TICK_MS);
     look_at_machine(n);
     events_node(n, "Normal", "Starting", "Starting kubelet.");
     if (n->o.memory_bytes && !limits_allocatable(n, STR("memory")))
@@ -428,7 +420,7 @@ static void free_pods(struct node *n)
     }
     map_done(&n->pods, NULL);
     struct pod *p, *next;
-    LIST_EACH_SAFE (p, next, &n->removed, gone_link)
+    LIST_EACH_SAFE (p, next, &node_private(n)->removed, gone_link)
         pods_free(p);
 }
 
@@ -436,26 +428,26 @@ void node_free(struct node *n)
 {
     if (!n)
         return;
-    loop_timer_cancel(n->loop, &n->tick);
-    loop_timer_cancel(n->loop, &n->look);
-    if (n->shutdown.done)
-        loop_timer_cancel(n->loop, &n->shutdown.timer);
-    tiers_done(n);
+    loop_timer_cancel(n->loop, &node_private(n)->tick);
+    loop_timer_cancel(n->loop, &node_private(n)->look);
+    if (node_private(n)->shutdown.done)
+        loop_timer_cancel(n->loop, &node_private(n)->shutdown.timer);
+    tiers_free(n->tiers);
     placement_free(n->placement);
-    hostports_done(n);
+    hostports_free(n->hostports);
+    machine_sampler_free(n->sampler);
     cri_free(n->cri);
     plugins_free(n->plugins);
     pulls_free(n->pulls);
     lending_free(n->lending);
     server_free(n->server);
-    if (n->pods_listener)
-        cache_unlisten(n->pods_listener);
-    if (n->services_listener)
-        cache_unlisten(n->services_listener);
-    if (n->removed.next)
+    if (node_private(n)->pods_listener)
+        cache_unlisten(node_private(n)->pods_listener);
+    if (node_private(n)->services_listener)
+        cache_unlisten(node_private(n)->services_listener);
+    if (node_private(n)->removed.next)
         free_pods(n);
-    node_watch_close(&n->trust_bundles);
-    node_watch_close(&n->certificate_requests);
+    volume_manager_free(n->volumes);
     registration_free(n->registration);
     node_images_free(n->images);
     eviction_free(n->eviction);
@@ -474,9 +466,7 @@ void node_free(struct node *n)
         cache_free(n->services);
     if (n->self)
         cache_free(n->self);
-    if (n->probe_tls)
-        tls_context_free(n->probe_tls);
-    arena_done(&n->strings);
+    arena_done(&node_private(n)->strings);
     mem_free(n);
 }
 

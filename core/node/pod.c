@@ -18,14 +18,18 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/admit.h"
+#include "node/containers/container.h"
 #include "node/containers/containers.h"
+#include "node/context.h"
 #include "node/cri/cri.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/policy/policies.h"
-#include "node/node_int.h"
 #include "node/plugins/plugins.h"
 #include "node/probes/probes.h"
+#include "node/qos.h"
 #include "node/resources/limits.h"
 #include "node/resources/placement.h"
 #include "node/resources/resize.h"
@@ -36,6 +40,18 @@
 #include "node/volumes/volumes.h"
 
 enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, DEFAULT_GRACE_MS = 30 * 1000 };
+
+struct pod_worker {
+    unsigned refs;
+    struct loop_task work;
+    struct loop_timer timer, retry; /* activeDeadlineSeconds; back-off */
+    int64_t retry_ms;
+    bool deleting;
+    int64_t grace_ms;
+    int64_t grace_override_ms; /* of an eviction or a shutdown: the max; -1: none */
+    int64_t stop_at_ms;        /* when termination began */
+    struct client_call *delete_call;
+};
 
 #define TO(state) ((state) + 1) /* 0: the event means nothing in this state */
 
@@ -55,7 +71,7 @@ static const uint8_t table[POD_STATES][POD_EVENTS] = {
 };
 _Static_assert(sizeof table == (size_t)POD_STATES * POD_EVENTS, "one cell for each state and event");
 
-const char *pod_state_name(enum pod_state s)
+static const char *pod_state_name(enum pod_state s)
 {
     static const char *const names[POD_STATES] = {
         [POD_ADMITTING] = "admitting", [POD_PREPARING] = "preparing", [POD_RUNNING] = "running",
@@ -66,7 +82,7 @@ const char *pod_state_name(enum pod_state s)
 
 static void lose_sandbox(struct pod *p)
 {
-    p->sandbox = p->sandbox_files = false;
+    sandbox_lost(p);
     if (p->state == POD_ENDED)
         return;
     p->initialized = false;
@@ -82,17 +98,17 @@ void pod_event(struct pod *p, enum pod_event e)
     if (!to)
         return;
     ASSERT(e != POD_EV_STOPPED || !pod_any_running(p));
-    ASSERT(e != POD_EV_PREPARED || p->sandbox);
+    ASSERT(e != POD_EV_PREPARED || sandbox_is_running(p));
     if (e == POD_EV_LOST)
         lose_sandbox(p);
     if (p->state != (enum pod_state)(to - 1))
         log_debug("pod %s/%s: %s -> %s", p->namespace, p->name, pod_state_name(p->state),
                   pod_state_name((enum pod_state)(to - 1)));
     p->state = (enum pod_state)(to - 1);
-    p->retry_ms = RETRY_FIRST_MS;
-    loop_timer_cancel(p->node->loop, &p->retry);
-    if (p->state == POD_STOPPING && !p->stop_at_ms)
-        p->stop_at_ms = loop_now_ms(p->node->loop);
+    p->worker->retry_ms = RETRY_FIRST_MS;
+    loop_timer_cancel(p->node->loop, &p->worker->retry);
+    if (p->state == POD_STOPPING && !p->worker->stop_at_ms)
+        p->worker->stop_at_ms = loop_now_ms(p->node->loop);
     for (size_t i = 0; p->state == POD_STOPPING && i < p->container_count; i++)
         probes_hold(p->containers[i]);
     if (e == POD_EV_ADMITTED || e == POD_EV_STOPPED)
@@ -133,7 +149,7 @@ bool pod_any_running(const struct pod *p)
 
 bool pod_is_critical(const struct pod *p, const struct json *spec)
 {
-    return p->is_static || qos_is_critical(spec);
+    return p->source == POD_SOURCE_STATIC || qos_is_critical(spec);
 }
 
 struct json *pod_tree(const struct pod *p, struct arena *a)
@@ -160,8 +176,8 @@ struct json *container_spec(const struct json *spec, const struct container *c)
 
 void pod_retry_later(struct pod *p)
 {
-    pod_wake_after(p, p->retry_ms);
-    p->retry_ms = p->retry_ms * 2 < RETRY_LONGEST_MS ? p->retry_ms * 2 : RETRY_LONGEST_MS;
+    pod_wake_after(p, p->worker->retry_ms);
+    p->worker->retry_ms = p->worker->retry_ms * 2 < RETRY_LONGEST_MS ? p->worker->retry_ms * 2 : RETRY_LONGEST_MS;
 }
 
 static void work_admitting(struct step *s)
@@ -173,16 +189,17 @@ static void work_admitting(struct step *s)
         node_text_set(&p->reason, json_path_cstr(s->tree, "status.reason"));
         node_text_set(&p->message, json_path_cstr(s->tree, "status.message"));
         p->discard = cstr_eq(p->reason, "Evicted");
-        pod_event(p, p->sandbox ? POD_EV_STOP : POD_EV_REJECTED);
+        pod_event(p, sandbox_is_running(p) ? POD_EV_STOP : POD_EV_REJECTED);
         return;
     }
-    if (!cache_synced(p->node->services) && !p->is_static) {
+    if (!cache_synced(p->node->services) && p->source != POD_SOURCE_STATIC) {
         pod_wake_after(p, RETRY_FIRST_MS); /* containers get the services' variables */
         return;
     }
     for (size_t i = 0; i < p->container_count; i++) {
-        p->sandbox_once |= p->containers[i]->now.id[0] != 0;
-        container_settle(p->containers[i], p->sandbox);
+        if (p->containers[i]->now.id[0])
+            sandbox_existed_before(p);
+        container_settle(p->containers[i], sandbox_is_running(p));
     }
     struct err err = {0};
     const char *reason = "";
@@ -201,7 +218,7 @@ static void work_admitting(struct step *s)
 static void work_preparing(struct step *s)
 {
     struct pod *p = s->pod;
-    if (p->sandbox_once && !p->sandbox && !containers_any_to_run(s)) {
+    if (sandbox_ever_existed(p) && !sandbox_is_running(p) && !containers_any_to_run(s)) {
         pod_event(p, POD_EV_STOP);
         return;
     }
@@ -220,12 +237,12 @@ static void check_deadline(struct step *s)
         pod_fail(p, "DeadlineExceeded",
                  "Pod was active on the node longer than the specified deadline");
     else
-        loop_timer_set(p->node->loop, &p->timer, left_s * 1000);
+        loop_timer_set(p->node->loop, &p->worker->timer, left_s * 1000);
 }
 
 static void work_running(struct step *s)
 {
-    if (s->pod->manual)
+    if (s->pod->source == POD_SOURCE_CRI)
         return;
     volumes_work(s); /* sources that changed */
     resize_work(s);
@@ -236,59 +253,13 @@ static void work_running(struct step *s)
 static void work_stopping(struct step *s)
 {
     struct pod *p = s->pod;
-    if (!p->deleting)
-        p->grace_ms = 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30);
-    if (p->hurried && p->grace_ms > p->most_grace_ms)
-        p->grace_ms = p->most_grace_ms;
-    int64_t left = p->stop_at_ms + p->grace_ms - loop_now_ms(p->node->loop);
+    if (!p->worker->deleting)
+        p->worker->grace_ms = 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30);
+    if (pod_has_grace_override(p) && p->worker->grace_ms > p->worker->grace_override_ms)
+        p->worker->grace_ms = p->worker->grace_override_ms;
+    int64_t left = p->worker->stop_at_ms + p->worker->grace_ms - loop_now_ms(p->node->loop);
     if (!containers_stop(s, left > 0 ? left : 0) && plugins_release(p))
         pod_event(p, POD_EV_STOPPED);
-}
-
-/* Of pod_stop and pod_remove. */
-static bool sandbox_ended(struct pod *p, const struct runtime_result *r)
-{
-    ASSERT(p->call_busy && p->state >= POD_ENDED);
-    p->call_busy = false;
-    if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
-        if (r->rc != -E_AGAIN)
-            log_warn("pod %s/%s: clearing it away: %s", p->namespace, p->name, r->message);
-        pod_retry_later(p);
-        return false;
-    }
-    p->sandbox = p->sandbox_files = false;
-    network_return(p->node->network, p);
-    p->addr_count = 0;
-    pod_wake(p);
-    return true;
-}
-
-static void stopped(void *ctx, const struct runtime_result *r)
-{
-    sandbox_ended(ctx, r);
-    pod_unref(ctx);
-}
-
-static void removed(void *ctx, const struct runtime_result *r)
-{
-    struct pod *p = ctx;
-    p->discarded = sandbox_ended(p, r);
-    if (p->discarded)
-        pod_event(p, POD_EV_REMOVED);
-    pod_unref(p);
-}
-
-static void end_sandbox(struct pod *p, bool with_files)
-{
-    struct runtime *rt = p->node->runtime;
-    if (p->call_busy || loop_timer_armed(&p->retry))
-        return;
-    p->call_busy = true;
-    pod_ref(p);
-    if (with_files)
-        rt->ops->pod_remove(rt->self, p->uid, removed, p);
-    else
-        rt->ops->pod_stop(rt->self, p->uid, stopped, p);
 }
 
 /* Its logs stay, but its address is for others once the API knows that it has ended. */
@@ -297,23 +268,23 @@ static void work_ended(struct step *s)
     struct pod *p = s->pod;
     if (!p->phase)
         p->phase = containers_all_succeeded(s) ? "Succeeded" : "Failed";
-    if (p->deleting || p->api_gone)
+    if (p->worker->deleting || p->api_gone)
         pod_event(p, POD_EV_DELETE);
-    else if (p->discard && !p->discarded)
-        end_sandbox(p, true);
-    else if ((p->sandbox || p->addr_count) && (p->manual || cstr_eq(json_path_cstr(s->tree, "status.phase"), p->phase)))
-        end_sandbox(p, false);
+    else if (p->discard && !sandbox_is_removed(p))
+        sandbox_remove(p);
+    else if ((sandbox_is_running(p) || network_addrs(p).count) && (p->source == POD_SOURCE_CRI || cstr_eq(json_path_cstr(s->tree, "status.phase"), p->phase)))
+        sandbox_stop(p);
 }
 
 static void work_removing(struct step *s)
 {
-    end_sandbox(s->pod, true);
+    sandbox_remove(s->pod);
 }
 
 static void deleted(void *ctx, const struct client_reply *r)
 {
     struct pod *p = ctx;
-    p->delete_call = NULL;
+    p->worker->delete_call = NULL;
     if (r->rc == -E_NOT_FOUND || r->rc == -E_CONFLICT)
         p->api_gone = true; /* or another pod of that name */
     else if (r->rc < 0)
@@ -330,8 +301,8 @@ static void work_deleting(struct step *s)
     struct pod *p = s->pod;
     if (p->api_gone)
         pod_event(p, POD_EV_FORGET);
-    else if (!p->delete_call && !loop_timer_armed(&p->retry) && !status_pending(p) &&
-             pods_delete(p->node, s->a, p->object, deleted, p, &p->delete_call) < 0)
+    else if (!p->worker->delete_call && !loop_timer_armed(&p->worker->retry) && !status_pending(p) &&
+             pods_delete(p->node, s->a, p->object, deleted, p, &p->worker->delete_call) < 0)
         pod_retry_later(p);
 }
 
@@ -345,18 +316,18 @@ static void work_gone(struct step *s)
 static void notice_deletion(struct step *s)
 {
     struct pod *p = s->pod;
-    p->api_gone |= p->manual && p->discard;
+    p->api_gone |= p->source == POD_SOURCE_CRI && p->discard;
     bool deletion = p->api_gone || (p->object && p->object->deleting);
     if (!deletion)
         return;
     int64_t grace_s = json_path_i64(s->tree, "metadata.deletionGracePeriodSeconds", -1);
     if (grace_s < 0)
         grace_s = json_path_i64(s->spec, "terminationGracePeriodSeconds", DEFAULT_GRACE_MS / 1000);
-    if (!p->deleting || grace_s * 1000 < p->grace_ms)
-        p->grace_ms = grace_s * 1000;
-    if (!p->deleting && p->state == POD_STOPPING)
-        p->stop_at_ms = loop_now_ms(p->node->loop);
-    p->deleting = true;
+    if (!p->worker->deleting || grace_s * 1000 < p->worker->grace_ms)
+        p->worker->grace_ms = grace_s * 1000;
+    if (!p->worker->deleting && p->state == POD_STOPPING)
+        p->worker->stop_at_ms = loop_now_ms(p->node->loop);
+    p->worker->deleting = true;
     pod_event(p, POD_EV_STOP);
 }
 
@@ -369,7 +340,7 @@ static void work(void *ctx)
         [POD_DELETING] = work_deleting,   [POD_GONE] = work_gone};
     struct pod *p = ctx;
     struct arena a CLEANUP_ARENA = {0};
-    if (!(p->node->recovered || (p->node->statics_recovered && static_pods_is_uid(p->uid))) || p->state == POD_GONE)
+    if (!node_pod_recovered(p->node, p->uid) || p->state == POD_GONE)
         return;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *tree = pod_tree(p, &a);
@@ -381,7 +352,7 @@ static void work(void *ctx)
     s.spec = json_get(s.tree, "spec");
     pods_add_ephemeral(p, s.spec);
     pod_ref(p);
-    if (p->is_static)
+    if (p->source == POD_SOURCE_STATIC)
         static_pods_mirror(&s, tree);
     notice_deletion(&s);
     check_deadline(&s);
@@ -399,27 +370,75 @@ static void on_timer(void *ctx)
     pod_wake(ctx);
 }
 
-void pod_init_work(struct pod *p)
+int pod_worker_new(struct pod *p)
 {
-    loop_task_init(&p->work, work, p);
-    loop_timer_init(&p->timer, on_timer, p);
-    loop_timer_init(&p->retry, on_timer, p);
-    p->retry_ms = RETRY_FIRST_MS;
-    p->grace_ms = DEFAULT_GRACE_MS;
+    struct pod_worker *w = p->worker = mem_alloc(sizeof *w);
+    if (!w)
+        return -E_NOMEM;
+    *w = (struct pod_worker){.refs = 1, .retry_ms = RETRY_FIRST_MS, .grace_ms = DEFAULT_GRACE_MS, .grace_override_ms = -1};
+    loop_task_init(&w->work, work, p);
+    loop_timer_init(&w->timer, on_timer, p);
+    loop_timer_init(&w->retry, on_timer, p);
+    return 0;
+}
+
+void pod_worker_cancel(struct pod *p)
+{
+    loop_timer_cancel(p->node->loop, &p->worker->timer);
+    loop_timer_cancel(p->node->loop, &p->worker->retry);
+    if (p->worker->delete_call)
+        client_cancel(p->node->client, p->worker->delete_call);
+    p->worker->delete_call = NULL;
+}
+
+void pod_worker_free(struct pod *p)
+{
+    if (!p->worker)
+        return;
+    loop_task_cancel(&p->worker->work);
+    pod_worker_cancel(p);
+    mem_free(p->worker);
+}
+
+void pod_ref(struct pod *p)
+{
+    p->worker->refs++;
+}
+
+void pod_unref(struct pod *p)
+{
+    ASSERT(p->worker->refs > 0);
+    if (--p->worker->refs == 0)
+        pods_free(p);
+}
+
+bool pod_retry_pending(const struct pod *p)
+{
+    return loop_timer_armed(&p->worker->retry);
+}
+
+bool pod_has_grace_override(const struct pod *p)
+{
+    return p->worker->grace_override_ms >= 0;
+}
+
+int64_t pod_grace_ms(const struct pod *p)
+{
+    return p->worker->grace_ms;
 }
 
 void pod_wake(struct pod *p)
 {
     if (p->state != POD_GONE)
-        loop_defer(p->node->loop, &p->work);
+        loop_defer(p->node->loop, &p->worker->work);
 }
 
 void pod_wake_after(struct pod *p, int64_t delay_ms)
 {
     if (p->state == POD_GONE)
         return;
-    if (!loop_timer_armed(&p->retry) || p->retry.due_ns > loop_now_ns(p->node->loop) + delay_ms * 1000000)
-        loop_timer_set(p->node->loop, &p->retry, delay_ms);
+    if (!loop_timer_armed(&p->worker->retry) || p->worker->retry.due_ns > loop_now_ns(p->node->loop) + delay_ms * 1000000)
+        loop_timer_set(p->node->loop, &p->worker->retry, delay_ms);
 }
 
 void pod_fail(struct pod *p, const char *reason, const char *message)
@@ -432,10 +451,9 @@ void pod_fail(struct pod *p, const char *reason, const char *message)
     pod_event(p, POD_EV_STOP);
 }
 
-static void hurry(struct pod *p, int64_t grace_ms, const char *reason, const char *message)
+static void terminate_within(struct pod *p, int64_t grace_ms, const char *reason, const char *message)
 {
-    p->hurried = true;
-    p->most_grace_ms = grace_ms;
+    p->worker->grace_override_ms = grace_ms;
     pod_fail(p, reason, message);
     pod_wake(p); /* it may be stopping already, with more time */
 }
@@ -445,7 +463,7 @@ void pod_disrupt(struct pod *p, int64_t grace_ms, const char *reason, const char
     if (p->state >= POD_ENDED)
         return;
     p->disrupted = !p->phase;
-    hurry(p, grace_ms, reason, message);
+    terminate_within(p, grace_ms, reason, message);
 }
 
 void pod_evict(struct pod *p, int64_t grace_ms, const char *message)
@@ -455,5 +473,5 @@ void pod_evict(struct pod *p, int64_t grace_ms, const char *message)
     p->discard = true;
     log_warn("pod %s/%s is evicted: %s", p->namespace, p->name, message);
     events_pod(p, NULL, "Warning", "Evicted", "%s", message);
-    hurry(p, grace_ms, "Evicted", message);
+    terminate_within(p, grace_ms, "Evicted", message);
 }

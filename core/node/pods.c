@@ -7,13 +7,19 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/containers/container.h"
+#include "node/cri/cri.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/policy/policies.h"
 #include "node/node_int.h"
 #include "node/qos.h"
+#include "node/resources/allocation.h"
 #include "node/resources/eviction.h"
 #include "node/resources/image_gc.h"
+#include "node/sandbox.h"
 #include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/status.h"
@@ -34,80 +40,51 @@ struct pod *pods_find(const struct node *n, const char *ns, const char *name)
 
 /* ---- making and freeing ---- */
 
-static struct pod *pod_new(struct node *n, const char *uid, const char *ns, const char *name)
+/* spec: NULL for an orphan. */
+static struct pod *pod_new(struct node *n, const char *uid, const char *ns, const char *name, const struct json *spec)
 {
     struct pod *p = mem_zalloc(sizeof *p);
     if (!p)
         return NULL;
     p->node = n;
-    p->refs = 1;
     p->uid = mem_strdup(uid);
     p->namespace = mem_strdup(ns);
     p->name = mem_strdup(name);
     p->state = POD_ADMITTING;
-    list_init(&p->holds);
     list_init(&p->gone_link);
-    pod_init_work(p);
-    status_init(p);
-    if (!p->uid || !p->namespace || !p->name || map_set(&n->pods, str_of(uid), p, NULL) < 0) {
+    if (!p->uid || !p->namespace || !p->name || pod_worker_new(p) < 0 || sandbox_new(p) < 0 || status_new(p) < 0 ||
+        volumes_new(p, spec) < 0 || network_pod_new(p, spec) < 0 || allocation_pod_new(p, spec) < 0 || cri_pod_new(p) < 0 ||
+        map_set(&n->pods, str_of(uid), p, NULL) < 0) {
         pods_free(p);
         return NULL;
     }
     return p;
 }
 
-static void container_free(struct container *c)
-{
-    container_done(c);
-    mem_free(c);
-}
-
 void pods_free(struct pod *p)
 {
-    loop_task_cancel(&p->work);
-    loop_timer_cancel(p->node->loop, &p->timer);
-    loop_timer_cancel(p->node->loop, &p->retry);
-    status_done(p);
-    if (p->delete_call)
-        client_cancel(p->node->client, p->delete_call);
+    pod_worker_free(p);
+    status_free(p);
     for (size_t i = 0; i < p->container_count; i++)
-        container_free(p->containers[i]);
-    for (size_t i = 0; i < p->volume_count; i++)
-        volume_done(&p->volumes[i]);
+        pod_container_free(p->containers[i]);
+    volumes_free(p);
     sources_drop(p);
+    hostports_pod_free(p);
+    network_pod_free(p);
+    allocation_pod_free(p);
+    sandbox_free(p);
+    static_pods_mirror_free(p);
+    cri_pod_free(p);
     list_remove(&p->gone_link);
-    mem_free(p->containers);
-    mem_free(p->volumes);
-    mem_free(p->ports);
     if (p->object)
         object_unref(p->object);
+    mem_free(p->containers);
     mem_free(p->uid);
     mem_free(p->namespace);
     mem_free(p->name);
     mem_free(p->reason);
     mem_free(p->message);
-    mem_free(p->resize.message);
-    mem_free(p->resize.limits);
-    mem_free(p->resize.writing);
-    mem_free(p->resize.own);
-    mem_free(p->resize.own_done);
-    if (p->mirror_call)
-        client_cancel(p->node->client, p->mirror_call);
-    if (p->mirror)
-        object_unref(p->mirror);
     mem_free(p);
-}
-
-void pod_ref(struct pod *p)
-{
-    p->refs++;
-}
-
-void pod_unref(struct pod *p)
-{
-    ASSERT(p->refs > 0);
-    if (--p->refs == 0)
-        pods_free(p);
 }
 
 static bool restarts_always(const struct json *container)
@@ -118,10 +95,9 @@ static bool restarts_always(const struct json *container)
 /* p->containers has room for it. */
 static int add_container(struct pod *p, const struct json *spec, enum container_kind kind)
 {
-    struct container *c = mem_zalloc(sizeof *c);
+    struct container *c = pod_container_new(p, json_path_cstr(spec, "name"), kind);
     if (!c)
         return -E_NOMEM;
-    container_init(c, p, json_path_cstr(spec, "name"), kind);
     p->containers[p->container_count++] = c;
     return 0;
 }
@@ -143,14 +119,12 @@ void pods_add_ephemeral(struct pod *p, const struct json *spec)
             pod_retry_later(p);
 }
 
-static int make_parts(struct pod *p, const struct json *spec)
+static int add_containers(struct pod *p, const struct json *spec)
 {
     const struct json *init = json_get(spec, "initContainers"), *mains = json_get(spec, "containers");
-    const struct json *volumes = json_get(spec, "volumes");
     size_t count = json_count(init) + json_count(mains);
     p->containers = mem_calloc(count + 1, sizeof *p->containers);
-    p->volumes = mem_calloc(json_count(volumes) + 1, sizeof *p->volumes);
-    if (!p->containers || !p->volumes)
+    if (!p->containers)
         return -E_NOMEM;
     p->init_count = json_count(init);
     for (struct json *c = json_first(init); c; c = c->next)
@@ -161,17 +135,6 @@ static int make_parts(struct pod *p, const struct json *spec)
             return -E_NOMEM;
     p->main_end = p->container_count;
     pods_add_ephemeral(p, spec);
-    for (struct json *v = json_first(volumes); v; v = v->next)
-        volume_init(&p->volumes[p->volume_count++], p, json_path_cstr(v, "name"));
-    p->request_cpu_milli = qos_pod_request(spec, "cpu", true);
-    p->request_memory_bytes = qos_pod_request(spec, "memory", false);
-    p->request_storage_bytes = qos_pod_request(spec, "ephemeral-storage", false);
-    for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
-        p->request_huge_bytes[k] = qos_pod_request(spec, memory_kinds[k].resource, false);
-    p->qos = qos_of(spec);
-    qos_cgroup(p->qos, p->uid, p->cgroup, sizeof p->cgroup);
-    p->storage_limited = ephemeral_is_limited(spec);
-    p->host_network = json_path_bool(spec, "hostNetwork", false);
     return 0;
 }
 
@@ -180,12 +143,12 @@ struct pod *pods_add(struct node *n, struct object *o)
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *tree = object_json(o, &a);
-    struct pod *p = tree ? pod_new(n, o->uid, o->namespace, o->name) : NULL;
+    struct pod *p = tree ? pod_new(n, o->uid, o->namespace, o->name, json_get(tree, "spec")) : NULL;
     if (!p)
         return NULL;
     p->object = object_ref(o);
     p->seen_ns = loop_realtime_ns(n->loop);
-    if (make_parts(p, json_get(tree, "spec")) < 0) {
+    if (add_containers(p, json_get(tree, "spec")) < 0) {
         map_remove(&n->pods, str_of(p->uid));
         pods_free(p);
         return NULL;
@@ -196,7 +159,7 @@ struct pod *pods_add(struct node *n, struct object *o)
 
 struct pod *pods_add_orphan(struct node *n, const char *uid, const char *ns, const char *name)
 {
-    struct pod *p = pod_new(n, uid, ns, name);
+    struct pod *p = pod_new(n, uid, ns, name, NULL);
     if (p)
         p->api_gone = true;
     return p;
@@ -209,19 +172,15 @@ void pods_forget(struct pod *p)
     for (size_t i = 0; i < p->container_count; i++)
         image_gc_used(n->image_gc, p->containers[i]->image_id);
     log_info("pod %s/%s is gone", p->namespace, p->name);
-    network_return(n->network, p);
+    network_release(p);
     hostports_forget(p);
     policies_forget(p);
     sources_drop(p);
-    loop_timer_cancel(n->loop, &p->timer);
-    loop_timer_cancel(n->loop, &p->retry);
-    status_done(p);
-    if (p->delete_call)
-        client_cancel(n->client, p->delete_call);
-    p->delete_call = NULL;
+    pod_worker_cancel(p);
+    status_cancel(p);
     if (map_get(&n->pods, str_of(p->uid)) == p)
         map_remove(&n->pods, str_of(p->uid));
-    list_push_back(&n->removed, &p->gone_link);
+    list_push_back(&node_private(n)->removed, &p->gone_link);
     pod_unref(p);
 }
 
@@ -270,7 +229,7 @@ static void changed(void *ctx, struct object *old, struct object *new)
         if (p->object)
             object_unref(p->object);
         p->object = object_ref(new);
-        p->volumes_stale = true; /* the downward API shows it */
+        volumes_changed(p); /* the downward API shows it */
     }
     pod_wake(p);
 }
@@ -286,7 +245,7 @@ int pods_start(struct node *n)
     char selector[320];
     snprintf(selector, sizeof selector, "spec.nodeName=%s", n->o.node_name);
     int rc = cache_new(n->client, "/api/v1/pods", selector, NULL, &n->pods_cache);
-    return rc < 0 ? rc : cache_listen(n->pods_cache, &handlers, n, &n->pods_listener);
+    return rc < 0 ? rc : cache_listen(n->pods_cache, &handlers, n, &node_private(n)->pods_listener);
 }
 
 /* ---- comparing ---- */
@@ -297,9 +256,10 @@ void pods_reading_state(struct node *n)
     struct str key;
     void *value;
     map_iter_init(&n->pods, &it);
-    while (map_iter_next(&n->pods, &it, &key, &value))
-        ((struct pod *)value)->reported = ((struct pod *)value)->call_busy ||
-                                          (((struct pod *)value)->is_static && n->statics_recovered);
+    while (map_iter_next(&n->pods, &it, &key, &value)) {
+        struct pod *p = value;
+        sandbox_set_reported(p, sandbox_is_busy(p) || (p->source == POD_SOURCE_STATIC && node_pod_recovered(n, p->uid)));
+    }
 }
 
 void pods_state_read(struct node *n)
@@ -310,7 +270,7 @@ void pods_state_read(struct node *n)
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         struct pod *p = value;
-        if (p->sandbox && !p->reported)
+        if (sandbox_is_running(p) && !sandbox_is_reported(p))
             pod_event(p, POD_EV_LOST);
     }
 }
@@ -335,7 +295,7 @@ void pods_reconcile(struct node *n)
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         struct pod *p = value;
         struct object *o = cache_get(n->pods_cache, p->namespace, p->name);
-        if (!p->is_static && !p->manual && (!o || !cstr_eq(o->uid, p->uid))) {
+        if (p->source == POD_SOURCE_API && (!o || !cstr_eq(o->uid, p->uid))) {
             p->api_gone = true;
             pod_wake(p);
         }

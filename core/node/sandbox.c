@@ -1,11 +1,16 @@
 /* See sandbox.h. */
 #include "node/sandbox.h"
 
+#include "base/assert.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "node/containers/env.h"
+#include "node/context.h"
 #include "node/network/network.h"
 #include "node/network/routes.h"
+#include "node/pod.h"
 #include "node/policy/policies.h"
+#include "node/resources/allocation.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
 #include "node/volumes/sources.h"
@@ -13,11 +18,91 @@
 
 enum { HOSTNAME_BYTES = 63, FQDN_BYTES = 64 };
 
+enum sandbox_state {
+    SANDBOX_NONE,    /* there has never been one */
+    SANDBOX_STOPPED, /* there was one: the next is a new one */
+    SANDBOX_CREATED, /* its files are still to be written */
+    SANDBOX_READY,
+};
+
+struct pod_sandbox {
+    enum sandbox_state state;
+    bool busy;     /* pod_create, pod_stop or pod_remove is pending */
+    bool removed;  /* the last pod_remove has succeeded */
+    bool reported; /* by the runtime, when its state was last read */
+    unsigned files_pending, files_failed;
+};
+
+int sandbox_new(struct pod *p)
+{
+    p->sandbox = mem_zalloc(sizeof *p->sandbox);
+    return p->sandbox ? 0 : -E_NOMEM;
+}
+
+void sandbox_free(struct pod *p)
+{
+    mem_free(p->sandbox);
+}
+
+bool sandbox_is_running(const struct pod *p)
+{
+    return p->sandbox->state >= SANDBOX_CREATED;
+}
+
+bool sandbox_ever_existed(const struct pod *p)
+{
+    return p->sandbox->state != SANDBOX_NONE;
+}
+
+bool sandbox_is_removed(const struct pod *p)
+{
+    return p->sandbox->removed;
+}
+
+bool sandbox_is_busy(const struct pod *p)
+{
+    return p->sandbox->busy;
+}
+
+bool sandbox_is_reported(const struct pod *p)
+{
+    return p->sandbox->reported;
+}
+
+void sandbox_set_reported(struct pod *p, bool reported)
+{
+    p->sandbox->reported = reported;
+}
+
+void sandbox_adopt(struct pod *p, bool alive)
+{
+    p->sandbox->state = alive ? SANDBOX_CREATED : SANDBOX_STOPPED;
+    p->sandbox->reported = true;
+}
+
+void sandbox_files_exist(struct pod *p)
+{
+    if (sandbox_is_running(p))
+        p->sandbox->state = SANDBOX_READY;
+}
+
+void sandbox_existed_before(struct pod *p)
+{
+    if (p->sandbox->state == SANDBOX_NONE)
+        p->sandbox->state = SANDBOX_STOPPED;
+}
+
+void sandbox_lost(struct pod *p)
+{
+    if (sandbox_is_running(p))
+        p->sandbox->state = SANDBOX_STOPPED;
+}
+
 const char *sandbox_hostname(struct step *s)
 {
     const char *name = json_path_cstr(s->spec, "hostname"), *subdomain = json_path_cstr(s->spec, "subdomain");
     struct pod *p = s->pod;
-    if (p->host_network)
+    if (network_is_host(p))
         return p->node->o.node_name;
     if (json_path_str(s->spec, "hostnameOverride").n)
         return json_path_cstr(s->spec, "hostnameOverride");
@@ -39,16 +124,16 @@ const char *sandbox_hostname(struct step *s)
 static void file_done(void *ctx, const struct runtime_result *r)
 {
     struct pod *p = ctx;
-    p->files_busy--;
+    p->sandbox->files_pending--;
     if (r->rc < 0) {
         events_pod(p, NULL, "Warning", "FailedCreatePodSandBox", "Failed to write the pod's files: %s", r->message);
-        p->files_failed = true;
+        p->sandbox->files_failed++;
     }
-    if (p->files_busy == 0) {
-        if (p->files_failed) {
+    if (p->sandbox->files_pending == 0) {
+        if (p->sandbox->files_failed) {
             pod_retry_later(p);
         } else {
-            p->sandbox_files = p->sandbox;
+            sandbox_files_exist(p);
             pod_wake(p);
         }
     }
@@ -76,8 +161,8 @@ static void write_files(struct step *s)
         pod_retry_later(p);
         return;
     }
-    p->files_busy = 3;
-    p->files_failed = false;
+    p->sandbox->files_pending = 3;
+    p->sandbox->files_failed = 0;
     put_file(p, "hosts", buf_str(&hosts));
     put_file(p, "hostname", str_of(line));
     put_file(p, "resolv.conf", buf_str(&resolv));
@@ -89,7 +174,7 @@ static void cleared(void *ctx, const struct runtime_result *r)
 {
     struct pod *p = ctx;
     (void)r; /* what could not be removed now is tried again before the next sandbox, or at the end */
-    p->call_busy = false;
+    p->sandbox->busy = false;
     volumes_forget(p);
     pod_retry_later(p);
     pod_unref(p);
@@ -105,9 +190,10 @@ static void create_done(void *ctx, const struct runtime_result *r)
         rt->ops->pod_remove(rt->self, p->uid, cleared, p);
         return;
     }
-    p->call_busy = false;
+    p->sandbox->busy = false;
     network_attached(p, r->message);
-    p->sandbox = p->sandbox_once = true;
+    if (!sandbox_is_running(p))
+        p->sandbox->state = SANDBOX_CREATED;
     pod_wake(p);
     pod_unref(p);
 }
@@ -126,16 +212,16 @@ static const char *const *sysctls(struct step *s)
 static bool wait_for_network(struct pod *p)
 {
     struct network *w = p->node->network;
-    if (p->host_network || p->addr_count > 0 || network_up(w))
+    if (network_is_host(p) || network_addrs(p).count > 0 || network_up(w))
         return false;
-    if (p->node->recovered && cache_get(p->node->self, "", p->node->o.node_name))
+    if (node_recovered(p->node) && cache_get(p->node->self, "", p->node->o.node_name))
         events_pod(p, NULL, "Warning", "NetworkNotReady", "network is not ready: %s", network_waits_for(w));
     return true;
 }
 
 static bool take_address(struct pod *p)
 {
-    if (p->host_network || network_give(p->node->network, p) == 0)
+    if (network_is_host(p) || network_give(p->node->network, p) == 0)
         return true;
     events_pod(p, NULL, "Warning", "FailedCreatePodSandBox",
                "Failed to create pod sandbox: no address of the node's pod network is free");
@@ -183,7 +269,7 @@ static void create(struct step *s)
     struct runtime *rt = p->node->runtime;
     struct runtime_pod pod = {
         .uid = p->uid, .namespace = p->namespace, .name = p->name, .hostname = sandbox_hostname(s),
-        .cgroup = p->cgroup, .host_network = p->host_network,
+        .cgroup = allocation_cgroup(p), .host_network = network_is_host(p),
         .host_pid = json_path_bool(s->spec, "hostPID", false),
         .host_ipc = json_path_bool(s->spec, "hostIPC", false),
         .own_users = !json_path_bool(s->spec, "hostUsers", true),
@@ -192,12 +278,13 @@ static void create(struct step *s)
         pod_retry_later(p);
         return;
     }
-    if (!policies_enforced(s) || (!p->host_network && !routes_begun(p->node->routes)))
+    if (!policies_enforced(s) || (!network_is_host(p) && !routes_begun(p->node->routes)))
         return;
-    memcpy(pod.addrs, p->addrs, p->addr_count * sizeof p->addrs[0]);
-    pod.addr_count = p->host_network ? 0 : p->addr_count;
+    const struct pod_addrs addrs = network_addrs(p);
+    memcpy(pod.addrs, addrs.at, addrs.count * sizeof *addrs.at);
+    pod.addr_count = network_is_host(p) ? 0 : addrs.count;
     resize_sandbox_limits(s, &pod);
-    p->call_busy = true;
+    p->sandbox->busy = true;
     pod_ref(p);
     rt->ops->pod_create(rt->self, &pod, create_done, p);
 }
@@ -205,16 +292,72 @@ static void create(struct step *s)
 bool sandbox_work(struct step *s)
 {
     struct pod *p = s->pod;
-    if (p->sandbox && p->sandbox_files)
+    if (p->sandbox->state == SANDBOX_READY)
         return true;
-    if (p->call_busy || p->files_busy || loop_timer_armed(&p->retry))
+    if (p->sandbox->busy || p->sandbox->files_pending || pod_retry_pending(p))
         return false;
     env_prefetch(s); /* fetched while the sandbox is made */
-    if (!p->sandbox && (wait_for_network(p) || !can_be_made(s)))
+    if (!sandbox_is_running(p) && (wait_for_network(p) || !can_be_made(s)))
         return false;
-    if (!p->sandbox)
+    if (!sandbox_is_running(p))
         create(s);
     else if (!network_by_plugins(p->node->network) || policies_enforced(s)) /* only now it has addresses */
         write_files(s);
     return false;
+}
+
+/* ---- stopping and removing ---- */
+
+static bool sandbox_ended(struct pod *p, const struct runtime_result *r)
+{
+    ASSERT(p->sandbox->busy && p->state >= POD_ENDED);
+    p->sandbox->busy = false;
+    if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
+        if (r->rc != -E_AGAIN)
+            log_warn("pod %s/%s: removing its sandbox: %s", p->namespace, p->name, r->message);
+        pod_retry_later(p);
+        return false;
+    }
+    sandbox_lost(p);
+    network_release(p);
+    pod_wake(p);
+    return true;
+}
+
+static void stopped(void *ctx, const struct runtime_result *r)
+{
+    sandbox_ended(ctx, r);
+    pod_unref(ctx);
+}
+
+static void removed(void *ctx, const struct runtime_result *r)
+{
+    struct pod *p = ctx;
+    p->sandbox->removed = sandbox_ended(p, r);
+    if (p->sandbox->removed)
+        pod_event(p, POD_EV_REMOVED);
+    pod_unref(p);
+}
+
+static bool begin_call(struct pod *p)
+{
+    if (p->sandbox->busy || pod_retry_pending(p))
+        return false;
+    p->sandbox->busy = true;
+    pod_ref(p);
+    return true;
+}
+
+void sandbox_stop(struct pod *p)
+{
+    struct runtime *rt = p->node->runtime;
+    if (begin_call(p))
+        rt->ops->pod_stop(rt->self, p->uid, stopped, p);
+}
+
+void sandbox_remove(struct pod *p)
+{
+    struct runtime *rt = p->node->runtime;
+    if (begin_call(p))
+        rt->ops->pod_remove(rt->self, p->uid, removed, p);
 }

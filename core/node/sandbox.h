@@ -3,7 +3,28 @@
 #ifndef NODE_SANDBOX_H
 #define NODE_SANDBOX_H
 
-#include "node/node_int.h"
+#include "node/types.h"
+
+int sandbox_new(struct pod *p) MUST_CHECK; /* the pod's state of this module */
+void sandbox_free(struct pod *p);
+
+bool sandbox_is_running(const struct pod *p);
+bool sandbox_ever_existed(const struct pod *p);
+bool sandbox_is_removed(const struct pod *p); /* with the pod's volumes and logs */
+bool sandbox_is_busy(const struct pod *p);    /* being created, stopped or removed */
+
+/* Of a pod that has terminated; it is woken afterwards. Both release its addresses, and do nothing while another
+ * call or a back-off is pending. Removal ends in POD_EV_REMOVED. */
+void sandbox_stop(struct pod *p);
+void sandbox_remove(struct pod *p);
+void sandbox_lost(struct pod *p); /* it has died */
+
+/* Recovery. A running sandbox that the runtime does not report is lost. */
+void sandbox_set_reported(struct pod *p, bool reported);
+bool sandbox_is_reported(const struct pod *p);
+void sandbox_adopt(struct pod *p, bool alive);
+void sandbox_files_exist(struct pod *p);    /* it has come as far as a container */
+void sandbox_existed_before(struct pod *p); /* as the pod's status shows */
 
 /* Begins what is missing. True when all is there; otherwise the pod is woken. */
 bool sandbox_work(struct step *s);

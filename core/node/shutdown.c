@@ -6,6 +6,8 @@
  */
 #include "base/limits.h"
 #include "node/node_int.h"
+#include "node/pod.h"
+#include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
 #include "node/status/status.h"
@@ -44,7 +46,7 @@ static int64_t pod_priority(const struct pod *p)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const struct object *o = p->mirror ? p->mirror : p->object;
+    const struct object *o = static_pods_mirror_of(p) ? static_pods_mirror_of(p) : p->object;
     return o ? priority_of(json_get(object_json(o, &a), "spec")) : 0;
 }
 
@@ -54,11 +56,11 @@ static void begin_stage(struct node *n, const struct json *stage)
     int64_t grace_ms = 1000 * json_path_i64(stage, "shutdown_grace_period_seconds", 0);
     struct map_iter it;
     void *value;
-    n->shutdown.priority = priority_of(stage);
-    n->shutdown.until_ms = loop_now_ms(n->loop) + grace_ms + REPORT_MS;
+    node_private(n)->shutdown.priority = priority_of(stage);
+    node_private(n)->shutdown.until_ms = loop_now_ms(n->loop) + grace_ms + REPORT_MS;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
-        if (!p->hurried && (!next || pod_priority(p) < priority_of(next)))
+        if (!pod_has_grace_override(p) && (!next || pod_priority(p) < priority_of(next)))
             pod_disrupt(p, grace_ms, "Terminated",
                         "Pod was terminated in response to imminent node shutdown.");
     }
@@ -70,8 +72,8 @@ static bool stage_is_over(struct node *n)
     void *value;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         const struct pod *p = value;
-        if (p->hurried && (p->state < POD_ENDED || status_pending(p)))
-            return loop_now_ms(n->loop) >= n->shutdown.until_ms;
+        if (pod_has_grace_override(p) && (p->state < POD_ENDED || status_pending(p)))
+            return loop_now_ms(n->loop) >= node_private(n)->shutdown.until_ms;
     }
     return true;
 }
@@ -80,22 +82,27 @@ static void advance(void *ctx)
 {
     struct node *n = ctx;
     if (stage_is_over(n)) {
-        const struct json *stage = stage_above(n, n->shutdown.priority);
+        const struct json *stage = stage_above(n, node_private(n)->shutdown.priority);
         if (!stage) {
-            n->shutdown.done(n->o.ctx);
+            node_private(n)->shutdown.done(n->o.ctx);
             return;
         }
         begin_stage(n, stage);
     }
-    loop_timer_set(n->loop, &n->shutdown.timer, LOOK_MS);
+    loop_timer_set(n->loop, &node_private(n)->shutdown.timer, LOOK_MS);
+}
+
+bool node_is_shutting_down(const struct node *n)
+{
+    return node_private(n)->shutdown.done != NULL;
 }
 
 void node_shut_down(struct node *n, void (*done)(void *ctx))
 {
-    if (n->shutdown.done)
+    if (node_private(n)->shutdown.done)
         return;
-    n->shutdown = (struct shutdown){.done = done, .priority = INT64_MIN};
-    loop_timer_init(&n->shutdown.timer, advance, n);
+    node_private(n)->shutdown = (struct shutdown){.done = done, .priority = INT64_MIN};
+    loop_timer_init(&node_private(n)->shutdown.timer, advance, n);
     events_node(n, "Normal", "Shutdown", "The machine is shutting down: its pods are ended");
     registration_refresh(n->registration);
     advance(n);

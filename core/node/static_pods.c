@@ -4,11 +4,36 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/pods.h"
+#include "node/status/status.h"
 #include "port/crypto.h"
 
 #define MIRROR "kubernetes.io/config.mirror"
 
 enum { UID_BYTES = 16, AGAIN_MS = 1000, REFUSED_MS = 60 * 1000 };
+
+struct pod_mirror {
+    struct object *object; /* NULL: the API server has none that is current */
+    struct client_call *call;
+};
+
+const struct object *static_pods_mirror_of(const struct pod *p)
+{
+    return p->mirror ? p->mirror->object : NULL;
+}
+
+void static_pods_mirror_free(struct pod *p)
+{
+    if (!p->mirror)
+        return;
+    if (p->mirror->call)
+        client_cancel(p->node->client, p->mirror->call);
+    if (p->mirror->object)
+        object_unref(p->mirror->object);
+    mem_free(p->mirror);
+}
 
 bool static_pods_any(const struct node *n)
 {
@@ -51,8 +76,9 @@ static int add_static(struct node *n, struct arena *a, const struct json *manife
     object_unref(o);
     if (!p)
         return -E_NOMEM;
-    p->is_static = true;
-    return 0;
+    p->source = POD_SOURCE_STATIC;
+    p->mirror = mem_zalloc(sizeof *p->mirror);
+    return p->mirror ? 0 : -E_NOMEM;
 }
 
 int static_pods_start(struct node *n)
@@ -72,7 +98,7 @@ struct pod *static_pods_find(const struct node *n, const char *ns, const char *n
     void *value;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
-        if (p->is_static && cstr_eq(p->name, name) && cstr_eq(p->namespace, ns))
+        if (p->source == POD_SOURCE_STATIC && cstr_eq(p->name, name) && cstr_eq(p->namespace, ns))
             return p;
     }
     return NULL;
@@ -124,8 +150,8 @@ static void mirror_made(void *ctx, const struct client_reply *r)
     if (refused)
         log_warn("static pod %s/%s runs, but the API refuses its mirror: %s", p->namespace, p->name,
                  r->message);
-    p->mirror_call = NULL;
-    loop_timer_set(p->node->loop, &p->status_timer, refused ? REFUSED_MS : AGAIN_MS);
+    p->mirror->call = NULL;
+    status_delay(p, refused ? REFUSED_MS : AGAIN_MS);
 }
 
 static int make_mirror(struct step *s)
@@ -149,26 +175,27 @@ static int make_mirror(struct step *s)
         .path = client_path(s->a, NULL, "v1", s->pod->namespace, "pods", NULL, NULL),
         .body = str_of(node_json_text(s->a, mirror))};
     return s->a->failed ? -E_NOMEM
-                        : client_do(n->client, &q, mirror_made, s->pod, &s->pod->mirror_call);
+                        : client_do(n->client, &q, mirror_made, s->pod, &s->pod->mirror->call);
 }
 
 void static_pods_mirror(struct step *s, struct json *tree)
 {
     struct pod *p = s->pod;
-    struct object *o = cache_get(p->node->pods_cache, p->namespace, p->name), *before = p->mirror;
+    struct object *o = cache_get(p->node->pods_cache, p->namespace, p->name),
+                  *before = p->mirror->object;
     const struct json *shown = o ? object_json(o, s->a) : NULL;
     int64_t start_us;
-    p->mirror = shown && mirrors(o, shown, p) ? object_ref(o) : NULL;
-    if (!before || !p->mirror || !cstr_eq(before->uid, p->mirror->uid))
-        p->status_hash = p->status_sending = 0;
+    p->mirror->object = shown && mirrors(o, shown, p) ? object_ref(o) : NULL;
+    if (!before || !p->mirror->object || !cstr_eq(before->uid, p->mirror->object->uid))
+        status_invalidate(p);
     if (before)
         object_unref(before);
-    if (p->mirror) {
+    if (p->mirror->object) {
         json_set(s->a, tree, "status", json_clone(s->a, json_get(shown, "status")));
         if (time_parse(json_path_str(shown, "status.startTime"), &start_us, NULL) == 0)
             p->seen_ns = start_us * 1000;
-    } else if (!o && p->node->recovered && !p->mirror_call && !loop_timer_armed(&p->status_timer) &&
+    } else if (!o && node_recovered(p->node) && !p->mirror->call && !status_is_delayed(p) &&
                make_mirror(s) < 0) {
-        loop_timer_set(p->node->loop, &p->status_timer, AGAIN_MS);
+        status_delay(p, AGAIN_MS);
     }
 }

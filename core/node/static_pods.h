@@ -6,7 +6,7 @@
 #ifndef NODE_STATIC_PODS_H
 #define NODE_STATIC_PODS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 int static_pods_start(struct node *n) MUST_CHECK;
 bool static_pods_any(const struct node *n);
@@ -16,5 +16,7 @@ struct pod *static_pods_find(const struct node *n, const char *ns, const char *n
 bool static_pods_take_mirror(struct node *n, const struct object *o);
 /* At each step of a static pod: gives the step's tree the mirror's status, or sees to a mirror. */
 void static_pods_mirror(struct step *s, struct json *tree);
+const struct object *static_pods_mirror_of(const struct pod *p); /* of any pod; NULL: it has none */
+void static_pods_mirror_free(struct pod *p);
 
 #endif

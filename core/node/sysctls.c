@@ -1,5 +1,7 @@
 /* Which kernel settings a pod may make. See admit.h; kubernetes.io, "Using sysctls". */
 #include "node/admit.h"
+#include "node/context.h"
+#include "node/pod.h"
 
 static const char *const of_ipc[] = {"kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*",
                                      NULL};

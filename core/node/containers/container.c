@@ -12,12 +12,15 @@
  */
 #include "base/assert.h"
 #include "base/log.h"
+#include "node/containers/container.h"
 #include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
+#include "node/context.h"
 #include "node/metrics/tally.h"
-#include "node/node_int.h"
+#include "node/pod.h"
 #include "node/probes/action.h"
 #include "node/probes/probes.h"
+#include "node/resources/allocation.h"
 #include "node/status/events.h"
 
 #include <signal.h>
@@ -61,12 +64,18 @@ void container_enter(struct container *c, enum container_state state)
     c->state = state;
 }
 
-void container_init(struct container *c, struct pod *p, const char *name, enum container_kind kind)
+struct container *pod_container_new(struct pod *p, const char *name, enum container_kind kind)
 {
+    struct container *c = mem_alloc(sizeof *c);
+    if (!c)
+        return NULL;
     *c = (struct container){.pod = p, .kind = kind, .name = mem_strdup(name)};
     loop_timer_init(&c->timer, on_timer, c);
     c->waiting_reason = p->init_count ? "PodInitializing" : "ContainerCreating";
-    probes_init(c);
+    if (c->name && probes_new(c) == 0 && allocation_container_new(c) == 0)
+        return c;
+    pod_container_free(c);
+    return NULL;
 }
 
 void container_instance_clear(struct instance *i)
@@ -75,10 +84,10 @@ void container_instance_clear(struct instance *i)
     *i = (struct instance){0};
 }
 
-void container_done(struct container *c)
+void pod_container_free(struct container *c)
 {
     loop_timer_cancel(c->pod->node->loop, &c->timer);
-    probes_stop(c);
+    probes_free(c);
     action_cancel(c->hook);
     c->hook = NULL;
     container_instance_clear(&c->now);
@@ -89,8 +98,9 @@ void container_done(struct container *c)
     mem_free(c->image_name);
     mem_free(c->repo_digest);
     mem_free(c->image_config);
-    mem_free(c->resources);
+    allocation_container_free(c);
     env_files_free(c);
+    mem_free(c);
 }
 
 bool container_alive(const struct container *c)
@@ -133,7 +143,7 @@ void container_wait_for(struct container *c, enum container_state state, int64_t
 void container_begin(struct container *c)
 {
     c->never_ran = c->replaced = false;
-    c->started = c->ready = c->was_started = c->was_ready = false;
+    probes_reset(c);
     container_enter(c, CONTAINER_PULLING);
     container_pull(c);
 }
@@ -281,7 +291,7 @@ static void reaped(struct container *c)
 {
     container_enter(c, CONTAINER_EXITED);
     if (c->kind == CONTAINER_INIT)
-        c->ready = c->now.exit_code == 0;
+        probes_set_ready(c, c->now.exit_code == 0);
     pod_wake(c->pod);
 }
 
@@ -299,7 +309,6 @@ static void record_exit(struct container *c, const struct runtime_exit *e)
     probes_stop(c);
     action_cancel(c->hook);
     c->hook = NULL;
-    c->ready = c->started = false;
     i->exited = true;
     i->exit_code = e->code;
     i->signal = e->signal;

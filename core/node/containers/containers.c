@@ -3,7 +3,11 @@
  * a sidecar among them only until it has started, then the ordinary ones together. Ephemeral ones run
  * when they are added.
  */
+#include "node/containers/container.h"
 #include "node/containers/containers.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/probes/probes.h"
 #include "node/status/status.h"
 
 static bool failed(const struct container *c)
@@ -87,7 +91,7 @@ static enum init initialize(struct step *s)
             continue;
         if (!keep_up(s, c))
             return INIT_FAILED;
-        if (c->kind == CONTAINER_INIT || !container_running(c) || !c->started)
+        if (c->kind == CONTAINER_INIT || !container_running(c) || !probes_started(c))
             return INIT_UNDER_WAY;
     }
     p->initialized = true;

@@ -2,7 +2,7 @@
 #ifndef NODE_CONTAINERS_CONTAINERS_H
 #define NODE_CONTAINERS_CONTAINERS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* Begins what is due. False: nothing of the pod runs any more or will. */
 bool containers_work(struct step *s);

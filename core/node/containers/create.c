@@ -7,11 +7,13 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/containers/container.h"
 #include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
 #include "node/containers/spec.h"
+#include "node/context.h"
 #include "node/cri/cri.h"
-#include "node/node_int.h"
+#include "node/pod.h"
 #include "node/resources/resize.h"
 #include "node/status/events.h"
 
@@ -119,7 +121,7 @@ static void created(void *ctx, const struct runtime_result *r)
     }
     install(c, m);
     events_pod(c->pod, c, "Normal", "Created", "Created container: %s", c->name);
-    if (!c->pod->manual) {
+    if (c->pod->source != POD_SOURCE_CRI) {
         rt->ops->container_start(rt->self, m->id, started, m);
         return;
     }
@@ -155,7 +157,7 @@ static int describe(struct making *m, struct step s, struct runtime_container *r
     s.spec = resize_given_spec(&s);
     const struct json *spec = container_spec(s.spec, c);
     struct str text = {NULL, 0};
-    c->limits_stale = false;
+    resize_container_created(c);
     rc = spec_build(&s, c, image, &text, err);
     if (rc < 0)
         return rc;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "node/pod.h"
 #include "node/volumes/sources.h"
 
 enum { MOST_LOGINS = 16, AUTH_BYTES = 32 * 1024 };

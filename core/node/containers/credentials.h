@@ -6,7 +6,7 @@
 #ifndef NODE_CONTAINERS_CREDENTIALS_H
 #define NODE_CONTAINERS_CREDENTIALS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* A JSON array of logins in the arena, each to be tried in turn, or empty. -E_AGAIN: a secret is being
  * fetched. Missing and malformed ones are passed over. */

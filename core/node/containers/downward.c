@@ -6,7 +6,9 @@
 
 #include "base/limits.h"
 #include "codec/quantity.h"
+#include "node/context.h"
 #include "node/network/network.h"
+#include "node/pod.h"
 #include "node/qos.h"
 #include "node/resources/limits.h"
 
@@ -81,11 +83,9 @@ static struct str addrs_text(struct arena *a, const struct net_addr *addrs, size
 static bool address_field(struct step *s, const char *path, struct str *ret)
 {
     const struct node_options *o = &s->pod->node->o;
-    const struct pod *p = s->pod;
-    const struct net_addr *own = p->host_network ? o->addrs : p->addrs;
-    size_t own_count = p->host_network ? o->addr_count : p->addr_count;
+    const struct pod_addrs own = network_pod_ips(s->pod);
     if (cstr_eq(path, "status.podIP") || cstr_eq(path, "status.podIPs"))
-        *ret = addrs_text(s->a, own, own_count, path[12] == 's');
+        *ret = addrs_text(s->a, own.at, own.count, path[12] == 's');
     else if (cstr_eq(path, "status.hostIP") || cstr_eq(path, "status.hostIPs"))
         *ret = addrs_text(s->a, o->addrs, o->addr_count, path[13] == 's');
     else

@@ -2,7 +2,7 @@
 #ifndef NODE_CONTAINERS_DOWNWARD_H
 #define NODE_CONTAINERS_DOWNWARD_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* path "metadata.name", "metadata.labels['x']", "metadata.labels", "status.podIP" ... The text is in
  * the arena. -E_INVALID: not a field that is offered. */

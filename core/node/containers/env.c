@@ -6,6 +6,8 @@
 #include "base/limits.h"
 #include "node/containers/downward.h"
 #include "node/containers/env_file.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/volumes/sources.h"
 
 enum { NAME_BYTES = 300 };

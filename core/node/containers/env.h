@@ -2,7 +2,7 @@
 #ifndef NODE_CONTAINERS_ENV_H
 #define NODE_CONTAINERS_ENV_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 struct env_pair {
     struct str name, value;

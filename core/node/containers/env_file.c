@@ -4,7 +4,10 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/plugins/plugins.h"
+#include "node/pod.h"
 
 enum { FILE_BYTES = 1 << 20 };
 

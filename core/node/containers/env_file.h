@@ -5,7 +5,7 @@
 #ifndef NODE_CONTAINERS_ENV_FILE_H
 #define NODE_CONTAINERS_ENV_FILE_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* The first value of key, within text. -E_NOT_FOUND; -E_SYNTAX with the line. */
 int env_file_find(struct str text, struct str key, struct str *ret_value,

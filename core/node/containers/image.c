@@ -5,10 +5,12 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
 #include "node/containers/credentials.h"
 #include "node/containers/env_file.h"
+#include "node/context.h"
 #include "node/images/pulls.h"
-#include "node/node_int.h"
+#include "node/pod.h"
 #include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/register.h"

@@ -2,6 +2,9 @@
 #include "node/containers/lifecycle.h"
 
 #include "base/limits.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/probes/action.h"
 #include "node/status/events.h"
 
@@ -31,7 +34,7 @@ static void post_start_done(void *ctx, enum action_result result, const char *me
         return;
     }
     events_pod(c->pod, c, "Warning", "FailedPostStartHook", "PostStartHook failed: %s", message);
-    container_stop(c, c->pod->grace_ms, "FailedPostStartHook");
+    container_stop(c, pod_grace_ms(c->pod), "FailedPostStartHook");
 }
 
 bool lifecycle_post_start(struct container *c)

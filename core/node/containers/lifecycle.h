@@ -2,7 +2,7 @@
 #ifndef NODE_CONTAINERS_LIFECYCLE_H
 #define NODE_CONTAINERS_LIFECYCLE_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* True: the hook runs (c->hook); when it is over, the container is RUNNING, or is stopped because
  * the hook failed. False: there is none. */

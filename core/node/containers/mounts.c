@@ -1,4 +1,5 @@
 /* The mounts of a container: what every container has, then its volumeMounts. See spec.h. */
+#include "node/containers/container.h"
 #include "node/containers/env.h"
 #include "node/containers/spec.h"
 #include "node/plugins/cdi.h"
@@ -127,14 +128,6 @@ static const char *propagation(const struct json *mount)
     return cstr_eq(mode, "HostToContainer") ? "rslave" : "rprivate";
 }
 
-static const struct volume *volume_of(const struct pod *p, const char *name)
-{
-    size_t i = 0;
-    while (i < p->volume_count && !cstr_eq(p->volumes[i].name, name))
-        i++;
-    return i < p->volume_count ? &p->volumes[i] : NULL;
-}
-
 static int put_volume(struct step *s, const struct json *mount, const struct env *env, struct mount_list *list,
                       struct err *err)
 {
@@ -150,19 +143,18 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
         sub = env_expand(s->a, env, expr);
     if (!sub_path_ok(sub))
         return err_set(err, E_INVALID, "subPath " STR_FMT " must be relative and without \"..\"", STR_ARG(sub));
-    const struct volume *claimed = claims_is_source(volume) ? volume_of(s->pod, name) : NULL;
-    const char *host = claimed ? claimed->path : json_path_cstr(volume, "hostPath.path");
+    const struct volume_info info = volumes_find(s->pod, name);
+    const bool claimed = info.name && volumes_is_claim(volume);
+    const char *host = claimed ? info.claim_path : json_path_cstr(volume, "hostPath.path");
     if (claimed && !host)
         return err_set(err, E_UNAVAILABLE, "volume %s is not set up", name);
-    if (claimed && claimed->block)
+    if (claimed && info.block)
         return err_set(err, E_INVALID, "volume %s has volumeMode Block, but is specified in volumeMounts", name);
     bool of_host = host[0] != 0;
     const char *root = of_host ? host : name;
     const char *source = arena_printf(s->a, "%s:%s%s" STR_FMT, of_host ? "host" : "volume", root,
                                       sub.n ? of_host ? "//" : "/" : "", STR_ARG(sub)); /* "//": where the host's own path ends */
-    /* What the kubelet keeps up to date is read-only for containers, as upstream. */
-    bool read_only = json_path_bool(mount, "readOnly", false) || files_is_source(volume) || json_get(volume, "image") ||
-                     (claimed && claimed->read_only);
+    bool read_only = json_path_bool(mount, "readOnly", false) || volumes_is_read_only(volume) || info.read_only;
     const char *options = arena_printf(s->a, "rbind,%s,%s", propagation(mount), read_only ? "ro" : "rw");
     put_mount(list, clean(s->a, json_path_cstr(mount, "mountPath")), "bind", source, options);
     return 0;
@@ -173,13 +165,13 @@ int mounts_add_devices(struct step *s, const struct json *container, struct json
     struct json *edits = json_new(s->a, JSON_OBJECT);
     for (const struct json *d = json_first(json_get(container, "volumeDevices")); d; d = d->next) {
         const char *name = json_path_cstr(d, "name");
-        const struct volume *v = volume_of(s->pod, name);
-        if (!v || !v->block)
+        const struct volume_info v = volumes_find(s->pod, name);
+        if (!v.block)
             return err_set(err, E_INVALID, "volume %s has volumeMode Filesystem, but is specified in volumeDevices", name);
         struct json *node = json_append(s->a, json_array_at(s->a, edits, "deviceNodes"), json_new(s->a, JSON_OBJECT));
         json_set_cstr(s->a, node, "path", clean(s->a, json_path_cstr(d, "devicePath")));
-        json_set_cstr(s->a, node, "hostPath", v->path);
-        json_set_cstr(s->a, node, "permissions", v->read_only ? "r" : "rwm");
+        json_set_cstr(s->a, node, "hostPath", v.claim_path);
+        json_set_cstr(s->a, node, "permissions", v.read_only ? "r" : "rwm");
     }
     return cdi_apply(s->a, edits, root, err);
 }

@@ -5,8 +5,11 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
 #include "node/containers/env.h"
+#include "node/context.h"
 #include "node/plugins/plugins.h"
+#include "node/pod.h"
 #include "node/qos.h"
 #include "node/resources/limits.h"
 #include "node/sandbox.h"

@@ -18,7 +18,7 @@
 #ifndef NODE_CONTAINERS_SPEC_H
 #define NODE_CONTAINERS_SPEC_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 #include "port/container_names.h"
 
 /* image: the image's configuration. Text in the step's arena. -E_AGAIN: a source is still being

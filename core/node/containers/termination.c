@@ -7,7 +7,9 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "node/node_int.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/server/logs.h"
 
 enum { MESSAGE_BYTES = 4096, TAIL_BYTES = 2048, TAIL_LINES = 80, LOG_READ_BYTES = 16 * 1024 };

@@ -2,7 +2,10 @@
 #include <signal.h>
 
 #include "base/log.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
+#include "node/pod.h"
 #include "node/server/session.h"
 #include "node/server/tickets.h"
 #include "wire/url.h"
@@ -89,7 +92,7 @@ void cri_remove_pod(struct cri_call *c)
     if (!cri_find(c, CRI_SANDBOX | CRI_OR_DONE, &o) || !sandbox_has_stopped(c, &o, cri_remove_pod))
         return;
     struct pod *p = o.pod;
-    if (o.sandbox != p->sandboxes || (p->state < POD_STOPPING && !p->manual)) {
+    if (o.sandbox != p->cri_sandboxes || (p->state < POD_STOPPING && p->source != POD_SOURCE_CRI)) {
         cri_advance(&o, CRI_DELETED); /* volumes and logs pass to the next one */
         cri_answer(c);
         return;

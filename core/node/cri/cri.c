@@ -2,8 +2,10 @@
 #include <stdio.h>
 
 #include "keelson_version.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
 #include "node/network/network.h"
+#include "node/pod.h"
 #include "node/server/session.h"
 
 static cri_method_fn version, status, runtime_config;
@@ -204,7 +206,8 @@ static void status(struct cri_call *c)
 {
     const struct node *n = c->node;
     size_t from = buf_len(&c->out);
-    put_condition(&c->out, "RuntimeReady", n->runtime_up ? NULL : "the role runtime is starting");
+    put_condition(&c->out, "RuntimeReady",
+                  node_recovered(n) ? NULL : "the role runtime is starting");
     put_condition(&c->out, "NetworkReady",
                   network_up(n->network) ? NULL : network_waits_for(n->network));
     proto_wrap(&c->out, 1, from);

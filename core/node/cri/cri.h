@@ -2,14 +2,14 @@
  * The Container Runtime Interface (runtime.v1) for tools such as crictl. The kubelet itself does
  * not speak it: it answers here for the runtime, which as root parses nothing.
  *
- * A sandbox that a client makes is a pod with `manual` set: the API does not know it, its
+ * A sandbox that a client makes is a pod of POD_SOURCE_CRI: the API does not know it, its
  * containers begin and end at the client's word alone, and the next start of this role removes it
  * as an orphan.
  */
 #ifndef NODE_CRI_CRI_H
 #define NODE_CRI_CRI_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* Takes listen_fd over when it succeeds. Whoever can connect to it may do everything. */
 int cri_new(struct node *n, int listen_fd, struct cri **ret_cri) MUST_CHECK;
@@ -17,6 +17,8 @@ void cri_free(struct cri *cri); /* accepts NULL */
 void cri_exec_exited(struct cri *cri, uint64_t session,
                      const struct runtime_exit *e); /* likewise */
 
+int cri_pod_new(struct pod *p) MUST_CHECK; /* the pod's state of this module */
+void cri_pod_free(struct pod *p);
 /* After each step of a pod, also before the socket is open. */
 void cri_look(struct pod *p);
 void cri_run_removed(struct container *of, struct instance *run);

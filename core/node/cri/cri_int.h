@@ -3,9 +3,16 @@
 #define NODE_CRI_CRI_INT_H
 
 #include "base/limits.h"
+#include "node/containers/container.h"
 #include "node/cri/cri.h"
 #include "node/plugins/proto.h"
 #include "wire/http/grpc_server.h"
+
+struct cri_sandbox { /* a pod has two: the newest, and the one before */
+    enum cri_stage stage;
+    uint32_t attempt;
+    int64_t created_ns;
+};
 
 enum { CRI_ID_TEXT = UID_TEXT + 16 };
 

@@ -2,9 +2,24 @@
  * The stage of each sandbox and run, which follows the pod at its steps and never goes back.
  * Subscribers hear of every stage, also of those that passed between two steps.
  */
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
+#include "node/pod.h"
+#include "node/sandbox.h"
 
 enum { UNREAD_BYTES = 8 * 1024 * 1024 };
+
+int cri_pod_new(struct pod *p)
+{
+    p->cri_sandboxes = mem_calloc(2, sizeof *p->cri_sandboxes);
+    return p->cri_sandboxes ? 0 : -E_NOMEM;
+}
+
+void cri_pod_free(struct pod *p)
+{
+    mem_free(p->cri_sandboxes);
+}
 
 void cri_events(struct cri_call *c)
 {
@@ -57,21 +72,21 @@ void cri_advance(const struct cri_object *o, enum cri_stage to)
 void cri_run_removed(struct container *of, struct instance *run)
 {
     if (run->id[0])
-        cri_advance(&(struct cri_object){of->pod, of->pod->sandboxes, of, run}, CRI_DELETED);
+        cri_advance(&(struct cri_object){of->pod, of->pod->cri_sandboxes, of, run}, CRI_DELETED);
 }
 
 static void advance_sandbox(struct pod *p, size_t i, enum cri_stage to)
 {
-    if (p->sandboxes[i].created_ns)
-        cri_advance(&(struct cri_object){.pod = p, .sandbox = &p->sandboxes[i]}, to);
+    if (p->cri_sandboxes[i].created_ns)
+        cri_advance(&(struct cri_object){.pod = p, .sandbox = &p->cri_sandboxes[i]}, to);
 }
 
 static void notice_sandbox(struct pod *p)
 {
-    struct cri_sandbox *s = p->sandboxes;
-    if (!s->created_ns && p->sandbox_once)
+    struct cri_sandbox *s = p->cri_sandboxes;
+    if (!s->created_ns && sandbox_ever_existed(p))
         s->created_ns = p->seen_ns ? p->seen_ns : loop_realtime_ns(p->node->loop);
-    if (p->sandbox && s->stage >= CRI_STOPPED) {
+    if (sandbox_is_running(p) && s->stage >= CRI_STOPPED) {
         advance_sandbox(p, 1, CRI_DELETED);
         s[1] = s[0];
         s[0] = (struct cri_sandbox){CRI_NONE, s[1].attempt + 1, loop_realtime_ns(p->node->loop)};
@@ -83,7 +98,7 @@ static enum cri_stage stage_reached(const struct cri_object *k)
 {
     if (!k->run->id[0])
         return CRI_NONE;
-    if (k->pod->discarded)
+    if (sandbox_is_removed(k->pod))
         return CRI_DELETED;
     if (k->run->exited || k->run == &k->of->last)
         return CRI_STOPPED;
@@ -98,8 +113,8 @@ void cri_look(struct pod *p)
         const struct cri_object k = cri_run_at(p, i);
         cri_advance(&k, stage_reached(&k));
     }
-    for (size_t i = 0; i < 2 && !p->sandbox; i++)
-        advance_sandbox(p, i, p->discarded ? CRI_DELETED : CRI_STOPPED);
+    for (size_t i = 0; i < 2 && !sandbox_is_running(p); i++)
+        advance_sandbox(p, i, sandbox_is_removed(p) ? CRI_DELETED : CRI_STOPPED);
     if (!p->node->cri)
         return;
     LIST_EACH(c, &p->node->cri->calls, link)

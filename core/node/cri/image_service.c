@@ -1,4 +1,5 @@
 /* The ImageService. An image is named as a pod would name it, or by the beginning of its id. */
+#include "node/context.h"
 #include "node/cri/cri_int.h"
 #include "node/images/pulls.h"
 #include "node/status/register.h"

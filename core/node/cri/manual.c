@@ -1,6 +1,10 @@
 /* Sandboxes and containers that a client makes: a Pod of its own, and ephemeral containers in it.
  */
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/sandbox.h"
 
 enum { UID_DIGITS = 40 /* no static pod's */, MOST_NAMES = 256 };
@@ -44,7 +48,7 @@ void cri_run_pod(struct cri_call *c)
         cri_fail(c, GRPC_RESOURCE_EXHAUSTED, "the configuration is too large");
         return;
     }
-    p->manual = true;
+    p->source = POD_SOURCE_CRI;
     pod_wake(p);
     cri_await(c, p, await_sandbox);
 }
@@ -79,7 +83,7 @@ static int check_fit(const struct pod *p, const struct json *tree, const struct 
 {
     static const char *const namespaces[] = {"cri.network", "cri.pid", "cri.ipc"};
     const struct container *k = pod_container(p, json_path_cstr(container, "name"));
-    if (!p->manual)
+    if (p->source != POD_SOURCE_CRI)
         return err_set(err, E_UNSUPPORTED, "pod %s is the kubelet's: use kubectl debug", p->name);
     if (p->state != POD_RUNNING)
         return err_set(err, E_INVALID, "the sandbox is not running");
@@ -176,7 +180,7 @@ void cri_start_container(struct cri_call *c)
     if (!cri_find(c, CRI_CONTAINER, &k))
         return;
     c->state = k.of;
-    if (!k.pod->manual || k.of->state != CONTAINER_IDLE)
+    if (k.pod->source != POD_SOURCE_CRI || k.of->state != CONTAINER_IDLE)
         cri_fail(c, GRPC_FAILED_PRECONDITION, "container %s has been started before", k.run->id);
     else if (k.pod->state != POD_RUNNING)
         cri_fail(c, GRPC_FAILED_PRECONDITION, "the sandbox is not running");

@@ -1,7 +1,10 @@
 /* Sandboxes and containers: what they are called, with the kubelet's labels, and finding them. */
 #include <stdio.h>
 
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
+#include "node/pod.h"
 
 static enum cri_stage stage_of(const struct cri_object *o)
 {
@@ -35,15 +38,15 @@ const char *cri_id(const struct cri_object *o, char text[CRI_ID_TEXT])
 struct cri_object cri_run_at(struct pod *p, size_t i)
 {
     struct container *of = p->containers[i / 2];
-    return (struct cri_object){p, p->sandboxes, of, i % 2 ? &of->now : &of->last};
+    return (struct cri_object){p, p->cri_sandboxes, of, i % 2 ? &of->now : &of->last};
 }
 
 /* With uid, attempt, labels and annotations. */
 static struct json *metadata_of(struct arena *a, const struct cri_object *o)
 {
     const struct pod *p = o->pod;
-    struct json *tree = p->manual || !o->run ? pod_tree(p, a) : NULL;
-    if (p->manual)
+    struct json *tree = p->source == POD_SOURCE_CRI || !o->run ? pod_tree(p, a) : NULL;
+    if (p->source == POD_SOURCE_CRI)
         return json_get(o->run ? container_spec(json_get(tree, "spec"), o->of) : tree, "cri");
     struct json *meta = tree ? json_get(tree, "metadata") : json_new(a, JSON_OBJECT);
     struct json *labels = json_object_at(a, meta, "labels");
@@ -113,7 +116,7 @@ void cri_each_pod(struct cri_call *c, const struct cri_filter *f, cri_each_fn *f
     for (map_iter_init(&c->node->pods, &it); map_iter_next(&c->node->pods, &it, NULL, &value);) {
         struct pod *p = value;
         for (size_t i = 0; i < 2; i++) {
-            const struct cri_object o = {.pod = p, .sandbox = &p->sandboxes[i]};
+            const struct cri_object o = {.pod = p, .sandbox = &p->cri_sandboxes[i]};
             if (passes(f, &o))
                 fn(c, &o);
         }

@@ -1,7 +1,11 @@
 /* Lists and statuses of sandboxes and containers. */
 #include "codec/utf8.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
+#include "node/network/network.h"
 #include "node/plugins/plugins.h"
+#include "node/pod.h"
 
 enum { MODE_POD, MODE_CONTAINER, MODE_NODE }; /* of a namespace */
 
@@ -34,9 +38,9 @@ static void put_network(struct buf *out, const struct pod *p)
 {
     char text[NET_ADDR_TEXT];
     size_t from = buf_len(out);
-    for (size_t i = 0; i < p->addr_count; i++) {
+    for (size_t i = 0; i < network_addrs(p).count; i++) {
         size_t one = buf_len(out);
-        proto_put_text(out, 1, net_addr_format(&p->addrs[i], false, text));
+        proto_put_text(out, 1, net_addr_format(&network_addrs(p).at[i], false, text));
         if (i > 0)
             proto_wrap(out, 2, one);
     }

@@ -1,5 +1,8 @@
 /* What containers and sandboxes use, asked of the runtime one after another. */
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/cri/cri_int.h"
+#include "node/pod.h"
 
 struct subject {
     struct subject *next;

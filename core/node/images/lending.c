@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "node/context.h"
 #include "pull/reference.h"
 
 enum {

@@ -11,7 +11,7 @@
 #ifndef NODE_IMAGES_LENDING_H
 #define NODE_IMAGES_LENDING_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 #include "wire/http/http_server.h"
 
 #define LENDING      "/layers/"

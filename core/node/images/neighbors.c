@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "node/context.h"
 #include "node/images/lending.h"
 #include "node/network/routes.h"
 #include "pull/pull.h"

@@ -5,7 +5,7 @@
 #ifndef NODE_IMAGES_NEIGHBORS_H
 #define NODE_IMAGES_NEIGHBORS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 struct neighbors;
 

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "codec/time.h"
 #include "node/containers/credentials.h"
+#include "node/context.h"
 #include "node/plugins/plugins.h"
 #include "pull/reference.h"
 

@@ -5,7 +5,7 @@
 #ifndef NODE_IMAGES_PROVIDERS_H
 #define NODE_IMAGES_PROVIDERS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 struct providers;
 

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "node/context.h"
 #include "node/images/neighbors.h"
 #include "node/images/providers.h"
 #include "pull/reference.h"

@@ -5,7 +5,7 @@
 #ifndef NODE_IMAGES_PULLS_H
 #define NODE_IMAGES_PULLS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* settings: `images` of keelson.yaml, checked, or NULL; copied. */
 int pulls_new(struct node *n, const struct json *settings, struct pulls **ret_pulls) MUST_CHECK;

@@ -1,6 +1,9 @@
 /* /metrics/cadvisor and /metrics/resource: cgroups under upstream's names and labels. */
 #include "base/metrics.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/metrics/survey.h"
+#include "node/pod.h"
 
 enum { LABELS_BYTES = 16 * 1024, MICRO = 1000000 };
 

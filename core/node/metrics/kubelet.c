@@ -1,8 +1,13 @@
 /* /metrics and /metrics/probes: what the kubelet has and does, under upstream's names. */
 #include <time.h>
 
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/metrics/survey.h"
 #include "node/metrics/tally.h"
+#include "node/pod.h"
+#include "node/probes/probes.h"
+#include "node/volumes/volumes.h"
 
 static const char *const of_volumes[][2] = {
     {"kubelet_volume_stats_capacity_bytes", "Size of the volume."},
@@ -50,9 +55,9 @@ static void put_pods(struct node *n, struct buf *out)
             running += container_running(p->containers[i]);
             exited += p->containers[i]->now.exited;
         }
-        volumes += p->volume_count;
-        for (size_t i = 0; i < p->volume_count; i++)
-            mounted += p->volumes[i].ready;
+        volumes += volumes_count(p);
+        for (size_t i = 0; i < volumes_count(p); i++)
+            mounted += volumes_at(p, i).ready;
     }
     survey_write_head(out, "kubelet_running_pods", "Pods in which something runs.");
     buf_printf(out, "kubelet_running_pods %zu\n", pods);
@@ -91,13 +96,13 @@ static void put_probe(struct buf *out, const struct container *c, enum probe_kin
                                         [PROBE_READINESS] = "Readiness"};
     static const char *const results[] = {
         [PROBE_PASSED] = "successful", [PROBE_FAILED] = "failed", [PROBE_UNKNOWN] = "unknown"};
-    for (size_t r = 0; r < PROBE_RESULTS; r++)
-        if (c->probed[kind][r])
+    for (enum probe_result r = 0; r < PROBE_RESULTS; r++)
+        if (probes_count(c, kind, r))
             buf_printf(out,
                        "prober_probe_total{container=\"%s\",namespace=\"%s\",pod=\"%s\",pod_uid=\"%"
                        "s\",probe_type=\"%s\",result=\"%s\"} %u\n",
                        c->name, c->pod->namespace, c->pod->name, c->pod->uid, kinds[kind],
-                       results[r], c->probed[kind][r]);
+                       results[r], probes_count(c, kind, r));
 }
 
 void survey_write_probes(struct survey *s, struct buf *out)

@@ -1,6 +1,9 @@
 /* /stats/summary, as upstream's stats/v1alpha1 has it. */
 #include "codec/time.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/metrics/survey.h"
+#include "node/pod.h"
 
 static const struct {
     const char *part, *member, *from;

@@ -5,6 +5,11 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/pods.h"
+#include "node/volumes/volumes.h"
 #include "storage/storage.h"
 
 enum { SHORTEST_S = 10 };
@@ -96,7 +101,7 @@ static void add_rows(struct taking *t)
     set(s, root, "memory.working_set", s->machine.working_set_bytes);
     for (struct json *j = json_first(json_get(t->document, "pods")); j; j = j->next) {
         struct pod *p = pods_get(s->node, j->key.p);
-        if (p && !p->manual)
+        if (p && p->source != POD_SOURCE_CRI)
             add_pod(t, p, j);
     }
 }
@@ -147,12 +152,12 @@ static void room_told(void *ctx, const struct runtime_result *r, const struct ru
     one_less((struct taking *)claim->survey);
 }
 
-static void ask_for_room(struct taking *t, const struct pod *p, const struct volume *v)
+static void ask_for_room(struct taking *t, const struct pod *p, struct volume_info v)
 {
     struct arena *a = &t->s.a;
     struct runtime *rt = p->node->runtime;
     const struct json *pod = pod_tree(p, a), *source = json_first(json_path(pod, "spec.volumes"));
-    while (source && !cstr_eq(json_path_cstr(source, "name"), v->name))
+    while (source && !cstr_eq(json_path_cstr(source, "name"), v.name))
         source = source->next;
     struct str name = storage_claim_name(a, pod, source);
     struct survey_claim *claim = name.n ? arena_alloc(a, sizeof *claim) : NULL;
@@ -166,7 +171,7 @@ static void ask_for_room(struct taking *t, const struct pod *p, const struct vol
                                    .name = arena_str(a, name).p};
     t->s.claims = claim;
     t->waiting++;
-    rt->ops->volume_room(rt->self, v->path, room_told, claim);
+    rt->ops->volume_room(rt->self, v.claim_path, room_told, claim);
 }
 
 int survey_take(struct node *n, unsigned parts, void (*done)(void *ctx, struct survey *s),
@@ -186,9 +191,9 @@ int survey_take(struct node *n, unsigned parts, void (*done)(void *ctx, struct s
     map_iter_init(&n->pods, &it);
     while ((parts & SURVEY_CLAIMS) && map_iter_next(&n->pods, &it, NULL, &value)) {
         const struct pod *p = value;
-        for (size_t i = 0; i < p->volume_count; i++)
-            if (p->volumes[i].ready && p->volumes[i].path)
-                ask_for_room(t, p, &p->volumes[i]);
+        for (size_t i = 0; i < volumes_count(p); i++)
+            if (volumes_at(p, i).ready && volumes_at(p, i).claim_path)
+                ask_for_room(t, p, volumes_at(p, i));
     }
     one_less(t);
     return 0;

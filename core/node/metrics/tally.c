@@ -2,6 +2,9 @@
 #include "node/metrics/tally.h"
 
 #include "base/metrics.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 
 enum counted { OPERATIONS, ERRORS, DURATIONS, CONTAINERS, PODS, POD_STARTS, EVICTIONS, COUNTED };
 
@@ -72,9 +75,8 @@ void tally_container(struct container *c, enum container_state next)
 
 void tally_pod_running(struct pod *p)
 {
-    if (p->tallied || p->recovered)
+    if (p->recovered)
         return;
-    p->tallied = true;
     metric_add(metric_of(p->node, PODS), NULL, 1);
     metric_observe(metric_of(p->node, POD_STARTS), NULL,
                    (double)(loop_realtime_ns(p->node->loop) - p->seen_ns) / 1e9);

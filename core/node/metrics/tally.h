@@ -2,11 +2,12 @@
 #ifndef NODE_METRICS_TALLY_H
 #define NODE_METRICS_TALLY_H
 
-#include "node/node_int.h"
+#include "node/containers/container.h"
 
 /* Before the container's state becomes `next`. */
 void tally_container(struct container *c, enum container_state next);
-/* The API knows that it runs. Counted once, and not for pods that ran before this role. */
+/* Once, when the API server knows that it runs. Pods that ran before the kubelet started do not
+ * count. */
 void tally_pod_running(struct pod *p);
 void tally_eviction(struct node *n, const char *signal);
 

@@ -2,8 +2,22 @@
 #include "node/network/hostports.h"
 
 #include "base/log.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/network/network.h"
+#include "node/pod.h"
+#include "node/sandbox.h"
 #include "node/status/events.h"
 #include "port/rules.h"
+
+struct hostports {
+    struct loop_task task;
+};
+
+struct pod_host_ports { /* exists while they are open */
+    size_t count;
+    struct rules_host_port at[];
+};
 
 /* hostIP: "" is all of the node's addresses, "0.0.0.0" and "::" are all of one family. */
 static bool read_port(const struct net_addr *to, const struct json *port, struct rules_host_port *ret_port)
@@ -34,8 +48,8 @@ static size_t read_ports(const struct step *s, struct rules_host_port *to)
             continue;
         const struct json *ports = json_get(container_spec(s->spec, p->containers[i]), "ports");
         for (struct json *j = json_first(ports); j; j = j->next)
-            for (size_t k = 0; k < p->addr_count; k++) {
-                if (!read_port(&p->addrs[k], j, &one))
+            for (size_t k = 0; k < network_addrs(p).count; k++) {
+                if (!read_port(&network_addrs(p).at[k], j, &one))
                     continue;
                 if (to)
                     to[count] = one;
@@ -48,34 +62,39 @@ static size_t read_ports(const struct step *s, struct rules_host_port *to)
 void hostports_look(struct step *s)
 {
     struct pod *p = s->pod;
-    bool open = p->sandbox && !p->host_network && p->state < POD_ENDED;
-    if (open == p->ports_open)
+    bool open = sandbox_is_running(p) && !network_is_host(p) && p->state < POD_ENDED;
+    if (open == (p->host_ports != NULL))
         return;
     if (!open) {
         hostports_forget(p);
         return;
     }
     size_t count = read_ports(s, NULL);
-    p->ports = count ? mem_calloc(count, sizeof *p->ports) : NULL;
-    if (count && !p->ports) {
+    if (!(p->host_ports = mem_zalloc(sizeof *p->host_ports + count * sizeof *p->host_ports->at))) {
         pod_retry_later(p);
         return;
     }
-    p->ports_open = true;
-    if (!count)
-        return;
-    p->port_count = read_ports(s, p->ports);
-    hostports_tell(p->node);
+    p->host_ports->count = read_ports(s, p->host_ports->at);
+    if (count)
+        hostports_tell(p->node);
+}
+
+static size_t count_of(const struct pod *p)
+{
+    return p->host_ports ? p->host_ports->count : 0;
+}
+
+void hostports_pod_free(struct pod *p)
+{
+    mem_free(p->host_ports);
+    p->host_ports = NULL;
 }
 
 void hostports_forget(struct pod *p)
 {
-    if (p->port_count)
+    if (count_of(p))
         hostports_tell(p->node);
-    mem_free(p->ports);
-    p->ports = NULL;
-    p->port_count = 0;
-    p->ports_open = false;
+    hostports_pod_free(p);
 }
 
 void node_host_port_rejected(void *node, const struct net_addr *pod, const char *message)
@@ -86,9 +105,9 @@ void node_host_port_rejected(void *node, const struct net_addr *pod, const char 
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
         size_t i = 0;
-        while (i < p->port_count && !net_addr_same_ip(&p->ports[i].to, pod))
+        while (i < count_of(p) && !net_addr_same_ip(&p->host_ports->at[i].to, pod))
             i++;
-        if (i < p->port_count)
+        if (i < count_of(p))
             events_pod(p, NULL, "Warning", "FailedHostPort", "%s", message);
     }
 }
@@ -102,11 +121,11 @@ static void tell(void *ctx)
     struct str key;
     void *value;
     size_t count = 0, at = 0;
-    if (!n->recovered || !n->o.host_ports)
+    if (!node_recovered(n) || !n->o.host_ports)
         return;
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value))
-        count += ((struct pod *)value)->port_count;
+        count += count_of(value);
     struct rules_host_port *all = mem_calloc(count + 1, sizeof *all);
     if (!all) {
         log_err("ports of the node: %s", err_text(-E_NOMEM));
@@ -115,25 +134,32 @@ static void tell(void *ctx)
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         const struct pod *p = value;
-        if (p->port_count)
-            memcpy(all + at, p->ports, p->port_count * sizeof *all);
-        at += p->port_count;
+        if (count_of(p))
+            memcpy(all + at, p->host_ports->at, count_of(p) * sizeof *all);
+        at += count_of(p);
     }
     n->o.host_ports(n->o.ctx, all, count);
     mem_free(all);
 }
 
-void hostports_init(struct node *n)
+int hostports_new(struct node *n, struct hostports **ret_hostports)
 {
-    loop_task_init(&n->ports, tell, n);
+    struct hostports *h = mem_zalloc(sizeof *h);
+    if (!h)
+        return -E_NOMEM;
+    loop_task_init(&h->task, tell, n);
+    *ret_hostports = h;
+    return 0;
 }
 
-void hostports_done(struct node *n)
+void hostports_free(struct hostports *h)
 {
-    loop_task_cancel(&n->ports);
+    if (h)
+        loop_task_cancel(&h->task);
+    mem_free(h);
 }
 
 void hostports_tell(struct node *n)
 {
-    loop_defer(n->loop, &n->ports);
+    loop_defer(n->loop, &n->hostports->task);
 }

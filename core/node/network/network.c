@@ -5,7 +5,9 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/context.h"
 #include "node/network/ipam.h"
+#include "node/pod.h"
 #include "node/policy/policies.h"
 #include "node/network/routes.h"
 #include "node/status/events.h"
@@ -27,7 +29,14 @@ struct network {
     struct loop_timer retry;
 };
 
+struct pod_network {
+    bool host;
+    struct net_addr addrs[RUNTIME_MAX_ADDRS];
+    size_t addr_count;
+};
+
 static void ask(struct network *w);
+static void reserve_addrs(struct network *w, struct pod *p);
 
 static void serve(struct network *w)
 {
@@ -129,7 +138,7 @@ static void take_all(struct network *w)
     void *value;
     map_iter_init(&w->node->pods, &it);
     while (map_iter_next(&w->node->pods, &it, &key, &value))
-        network_take(w, value);
+        reserve_addrs(w, value);
 }
 
 /* Pods that hold addresses of a former range keep them as long as they run. */
@@ -254,36 +263,82 @@ const struct net_prefix *network_range(const struct network *w)
     return w->ipam[0] ? w->range : NULL;
 }
 
-/* ---- addresses ---- */
+/* ---- pods and their addresses ---- */
+
+int network_pod_new(struct pod *p, const struct json *spec)
+{
+    if (!(p->network = mem_zalloc(sizeof *p->network)))
+        return -E_NOMEM;
+    p->network->host = json_path_bool(spec, "hostNetwork", false);
+    return 0;
+}
+
+void network_pod_free(struct pod *p)
+{
+    mem_free(p->network);
+}
+
+bool network_is_host(const struct pod *p)
+{
+    return p->network->host;
+}
+
+struct pod_addrs network_addrs(const struct pod *p)
+{
+    return (struct pod_addrs){p->network->addrs, p->network->addr_count};
+}
+
+struct pod_addrs network_pod_ips(const struct pod *p)
+{
+    const struct node_options *o = &p->node->o;
+    return p->network->host ? (struct pod_addrs){o->addrs, o->addr_count} : network_addrs(p);
+}
 
 int network_give(struct network *w, struct pod *p)
 {
     if (w->by_plugins)
-        p->addr_count = 0; /* those of its former sandbox */
-    if (p->addr_count > 0 || w->by_plugins)
+        p->network->addr_count = 0; /* those of its former sandbox */
+    if (p->network->addr_count > 0 || w->by_plugins)
         return 0;
     if (!w->up)
         return -E_AGAIN;
     int rc = 0;
-    for (int i = 0; i < 2 && w->ipam[i] && (rc = ipam_give(w->ipam[i], p->uid, &p->addrs[i])) == 0; i++)
-        p->addr_count++;
-    if (rc < 0) {
-        network_return(w, p);
-        p->addr_count = 0;
-    }
+    for (int i = 0; i < 2 && w->ipam[i] && (rc = ipam_give(w->ipam[i], p->uid, &p->network->addrs[i])) == 0; i++)
+        p->network->addr_count++;
+    if (rc < 0)
+        network_release(p);
     return rc;
 }
 
-void network_take(struct network *w, struct pod *p)
+static void reserve_addrs(struct network *w, struct pod *p)
 {
     for (int i = 0; i < 2 && w->ipam[i]; i++)
-        ipam_take(w->ipam[i], p->addrs, p->addr_count, p->uid);
+        ipam_take(w->ipam[i], p->network->addrs, p->network->addr_count, p->uid);
 }
 
-void network_return(struct network *w, struct pod *p)
+void network_adopt(struct pod *p, const struct net_addr *addrs, size_t count)
 {
+    p->network->addr_count = count < RUNTIME_MAX_ADDRS ? count : RUNTIME_MAX_ADDRS;
+    memcpy(p->network->addrs, addrs, p->network->addr_count * sizeof *addrs);
+    reserve_addrs(p->node->network, p);
+}
+
+void network_release(struct pod *p)
+{
+    struct network *w = p->node->network;
     for (int i = 0; i < 2 && w->ipam[i]; i++)
-        ipam_return(w->ipam[i], p->addrs, p->addr_count, p->uid);
+        ipam_return(w->ipam[i], p->network->addrs, p->network->addr_count, p->uid);
+    p->network->addr_count = 0;
+}
+
+void network_attached(struct pod *p, const char *answer)
+{
+    struct net_addr a;
+    for (struct str rest = str_of(answer), line; str_split(&rest, '\n', &line) && line.n;)
+        if (net_addr_parse(line, false, &a) < 0)
+            events_pod(p, NULL, "Normal", "AddedInterface", "Add " STR_FMT, STR_ARG(line));
+        else if (p->network->addr_count < RUNTIME_MAX_ADDRS)
+            p->network->addrs[p->network->addr_count++] = a;
 }
 
 bool network_first_of_family(const struct net_addr *addrs, size_t at)

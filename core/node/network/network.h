@@ -6,9 +6,8 @@
 #ifndef NODE_NETWORK_NETWORK_H
 #define NODE_NETWORK_NETWORK_H
 
-#include "node/node_int.h"
-
-struct network;
+#include "node/types.h"
+#include "port/net_prefix.h"
 
 /* Listens to n->self. */
 int network_new(struct node *n, struct network **ret_network) MUST_CHECK;
@@ -24,10 +23,23 @@ const char *network_waits_for(const struct network *w);
 /* Two: IPv4, and IPv6 or family 0. NULL: not given yet. */
 const struct net_prefix *network_range(const struct network *w);
 
+/* The pod's state of this module. spec may be NULL. */
+int network_pod_new(struct pod *p, const struct json *spec) MUST_CHECK;
+void network_pod_free(struct pod *p);
+
+struct pod_addrs {
+    const struct net_addr *at; /* at[0] can be read even if there is none */
+    size_t count;
+};
+
+bool network_is_host(const struct pod *p);             /* hostNetwork */
+struct pod_addrs network_addrs(const struct pod *p);   /* of its own sandbox */
+struct pod_addrs network_pod_ips(const struct pod *p); /* the same, or with hostNetwork the node's */
+
 /* An address of each family for the pod, if it has none. -E_AGAIN: the network is not there yet. -E_LIMIT. */
 int network_give(struct network *w, struct pod *p) MUST_CHECK;
-void network_take(struct network *w, struct pod *p); /* the addresses that it was found with */
-void network_return(struct network *w, struct pod *p);
+void network_adopt(struct pod *p, const struct net_addr *addrs, size_t count); /* it was found with them */
+void network_release(struct pod *p);
 /* For runtime_pod.network_json. False: not now; if the pod is to blame, it has an event. */
 bool network_wishes(struct step *s, struct str *ret_json);
 void network_attached(struct pod *p, const char *answer); /* of pod_create */

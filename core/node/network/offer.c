@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/context.h"
 #include "node/network/network.h"
 #include "node/status/register.h"
 

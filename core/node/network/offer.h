@@ -7,7 +7,7 @@
 #ifndef NODE_NETWORK_OFFER_H
 #define NODE_NETWORK_OFFER_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 struct offer {
     enum tunnel_kind kind; /* that it prefers */

@@ -2,6 +2,7 @@
 #include "node/network/peers.h"
 
 #include "base/limits.h"
+#include "node/context.h"
 
 enum { TOLD_MOST = 8, LAST_RENEWAL = 8 };
 

@@ -1,4 +1,7 @@
 /* /etc/hosts and /etc/resolv.conf of a pod (upstream's kubelet_pods.go and network/dns). */
+#include "node/context.h"
+#include "node/network/network.h"
+#include "node/pod.h"
 #include "node/sandbox.h"
 
 #include "base/limits.h"
@@ -9,11 +12,11 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
 {
     const struct pod *p = s->pod;
     const struct node_options *o = &p->node->o;
-    const struct net_addr *addrs = p->host_network ? o->addrs : p->addrs;
-    size_t count = p->host_network ? o->addr_count : p->addr_count;
+    const struct net_addr *addrs = network_pod_ips(p).at;
+    size_t count = network_pod_ips(p).count;
     const char *subdomain = json_path_cstr(s->spec, "subdomain");
     char ip[NET_ADDR_TEXT];
-    buf_puts(out, p->host_network ? "# Kubernetes-managed hosts file (host network).\n" : "# Kubernetes-managed hosts file.\n");
+    buf_puts(out, network_is_host(p) ? "# Kubernetes-managed hosts file (host network).\n" : "# Kubernetes-managed hosts file.\n");
     buf_puts(out, "127.0.0.1\tlocalhost\n"
                   "::1\tlocalhost ip6-localhost ip6-loopback\n"
                   "fe00::0\tip6-localnet\n"
@@ -22,10 +25,10 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
                   "fe00::2\tip6-allrouters\n");
     for (size_t i = 0; i < count; i++) {
         buf_puts(out, net_addr_format(&addrs[i], false, ip));
-        if (subdomain[0] && !p->host_network && !strchr(hostname, '.'))
+        if (subdomain[0] && !network_is_host(p) && !strchr(hostname, '.'))
             buf_printf(out, "\t%s.%s.%s.svc.%s", hostname, subdomain, p->namespace, o->cluster_domain);
         buf_printf(out, "\t%s", hostname);
-        if (subdomain[0] && !p->host_network && json_path_bool(s->spec, "setHostnameAsFQDN", false))
+        if (subdomain[0] && !network_is_host(p) && json_path_bool(s->spec, "setHostnameAsFQDN", false))
             buf_printf(out, "\t%.*s", (int)strcspn(hostname, "."), hostname);
         buf_putc(out, '\n');
     }
@@ -128,7 +131,7 @@ void podfiles_resolv_conf(struct step *s, struct buf *out)
     const char *policy = json_path_cstr(s->spec, "dnsPolicy");
     bool cluster = s->pod->node->o.cluster_dns.family != 0 &&
                    (cstr_eq(policy, "ClusterFirstWithHostNet") ||
-                    (!s->pod->host_network && (!policy[0] || cstr_eq(policy, "ClusterFirst"))));
+                    (!network_is_host(s->pod) && (!policy[0] || cstr_eq(policy, "ClusterFirst"))));
     if (cluster)
         add_cluster(&r, s);
     else if (!cstr_eq(policy, "None"))

@@ -9,6 +9,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/context.h"
 #include "node/network/peers.h"
 #include "node/status/register.h"
 

@@ -6,7 +6,7 @@
 #ifndef NODE_NETWORK_ROUTES_H
 #define NODE_NETWORK_ROUTES_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 struct routes;
 

@@ -1,7 +1,9 @@
 /* What a pod asks of its network by annotations, and what it has got. See network.h. */
 #include "base/limits.h"
 #include "codec/quantity.h"
+#include "node/context.h"
 #include "node/network/network.h"
+#include "node/pod.h"
 #include "node/status/events.h"
 #include "port/rules.h"
 
@@ -75,7 +77,7 @@ bool network_wishes(struct step *s, struct str *ret_json)
     struct json *all = json_new(s->a, JSON_OBJECT);
     struct buf text CLEANUP_BUF = {0};
     struct err err = {0};
-    if (!s->pod->host_network && put_bandwidth(s->a, notes, all, &err) < 0) {
+    if (!network_is_host(s->pod) && put_bandwidth(s->a, notes, all, &err) < 0) {
         events_pod(s->pod, NULL, "Warning", "FailedCreatePodSandBox",
                    "Failed to create pod sandbox: %s", err.text);
         return false;
@@ -94,14 +96,4 @@ bool network_wishes(struct step *s, struct str *ret_json)
         json_write(&text, all);
     *ret_json = arena_str(s->a, buf_str(&text));
     return !text.failed;
-}
-
-void network_attached(struct pod *p, const char *answer)
-{
-    struct net_addr a;
-    for (struct str rest = str_of(answer), line; str_split(&rest, '\n', &line) && line.n;)
-        if (net_addr_parse(line, false, &a) < 0)
-            events_pod(p, NULL, "Normal", "AddedInterface", "Add " STR_FMT, STR_ARG(line));
-        else if (p->addr_count < RUNTIME_MAX_ADDRS)
-            p->addrs[p->addr_count++] = a;
 }

@@ -7,8 +7,13 @@
  * A pod waits for a plug-in that is away, as all are after a boot, and keeps its devices.
  */
 #include "codec/quantity.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/plugins/cdi.h"
 #include "node/plugins/plugins_int.h"
+#include "node/pod.h"
+#include "node/pods.h"
+#include "node/qos.h"
 #include "node/resources/placement.h"
 #include "node/status/events.h"
 

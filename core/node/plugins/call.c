@@ -1,6 +1,7 @@
 /* One gRPC call to a plug-in. Calls are rare, so each connects anew: no connection can be stale. */
 #include <unistd.h>
 
+#include "node/context.h"
 #include "node/plugins/plugins_int.h"
 #include "wire/http/grpc_client.h"
 

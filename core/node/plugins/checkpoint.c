@@ -1,5 +1,6 @@
 /* Which pod has which devices, in memory and on disk. The format is in plugins_int.h. */
 #include "base/log.h"
+#include "node/context.h"
 #include "node/plugins/plugins_int.h"
 #include "port/file.h"
 

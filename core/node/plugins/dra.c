@@ -9,7 +9,10 @@
  */
 #include <stdio.h>
 
+#include "node/context.h"
 #include "node/plugins/plugins_int.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/status/events.h"
 
 enum { ANSWER_S = 45, REQUEST_BYTES = 4096 };

@@ -1,7 +1,10 @@
 /* Before each start of a container with devices: PreStartContainer, and the CDI files as they are
  * now. */
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/plugins/cdi.h"
 #include "node/plugins/plugins_int.h"
+#include "node/pod.h"
 
 enum { PRE_START_S = 30, START_BYTES = 64 * 1024 * 1024 };
 

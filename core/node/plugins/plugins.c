@@ -3,8 +3,12 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "node/context.h"
 #include "node/cri/cri.h"
 #include "node/plugins/plugins_int.h"
+#include "node/pod.h"
+#include "node/pods.h"
+#include "node/sandbox.h"
 
 bool plugins_list_has(const struct json *strings, struct str wanted)
 {
@@ -55,7 +59,7 @@ bool plugins_prepare(struct step *s)
 {
     struct pod *p = s->pod;
     const struct plugins *pl = p->node->plugins;
-    if (p->sandbox)
+    if (sandbox_is_running(p))
         return true;
     if (!allocate_work(s) || !dra_work(s))
         return false;
@@ -98,7 +102,7 @@ static void forget_answers(struct plugins *pl, const char *part, const char *ans
 {
     for (const struct json *j = json_first(json_get(pl->checkpoint, part)); j; j = j->next) {
         const struct pod *p = pods_get(pl->node, j->key.p);
-        for (struct json *record = json_first(j); record && !(p && p->sandbox);
+        for (struct json *record = json_first(j); record && !(p && sandbox_is_running(p));
              record = record->next)
             json_remove(record, answer);
     }
@@ -156,7 +160,7 @@ static void socket_opened(void *ctx, const struct runtime_result *r,
 void plugins_look(struct plugins *pl)
 {
     struct runtime *rt = pl->node->runtime;
-    if (!pl->node->recovered || !rt->ops->plugin_open)
+    if (!node_recovered(pl->node) || !rt->ops->plugin_open)
         return;
     for (int i = 0; i < PLUGIN_SOCKETS; i++) {
         struct plugin_socket *s = &pl->sockets[i];

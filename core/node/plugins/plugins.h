@@ -10,7 +10,7 @@
 #ifndef NODE_PLUGINS_PLUGINS_H
 #define NODE_PLUGINS_PLUGINS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 int plugins_new(struct node *n, struct plugins **ret_plugins) MUST_CHECK;
 void plugins_free(struct plugins *pl); /* accepts NULL */

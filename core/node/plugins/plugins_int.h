@@ -4,6 +4,7 @@
 #define NODE_PLUGINS_PLUGINS_INT_H
 
 #include "base/limits.h"
+#include "base/map.h"
 #include "node/plugins/plugins.h"
 #include "node/plugins/proto.h"
 #include "wire/http/grpc_server.h"

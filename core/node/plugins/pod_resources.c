@@ -1,5 +1,9 @@
 /* The service PodResourcesLister (v1), by which exporters and Multus learn whose a device is. */
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/plugins/plugins_int.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/resources/placement.h"
 
 /* ContainerDevices: one for each device, since each has its own topology. */

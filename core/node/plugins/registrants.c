@@ -11,6 +11,7 @@
 #include "base/field.h"
 #include "base/log.h"
 #include "codec/names.h"
+#include "node/context.h"
 #include "node/plugins/plugins_int.h"
 
 enum { ANSWER_S = 10, WIPE_AFTER_MS = 30 * 1000, IDENTITY_BYTES = 80 };

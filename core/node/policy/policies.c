@@ -10,9 +10,12 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/address_group.h"
+#include "node/context.h"
 #include "node/network/network.h"
+#include "node/pod.h"
 #include "node/policy/members.h"
 #include "node/policy/policy_table.h"
+#include "node/sandbox.h"
 #include "node/status/events.h"
 
 enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
@@ -106,7 +109,7 @@ static void subject_free(void *value)
 
 static bool has_network(const struct pod *p)
 {
-    return !p->host_network && p->addr_count > 0 && p->state != POD_GONE;
+    return !network_is_host(p) && network_addrs(p).count > 0 && p->state != POD_GONE;
 }
 
 /* NULL: out of memory. */
@@ -126,7 +129,7 @@ static struct subject *subject_of(struct pod *p)
 /* One that has ended may still name an address that is another's by now. */
 static size_t held_addrs(const struct pod *p)
 {
-    return p->sandbox || p->state < POD_ENDED ? p->addr_count : 0;
+    return sandbox_is_running(p) || p->state < POD_ENDED ? network_addrs(p).count : 0;
 }
 
 static uint64_t hash_addr(uint64_t h, const struct net_addr *a)
@@ -141,7 +144,7 @@ void policies_look(struct step *s)
         return;
     }
     struct subject *subject = subject_of(s->pod);
-    uint64_t seen = hash_addr(held_addrs(s->pod), &s->pod->addrs[0]);
+    uint64_t seen = hash_addr(held_addrs(s->pod), &network_addrs(s->pod).at[0]);
     for (const struct json *j = json_first(json_path(s->tree, "metadata.labels")); j; j = j->next)
         seen = (seen * 31 + str_hash(j->key)) * 31 + str_hash(json_str(j));
     if (!subject || subject->seen != seen)
@@ -294,8 +297,8 @@ static bool make_table(struct round *r)
         cache_index_each(w->policies, "namespace", p->namespace, note_namespace, r);
         const struct json *tree =
             json_get(r->namespaces, p->namespace) ? pod_tree(p, &r->arena) : NULL;
-        r->in.pods[r->in.pod_count++] =
-            (struct policy_pod){p->namespace, tree, p->addrs, held_addrs(p), {NULL, NULL}};
+        r->in.pods[r->in.pod_count++] = (struct policy_pod){
+            p->namespace, tree, network_addrs(p).at, held_addrs(p), {NULL, NULL}};
     }
     for (const struct json *j = json_first(r->namespaces); j; j = j->next)
         cache_index_each(w->policies, "namespace", j->key.p, add_policy, r);
@@ -412,9 +415,11 @@ static void add_fresh(struct round *r)
     struct map_iter it;
     map_iter_init(&r->w->subjects, &it);
     for (const struct subject *s; (s = next_subject(r->w, &it));) {
-        const bool fresh = s->isolation && s->awaited > r->w->enforced && !s->pod->sandbox;
-        for (size_t i = 0; fresh && i < s->pod->addr_count; i++) {
-            const struct policy_entry e = {.kind = POLICY_FRESH, .first = s->pod->addrs[i]};
+        const bool fresh =
+            s->isolation && s->awaited > r->w->enforced && !sandbox_is_running(s->pod);
+        for (size_t i = 0; fresh && i < network_addrs(s->pod).count; i++) {
+            const struct policy_entry e = {.kind = POLICY_FRESH,
+                                           .first = network_addrs(s->pod).at[i]};
             buf_append(&r->in.entries, &e, sizeof e);
         }
     }

@@ -6,7 +6,7 @@
 #ifndef NODE_POLICY_POLICIES_H
 #define NODE_POLICY_POLICIES_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 int policies_new(struct node *n, struct policies **ret_policies) MUST_CHECK;
 void policies_free(struct policies *w);

@@ -7,6 +7,9 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 
 enum { OUTPUT_BYTES = 10 * 1024, MESSAGE_BYTES = 512 };
 
@@ -38,6 +41,7 @@ struct action {
 struct actions {
     struct node *node;
     struct list all;
+    struct tls_context *tls; /* created on first use */
 };
 
 int actions_new(struct node *n, struct actions **ret_actions)
@@ -74,7 +78,16 @@ void actions_free(struct actions *a)
         return;
     LIST_EACH_SAFE (one, next, &a->all, link)
         action_free(one);
+    if (a->tls)
+        tls_context_free(a->tls);
     mem_free(a);
+}
+
+int actions_tls_new(struct actions *a, struct tls **ret_tls)
+{
+    const struct tls_config config = {.peer = TLS_PEER_NONE};
+    int rc = a->tls ? 0 : tls_context_new(&config, &a->tls, NULL);
+    return rc < 0 ? rc : tls_new(a->tls, "", ret_tls);
 }
 
 static void finish(struct action *a, enum action_result result, const char *message)

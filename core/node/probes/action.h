@@ -5,7 +5,7 @@
 #ifndef NODE_PROBES_ACTION_H
 #define NODE_PROBES_ACTION_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 enum action_result {
     ACTION_SUCCESS,

@@ -10,6 +10,10 @@
 
 #include "node/probes/action.h"
 
+/* ---- action.c ---- */
+struct tls;
+int actions_tls_new(struct actions *a, struct tls **ret_tls) MUST_CHECK; /* a client that verifies nothing */
+
 /* ---- httpget.c ---- */
 struct httpget;
 struct httpget_request {

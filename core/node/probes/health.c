@@ -3,6 +3,9 @@
  * (https://github.com/grpc/grpc/blob/master/doc/health-checking.md). Whatever does not answer SERVING
  * is a failure.
  */
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/probes/action_int.h"
 
 #include <stdio.h>

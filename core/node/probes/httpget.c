@@ -7,6 +7,7 @@
  * The status decides. The rest of the answer is read for a moment, so that the server is not cut
  * off while it writes; a server that keeps the connection open is not waited for.
  */
+#include "node/context.h"
 #include "node/probes/action_int.h"
 
 #include <stdio.h>
@@ -194,15 +195,8 @@ static bool write_some(struct httpget *h)
 
 static int begin_tls(struct httpget *h)
 {
-    struct node *n = h->node;
-    if (!n->probe_tls) {
-        const struct tls_config config = {.peer = TLS_PEER_NONE};
-        int rc = tls_context_new(&config, &n->probe_tls, NULL);
-        if (rc < 0)
-            return rc;
-    }
     h->stage = STAGE_HANDSHAKE;
-    return tls_new(n->probe_tls, "", &h->tls);
+    return actions_tls_new(h->node->actions, &h->tls);
 }
 
 static void on_ready(void *ctx, unsigned events)

@@ -4,6 +4,9 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/probes/action.h"
 #include "node/status/events.h"
 
@@ -14,14 +17,76 @@ static const char *const fields[PROBE_KINDS] = {
 static const char *const names[PROBE_KINDS] = {
     [PROBE_STARTUP] = "Startup", [PROBE_LIVENESS] = "Liveness", [PROBE_READINESS] = "Readiness"};
 
+struct probe {
+    struct container *container;
+    enum probe_kind kind;
+    bool active;
+    bool result;       /* last verdict after thresholds */
+    bool last_ok;
+    unsigned in_a_row; /* equal results */
+    struct loop_timer timer;
+    struct action *action;
+};
+
+struct probe_status {
+    bool started, ready;
+};
+
+struct container_probes {
+    struct probe workers[PROBE_KINDS];
+    struct probe_status status;
+    struct probe_status recalled; /* as reported before the kubelet restarted */
+    unsigned counts[PROBE_KINDS][PROBE_RESULTS];
+};
+
 static void on_timer(void *ctx);
 
-void probes_init(struct container *c)
+int probes_new(struct container *c)
 {
+    if (!(c->probes = mem_zalloc(sizeof *c->probes)))
+        return -E_NOMEM;
     for (int i = 0; i < PROBE_KINDS; i++) {
-        c->probes[i] = (struct probe){.container = c, .kind = (enum probe_kind)i};
-        loop_timer_init(&c->probes[i].timer, on_timer, &c->probes[i]);
+        c->probes->workers[i] = (struct probe){.container = c, .kind = (enum probe_kind)i};
+        loop_timer_init(&c->probes->workers[i].timer, on_timer, &c->probes->workers[i]);
     }
+    return 0;
+}
+
+void probes_free(struct container *c)
+{
+    if (c->probes)
+        probes_stop(c);
+    mem_free(c->probes);
+}
+
+bool probes_started(const struct container *c)
+{
+    return c->probes->status.started;
+}
+
+bool probes_ready(const struct container *c)
+{
+    return c->probes->status.ready;
+}
+
+void probes_set_ready(struct container *c, bool ready)
+{
+    c->probes->status.ready = ready;
+}
+
+unsigned probes_count(const struct container *c, enum probe_kind kind, enum probe_result result)
+{
+    return c->probes->counts[kind][result];
+}
+
+void probes_recall(struct container *c, bool started, bool ready)
+{
+    c->probes->recalled = (struct probe_status){started, ready};
+}
+
+void probes_reset(struct container *c)
+{
+    c->probes->status = c->probes->recalled = (struct probe_status){0};
 }
 
 static void stop_one(struct probe *p)
@@ -35,13 +100,14 @@ static void stop_one(struct probe *p)
 void probes_stop(struct container *c)
 {
     for (int i = 0; i < PROBE_KINDS; i++)
-        stop_one(&c->probes[i]);
+        stop_one(&c->probes->workers[i]);
+    c->probes->status = (struct probe_status){0};
 }
 
 void probes_hold(struct container *c)
 {
-    stop_one(&c->probes[PROBE_STARTUP]);
-    stop_one(&c->probes[PROBE_LIVENESS]);
+    stop_one(&c->probes->workers[PROBE_STARTUP]);
+    stop_one(&c->probes->workers[PROBE_LIVENESS]);
 }
 
 /* Nothing restarts in a pod that ends, so nothing is asked that could lead to it. */
@@ -60,8 +126,8 @@ static bool lives(const struct container *c)
 
 static void update_ready(struct container *c)
 {
-    const struct probe *r = &c->probes[PROBE_READINESS];
-    c->ready = c->started && (!r->active || r->result);
+    const struct probe *r = &c->probes->workers[PROBE_READINESS];
+    c->probes->status.ready = c->probes->status.started && (!r->active || r->result);
     pod_wake(c->pod);
 }
 
@@ -74,7 +140,7 @@ static void start_one(struct probe *p, const struct json *container)
     *p = (struct probe){.container = p->container, .kind = p->kind, .active = true,
                         .result = p->kind == PROBE_LIVENESS};
     if (p->kind == PROBE_READINESS)
-        p->result = p->last_ok = p->container->was_ready;
+        p->result = p->last_ok = p->container->probes->recalled.ready;
     loop_timer_init(&p->timer, on_timer, p);
     loop_timer_set(n->loop, &p->timer, json_path_i64(spec, "initialDelaySeconds", 0) * 1000);
 }
@@ -82,9 +148,9 @@ static void start_one(struct probe *p, const struct json *container)
 /* Liveness and readiness wait for the startup probe. */
 static void started(struct container *c, const struct json *container)
 {
-    c->started = true;
-    start_one(&c->probes[PROBE_LIVENESS], container);
-    start_one(&c->probes[PROBE_READINESS], container);
+    c->probes->status.started = true;
+    start_one(&c->probes->workers[PROBE_LIVENESS], container);
+    start_one(&c->probes->workers[PROBE_READINESS], container);
     update_ready(c);
 }
 
@@ -133,7 +199,7 @@ static void probed(void *ctx, enum action_result result, const char *message)
     p->action = NULL;
     if (!p->active || !lives(c))
         return;
-    c->probed[p->kind][ok ? PROBE_PASSED : result == ACTION_ERROR ? PROBE_UNKNOWN : PROBE_FAILED]++;
+    c->probes->counts[p->kind][ok ? PROBE_PASSED : result == ACTION_ERROR ? PROBE_UNKNOWN : PROBE_FAILED]++;
     if (result == ACTION_ERROR) {
         events_pod(c->pod, c, "Warning", "Unhealthy", "%s probe errored and resulted in unknown state: %s",
                    names[p->kind], message);
@@ -173,8 +239,8 @@ void probes_start(struct container *c)
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *spec = json_get(pod_tree(c->pod, &a), "spec");
     const struct json *container = container_spec(spec, c);
-    if (!json_absent(json_get(container, fields[PROBE_STARTUP])) && !c->was_started)
-        start_one(&c->probes[PROBE_STARTUP], container);
+    if (!json_absent(json_get(container, fields[PROBE_STARTUP])) && !c->probes->recalled.started)
+        start_one(&c->probes->workers[PROBE_STARTUP], container);
     else
         started(c, container);
 }

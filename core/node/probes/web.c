@@ -2,6 +2,10 @@
  * httpGet and tcpSocket of probes and hooks. Redirects are followed as long as they stay on the host that
  * was asked; one that leads elsewhere is a success with a warning, as upstream's prober has it.
  */
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/network/network.h"
+#include "node/pod.h"
 #include "node/probes/action_int.h"
 
 #include <stdio.h>
@@ -51,10 +55,8 @@ int web_address(struct container *c, const struct json *container, const struct 
             host = STR("127.0.0.1");
         if (net_addr_parse(host, false, ret_addr) < 0)
             return err_set(err, E_UNSUPPORTED, "host " STR_FMT " of the handler is not an IP address", STR_ARG(host));
-    } else if (p->host_network) {
-        *ret_addr = p->node->o.addrs[0];
     } else {
-        *ret_addr = p->addrs[0];
+        *ret_addr = network_pod_ips(p).at[0];
     }
     ret_addr->port = port;
     return 0;

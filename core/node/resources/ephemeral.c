@@ -5,7 +5,11 @@
  */
 #include "base/limits.h"
 #include "codec/quantity.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/qos.h"
+#include "node/resources/allocation_int.h"
 #include "node/resources/eviction.h"
 
 struct part {
@@ -54,7 +58,7 @@ bool ephemeral_is_limited(const struct json *spec)
 static void count(struct pod *p, const char *id, runtime_usage_fn *done, void *ctx)
 {
     struct runtime *rt = p->node->runtime;
-    p->counting++;
+    p->allocation->storage_checks++;
     pod_ref(p);
     rt->ops->usage(rt->self, id, done, ctx);
 }
@@ -64,7 +68,7 @@ static void part_counted(void *ctx, const struct runtime_result *r, const struct
     struct part *part = ctx;
     if (r->rc == 0 && u && u->fs_bytes > part->limit_bytes)
         pod_evict(part->pod, 0, part->message);
-    part->pod->counting--;
+    part->pod->allocation->storage_checks--;
     pod_unref(part->pod);
     mem_free(part);
 }
@@ -125,12 +129,13 @@ static void whole_counted(void *ctx, const struct runtime_result *r, const struc
     struct pod *p = ctx;
     if (r->rc == 0 && u)
         check_parts(p, u->fs_bytes);
-    p->counting--;
+    p->allocation->storage_checks--;
     pod_unref(p);
 }
 
 void ephemeral_check(struct pod *p)
 {
-    if (p->storage_limited && !p->is_static && p->state == POD_RUNNING && !p->counting)
+    if (p->allocation->storage_limited && p->source != POD_SOURCE_STATIC &&
+        p->state == POD_RUNNING && !p->allocation->storage_checks)
         count(p, p->uid, whole_counted, p);
 }

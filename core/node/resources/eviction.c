@@ -7,9 +7,13 @@
 #include "base/limits.h"
 #include "codec/quantity.h"
 #include "codec/taint.h"
+#include "node/context.h"
 #include "node/metrics/tally.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/qos.h"
 #include "node/resources/image_gc.h"
+#include "node/sandbox.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
 
@@ -153,7 +157,7 @@ static void measure_pods(struct eviction *e)
     e->waiting = 1; /* this function's own */
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
-        if (!p->sandbox || p->state >= POD_ENDED || p->discard)
+        if (!sandbox_is_running(p) || p->state >= POD_ENDED || p->discard)
             continue;
         char of[UID_TEXT + sizeof RUNTIME_USAGE_NO_DISK];
         snprintf(of, sizeof of, "%s%s", p->uid,
@@ -176,7 +180,7 @@ static bool reclaim_disk(struct node *n)
     bool any = false;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
-        if (p->state == POD_ENDED && p->sandbox_once && !p->discard) {
+        if (p->state == POD_ENDED && sandbox_ever_existed(p) && !p->discard) {
             any = p->discard = true;
             pod_wake(p);
         }
@@ -207,13 +211,14 @@ void eviction_look(struct eviction *e, const struct machine_usage *u)
     void *value;
     bool is_short = pressure_observe(&e->pressure, u, now_ms, &s);
     tell_changes(e, &before);
-    if (!n->recovered)
+    if (!node_recovered(n))
         return;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);)
         ephemeral_check(value);
     if (!is_short)
         image_gc_look(n->image_gc, u);
-    if (!is_short || e->waiting || (victim && !victim->discarded && now_ms < e->clearing_until_ms))
+    if (!is_short || e->waiting ||
+        (victim && !sandbox_is_removed(victim) && now_ms < e->clearing_until_ms))
         return;
     e->shortage = s;
     events_node(n, "Warning", "EvictionThresholdMet", "Attempting to reclaim %s",

@@ -6,8 +6,8 @@
 #ifndef NODE_RESOURCES_EVICTION_H
 #define NODE_RESOURCES_EVICTION_H
 
-#include "node/node_int.h"
 #include "node/resources/pressure.h"
+#include "node/types.h"
 
 int eviction_new(struct node *n, const struct json *settings,
                  struct eviction **ret_eviction) MUST_CHECK;

@@ -2,6 +2,7 @@
 #include "node/resources/grants.h"
 
 #include "base/limits.h"
+#include "node/context.h"
 #include "node/resources/numa.h"
 #include "port/file.h"
 

@@ -8,7 +8,9 @@
 #ifndef NODE_RESOURCES_GRANTS_H
 #define NODE_RESOURCES_GRANTS_H
 
-#include "node/node_int.h"
+#include "base/list.h"
+#include "node/types.h"
+#include "port/machine_layout.h"
 
 struct grant {
     struct list link;

@@ -2,6 +2,9 @@
 #include "node/resources/image_gc.h"
 
 #include "base/log.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
 

@@ -5,7 +5,7 @@
 #ifndef NODE_RESOURCES_IMAGE_GC_H
 #define NODE_RESOURCES_IMAGE_GC_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 #include "port/machine_usage.h"
 
 /* settings: `pods.image_gc` of keelson.yaml, checked; or NULL. */

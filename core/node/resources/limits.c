@@ -4,6 +4,11 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/admit.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/qos.h"
+#include "node/resources/allocation_int.h"
 #include "node/resources/placement.h"
 #include "node/resources/pressure.h"
 
@@ -111,7 +116,7 @@ static void put_throttling(struct writing *w, int64_t request, int64_t limit)
 static bool may_swap(const struct pod *p, const struct json *spec)
 {
     return str_is(json_path_str(p->node->o.settings, "pods.swap_behavior"), "LimitedSwap") &&
-           p->qos == QOS_BURSTABLE && !pod_is_critical(p, spec);
+           p->allocation->qos == QOS_BURSTABLE && !pod_is_critical(p, spec);
 }
 
 /* ---- containers and pods ---- */
@@ -130,8 +135,8 @@ struct json *limits_of_container(struct arena *a, const struct container *c,
             placement_is_exclusive(c));
     placement_put(c, a, json_get(w.resources, "cpu"));
     put_number(&w, "memory.limit", limit);
-    put_protection(&w, c->pod->qos, request);
-    if (c->pod->qos != QOS_GUARANTEED)
+    put_protection(&w, c->pod->allocation->qos, request);
+    if (c->pod->allocation->qos != QOS_GUARANTEED)
         put_throttling(&w, request, limit);
     bool swaps = may_swap(c->pod, spec) && request != limit && n->o.memory_bytes > 0;
     put_file(&w, "memory.swap.max",
@@ -154,13 +159,18 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
     put_number(&w, "pids.limit", p->node->o.pod_processes);
     if (may_swap(p, spec) || qos_pod_limit(spec, "memory", false) > 0)
         put_file(&w, "memory.swap.max", may_swap(p, spec) ? -1 : 0);
-    put_protection(&w, p->qos, qos_pod_request(spec, "memory", false));
+    put_protection(&w, p->allocation->qos, qos_pod_request(spec, "memory", false));
     for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
         put_huge_pages(&w, k, qos_pod_request(spec, memory_kinds[k].resource, false));
     return w.resources;
 }
 
 /* ---- above the pods ---- */
+
+struct tiers {
+    struct loop_task task;
+    char *written[QOS_CLASSES];
+};
 
 struct requests { /* of the running pods, by class */
     int64_t cpu_milli[QOS_CLASSES], memory_bytes[QOS_CLASSES];
@@ -200,8 +210,10 @@ static void write_tiers(void *ctx)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         const struct pod *p = value;
-        sum.cpu_milli[p->qos] += admit_counts(p) ? p->request_cpu_milli : 0;
-        sum.memory_bytes[p->qos] += admit_counts(p) ? p->request_memory_bytes : 0;
+        sum.cpu_milli[p->allocation->qos] +=
+            admit_counts(p) ? p->allocation->requests.cpu_milli : 0;
+        sum.memory_bytes[p->allocation->qos] +=
+            admit_counts(p) ? p->allocation->requests.memory_bytes : 0;
     }
     for (enum qos q = 0; q <= QOS_BEST_EFFORT; q++) {
         struct writing w = {n, &a, json_new(&a, JSON_OBJECT)};
@@ -212,28 +224,36 @@ static void write_tiers(void *ctx)
             put_protection(&w, q, sum.memory_bytes[q]);
         }
         const char *text = node_json_text(&a, w.resources);
-        if (a.failed || cstr_eq(text, n->tiers.written[q]))
+        if (a.failed || cstr_eq(text, n->tiers->written[q]))
             continue;
-        node_text_set(&n->tiers.written[q], text);
+        node_text_set(&n->tiers->written[q], text);
         n->runtime->ops->container_update(n->runtime->self, names[q], str_of(text), tier_written,
-                                          &n->tiers.written[q]);
+                                          &n->tiers->written[q]);
     }
 }
 
-void tiers_init(struct node *n)
+int tiers_new(struct node *n, struct tiers **ret_tiers)
 {
-    loop_task_init(&n->tiers.task, write_tiers, n);
+    struct tiers *t = mem_zalloc(sizeof *t);
+    if (!t)
+        return -E_NOMEM;
+    loop_task_init(&t->task, write_tiers, n);
+    *ret_tiers = t;
+    return 0;
 }
 
-void tiers_done(struct node *n)
+void tiers_free(struct tiers *t)
 {
-    loop_task_cancel(&n->tiers.task);
+    if (!t)
+        return;
+    loop_task_cancel(&t->task);
     for (size_t q = 0; q < QOS_CLASSES; q++)
-        mem_free(n->tiers.written[q]);
+        mem_free(t->written[q]);
+    mem_free(t);
 }
 
 void tiers_refresh(struct node *n)
 {
     if (!n->o.no_cgroup_limits)
-        loop_defer(n->loop, &n->tiers.task);
+        loop_defer(n->loop, &n->tiers->task);
 }

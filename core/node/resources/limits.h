@@ -9,7 +9,7 @@
 #ifndef NODE_RESOURCES_LIMITS_H
 #define NODE_RESOURCES_LIMITS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* spec: the pod's, with the resources that are meant. Empty on a host without controllers. */
 struct json *limits_of_container(struct arena *a, const struct container *c,
@@ -20,8 +20,8 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
 int64_t limits_allocatable(const struct node *n, struct str resource);
 
 /* The three cgroups above the pods. Nothing is written before the first pod. */
-void tiers_init(struct node *n);
-void tiers_done(struct node *n);
+int tiers_new(struct node *n, struct tiers **ret_tiers) MUST_CHECK;
+void tiers_free(struct tiers *t);   /* accepts NULL */
 void tiers_refresh(struct node *n); /* pods have come, gone or been resized */
 
 #endif

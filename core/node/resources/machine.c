@@ -1,11 +1,31 @@
 /* See machine.h. */
 #include "node/resources/machine.h"
 
+#include "node/context.h"
+
 #define SHORTEST_NS (9 * 1000000000LL) /* a little under the node's tick */
+
+struct machine_sampler {
+    struct usage_reading older, newer;
+};
+
+int machine_sampler_new(struct machine_sampler **ret_sampler)
+{
+    struct machine_sampler *s = mem_zalloc(sizeof *s);
+    if (!s)
+        return -E_NOMEM;
+    *ret_sampler = s;
+    return 0;
+}
+
+void machine_sampler_free(struct machine_sampler *s)
+{
+    mem_free(s);
+}
 
 int machine_measure(struct node *n, struct machine_reading *ret_reading)
 {
-    struct usage_reading *older = &n->usage[0], *newer = &n->usage[1];
+    struct usage_reading *older = &n->sampler->older, *newer = &n->sampler->newer;
     struct machine_usage u;
     int rc = machine_usage_read(n->o.data_fd, &u);
     if (rc < 0)

@@ -2,7 +2,7 @@
 #ifndef NODE_RESOURCES_MACHINE_H
 #define NODE_RESOURCES_MACHINE_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 #include "port/machine_usage.h"
 
 struct machine_reading {
@@ -11,6 +11,8 @@ struct machine_reading {
     int64_t cpu_nano_cores, window_ns; /* the mean over that time: 10 to 20 s, less at the start */
 };
 
+int machine_sampler_new(struct machine_sampler **ret_sampler) MUST_CHECK;
+void machine_sampler_free(struct machine_sampler *s); /* accepts NULL */
 /* Reads the machine now. The node's tick calls it too, which keeps the window short. */
 int machine_measure(struct node *n, struct machine_reading *ret_reading) MUST_CHECK;
 

@@ -2,8 +2,13 @@
 #include "node/resources/placement.h"
 
 #include "base/log.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/plugins/plugins.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/qos.h"
+#include "node/resources/allocation_int.h"
 #include "node/resources/numa.h"
 
 #define ADMISSION_ERROR "UnexpectedAdmissionError"
@@ -57,7 +62,7 @@ static void refresh_containers(struct node *n)
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
         for (size_t i = 0; i < p->container_count; i++)
-            p->containers[i]->limits_stale = true;
+            p->containers[i]->allocation->limits_stale = true;
         pod_wake(p);
     }
 }
@@ -162,7 +167,7 @@ void placement_put(const struct container *c, struct arena *a, struct json *cpu)
         const struct cpu_set cpus = placement_is_exclusive(c) ? g->cpus : shared_room(m).cpus;
         json_set_cstr(a, cpu, "cpus", cpu_set_format(&cpus, text));
     }
-    if (g && m->memory && c->pod->qos == QOS_GUARANTEED)
+    if (g && m->memory && c->pod->allocation->qos == QOS_GUARANTEED)
         json_set_cstr(a, cpu, "mems", cpu_set_format(&(struct cpu_set){{g->nodes}}, text));
 }
 
@@ -186,7 +191,7 @@ static void drop_grants(struct placement *m, const struct pod *of)
 /* The file may keep them: they are dropped again when it has been read. */
 void placement_release(struct node *n)
 {
-    if (n->placement && n->recovered)
+    if (n->placement && node_recovered(n))
         drop_grants(n->placement, NULL);
 }
 
@@ -198,7 +203,7 @@ static struct demand demand_of(const struct placement *m, const struct json *spe
     const struct json *container = container_spec(spec, c);
     int64_t milli = qos_request(container, "cpu", true);
     struct demand d = {0};
-    if (c->pod->qos != QOS_GUARANTEED || qos_has_own(spec))
+    if (c->pod->allocation->qos != QOS_GUARANTEED || qos_has_own(spec))
         return d;
     d.cpus = m->cpus && milli % 1000 == 0 ? milli / 1000 : 0;
     for (size_t k = 0; m->memory && k < MEMORY_KINDS; k++)

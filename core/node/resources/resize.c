@@ -3,7 +3,11 @@
 
 #include "base/limits.h"
 #include "node/admit.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/qos.h"
+#include "node/resources/allocation_int.h"
 #include "node/resources/limits.h"
 #include "node/resources/placement.h"
 #include "node/status/events.h"
@@ -18,7 +22,7 @@ static const char *wanted_text(struct step *s, const struct container *c)
 const struct json *resize_given_spec(struct step *s)
 {
     struct json *spec = json_clone(s->a, s->spec), *have = NULL;
-    struct resize *r = &s->pod->resize;
+    struct resize *r = &s->pod->allocation->resize;
     if (!r->own) {
         node_text_set(&r->own, node_json_text(s->a, json_get(spec, "resources")));
         node_text_set(&r->own_done, r->own);
@@ -27,9 +31,9 @@ const struct json *resize_given_spec(struct step *s)
     }
     for (size_t i = 0; i < s->pod->main_end; i++) {
         struct container *c = s->pod->containers[i];
-        if (!c->resources)
-            node_text_set(&c->resources, wanted_text(s, c));
-        else if (json_parse(s->a, str_of(c->resources), NULL, &have, NULL) == 0)
+        if (!c->allocation->resources)
+            node_text_set(&c->allocation->resources, wanted_text(s, c));
+        else if (json_parse(s->a, str_of(c->allocation->resources), NULL, &have, NULL) == 0)
             json_set(s->a, container_spec(spec, c), "resources", have);
     }
     return spec;
@@ -44,7 +48,7 @@ static const char *pod_limits_text(struct step *s, const struct json *spec)
 void resize_sandbox_limits(struct step *s, struct runtime_pod *pod)
 {
     pod->resources_json = str_of(pod_limits_text(s, resize_given_spec(s)));
-    node_text_set(&s->pod->resize.limits, pod->resources_json.p);
+    node_text_set(&s->pod->allocation->resize.limits, pod->resources_json.p);
 }
 
 static void enter(struct pod *p, enum resize_state state, const char *message)
@@ -52,15 +56,15 @@ static void enter(struct pod *p, enum resize_state state, const char *message)
     static const char *const events[RESIZE_STATES] = {[RESIZE_DEFERRED] = "ResizeDeferred",
                                                       [RESIZE_INFEASIBLE] = "ResizeInfeasible",
                                                       [RESIZE_ERROR] = "ResizeError"};
-    enum resize_state before = p->resize.state;
+    enum resize_state before = p->allocation->resize.state;
     if (state != before && events[state])
         events_pod(p, NULL, "Warning", events[state], "%s", message);
     if (state == RESIZE_NONE && before >= RESIZE_IN_PROGRESS)
         events_pod(p, NULL, "Normal", "ResizeCompleted", "Pod resize completed");
     if (state == RESIZE_DEFERRED || state == RESIZE_ERROR)
         pod_wake_after(p, AGAIN_MS);
-    p->resize.state = state;
-    node_text_set(&p->resize.message, message);
+    p->allocation->resize.state = state;
+    node_text_set(&p->allocation->resize.message, message);
 }
 
 /* ---- cgroups ---- */
@@ -69,14 +73,14 @@ static void updated(void *ctx, const struct runtime_result *r)
 {
     struct pod *p = ctx;
     if (r->rc == 0)
-        node_text_set(p->resize.record, p->resize.writing);
+        node_text_set(p->allocation->resize.record, p->allocation->resize.writing);
     else
         enter(p, RESIZE_ERROR, r->message);
-    p->resize.again_ms = r->rc == 0 ? 0 : loop_now_ms(p->node->loop) + AGAIN_MS;
-    p->resize.record = NULL;
-    if (p->resize.refreshing)
-        p->resize.refreshing->limits_stale |= r->rc < 0;
-    p->resize.refreshing = NULL;
+    p->allocation->resize.again_ms = r->rc == 0 ? 0 : loop_now_ms(p->node->loop) + AGAIN_MS;
+    p->allocation->resize.record = NULL;
+    if (p->allocation->resize.refreshing)
+        p->allocation->resize.refreshing->allocation->limits_stale |= r->rc < 0;
+    p->allocation->resize.refreshing = NULL;
     pod_wake(p);
     pod_unref(p);
 }
@@ -87,19 +91,19 @@ static void update(struct pod *p, struct container *c, const char *limits, char 
                    const char *then)
 {
     struct runtime *rt = p->node->runtime;
-    int64_t wait_ms = p->resize.again_ms - loop_now_ms(p->node->loop);
-    if (p->resize.record)
+    int64_t wait_ms = p->allocation->resize.again_ms - loop_now_ms(p->node->loop);
+    if (p->allocation->resize.record)
         return;
-    node_text_set(&p->resize.writing, then);
-    if (wait_ms > 0 || !limits[0] || !p->resize.writing) {
+    node_text_set(&p->allocation->resize.writing, then);
+    if (wait_ms > 0 || !limits[0] || !p->allocation->resize.writing) {
         pod_wake_after(p, wait_ms > 0 ? wait_ms : AGAIN_MS);
         return;
     }
-    p->resize.record = record;
+    p->allocation->resize.record = record;
     pod_ref(p);
-    p->resize.refreshing = c;
+    p->allocation->resize.refreshing = c;
     if (c)
-        c->limits_stale = false;
+        c->allocation->limits_stale = false;
     rt->ops->container_update(rt->self, c ? c->now.id : p->uid, str_of(limits), updated, p);
 }
 
@@ -132,13 +136,13 @@ static void resize_container(struct step *s, const struct json *given, struct co
 {
     const struct json *want = container_spec(s->spec, c);
     if (!container_alive(c)) {
-        node_text_set(&c->resources, wanted_text(s, c));
+        node_text_set(&c->allocation->resources, wanted_text(s, c));
         pod_wake(s->pod);
     } else if (needs_restart(container_spec(given, c), want)) {
         container_replace(s, c, "resize requires restart");
     } else if (container_running(c)) {
         update(s->pod, c, node_json_text(s->a, limits_of_container(s->a, c, s->spec)),
-               &c->resources, wanted_text(s, c));
+               &c->allocation->resources, wanted_text(s, c));
     }
 }
 
@@ -147,13 +151,14 @@ static bool refresh_limits(struct step *s, const struct json *given)
 {
     for (size_t i = 0; i < s->pod->container_count; i++) {
         struct container *c = s->pod->containers[i];
-        if (c->limits_stale && container_running(c)) {
+        if (c->allocation->limits_stale && container_running(c)) {
             update(s->pod, c, node_json_text(s->a, limits_of_container(s->a, c, given)),
-                   &c->resources, c->resources ? c->resources : "{}");
+                   &c->allocation->resources,
+                   c->allocation->resources ? c->allocation->resources : "{}");
             return true;
         }
     }
-    return s->pod->resize.refreshing != NULL;
+    return s->pod->allocation->resize.refreshing != NULL;
 }
 
 /* ---- the pod ---- */
@@ -169,19 +174,19 @@ static int64_t larger_request(const struct json *a, const struct json *b, const 
 static void reserve(struct pod *p, const struct json *a, const struct json *b)
 {
     int64_t cpu = larger_request(a, b, "cpu", true), memory = larger_request(a, b, "memory", false);
-    if (cpu != p->request_cpu_milli || memory != p->request_memory_bytes)
+    if (cpu != p->allocation->requests.cpu_milli || memory != p->allocation->requests.memory_bytes)
         tiers_refresh(p->node);
-    p->request_cpu_milli = cpu;
-    p->request_memory_bytes = memory;
+    p->allocation->requests.cpu_milli = cpu;
+    p->allocation->requests.memory_bytes = memory;
 }
 
 /* Containers without a limit have the pod's, so they follow it. */
 static void admit_own(struct step *s)
 {
     struct pod *p = s->pod;
-    node_text_set(&p->resize.own, node_json_text(s->a, json_get(s->spec, "resources")));
+    node_text_set(&p->allocation->resize.own, node_json_text(s->a, json_get(s->spec, "resources")));
     for (size_t i = 0; i < p->container_count; i++)
-        p->containers[i]->limits_stale = true;
+        p->containers[i]->allocation->limits_stale = true;
     enter(p, RESIZE_IN_PROGRESS, NULL);
     pod_wake(p);
 }
@@ -197,7 +202,7 @@ void resize_work(struct step *s)
         return;
     for (size_t i = 0; i < p->main_end; i++)
         behind |= is_behind(s, given, p->containers[i]);
-    if (!p->resize.limits) /* found running: the spec may say what it was never given */
+    if (!p->allocation->resize.limits) /* found running: the spec may say what it was never given */
         reserve(p, given, given);
     int rc = behind ? placement_lets_resize(s, given, &err) : 0;
     if (rc < 0 || (rc = admit_resize(s, &err)) < 0) {
@@ -210,17 +215,62 @@ void resize_work(struct step *s)
         admit_own(s);
         return;
     }
-    if (behind && p->resize.state < RESIZE_IN_PROGRESS)
+    if (behind && p->allocation->resize.state < RESIZE_IN_PROGRESS)
         enter(p, RESIZE_IN_PROGRESS, NULL);
     for (size_t i = 0; behind && i < p->main_end; i++)
         if (is_behind(s, given, p->containers[i]))
             resize_container(s, given, p->containers[i]);
     if (behind || refresh_limits(s, given))
         return;
-    if (!cstr_eq(limits, p->resize.limits)) {
-        update(p, NULL, limits, &p->resize.limits, limits);
-    } else if (p->resize.state != RESIZE_NONE) {
-        node_text_set(&p->resize.own_done, p->resize.own);
+    if (!cstr_eq(limits, p->allocation->resize.limits)) {
+        update(p, NULL, limits, &p->allocation->resize.limits, limits);
+    } else if (p->allocation->resize.state != RESIZE_NONE) {
+        node_text_set(&p->allocation->resize.own_done, p->allocation->resize.own);
         enter(p, RESIZE_NONE, NULL);
     }
+}
+
+void resize_container_created(struct container *c)
+{
+    c->allocation->limits_stale = false;
+}
+
+/* ---- status ---- */
+
+struct resize_status resize_status(const struct pod *p)
+{
+    const struct resize *r = &p->allocation->resize;
+    return (struct resize_status){r->state, r->message, r->own_done};
+}
+
+const char *resize_container_resources(const struct container *c)
+{
+    return c->allocation->resources;
+}
+
+void resize_recall_pending(struct pod *p, enum resize_state state, const char *message)
+{
+    p->allocation->resize.state = state;
+    node_text_set(&p->allocation->resize.message, message);
+}
+
+static void recall_resources(char **at, const struct json *resources)
+{
+    struct buf text CLEANUP_BUF = {0};
+    if (!resources)
+        return;
+    buf_init(&text, LIMIT_OBJECT_BYTES);
+    json_write(&text, resources);
+    node_text_set(at, text.failed ? NULL : buf_cstr(&text));
+}
+
+void resize_recall_pod(struct pod *p, const struct json *resources)
+{
+    recall_resources(&p->allocation->resize.own, resources);
+    node_text_set(&p->allocation->resize.own_done, p->allocation->resize.own);
+}
+
+void resize_recall_container(struct container *c, const struct json *resources)
+{
+    recall_resources(&c->allocation->resources, resources);
 }

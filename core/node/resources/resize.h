@@ -6,14 +6,37 @@
 #ifndef NODE_RESOURCES_RESIZE_H
 #define NODE_RESOURCES_RESIZE_H
 
-#include "node/node_int.h"
+#include "node/types.h"
+
+enum resize_state {
+    RESIZE_NONE,
+    RESIZE_DEFERRED,
+    RESIZE_INFEASIBLE,
+    RESIZE_IN_PROGRESS,
+    RESIZE_ERROR,
+    RESIZE_STATES
+};
 
 /* The step's spec with the resources that the pod and its containers have been given. */
 const struct json *resize_given_spec(struct step *s);
 /* For a new sandbox: the limits of what the pod has been given, at first what its spec says. */
 void resize_sandbox_limits(struct step *s, struct runtime_pod *pod);
-/* Of a running pod, before containers are begun: the next step, if any. Leaves in pod->resize what
- * the status is to say. */
+/* Of a running pod, before containers are begun: the next step, if any. */
 void resize_work(struct step *s);
+void resize_container_created(struct container *c); /* with the limits of resize_given_spec */
+
+struct resize_status { /* texts may be NULL, and are valid until the pod's next sync */
+    enum resize_state state;
+    const char *message;
+    const char *resources; /* JSON: the pod-level resources in force */
+};
+
+struct resize_status resize_status(const struct pod *p);
+const char *resize_container_resources(const struct container *c); /* JSON; NULL: not known */
+
+/* After a restart of the kubelet, from the pod's status. resources may be NULL. */
+void resize_recall_pending(struct pod *p, enum resize_state state, const char *message);
+void resize_recall_pod(struct pod *p, const struct json *resources);
+void resize_recall_container(struct container *c, const struct json *resources);
 
 #endif

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "node/context.h"
 #include "node/server/server_int.h"
 #include "node/status/register.h"
 

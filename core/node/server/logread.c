@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "codec/time.h"
+#include "node/context.h"
 #include "node/server/logs.h"
 
 enum {

@@ -5,7 +5,7 @@
 #ifndef NODE_SERVER_LOGREAD_H
 #define NODE_SERVER_LOGREAD_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 struct logread_options {
     bool follow, timestamps;

@@ -2,7 +2,10 @@
 #include "base/limits.h"
 #include "codec/selector.h"
 #include "codec/time.h"
+#include "node/containers/container.h"
+#include "node/context.h"
 #include "node/metrics/survey.h"
+#include "node/pod.h"
 #include "node/server/server_int.h"
 
 #define SECOND_NS 1000000000LL

@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/server/streams_int.h"
 
 enum { CHUNK_BYTES = 16 * 1024, TO_POD_BYTES = 4 * 1024 * 1024, TO_POD_ENOUGH = 256 * 1024 };

@@ -3,6 +3,10 @@
 
 #include "base/limits.h"
 #include "codec/time.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/sandbox.h"
 #include "node/server/server_int.h"
 #include "wire/http/websocket.h"
 
@@ -333,7 +337,7 @@ void requests_stream(struct request *q, bool exec, bool port_forward)
         request_fail(q, 404, "container not found (\"%s\")", q->container->name);
         return;
     }
-    if (port_forward && !q->pod->sandbox) {
+    if (port_forward && !sandbox_is_running(q->pod)) {
         request_fail(q, 404, "pod %s is not running", q->pod->name);
         return;
     }

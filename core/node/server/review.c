@@ -1,5 +1,6 @@
 /* Asks the API who a client is (TokenReview) and whether it may read (SubjectAccessReview). */
 #include "base/limits.h"
+#include "node/context.h"
 #include "node/server/server_int.h"
 
 enum { REVIEWS_AT_ONCE = 32 };

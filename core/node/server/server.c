@@ -6,7 +6,10 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/context.h"
 #include "node/images/lending.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/server/tickets.h"
 
 enum { ARENA_BYTES = 1024 * 1024, MOST_PARTS = 6, STATUS_BYTES = 16 * 1024 };

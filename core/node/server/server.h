@@ -4,7 +4,7 @@
 #ifndef NODE_SERVER_SERVER_H
 #define NODE_SERVER_SERVER_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 /* Takes listen_fd over when it succeeds. */
 int server_new(struct node *n, int listen_fd, struct server **ret_server) MUST_CHECK;

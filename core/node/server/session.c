@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "node/context.h"
 
 enum { CHUNK_BYTES = 16 * 1024, INPUT_BYTES = 256 * 1024, INPUT_ENOUGH = 64 * 1024, QUIET_MS = 250, ANSWER_MS = 2000 };
 

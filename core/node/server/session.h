@@ -5,7 +5,7 @@
 #ifndef NODE_SERVER_SESSION_H
 #define NODE_SERVER_SESSION_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 enum session_channel { /* as in the *.channel.k8s.io protocols */
     SESSION_STDIN,

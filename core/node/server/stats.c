@@ -1,5 +1,6 @@
 /* The paths that only tell: health, pods, statistics and metrics. */
 #include "base/limits.h"
+#include "node/context.h"
 #include "node/metrics/survey.h"
 #include "node/server/server_int.h"
 

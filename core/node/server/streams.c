@@ -2,6 +2,7 @@
 #include "node/server/streams_int.h"
 
 #include "base/limits.h"
+#include "node/pod.h"
 
 enum { V5_CLOSE = 255, MESSAGE_BYTES = 32 * 1024, ARGS_BYTES = 256 * 1024 };
 

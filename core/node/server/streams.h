@@ -9,7 +9,7 @@
 #ifndef NODE_SERVER_STREAMS_H
 #define NODE_SERVER_STREAMS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 #include "node/server/session.h"
 
 struct stream; /* one upgraded connection */

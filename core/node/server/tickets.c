@@ -4,6 +4,10 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/server/server_int.h"
 
 enum { VALID_MS = 60 * 1000, MOST = 1000, BACKLOG = 64 };

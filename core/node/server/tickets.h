@@ -5,7 +5,7 @@
 #ifndef NODE_SERVER_TICKETS_H
 #define NODE_SERVER_TICKETS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 enum { TICKET_URL_BYTES = 128 };
 

@@ -7,6 +7,10 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/static_pods.h"
 
 enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, AGAIN_MS = 5 * 1000 };
 
@@ -294,7 +298,8 @@ void events_pod(struct pod *p, const struct container *c, const char *type, cons
                 const char *fmt, ...)
 {
     char message[EVENTS_MESSAGE_BYTES];
-    struct about on = {p->namespace, "Pod", p->name, p->mirror ? p->mirror->uid : p->uid, 0, ""};
+    const struct object *mirror = static_pods_mirror_of(p);
+    struct about on = {p->namespace, "Pod", p->name, mirror ? mirror->uid : p->uid, 0, ""};
     va_list ap;
     if (!p->object || p->api_gone)
         return; /* nobody asks about an orphan */
@@ -302,7 +307,7 @@ void events_pod(struct pod *p, const struct container *c, const char *type, cons
     va_start(ap, fmt);
     vsnprintf(message, sizeof message, fmt, ap);
     va_end(ap);
-    if (p->manual) { /* its client hears why it cannot be made; the API hears nothing */
+    if (p->source == POD_SOURCE_CRI) { /* its client hears why it cannot be made; the API hears nothing */
         if (p->state == POD_PREPARING && cstr_eq(type, "Warning"))
             node_text_set(&p->message, message);
         return;

@@ -6,7 +6,7 @@
 #ifndef NODE_STATUS_EVENTS_H
 #define NODE_STATUS_EVENTS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 enum { EVENTS_MOST = 512, EVENTS_MESSAGE_BYTES = 1024 };
 

@@ -2,6 +2,7 @@
  * something was pulled or loaded, and with every full report. */
 #include <stdlib.h>
 
+#include "node/context.h"
 #include "node/status/register.h"
 
 enum { MOST_IMAGES = 50, MOST_NAMES = 5, NAMES_BYTES = 1024 };

@@ -4,6 +4,7 @@
 #include "base/kubernetes.h"
 #include "codec/quantity.h"
 #include "codec/time.h"
+#include "node/context.h"
 #include "node/network/network.h"
 #include "node/network/routes.h"
 #include "node/plugins/plugins.h"
@@ -152,11 +153,11 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
         bool holds = eviction_condition(n->eviction, i);
         put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], words->message[holds]);
     }
-    bool ready = node_ready(n) && !n->shutdown.done;
+    bool ready = node_ready(n) && !node_is_shutting_down(n);
     put_condition(n, a, conditions, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
                   ready          ? "kubelet is posting ready status"
-                  : n->shutdown.done ? "node is shutting down"
-                  : n->recovered ? network_waits_for(n->network)
+                  : node_is_shutting_down(n) ? "node is shutting down"
+                  : node_recovered(n) ? network_waits_for(n->network)
                                  : "the container runtime is not ready");
     if (routes_any(n->routes) || routes_failure(n->routes)) {
         const char *failure = routes_failure(n->routes);

@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/context.h"
 #include "node/status/status.h"
 
 enum {

@@ -3,7 +3,7 @@
 #ifndef NODE_STATUS_REGISTER_H
 #define NODE_STATUS_REGISTER_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 int registration_new(struct node *n, struct registration **ret_registration) MUST_CHECK;
 void registration_free(struct registration *r);

@@ -1,52 +1,78 @@
 /* Telling the API. See status.h. */
-#include "node/status/status.h"
+#include "node/status/status_int.h"
 
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
+#include "node/context.h"
 #include "node/metrics/tally.h"
+#include "node/pod.h"
+#include "node/resources/resize.h"
+#include "node/static_pods.h"
 
 enum { RETRY_FIRST_MS = 200, RETRY_LONGEST_MS = 10 * 1000, GATHER_MS = 1000 };
 
 static void on_timer(void *ctx)
 {
     struct pod *p = ctx;
-    p->status_dirty = true;
+    p->status->dirty = true;
     pod_wake(p);
 }
 
-void status_init(struct pod *p)
+int status_new(struct pod *p)
 {
-    p->status_retry_ms = RETRY_FIRST_MS;
-    loop_timer_init(&p->status_timer, on_timer, p);
-    for (size_t i = 0; i < CONDITIONS; i++)
-        p->condition[i] = -1;
+    if (!(p->status = mem_zalloc(sizeof *p->status)))
+        return -E_NOMEM;
+    p->status->retry_ms = RETRY_FIRST_MS;
+    loop_timer_init(&p->status->timer, on_timer, p);
+    return 0;
 }
 
-void status_done(struct pod *p)
+void status_cancel(struct pod *p)
 {
-    loop_timer_cancel(p->node->loop, &p->status_timer);
-    if (p->status_call)
-        client_cancel(p->node->client, p->status_call);
-    p->status_call = NULL;
-    p->status_busy = false;
+    loop_timer_cancel(p->node->loop, &p->status->timer);
+    if (p->status->call)
+        client_cancel(p->node->client, p->status->call);
+    p->status->call = NULL;
+}
+
+void status_free(struct pod *p)
+{
+    if (p->status)
+        status_cancel(p);
+    mem_free(p->status);
+}
+
+void status_delay(struct pod *p, int64_t delay_ms)
+{
+    loop_timer_set(p->node->loop, &p->status->timer, delay_ms);
+}
+
+bool status_is_delayed(const struct pod *p)
+{
+    return loop_timer_armed(&p->status->timer);
+}
+
+void status_invalidate(struct pod *p)
+{
+    p->status->hash = p->status->sending = 0;
 }
 
 void status_gather(struct pod *p)
 {
-    if (!loop_timer_armed(&p->status_timer))
-        loop_timer_set(p->node->loop, &p->status_timer, GATHER_MS);
+    if (!loop_timer_armed(&p->status->timer))
+        loop_timer_set(p->node->loop, &p->status->timer, GATHER_MS);
 }
 
 /* The object of the API that has its status, or NULL. */
 static const struct object *shown(const struct pod *p)
 {
-    return p->is_static ? p->mirror : p->api_gone || p->manual ? NULL : p->object;
+    return p->source == POD_SOURCE_STATIC ? static_pods_mirror_of(p) : p->api_gone || p->source == POD_SOURCE_CRI ? NULL : p->object;
 }
 
 bool status_pending(const struct pod *p)
 {
-    return shown(p) && (p->status_busy || p->status_dirty || loop_timer_armed(&p->status_timer));
+    return shown(p) && (p->status->call || p->status->dirty || loop_timer_armed(&p->status->timer));
 }
 
 void status_recall(struct pod *p, const struct json *tree)
@@ -60,15 +86,14 @@ void status_recall(struct pod *p, const struct json *tree)
             if (!cstr_eq(json_path_cstr(c, "type"), status_condition_name((enum status_condition)i)) ||
                 time_parse(json_path_str(c, "lastTransitionTime"), &us, NULL) < 0)
                 continue;
-            p->condition[i] = cstr_eq(json_path_cstr(c, "status"), "True");
-            p->condition_ns[i] = us * 1000;
-            if (i == CONDITION_RESIZE_PENDING) {
-                p->resize.state = str_is(json_path_str(c, "reason"), "Deferred") ? RESIZE_DEFERRED : RESIZE_INFEASIBLE;
-                node_text_set(&p->resize.message, json_path_cstr(c, "message"));
-            }
+            p->status->conditions[i].value = cstr_eq(json_path_cstr(c, "status"), "True") ? CONDITION_TRUE : CONDITION_FALSE;
+            p->status->conditions[i].since_ns = us * 1000;
+            if (i == CONDITION_RESIZE_PENDING)
+                resize_recall_pending(p, str_is(json_path_str(c, "reason"), "Deferred") ? RESIZE_DEFERRED : RESIZE_INFEASIBLE,
+                                      json_path_cstr(c, "message"));
         }
     }
-    p->scheduled = p->condition[CONDITION_SCHEDULED] == 1;
+    p->status->scheduled = p->status->conditions[CONDITION_SCHEDULED].value == CONDITION_TRUE;
     status_recall_containers(p, status);
 }
 
@@ -83,21 +108,22 @@ static bool refused_for_good(const struct client_reply *r)
 static void answered(void *ctx, const struct client_reply *r)
 {
     struct pod *p = ctx;
-    p->status_busy = false;
-    p->status_call = NULL;
+    p->status->call = NULL;
     if (r->rc == 0 || refused_for_good(r)) {
         if (r->rc < 0 && r->rc != -E_NOT_FOUND)
             log_warn("pod %s/%s: its status was refused: %s", p->namespace, p->name, r->message);
-        p->status_hash = p->status_sending;
-        p->status_retry_ms = RETRY_FIRST_MS;
-        if (r->rc == 0 && p->status_running) {
-            tally_pod_running(p);
+        p->status->hash = p->status->sending;
+        p->status->retry_ms = RETRY_FIRST_MS;
+        if (r->rc == 0 && p->status->running) {
+            if (!p->status->start_counted)
+                tally_pod_running(p);
+            p->status->start_counted = true;
             node_reached(p->node, NODE_FIRST_POD);
         }
         pod_wake(p); /* for what has changed meanwhile */
     } else {
-        loop_timer_set(p->node->loop, &p->status_timer, p->status_retry_ms);
-        p->status_retry_ms = p->status_retry_ms * 2 < RETRY_LONGEST_MS ? p->status_retry_ms * 2 : RETRY_LONGEST_MS;
+        loop_timer_set(p->node->loop, &p->status->timer, p->status->retry_ms);
+        p->status->retry_ms = p->status->retry_ms * 2 < RETRY_LONGEST_MS ? p->status->retry_ms * 2 : RETRY_LONGEST_MS;
     }
 }
 
@@ -133,13 +159,12 @@ static void send(struct step *s, struct json *status, uint64_t hash)
     json_write(&text, body);
     struct client_request q = {.method = "PATCH", .path = path, .body = buf_str(&text),
                                .content_type = "application/strategic-merge-patch+json"};
-    if (s->a->failed || text.failed || client_do(p->node->client, &q, answered, p, &p->status_call) < 0) {
-        loop_timer_set(p->node->loop, &p->status_timer, p->status_retry_ms);
+    if (s->a->failed || text.failed || client_do(p->node->client, &q, answered, p, &p->status->call) < 0) {
+        loop_timer_set(p->node->loop, &p->status->timer, p->status->retry_ms);
         return;
     }
-    p->status_sending = hash;
-    p->status_running = json_path(json_first(json_get(status, "containerStatuses")), "state.running") != NULL;
-    p->status_busy = true;
+    p->status->sending = hash;
+    p->status->running = json_path(json_first(json_get(status, "containerStatuses")), "state.running") != NULL;
 }
 
 bool status_says(const struct json *status, const char *condition)
@@ -155,13 +180,13 @@ bool status_says(const struct json *status, const char *condition)
 static bool unmarked(struct step *s, const struct json *status)
 {
     struct pod *p = s->pod;
-    bool seen = p->status_seen == shown(p)->resource_version;
-    p->status_seen = shown(p)->resource_version;
+    bool seen = p->status->seen == shown(p)->resource_version;
+    p->status->seen = shown(p)->resource_version;
     if (seen || !status_says(status, "Ready") || status_says(json_get(s->tree, "status"), "Ready"))
         return false;
     if (status_says(json_get(s->tree, "status"), "ContainersReady"))
-        p->status_hash = 0; /* within the same second the new time alone is no change */
-    p->condition_ns[CONDITION_READY] = loop_realtime_ns(p->node->loop);
+        p->status->hash = 0; /* within the same second the new time alone is no change */
+    p->status->conditions[CONDITION_READY].since_ns = loop_realtime_ns(p->node->loop);
     return true;
 }
 
@@ -169,23 +194,23 @@ void status_update(struct step *s)
 {
     struct pod *p = s->pod;
     struct buf text CLEANUP_BUF = {0};
-    if (!shown(p) || p->status_busy || loop_timer_armed(&p->status_timer))
+    if (!shown(p) || p->status->call || loop_timer_armed(&p->status->timer))
         return;
     buf_init(&text, LIMIT_BODY_BYTES);
     struct json *status = status_build(s);
     json_write(&text, status);
     if (text.failed || s->a->failed) {
-        loop_timer_set(p->node->loop, &p->status_timer, p->status_retry_ms);
+        loop_timer_set(p->node->loop, &p->status->timer, p->status->retry_ms);
         return;
     }
     uint64_t hash = str_hash(buf_str(&text));
-    p->status_dirty = false;
-    if (hash == p->status_hash && unmarked(s, status)) {
+    p->status->dirty = false;
+    if (hash == p->status->hash && unmarked(s, status)) {
         status = status_build(s);
         buf_clear(&text);
         json_write(&text, status);
         hash = text.failed ? hash : str_hash(buf_str(&text));
     }
-    if (hash != p->status_hash)
+    if (hash != p->status->hash)
         send(s, status, hash);
 }

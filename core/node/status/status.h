@@ -6,10 +6,15 @@
 #ifndef NODE_STATUS_STATUS_H
 #define NODE_STATUS_STATUS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
-void status_init(struct pod *p);
-void status_done(struct pod *p);
+int status_new(struct pod *p) MUST_CHECK; /* the pod's state of this module */
+void status_cancel(struct pod *p);        /* its timer and its pending request */
+void status_free(struct pod *p);
+/* Nothing is sent for so long; then the pod is woken. */
+void status_delay(struct pod *p, int64_t delay_ms);
+bool status_is_delayed(const struct pod *p);
+void status_invalidate(struct pod *p); /* the API server has lost what was sent: its mirror pod is a new one */
 /* What changes in the next second is reported at its end, as one change. */
 void status_gather(struct pod *p);
 /* What the API knows of a pod that this role did not see before: start time, transitions, restarts,
@@ -18,27 +23,6 @@ void status_recall(struct pod *p, const struct json *tree);
 void status_update(struct step *s);
 bool status_pending(const struct pod *p); /* something is still to be told */
 
-/* status_pod.c, status_containers.c */
-struct json *status_build(struct step *s);
-void status_put_containers(struct step *s, struct json *status);
-const char *status_phase(struct step *s);
-void status_recall_containers(struct pod *p, const struct json *status);
-
-enum status_condition { /* order of struct pod's arrays */
-    CONDITION_READY_TO_START,
-    CONDITION_INITIALIZED,
-    CONDITION_READY,
-    CONDITION_CONTAINERS_READY,
-    CONDITION_SCHEDULED,
-    CONDITION_RESIZE_PENDING,
-    CONDITION_RESIZING,
-    CONDITION_DISRUPTED,
-    CONDITION_RESTARTING,
-    CONDITIONS,
-};
-const char *status_condition_name(enum status_condition c);
-
-enum { CONTAINER_ID_PREFIX = sizeof "keelson://" - 1 };
 bool status_says(const struct json *status, const char *condition); /* is True, of a pod or node */
 
 #endif

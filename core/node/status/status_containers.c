@@ -5,8 +5,14 @@
 
 #include "base/limits.h"
 #include "codec/time.h"
+#include "node/containers/container.h"
 #include "node/containers/spec.h"
-#include "node/status/status.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/probes/probes.h"
+#include "node/qos.h"
+#include "node/resources/resize.h"
+#include "node/status/status_int.h"
 
 static const char *time_text(struct arena *a, int64_t ns)
 {
@@ -72,8 +78,8 @@ static struct json *build_one(struct step *s, const struct container *c)
     struct json *o = json_new(a, JSON_OBJECT), *state, *last;
     const struct json *spec = container_spec(s->spec, c);
     bool waiting = container_waiting(c) || c->state == CONTAINER_CREATING;
-    json_set_bool(a, o, "started", c->started);
-    json_set_bool(a, o, "ready", c->ready && c->kind != CONTAINER_EPHEMERAL);
+    json_set_bool(a, o, "started", probes_started(c));
+    json_set_bool(a, o, "ready", probes_ready(c) && c->kind != CONTAINER_EPHEMERAL);
     json_set_cstr(a, o, "name", c->name);
     /* Between creating and started nothing is said of the new instance: one patch fewer. */
     const struct instance *shown = waiting && !c->now.exited ? &c->last : &c->now;
@@ -83,7 +89,7 @@ static struct json *build_one(struct step *s, const struct container *c)
     json_set_cstr(a, o, "imageID", shown->id[0] ? image : "");
     if (shown->id[0])
         json_set_cstr(a, o, "containerID", arena_printf(a, "keelson://%s", shown->id));
-    put_resources(a, o, c->resources);
+    put_resources(a, o, resize_container_resources(c));
     put_mounts(a, o, spec);
     if (c->stop_signal && c->stop_signal != SIGTERM)
         json_set_cstr(a, o, "stopSignal", container_signal_name(a, c->stop_signal));
@@ -110,7 +116,7 @@ void status_put_containers(struct step *s, struct json *status)
 {
     struct pod *p = s->pod;
     if (qos_has_own(s->spec))
-        put_resources(s->a, status, p->resize.own_done);
+        put_resources(s->a, status, resize_status(p).resources);
     for (size_t i = 0; i < p->container_count; i++) {
         const char *list = i < p->init_count ? "initContainerStatuses"
                            : i < p->main_end ? "containerStatuses"
@@ -157,16 +163,6 @@ static void take_terminated(struct instance *i, const struct json *t)
     node_text_set(&i->message, message[0] ? message : NULL);
 }
 
-static void recall_resources(char **at, const struct json *resources)
-{
-    struct buf text CLEANUP_BUF = {0};
-    if (!resources)
-        return;
-    buf_init(&text, LIMIT_OBJECT_BYTES);
-    json_write(&text, resources);
-    node_text_set(at, text.failed ? NULL : buf_cstr(&text));
-}
-
 static void recall_one(struct container *c, const struct json *o)
 {
     const struct json *t;
@@ -174,15 +170,15 @@ static void recall_one(struct container *c, const struct json *o)
     if (!c->now.id[0])
         return;
     c->now.attempt = (uint32_t)json_path_i64(o, "restartCount", 0);
-    c->was_started = json_path_bool(o, "started", false);
-    c->was_ready = json_path_bool(o, "ready", false);
+    const bool ready = json_path_bool(o, "ready", false);
+    probes_recall(c, json_path_bool(o, "started", false), ready);
     node_text_set(&c->repo_digest, json_path_cstr(o, "imageID"));
     node_text_set(&c->image_name, json_path_cstr(o, "image"));
-    recall_resources(&c->resources, json_get(o, "resources"));
+    resize_recall_container(c, json_get(o, "resources"));
     c->stop_signal = spec_signal_number(json_path_str(o, "stopSignal"));
     if ((t = json_path(o, "state.terminated"))) {
         take_terminated(&c->now, t);
-        c->ready = c->was_ready;
+        probes_set_ready(c, ready);
     } else if (json_path(o, "state.waiting") && (t = json_path(o, "lastState.terminated"))) {
         take_terminated(&c->now, t);
     } else {
@@ -197,8 +193,7 @@ static void recall_one(struct container *c, const struct json *o)
 void status_recall_containers(struct pod *p, const struct json *status)
 {
     static const char *const lists[] = {"initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"};
-    recall_resources(&p->resize.own, json_get(status, "resources"));
-    node_text_set(&p->resize.own_done, p->resize.own);
+    resize_recall_pod(p, json_get(status, "resources"));
     for (int i = 0; i < 3; i++) {
         for (struct json *o = json_first(json_get(status, lists[i])); o; o = o->next) {
             struct container *c = pod_container(p, json_path_cstr(o, "name"));

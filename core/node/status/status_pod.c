@@ -1,9 +1,15 @@
 /* The pod's part of its status: phase, conditions, addresses. See status.h. */
 #include "codec/time.h"
+#include "node/containers/container.h"
 #include "node/containers/containers.h"
+#include "node/context.h"
 #include "node/network/network.h"
+#include "node/pod.h"
+#include "node/probes/probes.h"
 #include "node/qos.h"
-#include "node/status/status.h"
+#include "node/resources/resize.h"
+#include "node/sandbox.h"
+#include "node/status/status_int.h"
 
 const char *status_condition_name(enum status_condition c)
 {
@@ -68,11 +74,12 @@ static void put_condition(struct step *s, struct json *list, enum status_conditi
     struct arena *a = s->a;
     char text[TIME_TEXT];
     struct json *c = json_append(a, list, json_new(a, JSON_OBJECT));
-    if (p->condition[which] != (int8_t)v.status) {
-        p->condition[which] = (int8_t)v.status;
-        p->condition_ns[which] = loop_realtime_ns(p->node->loop);
+    const enum condition_value value = v.status ? CONDITION_TRUE : CONDITION_FALSE;
+    if (p->status->conditions[which].value != value) {
+        p->status->conditions[which].value = value;
+        p->status->conditions[which].since_ns = loop_realtime_ns(p->node->loop);
     }
-    time_format(p->condition_ns[which] / 1000, text);
+    time_format(p->status->conditions[which].since_ns / 1000, text);
     int64_t generation = json_path_i64(s->tree, "metadata.generation", 0);
     json_set_cstr(a, c, "type", status_condition_name(which));
     if (generation > 0)
@@ -92,9 +99,9 @@ static const char *named(struct step *s, const char *what, bool init, size_t *re
     for (size_t i = 0; i < p->main_end; i++) {
         const struct container *c = p->containers[i];
         bool bad = init ? i < p->init_count &&
-                              (c->kind == CONTAINER_SIDECAR ? !c->started
+                              (c->kind == CONTAINER_SIDECAR ? !probes_started(c)
                                                             : !(c->state == CONTAINER_EXITED && c->now.exit_code == 0))
-                        : c->kind != CONTAINER_INIT && !c->ready;
+                        : c->kind != CONTAINER_INIT && !probes_ready(c);
         if (!bad)
             continue;
         list = arena_printf(s->a, "%s%s%s", list ? list : "", count ? " " : "", c->name);
@@ -158,12 +165,12 @@ static void put_resize(struct step *s, struct json *list, enum status_condition 
     static const char *const reasons[RESIZE_STATES] = {[RESIZE_DEFERRED] = "Deferred", [RESIZE_INFEASIBLE] = "Infeasible",
                                                        [RESIZE_IN_PROGRESS] = "", [RESIZE_ERROR] = "Error"};
     struct pod *p = s->pod;
-    const struct resize *r = &p->resize;
-    if (!p->phase && r->state != RESIZE_NONE && holds) {
-        put_condition(s, list, which, (struct verdict){true, reasons[r->state], r->message ? r->message : ""});
+    const struct resize_status r = resize_status(p);
+    if (!p->phase && r.state != RESIZE_NONE && holds) {
+        put_condition(s, list, which, (struct verdict){true, reasons[r.state], r.message ? r.message : ""});
         return;
     }
-    p->condition[which] = -1;
+    p->status->conditions[which].value = CONDITION_UNSET;
     for (struct json *c = json_first(json_path(s->tree, "status.conditions")); c; c = c->next)
         if (cstr_eq(json_path_cstr(c, "type"), status_condition_name(which))) {
             struct json *drop = json_append(s->a, list, json_new(s->a, JSON_OBJECT));
@@ -177,15 +184,15 @@ static void put_conditions(struct step *s, struct json *status, const char *phas
     struct json *list = json_array_at(s->a, status, "conditions");
     const struct verdict yes = {true, "", ""}, no = {false, "", ""};
     struct verdict containers = containers_ready(s, phase);
-    put_condition(s, list, CONDITION_READY_TO_START, s->pod->sandbox ? yes : no);
+    put_condition(s, list, CONDITION_READY_TO_START, sandbox_is_running(s->pod) ? yes : no);
     put_condition(s, list, CONDITION_INITIALIZED, initialized(s));
     put_condition(s, list, CONDITION_READY, ready(s, containers));
     put_condition(s, list, CONDITION_CONTAINERS_READY, containers);
-    if (!s->pod->scheduled)
+    if (!s->pod->status->scheduled)
         put_condition(s, list, CONDITION_SCHEDULED, yes); /* bound without the scheduler */
-    put_resize(s, list, CONDITION_RESIZE_PENDING, s->pod->resize.state < RESIZE_IN_PROGRESS);
-    put_resize(s, list, CONDITION_RESIZING, s->pod->resize.state >= RESIZE_IN_PROGRESS);
-    if (s->pod->restarting || s->pod->condition[CONDITION_RESTARTING] >= 0)
+    put_resize(s, list, CONDITION_RESIZE_PENDING, resize_status(s->pod).state < RESIZE_IN_PROGRESS);
+    put_resize(s, list, CONDITION_RESIZING, resize_status(s->pod).state >= RESIZE_IN_PROGRESS);
+    if (s->pod->restarting || s->pod->status->conditions[CONDITION_RESTARTING].value != CONDITION_UNSET)
         put_condition(s, list, CONDITION_RESTARTING,
                       s->pod->restarting ? (struct verdict){true, "RestartAllContainersStarted", ""} : no);
     if (s->pod->disrupted && s->pod->message)
@@ -230,16 +237,12 @@ struct json *status_build(struct step *s)
     time_format(p->seen_ns / 1000, text);
     json_set_cstr(s->a, status, "startTime", text);
     json_set_cstr(s->a, status, "qosClass", qos_name(qos_of(s->spec)));
-    if (p->phase && !p->sandbox_once)
+    if (p->phase && !sandbox_ever_existed(p))
         return status; /* it was never begun here */
     put_conditions(s, status, phase);
     put_list(s, status, "hostIP", "hostIPs", o->addrs, o->addr_count);
-    if (p->sandbox || p->phase || p->state >= POD_STOPPING) {
-        if (p->host_network)
-            put_list(s, status, "podIP", "podIPs", o->addrs, o->addr_count);
-        else
-            put_list(s, status, "podIP", "podIPs", p->addrs, p->addr_count);
-    }
+    if (sandbox_is_running(p) || p->phase || p->state >= POD_STOPPING)
+        put_list(s, status, "podIP", "podIPs", network_pod_ips(p).at, network_pod_ips(p).count);
     status_put_containers(s, status);
     return status;
 }

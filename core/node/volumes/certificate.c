@@ -11,9 +11,12 @@
 #include "base/limits.h"
 #include "codec/pem.h"
 #include "codec/time.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/pods.h"
 #include "node/status/events.h"
 #include "node/volumes/sources.h"
-#include "node/volumes/volumes.h"
+#include "node/volumes/volumes_int.h"
 #include "port/pod_key.h"
 
 enum {
@@ -193,7 +196,7 @@ static void send_request(struct step *s, struct certificate *c, const struct jso
                                                          "podcertificaterequests", NULL, NULL)};
     c->state = SENDING;
     if (s->a->failed || body.failed ||
-        node_watch_open(n, &n->certificate_requests,
+        node_watch_open(n, &n->volumes->certificate_requests,
                         "/apis/certificates.k8s.io/v1/podcertificaterequests", ours,
                         &handlers) < 0 ||
         client_do(n->client, &q, sent, c, &c->call) < 0)
@@ -232,7 +235,7 @@ static void take_issued(struct step *s, struct certificate *c, const struct json
 static void look_at_request(struct step *s, struct certificate *c)
 {
     const struct object *o =
-        cache_get(s->pod->node->certificate_requests.cache, s->pod->namespace, c->request);
+        cache_get(s->pod->node->volumes->certificate_requests.cache, s->pod->namespace, c->request);
     bool late = !loop_timer_armed(&c->timer);
     if (!o) {
         if (c->request_seen || late)

@@ -2,8 +2,10 @@
  * Volumes of a pod that claims stand for: claim -> bound volume -> a directory of this machine. What is
  * not bound yet is waited for; what cannot be mounted here is refused by name. See volumes.h.
  */
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/volumes/sources.h"
-#include "node/volumes/volumes.h"
+#include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
 
 static const char *text_of(struct step *s, struct str text)
@@ -72,8 +74,8 @@ static const struct pod *other_user(const struct pod *p, const char *name)
     map_iter_init(&p->node->pods, &it);
     while (map_iter_next(&p->node->pods, &it, NULL, &value)) {
         const struct pod *o = value;
-        for (size_t i = 0; o != p && o->state < POD_REMOVING && i < o->volume_count; i++)
-            if (o->volumes[i].ready && cstr_eq(o->volumes[i].persistent, name))
+        for (size_t i = 0; o != p && o->state < POD_REMOVING && i < o->volumes->count; i++)
+            if (volume_is_ready(&o->volumes->at[i]) && cstr_eq(o->volumes->at[i].persistent, name))
                 return o;
     }
     return NULL;
@@ -105,8 +107,7 @@ static void set_path(struct step *s, struct volume *v, const struct json *volume
         .size_limit_bytes = ours ? storage_volume_size(volume) : 0, .path = v->path, .make = ours && !storage_annotation(volume, STORAGE_LOCAL_MADE).n,
         .group_once = str_is(json_path_str(security, "fsGroupChangePolicy"), "OnRootMismatch")};
     v->unmarked = path.make;
-    v->applying = true;
-    pod_ref(v->pod);
+    volume_begin(v);
     n->runtime->ops->volume_set(n->runtime->self, &path, volume_set_done, v);
 }
 
@@ -128,14 +129,13 @@ static void set_volume(struct step *s, struct volume *v, const struct json *volu
         } else if (local && !v->block) {
             set_path(s, v, volume);
         } else {
-            v->applying = true;
-            pod_ref(v->pod);
+            volume_begin(v);
             rt->ops->host_path(rt->self, v->path, v->block ? "BlockDevice" : json_path_cstr(host, "type"), volume_set_done, v);
         }
     }
 }
 
-bool claims_is_source(const struct json *volume)
+bool volumes_is_claim(const struct json *volume)
 {
     return !json_absent(json_get(volume, "persistentVolumeClaim")) || !json_absent(json_get(volume, "ephemeral"));
 }

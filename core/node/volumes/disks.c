@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/context.h"
 #include "storage/storage.h"
 
 enum { AGAIN_MS = 5 * 1000 };

@@ -7,7 +7,7 @@
 #ifndef NODE_DISKS_H
 #define NODE_DISKS_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 int disks_new(struct node *n, struct disks **ret_disks) MUST_CHECK;
 void disks_free(struct disks *d);

@@ -2,7 +2,7 @@
 #include "node/containers/downward.h"
 #include "node/containers/spec.h"
 #include "node/volumes/sources.h"
-#include "node/volumes/volumes.h"
+#include "node/volumes/volumes_int.h"
 
 enum { DEFAULT_MODE = 0644 };
 

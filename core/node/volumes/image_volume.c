@@ -1,9 +1,12 @@
 /* An image's files as a volume (KEP-4639), pulled by the rules for containers. See volumes.h. */
+#include "node/containers/container.h"
 #include "node/containers/credentials.h"
+#include "node/context.h"
 #include "node/images/pulls.h"
+#include "node/pod.h"
 #include "node/resources/image_gc.h"
 #include "node/status/register.h"
-#include "node/volumes/volumes.h"
+#include "node/volumes/volumes_int.h"
 
 enum { PULL_FIRST_MS = 10 * 1000, PULL_LONGEST_MS = 300 * 1000 };
 
@@ -59,9 +62,8 @@ static void volume_looked_up(void *ctx, const struct runtime_result *r,
         return;
     }
     v->image_absent = true;
-    v->applying = false;
     volumes_changed(v->pod);
-    pod_unref(v->pod);
+    volume_end(v);
 }
 
 void image_volume_set_up(struct step *s, struct volume *v, const struct json *source)
@@ -77,8 +79,7 @@ void image_volume_set_up(struct step *s, struct volume *v, const struct json *so
     if (wait_ms > 0 ||
         credentials_for(v->pod, s->a, s->spec, pull.image, &pull.auth_json) == -E_AGAIN)
         return;
-    v->applying = true;
-    pod_ref(v->pod);
+    volume_begin(v);
     if (!v->image_absent && !str_is(policy, "Always"))
         rt->ops->image_get(rt->self, pull.image, volume_looked_up, v);
     else if (str_is(policy, "Never"))

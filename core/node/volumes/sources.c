@@ -5,6 +5,8 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "node/context.h"
+#include "node/pod.h"
 #include "node/volumes/volumes.h"
 
 enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, KEY_BYTES = 560 };
@@ -29,6 +31,10 @@ struct hold { /* a pod looks at a source */
     struct pod *pod;
     struct source *source;
     int64_t since_ms;
+};
+
+struct pod_sources { /* from a pod's first hold on */
+    struct list holds;
 };
 
 struct sources {
@@ -204,7 +210,9 @@ static struct source *source_get(struct node *n, enum source_kind kind, const ch
 static struct hold *hold_find(struct pod *p, enum source_kind kind, const char *name)
 {
     struct hold *h;
-    LIST_EACH (h, &p->holds, pod_link)
+    if (!p->sources)
+        return NULL;
+    LIST_EACH (h, &p->sources->holds, pod_link)
         if (h->source->kind == kind && cstr_eq(h->source->name, name))
             return h;
     return NULL;
@@ -215,6 +223,11 @@ static struct hold *hold_get(struct pod *p, enum source_kind kind, const char *n
     struct hold *h = hold_find(p, kind, name);
     if (h)
         return h;
+    if (!p->sources) {
+        if (!(p->sources = mem_alloc(sizeof *p->sources)))
+            return NULL;
+        list_init(&p->sources->holds);
+    }
     struct source *s = source_get(p->node, kind, p->namespace, name);
     h = s ? mem_zalloc(sizeof *h) : NULL;
     if (!h)
@@ -222,7 +235,7 @@ static struct hold *hold_get(struct pod *p, enum source_kind kind, const char *n
     h->pod = p;
     h->source = s;
     h->since_ms = loop_now_ms(p->node->loop);
-    list_push_back(&p->holds, &h->pod_link);
+    list_push_back(&p->sources->holds, &h->pod_link);
     list_push_back(&s->holds, &h->source_link);
     if (s->asked_ms < h->since_ms || !s->call)
         fetch(s); /* a new holder sees nothing older than itself */
@@ -283,6 +296,10 @@ void sources_let_go(struct pod *p, enum source_kind kind, const char *name)
 void sources_drop(struct pod *p)
 {
     struct hold *h, *next;
-    LIST_EACH_SAFE (h, next, &p->holds, pod_link)
+    if (!p->sources)
+        return;
+    LIST_EACH_SAFE (h, next, &p->sources->holds, pod_link)
         release(h);
+    mem_free(p->sources);
+    p->sources = NULL;
 }

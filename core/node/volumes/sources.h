@@ -6,7 +6,7 @@
 #ifndef NODE_VOLUMES_SOURCES_H
 #define NODE_VOLUMES_SOURCES_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
 enum source_kind { SOURCE_CONFIG_MAP, SOURCE_SECRET, SOURCE_ACCOUNT, SOURCE_CLAIM,
                    /* of the cluster: */ SOURCE_VOLUME, SOURCE_RUNTIME_CLASS };

@@ -2,7 +2,9 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/time.h"
-#include "node/volumes/volumes.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/volumes/volumes_int.h"
 
 enum {
     DEFAULT_SECONDS = 3600,

@@ -4,7 +4,9 @@
 #include "base/limits.h"
 #include "codec/pem.h"
 #include "codec/selector.h"
-#include "node/volumes/volumes.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/volumes/volumes_int.h"
 
 struct anchors {
     struct arena *a;
@@ -20,7 +22,7 @@ static void wake_users(void *ctx)
     struct map_iter it;
     void *value;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);)
-        if (((struct pod *)value)->uses_trust_bundles)
+        if (((struct pod *)value)->volumes->use_trust_bundles)
             volumes_changed(value);
 }
 
@@ -39,7 +41,7 @@ static void index_signer(const struct json *tree, void (*emit)(void *, const cha
 static int watch(struct node *n)
 {
     static const struct cache_handlers handlers = {changed, wake_users};
-    struct node_watch *w = &n->trust_bundles;
+    struct node_watch *w = &n->volumes->trust_bundles;
     if (w->cache)
         return 0;
     int rc =
@@ -106,10 +108,10 @@ int trust_bundle_get(struct step *s, const struct json *source, struct str *ret_
     const char *name = json_path_cstr(source, "name"),
                *signer = json_path_cstr(source, "signerName");
     struct anchors all = {.a = s->a};
-    s->pod->uses_trust_bundles = true;
+    s->pod->volumes->use_trust_bundles = true;
     if (watch(n) < 0)
         return err_set(err, E_NOMEM, "out of memory");
-    struct cache *bundles = n->trust_bundles.cache;
+    struct cache *bundles = n->volumes->trust_bundles.cache;
     if (!cache_synced(bundles))
         return err_set(err, E_AGAIN, "ClusterTrustBundles are being fetched");
     if (!name[0]) {

@@ -1,29 +1,145 @@
 /* See volumes.h. */
-#include "node/volumes/volumes.h"
+#include "node/volumes/volumes_int.h"
 
 #include "base/limits.h"
 #include "codec/quantity.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/qos.h"
+#include "node/resources/allocation.h"
 #include "node/resources/limits.h"
+#include "node/sandbox.h"
 #include "node/status/events.h"
 #include "node/volumes/disks.h"
 
 enum { RETRY_MS = 2 * 1000, EVENT_MS = 30 * 1000 };
 
-void volume_init(struct volume *v, struct pod *p, const char *name)
+int node_watch_open(struct node *n, struct node_watch *w, const char *path, const char *field_selector,
+                    const struct cache_handlers *handlers)
 {
-    *v = (struct volume){.pod = p, .name = mem_strdup(name)};
-    list_init(&v->tokens);
-    list_init(&v->certificates);
+    if (w->cache)
+        return 0;
+    int rc = cache_new(n->client, path, field_selector, NULL, &w->cache);
+    if (rc == 0)
+        rc = cache_listen(w->cache, handlers, n, &w->listener);
+    if (rc < 0)
+        node_watch_close(w);
+    return rc;
 }
 
-void volume_done(struct volume *v)
+void node_watch_close(struct node_watch *w)
 {
-    tokens_free(v);
-    certificates_free(v);
-    mem_free(v->name);
-    mem_free(v->failure);
-    mem_free(v->persistent);
-    mem_free(v->path);
+    if (w->listener)
+        cache_unlisten(w->listener);
+    if (w->cache)
+        cache_free(w->cache);
+    *w = (struct node_watch){0};
+}
+
+int volume_manager_new(struct volume_manager **ret_manager)
+{
+    struct volume_manager *m = mem_zalloc(sizeof *m);
+    if (!m)
+        return -E_NOMEM;
+    *ret_manager = m;
+    return 0;
+}
+
+void volume_manager_free(struct volume_manager *m)
+{
+    if (!m)
+        return;
+    node_watch_close(&m->trust_bundles);
+    node_watch_close(&m->certificate_requests);
+    mem_free(m);
+}
+
+/* ---- a pod's volumes ---- */
+
+int volumes_new(struct pod *p, const struct json *spec)
+{
+    const struct json *list = json_get(spec, "volumes");
+    struct pod_volumes *all = p->volumes = mem_zalloc(sizeof *all + json_count(list) * sizeof *all->at);
+    if (!all)
+        return -E_NOMEM;
+    for (const struct json *j = json_first(list); j; j = j->next) {
+        struct volume *v = &all->at[all->count++];
+        *v = (struct volume){.pod = p, .name = mem_strdup(json_path_cstr(j, "name"))};
+        list_init(&v->tokens);
+        list_init(&v->certificates);
+        if (!v->name)
+            return -E_NOMEM;
+    }
+    return 0;
+}
+
+void volumes_free(struct pod *p)
+{
+    for (size_t i = 0; p->volumes && i < p->volumes->count; i++) {
+        struct volume *v = &p->volumes->at[i];
+        tokens_free(v);
+        certificates_free(v);
+        mem_free(v->name);
+        mem_free(v->failure);
+        mem_free(v->persistent);
+        mem_free(v->path);
+    }
+    mem_free(p->volumes);
+}
+
+size_t volumes_count(const struct pod *p)
+{
+    return p->volumes->count;
+}
+
+struct volume_info volumes_at(const struct pod *p, size_t index)
+{
+    const struct volume *v = &p->volumes->at[index];
+    return (struct volume_info){v->name, volume_is_ready(v), v->path, v->block, v->read_only};
+}
+
+struct volume_info volumes_find(const struct pod *p, const char *name)
+{
+    for (size_t i = 0; i < p->volumes->count; i++)
+        if (cstr_eq(p->volumes->at[i].name, name))
+            return volumes_at(p, i);
+    return (struct volume_info){0};
+}
+
+/* What the kubelet keeps up to date is read-only, as upstream. */
+bool volumes_is_read_only(const struct json *volume)
+{
+    return files_is_source(volume) || json_get(volume, "image");
+}
+
+/* ---- one volume ---- */
+
+bool volume_is_ready(const struct volume *v)
+{
+    return v->state == VOLUME_READY || v->state == VOLUME_UPDATING;
+}
+
+static bool is_busy(const struct volume *v)
+{
+    return v->state == VOLUME_SETTING_UP || v->state == VOLUME_UPDATING;
+}
+
+static void set_ready(struct volume *v, bool ready)
+{
+    v->state = is_busy(v) ? (ready ? VOLUME_UPDATING : VOLUME_SETTING_UP) : (ready ? VOLUME_READY : VOLUME_PENDING);
+}
+
+void volume_begin(struct volume *v)
+{
+    v->state = volume_is_ready(v) ? VOLUME_UPDATING : VOLUME_SETTING_UP;
+    pod_ref(v->pod);
+}
+
+void volume_end(struct volume *v)
+{
+    v->state = volume_is_ready(v) ? VOLUME_READY : VOLUME_PENDING;
+    pod_unref(v->pod);
 }
 
 void volume_fail(struct volume *v, const char *why)
@@ -43,12 +159,11 @@ void volume_set_done(void *ctx, const struct runtime_result *r)
 {
     struct volume *v = ctx;
     struct pod *p = v->pod;
-    v->applying = false;
-    p->volumes_stale = true;
+    p->volumes->stale = true;
     if (r->rc < 0) {
         volume_fail(v, r->message);
     } else {
-        v->ready = true;
+        set_ready(v, true);
         if (v->unmarked)
             disks_made(p->node->disks, v->persistent);
         v->unmarked = false;
@@ -56,7 +171,7 @@ void volume_set_done(void *ctx, const struct runtime_result *r)
         node_text_set(&v->failure, NULL);
         pod_wake(p);
     }
-    pod_unref(p);
+    volume_end(v);
 }
 
 static int64_t fs_group(const struct json *spec)
@@ -71,7 +186,7 @@ static int64_t page_bytes(const struct pod *p, struct str medium)
 {
     int64_t bytes = 0;
     for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
-        if (p->request_huge_bytes[k] && (str_is(medium, "HugePages") || str_eq_nocase(medium, str_of(memory_kinds[k].resource))))
+        if (allocation_requests(p)->huge_bytes[k] && (str_is(medium, "HugePages") || str_eq_nocase(medium, str_of(memory_kinds[k].resource))))
             bytes = bytes ? 0 : memory_kinds[k].page_bytes;
     return bytes;
 }
@@ -98,16 +213,14 @@ static void set_empty_dir(struct step *s, struct volume *v, const struct json *s
         volume_fail(v, "its medium is neither Memory nor one size of huge pages that the pod requests");
         return;
     }
-    v->applying = true;
-    pod_ref(v->pod);
+    volume_begin(v);
     rt->ops->volume_set(rt->self, &volume, volume_set_done, v);
 }
 
 static void check_host_path(struct volume *v, const struct json *source)
 {
     struct runtime *rt = v->pod->node->runtime;
-    v->applying = true;
-    pod_ref(v->pod);
+    volume_begin(v);
     rt->ops->host_path(rt->self, json_path_cstr(source, "path"), json_path_cstr(source, "type"), volume_set_done, v);
 }
 
@@ -132,31 +245,30 @@ static void set_files(struct step *s, struct volume *v, const struct json *volum
     if (rc == -E_AGAIN)
         return; /* woken when it is there */
     if (rc < 0) {
-        if (!v->ready)
+        if (!volume_is_ready(v))
             volume_fail(v, err.text);
         return; /* what is mounted stays as it was, as upstream does */
     }
     v->applying_hash = hash_of(&list);
-    if (v->ready && v->applying_hash == v->content_hash)
+    if (volume_is_ready(v) && v->applying_hash == v->content_hash)
         return;
     struct runtime_volume files = {.pod_uid = v->pod->uid, .name = v->name,
                                    .kind = json_get(volume, "configMap") ? RUNTIME_VOLUME_FILES : RUNTIME_VOLUME_FILES_MEMORY,
                                    .fs_group = fs_group(s->spec), .files = list.files, .file_count = list.count};
-    v->applying = true;
-    pod_ref(v->pod);
+    volume_begin(v);
     rt->ops->volume_set(rt->self, &files, volume_set_done, v);
 }
 
 static void set_up(struct step *s, struct volume *v, const struct json *volume)
 {
     const struct json *source;
-    if (v->applying)
+    if (is_busy(v))
         return;
     if (files_is_source(volume)) {
         set_files(s, v, volume);
-    } else if (v->ready) {
+    } else if (volume_is_ready(v)) {
         return;
-    } else if (claims_is_source(volume)) {
+    } else if (volumes_is_claim(volume)) {
         claims_set_up(s, v, volume);
     } else if ((source = json_get(volume, "emptyDir"))) {
         set_empty_dir(s, v, source);
@@ -175,7 +287,7 @@ static void set_up(struct step *s, struct volume *v, const struct json *volume)
 
 void volumes_changed(struct pod *p)
 {
-    p->volumes_stale = true;
+    p->volumes->stale = true;
     pod_wake(p);
 }
 
@@ -183,15 +295,15 @@ void volumes_recall(struct step *s)
 {
     struct pod *p = s->pod;
     const struct json *j = json_first(json_get(s->spec, "volumes"));
-    for (size_t i = 0; j && i < p->volume_count && pod_any_running(p) && p->sandbox; i++, j = j->next)
-        p->volumes[i].ready = files_is_source(j) || json_get(j, "image");
+    for (size_t i = 0; j && i < p->volumes->count && pod_any_running(p) && sandbox_is_running(p); i++, j = j->next)
+        set_ready(&p->volumes->at[i], files_is_source(j) || json_get(j, "image"));
 }
 
 void volumes_forget(struct pod *p)
 {
-    for (size_t i = 0; i < p->volume_count; i++)
-        p->volumes[i].ready = false;
-    p->volumes_stale = true;
+    for (size_t i = 0; i < p->volumes->count; i++)
+        set_ready(&p->volumes->at[i], false);
+    p->volumes->stale = true;
 }
 
 static bool is_used(struct step *s, const char *name)
@@ -212,18 +324,18 @@ bool volumes_work(struct step *s)
 {
     struct pod *p = s->pod;
     bool ready = true;
-    if (p->state == POD_RUNNING && !p->volumes_stale)
+    if (p->state == POD_RUNNING && !p->volumes->stale)
         return true;
-    p->volumes_stale = false;
+    p->volumes->stale = false;
     for (struct json *j = json_first(json_get(s->spec, "volumes")); j; j = j->next) {
-        for (size_t i = 0; i < p->volume_count; i++) {
-            struct volume *v = &p->volumes[i];
+        for (size_t i = 0; i < p->volumes->count; i++) {
+            struct volume *v = &p->volumes->at[i];
             if (!cstr_eq(v->name, json_path_cstr(j, "name")))
                 continue;
             if (v->failure && !is_used(s, v->name))
                 continue; /* as upstream, it holds nothing up */
             set_up(s, v, j);
-            ready &= v->ready;
+            ready &= volume_is_ready(v);
         }
     }
     return ready;

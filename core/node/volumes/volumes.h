@@ -1,11 +1,16 @@
-/* Volumes of a pod: set up before its containers, and kept up to date while it runs. */
+/* The volume manager: sets up a pod's volumes before its containers start, and keeps them up to date. */
 #ifndef NODE_VOLUMES_VOLUMES_H
 #define NODE_VOLUMES_VOLUMES_H
 
-#include "node/node_int.h"
+#include "node/types.h"
 
-void volume_init(struct volume *v, struct pod *p, const char *name);
-void volume_done(struct volume *v);
+int volume_manager_new(struct volume_manager **ret_manager) MUST_CHECK;
+void volume_manager_free(struct volume_manager *m); /* accepts NULL */
+
+/* The pod's state of this module, for the volumes of spec, which may be NULL. */
+int volumes_new(struct pod *p, const struct json *spec) MUST_CHECK;
+void volumes_free(struct pod *p);
+
 /* Begins what is missing or has changed. True when all are there; else the pod is woken. What is
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
@@ -15,46 +20,20 @@ void volumes_recall(struct step *s);
 /* The sandbox is gone: all are set up again. */
 void volumes_forget(struct pod *p);
 
-/* What comes of setting one up: told by an event and tried again, or the runtime's answer (ctx: the volume). */
-void volume_fail(struct volume *v, const char *why);
-void volume_set_done(void *ctx, const struct runtime_result *r);
-
-void image_volume_set_up(struct step *s, struct volume *v, const struct json *source);
-
-/* ---- claims.c: persistentVolumeClaim and ephemeral ---- */
-bool claims_is_source(const struct json *volume);
-void claims_set_up(struct step *s, struct volume *v, const struct json *source);
-
-/* ---- files.c: what configMap, secret, downwardAPI and projected volumes hold ---- */
-struct file_list {
-    struct runtime_file *files; /* in the step's arena */
-    size_t count, room;
+struct volume_info { /* valid until the pod's next sync */
+    const char *name;
+    bool ready;
+    const char *claim_path; /* of a PersistentVolumeClaim that is set up: its path on the node; else NULL */
+    bool block;             /* that path is a device, for volumeDevices */
+    bool read_only;         /* by the claim's reference */
 };
-/* -E_AGAIN: something is still being fetched. */
-int files_collect(struct step *s, struct volume *v, const struct json *source, struct file_list *ret_list,
-                  struct err *err) MUST_CHECK;
-bool files_is_source(const struct json *volume); /* is it one of these kinds? */
 
-/* ---- token.c ---- */
-/* A service-account token for a projected source, asked for by TokenRequest, bound to the pod and
- * renewed when 80 % of its life are over. The text stays valid until the next turn. */
-int token_get(struct volume *v, const struct json *spec, const struct json *source, struct str *ret_token,
-              struct err *err) MUST_CHECK;
-void tokens_free(struct volume *v);
+size_t volumes_count(const struct pod *p);
+struct volume_info volumes_at(const struct pod *p, size_t index);
+struct volume_info volumes_find(const struct pod *p, const char *name); /* all zero: there is none */
 
-/* ---- trust_bundle.c ---- */
-/* The certificates that a clusterTrustBundle source selects, each once, in the step's arena; the pod
- * is woken when they change. -E_AGAIN; -E_NOT_FOUND: no bundle, and the source is not optional. */
-int trust_bundle_get(struct step *s, const struct json *source, struct str *ret_pem, struct err *err) MUST_CHECK;
-
-/* ---- certificate.c ---- */
-struct credential { /* PEM, in the step's arena */
-    struct str key, chain, bundle; /* bundle: the key, then the chain */
-};
-/* Of the podCertificate source at that place among the volume's sources. Takes the next step towards
- * a first or a renewed one. Until the first is there: -E_AGAIN, or what the user should know. */
-int certificate_get(struct step *s, struct volume *v, size_t place, const struct json *source,
-                    struct credential *ret_credential, struct err *err) MUST_CHECK;
-void certificates_free(struct volume *v);
+/* Of an entry of spec.volumes. */
+bool volumes_is_claim(const struct json *volume);
+bool volumes_is_read_only(const struct json *volume); /* for containers, whatever their mount says */
 
 #endif

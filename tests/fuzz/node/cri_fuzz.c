@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "node/cri/cri_int.h"
+#include "node/pod.h"
 #include "tests/unit/node/fake_world.h"
 
 #include <sys/socket.h>
@@ -19,7 +20,7 @@ static void gather(struct cri_call *c, const struct cri_object *o)
 {
     char id[CRI_ID_TEXT];
     struct json *ids = c->state;
-    json_insert_at(ids, o->pod->manual ? 0 : json_count(ids),
+    json_insert_at(ids, o->pod->source == POD_SOURCE_CRI ? 0 : json_count(ids),
                    json_new_cstr(&c->memory, cri_id(o, id)));
 }
 

@@ -6,7 +6,7 @@
 #ifndef TESTS_FAKE_WORLD_H
 #define TESTS_FAKE_WORLD_H
 
-#include "node/node_int.h"
+#include "node/context.h"
 #include "port/machine_layout.h"
 #include "port/machine_usage.h"
 

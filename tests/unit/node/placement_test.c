@@ -1,5 +1,6 @@
 /* CPUs and NUMA nodes for Guaranteed pods, on the machine of fake_machine.c. CPU 0 is reserved. */
 #include "node/plugins/plugins_int.h"
+#include "node/pods.h"
 #include "resources_fixture.h"
 
 #define WANTS(cpu, memory) ",'resources':{'limits':{'cpu':'" cpu "','memory':'" memory "'}}"

@@ -1,0 +1,107 @@
+/*
+ * What the volume manager (volumes.c) shares with its volume plugins. A plugin's set-up function
+ * calls volume_begin and hands volume_set_done to the runtime, or calls volume_fail, or returns to
+ * be called again when the pod is woken.
+ */
+#ifndef NODE_VOLUMES_VOLUMES_INT_H
+#define NODE_VOLUMES_VOLUMES_INT_H
+
+#include "client/cache.h"
+#include "node/volumes/volumes.h"
+
+enum volume_state {
+    VOLUME_PENDING,
+    VOLUME_SETTING_UP, /* a call to the runtime is pending */
+    VOLUME_READY,
+    VOLUME_UPDATING, /* ready, and a call is pending */
+};
+
+struct volume {
+    struct pod *pod;
+    char *name;
+    enum volume_state state;
+    char *failure;                        /* why it is not ready, or NULL */
+    int64_t event_ms;                     /* when FailedMount was last told; 0: never */
+    uint64_t content_hash, applying_hash; /* of the files last applied, and under way */
+    struct list tokens;                   /* struct token */
+    struct list certificates;             /* struct certificate */
+    char *persistent, *path; /* of a claim (claims.c): its PersistentVolume, and where that lies on
+                                this machine */
+    bool read_only,
+        unmarked;      /* unmarked: the volume does not say yet that its directory was made */
+    bool block;        /* path is a device, for volumeDevices */
+    bool image_absent; /* of an image (image_volume.c): it was looked for */
+    int64_t pull_at_ms, pull_delay_ms;
+};
+
+struct pod_volumes {
+    bool stale; /* something that they are made of has changed */
+    bool use_trust_bundles;
+    size_t count;
+    struct volume at[];
+};
+
+struct node_watch { /* of what few pods need: opened by the first of them */
+    struct cache *cache;
+    struct cache_listener *listener;
+};
+
+struct volume_manager {
+    struct node_watch trust_bundles, certificate_requests;
+};
+
+/* Nothing when it is open. The handlers' ctx is the node. */
+int node_watch_open(struct node *n, struct node_watch *w, const char *path,
+                    const char *field_selector, const struct cache_handlers *handlers) MUST_CHECK;
+void node_watch_close(struct node_watch *w);
+
+bool volume_is_ready(const struct volume *v);
+/* Around a call to the runtime; in between the pod is referenced. volume_set_done ends it, too. */
+void volume_begin(struct volume *v);
+void volume_end(struct volume *v);
+/* What comes of setting one up: told by an event and tried again, or the runtime's answer (ctx: the
+ * volume). */
+void volume_fail(struct volume *v, const char *why);
+void volume_set_done(void *ctx, const struct runtime_result *r);
+
+void image_volume_set_up(struct step *s, struct volume *v, const struct json *source);
+
+/* ---- claims.c: persistentVolumeClaim and ephemeral ---- */
+void claims_set_up(struct step *s, struct volume *v, const struct json *source);
+
+/* ---- files.c: what configMap, secret, downwardAPI and projected volumes hold ---- */
+struct file_list {
+    struct runtime_file *files; /* in the step's arena */
+    size_t count, room;
+};
+/* -E_AGAIN: something is still being fetched. */
+int files_collect(struct step *s, struct volume *v, const struct json *source,
+                  struct file_list *ret_list, struct err *err) MUST_CHECK;
+bool files_is_source(const struct json *volume); /* is it one of these kinds? */
+
+/* ---- token.c ---- */
+/* A service-account token for a projected source, asked for by TokenRequest, bound to the pod and
+ * renewed when 80 % of its life are over. The text stays valid until the next turn. */
+int token_get(struct volume *v, const struct json *spec, const struct json *source,
+              struct str *ret_token, struct err *err) MUST_CHECK;
+void tokens_free(struct volume *v);
+
+/* ---- trust_bundle.c ---- */
+/* The certificates that a clusterTrustBundle source selects, each once, in the step's arena; the
+ * pod is woken when they change. -E_AGAIN; -E_NOT_FOUND: no bundle, and the source is not optional.
+ */
+int trust_bundle_get(struct step *s, const struct json *source, struct str *ret_pem,
+                     struct err *err) MUST_CHECK;
+
+/* ---- certificate.c ---- */
+struct credential {                /* PEM, in the step's arena */
+    struct str key, chain, bundle; /* bundle: the key, then the chain */
+};
+/* Of the podCertificate source at that place among the volume's sources. Takes the next step
+ * towards a first or a renewed one. Until the first is there: -E_AGAIN, or what the user should
+ * know. */
+int certificate_get(struct step *s, struct volume *v, size_t place, const struct json *source,
+                    struct credential *ret_credential, struct err *err) MUST_CHECK;
+void certificates_free(struct volume *v);
+
+#endif
