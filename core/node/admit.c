@@ -11,7 +11,7 @@
 #include "node/resources/allocation.h"
 #include "node/resources/eviction.h"
 #include "node/resources/limits.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 #include "node/sandbox.h"
 #include "node/status/events.h"
 
@@ -231,7 +231,7 @@ static int check_new(struct step *s, const char **ret_reason, struct err *err)
         *ret_reason = "SysctlForbidden";
         return -E_FORBIDDEN;
     }
-    if (eviction_lets_in(s, err) < 0) {
+    if (eviction_admit_pod(s, err) < 0) {
         *ret_reason = "Evicted";
         return -E_FORBIDDEN;
     }
@@ -250,7 +250,7 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
 {
     int rc = s->pod->recovered ? 0 : check_new(s, ret_reason, err);
     if (rc == 0)
-        rc = placement_admit(s, ret_reason, err);
+        rc = topology_admit(s, ret_reason, err);
     if (rc == 0 || !sandbox_is_running(s->pod))
         return rc;
     events_pod(s->pod, NULL, "Warning", *ret_reason, "It runs on, with the shared CPUs and memory: %s", err->text);

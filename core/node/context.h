@@ -31,10 +31,10 @@ struct node {
     struct hostports *hostports;
     struct image_gc *image_gc;
     struct node_images *images;
-    struct lending *lending; /* NULL: layers are not shared */
+    struct layer_server *layer_server; /* NULL: layers are not shared */
     struct machine_sampler *sampler;
     struct network *network;
-    struct placement *placement;
+    struct topology *topology;
     struct plugins *plugins;
     struct policies *policies;
     struct pulls *pulls;
@@ -42,8 +42,8 @@ struct node {
     struct routes *routes;
     struct server *server;
     struct sources *sources;
-    struct tally *tally; /* created on first use */
-    struct tiers *tiers;
+    struct op_metrics *op_metrics; /* created on first use */
+    struct qos_cgroups *qos_cgroups;
     struct volume_manager *volumes;
 };
 

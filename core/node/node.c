@@ -15,9 +15,9 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/containers/container.h"
-#include "node/metrics/tally.h"
+#include "node/metrics/op_metrics.h"
 #include "node/cri/cri.h"
-#include "node/images/lending.h"
+#include "node/images/layer_server.h"
 #include "node/images/pulls.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
@@ -31,7 +31,7 @@
 #include "node/resources/image_gc.h"
 #include "node/resources/limits.h"
 #include "node/resources/machine.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 #include "node/sandbox.h"
 #include "node/server/server.h"
 #include "node/static_pods.h"
@@ -118,7 +118,7 @@ void node_reached(struct node *n, enum node_mark mark)
         return;
     node_private(n)->reached[mark] = true;
     n->o.reached(n->o.ctx, mark);
-    plugins_look(n->plugins);
+    plugins_sync(n->plugins);
 }
 
 /* ---- what the runtime reports unasked ---- */
@@ -197,7 +197,7 @@ static void state_done(void *ctx, const struct runtime_result *r)
         return;
     }
     machine_memory_read(&n->memory);
-    placement_start(n);
+    topology_start(n);
     pods_state_read(n);
     if (!node_recovered(n))
         node_private(n)->recovered = RECOVERED_STATIC_PODS;
@@ -208,7 +208,7 @@ static void state_done(void *ctx, const struct runtime_result *r)
     }
     plugins_recover(n->plugins);
     node_private(n)->recovered = RECOVERED_ALL_PODS;
-    placement_release(n);
+    topology_release(n);
     network_start(n->network);
     registration_refresh(n->registration);
     node_images_refresh(n->images);
@@ -256,7 +256,7 @@ static void look_at_machine(void *ctx)
     loop_timer_set(n->loop, &node_private(n)->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
     n->pids = reading.usage.pids;
     if (rc == 0)
-        eviction_look(n->eviction, &reading.usage);
+        eviction_sync(n->eviction, &reading.usage);
     else if (!node_private(n)->ticks)
         log_warn("what the machine uses cannot be read from /proc: %s", err_text(rc));
 }
@@ -267,7 +267,7 @@ static void on_tick(void *ctx)
     loop_timer_set(n->loop, &node_private(n)->tick, TICK_MS);
     if (node_recovered(n))
         pods_reconcile(n);
-    plugins_look(n->plugins);
+    plugins_sync(n->plugins);
     if (++node_private(n)->ticks % TICKS_A_LOOK == 0)
         node_pods_wake(n);
     if (!node_recovered(n))
@@ -321,7 +321,7 @@ static int start_parts(struct node *n)
     char selector[320];
     int rc = events_new(n, &n->events);
     if (rc == 0)
-        rc = tiers_new(n, &n->tiers);
+        rc = qos_cgroups_new(n, &n->qos_cgroups);
     if (rc == 0)
         rc = hostports_new(n, &n->hostports);
     if (rc == 0)
@@ -343,7 +343,7 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = pulls_new(n, json_get(n->o.settings, "images"), &n->pulls);
     if (rc == 0 && json_path_bool(n->o.settings, "images.share_layers", false))
-        rc = lending_new(n, &n->lending);
+        rc = layer_server_new(n, &n->layer_server);
     if (rc == 0)
         rc = cache_new(n->client, "/api/v1/services", NULL, NULL, &n->services);
     if (rc == 0)
@@ -432,14 +432,14 @@ void node_free(struct node *n)
     loop_timer_cancel(n->loop, &node_private(n)->look);
     if (node_private(n)->shutdown.done)
         loop_timer_cancel(n->loop, &node_private(n)->shutdown.timer);
-    tiers_free(n->tiers);
-    placement_free(n->placement);
+    qos_cgroups_free(n->qos_cgroups);
+    topology_free(n->topology);
     hostports_free(n->hostports);
     machine_sampler_free(n->sampler);
     cri_free(n->cri);
     plugins_free(n->plugins);
     pulls_free(n->pulls);
-    lending_free(n->lending);
+    layer_server_free(n->layer_server);
     server_free(n->server);
     if (node_private(n)->pods_listener)
         cache_unlisten(node_private(n)->pods_listener);
@@ -456,7 +456,7 @@ void node_free(struct node *n)
     sources_free(n->sources);
     disks_free(n->disks);
     events_free(n->events);
-    tally_free(n->tally);
+    op_metrics_free(n->op_metrics);
     policies_free(n->policies);
     routes_free(n->routes);
     network_free(n->network);

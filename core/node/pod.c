@@ -31,7 +31,7 @@
 #include "node/probes/probes.h"
 #include "node/qos.h"
 #include "node/resources/limits.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 #include "node/resources/resize.h"
 #include "node/sandbox.h"
 #include "node/static_pods.h"
@@ -112,9 +112,9 @@ void pod_event(struct pod *p, enum pod_event e)
     for (size_t i = 0; p->state == POD_STOPPING && i < p->container_count; i++)
         probes_hold(p->containers[i]);
     if (e == POD_EV_ADMITTED || e == POD_EV_STOPPED)
-        tiers_refresh(p->node);
+        qos_cgroups_refresh(p->node);
     if (p->state == POD_ENDED)
-        placement_release(p->node);
+        topology_release(p->node);
     if (p->state == POD_GONE)
         pods_forget(p);
     else
@@ -357,9 +357,9 @@ static void work(void *ctx)
     notice_deletion(&s);
     check_deadline(&s);
     works[p->state](&s);
-    hostports_look(&s);
-    policies_look(&s);
-    cri_look(p);
+    hostports_sync(&s);
+    policies_sync(&s);
+    cri_sync(p);
     if (p->state != POD_GONE)
         status_update(&s);
     pod_unref(p);

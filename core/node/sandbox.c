@@ -274,7 +274,7 @@ static void create(struct step *s)
         .host_ipc = json_path_bool(s->spec, "hostIPC", false),
         .own_users = !json_path_bool(s->spec, "hostUsers", true),
         .sysctls = sysctls(s)};
-    if (!network_wishes(s, &pod.network_json) || !take_address(p) || s->a->failed) {
+    if (!network_annotations(s, &pod.network_json) || !take_address(p) || s->a->failed) {
         pod_retry_later(p);
         return;
     }

@@ -1,8 +1,7 @@
 /*
- * Ending the pods before the machine goes down (KEP-2712): by the stages of
- * `pods.shutdown_grace_period_by_pod_priority`, the lowest priority first. A stage is over when its
- * pods have ended and the API knows it, or when its time is. A pod belongs to the highest stage
- * that its priority reaches, else to the lowest.
+ * Graceful node shutdown (KEP-2712): terminates pods in the configured stages, lowest priority
+ * first. A stage is over when its pods have terminated and the API server knows it, or when its
+ * time is up. A pod belongs to the highest stage that its priority reaches, else to the lowest.
  */
 #include "base/limits.h"
 #include "node/node_int.h"

@@ -1,7 +1,7 @@
 /*
- * The pods of keelson.yaml. They run whether or not the API answers. Each is shown there by a
- * mirror pod of the same name, which gets its status and is made again when somebody deletes it.
- * The uid is a hash of the manifest, so a changed manifest is another pod.
+ * Static pods, from keelson.yaml. They run whether or not the API server is reachable. Each has a
+ * mirror pod of the same name, which gets its status and is recreated if deleted. The UID is a
+ * hash of the manifest, so a changed manifest is another pod.
  */
 #ifndef NODE_STATIC_PODS_H
 #define NODE_STATIC_PODS_H

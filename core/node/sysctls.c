@@ -1,4 +1,4 @@
-/* Which kernel settings a pod may make. See admit.h; kubernetes.io, "Using sysctls". */
+/* The sysctl allowlist for pod admission. See admit.h; kubernetes.io, "Using sysctls". */
 #include "node/admit.h"
 #include "node/context.h"
 #include "node/pod.h"

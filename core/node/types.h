@@ -25,11 +25,11 @@ struct events;
 struct eviction;
 struct hostports;
 struct image_gc;
-struct lending;
+struct layer_server;
 struct machine_sampler;
 struct network;
 struct node_images;
-struct placement;
+struct topology;
 struct plugins;
 struct policies;
 struct pulls;
@@ -37,8 +37,8 @@ struct registration;
 struct routes;
 struct server;
 struct sources;
-struct tally;
-struct tiers;
+struct op_metrics;
+struct qos_cgroups;
 struct volume_manager;
 
 /* One sync of a pod: its decoded object, in an arena that lives as long as the sync. */

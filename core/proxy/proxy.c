@@ -13,8 +13,8 @@
 #include "base/log.h"
 #include "client/controller.h"
 #include "link/route_feed.h"
-#include "proxy/balancers.h"
-#include "proxy/claims.h"
+#include "proxy/load_balancers.h"
+#include "proxy/frontends.h"
 #include "proxy/table.h"
 
 enum {
@@ -36,7 +36,7 @@ struct proxy {
     int64_t retry_ms;
     struct map rejected; /* owners with a rule that the kernel has rejected since the last whole table */
     struct net_prefix ranges[2]; /* IPv4, IPv6; family 0: not known */
-    struct claims claims;    /* owners: "ns/service", and HOST_PORTS */
+    struct frontends frontends;    /* owners: "ns/service", and HOST_PORTS */
     struct map stale;        /* "ns/service": to be read again */
     bool all_stale;          /* also those that are not in `stale` */
     struct balancers balancers;
@@ -98,8 +98,8 @@ static void mark_all(struct proxy *p)
     void *value;
     p->all_stale = false;
     cache_each(p->o.services, mark_service, p);
-    map_iter_init(&p->claims.owners, &it);
-    while (map_iter_next(&p->claims.owners, &it, &key, &value))
+    map_iter_init(&p->frontends.owners, &it);
+    while (map_iter_next(&p->frontends.owners, &it, &key, &value))
         if (!str_eq(key, STR(HOST_PORTS)) && map_set(&p->stale, key, p, NULL) < 0)
             p->all_stale = true;
 }
@@ -145,8 +145,8 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
     table_node_read(node, &now);
     read_ranges(p, node);
     if (a.failed || (addresses_set_node(&p->balancers.addresses, node) == 0 && cstr_eq(now.zone, p->node.zone) &&
-                     !claims_compare_backends(&now.addrs[0], &p->node.addrs[0]) &&
-                     !claims_compare_backends(&now.addrs[1], &p->node.addrs[1])))
+                     !frontends_compare_backends(&now.addrs[0], &p->node.addrs[0]) &&
+                     !frontends_compare_backends(&now.addrs[1], &p->node.addrs[1])))
         return;
     p->node = now;
     p->all_stale = true;
@@ -192,7 +192,7 @@ static int read_service(struct proxy *p, struct str owner)
     if (rc == 0)
         rc = balancers_set(&p->balancers, owner, service, trees, count);
     buf_done(&slices.trees);
-    return rc < 0 ? rc : claims_set(&p->claims, owner, rank, in.services, in.service_count);
+    return rc < 0 ? rc : frontends_set(&p->frontends, owner, rank, in.services, in.service_count);
 }
 
 static int read_stale(struct proxy *p)
@@ -247,7 +247,7 @@ static void on_rejected(void *ctx, size_t index, const char *reason)
 {
     struct proxy *p = ctx;
     const char *owner;
-    const struct rules_service *rule = claims_taken(&p->claims, index, &owner);
+    const struct rules_service *rule = frontends_taken(&p->frontends, index, &owner);
     if (!rule || map_set(&p->rejected, str_of(owner), p, NULL) < 0)
         p->in_step = false;
     if (rule)
@@ -300,7 +300,7 @@ static void apply(void *ctx)
     arena_init(&a, TABLE_BYTES);
     int rc = read_stale(p);
     t.partial = p->in_step;
-    if (rc < 0 || (rc = claims_take(&p->claims, &a, &t)) < 0) {
+    if (rc < 0 || (rc = frontends_take(&p->frontends, &a, &t)) < 0) {
         failed(p, err_text(rc));
         return;
     }
@@ -341,7 +341,7 @@ int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, s
     for (size_t i = 0; i < count && rc == 0; i++)
         rc = table_add_host_port(&in, &ports[i]);
     if (rc == 0) /* with a rank before all services */
-        rc = claims_set(&p->claims, STR(HOST_PORTS), "", in.services, in.service_count);
+        rc = frontends_set(&p->frontends, STR(HOST_PORTS), "", in.services, in.service_count);
     p->host_ports_known = rc == 0;
     p->in_step &= !map_has(&p->rejected, STR(HOST_PORTS));
     schedule(p);
@@ -359,7 +359,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     p->balancers.o = p->balancers.addresses.o = &p->o;
     if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs"))
         p->scheduler = json_path_cstr(o->settings, "ipvs_scheduler");
-    claims_init(&p->claims);
+    frontends_init(&p->frontends);
     loop_timer_init(&p->timer, apply, p);
     loop_timer_init(&p->retry, on_retry, p);
     p->retry_ms = RETRY_MS;
@@ -394,7 +394,7 @@ void proxy_free(struct proxy *p)
         cache_unlisten(p->self_listener);
     cache_free(p->slices);
     balancers_done(&p->balancers);
-    claims_done(&p->claims);
+    frontends_done(&p->frontends);
     map_done(&p->stale, NULL);
     mem_free(p);
 }

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "proxy/claims.h"
+#include "proxy/frontends.h"
 
 struct backends {
     struct net_addr *at;
@@ -93,9 +93,9 @@ static void sort_unique(struct backends *b)
 {
     size_t kept = 0;
     if (b->count)
-        qsort(b->at, b->count, sizeof *b->at, claims_compare_backends);
+        qsort(b->at, b->count, sizeof *b->at, frontends_compare_backends);
     for (size_t i = 0; i < b->count; i++)
-        if (!kept || claims_compare_backends(&b->at[kept - 1], &b->at[i]))
+        if (!kept || frontends_compare_backends(&b->at[kept - 1], &b->at[i]))
             b->at[kept++] = b->at[i];
     b->count = kept;
 }

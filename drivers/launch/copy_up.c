@@ -1,4 +1,7 @@
-/* The mount option tmpcopyup: a tmpfs begins as what lay below it, with owners and modes. */
+/*
+ * The tmpcopyup mount option: copies the covered directory into a new tmpfs, with owners and
+ * modes.
+ */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,7 @@
-/* Device nodes and the links of /dev. In a user namespace no node can be made: the machine's is
- * mounted. */
+/*
+ * Device nodes and symlinks of /dev. A user namespace cannot mknod, so the host's are bind-
+ * mounted.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

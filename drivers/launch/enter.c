@@ -1,4 +1,6 @@
-/* The way into a container: its first process makes it, the others join it. See launch.h. */
+/*
+ * Entering a container's namespaces: its init process creates them, exec joins them. See launch.h.
+ */
 #include <stdlib.h>
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-/* What a process says between clone and exec: messages whose first byte is their kind. */
+/* Messages from a child to its parent between clone and exec. The first byte is the type. */
 #ifndef DRIVERS_LAUNCH_REPORT_H
 #define DRIVERS_LAUNCH_REPORT_H
 

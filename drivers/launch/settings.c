@@ -1,4 +1,7 @@
-/* What a launch sets on its process and its namespaces, besides root and rights. See launch.h. */
+/*
+ * Process and namespace settings of a container, such as rlimits, CPU affinity and sysctls. See
+ * launch.h.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <net/if.h>

@@ -8,7 +8,7 @@
 
 #include "base/log.h"
 #include "drivers/netif/tunnel.h"
-#include "drivers/rules/guard.h"
+#include "drivers/rules/antispoof.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
 #include "port/file.h"
@@ -229,11 +229,11 @@ static uint32_t pod_mtu(int fd)
 
 /* The port is isolated only where the guard does not keep pods apart: should somebody turn br_netfilter
  * on, what a service leads to a neighbour is bridged, and would be lost. */
-static int guard(const char *name, int fd, int port, const struct guard_macs *macs, const struct net_addr *addrs,
+static int guard(const char *name, int fd, int port, const struct antispoof_macs *macs, const struct net_addr *addrs,
                  size_t count, struct err *err)
 {
     struct err why = {0};
-    int rc = guard_set(name, macs, addrs, count, &why);
+    int rc = antispoof_set(name, macs, addrs, count, &why);
     if (rc == -E_UNSUPPORTED)
         log_warn("the pod on %s is not prevented from spoofing addresses: %s", name, why.text);
     else if (rc < 0)
@@ -245,7 +245,7 @@ static int plug(const char *name, int fd, int inside, int namespace_fd, const st
                 struct err *err)
 {
     struct net_addr gateways[8];
-    struct guard_macs macs;
+    struct antispoof_macs macs;
     int bridge, host, eth, rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);
     if (count > sizeof gateways / sizeof gateways[0])
         return err_set(err, E_LIMIT, "too many addresses");
@@ -310,5 +310,5 @@ int netif_pod_detach(const char *uid, struct err *err)
     if (rc == 0)
         rc = route_link_delete(fd, queue, err);
     close(fd);
-    return rc < 0 ? rc : guard_remove(name, err);
+    return rc < 0 ? rc : antispoof_remove(name, err);
 }

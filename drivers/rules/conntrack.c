@@ -7,7 +7,7 @@
 #include "base/map.h"
 #include "kernel-glue/netlink/conntrack.h"
 
-struct survey {
+struct flow_scan {
     const struct family *f;
     const struct rules_table *t;
     struct map now, before; /* keys of targets, and of each with each of its backends */
@@ -20,7 +20,7 @@ struct key {
     uint8_t bytes[2 * MATCH_TARGET_BYTES];
 };
 
-static struct str key_of(const struct survey *v, struct key *k, const struct net_addr *to,
+static struct str key_of(const struct flow_scan *v, struct key *k, const struct net_addr *to,
                          bool node_port, const struct net_addr *backend)
 {
     size_t size = match_target_key(v->f, v->filter.protocol, to, node_port, k->bytes);
@@ -35,7 +35,7 @@ static const struct net_addr *backend_at(const struct rules_service *s, size_t i
 }
 
 /* Widens the filter to the flows of this service. */
-static void look_at(struct survey *v, const struct rules_service *s)
+static void look_at(struct flow_scan *v, const struct rules_service *s)
 {
     struct net_addr *to = &v->filter.to;
     if (!v->needed)
@@ -47,12 +47,12 @@ static void look_at(struct survey *v, const struct rules_service *s)
         to->port = 0;
 }
 
-static bool concerns(const struct survey *v, const struct rules_service *s)
+static bool concerns(const struct flow_scan *v, const struct rules_service *s)
 {
     return s->protocol == v->filter.protocol && rules_family(s) == v->f->number;
 }
 
-static void note(struct survey *v, struct map *to, const struct rules_service *s)
+static void note(struct flow_scan *v, struct map *to, const struct rules_service *s)
 {
     struct key k;
     if (!concerns(v, s))
@@ -67,7 +67,7 @@ static void note(struct survey *v, struct map *to, const struct rules_service *s
     }
 }
 
-static void note_changes(struct survey *v)
+static void note_changes(struct flow_scan *v)
 {
     const struct rules_table *t = v->t;
     struct key k;
@@ -82,7 +82,7 @@ static void note_changes(struct survey *v)
     }
 }
 
-static void note_own(struct survey *v)
+static void note_own(struct flow_scan *v)
 {
     struct ifaddrs *list = NULL;
     if (getifaddrs(&list) < 0) {
@@ -103,7 +103,7 @@ static void note_own(struct survey *v)
 
 static bool is_stale(void *ctx, const struct conntrack_flow *flow)
 {
-    const struct survey *v = ctx;
+    const struct flow_scan *v = ctx;
     const struct net_prefix *cluster = &v->t->cluster[v->f->number == 6];
     const bool own = map_has(&v->own, str_make(flow->to.ip, v->f->n));
     const bool led = !net_addr_same_ip(&flow->to, &flow->answers_from) ||
@@ -126,7 +126,7 @@ static bool is_stale(void *ctx, const struct conntrack_flow *flow)
 static int flush(const struct family *f, enum rules_protocol protocol, const struct rules_table *t,
                  struct err *err)
 {
-    struct survey v = {.f = f,
+    struct flow_scan v = {.f = f,
                        .t = t,
                        .filter = {.family = f->number, .protocol = (uint8_t)protocol},
                        .needed = !t->partial && protocol == RULES_UDP};

@@ -1,7 +1,7 @@
 /*
- * UDP and SCTP flows remember where they were sent for as long as packets come. Forgotten, so that
- * the next packet is dispatched anew: those to a port that was nobody's when they began, and of UDP
- * those whose backend is no longer one of the service's or whose service is gone.
+ * Deletes stale conntrack entries. UDP and SCTP flows keep their NAT for as long as packets come,
+ * so these are deleted: flows to a port that had no Service when they began, and UDP flows whose
+ * backend or Service is gone.
  *
  * A change that takes no backend away asks the kernel nothing. Otherwise it is asked once for each
  * family and protocol, for the flows to the changed port if that is only one.

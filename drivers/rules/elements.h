@@ -1,7 +1,7 @@
 /*
- * Elements of sets and maps, of which the kernel is told only the difference. The code that puts
- * them runs twice: for what the kernel has (with `former` set), then for what it is to have. A lack
- * of memory fails the batch.
+ * Incremental updates of nftables set and map elements. The code that puts them runs twice: for
+ * the old state (with `former` set), then for the new; only the difference is sent. Out of memory
+ * fails the batch.
  */
 #ifndef DRIVERS_RULES_ELEMENTS_H
 #define DRIVERS_RULES_ELEMENTS_H

@@ -1,4 +1,4 @@
-/* What all our tables of the packet filter are made of: address families, keys, small rules. */
+/* Building blocks of our nftables tables: address families, set keys, matches and simple rules. */
 #ifndef DRIVERS_RULES_MATCH_H
 #define DRIVERS_RULES_MATCH_H
 

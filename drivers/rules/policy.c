@@ -1,6 +1,6 @@
 /*
- * Pods' packets are all routed, so they pass the forward hook, after services have chosen a
- * backend.
+ * The nftables table for NetworkPolicies. All pod traffic is routed, so it passes the forward
+ * hook, after Service DNAT.
  *
  *   egress, ingress (forward)   established: accept; the pod's address -> policy_chains.c
  *   ipvs-egress, ipvs-ingress   the same for what IPVS forwards, which passes the output hook
@@ -16,7 +16,7 @@
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/elements.h"
 #include "drivers/rules/policy_chains.h"
-#include "drivers/rules/virtual.h"
+#include "drivers/rules/ipvs_services.h"
 
 static const char *const tables[] = {"keelson-policy-a", "keelson-policy-b"};
 

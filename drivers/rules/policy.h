@@ -1,6 +1,6 @@
 /*
- * Network policies in the kernel's packet filter. See port/policy.h. Without policies there is no
- * table, and packets pay nothing. Connections that were answered before a change go on.
+ * NetworkPolicy enforcement in nftables. See port/policy.h. Without policies there is no table and
+ * no per-packet cost. Established connections survive a change.
  */
 #ifndef DRIVERS_RULES_POLICY_H
 #define DRIVERS_RULES_POLICY_H

@@ -1,4 +1,6 @@
 /*
+ * See policy_chains.h. The chains are:
+ *
  *   ingress-IP   the pod itself: accept; each ingress-N of the pod; drop
  *   ingress-N    a policy: the other end in a group, or in the set ingress-N-M -> ingress-N-M
  *   ingress-N-M  its rule M: the port fits: accept

@@ -1,4 +1,4 @@
-/* The part of the policies' table (policy.c) that depends on the policies and their pods. */
+/* The per-pod and per-policy chains of the NetworkPolicy table (policy.c). */
 #ifndef DRIVERS_RULES_POLICY_CHAINS_H
 #define DRIVERS_RULES_POLICY_CHAINS_H
 

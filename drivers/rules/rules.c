@@ -9,12 +9,12 @@
  */
 #include "drivers/rules/rules.h"
 
-#include "drivers/rules/clients.h"
+#include "drivers/rules/affinity.h"
 #include "drivers/rules/conntrack.h"
-#include "drivers/rules/picks.h"
+#include "drivers/rules/lb_chains.h"
 #include "drivers/rules/services.h"
 #include "drivers/rules/tunnel_filter.h"
-#include "drivers/rules/virtual.h"
+#include "drivers/rules/ipvs_services.h"
 
 #define TABLE "keelson"
 enum { LOOPBACK = 1 /* index of lo */ };
@@ -100,8 +100,8 @@ static void put_postrouting(struct nft *n, const struct family *f, const struct 
     static const struct net_prefix multicast[] = {{{.family = 4, .ip = {224}}, 4}, {{.family = 6, .ip = {0xff}}, 8}};
     const bool six = f->number == 6;
     nft_rule(n, "postrouting");
-    match_mark(n, PICKS_MARK);
-    match_change_mark(n, PICKS_MARK, false); /* the packet of a tunnel around this one would inherit it */
+    match_mark(n, LB_CHAINS_MARK);
+    match_change_mark(n, LB_CHAINS_MARK, false); /* the packet of a tunnel around this one would inherit it */
     nft_masquerade(n);
     nft_rule_end(n);
     nft_rule(n, "postrouting");
@@ -167,13 +167,13 @@ static int put_frame(struct nft *n, const struct family *f, const struct rules_t
             put_tunnel_guard(n, f, pods, "filter-output", NFT_HOOK_OUTPUT);
     }
     put_postrouting(n, f, t);
-    return clients_put(n, f, err);
+    return affinity_put(n, f, err);
 }
 
 struct update {
     const struct family *f;
     const struct rules_table *t;
-    bool make, anew;
+    bool make, rebuild;
     const struct rejections *rejected;
     /* After a rejection: t without some services, and for each of its own the index in t. */
     struct rules_table subset;
@@ -185,12 +185,12 @@ static int send_table(const struct update *u, const struct rules_table *t, bool 
 {
     struct nft n;
     nft_begin(&n, u->f->number, TABLE);
-    if (u->anew)
+    if (u->rebuild)
         nft_table_clear(&n, u->make);
-    int rc = u->anew && u->make ? put_frame(&n, u->f, t, err) : 0;
-    if (u->anew && u->make && t->scheduler[0])
-        virtual_put_frame(&n, u->f);
-    services_put(&n, u->f, t, u->anew);
+    int rc = u->rebuild && u->make ? put_frame(&n, u->f, t, err) : 0;
+    if (u->rebuild && u->make && t->scheduler[0])
+        ipvs_services_put_frame(&n, u->f);
+    services_put(&n, u->f, t, u->rebuild);
     if (rc == 0)
         rc = commit ? nft_commit(&n, err) : nft_check(&n, err);
     nft_done(&n);
@@ -218,7 +218,7 @@ static void report_of_subset(void *ctx, size_t index, const char *reason)
 static int after_commit(const struct family *f, const struct rules_table *t, const struct rejections *rejected,
                         struct err *err)
 {
-    int rc = virtual_apply(f, t, rejected, err);
+    int rc = ipvs_services_apply(f, t, rejected, err);
     return rc < 0 ? rc : conntrack_flush_stale(f, t, err);
 }
 
@@ -253,8 +253,8 @@ static int apply_family(const struct family *f, const struct rules_table *t, con
     if (!u.make && (t->partial || !nft_chain_exists(f->number, TABLE, "dispatch")))
         return 0;
     /* IPv6 has a table only from its first pod range or service on. */
-    u.anew = !t->partial || (f->number == 6 && !nft_chain_exists(6, TABLE, "dispatch"));
-    int rc = virtual_prepare(TABLE, f, t, u.anew && u.make, err);
+    u.rebuild = !t->partial || (f->number == 6 && !nft_chain_exists(6, TABLE, "dispatch"));
+    int rc = ipvs_services_prepare(TABLE, f, t, u.rebuild && u.make, err);
     if (rc < 0)
         return rc;
     if ((rc = send_table(&u, t, true, err)) == 0)

@@ -1,27 +1,27 @@
 /*
- * A service is elements of maps and nothing else, since at each commit the kernel visits all
- * chains, and for each new rule all that jumps. The first packet of a connection passes
+ * See services.h. A Service is only map elements, since the kernel visits all chains at each
+ * commit, and all jumps for each new rule. The first packet of a connection passes
  *
- *   services     target -> pick (picks.h); one look-up, if it does not matter who asks. Otherwise:
+ *   services     target -> LB chain (lb_chains.h); one look-up, if it does not matter who asks. Otherwise:
  *   restricted   targets with source ranges: dropped unless (target, network, bits) is in `sources`
- *   inside       target -> pick, for this node and its pods under a local policy
- *   outside      target -> pick
+ *   inside       target -> LB chain, for this node and its pods under a local policy
+ *   outside      target -> LB chain
  *
  * and then the same as a node port, which is a target with the address zero.
  */
 #include "drivers/rules/services.h"
 
 #include "drivers/rules/elements.h"
-#include "drivers/rules/picks.h"
-#include "drivers/rules/virtual.h"
+#include "drivers/rules/lb_chains.h"
+#include "drivers/rules/ipvs_services.h"
 
 struct batch {
     struct elements elements;
     struct nft *n;
     const struct family *f;
     const struct net_prefix *pods, *cluster;
-    bool anew, has_ranges;
-    struct map picks; /* numbers of those that are known to be there */
+    bool rebuild, has_ranges;
+    struct map lb_chains; /* numbers of those that are known to be there */
 };
 
 /* ---- the frame ---- */
@@ -30,7 +30,7 @@ static void end_with_lookup(struct nft *n, const struct family *f, const char *m
 {
     match_target_load(n, f, node_port);
     nft_lookup(n, map, REG_KEY, REG_KEY);
-    picks_go(n);
+    lb_chains_go(n);
     nft_rule_end(n);
 }
 
@@ -64,7 +64,7 @@ void services_put_frame(struct nft *n, const struct family *f, const struct net_
     for (size_t i = 0; i < sizeof chains / sizeof chains[0]; i++)
         nft_chain(n, chains[i]);
     nft_set(n, "hairpin", f->type << TYPE_BITS | f->type, 2 * f->n, 0, 0);
-    picks_put_maps(n, f);
+    lb_chains_put_maps(n, f);
     put_lookups(n, f, pods, false);
     put_lookups(n, f, pods, true);
     nft_rule(n, "dispatch");
@@ -130,7 +130,7 @@ static bool put_sources(struct batch *b, const struct rules_service *s)
         uint8_t range[sizeof network.ip + sizeof bits];
         if (network.family != b->f->number)
             continue;
-        if (!b->has_ranges && (b->anew || !nft_chain_exists(b->f->number, b->n->table, "ranges")))
+        if (!b->has_ranges && (b->rebuild || !nft_chain_exists(b->f->number, b->n->table, "ranges")))
             put_ranges(b->n, b->f);
         any = b->has_ranges = true;
         memcpy(range, network.ip, b->f->n);
@@ -177,30 +177,30 @@ static void put_backends(struct batch *b, const struct rules_service *s, bool in
         const struct str backend = str_make(bytes, b->f->n + 4);
         const uint32_t tag = s->affinity_s ? take_tag(b, &tags, backend) : i;
         if (s->affinity_s)
-            put(b, picks_tags[inside], s, str_make(&i, sizeof i), str_make(&tag, sizeof tag));
-        if (put(b, picks_backends[inside], s, str_make(&tag, sizeof tag), backend))
+            put(b, lb_chains_tags[inside], s, str_make(&i, sizeof i), str_make(&tag, sizeof tag));
+        if (put(b, lb_chains_backends[inside], s, str_make(&tag, sizeof tag), backend))
             put_hairpin(b, &at[i]);
     }
     map_done(&tags, NULL);
 }
 
-static void put_pick(struct batch *b, const char *map, const struct rules_service *s, bool inside)
+static void put_lb_chain(struct batch *b, const char *map, const struct rules_service *s, bool inside)
 {
-    const uint32_t number = picks_number(s, inside);
-    const struct str pick = str_make(&number, sizeof number);
-    if (!put(b, map, s, STR(""), pick) || map_has(&b->picks, pick))
+    const uint32_t number = lb_chains_number(s, inside);
+    const struct str lb_chain = str_make(&number, sizeof number);
+    if (!put(b, map, s, STR(""), lb_chain) || map_has(&b->lb_chains, lb_chain))
         return;
-    b->n->out.failed |= map_set(&b->picks, pick, b, NULL) < 0;
-    picks_put(b->n, b->f, number, b->cluster, b->anew);
+    b->n->out.failed |= map_set(&b->lb_chains, lb_chain, b, NULL) < 0;
+    lb_chains_put(b->n, b->f, number, b->cluster, b->rebuild);
 }
 
 static void put_service(struct batch *b, const struct rules_service *s)
 {
     if (rules_family(s) != b->f->number)
         return;
-    put_pick(b, put_sources(b, s) || s->local ? "outside" : "services", s, false);
+    put_lb_chain(b, put_sources(b, s) || s->local ? "outside" : "services", s, false);
     if (s->local) {
-        put_pick(b, "inside", s, true);
+        put_lb_chain(b, "inside", s, true);
         put_backends(b, s, true);
     }
     if (!s->ipvs) {
@@ -215,22 +215,22 @@ static void put_service(struct batch *b, const struct rules_service *s)
 uint64_t services_shape(const struct rules_service *s)
 {
     const uint64_t features = (s->affinity_s ? 4 : 0) | (s->source_count ? 2 : 0) | s->local;
-    return features << 32 | picks_number(s, false);
+    return features << 32 | lb_chains_number(s, false);
 }
 
-void services_put(struct nft *n, const struct family *f, const struct rules_table *t, bool anew)
+void services_put(struct nft *n, const struct family *f, const struct rules_table *t, bool rebuild)
 {
     struct batch b = {.elements = {.n = n, .former = true},
                       .n = n,
                       .f = f,
                       .pods = &t->pods[f->number == 6],
                       .cluster = &t->cluster[f->number == 6],
-                      .anew = anew};
+                      .rebuild = rebuild};
     for (size_t i = 0; i < t->former_count; i++)
         put_service(&b, &t->former[i]);
     b.elements.former = false;
     for (size_t i = 0; i < t->service_count; i++)
         put_service(&b, &t->services[i]);
     elements_finish(&b.elements);
-    map_done(&b.picks, NULL);
+    map_done(&b.lb_chains, NULL);
 }

@@ -4,7 +4,7 @@
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/match.h"
-#include "drivers/rules/picks.h"
+#include "drivers/rules/lb_chains.h"
 
 #define TABLE "keelson-tunnels"
 enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PORT_AT = 2, VXLAN_ID_AT = 12 };
@@ -79,7 +79,7 @@ static void put_encryption(struct filter *w)
 }
 
 /* After services have had their say. Among themselves pods keep the port and the protocol. */
-static void put_forgery(struct filter *w, uint8_t protocol, uint16_t port)
+static void put_spoofing(struct filter *w, uint8_t protocol, uint16_t port)
 {
     const uint8_t port_bytes[] = {(uint8_t)(port >> 8), (uint8_t)port};
     for (int forward = 0; forward < 2; forward++) {
@@ -97,7 +97,7 @@ static void put_forgery(struct filter *w, uint8_t protocol, uint16_t port)
     }
 }
 
-static void put_forgeries(struct filter *w, const struct runtime_routes *r)
+static void put_spoofed(struct filter *w, const struct runtime_routes *r)
 {
     const bool ipip = r->guarded >> TUNNEL_IPIP & 1, udp = r->guarded >> TUNNEL_UDP & 1;
     if (ipip || udp) {
@@ -105,21 +105,21 @@ static void put_forgeries(struct filter *w, const struct runtime_routes *r)
         nft_base_chain(&w->n, "forward", "filter", NFT_HOOK_FORWARD, 0);
     }
     if (ipip) {
-        put_forgery(w, PROTOCOL_IPIP, 0);
-        put_forgery(w, PROTOCOL_IPV6, 0);
+        put_spoofing(w, PROTOCOL_IPIP, 0);
+        put_spoofing(w, PROTOCOL_IPV6, 0);
     }
     if (udp)
-        put_forgery(w, RULES_UDP, r->udp_port);
+        put_spoofing(w, RULES_UDP, r->udp_port);
 }
 
 static void put_source(struct filter *w, bool tunnel, const struct net_addr *source)
 {
     struct nft *n = &w->n;
     nft_rule(n, "sources");
-    match_mark(n, PICKS_MARK);
+    match_mark(n, LB_CHAINS_MARK);
     match_others_pods(w, w->f->destination);
     match_link(w, false, TUNNEL_LINKS, tunnel);
-    match_change_mark(n, PICKS_MARK, false); /* the packet around this one would inherit it */
+    match_change_mark(n, LB_CHAINS_MARK, false); /* the packet around this one would inherit it */
     nft_constant(n, REG_KEY, source->ip, w->f->n);
     nft_snat(n, REG_KEY);
     nft_rule_end(n);
@@ -143,7 +143,7 @@ static int apply_family(const struct runtime_routes *r, int i, bool untrack, str
         if (untrack)
             put_untracked(&w.n);
         if (i == 0)
-            put_forgeries(&w, r);
+            put_spoofed(&w, r);
         nft_base_chain(&w.n, "sources", "nat", NFT_HOOK_POSTROUTING, BEFORE_MASQUERADE);
         put_source(&w, true, &end);
         if (r->self.address[i].family)

@@ -1,5 +1,5 @@
 /*
- * What the packet filter does for the ways between nodes, in tables of its own:
+ * nftables rules for the overlay tunnels between nodes, in tables of their own:
  *
  * - What comes out of a tunnel goes to this node's pods and nowhere else.
  * - Pods send no packets of IPIP or of the UDP tunnel, into which they could put any sender.

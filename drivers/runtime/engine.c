@@ -14,7 +14,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/log_links.h"
-#include "drivers/runtime/network/network.h"
+#include "drivers/runtime/pod_network.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/packet.h"

@@ -11,7 +11,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/log_links.h"
-#include "drivers/runtime/network/network.h"
+#include "drivers/runtime/pod_network.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/mount.h"

@@ -1,5 +1,4 @@
-/* What confines a pod's containers beyond their config.json: profiles by name, and users of
- * its own. */
+/* Seccomp and AppArmor profiles by name, and user namespaces, for a pod's containers. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -16,7 +16,7 @@
 #include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
 #include "node/context.h"
-#include "node/metrics/tally.h"
+#include "node/metrics/op_metrics.h"
 #include "node/pod.h"
 #include "node/probes/action.h"
 #include "node/probes/probes.h"
@@ -60,7 +60,7 @@ static const unsigned entered[CONTAINER_STATES] = {
 void container_enter(struct container *c, enum container_state state)
 {
     ASSERT(state < CONTAINER_STATES && entered[state] >> c->state & 1);
-    tally_container(c, state);
+    op_metrics_container(c, state);
     c->state = state;
 }
 

@@ -50,14 +50,14 @@ struct container {
     char *image_config;          /* JSON; only while creating */
     struct env_files *env_files; /* only while creating */
     bool never_ran;              /* starting failed: exit code 128 */
-    bool replaced;               /* stopped to be started anew, whatever its restart policy says */
+    bool replaced;               /* stopped to be started again, whatever its restart policy says */
     int stop_signal;
     int64_t kill_at_ms;    /* end of the grace; in PULL_FAILED: time of the next try */
     bool kill_sent;        /* SIGKILL: nothing is sooner than that */
     int64_t pull_delay_ms; /* next back-off of the image */
     int64_t crash_delay_ms;
     struct loop_timer timer;
-    struct usage_reading usage[2]; /* survey.c: the one before the last, the last */
+    struct usage_reading usage[2]; /* snapshot.c: the one before the last, the last */
     int64_t entered_ms;            /* its state */
     struct action *hook;
     struct container_probes *probes;         /* probes/probes.h */

@@ -1,10 +1,10 @@
-/* PodSandboxConfig and ContainerConfig as the parts of a Pod that mean the same. */
+/* Translates the CRI's PodSandboxConfig and ContainerConfig into the equivalent Pod fields. */
 #include <ctype.h>
 
 #include "codec/utf8.h"
 #include "node/cri/cri_int.h"
 
-enum { NAME_BYTES = 63, MOST_FIELDS = 1024, DEFAULT_PERIOD_US = 100000 };
+enum { NAME_BYTES = 63, MAX_FIELDS = 1024, DEFAULT_PERIOD_US = 100000 };
 
 enum kind {
     REFUSED,
@@ -219,11 +219,11 @@ static struct json *put(struct arena *a, struct json *to, const char *path, stru
 static int read_number(struct arena *a, const struct field *f, uint64_t value, struct json *to,
                        struct err *err)
 {
-    uint64_t most = f->kind == NUMBER ? 1ULL << 50
+    uint64_t max = f->kind == NUMBER ? 1ULL << 50
                     : f->kind == ID   ? INT32_MAX
                                       : 1 + (f->kind == CHOICE);
-    if (value > most)
-        return err_set(err, E_INVALID, "must be from 0 to %llu", (unsigned long long)most);
+    if (value > max)
+        return err_set(err, E_INVALID, "must be from 0 to %llu", (unsigned long long)max);
     if (f->kind == CHOICE)
         put(a, to, f->path, json_new_cstr(a, ((const char *const *)f->of)[value]));
     else if (f->kind == FLAG || f->kind == UNLESS)
@@ -258,8 +258,8 @@ static int read_message(struct arena *a, const struct field *fields, struct str 
     struct protowire_field got;
     for (int count = 0, rc; rest.n; count++) {
         const struct field *f = fields;
-        if (count == MOST_FIELDS || protowire_next(&rest, &got) < 0)
-            return err_set(err, E_INVALID, "is malformed, or has over %d entries", MOST_FIELDS);
+        if (count == MAX_FIELDS || protowire_next(&rest, &got) < 0)
+            return err_set(err, E_INVALID, "is malformed, or has over %d entries", MAX_FIELDS);
         while (f->name && f->number != got.number)
             f++;
         if (!f->name)

@@ -1,4 +1,7 @@
-/* What is done to sandboxes and containers: stop, remove, update, and the streams into them. */
+/*
+ * CRI calls that act on sandboxes and containers: stop, remove, update, exec, attach and port-
+ * forward.
+ */
 #include <signal.h>
 
 #include "base/log.h"
@@ -7,7 +10,7 @@
 #include "node/cri/cri_int.h"
 #include "node/pod.h"
 #include "node/server/session.h"
-#include "node/server/tickets.h"
+#include "node/server/stream_tokens.h"
 #include "wire/url.h"
 
 enum { OUTPUT_BYTES = 4 * 1024 * 1024, LONGEST_S = 365 * 24 * 3600 };
@@ -45,7 +48,7 @@ void cri_stop_container(struct cri_call *c)
     struct cri_object k;
     if (cri_find(c, CRI_CONTAINER | CRI_OR_DONE, &k) &&
         has_stopped(c, &k, seconds_as_ms(c, 2), cri_stop_container))
-        cri_answer(c);
+        cri_respond(c);
 }
 
 /* The pod's status goes on telling how it ended. */
@@ -83,7 +86,7 @@ void cri_stop_pod(struct cri_call *c)
 {
     struct cri_object o;
     if (cri_find(c, CRI_SANDBOX | CRI_OR_DONE, &o) && sandbox_has_stopped(c, &o, cri_stop_pod))
-        cri_answer(c);
+        cri_respond(c);
 }
 
 void cri_remove_pod(struct cri_call *c)
@@ -94,7 +97,7 @@ void cri_remove_pod(struct cri_call *c)
     struct pod *p = o.pod;
     if (o.sandbox != p->cri_sandboxes || (p->state < POD_STOPPING && p->source != POD_SOURCE_CRI)) {
         cri_advance(&o, CRI_DELETED); /* volumes and logs pass to the next one */
-        cri_answer(c);
+        cri_respond(c);
         return;
     }
     if (!p->discard)
@@ -180,7 +183,7 @@ static void on_over(void *ctx)
             buf_append_str(&c->out, json_str(part));
     }
     protowire_put_i64(&c->out, 3, code);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 static void on_late(void *ctx)
@@ -214,11 +217,11 @@ void cri_exec_sync(struct cri_call *c)
 /* ---- streams ---- */
 
 /* flags: the names of the request's booleans, by field number. */
-static void answer_with_url(struct cri_call *c, struct ticket_target t, const char *const flags[7])
+static void response_with_url(struct cri_call *c, struct stream_token_target t, const char *const flags[7])
 {
     struct buf query CLEANUP_BUF = {0};
     struct err err = {0};
-    char url[TICKET_URL_BYTES];
+    char url[STREAM_TOKEN_URL_BYTES];
     uint64_t port;
     buf_init(&query, LIMIT_OBJECT_BYTES);
     for (uint32_t i = 0; flags && i < 7; i++)
@@ -235,11 +238,11 @@ static void answer_with_url(struct cri_call *c, struct ticket_target t, const ch
     t.query = buf_str(&query);
     if (query.failed) {
         cri_fail(c, GRPC_INVALID_ARGUMENT, "the command is too long");
-    } else if (tickets_issue(c->node->server, &t, url, &err) < 0) {
+    } else if (stream_tokens_issue(c->node->server, &t, url, &err) < 0) {
         cri_fail(c, GRPC_RESOURCE_EXHAUSTED, "%s", err.text);
     } else {
         proto_put_text(&c->out, 1, url);
-        cri_answer(c);
+        cri_respond(c);
     }
 }
 
@@ -248,7 +251,7 @@ void cri_exec(struct cri_call *c)
     static const char *const flags[7] = {[3] = "tty", "stdin", "stdout", "stderr"};
     struct cri_object k;
     if (find_running(c, &k))
-        answer_with_url(c, (struct ticket_target){k.of->pod->uid, k.run->id, .exec = true}, flags);
+        response_with_url(c, (struct stream_token_target){k.of->pod->uid, k.run->id, .exec = true}, flags);
 }
 
 void cri_attach(struct cri_call *c)
@@ -256,12 +259,12 @@ void cri_attach(struct cri_call *c)
     static const char *const flags[7] = {[2] = "stdin", "tty", "stdout", "stderr"};
     struct cri_object k;
     if (find_running(c, &k))
-        answer_with_url(c, (struct ticket_target){k.of->pod->uid, k.run->id, .exec = false}, flags);
+        response_with_url(c, (struct stream_token_target){k.of->pod->uid, k.run->id, .exec = false}, flags);
 }
 
 void cri_port_forward(struct cri_call *c)
 {
     struct cri_object o;
     if (cri_find(c, CRI_SANDBOX, &o))
-        answer_with_url(c, (struct ticket_target){.pod_uid = o.pod->uid}, NULL);
+        response_with_url(c, (struct stream_token_target){.pod_uid = o.pod->uid}, NULL);
 }

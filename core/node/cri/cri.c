@@ -1,4 +1,4 @@
-/* The server, its table of methods, and the life of a call. See cri.h. */
+/* The CRI gRPC server: its method table and the lifecycle of a call. See cri.h. */
 #include <stdio.h>
 
 #include "keelson_version.h"
@@ -64,7 +64,7 @@ static void call_free(struct cri_call *c)
     mem_free(c);
 }
 
-void cri_answer(struct cri_call *c)
+void cri_respond(struct cri_call *c)
 {
     c->out.failed |= c->memory.failed;
     if (c->grpc)
@@ -89,7 +89,7 @@ void cri_done(void *call, const struct runtime_result *r)
     if (r->rc < 0)
         cri_fail(call, r->rc == -E_NOT_FOUND ? GRPC_NOT_FOUND : GRPC_UNKNOWN, "%s", r->message);
     else
-        cri_answer(call);
+        cri_respond(call);
 }
 
 void cri_refuse(struct cri_call *c, const struct err *err)
@@ -190,7 +190,7 @@ static void version(struct cri_call *c)
     proto_put_text(&c->out, 2, "keelson");
     proto_put_text(&c->out, 3, KEELSON_VERSION);
     proto_put_text(&c->out, 4, "v1");
-    cri_answer(c);
+    cri_respond(c);
 }
 
 static void put_condition(struct buf *out, const char *type, const char *lacking)
@@ -211,13 +211,13 @@ static void status(struct cri_call *c)
     put_condition(&c->out, "NetworkReady",
                   network_up(n->network) ? NULL : network_waits_for(n->network));
     proto_wrap(&c->out, 1, from);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 static void runtime_config(struct cri_call *c)
 {
     cri_put_value(&c->out, 1, CGROUPFS);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 /* ---- life ---- */

@@ -1,10 +1,11 @@
 /*
- * The Container Runtime Interface (runtime.v1) for tools such as crictl. The kubelet itself does
- * not speak it: it answers here for the runtime, which as root parses nothing.
+ * The Container Runtime Interface (runtime.v1) server, for tools such as crictl. The kubelet does
+ * not use the CRI itself; it serves it on behalf of the runtime, which runs as root and parses
+ * nothing.
  *
- * A sandbox that a client makes is a pod of POD_SOURCE_CRI: the API does not know it, its
- * containers begin and end at the client's word alone, and the next start of this role removes it
- * as an orphan.
+ * A sandbox that a client creates is a pod of POD_SOURCE_CRI: the API server does not know it,
+ * only the client starts and stops its containers, and the next start of the kubelet removes it as
+ * an orphan.
  */
 #ifndef NODE_CRI_CRI_H
 #define NODE_CRI_CRI_H
@@ -20,7 +21,7 @@ void cri_exec_exited(struct cri *cri, uint64_t session,
 int cri_pod_new(struct pod *p) MUST_CHECK; /* the pod's state of this module */
 void cri_pod_free(struct pod *p);
 /* After each step of a pod, also before the socket is open. */
-void cri_look(struct pod *p);
+void cri_sync(struct pod *p);
 void cri_run_removed(struct container *of, struct instance *run);
 
 #endif

@@ -54,7 +54,7 @@ void cri_begin(struct cri *cri, const struct grpc_method *method, struct grpc_ca
                struct str request);
 void cri_await(struct cri_call *c, struct pod *p, cri_method_fn *resume);
 /* Each ends the call. */
-void cri_answer(struct cri_call *c);
+void cri_respond(struct cri_call *c);
 void cri_fail(struct cri_call *c, enum grpc_status status, const char *fmt, ...) PRINTF_LIKE(3, 4);
 void cri_done(void *call, const struct runtime_result *r);
 void cri_refuse(struct cri_call *c, const struct err *err);

@@ -1,6 +1,6 @@
 /*
- * The stage of each sandbox and run, which follows the pod at its steps and never goes back.
- * Subscribers hear of every stage, also of those that passed between two steps.
+ * CRI GetContainerEvents. The stage of each sandbox and container run follows the pod at each sync
+ * and never goes back. Subscribers get every stage, also those that passed between two syncs.
  */
 #include "node/containers/container.h"
 #include "node/context.h"
@@ -33,7 +33,7 @@ static void put_status(struct buf *out, uint32_t number, const struct cri_object
     proto_wrap(out, number, from);
 }
 
-static void tell(struct cri_call *c, const struct cri_object *o, enum cri_stage stage)
+static void report(struct cri_call *c, const struct cri_object *o, enum cri_stage stage)
 {
     char id[CRI_ID_TEXT];
     buf_done(&c->out);
@@ -65,7 +65,7 @@ void cri_advance(const struct cri_object *o, enum cri_stage to)
             continue;
         LIST_EACH_SAFE(c, next, &cri->calls, link)
         if (c->subscribed)
-            tell(c, o, *stage);
+            report(c, o, *stage);
     }
 }
 
@@ -105,7 +105,7 @@ static enum cri_stage stage_reached(const struct cri_object *k)
     return k->run->started_ns ? CRI_STARTED : CRI_CREATED;
 }
 
-void cri_look(struct pod *p)
+void cri_sync(struct pod *p)
 {
     struct cri_call *c;
     notice_sandbox(p);

@@ -1,4 +1,4 @@
-/* The ImageService. An image is named as a pod would name it, or by the beginning of its id. */
+/* The CRI ImageService. An image is named by its reference or by a prefix of its ID. */
 #include "node/context.h"
 #include "node/cri/cri_int.h"
 #include "node/images/pulls.h"
@@ -38,7 +38,7 @@ static void got(void *ctx, const struct runtime_result *r, const struct runtime_
     if (r->rc == 0)
         l->then(c, image);
     else if (r->rc == -E_NOT_FOUND)
-        cri_answer(c);
+        cri_respond(c);
     else
         cri_done(c, r);
 }
@@ -79,7 +79,7 @@ static void got_by_name(void *ctx, const struct runtime_result *r,
         got(c, r, image);
 }
 
-/* spec: an ImageSpec. Where there is no such image the answer is empty. */
+/* spec: an ImageSpec. Where there is no such image the response is empty. */
 static void look_up(struct cri_call *c, struct str spec,
                     void (*then)(struct cri_call *c, const struct runtime_image *image))
 {
@@ -103,7 +103,7 @@ static void describe(struct cri_call *c, const struct runtime_image *image)
                       arena_printf(a, "{\"imageSpec\":" STR_FMT "}", STR_ARG(image->config_json)));
     put_image(c, image, config);
     proto_put_map(&c->out, 2, info);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 void cri_image_status(struct cri_call *c)

@@ -1,4 +1,4 @@
-/* Sandboxes and containers: what they are called, with the kubelet's labels, and finding them. */
+/* IDs, metadata and labels of CRI sandboxes and containers, and lookup by ID. */
 #include <stdio.h>
 
 #include "node/containers/container.h"
@@ -165,7 +165,7 @@ bool cri_find(struct cri_call *c, unsigned what, struct cri_object *ret_object)
         cri_fail(c, GRPC_INVALID_ARGUMENT, "%u ids begin with \"" STR_FMT "\"", f.count,
                  STR_ARG(id));
     else if (what & CRI_OR_DONE)
-        cri_answer(c);
+        cri_respond(c);
     else
         cri_fail(c, GRPC_NOT_FOUND, "%s \"" STR_FMT "\" not found",
                  what & CRI_CONTAINER ? "container" : "sandbox", STR_ARG(id));

@@ -31,7 +31,7 @@ void cri_list_pods(struct cri_call *c)
     cri_each_pod(
         c, &(struct cri_filter){.pod = proto_bytes(f, 1), .message = f, .state = 2, .labels = 3},
         put_pod);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 static void put_network(struct buf *out, const struct pod *p)
@@ -90,7 +90,7 @@ void cri_list_containers(struct cri_call *c)
     cri_each_container(
         c, &(struct cri_filter){proto_bytes(f, 3), proto_bytes(f, 1), f, .state = 2, .labels = 4},
         put_container);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 static void put_run(struct buf *out, struct arena *a, const struct cri_object *k,
@@ -171,7 +171,7 @@ static void inspected(void *ctx, const struct runtime_result *r, const struct ru
     if (proto_u64(c->request, 2))
         json_set_cstr(a, map, "info", node_json_text(a, info));
     proto_put_map(&c->out, 2, map);
-    cri_answer(c);
+    cri_respond(c);
 }
 
 static void inspect(struct cri_call *c, unsigned what)

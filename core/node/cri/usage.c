@@ -1,4 +1,4 @@
-/* What containers and sandboxes use, asked of the runtime one after another. */
+/* CRI stats of containers and sandboxes, queried from the runtime one at a time. */
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/cri/cri_int.h"
@@ -48,7 +48,7 @@ static void put_reading(struct cri_call *c, uint32_t number, uint32_t at, int64_
     proto_wrap(&c->out, number, from);
 }
 
-static void ask_next(struct cri_call *c);
+static void query_next(struct cri_call *c);
 
 static void measured(void *ctx, const struct runtime_result *result,
                      const struct runtime_usage *usage)
@@ -77,17 +77,17 @@ static void measured(void *ctx, const struct runtime_result *result,
         proto_wrap(&c->out, 1, r->pod_from);
     }
     r->first = s->next;
-    ask_next(c);
+    query_next(c);
 }
 
-static void ask_next(struct cri_call *c)
+static void query_next(struct cri_call *c)
 {
     const struct round *r = c->state;
     struct runtime *rt = c->node->runtime;
     if (r->first && c->grpc && !c->memory.failed)
         rt->ops->usage(rt->self, r->first->id, measured, c);
     else
-        cri_answer(c);
+        cri_respond(c);
 }
 
 static void begin(struct cri_call *c, bool pods, const struct cri_filter *f)
@@ -97,7 +97,7 @@ static void begin(struct cri_call *c, bool pods, const struct cri_filter *f)
         return;
     r->end = &r->first;
     (pods ? cri_each_pod : cri_each_container)(c, f, add);
-    ask_next(c);
+    query_next(c);
 }
 
 void cri_container_stats(struct cri_call *c)

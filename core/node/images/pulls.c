@@ -1,12 +1,14 @@
-/* See pulls.h. Pulls are prepared in turn, so that many pods of one image cost one round of asking.
+/*
+ * See pulls.h. Pulls are prepared serially, so that many pods of one image cause one round of
+ * queries.
  */
 #include "node/images/pulls.h"
 
 #include <stdio.h>
 
 #include "node/context.h"
-#include "node/images/neighbors.h"
-#include "node/images/providers.h"
+#include "node/images/layer_peers.h"
+#include "node/images/credential_providers.h"
 #include "pull/reference.h"
 
 enum { PULL_BYTES = 4 * 1024 * 1024, AUTH_BYTES = 48 * 1024 };
@@ -14,7 +16,7 @@ enum { PULL_BYTES = 4 * 1024 * 1024, AUTH_BYTES = 48 * 1024 };
 struct pulls {
     struct node *node;
     struct providers *providers;
-    struct neighbors *neighbors; /* NULL: layers are not shared */
+    struct layer_peers *layer_peers; /* NULL: layers are not shared */
     struct list waiting, running;
     struct loop_task work;
 };
@@ -85,8 +87,8 @@ static void work(void *ctx)
                 add_logins(u, logins);
             u->provided = true;
         }
-        if (all->neighbors &&
-            !neighbors_find(all->neighbors, u->repository, u->since_ms, &u->pull.neighbors_json))
+        if (all->layer_peers &&
+            !layer_peers_find(all->layer_peers, u->repository, u->since_ms, &u->pull.neighbors_json))
             return;
         list_remove(&u->link);
         list_push_back(&all->running, &u->link);
@@ -127,7 +129,7 @@ int pulls_new(struct node *n, const struct json *settings, struct pulls **ret_pu
     int rc =
         providers_new(n, json_get(settings, "credential_providers"), &all->work, &all->providers);
     if (rc == 0 && n->o.identity && json_path_bool(settings, "share_layers", false))
-        rc = neighbors_new(n, &all->work, &all->neighbors);
+        rc = layer_peers_new(n, &all->work, &all->layer_peers);
     if (rc < 0)
         pulls_free(all);
     else
@@ -140,7 +142,7 @@ void pulls_free(struct pulls *all)
     if (!all)
         return;
     providers_free(all->providers);
-    neighbors_free(all->neighbors);
+    layer_peers_free(all->layer_peers);
     loop_task_cancel(&all->work);
     while (!list_empty(&all->waiting))
         pending_free(LIST_FIRST(&all->waiting, struct pending, link));

@@ -1,6 +1,6 @@
 /*
- * A pull, with what the node adds to it first: logins from credential providers (providers.h) and
- * the neighbors that may have its layers (neighbors.h).
+ * The image puller. Before the runtime pulls, it adds credentials from providers
+ * (credential_providers.h) and the peers that may have the layers (layer_peers.h).
  */
 #ifndef NODE_IMAGES_PULLS_H
 #define NODE_IMAGES_PULLS_H

@@ -2,7 +2,7 @@
 #include "base/metrics.h"
 #include "node/containers/container.h"
 #include "node/context.h"
-#include "node/metrics/survey.h"
+#include "node/metrics/snapshot.h"
 #include "node/pod.h"
 
 enum { LABELS_BYTES = 16 * 1024, MICRO = 1000000 };
@@ -83,7 +83,7 @@ static const char *const of_links[] = {
 };
 
 /* metrics-server drops a sample that has no time. */
-static void put_value(const struct survey *s, struct buf *out, const char *name,
+static void put_value(const struct snapshot *s, struct buf *out, const char *name,
                       const struct json *value)
 {
     long long n = json_i64(value, 0);
@@ -95,11 +95,11 @@ static void put_value(const struct survey *s, struct buf *out, const char *name,
 }
 
 /* Of the rows that have labels. */
-static void put_family(const struct survey *s, struct buf *out, const struct family *f)
+static void put_family(const struct snapshot *s, struct buf *out, const struct family *f)
 {
     if (f->help)
-        survey_write_head(out, f->name, f->help);
-    for (const struct survey_row *r = s->rows; r; r = r->next) {
+        snapshot_write_head(out, f->name, f->help);
+    for (const struct snapshot_row *r = s->rows; r; r = r->next) {
         const struct json *value = r->labels ? json_path(r->counters, f->path) : NULL;
         if (!value)
             continue;
@@ -110,10 +110,10 @@ static void put_family(const struct survey *s, struct buf *out, const struct fam
     }
 }
 
-static void put_devices(const struct survey *s, struct buf *out, const struct family *f)
+static void put_devices(const struct snapshot *s, struct buf *out, const struct family *f)
 {
-    survey_write_head(out, f->name, f->help);
-    for (const struct survey_row *r = s->rows; r && r->labels; r = r->next)
+    snapshot_write_head(out, f->name, f->help);
+    for (const struct snapshot_row *r = s->rows; r && r->labels; r = r->next)
         for (const struct json *d = json_first(json_path(r->counters, "io.stat")); d; d = d->next) {
             if (!json_get(d, "device"))
                 continue;
@@ -123,10 +123,10 @@ static void put_devices(const struct survey *s, struct buf *out, const struct fa
         }
 }
 
-static void put_links(const struct survey *s, struct buf *out, uint32_t column)
+static void put_links(const struct snapshot *s, struct buf *out, uint32_t column)
 {
-    survey_write_head(out, of_links[column], "By link, of the machine and of each pod's network.");
-    for (const struct survey_row *r = s->rows; r && r->labels; r = r->next)
+    snapshot_write_head(out, of_links[column], "By link, of the machine and of each pod's network.");
+    for (const struct snapshot_row *r = s->rows; r && r->labels; r = r->next)
         for (const struct json *l = json_first(json_get(r->counters, "links")); l; l = l->next) {
             buf_printf(out, "%s{interface=\"", of_links[column]);
             metrics_escape(out, l->key);
@@ -136,9 +136,9 @@ static void put_links(const struct survey *s, struct buf *out, uint32_t column)
 }
 
 /* Upstream tells a pod's network at its sandbox, and queries pick that by image!="" or name!="". */
-static void label_rows(struct survey *s, bool sandboxes)
+static void label_rows(struct snapshot *s, bool sandboxes)
 {
-    for (struct survey_row *r = s->rows; r; r = r->next) {
+    for (struct snapshot_row *r = s->rows; r; r = r->next) {
         const struct container *c = r->container;
         bool sandbox = sandboxes && r->pod;
         struct buf text CLEANUP_BUF = {0};
@@ -160,11 +160,11 @@ static void label_rows(struct survey *s, bool sandboxes)
 static void put_one(struct buf *out, const char *name, const char *help, const char *labels,
                     int64_t value)
 {
-    survey_write_head(out, name, help);
+    snapshot_write_head(out, name, help);
     buf_printf(out, "%s%s %lld\n", name, labels, (long long)value);
 }
 
-void survey_write_cadvisor(struct survey *s, struct buf *out)
+void snapshot_write_cadvisor(struct snapshot *s, struct buf *out)
 {
     static const char disk[] = "{container=\"\",device=\"/dev/root\",id=\"/\"}";
     const struct machine_usage *u = &s->machine.usage;
@@ -185,14 +185,14 @@ void survey_write_cadvisor(struct survey *s, struct buf *out)
 }
 
 /* level: "node", "pod" or "container". metrics-server reads the labels in this order. */
-static void put_resources(struct survey *s, struct buf *out, const char *level)
+static void put_resources(struct snapshot *s, struct buf *out, const char *level)
 {
     static const struct family families[] = {
         {"cpu_usage_seconds_total", "cpu.stat.usage_usec", "Processor time.", ""},
         {"memory_working_set_bytes", "memory.working_set", "Memory without idle cache.", ""},
         {"swap_usage_bytes", "memory.swap.current", "Bytes swapped out.", ""},
     };
-    for (struct survey_row *r = s->rows; r; r = r->next) {
+    for (struct snapshot_row *r = s->rows; r; r = r->next) {
         if (!cstr_eq(level, r->container ? "container" : r->pod ? "pod" : "node"))
             r->labels = NULL;
         else if (r->pod && r->container)
@@ -212,7 +212,7 @@ static void put_resources(struct survey *s, struct buf *out, const char *level)
     }
 }
 
-void survey_write_resource(struct survey *s, struct buf *out)
+void snapshot_write_resource(struct snapshot *s, struct buf *out)
 {
     put_resources(s, out, "node");
     put_resources(s, out, "pod");

@@ -1,10 +1,10 @@
-/* /metrics and /metrics/probes: what the kubelet has and does, under upstream's names. */
+/* /metrics and /metrics/probes of the kubelet, under upstream's metric names. */
 #include <time.h>
 
 #include "node/containers/container.h"
 #include "node/context.h"
-#include "node/metrics/survey.h"
-#include "node/metrics/tally.h"
+#include "node/metrics/snapshot.h"
+#include "node/metrics/op_metrics.h"
 #include "node/pod.h"
 #include "node/probes/probes.h"
 #include "node/volumes/volumes.h"
@@ -18,19 +18,19 @@ static const char *const of_volumes[][2] = {
     {"kubelet_volume_stats_inodes_used", "Files in the volume."}};
 
 /* A claim that several pods use is told once. */
-static bool comes_again(const struct survey_claim *c)
+static bool comes_again(const struct snapshot_claim *c)
 {
-    for (const struct survey_claim *o = c->next; o; o = o->next)
+    for (const struct snapshot_claim *o = c->next; o; o = o->next)
         if (o->known && cstr_eq(o->name, c->name) && cstr_eq(o->namespace, c->namespace))
             return true;
     return false;
 }
 
-static void put_volumes(const struct survey *s, struct buf *out)
+static void put_volumes(const struct snapshot *s, struct buf *out)
 {
     for (size_t i = 0; i < sizeof of_volumes / sizeof of_volumes[0]; i++) {
-        survey_write_head(out, of_volumes[i][0], of_volumes[i][1]);
-        for (const struct survey_claim *c = s->claims; c; c = c->next) {
+        snapshot_write_head(out, of_volumes[i][0], of_volumes[i][1]);
+        for (const struct snapshot_claim *c = s->claims; c; c = c->next) {
             const struct runtime_room *r = &c->room;
             const long long values[] = {
                 r->size_bytes, r->available_bytes, r->size_bytes - r->free_bytes,
@@ -59,34 +59,34 @@ static void put_pods(struct node *n, struct buf *out)
         for (size_t i = 0; i < volumes_count(p); i++)
             mounted += volumes_at(p, i).ready;
     }
-    survey_write_head(out, "kubelet_running_pods", "Pods in which something runs.");
+    snapshot_write_head(out, "kubelet_running_pods", "Pods in which something runs.");
     buf_printf(out, "kubelet_running_pods %zu\n", pods);
-    survey_write_head(out, "kubelet_running_containers", "Containers by state.");
+    snapshot_write_head(out, "kubelet_running_containers", "Containers by state.");
     buf_printf(out, "kubelet_running_containers{container_state=\"running\"} %zu\n", running);
     buf_printf(out, "kubelet_running_containers{container_state=\"exited\"} %zu\n", exited);
-    survey_write_head(out, "volume_manager_total_volumes", "Volumes that pods want, and have.");
+    snapshot_write_head(out, "volume_manager_total_volumes", "Volumes that pods want, and have.");
     buf_printf(out, "volume_manager_total_volumes{state=\"desired_state_of_world\"} %zu\n",
                volumes);
     buf_printf(out, "volume_manager_total_volumes{state=\"actual_state_of_world\"} %zu\n", mounted);
 }
 
-void survey_write_kubelet(struct survey *s, struct buf *out)
+void snapshot_write_kubelet(struct snapshot *s, struct buf *out)
 {
     struct node *n = s->node;
-    survey_write_head(out, "kubelet_node_name", "The node's name, as a constant 1.");
+    snapshot_write_head(out, "kubelet_node_name", "The node's name, as a constant 1.");
     buf_printf(out, "kubelet_node_name{node=\"%s\"} 1\n", n->o.node_name);
-    survey_write_head(out, "kubernetes_build_info", "Which version this is, as a constant 1.");
+    snapshot_write_head(out, "kubernetes_build_info", "Which version this is, as a constant 1.");
     buf_printf(out, "kubernetes_build_info{git_version=\"%s\"} 1\n", n->o.version);
-    survey_write_head(out, "process_cpu_seconds_total", "CPU time of the node role.");
+    snapshot_write_head(out, "process_cpu_seconds_total", "CPU time of the node role.");
     buf_printf(out, "process_cpu_seconds_total %.3f\n", (double)clock() / CLOCKS_PER_SEC);
-    survey_write_head(out, "process_resident_memory_bytes", "Its memory.");
+    snapshot_write_head(out, "process_resident_memory_bytes", "Its memory.");
     buf_printf(out, "process_resident_memory_bytes %lld\n",
                (long long)s->machine.usage.own_resident_bytes);
-    survey_write_head(out, "process_start_time_seconds", "Its start, since the epoch.");
+    snapshot_write_head(out, "process_start_time_seconds", "Its start, since the epoch.");
     buf_printf(out, "process_start_time_seconds %lld\n", (long long)n->started_s);
     put_pods(n, out);
     put_volumes(s, out);
-    tally_write(n->tally, out);
+    op_metrics_write(n->op_metrics, out);
 }
 
 static void put_probe(struct buf *out, const struct container *c, enum probe_kind kind)
@@ -105,11 +105,11 @@ static void put_probe(struct buf *out, const struct container *c, enum probe_kin
                        results[r], probes_count(c, kind, r));
 }
 
-void survey_write_probes(struct survey *s, struct buf *out)
+void snapshot_write_probes(struct snapshot *s, struct buf *out)
 {
     struct map_iter it;
     void *value;
-    survey_write_head(out, "prober_probe_total", "Probes by their result.");
+    snapshot_write_head(out, "prober_probe_total", "Probes by their result.");
     map_iter_init(&s->node->pods, &it);
     while (map_iter_next(&s->node->pods, &it, NULL, &value)) {
         const struct pod *p = value;

@@ -2,7 +2,7 @@
 #include "codec/time.h"
 #include "node/containers/container.h"
 #include "node/context.h"
-#include "node/metrics/survey.h"
+#include "node/metrics/snapshot.h"
 #include "node/pod.h"
 
 static const struct {
@@ -20,14 +20,14 @@ static const struct {
     {"swap", "swapUsageBytes", "memory.swap.current"},
 };
 
-static void set_time(struct survey *s, struct json *o, const char *member, int64_t us)
+static void set_time(struct snapshot *s, struct json *o, const char *member, int64_t us)
 {
     char text[TIME_TEXT];
     time_format(us, text);
     json_set_cstr(&s->a, o, member, text);
 }
 
-static struct json *part(struct survey *s, struct json *o, const char *name)
+static struct json *part(struct snapshot *s, struct json *o, const char *name)
 {
     struct json *p = json_object_at(&s->a, o, name);
     if (!json_count(p))
@@ -35,7 +35,7 @@ static struct json *part(struct survey *s, struct json *o, const char *name)
     return p;
 }
 
-static struct json *item(struct survey *s, struct json *o, const char *list, const char *name)
+static struct json *item(struct snapshot *s, struct json *o, const char *list, const char *name)
 {
     struct json *one =
         json_append(&s->a, json_array_at(&s->a, o, list), json_new(&s->a, JSON_OBJECT));
@@ -44,7 +44,7 @@ static struct json *item(struct survey *s, struct json *o, const char *list, con
     return one;
 }
 
-static void set_link(struct survey *s, struct json *o, const struct json *link)
+static void set_link(struct snapshot *s, struct json *o, const struct json *link)
 {
     static const char *const columns[] = {
         "rxBytes", [2] = "rxErrors", [8] = "txBytes", [10] = "txErrors"};
@@ -54,7 +54,7 @@ static void set_link(struct survey *s, struct json *o, const struct json *link)
             json_set_i64(&s->a, o, columns[i], json_i64(json_at(link, i), 0));
 }
 
-static void set_group(struct survey *s, struct json *o, const struct json *counters)
+static void set_group(struct snapshot *s, struct json *o, const struct json *counters)
 {
     int64_t limit = json_path_i64(counters, "memory.max", 0);
     int64_t left = limit - json_path_i64(counters, "memory.working_set", 0);
@@ -76,7 +76,7 @@ static void set_group(struct survey *s, struct json *o, const struct json *count
     }
 }
 
-static void set_room(struct survey *s, struct json *o, const struct runtime_room *r)
+static void set_room(struct snapshot *s, struct json *o, const struct runtime_room *r)
 {
     set_time(s, o, "time", s->now_ns / 1000);
     json_set_i64(&s->a, o, "availableBytes", r->available_bytes);
@@ -87,7 +87,7 @@ static void set_room(struct survey *s, struct json *o, const struct runtime_room
     json_set_i64(&s->a, o, "inodesUsed", r->inodes - r->inodes_free);
 }
 
-static void set_disk(struct survey *s, struct json *o)
+static void set_disk(struct snapshot *s, struct json *o)
 {
     const struct machine_usage *u = &s->machine.usage;
     set_room(s, o,
@@ -96,7 +96,7 @@ static void set_disk(struct survey *s, struct json *o)
 }
 
 /* A tree on the node's disk comes to what o holds already. */
-static void add_tree(struct survey *s, struct json *o, const struct json *tree)
+static void add_tree(struct snapshot *s, struct json *o, const struct json *tree)
 {
     int64_t bytes = json_path_i64(o, "usedBytes", 0), inodes = json_path_i64(o, "inodesUsed", 0);
     if (!tree)
@@ -106,13 +106,13 @@ static void add_tree(struct survey *s, struct json *o, const struct json *tree)
     json_set_i64(&s->a, o, "inodesUsed", inodes + json_path_i64(tree, "inodes", 0));
 }
 
-static void set_reference(struct survey *s, struct json *o, const char *namespace, const char *name)
+static void set_reference(struct snapshot *s, struct json *o, const char *namespace, const char *name)
 {
     json_set_cstr(&s->a, o, "name", name);
     json_set_cstr(&s->a, o, "namespace", namespace);
 }
 
-static void set_pod(struct survey *s, struct json *o, const struct survey_row *r)
+static void set_pod(struct snapshot *s, struct json *o, const struct snapshot_row *r)
 {
     set_reference(s, json_object_at(&s->a, o, "podRef"), r->pod->namespace, r->pod->name);
     json_set_cstr(&s->a, json_get(o, "podRef"), "uid", r->pod->uid);
@@ -124,7 +124,7 @@ static void set_pod(struct survey *s, struct json *o, const struct survey_row *r
     add_tree(s, part(s, o, "ephemeral-storage"), json_get(r->counters, "volumesOnDisk"));
     for (const struct json *v = json_first(json_get(r->counters, "volumes")); v; v = v->next)
         add_tree(s, item(s, o, "volume", v->key.p), v);
-    for (const struct survey_claim *c = s->claims; c; c = c->next) {
+    for (const struct snapshot_claim *c = s->claims; c; c = c->next) {
         if (!c->known || !cstr_eq(c->pod_uid, r->pod->uid))
             continue;
         struct json *volume = item(s, o, "volume", c->volume);
@@ -133,7 +133,7 @@ static void set_pod(struct survey *s, struct json *o, const struct survey_row *r
     }
 }
 
-static void add_container(struct survey *s, struct json *pod, const struct survey_row *r)
+static void add_container(struct snapshot *s, struct json *pod, const struct snapshot_row *r)
 {
     static const char *const trees[] = {"rootfs", "logs"};
     struct json *o = item(s, pod, "containers", r->container->name);
@@ -144,14 +144,14 @@ static void add_container(struct survey *s, struct json *pod, const struct surve
     }
 }
 
-void survey_write_summary(struct survey *s, struct buf *out)
+void snapshot_write_summary(struct snapshot *s, struct buf *out)
 {
     const struct machine_usage *u = &s->machine.usage;
     struct json *all = json_new(&s->a, JSON_OBJECT), *node = json_object_at(&s->a, all, "node"),
                 *pod = NULL;
     json_set_cstr(&s->a, node, "nodeName", s->node->o.node_name);
     json_array_at(&s->a, all, "pods");
-    for (const struct survey_row *r = s->rows; r; r = r->next) {
+    for (const struct snapshot_row *r = s->rows; r; r = r->next) {
         if (r->container) {
             add_container(s, pod, r);
         } else if (r->pod) {

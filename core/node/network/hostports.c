@@ -59,7 +59,7 @@ static size_t read_ports(const struct step *s, struct rules_host_port *to)
     return count;
 }
 
-void hostports_look(struct step *s)
+void hostports_sync(struct step *s)
 {
     struct pod *p = s->pod;
     bool open = sandbox_is_running(p) && !network_is_host(p) && p->state < POD_ENDED;

@@ -10,7 +10,7 @@
 int hostports_new(struct node *n, struct hostports **ret_hostports) MUST_CHECK;
 void hostports_free(struct hostports *h); /* accepts NULL */
 void hostports_pod_free(struct pod *p);
-void hostports_look(struct step *s);    /* after each step of work on a pod */
+void hostports_sync(struct step *s);    /* after each step of work on a pod */
 void hostports_forget(struct pod *p);   /* the pod is gone */
 void hostports_tell(struct node *n);    /* later in this turn, also when nothing changed */
 

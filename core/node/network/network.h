@@ -41,7 +41,7 @@ int network_give(struct network *w, struct pod *p) MUST_CHECK;
 void network_adopt(struct pod *p, const struct net_addr *addrs, size_t count); /* it was found with them */
 void network_release(struct pod *p);
 /* For runtime_pod.network_json. False: not now; if the pod is to blame, it has an event. */
-bool network_wishes(struct step *s, struct str *ret_json);
+bool network_annotations(struct step *s, struct str *ret_json);
 void network_attached(struct pod *p, const char *answer); /* of pod_create */
 
 /* hostIPs and podIPs have one address of each family, however many the machine has. */

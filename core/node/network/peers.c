@@ -4,7 +4,7 @@
 #include "base/limits.h"
 #include "node/context.h"
 
-enum { TOLD_MOST = 8, LAST_RENEWAL = 8 };
+enum { REPORTED_MAX = 8, LAST_RENEWAL = 8 };
 
 struct peer {
     struct list link; /* in `refused`, in `rekeyed`, or in none */
@@ -60,7 +60,7 @@ static const char *judge(const struct peers *p, const struct peer *one)
             return "its pods' range is not in the cluster's";
         if (net_prefix_contains(own, &range->addr) || net_prefix_contains(range, &own->addr))
             return "its pods' range is this node's";
-        if (ranges_touch(&p->ranges[i], range))
+        if (cidr_set_overlaps(&p->ranges[i], range))
             return "its pods' range is another node's too";
     }
     if (map_has(&p->by_key, tunnel_key_str(&e->key)))
@@ -93,7 +93,7 @@ static void take(struct peers *p, struct peer *one, struct tunnel_key former)
     const struct tunnel_end *e = &one->end;
     const bool new_key = !tunnel_key_same(&former, &e->key);
     for (int i = 0; i < 2 && e->pods[i].addr.family; i++)
-        p->changes.failed |= ranges_add(&p->ranges[i], &e->pods[i]) < 0;
+        p->changes.failed |= cidr_set_add(&p->ranges[i], &e->pods[i]) < 0;
     if (tunnel_key_given(&e->key)) {
         p->changes.failed |= map_set(&p->by_key, tunnel_key_str(&e->key), one, NULL) < 0;
         if (new_key && list_empty(&one->link) &&
@@ -109,7 +109,7 @@ static void take(struct peers *p, struct peer *one, struct tunnel_key former)
 static void give_up(struct peers *p, const struct peer *one)
 {
     for (int i = 0; i < 2 && one->end.pods[i].addr.family; i++)
-        ranges_remove(&p->ranges[i], &one->end.pods[i]);
+        cidr_set_remove(&p->ranges[i], &one->end.pods[i]);
     map_remove(&p->by_key, tunnel_key_str(&one->end.key));
     count(p, &one->offer, -1);
 }
@@ -183,22 +183,22 @@ void peers_renew(struct peers *p, bool renew)
         if (!renew || nth == LAST_RENEWAL)
             list_remove(&one->link);
         if (renew && !(nth & (nth - 1)))
-            put_route(p, one, one->end.key, !p->key_turned);
+            put_route(p, one, one->end.key, !p->key_rotated);
     }
-    p->key_turned = false;
+    p->key_rotated = false;
 }
 
-void peers_tell_refused(const struct peers *p, struct buf *out)
+void peers_report_refused(const struct peers *p, struct buf *out)
 {
     const struct peer *one;
-    unsigned told = 0;
+    unsigned reported = 0;
     LIST_EACH(one, &p->refused, link)
     {
-        if (told == TOLD_MOST) {
+        if (reported == REPORTED_MAX) {
             buf_puts(out, "; and more");
             return;
         }
-        buf_printf(out, "%snode %s: %s", told++ ? "; " : "", one->name, one->refusal);
+        buf_printf(out, "%snode %s: %s", reported++ ? "; " : "", one->name, one->refusal);
     }
 }
 
@@ -215,7 +215,7 @@ void peers_clear(struct peers *p)
     buf_done(&p->changes);
     map_done(&p->by_name, mem_free);
     map_done(&p->by_key, NULL);
-    ranges_clear(&p->ranges[0]);
-    ranges_clear(&p->ranges[1]);
+    cidr_set_clear(&p->ranges[0]);
+    cidr_set_clear(&p->ranges[1]);
     peers_init(p);
 }

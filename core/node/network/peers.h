@@ -1,24 +1,23 @@
 /*
- * The other nodes as this one knows them, and the changes of routes that follow. What a node claims
- * is bounded: only ranges of the cluster's that touch no other node's, only addresses outside of
- * those, and no other node's key. Who came first keeps what it has. No call but peers_clear
- * costs more with more nodes; nodes that are refused are tried again when another
- * one gives something up.
+ * The table of peer nodes, and the route changes that follow from it. A Node is validated: its pod
+ * CIDRs must lie in the cluster CIDR and overlap no other node's, its addresses must lie outside
+ * of it, and its WireGuard key must be unique. In a conflict the first node wins; rejected nodes
+ * are retried when another releases something. Only peers_clear costs more with more nodes.
  */
 #ifndef NODE_NETWORK_PEERS_H
 #define NODE_NETWORK_PEERS_H
 
-#include "node/network/offer.h"
-#include "node/network/ranges.h"
+#include "node/network/tunnel_offer.h"
+#include "node/network/cidr_set.h"
 
 struct peers {
-    struct runtime_routes own; /* this node, as offering_describe has it */
+    struct runtime_routes own; /* this node, as tunnel_manager_describe has it */
     struct offer offer;        /* and what it offers */
-    struct buf changes;        /* struct runtime_route; when it has failed, all must begin anew */
+    struct buf changes;        /* struct runtime_route; when it has failed, all must begin again */
     struct map by_name, by_key;
-    struct ranges ranges[2];
+    struct cidr_set ranges[2];
     struct list refused, rekeyed;
-    bool key_turned; /* this node's, since the last peers_renew: earlier handshakes prove nothing */
+    bool key_rotated; /* this node's, since the last peers_renew: earlier handshakes prove nothing */
     unsigned preferring[TUNNEL_KINDS], having[TUNNEL_KINDS]; /* nodes, by the kinds they offer */
 };
 
@@ -27,10 +26,10 @@ void peers_clear(struct peers *p); /* frees all, and is as after peers_init */
 /* node NULL: it is gone. False: nothing that counts has changed. */
 bool peers_set(struct peers *p, const char *name, const struct json *node);
 /* When two ends learn a key in the same moment their handshakes cross, and WireGuard waits five
- * seconds. So one of the two begins anew while none has come about, at the 1st, 2nd, 4th and 8th
+ * seconds. So one of the two begins again while none has come about, at the 1st, 2nd, 4th and 8th
  * call after a node's key was new. With `renew` false it only forgets that they are. */
 void peers_renew(struct peers *p, bool renew);
 /* The first few, with their reasons. */
-void peers_tell_refused(const struct peers *p, struct buf *out);
+void peers_report_refused(const struct peers *p, struct buf *out);
 
 #endif

@@ -1,7 +1,8 @@
 /*
- * A node that comes, moves or goes costs one change, also while others are refused or out of reach.
- * All routes are given anew at the start, when this node's own offer changes, when the kernel has
- * lost some, and while one fails: twice a minute, or when that node changes. See routes.h.
+ * See routes.h. A node that is added, changed or deleted costs one route change, also while others
+ * are rejected or unreachable. A full resync happens at start, when this node's tunnel offer
+ * changes, when the kernel has lost routes, and while one fails: every 30 s, or when that node
+ * changes.
  */
 #include "node/network/routes.h"
 
@@ -19,10 +20,10 @@ struct routes {
     struct node *node;
     struct cache *nodes; /* NULL: routes are not our business */
     struct cache_listener *listener;
-    struct offering *offering;
+    struct tunnel_manager *tunnel_manager;
     struct peers peers;
     struct loop_timer timer, retry, renew;
-    bool running, asking, asked_all, again;
+    bool running, requesting, requested_all, again;
     bool any, begun;
     bool settled; /* each peer has its route, or will have with peers.changes */
     bool lost;
@@ -31,7 +32,7 @@ struct routes {
     char *refused;    /* what nodes claim and do not get */
 };
 
-/* ---- all anew ---- */
+/* ---- all again ---- */
 
 struct entry {
     const struct object *node;
@@ -76,14 +77,14 @@ static void settle(struct routes *r)
     const char *self = r->node->o.node_name;
     const struct tunnel_key key = p->own.self.key;
     const bool rekeyed = !list_empty(&p->rekeyed);
-    const bool turned = rekeyed && p->key_turned;
+    const bool turned = rekeyed && p->key_rotated;
     CLEANUP_FREE struct entry *all = mem_calloc(count + 1, sizeof *all);
     struct entry *next = all;
     peers_clear(p);
     if ((p->changes.failed = !all))
         return;
     read_node(r, self, cache_get(r->nodes, "", self));
-    offering_describe(r->offering, &p->offer, &p->own);
+    tunnel_manager_describe(r->tunnel_manager, &p->offer, &p->own);
     for (int i = 0; i < 2; i++)
         p->ranges[i].shortest = p->own.cluster[i].bits;
     cache_each(r->nodes, take_node, &next);
@@ -91,7 +92,7 @@ static void settle(struct routes *r)
     for (size_t i = 0; i < count; i++)
         read_node(r, all[i].node->name, all[i].node);
     const bool same_key = tunnel_key_same(&key, &p->offer.key);
-    p->key_turned = !list_empty(&p->rekeyed) && (turned || (!same_key && tunnel_key_given(&key)));
+    p->key_rotated = !list_empty(&p->rekeyed) && (turned || (!same_key && tunnel_key_given(&key)));
     if (!rekeyed && same_key)
         peers_renew(p, false);
 }
@@ -105,7 +106,7 @@ static void later(struct routes *r, struct loop_timer *timer, int64_t ms)
 }
 
 /* Once each, in the log and in the node's condition. */
-static void tell(struct routes *r, char **at, const char *failure)
+static void log_failure(struct routes *r, char **at, const char *failure)
 {
     if (cstr_eq(*at, failure))
         return;
@@ -120,11 +121,11 @@ static void tell(struct routes *r, char **at, const char *failure)
 static void done(void *ctx, const struct runtime_result *result)
 {
     struct routes *r = ctx;
-    r->asking = false;
+    r->requesting = false;
     if (!r->running)
         return;
-    if (result->rc < 0 || r->asked_all)
-        tell(r, &r->failure, result->rc < 0 ? result->message : NULL);
+    if (result->rc < 0 || r->requested_all)
+        log_failure(r, &r->failure, result->rc < 0 ? result->message : NULL);
     if (result->rc < 0)
         later(r, &r->retry, RETRY_MS); /* a network may be joined later */
     if (!list_empty(&r->peers.rekeyed))
@@ -146,9 +147,9 @@ static void report(struct routes *r)
     struct buf refused CLEANUP_BUF = {0};
     const unsigned preferred = kinds_of(r->peers.preferring);
     buf_init(&refused, REFUSED_BYTES);
-    peers_tell_refused(&r->peers, &refused);
-    tell(r, &r->refused, buf_len(&refused) ? buf_cstr(&refused) : NULL);
-    offering_peers(r->offering, preferred);
+    peers_report_refused(&r->peers, &refused);
+    log_failure(r, &r->refused, buf_len(&refused) ? buf_cstr(&refused) : NULL);
+    tunnel_manager_peers(r->tunnel_manager, preferred);
     if (r->any != (preferred != 0)) {
         r->any = !r->any;
         registration_refresh(r->node->registration);
@@ -171,7 +172,7 @@ static void apply(void *ctx)
     struct runtime *rt = r->node->runtime;
     struct buf *changes = &r->peers.changes;
     struct runtime_routes routes = {.partial = r->settled && !changes->failed};
-    if (!r->running || !cache_synced(r->nodes) || (r->again = r->asking))
+    if (!r->running || !cache_synced(r->nodes) || (r->again = r->requesting))
         return;
     if (!routes.partial)
         settle(r);
@@ -181,7 +182,7 @@ static void apply(void *ctx)
         return;
     }
     report(r);
-    offering_describe(r->offering, &r->peers.offer, &routes);
+    tunnel_manager_describe(r->tunnel_manager, &r->peers.offer, &routes);
     routes.at = (const void *)changes->data;
     routes.count = buf_len(changes) / sizeof *routes.at;
     if (routes.partial && !routes.count)
@@ -191,8 +192,8 @@ static void apply(void *ctx)
     routes.guarded |= kinds_of(r->peers.having);
     routes.refilter = !routes.partial || routes.guarded != r->guarded;
     r->guarded = routes.guarded;
-    r->asking = true;
-    r->asked_all = !routes.partial;
+    r->requesting = true;
+    r->requested_all = !routes.partial;
     rt->ops->routes_apply(rt->self, &routes, done, r);
     buf_clear(changes);
     if (!r->begun)
@@ -204,7 +205,7 @@ static void retry(void *ctx)
 {
     struct routes *r = ctx;
     if (r->lost)
-        offering_run(r->offering, r->running);
+        tunnel_manager_run(r->tunnel_manager, r->running);
     r->settled = r->lost = false;
     apply(r);
 }
@@ -215,7 +216,7 @@ static void renew(void *ctx)
     if (r->settled)
         peers_renew(&r->peers, true);
     apply(r);
-    if (!r->asking && !list_empty(&r->peers.rekeyed))
+    if (!r->requesting && !list_empty(&r->peers.rekeyed))
         later(r, &r->renew, RENEW_MS);
 }
 
@@ -238,8 +239,8 @@ void node_routes_lost(struct node *n, const struct net_prefix *range)
     if (!r->running || !r->any || r->lost)
         return;
     if (range) {
-        const struct ranges *routed = &r->peers.ranges[range->addr.family == 6];
-        if (!ranges_touch(routed, range) &&
+        const struct cidr_set *routed = &r->peers.ranges[range->addr.family == 6];
+        if (!cidr_set_overlaps(routed, range) &&
             !net_addr_same_ip(&range->addr, &r->peers.own.self.pods[0].addr))
             return;
     }
@@ -260,7 +261,7 @@ int routes_new(struct node *n, struct routes **ret_routes)
     loop_timer_init(&r->timer, apply, r);
     loop_timer_init(&r->retry, retry, r);
     loop_timer_init(&r->renew, renew, r);
-    int rc = offering_new(n, &r->offering);
+    int rc = tunnel_manager_new(n, &r->tunnel_manager);
     if (rc == 0 && !cstr_eq(json_path_cstr(n->o.settings, "network.tunnel"), "none"))
         rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes);
     if (r->nodes)
@@ -277,13 +278,13 @@ void routes_free(struct routes *r)
 {
     if (!r)
         return;
-    if (r->offering)
+    if (r->tunnel_manager)
         routes_stop(r);
     if (r->listener)
         cache_unlisten(r->listener);
     if (r->nodes)
         cache_free(r->nodes);
-    offering_free(r->offering);
+    tunnel_manager_free(r->tunnel_manager);
     peers_clear(&r->peers);
     mem_free(r->failure);
     mem_free(r->refused);
@@ -293,16 +294,16 @@ void routes_free(struct routes *r)
 void routes_start(struct routes *r)
 {
     r->running = r->nodes != NULL;
-    r->asking = r->again = false; /* a former runtime answers no more */
+    r->requesting = r->again = false; /* a former runtime answers no more */
     r->settled = false;
-    offering_run(r->offering, r->running);
+    tunnel_manager_run(r->tunnel_manager, r->running);
     loop_timer_set(r->node->loop, &r->timer, 0);
 }
 
 void routes_stop(struct routes *r)
 {
     r->running = r->settled = r->lost = false;
-    offering_run(r->offering, false);
+    tunnel_manager_run(r->tunnel_manager, false);
     loop_timer_cancel(r->node->loop, &r->timer);
     loop_timer_cancel(r->node->loop, &r->retry);
     loop_timer_cancel(r->node->loop, &r->renew);
@@ -325,6 +326,6 @@ bool routes_any(const struct routes *r)
 
 const char *routes_failure(const struct routes *r)
 {
-    const char *own = offering_failure(r->offering);
+    const char *own = tunnel_manager_failure(r->tunnel_manager);
     return own ? own : r->failure ? r->failure : r->refused;
 }

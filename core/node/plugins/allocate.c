@@ -1,10 +1,10 @@
 /*
- * Devices of plug-ins for a pod's containers, one container and resource after another:
+ * Allocation of device plugin devices to a pod's containers, one container and resource at a time:
  *
  *   choose, and note the choice -> GetPreferredAllocation, which may replace it -> Allocate
  *
  * A resource serves one pod at a time. What an init container had goes to the containers after it.
- * A pod waits for a plug-in that is away, as all are after a boot, and keeps its devices.
+ * A pod waits for a plugin that is away, as all are after a boot, and keeps its devices.
  */
 #include "codec/quantity.h"
 #include "node/containers/container.h"
@@ -14,10 +14,10 @@
 #include "node/pod.h"
 #include "node/pods.h"
 #include "node/qos.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 #include "node/status/events.h"
 
-enum { ANSWER_S = 120, MESSAGE_BYTES = 4 * 1024 * 1024 };
+enum { RESPONSE_S = 120, MESSAGE_BYTES = 4 * 1024 * 1024 };
 
 static void reject(struct pod *p, const char *why)
 {
@@ -45,7 +45,7 @@ struct choice {
 };
 
 /* What is left for a container of this pod; its own record, if it has one, does not count. */
-static bool survey(struct plugins *pl, struct arena *a, const struct resource *r, const char *uid,
+static bool snapshot(struct plugins *pl, struct arena *a, const struct resource *r, const char *uid,
                    const struct json *own, struct choice *c)
 {
     *c = (struct choice){.uses = arena_zalloc(a, r->device_count + 1)};
@@ -94,7 +94,7 @@ static int64_t left_on(const struct resource *r, const struct choice *c, unsigne
 static void keep_near(const struct resource *r, struct choice *c, const struct container *container,
                       int64_t wanted)
 {
-    const struct grant *g = container ? placement_of(container) : NULL;
+    const struct assignment *g = container ? topology_assignment(container) : NULL;
     if (!g || left_on(r, c, g->nodes) < wanted)
         return;
     for (size_t i = 0; i < r->device_count; i++)
@@ -119,11 +119,11 @@ static int64_t promised(struct arena *a, const struct pod *p, const struct resou
     int64_t sum = 0;
     for (size_t i = p->main_end; p->state <= POD_PREPARING && i-- > 0;) {
         const struct container *c = p->containers[i];
-        const struct grant *g = placement_of(c);
+        const struct assignment *g = topology_assignment(c);
         if ((c != also && !(g && g->nodes & nodes)) || record_of(c, r))
             continue;
         spec = spec ? spec : json_get(pod_tree(p, a), "spec");
-        sum = placement_beside(sum, qos_request(container_spec(spec, c), r->name, false), c);
+        sum = topology_pod_sum(sum, qos_request(container_spec(spec, c), r->name, false), c);
     }
     return sum;
 }
@@ -139,7 +139,7 @@ static bool resource_fits(struct step *s, const struct container *c, const struc
     void *pod;
     if (!wanted || left_on(r, NULL, 0) == (int64_t)r->device_count)
         return true;
-    if (all_free || !survey(n->plugins, s->a, r, s->pod->uid, NULL, &choice))
+    if (all_free || !snapshot(n->plugins, s->a, r, s->pod->uid, NULL, &choice))
         return left_on(r, NULL, nodes) >= wanted;
     wanted = c ? 0 : wanted;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &pod);)
@@ -167,7 +167,7 @@ static void take(struct arena *a, const struct resource *r, struct choice *c,
     json_append(a, ids, json_new_str(a, d->id));
 }
 
-/* Up to `wanted` ids: the pod's own, then those that the plug-in prefers, then any. */
+/* Up to `wanted` ids: the pod's own, then those that the plugin prefers, then any. */
 static struct json *choose(struct arena *a, const struct resource *r, struct choice *c,
                            int64_t wanted, struct str preferred)
 {
@@ -183,7 +183,7 @@ static struct json *choose(struct arena *a, const struct resource *r, struct cho
 
 /* ---- asking ---- */
 
-/* The record that the plug-in is being asked about; NULL: its pod has gone. */
+/* The record that the plugin is being asked about; NULL: its pod has gone. */
 static struct json *pending(const struct plugins *pl, const struct resource *r)
 {
     for (struct json *record = json_first(checkpoint_of(pl, "devices", r->allocating)); record;
@@ -193,7 +193,7 @@ static struct json *pending(const struct plugins *pl, const struct resource *r)
     return NULL;
 }
 
-static void answered(struct plugins *pl, struct resource *r, const char *failure)
+static void on_response(struct plugins *pl, struct resource *r, const char *failure)
 {
     if (failure && r->listed)
         reject(pods_get(pl->node, r->allocating), failure);
@@ -213,7 +213,7 @@ static void allocated(struct plugins *pl, const char *name, const char *failure,
         json_set_bool(&pl->memory, record, "pre_start", r->pre_start);
         checkpoint_save(pl);
     }
-    answered(pl, r, failure);
+    on_response(pl, r, failure);
 }
 
 static void got_preferred(struct plugins *pl, const char *name, const char *failure,
@@ -222,7 +222,7 @@ static void got_preferred(struct plugins *pl, const char *name, const char *fail
     struct resource *r = map_get(&pl->resources, str_of(name));
     struct json *record = pending(pl, r);
     struct choice c;
-    if (record && !failure && survey(pl, &pl->memory, r, r->allocating, record, &c)) {
+    if (record && !failure && snapshot(pl, &pl->memory, r, r->allocating, record, &c)) {
         uint32_t wanted = json_count(json_get(record, "ids"));
         const struct pod *p = pods_get(pl->node, r->allocating);
         keep_near(r, &c, p ? pod_container(p, json_path_cstr(record, "container")) : NULL, wanted);
@@ -230,20 +230,20 @@ static void got_preferred(struct plugins *pl, const char *name, const char *fail
         if (json_count(ids) == wanted)
             json_set(&pl->memory, record, "ids", ids);
     }
-    answered(pl, r, failure);
+    on_response(pl, r, failure);
 }
 
-static void ask(struct pod *p, struct resource *r, const char *method, struct buf *of_container,
+static void query(struct pod *p, struct resource *r, const char *method, struct buf *of_container,
                 plugin_done_fn *done)
 {
     const struct plugin_request q = {r->socket,    method,   r->name,
-                                     of_container, ANSWER_S, .done = done};
+                                     of_container, RESPONSE_S, .done = done};
     proto_wrap(of_container, 1, 0);
     if (plugin_call(p->node->plugins, &q))
         str_copy(r->allocating, sizeof r->allocating, str_of(p->uid));
 }
 
-static void ask_to_allocate(struct pod *p, struct resource *r, const struct json *ids)
+static void query_to_allocate(struct pod *p, struct resource *r, const struct json *ids)
 {
     struct buf message CLEANUP_BUF = {0};
     buf_init(&message, MESSAGE_BYTES);
@@ -255,7 +255,7 @@ static void ask_to_allocate(struct pod *p, struct resource *r, const struct json
         }
     }
     proto_put_strings(&message, 1, ids);
-    ask(p, r, "/v1beta1.DevicePlugin/Allocate", &message, allocated);
+    query(p, r, "/v1beta1.DevicePlugin/Allocate", &message, allocated);
 }
 
 /* A ContainerPreferredAllocationRequest; false: there is nothing to choose. */
@@ -283,7 +283,7 @@ static void reserve(struct step *s, const struct container *container, struct re
     struct choice c;
     struct err why;
     buf_init(&offer, MESSAGE_BYTES);
-    if (!survey(pl, s->a, r, p->uid, NULL, &c))
+    if (!snapshot(pl, s->a, r, p->uid, NULL, &c))
         return;
     keep_near(r, &c, container, wanted);
     bool offers = r->prefers && put_offer(&offer, r, &c, wanted);
@@ -302,9 +302,9 @@ static void reserve(struct step *s, const struct container *container, struct re
     json_set_bool(&pl->memory, record, "init", container->kind == CONTAINER_INIT);
     json_set(&pl->memory, record, "ids", json_clone(&pl->memory, ids));
     if (offers)
-        ask(p, r, "/v1beta1.DevicePlugin/GetPreferredAllocation", &offer, got_preferred);
+        query(p, r, "/v1beta1.DevicePlugin/GetPreferredAllocation", &offer, got_preferred);
     else
-        ask_to_allocate(p, r, ids);
+        query_to_allocate(p, r, ids);
 }
 
 static bool has_devices(struct step *s, const struct container *c, struct resource *r,
@@ -320,7 +320,7 @@ static bool has_devices(struct step *s, const struct container *c, struct resour
                    "Waiting for the device plug-in of %s to register and list its devices",
                    r->name);
     else if (record)
-        ask_to_allocate(s->pod, r, json_get(record, "ids"));
+        query_to_allocate(s->pod, r, json_get(record, "ids"));
     else
         reserve(s, c, r, wanted);
     return false;

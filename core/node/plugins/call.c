@@ -1,11 +1,11 @@
-/* One gRPC call to a plug-in. Calls are rare, so each connects anew: no connection can be stale. */
+/* One gRPC call to a plugin. Calls are rare, so each connects again: no connection can be stale. */
 #include <unistd.h>
 
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"
 #include "wire/http/grpc_client.h"
 
-/* A plug-in may make itself known a moment before it listens. */
+/* A plugin may make itself known a moment before it listens. */
 enum { CONNECT_TRIES = 7, CONNECT_FIRST_MS = 50 };
 
 struct plugin_call {

@@ -7,7 +7,7 @@
 
 #include "codec/json.h"
 
-/* A device plug-in's ContainerAllocateResponse as containerEdits, with one member more: "cdi", the
+/* A device plugin's ContainerAllocateResponse as containerEdits, with one member more: "cdi", the
  * names of CDI devices that it asks for. */
 struct json *cdi_edits_of_allocation(struct arena *a, struct str response);
 

@@ -1,4 +1,4 @@
-/* Which pod has which devices, in memory and on disk. The format is in plugins_int.h. */
+/* The device allocation checkpoint, in memory and on disk. The format is in plugins_int.h. */
 #include "base/log.h"
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"

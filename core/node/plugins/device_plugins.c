@@ -1,5 +1,5 @@
 /*
- * Device plug-ins and the extended resources of the node.
+ * Device plugins and the extended resources of the node.
  *
  *   Register -> GetDevicePluginOptions -> ListAndWatch ... ends: nothing is allocatable
  *                                                          five minutes later: no capacity
@@ -23,7 +23,7 @@ enum { GRACE_MS = 5 * 60 * 1000, OPTIONS_S = 10, LIST_BYTES = 32 * 1024 * 1024 }
 struct resource *resource_add(struct plugins *pl, struct str name)
 {
     struct resource *r = map_get(&pl->resources, name);
-    if (r || pl->resources.count >= PLUGINS_MOST)
+    if (r || pl->resources.count >= PLUGINS_MAX)
         return r;
     r = mem_zalloc(sizeof *r);
     if (!r || !str_copy(r->name, sizeof r->name, name) ||
@@ -78,7 +78,7 @@ int resource_take_list(struct resource *r, struct str list)
     return 0;
 }
 
-/* ---- a plug-in ---- */
+/* ---- a plugin ---- */
 
 static void lost(struct plugins *pl, const char *name, const char *failure, struct str reply)
 {
@@ -133,7 +133,7 @@ int device_plugin_add(struct plugins *pl, struct str version, struct str name, s
     struct resource *r = resource_add(pl, name);
     if (!r)
         return err_set(err, E_LIMIT, "a node has at most %d resources of device plug-ins",
-                       PLUGINS_MOST);
+                       PLUGINS_MAX);
     struct json *known = json_array_at(&pl->memory, pl->checkpoint, "resources");
     if (!plugins_list_has(known, name)) {
         json_append(&pl->memory, known, json_new_str(&pl->memory, name));
@@ -166,7 +166,7 @@ static void on_register(void *ctx, struct grpc_call *call, struct str request)
 const struct grpc_method device_plugin_methods[] = {
     {.path = "/v1beta1.Registration/Register", .message = on_register}, {0}};
 
-void device_plugins_look(struct plugins *pl)
+void device_plugins_sync(struct plugins *pl)
 {
     struct map_iter it;
     void *value;
@@ -222,7 +222,7 @@ static int64_t requested_by_running(const struct node *n, struct str resource)
     return sum;
 }
 
-static bool asks_for_extended(const struct step *s)
+static bool requests_for_extended(const struct step *s)
 {
     for (size_t i = 0; i < s->pod->main_end; i++)
         for (const struct json *j = json_first(
@@ -238,7 +238,7 @@ int plugins_admit(struct step *s, const char **ret_reason, struct err *err)
 {
     const struct node *n = s->pod->node;
     const struct object *self = cache_get(n->self, "", n->o.node_name);
-    if (!self || !asks_for_extended(s))
+    if (!self || !requests_for_extended(s))
         return 0;
     for (const struct json *j = json_first(json_path(object_json(self, s->a), "status.capacity"));
          j; j = j->next) {

@@ -1,5 +1,5 @@
 /*
- * A pod's ResourceClaims and their drivers (KEP-4381).
+ * Dynamic Resource Allocation (KEP-4381): prepares a pod's ResourceClaims through their drivers.
  *
  *   claim read -> noted as asked -> NodePrepareResources -> prepared
  *   its last pod here ends -> NodeUnprepareResources -> forgotten, and only now the pod has ended
@@ -15,7 +15,7 @@
 #include "node/pods.h"
 #include "node/status/events.h"
 
-enum { ANSWER_S = 45, REQUEST_BYTES = 4096 };
+enum { RESPONSE_S = 45, REQUEST_BYTES = 4096 };
 
 static void complain(struct pod *p, const char *claim, const char *why)
 {
@@ -164,11 +164,11 @@ static bool claims_known(struct step *s)
 
 /* ---- asking drivers ---- */
 
-static bool ask(struct plugins *pl, struct pod *p, const struct json *record, const char *method,
+static bool query(struct plugins *pl, struct pod *p, const struct json *record, const char *method,
                 plugin_done_fn *done)
 {
     const char *key = json_path_cstr(record, "key"), *name = json_path_cstr(record, "driver");
-    const struct dra_driver *driver = registrants_driver(pl, name);
+    const struct dra_driver *driver = plugin_watcher_driver(pl, name);
     struct buf message CLEANUP_BUF = {0};
     char text[2 * PLUGIN_NAME_BYTES];
     if (map_has(&pl->busy, str_of(key)))
@@ -185,7 +185,7 @@ static bool ask(struct plugins *pl, struct pod *p, const struct json *record, co
     proto_wrap(&message, 1, 0);
     snprintf(text, sizeof text, "/k8s.io.kubelet.pkg.apis.dra.%s.DRAPlugin/%s", driver->version,
              method);
-    const struct plugin_request q = {driver->socket, text, key, &message, ANSWER_S, .done = done};
+    const struct plugin_request q = {driver->socket, text, key, &message, RESPONSE_S, .done = done};
     struct plugin_call *call = plugin_call(pl, &q);
     if (call && map_set(&pl->busy, str_of(key), NULL, NULL) == 0)
         return true;
@@ -193,7 +193,7 @@ static bool ask(struct plugins *pl, struct pod *p, const struct json *record, co
     return false;
 }
 
-/* The claim's part of an answer; false: it failed, and its pods are told. */
+/* The claim's part of a response; false: it failed, and its pods are told. */
 static bool result_of(struct plugins *pl, const char *key, const char *failure, struct str reply,
                       uint32_t error_field, struct str *ret_result)
 {
@@ -292,7 +292,7 @@ bool dra_work(struct step *s)
         if (shared)
             json_set(&pl->memory, record, "devices", json_clone(&pl->memory, shared));
         all = all && shared;
-        if (shared || ask(pl, s->pod, record, "NodePrepareResources", prepared)) {
+        if (shared || query(pl, s->pod, record, "NodePrepareResources", prepared)) {
             changed |= shared || !json_path_bool(record, "asked", false);
             json_set_bool(&pl->memory, record, "asked", true);
         }
@@ -307,15 +307,15 @@ void dra_release(struct plugins *pl, const char *uid)
     struct json *records = checkpoint_of(pl, "claims", uid);
     bool changed = false;
     for (uint32_t i = json_count(records); i-- > 0;) {
-        struct json *record = json_at(records, i), *heir = sharer(pl, record);
-        bool asked = json_path_bool(record, "asked", false);
-        if (asked && !heir) {
+        struct json *record = json_at(records, i), *successor = sharer(pl, record);
+        bool requested = json_path_bool(record, "asked", false);
+        if (requested && !successor) {
             changed |= json_remove(record, "devices");
-            (void)ask(pl, pods_get(pl->node, uid), record, "NodeUnprepareResources", unprepared);
+            (void)query(pl, pods_get(pl->node, uid), record, "NodeUnprepareResources", unprepared);
             continue;
         }
-        if (asked)
-            json_set_bool(&pl->memory, heir, "asked", true);
+        if (requested)
+            json_set_bool(&pl->memory, successor, "asked", true);
         json_remove_at(records, i);
         changed = true;
     }

@@ -1,5 +1,4 @@
-/* Before each start of a container with devices: PreStartContainer, and the CDI files as they are
- * now. */
+/* Device injection before each container start: PreStartContainer, and the current CDI specs. */
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/plugins/cdi.h"
@@ -92,7 +91,7 @@ static void add_names(struct start *t, const struct json *holder)
         json_append(&t->memory, t->names, json_clone(&t->memory, name));
 }
 
-/* As upstream, what the container sets itself wins over a device plug-in's variable. */
+/* As upstream, what the container sets itself wins over a device plugin's variable. */
 static void drop_own_variables(struct json *variables, const struct json *container)
 {
     for (const struct json *own = json_first(json_get(container, "env")); own; own = own->next)

@@ -1,4 +1,4 @@
-/* The sockets, and a pod's way through the parts. See plugins.h. */
+/* The plugin manager: the kubelet's sockets, and preparing and releasing a pod's devices. */
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -83,7 +83,7 @@ bool plugins_release(struct pod *p)
     return !checkpoint_of(p->node->plugins, "claims", p->uid) || plugins_wait(p);
 }
 
-/* Of pods that ended while this role was away. */
+/* Of pods that ended while the kubelet was away. */
 static void release_forgotten(struct plugins *pl, const char *part)
 {
     struct arena a CLEANUP_ARENA = {0};
@@ -98,20 +98,20 @@ static void release_forgotten(struct plugins *pl, const char *part)
         release(pl, json_cstr(j));
 }
 
-static void forget_answers(struct plugins *pl, const char *part, const char *answer)
+static void forget_responses(struct plugins *pl, const char *part, const char *response)
 {
     for (const struct json *j = json_first(json_get(pl->checkpoint, part)); j; j = j->next) {
         const struct pod *p = pods_get(pl->node, j->key.p);
         for (struct json *record = json_first(j); record && !(p && sandbox_is_running(p));
              record = record->next)
-            json_remove(record, answer);
+            json_remove(record, response);
     }
 }
 
 void plugins_recover(struct plugins *pl)
 {
-    forget_answers(pl, "devices", "edits");
-    forget_answers(pl, "claims", "devices");
+    forget_responses(pl, "devices", "edits");
+    forget_responses(pl, "claims", "devices");
 }
 
 /* ---- sockets ---- */
@@ -120,8 +120,8 @@ static int watch_registry(struct plugins *pl, int fd)
 {
     int rc = loop_fd_add(pl->node->loop, &pl->watch, fd, POLL_IN);
     if (rc == 0) {
-        registrants_expect(pl);
-        registrants_changed(pl, 0);
+        plugin_watcher_expect(pl);
+        plugin_watcher_changed(pl, 0);
     }
     return rc;
 }
@@ -151,13 +151,13 @@ static void socket_opened(void *ctx, const struct runtime_result *r,
     int rc = r->rc;
     if (rc == 0 && (rc = serve(s, streams->out)) < 0)
         close(streams->out);
-    if (rc < 0 && !s->told)
+    if (rc < 0 && !s->logged)
         log_warn("a socket for plug-ins: %s", r->rc < 0 ? r->message : err_text(rc));
-    s->told = rc < 0;
+    s->logged = rc < 0;
     s->asked = rc == 0;
 }
 
-void plugins_look(struct plugins *pl)
+void plugins_sync(struct plugins *pl)
 {
     struct runtime *rt = pl->node->runtime;
     if (!node_recovered(pl->node) || !rt->ops->plugin_open)
@@ -172,8 +172,8 @@ void plugins_look(struct plugins *pl)
     }
     if (pl->unsaved)
         checkpoint_save(pl);
-    device_plugins_look(pl);
-    registrants_look(pl);
+    device_plugins_sync(pl);
+    plugin_watcher_sync(pl);
     if (cache_synced(pl->node->pods_cache)) {
         release_forgotten(pl, "devices");
         release_forgotten(pl, "claims");
@@ -191,7 +191,7 @@ int plugins_new(struct node *n, struct plugins **ret_plugins)
     pl->node = n;
     list_init(&pl->calls);
     list_init(&pl->starts);
-    loop_fd_init(&pl->watch, registrants_changed, pl);
+    loop_fd_init(&pl->watch, plugin_watcher_changed, pl);
     checkpoint_load(pl);
     bool whole = pl->checkpoint != NULL;
     for (const struct json *j = json_first(json_get(pl->checkpoint, "resources")); j; j = j->next)
@@ -210,7 +210,7 @@ void plugins_free(struct plugins *pl)
         return;
     for (int i = 0; i < PLUGIN_SOCKETS; i++)
         grpc_server_free(pl->sockets[i].server);
-    registrants_clear(pl);
+    plugin_watcher_clear(pl);
     dra_clear(pl);
     inject_clear(pl);
     plugin_calls_free(pl);

@@ -1,8 +1,8 @@
 /*
- * Devices for pods, from device plug-ins (v1beta1) and from drivers of dynamic resource allocation
+ * Devices for pods, from device plugins (v1beta1) and from drivers of dynamic resource allocation
  * (v1, v1beta1), and the kubelet's other unix sockets.
  *
- *   device_plugins.c, registrants.c    who is there, and what they have
+ *   device_plugins.c, plugin_watcher.c    who is there, and what they have
  *   allocate.c, dra.c               what a pod gets, noted in checkpoint.c before anybody is asked
  *   inject.c, cdi.c                 what that adds to a container
  *   pod_resources.c                 the same, told to monitoring agents
@@ -14,16 +14,16 @@
 
 int plugins_new(struct node *n, struct plugins **ret_plugins) MUST_CHECK;
 void plugins_free(struct plugins *pl); /* accepts NULL */
-/* The runtime's state has been read: pods without a sandbox ask for their devices anew. */
+/* The runtime's state has been read: pods without a sandbox ask for their devices again. */
 void plugins_recover(struct plugins *pl);
 /* When the node is Ready, and at each tick: opens the sockets, tries again what has failed. */
-void plugins_look(struct plugins *pl);
+void plugins_sync(struct plugins *pl);
 
-/* Extended resources in the Node's status: the plug-ins', and those that somebody has written into
+/* Extended resources in the Node's status: the plugins', and those that somebody has written into
  * the capacity of `current`. */
 void plugins_capacity(struct plugins *pl, struct arena *a, const struct json *current,
                       struct json *status);
-/* As admit_check, for extended resources that no plug-in manages. The reason is in the arena. */
+/* As admit_check, for extended resources that no plugin manages. The reason is in the arena. */
 int plugins_admit(struct step *s, const char **ret_reason, struct err *err) MUST_CHECK;
 
 /* Do these NUMA nodes (a bit each) have the devices of the container, or with NULL of the whole

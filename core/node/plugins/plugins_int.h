@@ -1,4 +1,6 @@
-/* What the files of this folder share. Answers find their subject again by a key: it may have gone.
+/*
+ * State shared by the files of this folder. A response looks its subject up by key: it may be
+ * gone.
  */
 #ifndef NODE_PLUGINS_PLUGINS_INT_H
 #define NODE_PLUGINS_PLUGINS_INT_H
@@ -10,7 +12,7 @@
 #include "wire/http/grpc_server.h"
 
 enum {
-    PLUGINS_MOST = 256, /* resources of device plug-ins; sockets in the registry */
+    PLUGINS_MAX = 256, /* resources of device plugins; sockets in the registry */
     PLUGIN_DEVICES = 65536,
     PLUGIN_NAME_BYTES = 320,
     PLUGIN_PATH_BYTES = 512,
@@ -20,7 +22,7 @@ enum {
 struct plugin_socket {
     struct plugins *plugins;
     struct grpc_server *server;
-    bool asked, told; /* told: its failure is in the log */
+    bool asked, logged; /* logged: its failure is in the log */
 };
 
 struct plugins {
@@ -35,8 +37,8 @@ struct plugins {
 
     struct map resources; /* device_plugins.c: name -> struct resource */
 
-    struct loop_fd watch;   /* registrants.c */
-    struct map registrants; /* path -> struct registrant */
+    struct loop_fd watch;   /* plugin_watcher.c */
+    struct map plugin_watcher; /* path -> struct registrant */
     struct map departed;    /* name of a driver -> struct departure */
     bool unlisted;          /* the last listing failed */
 
@@ -73,7 +75,7 @@ void plugin_calls_free(struct plugins *pl);
 /*
  * ---- checkpoint.c: devices.json in the role's directory ----
  *
- *   resources  [name]: those that plug-ins manage
+ *   resources  [name]: those that plugins manage
  *   drivers    {name: true}: DRA drivers that may have ResourceSlices
  *   devices    {pod uid: [{container, resource, init, ids, pre_start, edits}]};
  *              edits (cdi.h) once allocated
@@ -99,7 +101,7 @@ struct device {
 struct resource {
     char name[PLUGIN_NAME_BYTES], socket[PLUGIN_PATH_BYTES];
     struct plugin_call *call; /* GetDevicePluginOptions, then ListAndWatch */
-    bool listed;              /* its plug-in is there and has said what it has */
+    bool listed;              /* its plugin is there and has said what it has */
     bool pre_start, prefers;
     int64_t lost_ms;
     struct arena memory;
@@ -115,21 +117,21 @@ int resource_take_list(struct resource *r, struct str list) MUST_CHECK; /* a Lis
 const struct device *resource_device(const struct resource *r, struct str id); /* accepts NULL */
 int device_plugin_add(struct plugins *pl, struct str version, struct str name, struct str socket,
                       struct err *err) MUST_CHECK;
-void device_plugins_look(struct plugins *pl);
+void device_plugins_sync(struct plugins *pl);
 
 /* ---- allocate.c ---- */
 bool allocate_work(struct step *s);
 
-/* ---- registrants.c ---- */
+/* ---- plugin_watcher.c ---- */
 struct dra_driver {
     char name[PLUGIN_NAME_BYTES], socket[PLUGIN_PATH_BYTES];
     const char *version;
 };
-void registrants_changed(void *plugins, unsigned events);
-void registrants_expect(struct plugins *pl); /* once: the drivers of before the start may be gone */
-void registrants_look(struct plugins *pl);
-void registrants_clear(struct plugins *pl);
-const struct dra_driver *registrants_driver(const struct plugins *pl,
+void plugin_watcher_changed(void *plugins, unsigned events);
+void plugin_watcher_expect(struct plugins *pl); /* once: the drivers of before the start may be gone */
+void plugin_watcher_sync(struct plugins *pl);
+void plugin_watcher_clear(struct plugins *pl);
+const struct dra_driver *plugin_watcher_driver(const struct plugins *pl,
                                             const char *name); /* or NULL */
 
 /* ---- dra.c ---- */

@@ -1,10 +1,10 @@
-/* The service PodResourcesLister (v1), by which exporters and Multus learn whose a device is. */
+/* The PodResourcesLister (v1) gRPC service, which tells exporters and Multus each pod's devices. */
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"
 #include "node/pod.h"
 #include "node/pods.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 
 /* ContainerDevices: one for each device, since each has its own topology. */
 static void put_device(struct buf *out, uint32_t number, struct str resource, struct str id,
@@ -70,9 +70,9 @@ static void put_container(struct buf *out, const struct container *c, const stru
     const struct plugins *pl = c->pod->node->plugins;
     size_t from = buf_len(out);
     proto_put_text(out, 1, c->name);
-    const struct grant *grant = placement_of(c);
-    if (grant)
-        put_room(out, 3, &grant->taken);
+    const struct assignment *assignment = topology_assignment(c);
+    if (assignment)
+        put_room(out, 3, &assignment->taken);
     for (const struct json *record = json_first(checkpoint_of(pl, "devices", c->pod->uid)); record;
          record = record->next) {
         struct str resource = json_path_str(record, "resource");
@@ -153,7 +153,7 @@ static void on_allocatable(void *ctx, struct grpc_call *call, struct str request
             if (r->devices[i].healthy)
                 put_device(&out, 1, str_of(r->name), r->devices[i].id, &r->devices[i]);
     }
-    const struct machine_room room = placement_allocatable(pl->node);
+    const struct machine_room room = topology_allocatable(pl->node);
     put_room(&out, 2, &room);
     grpc_answer(call, &out);
 }

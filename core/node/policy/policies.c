@@ -1,7 +1,7 @@
 /*
- * Works in rounds, each of which gives the runtime what differs from the last. The policies of the
- * namespaces that have pods here are read when one of them or of those pods has changed; pods of
- * other nodes change only the members of groups. See policies.h.
+ * See policies.h. Each sync sends the runtime the difference from the last. The policies of
+ * namespaces with local pods are recompiled when one of them or of those pods changes; pods of
+ * other nodes change only the members of address groups.
  */
 #include "node/policy/policies.h"
 
@@ -13,35 +13,35 @@
 #include "node/context.h"
 #include "node/network/network.h"
 #include "node/pod.h"
-#include "node/policy/members.h"
+#include "node/policy/group_members.h"
 #include "node/policy/policy_table.h"
 #include "node/sandbox.h"
 #include "node/status/events.h"
 
 enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
-enum { RETELL_MS = 30 * 60 * 1000 }; /* events last an hour */
-enum { ENTRIES_MOST = 300000, MAX_RULE_ENTRIES = 250000, ROUND_BYTES = 256 * 1024 * 1024 };
+enum { REPEAT_EVENTS_MS = 30 * 60 * 1000 }; /* events last an hour */
+enum { ENTRIES_MAX = 300000, MAX_RULE_ENTRIES = 250000, ROUND_BYTES = 256 * 1024 * 1024 };
 
 struct subject { /* a pod with an address */
     struct pod *pod;
     uint64_t seen;    /* hash of its labels and its address */
     uint64_t awaited; /* the round that its sandbox waits for; 0: none */
     char *isolation;  /* what its event says; NULL: no policy selects it */
-    bool untold;
+    bool unreported;
 };
 
 struct policies {
     struct node *node;
     struct cache *policies, *groups; /* groups: NULL until one is needed */
     struct map subjects;             /* by uid */
-    struct loop_timer timer, retell, retry;
-    int64_t asked_ms;
+    struct loop_timer timer, repeat_events, retry;
+    int64_t requested_ms;
     uint64_t begun, enforced; /* rounds */
     struct members members;
     struct buf given; /* the entries of the policies */
     bool in_step;     /* the runtime has them, and the members */
     bool stale;       /* they are to be read again */
-    bool asking, again, asked_whole;
+    bool requesting, again, requested_whole;
 };
 
 static struct subject *next_subject(struct policies *w, struct map_iter *it)
@@ -54,9 +54,9 @@ static struct subject *next_subject(struct policies *w, struct map_iter *it)
 static void schedule(void *ctx)
 {
     struct policies *w = ctx;
-    const int64_t since = loop_now_ms(w->node->loop) - w->asked_ms;
-    w->again = w->asking;
-    if (!w->asking && !loop_timer_armed(&w->timer))
+    const int64_t since = loop_now_ms(w->node->loop) - w->requested_ms;
+    w->again = w->requesting;
+    if (!w->requesting && !loop_timer_armed(&w->timer))
         loop_timer_set(w->node->loop, &w->timer, since > APART_MS ? GATHER_MS : APART_MS - since);
 }
 
@@ -137,7 +137,7 @@ static uint64_t hash_addr(uint64_t h, const struct net_addr *a)
     return (h * 31 + str_hash(str_make(a->ip, a->family == 6 ? 16 : 4))) * 65599 + a->port;
 }
 
-void policies_look(struct step *s)
+void policies_sync(struct step *s)
 {
     if (!has_network(s->pod)) {
         policies_forget(s->pod);
@@ -256,7 +256,7 @@ static bool add_policy(void *ctx, struct object *policy)
     return !r->arena.failed;
 }
 
-/* Those that run since before this role started may not have been looked at yet. */
+/* Those that run since before the kubelet started may not have been looked at yet. */
 static bool find_subjects(struct node *n)
 {
     struct map_iter it;
@@ -278,7 +278,7 @@ static void note_isolation(struct arena *a, struct subject *s, const struct poli
                   : NULL;
     if (!pod->addr_count)
         return;
-    s->untold |= !cstr_eq(text ? text : "", s->isolation ? s->isolation : "");
+    s->unreported |= !cstr_eq(text ? text : "", s->isolation ? s->isolation : "");
     node_text_set(&s->isolation, text);
 }
 
@@ -308,22 +308,22 @@ static bool make_table(struct round *r)
     return !r->arena.failed && !r->in.entries.failed;
 }
 
-static void tell(struct policies *w, const struct subject *s)
+static void report(struct policies *w, const struct subject *s)
 {
     events_pod(s->pod, NULL, "Normal", "NetworkPolicy", "%s",
                s->isolation ? s->isolation : "Ingress and egress are open");
-    if (s->isolation && !loop_timer_armed(&w->retell))
-        loop_timer_set(w->node->loop, &w->retell, RETELL_MS);
+    if (s->isolation && !loop_timer_armed(&w->repeat_events))
+        loop_timer_set(w->node->loop, &w->repeat_events, REPEAT_EVENTS_MS);
 }
 
-static void retell(void *ctx)
+static void repeat_events(void *ctx)
 {
     struct policies *w = ctx;
     struct map_iter it;
     map_iter_init(&w->subjects, &it);
     for (const struct subject *s; (s = next_subject(w, &it));)
-        if (s->isolation && !s->untold && held_addrs(s->pod))
-            tell(w, s);
+        if (s->isolation && !s->unreported && held_addrs(s->pod))
+            report(w, s);
 }
 
 struct rejection {
@@ -360,8 +360,8 @@ static void done(void *ctx, const struct runtime_result *r)
     struct policies *w = ctx;
     struct map_iter it;
     struct subject *s;
-    const bool was_change = w->asking && !w->asked_whole;
-    w->asking = false;
+    const bool was_change = w->requesting && !w->requested_whole;
+    w->requesting = false;
     if (r->rc < 0 &&
         was_change) { /* only in a whole table can the runtime close what is rejected */
         log_warn("network policies: a change failed, the whole table follows: %s", r->message);
@@ -379,9 +379,9 @@ static void done(void *ctx, const struct runtime_result *r)
     for (map_iter_init(&w->subjects, &it); (s = next_subject(w, &it));) {
         if (r->rc < 0 && s->isolation)
             events_pod(s->pod, NULL, "Warning", "FailedNetworkPolicy", "%s", r->message);
-        else if (r->rc == 0 && s->untold)
-            tell(w, s);
-        s->untold &= r->rc < 0;
+        else if (r->rc == 0 && s->unreported)
+            report(w, s);
+        s->unreported &= r->rc < 0;
         if (s->awaited && r->rc == 0)
             pod_wake(s->pod);
     }
@@ -441,7 +441,7 @@ static bool give(struct round *r)
     members_take(&w->members, w->groups, &r->former, &r->in.entries);
     add_fresh(r);
     if (w->given.failed || r->former.failed || r->in.entries.failed ||
-        w->members.count + policy_table_of(&w->given, NULL).count > ENTRIES_MOST)
+        w->members.count + policy_table_of(&w->given, NULL).count > ENTRIES_MAX)
         return false;
     const struct policy_table t = policy_table_of(&r->in.entries, w->in_step ? &r->former : NULL);
     w->begun++;
@@ -450,14 +450,14 @@ static bool give(struct round *r)
         done(w, &(struct runtime_result){0, ""});
         return true;
     }
-    w->asking = w->in_step = true;
-    w->asked_whole = !t.partial;
-    w->asked_ms = loop_now_ms(w->node->loop);
+    w->requesting = w->in_step = true;
+    w->requested_whole = !t.partial;
+    w->requested_ms = loop_now_ms(w->node->loop);
     w->node->runtime->ops->policy_apply(w->node->runtime->self, &t, rejected, done, w);
     return true;
 }
 
-/* Until all is known, the kernel keeps what it has from before this role started. */
+/* Until all is known, the kernel keeps what it has from before the kubelet started. */
 static void run_round(void *ctx)
 {
     struct policies *w = ctx;
@@ -491,9 +491,9 @@ int policies_new(struct node *n, struct policies **ret_policies)
         return -E_NOMEM;
     w->node = n;
     loop_timer_init(&w->timer, run_round, w);
-    loop_timer_init(&w->retell, retell, w);
+    loop_timer_init(&w->repeat_events, repeat_events, w);
     loop_timer_init(&w->retry, schedule, w);
-    buf_init(&w->given, ENTRIES_MOST * sizeof(struct policy_entry));
+    buf_init(&w->given, ENTRIES_MAX * sizeof(struct policy_entry));
     int rc = watch(w, NETWORK_POLICIES_PATH, &of_policies, &w->policies);
     if (rc < 0 || (rc = cache_index_add(w->policies, "namespace", cache_index_namespace)) < 0) {
         policies_free(w);
@@ -508,7 +508,7 @@ void policies_free(struct policies *w)
     if (!w)
         return;
     loop_timer_cancel(w->node->loop, &w->timer);
-    loop_timer_cancel(w->node->loop, &w->retell);
+    loop_timer_cancel(w->node->loop, &w->repeat_events);
     loop_timer_cancel(w->node->loop, &w->retry);
     members_clear(&w->members);
     buf_done(&w->given);
@@ -520,7 +520,7 @@ void policies_free(struct policies *w)
 
 void policies_start(struct policies *w)
 {
-    w->asking = false; /* a former runtime answers no more */
+    w->requesting = false; /* a former runtime answers no more */
     w->in_step = false;
     loop_timer_cancel(w->node->loop, &w->timer);
     schedule(w);

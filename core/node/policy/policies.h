@@ -1,7 +1,8 @@
 /*
- * NetworkPolicies for this node's pods. Which of them a policy selects is decided here, so that a
- * pod is isolated before it has a link; who their peers are is read from AddressGroups
- * (client/address_group.h). Events of each pod say which policies isolate it, and what they allow.
+ * NetworkPolicy enforcement for this node's pods. Pod selection is evaluated here, so that a pod
+ * is isolated before it has an interface; peers come from AddressGroups (client/address_group.h).
+ * Events on each pod say which policies isolate it and what they allow. A policy that cannot be
+ * programmed fails closed.
  */
 #ifndef NODE_POLICY_POLICIES_H
 #define NODE_POLICY_POLICIES_H
@@ -14,7 +15,7 @@ void policies_start(struct policies *w); /* the pods' network is made (again) */
 
 /* May the pod, which has its address, get its sandbox? If not, it is woken when it may. */
 bool policies_enforced(struct step *s);
-void policies_look(struct step *s);  /* after each step of work on a pod */
+void policies_sync(struct step *s);  /* after each step of work on a pod */
 void policies_forget(struct pod *p); /* the pod is gone */
 
 #endif

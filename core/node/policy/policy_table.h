@@ -1,6 +1,6 @@
 /*
- * From NetworkPolicies to what the kernel gets (port/policy.h). Pure.
- * Source: kubernetes.io, "Network Policies".
+ * Compiles NetworkPolicies into the runtime's policy table (port/policy.h). Pure. Source:
+ * kubernetes.io, "Network Policies".
  */
 #ifndef NODE_POLICY_POLICY_TABLE_H
 #define NODE_POLICY_POLICY_TABLE_H

@@ -33,7 +33,7 @@ static struct str volume_limit(const struct json *volume)
 static int64_t pod_limit(const struct json *spec)
 {
     struct quantity sum = {0};
-    int64_t most = 0;
+    int64_t max = 0;
     for (int init = 0; init < 2; init++)
         for (const struct json *c =
                  json_first(json_get(spec, init ? "initContainers" : "containers"));
@@ -42,9 +42,9 @@ static int64_t pod_limit(const struct json *spec)
             const struct quantity own = quantity_from_i64(bytes, QUANTITY_BINARY_SI);
             if (!init || str_is(json_path_str(c, "restartPolicy"), "Always"))
                 quantity_add(&sum, &own);
-            most = bytes > most ? bytes : most;
+            max = bytes > max ? bytes : max;
         }
-    return quantity_value(&sum) > most ? quantity_value(&sum) : most;
+    return quantity_value(&sum) > max ? quantity_value(&sum) : max;
 }
 
 bool ephemeral_is_limited(const struct json *spec)

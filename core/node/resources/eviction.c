@@ -8,7 +8,7 @@
 #include "codec/quantity.h"
 #include "codec/taint.h"
 #include "node/context.h"
-#include "node/metrics/tally.h"
+#include "node/metrics/op_metrics.h"
 #include "node/pod.h"
 #include "node/pods.h"
 #include "node/qos.h"
@@ -32,7 +32,7 @@ struct candidate {
 struct eviction {
     struct node *node;
     struct pressure pressure;
-    struct shortage shortage; /* that the pods are being measured for */
+    struct threshold_met threshold_met; /* that the pods are being measured for */
     unsigned waiting;         /* for so many of them */
     struct candidate worst;   /* so far; afterwards the victim */
     int64_t clearing_until_ms, soft_pod_grace_ms;
@@ -61,7 +61,7 @@ bool eviction_condition(const struct eviction *e, enum pressure_condition condit
     return e->pressure.conditions[condition];
 }
 
-int eviction_lets_in(struct step *s, struct err *err)
+int eviction_admit_pod(struct step *s, struct err *err)
 {
     struct json *taint = json_new(s->a, JSON_OBJECT);
     json_set_cstr(s->a, taint, "key", "node.kubernetes.io/memory-pressure");
@@ -72,14 +72,14 @@ int eviction_lets_in(struct step *s, struct err *err)
         if (i != MEMORY_PRESSURE || (qos_of(s->spec) == QOS_BEST_EFFORT &&
                                      !taint_tolerated(json_get(s->spec, "tolerations"), taint)))
             return err_set(err, E_FORBIDDEN, "Pod was rejected: The node had condition: [%s]. ",
-                           pressure_words[i].type);
+                           pressure_texts[i].type);
     }
     return 0;
 }
 
 /* ---- choosing ---- */
 
-static const char *spelled(int64_t amount, char text[QUANTITY_TEXT])
+static const char *format_quantity(int64_t amount, char text[QUANTITY_TEXT])
 {
     struct quantity q = quantity_from_i64(amount, QUANTITY_BINARY_SI);
     quantity_format(&q, text);
@@ -88,7 +88,7 @@ static const char *spelled(int64_t amount, char text[QUANTITY_TEXT])
 
 static void evict_worst(struct eviction *e)
 {
-    const struct shortage *s = &e->shortage;
+    const struct threshold_met *s = &e->threshold_met;
     struct pod *p = pods_get(e->node, e->worst.uid);
     char message[EVENTS_MESSAGE_BYTES], amounts[4][QUANTITY_TEXT];
     int64_t grace_ms = s->hard ? 0 : e->soft_pod_grace_ms;
@@ -97,11 +97,11 @@ static void evict_worst(struct eviction *e)
     snprintf(message, sizeof message,
              "The node was low on resource: %s. Threshold quantity: %s, available: %s. "
              "The pod was using %s, request is %s.",
-             pressure_resource(s->signal), spelled(s->threshold, amounts[0]),
-             spelled(s->available, amounts[1]), spelled(e->worst.used, amounts[2]),
-             spelled(e->worst.request, amounts[3]));
+             pressure_resource(s->signal), format_quantity(s->threshold, amounts[0]),
+             format_quantity(s->available, amounts[1]), format_quantity(e->worst.used, amounts[2]),
+             format_quantity(e->worst.request, amounts[3]));
     e->clearing_until_ms = loop_now_ms(e->node->loop) + grace_ms + CLEARING_MS;
-    tally_eviction(e->node, pressure_signal_name(s->signal));
+    op_metrics_eviction(e->node, pressure_signal_name(s->signal));
     p->disrupted = !p->phase;
     pod_evict(p, grace_ms, message);
 }
@@ -116,13 +116,13 @@ static void consider(struct eviction *e, const struct pod *p, const struct runti
     const struct json *spec = json_get(pod_tree(p, &a), "spec");
     if (!spec || pod_is_critical(p, spec))
         return;
-    struct candidate c = {.used = used[e->shortage.signal],
+    struct candidate c = {.used = used[e->threshold_met.signal],
                           .request =
-                              qos_pod_request(spec, pressure_resource(e->shortage.signal), false)};
-    bool countless = c.used < 0; /* more files than could be walked in time */
-    c.rank[0] = countless || c.used > c.request;
+                              qos_pod_request(spec, pressure_resource(e->threshold_met.signal), false)};
+    bool uncounted = c.used < 0; /* more files than could be walked in time */
+    c.rank[0] = uncounted || c.used > c.request;
     c.rank[1] = -json_path_i64(spec, "priority", 0);
-    c.rank[2] = countless ? INT64_MAX : c.used - c.request;
+    c.rank[2] = uncounted ? INT64_MAX : c.used - c.request;
     str_copy(c.uid, sizeof c.uid, str_of(p->uid));
     size_t i = 0;
     while (i < RANKS - 1 && c.rank[i] == e->worst.rank[i])
@@ -143,7 +143,7 @@ static void measured(void *ctx, const struct runtime_result *r, const struct run
         evict_worst(e);
 }
 
-static bool is_of_disk(const struct shortage *s)
+static bool is_of_disk(const struct threshold_met *s)
 {
     return s->signal == PRESSURE_DISK || s->signal == PRESSURE_INODES;
 }
@@ -161,7 +161,7 @@ static void measure_pods(struct eviction *e)
             continue;
         char of[UID_TEXT + sizeof RUNTIME_USAGE_NO_DISK];
         snprintf(of, sizeof of, "%s%s", p->uid,
-                 is_of_disk(&e->shortage) ? "" : RUNTIME_USAGE_NO_DISK);
+                 is_of_disk(&e->threshold_met) ? "" : RUNTIME_USAGE_NO_DISK);
         e->waiting++;
         pod_ref(p);
         n->runtime->ops->usage(n->runtime->self, of, measured, p);
@@ -188,10 +188,10 @@ static bool reclaim_disk(struct node *n)
     return image_gc_all(n->image_gc) || any;
 }
 
-static void tell_changes(struct eviction *e, const struct pressure *before)
+static void report_changes(struct eviction *e, const struct pressure *before)
 {
     for (size_t i = 0; i < PRESSURE_CONDITIONS; i++) {
-        const char *event = pressure_words[i].event[e->pressure.conditions[i]];
+        const char *event = pressure_texts[i].event[e->pressure.conditions[i]];
         if (e->pressure.conditions[i] == before->conditions[i])
             continue;
         events_node(e->node, "Normal", event, "Node %s status is now: %s", e->node->o.node_name,
@@ -200,27 +200,27 @@ static void tell_changes(struct eviction *e, const struct pressure *before)
     }
 }
 
-void eviction_look(struct eviction *e, const struct machine_usage *u)
+void eviction_sync(struct eviction *e, const struct machine_usage *u)
 {
     struct node *n = e->node;
     const struct pressure before = e->pressure;
     const struct pod *victim = pods_get(n, e->worst.uid);
     int64_t now_ms = loop_now_ms(n->loop);
-    struct shortage s;
+    struct threshold_met s;
     struct map_iter it;
     void *value;
     bool is_short = pressure_observe(&e->pressure, u, now_ms, &s);
-    tell_changes(e, &before);
+    report_changes(e, &before);
     if (!node_recovered(n))
         return;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);)
         ephemeral_check(value);
     if (!is_short)
-        image_gc_look(n->image_gc, u);
+        image_gc_sync(n->image_gc, u);
     if (!is_short || e->waiting ||
         (victim && !sandbox_is_removed(victim) && now_ms < e->clearing_until_ms))
         return;
-    e->shortage = s;
+    e->threshold_met = s;
     events_node(n, "Warning", "EvictionThresholdMet", "Attempting to reclaim %s",
                 pressure_resource(s.signal));
     if (!is_of_disk(&s) || !reclaim_disk(n))

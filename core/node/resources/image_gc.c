@@ -12,7 +12,7 @@ enum {
     HIGH_PERCENT = 85,
     LOW_PERCENT = 80,
     PERIOD_MS = 5 * 60 * 1000,
-    LEAST_AGE_MS = 2 * 60 * 1000
+    MIN_AGE_MS = 2 * 60 * 1000
 };
 
 struct known_image {
@@ -41,7 +41,7 @@ int image_gc_new(struct node *n, const struct json *settings, struct image_gc **
     g->high_percent = json_path_i64(settings, "high_threshold_percent", HIGH_PERCENT);
     g->low_percent = json_path_i64(settings, "low_threshold_percent", LOW_PERCENT);
     g->started_ms = loop_now_ms(n->loop);
-    g->next_ms = g->started_ms + LEAST_AGE_MS;
+    g->next_ms = g->started_ms + MIN_AGE_MS;
     *ret_gc = g;
     return 0;
 }
@@ -153,7 +153,7 @@ static void on_listed(void *ctx, const struct runtime_result *r)
     remove_next(g);
 }
 
-static void begin(struct image_gc *g, int64_t wanted_bytes, int64_t least_age_ms)
+static void begin(struct image_gc *g, int64_t wanted_bytes, int64_t min_age_ms)
 {
     struct runtime *rt = g->node->runtime;
     int64_t now_ms = loop_now_ms(g->node->loop);
@@ -162,18 +162,18 @@ static void begin(struct image_gc *g, int64_t wanted_bytes, int64_t least_age_ms
     g->busy = true;
     g->wanted_bytes = wanted_bytes;
     g->freed_bytes = 0;
-    g->unused_since_ms = now_ms - least_age_ms;
+    g->unused_since_ms = now_ms - min_age_ms;
     g->next_ms = now_ms + PERIOD_MS;
     rt->ops->image_list(rt->self, on_image, on_listed, g);
 }
 
-void image_gc_look(struct image_gc *g, const struct machine_usage *u)
+void image_gc_sync(struct image_gc *g, const struct machine_usage *u)
 {
     int64_t used = u->disk_bytes - u->disk_available_bytes, percent = u->disk_bytes / 100;
     g->had_turn = false;
     if (g->high_percent < 100 && used > g->high_percent * percent &&
         loop_now_ms(g->node->loop) >= g->next_ms)
-        begin(g, used - g->low_percent * percent, LEAST_AGE_MS);
+        begin(g, used - g->low_percent * percent, MIN_AGE_MS);
 }
 
 bool image_gc_all(struct image_gc *g)

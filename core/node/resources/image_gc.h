@@ -1,6 +1,6 @@
 /*
- * Removing images that no pod needs, the one unused for longest first. Images that were loaded from
- * an archive stay: no registry could give them back.
+ * Image garbage collection: removes unused images, least recently used first. Images that were
+ * loaded from an archive stay, since they cannot be pulled again.
  */
 #ifndef NODE_RESOURCES_IMAGE_GC_H
 #define NODE_RESOURCES_IMAGE_GC_H
@@ -13,9 +13,9 @@ int image_gc_new(struct node *n, const struct json *settings, struct image_gc **
 void image_gc_free(struct image_gc *g);                       /* accepts NULL */
 void image_gc_used(struct image_gc *g, const char *image_id); /* until now; accepts NULL for it */
 /* At each tick without a shortage: from the high mark of the disk down to the low one. */
-void image_gc_look(struct image_gc *g, const struct machine_usage *u);
+void image_gc_sync(struct image_gc *g, const struct machine_usage *u);
 /* At each tick of a shortage: all that can go. False when they have had their turn since the last
- * such answer, and something else must go. */
+ * such response, and something else must go. */
 bool image_gc_all(struct image_gc *g);
 
 #endif

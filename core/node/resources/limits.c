@@ -9,7 +9,7 @@
 #include "node/pod.h"
 #include "node/qos.h"
 #include "node/resources/allocation_int.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 #include "node/resources/pressure.h"
 
 int64_t limits_allocatable(const struct node *n, struct str resource)
@@ -107,8 +107,8 @@ static int64_t whole_pages(__int128 bytes)
 static void put_throttling(struct writing *w, int64_t request, int64_t limit)
 {
     int64_t percent = json_path_i64(w->node->o.settings, "pods.memory_throttling_percent", 0);
-    int64_t most = limit > 0 ? limit : limits_allocatable(w->node, STR("memory"));
-    int64_t high = whole_pages(request + (__int128)(most - request) * percent / 100);
+    int64_t max = limit > 0 ? limit : limits_allocatable(w->node, STR("memory"));
+    int64_t high = whole_pages(request + (__int128)(max - request) * percent / 100);
     if (percent)
         put_file(w, "memory.high", high > request ? high : -1);
 }
@@ -132,8 +132,8 @@ struct json *limits_of_container(struct arena *a, const struct container *c,
     if (n->o.no_cgroup_limits)
         return w.resources;
     put_cpu(&w, qos_request(container, "cpu", true), qos_limit(spec, container, "cpu", true),
-            placement_is_exclusive(c));
-    placement_put(c, a, json_get(w.resources, "cpu"));
+            topology_is_exclusive(c));
+    topology_put(c, a, json_get(w.resources, "cpu"));
     put_number(&w, "memory.limit", limit);
     put_protection(&w, c->pod->allocation->qos, request);
     if (c->pod->allocation->qos != QOS_GUARANTEED)
@@ -153,7 +153,7 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
     if (p->node->o.no_cgroup_limits)
         return w.resources;
     for (size_t i = 0; i < p->main_end; i++)
-        exclusive |= placement_is_exclusive(p->containers[i]);
+        exclusive |= topology_is_exclusive(p->containers[i]);
     put_cpu(&w, qos_pod_request(spec, "cpu", true), qos_pod_limit(spec, "cpu", true), exclusive);
     put_number(&w, "memory.limit", qos_pod_limit(spec, "memory", false));
     put_number(&w, "pids.limit", p->node->o.pod_processes);
@@ -167,7 +167,7 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
 
 /* ---- above the pods ---- */
 
-struct tiers {
+struct qos_cgroups {
     struct loop_task task;
     char *written[QOS_CLASSES];
 };
@@ -190,7 +190,7 @@ static void put_top(struct writing *w, const struct requests *sum)
     put_protection(w, QOS_BURSTABLE, sum->memory_bytes[QOS_BURSTABLE]);
 }
 
-static void tier_written(void *ctx, const struct runtime_result *r)
+static void qos_cgroup_written(void *ctx, const struct runtime_result *r)
 {
     if (r->rc == 0)
         return;
@@ -198,7 +198,7 @@ static void tier_written(void *ctx, const struct runtime_result *r)
     node_text_set(ctx, NULL); /* again at the next change */
 }
 
-static void write_tiers(void *ctx)
+static void write_qos_cgroups(void *ctx)
 {
     static const char *const names[QOS_CLASSES] = {
         [QOS_GUARANTEED] = "/", [QOS_BURSTABLE] = "/burstable", [QOS_BEST_EFFORT] = "/besteffort"};
@@ -224,25 +224,25 @@ static void write_tiers(void *ctx)
             put_protection(&w, q, sum.memory_bytes[q]);
         }
         const char *text = node_json_text(&a, w.resources);
-        if (a.failed || cstr_eq(text, n->tiers->written[q]))
+        if (a.failed || cstr_eq(text, n->qos_cgroups->written[q]))
             continue;
-        node_text_set(&n->tiers->written[q], text);
-        n->runtime->ops->container_update(n->runtime->self, names[q], str_of(text), tier_written,
-                                          &n->tiers->written[q]);
+        node_text_set(&n->qos_cgroups->written[q], text);
+        n->runtime->ops->container_update(n->runtime->self, names[q], str_of(text), qos_cgroup_written,
+                                          &n->qos_cgroups->written[q]);
     }
 }
 
-int tiers_new(struct node *n, struct tiers **ret_tiers)
+int qos_cgroups_new(struct node *n, struct qos_cgroups **ret_qos_cgroups)
 {
-    struct tiers *t = mem_zalloc(sizeof *t);
+    struct qos_cgroups *t = mem_zalloc(sizeof *t);
     if (!t)
         return -E_NOMEM;
-    loop_task_init(&t->task, write_tiers, n);
-    *ret_tiers = t;
+    loop_task_init(&t->task, write_qos_cgroups, n);
+    *ret_qos_cgroups = t;
     return 0;
 }
 
-void tiers_free(struct tiers *t)
+void qos_cgroups_free(struct qos_cgroups *t)
 {
     if (!t)
         return;
@@ -252,8 +252,8 @@ void tiers_free(struct tiers *t)
     mem_free(t);
 }
 
-void tiers_refresh(struct node *n)
+void qos_cgroups_refresh(struct node *n)
 {
     if (!n->o.no_cgroup_limits)
-        loop_defer(n->loop, &n->tiers->task);
+        loop_defer(n->loop, &n->qos_cgroups->task);
 }

@@ -1,5 +1,5 @@
 /*
- * What each cgroup below /kubepods is to have, as the OCI's linux.resources:
+ * Cgroup settings of containers, pods and QoS classes below /kubepods, as OCI linux.resources:
  *
  *   kubepods                  what is allocatable, and the margin in which eviction acts
  *     pod<uid>/<container>    Guaranteed: memory.min
@@ -20,8 +20,8 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
 int64_t limits_allocatable(const struct node *n, struct str resource);
 
 /* The three cgroups above the pods. Nothing is written before the first pod. */
-int tiers_new(struct node *n, struct tiers **ret_tiers) MUST_CHECK;
-void tiers_free(struct tiers *t);   /* accepts NULL */
-void tiers_refresh(struct node *n); /* pods have come, gone or been resized */
+int qos_cgroups_new(struct node *n, struct qos_cgroups **ret_qos_cgroups) MUST_CHECK;
+void qos_cgroups_free(struct qos_cgroups *t);   /* accepts NULL */
+void qos_cgroups_refresh(struct node *n); /* pods have come, gone or been resized */
 
 #endif

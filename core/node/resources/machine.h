@@ -1,4 +1,4 @@
-/* What the whole machine uses: its pods, our own roles, the kernel, and on a host all the rest. */
+/* Node-level resource usage: pods, system processes, the kernel, and on a host everything else. */
 #ifndef NODE_RESOURCES_MACHINE_H
 #define NODE_RESOURCES_MACHINE_H
 

@@ -1,7 +1,7 @@
 /* See numa.h. */
 #include "node/resources/numa.h"
 
-bool demand_is_empty(const struct demand *d)
+bool numa_request_is_empty(const struct numa_request *d)
 {
     bool empty = d->cpus <= 0;
     for (size_t k = 0; k < MEMORY_KINDS; k++)
@@ -44,10 +44,10 @@ static struct cores cores_of(const struct machine_layout *l, const struct cpu_se
 unsigned numa_threads_of_core(const struct machine_layout *l)
 {
     const struct cores all = cores_of(l, &l->all.cpus);
-    unsigned most = 1;
+    unsigned max = 1;
     for (unsigned core = 0; core < MACHINE_CPUS; core++)
-        most = all.threads[core] > most ? all.threads[core] : most;
-    return most;
+        max = all.threads[core] > max ? all.threads[core] : max;
+    return max;
 }
 
 void room_keep_whole_cores(const struct machine_layout *l, struct machine_room *room)
@@ -94,7 +94,7 @@ static void take_cpus(const struct machine_layout *l, struct cpu_set *from, unsi
 }
 
 void numa_take(const struct machine_layout *l, struct machine_room from, unsigned nodes,
-               struct demand *d, struct machine_room *to)
+               struct numa_request *d, struct machine_room *to)
 {
     take_cpus(l, &from.cpus, nodes, &d->cpus, &to->cpus);
     for (size_t k = 0; k < MEMORY_KINDS; k++)
@@ -108,9 +108,9 @@ void numa_take(const struct machine_layout *l, struct machine_room from, unsigne
 }
 
 bool numa_fits(const struct machine_layout *l, const struct machine_room *room, unsigned nodes,
-               struct demand d)
+               struct numa_request d)
 {
     struct machine_room taken = {0};
     numa_take(l, *room, nodes, &d, &taken);
-    return demand_is_empty(&d);
+    return numa_request_is_empty(&d);
 }

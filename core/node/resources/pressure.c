@@ -7,7 +7,7 @@
 
 enum { SOFT_GRACE_S = 90, TRANSITION_S = 300, WHOLE = 100 * 1000 };
 
-const struct pressure_words pressure_words[PRESSURE_CONDITIONS] = {
+const struct pressure_texts pressure_texts[PRESSURE_CONDITIONS] = {
     [MEMORY_PRESSURE] = {"MemoryPressure",
                          {"KubeletHasSufficientMemory", "KubeletHasInsufficientMemory"},
                          {"kubelet has sufficient memory available",
@@ -85,7 +85,7 @@ void pressure_init(struct pressure *p, const struct json *settings)
     }
 }
 
-static int64_t least_of(struct threshold t, int64_t capacity)
+static int64_t min_of(struct threshold t, int64_t capacity)
 {
     int64_t share = (int64_t)((__int128)capacity * t.milli_percent / WHOLE);
     if (!capacity) /* not counted on this machine */
@@ -97,8 +97,8 @@ int64_t pressure_reserve(const struct json *settings, enum pressure_signal signa
 {
     struct pressure p;
     pressure_init(&p, settings);
-    int64_t least = least_of(p.hard[signal], capacity);
-    return least < capacity ? least : capacity;
+    int64_t min = min_of(p.hard[signal], capacity);
+    return min < capacity ? min : capacity;
 }
 
 /* Of the machine, or of what its pods may have together (upstream's allocatableMemory.available).
@@ -111,15 +111,15 @@ static int64_t memory_left(const struct machine_usage *u)
 }
 
 bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
-                      struct shortage *ret_shortage)
+                      struct threshold_met *ret_threshold_met)
 {
     const int64_t capacity[PRESSURE_SIGNALS] = {u->memory_bytes, u->disk_bytes, u->inodes, u->pids};
     const int64_t left[PRESSURE_SIGNALS] = {memory_left(u), u->disk_available_bytes, u->inodes_free,
                                             u->pids_free};
     bool found = false;
     for (enum pressure_signal i = 0; i < PRESSURE_SIGNALS; i++) {
-        int64_t hard = least_of(p->hard[i], capacity[i]), soft = least_of(p->soft[i], capacity[i]);
-        int64_t more = least_of(p->reclaim[i], capacity[i]);
+        int64_t hard = min_of(p->hard[i], capacity[i]), soft = min_of(p->soft[i], capacity[i]);
+        int64_t more = min_of(p->reclaim[i], capacity[i]);
         bool below_hard = hard && left[i] - (p->was_hard[i] ? more : 0) < hard;
         bool below_soft = soft && left[i] - (p->was_soft[i] ? more : 0) < soft;
         if (!below_soft)
@@ -131,7 +131,7 @@ bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t
         if (below_hard || below_soft)
             p->until_ms[signals[i].condition] = now_ms + p->transition_ms + 1;
         if (!found && (below_hard || p->was_soft[i])) {
-            *ret_shortage = (struct shortage){i, below_hard, below_hard ? hard : soft, left[i]};
+            *ret_threshold_met = (struct threshold_met){i, below_hard, below_hard ? hard : soft, left[i]};
             found = true;
         }
     }

@@ -1,6 +1,6 @@
 /*
- * Is the machine short of memory, disk, inodes or process ids? Signals and thresholds as in
- * upstream's "Node-pressure Eviction". Decides only; eviction.h acts on it.
+ * Eviction signals and thresholds (memory, disk, inodes, PIDs), and the node conditions that
+ * follow, as in upstream's "Node-pressure Eviction". Pure; eviction.h acts on it.
  */
 #ifndef NODE_RESOURCES_PRESSURE_H
 #define NODE_RESOURCES_PRESSURE_H
@@ -32,7 +32,7 @@ struct pressure {
     bool conditions[PRESSURE_CONDITIONS];
 };
 
-struct shortage {
+struct threshold_met {
     enum pressure_signal signal;
     bool hard;
     int64_t threshold, available;
@@ -42,16 +42,16 @@ struct shortage {
 void pressure_init(struct pressure *p, const struct json *settings);
 /* Brings the conditions up to date. True when something must be given up now. */
 bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
-                      struct shortage *ret_shortage);
+                      struct threshold_met *ret_threshold_met);
 /* What must stay free of that capacity, and so is not for pods to request. */
 int64_t pressure_reserve(const struct json *settings, enum pressure_signal signal,
                          int64_t capacity);
 const char *pressure_signal_name(enum pressure_signal signal);
 const char *pressure_resource(enum pressure_signal signal); /* "memory", "ephemeral-storage" ... */
 
-struct pressure_words { /* of the Node; [0] without the pressure, [1] with it */
+struct pressure_texts { /* of the Node; [0] without the pressure, [1] with it */
     const char *type, *reason[2], *message[2], *event[2];
 };
-extern const struct pressure_words pressure_words[PRESSURE_CONDITIONS];
+extern const struct pressure_texts pressure_texts[PRESSURE_CONDITIONS];
 
 #endif

@@ -9,7 +9,7 @@
 #include "node/qos.h"
 #include "node/resources/allocation_int.h"
 #include "node/resources/limits.h"
-#include "node/resources/placement.h"
+#include "node/resources/topology_manager.h"
 #include "node/status/events.h"
 
 enum { AGAIN_MS = 5 * 1000 };
@@ -175,7 +175,7 @@ static void reserve(struct pod *p, const struct json *a, const struct json *b)
 {
     int64_t cpu = larger_request(a, b, "cpu", true), memory = larger_request(a, b, "memory", false);
     if (cpu != p->allocation->requests.cpu_milli || memory != p->allocation->requests.memory_bytes)
-        tiers_refresh(p->node);
+        qos_cgroups_refresh(p->node);
     p->allocation->requests.cpu_milli = cpu;
     p->allocation->requests.memory_bytes = memory;
 }
@@ -204,7 +204,7 @@ void resize_work(struct step *s)
         behind |= is_behind(s, given, p->containers[i]);
     if (!p->allocation->resize.limits) /* found running: the spec may say what it was never given */
         reserve(p, given, given);
-    int rc = behind ? placement_lets_resize(s, given, &err) : 0;
+    int rc = behind ? topology_check_resize(s, given, &err) : 0;
     if (rc < 0 || (rc = admit_resize(s, &err)) < 0) {
         refresh_limits(s, given);
         enter(p, rc == -E_AGAIN ? RESIZE_DEFERRED : RESIZE_INFEASIBLE, err.text);

@@ -4,13 +4,13 @@
 #include "codec/time.h"
 #include "node/containers/container.h"
 #include "node/context.h"
-#include "node/metrics/survey.h"
+#include "node/metrics/snapshot.h"
 #include "node/pod.h"
 #include "node/server/server_int.h"
 
 #define SECOND_NS 1000000000LL
 
-static struct json *new_item(struct survey *s, const char *kind, const struct json *object,
+static struct json *new_item(struct snapshot *s, const char *kind, const struct json *object,
                              int64_t window_s)
 {
     static const char *const kept[] = {"metadata.name", "metadata.namespace", "metadata.labels"};
@@ -40,7 +40,7 @@ static struct str param(struct request *q, const char *name)
     return url_query_get(&q->arena, q->query, name);
 }
 
-static void answer(struct request *q, struct survey *s, const char *kind, const struct json *items)
+static void response(struct request *q, struct snapshot *s, const char *kind, const struct json *items)
 {
     struct buf out CLEANUP_BUF = {0};
     buf_init(&out, LIMIT_REQUEST_ARENA);
@@ -61,7 +61,7 @@ static void answer(struct request *q, struct survey *s, const char *kind, const 
     stats_reply(q, s, "application/json", &out);
 }
 
-static void tell_node(void *ctx, struct survey *s)
+static void report_node(void *ctx, struct snapshot *s)
 {
     const struct object *self = cache_get(s->node->self, "", s->node->o.node_name);
     struct json *items = json_new(&s->a, JSON_ARRAY);
@@ -71,11 +71,11 @@ static void tell_node(void *ctx, struct survey *s)
         put_usage(&s->a, json_append(&s->a, items, o), s->machine.cpu_nano_cores,
                   s->machine.working_set_bytes);
     }
-    answer(ctx, s, "NodeMetrics", items);
+    response(ctx, s, "NodeMetrics", items);
 }
 
 /* r: the pod's first container. */
-static struct json *pod_item(struct survey *s, const struct json *tree, const struct survey_row *r)
+static struct json *pod_item(struct snapshot *s, const struct json *tree, const struct snapshot_row *r)
 {
     struct json *item =
         new_item(s, "PodMetrics", tree, json_path_i64(r->counters, "cpu.window_s", 0));
@@ -89,7 +89,7 @@ static struct json *pod_item(struct survey *s, const struct json *tree, const st
     return item;
 }
 
-static void tell_pods(void *ctx, struct survey *s)
+static void report_pods(void *ctx, struct snapshot *s)
 {
     struct request *q = ctx;
     struct str namespace = param(q, "namespace"), name = param(q, "name");
@@ -103,7 +103,7 @@ static void tell_pods(void *ctx, struct survey *s)
         request_fail(q, 400, "%s", err.text);
         return;
     }
-    for (const struct survey_row *r = s->rows; r && r->next; r = r->next) {
+    for (const struct snapshot_row *r = s->rows; r && r->next; r = r->next) {
         if (r->container || !r->next->container ||
             (namespace.n && !str_is(namespace, r->pod->namespace)) ||
             (name.n && !str_is(name, r->pod->name)))
@@ -113,10 +113,10 @@ static void tell_pods(void *ctx, struct survey *s)
             selector_fields_match(&fields, tree))
             json_append(&s->a, items, pod_item(s, tree, r->next));
     }
-    answer(q, s, "PodMetrics", items);
+    response(q, s, "PodMetrics", items);
 }
 
 void metrics_read(struct request *q, bool nodes)
 {
-    stats_survey(q, nodes ? 0 : SURVEY_GROUPS, nodes ? tell_node : tell_pods);
+    stats_collect(q, nodes ? 0 : SNAPSHOT_GROUPS, nodes ? report_node : report_pods);
 }

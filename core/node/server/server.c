@@ -7,10 +7,10 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/context.h"
-#include "node/images/lending.h"
+#include "node/images/layer_server.h"
 #include "node/pod.h"
 #include "node/pods.h"
-#include "node/server/tickets.h"
+#include "node/server/stream_tokens.h"
 
 enum { ARENA_BYTES = 1024 * 1024, MOST_PARTS = 6, STATUS_BYTES = 16 * 1024 };
 
@@ -154,7 +154,7 @@ static void route(struct request *q)
     else if (q->stranger)
         review_begin(q);
     else if (stats_subresource(q->path))
-        stats_answer(q);
+        stats_respond(q);
     else if (cstr_eq(verb, "usage") && count == 2)
         metrics_read(q, cstr_eq(parts[1], "nodes"));
     else if (cstr_eq(verb, "containerLogs") || is_stream(verb))
@@ -188,9 +188,9 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     struct server *s = server_ctx;
     struct err err = {0};
     struct str path, query;
-    if (s->node->lending && cstr_eq(head->method, "GET") && str_starts(head->target, STR(LENDING))) {
+    if (s->node->layer_server && cstr_eq(head->method, "GET") && str_starts(head->target, STR(LAYER_SERVER))) {
         http_request_set_ctx(r, NULL);
-        lending_answer(s->node->lending, r, head->target);
+        layer_server_respond(s->node->layer_server, r, head->target);
         return;
     }
     int rc = authorize(r, &err);
@@ -283,7 +283,7 @@ void server_free(struct server *s)
     if (!s)
         return;
     http_server_free(s->http);
-    tickets_free(s->tickets);
+    stream_tokens_free(s->stream_tokens);
     upgrades_free(s);
     LIST_EACH_SAFE (q, next, &s->requests, link) {
         q->busy = false; /* nothing answers any more */

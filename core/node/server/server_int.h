@@ -14,7 +14,7 @@ struct server {
     struct list requests; /* struct request */
     struct list upgrades; /* struct upgrade */
     unsigned reviews;     /* under way */
-    struct tickets *tickets; /* or NULL */
+    struct stream_tokens *stream_tokens; /* or NULL */
 };
 
 /* One request, from its head to the end of its answer. */
@@ -67,14 +67,14 @@ void load_complete(struct request *q);
 void load_forget(struct request *q);
 
 /* stats.c */
-struct survey;
+struct snapshot;
 const char *stats_subresource(const char *path); /* of nodes, as RBAC names it; NULL: none of its paths */
-void stats_answer(struct request *q);            /* for one of its paths */
+void stats_respond(struct request *q);            /* for one of its paths */
 /* The request is busy until done, which ends with stats_reply. */
-void stats_survey(struct request *q, unsigned parts, void (*done)(void *q, struct survey *s));
-void stats_reply(struct request *q, const struct survey *s, const char *type, const struct buf *text);
+void stats_collect(struct request *q, unsigned parts, void (*done)(void *q, struct snapshot *s));
+void stats_reply(struct request *q, const struct snapshot *s, const char *type, const struct buf *text);
 
-/* review.c: ends in stats_answer, or refuses. */
+/* auth.c: ends in stats_respond, or refuses. */
 void review_begin(struct request *q);
 void review_forget(struct request *q);
 

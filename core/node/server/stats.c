@@ -1,7 +1,7 @@
-/* The paths that only tell: health, pods, statistics and metrics. */
+/* The kubelet's read-only endpoints: health, pods, stats and metrics. */
 #include "base/limits.h"
 #include "node/context.h"
-#include "node/metrics/survey.h"
+#include "node/metrics/snapshot.h"
 #include "node/server/server_int.h"
 
 static bool put_pod(void *ctx, struct object *o)
@@ -12,7 +12,7 @@ static bool put_pod(void *ctx, struct object *o)
     return true;
 }
 
-static void write_pods(struct survey *s, struct buf *out)
+static void write_pods(struct snapshot *s, struct buf *out)
 {
     buf_puts(out, "{\"kind\":\"PodList\",\"apiVersion\":\"v1\",\"metadata\":{},\"items\":[");
     if (!out->failed)
@@ -20,7 +20,7 @@ static void write_pods(struct survey *s, struct buf *out)
     buf_puts(out, "]}");
 }
 
-static void write_health(struct survey *s, struct buf *out)
+static void write_health(struct snapshot *s, struct buf *out)
 {
     (void)s;
     buf_puts(out, "ok");
@@ -31,16 +31,16 @@ static const char json[] = "application/json", exposition[] = "text/plain; versi
 static const struct page {
     const char *path, *subresource, *type;
     unsigned parts;
-    void (*write)(struct survey *s, struct buf *out);
+    void (*write)(struct snapshot *s, struct buf *out);
 } pages[] = {
     {"/healthz", "healthz", "text/plain; charset=utf-8", 0, write_health},
     {"/pods", "pods", json, 0, write_pods},
-    {"/stats/summary", "stats", json, SURVEY_GROUPS | SURVEY_DISKS | SURVEY_CLAIMS,
-     survey_write_summary},
-    {"/metrics", "metrics", exposition, SURVEY_CLAIMS, survey_write_kubelet},
-    {"/metrics/cadvisor", "metrics", exposition, SURVEY_GROUPS, survey_write_cadvisor},
-    {"/metrics/resource", "metrics", exposition, SURVEY_GROUPS, survey_write_resource},
-    {"/metrics/probes", "metrics", exposition, 0, survey_write_probes},
+    {"/stats/summary", "stats", json, SNAPSHOT_GROUPS | SNAPSHOT_DISKS | SNAPSHOT_CLAIMS,
+     snapshot_write_summary},
+    {"/metrics", "metrics", exposition, SNAPSHOT_CLAIMS, snapshot_write_kubelet},
+    {"/metrics/cadvisor", "metrics", exposition, SNAPSHOT_GROUPS, snapshot_write_cadvisor},
+    {"/metrics/resource", "metrics", exposition, SNAPSHOT_GROUPS, snapshot_write_resource},
+    {"/metrics/probes", "metrics", exposition, 0, snapshot_write_probes},
 };
 
 static const struct page *page_of(const char *path)
@@ -59,7 +59,7 @@ const char *stats_subresource(const char *path)
     return p ? p->subresource : NULL;
 }
 
-void stats_reply(struct request *q, const struct survey *s, const char *type,
+void stats_reply(struct request *q, const struct snapshot *s, const char *type,
                  const struct buf *text)
 {
     q->busy = false;
@@ -73,16 +73,16 @@ void stats_reply(struct request *q, const struct survey *s, const char *type,
     request_free(q);
 }
 
-void stats_survey(struct request *q, unsigned parts, void (*done)(void *q, struct survey *s))
+void stats_collect(struct request *q, unsigned parts, void (*done)(void *q, struct snapshot *s))
 {
     q->busy = true;
-    if (survey_take(q->server->node, parts, done, q) == 0)
+    if (snapshot_take(q->server->node, parts, done, q) == 0)
         return;
     q->busy = false;
     request_fail(q, 500, "out of memory");
 }
 
-static void surveyed(void *ctx, struct survey *s)
+static void collected(void *ctx, struct snapshot *s)
 {
     struct request *q = ctx;
     const struct page *p = page_of(q->path);
@@ -93,9 +93,9 @@ static void surveyed(void *ctx, struct survey *s)
     stats_reply(q, s, p->type, &out);
 }
 
-void stats_answer(struct request *q)
+void stats_respond(struct request *q)
 {
     unsigned parts = page_of(q->path)->parts;
-    stats_survey(q, request_flag(q, "only_cpu_and_memory") ? parts & SURVEY_GROUPS : parts,
-                 surveyed);
+    stats_collect(q, request_flag(q, "only_cpu_and_memory") ? parts & SNAPSHOT_GROUPS : parts,
+                 collected);
 }

@@ -149,7 +149,7 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     plugins_capacity(n->plugins, a, current, status);
     struct json *conditions = json_array_at(a, status, "conditions");
     for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
-        const struct pressure_words *words = &pressure_words[i];
+        const struct pressure_texts *words = &pressure_texts[i];
         bool holds = eviction_condition(n->eviction, i);
         put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], words->message[holds]);
     }

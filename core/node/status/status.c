@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "codec/time.h"
 #include "node/context.h"
-#include "node/metrics/tally.h"
+#include "node/metrics/op_metrics.h"
 #include "node/pod.h"
 #include "node/resources/resize.h"
 #include "node/static_pods.h"
@@ -116,7 +116,7 @@ static void answered(void *ctx, const struct client_reply *r)
         p->status->retry_ms = RETRY_FIRST_MS;
         if (r->rc == 0 && p->status->running) {
             if (!p->status->start_counted)
-                tally_pod_running(p);
+                op_metrics_pod_running(p);
             p->status->start_counted = true;
             node_reached(p->node, NODE_FIRST_POD);
         }

@@ -10,7 +10,7 @@
 
 enum { PULL_FIRST_MS = 10 * 1000, PULL_LONGEST_MS = 300 * 1000 };
 
-static void tell_containers(struct pod *p, const char *reason, const char *message)
+static void report_containers(struct pod *p, const char *reason, const char *message)
 {
     for (size_t i = 0; i < p->main_end; i++)
         container_wait_reason(p->containers[i], reason, "%s", message);
@@ -22,7 +22,7 @@ static void give_up_for_now(struct volume *v, const char *reason, const struct r
     v->pull_delay_ms = delay_ms < PULL_LONGEST_MS ? delay_ms : PULL_LONGEST_MS;
     v->pull_at_ms = loop_now_ms(v->pod->node->loop) + v->pull_delay_ms;
     v->image_absent = false;
-    tell_containers(v->pod, reason, r->message);
+    report_containers(v->pod, reason, r->message);
     volume_set_done(v, r);
 }
 
@@ -35,7 +35,7 @@ static void mount_image(struct volume *v, const struct runtime_image *image)
                                           .fs_group = -1,
                                           .path = image->id};
     if (v->pull_delay_ms)
-        tell_containers(v->pod, "ContainerCreating", "");
+        report_containers(v->pod, "ContainerCreating", "");
     v->image_absent = false;
     image_gc_used(n->image_gc, image->id);
     n->runtime->ops->volume_set(n->runtime->self, &volume, volume_set_done, v);

@@ -93,7 +93,7 @@ void tokens_free(struct volume *v);
 int trust_bundle_get(struct step *s, const struct json *source, struct str *ret_pem,
                      struct err *err) MUST_CHECK;
 
-/* ---- certificate.c ---- */
+/* ---- pod_certificate.c ---- */
 struct credential {                /* PEM, in the step's arena */
     struct str key, chain, bundle; /* bundle: the key, then the chain */
 };

@@ -4,7 +4,7 @@
  */
 #include "base/assert.h"
 #include "base/field.h"
-#include "node/images/providers.h"
+#include "node/images/credential_providers.h"
 #include "node/plugins/cdi.h"
 #include "node/plugins/plugins_int.h"
 
@@ -43,11 +43,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct str text = str_make(data, size);
-    struct provider_answer answer;
+    struct provider_response answer;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     check_list(text);
     check_edits(&a, text);
-    if (provider_answer_parse(&a, text, &answer, NULL) == 0)
+    if (provider_response_parse(&a, text, &answer, NULL) == 0)
         ASSERT(answer.scope < PROVIDER_SCOPES && answer.cache_ms >= -1);
     return 0;
 }

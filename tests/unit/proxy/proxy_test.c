@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "../client/script.h"
-#include "proxy/claims.h"
+#include "proxy/frontends.h"
 #include "proxy/proxy.h"
 #include "tests/lib/allocations.h"
 
@@ -160,7 +160,7 @@ static void a_change_costs_the_same_among_two_thousand_services(void **state)
     assert_in_range(cost_of_a_change(), 1, alone);
 }
 
-static void of_those_who_claim_a_port_a_pod_has_it_or_else_the_oldest(void **state)
+static void of_those_who_candidate_a_port_a_pod_has_it_or_else_the_oldest(void **state)
 {
     const struct rules_host_port port = {
         RULES_TCP, {4, {203, 0, 113, 1}, 80, 0}, {4, {10, 244, 0, 7}, 1, 0}};
@@ -225,22 +225,22 @@ static void backends_that_stay_keep_their_places(void **state)
     static const char *const steps[][2] = {
         {"bcde", "bcde"}, {"abcde", "bcdea"}, {"acde", "acde"}, {"adef", "afde"}, {"def", "efd"}};
     struct arena a CLEANUP_ARENA = {0};
-    struct claims c;
+    struct frontends c;
     (void)state;
     arena_init(&a, 1 << 20);
-    claims_init(&c);
+    frontends_init(&c);
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         struct net_addr at[8];
         struct rules_table t = {.partial = true};
         const struct rules_service s = {.backends = at, .backend_count = strlen(steps[i][0])};
         for (size_t k = 0; k < s.backend_count; k++)
             at[k] = (struct net_addr){.family = 4, .ip = {(uint8_t)steps[i][0][k]}};
-        assert_int_equal(claims_set(&c, STR("s"), "", &s, 1), 0);
-        assert_int_equal(claims_take(&c, &a, &t), 0);
+        assert_int_equal(frontends_set(&c, STR("s"), "", &s, 1), 0);
+        assert_int_equal(frontends_take(&c, &a, &t), 0);
         for (size_t k = 0; k < s.backend_count; k++)
             assert_int_equal(t.services[0].backends[k].ip[0], steps[i][1][k]);
     }
-    claims_done(&c);
+    frontends_done(&c);
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -248,7 +248,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_change_costs_the_same_among_two_thousand_services),
-        T(of_those_who_claim_a_port_a_pod_has_it_or_else_the_oldest),
+        T(of_those_who_candidate_a_port_a_pod_has_it_or_else_the_oldest),
         T(after_a_refusal_or_a_restart_the_whole_table_is_given),
         T(a_rejected_rule_is_reported_blocks_no_other_and_is_retried),
         T(backends_that_stay_keep_their_places),

@@ -1,0 +1,101 @@
+/* See op_metrics.h. */
+#include "node/metrics/op_metrics.h"
+
+#include "base/metrics.h"
+#include "node/containers/container.h"
+#include "node/context.h"
+#include "node/pod.h"
+
+enum counted { OPERATIONS, ERRORS, DURATIONS, CONTAINERS, PODS, POD_STARTS, EVICTIONS, COUNTED };
+
+static const char *const by_operation[] = {"operation_type", NULL};
+static const char *const by_kind[] = {"container_type", NULL};
+static const char *const by_signal[] = {"eviction_signal", NULL};
+static const double seconds[] = {0.025, 0.05, 0.1, 0.25, 0.5, 1,   2, 5,
+                                 10,    30,   60,  120,  300, 900, 0};
+
+static const struct metric_spec specs[COUNTED] = {
+    [OPERATIONS] = {"kubelet_runtime_operations_total", "What the runtime was asked for.",
+                    METRIC_COUNTER, by_operation, NULL},
+    [ERRORS] = {"kubelet_runtime_operations_errors_total", "What of that failed.", METRIC_COUNTER,
+                by_operation, NULL},
+    [DURATIONS] = {"kubelet_runtime_operations_duration_seconds", "How long it took.",
+                   METRIC_HISTOGRAM, by_operation, seconds},
+    [CONTAINERS] = {"kubelet_started_containers_total", "Containers begun.", METRIC_COUNTER,
+                    by_kind, NULL},
+    [PODS] = {"kubelet_started_pods_total", "Pods that came to run.", METRIC_COUNTER, NULL, NULL},
+    [POD_STARTS] = {"kubelet_pod_start_duration_seconds",
+                    "From the first sight of a pod until it ran.", METRIC_HISTOGRAM, NULL, seconds},
+    [EVICTIONS] = {"kubelet_evictions", "Pods evicted for the node's sake.", METRIC_COUNTER,
+                   by_signal, NULL},
+};
+
+struct op_metrics {
+    struct metrics *registry;
+    struct metric *all[COUNTED];
+};
+
+static struct metric *metric_of(struct node *n, enum counted which)
+{
+    if (!n->op_metrics)
+        n->op_metrics = mem_zalloc(sizeof *n->op_metrics);
+    struct op_metrics *t = n->op_metrics;
+    if (!t || (!t->registry && metrics_new(&t->registry) < 0))
+        return NULL;
+    if (!t->all[which])
+        t->all[which] = metrics_add(t->registry, &specs[which]);
+    return t->all[which];
+}
+
+void op_metrics_container(struct container *c, enum container_state next)
+{
+    static const char *const operations[CONTAINER_STATES] = {
+        [CONTAINER_PULLING] = "pull_image",
+        [CONTAINER_CREATING] = "start_container",
+        [CONTAINER_STOPPING] = "stop_container"};
+    static const char *const kinds[] = {[CONTAINER_INIT] = "init_container",
+                                        [CONTAINER_SIDECAR] = "init_container",
+                                        [CONTAINER_MAIN] = "container",
+                                        [CONTAINER_EPHEMERAL] = "ephemeral_container"};
+    struct node *n = c->pod->node;
+    int64_t now = loop_now_ms(n->loop);
+    if (next == c->state)
+        return;
+    if (operations[c->state]) {
+        struct str name = str_of(operations[c->state]);
+        metric_add(metric_of(n, OPERATIONS), &name, 1);
+        metric_add(metric_of(n, ERRORS), &name,
+                   next == CONTAINER_PULL_FAILED || next == CONTAINER_CREATE_FAILED);
+        metric_observe(metric_of(n, DURATIONS), &name, (double)(now - c->entered_ms) / 1e3);
+    }
+    if (next == CONTAINER_CREATING)
+        metric_add(metric_of(n, CONTAINERS), (struct str[]){str_of(kinds[c->kind])}, 1);
+    c->entered_ms = now;
+}
+
+void op_metrics_pod_running(struct pod *p)
+{
+    if (p->recovered)
+        return;
+    metric_add(metric_of(p->node, PODS), NULL, 1);
+    metric_observe(metric_of(p->node, POD_STARTS), NULL,
+                   (double)(loop_realtime_ns(p->node->loop) - p->seen_ns) / 1e9);
+}
+
+void op_metrics_eviction(struct node *n, const char *signal)
+{
+    metric_add(metric_of(n, EVICTIONS), (struct str[]){str_of(signal)}, 1);
+}
+
+void op_metrics_write(const struct op_metrics *t, struct buf *out)
+{
+    if (t && t->registry)
+        metrics_write(t->registry, out);
+}
+
+void op_metrics_free(struct op_metrics *t)
+{
+    if (t)
+        metrics_free(t->registry);
+    mem_free(t);
+}

@@ -1,0 +1,300 @@
+/* See pod_network.h. */
+#include "drivers/runtime/pod_network.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "drivers/boot/modules.h"
+#include "drivers/cni/plugins.h"
+#include "drivers/netif/netif.h"
+#include "drivers/rules/conntrack.h"
+#include "drivers/rules/rules.h"
+#include "drivers/runtime/worker.h"
+#include "kernel-glue/abi/process.h"
+#include "port/file.h"
+
+enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, REPORTED_BYTES = 4096 };
+
+struct job {
+    struct engine *e;
+    char uid[ENGINE_UID_BYTES]; /* "": about the node */
+    runtime_done_fn *done;
+    void *ctx;
+    struct buf selections, told;
+    struct err *said; /* shared with the worker */
+};
+
+static bool by_plugins(const struct engine *e)
+{
+    return json_path_bool(e->o.settings, "network.cni", false);
+}
+
+static int call(const struct engine *e, struct cni_call c, struct err *said)
+{
+    char dir[PATH_MAX];
+    snprintf(dir, sizeof dir, "%s/cni", e->o.data_dir);
+    c.dir = dir;
+    c.ids_dir = e->pods_dir;
+    return cni_call(&c, said);
+}
+
+static struct job *job_new(struct engine *e, const char *uid, runtime_done_fn *done, void *ctx)
+{
+    struct job *j = mem_zalloc(sizeof *j);
+    if (!j)
+        return NULL;
+    *j = (struct job){.e = e, .done = done, .ctx = ctx, .said = MAP_FAILED};
+    str_copy(j->uid, sizeof j->uid, str_of(uid));
+    buf_init(&j->selections, ENGINE_RECORD_BYTES);
+    buf_init(&j->summary, REPORTED_BYTES);
+    return j;
+}
+
+static void job_end(struct job *j, int rc, const char *message)
+{
+    j->done(j->ctx, &(struct runtime_result){rc, rc == 0 ? buf_cstr(&j->summary) : message});
+    if (j->said != MAP_FAILED)
+        munmap(j->said, sizeof *j->said);
+    buf_done(&j->selections);
+    buf_done(&j->summary);
+    mem_free(j);
+}
+
+/* False: the job has ended. */
+static bool job_run(struct job *j, int (*fn)(void *, int64_t[4]),
+                    void (*done)(void *, const struct worker_result *))
+{
+    j->said =
+        mmap(NULL, sizeof *j->said, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (j->said != MAP_FAILED)
+        err_set(j->said, E_TIMEOUT, "the CNI plug-ins did not answer within a minute");
+    int rc = j->said == MAP_FAILED ? -E_NOMEM : worker_run(j->e->loop, CALL_MS, fn, j, done, j);
+    if (rc < 0)
+        job_end(j, rc, err_text(rc));
+    return rc == 0;
+}
+
+/* ---- the node ---- */
+
+/* They wait there for the next answer to a STATUS. */
+static const char *failed_checks(const struct engine *e, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/cni/failed-checks", e->o.data_dir);
+    return path;
+}
+
+static void check(const struct sandbox *p, struct buf *failures)
+{
+    struct err said = {0};
+    const int ns = p->alive ? pod_network_hold(p) : -1;
+    if (ns < 0)
+        return;
+    if (call(p->e, (struct cni_call){.verb = CNI_CHECK, .id = p->uid, .namespace_fd = ns}, &said) <
+        0) {
+        log_warn("pod %s/%s: %s", p->namespace, p->name, said.text);
+        if (buf_len(failures) + sizeof p->uid + sizeof said.text < REPORTED_BYTES)
+            buf_printf(failures, "%s %.*s\n", p->uid, (int)strcspn(said.text, "\n"), said.text);
+    }
+    close(ns);
+}
+
+static int collect_and_check(void *ctx, int64_t values[4])
+{
+    struct engine *e = ctx;
+    struct err said = {0};
+    struct buf failures CLEANUP_BUF = {0};
+    char path[PATH_MAX];
+    struct map_iter it;
+    void *value;
+    (void)values;
+    if (call(e, (struct cni_call){.verb = CNI_GC, .namespace_fd = -1}, &said) < 0)
+        log_warn("%s", said.text);
+    buf_init(&failures, REPORTED_BYTES);
+    for (map_iter_init(&e->pods, &it); map_iter_next(&e->pods, &it, NULL, &value);)
+        check(value, &failures);
+    return buf_len(&failures) ? file_write_atomic(FILE_HERE, failed_checks(e, path),
+                                                  buf_str(&failures), 0600, &said)
+                              : 0;
+}
+
+static void collected(void *ctx, const struct worker_result *r)
+{
+    (void)ctx;
+    if (r->rc < 0)
+        log_warn("GC and CHECK of the CNI plug-ins: %s", err_text(r->rc));
+}
+
+static int query_status(void *ctx, int64_t values[4])
+{
+    struct job *j = ctx;
+    (void)values;
+    return call(j->e, (struct cni_call){.verb = CNI_STATUS, .namespace_fd = -1}, j->said);
+}
+
+static void status_reported(void *ctx, const struct worker_result *r)
+{
+    struct job *j = ctx;
+    struct engine *e = j->e;
+    char path[PATH_MAX], lines[REPORTED_BYTES];
+    size_t n;
+    if (r->rc == 0 &&
+        file_read(FILE_HERE, failed_checks(e, path), lines, sizeof lines, &n, NULL) == 0 &&
+        unlink(path) == 0)
+        buf_append(&j->summary, lines, n);
+    job_end(j, r->rc, j->said->text);
+    if (r->rc == 0 && loop_now_ms(e->loop) >= e->plugins_due_ms &&
+        worker_run(e->loop, CALL_MS, collect_and_check, e, collected, NULL) == 0)
+        e->plugins_due_ms = loop_now_ms(e->loop) + CARE_EVERY_MS;
+}
+
+/* Services need it behind a plugin's bridge, and the kernel never asks for it. */
+static void load_br_netfilter(void)
+{
+    static const char *const names[] = {"br_netfilter", NULL};
+    struct err err = {0};
+    if (modules_load(names, &err) < 0)
+        log_warn("cannot load br_netfilter: %s", err.text);
+}
+
+void pod_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done,
+                       void *ctx)
+{
+    struct err err = {0};
+    struct job *j = NULL;
+    struct engine *e = self;
+    if (by_plugins(e) && !e->plugins_due_ms) {
+        load_br_netfilter();
+        e->plugins_due_ms = 1;
+    }
+    int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &n->dns, &err);
+    if (rc == 0) /* masquerading at once; services come with the first table */
+        rc = rules_begin(&n->pods, &n->cluster, &err);
+    if (rc == 0 && by_plugins(self) && n->pods.addr.family == 4 &&
+        !(j = job_new(self, "", done, ctx)))
+        rc = -E_NOMEM;
+    if (j)
+        job_run(j, query_status, status_reported);
+    else
+        engine_done(done, ctx, rc, &err);
+}
+
+/* ---- a pod ---- */
+
+int pod_network_hold(const struct sandbox *p)
+{
+    int fd;
+    return !p->host_network && p->shim_pid && process_namespace_open(p->shim_pid, "net", &fd) == 0
+               ? fd
+               : -1;
+}
+
+static void finish(struct job *j, const struct sandbox *p)
+{
+    struct err err = {0};
+    job_end(j, record_pod_write(p, &err), err.text);
+}
+
+static int add(void *ctx, int64_t values[4])
+{
+    struct job *j = ctx;
+    const struct sandbox *p = engine_pod(j->e, j->uid);
+    char args[1024];
+    (void)values;
+    snprintf(args, sizeof args,
+             "IgnoreUnknown=1;K8S_POD_NAMESPACE=%s;K8S_POD_NAME=%s;K8S_POD_INFRA_CONTAINER_ID=%s;"
+             "K8S_POD_UID=%s",
+             p->namespace, p->name, p->uid, p->uid);
+    const struct cni_call c = {.verb = CNI_ADD,
+                               .id = p->uid,
+                               .namespace_fd = pod_network_hold(p),
+                               .args = args,
+                               .capabilities = buf_str(&j->selections)};
+    return call(j->e, c, j->said);
+}
+
+/* The first of each family, IPv4 first. */
+static bool take_addresses(struct job *j, struct sandbox *p)
+{
+    char text[NET_ADDR_TEXT];
+    struct net_prefix a;
+    p->addr_count = 0;
+    for (int family = 4; family <= 6; family += 2)
+        for (struct str rest = str_of(j->said->text), line; str_split(&rest, '\n', &line);)
+            if (net_prefix_parse(line, &a) == 0 && a.addr.family == family) {
+                p->addrs[p->addr_count++] = a.addr;
+                buf_printf(&j->summary, "%s\n", net_addr_format(&a.addr, false, text));
+                break;
+            }
+    return p->addr_count > 0;
+}
+
+static void added(void *ctx, const struct worker_result *r)
+{
+    struct job *j = ctx;
+    struct sandbox *p = engine_pod(j->e, j->uid);
+    p->adding = false;
+    if (r->rc == 0 && p->alive && take_addresses(j, p)) {
+        finish(j, p);
+        return;
+    }
+    pod_give_up(p);
+    job_end(j, -E_UNAVAILABLE, r->rc < 0 ? j->said->text : "the CNI plug-ins gave eth0 no address");
+}
+
+static void shim_ready(void *ctx, const struct runtime_result *r)
+{
+    struct job *j = ctx;
+    struct sandbox *p = engine_pod(j->e, j->uid);
+    if (p)
+        p->adding = false;
+    if (r->rc < 0 || !p)
+        job_end(j, r->rc < 0 ? r->rc : -E_NOT_FOUND, r->message);
+    else if (p->host_network || !by_plugins(j->e))
+        finish(j, p);
+    else if (job_run(j, add, added))
+        p->adding = true;
+}
+
+int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_fn **done,
+                      void **ctx, struct err *err)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    struct json *selections = NULL;
+    struct job *j = job_new(p->e, p->uid, *done, *ctx);
+    if (!j)
+        return -E_NOMEM;
+    *done = shim_ready;
+    *ctx = j;
+    arena_init(&a, ENGINE_RECORD_BYTES);
+    int rc = network_json.n ? json_parse(&a, network_json, NULL, &selections, err) : 0;
+    if (rc < 0 || p->host_network)
+        return rc;
+    p->adding = by_plugins(p->e);
+    const int ns = pod_network_hold(p);
+    if (ns < 0)
+        return err_set_errno(err, "network namespace of the pod");
+    buf_append_str(&j->selections, network_json);
+    rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
+    if (rc == 0 && json_get(selections, "bandwidth") && !by_plugins(p->e))
+        rc = netif_pod_limit(p->uid, (uint64_t)json_path_i64(selections, "bandwidth.ingressRate", 0),
+                             (uint64_t)json_path_i64(selections, "bandwidth.egressRate", 0), err);
+    if (rc == 0)
+        rc = pod_network_join(p, ns, json_get(selections, "networks"), &j->summary, err);
+    close(ns);
+    return rc;
+}
+
+int pod_network_end(const struct sandbox *p, int namespace_fd, struct err *err)
+{
+    const struct cni_call c = {.verb = CNI_DEL, .id = p->uid, .namespace_fd = namespace_fd};
+    int rc = p->addr_count ? netif_pod_detach(p->uid, err) : 0;
+    /* While its addresses are nobody else's yet. A failure is not worth a pod that stays. */
+    if (rc == 0 && !p->host_network && conntrack_flush_pods(p->addrs, p->addr_count, err) < 0)
+        log_warn("connections of pod %s/%s: %s", p->namespace, p->name, err->text);
+    if (rc == 0 && !p->host_network && by_plugins(p->e) && (rc = call(p->e, c, err)) < 0)
+        log_warn("pod %s/%s: %s", p->namespace, p->name, err->text);
+    return rc;
+}

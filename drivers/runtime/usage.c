@@ -1,0 +1,230 @@
+/*
+ * Resource usage of a pod, container or volume. Directories are walked in a worker. See engine.h.
+ */
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "drivers/runtime/cgroup.h"
+#include "drivers/runtime/usage.h"
+#include "drivers/runtime/worker.h"
+#include "kernel-glue/abi/path.h"
+
+enum { DEADLINE_MS = 20000, WALK_DEPTH = 2048, WALKERS = 2, LOG_PATH_BYTES = 512 };
+
+struct usage_call {
+    struct list link; /* in engine.to_walk */
+    struct engine *e;
+    bool disk;
+
+    /* Valid in the worker's copy of the process only. */
+    const struct sandbox *pod;
+    const struct task *task;
+    const char *volume;
+
+    struct runtime_usage usage;
+    runtime_usage_fn *done;
+    void *ctx;
+    char of[];
+};
+
+static void walk(int parent, const char *path, int depth, int64_t values[4])
+{
+    struct stat own, st;
+    int fd = -1;
+    if (depth > WALK_DEPTH || path_open_plain(parent, path, O_RDONLY | O_DIRECTORY, true, &fd) < 0)
+        return;
+    DIR *d = fstat(fd, &own) == 0 ? fdopendir(fd) : NULL;
+    if (!d) {
+        close(fd);
+        return;
+    }
+    for (const struct dirent *e = readdir(d); e; e = readdir(d)) {
+        if (cstr_eq(e->d_name, ".") || cstr_eq(e->d_name, "..") ||
+            fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_dev != own.st_dev)
+            continue;
+        int64_t names = S_ISDIR(st.st_mode) || st.st_nlink < 1 ? 1 : (int64_t)st.st_nlink;
+        values[USAGE_DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
+        values[USAGE_INODES]++;
+        if (S_ISDIR(st.st_mode))
+            walk(fd, e->d_name, depth + 1, values);
+    }
+    closedir(d);
+}
+
+void usage_of_tree(int parent, const char *path, int64_t values[4])
+{
+    walk(parent, path, 0, values);
+}
+
+static int64_t proc_number(long pid, const char *file, const char *key)
+{
+    char path[64], line[256];
+    int64_t number = 0;
+    snprintf(path, sizeof path, "/proc/%ld/%s", pid, file);
+    FILE *f = fopen(path, "re");
+    if (!f)
+        return 0;
+    while (fgets(line, sizeof line, f))
+        if (str_starts(str_of(line), str_of(key)))
+            number = strtoll(line + strlen(key), NULL, 10);
+    fclose(f);
+    return number;
+}
+
+void usage_of_processes(const struct task *c, int64_t values[4])
+{
+    char cgroup[ENGINE_PATH_BYTES], path[ENGINE_PATH_BYTES + 16], line[32];
+    int fd = -1;
+    container_cgroup_path(c, cgroup);
+    snprintf(path, sizeof path, "%s/cgroup.procs", cgroup);
+    FILE *list =
+        path_open_plain(c->pod->e->cgroup, path, O_RDONLY, true, &fd) == 0 ? fdopen(fd, "r") : NULL;
+    if (!list)
+        return;
+    while (fgets(line, sizeof line, list)) {
+        long pid = strtol(line, NULL, 10);
+        values[USAGE_RESIDENT_BYTES] += proc_number(pid, "smaps_rollup", "Pss:") * 1024;
+        values[USAGE_THREADS] += proc_number(pid, "status", "Threads:");
+    }
+    fclose(list);
+}
+
+static void count_pod_files(const struct usage_call *u, int64_t values[4])
+{
+    const struct sandbox *p = u->pod;
+    char path[LOG_PATH_BYTES];
+    snprintf(path, sizeof path, "volumes/%s", u->volume ? u->volume : ".");
+    if (!u->task)
+        usage_of_tree(p->dir, path, values);
+    if (u->volume)
+        return;
+    if (!u->task) /* /etc/hosts and the like can be written too */
+        usage_of_tree(p->dir, "files", values);
+    snprintf(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
+             u->task ? u->task->name : ".");
+    usage_of_tree(p->e->logs_dir, path, values);
+}
+
+static bool lacks_controllers(const struct usage_call *u)
+{
+    return u->usage.memory_bytes < 0 || u->usage.threads < 0;
+}
+
+static int count_in_child(void *ctx, int64_t values[4])
+{
+    const struct usage_call *u = ctx;
+    struct task *c;
+    if (u->disk)
+        count_pod_files(u, values);
+    if (u->volume)
+        return 0;
+    LIST_EACH(c, &u->pod->containers, link)
+    {
+        if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
+            continue;
+        if (u->disk)
+            usage_of_tree(c->dir, ".", values); /* writable layer, VOLUMEs, termination log */
+        if (lacks_controllers(u))
+            usage_of_processes(c, values);
+    }
+    return 0;
+}
+
+static void response(struct usage_call *u, bool found)
+{
+    const struct runtime_result ok = {0, ""},
+                                gone = {-E_NOT_FOUND, "no such pod, container or volume"};
+    u->done(u->ctx, found ? &ok : &gone, found ? &u->usage : NULL);
+    mem_free(u);
+}
+
+static void walk_next(struct engine *e);
+
+static void counted(void *ctx, const struct worker_result *w)
+{
+    struct usage_call *u = ctx;
+    struct engine *e = u->e;
+    if (w->rc == 0 && u->disk) {
+        u->usage.fs_bytes = w->values[USAGE_DISK_BYTES];
+        u->usage.inodes = w->values[USAGE_INODES];
+    }
+    if (w->rc == 0 && u->usage.memory_bytes < 0)
+        u->usage.memory_bytes = u->usage.working_set_bytes = w->values[USAGE_RESIDENT_BYTES];
+    if (w->rc == 0 && u->usage.threads < 0)
+        u->usage.threads = w->values[USAGE_THREADS];
+    e->walkers -= u->disk;
+    response(u, true);
+    walk_next(e);
+}
+
+static void read_cgroup(struct usage_call *u)
+{
+    char path[ENGINE_PATH_BYTES];
+    int fd = -1;
+    pod_cgroup_path(u->pod, u->task ? u->task->id : "", path);
+    if (path_open_plain(u->pod->e->cgroup, path, O_RDONLY | O_DIRECTORY, true, &fd) < 0)
+        return;
+    int64_t usec = cgroup_read(fd, "cpu.stat", "usage_usec");
+    u->usage.cpu_ns = usec >= 0 ? usec * 1000 : -1;
+    u->usage.memory_bytes = cgroup_read(fd, "memory.current", NULL);
+    u->usage.working_set_bytes = cgroup_working_set(fd);
+    u->usage.threads = cgroup_read(fd, "pids.current", NULL);
+    close(fd);
+}
+
+static void begin(struct usage_call *u)
+{
+    struct engine *e = u->e;
+    const char *slash = strchr(u->of, '/');
+    u->task = engine_container(e, u->of);
+    u->pod = u->task ? u->task->pod : map_get(&e->pods, str_make(u->of, strcspn(u->of, "/:")));
+    u->volume = slash ? slash + 1 : NULL;
+    if (!u->pod || (slash && !record_name_ok(u->volume, ENGINE_UID_BYTES))) {
+        response(u, false);
+        return;
+    }
+    if (!slash)
+        read_cgroup(u);
+    if ((u->disk || lacks_controllers(u)) &&
+        worker_run(e->loop, DEADLINE_MS, count_in_child, u, counted, u) == 0)
+        e->walkers += u->disk;
+    else
+        response(u, true);
+}
+
+/* All pods are asked about at once, and a process for each would take the disk from the store. */
+static void walk_next(struct engine *e)
+{
+    while (e->walkers < WALKERS && !list_empty(&e->to_walk)) {
+        struct usage_call *u = LIST_FIRST(&e->to_walk, struct usage_call, link);
+        list_remove(&u->link);
+        begin(u);
+    }
+}
+
+void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx)
+{
+    struct engine *e = self;
+    size_t size = strlen(id) + 1;
+    struct usage_call *u = mem_alloc(sizeof *u + size);
+    if (!u) {
+        done(ctx, &(struct runtime_result){-E_NOMEM, "out of memory"}, NULL);
+        return;
+    }
+    *u = (struct usage_call){.e = e,
+                             .disk = !strstr(id, RUNTIME_USAGE_NO_DISK),
+                             .usage = RUNTIME_USAGE_UNKNOWN,
+                             .done = done,
+                             .ctx = ctx};
+    memcpy(u->of, id, size);
+    list_init(&u->link);
+    if (u->disk)
+        list_push_back(&e->to_walk, &u->link);
+    else
+        begin(u);
+    walk_next(e);
+}

@@ -1,0 +1,15 @@
+/* Usage measurements that may block, for workers (worker.h). Both add to what `values` holds. */
+#ifndef DRIVERS_RUNTIME_USAGE_H
+#define DRIVERS_RUNTIME_USAGE_H
+
+#include "drivers/runtime/engine_int.h"
+
+enum { USAGE_DISK_BYTES, USAGE_INODES, USAGE_RESIDENT_BYTES, USAGE_THREADS };
+
+/* Bytes and inodes of a tree. Hard links are counted once each, other mounts are left out. */
+void usage_of_tree(int parent, const char *path, int64_t values[4]);
+/* Memory and threads, for a host that keeps the controllers to itself. What processes share is
+ * counted in parts. */
+void usage_of_processes(const struct task *c, int64_t values[4]);
+
+#endif
