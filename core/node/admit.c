@@ -253,6 +253,6 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err)
         rc = topology_admit(s, ret_reason, err);
     if (rc == 0 || !sandbox_is_running(s->pod))
         return rc;
-    events_pod(s->pod, NULL, "Warning", *ret_reason, "It runs on, with the shared CPUs and memory: %s", err->text);
+    events_pod(s->pod, NULL, "Warning", *ret_reason, "The pod keeps running in the shared CPU and memory pool: %s", err->text);
     return 0;
 }

@@ -258,7 +258,7 @@ static void look_at_machine(void *ctx)
     if (rc == 0)
         eviction_sync(n->eviction, &reading.usage);
     else if (!node_private(n)->ticks)
-        log_warn("what the machine uses cannot be read from /proc: %s", err_text(rc));
+        log_warn("cannot read the node's resource usage from /proc: %s", err_text(rc));
 }
 
 static void on_tick(void *ctx)

@@ -222,7 +222,7 @@ static void changed(void *ctx, struct object *old, struct object *new)
     if (!p) {
         p = pods_add(n, new);
         if (!p) {
-            log_err("pod %s/%s: out of memory; tried again later", new->namespace, new->name);
+            log_err("pod %s/%s: out of memory; will retry", new->namespace, new->name);
             return;
         }
     } else {

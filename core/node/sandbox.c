@@ -224,7 +224,7 @@ static bool take_address(struct pod *p)
     if (network_is_host(p) || network_give(p->node->network, p) == 0)
         return true;
     events_pod(p, NULL, "Warning", "FailedCreatePodSandBox",
-               "Failed to create pod sandbox: no address of the node's pod network is free");
+               "Failed to create pod sandbox: no IP addresses available in the node's pod CIDR");
     return false;
 }
 

@@ -102,7 +102,7 @@ void node_shut_down(struct node *n, void (*done)(void *ctx))
         return;
     node_private(n)->shutdown = (struct shutdown){.done = done, .priority = INT64_MIN};
     loop_timer_init(&node_private(n)->shutdown.timer, advance, n);
-    events_node(n, "Normal", "Shutdown", "The machine is shutting down: its pods are ended");
+    events_node(n, "Normal", "Shutdown", "Shutdown manager detected shutdown event");
     registration_refresh(n->registration);
     advance(n);
 }

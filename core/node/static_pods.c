@@ -148,8 +148,8 @@ static void mirror_made(void *ctx, const struct client_reply *r)
     struct pod *p = ctx;
     bool refused = r->status >= 400 && r->status < 500 && r->status != 409;
     if (refused)
-        log_warn("static pod %s/%s runs, but the API refuses its mirror: %s", p->namespace, p->name,
-                 r->message);
+        log_warn("static pod %s/%s runs, but the API server rejects its mirror pod: %s",
+                 p->namespace, p->name, r->message);
     p->mirror->call = NULL;
     status_delay(p, refused ? REFUSED_MS : AGAIN_MS);
 }

@@ -168,7 +168,7 @@ static void owner_free(void *value)
 }
 
 int frontends_set(struct frontends *c, struct str owner, const char *rank,
-               const struct rules_service *rules, size_t count)
+                  const struct rules_service *rules, size_t count)
 {
     struct owner *o = map_remove(&c->owners, owner);
     for (size_t i = 0; o && i < o->count; i++)
@@ -273,7 +273,7 @@ int frontends_take(struct frontends *c, struct arena *a, struct rules_table *t)
 }
 
 const struct rules_service *frontends_taken(const struct frontends *c, size_t index,
-                                         const char **ret_owner)
+                                            const char **ret_owner)
 {
     struct target *const *targets = (struct target *const *)c->taken.data;
     const struct candidate *best =

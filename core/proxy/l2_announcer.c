@@ -79,8 +79,9 @@ static void step(void *ctx)
     }
 }
 
-int l2_announcer_offer(struct map *l2_announcers, const struct proxy_options *o, const struct net_addr *addr,
-                  struct l2_announcer **ret_l2_announcer, int *ret_group_fd)
+int l2_announcer_offer(struct map *l2_announcers, const struct proxy_options *o,
+                       const struct net_addr *addr, struct l2_announcer **ret_l2_announcer,
+                       int *ret_group_fd)
 {
     struct proxy_link link;
     if (!o->link_of(addr, &link))
@@ -94,12 +95,12 @@ int l2_announcer_offer(struct map *l2_announcers, const struct proxy_options *o,
             mem_free(s);
             return -E_NOMEM;
         }
-        *s =
-            (struct l2_announcer){.o = o,
-                             .loop = o->client->loop,
-                             .link = link,
-                             .announcer = {.ipv6 = addr->family == 6, .send = send_frame, .ctx = s},
-                             .fd = -1};
+        *s = (struct l2_announcer){
+            .o = o,
+            .loop = o->client->loop,
+            .link = link,
+            .announcer = {.ipv6 = addr->family == 6, .send = send_frame, .ctx = s},
+            .fd = -1};
         loop_fd_init(&s->watch, hear, s);
         loop_timer_init(&s->timer, step, s);
     }
@@ -113,7 +114,7 @@ int l2_announcer_offer(struct map *l2_announcers, const struct proxy_options *o,
     const struct net_addr group = neighbor_group(addr);
     *ret_group_fd = -1;
     if (addr->family == 6 && (rc = o->join(&group, link.index, ret_group_fd)) < 0)
-        log_err("neighbour solicitations on %s may go unheard: %s", link.name, err_text(rc));
+        log_err("neighbour solicitations on %s may be missed: %s", link.name, err_text(rc));
     *ret_l2_announcer = s;
     return 0;
 }

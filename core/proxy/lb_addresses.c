@@ -35,9 +35,10 @@ static int make_offer(struct addresses *all, struct address_offer *offer,
     if (rc < 0)
         return rc;
     offer->addr = *addr;
-    rc = l2_announcer_offer(&all->l2_announcers, all->o, addr, &offer->l2_announcer, &offer->group_fd);
+    rc = l2_announcer_offer(&all->l2_announcers, all->o, addr, &offer->l2_announcer,
+                            &offer->group_fd);
     if (rc == -E_NOT_FOUND && !all->o->routes)
-        log_info("the balancer's address %s is in no network of this node, which has no BGP "
+        log_info("LoadBalancer IP %s is in no subnet of this node, which has no BGP "
                  "either: it is not announced",
                  route);
     if (rc == 0 || rc == -E_NOT_FOUND)

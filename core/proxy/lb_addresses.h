@@ -19,7 +19,7 @@ struct address_offers { /* of one Service, by family; zeroed: none */
     struct address_offer {
         struct net_addr addr;
         struct l2_announcer *l2_announcer; /* NULL: on no link of this node */
-        int group_fd;            /* with a segment: hears solicitations for it; or -1 */
+        int group_fd;                      /* with a segment: hears solicitations for it; or -1 */
     } of[2];
 };
 

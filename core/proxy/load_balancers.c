@@ -86,8 +86,8 @@ static void start_listening(void *ctx)
     if (rc == 0 && b->health6)
         rc = listen_on(b, 6, &b->health[1]);
     if (rc < 0 && !b->logged)
-        log_err("service %s/%s: healthCheckNodePort %u: %s; tried until it is free", b->namespace,
-                b->name, b->health_port, err_text(rc));
+        log_err("service %s/%s: healthCheckNodePort %u: %s; will retry", b->namespace, b->name,
+                b->health_port, err_text(rc));
     b->logged = rc < 0;
     if (rc < 0)
         loop_timer_set(b->o->client->loop, &b->listen, RETRY_MS);

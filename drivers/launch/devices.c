@@ -45,7 +45,7 @@ static int bind_node(int dir, const char *name, const struct plan_device *d, str
     if (copy < 0 && (copy = clone_if_it_is(by_number, d)) < 0)
         return err_set(
             err, E_PERM,
-            "device %s: may not be made here, and the machine has it neither there nor as %s",
+            "device %s: cannot be created, and the host has it neither at that path nor as %s",
             d->path, by_number);
     if (path_make_file(dir, name, 0600, &target) < 0)
         rc = err_set_errno(err, "device %s", d->path);

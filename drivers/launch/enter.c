@@ -62,7 +62,7 @@ static int find_outer_pid(struct launch *l, struct err *err)
     if (l->plan->flags & PLAN_TELL_MOUNTED)
         return launch_report_send(l->report, REPORT_MOUNTED, -1) < 0 ||
                        read(l->report, &l->outer_pid, sizeof(int)) != sizeof(int)
-                   ? err_set(err, E_CLOSED, "the runtime has ended")
+                   ? err_set(err, E_CLOSED, "the runtime has exited")
                    : 0;
     if (l->plan->hook_count && readlink("/proc/self", text, sizeof text - 1) < 0)
         return err_set_errno(err, "/proc/self");

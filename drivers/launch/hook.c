@@ -53,7 +53,7 @@ static int await(const struct container_hook *h, pid_t pid, int out, struct err 
     if (waitpid(pid, &status, 0) < 0)
         return err_set_errno(err, "wait");
     if (late)
-        return err_set(err, E_TIMEOUT, "did not end within its timeout of %d s", h->timeout_s);
+        return err_set(err, E_TIMEOUT, "timed out after %d s", h->timeout_s);
     if (status == 0)
         return 0;
     ssize_t n = pread(out, text, sizeof text, 0);

@@ -89,8 +89,9 @@ int launch_apart(launch_work_fn *work, void *ctx, int *ret_fd, struct err *err)
     if (pid > 0)
         waitpid(pid, NULL, 0);
     if (r.kind != REPORT_READY)
-        return r.err.code ? err_set(err, r.err.code, "%s", r.err.text)
-                          : err_set(err, E_IO, "a child could not be made, or was killed");
+        return r.err.code
+                   ? err_set(err, r.err.code, "%s", r.err.text)
+                   : err_set(err, E_IO, "the child process could not be created, or was killed");
     *ret_fd = r.fd;
     return 0;
 }

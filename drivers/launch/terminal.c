@@ -24,7 +24,7 @@ static int open_master(int root, int *ret_fd, struct err *err)
     if (fstat(*ret_fd, &st) < 0 || !S_ISCHR(st.st_mode) || st.st_rdev != makedev(5, 2) ||
         mount_magic(*ret_fd) != MAGIC_DEVPTS) {
         close(*ret_fd);
-        return err_set(err, E_PERM, "open terminal: /dev/pts/ptmx of the container is no terminal multiplexer");
+        return err_set(err, E_PERM, "open terminal: /dev/pts/ptmx of the container is not a terminal multiplexer");
     }
     return 0;
 }

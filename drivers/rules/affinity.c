@@ -17,6 +17,7 @@ static int carry_over(void *ctx, const struct nft_element *e)
 int affinity_put(struct nft *n, const struct family *f, struct err *err)
 {
     struct carry c = {n, 2 * f->n + 8};
-    nft_memory(n, AFFINITY_MAP, match_target_type(f) << TYPE_BITS | f->type, c.key_bytes, TYPE_MARK);
+    nft_memory(n, AFFINITY_MAP, match_target_type(f) << TYPE_BITS | f->type, c.key_bytes,
+               TYPE_MARK);
     return nft_element_each(f->number, n->table, AFFINITY_MAP, carry_over, &c, err);
 }

@@ -120,7 +120,7 @@ static void put_discovery(struct nft *n, const char *link, const struct antispoo
 }
 
 int antispoof_set(const char *link, const struct antispoof_macs *macs, const struct net_addr *addrs,
-              size_t count, struct err *err)
+                  size_t count, struct err *err)
 {
     struct nft n;
     char key[LINK_NAME_BYTES] = {0};

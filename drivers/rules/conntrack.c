@@ -127,15 +127,15 @@ static int flush(const struct family *f, enum rules_protocol protocol, const str
                  struct err *err)
 {
     struct flow_scan v = {.f = f,
-                       .t = t,
-                       .filter = {.family = f->number, .protocol = (uint8_t)protocol},
-                       .needed = !t->partial && protocol == RULES_UDP};
+                          .t = t,
+                          .filter = {.family = f->number, .protocol = (uint8_t)protocol},
+                          .needed = !t->partial && protocol == RULES_UDP};
     int rc = 0;
     note_changes(&v);
     if (v.needed && !v.filter.to.family)
         note_own(&v);
     if (v.failed)
-        rc = err_set(err, E_NOMEM, "flows to former backends: out of memory");
+        rc = err_set(err, E_NOMEM, "stale conntrack entries: out of memory");
     else if (v.needed)
         rc = conntrack_forget(&v.filter, is_stale, &v, err);
     map_done(&v.now, NULL);
@@ -165,7 +165,7 @@ int conntrack_flush_pods(const struct net_addr *addrs, size_t count, struct err 
         for (size_t i = 0; i < count && rc == 0; i++)
             if (addrs[i].family == f->number &&
                 map_set(&set, str_make(addrs[i].ip, f->n), &set, NULL) < 0)
-                rc = err_set(err, E_NOMEM, "flows of former pods: out of memory");
+                rc = err_set(err, E_NOMEM, "conntrack entries of deleted pods: out of memory");
         if (rc == 0 && set.count)
             rc =
                 conntrack_forget(&(struct conntrack_filter){.family = f->number}, is_of, &set, err);

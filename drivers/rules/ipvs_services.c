@@ -166,7 +166,7 @@ static int round_end(struct round *r, int rc)
 }
 
 int ipvs_services_prepare(const char *table, const struct family *f, const struct rules_table *t,
-                    bool rebuild, struct err *err)
+                          bool rebuild, struct err *err)
 {
     struct round r = {.f = f, .t = t, .err = err};
     if (!t->scheduler[0])
@@ -180,7 +180,7 @@ int ipvs_services_prepare(const char *table, const struct family *f, const struc
 }
 
 int ipvs_services_apply(const struct family *f, const struct rules_table *t,
-                  const struct rejections *rejected, struct err *err)
+                        const struct rejections *rejected, struct err *err)
 {
     struct round r = {.f = f, .t = t, .err = err};
     int rc = 0;

@@ -4,8 +4,9 @@
  * marked and a routing rule delivers them. No Service IP is bound to an interface: the node
  * answers no ARP for it, and its own ports are not open there.
  *
- * The order is ipvs_services_prepare, the commit of the table, ipvs_services_apply. A service is in IPVS only
- * while the filter guards it, and when the mode changes, one of the two serves it at any moment.
+ * The order is ipvs_services_prepare, the commit of the table, ipvs_services_apply. A service is in
+ * IPVS only while the filter guards it, and when the mode changes, one of the two serves it at any
+ * moment.
  */
 #ifndef DRIVERS_RULES_IPVS_SERVICES_H
 #define DRIVERS_RULES_IPVS_SERVICES_H
@@ -23,10 +24,10 @@ void ipvs_services_put_frame(struct nft *n, const struct family *f);
  * `rebuild` and a scheduler, sets the kernel up. Both calls: -E_UNSUPPORTED without IPVS or the
  * scheduler. */
 int ipvs_services_prepare(const char *table, const struct family *f, const struct rules_table *t,
-                    bool rebuild, struct err *err) MUST_CHECK;
+                          bool rebuild, struct err *err) MUST_CHECK;
 /* A service or backend that IPVS rejects is reported, and the others are applied. rejected: NULL
  * makes it a failure. */
 int ipvs_services_apply(const struct family *f, const struct rules_table *t,
-                  const struct rejections *rejected, struct err *err) MUST_CHECK;
+                        const struct rejections *rejected, struct err *err) MUST_CHECK;
 
 #endif

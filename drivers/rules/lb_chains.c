@@ -35,7 +35,8 @@ void lb_chains_put_maps(struct nft *n, const struct family *f)
     }
 }
 
-/* There are eight sizes for each doubling, so that a growing service leaves few LB chains behind. */
+/* There are eight sizes for each doubling, so that a growing service leaves few LB chains behind.
+ */
 static uint32_t backends_of_size(uint32_t size)
 {
     return size <= SIZE_EXACT ? size : (8 + size % 8) << (size / 8 - 1);
@@ -159,15 +160,15 @@ static void put_masquerade(const struct lb_chain *p, const struct net_prefix *cl
 }
 
 void lb_chains_put(struct nft *n, const struct family *f, uint32_t number,
-               const struct net_prefix *cluster, bool rebuild)
+                   const struct net_prefix *cluster, bool rebuild)
 {
     const uint32_t size = number >> SIZE_SHIFT & SIZE_MASK;
     struct lb_chain p = {.n = n,
-                     .f = f,
-                     .node_port = number & NODE_PORT,
-                     .inside = number & INSIDE,
-                     .affinity_s = number >> AFFINITY_SHIFT,
-                     .behind_target = REG_KEY + (int)f->n / 4 + 2};
+                         .f = f,
+                         .node_port = number & NODE_PORT,
+                         .inside = number & INSIDE,
+                         .affinity_s = number >> AFFINITY_SHIFT,
+                         .behind_target = REG_KEY + (int)f->n / 4 + 2};
     snprintf(p.chain, sizeof p.chain, "pick-%x", number);
     if (!rebuild && nft_chain_exists(f->number, n->table, p.chain))
         return;

@@ -20,10 +20,10 @@ extern const char *const lb_chains_backends[2], *const lb_chains_tags[2]; /* by 
 
 void lb_chains_put_maps(struct nft *n, const struct family *f);
 uint32_t lb_chains_number(const struct rules_service *s, bool inside);
-/* rebuild: this batch has emptied the table. Otherwise nothing is put if the kernel has the LB chain.
- * cluster: the range of all pods. */
+/* rebuild: this batch has emptied the table. Otherwise nothing is put if the kernel has the LB
+ * chain. cluster: the range of all pods. */
 void lb_chains_put(struct nft *n, const struct family *f, uint32_t number,
-               const struct net_prefix *cluster, bool rebuild);
+                   const struct net_prefix *cluster, bool rebuild);
 /* Part of the open rule: to the LB chain whose number is in REG_KEY. */
 void lb_chains_go(struct nft *n);
 

@@ -15,8 +15,8 @@
 #include "base/limits.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/elements.h"
-#include "drivers/rules/policy_chains.h"
 #include "drivers/rules/ipvs_services.h"
+#include "drivers/rules/policy_chains.h"
 
 static const char *const tables[] = {"keelson-policy-a", "keelson-policy-b"};
 
@@ -214,6 +214,6 @@ int policy_apply(const struct policy_table *t, const struct rejections *rejected
         rc = forget_inherited(t, err);
     if (rc == 0 && t->partial && !found)
         return err_set(err, E_NOT_FOUND,
-                       "another program has removed their table, which will be made anew");
+                       "another program has removed the policy table; it will be recreated");
     return rc;
 }

@@ -2,9 +2,9 @@
  * See services.h. A Service is only map elements, since the kernel visits all chains at each
  * commit, and all jumps for each new rule. The first packet of a connection passes
  *
- *   services     target -> LB chain (lb_chains.h); one look-up, if it does not matter who asks. Otherwise:
- *   restricted   targets with source ranges: dropped unless (target, network, bits) is in `sources`
- *   inside       target -> LB chain, for this node and its pods under a local policy
+ *   services     target -> LB chain (lb_chains.h); one look-up, if it does not matter who asks.
+ * Otherwise: restricted   targets with source ranges: dropped unless (target, network, bits) is in
+ * `sources` inside       target -> LB chain, for this node and its pods under a local policy
  *   outside      target -> LB chain
  *
  * and then the same as a node port, which is a target with the address zero.
@@ -12,8 +12,8 @@
 #include "drivers/rules/services.h"
 
 #include "drivers/rules/elements.h"
-#include "drivers/rules/lb_chains.h"
 #include "drivers/rules/ipvs_services.h"
+#include "drivers/rules/lb_chains.h"
 
 struct batch {
     struct elements elements;
@@ -130,7 +130,8 @@ static bool put_sources(struct batch *b, const struct rules_service *s)
         uint8_t range[sizeof network.ip + sizeof bits];
         if (network.family != b->f->number)
             continue;
-        if (!b->has_ranges && (b->rebuild || !nft_chain_exists(b->f->number, b->n->table, "ranges")))
+        if (!b->has_ranges &&
+            (b->rebuild || !nft_chain_exists(b->f->number, b->n->table, "ranges")))
             put_ranges(b->n, b->f);
         any = b->has_ranges = true;
         memcpy(range, network.ip, b->f->n);
@@ -184,7 +185,8 @@ static void put_backends(struct batch *b, const struct rules_service *s, bool in
     map_done(&tags, NULL);
 }
 
-static void put_lb_chain(struct batch *b, const char *map, const struct rules_service *s, bool inside)
+static void put_lb_chain(struct batch *b, const char *map, const struct rules_service *s,
+                         bool inside)
 {
     const uint32_t number = lb_chains_number(s, inside);
     const struct str lb_chain = str_make(&number, sizeof number);

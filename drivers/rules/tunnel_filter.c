@@ -3,8 +3,8 @@
 
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
-#include "drivers/rules/match.h"
 #include "drivers/rules/lb_chains.h"
+#include "drivers/rules/match.h"
 
 #define TABLE "keelson-tunnels"
 enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PORT_AT = 2, VXLAN_ID_AT = 12 };

@@ -75,7 +75,7 @@ void container_exited(struct task *c, const struct runtime_exit *exit)
     container_cgroup_path(c, path);
     /* Processes that were not of its PID namespace (exec in a shared one) end with it. */
     if (cgroup_kill(e->cgroup, path) < 0)
-        log_warn("container %s: what is left in its cgroup could not be ended", c->id);
+        log_warn("container %s: the remaining processes of its cgroup could not be killed", c->id);
     if (e->events)
         e->events->container_exited(e->events_ctx, c->pod->uid, c->id, &c->exit);
 }
@@ -91,7 +91,7 @@ static int check(struct engine *e, const struct runtime_container *c, struct san
     if (!p || !p->alive)
         return err_set(err, E_NOT_FOUND, "pod %s is not running", c->pod_uid);
     if (engine_container(e, c->id))
-        return err_set(err, E_EXISTS, "container %s is there already", c->id);
+        return err_set(err, E_EXISTS, "container %s already exists", c->id);
     *ret_pod = p;
     return prepare_check(e, c->oci_spec_json, err);
 }
@@ -149,7 +149,7 @@ void containers_create(void *self, const struct runtime_container *from, runtime
         int all;
         if (record_dir(p->dir, "containers", 0755, &all, NULL) == 0) {
             if (path_remove_tree(all, c->id) < 0)
-                err_wrap(&err, rc, "and its directory stayed");
+                err_wrap(&err, rc, "and its directory could not be removed");
             close(all);
         }
         container_free(c);
@@ -203,7 +203,7 @@ void containers_start(void *self, const char *id, runtime_done_fn *done, void *c
     if (!c || !c->pod->link)
         rc = err_set(&err, E_NOT_FOUND, "container %s: %s", id, c ? "its pod is not running" : "not found");
     else if (c->state != RUNTIME_CREATED || c->starting)
-        rc = err_set(&err, E_CONFLICT, "container %s has been started already", id);
+        rc = err_set(&err, E_CONFLICT, "container %s has already been started", id);
     if (rc == 0 && !(r = reply_new(e, ctx)))
         rc = -E_NOMEM;
     if (rc == 0)
@@ -214,7 +214,7 @@ void containers_start(void *self, const char *id, runtime_done_fn *done, void *c
         r->done = done;
         str_copy(r->id, sizeof r->id, str_of(id));
         if ((rc = ask_start(c, &prepared, r)) < 0)
-            err_set(&err, -rc, "ask the shim: %s", err_text(rc));
+            err_set(&err, -rc, "request to the shim: %s", err_text(rc));
     }
     prepared_done(&prepared);
     if (rc == 0) {

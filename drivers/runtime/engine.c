@@ -148,7 +148,7 @@ static void plugin_open(void *self, enum runtime_plugin_file what, const char *n
     else if (e->o.plugins)
         plugin_host_open(e->o.plugins, what, name, input, done, ctx);
     else
-        engine_streams_failed(done, ctx, -E_UNSUPPORTED, "this runtime has no plug-ins");
+        engine_streams_failed(done, ctx, -E_UNSUPPORTED, "this runtime has no plugins");
 }
 
 /* ---- network ---- */
@@ -299,7 +299,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
             log_warn("cgroup v2 lacks memory, cpu or pids here: containers run without these limits");
         if (!caps_has(caps_number(STR("SYS_RESOURCE"))))
             log_warn("this host takes CAP_SYS_RESOURCE away: containers keep its limits on open files and processes, "
-                     "and none is spared when memory runs out");
+                     "and none is protected from the OOM killer");
         rc = engine_recover(e, err);
     }
     if (rc < 0) {

@@ -31,7 +31,7 @@ static void finish(struct work *w, int rc)
 {
     struct err err = {0};
     if (rc < 0)
-        err_set(&err, -rc, w->remove ? "removing volume %s: %s" : "giving %s to fsGroup: %s", w->name, err_text(rc));
+        err_set(&err, -rc, w->remove ? "removing volume %s: %s" : "applying fsGroup to %s: %s", w->name, err_text(rc));
     close(w->fd);
     engine_done(w->done, w->ctx, rc, &err);
     mem_free(w);

@@ -83,7 +83,7 @@ int log_links_open(const char *data_dir, int logs_dir, bool shown)
     if (root >= 0)
         close(root);
     if (links < 0) {
-        log_warn("log shippers find no logs: %s cannot be made", path);
+        log_warn("log shippers find no logs: %s cannot be created", path);
         return -1;
     }
     if (shown) {

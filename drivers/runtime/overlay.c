@@ -59,7 +59,7 @@ static int mount_classic(struct str layers, int dir_fd, const char *dir, int *re
     int rc = open_layers(layers, fds, &count, &text, err);
     buf_printf(&text, ",upperdir=%s/upper,workdir=%s/work,userxattr", dir, dir);
     if (rc == 0 && text.failed)
-        rc = err_set(err, E_LIMIT, "%zu layers are more than this kernel takes", count);
+        rc = err_set(err, E_LIMIT, "%zu layers exceed this kernel's limit", count);
     if (rc == 0 && mkdirat(dir_fd, "root", 0700) < 0 && errno != EEXIST)
         rc = err_set_errno(err, "mount point of the root");
     if (rc == 0)

@@ -16,14 +16,14 @@
 #include "kernel-glue/abi/process.h"
 #include "port/file.h"
 
-enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, REPORTED_BYTES = 4096 };
+enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, SUMMARY_BYTES = 4096 };
 
 struct job {
     struct engine *e;
     char uid[ENGINE_UID_BYTES]; /* "": about the node */
     runtime_done_fn *done;
     void *ctx;
-    struct buf selections, told;
+    struct buf selections, summary;
     struct err *said; /* shared with the worker */
 };
 
@@ -49,7 +49,7 @@ static struct job *job_new(struct engine *e, const char *uid, runtime_done_fn *d
     *j = (struct job){.e = e, .done = done, .ctx = ctx, .said = MAP_FAILED};
     str_copy(j->uid, sizeof j->uid, str_of(uid));
     buf_init(&j->selections, ENGINE_RECORD_BYTES);
-    buf_init(&j->summary, REPORTED_BYTES);
+    buf_init(&j->summary, SUMMARY_BYTES);
     return j;
 }
 
@@ -70,7 +70,7 @@ static bool job_run(struct job *j, int (*fn)(void *, int64_t[4]),
     j->said =
         mmap(NULL, sizeof *j->said, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (j->said != MAP_FAILED)
-        err_set(j->said, E_TIMEOUT, "the CNI plug-ins did not answer within a minute");
+        err_set(j->said, E_TIMEOUT, "the CNI plugins did not respond within a minute");
     int rc = j->said == MAP_FAILED ? -E_NOMEM : worker_run(j->e->loop, CALL_MS, fn, j, done, j);
     if (rc < 0)
         job_end(j, rc, err_text(rc));
@@ -95,7 +95,7 @@ static void check(const struct sandbox *p, struct buf *failures)
     if (call(p->e, (struct cni_call){.verb = CNI_CHECK, .id = p->uid, .namespace_fd = ns}, &said) <
         0) {
         log_warn("pod %s/%s: %s", p->namespace, p->name, said.text);
-        if (buf_len(failures) + sizeof p->uid + sizeof said.text < REPORTED_BYTES)
+        if (buf_len(failures) + sizeof p->uid + sizeof said.text < SUMMARY_BYTES)
             buf_printf(failures, "%s %.*s\n", p->uid, (int)strcspn(said.text, "\n"), said.text);
     }
     close(ns);
@@ -112,7 +112,7 @@ static int collect_and_check(void *ctx, int64_t values[4])
     (void)values;
     if (call(e, (struct cni_call){.verb = CNI_GC, .namespace_fd = -1}, &said) < 0)
         log_warn("%s", said.text);
-    buf_init(&failures, REPORTED_BYTES);
+    buf_init(&failures, SUMMARY_BYTES);
     for (map_iter_init(&e->pods, &it); map_iter_next(&e->pods, &it, NULL, &value);)
         check(value, &failures);
     return buf_len(&failures) ? file_write_atomic(FILE_HERE, failed_checks(e, path),
@@ -124,7 +124,7 @@ static void collected(void *ctx, const struct worker_result *r)
 {
     (void)ctx;
     if (r->rc < 0)
-        log_warn("GC and CHECK of the CNI plug-ins: %s", err_text(r->rc));
+        log_warn("GC and CHECK of the CNI plugins: %s", err_text(r->rc));
 }
 
 static int query_status(void *ctx, int64_t values[4])
@@ -138,7 +138,7 @@ static void status_reported(void *ctx, const struct worker_result *r)
 {
     struct job *j = ctx;
     struct engine *e = j->e;
-    char path[PATH_MAX], lines[REPORTED_BYTES];
+    char path[PATH_MAX], lines[SUMMARY_BYTES];
     size_t n;
     if (r->rc == 0 &&
         file_read(FILE_HERE, failed_checks(e, path), lines, sizeof lines, &n, NULL) == 0 &&
@@ -241,7 +241,7 @@ static void added(void *ctx, const struct worker_result *r)
         return;
     }
     pod_give_up(p);
-    job_end(j, -E_UNAVAILABLE, r->rc < 0 ? j->said->text : "the CNI plug-ins gave eth0 no address");
+    job_end(j, -E_UNAVAILABLE, r->rc < 0 ? j->said->text : "the CNI plugins gave eth0 no address");
 }
 
 static void shim_ready(void *ctx, const struct runtime_result *r)
@@ -279,8 +279,9 @@ int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_f
     buf_append_str(&j->selections, network_json);
     rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
     if (rc == 0 && json_get(selections, "bandwidth") && !by_plugins(p->e))
-        rc = netif_pod_limit(p->uid, (uint64_t)json_path_i64(selections, "bandwidth.ingressRate", 0),
-                             (uint64_t)json_path_i64(selections, "bandwidth.egressRate", 0), err);
+        rc =
+            netif_pod_limit(p->uid, (uint64_t)json_path_i64(selections, "bandwidth.ingressRate", 0),
+                            (uint64_t)json_path_i64(selections, "bandwidth.egressRate", 0), err);
     if (rc == 0)
         rc = pod_network_join(p, ns, json_get(selections, "networks"), &j->summary, err);
     close(ns);

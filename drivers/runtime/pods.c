@@ -132,7 +132,7 @@ static void shim_closed(void *ctx)
         log_err("the shim of pod %s/%s exited: its containers are killed", p->namespace, p->name);
     pod_cgroup_path(p, "", path);
     if (cgroup_kill(p->e->cgroup, path) < 0)
-        log_warn("pod %s/%s: its cgroup could not be ended", p->namespace, p->name);
+        log_warn("pod %s/%s: the processes of its cgroup could not be killed", p->namespace, p->name);
     LIST_EACH(c, &p->containers, link)
         if (c->state == RUNTIME_RUNNING || c->starting) {
             c->starting = false;
@@ -219,7 +219,7 @@ static int make_leaf(struct sandbox *p, int *ret_fd, struct err *err)
             return cgroup_make(p->e->cgroup, path, ret_fd, err);
         snprintf(leaf, sizeof leaf, "shim.%d", i);
     }
-    return err_set(err, E_BUSY, "former processes of the pod do not end");
+    return err_set(err, E_BUSY, "old processes of the pod do not exit");
 }
 
 static int make_cgroup(struct sandbox *p, const struct runtime_pod *from, int *ret_leaf, struct err *err)
@@ -261,7 +261,7 @@ static int check(struct engine *e, const struct runtime_pod *p, struct err *err)
         return err_set(err, E_BAD_REQUEST, "pod: bad uid, name or cgroup");
     const struct sandbox *have = engine_pod(e, p->uid);
     return have && (have->alive || have->removing || have->adding)
-               ? err_set(err, E_EXISTS, "pod %s is there already", p->uid) : 0;
+               ? err_set(err, E_EXISTS, "pod %s already exists", p->uid) : 0;
 }
 
 static void said_hello(void *ctx, struct shim_msg *m)
@@ -293,7 +293,7 @@ static int hello(struct sandbox *p, const struct runtime_pod *from, runtime_done
     for (const char *const *s = from->sysctls; s && *s; s++) {
         char *text CLEANUP_FREE = mem_strdup(*s);
         if (!text || !(prepare_sysctl(text) & own))
-            return text ? err_set(err, E_PERM, "sysctl %s is not the pod's own", *s) : err_set(err, E_NOMEM, "out of memory");
+            return text ? err_set(err, E_PERM, "sysctl %s is not namespaced for this pod", *s) : err_set(err, E_NOMEM, "out of memory");
         field_put_cstr(m, SHIM_F_SYSCTL, text);
     }
     struct reply *r = reply_new(p->e, ctx);
@@ -303,7 +303,7 @@ static int hello(struct sandbox *p, const struct runtime_pod *from, runtime_done
     int rc = shim_link_send(p->link, m, NULL, 0, said_hello, NULL, r);
     if (rc < 0) {
         mem_free(r);
-        return err_set(err, -rc, "ask the shim: %s", err_text(rc));
+        return err_set(err, -rc, "request to the shim: %s", err_text(rc));
     }
     return 0;
 }
@@ -320,7 +320,7 @@ void pod_give_up(struct sandbox *p)
         return;
     pod_cgroup_path(p, "", path);
     if (cgroup_kill(p->e->cgroup, path) < 0)
-        log_warn("pod %s: its cgroup could not be ended", p->uid);
+        log_warn("pod %s: the processes of its cgroup could not be killed", p->uid);
 }
 
 void pods_create(void *self, const struct runtime_pod *from, runtime_done_fn *done, void *ctx)

@@ -186,7 +186,7 @@ int prepare_start(struct task *c, struct prepared *ret_p, struct err *err)
     if (rc == 0)
         rc = open_fixed(c, &s, ret_p, err);
     if (rc == 0 && !str_copy(ret_p->target, sizeof ret_p->target, str_of(container_annotation(&s, "dev.keelson.target"))))
-        rc = err_set(err, E_BAD_REQUEST, "annotation dev.keelson.target: no container's id");
+        rc = err_set(err, E_BAD_REQUEST, "annotation dev.keelson.target: not a container ID");
     if (rc == 0)
         rc = write_plan(c, &a, &s, ret_p, err);
     return rc;

@@ -177,21 +177,21 @@ static int take_pod(void *ctx, const char *uid)
     if (!p->shim_pid || pod_connect(p) < 0) {
         pod_cgroup_path(p, "", cgroup);
         if (cgroup_kill(e->cgroup, cgroup) < 0)
-            log_warn("pod %s: its cgroup could not be ended", uid);
+            log_warn("pod %s: the processes of its cgroup could not be killed", uid);
     }
     if ((rc = record_dir(p->dir, "containers", 0755, &all, &err)) == 0) {
         rc = each_name(all, take_container, p);
         close(all);
     }
     if (rc == 0 && p->link && ask_state(p) < 0)
-        log_warn("pod %s: its shim does not answer", uid);
+        log_warn("pod %s: its shim does not respond", uid);
     return rc;
 }
 
 int engine_recover(struct engine *e, struct err *err)
 {
     int rc = each_name(e->pods_dir, take_pod, e);
-    return rc < 0 ? err_set(err, -rc, "find pods again: %s", err_text(rc)) : 0;
+    return rc < 0 ? err_set(err, -rc, "recover pods: %s", err_text(rc)) : 0;
 }
 
 void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx)

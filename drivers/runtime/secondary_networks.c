@@ -54,14 +54,15 @@ static int choose(const struct engine *e, const struct json *net, struct str sel
     struct net_prefix subnet, range;
     if (net_prefix_parse(json_path_str(net, "subnet"), &subnet) < 0 ||
         net_prefix_parse(json_path_str(net, "pod_cidr"), &range) < 0)
-        return err_set(err, E_SYNTAX, "its subnet or range is none");
+        return err_set(err, E_SYNTAX, "its subnet or pod_cidr is invalid");
     struct net_addr a = net_prefix_base(&range);
     if (selection.n && net_addr_parse(selection, false, &a) < 0)
         a.family = 0;
     while (!selection.n && net_prefix_contains(&range, &a) && !free_in(e, &subnet, &a))
         a = after(a);
     if (!net_prefix_contains(&range, &a) || !free_in(e, &subnet, &a))
-        return err_set(err, E_LIMIT, "%s is no free address in %s", selection.n ? selection.p : "there",
+        return err_set(err, E_LIMIT, "%s is %s free address in %s",
+                       selection.n ? selection.p : "there", selection.n ? "not a" : "no",
                        json_path_cstr(net, "pod_cidr"));
     *ret_address = (struct net_prefix){a, subnet.bits};
     return 0;

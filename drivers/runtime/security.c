@@ -165,7 +165,7 @@ int security_users_hold(struct sandbox *p, unsigned namespaces, struct namespace
 {
     if (p->host_network || p->host_pid || p->host_ipc)
         return err_set(err, E_INVALID,
-                       "hostUsers: false cannot go with hostNetwork, hostPID or hostIPC");
+                       "hostUsers: false cannot be combined with hostNetwork, hostPID or hostIPC");
     if (!p->first_id && !(p->first_id = free_range(p->e)))
         return err_set(err, E_LIMIT, "more than %d pods with hostUsers: false on this node",
                        RANGES);

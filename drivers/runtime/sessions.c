@@ -134,7 +134,7 @@ static void begin(struct engine *e, const char *id, const struct runtime_exec *x
         r->streams = done;
         r->session = s;
         if ((rc = ask(c, r, x ? SHIM_EXEC : SHIM_ATTACH, &prepared)) < 0)
-            err_set(&err, -rc, "ask the shim: %s", err_text(rc));
+            err_set(&err, -rc, "request to the shim: %s", err_text(rc));
     }
     prepared_done(&prepared);
     if (rc == 0) {

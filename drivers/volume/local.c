@@ -45,7 +45,7 @@ int local_volume_open(int volumes_fd, const char *below, const struct runtime_vo
 {
     const char *name = name_below(below, v->path);
     if (v->path[0] != '/' || (v->make && !name))
-        return err_set(err, E_INVALID, "%s: volumes are made below %s only", v->path, below);
+        return err_set(err, E_INVALID, "%s: volumes are created below %s only", v->path, below);
     if (v->make && make(volumes_fd, name) < 0)
         return err_set_errno(err, "making %s", v->path);
     int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -55,7 +55,7 @@ int local_volume_open(int volumes_fd, const char *below, const struct runtime_vo
     int code = errno;
     close(root);
     if (rc < 0 && code == ENOTDIR)
-        return err_set(err, E_INVALID, "%s is no directory; disks and partitions are mounted by hand", v->path);
+        return err_set(err, E_INVALID, "%s is not a directory; mount disks and partitions manually", v->path);
     if (rc < 0)
         return err_set(err, -rc, "path \"%s\" does not exist", v->path);
     rc = name && v->size_limit_bytes > 0 ? quota_tree_limit(*ret_fd, v->size_limit_bytes) : 0;

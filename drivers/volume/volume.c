@@ -214,7 +214,7 @@ static int replace(int volume, const char *old, const struct runtime_volume *v, 
     if (rc == 0)
         rc = links_update(volume, v, err);
     if (leave[0] && path_remove_tree(volume, leave) < 0 && rc == 0)
-        rc = err_set(err, E_IO, "volume %s: its former contents stayed", v->name);
+        rc = err_set(err, E_IO, "volume %s: its old contents could not be removed", v->name);
     return rc;
 }
 

@@ -66,7 +66,7 @@ def bandwidth(h: Testbed) -> None:
         rate = (BIG_BYTES - BUCKET_BYTES) * 8 / (time.monotonic() - began)
         print(f"# {server} to {client}: {rate / 1e6:.2f} Mbit/s")
         expect(size == str(BIG_BYTES) and rate <= 1e6, f"{size} bytes at {rate:.0f} bit/s")
-    refused(h, "absurd", "ingress-bandwidth must be bits a second")
+    refused(h, "absurd", "ingress-bandwidth must be in bits per second")
     h.k("delete", "pod", "egress")
     becomes(lambda: " kq" in h.on("node2", "ip link"), False)
 

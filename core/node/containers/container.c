@@ -358,7 +358,7 @@ void container_settle(struct container *c, bool sandbox)
         c->now.exit_code = EXIT_LOST;
         c->now.reason = "ContainerStatusUnknown";
         c->now.finished_ns = loop_realtime_ns(c->pod->node->loop);
-        node_text_set(&c->now.message, "The container could not be located when the node came back");
+        node_text_set(&c->now.message, "The container could not be located when the node restarted");
     }
     if (c->kind != CONTAINER_INIT || sandbox)
         container_enter(c, CONTAINER_EXITED);

@@ -135,7 +135,7 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
     const struct json *volume = by_name(json_get(s->spec, "volumes"), name);
     struct str sub = json_path_str(mount, "subPath"), expr = json_path_str(mount, "subPathExpr");
     if (!volume)
-        return err_set(err, E_INVALID, "volumeMount %s names no volume of the pod", name);
+        return err_set(err, E_INVALID, "cannot find volume \"%s\" to mount into container", name);
     struct str missing = expr.n ? env_missing(env, expr) : (struct str){0};
     if (missing.p)
         return err_set(err, E_INVALID, "subPathExpr " STR_FMT ": missing value for \"" STR_FMT "\"", STR_ARG(expr), STR_ARG(missing));

@@ -180,7 +180,7 @@ static int check_selinux(struct step *s, const struct container *c, const struct
         !json_count(json_path(s->spec, "securityContext.seLinuxOptions")))
         return 0;
     if (s->pod->node->o.selinux)
-        return err_set(err, E_UNSUPPORTED, "seLinuxOptions is not supported by this node: take it out of the pod");
+        return err_set(err, E_UNSUPPORTED, "seLinuxOptions is not supported by this node: remove it from the pod");
     events_pod(s->pod, c, "Warning", "SELinuxDisabled", "seLinuxOptions has no effect: this node runs without SELinux");
     return 0;
 }

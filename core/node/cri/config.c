@@ -220,8 +220,8 @@ static int read_number(struct arena *a, const struct field *f, uint64_t value, s
                        struct err *err)
 {
     uint64_t max = f->kind == NUMBER ? 1ULL << 50
-                    : f->kind == ID   ? INT32_MAX
-                                      : 1 + (f->kind == CHOICE);
+                   : f->kind == ID   ? INT32_MAX
+                                     : 1 + (f->kind == CHOICE);
     if (value > max)
         return err_set(err, E_INVALID, "must be from 0 to %llu", (unsigned long long)max);
     if (f->kind == CHOICE)
@@ -267,7 +267,7 @@ static int read_message(struct arena *a, const struct field *fields, struct str 
         if (f->kind == REFUSED)
             rc = err_set(err, E_UNSUPPORTED, "not supported here: leave it out, or use a Pod");
         else if (got.wire != (f->kind < TEXT ? PROTOWIRE_VARINT : PROTOWIRE_BYTES))
-            rc = err_set(err, E_INVALID, "is of the wrong type");
+            rc = err_set(err, E_INVALID, "has the wrong type");
         else if (f->kind == MESSAGE)
             rc = read_message(a, f->of, got.bytes,
                               f->path ? put(a, to, f->path, json_new(a, JSON_OBJECT)) : to, err);

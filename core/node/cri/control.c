@@ -188,7 +188,7 @@ static void on_over(void *ctx)
 
 static void on_late(void *ctx)
 {
-    cri_fail(ctx, GRPC_DEADLINE_EXCEEDED, "the command did not end in time and is killed");
+    cri_fail(ctx, GRPC_DEADLINE_EXCEEDED, "the command timed out and was killed");
 }
 
 void cri_exec_sync(struct cri_call *c)
@@ -209,7 +209,7 @@ void cri_exec_sync(struct cri_call *c)
     if (seconds_as_ms(c, 3))
         loop_timer_set(c->node->loop, &c->timer, seconds_as_ms(c, 3));
     if (!json_count(words))
-        cri_fail(c, GRPC_INVALID_ARGUMENT, "there is no command");
+        cri_fail(c, GRPC_INVALID_ARGUMENT, "no command specified");
     else if (c->memory.failed || session_new(&o, k.run->id, &sink, c, &c->session) < 0)
         cri_fail(c, GRPC_INTERNAL, "out of memory");
 }
@@ -217,7 +217,8 @@ void cri_exec_sync(struct cri_call *c)
 /* ---- streams ---- */
 
 /* flags: the names of the request's booleans, by field number. */
-static void response_with_url(struct cri_call *c, struct stream_token_target t, const char *const flags[7])
+static void response_with_url(struct cri_call *c, struct stream_token_target t,
+                              const char *const flags[7])
 {
     struct buf query CLEANUP_BUF = {0};
     struct err err = {0};
@@ -251,7 +252,8 @@ void cri_exec(struct cri_call *c)
     static const char *const flags[7] = {[3] = "tty", "stdin", "stdout", "stderr"};
     struct cri_object k;
     if (find_running(c, &k))
-        response_with_url(c, (struct stream_token_target){k.of->pod->uid, k.run->id, .exec = true}, flags);
+        response_with_url(c, (struct stream_token_target){k.of->pod->uid, k.run->id, .exec = true},
+                          flags);
 }
 
 void cri_attach(struct cri_call *c)
@@ -259,7 +261,8 @@ void cri_attach(struct cri_call *c)
     static const char *const flags[7] = {[2] = "stdin", "tty", "stdout", "stderr"};
     struct cri_object k;
     if (find_running(c, &k))
-        response_with_url(c, (struct stream_token_target){k.of->pod->uid, k.run->id, .exec = false}, flags);
+        response_with_url(c, (struct stream_token_target){k.of->pod->uid, k.run->id, .exec = false},
+                          flags);
 }
 
 void cri_port_forward(struct cri_call *c)

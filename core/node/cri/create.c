@@ -86,14 +86,15 @@ static int check_fit(const struct pod *p, const struct json *tree, const struct 
     static const char *const namespaces[] = {"cri.network", "cri.pid", "cri.ipc"};
     const struct container *k = pod_container(p, json_path_cstr(container, "name"));
     if (p->source != POD_SOURCE_CRI)
-        return err_set(err, E_UNSUPPORTED, "pod %s is the kubelet's: use kubectl debug", p->name);
+        return err_set(err, E_UNSUPPORTED, "pod %s is managed by the kubelet: use kubectl debug",
+                       p->name);
     if (p->state != POD_RUNNING)
         return err_set(err, E_INVALID, "the sandbox is not running");
     if (k && (k->state == CONTAINER_PULLING || container_alive(k) ||
               (k->now.id[0] && k->now.stage != CRI_DELETED)))
         return err_set(err, E_EXISTS, "the name %s is in use: remove that container", k->name);
     if (!k && p->container_count == MAX_NAMES)
-        return err_set(err, E_LIMIT, "a sandbox has at most %d names of containers", MAX_NAMES);
+        return err_set(err, E_LIMIT, "a sandbox has at most %d container names", MAX_NAMES);
     if (json_path_bool(container, "securityContext.privileged", false) &&
         !json_path_bool(tree, "cri.privileged", false))
         return err_set(err, E_INVALID, "a privileged container needs a privileged sandbox");
@@ -183,7 +184,7 @@ void cri_start_container(struct cri_call *c)
         return;
     c->state = k.of;
     if (k.pod->source != POD_SOURCE_CRI || k.of->state != CONTAINER_IDLE)
-        cri_fail(c, GRPC_FAILED_PRECONDITION, "container %s has been started before", k.run->id);
+        cri_fail(c, GRPC_FAILED_PRECONDITION, "container %s has already been started", k.run->id);
     else if (k.pod->state != POD_RUNNING)
         cri_fail(c, GRPC_FAILED_PRECONDITION, "the sandbox is not running");
     else if (container_launch(k.of) < 0)

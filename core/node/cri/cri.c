@@ -152,7 +152,7 @@ void cri_begin(struct cri *cri, const struct grpc_method *method, struct grpc_ca
     if (!c->request.p)
         cri_fail(c, GRPC_INTERNAL, "out of memory");
     else if (!proto_well_formed(request))
-        cri_fail(c, GRPC_INVALID_ARGUMENT, "the request is no protobuf message");
+        cri_fail(c, GRPC_INVALID_ARGUMENT, "the request is not a valid protobuf message");
     else
         methods[method - cri->table].fn(c);
 }
@@ -207,7 +207,7 @@ static void status(struct cri_call *c)
     const struct node *n = c->node;
     size_t from = buf_len(&c->out);
     put_condition(&c->out, "RuntimeReady",
-                  node_recovered(n) ? NULL : "the role runtime is starting");
+                  node_recovered(n) ? NULL : "the container runtime is starting");
     put_condition(&c->out, "NetworkReady",
                   network_up(n->network) ? NULL : network_waits_for(n->network));
     proto_wrap(&c->out, 1, from);

@@ -50,7 +50,7 @@ static void report(struct cri_call *c, const struct cri_object *o, enum cri_stag
     if (c->grpc && !grpc_send(c->grpc, &c->out))
         c->grpc = NULL;
     if (!c->grpc || grpc_unsent(c->grpc) > UNREAD_BYTES)
-        cri_fail(c, GRPC_RESOURCE_EXHAUSTED, "events come faster than they are read");
+        cri_fail(c, GRPC_RESOURCE_EXHAUSTED, "the client reads events too slowly");
 }
 
 void cri_advance(const struct cri_object *o, enum cri_stage to)

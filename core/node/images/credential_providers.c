@@ -30,12 +30,12 @@ struct providers {
     struct loop_task *wake;
     struct arena memory;
     const struct json *settings;
-    struct list cache;  /* the newest first */
+    struct list cache;      /* the newest first */
     struct list requesting; /* at most one for each provider */
 };
 
-int provider_response_parse(struct arena *a, struct str text, struct provider_response *ret_response,
-                          struct err *err)
+int provider_response_parse(struct arena *a, struct str text,
+                            struct provider_response *ret_response, struct err *err)
 {
     static const char *const scopes[PROVIDER_SCOPES] = {"Image", "Registry", "Global"};
     enum provider_scope scope = 0;
@@ -45,7 +45,7 @@ int provider_response_parse(struct arena *a, struct str text, struct provider_re
         !str_is(json_path_str(o, "kind"), "CredentialProviderResponse") ||
         !str_is(json_path_str(o, "apiVersion"), API_VERSION))
         return err_set(err, E_SYNTAX,
-                       "its answer is no CredentialProviderResponse of " API_VERSION);
+                       "its response is not a CredentialProviderResponse of " API_VERSION);
     while (scope < PROVIDER_SCOPES && !str_is(json_path_str(o, "cacheKeyType"), scopes[scope]))
         scope++;
     if (scope == PROVIDER_SCOPES)
@@ -55,7 +55,8 @@ int provider_response_parse(struct arena *a, struct str text, struct provider_re
         return err_set(err, E_SYNTAX, "cacheDuration must be a duration, like 5m");
     if (!json_absent(auth) && !json_is(auth, JSON_OBJECT))
         return err_set(err, E_SYNTAX, "auth must be an object");
-    *ret_response = (struct provider_response){scope, json_absent(duration) ? -1 : ns / 1000000, auth};
+    *ret_response =
+        (struct provider_response){scope, json_absent(duration) ? -1 : ns / 1000000, auth};
     return 0;
 }
 
@@ -128,8 +129,8 @@ static bool query(struct providers *all, const struct json *provider, const char
              "{\"kind\":\"CredentialProviderRequest\",\"apiVersion\":\"" API_VERSION
              "\",\"image\":\"%s\"}\n",
              repository);
-    rt->ops->plugin_open(rt->self, RUNTIME_PROVIDER_RUN, provider->key.p, str_of(request), on_response,
-                         c);
+    rt->ops->plugin_open(rt->self, RUNTIME_PROVIDER_RUN, provider->key.p, str_of(request),
+                         on_response, c);
     return true;
 }
 

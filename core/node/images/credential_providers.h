@@ -21,7 +21,8 @@ struct provider_response {
 int providers_new(struct node *n, const struct json *settings, struct loop_task *wake,
                   struct providers **ret_providers) MUST_CHECK;
 void providers_free(struct providers *all); /* accepts NULL */
-/* Has each provider of the repository a response that was good at since_ms? If not, one is asked. */
+/* Has each provider of the repository a response that was good at since_ms? If not, one is asked.
+ */
 bool providers_ready(struct providers *all, const char *repository, int64_t since_ms);
 /* Then: an array of logins. `note` names a provider that failed, but not what it said: pods' owners
  * read it. */
@@ -29,7 +30,7 @@ struct json *providers_logins(struct providers *all, struct arena *a, const char
                               struct err *note);
 
 /* A CredentialProviderResponse. The message never quotes it. */
-int provider_response_parse(struct arena *a, struct str text, struct provider_response *ret_response,
-                          struct err *err) MUST_CHECK;
+int provider_response_parse(struct arena *a, struct str text,
+                            struct provider_response *ret_response, struct err *err) MUST_CHECK;
 
 #endif

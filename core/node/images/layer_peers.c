@@ -80,7 +80,8 @@ static void query(struct layer_peers *all, const struct net_addr *addr)
     static const struct conn_handlers none = {0};
     const struct node *n = all->node;
     struct query *q = &all->queries[all->asked];
-    char ip[NET_ADDR_TEXT], host[NET_ADDR_TEXT], target[sizeof LAYER_SERVER_PASS + PULL_REFERENCE_BYTES];
+    char ip[NET_ADDR_TEXT], host[NET_ADDR_TEXT],
+        target[sizeof LAYER_SERVER_PASS + PULL_REFERENCE_BYTES];
     struct conn *conn = NULL;
     if (!all->tls && tls_context_new(n->o.identity, &all->tls, NULL) < 0)
         return;
@@ -141,7 +142,7 @@ static bool consider(void *ctx, struct object *o)
 }
 
 bool layer_peers_find(struct layer_peers *all, const char *repository, int64_t since_ms,
-                    struct str *ret_json)
+                      struct str *ret_json)
 {
     const struct cache *nodes = routes_nodes(all->node->routes);
     if (!all->open && (all->found_ms < since_ms || !cstr_eq(all->repository, repository))) {

@@ -7,8 +7,8 @@
 #include <stdio.h>
 
 #include "node/context.h"
-#include "node/images/layer_peers.h"
 #include "node/images/credential_providers.h"
+#include "node/images/layer_peers.h"
 #include "pull/reference.h"
 
 enum { PULL_BYTES = 4 * 1024 * 1024, AUTH_BYTES = 48 * 1024 };
@@ -66,7 +66,7 @@ static void add_logins(struct pending *u, struct json *provided)
     buf_init(&text, AUTH_BYTES);
     json_write(&text, provided);
     if (text.failed)
-        err_set(&u->note, E_TOO_LARGE, "the credential providers' logins are too long");
+        err_set(&u->note, E_TOO_LARGE, "the credential providers' credentials are too large");
     else
         u->pull.auth_json = arena_str(&u->memory, buf_str(&text));
 }
@@ -87,8 +87,8 @@ static void work(void *ctx)
                 add_logins(u, logins);
             u->provided = true;
         }
-        if (all->layer_peers &&
-            !layer_peers_find(all->layer_peers, u->repository, u->since_ms, &u->pull.neighbors_json))
+        if (all->layer_peers && !layer_peers_find(all->layer_peers, u->repository, u->since_ms,
+                                                  &u->pull.neighbors_json))
             return;
         list_remove(&u->link);
         list_push_back(&all->running, &u->link);

@@ -13,54 +13,55 @@ struct family {
 };
 
 static const struct family plain[] = {
-    {"container_cpu_usage_seconds_total", "cpu.stat.usage_usec", "Processor time.",
-     "cpu=\"total\","},
-    {"container_cpu_user_seconds_total", "cpu.stat.user_usec", "Processor time in programs.", ""},
-    {"container_cpu_system_seconds_total", "cpu.stat.system_usec", "Processor time in the kernel.",
+    {"container_cpu_usage_seconds_total", "cpu.stat.usage_usec", "CPU time.", "cpu=\"total\","},
+    {"container_cpu_user_seconds_total", "cpu.stat.user_usec", "User CPU time in seconds.", ""},
+    {"container_cpu_system_seconds_total", "cpu.stat.system_usec", "System CPU time in seconds.",
      ""},
-    {"container_cpu_cfs_periods_total", "cpu.stat.nr_periods", "Periods of the CPU limit.", ""},
-    {"container_cpu_cfs_throttled_periods_total", "cpu.stat.nr_throttled",
-     "Periods that reached the limit.", ""},
+    {"container_cpu_cfs_periods_total", "cpu.stat.nr_periods", "Elapsed CFS enforcement periods.",
+     ""},
+    {"container_cpu_cfs_throttled_periods_total", "cpu.stat.nr_throttled", "Throttled CFS periods.",
+     ""},
     {"container_cpu_cfs_throttled_seconds_total", "cpu.stat.throttled_usec",
-     "Time held back by the limit.", ""},
-    {"container_memory_usage_bytes", "memory.current", "Memory, with all cache.", ""},
-    {"container_memory_max_usage_bytes", "memory.peak", "The most memory so far.", ""},
-    {"container_memory_working_set_bytes", "memory.working_set", "Memory without idle cache.", ""},
-    {"container_memory_rss", "memory.stat.anon", "Bytes that are no file's.", ""},
-    {"container_memory_cache", "memory.stat.file", "Bytes of files in memory.", ""},
+     "Time throttled in seconds.", ""},
+    {"container_memory_usage_bytes", "memory.current", "Memory usage in bytes, including cache.",
+     ""},
+    {"container_memory_max_usage_bytes", "memory.peak", "Maximum memory usage in bytes.", ""},
+    {"container_memory_working_set_bytes", "memory.working_set", "Working set in bytes.", ""},
+    {"container_memory_rss", "memory.stat.anon", "Anonymous memory (RSS) in bytes.", ""},
+    {"container_memory_cache", "memory.stat.file", "Page cache in bytes.", ""},
     {"container_memory_mapped_file", "memory.stat.file_mapped", "Bytes of mapped files.", ""},
-    {"container_memory_kernel_usage", "memory.stat.kernel", "Bytes of the kernel's.", ""},
+    {"container_memory_kernel_usage", "memory.stat.kernel", "Kernel memory in bytes.", ""},
     {"container_memory_swap", "memory.swap.current", "Bytes swapped out.", ""},
     {"container_memory_failcnt", "memory.events.max", "Times the limit was reached.", ""},
     {"container_memory_failures_total", "memory.stat.pgfault", "Page faults.",
      "failure_type=\"pgfault\",scope=\"container\","},
     {"container_memory_failures_total", "memory.stat.pgmajfault", NULL,
      "failure_type=\"pgmajfault\",scope=\"container\","},
-    {"container_oom_events_total", "memory.events.oom_kill", "Processes ended for lack of memory.",
-     ""},
+    {"container_oom_events_total", "memory.events.oom_kill", "Number of OOM kills.", ""},
     {"container_pressure_cpu_waiting_seconds_total", "cpu.pressure.some.total",
-     "Some tasks waited.", ""},
-    {"container_pressure_cpu_stalled_seconds_total", "cpu.pressure.full.total", "All tasks waited.",
-     ""},
+     "Seconds in which some tasks stalled (PSI).", ""},
+    {"container_pressure_cpu_stalled_seconds_total", "cpu.pressure.full.total",
+     "Seconds in which all tasks stalled (PSI).", ""},
     {"container_pressure_memory_waiting_seconds_total", "memory.pressure.some.total",
-     "Some tasks waited.", ""},
+     "Seconds in which some tasks stalled (PSI).", ""},
     {"container_pressure_memory_stalled_seconds_total", "memory.pressure.full.total",
-     "All tasks waited.", ""},
-    {"container_pressure_io_waiting_seconds_total", "io.pressure.some.total", "Some tasks waited.",
-     ""},
-    {"container_pressure_io_stalled_seconds_total", "io.pressure.full.total", "All tasks waited.",
-     ""},
+     "Seconds in which all tasks stalled (PSI).", ""},
+    {"container_pressure_io_waiting_seconds_total", "io.pressure.some.total",
+     "Seconds in which some tasks stalled (PSI).", ""},
+    {"container_pressure_io_stalled_seconds_total", "io.pressure.full.total",
+     "Seconds in which all tasks stalled (PSI).", ""},
     {"container_threads", "pids.current", "Threads.", ""},
     {"container_threads_max", "pids.max", "Limit of threads; 0: none.", ""},
-    {"container_spec_cpu_period", "cpu.period", "Microseconds of a period.", ""},
-    {"container_spec_cpu_quota", "cpu.quota", "Microseconds that may be used in a period.", ""},
-    {"container_spec_cpu_shares", "cpu.shares", "Weight beside its neighbours.", ""},
+    {"container_spec_cpu_period", "cpu.period", "CFS period in microseconds.", ""},
+    {"container_spec_cpu_quota", "cpu.quota", "CFS quota in microseconds.", ""},
+    {"container_spec_cpu_shares", "cpu.shares", "CPU shares.", ""},
     {"container_spec_memory_limit_bytes", "memory.max", "Limit of memory; 0: none.", ""},
-    {"container_spec_memory_reservation_limit_bytes", "memory.min",
-     "Memory that is not taken away.", ""},
+    {"container_spec_memory_reservation_limit_bytes", "memory.min", "Memory reservation in bytes.",
+     ""},
     {"container_spec_memory_swap_limit_bytes", "memory.swap.max", "Limit of swap.", ""},
-    {"container_start_time_seconds", "started_s", "Its start, since the epoch.", ""},
-    {"container_last_seen", "seen_s", "This reading, in seconds since the epoch.", ""},
+    {"container_start_time_seconds", "started_s",
+     "Start time of the process since the Unix epoch in seconds.", ""},
+    {"container_last_seen", "seen_s", "Time of this sample since the Unix epoch in seconds.", ""},
 };
 
 static const struct family of_devices[] = {
@@ -125,7 +126,7 @@ static void put_devices(const struct snapshot *s, struct buf *out, const struct 
 
 static void put_links(const struct snapshot *s, struct buf *out, uint32_t column)
 {
-    snapshot_write_head(out, of_links[column], "By link, of the machine and of each pod's network.");
+    snapshot_write_head(out, of_links[column], "Per interface, of the node and of each pod.");
     for (const struct snapshot_row *r = s->rows; r && r->labels; r = r->next)
         for (const struct json *l = json_first(json_get(r->counters, "links")); l; l = l->next) {
             buf_printf(out, "%s{interface=\"", of_links[column]);
@@ -178,9 +179,9 @@ void snapshot_write_cadvisor(struct snapshot *s, struct buf *out)
         if (of_links[i])
             put_links(s, out, i);
     put_one(out, "container_fs_limit_bytes", "Size of the node's disk.", disk, u->disk_bytes);
-    put_one(out, "container_fs_usage_bytes", "What is taken of it.", disk,
+    put_one(out, "container_fs_usage_bytes", "Used bytes of the filesystem.", disk,
             u->disk_bytes - u->disk_available_bytes);
-    put_one(out, "machine_cpu_cores", "Processors.", "", s->node->o.cpu_milli / 1000);
+    put_one(out, "machine_cpu_cores", "Number of logical CPUs.", "", s->node->o.cpu_milli / 1000);
     put_one(out, "machine_memory_bytes", "Memory.", "", u->memory_bytes);
 }
 
@@ -188,8 +189,8 @@ void snapshot_write_cadvisor(struct snapshot *s, struct buf *out)
 static void put_resources(struct snapshot *s, struct buf *out, const char *level)
 {
     static const struct family families[] = {
-        {"cpu_usage_seconds_total", "cpu.stat.usage_usec", "Processor time.", ""},
-        {"memory_working_set_bytes", "memory.working_set", "Memory without idle cache.", ""},
+        {"cpu_usage_seconds_total", "cpu.stat.usage_usec", "CPU time.", ""},
+        {"memory_working_set_bytes", "memory.working_set", "Working set in bytes.", ""},
         {"swap_usage_bytes", "memory.swap.current", "Bytes swapped out.", ""},
     };
     for (struct snapshot_row *r = s->rows; r; r = r->next) {
@@ -219,5 +220,5 @@ void snapshot_write_resource(struct snapshot *s, struct buf *out)
     put_resources(s, out, "container");
     put_family(s, out,
                &(struct family){"container_start_time_seconds", "started_s",
-                                "Its start, since the epoch.", ""});
+                                "Start time of the process since the Unix epoch in seconds.", ""});
 }

@@ -3,19 +3,19 @@
 
 #include "node/containers/container.h"
 #include "node/context.h"
-#include "node/metrics/snapshot.h"
 #include "node/metrics/op_metrics.h"
+#include "node/metrics/snapshot.h"
 #include "node/pod.h"
 #include "node/probes/probes.h"
 #include "node/volumes/volumes.h"
 
 static const char *const of_volumes[][2] = {
     {"kubelet_volume_stats_capacity_bytes", "Size of the volume."},
-    {"kubelet_volume_stats_available_bytes", "What a pod may still write to the volume."},
-    {"kubelet_volume_stats_used_bytes", "What is taken of the volume."},
-    {"kubelet_volume_stats_inodes", "Files that the volume can hold."},
-    {"kubelet_volume_stats_inodes_free", "Files that the volume can still take."},
-    {"kubelet_volume_stats_inodes_used", "Files in the volume."}};
+    {"kubelet_volume_stats_available_bytes", "Number of available bytes in the volume."},
+    {"kubelet_volume_stats_used_bytes", "Number of used bytes in the volume."},
+    {"kubelet_volume_stats_inodes", "Maximum number of inodes in the volume."},
+    {"kubelet_volume_stats_inodes_free", "Number of free inodes in the volume."},
+    {"kubelet_volume_stats_inodes_used", "Number of used inodes in the volume."}};
 
 /* A claim that several pods use is told once. */
 static bool comes_again(const struct snapshot_claim *c)
@@ -59,12 +59,14 @@ static void put_pods(struct node *n, struct buf *out)
         for (size_t i = 0; i < volumes_count(p); i++)
             mounted += volumes_at(p, i).ready;
     }
-    snapshot_write_head(out, "kubelet_running_pods", "Pods in which something runs.");
+    snapshot_write_head(out, "kubelet_running_pods",
+                        "Number of pods that have a running container.");
     buf_printf(out, "kubelet_running_pods %zu\n", pods);
     snapshot_write_head(out, "kubelet_running_containers", "Containers by state.");
     buf_printf(out, "kubelet_running_containers{container_state=\"running\"} %zu\n", running);
     buf_printf(out, "kubelet_running_containers{container_state=\"exited\"} %zu\n", exited);
-    snapshot_write_head(out, "volume_manager_total_volumes", "Volumes that pods want, and have.");
+    snapshot_write_head(out, "volume_manager_total_volumes",
+                        "Number of volumes in the volume manager, desired and actual.");
     buf_printf(out, "volume_manager_total_volumes{state=\"desired_state_of_world\"} %zu\n",
                volumes);
     buf_printf(out, "volume_manager_total_volumes{state=\"actual_state_of_world\"} %zu\n", mounted);
@@ -75,14 +77,15 @@ void snapshot_write_kubelet(struct snapshot *s, struct buf *out)
     struct node *n = s->node;
     snapshot_write_head(out, "kubelet_node_name", "The node's name, as a constant 1.");
     buf_printf(out, "kubelet_node_name{node=\"%s\"} 1\n", n->o.node_name);
-    snapshot_write_head(out, "kubernetes_build_info", "Which version this is, as a constant 1.");
+    snapshot_write_head(out, "kubernetes_build_info", "Build information, as a constant 1.");
     buf_printf(out, "kubernetes_build_info{git_version=\"%s\"} 1\n", n->o.version);
-    snapshot_write_head(out, "process_cpu_seconds_total", "CPU time of the node role.");
+    snapshot_write_head(out, "process_cpu_seconds_total", "CPU time of the kubelet in seconds.");
     buf_printf(out, "process_cpu_seconds_total %.3f\n", (double)clock() / CLOCKS_PER_SEC);
     snapshot_write_head(out, "process_resident_memory_bytes", "Its memory.");
     buf_printf(out, "process_resident_memory_bytes %lld\n",
                (long long)s->machine.usage.own_resident_bytes);
-    snapshot_write_head(out, "process_start_time_seconds", "Its start, since the epoch.");
+    snapshot_write_head(out, "process_start_time_seconds",
+                        "Start time of the process since the Unix epoch in seconds.");
     buf_printf(out, "process_start_time_seconds %lld\n", (long long)n->started_s);
     put_pods(n, out);
     put_volumes(s, out);

@@ -15,19 +15,21 @@ static const double seconds[] = {0.025, 0.05, 0.1, 0.25, 0.5, 1,   2, 5,
                                  10,    30,   60,  120,  300, 900, 0};
 
 static const struct metric_spec specs[COUNTED] = {
-    [OPERATIONS] = {"kubelet_runtime_operations_total", "What the runtime was asked for.",
+    [OPERATIONS] = {"kubelet_runtime_operations_total", "Number of runtime operations by type.",
                     METRIC_COUNTER, by_operation, NULL},
-    [ERRORS] = {"kubelet_runtime_operations_errors_total", "What of that failed.", METRIC_COUNTER,
-                by_operation, NULL},
-    [DURATIONS] = {"kubelet_runtime_operations_duration_seconds", "How long it took.",
-                   METRIC_HISTOGRAM, by_operation, seconds},
-    [CONTAINERS] = {"kubelet_started_containers_total", "Containers begun.", METRIC_COUNTER,
-                    by_kind, NULL},
-    [PODS] = {"kubelet_started_pods_total", "Pods that came to run.", METRIC_COUNTER, NULL, NULL},
+    [ERRORS] = {"kubelet_runtime_operations_errors_total",
+                "Number of runtime operation errors by type.", METRIC_COUNTER, by_operation, NULL},
+    [DURATIONS] = {"kubelet_runtime_operations_duration_seconds",
+                   "Duration of runtime operations in seconds.", METRIC_HISTOGRAM, by_operation,
+                   seconds},
+    [CONTAINERS] = {"kubelet_started_containers_total", "Number of containers started.",
+                    METRIC_COUNTER, by_kind, NULL},
+    [PODS] = {"kubelet_started_pods_total", "Number of pods started.", METRIC_COUNTER, NULL, NULL},
     [POD_STARTS] = {"kubelet_pod_start_duration_seconds",
-                    "From the first sight of a pod until it ran.", METRIC_HISTOGRAM, NULL, seconds},
-    [EVICTIONS] = {"kubelet_evictions", "Pods evicted for the node's sake.", METRIC_COUNTER,
-                   by_signal, NULL},
+                    "Seconds from the kubelet seeing a pod to the pod running.", METRIC_HISTOGRAM,
+                    NULL, seconds},
+    [EVICTIONS] = {"kubelet_evictions", "Number of pod evictions by eviction signal.",
+                   METRIC_COUNTER, by_signal, NULL},
 };
 
 struct op_metrics {

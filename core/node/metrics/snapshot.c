@@ -29,7 +29,7 @@ static void set(struct snapshot *s, struct json *counters, const char *path, int
     json_set_path(&s->a, counters, path, json_new_i64(&s->a, value));
 }
 
-/* Processor time in a second, since a reading that is old enough, or the container's start. */
+/* CPU time in a second, since a reading that is old enough, or the container's start. */
 static int64_t set_rate(struct snapshot *s, struct container *c, struct json *counters)
 {
     const struct usage_reading start = {.at_ns = c->now.started_ns};
@@ -80,7 +80,8 @@ static void add_pod(struct taking *t, struct pod *p, struct json *counters)
         struct container *c = pod_container_by_id(p, j->key.p);
         if (!c || !cstr_eq(c->now.id, j->key.p) || !c->now.started_ns)
             continue;
-        add_row(t, (struct snapshot_row){.pod = p, .container = c, .counters = j}, c->now.started_ns);
+        add_row(t, (struct snapshot_row){.pod = p, .container = c, .counters = j},
+                c->now.started_ns);
         rate += set_rate(&t->s, c, j);
     }
     set(&t->s, counters, "cpu.nano_cores", rate);
@@ -143,7 +144,8 @@ static void counted(void *ctx, const struct runtime_result *r,
     one_less(t);
 }
 
-static void room_reported(void *ctx, const struct runtime_result *r, const struct runtime_room *room)
+static void room_reported(void *ctx, const struct runtime_result *r,
+                          const struct runtime_room *room)
 {
     struct snapshot_claim *claim = ctx;
     claim->known = r->rc == 0 && room;
@@ -164,18 +166,18 @@ static void query_for_room(struct taking *t, const struct pod *p, struct volume_
     if (!claim)
         return;
     *claim = (struct snapshot_claim){.next = t->s.claims,
-                                   .snapshot = &t->s,
-                                   .pod_uid = arena_strdup(a, p->uid),
-                                   .namespace = arena_strdup(a, p->namespace),
-                                   .volume = json_path_cstr(source, "name"),
-                                   .name = arena_str(a, name).p};
+                                     .snapshot = &t->s,
+                                     .pod_uid = arena_strdup(a, p->uid),
+                                     .namespace = arena_strdup(a, p->namespace),
+                                     .volume = json_path_cstr(source, "name"),
+                                     .name = arena_str(a, name).p};
     t->s.claims = claim;
     t->waiting++;
     rt->ops->volume_room(rt->self, v.claim_path, room_reported, claim);
 }
 
 int snapshot_take(struct node *n, unsigned parts, void (*done)(void *ctx, struct snapshot *s),
-                void *ctx)
+                  void *ctx)
 {
     struct taking *t = mem_alloc(sizeof *t);
     struct map_iter it;

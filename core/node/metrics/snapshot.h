@@ -41,7 +41,7 @@ struct snapshot {
 
 /* done runs once, perhaps from within, unless this fails. The snapshot lives during that call. */
 int snapshot_take(struct node *n, unsigned parts, void (*done)(void *ctx, struct snapshot *s),
-                void *ctx) MUST_CHECK;
+                  void *ctx) MUST_CHECK;
 
 void snapshot_write_cadvisor(struct snapshot *s, struct buf *out); /* /metrics/cadvisor */
 void snapshot_write_resource(struct snapshot *s, struct buf *out); /* /metrics/resource */

@@ -106,7 +106,8 @@ static void add_tree(struct snapshot *s, struct json *o, const struct json *tree
     json_set_i64(&s->a, o, "inodesUsed", inodes + json_path_i64(tree, "inodes", 0));
 }
 
-static void set_reference(struct snapshot *s, struct json *o, const char *namespace, const char *name)
+static void set_reference(struct snapshot *s, struct json *o, const char *namespace,
+                          const char *name)
 {
     json_set_cstr(&s->a, o, "name", name);
     json_set_cstr(&s->a, o, "namespace", namespace);

@@ -27,7 +27,7 @@ static int put_bandwidth(struct arena *a, const struct json *notes, struct json 
                       burst = rate / 10 + BURST_MIN_BITS;
         if (rate < RATE_MIN || rate > RATE_MAX)
             return err_set(err, E_INVALID,
-                           "the annotation %s must be bits a second from 1k to 1P, like 10M",
+                           "the annotation %s must be in bits per second, from 1k to 1P, like 10M",
                            directions[i].annotation);
         struct json *bandwidth = json_object_at(a, to, "bandwidth");
         json_set_i64(a, bandwidth, directions[i].rate, rate);

@@ -13,7 +13,8 @@ struct cidr_set {
 bool cidr_set_overlaps(const struct cidr_set *r, const struct net_prefix *range);
 /* It must touch none. After -E_NOMEM only cidr_set_clear will do. */
 int cidr_set_add(struct cidr_set *r, const struct net_prefix *range) MUST_CHECK;
-void cidr_set_remove(struct cidr_set *r, const struct net_prefix *range); /* exactly as it was added */
+void cidr_set_remove(struct cidr_set *r,
+                     const struct net_prefix *range); /* exactly as it was added */
 void cidr_set_clear(struct cidr_set *r);
 
 #endif

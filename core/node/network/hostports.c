@@ -128,7 +128,7 @@ static void tell(void *ctx)
         count += count_of(value);
     struct rules_host_port *all = mem_calloc(count + 1, sizeof *all);
     if (!all) {
-        log_err("ports of the node: %s", err_text(-E_NOMEM));
+        log_err("hostPorts: %s", err_text(-E_NOMEM));
         return;
     }
     map_iter_init(&n->pods, &it);

@@ -64,7 +64,7 @@ static void tell_failed_checks(struct node *n, struct str lines)
     struct pod *p;
     for (struct str line, uid; str_split(&lines, '\n', &line);)
         if (str_split(&line, ' ', &uid) && line.n && (p = map_get(&n->pods, uid)))
-            events_pod(p, NULL, "Warning", "FailedNetworkCheck", STR_FMT "; delete the pod to have its network made anew",
+            events_pod(p, NULL, "Warning", "FailedNetworkCheck", STR_FMT "; delete the pod to recreate its network",
                        STR_ARG(line));
 }
 
@@ -253,7 +253,7 @@ const char *network_waits_for(const struct network *w)
     if (w->failure[0])
         return w->failure;
     return w->ipam[0] ? "container runtime network not ready: NetworkReady=false reason:NetworkNotSetUp "
-                     "message:the node's bridge is being made"
+                     "message:the node's bridge is being created"
                    : "container runtime network not ready: NetworkReady=false "
                      "reason:NetworkPluginNotReady message:the node has no podCIDR yet";
 }

@@ -53,20 +53,20 @@ static const char *judge(const struct peers *p, const struct peer *one)
         const struct net_prefix *all = &p->own.cluster[i], *own = &p->own.self.pods[i];
         const struct net_prefix *range = &e->pods[i];
         if (e->address[i].family && net_prefix_contains(all, &e->address[i]))
-            return "its address is in the pods' range";
+            return "its address is in the cluster CIDR";
         if (!range->addr.family)
             continue;
         if (range->bits < all->bits || !net_prefix_contains(all, &range->addr))
-            return "its pods' range is not in the cluster's";
+            return "its pod CIDR is outside the cluster CIDR";
         if (net_prefix_contains(own, &range->addr) || net_prefix_contains(range, &own->addr))
-            return "its pods' range is this node's";
+            return "its pod CIDR overlaps this node's";
         if (cidr_set_overlaps(&p->ranges[i], range))
-            return "its pods' range is another node's too";
+            return "its pod CIDR overlaps another node's";
     }
     if (map_has(&p->by_key, tunnel_key_str(&e->key)))
-        return "its WireGuard key is another node's too";
+        return "its WireGuard key is used by another node";
     if (p->own.encrypt && !(one->offer.open >> TUNNEL_WIREGUARD & 1))
-        return "it offers no WireGuard, which network.encrypt demands here";
+        return "it offers no WireGuard, which network.encrypt requires on this node";
     return NULL;
 }
 

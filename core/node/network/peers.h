@@ -7,8 +7,8 @@
 #ifndef NODE_NETWORK_PEERS_H
 #define NODE_NETWORK_PEERS_H
 
-#include "node/network/tunnel_offer.h"
 #include "node/network/cidr_set.h"
+#include "node/network/tunnel_offer.h"
 
 struct peers {
     struct runtime_routes own; /* this node, as tunnel_manager_describe has it */
@@ -17,7 +17,8 @@ struct peers {
     struct map by_name, by_key;
     struct cidr_set ranges[2];
     struct list refused, rekeyed;
-    bool key_rotated; /* this node's, since the last peers_renew: earlier handshakes prove nothing */
+    bool
+        key_rotated; /* this node's, since the last peers_renew: earlier handshakes prove nothing */
     unsigned preferring[TUNNEL_KINDS], having[TUNNEL_KINDS]; /* nodes, by the kinds they offer */
 };
 

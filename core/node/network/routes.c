@@ -114,7 +114,7 @@ static void log_failure(struct routes *r, char **at, const char *failure)
         log_err("routes to other nodes' pods: %s", failure);
     node_text_set(at, failure);
     if (!r->failure && !r->refused)
-        log_info("routes to other nodes' pods: all are there now");
+        log_info("routes to other nodes' pods: all are installed now");
     registration_refresh(r->node->registration);
 }
 

@@ -8,10 +8,10 @@
 #include "node/network/network.h"
 #include "node/status/register.h"
 
-#define SELECTION     "machine.keelson.dev/tunnel"
-#define OPEN     "machine.keelson.dev/tunnels-open"
-#define KEY      "machine.keelson.dev/wireguard-key"
-#define KEY_MADE "machine.keelson.dev/wireguard-key-made"
+#define SELECTION "machine.keelson.dev/tunnel"
+#define OPEN      "machine.keelson.dev/tunnels-open"
+#define KEY       "machine.keelson.dev/wireguard-key"
+#define KEY_MADE  "machine.keelson.dev/wireguard-key-made"
 enum { RETRY_MS = 5000, LINGER_MS = 5000, KEY_LIFE_S = 24 * 3600 };
 
 struct tunnel_manager {
@@ -74,7 +74,7 @@ enum tunnel_kind offer_choose(const struct offer *from, const struct offer *to)
 }
 
 void tunnel_manager_describe(const struct tunnel_manager *o, const struct offer *offered,
-                       struct runtime_routes *routes)
+                             struct runtime_routes *routes)
 {
     const struct node *n = o->node;
     routes->self = (struct tunnel_end){.key = offered->key};
@@ -128,7 +128,8 @@ static void opened(void *ctx, const struct runtime_result *r)
     later(o, r->rc < 0 ? RETRY_MS : 0);
 }
 
-static void open_kinds(struct tunnel_manager *o, const struct offer *offered, unsigned kinds, bool turn)
+static void open_kinds(struct tunnel_manager *o, const struct offer *offered, unsigned kinds,
+                       bool turn)
 {
     struct runtime *rt = o->node->runtime;
     struct runtime_routes routes = {
@@ -159,7 +160,8 @@ static void put_note(struct buf *out, const char *name, const char *value)
     buf_printf(out, value ? "\"%s\":\"%s\"," : "\"%s\":%s,", name, value ? value : "null");
 }
 
-static void announce(struct tunnel_manager *o, struct arena *a, const struct offer *next, bool new_key)
+static void announce(struct tunnel_manager *o, struct arena *a, const struct offer *next,
+                     bool new_key)
 {
     struct buf body CLEANUP_BUF = {0};
     char key[TUNNEL_KEY_TEXT], now[TIME_TEXT];
@@ -222,7 +224,8 @@ static void step(void *ctx)
     }
     const struct offer offered = offer_read(node);
     const struct str selection = note(node, SELECTION);
-    const enum tunnel_kind wanted = selection.n && !o->encrypt ? tunnel_named(selection) : o->configured;
+    const enum tunnel_kind wanted =
+        selection.n && !o->encrypt ? tunnel_named(selection) : o->configured;
     struct offer next = {.kind = wanted == TUNNEL_KINDS ? offered.kind : wanted};
     next.open = kinds_to_keep(o, offered.open, next.kind);
     const bool keyed = next.open >> TUNNEL_WIREGUARD & 1;
@@ -233,8 +236,8 @@ static void step(void *ctx)
         return;
     }
     report(o, wanted == TUNNEL_KINDS ? "the annotation " SELECTION
-                                     " must be auto, vxlan, ipip, udp or wireguard"
-                                   : NULL);
+                                       " must be auto, vxlan, ipip, udp or wireguard"
+                                     : NULL);
     set_opened(o, next.open);
     if (new_key || !offer_same(&next, &offered))
         announce(o, &a, &next, new_key);

@@ -24,11 +24,13 @@ struct tunnel_manager;
 
 int tunnel_manager_new(struct node *n, struct tunnel_manager **ret_tunnel_manager) MUST_CHECK;
 void tunnel_manager_free(struct tunnel_manager *o);
-void tunnel_manager_run(struct tunnel_manager *o, bool running);         /* whether there is a runtime to ask */
-void tunnel_manager_peers(struct tunnel_manager *o, unsigned preferred); /* kinds, by any other node */
+void tunnel_manager_run(struct tunnel_manager *o,
+                        bool running); /* whether there is a runtime to ask */
+void tunnel_manager_peers(struct tunnel_manager *o,
+                          unsigned preferred); /* kinds, by any other node */
 /* Fills in what is of this node; `self` has the key of `offered`. */
 void tunnel_manager_describe(const struct tunnel_manager *o, const struct offer *offered,
-                       struct runtime_routes *routes);
+                             struct runtime_routes *routes);
 const char *tunnel_manager_failure(const struct tunnel_manager *o); /* NULL: none */
 
 #endif

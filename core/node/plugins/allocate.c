@@ -46,7 +46,7 @@ struct choice {
 
 /* What is left for a container of this pod; its own record, if it has one, does not count. */
 static bool snapshot(struct plugins *pl, struct arena *a, const struct resource *r, const char *uid,
-                   const struct json *own, struct choice *c)
+                     const struct json *own, struct choice *c)
 {
     *c = (struct choice){.uses = arena_zalloc(a, r->device_count + 1)};
     if (!c->uses)
@@ -206,7 +206,7 @@ static void allocated(struct plugins *pl, const char *name, const char *failure,
     struct resource *r = map_get(&pl->resources, str_of(name));
     struct json *record = pending(pl, r);
     if (!failure && !proto_has(reply, 1))
-        failure = "an answer of the plug-in without a container";
+        failure = "a device plugin response without a container";
     if (record && !failure) {
         json_set(&pl->memory, record, "edits",
                  cdi_edits_of_allocation(&pl->memory, proto_bytes(reply, 1)));
@@ -234,9 +234,9 @@ static void got_preferred(struct plugins *pl, const char *name, const char *fail
 }
 
 static void query(struct pod *p, struct resource *r, const char *method, struct buf *of_container,
-                plugin_done_fn *done)
+                  plugin_done_fn *done)
 {
-    const struct plugin_request q = {r->socket,    method,   r->name,
+    const struct plugin_request q = {r->socket,    method,     r->name,
                                      of_container, RESPONSE_S, .done = done};
     proto_wrap(of_container, 1, 0);
     if (plugin_call(p->node->plugins, &q))
@@ -317,7 +317,7 @@ static bool has_devices(struct step *s, const struct container *c, struct resour
         return false;
     if (!r->listed || (record && !r->device_count))
         events_pod(s->pod, NULL, "Warning", "DevicePluginUnavailable",
-                   "Waiting for the device plug-in of %s to register and list its devices",
+                   "Waiting for the device plugin for %s to register and list its devices",
                    r->name);
     else if (record)
         query_to_allocate(s->pod, r, json_get(record, "ids"));

@@ -48,11 +48,11 @@ static void on_message(void *ctx, struct str bytes)
     if (c->over)
         return;
     if (!proto_well_formed(bytes))
-        end(c, "the plug-in's answer is no protobuf message");
+        end(c, "the plugin's response is not a valid protobuf message");
     else if (c->r.each)
         c->r.each(c->plugins, c->r.key, bytes);
     else if (!(c->reply = arena_str(&c->memory, bytes)).p)
-        end(c, "the plug-in's answer is too large");
+        end(c, "the plugin's response is too large");
 }
 
 static void on_end(void *ctx, enum grpc_status status, const char *message, bool lost)
@@ -113,7 +113,7 @@ static void on_timer(void *ctx)
             c->r.done(c->plugins, c->r.key, c->failure.code ? c->failure.text : NULL, c->reply);
         call_free(c);
     } else if (c->client) {
-        end(c, "the plug-in did not answer in time");
+        end(c, "the plugin timed out");
     } else {
         c->connecting = true;
         rt->ops->plugin_open(rt->self, RUNTIME_PLUGIN_CONNECT, c->r.socket, STR(""), connected, c);

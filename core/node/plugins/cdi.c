@@ -221,7 +221,7 @@ static int put_hook(struct arena *a, const struct json *edit, struct json *root,
                         "hookName");
             return 0;
         }
-    return err_set(err, E_INVALID, "\"%s\" is no hookName", moment);
+    return err_set(err, E_INVALID, "\"%s\" is not a valid hookName", moment);
 }
 
 static int put_group(struct arena *a, const struct json *edit, struct json *root, struct err *err)

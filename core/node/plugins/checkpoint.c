@@ -39,7 +39,7 @@ void checkpoint_load(struct plugins *pl)
         pl->checkpoint = NULL;
     else if (rc < 0 && rc != -E_NOT_FOUND)
         log_err(
-            "%s: %s; delete the pods of this node that have devices, which may be given out twice",
+            "%s: %s; delete the pods of this node that have devices, which may be allocated twice",
             file, err.text);
 }
 

@@ -84,8 +84,8 @@ static void lost(struct plugins *pl, const char *name, const char *failure, stru
 {
     struct resource *r = map_get(&pl->resources, str_of(name));
     (void)reply;
-    log_warn("the device plug-in for %s is gone: %s", name,
-             failure ? failure : "it ended its list");
+    log_warn("the device plugin for %s is gone: %s", name,
+             failure ? failure : "ListAndWatch ended");
     r->call = NULL;
     r->listed = false;
     r->lost_ms = loop_now_ms(pl->node->loop);
@@ -97,7 +97,7 @@ static void listed(struct plugins *pl, const char *name, struct str list)
     struct resource *r = map_get(&pl->resources, str_of(name));
     int rc = resource_take_list(r, list);
     if (rc < 0)
-        log_warn("the devices of %s are not taken: %s (at most %d, with ids in UTF-8)", name,
+        log_warn("the devices of %s are ignored: %s (at most %d, with ids in UTF-8)", name,
                  err_text(rc), PLUGIN_DEVICES);
     r->listed = true;
     registration_refresh(pl->node->registration);
@@ -132,8 +132,7 @@ int device_plugin_add(struct plugins *pl, struct str version, struct str name, s
                        "the endpoint must name a socket in " RUNTIME_KUBELET_DIR "/device-plugins");
     struct resource *r = resource_add(pl, name);
     if (!r)
-        return err_set(err, E_LIMIT, "a node has at most %d resources of device plug-ins",
-                       PLUGINS_MAX);
+        return err_set(err, E_LIMIT, "a node has at most %d device plugin resources", PLUGINS_MAX);
     struct json *known = json_array_at(&pl->memory, pl->checkpoint, "resources");
     if (!plugins_list_has(known, name)) {
         json_append(&pl->memory, known, json_new_str(&pl->memory, name));
@@ -142,7 +141,7 @@ int device_plugin_add(struct plugins *pl, struct str version, struct str name, s
     str_copy(r->socket, sizeof r->socket, socket);
     const struct plugin_request q = {r->socket, "/v1beta1.DevicePlugin/GetDevicePluginOptions",
                                      r->name, .timeout_s = OPTIONS_S, .done = got_options};
-    log_info("a device plug-in registers for %s", r->name);
+    log_info("a device plugin registers for %s", r->name);
     plugin_call_cancel(r->call);
     r->call = plugin_call(pl, &q);
     return r->call ? 0 : err_set(err, E_NOMEM, "out of memory");

@@ -165,7 +165,7 @@ static bool claims_known(struct step *s)
 /* ---- asking drivers ---- */
 
 static bool query(struct plugins *pl, struct pod *p, const struct json *record, const char *method,
-                plugin_done_fn *done)
+                  plugin_done_fn *done)
 {
     const char *key = json_path_cstr(record, "key"), *name = json_path_cstr(record, "driver");
     const struct dra_driver *driver = plugin_watcher_driver(pl, name);
@@ -207,7 +207,7 @@ static bool result_of(struct plugins *pl, const char *key, const char *failure, 
     str_copy(text, sizeof text,
              failure ? str_of(failure)
              : found ? proto_bytes(*ret_result, error_field)
-                     : STR("the driver's answer leaves it out"));
+                     : STR("it is missing from the driver's response"));
     for (const struct json *pod = json_first(json_get(pl->checkpoint, "claims")); pod && text[0];
          pod = pod->next) {
         const struct json *record = find(pod, "key", key);

@@ -70,7 +70,7 @@ static void pre_start(struct plugins *pl, struct start *t, const struct json *re
         t->waits++;
     else
         err_set(&t->failure, E_UNAVAILABLE,
-                "the device plug-in of %s must be asked before each start, and is not there",
+                "the device plugin for %s requires PreStartContainer and is not registered",
                 r->name);
 }
 

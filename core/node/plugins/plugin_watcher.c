@@ -158,7 +158,7 @@ static int take_info(struct plugins *pl, struct watched_plugin *r, struct str in
                                  supports(info, "v1beta1") ? STR("v1beta1") : proto_bytes(info, 4),
                                  proto_bytes(info, 2), endpoint, err);
     return err_set(err, E_UNSUPPORTED,
-                   "plug-ins of type \"" STR_FMT
+                   "plugins of type \"" STR_FMT
                    "\" are not supported by this kubelet: DRAPlugin and DevicePlugin are",
                    STR_ARG(type));
 }
@@ -174,7 +174,7 @@ static void got_info(struct plugins *pl, const char *path, const char *failure, 
     if (failure || r->on_response)
         return;
     if (take_info(pl, r, info, &err) < 0)
-        log_warn("the plug-in at %s is refused: %s", path, err.text);
+        log_warn("the plugin at %s is refused: %s", path, err.text);
     buf_init(&status, 2 * sizeof err.text);
     protowire_put_bool(&status, 1, !err.code);
     proto_put_text(&status, 2, err.text);
@@ -212,8 +212,7 @@ static void see(struct plugins *pl, struct str path, struct str identity)
     r = pl->plugin_watcher.count < PLUGINS_MAX ? mem_zalloc(sizeof *r) : NULL;
     if (!r || !str_copy(r->path, sizeof r->path, path) ||
         map_set(&pl->plugin_watcher, path, r, NULL) < 0) {
-        log_warn(STR_FMT " is left out: there is room for %d plug-ins", STR_ARG(path),
-                 PLUGINS_MAX);
+        log_warn(STR_FMT " is ignored: the limit is %d plugins", STR_ARG(path), PLUGINS_MAX);
         mem_free(r);
         return;
     }

@@ -28,7 +28,7 @@ int plugins_read_file(struct arena *a, const struct runtime_result *r,
     bool whole = p && pread(s->out, p, (size_t)st.st_size, 0) == st.st_size;
     close(s->out);
     if (!whole)
-        return err_set(err, E_TOO_LARGE, "the answer is too large");
+        return err_set(err, E_TOO_LARGE, "the response is too large");
     *ret_content = str_make(p, (size_t)st.st_size);
     return 0;
 }
@@ -152,7 +152,7 @@ static void socket_opened(void *ctx, const struct runtime_result *r,
     if (rc == 0 && (rc = serve(s, streams->out)) < 0)
         close(streams->out);
     if (rc < 0 && !s->logged)
-        log_warn("a socket for plug-ins: %s", r->rc < 0 ? r->message : err_text(rc));
+        log_warn("a socket for plugins: %s", r->rc < 0 ? r->message : err_text(rc));
     s->logged = rc < 0;
     s->asked = rc == 0;
 }

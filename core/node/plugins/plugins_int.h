@@ -37,10 +37,10 @@ struct plugins {
 
     struct map resources; /* device_plugins.c: name -> struct resource */
 
-    struct loop_fd watch;   /* plugin_watcher.c */
+    struct loop_fd watch;      /* plugin_watcher.c */
     struct map plugin_watcher; /* path -> struct registrant */
-    struct map departed;    /* name of a driver -> struct departure */
-    bool unlisted;          /* the last listing failed */
+    struct map departed;       /* name of a driver -> struct departure */
+    bool unlisted;             /* the last listing failed */
 
     struct map fetching; /* dra.c: uid of a pod -> struct fetch */
     struct map busy;     /* keys of claims that their driver is being asked about */
@@ -128,11 +128,12 @@ struct dra_driver {
     const char *version;
 };
 void plugin_watcher_changed(void *plugins, unsigned events);
-void plugin_watcher_expect(struct plugins *pl); /* once: the drivers of before the start may be gone */
+void plugin_watcher_expect(
+    struct plugins *pl); /* once: the drivers of before the start may be gone */
 void plugin_watcher_sync(struct plugins *pl);
 void plugin_watcher_clear(struct plugins *pl);
 const struct dra_driver *plugin_watcher_driver(const struct plugins *pl,
-                                            const char *name); /* or NULL */
+                                               const char *name); /* or NULL */
 
 /* ---- dra.c ---- */
 bool dra_work(struct step *s);

@@ -475,7 +475,7 @@ static void run_round(void *ctx)
     buf_init(&r.former, w->given.max_bytes);
     if (!give(&r))
         done(w,
-             &(struct runtime_result){-E_LIMIT, "memory ran out, or the policies of this node's "
+             &(struct runtime_result){-E_LIMIT, "out of memory, or the policies of this node's "
                                                 "pods have more than 300,000 addresses and ports"});
     buf_done(&r.former);
     buf_done(&r.in.entries);

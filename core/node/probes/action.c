@@ -178,7 +178,7 @@ void actions_runtime_lost(struct actions *all)
     LIST_EACH_SAFE (a, next, &all->all, link)
         if (a->kind == ACTION_EXEC && a->session && !a->cancelled && !a->exited) {
             a->exited = true;
-            finish(a, ACTION_ERROR, "the container runtime was started anew meanwhile");
+            finish(a, ACTION_ERROR, "the container runtime restarted");
         }
 }
 
@@ -271,7 +271,7 @@ static void on_timer(void *ctx)
         finish(a, ACTION_FAILURE, "command timed out");
         break;
     case ACTION_NETWORK:
-        finish(a, ACTION_FAILURE, "context deadline exceeded (timed out awaiting an answer)");
+        finish(a, ACTION_FAILURE, "context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
         break;
     }
 }
@@ -311,7 +311,7 @@ struct action *action_start(struct container *c, const struct json *container, c
         a->kind = ACTION_SLEEP;
         loop_timer_set(n->loop, &a->timer, json_path_i64(what, "seconds", 0) * 1000);
     } else {
-        refuse(a, "the handler says nothing to do");
+        refuse(a, "missing probe handler");
     }
     return a;
 }

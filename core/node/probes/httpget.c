@@ -102,7 +102,7 @@ static void closed(struct httpget *h)
     if (h->stage == STAGE_LINGER || h->status)
         answered(h);
     else
-        fail(h, "EOF: the server closed the connection without an answer");
+        fail(h, "EOF: the server closed the connection without a response");
 }
 
 /* ---- bytes ---- */

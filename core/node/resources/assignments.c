@@ -9,7 +9,8 @@
 enum { FILE_BYTES = 1 << 20 };
 static const char file_name[] = "placement.json";
 
-struct assignment *assignment_new(struct list *assignments, const char *pod_uid, const char *container)
+struct assignment *assignment_new(struct list *assignments, const char *pod_uid,
+                                  const char *container)
 {
     struct assignment *g = mem_zalloc(sizeof *g);
     if (!g)
@@ -26,7 +27,8 @@ void assignment_free(struct assignment *g)
     mem_free(g);
 }
 
-static bool decode_assignment(const struct json *j, const struct machine_layout *l, struct assignment *g)
+static bool decode_assignment(const struct json *j, const struct machine_layout *l,
+                              struct assignment *g)
 {
     const struct json *taken = json_get(j, "taken");
     g->nodes = (unsigned)json_path_i64(j, "nodes", 0);
@@ -42,7 +44,8 @@ static bool decode_assignment(const struct json *j, const struct machine_layout 
     return g->nodes && !(g->nodes & ~l->nodes) && !cpu_set_count(&lost.cpus);
 }
 
-int assignments_load(struct list *assignments, int dir_fd, const struct machine_layout *l, struct err *err)
+int assignments_load(struct list *assignments, int dir_fd, const struct machine_layout *l,
+                     struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct json *all = NULL;

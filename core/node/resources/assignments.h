@@ -22,11 +22,11 @@ struct assignment {
 };
 
 struct assignment *assignment_new(struct list *assignments, const char *pod_uid,
-                        const char *container); /* or NULL */
+                                  const char *container); /* or NULL */
 void assignment_free(struct assignment *g);
 /* Adds those of the file, if there is one, but none of CPUs or nodes that the machine has lost. */
 int assignments_load(struct list *assignments, int dir_fd, const struct machine_layout *l,
-                struct err *err) MUST_CHECK;
+                     struct err *err) MUST_CHECK;
 int assignments_save(struct list *assignments, int dir_fd, struct err *err) MUST_CHECK;
 
 #endif

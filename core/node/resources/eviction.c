@@ -33,8 +33,8 @@ struct eviction {
     struct node *node;
     struct pressure pressure;
     struct threshold_met threshold_met; /* that the pods are being measured for */
-    unsigned waiting;         /* for so many of them */
-    struct candidate worst;   /* so far; afterwards the victim */
+    unsigned waiting;                   /* for so many of them */
+    struct candidate worst;             /* so far; afterwards the victim */
     int64_t clearing_until_ms, soft_pod_grace_ms;
 };
 
@@ -116,9 +116,9 @@ static void consider(struct eviction *e, const struct pod *p, const struct runti
     const struct json *spec = json_get(pod_tree(p, &a), "spec");
     if (!spec || pod_is_critical(p, spec))
         return;
-    struct candidate c = {.used = used[e->threshold_met.signal],
-                          .request =
-                              qos_pod_request(spec, pressure_resource(e->threshold_met.signal), false)};
+    struct candidate c = {
+        .used = used[e->threshold_met.signal],
+        .request = qos_pod_request(spec, pressure_resource(e->threshold_met.signal), false)};
     bool uncounted = c.used < 0; /* more files than could be walked in time */
     c.rank[0] = uncounted || c.used > c.request;
     c.rank[1] = -json_path_i64(spec, "priority", 0);

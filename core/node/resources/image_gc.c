@@ -8,12 +8,7 @@
 #include "node/status/events.h"
 #include "node/status/register.h"
 
-enum {
-    HIGH_PERCENT = 85,
-    LOW_PERCENT = 80,
-    PERIOD_MS = 5 * 60 * 1000,
-    MIN_AGE_MS = 2 * 60 * 1000
-};
+enum { HIGH_PERCENT = 85, LOW_PERCENT = 80, PERIOD_MS = 5 * 60 * 1000, MIN_AGE_MS = 2 * 60 * 1000 };
 
 struct known_image {
     int64_t used_ms; /* the kubelet's start, if not since */
@@ -99,7 +94,7 @@ static void removed(void *ctx, const struct runtime_result *r)
 {
     struct image_gc *g = ctx;
     if (r->rc == 0) {
-        log_info("image %s was not in use and is removed", g->removing->id);
+        log_info("image %s was unused and has been garbage collected", g->removing->id);
         g->freed_bytes += g->removing->size_bytes;
         mem_free(map_remove(&g->images, str_of(g->removing->id)));
     } else if (r->rc == -E_BUSY) {

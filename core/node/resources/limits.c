@@ -9,8 +9,8 @@
 #include "node/pod.h"
 #include "node/qos.h"
 #include "node/resources/allocation_int.h"
-#include "node/resources/topology_manager.h"
 #include "node/resources/pressure.h"
+#include "node/resources/topology_manager.h"
 
 int64_t limits_allocatable(const struct node *n, struct str resource)
 {
@@ -227,8 +227,8 @@ static void write_qos_cgroups(void *ctx)
         if (a.failed || cstr_eq(text, n->qos_cgroups->written[q]))
             continue;
         node_text_set(&n->qos_cgroups->written[q], text);
-        n->runtime->ops->container_update(n->runtime->self, names[q], str_of(text), qos_cgroup_written,
-                                          &n->qos_cgroups->written[q]);
+        n->runtime->ops->container_update(n->runtime->self, names[q], str_of(text),
+                                          qos_cgroup_written, &n->qos_cgroups->written[q]);
     }
 }
 

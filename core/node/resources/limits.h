@@ -21,7 +21,7 @@ int64_t limits_allocatable(const struct node *n, struct str resource);
 
 /* The three cgroups above the pods. Nothing is written before the first pod. */
 int qos_cgroups_new(struct node *n, struct qos_cgroups **ret_qos_cgroups) MUST_CHECK;
-void qos_cgroups_free(struct qos_cgroups *t);   /* accepts NULL */
-void qos_cgroups_refresh(struct node *n); /* pods have come, gone or been resized */
+void qos_cgroups_free(struct qos_cgroups *t); /* accepts NULL */
+void qos_cgroups_refresh(struct node *n);     /* pods have come, gone or been resized */
 
 #endif

@@ -131,7 +131,8 @@ bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t
         if (below_hard || below_soft)
             p->until_ms[signals[i].condition] = now_ms + p->transition_ms + 1;
         if (!found && (below_hard || p->was_soft[i])) {
-            *ret_threshold_met = (struct threshold_met){i, below_hard, below_hard ? hard : soft, left[i]};
+            *ret_threshold_met =
+                (struct threshold_met){i, below_hard, below_hard ? hard : soft, left[i]};
             found = true;
         }
     }

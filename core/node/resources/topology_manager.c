@@ -40,8 +40,9 @@ struct attempt { /* to place one pod */
 static void reserve_for_system(struct topology *m, struct str named)
 {
     const struct node_options *o = &m->node->o;
-    struct numa_request d = {.cpus = o->reserved_cpu_milli > 0 ? (o->reserved_cpu_milli + 999) / 1000 : 1,
-                       .bytes[MEMORY_PLAIN] = o->reserved_memory_bytes};
+    struct numa_request d = {
+        .cpus = o->reserved_cpu_milli > 0 ? (o->reserved_cpu_milli + 999) / 1000 : 1,
+        .bytes[MEMORY_PLAIN] = o->reserved_memory_bytes};
     struct machine_room from = m->layout.all;
     struct cpu_set cpus;
     if (named.n && cpu_set_parse(named, &cpus) == 0) {
@@ -82,15 +83,15 @@ void topology_start(struct node *n)
         log_err("CPU and memory manager: out of memory");
         return;
     }
-    *m = (struct topology){.node = n,
-                            .cpus = cpus,
-                            .memory = memory,
-                            .devices = devices,
-                            .full_cores = json_path_bool(pods, "full_pcpus_only", false),
-                            .pod_scope =
-                                str_is(json_path_str(pods, "topology_manager.scope"), "pod"),
-                            .restricted = str_is(policy, "restricted"),
-                            .single_node = str_is(policy, "single-numa-node")};
+    *m =
+        (struct topology){.node = n,
+                          .cpus = cpus,
+                          .memory = memory,
+                          .devices = devices,
+                          .full_cores = json_path_bool(pods, "full_pcpus_only", false),
+                          .pod_scope = str_is(json_path_str(pods, "topology_manager.scope"), "pod"),
+                          .restricted = str_is(policy, "restricted"),
+                          .single_node = str_is(policy, "single-numa-node")};
     list_init(&m->assignments);
     if (n->o.no_cgroup_limits && (cpus || memory))
         err_set(&m->failure, E_UNSUPPORTED, "this host lacks the cgroup v2 controllers");
@@ -99,7 +100,7 @@ void topology_start(struct node *n)
     if (m->failure.code)
         log_err("CPU and memory manager: %s; Guaranteed pods are rejected", m->failure.text);
     else if (assignments_load(&m->assignments, n->o.data_fd, &m->layout, &err) < 0)
-        log_warn("%s; running pods are placed anew", err.text);
+        log_warn("%s; CPUs and memory of running pods are reassigned", err.text);
     refresh_containers(n);
 }
 
@@ -198,7 +199,7 @@ void topology_release(struct node *n)
 /* ---- admission ---- */
 
 static struct numa_request numa_request_of(const struct topology *m, const struct json *spec,
-                               const struct container *c)
+                                           const struct container *c)
 {
     const struct json *container = container_spec(spec, c);
     int64_t milli = qos_request(container, "cpu", true);
@@ -216,7 +217,8 @@ int64_t topology_pod_sum(int64_t sum, int64_t own, const struct container *c)
     return c->kind != CONTAINER_INIT ? sum + own : own > sum ? own : sum;
 }
 
-static bool wants_place(const struct attempt *t, const struct container *c, const struct numa_request *d)
+static bool wants_place(const struct attempt *t, const struct container *c,
+                        const struct numa_request *d)
 {
     return !numa_request_is_empty(d) || (t->m->devices && !plugins_fit(t->s, c, 0, true));
 }
@@ -241,7 +243,8 @@ static int refuse_pod(struct attempt *t, const char *reason, const char *why)
 }
 
 /* The fewest nodes that have it, or 0. */
-static unsigned narrowest(const struct attempt *t, const struct machine_room *room, struct numa_request d)
+static unsigned narrowest(const struct attempt *t, const struct machine_room *room,
+                          struct numa_request d)
 {
     const struct machine_layout *l = &t->m->layout;
     unsigned nodes = numa_next(l, 0);
@@ -274,7 +277,8 @@ static int choose_nodes(struct attempt *t, const struct machine_room *room, stru
 static int place_container(struct attempt *t, const struct container *c)
 {
     const struct machine_layout *l = &t->m->layout;
-    const struct machine_room served = c->kind == CONTAINER_INIT ? t->idle : (struct machine_room){0};
+    const struct machine_room served =
+        c->kind == CONTAINER_INIT ? t->idle : (struct machine_room){0};
     struct machine_room room = t->free, has = {0};
     struct numa_request d = numa_request_of(t->m, t->s->spec, c);
     t->container = c;
@@ -347,7 +351,8 @@ int topology_check_resize(struct step *s, const struct json *given, struct err *
     const struct topology *m = s->pod->node->topology;
     for (size_t i = 0; m && i < s->pod->main_end; i++) {
         const struct container *c = s->pod->containers[i];
-        const struct numa_request has = numa_request_of(m, given, c), wants = numa_request_of(m, s->spec, c);
+        const struct numa_request has = numa_request_of(m, given, c),
+                                  wants = numa_request_of(m, s->spec, c);
         if (memcmp(&has, &wants, sizeof has) != 0)
             return err_set(
                 err, E_LIMIT,

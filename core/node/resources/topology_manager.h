@@ -21,7 +21,7 @@ void topology_release(struct node *n); /* what pods had that have ended */
 /* Sums a pod up from its last container: an init container runs in the place of all after it. */
 int64_t topology_pod_sum(int64_t sum, int64_t own, const struct container *c);
 
-const struct assignment *topology_assignment(const struct container *c);     /* or NULL */
+const struct assignment *topology_assignment(const struct container *c); /* or NULL */
 bool topology_is_exclusive(const struct container *c);          /* it has CPUs of its own */
 struct machine_room topology_allocatable(const struct node *n); /* what the managers give out */
 /* Sets cpus and mems of the OCI's linux.resources.cpu. */

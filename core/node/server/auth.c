@@ -17,7 +17,7 @@ static void query(struct request *q, const char *path, struct json *spec, client
     buf_puts(&body, "}");
     struct client_request r = {.method = "POST", .path = path, .body = buf_str(&body)};
     if (q->server->reviews >= REVIEWS_AT_ONCE)
-        request_fail(q, 429, "%d clients wait for the API's word on them: try again",
+        request_fail(q, 429, "%d clients are waiting for authorization: try again",
                      REVIEWS_AT_ONCE);
     else if (body.failed || q->arena.failed ||
              client_do(q->server->node->client, &r, reported, q, &q->review) < 0)
@@ -34,7 +34,7 @@ static struct json *response_of(struct request *q, const struct client_reply *r)
     q->server->reviews--;
     if (r->rc == 0 && json_parse(&q->arena, r->body, NULL, &review, NULL) == 0)
         return review;
-    request_fail(q, 503, "the API cannot be asked who may read here");
+    request_fail(q, 503, "cannot reach the API server to authorize the request");
     return NULL;
 }
 

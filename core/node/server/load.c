@@ -104,7 +104,7 @@ void load_begin(struct request *q)
     struct load *l = mem_zalloc(sizeof *l);
     if (!l || pipe2(ends, O_CLOEXEC) < 0) {
         mem_free(l);
-        request_fail(q, 503, "cannot take an archive now");
+        request_fail(q, 503, "cannot load an image archive now");
         return;
     }
     fcntl(ends[1], F_SETFL, O_NONBLOCK);
@@ -115,7 +115,7 @@ void load_begin(struct request *q)
         close(ends[0]);
         close(ends[1]);
         mem_free(l);
-        request_fail(q, 503, "cannot take an archive now");
+        request_fail(q, 503, "cannot load an image archive now");
         return;
     }
     l->request = q;

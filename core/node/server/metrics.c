@@ -40,7 +40,8 @@ static struct str param(struct request *q, const char *name)
     return url_query_get(&q->arena, q->query, name);
 }
 
-static void response(struct request *q, struct snapshot *s, const char *kind, const struct json *items)
+static void response(struct request *q, struct snapshot *s, const char *kind,
+                     const struct json *items)
 {
     struct buf out CLEANUP_BUF = {0};
     buf_init(&out, LIMIT_REQUEST_ARENA);
@@ -55,7 +56,7 @@ static void response(struct request *q, struct snapshot *s, const char *kind, co
         json_write(&out, json_first(items));
     } else {
         q->busy = false;
-        request_fail(q, 404, "nothing is known of what it uses");
+        request_fail(q, 404, "no metrics available yet");
         return;
     }
     stats_reply(q, s, "application/json", &out);
@@ -75,7 +76,8 @@ static void report_node(void *ctx, struct snapshot *s)
 }
 
 /* r: the pod's first container. */
-static struct json *pod_item(struct snapshot *s, const struct json *tree, const struct snapshot_row *r)
+static struct json *pod_item(struct snapshot *s, const struct json *tree,
+                             const struct snapshot_row *r)
 {
     struct json *item =
         new_item(s, "PodMetrics", tree, json_path_i64(r->counters, "cpu.window_s", 0));

@@ -123,7 +123,7 @@ static void check_over(struct session *s)
     if (drained && (s->exited || !s->exec))
         tell_status(s, NULL);
     else if (drained && s->orphaned)
-        tell_status(s, "the container runtime has restarted: the command was ended, and its exit code is lost");
+        tell_status(s, "the container runtime has restarted: the command was killed, and its exit code is lost");
 }
 
 static void on_quiet(void *ctx)

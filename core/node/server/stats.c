@@ -97,5 +97,5 @@ void stats_respond(struct request *q)
 {
     unsigned parts = page_of(q->path)->parts;
     stats_collect(q, request_flag(q, "only_cpu_and_memory") ? parts & SNAPSHOT_GROUPS : parts,
-                 collected);
+                  collected);
 }

@@ -112,8 +112,8 @@ static int open_port(struct server *s)
     return rc;
 }
 
-int stream_tokens_issue(struct server *s, const struct stream_token_target *t, char ret_url[STREAM_TOKEN_URL_BYTES],
-                  struct err *err)
+int stream_tokens_issue(struct server *s, const struct stream_token_target *t,
+                        char ret_url[STREAM_TOKEN_URL_BYTES], struct err *err)
 {
     char path[1 + CONTAINER_ID_TEXT] = "/";
     int rc = !s ? -E_UNSUPPORTED : s->stream_tokens ? 0 : open_port(s);
@@ -134,6 +134,7 @@ int stream_tokens_issue(struct server *s, const struct stream_token_target *t, c
     str_copy(one->container_id, sizeof one->container_id,
              str_of(t->container_id ? t->container_id : ""));
     memcpy(one->query, t->query.p, t->query.n);
-    snprintf(ret_url, STREAM_TOKEN_URL_BYTES, "http://127.0.0.1:%u%s", s->stream_tokens->addr.port, path);
+    snprintf(ret_url, STREAM_TOKEN_URL_BYTES, "http://127.0.0.1:%u%s", s->stream_tokens->addr.port,
+             path);
     return 0;
 }

@@ -18,8 +18,8 @@ struct stream_token_target {
     struct str query;                   /* as port 10250 takes it */
 };
 
-int stream_tokens_issue(struct server *s, const struct stream_token_target *t, char ret_url[STREAM_TOKEN_URL_BYTES],
-                  struct err *err) MUST_CHECK;
+int stream_tokens_issue(struct server *s, const struct stream_token_target *t,
+                        char ret_url[STREAM_TOKEN_URL_BYTES], struct err *err) MUST_CHECK;
 void stream_tokens_free(struct stream_tokens *all); /* accepts NULL */
 
 #endif

@@ -184,7 +184,7 @@ static void report(struct registration *r)
     json_set(&a, body, "status", status);
     const char *path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, "status");
     if (a.failed || ask(r, "PATCH", path, strategic_patch, body, reported, &r->status_call) < 0) {
-        status_failed(r, "reporting the node's status", "the API cannot be asked now");
+        status_failed(r, "reporting the node's status", "cannot send a request to the API server");
         return;
     }
     r->reported_hash = hash;

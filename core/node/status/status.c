@@ -111,7 +111,7 @@ static void answered(void *ctx, const struct client_reply *r)
     p->status->call = NULL;
     if (r->rc == 0 || refused_for_good(r)) {
         if (r->rc < 0 && r->rc != -E_NOT_FOUND)
-            log_warn("pod %s/%s: its status was refused: %s", p->namespace, p->name, r->message);
+            log_warn("pod %s/%s: its status update was rejected: %s", p->namespace, p->name, r->message);
         p->status->hash = p->status->sending;
         p->status->retry_ms = RETRY_FIRST_MS;
         if (r->rc == 0 && p->status->running) {

@@ -60,7 +60,7 @@ static int its_volume(struct step *s, const struct json *claim, struct json **re
     }
     struct json *node = object_json(cache_get(p->node->self, "", p->node->o.node_name), s->a);
     if (!storage_reaches(volume, p->node->o.node_name, json_path(node, "metadata.labels")))
-        return err_set(err, E_CONFLICT, "volume node affinity: \"%s\" is not reached from node %s", name,
+        return err_set(err, E_CONFLICT, "volume node affinity: \"%s\" is not accessible from node %s", name,
                        p->node->o.node_name);
     *ret_volume = volume;
     return 0;

@@ -78,7 +78,7 @@ static void tell(struct job *j, const char *type, struct arena *a, struct json *
                                .path = client_path(a, NULL, "v1", NULL, "persistentvolumes", j->name, NULL)};
     if (a->failed || text.failed ||
         client_do(j->disks->node->client, &q, told, j, &j->call) < 0)
-        job_failed(j, "the API cannot be asked now");
+        job_failed(j, "cannot send a request to the API server");
 }
 
 /* The directory is gone: the object may go. */

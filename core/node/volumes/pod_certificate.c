@@ -22,7 +22,7 @@
 enum {
     RETRY_FIRST_MS = 1000,
     RETRY_LONGEST_MS = 5 * 60 * 1000,
-    TIMEOUT_MS = 10 * 1000,  /* then the pod's events say whom it waits for */
+    TIMEOUT_MS = 10 * 1000, /* then the pod's events say whom it waits for */
     MIN_REST_MS = 5 * 1000, /* whatever beginRefreshAt says */
     KEY_PEM_BYTES = 8 * 1024,
 };
@@ -69,7 +69,7 @@ static void enter(struct certificate *c, enum certificate_state state, int64_t t
 
 static void retry(struct certificate *c, const char *why)
 {
-    err_set(&c->failure, E_UNAVAILABLE, "asking for a pod certificate: %s", why);
+    err_set(&c->failure, E_UNAVAILABLE, "requesting a pod certificate: %s", why);
     enter(c, RESTING, c->retry_ms);
     c->retry_ms = c->retry_ms * 2 < RETRY_LONGEST_MS ? c->retry_ms * 2 : RETRY_LONGEST_MS;
     volumes_changed(c->pod);
@@ -97,7 +97,7 @@ static void on_timer(void *ctx)
         return;
     }
     if (rc < 0)
-        retry(c, "no key could be made");
+        retry(c, "key generation failed");
     else if (c->state == KEYING)
         c->state = KEYED;
     else if (c->state == RESTING)
@@ -127,7 +127,7 @@ static void sent(void *ctx, const struct client_reply *r)
     bool made = r->rc == 0 && json_parse(&a, r->body, NULL, &tree, NULL) == 0;
     node_text_set(&c->request, made ? json_path_cstr(tree, "metadata.name") : NULL);
     if (!c->request) {
-        retry(c, r->rc < 0 ? r->message : "the API's answer cannot be read");
+        retry(c, r->rc < 0 ? r->message : "cannot parse the API server's response");
         return;
     }
     c->request_seen = false;
@@ -200,7 +200,7 @@ static void send_request(struct step *s, struct certificate *c, const struct jso
                         "/apis/certificates.k8s.io/v1/podcertificaterequests", ours,
                         &handlers) < 0 ||
         client_do(n->client, &q, sent, c, &c->call) < 0)
-        retry(c, "the API cannot be asked now");
+        retry(c, "cannot send a request to the API server");
 }
 
 /* ---- the response ---- */

@@ -171,7 +171,7 @@ static void fetch(struct source *s)
     struct client_request r = {.method = "GET", .path = path};
     s->asked_ms = loop_now_ms(s->node->loop);
     if (!path || client_do(s->node->client, &r, fetched, s, &s->call) < 0)
-        failed(s, -E_UNAVAILABLE, "the API cannot be asked now");
+        failed(s, -E_UNAVAILABLE, "cannot send a request to the API server");
 }
 
 static void on_timer(void *ctx)

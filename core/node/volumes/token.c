@@ -71,7 +71,7 @@ static void answered(void *ctx, const struct client_reply *r)
     }
     arena_init(&a, LIMIT_REQUEST_ARENA);
     if (json_parse(&a, r->body, NULL, &tree, NULL) < 0 || !json_path_cstr(tree, "status.token")[0]) {
-        failed(t, "the answer to the TokenRequest holds no token");
+        failed(t, "the TokenRequest response has no token");
         return;
     }
     if (t->text)
@@ -116,7 +116,7 @@ static void ask(void *ctx)
         .method = "POST", .body = buf_str(&text),
         .path = client_path(&a, NULL, "v1", p->namespace, "serviceaccounts", t->account, "token")};
     if (a.failed || text.failed || client_do(p->node->client, &q, answered, t, &t->call) < 0)
-        failed(t, "the API cannot be asked now");
+        failed(t, "cannot send a request to the API server");
 }
 
 /* ---- finding ---- */

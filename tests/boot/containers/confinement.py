@@ -104,7 +104,7 @@ def proc_and_dev(g: Guest) -> None:
                    container(g, "null", "echo broken >/proc/keys", at("/dev/null", "canary")),
                    container(g, "pts", "", at("/dev/pts"), at("/dev/pts/ptmx", "canary"), tty=True)),
           over="/proc", within="inside /proc", linked="mount proc at /proc", planted="1:3 1:3 sh: can't create", null="not the null device",
-          pts="no terminal multiplexer")
+          pts="not a terminal multiplexer")
     same(g.host(f"cat /host{CANARY}/file"), "whole\n")
 
 

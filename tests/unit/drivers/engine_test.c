@@ -232,7 +232,7 @@ static void a_pod_that_could_not_be_made_can_be_tried_again(void **state)
     f->rt.ops->pod_create(f->rt.self, &p, fixture_done, f);
     fixture_wait(f, &f->answered);
     assert_int_equal(f->rc, -E_PERM);
-    assert_string_equal(f->message, "sysctl kernel.panic=1 is not the pod's own");
+    assert_string_equal(f->message, "sysctl kernel.panic=1 is not namespaced for this pod");
     if (fixture_pod(f) < 0)
         fail_msg("pod_create: %s", f->message);
     assert_int_equal(fixture_run(f, 'd', "exit 4", NULL, 0), 4);

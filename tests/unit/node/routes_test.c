@@ -211,7 +211,7 @@ static void a_new_key_gets_four_more_handshakes_and_belongs_to_one_node(void **s
     assert_int_equal(rt_count(&w, "routes_apply changes 10.244.2.0/24>192.168.1.6."), 6);
     annotate("n3", name, key);
     world_run(&w, 500);
-    assert_string_equal(condition("message"), "node n3: its WireGuard key is another node's too");
+    assert_string_equal(condition("message"), "node n3: its WireGuard key is used by another node");
     annotate("n3", name, "no key");
     world_run(&w, 500);
     assert_string_equal(condition("status"), "True");

@@ -187,7 +187,7 @@ def runp_create_start_and_their_events(n: Node) -> None:
     assert (status.state, dict(status.labels)) == (n.api.CONTAINER_CREATED, {"a": "b"}), status
     n.refuses("is in use", "CreateContainer", pod_sandbox_id=sandbox, config=config)
     n.cri("StartContainer", container_id=one)
-    n.refuses("started before", "StartContainer", container_id=one)
+    n.refuses("already been started", "StartContainer", container_id=one)
     log = pods.until(Path(status.log_path).read_text, lambda text: text.count("\n") == 2)
     pods.same([line.split(" F ")[1] for line in log.splitlines()], ["own $$ 7 /bin options ndots:7 mounted", "2"])
     status = n.cri("PodSandboxStatus", pod_sandbox_id=sandbox).status

@@ -144,7 +144,7 @@ def a_new_kubelet_knows_who_has_what(h: Node) -> None:
     h.plugin.stop()
     h.offers("0", "0")
     apply(h, with_gpus("late", 2, "node1"))
-    wait_event(h, "late", "Waiting for the device plug-in")
+    wait_event(h, "late", "Waiting for the device plugin")
     h.plugin.start()
     wait_ready(h, "late")
     same(inside(h, "late", "echo $GPUS"), "ab\n")
