@@ -238,6 +238,8 @@ static int apply_accepted(struct update *u, struct err *err)
         rc = bisect_commit(&b, u->rejected, err);
     for (size_t i = 0; i < b.count && rc < 0; i++)
         u->rejected->report(u->rejected->ctx, b.elements[i].index, err->text);
+    if (rc == 0) /* no service stays in IPVS without its source ranges */
+        rc = ipvs_services_prepare(TABLE, u->f, &u->subset, false, err);
     if (rc == 0)
         rc = after_commit(u->f, &u->subset, &(struct rejections){report_of_subset, u}, err);
     mem_free(b.elements);
