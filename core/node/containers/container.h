@@ -114,7 +114,7 @@ bool container_pull_backoff(struct container *c);
 
 /* create.c: the container is made and started; ends in RUNNING, CREATE_FAILED or EXITED. */
 void container_create(struct container *c);
-/* That of a manual pod is IDLE again once it is made, until this. */
+/* That of a CRI pod is IDLE again once it is made, until this. */
 int container_launch(struct container *c) MUST_CHECK;
 
 #endif

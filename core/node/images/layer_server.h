@@ -20,7 +20,7 @@
 
 int layer_server_new(struct node *n, struct layer_server **ret_layer_server) MUST_CHECK;
 void layer_server_free(struct layer_server *all); /* accepts NULL */
-/* Answers a GET whose target begins with LENDING. r is gone after. */
+/* Answers a GET whose target begins with LAYER_SERVER. r is gone after. */
 void layer_server_respond(struct layer_server *all, struct http_request *r, struct str target);
 
 #endif

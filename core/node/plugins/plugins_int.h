@@ -38,7 +38,7 @@ struct plugins {
     struct map resources; /* device_plugins.c: name -> struct resource */
 
     struct loop_fd watch;      /* plugin_watcher.c */
-    struct map plugin_watcher; /* path -> struct registrant */
+    struct map plugin_watcher; /* path -> struct watched_plugin */
     struct map departed;       /* name of a driver -> struct departure */
     bool unlisted;             /* the last listing failed */
 
