@@ -71,7 +71,7 @@ struct json *container_spec(const struct json *spec, const struct container *c);
 
 /* container.c */
 struct container *pod_container_new(struct pod *p, const char *name,
-                                enum container_kind kind); /* NULL: out of memory */
+                                    enum container_kind kind); /* NULL: out of memory */
 void pod_container_free(struct container *c);
 /* From IDLE: looks for the image, makes and starts. */
 void container_begin(struct container *c);
