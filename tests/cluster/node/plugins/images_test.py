@@ -217,7 +217,7 @@ def a_provider_that_hangs_holds_up_only_its_images_until_its_time_is_over(h: Nod
             h.pull(h.open.add("late", [noise()]))
             assert not slow.done()
         slow.result()
-    pods.until(lambda: h.log("node1"), lambda log: "credential provider late: no answer within 1 s" in log)
+    pods.until(lambda: h.log("node1"), lambda log: "credential provider late: no response within 1 s" in log)
 
 
 def an_index_is_taken_when_the_child_for_this_machine_is_signed(h: Nodes) -> None:
