@@ -176,19 +176,12 @@ int state_fs_mount(const char *where, bool checked, struct err *err)
     return mount_clean(where, &super, err);
 }
 
+/* It looks for a backup superblock by itself. */
 static int run_e2fsck(struct err *err)
 {
-    /* e2fsck tries the first backup by itself. These are in groups 1, 3, 5, 7 and 9. */
-    static const char *const backups[] = {"32768", "98304", "163840", "229376", "294912"};
     static const char *const argv[] = {"/sbin/e2fsck", "-fy", "-Eno_optimize_extents", DEVICE_STATE,
                                        NULL};
     int status = tool_run_logged(argv, err);
-    for (size_t i = 0;
-         status > 0 && (status & FSCK_CANNOT_OPEN) && i < sizeof backups / sizeof backups[0]; i++) {
-        const char *const with_backup[] = {"/sbin/e2fsck", "-fy",        "-B4096", "-b",
-                                           backups[i],     DEVICE_STATE, NULL};
-        status = tool_run_logged(with_backup, err);
-    }
     if (status > 0 && (status & FSCK_CANNOT_OPEN))
         return err_set(err, E_CORRUPT, "e2fsck cannot read it, with any superblock");
     return status;

@@ -79,7 +79,8 @@ def damage_is_repaired_or_refused(pc: Pc) -> None:
         assert pc.kubectl("get", "configmap", "kept", "-o", "name"), name
         pc.power_off()
         run("e2fsck", "-fn", disk.state)
-    good.write(state, bytes(1300 * MIB))
+    os.truncate(good.path, state)
+    os.truncate(good.path, 4096 * MIB)
     pc.start(good.drive(VIRTIO))
     pc.wait("the state partition cannot be repaired")
     assert not re.search("control +running", pc.console())
