@@ -76,7 +76,7 @@ def an_app_is_served_over_https(site: Site) -> None:
 def a_database_keeps_its_data(site: Site) -> None:
     output = site.run_page(DATABASE)
     assert " Bound " in output and "\nhello\n" in output, output
-    assert b"greeting" in (site.shell.dir / "build/dump.rdb").read_bytes()
+    assert b"message" in (site.shell.dir / "build/dump.rdb").read_bytes()
 
 
 def a_user_gets_a_certificate(site: Site) -> None:
