@@ -17,7 +17,7 @@ from control import expect  # noqa: E402
 
 NODES, RECOVERY = "docs/install/nodes.md", "docs/operate/disaster-recovery.md"
 TROUBLE, QUORUM = "docs/operate/troubleshooting.md", "Recover from quorum loss"
-REMOVED = "control ended with status 1: .*this replica, which was removed"
+REMOVED = "control ended with status 1: .*this replica was removed from the cluster"
 
 
 def follow(h, page, heading, at="node2", which=None):
