@@ -302,7 +302,7 @@ class Faults:
         self.configure("name: node1\nnetwork:\n  addresses: [10.0.2.15/26]\n  gateway: 10.0.2.2\n  dns: [10.0.2.3]\n")
         self.node.start()
         self.k("wait", "--for=condition=Ready", "pod/inspector", "--timeout=60s", timeout=70)
-        shown = self.inside("ip -4 addr; ip route")
+        shown = self.until(lambda: self.inside("ip -4 addr; ip route"), 60, "the pod runs again")  # Ready may be of the last boot
         expect("10.0.2.15/26" in shown and "10.0.2.15/24" not in shown and "default via 10.0.2.2" in shown, shown)
 
     def wrong_configuration(self):
