@@ -189,6 +189,8 @@ static void work_admitting(struct step *s)
         node_text_set(&p->reason, json_path_cstr(s->tree, "status.reason"));
         node_text_set(&p->message, json_path_cstr(s->tree, "status.message"));
         p->discard = cstr_eq(p->reason, "Evicted");
+        for (size_t i = 0; i < p->container_count; i++)
+            container_settle(p->containers[i], true); /* none runs again, init containers included */
         pod_event(p, sandbox_is_running(p) ? POD_EV_STOP : POD_EV_REJECTED);
         return;
     }

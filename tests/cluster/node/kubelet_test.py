@@ -100,6 +100,8 @@ def ended_pods(h: hosts.Hosts) -> None:
     until(lambda: kubectl(h, "logs", "fails"), lambda text: text == "one\ntwo")
     until(lambda: get(h, "pod", "fails")["status"],
           lambda s: all(s[key] == before[key] for key in ("phase", "podIP", "containerStatuses")))
+    evicted = get(h, "pod", "spills")["status"]["containerStatuses"][0]["state"]
+    expect("terminated" in evicted, f"an evicted container, which the runtime has forgotten: {evicted}")
 
 
 def top(h: hosts.Hosts, *words: str) -> dict[str, list[str]]:
