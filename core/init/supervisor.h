@@ -55,7 +55,7 @@ struct setup_step {
     int secret_fd;                /* handed over with fd (stays the caller's); 0: none */
     int64_t limit_ms;             /* then it is killed, with its children; or SETUP_NO_LIMIT */
     bool retried;                 /* if it is killed it is run again, with twice the time; done is not called */
-    bool gives_way;               /* gets the processors when nobody else wants them */
+    bool gives_way;               /* has the lowest CPU priority for its first 5 s */
     /* rc 0 or -E_*. result: its DONE message with fields and descriptors, or NULL. */
     void (*done)(void *ctx, int rc, const char *message, struct imsg_in *result);
     void *ctx;

@@ -12,7 +12,7 @@
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
 
-enum { RETRY_MS = 1000, LIMIT_MAX_MS = 30 * 60 * 1000 };
+enum { RETRY_MS = 1000, GIVE_WAY_MS = 5000, LIMIT_MAX_MS = 30 * 60 * 1000 };
 
 static void report(struct setup_child *c, int rc, const char *message, struct imsg_in *result)
 {
@@ -54,6 +54,12 @@ static void release(struct setup_child *c)
     c->in_use = false;
 }
 
+static void set_limit(struct setup_child *c)
+{
+    if (c->step.gives_way || c->step.limit_ms != SETUP_NO_LIMIT)
+        loop_timer_set(c->owner->o.loop, &c->limit, c->step.gives_way ? GIVE_WAY_MS : c->step.limit_ms);
+}
+
 /* The time is up for a step that runs, or the pause is over for one that is to run again. */
 static void timer_fired(void *ctx)
 {
@@ -61,6 +67,12 @@ static void timer_fired(void *ctx)
     if (!c->pid) {
         if (!c->owner->stopping && launch(c) < 0)
             loop_timer_set(c->owner->o.loop, &c->limit, RETRY_MS);
+        return;
+    }
+    if (c->step.gives_way) { /* on a busy machine it would starve */
+        c->step.gives_way = false;
+        setpriority(PRIO_PGRP, (id_t)c->pid, 0);
+        set_limit(c);
         return;
     }
     log_warn("setup %s: not done after %lld s: killed", c->step.argv[0], (long long)c->step.limit_ms / 1000);
@@ -107,7 +119,6 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
         c->pid = 0;
         if (!c->reported && c->step.retried) {
             log_warn("setup %s: %s; trying again", c->step.argv[0], c->timed_out ? "timed out" : message);
-            c->step.gives_way = false;
             loop_timer_set(s->o.loop, &c->limit, RETRY_MS);
             return true;
         }
@@ -167,8 +178,7 @@ static int launch(struct setup_child *c)
         if (imsg_send(c->control_fd, &m) < 0)
             spawn_signal(c->pid, SIGKILL);
     }
-    if (c->step.limit_ms != SETUP_NO_LIMIT)
-        loop_timer_set(s->o.loop, &c->limit, c->step.limit_ms);
+    set_limit(c);
     return 0;
 }
 

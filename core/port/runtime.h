@@ -29,7 +29,7 @@ struct runtime_pod {
     /* cgroup below /kubepods, as upstream lays it out with cgroupfs: "pod<uid>",
      * "burstable/pod<uid>", "besteffort/pod<uid>" */
     const char *cgroup;
-    /* Empty, or CNI's capability arguments ("bandwidth" ...) and "networks": [{"name", "ip"}], "sctp". */
+    /* Empty, or CNI's capability arguments ("bandwidth" ...) and "networks": [{"name", "ip"}]. */
     struct str network_json;
     bool host_network, host_pid, host_ipc;
     bool own_users; /* a user namespace; never with one of the three */

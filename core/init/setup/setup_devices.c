@@ -38,7 +38,10 @@ int setup_pod_modules(struct setup *s, struct err *err)
 
 int setup_system(struct setup *s, struct err *err)
 {
+    static const char *const button[] = {"button", NULL};
     struct err why = {0};
+    if (modules_load(button, &why) < 0) /* now, since a press before its driver is there is lost */
+        log_info("no ACPI power button");
     int rc = s->argc > 1 ? system_image_mount(s->argv[1], err) : 0;
     if (modules_create_static_nodes(&why) < 0)
         log_warn("%s", why.text);

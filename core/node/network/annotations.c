@@ -61,15 +61,6 @@ static void put_ranges(struct arena *a, const struct net_prefix *ranges, struct 
     }
 }
 
-static bool declares_sctp(const struct json *containers)
-{
-    for (const struct json *c = json_first(containers); c; c = c->next)
-        for (const struct json *port = json_first(json_get(c, "ports")); port; port = port->next)
-            if (rules_protocol_of(json_path_cstr(port, "protocol")) == RULES_SCTP)
-                return true;
-    return false;
-}
-
 bool network_annotations(struct step *s, struct str *ret_json)
 {
     const struct network *w = s->pod->node->network;
@@ -83,9 +74,6 @@ bool network_annotations(struct step *s, struct str *ret_json)
         return false;
     }
     put_networks(s->a, json_str(json_get(notes, NETWORKS)), all);
-    if (declares_sctp(json_path(s->tree, "spec.containers")) ||
-        declares_sctp(json_path(s->tree, "spec.initContainers")))
-        json_set_bool(s->a, all, "sctp", true);
     if (network_by_plugins(w)) {
         put_ranges(s->a, network_range(w), all);
         if (notes)
