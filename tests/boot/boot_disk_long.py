@@ -117,6 +117,7 @@ def a_step_that_times_out_is_run_again(pc: Pc) -> None:
         pc.start(pc.flash("slow").drive(VIRTIO) + " -icount shift=7", append="loglevel=5")
         pc.wait(r"setup \S+: timed out; trying again", 600)
         pc.wait(r"runtime +running", 900)
+        pc.unplug()
 
 
 def added_modules_and_firmware_are_used(pc: Pc) -> None:
