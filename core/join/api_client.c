@@ -8,7 +8,7 @@
 #include "client/cache.h"
 #include "join/find.h"
 #include "join/name_claim.h"
-#include "join/way_back.h"
+#include "join/reverse_tunnel.h"
 #include "port/tls.h"
 
 #define SLICES "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -31,7 +31,7 @@ struct api_client {
     struct cache_listener *listener;
     struct client_server known[CLIENT_SERVERS];
     size_t known_count;
-    struct way_back *way_back;
+    struct reverse_tunnel *reverse_tunnel;
     struct name_claim *claim;
     int claim_dir_fd; /* -1: the name needs no claim */
     void (*connected)(void *ctx, struct client *client);
@@ -104,18 +104,18 @@ static size_t all_servers(struct api_client *c, struct client_server all[CLIENT_
 }
 
 /* Unless it is known to be needed, it does not hold up the node's start. */
-void api_client_keep_way_back(struct api_client *c, bool node_ready)
+void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready)
 {
     const struct role_env *env = c->env;
     const struct json *said = json_path(env->settings, "network.reverse_tunnel");
     struct client_server all[CLIENT_SERVERS];
-    struct way_back_options o = {.loop = env->loop, .net = env->net, .tls = c->tls,
+    struct reverse_tunnel_options o = {.loop = env->loop, .net = env->net, .tls = c->tls,
                                  .kubelet = env->start.net.addrs[0], .always = json_bool(said, false)};
     o.kubelet.port = KUBELET_PORT;
-    if (c->way_back || env->start.join.role != JOIN_WORKER || !json_bool(said, node_ready))
+    if (c->reverse_tunnel || env->start.join.role != JOIN_WORKER || !json_bool(said, node_ready))
         return;
-    if (way_back_new(&o, &c->way_back) == 0)
-        way_back_set_servers(c->way_back, all, all_servers(c, all));
+    if (reverse_tunnel_new(&o, &c->reverse_tunnel) == 0)
+        reverse_tunnel_set_servers(c->reverse_tunnel, all, all_servers(c, all));
     else
         log_err("no way back from the API servers: out of memory");
 }
@@ -133,8 +133,8 @@ static void learn(struct api_client *c)
     c->known_count = l.count;
     identity_learned(&c->identity, l.list, l.count);
     size_t count = all_servers(c, all);
-    if (c->way_back)
-        way_back_set_servers(c->way_back, all, count);
+    if (c->reverse_tunnel)
+        reverse_tunnel_set_servers(c->reverse_tunnel, all, count);
     spread(c->env, all, count);
     client_https_set_servers(&c->client, all, count);
 }
@@ -276,7 +276,7 @@ void api_client_free(struct api_client *c)
         close(c->claim_dir_fd);
     if (c->listener)
         cache_unlisten(c->listener);
-    way_back_free(c->way_back);
+    reverse_tunnel_free(c->reverse_tunnel);
     cache_free(c->slices);
     client_https_free(&c->client);
     if (c->tls)

@@ -17,8 +17,8 @@ int api_client_new(struct role_env *env, enum keys_profile profile, const char *
                    struct api_client **ret_client, struct err *err) MUST_CHECK;
 void api_client_free(struct api_client *c); /* accepts NULL */
 struct identity *api_client_identity(struct api_client *c);
-/* Of the role `node`, once connected: keeps a way back open (way_back.h) where a worker needs one. */
-void api_client_keep_way_back(struct api_client *c, bool node_ready);
+/* Of the role `node`, once connected: keeps a reverse tunnel open (reverse_tunnel.h) where a worker needs one. */
+void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready);
 /* Once connected: the same certificate, for other servers of the cluster. */
 const struct tls_config *api_client_credentials(const struct api_client *c);
 

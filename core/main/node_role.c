@@ -129,7 +129,7 @@ static void reached(void *ctx, enum node_mark mark)
 {
     struct node_role *r = ctx;
     tell(r, MSG_REACHED, mark);
-    api_client_keep_way_back(r->api, true);
+    api_client_keep_reverse_tunnel(r->api, true);
 }
 
 static void pods_ended(void *ctx)
@@ -242,7 +242,7 @@ static void start_when_ready(struct node_role *r)
         give_up(r, "kubelet", rc, &err);
         return;
     }
-    api_client_keep_way_back(r->api, false);
+    api_client_keep_reverse_tunnel(r->api, false);
     r->routes = (struct route_watch){.lost = routes_lost, .ctx = r->node};
     if (route_watch_open(&r->routes, r->env->loop, &err) < 0)
         log_warn("cannot watch for routes removed by other programs: %s", err.text);

@@ -13,7 +13,7 @@
 #include "wire/conn.h"
 
 /* How a node asks an API server for a carrier connection (front/reverse_tunnels.h,
- * join/way_back.h). */
+ * join/reverse_tunnel.h). */
 #define MUX_UPGRADE "keelson-mux/1"
 #define MUX_PATH    "/way-back"
 /* A header: who sees the request come from this address answers 204, as there is no NAT. */

@@ -1,9 +1,9 @@
 /*
  * For each server:   WAITING --timer--> ASKING --101--> OPEN       ASKING --204--> nothing more
  *                       ^----- failure ----'--------------'
- * See way_back.h.
+ * See reverse_tunnel.h.
  */
-#include "join/way_back.h"
+#include "join/reverse_tunnel.h"
 
 #include "base/log.h"
 #include "wire/http/http_client.h"
@@ -16,8 +16,8 @@ enum {
     ANSWER_MS = 10 * 1000
 };
 
-struct trunk {
-    const struct way_back_options *o;
+struct carrier {
+    const struct reverse_tunnel_options *o;
     struct client_server server; /* family 0: this place is free */
     struct http_call *call;
     struct mux *mux;
@@ -26,12 +26,12 @@ struct trunk {
     bool needed; /* is known to be */
 };
 
-struct way_back {
-    struct way_back_options o;
-    struct trunk trunks[CLIENT_SERVERS];
+struct reverse_tunnel {
+    struct reverse_tunnel_options o;
+    struct carrier carriers[CLIENT_SERVERS];
 };
 
-static void trunk_close(struct trunk *t)
+static void carrier_close(struct carrier *t)
 {
     loop_timer_cancel(t->o->loop, &t->retry);
     http_call_free(t->call);
@@ -42,26 +42,26 @@ static void trunk_close(struct trunk *t)
 
 static void failed(void *ctx, const char *why)
 {
-    struct trunk *t = ctx;
+    struct carrier *t = ctx;
     char text[NET_ADDR_TEXT];
     const int64_t most_ms = t->needed ? RETRY_NEEDED_MS : RETRY_MOST_MS;
     if (t->retry_ms == RETRY_FIRST_MS)
         log_write(t->needed ? LOG_WARN : LOG_INFO,
-                  "no way back from the API server %s: %s; tried again",
+                  "cannot open a reverse tunnel to the API server %s: %s; retrying",
                   net_addr_format(&t->server.addr, true, text), why);
-    trunk_close(t);
+    carrier_close(t);
     loop_timer_set(t->o->loop, &t->retry, t->retry_ms);
     t->retry_ms = 2 * t->retry_ms < most_ms ? 2 * t->retry_ms : most_ms;
 }
 
 static void on_head(void *ctx, const struct http_head *head)
 {
-    struct trunk *t = ctx;
+    struct carrier *t = ctx;
     const struct mux_options o = {
         .loop = t->o->loop, .net = t->o->net, .target = t->o->kubelet, .closed = failed, .ctx = t};
     const int status = head->status;
     struct conn *conn = status == 101 ? http_call_upgrade(t->call, NULL, NULL) : NULL;
-    trunk_close(t);
+    carrier_close(t);
     if (conn && mux_new(&o, conn, &t->mux) == 0) {
         t->needed = true;
         t->retry_ms = RETRY_FIRST_MS;
@@ -80,7 +80,7 @@ static void ask(void *ctx)
 {
     static const struct conn_handlers opening = {.closed = on_end};
     static const struct http_call_handlers handlers = {.head = on_head, .end = on_end};
-    struct trunk *t = ctx;
+    struct carrier *t = ctx;
     char own[NET_ADDR_TEXT], ip[NET_ADDR_TEXT], host[NET_ADDR_TEXT];
     const struct http_header headers[] = {
         {STR("connection"), STR("Upgrade")},
@@ -112,51 +112,52 @@ static void ask(void *ctx)
     }
 }
 
-static struct trunk *trunk_to(struct way_back *w, const struct net_addr *addr)
+static struct carrier *carrier_to(struct reverse_tunnel *w, const struct net_addr *addr)
 {
-    for (struct trunk *t = w->trunks; t < w->trunks + CLIENT_SERVERS; t++)
+    for (struct carrier *t = w->carriers; t < w->carriers + CLIENT_SERVERS; t++)
         if (net_addr_same_ip(&t->server.addr, addr) && t->server.addr.port == addr->port)
             return t;
     return NULL;
 }
 
-void way_back_set_servers(struct way_back *w, const struct client_server *servers, size_t count)
+void reverse_tunnel_set_servers(struct reverse_tunnel *w, const struct client_server *servers,
+                                size_t count)
 {
     bool stays[CLIENT_SERVERS] = {0};
-    struct trunk *t;
+    struct carrier *t;
     for (size_t i = 0; i < count; i++)
-        if ((t = trunk_to(w, &servers[i].addr)))
-            stays[t - w->trunks] = true;
+        if ((t = carrier_to(w, &servers[i].addr)))
+            stays[t - w->carriers] = true;
     for (size_t i = 0; i < CLIENT_SERVERS; i++)
-        if (!stays[i] && w->trunks[i].server.addr.family) {
-            trunk_close(&w->trunks[i]);
-            w->trunks[i] = (struct trunk){0};
+        if (!stays[i] && w->carriers[i].server.addr.family) {
+            carrier_close(&w->carriers[i]);
+            w->carriers[i] = (struct carrier){0};
         }
     for (size_t i = 0; i < count; i++) {
-        if (trunk_to(w, &servers[i].addr))
+        if (carrier_to(w, &servers[i].addr))
             continue;
-        for (t = w->trunks; t->server.addr.family;)
+        for (t = w->carriers; t->server.addr.family;)
             t++;
-        *t = (struct trunk){
+        *t = (struct carrier){
             .o = &w->o, .server = servers[i], .retry_ms = RETRY_FIRST_MS, .needed = w->o.always};
         loop_timer_init(&t->retry, ask, t);
         loop_timer_set(w->o.loop, &t->retry, 0);
     }
 }
 
-int way_back_new(const struct way_back_options *o, struct way_back **ret_way)
+int reverse_tunnel_new(const struct reverse_tunnel_options *o, struct reverse_tunnel **ret_tunnel)
 {
-    struct way_back *w = mem_zalloc(sizeof *w);
+    struct reverse_tunnel *w = mem_zalloc(sizeof *w);
     if (!w)
         return -E_NOMEM;
     w->o = *o;
-    *ret_way = w;
+    *ret_tunnel = w;
     return 0;
 }
 
-void way_back_free(struct way_back *w)
+void reverse_tunnel_free(struct reverse_tunnel *w)
 {
     if (w)
-        way_back_set_servers(w, NULL, 0);
+        reverse_tunnel_set_servers(w, NULL, 0);
     mem_free(w);
 }
