@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <sys/utsname.h>
@@ -47,6 +48,20 @@ int modules_load(const char *const *names, struct err *err)
     return modprobe(names, false, err);
 }
 
+/* From a file `modalias`, or from `uevent` on a bus that has no such file. "" if there is none. */
+static const char *alias_in(struct arena *a, const char *path)
+{
+    const char *text = sysfs_text(a, "", path);
+    if (!str_ends(str_of(path), STR("/uevent")))
+        return text;
+    const char *field = strstr(text, "MODALIAS=");
+    if (!field)
+        return "";
+    field += strlen("MODALIAS=");
+    const char *alias = arena_printf(a, "%.*s", (int)strcspn(field, "\n"), field);
+    return alias ? alias : "";
+}
+
 /* Loads for the modalias files that match the patterns. Returns how many aliases were new. */
 static int load_round(struct arena *a, const char *const *patterns, struct map *tried,
                       struct buf *record, struct err *err)
@@ -58,7 +73,7 @@ static int load_round(struct arena *a, const char *const *patterns, struct map *
             rc = -E_NOMEM;
     const char **aliases = arena_zalloc(a, (files.gl_pathc + 1) * sizeof *aliases);
     for (size_t i = 0; aliases && rc == 0 && i < files.gl_pathc; i++) {
-        const char *alias = sysfs_text(a, "", files.gl_pathv[i]);
+        const char *alias = alias_in(a, files.gl_pathv[i]);
         if (!alias[0] || map_get(tried, str_of(alias)))
             continue;
         rc = map_set(tried, str_of(alias), tried, NULL);
@@ -104,9 +119,9 @@ int modules_load_for_pci_device(const char *dir, struct err *err)
 
 int modules_load_for_all_devices(struct err *err)
 {
-    static const char *const patterns[] = {"/sys/bus/*/devices/*/modalias",
-                                           "/sys/class/dmi/id/modalias",
-                                           "/sys/devices/system/cpu/modalias", NULL};
+    static const char *const patterns[] = {
+        "/sys/bus/*/devices/*/modalias", "/sys/bus/mmc/devices/*/uevent",
+        "/sys/class/dmi/id/modalias", "/sys/devices/system/cpu/modalias", NULL};
     CLEANUP_ARENA struct arena a;
     CLEANUP_BUF struct buf record;
     size_t n;
