@@ -2,6 +2,9 @@
 #include "pull/io.h"
 #include "wire/resolve.h"
 
+/* A turn runs its timers before it waits, so it can wait after a timer has delivered the result. */
+enum { TURN_MS = 100 };
+
 struct answer {
     bool there;
     int rc;
@@ -32,7 +35,7 @@ static int ask(struct pull_io *io, const char *host, struct net_addr ret_addrs[P
         o.resolvers[o.resolver_count] = io->resolvers[o.resolver_count];
     int rc = resolve_start(&o, host, 0, &resolve);
     while (rc == 0 && !a.there)
-        rc = loop_turn(io->loop, -1);
+        rc = loop_turn(io->loop, TURN_MS);
     if (!a.there && rc < 0 && resolve)
         resolve_cancel(resolve);
     if (rc == 0)
