@@ -35,7 +35,7 @@ static int read_table(struct fat_place *place, struct gpt_disk *disk, struct gpt
         return err_set(err, -rc, "%s", err_text(rc));
     *disk = (struct gpt_disk){read_at, write_at, flush, place, size / SECTOR, SECTOR};
     rc = gpt_read(disk, table, err);
-    return rc == -E_NOT_FOUND ? err_set(err, E_NOT_FOUND, "is no disk image with a GPT") : rc;
+    return rc == -E_NOT_FOUND ? err_set(err, E_NOT_FOUND, "is not a disk image with a GPT") : rc;
 }
 
 int esp_find(struct fat_place *place, struct err *err)

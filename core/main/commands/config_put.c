@@ -122,7 +122,7 @@ static int put_file(struct put *p, struct err *err)
 
 static void report(const struct put *p)
 {
-    printf("%s has %s as its keelson.yaml\n", p->image, p->file);
+    printf("Wrote %s into %s as keelson.yaml.\n", p->file, p->image);
     for (size_t i = 0; i < IDENTITY_KEYS; i++) {
         const char *value = json_path_cstr(p->former, identity_keys[i]);
         if (p->kept[i])
@@ -133,7 +133,7 @@ static void report(const struct put *p)
                "secret.\n",
                p->backup);
     if (joins(p->config) && json_absent(json_get(p->config, "name")))
-        printf("It sets no name: each new machine takes one from DHCP or its hardware.\n");
+        printf("The file sets no name: each new machine takes one from DHCP or its hardware.\n");
 }
 
 int config_put_main(int argc, char **argv)
@@ -144,7 +144,7 @@ int config_put_main(int argc, char **argv)
     if (!args_parse(argc, argv, options, &p.file))
         return 2;
     if (!p.image || !p.file)
-        return args_error("config put wants --image IMAGE and a FILE");
+        return args_error("config put requires --image IMAGE and a FILE");
     arena_init(&p.arena, (size_t)32 * CONFIG_FILE_MOST);
     buf_init(&p.former_text, CONFIG_FILE_MOST);
     buf_init(&p.merged_text, CONFIG_FILE_MOST - 1);
