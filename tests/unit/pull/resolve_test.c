@@ -60,7 +60,8 @@ static void udp_close(void *ctx, int fd)
 static int resolve_in(struct world *w)
 {
     static const struct poll_ops poll_ops = {now_ns, now_ns, poll_set, poll_wait, poll_close};
-    static const struct net_ops net_ops = {.udp_open = udp_open, .send_to = send_to, .close = udp_close};
+    static const struct net_ops net_ops = {
+        .udp_open = udp_open, .send_to = send_to, .close = udp_close};
     struct pull_io io = {.net = {&net_ops, w}, .resolver_count = 1};
     struct net_addr addrs[PULL_ADDRS];
     struct err err = {0};
