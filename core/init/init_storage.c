@@ -174,7 +174,12 @@ void init_storage_mark_in_use(struct init *i)
 static void is_slow(void *ctx)
 {
     struct init *i = ctx;
-    if (!(i->met & NEED_STATE) && !i->console.notices[NOTICE_DISK][0])
+    if ((i->met & NEED_STATE) || i->console.notices[NOTICE_DISK][0])
+        return;
+    if (i->storage.found)
+        notice(i, "preparing the state partition: ",
+               "the disk is slow, or is new and large. This can take minutes");
+    else
         notice(i, "waiting for the boot disk: ", "it is slow to respond");
 }
 
