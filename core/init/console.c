@@ -77,7 +77,8 @@ static void render(struct console *c)
         put(c, "  API         https://%s\r\n", start->endpoint);
     else if (start->with_control)
         put(c, "  API         port %u of these addresses\r\n", start->listen.port);
-    put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
+    if (c->fingerprint[0] || start->with_control)
+        put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
     put_processes(c);
     for (int i = 0; i < NOTICE__COUNT; i++)
         put_field(c, "NOTE", c->notices[i]);
