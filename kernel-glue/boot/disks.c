@@ -47,9 +47,11 @@ int disks_mount(const char *device, const char *type, const char *where, bool re
                 const char *options, struct err *err)
 {
     unsigned long flags = MS_NOSUID | MS_NODEV | MS_NOATIME | (read_only ? MS_RDONLY : 0);
-    if (mount(device, where, type, flags, options) < 0)
-        return err_set_errno(err, "cannot mount %s as %s on %s", device, type, where);
-    return 0;
+    if (mount(device, where, type, flags, options) == 0)
+        return 0;
+    if (errno == EUCLEAN) /* musl has no text for it */
+        return err_set(err, E_CORRUPT, "the file system on %s is damaged", device);
+    return err_set_errno(err, "cannot mount %s as %s on %s", device, type, where);
 }
 
 int disks_mount_memory(const char *where, struct err *err)
