@@ -18,7 +18,13 @@
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
 
-enum { MIB = 1 << 20, BLOCK = 4096, SUPERBLOCK_AT = 1024, CHECK_PASSES = 3 };
+enum {
+    MIB = 1 << 20,
+    BLOCK = 4096,
+    SUPERBLOCK_AT = 1024,
+    CHECK_PASSES = 3,
+    LARGEST_JOURNAL_FROM_MIB = 32768
+};
 enum { /* offsets in the superblock */
        BLOCKS_LOW = 0x4,
        MOUNT_TIME = 0x2c,
@@ -68,12 +74,12 @@ static int read_superblock(struct superblock *ret_super, struct err *err)
 static uint64_t journal_mib_for(uint64_t blocks)
 {
     uint64_t mib = blocks / (MIB / BLOCK);
-    return mib < 128     ? 4
-           : mib < 1024  ? 16
-           : mib < 2048  ? 32
-           : mib < 16384 ? 64
-           : mib < 32768 ? 128
-                         : 256;
+    return mib < 128                        ? 4
+           : mib < 1024                     ? 16
+           : mib < 2048                     ? 32
+           : mib < 16384                    ? 64
+           : mib < LARGEST_JOURNAL_FROM_MIB ? 128
+                                            : 256;
 }
 
 static int add_journal(uint64_t mib, struct err *err)
@@ -127,13 +133,14 @@ static int check_disk_size(struct err *err)
                : 0;
 }
 
-static int grow(const char *where, struct superblock *super, struct err *err)
+static int grow(const char *where, struct superblock *super, uint64_t max_blocks, struct err *err)
 {
-    if (super->blocks >= super->partition_blocks)
+    uint64_t blocks = super->partition_blocks < max_blocks ? super->partition_blocks : max_blocks;
+    if (super->blocks >= blocks)
         return 0;
-    int rc = disks_grow_ext4(where, super->partition_blocks, err);
+    int rc = disks_grow_ext4(where, blocks, err);
     if (rc == 0) {
-        super->blocks = super->partition_blocks;
+        super->blocks = blocks;
     } else if (super->blocks >= (uint64_t)DISK_MIN_MIB / 2 * MIB / BLOCK) {
         log_warn("state partition: %s", err->text); /* it is large enough to run */
         return 0;
@@ -166,14 +173,18 @@ int state_fs_mount(const char *where, bool checked, struct err *err)
     if (!super.journal_mib &&
         ((rc = replace_journal(&super, err)) < 0 || (rc = read_superblock(&super, err)) < 0))
         return rc;
-    if ((rc = mount_clean(where, &super, err)) < 0 || (rc = grow(where, &super, err)) < 0 ||
-        !wants_larger_journal(where, &super))
+    /* The journal first: tune2fs reads all bitmaps, and a small journal slows the growth down. */
+    if ((rc = mount_clean(where, &super, err)) < 0 ||
+        (rc = grow(where, &super, LARGEST_JOURNAL_FROM_MIB * (MIB / BLOCK), err)) < 0)
         return rc;
-    if (!unused && !checked)
-        return unmount(where, err_set(err, E_CORRUPT, "its journal is to be enlarged"), err);
-    if ((rc = unmount(where, 0, err)) < 0 || (rc = replace_journal(&super, err)) < 0)
-        return rc;
-    return mount_clean(where, &super, err);
+    if (wants_larger_journal(where, &super)) {
+        if (!unused && !checked)
+            return unmount(where, err_set(err, E_CORRUPT, "its journal is to be enlarged"), err);
+        if ((rc = unmount(where, 0, err)) < 0 || (rc = replace_journal(&super, err)) < 0 ||
+            (rc = mount_clean(where, &super, err)) < 0)
+            return rc;
+    }
+    return grow(where, &super, UINT64_MAX, err);
 }
 
 /* It looks for a backup superblock by itself. */
