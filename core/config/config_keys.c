@@ -576,7 +576,7 @@ const struct config_key config_keys[] = {
      .required = true, .max = 3600, .description = "maximum time that these pods get to terminate"},
     {"pods.eviction", .type = CONFIG_OBJECT},
     {"pods.eviction.hard", .type = CONFIG_MAP, .ok = config_signal_ok, .expected = SIGNALS,
-     .default_text = "memory 10%, at most 100Mi; disk 10%, at most 2Gi; inodes 5%",
+     .default_text = "memory 12.5%, at most 100Mi; disk 10%, at most 2Gi; inodes 5%",
      .description =
          "hard eviction thresholds by signal, as a quantity or percentage; 0 disables one"},
     {"pods.eviction.hard.*", .type = CONFIG_ANY, .check = config_check_threshold},

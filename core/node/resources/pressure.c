@@ -29,8 +29,8 @@ static const struct {
     enum pressure_condition condition;
     struct threshold hard;
 } signals[PRESSURE_SIGNALS] = {
-    /* Upstream's 100Mi would be half of a small machine. */
-    [PRESSURE_MEMORY] = {"memory.available", "memory", MEMORY_PRESSURE, {100 << 20, 10000}},
+    /* Upstream's 100Mi would be half of a small machine. With 1 GiB it is 100Mi. */
+    [PRESSURE_MEMORY] = {"memory.available", "memory", MEMORY_PRESSURE, {100 << 20, 12500}},
     /* A tenth of a large disk, which on a host others fill too, is no shortage. */
     [PRESSURE_DISK] = {"nodefs.available", "ephemeral-storage", DISK_PRESSURE, {2LL << 30, 10000}},
     [PRESSURE_INODES] = {"nodefs.inodesFree", "inodes", DISK_PRESSURE, {0, 5000}},

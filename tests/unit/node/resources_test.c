@@ -214,11 +214,11 @@ static int64_t allocatable_mib(int64_t capacity_mib, const char *settings)
 static void default_reservations_fit_small_machines(void **state)
 {
     (void)state;
-    assert_int_equal(allocatable_mib(210, "{}"), 84); /* what the kernel leaves of 256 MB */
-    assert_int_equal(allocatable_mib(470, "{}"), 470 - 128 - 47);
-    assert_int_equal(allocatable_mib(1000, "{}"), 1000 - 128 - 100);
+    assert_int_equal(allocatable_mib(210, "{}"), 78); /* what the kernel leaves of 256 MB */
+    assert_int_equal(allocatable_mib(470, "{}"), 470 - 128 - 59);
+    assert_int_equal(allocatable_mib(960, "{}"), 960 - 128 - 100);
     assert_int_equal(allocatable_mib(65536, "{}"), 65536 - 128 - 100);
-    assert_int_equal(allocatable_mib(210, "{'pods':{'system_reserved':{'memory':0}}}"), 189);
+    assert_int_equal(allocatable_mib(210, "{'pods':{'system_reserved':{'memory':0}}}"), 183);
     assert_int_equal(
         allocatable_mib(210, "{'pods':{'eviction':{'hard':{'memory.available':'100Mi'}}}}"), 5);
 }
@@ -233,7 +233,7 @@ static void a_small_machine_is_not_short_of_memory_when_idle(void **state)
     assert_string_equal(STATUS("p", "phase"), "Running");
     fake_machine.memory_available_bytes = 20 * MIB;
     world_run(&w, 2 * TICK_MS);
-    assert_true(says("p", "memory. Threshold quantity: 21Mi, available: 20Mi."));
+    assert_true(says("p", "memory. Threshold quantity: 26880Ki, available: 20Mi."));
 }
 
 static void a_critical_pod_makes_room_if_that_helps(void **state)
