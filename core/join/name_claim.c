@@ -38,7 +38,7 @@ struct name_claim {
     char text[CLAIM_TEXT];
     char observed_version[VERSION_TEXT]; /* of another machine's Lease, at the last look; or "" */
     bool former_holder;                  /* this disk has held the name and not seen it lost */
-    bool granted, told_taken;
+    bool granted, told_taken, told_unreachable;
 };
 
 static bool parse_claim(struct str text, struct claim_id *ret_id)
@@ -93,6 +93,9 @@ static void failed(struct name_claim *c, const char *message)
     c->observed_version[0] = 0; /* the holder may not reach the API either */
     if (c->former_holder) {
         grant(c);
+        snprintf(text, sizeof text, "cannot reach the API server: %s", message);
+        c->o.status(c->o.ctx, text);
+        c->told_unreachable = true;
         return;
     }
     snprintf(text, sizeof text, "cannot check that the name %s is free: %s", c->o.node_name,
@@ -233,6 +236,10 @@ static void looked(void *ctx, const struct client_reply *reply)
     char version[VERSION_TEXT];
     arena_init(&a, LIMIT_REQUEST_ARENA);
     c->call = NULL;
+    if (c->told_unreachable && (reply->rc == 0 || reply->status == 404)) {
+        c->told_unreachable = false;
+        c->o.status(c->o.ctx, "");
+    }
     if (reply->status == 404) {
         claim(c, "");
         return;
