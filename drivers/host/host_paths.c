@@ -14,7 +14,8 @@
 
 /* image/root-files creates these mount points. */
 static const char *const directories[] = {
-    "/etc", "/var", "/mnt", "/opt", "/srv", "/data", "/home", "/usr/local", "/usr/libexec",
+    "/etc",  "/var",  "/mnt",   "/opt",       "/srv",
+    "/data", "/home", "/media", "/usr/local", "/usr/libexec",
 };
 
 static void close_fd(const int *fd)

@@ -17,7 +17,7 @@ from pods import INSPECTOR, Object, pod, until
 
 SCREEN_ONLY = ("mini-pc", "thin-client")
 WRITABLE = ("/var/lib/app", "/var/log/app", "/mnt/media", "/opt/app", "/srv/app", "/data/app", "/home/app",
-            "/etc/app", "/usr/local/app", "/usr/libexec/app")
+            "/media/app", "/etc/app", "/usr/local/app", "/usr/libexec/app")
 READ_ONLY = ("/new", "/usr/new", "/lib/new", "/etc/machine-id", "/etc/os-release")
 IMAGE = "busybox:latest"
 SERVE = "[ -e /v/index.html ] || { cat /proc/sys/kernel/random/uuid >/v/index.html; sync; }; exec httpd -f -p 8080 -h /v"
@@ -119,7 +119,8 @@ class FlashedMachine:
         expect(read("machine-id") == self.machine_id + "\n" and len(self.machine_id) == 32, read("machine-id"))
         expect(read("hostname") == self.name + "\n", read("hostname"))
         expect(read("os-release").startswith("ID=keelson\n"), read("os-release"))
-        expect(read("resolv.conf") == "nameserver 10.0.2.3\n" + (search and f"search {search}\n"), read("resolv.conf"))
+        expect(read("resolv.conf") == "nameserver 10.0.2.3\n" + (search and f"search {search}\n"),
+               f"resolv.conf: {read('resolv.conf')!r}")
         self.sh("inspector", "cmp /host/etc/localtime /host/usr/share/zoneinfo/UTC && [ -d /host/var/run/keelson ] && "
                              "grep -q CERTIFICATE /host/etc/ssl/certs/ca-certificates.crt && ls /host/var/log/pods/*inspector*")
 
@@ -136,7 +137,7 @@ class FlashedMachine:
         self.c.tool("start", "node1", "--timeout", "600", timeout=700, env={"USER_NET": "hostname=renamed,dnssearch=lan.test"})
         expect(self.fetch() == self.page, "the volume has lost its data")
         kept = self.sh("paths", f"for d in {' '.join(WRITABLE)}; do cat /v$d/kept; done; true")
-        expect(tuple(kept.split()) == WRITABLE, kept)
+        expect(tuple(kept.split()) == WRITABLE, f"the host paths hold {kept!r}")
         node = self.node()
         expect((node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]) == (self.name, self.machine_id), node)
         self.host_files("lan.test")
