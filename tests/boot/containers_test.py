@@ -12,11 +12,13 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
+import isolation  # noqa: E402
 from guest import Guest  # noqa: E402
 from steps import attempt  # noqa: E402
 
 
 def main() -> int:
+    isolation.leave_network()  # before the modules open their servers
     names = sys.argv[1:] or sorted(os.path.basename(path)[:-3] for path in glob.glob(f"{HERE}/containers/*.py"))
     modules = sorted((importlib.import_module(f"containers.{name}") for name in names), key=lambda m: getattr(m, "ORDER", 0))
     guest, failed = Guest(), False
