@@ -214,10 +214,10 @@ static int set_roles(struct host *h, struct err *err)
 {
     struct role_start *s = &h->start;
     if (s->join.role == JOIN_WORKER && h->role && strcmp(h->role, "node") != 0)
-        return err_set(err, E_INVALID, "--role %s does not go with joining as a worker: leave it out, or join with role "
+        return err_set(err, E_INVALID, "--role %s cannot be combined with joining as a worker: leave it out, or join with role "
                        "control-plane", h->role);
     if (s->join.role == JOIN_CONTROL_PLANE && h->role && strcmp(h->role, "node") == 0)
-        return err_set(err, E_INVALID, "--role node does not go with joining as a control-plane node: leave it out, or join "
+        return err_set(err, E_INVALID, "--role node cannot be combined with joining as a control-plane node: leave it out, or join "
                        "with role worker");
     if (s->join.role == JOIN_WORKER) {
         h->on = ROLE_ON_WORKER;
@@ -347,7 +347,7 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
     if (!args_parse(argc, argv, options, NULL))
         return 2;
     if (!data)
-        return args_error("run wants --data DIR");
+        return args_error("run requires --data DIR");
     h->role = role ? config_choice(CONFIG_CHOICES("all", "control", "node"), str_of(role)) : NULL;
     if (role && !h->role)
         return args_error("--role '%s': expected all, control or node", role);
@@ -383,7 +383,7 @@ int host_main(int argc, char **argv)
     h->start.with_node = h->on & ROLE_ON_NODE;
     h->start.with_control = h->on & ROLE_ON_CONTROL;
     if (h->start.with_node && !h->start.root)
-        return args_error("the node's roles need root; --role control does not");
+        return args_error("running a node requires root; --role control does not");
     log_init("keelson", 2, LOG_INFO);
     machine_host_name(h->start.node_name);
     int rc = open_all(h, data, &err);

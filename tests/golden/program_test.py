@@ -135,7 +135,7 @@ def what_is_no_image_is_refused(c):
     good, cut = os.path.join(c.dir, "good.yaml"), os.path.join(c.dir, "cut.img")
     with open(c.image, "rb") as f, open(cut, "wb") as short:
         short.write(f.read(ESP // 2))
-    for image, why in ((good, "is not a disk image"), (cut, "cut off"), ("/dev/null", "is no file"), (c.dir + "/none", "not found")):
+    for image, why in ((good, "is not a disk image"), (cut, "cut off"), ("/dev/null", "is not a regular file"), (c.dir + "/none", "not found")):
         expect(why in keelson("config", "put", "--image", image, good, status=1), f"{image}: expected {why}")
 
 

@@ -113,7 +113,7 @@ static int walk(struct fat *f, uint32_t first, uint32_t most, uint32_t *list, ui
     uint32_t n = 0;
     for (uint32_t c = first; c < CHAIN_END - 7; c = next_of(f, c)) {
         if (c < 2 || c >= f->end || n == most)
-            return corrupt(f, "a chain of clusters leads nowhere");
+            return corrupt(f, "broken cluster chain");
         list[n++] = c;
     }
     *ret_count = n;
@@ -128,7 +128,7 @@ static int allocate(struct fat *f, uint32_t count, uint32_t *list)
         if (!next_of(f, c))
             list[n++] = c;
     if (n < count)
-        return err_set(f->err, E_NO_SPACE, "the FAT volume is full: %llu bytes are wanted",
+        return err_set(f->err, E_NO_SPACE, "the FAT volume is full: %llu bytes are needed",
                        (unsigned long long)count * f->cluster);
     for (uint32_t i = 0; i < count; i++)
         set_next(f, list[i], i + 1 < count ? list[i + 1] : CHAIN_END);
@@ -172,7 +172,7 @@ static int read_boot(struct fat *f)
     f->info = get(boot + 48, 2);
     if (get(boot + 510, 2) != 0xaa55 || f->sector < 512 || f->sector > 4096 || !power_of_2(f->sector) ||
         !power_of_2(boot[13]) || get(boot + 17, 2) || get(boot + 22, 2) || !f->table_bytes)
-        return err_set(f->err, E_UNSUPPORTED, "the EFI system partition is no FAT32 volume");
+        return err_set(f->err, E_UNSUPPORTED, "the EFI system partition is not a FAT32 volume");
     if (get(boot + 40, 2) & 0x80)
         return err_set(f->err, E_UNSUPPORTED, "the FAT volume keeps one table only (its mirroring is off)");
     uint64_t size = (uint64_t)get(boot + 32, 4) * f->sector;
@@ -410,7 +410,7 @@ static int get_file(struct fat *f, const char *name, struct buf *out)
     while (left && rc == 0) {
         uint32_t n = left < f->cluster ? left : f->cluster;
         if (cluster < 2 || cluster >= f->end)
-            rc = corrupt(f, "a chain of clusters leads nowhere");
+            rc = corrupt(f, "broken cluster chain");
         else if ((rc = read_at(f->place, cluster_at(f, cluster), piece, n, f->err)) == 0) {
             buf_append_str(out, str_make(piece, n));
             rc = out->failed ? err_set(f->err, E_TOO_LARGE, "%s is too large", name) : 0;

@@ -12,9 +12,9 @@ int restore_wanted(int data_fd, bool must, struct err *err)
 {
     bool store = file_exists(data_fd, "store/hard") && !file_exists(data_fd, "store/restoring");
     if (store && must)
-        return err_set(err, E_EXISTS, "there is a store already; a backup is restored into an empty data directory");
+        return err_set(err, E_EXISTS, "a store already exists; a backup can only be restored into an empty data directory");
     if (store)
-        log_info("there is a store already: restore: of keelson.yaml is passed over");
+        log_info("a store already exists: ignoring restore: in keelson.yaml");
     return !store;
 }
 

@@ -27,7 +27,7 @@ static int transfer(const struct disk *disk, const char *name, struct str yaml, 
     struct fat_place place = {.disk = disk};
     int rc = disk->ops->open(disk->ctx, name, false, &place.file);
     if (rc == -E_BAD_REQUEST)
-        return err_set(err, E_BAD_REQUEST, "is no file: write keelson.yaml into the image first, the image to the disk then");
+        return err_set(err, E_BAD_REQUEST, "is not a regular file: configure the image first, then write it to the disk");
     if (rc < 0)
         return err_set(err, -rc, "cannot open it for writing: %s", err_text(rc));
     rc = esp_find(&place, err);

@@ -46,7 +46,7 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
     int rc = check ? pki_ca_make(name, now_s, &ca, err) : err_set(err, E_NOMEM, "out of memory");
     if (rc < 0)
         return rc;
-    buf_puts(&yaml, "# For the ESP of a Keelson machine. Holds the cluster's CA key: keep it secret.\n");
+    buf_puts(&yaml, "# For the boot partition of a Keelson node. Contains the cluster's CA key: keep it secret.\n");
     put_setting(&yaml, "name", node_name);
     put_setting(&yaml, "endpoint", endpoint);
     buf_puts(&yaml, "ca:\n");
@@ -68,12 +68,12 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
 static void tell(const char *out, const char *image)
 {
     if (image)
-        printf("%s is for the machine's disk: its keelson.yaml holds the cluster's CA key\n", image);
+        printf("%s is ready to flash. Keep it secret: its keelson.yaml contains the cluster's CA key\n", image);
     else
-        printf("%s/keelson.yaml      for the ESP of the machine; it holds the cluster's CA key\n", out);
+        printf("%s/keelson.yaml      for the node's boot partition; contains the cluster's CA key\n", out);
     printf("%s/admin.kubeconfig  for kubectl\n"
-           "The machine keeps the CA on its state partition at first boot. Deleting keelson.yaml from the\n"
-           "FAT partition afterwards is best effort: a FAT file leaves traces. Keep or destroy this copy.\n",
+           "On first boot the node copies the CA to its state partition. Deleting keelson.yaml from the\n"
+           "boot partition afterwards does not erase it securely. Keep this copy safe, or destroy it.\n",
            out);
 }
 
@@ -87,12 +87,12 @@ int config_new_main(int argc, char **argv)
     if (!args_parse(argc, argv, options, NULL))
         return 2;
     if (!image && (!name || !out))
-        return args_error("config new wants --name NAME and --out DIR, or --image IMAGE");
+        return args_error("config new requires --name NAME and --out DIR, or --image IMAGE");
     if (name && !config_name_ok(str_of(name)))
         return args_error("--name '%s': expected lower-case letters, digits and '-', at most 63", name);
     if (!out && file_exists(FILE_HERE, "admin.kubeconfig"))
-        return args_error("admin.kubeconfig is here already, perhaps a cluster's only one: say with --out DIR where "
-                          "the new one goes");
+        return args_error("admin.kubeconfig already exists here and may belong to a cluster: choose another "
+                          "directory with --out DIR");
     out = out ? out : ".";
     int rc = file_make_dir(FILE_HERE, out, 0700, (uid_t)-1, &dir_fd, &err);
     if (rc == 0) {
@@ -105,6 +105,6 @@ int config_new_main(int argc, char **argv)
     }
     tell(out, image);
     if (!endpoint)
-        printf("The kubeconfig says 127.0.0.1:6443, since no --endpoint was given.\n");
+        printf("The kubeconfig points to 127.0.0.1:6443, because no --endpoint was given.\n");
     return 0;
 }

@@ -180,7 +180,7 @@ def restored_it_is_the_cluster_of_that_moment(c):
         expect(int(d.json("configmap", "first")["metadata"]["resourceVersion"]) > before.revision + 10 ** 9, "revisions did not leap")
         d.stop()
         code, out = refused_start("--restore", os.path.join(c.data, "to-restore"), data=d.data)
-        expect(code != 0 and "there is a store already" in out, f"{code}: {out}")
+        expect(code != 0 and "a store already exists" in out, f"{code}: {out}")
         d.options = ()
         d.start()
         expect(d.json("configmap", "first")["data"]["restored"] == "yes", "what was written after the restore is gone")
