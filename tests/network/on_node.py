@@ -26,19 +26,13 @@ def refused(h: Testbed, name: str, why: str) -> None:
 
 def hairpin(h: Testbed) -> None:
     h.apply(service("self", "self"))
-    h.run(pod("self", "node2", container={"ports": [{"containerPort": 8080, "hostPort": 8090}, {"containerPort": 9, "protocol": "SCTP"}]}))
+    h.run(pod("self", "node2", container={"ports": [{"containerPort": 8080, "hostPort": 8090}]}))
     address = h.field("service/self", ".spec.clusterIP")
     becomes(lambda: h.ask("self", address)[:4], "self")
     for node in (lan(12), ipv6_of(lan(12))):
         becomes(lambda: h.ask("self", node, 8090)[:4], "self")
         becomes(lambda: from_outside(node, 8090)[:4], "self")
     becomes(lambda: h.shell("self", f"ping -c 1 -W 1 {ipv6_of(lan(1))} | grep -c ' 0% packet loss'"), "1")
-
-
-def sctp(h: Testbed) -> None:
-    if not h.appliance:
-        raise hosts.Unsupported("a host's kernel loads it by itself")
-    expect("SCTP" in h.shell("self", "cat /proc/net/protocols"), "the kernel has no such sockets")
 
 
 def forgotten(h: Testbed) -> None:
@@ -110,7 +104,6 @@ def impostor(h: Testbed) -> None:
 
 STEPS = [
     ("a pod reaches itself by its Service and by its host port, and the outside by IPv6", hairpin),
-    ("it has SCTP because it declares such a port", sctp),
     ("its tracked connections end with it", forgotten),
     ("limits of bandwidth hold in both directions", bandwidth),
     ("pods that ask are on the LAN by macvlan", partial(joins, "node2")),

@@ -195,7 +195,8 @@ def sctp_packets(h: Testbed) -> None:
 
 
 def sctp_association(h: Testbed) -> None:
-    if "not supported" in h.shell("e1", "socat - SCTP:127.0.0.1:7200 2>&1; true"):
+    # The appliance loads the module when a pod opens such a socket.
+    if not h.appliance and "not supported" in h.shell("e1", "socat - SCTP:127.0.0.1:7200 2>&1; true"):
         raise hosts.Unsupported("this kernel has no SCTP sockets")
     h.shell("e1", "socat SCTP6-LISTEN:7200,fork 'EXEC:sh /tmp/echo' </dev/null >/dev/null 2>&1 &")
     make(h, "call", "e1", ports=[{"port": 80, "targetPort": 7200, "protocol": "SCTP"}])
