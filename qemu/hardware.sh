@@ -18,7 +18,8 @@ load_profile() {
     virtio)
         devices="-device virtio-blk-pci,drive=disk0 -device virtio-net-pci,$nic,romfile= -device virtio-rng-pci" ;;
     mini-pc)
-        has_serial=0 unplugged=nocable
+        # QEMU's NVMe controller ignores FUA, with which ext4 commits: a completed write must be durable.
+        has_serial=0 unplugged=nocable drive=cache=writethrough
         devices="-device nvme,drive=disk0,serial=keelson -device VGA
             -netdev hubport,id=nocable,hubid=1 -netdev hubport,id=nowhere,hubid=1
             -device e1000e,netdev=nocable,mac=56${2#52},romfile= -device e1000e,$nic,romfile=" ;;
