@@ -198,7 +198,7 @@ class WatchedPopen(subprocess.Popen):  # type: ignore[type-arg]
 
 def _runs_keelson(words: list[str]) -> bool:
     """Also through a link such as runc, and behind setpriv, nsenter or unshare."""
-    return any("/" in word and "\0" not in word and KEELSON.match(os.path.realpath(word)) and os.path.isfile(word) for word in words)
+    return any("/" in word and "\0" not in word and os.path.isfile(word) and KEELSON.match(os.path.realpath(word)) for word in words)
 
 
 def _report_at_exit(owner: int) -> None:
