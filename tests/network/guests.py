@@ -2,6 +2,7 @@
 hosts.py they have cut, heal, kill, start, log and kubectl."""
 
 import os
+import re
 import socket
 import subprocess
 
@@ -61,7 +62,8 @@ class Guests(Testbed):
             self.wait_ready(name, 150)
 
     def log(self, name: str, lines: int = 40) -> str:
-        return "".join([line for line in super().log(name, 100000).splitlines(True) if line.startswith("[")][-lines:])
+        """The kernel's log, whose lines can begin in the middle of the status screen."""
+        return "".join(re.findall(r"\[ *\d+\.\d+\] .*\n", super().log(name, 100000))[-lines:])
 
     def kill(self, name: str) -> None:
         self.host(name).process.kill()
