@@ -161,7 +161,7 @@ def graceful(h: Testbed) -> None:
 
 def failures(h: Testbed) -> None:
     try:
-        becomes(lambda: f"router {lan(1)}: it says 2/2, wrong AS number" in h.log("node3", 10000), True)
+        becomes(lambda: f"BGP peer {lan(1)}: it says 2/2, wrong AS number" in h.log("node3", 10000), True)
         becomes(lambda: "Established" in bird(h, "show protocols node3"), True)
         expect(f"{ipv6_of(FAR + '.1')}: established" not in h.log("node3", 10000), "a packet with a low hop limit is taken")
         expect(call(lan(12), 179) == ("silence", ""), "the router's address is let in without its password")
