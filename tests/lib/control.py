@@ -26,8 +26,10 @@ def certificates(kubeconfig, directory):
     paths = []
     for name, key in (("c.crt", "client-certificate-data"), ("c.key", "client-key-data"), ("ca.crt", "certificate-authority-data")):
         paths.append(os.path.join(directory, name))
-        with open(paths[-1], "wb") as f:
+        with tempfile.NamedTemporaryFile(dir=directory, delete=False) as f:  # another thread may be reading the last one
             f.write(base64.b64decode(re.search(key + r": *\"?([A-Za-z0-9+/=]+)", text).group(1)))
+        os.chmod(f.name, 0o644)
+        os.replace(f.name, paths[-1])
     return paths
 
 

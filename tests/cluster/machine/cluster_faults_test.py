@@ -32,7 +32,7 @@ def leader(h):
     def ask():
         for name, state in h.status().items():
             if state == "running":
-                m = re.search(r"control plane: (\w+) at \S+ leads", h.kubectl(name, "get", "--raw", "/readyz?verbose", check=False))
+                m = re.search(r"control plane: (\w+) at \S+ is the leader", h.kubectl(name, "get", "--raw", "/readyz?verbose", check=False))
                 if m and h.status()[m.group(1)] == "running":
                     return m.group(1)
         raise RuntimeError("nobody leads")

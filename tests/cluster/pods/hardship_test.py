@@ -47,7 +47,7 @@ def orphaned_exec(h: hosts.Hosts) -> None:
     incidents.expect_kill("runtime")
     script = mischief.FIND_ROLE + "read go; echo last words; kill -9 $(role runtime); exec sleep 10000"
     said = kubectl(h, "exec", "-i", "inspector", "--", "sh", "-c", script, input="go\n", check=False, timeout=90)
-    expect("last words" in said and "the command was ended" in said, said)
+    expect("last words" in said and "the command was killed" in said, said)
 
 
 def inodes(h: hosts.Hosts) -> None:
