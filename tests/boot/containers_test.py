@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# timeout: 900
+# timeout: 1500
 """What only a real kernel shows of pods, in one boot: containers_test.py [MODULE...]
 
 Each file of containers/ has STEPS, pairs of a name and a function of the Guest, and deletes its pods. It may

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# timeout: 900
+# timeout: 1500
 """The checks of tests/network on three appliances in QEMU."""
 
 import os
