@@ -160,6 +160,7 @@ def restored(h):
         if h.host(name).running:
             h.kill(name)
     h.wipe("node3")
+    incidents.expect_restart("node")  # in the backup, node4's name belongs to its first disk: it claims the name again
     h.write_config("node3", f"endpoint: {h.host('node3').api}\nrestore: {h.shell.dir}/cluster.backup\n")
     h.start("node3")
     expect(has(h, "first", "node3") and not has(h, "last", "node3"), "not the state of the backup")
