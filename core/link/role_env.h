@@ -18,6 +18,8 @@
 #include "loop/loop.h"
 #include "port/net.h"
 
+struct url_client;
+
 struct role_env {
     enum role_id role;
     struct loop *loop;
@@ -42,6 +44,7 @@ struct role_env {
     void *stop_ctx;
     void (*message_fn)(void *ctx, struct imsg_in *m);
     void *message_ctx;
+    struct url_client *url_client; /* NULL until it is asked for */
     bool stopping;
     unsigned char *buffer; /* LIMIT_IMSG_BYTES */
 };
@@ -56,6 +59,10 @@ int role_env_loop(struct role_env *env, struct err *err) MUST_CHECK;
 
 /* The descriptor, now the caller's, or -1 when there is none. Non-blocking if it is a socket. */
 int role_env_socket(struct role_env *env, enum role_socket which);
+
+/* The process's HTTP client (wire/http/url_client.h), with the node's name lookup, proxy and CA
+ * certificates. It is created by the first call and freed by role_env_close. */
+int role_env_url_client(struct role_env *env, struct url_client **ret_client, struct err *err) MUST_CHECK;
 
 /* fn runs from the loop with the link to that peer (a non-blocking SOCK_SEQPACKET, the receiver's
  * to close): soon, if there is one already, and again with a new one each time the peer has

@@ -5,12 +5,20 @@
 #ifndef WIRE_RESOLVE_H
 #define WIRE_RESOLVE_H
 
+#include "base/buf.h"
 #include "loop/loop.h"
 #include "port/net.h"
 
 enum { RESOLVE_ADDRS = 16, RESOLVE_RESOLVERS = 4 };
 
 struct resolve;
+struct resolve_config;
+
+/* Where a lookup gets the machine's current configuration. */
+struct resolve_source {
+    int (*load)(void *ctx, struct resolve_config *config, struct err *err);
+    void *ctx;
+};
 
 struct resolve_options {
     struct loop *loop;
