@@ -1,6 +1,6 @@
 /*
  * TLS as an engine without I/O: bytes of the network go in and come out through two buffers,
- * plain text through two calls. drivers/tls/mbedtls implements it.
+ * plain text through two calls. drivers/tls implements it.
  *
  * A context holds what connections share (certificate, key, trust, ALPN) and must outlive them.
  */
@@ -19,15 +19,26 @@ enum tls_peer_auth {
     TLS_PEER_REQUIRED, /* must chain to `trust`; client: and match the name */
 };
 
+enum tls_library {
+    TLS_OPENSSL, /* for any peer */
+    TLS_MBEDTLS, /* only for a client of its own cluster, whose process then needs less memory */
+};
+
+/* PEM may have a byte order mark, CRLF, and text or other blocks in between. Keys are unencrypted
+ * PKCS #1, PKCS #8 or SEC 1. Nothing but `alpn` needs to outlive tls_context_new. */
 struct tls_config {
+    enum tls_library library;
     bool server;
     struct str cert_chain_pem, key_pem; /* may be empty for a client without identity */
-    struct str trust_pem;               /* CA certificates; a system bundle is fine */
+    struct str trust_pem;               /* trust anchors, self-signed or not; a system bundle is fine */
     enum tls_peer_auth peer;
     /* Of a client: a connection takes up the session of one before it, without the costly arithmetic
      * of keys, if the server still knows it. All connections must be to one server; they speak
      * TLS 1.2, in which a session keeps the client's certificate. */
     bool resume; /* of a server that asks for no certificate: it resumes sessions of TLS 1.3 too */
+    /* For credentials that the cluster issued: the library is initialised and the PEM is parsed by the
+     * first tls_new, which logs any error. A context that is never used then costs no memory. */
+    bool lazy;
     const char *const *alpn; /* NULL-terminated, in order of preference, or NULL; kept */
 };
 
@@ -52,6 +63,9 @@ int tls_handshake(struct tls *t, struct err *err) MUST_CHECK;
 ssize_t tls_read(struct tls *t, void *p, size_t n);        /* bytes, 0 at close_notify, -E_* */
 ssize_t tls_write(struct tls *t, const void *p, size_t n); /* takes all while output has room */
 void tls_shutdown(struct tls *t);                          /* queues close_notify */
+/* Why tls_read failed, or NULL if its result says it all. In TLS 1.3 a client learns only there that
+ * its certificate was refused. Valid until tls_free. */
+const char *tls_read_error(const struct tls *t);
 
 const char *tls_alpn(const struct tls *t);    /* chosen protocol or NULL */
 const char *tls_version(const struct tls *t); /* "TLSv1.3" */

@@ -1,6 +1,5 @@
 /*
- * port/tls.h on mbedTLS: the library reads from and writes to two buffers through its BIO hooks. Once the
- * handshake is over, records.c does that wherever it knows the cipher.
+ * port/tls.h on mbedTLS: the library reads from and writes to two buffers through its BIO hooks.
  *
  * Memory: record buffers shrink to what the negotiation allows (variable buffer length); our input
  * buffer is freed when it runs empty, so an idle connection costs the session and little else.
@@ -13,7 +12,6 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "drivers/crypto/crypto_int.h"
-#include "drivers/tls/mbedtls/records.h"
 #include "port/tls.h"
 
 enum {
@@ -48,7 +46,6 @@ struct tls_context {
 
 struct tls {
     mbedtls_ssl_context ssl;
-    struct records *records; /* takes over when the handshake is done; NULL: mbedTLS goes on */
     struct tls_context *ctx;
     const char *alpn, *version; /* once the handshake is done */
     struct buf in, out;
@@ -265,7 +262,6 @@ int tls_new(struct tls_context *ctx, const char *server_name, struct tls **ret_t
         return -E_NOMEM;
     }
     mbedtls_ssl_set_bio(&t->ssl, t, bio_send, bio_recv, NULL);
-    t->records = records_new(&t->ssl);
     *ret_tls = t;
     return 0;
 }
@@ -275,7 +271,6 @@ void tls_free(struct tls *t)
     if (!t)
         return;
     mbedtls_ssl_free(&t->ssl);
-    records_free(t->records);
     buf_done(&t->in);
     buf_done(&t->out);
     if (--t->ctx->connections == 0 && t->ctx->released)
@@ -344,15 +339,6 @@ int tls_handshake(struct tls *t, struct err *err)
     t->version = mbedtls_ssl_get_version(&t->ssl);
     if (t->ctx->resume)
         remember(t);
-    if (t->records && !records_begin(t->records, &t->ssl, t->ctx->server)) {
-        mbedtls_ssl_set_export_keys_cb(&t->ssl, NULL, NULL);
-        records_free(t->records);
-        t->records = NULL;
-    }
-    if (t->records && t->ctx->server && t->ctx->peer == TLS_PEER_NONE) { /* 35 KB that nobody will ask for */
-        mbedtls_ssl_free(&t->ssl);
-        mbedtls_ssl_init(&t->ssl);
-    }
     return 0;
 }
 
@@ -364,10 +350,6 @@ static bool once_more(int rc)
 ssize_t tls_read(struct tls *t, void *p, size_t n)
 {
     int rc;
-    if (t->records) {
-        ssize_t got = records_read(t->records, &t->in, &t->out, p, n);
-        return got == -E_AGAIN && t->ended ? -E_CLOSED : got;
-    }
     do
         rc = mbedtls_ssl_read(&t->ssl, p, n);
     while (once_more(rc));
@@ -385,8 +367,7 @@ ssize_t tls_write(struct tls *t, const void *p, size_t n)
     size_t done = 0;
     while (done < n && buf_len(&t->out) < OUTPUT_HIGH) {
         const unsigned char *from = (const unsigned char *)p + done;
-        int rc = t->records ? (int)records_write(t->records, &t->out, from, n - done)
-                            : mbedtls_ssl_write(&t->ssl, from, n - done);
+        int rc = mbedtls_ssl_write(&t->ssl, from, n - done);
         if (once_more(rc))
             continue;
         if (rc < 0)
@@ -398,9 +379,7 @@ ssize_t tls_write(struct tls *t, const void *p, size_t n)
 
 void tls_shutdown(struct tls *t)
 {
-    if (t->done && t->records)
-        records_close(t->records, &t->out);
-    else if (t->done)
+    if (t->done)
         (void)mbedtls_ssl_close_notify(&t->ssl);
 }
 
