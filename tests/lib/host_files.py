@@ -37,12 +37,18 @@ def below(place):
     return [d for d, _, _ in os.walk(place, topdown=False)]
 
 
-def kill_all(place, seconds=10):
+def populated(place):
+    """An exiting process leaves cgroup.procs before it releases its cgroup, which is busy until then."""
+    events = os.path.join(place, "cgroup.events")
+    return os.path.exists(events) and "populated 1" in read(events)
+
+
+def kill_all(place, seconds=30):
     """Ends every process of a cgroup and of those in it."""
     end = time.time() + seconds
     while True:
         left = [int(pid) for d in below(place) for pid in read(os.path.join(d, "cgroup.procs")).split()]
-        if not left:
+        if not left and not populated(place):
             return
         if time.time() > end:
             raise RuntimeError(f"{place}: processes {left} do not end")
