@@ -28,6 +28,6 @@ struct backups_options { /* what outlives backups_stop */
 };
 void backups_start(struct backups *b, const struct backups_options *o);
 void backups_stop(struct backups *b);
-void backups_look(struct backups *b); /* another replica leads now */
+void backups_look(struct backups *b); /* another replica is now the leader */
 
 #endif

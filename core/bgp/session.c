@@ -189,7 +189,7 @@ static void establish(struct connection *c)
     c->state = ESTABLISHED;
     c->session->was_established = true;
     err_clear(&c->session->told);
-    log_info("router %s: established for %s", json_path_cstr(c->session->peer, "address"),
+    log_info("BGP peer %s: session established for %s", json_path_cstr(c->session->peer, "address"),
              names[c->ours.families]);
     notify_all(c, c->ours.families);
     for (unsigned family = BGP_IPV4; family <= BGP_IPV6; family++)
@@ -202,7 +202,7 @@ static void receive(struct connection *c, const struct bgp_message *m)
     const unsigned error = m->notification.error;
     char why[128];
     if (m->type == BGP_NOTIFICATION) {
-        snprintf(why, sizeof why, "it says %u/%u, %s", error >> 8, error & 255,
+        snprintf(why, sizeof why, "the peer sent notification %u/%u, %s", error >> 8, error & 255,
                  bgp_error_text(error));
         fail(c, why);
     } else if (c->state == OPEN_SENT && m->type == BGP_OPEN) {

@@ -216,7 +216,7 @@ static void identified(void *ctx, const struct keys_identity *id)
     struct err err = {0};
     if (c->open) { /* renewed: connections go on with the old one, which lasts; long before its end */
         if (loop_now_ms(env->loop) - c->since_ms > half_life_ms) {
-            log_info("starting again with a renewed certificate");
+            log_info("restarting with a renewed certificate");
             loop_stop(env->loop);
         }
         return;
@@ -239,7 +239,7 @@ static void identified(void *ctx, const struct keys_identity *id)
     c->since_ms = loop_now_ms(env->loop);
     rc = watch_servers(c);
     if (rc < 0)
-        log_warn("other API servers are not learned of: %s", err_text(rc));
+        log_warn("cannot discover other API servers: %s", err_text(rc));
     if (c->claim_dir_fd >= 0)
         claim_name(c);
     else

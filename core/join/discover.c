@@ -149,8 +149,8 @@ static void next(void *ctx)
     hush(d);
     ask(d);
     if (d->round_ms > ROUND_MS && !d->told) {
-        log_info("no cluster is announced on this LAN yet: asking on");
-        d->site.say(d->site.ctx, "looks for a cluster on the LAN; join.endpoints would name it");
+        log_info("no cluster is announced on this LAN yet: still searching");
+        d->site.say(d->site.ctx, "searching the LAN for a cluster; set join.endpoints to name one");
         d->told = true;
     }
     loop_timer_set(d->site.loop, &d->timer, d->round_ms);

@@ -73,7 +73,7 @@ static void again(struct join_find *f, const char *fmt, ...)
     f->delay_ms = f->delay_ms ? f->delay_ms * 2 : RETRY_FIRST_MS;
     if (f->delay_ms > RETRY_LONGEST_MS)
         f->delay_ms = RETRY_LONGEST_MS;
-    log_warn("%s; tried again in %d s", text, (int)(f->delay_ms / 1000));
+    log_warn("%s; retrying in %d s", text, (int)(f->delay_ms / 1000));
     f->o.site.say(f->o.site.ctx, text);
     loop_timer_set(f->o.site.loop, &f->next, f->delay_ms);
 }
@@ -158,7 +158,7 @@ static void refuse_server(struct join_find *f, const char *why)
     if (++f->at == f->count)
         f->at = f->count = 0;
     if (f->discovered && f->count) {
-        log_info("%s is not of the cluster of this token: %s", addr, why);
+        log_info("%s does not belong to this token's cluster: %s", addr, why);
         loop_timer_set(f->o.site.loop, &f->next, 0);
         return;
     }
@@ -185,7 +185,7 @@ static void informed(void *ctx, const struct client_reply *reply)
         return;
     }
     if (!f->o.site.join->ca_hash[0])
-        log_warn("the cluster's CA is believed because the token signs it; join.ca_hash would pin it");
+        log_warn("trusting the cluster's CA because the token signs it; set join.ca_hash to pin it");
     f->believed = true;
     loop_timer_set(f->o.site.loop, &f->next, 0); /* not from within the connection that ends with it */
 }

@@ -122,7 +122,7 @@ static void take(struct taker *t, const struct imsg_in *m)
         return;
     take_servers(t, m);
     if (buf_len(&t->cert_pem) && !str_eq(buf_str(&t->cert_pem), cert)) {
-        log_info("the node has another certificate: starting again with it");
+        log_info("the node has a new certificate: restarting");
         loop_stop(t->env->loop);
         return;
     }

@@ -113,7 +113,7 @@ void join_again(struct join *j, const char *fmt, ...)
     j->delay_ms = j->delay_ms ? j->delay_ms * 2 : RETRY_FIRST_MS;
     if (j->delay_ms > RETRY_LONGEST_MS)
         j->delay_ms = RETRY_LONGEST_MS;
-    log_warn("%s; tried again in %d s", text, (int)(j->delay_ms / 1000));
+    log_warn("%s; retrying in %d s", text, (int)(j->delay_ms / 1000));
     role_env_status(j->env, "%s", text);
     loop_timer_set(j->env->loop, &j->next, j->delay_ms);
 }
@@ -162,7 +162,7 @@ int join_connect(struct join *j, enum join_as as, const struct join_pair *pair, 
 
 static void start_again(struct join *j, const char *why)
 {
-    log_info("%s: starting again with it", why);
+    log_info("%s: restarting", why);
     loop_stop(j->env->loop);
 }
 
@@ -197,7 +197,7 @@ void join_have_serving(struct join *j)
     int rc = join_files_write_pair(j->dir_fd, serving_file, &j->serving, &err);
     role_env_status(j->env, "%s", "");
     if (rc < 0)
-        log_warn("the kubelet's certificate is not kept: %s", err.text);
+        log_warn("cannot store the kubelet's certificate: %s", err.text);
     if (told) {
         start_again(j, "the kubelet's serving certificate is renewed");
         return;
@@ -342,7 +342,7 @@ static void read_kept(struct join *j)
     bool whole = buf_len(&j->ca_pem) && join_pair_there(&j->client);
     bool ours = whole && join_info_check_ca(buf_str(&j->ca_pem), j->env->start.join.ca_hash, &err) == 0;
     if (whole && !ours)
-        log_warn("the certificates that this node keeps are of another cluster than join.ca_hash says: not used");
+        log_warn("ignoring the stored certificates: their CA does not match join.ca_hash");
     if (ours && !is_for_this_name(j)) {
         log_warn("the stored certificates are for another node name: joining again as %s", j->env->start.node_name);
         ours = false;

@@ -40,7 +40,7 @@ static int fill(struct join_pair *p, struct str names, struct str cert_pem, stru
     if (rc < 0)
         return rc;
     if (!cert_is_of_key(cert_pem, p->key))
-        return err_set(err, E_INVALID, "the certificate is not of the key beside it");
+        return err_set(err, E_INVALID, "the certificate does not match the private key");
     p->from_s = info.not_before_s;
     p->until_s = info.not_after_s;
     p->obtained_s = (int64_t)time(NULL);
@@ -94,7 +94,7 @@ void join_files_read_pair(int dir_fd, const char *file, struct join_pair *p)
         rc = parse_pair(str_make(text, n), p, &err);
     mem_wipe(text, JOIN_PEM_MOST);
     if (rc < 0)
-        log_warn("%s of this node is of no use: %s", file, err.text);
+        log_warn("this node's %s is invalid: %s", file, err.text);
     else
         p->obtained_s = file_time(dir_fd, file);
 }
@@ -123,7 +123,7 @@ void join_files_read_ca(int dir_fd, struct buf *ret_pem)
         return;
     buf_clear(ret_pem);
     if (file_read(dir_fd, "ca.crt", text, JOIN_PEM_MOST, &n, &err) < 0)
-        log_warn("ca.crt of this node is of no use: %s", err.text);
+        log_warn("this node's ca.crt is invalid: %s", err.text);
     else
         buf_append_str(ret_pem, str_make(text, n));
 }
@@ -156,5 +156,5 @@ void join_files_write_servers(int dir_fd, const struct client_server *servers, s
     for (size_t i = 0; i < count; i++)
         buf_printf(&text, "%s\n", server_format(&servers[i], line));
     if (text.failed || file_write_atomic(dir_fd, "endpoints", buf_str(&text), 0600, &err) < 0)
-        log_warn("the cluster's API servers are not kept: %s", err.text);
+        log_warn("cannot store the list of API servers: %s", err.text);
 }

@@ -131,7 +131,7 @@ static void adopted(void *arg, int rc, struct str nothing, struct str why)
         return;
     }
     role_env_status(j->o.env, "%s", "");
-    log_info("joined: the leader sends the state");
+    log_info("joined: receiving the state from the leader");
     hang_up(j);
     j->o.done(j->o.ctx);
 }
@@ -166,7 +166,7 @@ static void looked(void *ctx, const struct client_reply *r)
     arena_init(&a, MEMORY_MOST);
     j->call = NULL;
     if (r->rc < 0 || json_parse(&a, r->body, NULL, &member, NULL) < 0) {
-        failed(j, r->rc < 0 ? r->message : "malformed answer");
+        failed(j, r->rc < 0 ? r->message : "malformed response");
         return;
     }
     snprintf(id, sizeof id, "%016llx", (unsigned long long)j->o.id);

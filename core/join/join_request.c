@@ -95,7 +95,7 @@ static void looked(void *ctx, const struct client_reply *reply)
     else if (reply->rc < 0)
         wait_on(r); /* the server is away: the request is kept by the others */
     else if (json_parse(&a, reply->body, NULL, &request, NULL) < 0)
-        finish(r, -E_SYNTAX, STR(""), "the server's answer is no certificate request");
+        finish(r, -E_SYNTAX, STR(""), "the response is not a CertificateSigningRequest");
     else
         judge(r, &a, request);
 }
@@ -122,7 +122,7 @@ static void created(void *ctx, const struct client_reply *reply)
         finish(r, reply->rc, STR(""), reply->message);
     } else if (json_parse(&a, reply->body, NULL, &request, NULL) < 0 ||
                !str_copy(r->name, sizeof r->name, json_path_str(request, "metadata.name")) || !r->name[0]) {
-        finish(r, -E_SYNTAX, STR(""), "the server's answer is no certificate request");
+        finish(r, -E_SYNTAX, STR(""), "the response is not a CertificateSigningRequest");
     } else {
         r->begun_ms = loop_now_ms(r->o.client->loop);
         r->pause_ms = LOOK_FIRST_MS;

@@ -47,8 +47,8 @@ void join_find_cluster(struct join *j)
 static void waits(void *ctx, const char *name)
 {
     struct join *j = ctx;
-    log_warn("the certificate request %s waits for somebody who approves it", name);
-    role_env_status(j->env, "the certificate request %s waits for somebody who approves it", name);
+    log_warn("the certificate request %s is waiting for approval", name);
+    role_env_status(j->env, "the certificate request %s is waiting for approval", name);
 }
 
 static void client_granted(void *ctx, int rc, struct str pem, const char *message)

@@ -188,7 +188,7 @@ static void node_read(void *ctx, const struct client_reply *reply)
         failed(c, reply->rc < 0 ? reply->message : "malformed Node");
     } else if (json_get(json_path(node, "metadata.labels"),
                         "node-role.kubernetes.io/control-plane")) {
-        say_taken(c, "a control-plane node", "delete that Node if its machine is gone");
+        say_taken(c, "a control plane node", "delete that Node if its machine is gone");
         look_in(c, OBSERVE_MS);
     } else {
         take_over(c);

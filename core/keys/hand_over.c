@@ -87,7 +87,7 @@ int hand_over_seal(const struct crypto_key *to, const struct str texts[HAND_OVER
     }
     crypto_aead_free(aead);
     crypto_key_free(fresh);
-    return rc < 0 ? err_set(err, -rc, "sealing the cluster's keys: %s", err_text(rc)) : 0;
+    return rc < 0 ? err_set(err, -rc, "encrypting the cluster's keys: %s", err_text(rc)) : 0;
 }
 
 static int open_with(const struct crypto_key *own, struct str der, struct str rest, struct buf *plain, struct err *err)
@@ -116,5 +116,5 @@ int hand_over_open(const struct crypto_key *own, struct str sealed, struct buf *
     int rc = open_with(own, der, rest, plain, err);
     if (rc == 0 && !get_texts(buf_str(plain), ret_texts))
         rc = -E_INVALID;
-    return rc < 0 ? err_set(err, -rc, "the cluster's keys: not sealed for this node, or changed on the way") : 0;
+    return rc < 0 ? err_set(err, -rc, "the cluster's keys were not encrypted for this node, or were modified in transit") : 0;
 }

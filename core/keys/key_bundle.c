@@ -76,7 +76,7 @@ int key_bundle_write(int dir_fd, struct str bundle, struct err *err)
     bool there[NAMES] = {false};
     while (bundle.n)
         if (next_file(&bundle, found) < 0)
-            return err_set(err, E_CORRUPT, "the keys in the backup make no sense");
+            return err_set(err, E_CORRUPT, "the keys in the backup are malformed");
     for (size_t i = 0; i < NAMES; i++) {
         int rc = found[i].p ? compare(dir_fd, names[i], found[i], err) : 0;
         if (rc < 0)

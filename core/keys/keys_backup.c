@@ -82,7 +82,7 @@ int keys_backup_seal(struct keys_backup *b, int dir_fd, struct buf *out, struct 
         rc = backup_keys_seal(b->master, &seal, buf_str(&bundle), out);
         mem_wipe(&seal, sizeof seal);
         if (rc < 0 || out->failed)
-            rc = err_set(err, E_NOMEM, "sealing the keys: %s", err_text(E_NOMEM));
+            rc = err_set(err, E_NOMEM, "encrypting the keys: %s", err_text(E_NOMEM));
     }
     if (bundle.data)
         mem_wipe(bundle.data, bundle.cap);

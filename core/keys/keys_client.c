@@ -53,7 +53,7 @@ static void send(struct keys_client *k, const struct imsg_out *m)
 {
     int rc = k->fd < 0 ? 0 : imsg_send(k->fd, m);
     if (rc < 0 && rc != -E_CLOSED) /* the link is replaced when keys comes back: then asked again */
-        log_warn("question to keys: %s", err_text(rc));
+        log_warn("request to keys: %s", err_text(rc));
 }
 
 static void ask_identity(struct keys_client *k, enum keys_profile profile)
@@ -188,11 +188,11 @@ static void refused(struct keys_client *k, const struct imsg_in *m)
     bool told = imsg_get(m, KEYS_TAG_TEXT, &why);
     bool coded = imsg_get_u64(m, KEYS_TAG_VALUE, &code) && code && code < E__COUNT;
     (void)told;
-    log_err("keys refuses: " STR_FMT, STR_ARG(why));
+    log_err("the keys process rejected a request: " STR_FMT, STR_ARG(why));
     if (m->id >= SIGN_ID)
         signed_now(k, m->id, -(int)(coded ? code : E_INTERNAL), STR(""), why);
     else
-        role_env_status(k->env, "keys refuses: " STR_FMT, STR_ARG(why));
+        role_env_status(k->env, "the keys process rejected a request: " STR_FMT, STR_ARG(why));
 }
 
 static void readable(void *ctx, unsigned events)

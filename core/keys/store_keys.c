@@ -40,7 +40,7 @@ static void changed(void *ctx, int rc)
     struct store_keys *k = ctx;
     k->busy = false;
     if (rc < 0 && rc != -E_CLOSED)
-        log_warn("the store goes on with its former keys: %s", err_text(rc));
+        log_warn("the datastore keeps its previous encryption keys: %s", err_text(rc));
 }
 
 /* Of a store that is open. */
@@ -58,7 +58,7 @@ static void tell_taken_over(struct store_keys *k)
     if (k->disk.ops->open(k->disk.ctx, "hard", false, &f) < 0)
         return;
     k->disk.ops->close(k->disk.ctx, f);
-    log_warn("the store was plain: from now on it is sealed, and what was written before goes with its next snapshot");
+    log_warn("encryption at rest is now enabled; unencrypted data is removed with the next snapshot");
 }
 
 static int take(struct store_keys *k, struct str packed)
@@ -96,7 +96,7 @@ static void answered(void *arg, int rc, struct str packed, struct str why)
     if (rc == 0 || rc == -E_CLOSED)
         return;
     if (k->store)
-        log_warn("the store's keys stay as they are: %s", err_text(rc)); /* keys_client has told why */
+        log_warn("cannot rotate the datastore's encryption keys: %s", err_text(rc)); /* keys_client has told why */
     else
         k->o.failed(k->o.ctx, -rc, str_copy(text, sizeof text, why) && why.n ? text : err_text(rc));
 }
@@ -115,7 +115,7 @@ static int ask(struct store_keys *k, bool renew, int64_t wish_s, struct err *err
     if (rc == 0)
         return 0;
     k->busy = false;
-    return err_set(err, -rc, "asking for the store's keys: %s", err_text(rc));
+    return err_set(err, -rc, "requesting the datastore's encryption keys: %s", err_text(rc));
 }
 
 /* ---- what the administrator wishes ---- */
@@ -174,7 +174,7 @@ static void look(void *ctx)
     loop_timer_set(k->o.loop, &k->look, k->busy ? AGAIN_MS : LOOK_MS);
     int64_t wish_s = wished_s(k);
     if (!k->busy && ask(k, due(k, wish_s), wish_s, &err) < 0)
-        log_warn("the store's keys stay as they are: %s", err.text);
+        log_warn("cannot rotate the datastore's encryption keys: %s", err.text);
 }
 
 int store_keys_new(const struct store_keys_options *o, struct store_keys **ret_keys, struct err *err)
@@ -203,7 +203,7 @@ void store_keys_serve(struct store_keys *k, struct store *store)
     struct store_watch *watch; /* the store's, until it closes */
     k->store = store;
     if (store_watch_new(store, STR(ROTATIONS "/"), store_revision(store), wished, k, &watch) < 0)
-        log_warn("wishes for new keys of the store are looked for every hour only: %s", err_text(E_NOMEM));
+        log_warn("key rotation requests are checked only hourly: %s", err_text(E_NOMEM));
     loop_timer_set(k->o.loop, &k->look, AGAIN_MS); /* there may be a wish from before */
 }
 

@@ -80,7 +80,7 @@ static void lines_read(struct wrap_keys *k, struct str text)
     }
     mem_wipe(&key, sizeof key);
     if (damaged)
-        log_warn("file keys/%s: a line is damaged; what is whole of it is used", file_name);
+        log_warn("file keys/%s: a line is damaged; using the intact lines", file_name);
 }
 
 static void copy_write(const struct wrap_keys *k, struct buf *out)
@@ -142,7 +142,7 @@ void wrap_keys_done(struct wrap_keys *k)
 /* ---- wrapping ---- */
 
 static const char remedy[] = "Without it this node's store cannot be read. Put the file back, or empty the data "
-                             "directory and restore a backup, or join the cluster anew";
+                             "directory and restore a backup, or join the cluster again";
 
 /* The key of a generation, ready for use. */
 static int key_open(struct wrap_keys *k, uint32_t generation, const struct wrap_key **ret_key, struct err *err)
@@ -162,11 +162,11 @@ static int key_open(struct wrap_keys *k, uint32_t generation, const struct wrap_
     int rc = k->tpm.ops ? k->tpm.ops->unseal(k->tpm.ctx, str_make(key->bytes, key->size), &secret, err)
                         : err_set(err, E_PERM, "this machine has no TPM, or hides it");
     if (rc == 0 && buf_len(&secret) != AEAD_KEY_BYTES)
-        rc = err_set(err, E_CORRUPT, "what the TPM has opened is no key");
+        rc = err_set(err, E_CORRUPT, "the TPM unsealed something that is not a key");
     if (rc < 0)
         return err_wrap(err, rc, "file keys/%s is sealed by the TPM of the machine that made it. On another machine, or "
                                  "after the TPM was cleared, restore a backup into an empty data directory, or join the "
-                                 "cluster anew", file_name);
+                                 "cluster again", file_name);
     memcpy(key->key, buf_str(&secret).p, AEAD_KEY_BYTES);
     mem_wipe(secret.data, secret.cap);
     key->open = true;
@@ -289,7 +289,7 @@ static int renew_all(struct wrap_keys *k, struct seal_keys *keys, int64_t made_s
 {
     struct wrap_keys before = *k;
     if (keys->count == SEAL_KEYS_MAX)
-        return err_set(err, E_BUSY, "the store still needs all its %d keys: once more after its next snapshot", SEAL_KEYS_MAX);
+        return err_set(err, E_BUSY, "the datastore still needs all %d of its keys: retry after its next snapshot", SEAL_KEYS_MAX);
     forget(k, keys, now_s, true);
     uint32_t last = newest(k);
     for (size_t i = 0; i < keys->count; i++)
@@ -306,8 +306,8 @@ static int renew_all(struct wrap_keys *k, struct seal_keys *keys, int64_t made_s
         struct seal_key *key = &keys->keys[keys->count++];
         *key = (struct seal_key){.number = keys->count > 1 ? key[-1].number + 1 : 1, .made_s = made_s};
         crypto_random(key->key, sizeof key->key);
-        log_info("a new key seals the store, wrapped with generation %u, which lies on the disk %s", newest(k),
-                 k->keys[k->count - 1].by_tpm ? "sealed by the TPM" : "plain");
+        log_info("the datastore has a new encryption key, wrapped with generation %u, which is stored %s", newest(k),
+                 k->keys[k->count - 1].by_tpm ? "sealed by the TPM" : "unencrypted");
     }
     mem_wipe(&before, sizeof before);
     return rc;

@@ -217,7 +217,7 @@ static int set_roles(struct host *h, struct err *err)
         return err_set(err, E_INVALID, "--role %s cannot be combined with joining as a worker: leave it out, or join with role "
                        "control-plane", h->role);
     if (s->join.role == JOIN_CONTROL_PLANE && h->role && strcmp(h->role, "node") == 0)
-        return err_set(err, E_INVALID, "--role node cannot be combined with joining as a control-plane node: leave it out, or join "
+        return err_set(err, E_INVALID, "--role node cannot be combined with joining as a control plane node: leave it out, or join "
                        "with role worker");
     if (s->join.role == JOIN_WORKER) {
         h->on = ROLE_ON_WORKER;

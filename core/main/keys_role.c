@@ -65,13 +65,13 @@ static void send(struct keys_link *l, struct imsg_out *m)
 {
     int rc = imsg_send(l->fd, m);
     if (rc < 0 && rc != -E_CLOSED)
-        log_warn("answer to %s: %s", role_get(l->peer)->name, err_text(rc));
+        log_warn("response to %s: %s", role_get(l->peer)->name, err_text(rc));
 }
 
 static void refuse(struct keys_link *l, uint32_t id, int rc, const char *why)
 {
     struct imsg_out m;
-    log_warn("%s asked in vain: %s", role_get(l->peer)->name, why);
+    log_warn("rejected a request from %s: %s", role_get(l->peer)->name, why);
     imsg_begin(&m, l->keys->out, sizeof l->keys->out, KEYS_REFUSED, id);
     imsg_put_u64(&m, KEYS_TAG_VALUE, (uint64_t)-rc);
     imsg_put_cstr(&m, KEYS_TAG_TEXT, why);
@@ -229,7 +229,7 @@ static void asked_backup(struct keys_link *l, const struct imsg_in *m)
 {
     struct keys *k = l->keys;
     if (!keys_allowed_sign(l->peer))
-        refuse(l, m->id, -E_FORBIDDEN, "this link gets no seals");
+        refuse(l, m->id, -E_FORBIDDEN, "this link may not request backup keys");
     else if (k->sealing_count == SEALING_MOST)
         refuse(l, m->id, -E_BUSY, "too many backups at once");
     else {
@@ -399,7 +399,7 @@ static void asked_hand_over(struct keys_link *l, const struct imsg_in *m)
         refuse(l, m->id, rc, err.text);
         return;
     }
-    log_warn("the cluster's keys are handed over, sealed, to a control-plane node that joins");
+    log_warn("sending the cluster's keys, encrypted, to a joining control plane node");
     imsg_begin(&out, k->out, sizeof k->out, KEYS_HANDED_OVER, m->id);
     imsg_put(&out, KEYS_TAG_CERT, buf_str(&sealed));
     send(l, &out);
@@ -443,7 +443,7 @@ static int adopt(struct keys *k, struct str sealed, struct str expected, struct 
     if (rc == 0 && (rc = cert_parse(texts[0], &got, err)) == 0)
         rc = cert_parse(expected, &wanted, err);
     if (rc == 0 && !crypto_equal(got.fingerprint, wanted.fingerprint, sizeof got.fingerprint))
-        rc = err_set(err, E_UNAUTHORIZED, "the keys that came are another cluster's");
+        rc = err_set(err, E_UNAUTHORIZED, "the received keys belong to another cluster");
     if (rc == 0)
         rc = keep_ca(k, &peer_ca, &k->peer_ca, err);
     if (rc == 0 && !k->env->start.appliance) /* there the administrator has one already */
@@ -467,7 +467,7 @@ static void asked_adopt(struct keys_link *l, const struct imsg_in *m)
     struct err err = {0};
     int rc = -E_FORBIDDEN;
     if (!k->wanting || !keys_allowed_sign(l->peer))
-        err_set(&err, E_FORBIDDEN, "no keys are wanted here");
+        err_set(&err, E_FORBIDDEN, "this node did not request keys");
     else if (!imsg_get(m, KEYS_TAG_MESSAGE, &sealed) || !imsg_get(m, KEYS_TAG_CA, &ca))
         rc = err_set(&err, E_SYNTAX, "malformed keys");
     else
@@ -480,7 +480,7 @@ static void asked_adopt(struct keys_link *l, const struct imsg_in *m)
     }
     imsg_begin(&out, k->out, sizeof k->out, KEYS_ADOPTED, m->id);
     send(l, &out);
-    log_info("the cluster's keys are here");
+    log_info("received the cluster's keys");
     loop_stop(k->env->loop); /* and again, as one who has them */
 }
 

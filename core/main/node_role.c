@@ -331,7 +331,7 @@ static void addresses_changed(void *ctx)
     struct node_role *r = ctx;
     const struct machine_net *n = &r->env->start.net;
     if (r->node) {
-        log_info("the machine's addresses changed: starting again");
+        log_info("the machine's addresses changed: restarting");
         loop_stop(r->env->loop); /* with a certificate for the new ones */
     } else if (n->addr_count) {
         if (r->api)

@@ -248,7 +248,7 @@ static int receive(int fd, char *buffer, struct err *err, ssize_t *ret_n)
         ready = poll(&p, 1, ANSWER_MS);
     while (ready < 0 && errno == EINTR);
     if (ready == 0)
-        return err_set(err, E_TIMEOUT, "netlink: no answer");
+        return err_set(err, E_TIMEOUT, "netlink: no response");
     *ret_n = recv(fd, buffer, RECEIVE_BYTES, MSG_DONTWAIT);
     return *ret_n < 0 ? err_set_errno(err, "netlink: receive") : 0;
 }

@@ -68,7 +68,7 @@ def the_other_flags_reach_their_readers(tmp: str) -> None:
         ([*control, *join, "--ca-hash", "md5:0"], "sha256:"),
         ([*control, *join, "--join-role", "master"], "worker or control-plane"),
         ([*control, *join, "--join-role", "WORKER"], "joining as a worker"),
-        ([*run, "--role", "NODE", *join, "--join-role", "Control-Plane"], "joining as a control-plane node"),
+        ([*run, "--role", "NODE", *join, "--join-role", "Control-Plane"], "joining as a control plane node"),
         ([*control, "--restore", f"{tmp}/no-backup"], "no-backup"),
         ([*control, "--tpm", f"{tmp}/no-tpm"], "no-tpm"),
         (["config", "new", "--image", f"{tmp}/no-image", "--out", f"{tmp}/new"], "no-image"),

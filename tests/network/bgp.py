@@ -119,7 +119,7 @@ def pod_ranges(h: Testbed) -> None:
 
 def many_owners(h: Testbed) -> None:
     def sessions() -> int:
-        return int(h.log("node1", 10000).count(": established for"))
+        return int(h.log("node1", 10000).count(": session established for"))
 
     before = sessions()
     h.apply(pool("routed", "203.0.113.128/30", "2001:db8:1::/64"),
@@ -161,9 +161,9 @@ def graceful(h: Testbed) -> None:
 
 def failures(h: Testbed) -> None:
     try:
-        becomes(lambda: f"BGP peer {lan(1)}: it says 2/2, wrong AS number" in h.log("node3", 10000), True)
+        becomes(lambda: f"BGP peer {lan(1)}: the peer sent notification 2/2, wrong AS number" in h.log("node3", 10000), True)
         becomes(lambda: "Established" in bird(h, "show protocols node3"), True)
-        expect(f"{ipv6_of(FAR + '.1')}: established" not in h.log("node3", 10000), "a packet with a low hop limit is taken")
+        expect(f"{ipv6_of(FAR + '.1')}: session established" not in h.log("node3", 10000), "a packet with a low hop limit is taken")
         expect(call(lan(12), 179) == ("silence", ""), "the router's address is let in without its password")
         for node, source, why in (("node2", f"{FAR}.1", "the address is not in bgp.peers"), ("node3", ipv6_of(f"{FAR}.1"), "it is too many hops")):
             with connect(ipv6_of(h.host(node).address) if ":" in source else h.host(node).address, 179, source) as s:

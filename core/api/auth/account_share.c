@@ -53,7 +53,7 @@ static void tell(void *ctx)
     if (rc == 0 && !g.all.failed)
         s->changed(s->ctx, buf_str(&g.all));
     else
-        log_err("public keys of the other control-plane nodes: out of memory");
+        log_err("public keys of the other control plane nodes: out of memory");
     buf_done(&g.all);
 }
 

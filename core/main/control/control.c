@@ -152,7 +152,7 @@ static void lead_check(void *ctx)
         return;
     backups_look(c->backups);
     if (c->lead) {
-        log_info("another replica leads now");
+        log_info("another replica is now the leader");
         control_reach_leading(c->reach, false);
         control_lead_free(c->lead);
         c->lead = NULL;
@@ -470,7 +470,7 @@ static void addresses_changed(void *ctx)
     char now[NET_ADDR_TEXT];
     if (!c->api || !c->env->start.net.addr_count || cstr_eq(primary_address(c->env, now), c->address))
         return;
-    log_info("the machine's address is %s now: starting again", now);
+    log_info("the machine's address changed to %s: restarting", now);
     loop_stop(c->env->loop);
 }
 

@@ -44,7 +44,7 @@ static void say(struct listener *l, uint16_t type, const char *ca_hash)
     imsg_begin(&m, buffer, sizeof buffer, type, 0);
     imsg_put_cstr(&m, REACH_TAG_CA_HASH, ca_hash);
     if (role_link_send(l->link, &m) < 0)
-        log_debug("who makes this node reachable is away"); /* and is told when he is back */
+        log_debug("the process that announces this node is not running"); /* it is told when it returns */
 }
 
 static void tell(void *ctx)

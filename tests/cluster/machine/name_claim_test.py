@@ -96,7 +96,7 @@ def founder(h: hosts.Hosts) -> None:
     os.kill(h.roles("node1")["node"], signal.SIGSTOP)
     h.kill(WORKERS[1])
     start_as(h, WORKERS[1], "node1")
-    wait_for(h, WORKERS[1], "is taken by a control-plane node")
+    wait_for(h, WORKERS[1], "is taken by a control plane node")
 
 
 hosts.enter_namespace()

@@ -82,13 +82,13 @@ def dead(h):
     """The founder is dead; who would remove another first is stopped; a blank machine takes its name."""
     h.kill("node1")
     wait("node2 misses node1", lambda: "would lose quorum" in h.kubectl("node2", "delete", "member", "node3", "--dry-run=server", check=False))
-    follow(h, RECOVERY, "Replace a failed control-plane node")
+    follow(h, RECOVERY, "Replace a failed control plane node")
     wait("it is out", lambda: "2 of 2" in h.kubectl("node2", "get", "--raw", "/readyz?verbose", check=False))
     h.token = follow(h, NODES, "Create a bootstrap token").split()[-1]
     h.wipe("node1")
     h.join_anew("node1")
     h.start("node1", wait=False)
-    follow(h, NODES, "Add a control-plane node")
+    follow(h, NODES, "Add a control plane node")
     h.wait_ready("node1")
     expect(has(h, "first", "node1"), "it has the state")
 
@@ -148,7 +148,7 @@ def majority(h):
 
 def leaves(h):
     incidents.expect(REMOVED)
-    follow(h, NODES, "Remove a control-plane node")
+    follow(h, NODES, "Remove a control plane node")
     wait("it is out", lambda: "was removed from its cluster" in h.kubectl("node3", "get", "ns", check=False))
     h.stop("node3")
     h.kubectl("node2", "delete", "node", "node3")
