@@ -42,6 +42,11 @@ struct net_ops {
     ssize_t (*send_to)(void *ctx, int fd, const void *p, size_t n, const struct net_addr *to);
     int (*local_addr)(void *ctx, int fd, struct net_addr *ret_addr);
     void (*close)(void *ctx, int fd);
+    /* Bytes that were written and that the peer has not acknowledged. NULL: always 0. */
+    size_t (*unacknowledged)(void *ctx, int fd);
+    /* A socket from `connect` fails once its peer has accepted no data for 30 s. This lifts that
+     * limit; a peer that has vanished is still noticed. May be NULL. */
+    void (*allow_backpressure)(void *ctx, int fd);
 };
 
 struct net {

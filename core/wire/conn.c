@@ -12,6 +12,10 @@
  *
  * Output of one turn of the loop leaves together, from a task (`send`): an answer that is written
  * in pieces is one record and one system call. From SEND_NOW bytes on it does not wait.
+ *
+ * Progress of output is what the peer acknowledges. Successful writes do not show it: the kernel
+ * takes megabytes at once, and asks for more only when a third of them has left. It is sampled from
+ * the timer, so that a connection which is fast pays nothing for it.
  */
 #include "wire/conn.h"
 
@@ -45,6 +49,15 @@ struct conn {
     bool bulk, paused, high, freed, shut, peer_ended;
     unsigned depth;
     int linger_ms;
+    bool keep_input;
+    int write_error; /* with keep_input: reported when the input has ended */
+    int64_t written; /* bytes that the socket has taken */
+    struct {
+        int limit_ms;
+        unsigned kinds; /* 0: the timer is a fixed deadline */
+        int64_t last_ms;
+        struct conn_sample sample;
+    } progress;
 };
 
 static void destroy(struct conn *c)
@@ -89,6 +102,10 @@ static void end(struct conn *c, int rc, const char *message)
     if (c->state == CLOSED)
         return;
     release(c);
+    if (rc == 0 && c->write_error) {
+        rc = c->write_error;
+        message = NULL;
+    }
     c->handlers->closed(c->ctx, rc, message ? message : err_text(rc));
 }
 
@@ -118,6 +135,64 @@ static void update_events(struct conn *c)
     loop_fd_set(c->loop, &c->fd, events);
 }
 
+/* ---- deadlines ---- */
+
+static void set_deadline(struct conn *c, int ms)
+{
+    c->progress.kinds = 0;
+    loop_timer_set(c->loop, &c->timer, ms);
+}
+
+static void set_progress_deadline(struct conn *c, int ms, unsigned kinds)
+{
+    c->progress.limit_ms = ms;
+    c->progress.kinds = kinds;
+    c->progress.last_ms = loop_now_ms(c->loop);
+    c->progress.sample.backlog = false;
+    loop_timer_set(c->loop, &c->timer, kinds ? ms / CONN_SAMPLES : ms);
+}
+
+bool conn_output_advanced(struct conn *c, struct conn_sample *sample)
+{
+    if (c->state == CLOSED)
+        return false;
+    size_t queued = c->net.ops->unacknowledged ? c->net.ops->unacknowledged(c->net.ctx, c->fd.fd) : 0;
+    const struct conn_sample before = *sample;
+    *sample = (struct conn_sample){c->written - (int64_t)queued, queued || pending(c)};
+    return before.backlog && sample->acknowledged > before.acknowledged;
+}
+
+/* False: the progress deadline has passed. Otherwise the timer is set for the next sample. */
+static bool check_progress(struct conn *c)
+{
+    const int64_t now_ms = loop_now_ms(c->loop), step_ms = c->progress.limit_ms / CONN_SAMPLES + 1;
+    if ((c->progress.kinds & CONN_SENDING && conn_output_advanced(c, &c->progress.sample)) ||
+        (c->progress.kinds & CONN_RECEIVING && c->paused))
+        c->progress.last_ms = now_ms;
+    int limit_ms = c->progress.limit_ms;
+    if (c->state == FINISHING && c->progress.sample.backlog && limit_ms < CONN_STALL_MS)
+        limit_ms = CONN_STALL_MS;
+    const int64_t left_ms = c->progress.last_ms + limit_ms - now_ms;
+    if (left_ms > 0)
+        loop_timer_set(c->loop, &c->timer, left_ms < step_ms ? left_ms : step_ms);
+    return left_ms > 0;
+}
+
+void conn_progress_deadline(struct conn *c, int ms, unsigned kinds)
+{
+    if (c->state != OPEN)
+        return;
+    if (ms)
+        set_progress_deadline(c, ms, kinds);
+    else
+        loop_timer_cancel(c->loop, &c->timer);
+}
+
+void conn_deadline(struct conn *c, int ms)
+{
+    conn_progress_deadline(c, ms, 0);
+}
+
 /* ---- output ---- */
 
 static int write_buf(struct conn *c, struct buf *b)
@@ -129,6 +204,7 @@ static int write_buf(struct conn *c, struct buf *b)
             return 0;
         if (n < 0)
             return (int)n;
+        c->written += n;
         buf_consume(b, (size_t)n);
     }
     buf_done(b);
@@ -159,6 +235,13 @@ static int flush(struct conn *c)
     if (c->state == CONNECTING)
         return 0;
     int rc = c->tls ? flush_tls(c) : write_buf(c, &c->out);
+    if (rc < 0 && c->keep_input && c->state == OPEN) {
+        c->write_error = rc;
+        buf_done(&c->out);
+        if (c->tls)
+            buf_clear(tls_output(c->tls));
+        return 0;
+    }
     if (rc == 0 && c->state == FINISHING && !c->shut && pending(c) == 0) {
         c->shut = true;
         if (c->tls) {
@@ -224,13 +307,15 @@ static void seal_bulk(struct conn *c, struct str *bytes)
 static void send_bulk(struct conn *c, struct str *bytes)
 {
     ssize_t n = c->net.ops->write(c->net.ctx, c->fd.fd, bytes->p, bytes->n);
-    if (n > 0)
-        *bytes = str_make(bytes->p + n, bytes->n - (size_t)n);
+    if (n <= 0)
+        return;
+    c->written += n;
+    *bytes = str_make(bytes->p + n, bytes->n - (size_t)n);
 }
 
 int conn_write(struct conn *c, struct str bytes)
 {
-    if (c->state == CLOSED || c->state == FINISHING)
+    if (c->state == CLOSED || c->state == FINISHING || c->write_error)
         return -E_CLOSED;
     if (c->tls && c->state == OPEN && buf_len(&c->out) + bytes.n >= SEND_NOW)
         seal_bulk(c, &bytes);
@@ -246,7 +331,7 @@ int conn_write(struct conn *c, struct str bytes)
         if (rc < 0) {
             /* Told from the loop: the caller is in the middle of something. */
             c->peer_ended = true;
-            loop_timer_set(c->loop, &c->timer, 0);
+            set_deadline(c, 0);
             return rc;
         }
     }
@@ -277,13 +362,15 @@ void conn_finish(struct conn *c)
 {
     if (c->state == CLOSED || c->state == FINISHING)
         return;
+    const bool was_paused = c->paused;
     c->state = FINISHING;
     c->paused = false;
-    loop_timer_set(c->loop, &c->timer, c->linger_ms);
-    if (flush(c) < 0)
-        loop_timer_set(c->loop, &c->timer, 0);
-    if (c->peer_ended)
-        loop_timer_set(c->loop, &c->timer, pending(c) ? c->linger_ms : 0);
+    if (flush(c) < 0 || (c->peer_ended && !pending(c)))
+        set_deadline(c, 0);
+    else
+        set_progress_deadline(c, c->linger_ms, CONN_SENDING);
+    if (buf_len(&c->unread) || (c->tls && was_paused)) /* it would hide the peer's close */
+        loop_defer(c->loop, &c->again);
     update_events(c);
 }
 
@@ -398,6 +485,8 @@ static void read_some(struct conn *c)
             end(c, (int)n, NULL);
             return;
         }
+        if (c->progress.kinds & CONN_RECEIVING)
+            c->progress.last_ms = loop_now_ms(c->loop);
         input(c, str_make(bytes, (size_t)n));
         if ((size_t)n < step)
             return;
@@ -435,7 +524,7 @@ static void on_fd(void *ctx, unsigned events)
         }
         if (events & (POLL_IN | POLL_ERR) && c->state != CLOSED && !c->paused)
             read_some(c);
-        else if (events & POLL_ERR && c->state != CLOSED)
+        else if (events & POLL_ERR && c->state != CLOSED && !c->keep_input)
             end(c, -E_CLOSED, NULL);
     }
     update_events(c);
@@ -445,8 +534,12 @@ static void on_fd(void *ctx, unsigned events)
 static void on_timer(void *ctx)
 {
     struct conn *c = ctx;
+    if (c->progress.kinds && check_progress(c))
+        return;
     enter(c);
-    if (c->state == FINISHING)
+    if (c->progress.kinds && c->progress.sample.backlog)
+        end(c, -E_TIMEOUT, "the peer has stopped accepting data");
+    else if (c->state == FINISHING)
         end(c, 0, "");
     else if (c->peer_ended)
         end(c, -E_CLOSED, NULL);
@@ -484,6 +577,8 @@ void conn_pause(struct conn *c, bool paused)
     if (c->paused == paused || c->state == CLOSED)
         return;
     c->paused = paused;
+    if (c->progress.kinds & CONN_RECEIVING)
+        c->progress.last_ms = loop_now_ms(c->loop);
     if (!paused)
         loop_defer(c->loop, &c->again);
     update_events(c);
@@ -583,7 +678,7 @@ int conn_accept_tls(struct conn *c, struct tls_context *tls, struct str hello)
     if (rc < 0)
         return rc;
     c->state = HANDSHAKE;
-    loop_timer_set(c->loop, &c->timer, HANDSHAKE_MS);
+    set_deadline(c, HANDSHAKE_MS);
     loop_defer(c->loop, &c->again);
     return tls_feed(c->tls, hello);
 }
@@ -594,14 +689,20 @@ void conn_set_handlers(struct conn *c, const struct conn_handlers *handlers, voi
     c->ctx = ctx;
 }
 
-void conn_deadline(struct conn *c, int ms)
+void conn_set_linger(struct conn *c, int linger_ms)
 {
-    if (c->state != OPEN)
-        return;
-    if (ms)
-        loop_timer_set(c->loop, &c->timer, ms);
-    else
-        loop_timer_cancel(c->loop, &c->timer);
+    c->linger_ms = linger_ms;
+}
+
+void conn_allow_backpressure(struct conn *c)
+{
+    if (c->state != CLOSED && c->net.ops->allow_backpressure)
+        c->net.ops->allow_backpressure(c->net.ctx, c->fd.fd);
+}
+
+void conn_keep_input(struct conn *c)
+{
+    c->keep_input = true;
 }
 
 struct tls *conn_tls(struct conn *c)

@@ -25,6 +25,10 @@ struct conn_handlers {                         /* all but `closed` may be NULL *
 };
 
 enum { CONN_LOW = 32 * 1024, CONN_HIGH = 256 * 1024, CONN_OUTPUT_MAX = 16 * 1024 * 1024 };
+enum { CONN_STALL_MS = 60 * 1000 };
+/* linger_ms for exec, attach and port-forward. They cross several connections, and the buffers of
+ * each one hide a slow reader's progress from the previous one. */
+enum { CONN_RELAYED_LINGER_MS = 5 * 60 * 1000 };
 
 struct conn_options {
     struct loop *loop;
@@ -54,13 +58,39 @@ size_t conn_unsent(const struct conn *c);     /* 0 once it has ended */
 void conn_pause(struct conn *c, bool paused); /* stops reading: the peer feels it */
 /* Bytes that were read too far: delivered again first, in a later turn of the loop. */
 int conn_unread(struct conn *c, struct str bytes) MUST_CHECK;
-/* Sends what is queued, then closes our side; `closed` comes when the peer has closed too, or
- * after linger_ms. */
+/* Sends what is queued, however long that takes, then closes our side. Input is read and dropped
+ * meanwhile, since closing with unread input would reset the connection. `closed` comes when the
+ * peer has closed too, or linger_ms after it has acknowledged everything. It comes with -E_TIMEOUT
+ * if the peer accepts none of the remaining output for linger_ms, but at least CONN_STALL_MS. */
 void conn_finish(struct conn *c);
 /* The same for a peer that will send nothing more: its end is not waited for. */
 void conn_finish_unheard(struct conn *c);
-/* Ends the connection with -E_TIMEOUT after ms without being set again; 0: none. */
+void conn_set_linger(struct conn *c, int linger_ms); /* before conn_finish */
+/* For an owner with its own timeouts: the peer may stop reading for any length of time. */
+void conn_allow_backpressure(struct conn *c);
+/* For a connection whose input is relayed to a possibly slow reader. When a write fails, output is
+ * dropped (-E_CLOSED), but all that the peer has sent is delivered before `closed`. */
+void conn_keep_input(struct conn *c);
+
+/* Ends the connection with -E_TIMEOUT after ms, whatever is transferred; 0: none. Not for the
+ * length of a transfer. A connection has one deadline: this and the next function replace it. */
 void conn_deadline(struct conn *c, int ms);
+enum conn_progress_kind {
+    CONN_SENDING = 1,   /* as conn_output_advanced */
+    CONN_RECEIVING = 2, /* any byte arrives, or the owner has paused reading */
+};
+/* Ends it with -E_TIMEOUT after ms without progress of these kinds, up to a quarter later. */
+void conn_progress_deadline(struct conn *c, int ms, unsigned kinds);
+
+struct conn_sample { /* zeroed before the first use */
+    int64_t acknowledged;
+    bool backlog; /* output was waiting, here or in the kernel */
+};
+/* Was output waiting at *sample, and has the peer acknowledged some of it? Updates *sample. For
+ * owners with their own timer, who call it CONN_SAMPLES times per timeout. Makes a system call. */
+bool conn_output_advanced(struct conn *c, struct conn_sample *sample);
+enum { CONN_SAMPLES = 4 };
+
 struct tls *conn_tls(struct conn *c); /* NULL when plain; for the peer's certificate */
 bool conn_is_open(const struct conn *c);
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -214,6 +215,20 @@ static void net_close(void *ctx, int fd)
     close(fd);
 }
 
+static size_t net_unacknowledged(void *ctx, int fd)
+{
+    int bytes = 0;
+    (void)ctx;
+    return ioctl(fd, TIOCOUTQ, &bytes) == 0 && bytes > 0 ? (size_t)bytes : 0; /* pipes have none */
+}
+
+static void net_allow_backpressure(void *ctx, int fd)
+{
+    const int kernel_default = 0;
+    (void)ctx;
+    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &kernel_default, sizeof kernel_default);
+}
+
 struct net net_socket(void)
 {
     static const struct net_ops ops = {.listen = net_listen,
@@ -227,7 +242,9 @@ struct net net_socket(void)
                                        .recv_from = net_recv_from,
                                        .send_to = net_send_to,
                                        .local_addr = net_local_addr,
-                                       .close = net_close};
+                                       .close = net_close,
+                                       .unacknowledged = net_unacknowledged,
+                                       .allow_backpressure = net_allow_backpressure};
     return (struct net){&ops, NULL};
 }
 
