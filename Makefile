@@ -59,7 +59,7 @@ CC_sim := $(CC_asan)
 CFLAGS_sim := -O2 -g
 DIR_sim := $(BUILD)/sim
 
-THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 sodium
+THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 sodium ssl crypto
 third = $(THIRD:%=$(DEPS)/$(1)/lib/lib%.a)
 # Objects first: a fake among them takes the place of what an archive has.
 group = $(filter %.o,$(1)) -Wl,--start-group $(filter-out %.o,$(1)) -Wl,--end-group

@@ -5,7 +5,7 @@
 DEPS ?= build/deps
 SRC := $(DEPS)/src
 CONF := image/config
-LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 libsodium
+LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 libsodium openssl
 GCC_INCLUDE := $(shell gcc -print-file-name=include 2>/dev/null)
 
 .PHONY: fetch build
@@ -96,7 +96,7 @@ CONFS := $(wildcard $(CONF)/*.h $(CONF)/arch/*)
 FETCHED := $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
 
 $(SRC)/musl/config.mak: $(SRC)/musl/.fetched
-	@cd $(SRC)/musl && CFLAGS='-O2 -g0 -fPIC -ffunction-sections -fdata-sections' ./configure \
+	@cd $(SRC)/musl && CFLAGS='-O2 -g0 -fPIC -ffunction-sections -fdata-sections -w' ./configure \
 	    --prefix=$(abspath $(DEPS))/musl --syslibdir=$(abspath $(DEPS))/musl/lib \
 	    --disable-shared >configure.log
 
@@ -110,6 +110,30 @@ $(DEPS)/musl/include/.headers: $(SRC)/musl/config.mak $(FETCHED) $(CONFS)
 
 $(DEPS)/glibc/include/.headers: $(FETCHED) $(CONFS)
 	@mkdir -p $(@D) && $(call install_headers,glibc) && touch $@
+
+# ---- OpenSSL, by its own build system ----
+# It reads no file, opens no socket and loads no module. Protocols and algorithms that Go's crypto/tls
+# lacks or disables are left out, so that no setting can enable them.
+OPENSSL_WITHOUT := shared module dso engine legacy apps tests docs makedepend autoload-config atexit async \
+    stdio posix-io sock dgram http ui-console secure-memory thread-pool filenames ssl-trace \
+    ssl3 tls1 tls1_1 tls1-method tls1_1-method dtls quic comp psk srp srtp nextprotoneg multiblock \
+    integrity-only-ciphers tls-deprecated-ec cmp cms ct ocsp ts rfc3779 \
+    dh dsa ec2m gost sm2 sm3 sm4 ml-dsa slh-dsa aria bf camellia cast des idea rc2 rc4 seed ocb siv \
+    md4 mdc2 rmd160 whirlpool blake2 argon2 scrypt cmac siphash
+
+# $(1) flavour
+define openssl
+$(DEPS)/$(1)/lib/libssl.a: B := $(DEPS)/obj/$(1)/openssl
+$(DEPS)/$(1)/lib/libssl.a: $(SRC)/openssl/.fetched image/deps.mk | $(DEPS)/$(1)/include/.headers
+	@rm -rf $$B $(DEPS)/$(1)/include/openssl && mkdir -p $$B $$(@D)
+	@cd $$B && CC='$(subst $(DEPS),../../..,$(cc_$(1)))' CFLAGS='$(common)' perl ../../../src/openssl/Configure \
+	    linux-x86_64 --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%) >configure.log
+	@+SOURCE_DATE_EPOCH=0 $$(MAKE) -s -C $$B build_libs >$$B/build.log 2>&1 || { tail -n 20 $$B/build.log; exit 1; }
+	@cp -r $(SRC)/openssl/include/openssl $$B/include/openssl $(DEPS)/$(1)/include/
+	@echo "  LIB     $(1) openssl" && cp $$B/libcrypto.a $$B/libssl.a $$(@D)
+build: $(DEPS)/$(1)/lib/libssl.a
+endef
+$(foreach f,musl glibc,$(eval $(call openssl,$(f))))
 
 # mbedTLS's configuration is installed with ours appended: users need no -D to see the right one.
 define install_headers
