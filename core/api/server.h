@@ -46,7 +46,8 @@ struct audit_request;
 
 enum { ACCOUNT_KEYS = 8 };
 struct account_key { /* that service-account tokens are verified with; the first one signs */
-    struct crypto_key *key;
+    char x[32], y[32];           /* the point on P-256 */
+    struct crypto_jwk *verifier; /* made for the first token */
     char id[48]; /* "kid" */
 };
 

@@ -80,8 +80,8 @@ bool config_certificates_ok(struct str pem)
     size_t count = 0;
     int rc;
     while ((rc = pem_next(&pem, &block, &err)) == 0) {
-        struct cert_info info;
-        if (!str_is(block.label, "CERTIFICATE") || cert_parse(block.text, &info, &err) < 0)
+        struct cert_outline outline;
+        if (!str_is(block.label, "CERTIFICATE") || cert_outline(block.text, &outline) < 0)
             return false;
         count++;
     }

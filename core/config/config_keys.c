@@ -278,7 +278,8 @@ const struct config_key config_keys[] = {
          "them. The longest match applies; an empty list requires no signature"},
     {"images.signatures.*", .type = CONFIG_LIST, .max = 8},
     {"images.signatures.*[]", .type = CONFIG_TEXT, .ok = signature_key_ok,
-     .expected = "a public key in PEM, as in cosign.pub: ECDSA, or RSA of 2048 bits or more"},
+     .expected =
+         "a public key in PEM, as in cosign.pub: ECDSA, Ed25519, or RSA of 2048 bits or more"},
     {"images.credential_providers", .type = CONFIG_MAP, .max = 16, .default_text = "none",
      .description = "kubelet image credential provider plugins, by name"},
     {"images.credential_providers.*", .type = CONFIG_OBJECT},

@@ -102,7 +102,8 @@ static int check(struct exchange *x, struct str header)
         return 401;
     struct str hash = json_str(json_get_str(x->route->users, user)),
                key = str_make(digest, sizeof digest);
-    hmac_sha256(hash, password, digest);
+    if (hmac_sha256(hash, password, digest) < 0)
+        return 503;
     if (map_has(verified, key))
         return 0;
     if (!may_hash(x->ingress, hash.p))

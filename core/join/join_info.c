@@ -23,9 +23,8 @@ static bool signature_fits(struct arena *a, struct str jws, struct str content, 
         return false;
     base64url_encode(encoded, content.p, content.n);
     char *message = arena_printf(a, STR_FMT ".%s", STR_ARG(head), encoded);
-    if (!message)
+    if (!message || hmac_sha256(secret, str_of(message), expected) < 0)
         return false;
-    hmac_sha256(secret, str_of(message), expected);
     return got_n == sizeof expected && crypto_equal(got, expected, sizeof expected);
 }
 

@@ -17,10 +17,10 @@ static int derive(const struct crypto_key *own, const struct crypto_key *other, 
     int rc = crypto_key_public_der(receiver, &said);
     if (rc == 0)
         rc = said.failed ? -E_NOMEM : crypto_agree(own, other, secret);
-    if (rc == 0) {
-        hmac_sha256(str_make(secret, sizeof secret), buf_str(&said), key);
+    if (rc == 0)
+        rc = hmac_sha256(str_make(secret, sizeof secret), buf_str(&said), key);
+    if (rc == 0)
         rc = crypto_aead_new(key, ret_aead);
-    }
     mem_wipe(secret, sizeof secret);
     mem_wipe(key, sizeof key);
     return rc;

@@ -8,7 +8,7 @@
 #include "keys/key_bundle.h"
 #include "port/file.h"
 
-enum { ROUNDS_AT_ONCE = 5000 };
+enum { STACK_BYTES = 256 * 1024 };
 enum { PACKED_HEAD = 4 + 2 * BACKUP_SALT + SHA256_BYTES + AEAD_KEY_BYTES };
 
 static void forget_passphrase(struct keys_backup *b)
@@ -35,26 +35,45 @@ int keys_backup_open(struct keys_backup *b, int fd, struct err *err)
     return 0;
 }
 
+static void join(struct keys_backup *b)
+{
+    if (b->deriving)
+        pthread_join(b->thread, NULL);
+    b->deriving = false;
+}
+
 void keys_backup_done(struct keys_backup *b)
 {
+    join(b);
     forget_passphrase(b);
-    mem_wipe(&b->derivation, sizeof b->derivation);
     mem_wipe(b->master, sizeof b->master);
 }
 
-bool keys_backup_derive(struct keys_backup *b)
+static void *thread_main(void *ctx)
+{
+    struct keys_backup *b = ctx;
+    b->result = crypto_pbkdf2(buf_str(&b->passphrase), str_make(b->salt, sizeof b->salt), BACKUP_ROUNDS, b->master);
+    return NULL;
+}
+
+int keys_backup_derive(struct keys_backup *b)
 {
     if (!b->there || b->derived)
-        return true;
-    if (buf_len(&b->passphrase)) {
-        pbkdf2_begin(&b->derivation, buf_str(&b->passphrase), str_make(b->salt, sizeof b->salt), BACKUP_ROUNDS);
-        forget_passphrase(b);
+        return 0;
+    if (!b->deriving) {
+        b->result = -E_AGAIN;
+        if (thread_start(STACK_BYTES, thread_main, b, &b->thread) < 0)
+            return -E_NOMEM;
+        b->deriving = true;
     }
-    if (!pbkdf2_go(&b->derivation, ROUNDS_AT_ONCE))
-        return false;
-    memcpy(b->master, b->derivation.key, sizeof b->master);
-    mem_wipe(&b->derivation, sizeof b->derivation);
-    return b->derived = true;
+    int rc = b->result;
+    if (rc != -E_AGAIN)
+        join(b);
+    if (rc == 0) {
+        forget_passphrase(b);
+        b->derived = true;
+    }
+    return rc;
 }
 
 static void pack(const struct backup_seal *s, struct buf *out)
@@ -77,9 +96,11 @@ int keys_backup_seal(struct keys_backup *b, int dir_fd, struct buf *out, struct 
         return 0;
     int rc = key_bundle_read(dir_fd, &bundle, err);
     if (rc == 0) {
-        backup_seal_new(b->master, b->salt, BACKUP_ROUNDS, &seal);
-        pack(&seal, out);
-        rc = backup_keys_seal(b->master, &seal, buf_str(&bundle), out);
+        rc = backup_seal_new(b->master, b->salt, BACKUP_ROUNDS, &seal);
+        if (rc == 0) {
+            pack(&seal, out);
+            rc = backup_keys_seal(b->master, &seal, buf_str(&bundle), out);
+        }
         mem_wipe(&seal, sizeof seal);
         if (rc < 0 || out->failed)
             rc = err_set(err, E_NOMEM, "encrypting the keys: %s", err_text(E_NOMEM));

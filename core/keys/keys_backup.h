@@ -5,21 +5,26 @@
 #ifndef KEYS_KEYS_BACKUP_H
 #define KEYS_KEYS_BACKUP_H
 
+#include <stdatomic.h>
+
+#include "base/thread.h"
 #include "store/backup/backup.h"
 
 struct keys_backup {
     bool there, derived;
-    struct buf passphrase; /* until the derivation has begun */
-    struct pbkdf2 derivation;
+    struct buf passphrase; /* until the key is derived */
+    pthread_t thread;
+    bool deriving; /* the thread is yet to be joined */
+    atomic_int result; /* of the thread; -E_AGAIN while it runs */
     uint8_t salt[BACKUP_SALT], master[SHA256_BYTES];
 };
 
 /* Of the file in memory that keelson.yaml gave; fd -1: there is none. Takes fd over. */
 int keys_backup_open(struct keys_backup *b, int fd, struct err *err) MUST_CHECK;
-void keys_backup_done(struct keys_backup *b); /* wipes */
-/* Goes on with deriving the master key, some milliseconds at a time: half a second in all, and many on a slow
- * machine, in which others want answers. True: done, or there is no passphrase. */
-bool keys_backup_derive(struct keys_backup *b) MUST_CHECK;
+void keys_backup_done(struct keys_backup *b); /* waits for a derivation; wipes */
+/* Derives the master key in a thread, since that takes seconds on a slow machine. -E_AGAIN: call again later.
+ * 0: done, or there is no passphrase. After another error, the next call starts again. */
+int keys_backup_derive(struct keys_backup *b) MUST_CHECK;
 /* Appends the seal of a new backup with the keys of the directory, packed; nothing where there is no
  * passphrase. Derived before. */
 int keys_backup_seal(struct keys_backup *b, int dir_fd, struct buf *out, struct err *err) MUST_CHECK;

@@ -15,7 +15,7 @@
 #include "keys/wrap_keys.h"
 #include "port/file.h"
 
-enum { FILE_MOST = 32 * 1024, RENEW_MS = 12 * 3600 * 1000, SEALING_MOST = 16 };
+enum { FILE_MOST = 32 * 1024, RENEW_MS = 12 * 3600 * 1000, SEALING_MOST = 16, DERIVE_POLL_MS = 20 };
 enum { CLOCK_WATCH_MS = 10000, CLOCK_STEP_MS = 60000 };
 
 struct issued { /* what one link asked to be certified: issued again when addresses change */
@@ -216,12 +216,16 @@ static void answer_backup(struct keys_link *l, uint32_t id)
 static void derive(void *ctx)
 {
     struct keys *k = ctx;
-    if (!keys_backup_derive(&k->backup)) {
-        loop_timer_set(k->env->loop, &k->deriving, 0);
+    int rc = keys_backup_derive(&k->backup);
+    if (rc == -E_AGAIN) {
+        loop_timer_set(k->env->loop, &k->deriving, DERIVE_POLL_MS);
         return;
     }
     for (size_t i = 0; i < k->sealing_count; i++)
-        answer_backup(k->sealing[i].link, k->sealing[i].id);
+        if (rc < 0)
+            refuse(k->sealing[i].link, k->sealing[i].id, rc, "deriving the backup key: out of memory");
+        else
+            answer_backup(k->sealing[i].link, k->sealing[i].id);
     k->sealing_count = 0;
 }
 

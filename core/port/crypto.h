@@ -1,7 +1,9 @@
 /*
- * Digests, random bytes, P-256 keys and X.509 certificates. Implemented by drivers/crypto on
- * mbedTLS; linked, not called through a table, because there is nothing to simulate but
- * crypto_random, which a test may replace.
+ * Digests, random bytes, keys and X.509 certificates. Implemented by drivers/crypto; linked, not
+ * called through a table, because there is nothing to simulate.
+ *
+ * The cluster's own keys and certificates are mbedTLS's. Functions marked "OpenSSL" initialize its
+ * providers, which costs a process memory for good; the digests do not.
  */
 #ifndef PORT_CRYPTO_H
 #define PORT_CRYPTO_H
@@ -32,20 +34,12 @@ void crypto_uuid(char ret_uuid[37]);
 bool crypto_equal(const void *a, const void *b, size_t n); /* constant time */
 
 /* ---- sealing with a shared key ---- */
-void hmac_sha256(struct str key, struct str message, uint8_t ret_digest[SHA256_BYTES]);
-/* PBKDF2 (RFC 8018) with HMAC-SHA-256: slow on purpose, rounds say how much. In pieces, for who has
- * something else to do meanwhile; to be wiped after it. */
-struct pbkdf2 {
-    struct sha256 inner, outer; /* that have read the passphrase */
-    uint8_t last[SHA256_BYTES], key[SHA256_BYTES];
-    uint32_t left; /* rounds */
-};
-void pbkdf2_begin(struct pbkdf2 *p, struct str passphrase, struct str salt, uint32_t rounds);
-bool pbkdf2_go(struct pbkdf2 *p, uint32_t rounds); /* true: p->key is it */
-void crypto_pbkdf2(struct str passphrase, struct str salt, uint32_t rounds, uint8_t ret_key[SHA256_BYTES]);
+int hmac_sha256(struct str key, struct str message, uint8_t ret_digest[SHA256_BYTES]) MUST_CHECK; /* -E_NOMEM */
+/* PBKDF2 (RFC 8018) with HMAC-SHA-256; OpenSSL. Slow on purpose: not for a loop's thread. -E_NOMEM. */
+int crypto_pbkdf2(struct str passphrase, struct str salt, uint32_t rounds, uint8_t ret_key[SHA256_BYTES]) MUST_CHECK;
 
 enum { AEAD_KEY_BYTES = 32, AEAD_NONCE_BYTES = 12, AEAD_TAG_BYTES = 16 };
-struct crypto_aead; /* AES-256-GCM (NIST SP 800-38D) under one key; one thread at a time */
+struct crypto_aead; /* AES-256-GCM (NIST SP 800-38D) under one key; one thread at a time; OpenSSL */
 
 int crypto_aead_new(const uint8_t key[AEAD_KEY_BYTES], struct crypto_aead **ret_aead) MUST_CHECK;
 void crypto_aead_free(struct crypto_aead *a); /* wipes it; accepts NULL */
@@ -64,7 +58,7 @@ int crypto_aead_open(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES
                      struct str sealed, struct buf *out) MUST_CHECK;
 
 /* ---- keys: P-256 ---- */
-struct crypto_key; /* a private key with its public half, or (verify only) a public key */
+struct crypto_key; /* a private key with its public half, or a public key */
 
 int crypto_key_generate(struct crypto_key **ret_key, struct err *err) MUST_CHECK;
 /* PEM "EC PRIVATE KEY" or PKCS#8 "PRIVATE KEY"; or a public "PUBLIC KEY". */
@@ -75,20 +69,20 @@ int crypto_key_public_pem(const struct crypto_key *k, struct buf *out) MUST_CHEC
 int crypto_key_public_der(const struct crypto_key *k, struct buf *out) MUST_CHECK;
 int crypto_key_public_parse_der(struct str der, struct crypto_key **ret_key, struct err *err) MUST_CHECK;
 void crypto_key_free(struct crypto_key *k);
-/* ES256 (RFC 7518): SHA-256, signature as r || s, 64 bytes. */
+/* ES256 (RFC 7518): SHA-256, signature as r || s, 64 bytes. crypto_jwk_verify verifies it. */
 int crypto_sign(const struct crypto_key *k, struct str message, uint8_t ret_sig[64]) MUST_CHECK;
-bool crypto_verify(const struct crypto_key *k, struct str message, struct str sig);
 /* ECDH (NIST SP 800-56A): what both private keys give with the other's public half. To be hashed
  * before it is a key. -E_INVALID: the public half is no good. */
 int crypto_agree(const struct crypto_key *own, const struct crypto_key *other, uint8_t ret_secret[32]) MUST_CHECK;
 
-/* ---- public keys of others (JWK): RSA of 2048 to 8192 bits, P-256, P-384, P-521 ---- */
+/* ---- keys that verify tokens (JWK): RSA of 2048 to 8192 bits, P-256, P-384, P-521, Ed25519; OpenSSL ---- */
 struct crypto_jwk;
 /* Big-endian numbers. -E_INVALID for what is no good key; -E_NOMEM. */
 int crypto_jwk_rsa(struct str n, struct str e, struct crypto_jwk **ret_key) MUST_CHECK;
 int crypto_jwk_ec(struct str curve, struct str x, struct str y, struct crypto_jwk **ret_key) MUST_CHECK;
+int crypto_jwk_okp(struct str curve, struct str x, struct crypto_jwk **ret_key) MUST_CHECK; /* RFC 8037 */
 void crypto_jwk_free(struct crypto_jwk *k); /* accepts NULL */
-/* alg: RS256 to RS512, ES256 to ES512; one that does not fit the key is false. */
+/* alg: RS256 to RS512, PS256 to PS512, ES256 to ES512, EdDSA; one that does not fit the key is false. */
 bool crypto_jwk_verify(const struct crypto_jwk *k, struct str alg, struct str message, struct str sig);
 
 /* ---- certificates ---- */
@@ -129,7 +123,18 @@ int cert_public_hash(struct str pem_or_der, uint8_t ret_digest[SHA256_BYTES], st
 /* Does the certificate hold the public half of this key? */
 bool cert_is_of_key(struct str cert_pem, const struct crypto_key *key);
 
-/* ---- certificate requests (PKCS #10) ---- */
+/* ---- certificates of outside parties, whatever their algorithms and extensions; OpenSSL ---- */
+struct cert_outline {
+    bool is_ca;
+    int64_t not_before_s, not_after_s;
+    uint8_t fingerprint[SHA256_BYTES], public_hash[SHA256_BYTES]; /* see cert_public_hash */
+};
+/* Of the first certificate; nothing is verified. -E_SYNTAX, -E_NOMEM. */
+int cert_outline(struct str pem, struct cert_outline *ret_outline) MUST_CHECK;
+/* Does the first certificate hold the public half of this unencrypted private key? */
+bool cert_matches_key_pem(struct str cert_pem, struct str key_pem);
+
+/* ---- certificate requests (PKCS #10); OpenSSL reads them ---- */
 /* A request with the key's public half, signed by it: subject and names of the profile; the rest of it
  * is not said. Appends PEM. */
 int csr_make(const struct cert_profile *profile, const struct crypto_key *key, struct buf *out_pem,
@@ -156,7 +161,7 @@ struct csr_grant {
     unsigned use; /* CERT_USE_SERVER, CERT_USE_CLIENT */
     int64_t not_before_s, not_after_s;
 };
-/* A certificate with the request's key (any that the library knows), subject and names. Appends
+/* A certificate with the request's key (RSA, ECDSA or Ed25519), subject and names. Appends
  * PEM. Whether they may be granted is for the caller to decide. */
 int csr_issue(struct str csr_pem, const struct csr_grant *grant, const struct crypto_key *issuer_key,
               struct str issuer_cert_pem, struct buf *out_pem, struct err *err) MUST_CHECK;

@@ -1,5 +1,11 @@
-/* Verification of SHA-256 signatures: ECDSA in DER, or RSA (PKCS #1 v1.5) with at least 2048 bits.
- * Keys are PEM, "PUBLIC KEY". Implemented by drivers/crypto, like crypto.h. */
+/*
+ * Verifies signatures as Sigstore's tools make them. Keys are PEM, "PUBLIC KEY". Implemented by
+ * drivers/crypto, on OpenSSL.
+ *
+ *   ECDSA     SHA-256; also SHA-384 with P-384 and SHA-512 with P-521. DER, or r || s
+ *   RSA       at least 2048 bits; SHA-256; PKCS #1 v1.5 or PSS
+ *   Ed25519   pure or prehashed (Ed25519ph)
+ */
 #ifndef PORT_SIGNATURE_H
 #define PORT_SIGNATURE_H
 

@@ -1,102 +1,23 @@
-/* AES-256-GCM, HMAC and PBKDF2. See port/crypto.h. Without the instructions of gcm_x86.h, mbedTLS's. */
-#include <mbedtls/gcm.h>
-#include <string.h>
+/* AES-256-GCM by OpenSSL. See port/crypto.h. */
+#include <limits.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "drivers/crypto/gcm_x86.h"
+#include "drivers/crypto/openssl_util.h"
 #include "port/crypto.h"
 
 struct crypto_aead {
-    bool is_fast;
-    struct gcm_fast fast;
-    mbedtls_gcm_context gcm;
+    EVP_CIPHER_CTX *cipher;
 };
-
-static const unsigned char *bytes(struct str s)
-{
-    return (const unsigned char *)s.p;
-}
-
-/* RFC 2104: the two digests, each with its pad read. */
-static void hmac_begin(struct str key, struct sha256 *ret_inner, struct sha256 *ret_outer)
-{
-    enum { BLOCK = 64 };
-    uint8_t pad[BLOCK] = {0};
-    if (key.n > BLOCK)
-        sha256_of(key, pad);
-    else if (key.n)
-        memcpy(pad, key.p, key.n);
-    for (size_t i = 0; i < BLOCK; i++)
-        pad[i] ^= 0x36;
-    sha256_init(ret_inner);
-    sha256_update(ret_inner, pad, BLOCK);
-    for (size_t i = 0; i < BLOCK; i++)
-        pad[i] ^= 0x36 ^ 0x5c;
-    sha256_init(ret_outer);
-    sha256_update(ret_outer, pad, BLOCK);
-    mem_wipe(pad, sizeof pad);
-}
-
-/* Of what inner has read by now; both are spent. */
-static void hmac_end(struct sha256 *inner, struct sha256 *outer, uint8_t ret_digest[SHA256_BYTES])
-{
-    sha256_final(inner, ret_digest);
-    sha256_update(outer, ret_digest, SHA256_BYTES);
-    sha256_final(outer, ret_digest);
-}
-
-void hmac_sha256(struct str key, struct str message, uint8_t ret_digest[SHA256_BYTES])
-{
-    struct sha256 inner, outer;
-    hmac_begin(key, &inner, &outer);
-    sha256_update(&inner, message.p, message.n);
-    hmac_end(&inner, &outer, ret_digest);
-}
-
-void pbkdf2_begin(struct pbkdf2 *p, struct str passphrase, struct str salt, uint32_t rounds)
-{
-    static const uint8_t first_block[4] = {0, 0, 0, 1};
-    ASSERT(rounds);
-    hmac_begin(passphrase, &p->inner, &p->outer);
-    struct sha256 inner = p->inner, outer = p->outer;
-    sha256_update(&inner, salt.p, salt.n);
-    sha256_update(&inner, first_block, sizeof first_block);
-    hmac_end(&inner, &outer, p->last);
-    memcpy(p->key, p->last, sizeof p->key);
-    p->left = rounds - 1;
-}
-
-bool pbkdf2_go(struct pbkdf2 *p, uint32_t rounds)
-{
-    for (; p->left && rounds; p->left--, rounds--) {
-        struct sha256 inner = p->inner, outer = p->outer;
-        sha256_update(&inner, p->last, sizeof p->last);
-        hmac_end(&inner, &outer, p->last);
-        for (size_t i = 0; i < sizeof p->key; i++)
-            p->key[i] ^= p->last[i];
-    }
-    return p->left == 0;
-}
-
-void crypto_pbkdf2(struct str passphrase, struct str salt, uint32_t rounds, uint8_t ret_key[SHA256_BYTES])
-{
-    struct pbkdf2 p;
-    pbkdf2_begin(&p, passphrase, salt, rounds);
-    (void)pbkdf2_go(&p, rounds);
-    memcpy(ret_key, p.key, sizeof p.key);
-    mem_wipe(&p, sizeof p);
-}
 
 int crypto_aead_new(const uint8_t key[AEAD_KEY_BYTES], struct crypto_aead **ret_aead)
 {
     struct crypto_aead *a = mem_zalloc(sizeof *a);
     if (!a)
         return -E_NOMEM;
-    mbedtls_gcm_init(&a->gcm);
-    if ((a->is_fast = gcm_fast_there()))
-        gcm_fast_init(&a->fast, key, AEAD_KEY_BYTES);
-    else if (mbedtls_gcm_setkey(&a->gcm, MBEDTLS_CIPHER_ID_AES, key, AEAD_KEY_BYTES * 8) != 0) {
+    a->cipher = EVP_CIPHER_CTX_new();
+    if (!a->cipher || !EVP_EncryptInit_ex2(a->cipher, EVP_aes_256_gcm(), key, NULL, NULL)) {
+        ERR_clear_error();
         crypto_aead_free(a);
         return -E_NOMEM;
     }
@@ -108,9 +29,46 @@ void crypto_aead_free(struct crypto_aead *a)
 {
     if (!a)
         return;
-    mbedtls_gcm_free(&a->gcm);
-    mem_wipe(a, sizeof *a);
+    EVP_CIPHER_CTX_free(a->cipher);
     mem_free(a);
+}
+
+/* In place. Once the key is set, OpenSSL allocates nothing, and fails only on misuse. */
+static void transform(struct crypto_aead *a, bool encrypt, const uint8_t nonce[AEAD_NONCE_BYTES],
+                      struct str extra, void *p, size_t n)
+{
+    int written = 0;
+    ASSERT(n <= INT_MAX && extra.n <= INT_MAX);
+    const bool ok =
+        EVP_CipherInit_ex2(a->cipher, NULL, NULL, nonce, encrypt, NULL) &&
+        (!extra.n || EVP_CipherUpdate(a->cipher, NULL, &written, bytes_of(extra), (int)extra.n)) &&
+        (!n || EVP_CipherUpdate(a->cipher, p, &written, p, (int)n));
+    ASSERT(ok);
+}
+
+void crypto_aead_seal_at(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES],
+                         struct str extra, void *p, size_t n, uint8_t ret_tag[AEAD_TAG_BYTES])
+{
+    unsigned char none[1];
+    int written = 0;
+    transform(a, true, nonce, extra, p, n);
+    const bool ok = EVP_CipherFinal_ex(a->cipher, none, &written) &&
+                    EVP_CIPHER_CTX_ctrl(a->cipher, EVP_CTRL_AEAD_GET_TAG, AEAD_TAG_BYTES, ret_tag);
+    ASSERT(ok);
+}
+
+int crypto_aead_open_at(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES],
+                        struct str extra, void *p, size_t n, const uint8_t tag[AEAD_TAG_BYTES])
+{
+    unsigned char none[1];
+    int written = 0;
+    transform(a, false, nonce, extra, p, n);
+    if (EVP_CIPHER_CTX_ctrl(a->cipher, EVP_CTRL_AEAD_SET_TAG, AEAD_TAG_BYTES, (void *)tag) == 1 &&
+        EVP_CipherFinal_ex(a->cipher, none, &written) == 1)
+        return 0;
+    ERR_clear_error();
+    mem_wipe(p, n);
+    return -E_CORRUPT;
 }
 
 int crypto_aead_seal(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES], struct str extra,
@@ -126,32 +84,6 @@ int crypto_aead_seal(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES
     return 0;
 }
 
-void crypto_aead_seal_at(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES], struct str extra,
-                         void *p, size_t n, uint8_t ret_tag[AEAD_TAG_BYTES])
-{
-    if (a->is_fast) {
-        gcm_fast_seal(&a->fast, nonce, extra.p, extra.n, p, n, -1, p, ret_tag);
-        return;
-    }
-    int rc = mbedtls_gcm_crypt_and_tag(&a->gcm, MBEDTLS_GCM_ENCRYPT, n, nonce, AEAD_NONCE_BYTES, bytes(extra),
-                                       extra.n, p, p, AEAD_TAG_BYTES, ret_tag);
-    ASSERT(rc == 0); /* it fails for lengths beyond what a file may have only */
-}
-
-int crypto_aead_open_at(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES], struct str extra,
-                        void *p, size_t n, const uint8_t tag[AEAD_TAG_BYTES])
-{
-    uint8_t own[AEAD_TAG_BYTES];
-    if (!a->is_fast)
-        return mbedtls_gcm_auth_decrypt(&a->gcm, n, nonce, AEAD_NONCE_BYTES, bytes(extra), extra.n, tag,
-                                        AEAD_TAG_BYTES, p, p) ? -E_CORRUPT : 0;
-    gcm_fast_open(&a->fast, nonce, extra.p, extra.n, p, n, own);
-    if (crypto_equal(own, tag, sizeof own))
-        return 0;
-    mem_wipe(p, n);
-    return -E_CORRUPT;
-}
-
 int crypto_aead_open(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES], struct str extra,
                      struct str sealed, struct buf *out)
 {
@@ -163,7 +95,7 @@ int crypto_aead_open(struct crypto_aead *a, const uint8_t nonce[AEAD_NONCE_BYTES
         return -E_NOMEM;
     if (n)
         memcpy(p, sealed.p, n);
-    int rc = crypto_aead_open_at(a, nonce, extra, p, n, bytes(sealed) + n);
+    int rc = crypto_aead_open_at(a, nonce, extra, p, n, bytes_of(sealed) + n);
     if (rc == 0)
         buf_commit(out, n);
     return rc;

@@ -1,5 +1,6 @@
 /* X.509 certificates: issuing by profile, reading what one says. See port/crypto.h. */
 #include <mbedtls/asn1.h>
+#include <mbedtls/asn1write.h>
 #include <mbedtls/oid.h>
 #include <mbedtls/x509_crt.h>
 #include <stdio.h>
@@ -7,31 +8,51 @@
 
 #include "drivers/crypto/crypto_int.h"
 
-enum { PEM_BYTES = 16 * 1024, SERIAL_BYTES = 16, SUBJECT_BYTES = 2048 };
+enum { PEM_BYTES = 16 * 1024, SUBJECT_BYTES = 4096 };
 
 /* ---- issuing ---- */
 
-static void put_value(struct buf *b, const char *v)
+/* "TYPE=#DER" (RFC 4514, 2.4): any value needs no escaping, and keeps its string type. */
+static void put_attribute(struct buf *b, const char *type, int tag, struct str value)
 {
-    for (; *v; v++) {
-        if (strchr(",=+<>#;\"\\", *v)) /* RFC 4514 */
-            buf_putc(b, '\\');
-        buf_putc(b, *v);
-    }
+    unsigned char head[8] = {0}, *at = head + sizeof head;
+    if (mbedtls_asn1_write_len(&at, head, value.n) < 0)
+        b->failed = true;
+    buf_printf(b, "%s%s=#%02x", buf_len(b) ? "," : "", type, tag);
+    for (; at < head + sizeof head; at++)
+        buf_printf(b, "%02x", *at);
+    for (size_t i = 0; i < value.n; i++)
+        buf_printf(b, "%02x", (unsigned char)value.p[i]);
 }
 
 static void put_subject(struct buf *b, const struct cert_profile *p)
 {
-    for (size_t i = 0; i < p->org_count; i++) {
-        buf_puts(b, "O=");
-        put_value(b, p->orgs[i]);
-        buf_putc(b, ',');
-    }
-    buf_puts(b, "CN=");
-    put_value(b, p->common_name);
+    for (size_t i = 0; i < p->org_count; i++)
+        put_attribute(b, "O", MBEDTLS_ASN1_UTF8_STRING, str_of(p->orgs[i]));
+    put_attribute(b, "CN", MBEDTLS_ASN1_UTF8_STRING, str_of(p->common_name));
 }
 
-void cert_time(int64_t s, char out[16])
+/* Go compares the issuer's name with the CA's subject byte for byte. mbedTLS writes each type of
+ * attribute once, so it cannot copy a subject that repeats one. */
+static bool put_issuer(struct buf *b, const mbedtls_x509_name *name)
+{
+    for (; name && name->oid.p; name = name->next) {
+        char type[128];
+        if (mbedtls_oid_get_numeric_string(type, sizeof type, &name->oid) < 0 ||
+            mbedtls_asn1_find_named_data(name->next, (const char *)name->oid.p, name->oid.len))
+            return false;
+        put_attribute(b, type, name->val.tag, str_make(name->val.p, name->val.len));
+    }
+    return true;
+}
+
+void cert_serial(uint8_t ret_serial[CERT_SERIAL_BYTES])
+{
+    crypto_random(ret_serial, CERT_SERIAL_BYTES);
+    ret_serial[0] = (uint8_t)((ret_serial[0] & 0x7f) | 0x01);
+}
+
+static void cert_time(int64_t s, char out[16])
 {
     time_t t = (time_t)s;
     struct tm tm;
@@ -41,7 +62,7 @@ void cert_time(int64_t s, char out[16])
 
 /* Not critical, as everybody else writes it: BearSSL refuses critical extensions that it does not
  * know, and mbedTLS' own function marks this one so. */
-int cert_set_extended_usage(mbedtls_x509write_cert *w, unsigned use)
+static int cert_set_extended_usage(mbedtls_x509write_cert *w, unsigned use)
 {
     static const struct {
         unsigned use;
@@ -67,13 +88,9 @@ int cert_set_extended_usage(mbedtls_x509write_cert *w, unsigned use)
                         MBEDTLS_OID_SIZE(MBEDTLS_OID_EXTENDED_KEY_USAGE), 0, der, n);
 }
 
-static int set_usage(mbedtls_x509write_cert *w, unsigned use)
+static int set_usage(mbedtls_x509write_cert *w, unsigned use, unsigned key_usage)
 {
-    unsigned key_usage = use & CERT_USE_CA
-                             ? MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN |
-                                   MBEDTLS_X509_KU_DIGITAL_SIGNATURE
-                             : MBEDTLS_X509_KU_DIGITAL_SIGNATURE;
-    int rc = mbedtls_x509write_crt_set_key_usage(w, key_usage);
+    int rc = key_usage ? mbedtls_x509write_crt_set_key_usage(w, key_usage) : 0;
     if (rc == 0)
         rc = cert_set_extended_usage(w, use);
     return rc ? rc : mbedtls_x509write_crt_set_basic_constraints(w, (use & CERT_USE_CA) != 0, -1);
@@ -115,49 +132,77 @@ static int set_names(mbedtls_x509write_cert *w, const struct cert_profile *p)
 struct issuing {
     mbedtls_x509write_cert write;
     mbedtls_x509_crt issuer;
-    char subject[SUBJECT_BYTES], issuer_name[SUBJECT_BYTES];
+    char subject[SUBJECT_BYTES];
+    struct buf issuer_name;
 };
 
-static int fill(struct issuing *i, const struct cert_profile *profile, struct str issuer_pem)
-{
-    struct cert_profile p = *profile;
-    unsigned char serial[SERIAL_BYTES];
-    char from[16], until[16];
-    int rc = 0;
+static int parse(struct str pem_or_der, mbedtls_x509_crt *c, struct err *err);
 
-    if (cert_subject_text(&p, i->subject, sizeof i->subject) < 0)
+static int name_issuer(struct issuing *i, const struct cert_profile *p, struct str issuer_pem, struct err *err)
+{
+    int rc = issuer_pem.n ? parse(issuer_pem, &i->issuer, err) : 0;
+    if (rc < 0)
+        return rc;
+    if (!issuer_pem.n)
+        put_subject(&i->issuer_name, p);
+    else if (!put_issuer(&i->issuer_name, &i->issuer.subject))
+        return err_set(err, E_UNSUPPORTED, "the CA's subject repeats an attribute; use a CA whose subject has each once");
+    buf_putc(&i->issuer_name, 0);
+    return i->issuer_name.failed ? err_set(err, E_NOMEM, "the CA's subject: out of memory") : 0;
+}
+
+/* The CA's own identifier where it has one: not every CA derives it as mbedTLS does. */
+static int set_authority_key(struct issuing *i)
+{
+    const mbedtls_x509_buf *id = &i->issuer.subject_key_id;
+    unsigned char der[128] = {MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE, (unsigned char)(id->len + 2),
+                              MBEDTLS_ASN1_CONTEXT_SPECIFIC, (unsigned char)id->len};
+    if (!id->len || id->len > sizeof der - 4)
+        return mbedtls_x509write_crt_set_authority_key_identifier(&i->write);
+    memcpy(der + 4, id->p, id->len);
+    return mbedtls_x509write_crt_set_extension(&i->write, MBEDTLS_OID_AUTHORITY_KEY_IDENTIFIER,
+                                               MBEDTLS_OID_SIZE(MBEDTLS_OID_AUTHORITY_KEY_IDENTIFIER), 0, der,
+                                               id->len + 4);
+}
+
+static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_usage)
+{
+    unsigned char serial[CERT_SERIAL_BYTES];
+    char from[16], until[16];
+
+    if (cert_subject_text(p, i->subject, sizeof i->subject) < 0)
         return MBEDTLS_ERR_X509_BUFFER_TOO_SMALL;
-    str_copy(i->issuer_name, sizeof i->issuer_name, str_of(i->subject));
-    if (issuer_pem.n) {
-        char *text = crypto_terminated(issuer_pem);
-        if (!text)
-            return MBEDTLS_ERR_X509_ALLOC_FAILED;
-        rc = mbedtls_x509_crt_parse(&i->issuer, (unsigned char *)text, issuer_pem.n + 1);
-        mem_free(text);
-        if (rc == 0 &&
-            mbedtls_x509_dn_gets(i->issuer_name, sizeof i->issuer_name, &i->issuer.subject) < 0)
-            rc = MBEDTLS_ERR_X509_INVALID_NAME;
-    }
-    crypto_random(serial, sizeof serial);
-    serial[0] = (unsigned char)((serial[0] & 0x7f) | 0x01); /* positive, never zero */
-    cert_time(p.not_before_s, from);
-    cert_time(p.not_after_s, until);
+    cert_serial(serial);
+    cert_time(p->not_before_s, from);
+    cert_time(p->not_after_s, until);
     mbedtls_x509write_crt_set_version(&i->write, MBEDTLS_X509_CRT_VERSION_3);
     mbedtls_x509write_crt_set_md_alg(&i->write, MBEDTLS_MD_SHA256);
+    int rc = mbedtls_x509write_crt_set_subject_name(&i->write, i->subject);
     if (rc == 0)
-        rc = mbedtls_x509write_crt_set_subject_name(&i->write, i->subject);
-    if (rc == 0)
-        rc = mbedtls_x509write_crt_set_issuer_name(&i->write, i->issuer_name);
+        rc = mbedtls_x509write_crt_set_issuer_name(&i->write, buf_str(&i->issuer_name).p);
     if (rc == 0)
         rc = mbedtls_x509write_crt_set_serial_raw(&i->write, serial, sizeof serial);
     if (rc == 0)
         rc = mbedtls_x509write_crt_set_validity(&i->write, from, until);
     if (rc == 0)
-        rc = set_usage(&i->write, p.use);
-    return rc ? rc : set_names(&i->write, &p);
+        rc = set_usage(&i->write, p->use, key_usage);
+    if (rc == 0)
+        rc = set_names(&i->write, p);
+    if (rc == 0)
+        rc = mbedtls_x509write_crt_set_subject_key_identifier(&i->write);
+    return rc ? rc : set_authority_key(i);
 }
 
 int cert_issue(const struct cert_profile *profile, const struct crypto_key *subject,
+               const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
+               struct err *err)
+{
+    unsigned signs = profile->use & CERT_USE_CA ? MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN : 0;
+    return cert_write(profile, MBEDTLS_X509_KU_DIGITAL_SIGNATURE | signs, subject, issuer_key, issuer_cert_pem,
+                      out_pem, err);
+}
+
+int cert_write(const struct cert_profile *profile, unsigned key_usage, const struct crypto_key *subject,
                const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
                struct err *err)
 {
@@ -174,22 +219,22 @@ int cert_issue(const struct cert_profile *profile, const struct crypto_key *subj
         return err_set(err, E_NOMEM, "certificate of %s: out of memory", profile->common_name);
     mbedtls_x509write_crt_init(&i->write);
     mbedtls_x509_crt_init(&i->issuer);
-    int rc = fill(i, profile, issuer_cert_pem);
+    buf_init(&i->issuer_name, SUBJECT_BYTES);
+    mbedtls_x509write_crt_set_subject_key(&i->write, (mbedtls_pk_context *)&subject->pk);
+    mbedtls_x509write_crt_set_issuer_key(&i->write, (mbedtls_pk_context *)&issuer_key->pk);
+    int rc = name_issuer(i, profile, issuer_cert_pem, err);
     if (rc == 0) {
-        mbedtls_x509write_crt_set_subject_key(&i->write, (mbedtls_pk_context *)&subject->pk);
-        mbedtls_x509write_crt_set_issuer_key(&i->write, (mbedtls_pk_context *)&issuer_key->pk);
-        rc = mbedtls_x509write_crt_set_subject_key_identifier(&i->write);
+        int code = fill(i, profile, key_usage);
+        if (code == 0)
+            code = mbedtls_x509write_crt_pem(&i->write, pem, PEM_BYTES, crypto_rng, NULL);
+        rc = code ? crypto_failed(err, code, "issuing a certificate") : 0;
     }
-    if (rc == 0)
-        rc = mbedtls_x509write_crt_set_authority_key_identifier(&i->write);
-    if (rc == 0)
-        rc = mbedtls_x509write_crt_pem(&i->write, pem, PEM_BYTES, crypto_rng, NULL);
-    if (rc == 0)
-        buf_puts(out_pem, (char *)pem);
     mbedtls_x509write_crt_free(&i->write);
     mbedtls_x509_crt_free(&i->issuer);
-    if (rc)
-        return crypto_failed(err, rc, "issuing a certificate");
+    buf_done(&i->issuer_name);
+    if (rc < 0)
+        return rc;
+    buf_puts(out_pem, (char *)pem);
     return out_pem->failed ? err_set(err, E_NOMEM, "certificate: out of memory") : 0;
 }
 

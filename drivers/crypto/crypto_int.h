@@ -1,4 +1,4 @@
-/* What the files of this folder share. */
+/* What the files of this folder that call mbedTLS share. */
 #ifndef DRIVERS_CRYPTO_CRYPTO_INT_H
 #define DRIVERS_CRYPTO_CRYPTO_INT_H
 
@@ -17,19 +17,20 @@ void crypto_setup(void);
 /* That, and PSA, which only TLS needs. With musl it reads /dev/random. May be called again after a failure. */
 int crypto_setup_tls(struct err *err) MUST_CHECK;
 int crypto_rng(void *ctx, unsigned char *p, size_t n); /* mbedTLS's f_rng */
-/* mbedTLS's hook for P-256 and Curve25519; of other curves it answers that it does not have them. */
-int ecp_fast_mul(const mbedtls_ecp_group *grp, mbedtls_ecp_point *R, const mbedtls_mpi *m,
-                 const mbedtls_ecp_point *P);
 /* -E_* with mbedTLS's own words behind what was being done. */
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing);
 /* What a parsed certificate says. */
 int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err *err) MUST_CHECK;
-void cert_time(int64_t s, char out[16]); /* as mbedTLS's writer wants it */
+enum { CERT_SERIAL_BYTES = 16 };
+void cert_serial(uint8_t ret_serial[CERT_SERIAL_BYTES]); /* random, big-endian, positive */
+/* As cert_issue, with these MBEDTLS_X509_KU_* bits; 0: without that extension. */
+int cert_write(const struct cert_profile *profile, unsigned key_usage, const struct crypto_key *subject,
+               const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
+               struct err *err) MUST_CHECK;
 /* Subject of a profile as mbedTLS's writers want it; -E_LIMIT when it is longer than size. */
 int cert_subject_text(const struct cert_profile *p, char *to, size_t size) MUST_CHECK;
 /* The profile's names as a list in caller's storage; NULL when there are none. */
 mbedtls_x509_san_list *cert_names(const struct cert_profile *p, mbedtls_x509_san_list list[CERT_MAX_NAMES * 2]);
-int cert_set_extended_usage(mbedtls_x509write_cert *w, unsigned use); /* mbedTLS's code, not -E_* */
 /* Copies PEM so that a NUL follows it, which the parser wants; mem_free_secret. */
 char *crypto_terminated(struct str pem) MUST_CHECK;
 

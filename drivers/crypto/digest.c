@@ -1,38 +1,33 @@
-/* SHA-2, SHA-1, random bytes, UUIDs and constant-time comparison. See port/crypto.h. */
-#include <mbedtls/sha1.h>
-#include <mbedtls/sha256.h>
-#include <mbedtls/sha512.h>
+/*
+ * SHA-2, SHA-1, random bytes, UUIDs and constant-time comparison. See port/crypto.h.
+ *
+ * The digests are OpenSSL's low-level functions. Unlike EVP they neither allocate nor initialize
+ * the providers, so any process may call them, PID 1 included.
+ */
+#define OPENSSL_API_COMPAT 10101
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
 #include <sys/random.h>
 
-#include "base/assert.h"
 #include "port/crypto.h"
 #include "port/hash/sha512.h"
 
-_Static_assert(sizeof(mbedtls_sha256_context) <= sizeof(struct sha256), "sha256 state fits");
-_Static_assert(sizeof(mbedtls_sha512_context) <= sizeof(struct sha512), "sha512 state fits");
-
-static mbedtls_sha256_context *context(struct sha256 *h)
-{
-    return (mbedtls_sha256_context *)(void *)h->state;
-}
+_Static_assert(sizeof(SHA256_CTX) <= sizeof(struct sha256), "sha256 state fits");
+_Static_assert(sizeof(SHA512_CTX) <= sizeof(struct sha512), "sha512 state fits");
 
 void sha256_init(struct sha256 *h)
 {
-    mbedtls_sha256_init(context(h));
-    int rc = mbedtls_sha256_starts(context(h), 0);
-    ASSERT(rc == 0);
+    SHA256_Init((void *)h->state);
 }
 
 void sha256_update(struct sha256 *h, const void *p, size_t n)
 {
-    int rc = mbedtls_sha256_update(context(h), p, n);
-    ASSERT(rc == 0);
+    SHA256_Update((void *)h->state, p, n);
 }
 
 void sha256_final(struct sha256 *h, uint8_t ret_digest[SHA256_BYTES])
 {
-    int rc = mbedtls_sha256_finish(context(h), ret_digest);
-    ASSERT(rc == 0);
+    SHA256_Final(ret_digest, (void *)h->state);
 }
 
 void sha256_of(struct str s, uint8_t ret_digest[SHA256_BYTES])
@@ -43,34 +38,27 @@ void sha256_of(struct str s, uint8_t ret_digest[SHA256_BYTES])
     sha256_final(&h, ret_digest);
 }
 
-static mbedtls_sha512_context *context512(struct sha512 *h)
-{
-    return (mbedtls_sha512_context *)(void *)h->state;
-}
-
 void sha512_init(struct sha512 *h)
 {
-    mbedtls_sha512_init(context512(h));
-    int rc = mbedtls_sha512_starts(context512(h), 0);
-    ASSERT(rc == 0);
+    SHA512_Init((void *)h->state);
 }
 
 void sha512_update(struct sha512 *h, const void *p, size_t n)
 {
-    int rc = mbedtls_sha512_update(context512(h), p, n);
-    ASSERT(rc == 0);
+    SHA512_Update((void *)h->state, p, n);
 }
 
 void sha512_final(struct sha512 *h, uint8_t ret_digest[SHA512_BYTES])
 {
-    int rc = mbedtls_sha512_finish(context512(h), ret_digest);
-    ASSERT(rc == 0);
+    SHA512_Final(ret_digest, (void *)h->state);
 }
 
 void sha1_of(struct str s, uint8_t ret_digest[20])
 {
-    int rc = mbedtls_sha1((const unsigned char *)s.p, s.n, ret_digest);
-    ASSERT(rc == 0);
+    SHA_CTX h;
+    SHA1_Init(&h);
+    SHA1_Update(&h, s.p, s.n);
+    SHA1_Final(ret_digest, &h);
 }
 
 void crypto_random(void *p, size_t n)
@@ -104,9 +92,5 @@ void crypto_uuid(char ret_uuid[37])
 
 bool crypto_equal(const void *a, const void *b, size_t n)
 {
-    const volatile unsigned char *x = a, *y = b;
-    unsigned char differ = 0;
-    for (size_t i = 0; i < n; i++)
-        differ |= (unsigned char)(x[i] ^ y[i]);
-    return differ == 0;
+    return CRYPTO_memcmp(a, b, n) == 0;
 }

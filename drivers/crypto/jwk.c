@@ -1,135 +1,129 @@
-/* Public keys of other issuers (RFC 7517, 7518): RSA and elliptic curves. See port/crypto.h. */
-#include <mbedtls/ecdsa.h>
-#include <mbedtls/ecp.h>
-#include <mbedtls/rsa.h>
+/* JSON Web Keys and their signatures (RFC 7517, 7518, 8037), by OpenSSL. See port/crypto.h. */
+#include <openssl/core_names.h>
+#include <openssl/param_build.h>
 
-#include "drivers/crypto/crypto_int.h"
+#include "base/mem.h"
+#include "drivers/crypto/openssl_util.h"
+#include "port/crypto.h"
 
-enum { RSA_LEAST_BITS = 2048, RSA_MOST_BITS = 8192, POINT_MOST = 1 + 2 * 66 };
+enum { RSA_MIN_BITS = 2048, RSA_MAX_BITS = 8192, POINT_MAX_BYTES = 1 + 2 * 66 };
 
 struct crypto_jwk {
-    mbedtls_rsa_context rsa;
-    mbedtls_ecp_group group;
-    mbedtls_ecp_point point;
-    bool is_rsa;
+    EVP_PKEY *key;
+    const char *kind; /* "RSA", or the curve */
+    size_t signature_bytes;
 };
 
 static const struct algorithm {
-    const char *name, *curve; /* curve NULL: RSA */
-    mbedtls_ecp_group_id group;
-    mbedtls_md_type_t md;
-    size_t half; /* bytes of r and of s */
+    const char *name, *kind, *digest;
+    enum signature_scheme scheme;
 } algorithms[] = {
-    {"RS256", NULL, MBEDTLS_ECP_DP_NONE, MBEDTLS_MD_SHA256, 0},
-    {"RS384", NULL, MBEDTLS_ECP_DP_NONE, MBEDTLS_MD_SHA384, 0},
-    {"RS512", NULL, MBEDTLS_ECP_DP_NONE, MBEDTLS_MD_SHA512, 0},
-    {"ES256", "P-256", MBEDTLS_ECP_DP_SECP256R1, MBEDTLS_MD_SHA256, 32},
-    {"ES384", "P-384", MBEDTLS_ECP_DP_SECP384R1, MBEDTLS_MD_SHA384, 48},
-    {"ES512", "P-521", MBEDTLS_ECP_DP_SECP521R1, MBEDTLS_MD_SHA512, 66},
+    {"RS256", "RSA", "SHA256", SCHEME_DEFAULT},     {"RS384", "RSA", "SHA384", SCHEME_DEFAULT},
+    {"RS512", "RSA", "SHA512", SCHEME_DEFAULT},     {"PS256", "RSA", "SHA256", SCHEME_PSS},
+    {"PS384", "RSA", "SHA384", SCHEME_PSS},         {"PS512", "RSA", "SHA512", SCHEME_PSS},
+    {"ES256", "P-256", "SHA256", SCHEME_ECDSA_RAW}, {"ES384", "P-384", "SHA384", SCHEME_ECDSA_RAW},
+    {"ES512", "P-521", "SHA512", SCHEME_ECDSA_RAW}, {"EdDSA", "Ed25519", NULL, SCHEME_DEFAULT},
 };
 
-static const struct algorithm *find(struct str name)
+static const struct curve {
+    const char *name;
+    size_t coordinate_bytes;
+} curves[] = {{"P-256", 32}, {"P-384", 48}, {"P-521", 66}};
+
+/* Takes k.key over, which is NULL if OpenSSL refused it. */
+static int jwk_new(struct crypto_jwk k, struct crypto_jwk **ret_key)
 {
-    for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++)
-        if (str_is(name, algorithms[i].name))
-            return &algorithms[i];
-    return NULL;
+    if (!k.key)
+        return openssl_failed(NULL, E_INVALID, "");
+    struct crypto_jwk *copy = mem_dup(&k, sizeof k);
+    if (!copy) {
+        EVP_PKEY_free(k.key);
+        return -E_NOMEM;
+    }
+    *ret_key = copy;
+    return 0;
 }
 
 void crypto_jwk_free(struct crypto_jwk *k)
 {
     if (!k)
         return;
-    mbedtls_rsa_free(&k->rsa);
-    mbedtls_ecp_group_free(&k->group);
-    mbedtls_ecp_point_free(&k->point);
+    EVP_PKEY_free(k->key);
     mem_free(k);
 }
 
-static struct crypto_jwk *new_key(void)
+static EVP_PKEY *import(const char *type, OSSL_PARAM *params)
 {
-    crypto_setup();
-    struct crypto_jwk *k = mem_zalloc(sizeof *k);
-    if (!k)
-        return NULL;
-    mbedtls_rsa_init(&k->rsa);
-    mbedtls_ecp_group_init(&k->group);
-    mbedtls_ecp_point_init(&k->point);
-    return k;
+    EVP_PKEY *key = NULL;
+    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new_from_name(NULL, type, NULL);
+    if (ctx && params && EVP_PKEY_fromdata_init(ctx) == 1)
+        EVP_PKEY_fromdata(ctx, &key, EVP_PKEY_PUBLIC_KEY, params);
+    EVP_PKEY_CTX_free(ctx);
+    return key;
+}
+
+static bool rsa_numbers_ok(const BIGNUM *n, const BIGNUM *e)
+{
+    return BN_num_bits(n) >= RSA_MIN_BITS && BN_num_bits(n) <= RSA_MAX_BITS && BN_is_odd(n) &&
+           BN_is_odd(e) && !BN_is_one(e) && BN_cmp(e, n) < 0;
 }
 
 int crypto_jwk_rsa(struct str n, struct str e, struct crypto_jwk **ret_key)
 {
-    struct crypto_jwk *k = new_key();
-    if (!k)
-        return -E_NOMEM;
-    k->is_rsa = true;
-    if (mbedtls_rsa_import_raw(&k->rsa, (const unsigned char *)n.p, n.n, NULL, 0, NULL, 0, NULL, 0,
-                               (const unsigned char *)e.p, e.n) != 0 ||
-        mbedtls_rsa_complete(&k->rsa) != 0 || mbedtls_rsa_check_pubkey(&k->rsa) != 0 ||
-        mbedtls_rsa_get_bitlen(&k->rsa) < RSA_LEAST_BITS ||
-        mbedtls_rsa_get_bitlen(&k->rsa) > RSA_MOST_BITS) {
-        crypto_jwk_free(k);
+    if (n.n > RSA_MAX_BITS || e.n > RSA_MAX_BITS)
         return -E_INVALID;
+    BIGNUM *modulus = BN_bin2bn(bytes_of(n), (int)n.n, NULL);
+    BIGNUM *exponent = BN_bin2bn(bytes_of(e), (int)e.n, NULL);
+    OSSL_PARAM_BLD *builder = OSSL_PARAM_BLD_new();
+    struct crypto_jwk k = {.kind = "RSA"};
+    if (modulus && exponent && builder && rsa_numbers_ok(modulus, exponent) &&
+        OSSL_PARAM_BLD_push_BN(builder, OSSL_PKEY_PARAM_RSA_N, modulus) &&
+        OSSL_PARAM_BLD_push_BN(builder, OSSL_PKEY_PARAM_RSA_E, exponent)) {
+        OSSL_PARAM *params = OSSL_PARAM_BLD_to_param(builder);
+        k.key = import("RSA", params);
+        k.signature_bytes = (size_t)BN_num_bytes(modulus);
+        OSSL_PARAM_free(params);
     }
-    *ret_key = k;
-    return 0;
+    OSSL_PARAM_BLD_free(builder);
+    BN_free(modulus);
+    BN_free(exponent);
+    return jwk_new(k, ret_key);
 }
 
 int crypto_jwk_ec(struct str curve, struct str x, struct str y, struct crypto_jwk **ret_key)
 {
-    unsigned char point[POINT_MOST];
-    const struct algorithm *a = NULL;
-    for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++)
-        if (algorithms[i].curve && str_is(curve, algorithms[i].curve))
-            a = &algorithms[i];
-    if (!a || x.n != a->half || y.n != a->half)
+    const struct curve *c = NULL;
+    for (size_t i = 0; i < sizeof curves / sizeof curves[0]; i++)
+        if (str_is(curve, curves[i].name))
+            c = &curves[i];
+    if (!c || x.n != c->coordinate_bytes || y.n != c->coordinate_bytes)
         return -E_INVALID;
-    struct crypto_jwk *k = new_key();
-    if (!k)
-        return -E_NOMEM;
-    point[0] = 4; /* uncompressed */
+    unsigned char point[POINT_MAX_BYTES] = {4}; /* uncompressed */
     memcpy(point + 1, x.p, x.n);
     memcpy(point + 1 + x.n, y.p, y.n);
-    if (mbedtls_ecp_group_load(&k->group, a->group) != 0 ||
-        mbedtls_ecp_point_read_binary(&k->group, &k->point, point, 1 + 2 * a->half) != 0 ||
-        mbedtls_ecp_check_pubkey(&k->group, &k->point) != 0) {
-        crypto_jwk_free(k);
-        return -E_INVALID;
-    }
-    *ret_key = k;
-    return 0;
+    OSSL_PARAM params[] = {
+        OSSL_PARAM_construct_utf8_string(OSSL_PKEY_PARAM_GROUP_NAME, (char *)c->name, 0),
+        OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, point, 1 + x.n + y.n),
+        OSSL_PARAM_END};
+    return jwk_new((struct crypto_jwk){import("EC", params), c->name, x.n + y.n}, ret_key);
 }
 
-static bool verify_ec(const struct crypto_jwk *k, const struct algorithm *a,
-                      const unsigned char *hash, size_t hash_size, struct str sig)
+int crypto_jwk_okp(struct str curve, struct str x, struct crypto_jwk **ret_key)
 {
-    mbedtls_mpi r, s;
-    if (k->is_rsa || k->group.id != a->group || sig.n != 2 * a->half)
-        return false;
-    mbedtls_mpi_init(&r);
-    mbedtls_mpi_init(&s);
-    bool good = mbedtls_mpi_read_binary(&r, (const unsigned char *)sig.p, a->half) == 0 &&
-                mbedtls_mpi_read_binary(&s, (const unsigned char *)sig.p + a->half, a->half) == 0 &&
-                mbedtls_ecdsa_verify((mbedtls_ecp_group *)&k->group, hash, hash_size, &k->point, &r,
-                                     &s) == 0;
-    mbedtls_mpi_free(&r);
-    mbedtls_mpi_free(&s);
-    return good;
+    if (!str_is(curve, "Ed25519"))
+        return -E_INVALID;
+    EVP_PKEY *key = EVP_PKEY_new_raw_public_key_ex(NULL, "ED25519", NULL, bytes_of(x), x.n);
+    return jwk_new((struct crypto_jwk){key, "Ed25519", 2 * x.n}, ret_key);
 }
 
 bool crypto_jwk_verify(const struct crypto_jwk *k, struct str alg, struct str message,
                        struct str sig)
 {
-    unsigned char hash[MBEDTLS_MD_MAX_SIZE];
-    const struct algorithm *a = find(alg);
-    const mbedtls_md_info_t *md = a ? mbedtls_md_info_from_type(a->md) : NULL;
-    if (!md || mbedtls_md(md, (const unsigned char *)message.p, message.n, hash) != 0)
-        return false;
-    size_t size = mbedtls_md_get_size(md);
-    if (a->curve)
-        return verify_ec(k, a, hash, size, sig);
-    return k->is_rsa && sig.n == mbedtls_rsa_get_len(&k->rsa) &&
-           mbedtls_rsa_pkcs1_verify((mbedtls_rsa_context *)&k->rsa, a->md, (unsigned)size, hash,
-                                    (const unsigned char *)sig.p) == 0;
+    for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
+        const struct algorithm *a = &algorithms[i];
+        if (str_is(alg, a->name))
+            return cstr_eq(a->kind, k->kind) && sig.n == k->signature_bytes &&
+                   openssl_verify(k->key, a->scheme, a->digest, message, sig);
+    }
+    return false;
 }

@@ -2,15 +2,12 @@
 #include <mbedtls/bignum.h>
 #include <mbedtls/ecdsa.h>
 #include <mbedtls/ecp.h>
+#include <mbedtls/error.h>
 #include <mbedtls/platform.h>
 #include <psa/crypto.h>
 #include <stdio.h>
 
 #include "drivers/crypto/crypto_int.h"
-
-/* image/patches/mbedtls-ecp-hook.patch */
-extern int (*mbedtls_ecp_mul_hook)(const mbedtls_ecp_group *, mbedtls_ecp_point *, const mbedtls_mpi *,
-                                   const mbedtls_ecp_point *);
 
 int crypto_setup_tls(struct err *err)
 {
@@ -19,7 +16,7 @@ int crypto_setup_tls(struct err *err)
     if (status == PSA_SUCCESS)
         return 0;
     return err_set(err, status == PSA_ERROR_INSUFFICIENT_MEMORY ? E_NOMEM : E_UNAVAILABLE,
-                   "TLS cannot seed its random number generator (PSA error %d): can /dev/random be opened?", (int)status);
+                   "TLS cannot seed its random number generator: can /dev/random be opened?");
 }
 
 void crypto_setup(void)
@@ -29,7 +26,6 @@ void crypto_setup(void)
         return;
     done = true;
     mbedtls_platform_set_calloc_free(mem_calloc, mem_free);
-    mbedtls_ecp_mul_hook = ecp_fast_mul;
 }
 
 int crypto_rng(void *ctx, unsigned char *p, size_t n)
@@ -41,10 +37,17 @@ int crypto_rng(void *ctx, unsigned char *p, size_t n)
 
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing)
 {
-    int code = E_BAD_REQUEST;
-    if (mbedtls_rc == MBEDTLS_ERR_MPI_ALLOC_FAILED || mbedtls_rc == MBEDTLS_ERR_PK_ALLOC_FAILED)
-        code = E_NOMEM;
-    return err_set(err, code, "%s: mbedTLS error -0x%04x", doing, (unsigned)-mbedtls_rc);
+    char text[200] = "one of the certificates is malformed or unsupported"; /* what a positive code counts */
+    if (mbedtls_rc == MBEDTLS_ERR_MPI_ALLOC_FAILED || mbedtls_rc == MBEDTLS_ERR_PK_ALLOC_FAILED ||
+        mbedtls_rc == MBEDTLS_ERR_X509_ALLOC_FAILED)
+        return err_set(err, E_NOMEM, "%s: out of memory", doing);
+    if (mbedtls_rc < 0)
+        mbedtls_strerror(mbedtls_rc, text, sizeof text);
+    /* "MODULE - reason", then perhaps " : MODULE - cause". */
+    char *reason = strstr(text, " - "), *cause = strstr(text, " : ");
+    if (cause && reason < cause)
+        *cause = 0;
+    return err_set(err, E_BAD_REQUEST, "%s: %s", doing, reason ? reason + strlen(" - ") : text);
 }
 
 char *crypto_terminated(struct str pem)
@@ -181,35 +184,6 @@ int crypto_sign(const struct crypto_key *k, struct str message, uint8_t ret_sig[
     mbedtls_mpi_free(&d);
     mbedtls_ecp_group_free(&group);
     return rc ? -E_INTERNAL : 0;
-}
-
-bool crypto_verify(const struct crypto_key *k, struct str message, struct str sig)
-{
-    uint8_t digest[SHA256_BYTES];
-    mbedtls_ecp_group group;
-    mbedtls_ecp_point q;
-    mbedtls_mpi r, s;
-    const unsigned char *raw = (const unsigned char *)sig.p;
-
-    if (sig.n != 64 || !is_p256(k))
-        return false;
-    sha256_of(message, digest);
-    mbedtls_ecp_group_init(&group);
-    mbedtls_ecp_point_init(&q);
-    mbedtls_mpi_init(&r);
-    mbedtls_mpi_init(&s);
-    int rc = mbedtls_ecp_export(mbedtls_pk_ec(k->pk), &group, NULL, &q);
-    if (rc == 0)
-        rc = mbedtls_mpi_read_binary(&r, raw, 32);
-    if (rc == 0)
-        rc = mbedtls_mpi_read_binary(&s, raw + 32, 32);
-    if (rc == 0)
-        rc = mbedtls_ecdsa_verify(&group, digest, sizeof digest, &q, &r, &s);
-    mbedtls_mpi_free(&r);
-    mbedtls_mpi_free(&s);
-    mbedtls_ecp_point_free(&q);
-    mbedtls_ecp_group_free(&group);
-    return rc == 0;
 }
 
 int crypto_agree(const struct crypto_key *own, const struct crypto_key *other, uint8_t ret_secret[32])

@@ -1,33 +1,53 @@
 /* See port/signature.h. */
 #include "port/signature.h"
 
-#include "drivers/crypto/crypto_int.h"
-
-#define CLEANUP_KEY __attribute__((cleanup(mbedtls_pk_free)))
+#include "drivers/crypto/openssl_util.h"
 
 enum { RSA_MIN_BITS = 2048 };
 
-static bool parse(mbedtls_pk_context *key, struct str pem)
+static const struct algorithm {
+    const char *key_type;
+    int key_bits; /* 0: any */
+    enum signature_scheme scheme;
+    const char *digest;
+} algorithms[] = {
+    {"EC", 384, SCHEME_DEFAULT, "SHA384"},   {"EC", 521, SCHEME_DEFAULT, "SHA512"},
+    {"EC", 0, SCHEME_DEFAULT, "SHA256"},     {"EC", 384, SCHEME_ECDSA_RAW, "SHA384"},
+    {"EC", 521, SCHEME_ECDSA_RAW, "SHA512"}, {"EC", 0, SCHEME_ECDSA_RAW, "SHA256"},
+    {"RSA", 0, SCHEME_DEFAULT, "SHA256"},    {"RSA", 0, SCHEME_PSS, "SHA256"},
+    {"ED25519", 0, SCHEME_ED25519PH, NULL},  {"ED25519", 0, SCHEME_DEFAULT, NULL},
+};
+
+/* NULL: malformed, or of another type. */
+static EVP_PKEY *read_key(struct str pem)
 {
-    CLEANUP_FREE char *text = crypto_terminated(pem);
-    crypto_setup();
-    mbedtls_pk_init(key);
-    return text && mbedtls_pk_parse_public_key(key, (const unsigned char *)text, pem.n + 1) == 0 &&
-           (mbedtls_pk_can_do(key, MBEDTLS_PK_ECDSA) || mbedtls_pk_get_bitlen(key) >= RSA_MIN_BITS);
+    EVP_PKEY *key = openssl_read_public_key(pem);
+    ERR_clear_error();
+    if (key && (EVP_PKEY_is_a(key, "EC") || EVP_PKEY_is_a(key, "ED25519") ||
+                (EVP_PKEY_is_a(key, "RSA") && EVP_PKEY_get_bits(key) >= RSA_MIN_BITS)))
+        return key;
+    EVP_PKEY_free(key);
+    return NULL;
 }
 
 bool signature_key_ok(struct str key_pem)
 {
-    CLEANUP_KEY mbedtls_pk_context key;
-    return parse(&key, key_pem);
+    EVP_PKEY *key = read_key(key_pem);
+    const bool ok = key != NULL;
+    EVP_PKEY_free(key);
+    return ok;
 }
 
 bool signature_verify(struct str key_pem, struct str message, struct str signature)
 {
-    CLEANUP_KEY mbedtls_pk_context key;
-    uint8_t digest[SHA256_BYTES];
-    sha256_of(message, digest);
-    return parse(&key, key_pem) &&
-           mbedtls_pk_verify(&key, MBEDTLS_MD_SHA256, digest, sizeof digest,
-                             (const unsigned char *)signature.p, signature.n) == 0;
+    EVP_PKEY *key = read_key(key_pem);
+    bool valid = false;
+    for (size_t i = 0; key && !valid && i < sizeof algorithms / sizeof algorithms[0]; i++) {
+        const struct algorithm *a = &algorithms[i];
+        valid = EVP_PKEY_is_a(key, a->key_type) &&
+                (!a->key_bits || a->key_bits == EVP_PKEY_get_bits(key)) &&
+                openssl_verify(key, a->scheme, a->digest, message, signature);
+    }
+    EVP_PKEY_free(key);
+    return valid;
 }

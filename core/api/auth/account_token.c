@@ -16,23 +16,28 @@
 
 enum { TOKEN_BYTES = 8192, SLACK_S = 60 };
 
-static bool signature_valid(struct api *api, const struct jwt *t, struct str text)
+/* -E_UNAUTHORIZED, -E_NOMEM. */
+static int check_signature(struct api *api, const struct jwt *t, struct str text)
 {
     uint8_t digest[SHA256_BYTES];
     sha256_of(text, digest);
     if (seen_has(api->seen, digest))
-        return true;
+        return 0;
     struct str kid = json_str(json_get(t->header, "kid"));
     for (size_t i = 0; i < api->account_key_count; i++) {
-        const struct account_key *k = &api->account_keys[i];
+        struct account_key *k = &api->account_keys[i];
         /* Tokens signed before keys had ids name none: then each is tried. */
-        if ((!kid.n || str_is(kid, k->id)) && t->signature.n == 64 &&
-            crypto_verify(k->key, t->signed_part, t->signature)) {
+        if (kid.n && !str_is(kid, k->id))
+            continue;
+        if (!k->verifier && crypto_jwk_ec(STR("P-256"), str_make(k->x, sizeof k->x), str_make(k->y, sizeof k->y),
+                                          &k->verifier) == -E_NOMEM)
+            return -E_NOMEM;
+        if (k->verifier && crypto_jwk_verify(k->verifier, STR("ES256"), t->signed_part, t->signature)) {
             seen_add(api->seen, digest);
-            return true;
+            return 0;
         }
     }
-    return false;
+    return -E_UNAUTHORIZED;
 }
 
 /* Narrows to those that the token names; false: none. */
@@ -181,8 +186,8 @@ int account_token_verify(struct api *api, struct arena *a, struct str text,
         return rc;
     if (rc < 0 || !jwt_header_is(&t, "ES256"))
         return err_set(err, E_UNAUTHORIZED, "the token is not an ES256 JWT");
-    if (!signature_valid(api, &t, text))
-        return err_set(err, E_UNAUTHORIZED, "the token's signature is invalid");
+    if ((rc = check_signature(api, &t, text)) < 0)
+        return err_set(err, -rc, "%s", rc == -E_NOMEM ? "out of memory" : "the token's signature is invalid");
     if (str_is(json_path_str(t.payload, "iss"), "kubernetes/serviceaccount")) {
         /* It names no audience: it is the API's only. */
         if (audiences && audiences->count)

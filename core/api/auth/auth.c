@@ -9,17 +9,21 @@
 
 enum { RULES_BYTES = 256 * 1024, DER_BYTES = 1024 };
 
-/* Base64url of the SHA-256 over the DER, as upstream names its keys. */
-static int name_key(struct account_key *k)
+/* Its ID is the base64url of the SHA-256 over the DER, as upstream names its keys. */
+static int describe_key(const struct crypto_key *key, struct account_key *k)
 {
     struct buf der CLEANUP_BUF;
     uint8_t digest[SHA256_BYTES];
     buf_init(&der, DER_BYTES);
-    int rc = crypto_key_public_der(k->key, &der);
-    if (rc < 0)
-        return rc;
+    int rc = crypto_key_public_der(key, &der);
+    if (rc < 0 || buf_len(&der) <= sizeof k->x + sizeof k->y)
+        return rc < 0 ? rc : -E_INVALID;
     sha256_of(buf_str(&der), digest);
     base64url_encode(k->id, digest, sizeof digest);
+    /* A P-256 SubjectPublicKeyInfo ends with the point, x before y. */
+    const char *y = buf_str(&der).p + buf_len(&der) - sizeof k->y;
+    memcpy(k->x, y - sizeof k->x, sizeof k->x);
+    memcpy(k->y, y, sizeof k->y);
     return 0;
 }
 
@@ -31,7 +35,7 @@ struct key_set {
 static void free_keys(struct account_key *at, size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        crypto_key_free(at[i].key);
+        crypto_jwk_free(at[i].verifier);
 }
 
 /* One PEM block after the other; the first key is the one that signs now. */
@@ -44,16 +48,14 @@ static int read_keys(struct str pem, struct key_set *ret, struct err *err)
         size_t n = (size_t)at;
         while (n < pem.n && pem.p[n] != '\n')
             n++;
-        struct account_key *k = &ret->at[ret->count];
-        if ((rc = crypto_key_parse(str_make(pem.p, n), &k->key, err)) < 0)
+        struct crypto_key *key;
+        if ((rc = crypto_key_parse(str_make(pem.p, n), &key, err)) < 0)
             break;
-        ret->count++;
-        if ((rc = name_key(k)) < 0)
+        if ((rc = describe_key(key, &ret->at[ret->count++])) < 0)
             err_set(err, -rc, "service-account key: %s", err_text(rc));
+        crypto_key_free(key);
         pem = str_make(pem.p + n, pem.n - n);
     }
-    if (rc < 0)
-        free_keys(ret->at, ret->count);
     return rc;
 }
 

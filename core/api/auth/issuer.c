@@ -7,22 +7,12 @@
 #include "api/server.h"
 #include "api/status.h"
 
-enum { DER_BYTES = 1024, POINT_BYTES = 64 };
-
 static void add_key(struct arena *a, struct json *list, const struct account_key *k)
 {
-    struct buf der CLEANUP_BUF;
     char x[48], y[48];
     struct json *j = json_new(a, JSON_OBJECT);
-    buf_init(&der, DER_BYTES);
-    /* A P-256 SubjectPublicKeyInfo ends with the point, x before y. */
-    if (crypto_key_public_der(k->key, &der) < 0 || buf_len(&der) <= POINT_BYTES) {
-        a->failed = true;
-        return;
-    }
-    const char *point = buf_str(&der).p + buf_len(&der) - POINT_BYTES;
-    x[base64url_encode(x, point, 32)] = 0;
-    y[base64url_encode(y, point + 32, 32)] = 0;
+    x[base64url_encode(x, k->x, sizeof k->x)] = 0;
+    y[base64url_encode(y, k->y, sizeof k->y)] = 0;
     json_set_cstr(a, j, "use", "sig");
     json_set_cstr(a, j, "kty", "EC");
     json_set_cstr(a, j, "kid", k->id);

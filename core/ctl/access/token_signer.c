@@ -64,9 +64,8 @@ static const char *detached(struct arena *a, struct str id, struct str secret, s
     char *header = plain_header ? in_base64url(a, plain_header, strlen(plain_header)) : NULL;
     char *payload = in_base64url(a, content.p, content.n);
     char *message = header && payload ? arena_printf(a, "%s.%s", header, payload) : NULL;
-    if (!message)
+    if (!message || hmac_sha256(secret, str_of(message), mac) < 0)
         return NULL;
-    hmac_sha256(secret, str_of(message), mac);
     char *signature = in_base64url(a, mac, sizeof mac);
     return signature ? arena_printf(a, "%s..%s", header, signature) : NULL;
 }

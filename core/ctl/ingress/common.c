@@ -197,16 +197,12 @@ struct json *certificate_route(struct job *j, const char *namespace, const char 
     const struct json *secret = job_get(j, KIND_SECRET, namespace, name);
     struct str chain = pem_blocks(j, secret_get(j, secret, "tls.crt"), STR("CERTIFICATE")),
                pem = pem_blocks(j, secret_get(j, secret, "tls.key"), STR("PRIVATE KEY"));
-    struct crypto_key *key = NULL;
-    const bool good =
-        chain.n && pem.n && crypto_key_parse(pem, &key, NULL) == 0 && cert_is_of_key(chain, key);
-    crypto_key_free(key);
-    *ret_why = job_text(
-        j,
-        secret
-            ? "Secret %s/%s must have an RSA or ECDSA certificate in tls.crt and its key in tls.key"
-            : "Secret %s/%s not found",
-        namespace, name);
+    const bool good = cert_matches_key_pem(chain, pem);
+    *ret_why =
+        job_text(j,
+                 secret ? "Secret %s/%s must have a certificate in tls.crt and its key in tls.key"
+                        : "Secret %s/%s not found",
+                 namespace, name);
     if (!good)
         return NULL;
     struct json *route = job_append(j, j->set, "routes");

@@ -100,11 +100,13 @@ static void serve_layer(struct layer_server *all, struct http_request *r, const 
 
 /* ---- passes ---- */
 
-static void mac_of(const struct layer_server *all, struct str assignment, char ret_hex[SHA256_HEX])
+static bool mac_of(const struct layer_server *all, struct str assignment, char ret_hex[SHA256_HEX])
 {
     uint8_t mac[SHA256_BYTES];
-    hmac_sha256(str_make(all->key, sizeof all->key), assignment, mac);
+    if (hmac_sha256(str_make(all->key, sizeof all->key), assignment, mac) < 0)
+        return false;
     hex_encode(ret_hex, mac, sizeof mac);
+    return true;
 }
 
 static bool from_a_node(struct http_request *r)
@@ -124,7 +126,10 @@ static void give_pass(const struct layer_server *all, struct http_request *r, st
     char assignment[PULL_REFERENCE_BYTES], mac[SHA256_HEX], pass[TEXT_BYTES];
     snprintf(assignment, sizeof assignment, "%lld/" STR_FMT,
              (long long)loop_now_ms(all->node->loop) + VALID_MS, STR_ARG(repository));
-    mac_of(all, str_of(assignment), mac);
+    if (!mac_of(all, str_of(assignment), mac)) {
+        http_reply_whole(r, 503, "text/plain", STR("out of memory\n"));
+        return;
+    }
     snprintf(pass, sizeof pass, LAYER_SERVER "%s/%s", mac, assignment);
     http_reply_whole(r, 200, "text/plain", str_of(pass + 1));
 }
@@ -141,10 +146,9 @@ static bool read_pass(const struct layer_server *all, struct str rest, char ret_
         return false;
     struct str assignment = str_make(rest.p, (size_t)(slash - rest.p)),
                diff_id = str_make(slash + 1, rest.n - assignment.n - 1);
-    mac_of(all, assignment, mac);
-    if (!crypto_equal(mac, given.p, given.n) || !str_split(&assignment, '/', &until) ||
-        str_to_i64(until, &until_ms) < 0 || until_ms < loop_now_ms(all->node->loop) ||
-        !pull_digest_is_sha256(diff_id))
+    if (!mac_of(all, assignment, mac) || !crypto_equal(mac, given.p, given.n) ||
+        !str_split(&assignment, '/', &until) || str_to_i64(until, &until_ms) < 0 ||
+        until_ms < loop_now_ms(all->node->loop) || !pull_digest_is_sha256(diff_id))
         return false;
     snprintf(ret_name, TEXT_BYTES, STR_FMT "@" STR_FMT, STR_ARG(assignment), STR_ARG(diff_id));
     return true;

@@ -24,6 +24,7 @@ enum {
     RETRY_LONGEST_MS = 5 * 60 * 1000,
     TIMEOUT_MS = 10 * 1000, /* then the pod's events say whom it waits for */
     MIN_REST_MS = 5 * 1000, /* whatever beginRefreshAt says */
+    KEY_POLL_MS = 20,
     KEY_PEM_BYTES = 8 * 1024,
 };
 
@@ -93,7 +94,7 @@ static void on_timer(void *ctx)
     struct certificate *c = ctx;
     int rc = c->state == KEYING ? pod_key_make(c->next_key) : 0;
     if (rc == -E_AGAIN) {
-        enter(c, KEYING, 1); /* everything else has its turn in between */
+        enter(c, KEYING, KEY_POLL_MS);
         return;
     }
     if (rc < 0)

@@ -50,8 +50,8 @@ struct backup_seal {
 };
 
 /* Draws id and fills all but keys; master is of passphrase, salt and rounds. */
-void backup_seal_new(const uint8_t master[SHA256_BYTES], const uint8_t salt[BACKUP_SALT],
-                     uint32_t rounds, struct backup_seal *ret_seal);
+int backup_seal_new(const uint8_t master[SHA256_BYTES], const uint8_t salt[BACKUP_SALT],
+                    uint32_t rounds, struct backup_seal *ret_seal) MUST_CHECK;
 /* Appends the payload of KEYS. */
 int backup_keys_seal(const uint8_t master[SHA256_BYTES], const struct backup_seal *seal,
                      struct str pem, struct buf *out) MUST_CHECK;

@@ -30,8 +30,8 @@ enum {
 static const char backup_magic[8] = {'K', 'E', 'E', 'L', 'B', 'A', 'K', '1'};
 
 /* The key for one purpose: "check", "values", "keys". */
-void backup_derive(const uint8_t master[SHA256_BYTES], const char *purpose,
-                   const uint8_t id[BACKUP_SALT], uint8_t ret_key[SHA256_BYTES]);
+int backup_derive(const uint8_t master[SHA256_BYTES], const char *purpose,
+                  const uint8_t id[BACKUP_SALT], uint8_t ret_key[SHA256_BYTES]) MUST_CHECK;
 int backup_keys_open(const uint8_t master[SHA256_BYTES], const uint8_t id[BACKUP_SALT],
                      struct str sealed, struct buf *out) MUST_CHECK;
 void backup_nonce(uint64_t number, uint8_t ret_nonce[AEAD_NONCE_BYTES]);

@@ -121,13 +121,17 @@ static int read_seal(struct reader *r, struct str payload)
     if (!r->passphrase.n)
         return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted: set backup.passphrase in keelson.yaml",
                        r->source->name);
-    crypto_pbkdf2(r->passphrase, str_make(payload.p + 4, BACKUP_SALT), rounds, r->master);
-    backup_derive(r->master, "check", r->id, key);
+    int rc = crypto_pbkdf2(r->passphrase, str_make(payload.p + 4, BACKUP_SALT), rounds, r->master);
+    if (rc == 0)
+        rc = backup_derive(r->master, "check", r->id, key);
+    if (rc < 0)
+        return failed(r, rc);
     if (!crypto_equal(key, payload.p + 4 + 2 * BACKUP_SALT, SHA256_BYTES))
         return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted with a different passphrase",
                        r->source->name);
-    backup_derive(r->master, "values", r->id, key);
-    int rc = crypto_aead_new(key, &r->aead);
+    rc = backup_derive(r->master, "values", r->id, key);
+    if (rc == 0)
+        rc = crypto_aead_new(key, &r->aead);
     mem_wipe(key, sizeof key);
     return rc < 0 ? failed(r, rc) : 0;
 }

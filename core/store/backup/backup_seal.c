@@ -4,14 +4,14 @@
 #include "store/backup/backup_int.h"
 #include "store/disk/format.h"
 
-void backup_derive(const uint8_t master[SHA256_BYTES], const char *purpose,
-                   const uint8_t id[BACKUP_SALT], uint8_t ret_key[SHA256_BYTES])
+int backup_derive(const uint8_t master[SHA256_BYTES], const char *purpose,
+                  const uint8_t id[BACKUP_SALT], uint8_t ret_key[SHA256_BYTES])
 {
     char message[64 + BACKUP_SALT];
     size_t n = strlen(purpose);
     memcpy(message, purpose, n);
     memcpy(message + n, id, BACKUP_SALT);
-    hmac_sha256(str_make(master, SHA256_BYTES), str_make(message, n + BACKUP_SALT), ret_key);
+    return hmac_sha256(str_make(master, SHA256_BYTES), str_make(message, n + BACKUP_SALT), ret_key);
 }
 
 void backup_nonce(uint64_t number, uint8_t ret_nonce[AEAD_NONCE_BYTES])
@@ -20,16 +20,19 @@ void backup_nonce(uint64_t number, uint8_t ret_nonce[AEAD_NONCE_BYTES])
     put_u64(ret_nonce, number);
 }
 
-void backup_seal_new(const uint8_t master[SHA256_BYTES], const uint8_t salt[BACKUP_SALT],
-                     uint32_t rounds, struct backup_seal *ret_seal)
+int backup_seal_new(const uint8_t master[SHA256_BYTES], const uint8_t salt[BACKUP_SALT],
+                    uint32_t rounds, struct backup_seal *ret_seal)
 {
     struct backup_seal s = {.rounds = rounds};
     memcpy(s.salt, salt, BACKUP_SALT);
     crypto_random(s.id, sizeof s.id);
-    backup_derive(master, "check", s.id, s.check);
-    backup_derive(master, "values", s.id, s.values_key);
-    *ret_seal = s;
+    int rc = backup_derive(master, "check", s.id, s.check);
+    if (rc == 0)
+        rc = backup_derive(master, "values", s.id, s.values_key);
+    if (rc == 0)
+        *ret_seal = s;
     mem_wipe(&s, sizeof s);
+    return rc;
 }
 
 int backup_keys_seal(const uint8_t master[SHA256_BYTES], const struct backup_seal *seal,
@@ -37,8 +40,9 @@ int backup_keys_seal(const uint8_t master[SHA256_BYTES], const struct backup_sea
 {
     uint8_t key[AEAD_KEY_BYTES], nonce[AEAD_NONCE_BYTES];
     struct crypto_aead *a;
-    backup_derive(master, "keys", seal->id, key);
-    int rc = crypto_aead_new(key, &a);
+    int rc = backup_derive(master, "keys", seal->id, key);
+    if (rc == 0)
+        rc = crypto_aead_new(key, &a);
     mem_wipe(key, sizeof key);
     if (rc < 0)
         return rc;
@@ -53,8 +57,9 @@ int backup_keys_open(const uint8_t master[SHA256_BYTES], const uint8_t id[BACKUP
 {
     uint8_t key[AEAD_KEY_BYTES], nonce[AEAD_NONCE_BYTES];
     struct crypto_aead *a;
-    backup_derive(master, "keys", id, key);
-    int rc = crypto_aead_new(key, &a);
+    int rc = backup_derive(master, "keys", id, key);
+    if (rc == 0)
+        rc = crypto_aead_new(key, &a);
     mem_wipe(key, sizeof key);
     if (rc < 0)
         return rc;

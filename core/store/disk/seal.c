@@ -248,8 +248,9 @@ int seal_change(struct seal *s, struct seal *next, struct disk *d, uint32_t leas
 static int aead_for(const struct seal_key *k, const uint8_t salt[SEAL_SALT_BYTES], struct crypto_aead **ret_aead)
 {
     uint8_t key[SHA256_BYTES];
-    hmac_sha256(str_make(k->key, sizeof k->key), str_make(salt, SEAL_SALT_BYTES), key);
-    int rc = crypto_aead_new(key, ret_aead);
+    int rc = hmac_sha256(str_make(k->key, sizeof k->key), str_make(salt, SEAL_SALT_BYTES), key);
+    if (rc == 0)
+        rc = crypto_aead_new(key, ret_aead);
     mem_wipe(key, sizeof key);
     return rc;
 }

@@ -1,7 +1,7 @@
 /* Certificates, as clients and configured authorities present them: read whole, or refused. */
 #include "base/assert.h"
 #include "codec/pem.h"
-#include "port/pod_key.h"
+#include "port/crypto.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -130,22 +130,17 @@ static void keys_are_derived_as_the_standards_say(void **state)
     (void)state;
     uint8_t key[SHA256_BYTES];
     /* RFC 4231, test case 2; RFC 7914, section 11, in longer form. */
-    hmac_sha256(STR("Jefe"), STR("what do ya want for nothing?"), key);
+    assert_int_equal(hmac_sha256(STR("Jefe"), STR("what do ya want for nothing?"), key), 0);
     hex_equal(key, 32, "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
     uint8_t long_key[131]; /* RFC 4231, test case 6 */
     memset(long_key, 0xaa, sizeof long_key);
-    hmac_sha256(str_make(long_key, sizeof long_key), STR("Test Using Larger Than Block-Size Key - Hash Key First"),
-                key);
+    assert_int_equal(hmac_sha256(str_make(long_key, sizeof long_key), STR("Test Using Larger Than Block-Size Key - Hash Key First"),
+                key), 0);
     hex_equal(key, 32, "60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54");
-    crypto_pbkdf2(STR("password"), STR("salt"), 1, key);
+    assert_int_equal(crypto_pbkdf2(STR("password"), STR("salt"), 1, key), 0);
     hex_equal(key, 32, "120fb6cffcf8b32c43e7225256c4f837a86548c92ccc35480805987cb70be17b");
-    struct pbkdf2 p; /* in pieces */
-    pbkdf2_begin(&p, STR("password"), STR("salt"), 4096);
-    int pieces = 1;
-    while (!pbkdf2_go(&p, 1000))
-        pieces++;
-    assert_int_equal(pieces, 5);
-    hex_equal(p.key, 32, "c5e478d59288c841aa530db6845c4c8d962893a001ce4e11a4963873aa98134a");
+    assert_int_equal(crypto_pbkdf2(STR("password"), STR("salt"), 4096, key), 0);
+    hex_equal(key, 32, "c5e478d59288c841aa530db6845c4c8d962893a001ce4e11a4963873aa98134a");
 }
 
 int main(void)

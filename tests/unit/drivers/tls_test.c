@@ -287,29 +287,6 @@ static void a_client_that_trusts_anyone_names_nobody(void **state)
     end(&x);
 }
 
-static void signatures_verify_only_what_was_signed(void **state)
-{
-    uint8_t sig[64];
-    struct crypto_key *public_half;
-    struct buf pem CLEANUP_BUF, der CLEANUP_BUF;
-    (void)state;
-    buf_init(&pem, 10000);
-    buf_init(&der, 10000);
-    assert_int_equal(crypto_sign(ca.pair, STR("a.b"), sig), 0);
-    assert_int_equal(crypto_key_public_pem(ca.pair, &pem), 0);
-    assert_int_equal(crypto_key_parse(buf_str(&pem), &public_half, NULL), 0);
-    assert_true(crypto_verify(public_half, STR("a.b"), str_make(sig, 64)));
-    assert_false(crypto_verify(public_half, STR("a.c"), str_make(sig, 64)));
-    assert_false(crypto_verify(server.pair, STR("a.b"), str_make(sig, 64)));
-    assert_false(crypto_verify(public_half, STR("a.b"), str_make(sig, 63)));
-    sig[5] ^= 1;
-    assert_false(crypto_verify(public_half, STR("a.b"), str_make(sig, 64)));
-    crypto_key_free(public_half);
-    assert_int_equal(crypto_key_public_der(ca.pair, &der), 0);
-    assert_int_equal(crypto_key_public_parse_der(buf_str(&der), &public_half, NULL), 0);
-    crypto_key_free(public_half);
-}
-
 static void garbage_certificates_are_refused(void **state)
 {
     struct cert_info info;
@@ -346,7 +323,6 @@ int main(void)
         cmocka_unit_test(unacceptable_certificates_are_reported_not_fatal),
         cmocka_unit_test(a_client_refuses_the_wrong_server),
         cmocka_unit_test(a_client_that_trusts_anyone_names_nobody),
-        cmocka_unit_test(signatures_verify_only_what_was_signed),
         cmocka_unit_test(garbage_certificates_are_refused),
         cmocka_unit_test(digests_are_the_standard_ones),
     };

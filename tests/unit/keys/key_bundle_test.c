@@ -109,7 +109,10 @@ static void a_seal_survives_the_way_to_control(void **state)
     assert_int_equal(buf_len(&packed), 0); /* no passphrase, no seal */
     assert_int_equal(file_memory("passphrase", STR("long enough to be one"), &fd, &err), 0);
     assert_int_equal(keys_backup_open(&b, fd, &err), 0);
-    b.derived = true; /* the half second is not what is tested */
+    int rc;
+    while ((rc = keys_backup_derive(&b)) == -E_AGAIN)
+        usleep(10 * 1000);
+    assert_int_equal(rc, 0);
     assert_int_equal(keys_backup_seal(&b, dir, &packed, &err), 0);
     assert_int_equal(keys_backup_unpack(buf_str(&packed), &seal), 0);
     assert_int_equal(seal.rounds, BACKUP_ROUNDS);

@@ -41,8 +41,8 @@ void backup_write_all(struct sim_node *n, const struct backup_seal *seal, struct
 void backup_seal_make(struct backup_seal *seal, struct str pem, struct buf *keys_out)
 {
     uint8_t salt[BACKUP_SALT] = "any salt here", master[SHA256_BYTES];
-    crypto_pbkdf2(STR("a passphrase"), str_make(salt, sizeof salt), 2, master);
-    backup_seal_new(master, salt, 2, seal);
+    assert_int_equal(crypto_pbkdf2(STR("a passphrase"), str_make(salt, sizeof salt), 2, master), 0);
+    assert_int_equal(backup_seal_new(master, salt, 2, seal), 0);
     if (pem.n) {
         assert_int_equal(backup_keys_seal(master, seal, pem, keys_out), 0);
         seal->keys = buf_str(keys_out);

@@ -2,7 +2,7 @@
 #include "api/kinds/kinds.h"
 #include "api/status.h"
 #include "codec/names.h"
-#include "port/pod_key.h"
+#include "port/crypto.h"
 
 enum { BUNDLE_BYTES = 1 << 20 };
 

@@ -7,7 +7,7 @@
 #include "api/status.h"
 #include "codec/names.h"
 #include "codec/time.h"
-#include "port/pod_key.h"
+#include "port/crypto.h"
 
 enum {
     SHORTEST_S = 3600,

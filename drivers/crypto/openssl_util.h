@@ -1,0 +1,38 @@
+/* Helpers for the files of this directory that call OpenSSL. OpenSSL initializes itself on the
+ * first call that needs a provider. Each function of the port leaves the thread's error queue
+ * empty, because TLS connections of the same thread read it. */
+#ifndef DRIVERS_CRYPTO_OPENSSL_UTIL_H
+#define DRIVERS_CRYPTO_OPENSSL_UTIL_H
+
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/x509.h>
+
+#include "base/str.h"
+
+static inline const unsigned char *bytes_of(struct str s)
+{
+    return (const unsigned char *)(s.p ? s.p : "");
+}
+
+/* Sets err and clears the queue. Returns -code, or -E_NOMEM if that was the cause. */
+int openssl_failed(struct err *err, int code, const char *message);
+
+/* From the first PEM block of their kind. NULL: missing, malformed or encrypted. */
+X509 *openssl_read_cert(struct str pem);
+EVP_PKEY *openssl_read_private_key(struct str pem);
+EVP_PKEY *openssl_read_public_key(struct str pem);
+/* PEM or DER. */
+X509_REQ *openssl_read_request(struct str text);
+
+enum signature_scheme {
+    SCHEME_DEFAULT,   /* RSA PKCS #1 v1.5, ECDSA in DER, or Ed25519 */
+    SCHEME_PSS,       /* with a salt of any length */
+    SCHEME_ECDSA_RAW, /* r || s (IEEE P1363) */
+    SCHEME_ED25519PH,
+};
+/* digest: OpenSSL's name of it; NULL for Ed25519. */
+bool openssl_verify(EVP_PKEY *key, enum signature_scheme scheme, const char *digest,
+                    struct str message, struct str signature);
+
+#endif
