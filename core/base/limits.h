@@ -20,7 +20,7 @@ enum {
     LIMIT_PODS_PER_NODE = 110,
     LIMIT_LOG_FILE_BYTES = 10 * 1024 * 1024, /* of one container; rotated */
     LIMIT_LOG_FILES = 5,
-    LIMIT_IMAGE_LAYERS = 127,
+    LIMIT_IMAGE_LAYERS = 499, /* overlayfs stacks 500; the runtime may add one */
     LIMIT_DNS_MESSAGE = 4096,
 };
 
