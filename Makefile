@@ -22,6 +22,7 @@ find_c = $(sort $(shell find $(wildcard $(1)) /dev/null -name '*.c' $(2)))
 CORE := $(filter-out core/schema/gen/%,$(call find_c,core))
 FOLDERS := $(sort $(foreach f,$(CORE),$(word 2,$(subst /, ,$(f)))))
 DRIVERS := $(call find_c,drivers,-not -path 'drivers/shim/*')
+TLS_DRIVERS := $(filter-out drivers/tls/bearssl/%,$(filter drivers/tls/%,$(DRIVERS)))
 SHIM := $(call find_c,drivers/shim) $(call find_c,drivers/launch) drivers/runtime/shim_msg.c
 GLUE := $(call find_c,kernel-glue)
 UNIT := $(call find_c,tests/unit,-name '*_test.c')
@@ -66,7 +67,7 @@ group = $(filter %.o,$(1)) -Wl,--start-group $(filter-out %.o,$(1)) -Wl,--end-gr
 LIBGCC := $(shell gcc -print-libgcc-file-name 2>/dev/null)
 crt = $(shell gcc -print-file-name=$(1) 2>/dev/null)
 # A real static PIE: musl's self-relocating start file and no interpreter.
-LINK_ship = gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-sections -o $@ $(M)/lib/rcrt1.o \
+LINK_ship = gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,-z,pack-relative-relocs,--gc-sections -o $@ $(M)/lib/rcrt1.o \
     $(M)/lib/crti.o $(call crt,crtbeginS.o) $(call group,$(1) $(call third,musl) $(M)/lib/libc.a \
     $(LIBGCC) $(call crt,libgcc_eh.a)) $(call crt,crtendS.o) $(M)/lib/crtn.o
 LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
@@ -307,14 +308,14 @@ check-sim: $(BUILD)/sim/cluster_sim
 # Whole control planes, with what the role control asks of others answered by the simulation.
 PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c
-$(eval $(call archive,sim,tls,$(filter drivers/tls/mbedtls/%,$(DRIVERS))))
+$(eval $(call archive,sim,tls,$(TLS_DRIVERS)))
 PLANES_BELOW := $(patsubst %,$(BUILD)/sim/core_%.a,$(filter-out ingress node proxy dns lease pull oci,$(FOLDERS))) \
     $(BUILD)/sim/crypto.a $(BUILD)/sim/tls.a
 $(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/sim/obj/%.o) $(PLANES_BELOW)
 	@echo $^ >$@.objects && $(call LINK_sim,$^)
 $(eval $(call program,tests/sim/planes/planes_sim.c,$(call obj,$(filter-out tests/sim/planes/planes_sim.c,$(PLANES))) \
     $(PLANES_BELOW:$(BUILD)/sim/%=$(BUILD)/asan/%)))
-$(eval $(call archive,asan,tls,$(filter drivers/tls/mbedtls/%,$(DRIVERS))))
+$(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
 $(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 check-planes: $(BUILD)/sim/planes_sim
 	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) TRACE=$(TRACE) $<

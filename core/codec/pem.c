@@ -72,6 +72,7 @@ int pem_decode(struct arena *a, const struct pem_block *block, struct str *ret_b
             clean[n++] = c;
     }
     int rc = base64_decode(bytes, &size, str_make(clean, n));
+    mem_wipe(clean, n); /* it may be a private key */
     if (rc == 0)
         *ret_bytes = str_make(bytes, size);
     return rc;

@@ -223,10 +223,11 @@ static void identified(void *ctx, const struct keys_identity *id)
     }
     struct tls_config config = {
         .cert_chain_pem = id->cert_pem, .key_pem = id->key_pem, .trust_pem = id->ca_pem, .peer = TLS_PEER_REQUIRED,
-        .resume = true};
+        .resume = true, .library = TLS_MBEDTLS};
     arena_init(&c->pem, LIMIT_OBJECT_BYTES);
     c->credentials = (struct tls_config){.cert_chain_pem = arena_str(&c->pem, id->cert_pem), .key_pem = arena_str(&c->pem, id->key_pem),
-                                         .trust_pem = arena_str(&c->pem, id->ca_pem), .peer = TLS_PEER_REQUIRED};
+                                         .trust_pem = arena_str(&c->pem, id->ca_pem), .peer = TLS_PEER_REQUIRED,
+                                         .library = TLS_MBEDTLS};
     int rc = c->pem.failed ? -E_NOMEM : tls_context_new(&config, &c->tls, &err);
     if (rc == 0)
         rc = open_client(c);

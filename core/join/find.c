@@ -203,7 +203,7 @@ static void tell(struct join_find *f)
 
 static int ask_info(struct join_find *f, struct err *err)
 {
-    struct tls_config config = {.peer = TLS_PEER_NONE};
+    struct tls_config config = {.library = TLS_MBEDTLS, .peer = TLS_PEER_NONE};
     struct client_request request = {.method = "GET", .path = CLUSTER_INFO};
     struct client_https_options o = {.loop = f->o.site.loop,
                                      .net = f->o.site.net,

@@ -134,7 +134,7 @@ static void end_step(struct join *j)
 
 int join_connect(struct join *j, enum join_as as, const struct join_pair *pair, struct err *err)
 {
-    struct tls_config config = {.peer = as == JOIN_AS_NOBODY ? TLS_PEER_NONE : TLS_PEER_REQUIRED};
+    struct tls_config config = {.library = TLS_MBEDTLS, .peer = as == JOIN_AS_NOBODY ? TLS_PEER_NONE : TLS_PEER_REQUIRED};
     struct client_https_options o = {.loop = j->env->loop,
                                      .net = j->env->net,
                                      .server = j->servers[0].addr,

@@ -85,7 +85,7 @@ static void failed(struct join_member *j, const char *why)
 static int dial(struct join_member *j)
 {
     struct err err = {0};
-    struct tls_config c = {.peer = TLS_PEER_REQUIRED, .trust_pem = buf_str(&j->ca_pem)};
+    struct tls_config c = {.library = TLS_MBEDTLS, .peer = TLS_PEER_REQUIRED, .trust_pem = buf_str(&j->ca_pem)};
     struct client_https_options o = {
         .loop = j->o.env->loop,
         .net = j->o.env->net,

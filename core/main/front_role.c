@@ -53,6 +53,7 @@ static int make_context(const struct keys_identity *id, bool server, struct tls_
                            .key_pem = id->key_pem,
                            .trust_pem = id->ca_pem,
                            .peer = server ? TLS_PEER_OPTIONAL : TLS_PEER_REQUIRED,
+                           .lazy = !server,
                            .alpn = server ? alpn : alpn + 1};
     struct err err = {0};
     int rc = tls_context_new(&c, ret_ctx, &err);

@@ -292,6 +292,7 @@ static void identified(void *ctx, const struct keys_identity *id)
         .key_pem = id->key_pem,
         .trust_pem = id->ca_pem,
         .peer = TLS_PEER_OPTIONAL,
+        .lazy = true,
     };
     struct cert_info cert;
     int64_t until_s = cert_parse(id->cert_pem, &cert, NULL) == 0 ? cert.not_after_s : 0;

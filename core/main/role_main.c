@@ -11,6 +11,7 @@
 #include "drivers/net/socket/socket.h"
 #include "ingress/ingress.h"
 #include "init/setup/setup.h"
+#include "drivers/tls/openssl/allocator.h"
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/role_env.h"
@@ -80,6 +81,8 @@ static int run(enum role_id id)
         .name = r->name,
     };
     log_init(r->name, 2, LOG_INFO);
+    if (role_is_front(id) || id == ROLE_INGRESS)
+        openssl_set_allocator();
     int rc = confine_apply(&c, &err);
     if (rc == 0)
         rc = open_env(&env, id, &err);

@@ -49,7 +49,7 @@ void tls_context_release(struct tls_context *ctx); /* freed with its last connec
 /* server_name: for a client, what is verified and sent as SNI (a name or an IP); with TLS_PEER_NONE
  * it may be "", and nothing is sent. */
 int tls_new(struct tls_context *ctx, const char *server_name, struct tls **ret_tls) MUST_CHECK;
-void tls_free(struct tls *t);
+void tls_free(struct tls *t) __asm__("keelson_tls_free"); /* libssl has an internal tls_free */
 
 /*
  * Feed what came from the network (buffered inside, bounded), then call tls_handshake until it

@@ -399,10 +399,11 @@ static void drain_tls(struct conn *c)
             return;
         if (n <= 0) {
             c->peer_ended = true;
+            str_copy(bytes, sizeof bytes, str_of(tls_read_error(c->tls))); /* end() frees it */
             if (c->state == FINISHING)
                 after_output(c);
             else
-                end(c, n == 0 ? 0 : (int)n, n == 0 ? "" : NULL);
+                end(c, (int)n, n == 0 || bytes[0] ? bytes : NULL);
             return;
         }
         deliver(c, str_make(bytes, (size_t)n));

@@ -24,7 +24,7 @@ static struct net_addr own_address(const struct role_env *env)
 int own_front_open(struct own_front *f, struct role_env *env, const struct keys_identity *id, struct err *err)
 {
     struct tls_config config = {.cert_chain_pem = id->cert_pem, .key_pem = id->key_pem, .trust_pem = id->ca_pem,
-                                .peer = TLS_PEER_REQUIRED, .resume = true};
+                                .peer = TLS_PEER_REQUIRED, .resume = true, .library = TLS_MBEDTLS};
     struct client_https_options o = {.loop = env->loop, .net = env->net, .server = own_address(env),
                                      .user_agent = "horizontal-pod-autoscaler"};
     own_front_close(f);

@@ -222,10 +222,10 @@ class Bed(host_node.HostNode):
         becomes(missing, "")
 
 
-def main(*steps: Callable[[Bed], None]) -> None:
+def main(*steps: Callable[[Bed], None], make: type[Bed] = Bed) -> None:
     """Words on the command line choose among the steps."""
     host_node.enter_namespace()
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[name]
     chosen = [s for s in steps if any(word in s.__name__ for word in sys.argv[1:] or [""])]
-    control.run(Bed(), [(s.__name__.replace("_", " "), s) for s in (Bed.start, *chosen)])
+    control.run(make(), [(s.__name__.replace("_", " "), s) for s in (Bed.start, *chosen)])

@@ -1,4 +1,4 @@
-/* A TLS server and a TLS client fed by a stranger: first byte which, and the size of the pieces. */
+/* A TLS server, or the client of each library, fed by a stranger: first byte which, and the size of the pieces. */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct tls_context *context(bool server)
+static struct tls_context *context(bool server, enum tls_library library)
 {
     struct buf cert, key;
     struct crypto_key *pair;
@@ -24,6 +24,7 @@ static struct tls_context *context(bool server)
         cert_issue(&p, pair, pair, str_make(NULL, 0), &cert, NULL) < 0)
         abort();
     struct tls_config c = {.server = server,
+                           .library = library,
                            .cert_chain_pem = buf_str(&cert),
                            .key_pem = buf_str(&key),
                            .trust_pem = buf_str(&cert),
@@ -36,29 +37,39 @@ static struct tls_context *context(bool server)
     return ctx;
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void feed(struct tls_context *ctx, const uint8_t *data, size_t size)
 {
-    static struct tls_context *contexts[2];
     struct tls *t;
     char plain[4096];
-    if (size == 0)
-        return 0;
-    bool server = data[0] & 1;
     size_t step = (size_t)(data[0] >> 1) * 8 + 1;
-    if (!contexts[server])
-        contexts[server] = context(server);
-    if (tls_new(contexts[server], "fuzz", &t) < 0)
-        return 0;
+    if (tls_new(ctx, "fuzz", &t) < 0)
+        return;
+    struct err err;
     int rc = -E_AGAIN;
     for (size_t at = 1; at < size && rc == -E_AGAIN; at += step) {
         if (tls_feed(t, str_make(data + at, size - at < step ? size - at : step)) < 0)
             break;
-        rc = tls_handshake(t, NULL);
+        rc = tls_handshake(t, &err);
     }
     tls_feed_end(t);
-    rc = tls_handshake(t, NULL);
+    rc = tls_handshake(t, &err);
     if (rc == -E_AGAIN || (rc == 0 && tls_read(t, plain, sizeof plain) == -E_AGAIN))
         abort(); /* after the end nothing more is to be waited for */
     tls_free(t);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct tls_context *server, *client, *cluster_client;
+    if (size == 0)
+        return 0;
+    if (!server) {
+        server = context(true, TLS_OPENSSL);
+        client = context(false, TLS_OPENSSL);
+        cluster_client = context(false, TLS_MBEDTLS);
+    }
+    feed(data[0] & 1 ? server : client, data, size);
+    if (!(data[0] & 1))
+        feed(cluster_client, data, size);
     return 0;
 }

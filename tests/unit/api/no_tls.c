@@ -52,6 +52,12 @@ ssize_t tls_read(struct tls *t, void *p, size_t n)
     return -E_UNSUPPORTED;
 }
 
+const char *tls_read_error(const struct tls *t)
+{
+    (void)t;
+    return NULL;
+}
+
 ssize_t tls_write(struct tls *t, const void *p, size_t n)
 {
     (void)t, (void)p, (void)n;

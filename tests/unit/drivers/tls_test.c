@@ -15,6 +15,7 @@ struct identity {
 };
 
 static struct identity ca, other_ca, server, client, server_only, expired, stranger;
+static enum tls_library client_library; /* all tests run with each */
 
 static void issue(struct identity *out, const char *cn, unsigned use, int64_t until_s,
                   struct identity *by)
@@ -69,6 +70,8 @@ static struct tls_context *context_of(bool is_server, struct identity *id, struc
 {
     static const char *const alpn[] = {"http/1.1", NULL};
     struct tls_config c = {.server = is_server,
+                           .library = is_server ? TLS_OPENSSL : client_library,
+                           .lazy = is_server,
                            .alpn = alpn,
                            .resume = resume,
                            .peer = is_server ? TLS_PEER_OPTIONAL : TLS_PEER_REQUIRED};
@@ -142,10 +145,12 @@ static void a_failure_to_seed_is_told_and_does_not_last(void **state)
     struct tls_context *ctx;
     struct err err = {0};
     (void)state;
-    mem_fail_nth(1);
-    assert_true(tls_context_new(&(struct tls_config){0}, &ctx, &err) < 0);
+    const struct tls_config config = {.library = TLS_MBEDTLS};
+    mem_fail_nth(2);
+    assert_true(tls_context_new(&config, &ctx, &err) < 0);
     assert_non_null(strstr(err.text, "cannot seed"));
-    tls_context_free(context(true, &server, &ca));
+    assert_int_equal(tls_context_new(&config, &ctx, &err), 0);
+    tls_context_free(ctx);
 }
 
 static void bytes_cross_and_the_client_is_known(void **state)
@@ -223,6 +228,24 @@ static void a_client_that_comes_again_is_known_without_its_certificate(void **st
     tls_context_free(restarted);
 }
 
+static void a_rejected_client_stays_rejected_when_it_comes_again(void **state)
+{
+    struct session x = {.cc = context_of(false, &stranger, &ca, true), .sc = context(true, &server, &ca)};
+    struct cert_info info;
+    (void)state;
+    for (int round = 0; round < 2; round++) {
+        tls_free(x.c);
+        tls_free(x.s);
+        assert_int_equal(tls_new(x.cc, "localhost", &x.c), 0);
+        assert_int_equal(tls_new(x.sc, NULL, &x.s), 0);
+        shake(x.c, x.s, &x.rc_c, &x.rc_s, &x.err);
+        assert_int_equal(x.rc_s, 0);
+        assert_int_equal(tls_peer_cert(x.s, &info, &x.err), -E_UNAUTHORIZED);
+        assert_non_null(strstr(x.err.text, "unknown authority"));
+    }
+    end(&x);
+}
+
 static void a_client_without_a_certificate_is_nobody(void **state)
 {
     struct session x;
@@ -271,7 +294,7 @@ static void a_client_that_trusts_anyone_names_nobody(void **state)
 {
     static const char empty_name[] = {0, 0, 0, 5, 0, 3, 0, 0, 0};
     struct session x = {0};
-    struct tls_config c = {.peer = TLS_PEER_NONE};
+    struct tls_config c = {.library = client_library, .peer = TLS_PEER_NONE};
     (void)state;
     assert_int_equal(tls_context_new(&c, &x.cc, &x.err), 0);
     x.sc = context(true, &server, &ca);
@@ -315,10 +338,11 @@ static void digests_are_the_standard_ones(void **state)
 
 int main(void)
 {
+    const struct CMUnitTest first[] = {cmocka_unit_test(a_failure_to_seed_is_told_and_does_not_last)};
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_failure_to_seed_is_told_and_does_not_last),
         cmocka_unit_test(bytes_cross_and_the_client_is_known),
         cmocka_unit_test(a_client_that_comes_again_is_known_without_its_certificate),
+        cmocka_unit_test(a_rejected_client_stays_rejected_when_it_comes_again),
         cmocka_unit_test(a_client_without_a_certificate_is_nobody),
         cmocka_unit_test(unacceptable_certificates_are_reported_not_fatal),
         cmocka_unit_test(a_client_refuses_the_wrong_server),
@@ -326,5 +350,8 @@ int main(void)
         cmocka_unit_test(garbage_certificates_are_refused),
         cmocka_unit_test(digests_are_the_standard_ones),
     };
-    return cmocka_run_group_tests(tests, setup, teardown);
+    int failed = cmocka_run_group_tests(first, setup, teardown);
+    for (client_library = TLS_OPENSSL; client_library <= TLS_MBEDTLS; client_library++)
+        failed += cmocka_run_group_tests(tests, setup, teardown);
+    return failed;
 }

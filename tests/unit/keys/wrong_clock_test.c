@@ -26,6 +26,7 @@ static struct tls_context *context(bool server, struct str cert_pem)
     buf_init(&key_pem, 4096);
     assert_int_equal(crypto_key_private_pem(key, &key_pem), 0);
     const struct tls_config config = {.server = server,
+                                      .library = server ? TLS_OPENSSL : TLS_MBEDTLS,
                                       .cert_chain_pem = cert_pem,
                                       .key_pem = buf_str(&key_pem),
                                       .trust_pem = buf_str(&ca.cert_pem),

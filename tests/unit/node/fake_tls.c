@@ -79,6 +79,12 @@ ssize_t tls_read(struct tls *t, void *p, size_t n)
     return (ssize_t)n;
 }
 
+const char *tls_read_error(const struct tls *t)
+{
+    (void)t;
+    return NULL;
+}
+
 ssize_t tls_write(struct tls *t, const void *p, size_t n)
 {
     buf_append(&t->out, p, n);

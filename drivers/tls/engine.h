@@ -1,0 +1,40 @@
+/*
+ * What port/tls.h needs from a TLS library. tls.c owns the buffers and the lifetimes; an engine
+ * reads ciphertext with tls_take_input and appends to `out`.
+ */
+#ifndef DRIVERS_TLS_ENGINE_H
+#define DRIVERS_TLS_ENGINE_H
+
+#include "port/tls.h"
+
+struct tls {
+    struct tls_context *context;
+    const struct tls_engine *engine;
+    void *session; /* the engine's */
+    struct buf in, out;
+    const char *alpn, *version; /* set by the engine when the handshake completes */
+    char *read_error;
+    int read_rc; /* once reading has failed */
+    bool input_ended, established;
+};
+
+/* -E_AGAIN always means that `in` is empty, even if no more input can come. */
+struct tls_engine {
+    int (*load)(const struct tls_config *c, void **ret_shared, struct err *err);
+    void (*unload)(void *shared);
+    /* Sets t->session. `close` follows even if it fails. */
+    int (*open)(struct tls *t, void *shared, const char *server_name);
+    void (*close)(struct tls *t);
+    int (*handshake)(struct tls *t, struct err *err);
+    ssize_t (*read)(struct tls *t, void *p, size_t n, struct err *err);
+    ssize_t (*write)(struct tls *t, const void *p, size_t n); /* at least one byte, or -E_* */
+    void (*shutdown)(struct tls *t);
+    int (*peer_cert)(const struct tls *t, struct cert_info *ret_info, struct err *err);
+};
+
+extern const struct tls_engine tls_openssl, tls_mbedtls;
+
+/* Moves up to n bytes of input to p, and returns how many. */
+size_t tls_take_input(struct tls *t, void *p, size_t n);
+
+#endif
