@@ -10,7 +10,7 @@
 #include "codec/json.h"
 #include "link/start_msg.h"
 
-enum { CONFIG_FILE_MOST = 256 * 1024, CONFIG_CA = 16384 };
+enum { CONFIG_FILE_MOST = 256 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
 
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
@@ -24,6 +24,7 @@ struct config {
     struct config_network network;
     char registries[CONFIG_REGISTRIES]; /* compact JSON, or "" */
     char bgp_peers[CONFIG_BGP_PEERS];   /* likewise */
+    char outbound[CONFIG_OUTBOUND];     /* likewise */
     uint64_t fronts;                    /* 0: by the number of CPUs */
     struct net_addr etcd_listen;        /* family 0: none */
     char datastore[CONFIG_DATASTORE];   /* store.etcd as compact JSON, or "" */

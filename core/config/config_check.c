@@ -10,7 +10,7 @@
 #include "etcd_store/datastore.h"
 #include "port/crypto.h"
 #include "port/net_prefix.h"
-#include "wire/http/http_url.h"
+#include "wire/http/http_proxy.h"
 
 const char *config_blame(struct config_value *v, const char *path, const char *expected)
 {
@@ -134,6 +134,26 @@ bool config_mirror_ok(struct str s)
     return s.n + 8 < sizeof text && str_copy(text, sizeof text, whole ? s : STR("https://")) &&
            (whole || str_copy(text + 8, sizeof text - 8, s)) &&
            http_url_parse(str_of(text), &url, &err) == 0;
+}
+
+/* ---- outbound requests ---- */
+
+bool config_proxy_ok(struct str text)
+{
+    struct http_proxy proxy;
+    return http_proxy_parse(text, &proxy, NULL) == 0;
+}
+
+bool config_no_proxy_ok(struct str text)
+{
+    struct net_prefix cidr;
+    for (struct str entry; str_split(&text, ',', &entry);) {
+        entry = str_trim(entry);
+        if (str_find_byte(entry, ' ') >= 0 ||
+            (str_find_byte(entry, '/') >= 0 && net_prefix_parse(entry, &cidr) < 0))
+            return false;
+    }
+    return true;
 }
 
 /* ---- the API ---- */

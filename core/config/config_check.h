@@ -25,6 +25,8 @@ bool config_link_ok(struct str text); /* an interface name or a MAC address */
 bool config_ntp_server_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);
+bool config_proxy_ok(struct str text);
+bool config_no_proxy_ok(struct str text);
 bool config_signal_ok(struct str text);
 bool config_https_ok(struct str text);
 bool config_ipv6_range_ok(struct str text);

@@ -37,6 +37,9 @@
     {                                                                                      \
         parent "routes[].metric", .type = CONFIG_INTEGER, .min = 1, .max = INT32_MAX       \
     }
+#define PROXY_URL                               \
+    .type = CONFIG_TEXT, .ok = config_proxy_ok, \
+    .expected = "a proxy URL like http://[USER:PASSWORD@]HOST:PORT, or the same with https"
 #define ONE_OF(...) .choices = CONFIG_CHOICES(__VA_ARGS__)
 #define SHUTDOWN    "pods.shutdown_grace_period_by_pod_priority"
 
@@ -167,6 +170,22 @@ const struct config_key config_keys[] = {
      KEEP(network.virtual_addr), .default_text = "none",
      .description = "virtual IP for the API, held by the leading control plane node. Must be in "
                     "the nodes' subnet and the same on all of them"},
+
+    {"outbound", .type = CONFIG_OBJECT, KEEP(outbound), .secret = ROLE_SOCKET_OUTBOUND},
+    {"outbound.https_proxy", PROXY_URL, .default_text = "on a Linux host `HTTPS_PROXY`, else none",
+     .description = "proxy for `https` URLs, as `http[s]://[USER:PASSWORD@]HOST:PORT`"},
+    {"outbound.http_proxy", PROXY_URL, .default_text = "on a Linux host `HTTP_PROXY`, else none",
+     .description = "proxy for `http` URLs"},
+    {"outbound.no_proxy", .type = CONFIG_LIST,
+     .default_text = "on a Linux host `NO_PROXY`, else none",
+     .description = "domains, IP addresses and CIDRs to reach without the proxy, in addition to "
+                    "the cluster's own"},
+    {"outbound.no_proxy[]", .type = CONFIG_TEXT, .ok = config_no_proxy_ok,
+     .expected = "a domain, IP address or CIDR, like corp.example or 10.0.0.0/8 (no scheme)"},
+    {"outbound.ca", .type = CONFIG_TEXT, .ok = config_certificates_ok, .expected = CERTIFICATES,
+     .default_text = "none",
+     .description =
+         "CA certificates that outbound HTTPS requests trust in addition to the public CAs"},
 
     {"registries", .type = CONFIG_LIST, KEEP(registries), .secret = ROLE_SOCKET_REGISTRIES,
      .max = PULL_REGISTRIES},

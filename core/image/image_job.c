@@ -14,7 +14,6 @@
 #include "base/log.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
-#include "link/start_msg.h"
 #include "port/file.h"
 #include "port/image_confine.h"
 
@@ -191,6 +190,7 @@ static void source_message(void *ctx, struct imsg_in *m)
     struct image_job *j = w->job;
     switch (m->type) {
     case IMAGE_FOUND: take_plan(j, m); break;
+    case IMAGE_PRESENT: image_present_accept(j, m); break;
     case IMAGE_LAYER_DONE: layer_done(w); break;
     case IMAGE_LAYER: archive_layer(j, m); break;
     case IMAGE_FAILED: image_job_role_failed(j, m); break;
@@ -222,7 +222,7 @@ int image_job_start_pull(struct image_worker *w, struct err *err)
     struct image_job *j = w->job;
     struct images *im = j->images;
     struct imsg_out m;
-    int authorities_fd = -1;
+    int settings_fd;
     unsigned char *buffer CLEANUP_FREE = mem_alloc(LIMIT_IMSG_BYTES);
     if (!buffer)
         return err_set(err, E_NOMEM, "out of memory");
@@ -233,20 +233,21 @@ int image_job_start_pull(struct image_worker *w, struct err *err)
     imsg_put_cstr(&m, IMAGE_TAG_NAME, j->name);
     imsg_put_cstr(&m, IMAGE_TAG_AUTH, j->auth);
     imsg_put_cstr(&m, IMAGE_TAG_REGISTRIES, im->registries);
-    for (size_t i = 0; i < im->resolver_count; i++)
-        start_msg_put_addr(&m, IMAGE_TAG_RESOLVER, &im->resolvers[i]);
+    if (!j->plan)
+        image_present_offer(j, &m);
     imsg_put_cstr(&m, IMAGE_TAG_NEIGHBORS, j->neighbors);
     if (j->plan)
         imsg_put_u64(&m, IMAGE_TAG_ENDPOINT, j->plan->endpoint);
     else
         put_keys(&m, j);
     imsg_put_fd(&m, j->scratch_fd);
-    if (file_open_authorities(&authorities_fd) == 0)
-        imsg_put_fd(&m, authorities_fd);
-    rc = image_child_send(w->child, &m, err);
+    rc = file_memory("outbound", im->o.outbound ? buf_str(im->o.outbound) : STR("{}"), &settings_fd, err);
+    if (rc == 0) {
+        imsg_put_fd(&m, settings_fd);
+        rc = image_child_send(w->child, &m, err);
+        close(settings_fd);
+    }
     mem_wipe(buffer, m.n);
-    if (authorities_fd >= 0)
-        close(authorities_fd);
     return rc;
 }
 

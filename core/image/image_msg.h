@@ -3,7 +3,8 @@
  * each has as descriptor 3.
  *
  *   runtime → pull:   PULL_START; then PULL_LAYER, one at a time
- *   pull → runtime:   IMAGE_FOUND, unless it was given an ENDPOINT; then IMAGE_LAYER_DONE for each
+ *   pull → runtime:   IMAGE_FOUND or IMAGE_PRESENT, unless it was given an ENDPOINT; then
+ *                     IMAGE_LAYER_DONE for each
  *   runtime → unpack: one of UNPACK_LAYER, UNPACK_CLEAR, UNPACK_ARCHIVE
  *   unpack → runtime: for an archive IMAGE_FOUND and IMAGE_LAYER for each of its layers, for each
  *                     image; at the end IMAGE_DONE
@@ -15,8 +16,8 @@
 #include "link/imsg.h"
 
 enum image_msg_type {
-    PULL_START = 1, /* NAME (as the pod spells it), AUTH, REGISTRIES, RESOLVER*, KEYS, NEIGHBORS,
-                       ENDPOINT; descriptors: empty directory, certificate authorities (or none) */
+    PULL_START = 1, /* NAME (as the pod spells it), AUTH, REGISTRIES, PRESENT, KEYS, NEIGHBORS,
+                       ENDPOINT; descriptors: empty directory, link/outbound_client.h's settings */
     PULL_LAYER,     /* DIGEST, DIFF_ID, SIZE; descriptor: the file to complete */
     UNPACK_LAYER,   /* DIFF_ID; descriptors: the layer, the directory, the file of what it implies */
     UNPACK_CLEAR,   /* descriptor: the directory to empty */
@@ -28,13 +29,14 @@ enum image_msg_type {
     IMAGE_LAYER_DONE,
     IMAGE_DONE,
     IMAGE_FAILED, /* CODE, TEXT */
+    IMAGE_PRESENT, /* DIGEST: the one of PRESENT that the name resolves to */
 };
 
 enum {
     IMAGE_TAG_NAME = 1,
     IMAGE_TAG_AUTH,
     IMAGE_TAG_REGISTRIES,
-    IMAGE_TAG_RESOLVER, /* start_msg_put_addr */
+    IMAGE_TAG_PRESENT, /* pull_options.present */
     IMAGE_TAG_INDEX,
     IMAGE_TAG_ID,
     IMAGE_TAG_REPO_DIGEST,

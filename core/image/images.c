@@ -325,13 +325,6 @@ void images_remove(struct images *im, const char *id, runtime_done_fn *done, voi
 
 /* ---- beginning and end ---- */
 
-void images_set_resolvers(struct images *im, const struct net_addr *resolvers, size_t count)
-{
-    im->resolver_count = count < IMAGES_RESOLVERS ? count : IMAGES_RESOLVERS;
-    if (im->resolver_count)
-        memcpy(im->resolvers, resolvers, im->resolver_count * sizeof *resolvers);
-}
-
 int images_new(const struct images_options *o, struct images **ret_images, struct err *err)
 {
     struct images *im = mem_zalloc(sizeof *im);
@@ -344,7 +337,6 @@ int images_new(const struct images_options *o, struct images **ret_images, struc
     loop_task_init(&im->next, start_next, im);
     loop_task_init(&im->sweep, sweep, im);
     loop_timer_init(&im->tidy, tidy, im);
-    images_set_resolvers(im, o->resolvers, o->resolver_count);
     im->registries = mem_strdup(o->registries ? o->registries : "[]");
     int rc = im->registries ? image_store_open(o->dir, &im->store, err)
                             : err_set(err, E_NOMEM, "out of memory");

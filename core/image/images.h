@@ -18,13 +18,11 @@ struct images_options {
     const char *dir;       /* DATA/images, absolute */
     const char *registries; /* those of keelson.yaml, as JSON; copied */
     const struct json *signatures; /* images.signatures of keelson.yaml, kept; or NULL */
-    const struct net_addr *resolvers;
-    size_t resolver_count;
+    const struct buf *outbound; /* link/outbound_client.h's settings; kept, read for each pull; or NULL */
 };
 
 int images_new(const struct images_options *o, struct images **ret_images, struct err *err) MUST_CHECK;
 void images_free(struct images *im); /* what runs is killed; its callbacks get -E_CLOSED */
-void images_set_resolvers(struct images *im, const struct net_addr *resolvers, size_t count);
 
 void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_fn *done, void *ctx);
 /* An image that needs a signature and has not been checked is not found. */

@@ -8,7 +8,7 @@
 #include "port/image_store.h"
 #include "pull/reference.h"
 
-enum { IMAGES_RESOLVERS = 4, IMAGES_CONFIG_BYTES = 4 * 1024 * 1024, IMAGES_WAITING = 256 };
+enum { IMAGES_CONFIG_BYTES = 4 * 1024 * 1024, IMAGES_WAITING = 256 };
 enum { IMAGE_WORKERS = 3, IMAGES_AT_ONCE = 4 };
 
 enum layer_state { LAYER_WANTED, LAYER_FETCHING, LAYER_FETCHED, LAYER_UNPACKING, LAYER_UNPACKED, LAYER_KEPT };
@@ -75,8 +75,6 @@ struct image_job {
 struct images {
     struct images_options o; /* strings are not used after images_new */
     char *registries;
-    struct net_addr resolvers[IMAGES_RESOLVERS];
-    size_t resolver_count;
     struct image_store *store;
     struct list waiting; /* jobs */
     size_t waiting_count;
@@ -119,6 +117,12 @@ bool image_layer_wanted(struct images *im, const char *diff_id, bool claimed);
 /* Begins what can be begun. 1: all are in the store; 0: not yet. */
 int image_layers_work(struct image_job *j, struct err *err) MUST_CHECK;
 void image_layers_abort(struct image_job *j, bool to_resume);
+
+/* ---- image_present.c ---- */
+/* Adds PRESENT to a pull's request. */
+void image_present_offer(const struct image_job *j, struct imsg_out *m);
+/* Handles IMAGE_PRESENT: gives the image the job's name and finishes the job. */
+void image_present_accept(struct image_job *j, const struct imsg_in *m);
 
 /* ---- image_policy.c ---- */
 /* The keys for an image of that name, and the mark that it gets when checked; NULL: it needs no signature. */

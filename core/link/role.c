@@ -71,7 +71,7 @@ static const struct role roles[ROLE__COUNT] = {
                       .on = ROLE_ON_CONTROL,
                       .links = LINK(KEYS),
                       .sockets = SOCKET(DIR) | SOCKET(PEERS) | SOCKET(TOKEN) | SOCKET(ETCD) |
-                                 SOCKET(DATASTORE),
+                                 SOCKET(DATASTORE) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV),
                       .dir = "store",
                       .oom_score_adj = -900,
                       .memory_min_bytes = 64 * 1024 * 1024,
@@ -87,7 +87,7 @@ static const struct role roles[ROLE__COUNT] = {
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                       .links = LINK(NODE),
                       .oom_score_adj = -999,
-                      .sockets = SOCKET(REGISTRIES),
+                      .sockets = SOCKET(REGISTRIES) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV),
                       .needs = NEED_DATA | NEED_CONTAINERS,
                       .stops = STOPS_WITH_RUNTIME,
                       .supervised = true},

@@ -67,6 +67,8 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_TPM, /* the machine's TPM, opened anew for each start of the role */
     ROLE_SOCKET_DIR, /* no socket: the role's own directory below the data directory */
     ROLE_SOCKET_REGISTRIES, /* no socket: a file in memory, registries of keelson.yaml as JSON, with passwords */
+    ROLE_SOCKET_OUTBOUND, /* no socket: a file in memory, outbound of keelson.yaml as JSON, with passwords */
+    ROLE_SOCKET_PROXY_ENV, /* no socket: a file in memory, the same from the host's HTTP_PROXY and the like */
     ROLE_SOCKET__COUNT
 };
 

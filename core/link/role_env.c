@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "link/outbound_client.h"
 
 static void take_link(struct role_env *env, struct imsg_in *m)
 {
@@ -145,6 +146,7 @@ int role_env_open(struct role_env *env, enum role_id role, int control_fd, struc
 
 void role_env_close(struct role_env *env)
 {
+    outbound_client_free(env->outbound);
     for (int i = 0; i < ROLE__COUNT; i++)
         if (env->links[i].fd >= 0)
             close(env->links[i].fd);
@@ -172,6 +174,14 @@ int role_env_socket(struct role_env *env, enum role_socket which)
     int fd = env->sockets[which];
     env->sockets[which] = -1;
     return fd;
+}
+
+int role_env_url_client(struct role_env *env, struct url_client **ret_client, struct err *err)
+{
+    int rc = env->outbound ? 0 : outbound_client_of_role(env, &env->outbound, err);
+    if (rc == 0)
+        *ret_client = outbound_client_urls(env->outbound);
+    return rc;
 }
 
 void role_env_on_link(struct role_env *env, enum role_id peer, void (*fn)(void *ctx, int fd), void *ctx)

@@ -18,6 +18,7 @@
 #include "loop/loop.h"
 #include "port/net.h"
 
+struct outbound_client;
 struct url_client;
 
 struct role_env {
@@ -44,7 +45,7 @@ struct role_env {
     void *stop_ctx;
     void (*message_fn)(void *ctx, struct imsg_in *m);
     void *message_ctx;
-    struct url_client *url_client; /* NULL until it is asked for */
+    struct outbound_client *outbound; /* NULL until it is asked for */
     bool stopping;
     unsigned char *buffer; /* LIMIT_IMSG_BYTES */
 };
@@ -61,7 +62,8 @@ int role_env_loop(struct role_env *env, struct err *err) MUST_CHECK;
 int role_env_socket(struct role_env *env, enum role_socket which);
 
 /* The process's HTTP client (wire/http/url_client.h), with the node's name lookup, proxy and CA
- * certificates. It is created by the first call and freed by role_env_close. */
+ * certificates. It is created by the first call and freed by role_env_close. Proxy and extra
+ * certificates reach only roles that have ROLE_SOCKET_OUTBOUND and ROLE_SOCKET_PROXY_ENV. */
 int role_env_url_client(struct role_env *env, struct url_client **ret_client, struct err *err) MUST_CHECK;
 
 /* fn runs from the loop with the link to that peer (a non-blocking SOCK_SEQPACKET, the receiver's

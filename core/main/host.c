@@ -14,6 +14,7 @@
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
 #include "link/cluster_net.h"
+#include "link/outbound_client.h"
 #include "main/commands/args.h"
 #include "port/file.h"
 
@@ -192,13 +193,23 @@ static void restore(struct host *h, const char *file)
         fail(h, err.text);
 }
 
+/* Roles start with an empty environment. */
+static int give_proxy_env(struct host *h, struct err *err)
+{
+    int fd, rc = outbound_environment(getenv, &fd, err);
+    if (rc == 0 && fd >= 0)
+        supervisor_give_socket(&h->sup, ROLE_SOCKET_PROXY_ENV, fd);
+    return rc;
+}
+
 static void go(struct host *h)
 {
     struct err err = {0};
     machine_net_of_host(&h->start.network.virtual_addr, &h->start.net);
     set_api(&h->start);
     h->sup.start = h->start;
-    if (supervisor_make_dirs(&h->sup, h->data_fd, &err) < 0 || bind_all(h, &err) < 0) {
+    if (supervisor_make_dirs(&h->sup, h->data_fd, &err) < 0 || bind_all(h, &err) < 0 ||
+        give_proxy_env(h, &err) < 0) {
         fail(h, err.text);
         return;
     }

@@ -10,13 +10,12 @@
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "image/image_role.h"
-#include "link/role.h"
-#include "link/start_msg.h"
+#include "link/outbound_client.h"
 #include "port/image_confine.h"
 #include "pull/digest.h"
 #include "pull/pull.h"
 
-enum { ROLE_MEMORY = 16 * 1024 * 1024, AUTHORITIES_BYTES = 4 * 1024 * 1024 };
+enum { ROLE_MEMORY = 16 * 1024 * 1024 };
 
 struct pull_role {
     struct arena memory; /* of what START says */
@@ -25,7 +24,7 @@ struct pull_role {
     size_t registry_count;
     struct pull_login logins[PULL_LOGINS];
     struct pull_options options;
-    struct buf authorities;
+    struct outbound_client *outbound;
     struct pull *pull;
     const struct pull_image *image;
     bool layers_only;
@@ -38,13 +37,6 @@ static const char *text_or_null(const struct json *o, const char *key)
 {
     const char *text = json_path_cstr(o, key);
     return text[0] ? text : NULL;
-}
-
-static int make_trust(struct str pem, bool verify, struct tls_context **ret_tls, struct err *err)
-{
-    *ret_tls = NULL;
-    const struct tls_config c = {.trust_pem = pem, .peer = verify ? TLS_PEER_REQUIRED : TLS_PEER_NONE};
-    return tls_context_new(&c, ret_tls, err);
 }
 
 /* One entry of keelson.yaml's registries. */
@@ -60,14 +52,9 @@ static int take_registry(struct pull_role *r, const struct json *o, struct err *
         if (g->mirror_count < PULL_ENDPOINTS)
             g->mirrors[g->mirror_count++] = json_cstr(m);
     r->registry_count++;
-    bool verify = !json_path_bool(o, "skip_verify", false);
-    if (verify && !authorities.n)
-        return 0;
-    struct buf all CLEANUP_BUF;
-    buf_init(&all, AUTHORITIES_BYTES + CONFIG_REGISTRIES);
-    buf_append_str(&all, buf_str(&r->authorities));
-    buf_printf(&all, "\n" STR_FMT, STR_ARG(authorities));
-    int rc = all.failed ? err_set(err, E_NOMEM, "out of memory") : make_trust(buf_str(&all), verify, &g->tls, err);
+    const struct url_tls_options trust = {.ca_pem = authorities, .with_default_roots = true,
+                                          .insecure = json_path_bool(o, "skip_verify", false)};
+    int rc = trust.insecure || authorities.n ? url_tls_new(r->io.urls, &trust, &g->tls, err) : 0;
     return rc < 0 ? err_wrap(err, rc, "registry %s", g->name) : 0;
 }
 
@@ -133,13 +120,21 @@ static int take_credentials(struct pull_role *r, struct str text, struct err *er
     return r->options.login_count ? 0 : rc;
 }
 
-static int take_authorities(struct pull_role *r, int fd, struct err *err)
+/* While the machine's files can still be opened. */
+static int open_client(struct pull_role *r, int settings_fd, struct err *err)
 {
-    if (fd < 0)
-        return 0;
-    int rc = image_role_read(fd, &r->authorities, err);
-    close(fd);
-    return rc < 0 ? rc : make_trust(buf_str(&r->authorities), true, &r->io.tls, err);
+    struct buf settings CLEANUP_BUF;
+    struct poll poll;
+    buf_init(&settings, OUTBOUND_SETTINGS_BYTES);
+    int rc = poll_epoll_open(&poll);
+    if (rc < 0 || (rc = loop_new(poll, &r->io.loop)) < 0)
+        return err_set(err, -rc, "cannot create an event loop: %s", err_text(rc));
+    rc = image_role_read(settings_fd, &settings, err);
+    if (rc == 0)
+        rc = outbound_client_of_child(r->io.loop, net_socket(), buf_str(&settings), &r->outbound, err);
+    if (rc == 0)
+        r->io.urls = outbound_client_urls(r->outbound);
+    return rc;
 }
 
 static int take_wishes(struct pull_role *r, const struct imsg_in *m, struct err *err)
@@ -154,23 +149,18 @@ static int take_wishes(struct pull_role *r, const struct imsg_in *m, struct err 
     r->options.endpoint = endpoint;
     r->options.keys = keys;
     r->options.neighbors = json_get(neighbors, "urls");
-    return json_count(r->options.neighbors) ? make_trust(json_path_str(neighbors, "ca"), true, &r->options.neighbor_tls, err) : rc;
+    if (imsg_get(m, IMAGE_TAG_PRESENT, &text))
+        r->options.present = arena_str(&r->memory, text);
+    const struct url_tls_options trust = {.ca_pem = json_path_str(neighbors, "ca")};
+    return json_count(r->options.neighbors) ? url_tls_new(r->io.urls, &trust, &r->options.neighbor_tls, err) : rc;
 }
 
 static int take_fields(struct pull_role *r, const struct imsg_in *m, struct err *err)
 {
-    struct str name = {"", 0}, auth, registries, bytes;
-    struct imsg_cursor at = {0};
-    uint8_t tag;
+    struct str name = {"", 0}, auth, registries;
     imsg_get(m, IMAGE_TAG_NAME, &name);
     r->options.image = arena_str(&r->memory, name).p;
     r->options.io = &r->io;
-    while (imsg_next(m, &at, &tag, &bytes))
-        if (tag == IMAGE_TAG_RESOLVER && r->io.resolver_count < PULL_RESOLVERS &&
-            start_msg_get_addr(bytes, &r->io.resolvers[r->io.resolver_count])) {
-            struct net_addr *a = &r->io.resolvers[r->io.resolver_count++];
-            a->port = a->port ? a->port : 53;
-        }
     int rc = r->options.image ? take_wishes(r, m, err) : err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && imsg_get(m, IMAGE_TAG_REGISTRIES, &registries))
         rc = take_registries(r, registries, err);
@@ -184,27 +174,20 @@ static int take_fields(struct pull_role *r, const struct imsg_in *m, struct err 
 static int start(struct pull_role *r, struct err *err)
 {
     struct imsg_in m;
-    struct poll poll;
     int rc = image_role_receive(r->buffer, &m, err);
     if (rc < 0)
         return rc;
     if (m.type != PULL_START)
         return err_set(err, E_SYNTAX, "the pull process expected a pull request");
     int empty_fd = imsg_take_fd(&m);
-    int authorities_fd = imsg_take_fd(&m);
-    rc = image_confine_network(empty_fd, role_get(ROLE_PULL)->uid, err);
+    int settings_fd = imsg_take_fd(&m);
+    rc = open_client(r, settings_fd, err);
+    if (rc == 0)
+        rc = image_confine_network(empty_fd, role_get(ROLE_PULL)->uid, err);
     if (empty_fd >= 0)
         close(empty_fd);
-    if (rc == 0) {
-        rc = poll_epoll_open(&poll);
-        if (rc == 0)
-            rc = loop_new(poll, &r->io.loop);
-        if (rc < 0)
-            err_set(err, -rc, "cannot create an event loop: %s", err_text(rc));
-    }
-    r->io.net = net_socket();
-    if (rc == 0)
-        rc = take_authorities(r, authorities_fd, err);
+    if (settings_fd >= 0)
+        close(settings_fd);
     if (rc == 0)
         rc = take_fields(r, &m, err);
     imsg_close_fds(&m);
@@ -255,6 +238,14 @@ static int tell_found(struct pull_role *r, struct err *err)
     rc = image_role_send(&m, err);
     close(fd);
     return rc;
+}
+
+static int tell_present(struct pull_role *r, struct err *err)
+{
+    struct imsg_out m;
+    imsg_begin(&m, r->buffer, sizeof r->buffer, IMAGE_PRESENT, 0);
+    imsg_put_cstr(&m, IMAGE_TAG_DIGEST, r->image->digest);
+    return image_role_send(&m, err);
 }
 
 static int write_file(void *ctx, uint64_t offset, struct str bytes, struct err *err)
@@ -308,7 +299,7 @@ static int run(struct pull_role *r, struct err *err)
     if (rc == 0 && !r->layers_only)
         rc = pull_find(r->pull, &r->image, err);
     if (rc == 0 && !r->layers_only)
-        rc = tell_found(r, err);
+        rc = r->image->present ? tell_present(r, err) : tell_found(r, err);
     while (rc == 0) {
         struct imsg_in m;
         if (image_role_receive(r->buffer, &m, NULL) < 0)
@@ -332,18 +323,16 @@ int pull_role_main(int argc, char **argv)
         return 1;
     }
     arena_init(&r->memory, ROLE_MEMORY);
-    buf_init(&r->authorities, AUTHORITIES_BYTES);
     int rc = run(r, &err);
     if (rc < 0)
         image_role_fail(&err);
     pull_free(r->pull);
     for (size_t i = 0; i < r->registry_count; i++)
-        tls_context_free(r->registries[i].tls);
-    tls_context_free(r->options.neighbor_tls);
-    tls_context_free(r->io.tls);
+        url_tls_free(r->registries[i].tls);
+    url_tls_free(r->options.neighbor_tls);
+    outbound_client_free(r->outbound);
     loop_free(r->io.loop);
     arena_done(&r->memory);
-    buf_done(&r->authorities);
     mem_free_secret(r, sizeof *r);
     return rc < 0;
 }

@@ -9,6 +9,7 @@
 #include "drivers/plugin/plugin_host.h"
 #include "drivers/runtime/engine.h"
 #include "image/images.h"
+#include "link/outbound_client.h"
 #include "link/runtime_serve.h"
 #include "oci/spec.h"
 #include "port/file.h"
@@ -17,6 +18,7 @@
 struct runtime_role {
     struct role_env *env;
     struct images *images;
+    struct buf outbound; /* settings of the HTTP client, for pulls */
     struct plugin_host plugins;
     struct engine *engine;
     struct runtime_serve *serve;
@@ -73,10 +75,22 @@ static void linked(void *ctx, int fd)
     }
 }
 
+static int read_outbound(struct runtime_role *r, struct err *err)
+{
+    struct buf text;
+    buf_init(&text, OUTBOUND_SETTINGS_BYTES);
+    int rc = outbound_settings(r->env, &text, err);
+    buf_done(rc < 0 ? &text : &r->outbound);
+    if (rc == 0)
+        r->outbound = text;
+    return rc;
+}
+
 static void addrs_changed(void *ctx)
 {
-    struct runtime_role *r = ctx;
-    images_set_resolvers(r->images, r->env->start.net.resolvers, r->env->start.net.resolver_count);
+    struct err err = {0};
+    if (read_outbound(ctx, &err) < 0)
+        log_err("image pulls keep the previous DNS servers: %s", err.text);
 }
 
 static int start(struct runtime_role *r, struct err *err)
@@ -96,9 +110,8 @@ static int start(struct runtime_role *r, struct err *err)
         close(fd);
     struct images_options images = {.loop = env->loop, .dir = images_dir, .registries = registries,
                                     .signatures = json_path(env->settings, "images.signatures"),
-                                    .resolvers = env->start.net.resolvers,
-                                    .resolver_count = env->start.net.resolver_count};
-    if (rc < 0 || (rc = images_new(&images, &r->images, err)) < 0)
+                                    .outbound = &r->outbound};
+    if (rc < 0 || (rc = read_outbound(r, err)) < 0 || (rc = images_new(&images, &r->images, err)) < 0)
         return rc;
     plugin_host_init(&r->plugins, env->loop, env->start.data_dir, run_dir, env->settings);
     struct engine_options engine = {.loop = env->loop, .data_dir = env->start.data_dir, .run_dir = run_dir,
@@ -130,6 +143,7 @@ int runtime_role_run(struct role_env *env, struct err *err)
     }
     /* Pods live on in their shims; what was being asked is answered by nobody. */
     images_free(r.images);
+    buf_done(&r.outbound);
     engine_close(r.engine);
     runtime_serve_free(r.serve);
     return rc;

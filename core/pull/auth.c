@@ -54,11 +54,11 @@ static void read_challenge(struct str text, struct challenge *c)
     }
 }
 
-static int put_basic(struct registry *r, struct buf *out, struct err *err)
+static int put_basic(const struct pull_login *login, struct buf *out, struct err *err)
 {
     struct buf plain CLEANUP_BUF;
     buf_init(&plain, 8192);
-    buf_printf(&plain, "%s:%s", r->o.username, r->o.password);
+    buf_printf(&plain, "%s:%s", login->username, login->password);
     size_t n = base64_encoded_size(buf_len(&plain));
     buf_puts(out, "Basic ");
     char *p = plain.failed ? NULL : buf_reserve(out, n);
@@ -69,11 +69,11 @@ static int put_basic(struct registry *r, struct buf *out, struct err *err)
     return p ? 0 : err_set(err, E_LIMIT, "the registry's credentials are too long");
 }
 
-static int token_request(struct registry *r, const struct challenge *c, struct http_url *url,
+static int token_request(const struct pull_login *login, const struct challenge *c, struct http_url *url,
                          struct buf *basic, struct buf *form, struct err *err)
 {
     struct buf query CLEANUP_BUF;
-    bool oauth = r->o.identity_token && r->o.identity_token[0];
+    bool oauth = login->identity_token && login->identity_token[0];
     struct buf *out = oauth ? form : &query;
     buf_init(&query, HTTP_URL_BYTES);
     buf_printf(out, "service=");
@@ -82,20 +82,20 @@ static int token_request(struct registry *r, const struct challenge *c, struct h
     url_encode(out, str_of(c->scope));
     if (oauth) {
         buf_puts(out, "&client_id=keelson&grant_type=refresh_token&refresh_token=");
-        url_encode(out, str_of(r->o.identity_token));
+        url_encode(out, str_of(login->identity_token));
     } else {
         size_t n = strlen(url->target);
         int more = snprintf(url->target + n, sizeof url->target - n, "%c%s", strchr(url->target, '?') ? '&' : '?',
                             buf_cstr(&query));
         if (more >= (int)(sizeof url->target - n))
             return err_set(err, E_LIMIT, "the token server's URL is too long");
-        if (r->o.username && r->o.username[0])
-            return put_basic(r, basic, err);
+        if (login->username && login->username[0])
+            return put_basic(login, basic, err);
     }
     return out->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-static int take_token(struct registry *r, struct err *err)
+static int take_token(struct registry *r, struct registry_grant *grant, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct json *o;
@@ -111,13 +111,14 @@ static int take_token(struct registry *r, struct err *err)
             return err_set(err, E_SYNTAX, "token server: a malformed token");
     if (!token.n)
         return err_set(err, E_UNAUTHORIZED, "token server: no token in the response");
-    buf_clear(&r->authorization);
-    buf_puts(&r->authorization, "Bearer ");
-    buf_append_str(&r->authorization, token);
-    return r->authorization.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+    buf_clear(&grant->authorization);
+    buf_puts(&grant->authorization, "Bearer ");
+    buf_append_str(&grant->authorization, token);
+    return grant->authorization.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-static int bearer(struct registry *r, struct challenge *c, struct err *err)
+static int bearer(struct registry *r, struct challenge *c, const struct pull_login *login,
+                  struct registry_grant *grant, struct err *err)
 {
     struct response *a CLEANUP_FREE = mem_alloc(sizeof *a);
     struct http_url *url CLEANUP_FREE = mem_alloc(sizeof *url);
@@ -130,10 +131,10 @@ static int bearer(struct registry *r, struct challenge *c, struct err *err)
     if (!c->scope[0])
         snprintf(c->scope, sizeof c->scope, "repository:%s:pull", r->o.repository);
     int rc = http_url_parse(str_of(c->realm), url, err);
-    if (rc == 0 && r->o.endpoint.https && !url->https)
+    if (rc == 0 && grant->origin.https && !url->https)
         rc = err_set(err, E_FORBIDDEN, "refusing to request a token over http: %.200s", c->realm);
     if (rc == 0)
-        rc = token_request(r, c, url, &basic, &form, err);
+        rc = token_request(login, c, url, &basic, &form, err);
     if (rc < 0)
         return err_wrap(err, rc, "authentication");
     struct exchange x = {.method = buf_len(&form) ? "POST" : "GET", .url = url, .content = buf_str(&form)};
@@ -148,10 +149,11 @@ static int bearer(struct registry *r, struct challenge *c, struct err *err)
         rc = registry_refusal(r, a, err);
         return err_wrap(err, rc, "token server %.100s", url->host);
     }
-    return take_token(r, err);
+    return take_token(r, grant, err);
 }
 
-int registry_authenticate(struct registry *r, const char *challenge, struct err *err)
+int registry_authenticate(struct registry *r, const char *challenge, const struct pull_login *login,
+                          struct registry_grant *grant, struct err *err)
 {
     struct str text = str_of(challenge);
     if (text.n > 7 && str_eq_nocase(str_make(text.p, 7), STR("bearer "))) {
@@ -159,11 +161,11 @@ int registry_authenticate(struct registry *r, const char *challenge, struct err 
         if (!c)
             return err_set(err, E_NOMEM, "out of memory");
         read_challenge(str_make(text.p + 7, text.n - 7), c);
-        return bearer(r, c, err);
+        return bearer(r, c, login, grant, err);
     }
-    if (text.n >= 5 && str_eq_nocase(str_make(text.p, 5), STR("basic")) && r->o.username && r->o.username[0]) {
-        buf_clear(&r->authorization);
-        return put_basic(r, &r->authorization, err);
+    if (text.n >= 5 && str_eq_nocase(str_make(text.p, 5), STR("basic")) && login->username && login->username[0]) {
+        buf_clear(&grant->authorization);
+        return put_basic(login, &grant->authorization, err);
     }
     return err_set(err, E_UNAUTHORIZED, "unauthorized: authentication required");
 }

@@ -10,7 +10,7 @@ struct endpoint {
     struct http_url url;
     bool mirror;             /* of the registry, and not that itself */
     bool to_http;            /* https may lead to http */
-    struct tls_context *tls; /* NULL: the public authorities */
+    struct url_tls *tls;     /* NULL: the default roots */
     struct pull_login login; /* empty: none */
 };
 

@@ -30,8 +30,7 @@ static void open_registry(struct pull *p, const struct endpoint *e)
     struct registry_options o = {
         .io = p->o.io, .endpoint = e->url, .repository = p->image.reference.repository,
         .mirrors = e->mirror ? p->image.reference.registry : NULL, .tls = e->tls, .to_http = e->to_http,
-        .username = e->login.username, .password = e->login.password, .identity_token = e->login.identity_token,
-        .configured = configured, .ctx = p,
+        .login = e->login, .configured = configured, .ctx = p,
     };
     if (p->open == e)
         return;
@@ -155,10 +154,42 @@ static int find_config(struct pull *p, struct err *err)
                             : pull_config_parse(p->image.config, m, err);
 }
 
+static bool is_present(const struct pull *p, const char *digest)
+{
+    for (struct str rest = p->o.present, one; digest[0] && str_split(&rest, ' ', &one);)
+        if (str_is(one, digest))
+            return true;
+    return false;
+}
+
+/* Sets image.present. A refusal of HEAD is no error yet: GET may work, or say why in its body. */
+static int find_present(struct pull *p, struct err *err)
+{
+    const struct pull_reference *r = &p->image.reference;
+    char path[2 * PULL_NAME_BYTES + PULL_DIGEST_BYTES];
+    struct err why = {0};
+    if (!p->o.present.n || (r->digest[0] && !is_present(p, r->digest)))
+        return 0;
+    snprintf(path, sizeof path, "/v2/%s/manifests/%s", r->repository, r->digest[0] ? r->digest : r->tag);
+    const struct registry_request q = {.method = "HEAD", .path = path, .accept = accept_manifests,
+                                       .head = document_head, .body = document_body, .ctx = p};
+    int rc = registry_get(&p->registry, &q, &why);
+    if (rc < 0 && (!p->registry.answered || p->registry.pause_ms >= 0 || rc == -E_UNAUTHORIZED))
+        return err_set(err, -rc, "%s", why.text);
+    const char *digest = r->digest[0] ? r->digest : p->head.digest;
+    p->image.present = rc == 0 && is_present(p, digest);
+    if (p->image.present)
+        str_copy(p->image.digest, sizeof p->image.digest, str_of(digest));
+    return 0;
+}
+
 static int find(struct pull *p, void *ctx, struct err *err)
 {
-    int rc = find_manifest(p, err);
+    int rc = find_present(p, err);
     (void)ctx;
+    if (rc < 0 || p->image.present)
+        return rc;
+    rc = find_manifest(p, err);
     return rc < 0 ? rc : find_config(p, err);
 }
 
@@ -222,7 +253,7 @@ static int ask_all(struct pull *p, ask_fn *ask, void *ctx, struct err *err)
         int rc = ask_each(p, ask, ctx, &wanted, err);
         if (rc == 0 || wanted < 0 || i == PULL_TRIES)
             return rc;
-        if (wanted > PULL_PAUSE_MOST_MS)
+        if (wanted > URL_MAX_RETRY_AFTER_MS)
             return err_wrap(err, rc, "the registry is rate limiting: retry after %lld s", (long long)wanted / 1000);
         if (wait_ms(p, wanted > pause ? wanted : pause) < 0)
             return rc;
@@ -345,7 +376,7 @@ static bool fetch_from_neighbors(struct pull *p, struct transfer *t)
     char path[1 + PULL_DIGEST_BYTES];
     snprintf(path, sizeof path, "/%s", t->layer->diff_id);
     for (uint32_t i = 0; i < json_count(p->o.neighbors) && i < PULL_NEIGHBORS; i++) {
-        struct registry_options o = {.io = p->o.io, .tls = p->o.neighbor_tls, .repository = ""};
+        struct registry_options o = {.io = p->o.io, .tls = p->o.neighbor_tls, .direct = true, .repository = ""};
         struct registry neighbor;
         struct err why = {0};
         if (p->shunned[i] || http_url_parse(json_str(json_at(p->o.neighbors, i)), &o.endpoint, NULL) < 0)

@@ -10,8 +10,8 @@
 #define PULL_PULL_H
 
 #include "codec/json.h"
-#include "pull/io.h"
 #include "pull/manifest.h"
+#include "pull/registry.h"
 
 enum { PULL_REGISTRIES = 32 /* that are configured */, PULL_ENDPOINTS = 8, PULL_LOGINS = 16, PULL_TRIES = 4 };
 enum { PULL_NEIGHBORS = 3 };
@@ -21,12 +21,8 @@ struct pull_registry { /* a registry of keelson.yaml */
     const char *mirrors[PULL_ENDPOINTS]; /* "http://10.0.2.2:5000" or "10.0.2.2:5000", asked first */
     size_t mirror_count;
     bool plain_http;         /* it and its mirrors speak http only, and may lead from https to http */
-    struct tls_context *tls; /* whom to trust for it and its mirrors (https only then); NULL: io->tls */
+    struct url_tls *tls;     /* whom to trust for it and its mirrors (https only then); NULL: the default roots */
     const char *username, *password; /* or NULL; for it alone, after the pod's own */
-};
-
-struct pull_login {
-    const char *username, *password, *identity_token; /* or NULL */
 };
 
 struct pull_options {
@@ -40,13 +36,17 @@ struct pull_options {
     size_t registry_count;
     const struct json *keys; /* an array of PEM, of which one must have signed the image; or NULL */
     const struct json *neighbors;     /* an array of URLs that give a layer at URL/DIFF-ID, asked first; or NULL */
-    struct tls_context *neighbor_tls;
+    struct url_tls *neighbor_tls;
+    /* Digests that the node has from this repository, separated by blanks. If there are any, a HEAD request
+     * comes first: registries count each GET of a manifest against their rate limit, but no HEAD. */
+    struct str present;
     size_t endpoint; /* to ask first: pull_image.endpoint of another pull with these options */
 };
 
 struct pull_image {
     struct pull_reference reference;
     char digest[PULL_DIGEST_BYTES]; /* of what the reference names: manifest or index */
+    bool present;                   /* that digest is one of pull_options.present, and nothing else was read */
     struct pull_manifest manifest;  /* digest in it: of the configuration, which is the image's id */
     struct str config;
     size_t endpoint; /* that had it */

@@ -9,9 +9,9 @@
 #include "codec/yaml/yaml.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
+#include "link/outbound_client.h"
 #include "main/commands/args.h"
 #include "port/file.h"
-#include "pull/io.h"
 #include "wire/http/http_client.h"
 #include "wire/url.h"
 
@@ -25,8 +25,7 @@ struct image_cli {
     struct http_url server;
     char host[HTTP_HOST_BYTES + 16];
     const char *authorization; /* or NULL */
-    struct net_addr addrs[PULL_ADDRS];
-    size_t addr_count;
+    struct net_addr addr;
     /* the request under way */
     struct http_call *call;
     int body_fd; /* or -1 */
@@ -94,6 +93,30 @@ static int take_kubeconfig(struct image_cli *c, const struct json *root, struct 
     return rc;
 }
 
+static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
+{
+    struct image_cli *c = ctx;
+    c->rc = rc;
+    if (count)
+        c->addr = addrs[0];
+    loop_stop(c->loop);
+}
+
+static int resolve_server(struct image_cli *c, struct err *err)
+{
+    struct outbound_client *machine;
+    struct resolve *lookup;
+    int rc = outbound_client_of_child(c->loop, net_socket(), STR("{\"resolv_conf\":true}"), &machine, err);
+    if (rc < 0)
+        return rc;
+    const struct resolve_options o = {.loop = c->loop, .net = net_socket(), .source = outbound_client_names(machine),
+                                      .done = on_resolved, .ctx = c, .err = err};
+    if ((rc = resolve_start(&o, c->server.host, c->server.port, &lookup)) == 0 && (rc = loop_run(c->loop)) == 0)
+        rc = c->rc;
+    outbound_client_free(machine);
+    return rc < 0 ? err_wrap(err, rc, "cannot resolve %s", c->server.host) : 0;
+}
+
 static int read_kubeconfig(struct image_cli *c, const char *path, struct err *err)
 {
     struct json *root;
@@ -107,8 +130,7 @@ static int read_kubeconfig(struct image_cli *c, const char *path, struct err *er
         rc = take_kubeconfig(c, root, err);
     if (rc < 0)
         return err_wrap(err, rc, "kubeconfig %s", path);
-    struct pull_io io = {.loop = c->loop, .net = net_socket()};
-    return pull_resolve(&io, c->server.host, c->server.port, c->addrs, &c->addr_count, err);
+    return resolve_server(c, err);
 }
 
 /* ---- one request ---- */
@@ -170,7 +192,7 @@ static int request(struct image_cli *c, const char *method, const char *target, 
     c->sent = c->ended = false;
     c->status = 0;
     buf_clear(&c->answer);
-    int rc = conn_connect(&o, &c->addrs[0], &conn);
+    int rc = conn_connect(&o, &c->addr, &conn);
     if (rc == 0 && (rc = http_call_new(&q, conn, &c->call)) < 0)
         conn_free(conn);
     if (rc < 0)

@@ -187,7 +187,7 @@ static bool is_clean(const struct http_call_options *o)
     for (const char *p = o->target; *p; p++)
         if ((unsigned char)*p <= ' ' || *p == 0x7f)
             return false;
-    return !strpbrk(o->host, "\r\n ") && o->target[0] == '/';
+    return !strpbrk(o->host, "\r\n ") && (o->target[0] == '/' || str_starts(str_of(o->target), STR("http://")));
 }
 
 static int send_request(struct http_call *h, const struct http_call_options *o)

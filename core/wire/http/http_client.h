@@ -1,6 +1,6 @@
 /*
- * One HTTP/1.1 request over a connection and its streamed answer. Redirects are the caller's
- * business.
+ * One HTTP/1.1 request over a connection and its streamed answer. To request a URL, use
+ * url_client.h.
  */
 #ifndef WIRE_HTTP_HTTP_CLIENT_H
 #define WIRE_HTTP_HTTP_CLIENT_H
@@ -21,7 +21,7 @@ struct http_call_handlers {
 
 struct http_call_options {
     struct loop *loop;
-    const char *method, *target;
+    const char *method, *target; /* a path, or for a proxy an http URL */
     const char *host; /* Host header */
     const struct http_header *headers;
     size_t header_count;

@@ -3,8 +3,14 @@
 
 #include <stdio.h>
 
+/* Quotes neither user information nor the query: both may hold credentials. */
 static int bad(struct str text, const char *why, struct err *err)
 {
+    ptrdiff_t at;
+    while ((at = str_find_byte(text, '@')) >= 0)
+        text = str_make(text.p + at + 1, text.n - (size_t)at - 1);
+    if ((at = str_find_byte(text, '?')) >= 0)
+        text.n = (size_t)at;
     return err_set(err, E_SYNTAX, "bad URL \"%.*s\": %s", (int)(text.n < 200 ? text.n : 200), text.p, why);
 }
 
@@ -51,10 +57,10 @@ int http_url_parse(struct str text, struct http_url *ret_url, struct err *err)
     for (size_t i = 0; i < text.n; i++)
         if ((unsigned char)text.p[i] <= ' ' || text.p[i] == 127)
             return bad(text, "a space or control character", err);
-    if (str_starts(text, STR("https://"))) {
+    if (text.n >= 8 && str_eq_nocase(str_make(text.p, 8), STR("https://"))) {
         u.https = true;
         rest = str_make(text.p + 8, text.n - 8);
-    } else if (str_starts(text, STR("http://"))) {
+    } else if (text.n >= 7 && str_eq_nocase(str_make(text.p, 7), STR("http://"))) {
         rest = str_make(text.p + 7, text.n - 7);
     } else {
         return bad(text, "it must begin with http:// or https://", err);
@@ -77,23 +83,71 @@ int http_url_parse(struct str text, struct http_url *ret_url, struct err *err)
     return 0;
 }
 
+/* Removes the segments "." and ".." from the path, in place. */
+static void remove_dot_segments(char *target)
+{
+    const char *query = target + strcspn(target, "?");
+    char *out = target;
+    for (const char *in = target; in < query;) {
+        const struct str segment = str_make(in, 1 + strcspn(in + 1, "/?"));
+        const bool up = str_is(segment, "/.."), dots = up || str_is(segment, "/.");
+        in += segment.n;
+        while (up && out > target && *--out != '/')
+            continue;
+        if (!dots)
+            out = (char *)memmove(out, segment.p, segment.n) + segment.n;
+        else if (in == query)
+            *out++ = '/';
+    }
+    memmove(out, query, strlen(query) + 1);
+}
+
+static bool has_scheme(struct str reference)
+{
+    for (size_t i = 0; i < reference.n && !strchr("/?#", reference.p[i]); i++)
+        if (reference.p[i] == ':')
+            return true;
+    return false;
+}
+
+/* How much of the base's target precedes a reference that has no scheme or host. */
+static int inherited(const char *target, struct str reference)
+{
+    size_t n = strcspn(target, "?");
+    if (!reference.n || reference.p[0] == '#')
+        return (int)strlen(target);
+    if (reference.p[0] == '/')
+        return 0;
+    while (reference.p[0] != '?' && target[n - 1] != '/')
+        n--;
+    return (int)n;
+}
+
 int http_url_resolve(const struct http_url *base, struct str location, struct http_url *ret_url,
                      struct err *err)
 {
-    char whole[HTTP_URL_BYTES + HTTP_HOST_BYTES + 64], host[HTTP_HOST_BYTES + 16];
+    char whole[HTTP_URL_BYTES + 2 * HTTP_HOST_BYTES], host[HTTP_HOST_BYTES + 16];
     const char *scheme = base->https ? "https:" : "http:";
-    int n;
-    if (str_starts(location, STR("//"))) {
-        n = snprintf(whole, sizeof whole, "%s" STR_FMT, scheme, STR_ARG(location));
-    } else if (str_starts(location, STR("/"))) {
-        http_url_host(base, host);
-        n = snprintf(whole, sizeof whole, "%s//%s" STR_FMT, scheme, host, STR_ARG(location));
-    } else {
-        return http_url_parse(location, ret_url, err);
+    size_t n = 0;
+    http_url_host(base, host);
+    if (str_starts(location, STR("//")))
+        n = (size_t)snprintf(whole, sizeof whole, "%s", scheme);
+    else if (!has_scheme(location))
+        n = (size_t)snprintf(whole, sizeof whole, "%s//%s%.*s", scheme, host,
+                             inherited(base->target, location), base->target);
+    for (size_t i = 0; i < location.n; i++) {
+        const unsigned char c = (unsigned char)location.p[i];
+        if (n + 4 > sizeof whole)
+            return bad(location, "it is too long", err);
+        if (c == ' ' || c > 127) /* servers send these unescaped, and clients accept them */
+            n += (size_t)snprintf(whole + n, 4, "%%%02X", c);
+        else
+            whole[n++] = (char)c;
     }
-    if (n >= (int)sizeof whole)
-        return bad(location, "it is too long", err);
-    return http_url_parse(str_make(whole, (size_t)n), ret_url, err);
+    int rc = http_url_parse(str_make(whole, n), ret_url, err);
+    if (rc == 0)
+        remove_dot_segments(ret_url->target);
+    return rc;
 }
 
 bool http_url_same_origin(const struct http_url *a, const struct http_url *b)

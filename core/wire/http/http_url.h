@@ -15,7 +15,7 @@ struct http_url {
 
 /* -E_SYNTAX: not http(s), user information, control characters, spaces, too long. */
 int http_url_parse(struct str text, struct http_url *ret_url, struct err *err) MUST_CHECK;
-/* A Location header against the URL that answered with it: absolute, "//host/..." or "/path". */
+/* A Location header against the URL that responded with it: any reference of RFC 3986, section 5.2. */
 int http_url_resolve(const struct http_url *base, struct str location, struct http_url *ret_url,
                      struct err *err) MUST_CHECK;
 bool http_url_same_origin(const struct http_url *a, const struct http_url *b);

@@ -136,9 +136,9 @@ struct url_request_options { /* everything is copied; only `url` and `end` are r
      * "keelson". A head of more than 64 KiB fails with -E_TOO_LARGE. */
     const struct http_header *headers;
     size_t header_count;
-    struct str body;
+    struct str body; /* less than 16 MiB */
     /* Instead of `body`: it follows through url_request_write, once `writable` was called. Such a
-     * request gets a new connection and is never repeated; a 307 or 308 is its response. */
+     * request gets a new connection and is never repeated; a redirect is its response. */
     bool streamed;
     int64_t stream_length; /* if streamed; -1: unknown, sent chunked */
 

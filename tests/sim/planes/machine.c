@@ -23,6 +23,7 @@
 #include "main/control/control_reach.h"
 #include "port/disk_dir.h"
 #include "store/peers/peer_link.h"
+#include "wire/http/url_client.h"
 
 #define EPOCH_S 1790000000ll /* when every simulation begins, by the clocks on the wall */
 
@@ -119,6 +120,15 @@ void role_env_on_addrs(struct role_env *env, void (*fn)(void *ctx), void *ctx)
 void role_env_on_stop(struct role_env *env, void (*fn)(void *ctx), void *ctx)
 {
     (void)env, (void)fn, (void)ctx; /* machines crash, nobody asks them to stop */
+}
+
+int role_env_url_client(struct role_env *env, struct url_client **ret_client, struct err *err)
+{
+    struct plane *p = plane_of(env);
+    const struct url_client_options o = {.loop = env->loop, .net = env->net};
+    int rc = p->urls ? 0 : url_client_new(&o, &p->urls, err);
+    *ret_client = p->urls;
+    return rc;
 }
 
 int role_env_loop(struct role_env *env, struct err *err)
@@ -426,6 +436,8 @@ void plane_open(struct plane *p)
         return;
     p->control = NULL;
     p->store = NULL;
+    url_client_free(p->urls);
+    p->urls = NULL;
     loop_free(p->loop);
     p->loop = NULL;
     p->up_at_ns = w->now_ns + 100 * MS;
@@ -458,6 +470,8 @@ void plane_down(struct plane *p, bool power)
 void plane_done(struct plane *p)
 {
     control_free(p->control);
+    url_client_free(p->urls);
+    p->urls = NULL;
     if (p->loop)
         loop_free(p->loop);
     p->loop = NULL;

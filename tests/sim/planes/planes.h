@@ -53,6 +53,7 @@ struct plane {
     int dir; /* the descriptor that stands for it */
     struct loop *loop;
     struct role_env env;
+    struct url_client *urls; /* NULL until control asks for it */
     struct control *control; /* NULL: down */
     struct store *store;     /* control's, as long as that is there */
     struct api *api;         /* since it serves */

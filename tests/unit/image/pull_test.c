@@ -40,7 +40,8 @@ static int setup(void **state)
     struct poll poll;
     if (poll_epoll_open(&poll) < 0 || loop_new(poll, &w->io.loop) < 0)
         return -1;
-    w->io.net = net_socket();
+    if (url_client_new(&(struct url_client_options){.loop = w->io.loop, .net = net_socket()}, &w->io.urls, NULL) < 0)
+        return -1;
     w->io.stall_ms = 300;
     w->io.pause_ms = 1;
     liar_open(&w->liar);
@@ -64,6 +65,7 @@ static int teardown(void **state)
 {
     struct world *w = *state;
     pull_free(w->pull);
+    url_client_free(w->io.urls);
     loop_free(w->io.loop);
     liar_stop(&w->liar);
     mem_free(w);

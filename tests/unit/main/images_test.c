@@ -422,15 +422,15 @@ static void a_real_registry_serves_gzip_zstd_and_an_index(void **state)
 static int pull_one(int argc, char **argv)
 {
     struct world *w;
-    struct net_addr resolver;
+    struct buf outbound CLEANUP_BUF = {0};
     const struct runtime_pull p = {.image = argv[0], .auth_json = str_of(argc > 2 ? argv[2] : "")};
     if (setup((void **)&w) < 0)
         return 2;
     images_free(w->images);
     struct images_options o = {.loop = w->loop, .dir = w->images_dir, .registries = argv[1],
-                               .resolvers = &resolver};
-    if (argc > 3 && net_addr_parse(str_of(argv[3]), true, &resolver) == 0)
-        o.resolver_count = 1;
+                               .outbound = &outbound};
+    buf_init(&outbound, 1024);
+    buf_printf(&outbound, "{\"dns\":[\"%s\"]}", argc > 3 ? argv[3] : "");
     if (images_new(&o, &w->images, NULL) < 0)
         return 2;
     w->wait_ms = 90 * 1000;
@@ -442,6 +442,7 @@ static int pull_one(int argc, char **argv)
     if (left)
         printf("left behind: %u\n", left);
     int rc = left || w->answers ? 1 : 0;
+    buf_done(&outbound);
     return teardown((void **)&w) == 0 ? rc : 3;
 }
 

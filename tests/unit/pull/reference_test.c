@@ -6,7 +6,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "pull/io.h"
+#include "port/net.h"
 #include "pull/reference.h"
 #include "wire/http/http_url.h"
 

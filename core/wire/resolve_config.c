@@ -1,0 +1,127 @@
+/* See resolve_config.h. */
+#include "wire/resolve_config.h"
+
+#include <stdio.h>
+
+enum { MAX_NDOTS = 15, MAX_ATTEMPTS = 5, MAX_TIMEOUT_S = 30, MAX_NAME = 253 };
+
+void resolve_config_init(struct resolve_config *c)
+{
+    *c = (struct resolve_config){.ndots = 1, .attempts = 2, .timeout_ms = 5000};
+    buf_init(&c->hosts, RESOLVE_HOSTS_BYTES);
+}
+
+void resolve_config_done(struct resolve_config *c)
+{
+    buf_done(&c->hosts);
+}
+
+static bool next_word(struct str *rest, struct str *ret_word)
+{
+    size_t start = 0;
+    while (start < rest->n && (unsigned char)rest->p[start] <= ' ')
+        start++;
+    size_t end = start;
+    while (end < rest->n && (unsigned char)rest->p[end] > ' ')
+        end++;
+    if (end == start)
+        return false;
+    *ret_word = str_make(rest->p + start, end - start);
+    *rest = str_make(rest->p + end, rest->n - end);
+    return true;
+}
+
+static struct str before(struct str s, char c)
+{
+    ptrdiff_t at = str_find_byte(s, c);
+    return at < 0 ? s : str_make(s.p, (size_t)at);
+}
+
+static struct str without_root(struct str name)
+{
+    name.n -= str_ends(name, STR("."));
+    return name;
+}
+
+static unsigned clamp(uint64_t n, unsigned min, unsigned max)
+{
+    return n < min ? min : n > max ? max : (unsigned)n;
+}
+
+static void take_option(struct resolve_config *c, struct str option)
+{
+    struct str name;
+    uint64_t n;
+    c->use_tcp |= str_is(option, "use-vc");
+    if (!str_split(&option, ':', &name) || !option.n || str_to_u64(option, &n) < 0)
+        return;
+    if (str_is(name, "ndots"))
+        c->ndots = clamp(n, 0, MAX_NDOTS);
+    else if (str_is(name, "attempts"))
+        c->attempts = clamp(n, 1, MAX_ATTEMPTS);
+    else if (str_is(name, "timeout"))
+        c->timeout_ms = (int)clamp(n, 1, MAX_TIMEOUT_S) * 1000;
+}
+
+int resolve_config_parse(struct resolve_config *c, struct str text, struct err *err)
+{
+    for (struct str line, key, word; str_split(&text, '\n', &line);) {
+        line = before(before(line, '#'), ';');
+        if (!next_word(&line, &key))
+            continue;
+        if (str_is(key, "nameserver")) {
+            if (c->resolver_count < RESOLVE_RESOLVERS && next_word(&line, &word) &&
+                net_addr_parse(word, false, &c->resolvers[c->resolver_count]) == 0)
+                c->resolver_count++;
+        } else if (str_is(key, "search") || str_is(key, "domain")) {
+            if (!str_copy(c->search, sizeof c->search, str_trim(line)))
+                return err_set(err, E_TOO_LARGE, "the search domains exceed %d bytes",
+                               RESOLVE_SEARCH_BYTES - 1);
+        } else if (str_is(key, "options")) {
+            while (next_word(&line, &word))
+                take_option(c, word);
+        }
+    }
+    return 0;
+}
+
+bool resolve_hosts_next(struct str *rest, struct str name, struct net_addr *ret_addr)
+{
+    name = without_root(name);
+    for (struct str line, address, word; str_split(rest, '\n', &line);) {
+        line = before(line, '#');
+        if (!next_word(&line, &address))
+            continue;
+        while (next_word(&line, &word))
+            if (str_eq_nocase(without_root(word), name) &&
+                net_addr_parse(address, false, ret_addr) == 0)
+                return true;
+    }
+    return false;
+}
+
+static bool put_name(struct str name, struct str domain, char *ret_name, size_t size)
+{
+    int n = snprintf(ret_name, size, STR_FMT "%s" STR_FMT, STR_ARG(name), domain.n ? "." : "",
+                     STR_ARG(domain));
+    if (n > MAX_NAME || (size_t)n >= size)
+        ret_name[0] = 0;
+    return true;
+}
+
+bool resolve_config_candidate(const struct resolve_config *c, struct str name, unsigned n,
+                              char *ret_name, size_t size)
+{
+    if (str_ends(name, STR(".")))
+        return n == 0 && put_name(without_root(name), STR(""), ret_name, size);
+    unsigned dots = 0;
+    for (size_t i = 0; i < name.n; i++)
+        dots += name.p[i] == '.';
+    const bool itself_first = dots >= c->ndots;
+    if (itself_first && n-- == 0)
+        return put_name(name, STR(""), ret_name, size);
+    for (struct str rest = str_of(c->search), domain; next_word(&rest, &domain);)
+        if (without_root(domain).n && n-- == 0)
+            return put_name(name, without_root(domain), ret_name, size);
+    return !itself_first && n == 0 && put_name(name, STR(""), ret_name, size);
+}
