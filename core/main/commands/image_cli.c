@@ -260,9 +260,18 @@ static int load(struct image_cli *c, const char *node, const char *archive, stru
         return rc;
     if (!json_first(json_get(nodes, "items")))
         return err_set(err, E_NOT_FOUND, "the cluster has no nodes");
-    for (const struct json *n = json_first(json_get(nodes, "items")); n && rc == 0; n = n->next)
-        rc = load_into(c, json_path_cstr(n, "metadata.name"), archive, err);
-    return rc;
+    size_t count = 0, failed = 0;
+    for (const struct json *n = json_first(json_get(nodes, "items")); n; n = n->next, count++) {
+        struct err failure = {0};
+        if (load_into(c, json_path_cstr(n, "metadata.name"), archive, &failure) < 0) {
+            fprintf(stderr, "keelson: %s\n", failure.text);
+            failed++;
+        }
+    }
+    if (failed)
+        return err_set(err, E_UNAVAILABLE, "the image was not loaded into %zu of %zu nodes; use --node NAME to retry one",
+                       failed, count);
+    return 0;
 }
 
 int image_cli_main(int argc, char **argv)
