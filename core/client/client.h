@@ -18,7 +18,7 @@ struct client_request {
     const char *content_type; /* of the body; NULL: application/json */
     const char *accept;       /* NULL: application/json */
     struct str body;          /* copied by send */
-    int timeout_ms;           /* 0: 30 s; -1: none (watches) */
+    int timeout_ms;           /* in total; 0: 30 s without progress; -1: none (watches) */
 };
 
 struct client_handlers { /* any may be NULL but end */

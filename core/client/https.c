@@ -10,7 +10,7 @@
 #include "base/limits.h"
 #include "wire/http/http_client.h"
 
-enum { IDLE_MAX = 4, IDLE_MS = 60 * 1000, DEFAULT_TIMEOUT_MS = 30 * 1000, LOOK_MS = 5000, RETURN_MS = 60 * 1000 };
+enum { IDLE_MAX = 4, IDLE_MS = 60 * 1000, STALL_MS = 30 * 1000, LOOK_MS = 5000, RETURN_MS = 60 * 1000 };
 
 struct idle {
     struct list link;
@@ -94,6 +94,7 @@ static void idle_keep(struct https *s, struct conn *c)
     }
     i->https = s;
     i->conn = c;
+    conn_deadline(c, 0);
     loop_timer_init(&i->timer, idle_timeout, i);
     loop_timer_set(s->o.loop, &i->timer, IDLE_MS);
     list_push_front(&s->idle, &i->link);
@@ -331,6 +332,8 @@ static int begin_http(struct client_call *c, struct conn *conn)
                                   .ctx = c};
     int rc = http_call_new(&o, conn, &c->http);
     mem_wipe(bearer, sizeof bearer);
+    if (rc == 0 && c->timeout_ms == 0)
+        conn_progress_deadline(conn, STALL_MS, CONN_SENDING | CONN_RECEIVING);
     return rc;
 }
 
@@ -436,7 +439,7 @@ static int send_call(void *self, const struct client_request *r, const struct cl
     c->https = s;
     c->handlers = *h;
     c->ctx = ctx;
-    c->timeout_ms = r->timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : r->timeout_ms;
+    c->timeout_ms = r->timeout_ms;
     loop_timer_init(&c->start, on_start, c);
     list_push_back(&s->calls, &c->link);
     buf_init(&c->body, (size_t)LIMIT_BODY_BYTES * 2);

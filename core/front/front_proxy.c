@@ -28,7 +28,10 @@ static void tunnel_end(struct front_tunnel *t)
 
 static void pass(struct conn *from, struct conn *to, struct front_tunnel *t, struct str bytes)
 {
-    if (conn_write(to, bytes) < 0) {
+    int rc = conn_write(to, bytes);
+    if (rc == -E_CLOSED) /* `closed` follows, after what that side has sent */
+        return;
+    if (rc < 0) {
         tunnel_end(t);
         return;
     }
@@ -66,7 +69,7 @@ static void a_closed(void *ctx, int rc, const char *message)
     (void)message;
     conn_free(t->a);
     t->a = NULL;
-    if (!t->b || !conn_unsent(t->b))
+    if (!t->b)
         tunnel_end(t);
     else
         conn_finish(t->b);
@@ -199,8 +202,13 @@ static void fetch_head(void *ctx, const struct http_head *head)
         t->b = http_call_upgrade(fetch, &b_handlers, t);
         http_call_free(fetch);
         front_call_free(c);
-        if (!t->a || !t->b)
+        if (!t->a || !t->b) {
             tunnel_end(t);
+            return;
+        }
+        conn_set_linger(t->a, CONN_RELAYED_LINGER_MS);
+        conn_set_linger(t->b, CONN_RELAYED_LINGER_MS);
+        conn_keep_input(t->b);
         return;
     }
     if (!c->prefix && head->status >= 300 && head->status < 400 && head->status != 304) {
@@ -331,6 +339,7 @@ static void kubelet_opened(void *ctx)
                                   .handlers = &handlers,
                                   .ctx = c};
     c->kubelet = NULL;
+    conn_allow_backpressure(conn); /* a command reads its stdin when it likes */
     int rc = http_call_new(&o, conn, &c->fetch);
     if (rc < 0) {
         conn_free(conn);

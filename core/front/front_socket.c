@@ -144,7 +144,7 @@ void front_socket_end(struct front_call *c)
     struct front_socket *s = c->socket;
     websocket_close(&s->ws, 1000, "");
     flush(s);
-    front_call_free(c);
+    conn_finish(s->conn); /* on_closed frees the call */
 }
 
 void front_socket_free(struct front_socket *s)

@@ -24,6 +24,7 @@ static void drop_attempt(struct exchange *x)
         x->upstream->drop(x);
     x->upstream = NULL;
     x->call = NULL;
+    x->backend_conn = NULL;
     x->sent = x->reused = false;
 }
 
@@ -95,16 +96,40 @@ static int64_t min_deadline(const struct exchange *x, int64_t wait_ms, int64_t s
     return left_ms < wait_ms ? left_ms : wait_ms;
 }
 
-/* Something has moved: the time of silence begins again. */
-static void moved(struct exchange *x)
+/* Sets the timer for the next sample of progress. Returns false if a timeout has expired. */
+static bool set_timer(struct exchange *x)
 {
     const struct route *r = x->route;
     int64_t ms = !x->sent ? r->connect_ms : x->complete || x->responding ? r->read_ms : r->send_ms;
     if (x->held && ms < LINGER_MS) /* it is the client who is slow */
         ms = LINGER_MS;
+    ms = min_deadline(x, ms ? ms / CONN_SAMPLES + 1 : 0, x->moved_ms, ms);
     ms = min_deadline(x, min_deadline(x, ms, x->began_ms, r->total_ms), x->attempt_began_ms,
                       r->attempt_ms);
     loop_timer_set(x->ingress->loop, &x->timer, ms);
+    return ms > 0;
+}
+
+/* Something has moved: the time of silence begins again. */
+static void moved(struct exchange *x)
+{
+    x->moved_ms = loop_now_ms(x->ingress->loop);
+    x->client_sample.backlog = x->backend_sample.backlog = false;
+    x->reply_unsent = 0;
+    (void)set_timer(x);
+}
+
+/* Is the client or the backend reading what is queued for it? No event says so until much of it
+ * has left. */
+static bool queues_advanced(struct exchange *x)
+{
+    bool advanced = x->backend_conn && conn_output_advanced(x->backend_conn, &x->backend_sample);
+    if (!x->held)
+        return advanced;
+    const size_t before = x->reply_unsent;
+    x->reply_unsent = http_reply_unsent(x->request);
+    return http_reply_advanced(x->request, &x->client_sample) || x->reply_unsent < before ||
+           advanced;
 }
 
 static void attempt(struct exchange *x, const struct endpoint *failed)
@@ -160,9 +185,13 @@ void exchange_ended(struct exchange *x, int rc)
         answer(x, rc == -E_TIMEOUT ? 504 : 502);
 }
 
-static void timed_out(void *ctx)
+static void on_timer(void *ctx)
 {
-    exchange_ended(ctx, -E_TIMEOUT);
+    struct exchange *x = ctx;
+    if (queues_advanced(x))
+        x->moved_ms = loop_now_ms(x->ingress->loop);
+    if (!set_timer(x))
+        exchange_ended(x, -E_TIMEOUT);
 }
 
 static void spend(struct exchange *x)
@@ -285,7 +314,7 @@ static void exchange_init(struct exchange *x)
     x->began_ms = loop_now_ms(x->ingress->loop);
     arena_init(&x->arena, EXCHANGE_BYTES);
     buf_init(&x->kept, EXCHANGE_BYTES);
-    loop_timer_init(&x->timer, timed_out, x);
+    loop_timer_init(&x->timer, on_timer, x);
 }
 
 static bool add_external_auth(struct exchange *x, const struct http_head *head)

@@ -181,6 +181,10 @@ struct exchange {
     int attempts, failures;
     int64_t attempt_began_ms;
     struct loop_timer timer;
+    struct conn *backend_conn; /* of an HTTP/1 attempt, once `sent` */
+    int64_t moved_ms;          /* of the last progress */
+    struct conn_sample client_sample, backend_sample;
+    size_t reply_unsent; /* at the last sample */
 
     /* the response */
     int status;

@@ -68,6 +68,7 @@ static struct listener *listener_new(struct ingress *g, uint16_t port)
     struct http_server_options o = {.loop = g->loop,
                                     .net = g->env->net,
                                     .streams = CLIENT_STREAMS,
+                                    .body_limit = {1, LINGER_MS},
                                     .listen_fd = -1,
                                     .handlers = &exchange_handlers};
     struct listener *l = mem_zalloc(sizeof *l);

@@ -33,7 +33,8 @@ static void tunnel_free(struct tunnel *t)
 
 static void moved(struct tunnel *t)
 {
-    conn_deadline(t->client.conn, (int)t->route->read_ms);
+    if (t->client.conn)
+        conn_progress_deadline(t->client.conn, (int)t->route->read_ms, CONN_SENDING);
 }
 
 static void on_opened(void *ctx)
@@ -41,13 +42,18 @@ static void on_opened(void *ctx)
     struct tunnel *t = ((struct side *)ctx)->tunnel;
     endpoint_unref(t->dialling);
     t->dialling = NULL;
+    conn_allow_backpressure(t->backend.conn);
+    conn_keep_input(t->backend.conn);
     conn_pause(t->client.conn, false);
 }
 
 static void on_data(void *ctx, struct str bytes)
 {
     struct side *s = ctx;
-    if (conn_write(s->other->conn, bytes) < 0) {
+    int rc = conn_write(s->other->conn, bytes);
+    if (rc == -E_CLOSED) /* `closed` follows, after what that side has sent */
+        return;
+    if (rc < 0) {
         tunnel_free(s->tunnel);
         return;
     }
@@ -60,6 +66,7 @@ static void on_drained(void *ctx)
     struct side *s = ctx;
     if (s->other->conn)
         conn_pause(s->other->conn, false);
+    moved(s->tunnel);
 }
 
 static void on_closed(void *ctx, int rc, const char *message)
@@ -121,6 +128,7 @@ void tunnel_join(struct ingress *g, struct route *r, struct conn *client, struct
         return;
     }
     t->backend.conn = backend;
+    conn_keep_input(backend);
     conn_set_handlers(backend, &handlers, &t->backend);
 }
 

@@ -105,6 +105,8 @@ static int send_head(struct exchange *x)
     int rc = http_call_new(&o, x->opening, &call);
     if (rc < 0)
         return rc;
+    conn_allow_backpressure(x->opening); /* the route's timeouts apply */
+    x->backend_conn = x->opening;
     x->opening = NULL;
     x->call = call;
     exchange_sent(x);

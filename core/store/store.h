@@ -42,6 +42,8 @@ struct store_transport_ops {
     void (*send)(void *ctx, uint64_t to, const struct str *parts, size_t count);
     /* Whom to reach, and where: at the opening and at each change. Borrowed for the call. */
     void (*members)(void *ctx, const struct raft_members *members);
+    /* Bytes for `to` that its machine has not acknowledged. May be NULL. */
+    size_t (*backlog)(void *ctx, uint64_t to);
 };
 struct store_transport {
     const struct store_transport_ops *ops; /* NULL: there are no other replicas */
@@ -284,7 +286,16 @@ struct store_stats {
     bool disk_full;      /* it is less than min_free_bytes */
     uint64_t used_bytes, quota_bytes; /* see store_options.quota_bytes */
     bool quota_reached;
+    struct {
+        bool used;
+        bool full;                      /* it has rejected a write for lack of space, and accepted none since */
+        const char *compaction_failure; /* why the last compaction failed, with the remedy; borrowed; or NULL */
+        uint64_t compaction_failures;
+    } etcd; /* an external one */
 };
+#define STORE_ETCD_FULL                                                                                  \
+    "the external etcd has reached its space quota (NOSPACE alarm). Compact it, then run `etcdctl defrag` " \
+    "and `etcdctl alarm disarm`"
 void store_stats(const struct store *s, struct store_stats *ret_stats);
 
 #endif

@@ -27,6 +27,7 @@ enum {
     SEND_NOW = CONN_LOW,
     RECORD_BYTES = 16 * 1024,
     BULK_BYTES = 64 * 1024,
+    PEER_BUFFER_BYTES = 32 * 1024, /* any peer's kernel accepts this much */
     HANDSHAKE_MS = 10 * 1000,
     LINGER_MS = 10 * 1000
 };
@@ -49,7 +50,7 @@ struct conn {
     bool bulk, paused, high, freed, shut, peer_ended;
     unsigned depth;
     int linger_ms;
-    bool keep_input;
+    bool keep_input, backpressure_wanted;
     int write_error; /* with keep_input: reported when the input has ended */
     int64_t written; /* bytes that the socket has taken */
     struct {
@@ -180,7 +181,7 @@ static bool check_progress(struct conn *c)
 
 void conn_progress_deadline(struct conn *c, int ms, unsigned kinds)
 {
-    if (c->state != OPEN)
+    if (c->state != OPEN || c->peer_ended) /* after a failed write, the timer reports that */
         return;
     if (ms)
         set_progress_deadline(c, ms, kinds);
@@ -195,6 +196,17 @@ void conn_deadline(struct conn *c, int ms)
 
 /* ---- output ---- */
 
+/* The kernel's limit stays on a connection that sends little, such as an interactive one: there it
+ * can only mean that the peer has vanished. */
+static void count_written(struct conn *c, ssize_t n)
+{
+    c->written += n;
+    if (c->backpressure_wanted && c->written > PEER_BUFFER_BYTES) {
+        c->backpressure_wanted = false;
+        c->net.ops->allow_backpressure(c->net.ctx, c->fd.fd);
+    }
+}
+
 static int write_buf(struct conn *c, struct buf *b)
 {
     while (buf_len(b)) {
@@ -204,7 +216,7 @@ static int write_buf(struct conn *c, struct buf *b)
             return 0;
         if (n < 0)
             return (int)n;
-        c->written += n;
+        count_written(c, n);
         buf_consume(b, (size_t)n);
     }
     buf_done(b);
@@ -309,7 +321,7 @@ static void send_bulk(struct conn *c, struct str *bytes)
     ssize_t n = c->net.ops->write(c->net.ctx, c->fd.fd, bytes->p, bytes->n);
     if (n <= 0)
         return;
-    c->written += n;
+    count_written(c, n);
     *bytes = str_make(bytes->p + n, bytes->n - (size_t)n);
 }
 
@@ -544,6 +556,8 @@ static void on_timer(void *ctx)
         end(c, 0, "");
     else if (c->peer_ended)
         end(c, -E_CLOSED, NULL);
+    else if (c->progress.kinds & CONN_RECEIVING)
+        end(c, -E_TIMEOUT, "timed out waiting for data from the peer");
     else
         end(c, -E_TIMEOUT,
             c->state == OPEN ? "the connection was idle for too long"
@@ -697,8 +711,7 @@ void conn_set_linger(struct conn *c, int linger_ms)
 
 void conn_allow_backpressure(struct conn *c)
 {
-    if (c->state != CLOSED && c->net.ops->allow_backpressure)
-        c->net.ops->allow_backpressure(c->net.ctx, c->fd.fd);
+    c->backpressure_wanted = c->net.ops->allow_backpressure != NULL;
 }
 
 void conn_keep_input(struct conn *c)

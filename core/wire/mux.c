@@ -13,7 +13,6 @@ enum {
     OVERDRAFT = 64 * 1024, /* a sender stops after the read that has used its window up */
     PING_MS = 5000,
     SILENCE_MS = 4 * PING_MS,
-    FLUSH_MS = 100,
 };
 
 struct mux {
@@ -30,9 +29,8 @@ struct stream {
     struct mux *mux;
     uint32_t id;
     struct conn *conn;
-    int64_t credit;          /* bytes that may be sent */
-    size_t owed;             /* bytes received since the last WINDOW */
-    struct loop_timer flush; /* after CLOSE, until the reader has taken the rest */
+    int64_t credit; /* bytes that may be sent */
+    size_t owed;    /* bytes received since the last WINDOW */
 };
 
 static void send_frame(struct mux *m, enum frame type, uint32_t id, size_t value, const char *data)
@@ -52,7 +50,6 @@ static void send_frame(struct mux *m, enum frame type, uint32_t id, size_t value
 static void stream_free(void *value)
 {
     struct stream *s = value;
-    loop_timer_cancel(s->mux->o.loop, &s->flush);
     conn_free(s->conn);
     mem_free(s);
 }
@@ -90,16 +87,6 @@ static void stream_grant(void *ctx)
     s->owed = 0;
 }
 
-/* conn_finish alone would not wait for a slow reader. */
-static void stream_finish(void *ctx)
-{
-    struct stream *s = ctx;
-    if (conn_unsent(s->conn))
-        loop_timer_set(s->mux->o.loop, &s->flush, FLUSH_MS);
-    else
-        conn_finish(s->conn);
-}
-
 /* fd -1: to the target. */
 static int stream_new(struct mux *m, uint32_t id, int fd)
 {
@@ -110,18 +97,23 @@ static int stream_new(struct mux *m, uint32_t id, int fd)
     struct stream *s = mem_alloc(sizeof *s);
     if (!s)
         return -E_NOMEM;
-    const struct conn_options o = {
-        .loop = m->o.loop, .net = m->o.net, .handlers = &handlers, .ctx = s};
+    const struct conn_options o = {.loop = m->o.loop,
+                                   .net = m->o.net,
+                                   .linger_ms = CONN_RELAYED_LINGER_MS,
+                                   .handlers = &handlers,
+                                   .ctx = s};
     *s = (struct stream){.mux = m, .id = id, .credit = WINDOW_BYTES};
-    loop_timer_init(&s->flush, stream_finish, s);
     int rc = map_set(&m->streams, key, s, NULL);
     if (rc == 0)
         rc = fd < 0 ? conn_connect(&o, &m->o.target, &s->conn) : conn_adopt(&o, fd, &s->conn);
     if (rc < 0) {
         map_remove(&m->streams, key);
         mem_free(s);
+        return rc;
     }
-    return rc;
+    conn_allow_backpressure(s->conn);
+    conn_keep_input(s->conn);
+    return 0;
 }
 
 int mux_carry(struct mux *m, int fd)
@@ -161,7 +153,7 @@ static bool take_frame(struct mux *m, const char *frame)
         return s->credit <= WINDOW_BYTES;
     case CLOSE:
         if (s)
-            stream_finish(s);
+            conn_finish(s->conn);
         return true;
     default:
         return frame[0] == PING;
@@ -171,7 +163,6 @@ static bool take_frame(struct mux *m, const char *frame)
 static void carrier_data(void *ctx, struct str bytes)
 {
     struct mux *m = ctx;
-    conn_deadline(m->carrier, SILENCE_MS);
     buf_append_str(&m->in, bytes);
     bool good = !m->in.failed;
     while (good && buf_len(&m->in) >= HEAD) {
@@ -226,7 +217,7 @@ int mux_new(const struct mux_options *o, struct conn *carrier, struct mux **ret_
     loop_timer_init(&m->ping, ping, m);
     loop_timer_set(o->loop, &m->ping, PING_MS);
     conn_set_handlers(carrier, &handlers, m);
-    conn_deadline(carrier, SILENCE_MS);
+    conn_progress_deadline(carrier, SILENCE_MS, CONN_RECEIVING);
     *ret_mux = m;
     return 0;
 }

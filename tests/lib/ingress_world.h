@@ -29,6 +29,7 @@ static struct world {
         unsigned events;
         void *tag;
         struct str input;
+        size_t unacknowledged;
     } sockets[SOCKETS];
 } world;
 
@@ -105,6 +106,11 @@ static ssize_t net_write(void *ctx, int fd, const void *p, size_t n)
     return net_state(ctx, fd) ? -E_CLOSED : socket_of(ctx, fd)->full ? -E_AGAIN : (ssize_t)n;
 }
 
+static size_t net_unacknowledged(void *ctx, int fd)
+{
+    return socket_of(ctx, fd)->unacknowledged;
+}
+
 static void net_close(void *ctx, int fd)
 {
     *socket_of(ctx, fd) = (struct socket){0};
@@ -153,7 +159,8 @@ static void world_begin(struct ingress *g)
                                        .read = net_read,
                                        .write = net_write,
                                        .shutdown_write = net_state,
-                                       .close = net_close};
+                                       .close = net_close,
+                                       .unacknowledged = net_unacknowledged};
     static struct role_env env = {.net = {&net, &world}, .sockets = {[ROLE_SOCKET_DIR] = -1}};
     world = (struct world){0};
     if (loop_new((struct poll){&poll, &world}, &env.loop) < 0)

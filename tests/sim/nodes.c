@@ -146,7 +146,7 @@ static void check_members_told(struct node *n)
         fail(n->sim, "node %d: its transport was not told of its %u members", n->number, members->count);
 }
 
-static const struct store_transport_ops net_ops = {net_send, net_members};
+static const struct store_transport_ops net_ops = {net_send, net_members, NULL};
 
 void net_cut(struct sim *s, int from, int to, bool cut)
 {

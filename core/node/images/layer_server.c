@@ -57,7 +57,7 @@ static void send_more(void *ctx)
     if (l->fd < 0 || conn_unsent(l->conn) >= CONN_HIGH)
         return;
     ssize_t n = read(l->fd, piece, sizeof piece);
-    conn_deadline(l->conn, STALL_MS);
+    conn_progress_deadline(l->conn, STALL_MS, CONN_SENDING);
     if (n > 0 && conn_write(l->conn, str_make(piece, (size_t)n)) == 0) {
         loop_timer_set(l->node->loop, &l->next, 0);
     } else {

@@ -325,7 +325,10 @@ struct conn *request_upgrade(struct request *q, const char *protocol, const stru
     }
     struct http_request *http = q->http;
     q->http = NULL;
-    return http_request_upgrade(http, headers, count, handlers, ctx);
+    struct conn *conn = http_request_upgrade(http, headers, count, handlers, ctx);
+    if (conn)
+        conn_set_linger(conn, CONN_RELAYED_LINGER_MS);
+    return conn;
 }
 
 void requests_stream(struct request *q, bool exec, bool port_forward)

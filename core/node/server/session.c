@@ -187,6 +187,8 @@ void session_resume(struct session *s)
     if (!s->paused)
         return;
     s->paused = false;
+    if (loop_timer_armed(&s->timer)) /* silence counts only while the pipes are being read */
+        loop_timer_set(s->node->loop, &s->timer, s->exited ? QUIET_MS : ANSWER_MS);
     if (s->out.fd >= 0)
         loop_fd_set(s->node->loop, &s->out.watch, POLL_IN);
     if (s->error.fd >= 0)

@@ -332,6 +332,8 @@ static int begin(struct stream *s, const struct stream_options *o)
     if (rc < 0 || o->framing == STREAM_SPDY)
         return rc;
     websocket_init(&s->ws, false, s->conn.out);
+    /* client-go, which speaks this version, gives up after a minute without a pong. */
+    s->ws.heartbeat = cstr_eq(o->protocol, "v5.channel.k8s.io");
     channels_init(&s->numbered, &s->ws, o->protocol);
     s->ws_ready = true;
     if (s->tunnel)

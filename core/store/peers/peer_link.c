@@ -15,6 +15,7 @@
 #include "base/mem.h"
 
 enum { VERSION = 1, FRAME_HEAD = 5, HELLO_LEAST = 21, HELLO_MOST = HELLO_LEAST + PEER_LINK_ADDRESS, TURNS = 32, KEEP_BYTES = 256 * 1024 };
+enum { CONGESTED_BYTES = 16 * 1024 };
 enum kind { HELLO = 1, MESSAGE, PING, PONG };
 enum state { CONNECTING, GREETING, OPEN, CLOSED };
 
@@ -30,6 +31,8 @@ struct peer_link {
     struct peer_tls *tls;
     struct buf in, out; /* plain text: a frame that is not complete; unsent */
     int64_t begun_ms, heard_ms;
+    int64_t written, acknowledged; /* bytes; the latter at the last tick */
+    bool congested;                /* then, more than heartbeats waited in the kernel */
 };
 
 void peer_link_name(uint64_t id, char ret_name[PEER_TLS_NAME])
@@ -241,6 +244,7 @@ static int flush(struct peer_link *l)
     if (l->blocked) /* the other end has taken something since */
         l->heard_ms = loop_now_ms(l->o.loop);
     l->blocked = false;
+    l->written += done;
     peer_tls_done(l->tls, PEER_TLS_TO_NETWORK, (size_t)done);
     return 1;
 }
@@ -333,6 +337,29 @@ static void send_now(void *ctx)
     leave(l);
 }
 
+static size_t unacknowledged(const struct peer_link *l)
+{
+    const struct net net = l->o.net;
+    return l->state == OPEN && net.ops->unacknowledged ? net.ops->unacknowledged(net.ctx, l->fd.fd) : 0;
+}
+
+size_t peer_link_backlog(const struct peer_link *l)
+{
+    return buf_len(&l->out) + unacknowledged(l);
+}
+
+/* On a slow link a PING can wait in the kernel for longer than the timeout. Small amounts prove
+ * nothing: the kernel of a frozen process acknowledges them too. */
+static void sample_progress(struct peer_link *l)
+{
+    const size_t queued = unacknowledged(l);
+    const int64_t acknowledged = l->written - (int64_t)queued;
+    if (l->congested && acknowledged > l->acknowledged)
+        l->heard_ms = loop_now_ms(l->o.loop);
+    l->acknowledged = acknowledged;
+    l->congested = queued >= CONGESTED_BYTES;
+}
+
 static void tick(void *ctx)
 {
     struct peer_link *l = ctx;
@@ -342,6 +369,7 @@ static void tick(void *ctx)
         end(l, -E_TIMEOUT, "no response");
     } else if (l->state == OPEN && l->dialed) {
         char p[8];
+        sample_progress(l);
         if (now - l->heard_ms >= PEER_LINK_SILENT_MS) {
             end(l, -E_TIMEOUT, "it stopped responding");
         } else if (buf_len(&l->out) < KEEP_BYTES) {

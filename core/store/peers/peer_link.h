@@ -11,7 +11,7 @@
  * The certificates' names must be those of HELLO: "%016llx.peers" of the replica's id.
  *
  * A link that cannot be opened in PEER_LINK_OPEN_MS, or hears no PONG for PEER_LINK_SILENT_MS
- * while nothing can be written either, ends.
+ * while the peer accepts none of the data that the PING waits behind, ends.
  */
 #ifndef STORE_PEERS_PEER_LINK_H
 #define STORE_PEERS_PEER_LINK_H
@@ -57,6 +57,7 @@ int peer_link_dial(const struct peer_link_options *o, const struct net_addr *to,
 /* Takes fd over on success. Who it is, `opened` tells. */
 int peer_link_accept(const struct peer_link_options *o, int fd, struct peer_link **ret_link) MUST_CHECK;
 void peer_link_free(struct peer_link *l); /* accepts NULL */
+size_t peer_link_backlog(const struct peer_link *l); /* bytes that the peer has not acknowledged */
 
 /* The parts together are one message. -E_BUSY: the queue is full; -E_CLOSED: not open; -E_TOO_LARGE. */
 int peer_link_send(struct peer_link *l, const struct str *parts, size_t count) MUST_CHECK;

@@ -299,9 +299,15 @@ static void transport_members(void *ctx, const struct raft_members *members)
     dial_all(ps);
 }
 
+static size_t transport_backlog(void *ctx, uint64_t to)
+{
+    const struct peer *p = find(ctx, to);
+    return p && p->out ? peer_link_backlog(p->out) : 0;
+}
+
 struct store_transport peers_transport(struct peers *p)
 {
-    static const struct store_transport_ops ops = {transport_send, transport_members};
+    static const struct store_transport_ops ops = {transport_send, transport_members, transport_backlog};
     return (struct store_transport){&ops, p};
 }
 

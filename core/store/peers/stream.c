@@ -109,6 +109,7 @@ static void chunk_answered(struct store *s, uint64_t from, const struct peer_msg
     if (o->ticks >= STREAM_STALL_TICKS) /* given up: what it could not send must not be left out */
         return;
     o->ticks = 0;
+    o->min_backlog = 0;
     if (m->rc) {
         stream_end(s, o, false);
         return;
@@ -121,10 +122,26 @@ static void chunk_answered(struct store *s, uint64_t from, const struct peer_msg
         stream_go_on(s, o);
 }
 
+/* On a slow link one chunk takes longer than the timeout. Only a new minimum counts, so heartbeats
+ * cannot keep a stream alive whose chunks were lost. */
+static void sample_progress(struct store *s, struct stream_out *o)
+{
+    const struct store_transport *t = &s->o.transport;
+    if (!t->ops->backlog || o->ticks >= STREAM_STALL_TICKS)
+        return;
+    const size_t backlog = t->ops->backlog(t->ctx, o->to) + 1;
+    if (o->min_backlog && backlog >= o->min_backlog)
+        return;
+    o->min_backlog = backlog;
+    o->ticks = 0;
+}
+
 void stream_tick(struct store *s)
 {
     for (size_t i = 0; i < RAFT_NODES_MAX; i++) {
         struct stream_out *o = &s->streams[i];
+        if (o->to)
+            sample_progress(s, o);
         if (o->to && ++o->ticks > STREAM_STALL_TICKS)
             stream_end(s, o, false);
     }

@@ -5,7 +5,7 @@
  * that Raft knows. Nothing is resumed: a stream that stalls is given up and asked for anew.
  *
  *   out: idle -SNAPSHOT asked-> sends, <= AHEAD chunks unanswered -last answered-> idle, sent
- *        no answer for STALL_TICKS, or a refusal -> idle, not sent
+ *        no progress for STALL_TICKS, or a refusal -> idle, not sent
  *   in:  idle -chunk 0-> collects in order -last chunk-> writes -durable-> steps -> idle
  *        a chunk out of order: ignored; chunk 0 of another stream: begins anew (not while writing)
  */
@@ -25,7 +25,8 @@ struct stream_out {
     struct tree_node *root;
     struct peer_msg_chunk chunk; /* the next */
     uint64_t answered;           /* chunks */
-    uint32_t ticks;              /* since the last answer */
+    uint32_t ticks;              /* since the last answer, or since min_backlog fell */
+    size_t min_backlog;          /* of the transport, since the last answer; 0: not sampled */
     bool all_sent;
     size_t next_size;
     char next[STORE_KEY_MAX + 1]; /* least key not yet sent */

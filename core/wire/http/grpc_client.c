@@ -20,6 +20,7 @@ enum {
     STREAM_WINDOW = 4 * 1024 * 1024,
     GATHER = 64 * 1024,
     TEXT = 400,
+    TRANSFER_BYTES = 2048, /* per sample: more than the kernel of a frozen server gets of small requests */
 };
 
 struct grpc_client {
@@ -31,6 +32,8 @@ struct grpc_client {
     struct loop_task flush;
     bool open, heard;
     bool broken; /* frames were lost for want of memory: the connection ends */
+    int64_t transfer_ms;
+    struct conn_sample sample;
 };
 
 struct grpc_client_call {
@@ -39,6 +42,7 @@ struct grpc_client_call {
     const struct grpc_client_handlers *handlers; /* NULL: cancelled */
     void *ctx;
     int32_t stream;
+    int64_t sent_ms;
     struct buf out, in;
     bool more;     /* messages may still be written */
     int http;      /* status of the answer */
@@ -186,6 +190,8 @@ static int on_chunk(nghttp2_session *session, uint8_t flags, int32_t id, const u
         refuse(call, GRPC_RESOURCE_EXHAUSTED, "out of memory for the response");
     else
         give(call);
+    if (buf_len(&call->in))
+        call->client->transfer_ms = loop_now_ms(call->client->o.loop);
     return 0;
 }
 
@@ -244,6 +250,7 @@ int grpc_client_send(struct grpc_client *c, const struct grpc_client_request *r,
     if (!call)
         return -E_NOMEM;
     *call = (struct grpc_client_call){.client = c, .handlers = handlers, .ctx = ctx, .more = r->more, .status = -1};
+    call->sent_ms = loop_now_ms(c->o.loop);
     list_init(&call->link);
     buf_init(&call->out, GRPC_CLIENT_SENDING_MAX);
     buf_init(&call->in, HEAD + 2 * GRPC_CLIENT_MESSAGE_MAX);
@@ -270,6 +277,24 @@ int grpc_client_send(struct grpc_client *c, const struct grpc_client_request *r,
     flush_soon(c);
     *ret_call = call;
     return 0;
+}
+
+int64_t grpc_client_oldest_call_ms(const struct grpc_client *c)
+{
+    for (const struct list *at = c->calls.next; at != &c->calls; at = at->next) {
+        const struct grpc_client_call *call = LIST_OF(at, struct grpc_client_call, link);
+        if (call->handlers && !call->more)
+            return call->sent_ms;
+    }
+    return -1;
+}
+
+int64_t grpc_client_last_transfer_ms(struct grpc_client *c)
+{
+    const int64_t before = c->sample.acknowledged;
+    if (c->open && conn_output_advanced(c->conn, &c->sample) && c->sample.acknowledged - before >= TRANSFER_BYTES)
+        c->transfer_ms = loop_now_ms(c->o.loop);
+    return c->transfer_ms;
 }
 
 /* ---- the connection ---- */

@@ -39,6 +39,13 @@ int grpc_client_adopt(const struct grpc_client_options *o, int fd, struct grpc_c
 /* What was written still goes, as far as the socket takes it. Calls vanish without `end`. Accepts NULL. */
 void grpc_client_free(struct grpc_client *c);
 
+/* For the owner's timeouts; both in the loop's time. When the oldest unfinished call without `more` was sent;
+ * -1: there is none. */
+int64_t grpc_client_oldest_call_ms(const struct grpc_client *c);
+/* When a large message last advanced, in either direction: other calls may be waiting behind it. Output is
+ * sampled by this function, so call it several times per timeout. */
+int64_t grpc_client_last_transfer_ms(struct grpc_client *c);
+
 struct grpc_client_handlers {
     void (*message)(void *ctx, struct str bytes); /* borrowed for the call */
     /* Once, last: the call is gone. lost: the server's answer is not known, since the connection ended or

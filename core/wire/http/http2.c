@@ -18,8 +18,6 @@ enum {
     STREAM_WINDOW = 256 * 1024,
     CONNECTION_WINDOW = 1024 * 1024,
     IDLE_MS = 180 * 1000,
-    BODY_MS = 10 * 1000, /* for each BODY_STEP of all bodies together */
-    BODY_STEP = 4096,
     PSEUDO_FIELDS = 3, /* that become no header: method, scheme, path */
     METHOD_MAX = 32,
     ANSWER_HEADERS = 2 * LIMIT_HEADER_COUNT,
@@ -58,12 +56,17 @@ static const struct http_server_handlers *app(const struct http2 *h, void **ret_
     return http_server_handlers(h->carrier->server, ret_ctx);
 }
 
+/* The body limit is for all bodies together. Output that the client is reading counts as progress:
+ * it may be the end of a response, and WINDOW_UPDATE frames wait behind it. */
 static void deadline(struct http2 *h)
 {
     if (h->broken)
         return;
     h->body_since = 0;
-    conn_deadline(h->carrier->conn, h->uploading ? BODY_MS : h->count > h->answered ? 0 : IDLE_MS);
+    const int ms = h->uploading             ? http_server_body_limit(h->carrier->server).ms
+                   : h->count > h->answered ? 0
+                                            : IDLE_MS;
+    conn_progress_deadline(h->carrier->conn, ms, CONN_SENDING);
 }
 
 static void upload(struct http2 *h, struct http_request *r, bool wanted)
@@ -269,7 +272,7 @@ static int on_chunk(nghttp2_session *session, uint8_t flags, int32_t id, const u
     void *ctx;
     (void)flags;
     h->body_since += n;
-    if (h->body_since >= BODY_STEP && h->uploading)
+    if (h->body_since >= http_server_body_limit(h->carrier->server).bytes && h->uploading)
         deadline(h);
     if (!r || !r->active) {
         nghttp2_session_consume(session, id, n);

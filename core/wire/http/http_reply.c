@@ -166,6 +166,11 @@ size_t http_reply_unsent(const struct http_request *r)
     return r->conn ? conn_unsent(r->conn) : 0;
 }
 
+bool http_reply_advanced(struct http_request *r, struct conn_sample *sample)
+{
+    return r->conn && conn_output_advanced(r->conn, sample);
+}
+
 void http_reply_abort(struct http_request *r)
 {
     if (r->active && r->conn)

@@ -16,7 +16,7 @@
 enum {
     HEAD_MS = 10 * 1000,  /* for a whole head */
     IDLE_MS = 180 * 1000, /* between requests; Go's clients drop theirs after 90 s */
-    BODY_MS = 10 * 1000,  /* for each BODY_STEP */
+    BODY_MS = 30 * 1000,  /* for each BODY_STEP; outlasts a few TCP retransmissions */
     BODY_STEP = 4096,
     ACCEPTS_A_TURN = 16,
     RETRY_MS = 100,
@@ -28,6 +28,7 @@ struct http_server {
     struct tls_context *tls;
     bool http2;
     uint32_t streams;
+    struct http_body_limit body_limit;
     const struct http_server_handlers *handlers;
     void *ctx;
     struct loop_fd listener;
@@ -68,6 +69,13 @@ static void drop(struct http_request *r)
     }
 }
 
+/* A client that is still reading a response may be waiting for it before it sends more. */
+static void body_deadline(struct http_request *r, bool expected)
+{
+    r->body_since = 0;
+    conn_progress_deadline(r->conn, expected ? r->server->body_limit.ms : 0, CONN_SENDING);
+}
+
 /* ---- the parser's events ---- */
 
 static void on_head(void *ctx, const struct http_head *head)
@@ -77,13 +85,12 @@ static void on_head(void *ctx, const struct http_head *head)
     r->in_head = false;
     r->ctx = NULL;
     r->body_done = r->replied = r->chunked = r->bodiless = r->paused = false;
-    r->body_since = 0;
     r->upgrading = head->upgrade;
     r->head_only = cstr_eq(head->method, "HEAD");
     r->http10 = head->minor == 0;
     r->close = !head->keep_alive || head->upgrade;
     r->last = !head->keep_alive && !head->upgrade && !head->has_body && !conn_tls(r->conn);
-    conn_deadline(r->conn, head->has_body ? BODY_MS : 0);
+    body_deadline(r, head->has_body);
     if (head->expect_continue && head->has_body &&
         conn_write(r->conn, STR("HTTP/1.1 100 Continue\r\n\r\n")) < 0)
         r->close = true;
@@ -96,10 +103,8 @@ static void on_body(void *ctx, struct str bytes)
     if (!r->active || !r->conn)
         return;
     r->body_since += bytes.n;
-    if (r->body_since >= BODY_STEP && !r->paused) {
-        r->body_since = 0;
-        conn_deadline(r->conn, BODY_MS);
-    }
+    if (r->body_since >= r->server->body_limit.bytes && !r->paused)
+        body_deadline(r, true);
     if (r->server->handlers->body)
         r->server->handlers->body(r->ctx, r, bytes);
 }
@@ -154,7 +159,7 @@ static void read_messages(struct http_request *r, struct str bytes)
         }
         if (!r->active && !r->in_head) { /* once: a trickle does not prolong it */
             r->in_head = true;
-            conn_deadline(r->conn, HEAD_MS);
+            conn_progress_deadline(r->conn, HEAD_MS, CONN_SENDING); /* of the previous response */
         }
         size_t taken;
         int rc = http1_feed(r->parser, bytes, &taken, &upgraded, &err);
@@ -227,7 +232,7 @@ void http_request_over(struct http_request *r, bool give_up)
     if (give_up) {
         drop(r);
     } else if (again) {
-        conn_deadline(r->conn, IDLE_MS);
+        conn_progress_deadline(r->conn, IDLE_MS, CONN_SENDING);
         conn_pause(r->conn, false);
     } else if (r->last && !r->reading) {
         conn_finish_unheard(r->conn);
@@ -271,7 +276,7 @@ void http_request_pause(struct http_request *r, bool paused)
         http2_pause(r, paused);
         return;
     }
-    conn_deadline(r->conn, paused || r->body_done ? 0 : BODY_MS);
+    body_deadline(r, !paused && !r->body_done);
     conn_pause(r->conn, paused);
 }
 
@@ -359,6 +364,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **re
     s->tls = o->tls;
     s->http2 = o->http2 && !o->tls;
     s->streams = o->streams;
+    s->body_limit = o->body_limit.ms ? o->body_limit : (struct http_body_limit){BODY_STEP, BODY_MS};
     s->handlers = o->handlers;
     s->ctx = o->ctx;
     list_init(&s->requests);
@@ -394,6 +400,11 @@ void http_server_free(struct http_server *s)
 uint32_t http_server_streams(const struct http_server *s)
 {
     return s->streams;
+}
+
+struct http_body_limit http_server_body_limit(const struct http_server *s)
+{
+    return s->body_limit;
 }
 
 void http_server_set_tls(struct http_server *s, struct tls_context *tls)

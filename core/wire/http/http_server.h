@@ -3,7 +3,8 @@
  * answers streamed with back-pressure, upgrades handed over.
  *
  * Defences: 10 s for the head, a least rate for bodies, LIMIT_CONNECTIONS, and a pause of the
- * accept loop when descriptors run out.
+ * accept loop when descriptors run out. No timeout expires while the client is still reading a
+ * response, however slowly.
  */
 #ifndef WIRE_HTTP_HTTP_SERVER_H
 #define WIRE_HTTP_HTTP_SERVER_H
@@ -24,12 +25,18 @@ struct http_server_handlers {
     void (*drained)(void *request_ctx, struct http_request *r); /* may be NULL */
 };
 
+struct http_body_limit { /* a client must send so many more bytes of a body within this time */
+    size_t bytes;
+    int ms;
+};
+
 struct http_server_options {
     struct loop *loop;
     struct net net;
     struct tls_context *tls;                     /* NULL: plain */
     bool http2;         /* plain connections speak HTTP/2 from their first byte on */
     uint32_t streams;   /* of one HTTP/2 connection at once; 0: 250 */
+    struct http_body_limit body_limit;           /* zeroed: 4 KB in 30 s */
     int listen_fd;                               /* taken over on success; non-blocking; -1: none */
     const struct http_server_handlers *handlers; /* kept */
     void *ctx;
@@ -86,6 +93,8 @@ void http_reply_trailers(struct http_request *r, const struct http_header *field
 /* The body of an HTTP/2 request comes when its sender pleases: no least rate is asked of it. */
 void http_request_unhurried(struct http_request *r);
 size_t http_reply_unsent(const struct http_request *r);
+/* conn_output_advanced of its connection, which HTTP/2 streams share. */
+bool http_reply_advanced(struct http_request *r, struct conn_sample *sample);
 void http_request_pause(struct http_request *r, bool paused); /* stops reading the body */
 /* Gives the answer up in the middle: the connection is closed. r is gone after. */
 void http_reply_abort(struct http_request *r);

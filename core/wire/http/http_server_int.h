@@ -39,6 +39,7 @@ struct http_request {
 };
 
 uint32_t http_server_streams(const struct http_server *s);
+struct http_body_limit http_server_body_limit(const struct http_server *s);
 /* As RFC 9110 has it; borrowed until the next turn of the loop. */
 struct str http_server_date(struct http_server *s);
 /* Its answer is complete (or given up): next request, or the end of the connection. */

@@ -3,7 +3,7 @@
 
 #include "port/crypto.h"
 
-enum { CONTROL_MAX = 125, IN_MAX = WEBSOCKET_FRAME_MAX + 256 * 1024 };
+enum { HEARTBEAT_BYTES = 32 * 1024, CONTROL_MAX = 125, IN_MAX = WEBSOCKET_FRAME_MAX + 256 * 1024 };
 
 void websocket_accept(struct str key, char ret_accept[WEBSOCKET_ACCEPT_TEXT])
 {
@@ -41,7 +41,7 @@ static void mask(char *p, size_t n, const uint8_t key[4])
         p[i] = (char)((uint8_t)p[i] ^ key[i & 3]);
 }
 
-void websocket_send(struct websocket *w, enum websocket_opcode opcode, struct str payload)
+static void put_frame(struct websocket *w, enum websocket_opcode opcode, struct str payload)
 {
     uint8_t head[14], key[4];
     size_t n = 2;
@@ -71,6 +71,22 @@ void websocket_send(struct websocket *w, enum websocket_opcode opcode, struct st
     if (w->client)
         mask(to, payload.n, key);
     buf_commit(w->out, payload.n);
+}
+
+static void count_data(struct websocket *w, size_t n)
+{
+    w->bytes_since_pong += n;
+    if (!w->heartbeat || w->close_sent || w->bytes_since_pong < HEARTBEAT_BYTES)
+        return;
+    w->bytes_since_pong = 0;
+    put_frame(w, WEBSOCKET_PONG, STR(""));
+}
+
+void websocket_send(struct websocket *w, enum websocket_opcode opcode, struct str payload)
+{
+    put_frame(w, opcode, payload);
+    if (opcode < WEBSOCKET_CLOSE)
+        count_data(w, payload.n);
 }
 
 void websocket_close(struct websocket *w, uint16_t code, const char *reason)
@@ -185,6 +201,7 @@ int websocket_feed(struct websocket *w, struct str bytes,
             rc = control(w, &f, payload);
         } else {
             rc = data_opcode(w, &f);
+            count_data(w, payload.n);
             if (rc == 0)
                 go = fn(ctx, w->opcode, payload, f.end);
         }

@@ -31,6 +31,10 @@ struct websocket {
     bool closed;     /* a close frame has come; nothing is delivered after */
     bool close_sent;
     uint16_t close_code; /* of the peer's close; 1005 when it gave none */
+    /* Send an unsolicited pong (RFC 6455, 5.5.3) for every 32 KB of data, in either direction. For
+     * peers that give up without pongs: on a slow link, pings and pongs wait behind the data. */
+    bool heartbeat;
+    size_t bytes_since_pong;
 };
 
 void websocket_init(struct websocket *w, bool client, struct buf *out);

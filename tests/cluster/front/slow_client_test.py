@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
 
-MOST = 40  # seconds until the server must have let go
+MOST = 60  # seconds until the server must have let go
 
 
 def connect(c):

@@ -83,6 +83,18 @@ def slow_reader(h: Homes) -> None:
         expect(len(stalled.stdout.read()) == much - 1, "bytes were lost")
 
 
+def slow_link(h: Homes) -> None:
+    """The command exits at once, and its output then needs 20 s to cross the link."""
+    size = 2_500_000
+    h.inside("node3", "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "1mbit", "burst", "32k", "latency", "400ms")
+    try:
+        with h.begin("exec", "c", "--", "busybox", "head", "-c", str(size), "/dev/urandom") as copy:
+            got = len(copy.communicate(timeout=150)[0])
+        expect(got == size and copy.returncode == 0, f"{got} of {size} bytes, exit status {copy.returncode}")
+    finally:
+        h.inside("node3", "tc", "qdisc", "del", "dev", "eth0", "root")
+
+
 def fronts(h: Homes) -> None:
     """A front that stands still accepts nothing: so the way is made at one, and asked for at the other."""
     def ways() -> int:
@@ -124,12 +136,22 @@ def only_nodes(h: Homes) -> None:
     expect(client.getresponse().status == 403, "not refused")
 
 
+def load_without_one(h: Homes) -> None:
+    h.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "absent"}})
+    load = subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig("node1"), f"{h.dir}/image.tar"],
+                          capture_output=True, text=True, timeout=120)
+    expect(load.returncode == 1 and "node absent: " in load.stderr and "1 of 5 nodes" in load.stderr, load.stderr)
+    expect(all(f"{node}: " in load.stdout for node in h.hosts), load.stdout)
+
+
 STEPS = [
     ("workers that cannot be dialled join, and get an image and a pod", start),
     ("logs, exec, port-forward and metrics use the reverse tunnel", verbs),
     ("a reader that stalls holds up no other and loses nothing", slow_reader),
+    ("all output of a command crosses a slow link", slow_link),
     ("a tunnel serves every frontend, and comes back when either end was killed", fronts),
     ("only a node opens one", only_nodes),
+    ("image load continues after a node that it cannot reach", load_without_one),
 ]
 
 if __name__ == "__main__":

@@ -34,6 +34,7 @@ struct fixture {
     struct client client;
     size_t begun, aborted;
     struct conn *upgraded;
+    struct http_request *waiting; /* the last request for /wait */
     char seen_upgraded[100];
 };
 
@@ -114,8 +115,10 @@ static void complete(void *ctx, struct http_request *r)
         more(x, r);
         return;
     }
-    if (cstr_eq(x->path, "/wait"))
+    if (cstr_eq(x->path, "/wait")) {
+        fx.waiting = r;
         return;
+    }
     if (cstr_eq(x->path, "/me-and-close"))
         http_request_close_after(r);
     if (cstr_eq(x->path, "/upgrade")) {
@@ -345,6 +348,34 @@ static void a_call_that_takes_too_long_ends(void **state)
     for (int i = 0; i < 100 && fx.aborted == before; i++)
         assert_int_equal(loop_turn(fx.loop, 10), 0);
     assert_int_equal(fx.aborted, before + 1);
+}
+
+static void the_default_timeout_counts_only_silence(void **state)
+{
+    (void)state;
+    struct client_request q = {.method = "GET", .path = "/wait"};
+    struct reply r = {0};
+    size_t before = fx.aborted;
+    fx.waiting = NULL;
+    assert_int_equal(client_do(&fx.client, &q, on_reply, &r, NULL), 0);
+    while (!fx.waiting && !r.done)
+        assert_int_equal(loop_turn(fx.loop, 10), 0);
+    assert_false(r.done);
+    http_reply(fx.waiting, 200, NULL, 0, -1);
+    for (int seconds = 0; seconds < 100; seconds += 2) {
+        http_reply_write(fx.waiting, STR("x"));
+        skew_ns += 2000000000;
+        for (int i = 0; i < 3; i++)
+            assert_int_equal(loop_turn(fx.loop, 1), 0);
+        assert_false(r.done);
+    }
+    for (int seconds = 0; seconds < 100 && !r.done; seconds += 2) {
+        skew_ns += 2000000000;
+        assert_int_equal(loop_turn(fx.loop, 1), 0);
+    }
+    assert_int_equal(r.rc, -E_TIMEOUT);
+    while (fx.aborted == before)
+        assert_int_equal(loop_turn(fx.loop, 10), 0);
 }
 
 static void a_cancelled_call_is_silent_and_the_server_hears_of_it(void **state)
@@ -606,7 +637,7 @@ static void a_request_that_comes_byte_by_byte_is_cut_off(void **state)
     int head = trickle("GET / HTTP/1.1\r\nX: ");
     int body = trickle("POST /e HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n");
     assert_in_range(head, 9, 12);
-    assert_in_range(body, 9, 12);
+    assert_in_range(body, 29, 32);
 }
 
 /* ---- curl ---- */
@@ -676,6 +707,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(answers_come_whole_in_every_framing),
         cmocka_unit_test(a_call_that_takes_too_long_ends),
+        cmocka_unit_test(the_default_timeout_counts_only_silence),
         cmocka_unit_test(a_cancelled_call_is_silent_and_the_server_hears_of_it),
         cmocka_unit_test(a_server_that_is_not_there_is_an_error),
         cmocka_unit_test(a_server_that_is_not_there_makes_room_for_the_next),

@@ -174,12 +174,43 @@ static void fragments_keep_their_messages_kind(void **state)
     buf_done(&seen.bytes);
 }
 
+static bool ignore(void *ctx, enum websocket_opcode opcode, struct str payload, bool end)
+{
+    (void)ctx, (void)opcode, (void)payload, (void)end;
+    return true;
+}
+
+static void a_heartbeat_accompanies_data_in_both_directions(void **state)
+{
+    static const char data[20000];
+    struct buf to_client CLEANUP_BUF, to_server CLEANUP_BUF;
+    struct websocket server, client;
+    (void)state;
+    buf_init(&to_client, 1 << 20);
+    buf_init(&to_server, 1 << 20);
+    websocket_init(&server, false, &to_client);
+    websocket_init(&client, true, &to_server);
+    server.heartbeat = true;
+    for (int i = 0; i < 2; i++) {
+        websocket_send(&server, WEBSOCKET_BINARY, str_make(data, sizeof data));
+        websocket_send(&client, WEBSOCKET_BINARY, str_make(data, sizeof data));
+    }
+    assert_int_equal(buf_len(&to_server), 2 * (8 + sizeof data));
+    buf_consume(&to_client, 2 * (4 + sizeof data));
+    assert_true(str_eq(buf_str(&to_client), STR("\x8a\0")));
+    assert_int_equal(websocket_feed(&server, buf_str(&to_server), ignore, NULL), 0);
+    assert_true(str_eq(buf_str(&to_client), STR("\x8a\0\x8a\0")));
+    websocket_done(&server);
+    websocket_done(&client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_accept_key_is_the_rfcs_example),
         cmocka_unit_test(messages_of_every_size_cross_both_ways),
         cmocka_unit_test(pings_are_answered_and_closes_returned),
+        cmocka_unit_test(a_heartbeat_accompanies_data_in_both_directions),
         cmocka_unit_test(broken_frames_end_the_connection),
         cmocka_unit_test(fragments_keep_their_messages_kind),
     };

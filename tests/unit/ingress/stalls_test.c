@@ -48,11 +48,96 @@ static void the_body_of_an_interim_answer_holds_nothing_up(void **state)
     world_end(&g);
 }
 
+static void pass_seconds(struct ingress *g, int seconds)
+{
+    world.now_ns += seconds * 1000000000LL;
+    step(g, ' ', CLIENT, STR(""));
+}
+
+/* The peer reads from the kernel's queue for 10 minutes, which raises no event, and then stops. */
+static void read_slowly_then_stall(struct ingress *g, int fd)
+{
+    world.sockets[fd].unacknowledged = 1000;
+    for (int i = 0; i < 120; i++) {
+        world.sockets[fd].unacknowledged--;
+        pass_seconds(g, 5);
+        assert_int_equal(g->exchanges, 1);
+    }
+    for (int i = 0; i < 18; i++)
+        pass_seconds(g, 5);
+    assert_int_equal(g->exchanges, 0);
+}
+
+static void a_client_may_read_a_response_slowly(void **state)
+{
+    struct ingress g;
+    (void)state;
+    world_begin(&g);
+    step(&g, 'f', CLIENT, STR(GET));
+    step(&g, ' ', BACKEND_SOCKET, STR("HTTP/1.1 200 OK\r\nContent-Length: 9999999\r\n\r\n"));
+    step(&g, 'b', BACKEND_SOCKET, STR(""));
+    read_slowly_then_stall(&g, CLIENT);
+    world_end(&g);
+}
+
+static void a_backend_may_read_a_request_slowly(void **state)
+{
+    struct ingress g;
+    (void)state;
+    world_begin(&g);
+    step(&g, ' ', CLIENT, STR("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx"));
+    read_slowly_then_stall(&g, BACKEND_SOCKET);
+    world_end(&g);
+}
+
+static void a_client_may_send_a_body_slowly(void **state)
+{
+    struct ingress g;
+    (void)state;
+    world_begin(&g);
+    step(&g, ' ', CLIENT, STR("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 99\r\n\r\n"));
+    for (int i = 0; i < 20; i++) {
+        pass_seconds(&g, 50);
+        step(&g, ' ', CLIENT, STR("x"));
+        assert_int_equal(g.exchanges, 1);
+    }
+    pass_seconds(&g, 61);
+    assert_int_equal(g.exchanges, 0);
+    world_end(&g);
+}
+
+static void a_client_may_read_from_a_tunnel_slowly(void **state)
+{
+    struct ingress g;
+    (void)state;
+    world_begin(&g);
+    step(&g, ' ', CLIENT,
+         STR("GET / HTTP/1.1\r\nHost: h\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n"));
+    step(&g, ' ', BACKEND_SOCKET,
+         STR("HTTP/1.1 101 X\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n"));
+    world.sockets[CLIENT].unacknowledged = 1000;
+    for (int i = 0; i < 120; i++) {
+        world.sockets[CLIENT].unacknowledged--;
+        pass_seconds(&g, 5);
+        assert_true(world.sockets[CLIENT].open);
+    }
+    for (int i = 0; i < 18 && world.sockets[CLIENT].open; i++) {
+        world.now_ns += 5000000000LL;
+        assert_int_equal(loop_turn(g.loop, 0), 0);
+    }
+    assert_false(world.sockets[CLIENT].open);
+    world_end(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_http2_client_that_reads_no_answer_is_closed),
         cmocka_unit_test(the_body_of_an_interim_answer_holds_nothing_up),
+        cmocka_unit_test(a_client_may_read_a_response_slowly),
+        cmocka_unit_test(a_backend_may_read_a_request_slowly),
+        cmocka_unit_test(a_client_may_send_a_body_slowly),
+        cmocka_unit_test(a_client_may_read_from_a_tunnel_slowly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

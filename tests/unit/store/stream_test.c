@@ -46,6 +46,7 @@ struct pair {
     struct message *first, **last;
     size_t chunk_bytes; /* sent so far */
     size_t flip_at;     /* the byte of them to change, from 1 on; 0: none */
+    size_t rate, sent;  /* bytes that the wire carries in a step (0: all), and has of its first message */
 };
 
 /* ---- a clock and a wire ---- */
@@ -98,6 +99,16 @@ static void wire_send(void *ctx, uint64_t to, const struct str *parts, size_t co
     p->last = &m->next;
 }
 
+static size_t wire_backlog(void *ctx, uint64_t to)
+{
+    const struct pair *p = ((struct side *)ctx)->pair;
+    size_t bytes = 0;
+    (void)to;
+    for (const struct message *m = p->first; m; m = m->next)
+        bytes += m->size;
+    return bytes - p->sent;
+}
+
 static void wire_members(void *ctx, const struct raft_members *members)
 {
     ((struct side *)ctx)->told = members->count;
@@ -113,7 +124,7 @@ static void on_fatal(void *ctx, const char *message)
 
 static int side_open(struct side *r)
 {
-    static const struct store_transport_ops ops = {wire_send, wire_members};
+    static const struct store_transport_ops ops = {wire_send, wire_members, wire_backlog};
     bool joins = r == &r->pair->at[1];
     struct err err = {0};
     struct store_options o = {.disk = sim_disk_port(r->disk),
@@ -138,9 +149,11 @@ static void step(struct pair *p)
     for (int i = 0; i < 2; i++)
         for (int turns = 0; turns < 3; turns++)
             assert_int_equal(loop_turn(p->at[i].loop, 0), 0);
-    while (p->first) {
+    p->sent += p->first ? p->rate : 0;
+    while (p->first && (!p->rate || p->sent >= p->first->size)) {
         struct message *m = p->first;
         struct side *to = &p->at[m->to];
+        p->sent = p->rate && m->next ? p->sent - m->size : 0;
         p->first = m->next;
         if (!p->first)
             p->last = &p->first;
@@ -273,6 +286,18 @@ static void join(struct pair *p)
     assert_int_equal(r->told, 2); /* whom it has to dial from now on */
 }
 
+/* 50 KB/s: a chunk takes longer than STREAM_STALL_TICKS. */
+static void a_slow_link_carries_it_once(void **state)
+{
+    struct pair p;
+    (void)state;
+    pair_begin(&p, 1);
+    p.rate = 500;
+    join(&p);
+    assert_true(p.chunk_bytes < 2 * VALUES * VALUE_BYTES);
+    pair_end(&p);
+}
+
 /* ---- the sweeps ---- */
 
 static void sweep_disk(void (*plant)(struct sim_disk *d, uint64_t nth), uint64_t least)
@@ -376,6 +401,7 @@ static void a_changed_byte_is_refused_or_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_slow_link_carries_it_once),
         cmocka_unit_test(power_that_goes_at_any_operation_only_delays_it),
         cmocka_unit_test(a_failed_write_only_delays_it),
         cmocka_unit_test(a_failed_sync_only_delays_it),
