@@ -52,6 +52,8 @@ enum {
     STORE_SEAL_KEY,
     STORE_SEAL_GENERATION,
     STORE_SEAL_MADE,
+    ETCD_NO_SPACE,
+    ETCD_COMPACTION_FAILURES,
     CPU,
     STARTED,
     BUILD,
@@ -108,6 +110,10 @@ static const struct metric_spec specs[METRIC_COUNT] = {
     [STORE_SEAL_GENERATION] = {"keelson_store_seal_generation", "Generation of the key encryption key that wraps "
                                                                 "the data key.",
                                METRIC_GAUGE, NULL, NULL},
+    [ETCD_NO_SPACE] = {"keelson_store_etcd_no_space", "1 while the external etcd rejects writes for lack of space.",
+                       METRIC_GAUGE, NULL, NULL},
+    [ETCD_COMPACTION_FAILURES] = {"keelson_store_etcd_compaction_failures_total",
+                                  "Compactions that the external etcd refused.", METRIC_COUNTER, NULL, NULL},
     [STORE_SEAL_MADE] = {"keelson_store_seal_made_seconds", "Creation time of the encryption key, in seconds since "
                                                             "the epoch.", METRIC_GAUGE,
                          NULL, NULL},
@@ -323,6 +329,10 @@ static void take_store(struct api *api, struct api_metrics *m)
     metric_set(m->of[STORE_SEAL_KEY], NULL, s.seal_key);
     metric_set(m->of[STORE_SEAL_GENERATION], NULL, s.seal_generation);
     metric_set(m->of[STORE_SEAL_MADE], NULL, (double)s.seal_made_s);
+    if (s.etcd.used) {
+        metric_set(m->of[ETCD_NO_SPACE], NULL, s.etcd.full);
+        metric_set(m->of[ETCD_COMPACTION_FAILURES], NULL, (double)s.etcd.compaction_failures);
+    }
     metric_clear(m->of[OBJECTS]);
     if (store_snapshot_take(api->store, &snap) < 0)
         return;

@@ -94,11 +94,18 @@ int fail_store(struct api_request *r, int rc)
     struct store_stats s;
     if (rc == -E_TOO_LARGE)
         return fail_code(r, rc, "Request entity too large: limit is 1572864");
-    if (rc == -E_NO_SPACE)
-        return fail_code(r, rc, "the datastore's disk is full: the change was not stored");
-    if (rc != -E_QUOTA)
+    if (rc != -E_NO_SPACE && rc != -E_QUOTA)
         return fail_code(r, rc, NULL);
     store_stats(r->api->store, &s);
+    if (rc == -E_NO_SPACE && s.etcd.used) {
+        fail_status(r, err_http_status(rc), err_reason(rc), NULL,
+                    "the change was not stored: etcdserver: mvcc: database space exceeded: " STORE_ETCD_FULL "%s%s",
+                    s.etcd.compaction_failure ? ". Likely cause: " : "",
+                    s.etcd.compaction_failure ? s.etcd.compaction_failure : "");
+        return rc;
+    }
+    if (rc == -E_NO_SPACE)
+        return fail_code(r, rc, "the datastore's disk is full: the change was not stored");
     fail_status(r, err_http_status(rc), err_reason(rc), NULL,
                 "the change was not stored: the cluster's objects use %.1f MiB, and the quota is %.1f MiB. Delete "
                 "unneeded objects (deletes still work), or raise store.quota in keelson.yaml on the control plane "

@@ -405,6 +405,10 @@ const struct config_key config_keys[] = {
      .expected = "a key prefix like /keelson, at most 100 characters, without a trailing '/'",
      .default_text = "`/keelson`",
      .description = "prefix of all keys in etcd. Secrets are not encrypted at rest there"},
+    {"store.etcd.compaction_interval_seconds", .type = CONFIG_INTEGER, .max = 86400,
+     .default_text = "300",
+     .description = "interval at which etcd's history is compacted, which affects all users of "
+                    "that etcd; 0 disables compaction"},
 
     {"scheduler", .type = CONFIG_OBJECT},
     {"scheduler.profiles", .type = CONFIG_LIST, .max = 16, .check = config_check_profiles,

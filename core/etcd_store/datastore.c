@@ -11,6 +11,8 @@
 #include "port/file.h"
 #include "wire/http/http_url.h"
 
+enum { COMPACTION_S = 300 };
+
 struct settings {
     struct arena arena;
     struct json *json;
@@ -133,6 +135,7 @@ static int open_mirror(const struct datastore_options *d, const struct json *j, 
                                .endpoints = endpoints,
                                .prefix = prefix[0] ? prefix : "/keelson",
                                .name = d->node_name,
+                               .compaction_ms = 1000 * json_path_i64(j, "compaction_interval_seconds", COMPACTION_S),
                                .attach_free = o->attach_free,
                                .resolvers = resolvers,
                                .trouble = trouble,

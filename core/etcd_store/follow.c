@@ -4,6 +4,8 @@
  *
  * A revision is applied when all its events are here: etcd splits large answers anywhere (`fragment`).
  * A watch that has nothing to say is asked how far it is: it answers when all before that was sent.
+ * Since etcd 3.5.22 it does not answer until etcd has reached the revision that the watch begins with, so
+ * not while nobody writes. A linearizable read then shows that the watch has missed nothing.
  */
 #include "etcd_store/mirror_int.h"
 
@@ -17,7 +19,7 @@ enum {
     LIMIT_MOST = 8192,
     PART_BYTES = 1024 * 1024, /* what a part is to have */
     QUIET_MS = 2000,
-    SILENT_MS = 4000,
+    PROBE_MS = QUIET_MS + TICK_MS, /* the progress request has had no response */
 };
 
 /* The keys of the store: PREFIX/ to PREFIX0. `from` is etcd's own, "": from the first on. */
@@ -192,6 +194,8 @@ static int stage(struct mirror *m, const struct mirror_kv *kv)
     }
     if (rc)
         return rc;
+    if (!kv->is_deleted)
+        mirror_space_available(m);
     m->op_revision = kv->mod_revision;
     m->ops[m->op_count++] = (struct store_op){.is_delete = kv->is_deleted, .key = own_key(m, kv->key), .value = kv->value};
     return 0;
@@ -299,6 +303,34 @@ void follow_ask(struct mirror *m)
     m->progress_ms = loop_now_ms(m->o.loop);
 }
 
+/* If etcd is ahead, the watch owes a response, and its silence goes on counting. */
+static void on_probed(void *ctx, struct str bytes)
+{
+    struct mirror *m = ctx;
+    struct mirror_answer a;
+    if (mirror_read(bytes, &a) == 0 && a.revision && a.revision <= store_revision(m->store))
+        m->heard_ms = loop_now_ms(m->o.loop);
+}
+
+static void on_probe_end(void *ctx, enum grpc_status status, const char *message, bool lost)
+{
+    struct mirror *m = ctx;
+    (void)lost;
+    m->probe = NULL;
+    if (status != GRPC_OK)
+        mirror_drop(m, message);
+}
+
+static void probe(struct mirror *m)
+{
+    static const struct grpc_client_handlers handlers = {on_probed, on_probe_end};
+    struct mirror_wanted w = {.key = str_of(m->prefix), .count_only = true};
+    struct buf out;
+    buf_init(&out, 1024);
+    mirror_put_wanted(&out, &w);
+    m->probe = mirror_call(m, "/etcdserverpb.KV/Range", &out, &handlers, m);
+}
+
 /* ---- is it still the same state? ---- */
 
 static void on_checked(void *ctx, struct str bytes)
@@ -341,7 +373,6 @@ static void check_begin(struct mirror *m)
     buf_init(&out, 64 * 1024);
     mirror_put_wanted(&out, &w);
     m->last_there = false;
-    m->heard_ms = loop_now_ms(m->o.loop);
     m->check = mirror_call(m, "/etcdserverpb.KV/Range", &out, &handlers, m);
 }
 
@@ -358,7 +389,7 @@ void follow_begin(struct mirror *m)
 void follow_over(struct mirror *m)
 {
     m->following = false;
-    m->load = m->watch = m->check = NULL;
+    m->load = m->watch = m->check = m->probe = NULL;
     m->progress_ms = 0;
     m->op_count = 0;
     arena_clear(&m->kept);
@@ -367,9 +398,9 @@ void follow_over(struct mirror *m)
 void follow_tick(struct mirror *m)
 {
     int64_t now = loop_now_ms(m->o.loop);
-    if (!m->watch && !m->check)
+    if (!m->watch)
         return;
-    if (now - m->heard_ms > QUIET_MS + SILENT_MS) {
+    if (mirror_waited_ms(m, m->heard_ms) > STALL_MS) {
         mirror_drop(m, "it does not respond");
         return;
     }
@@ -378,6 +409,8 @@ void follow_tick(struct mirror *m)
         m->progress_ms = 0;
     if (now - m->heard_ms > QUIET_MS || read_waits(m) || txn_waits(m))
         follow_ask(m);
+    if (now - m->heard_ms > PROBE_MS && m->following && !m->probe)
+        probe(m);
 }
 
 void follow_done(struct mirror *m)

@@ -7,8 +7,6 @@
  * A leader counts its lease from before it asked for it, and ends a second early: so it has ceased to lead
  * when etcd lets another one. (As long as the clock runs: a machine that was paused as a whole learns it
  * with its next renewal. Commands keep their compares, so nothing is overwritten meanwhile.)
- *
- * The leader also compacts etcd's history, to where it was five minutes ago.
  */
 #include <stdio.h>
 
@@ -17,7 +15,7 @@
 
 #define KEY "!leader"
 
-enum { EARLY_MS = 1000, RENEW_MS = 2000, AGAIN_MS = 5000, RESIGN_MS = 500, COMPACT_MS = 5 * 60 * 1000 };
+enum { EARLY_MS = 1000, RENEW_MS = 2000, AGAIN_MS = 5000, RESIGN_MS = 500 };
 
 static bool leads(const struct mirror *m, const struct store_value *key)
 {
@@ -51,6 +49,7 @@ static void on_end(void *ctx, enum grpc_status status, const char *message, bool
         mirror_drop(m, message);
     } else if (status != GRPC_OK) {
         log_warn("etcd: cannot get a lease for leader election: %s", message);
+        mirror_space_rejected(m, message);
         m->lead_again_ms = loop_now_ms(m->o.loop) + AGAIN_MS;
     } else {
         loop_defer(m->o.loop, &m->settle);
@@ -105,34 +104,6 @@ static void put_key(struct mirror *m, const struct store_value *now)
     lead_call(m, "/etcdserverpb.KV/Txn", &out, &handlers);
 }
 
-/* ---- compaction ---- */
-
-static void on_nothing(void *ctx, struct str bytes)
-{
-    (void)ctx;
-    (void)bytes;
-}
-
-/* Another may have compacted further: no harm. */
-static void on_compacted(void *ctx, enum grpc_status status, const char *message, bool lost)
-{
-    on_end(ctx, lost ? status : GRPC_OK, message, lost);
-}
-
-static void compact(struct mirror *m)
-{
-    static const struct grpc_client_handlers handlers = {on_nothing, on_compacted};
-    int64_t to = m->compact_revision;
-    struct buf out;
-    m->compact_revision = store_revision(m->store);
-    m->compact_ms = loop_now_ms(m->o.loop) + COMPACT_MS;
-    if (!to)
-        return;
-    buf_init(&out, 64);
-    protowire_put_i64(&out, 1, to);
-    lead_call(m, "/etcdserverpb.KV/Compact", &out, &handlers);
-}
-
 /* ---- all of it ---- */
 
 void lead_check(struct mirror *m)
@@ -143,8 +114,6 @@ void lead_check(struct mirror *m)
     const struct store_value *key = store_get(m->store, STR(KEY));
     bool mine = leads(m, key);
     uint64_t who = holder(key);
-    if (!mine)
-        m->compact_revision = m->compact_ms = 0;
     if (mine != store_leading(m->store))
         log_info("etcd: this control plane %s", mine ? "leads" : key && key->mod_revision == m->lead_revision
                                                             ? "lost leadership: the lease was not renewed in time"
@@ -162,14 +131,18 @@ void lead_check(struct mirror *m)
         ask_lease(m);
     else if (!mine)
         put_key(m, key);
-    else if (now >= m->compact_ms)
-        compact(m);
 }
 
 void lead_over(struct mirror *m)
 {
     m->lead = NULL;
     m->renew_ms = 0;
+}
+
+static void on_nothing(void *ctx, struct str bytes)
+{
+    (void)ctx;
+    (void)bytes;
 }
 
 static void on_revoked(void *ctx, enum grpc_status status, const char *message, bool lost)

@@ -4,7 +4,8 @@
  *   connect --> opened --> follow_begin ... --> mirror_drop --> over (all calls vanish) --> connect
  *                                      any failure /
  *
- * One connection carries everything, so what a member cannot do is found by one watch that falls silent.
+ * One connection carries everything, so what a member cannot do is found by one watch that falls silent,
+ * or by the oldest request.
  */
 #include "etcd_store/mirror_int.h"
 
@@ -34,7 +35,7 @@ void mirror_useful(struct mirror *m)
     memset(m->told, 0, sizeof m->told);
     m->told[m->at] = 1;
     if (m->troubled)
-        m->o.trouble(m->o.ctx, "");
+        m->o.trouble(m->o.ctx, m->full ? STORE_ETCD_FULL : "");
     m->troubled = false;
 }
 
@@ -77,6 +78,7 @@ static void on_over(void *ctx)
     txn_over(m);
     read_over(m);
     lead_over(m);
+    m->compaction = NULL;
     lead_check(m);
     if (m->addr_at < m->addr_count) {
         loop_timer_set(m->o.loop, &m->connect, 0);
@@ -180,13 +182,33 @@ void mirror_put_key(struct buf *out, const struct mirror *m, struct str key)
     buf_append_str(out, str_make(key.p + slash, key.n - slash));
 }
 
+int64_t mirror_waited_ms(const struct mirror *m, int64_t since_ms)
+{
+    return loop_now_ms(m->o.loop) - (since_ms > m->transfer_ms ? since_ms : m->transfer_ms);
+}
+
+/* A large range may take a slow etcd longer than STALL_MS. So while the state is being loaded, the limit
+ * doubles each time that all endpoints have failed. */
+static void check_requests(struct mirror *m)
+{
+    if (!m->client)
+        return;
+    const unsigned rounds = m->loaded ? 0 : m->failures / (unsigned)m->o.endpoint_count;
+    const int64_t oldest_ms = grpc_client_oldest_call_ms(m->client);
+    m->transfer_ms = grpc_client_last_transfer_ms(m->client);
+    if (oldest_ms >= 0 && mirror_waited_ms(m, oldest_ms) > (int64_t)STALL_MS << (rounds < 3 ? rounds : 3))
+        mirror_drop(m, "it does not respond");
+}
+
 static void on_tick(void *ctx)
 {
     struct mirror *m = ctx;
+    check_requests(m);
     follow_tick(m);
     txn_tick(m);
     read_tick(m);
     lead_check(m);
+    mirror_space_tick(m);
     loop_timer_set(m->o.loop, &m->tick, read_waits(m) || txn_waits(m) ? SOON_MS : TICK_MS);
 }
 
@@ -233,7 +255,7 @@ static void on_close(void *self)
 
 int mirror_new(const struct mirror_options *o, struct store_order *ret_order)
 {
-    static const struct store_order_ops ops = {txn_take, read_take, on_close};
+    static const struct store_order_ops ops = {txn_take, read_take, on_close, mirror_space_stats};
     struct mirror *m = mem_zalloc(sizeof *m);
     if (!m) {
         if (o->tls)

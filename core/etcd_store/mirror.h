@@ -7,7 +7,7 @@
  * store's keys begin with '/' or '!'; "/keelson/!leader" says who leads.
  *
  * Endpoints are tried in order, each with all the addresses that its name has at that time, again after up
- * to 2 s. Meanwhile reads of what is there go on, commands
+ * to 2 s. An endpoint is left when a request or the watch makes no progress for 6 s. Meanwhile reads of what is there go on, commands
  * and linearizable reads wait for some seconds. A command whose answer was lost with its connection is
  * looked for in the state that the next connection brings: done, or -E_TIMEOUT (perhaps done).
  *
@@ -38,6 +38,7 @@ struct mirror_options {
     const char *prefix;      /* begins with '/', does not end with it; copied */
     const char *name;        /* of this control plane, for people; copied */
     uint64_t id;             /* of this store, the same at each start; not 0 */
+    int64_t compaction_ms;   /* between compactions of etcd's history; 0: never */
     void (*attach_free)(void *attached); /* the store's */
     /* Whom to ask for names now; NULL: nobody. Returns how many. */
     size_t (*resolvers)(void *ctx, struct net_addr *to, size_t room);

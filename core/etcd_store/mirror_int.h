@@ -4,7 +4,8 @@
  *   follow.c   the state: first all of it, then each change
  *   txn.c      commands on their way
  *   read.c     linearizable reads
- *   lead.c     who leads; and, while this store does, compaction
+ *   lead.c     who leads
+ *   space.c    compaction, and etcd's space quota
  */
 #ifndef ETCD_STORE_MIRROR_INT_H
 #define ETCD_STORE_MIRROR_INT_H
@@ -18,6 +19,7 @@
 
 enum {
     ANSWER_MS = 8000, /* after that a command or read is given up */
+    STALL_MS = 6000,  /* without progress, after which the next endpoint is tried */
     TICK_MS = 500,
     SOON_MS = 50, /* between looks while something waits for news of the state */
 };
@@ -39,6 +41,7 @@ struct mirror {
     uint64_t told[MIRROR_ENDPOINTS]; /* hash of what was last said of each; 0: nothing */
     struct loop_task over;      /* frees the client */
     struct loop_timer connect, tick;
+    int64_t transfer_ms; /* when a large message last advanced */
     bool troubled, failed, closing;
 
     /* The state. */
@@ -59,6 +62,7 @@ struct mirror {
     int64_t op_revision;
     struct arena kept;   /* what of them came with earlier messages */
     int64_t heard_ms;    /* when the watch last said anything */
+    struct grpc_client_call *probe; /* has etcd anything new at all? */
     int64_t progress_ms; /* when it was last asked how far it is; 0: it has answered */
 
     /* Commands and reads. */
@@ -74,9 +78,15 @@ struct mirror {
     int64_t lead_sent_ms, lead_again_ms;
     int64_t lease, lease_until_ms, renew_ms;
     int64_t lead_revision; /* of the key that this store has put; 0: none */
-    int64_t compact_ms, compact_revision;
     bool resigns;
     struct loop_timer resigned;
+
+    /* Space. */
+    struct grpc_client_call *compaction;
+    int64_t compact_ms, compact_revision; /* when to compact next, and up to where */
+    char compaction_failure[600];
+    uint64_t compaction_failures;
+    bool full;
 };
 
 /* ---- mirror.c ---- */
@@ -85,6 +95,8 @@ void mirror_drop(struct mirror *m, const char *why);
 bool mirror_dropped(const struct mirror *m); /* what it still says does not count */
 void mirror_fail(struct mirror *m, const char *fmt, ...) PRINTF_LIKE(2, 3);
 void mirror_useful(struct mirror *m); /* the connection is good */
+/* How long something that began at since_ms has waited. Time behind a large message does not count. */
+int64_t mirror_waited_ms(const struct mirror *m, int64_t since_ms);
 /* Sends a request for one answer; a failure drops the connection and gives NULL. */
 struct grpc_client_call *mirror_call(struct mirror *m, const char *path, struct buf *message,
                                      const struct grpc_client_handlers *h, void *ctx);
@@ -119,5 +131,11 @@ void read_close(struct mirror *m);
 /* ---- lead.c ---- */
 void lead_check(struct mirror *m); /* who leads now, and what is to be done about it */
 void lead_over(struct mirror *m);
+
+/* ---- space.c ---- */
+void mirror_space_tick(struct mirror *m);
+void mirror_space_rejected(struct mirror *m, const char *message); /* etcd has rejected a write: for lack of space? */
+void mirror_space_available(struct mirror *m);                     /* etcd has stored a value */
+void mirror_space_stats(const void *self, struct store_stats *stats);
 
 #endif

@@ -106,6 +106,8 @@ void read_tick(struct mirror *m)
 {
     int64_t now = loop_now_ms(m->o.loop);
     struct reader *r;
+    if (m->following && m->transfer_ms + ANSWER_MS > now) /* they wait behind a large message */
+        return;
     while ((r = LIST_FIRST(&m->readers, struct reader, link)) && r->deadline_ms <= now)
         finish(m, r, -E_UNAVAILABLE);
 }

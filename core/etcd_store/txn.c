@@ -103,7 +103,10 @@ static void on_end(void *ctx, enum grpc_status status, const char *message, bool
         if (!t->result.changes && t->result.revision > store_revision(m->store))
             follow_ask(m); /* no event will tell of it */
     } else if (rc < 0) {
-        log_warn("etcd rejected a request: %s", message);
+        if (rc == -E_NO_SPACE)
+            mirror_space_rejected(m, message);
+        else
+            log_warn("etcd rejected a request: %s", message);
         answer(t, rc, store_revision(m->store));
     } else {
         t->state = UNSURE;
@@ -339,7 +342,7 @@ void txn_tick(struct mirror *m)
     int64_t now = loop_now_ms(m->o.loop);
     struct txn *t, *next;
     LIST_EACH_SAFE(t, next, &m->txns, link) {
-        if (t->deadline_ms > now)
+        if (t->deadline_ms > now || (t->state != WAITS && m->transfer_ms + ANSWER_MS > now))
             continue;
         grpc_client_cancel(t->call);
         /* An answered one waits for the store, which does not hear of it: it is done, but cannot be read. */

@@ -19,6 +19,7 @@ struct store_order_ops {
     int (*read)(void *self, store_ready_fn *ready, void *ctx); /* as store_read */
     /* Once, with store_close: ends commands and reads with -E_CLOSED, frees self. */
     void (*close)(void *self);
+    void (*stats)(const void *self, struct store_stats *stats); /* fills in the members about it */
 };
 
 /* The whole state, as of revision; takes over root. Once, before there are watches. */

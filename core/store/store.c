@@ -454,4 +454,6 @@ void store_stats(const struct store *s, struct store_stats *ret_stats)
         .seal_made_s = s->sealing.made_s,
         .sealed = s->sealing.count,
     };
+    if (s->o.order.ops)
+        s->o.order.ops->stats(s->o.order.self, ret_stats);
 }

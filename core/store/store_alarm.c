@@ -21,6 +21,7 @@ struct store_alarm {
     struct controller *controller;
     enum level told;
     int64_t told_s;
+    int64_t compaction_told_s; /* of the last Event about a failed compaction; 0: it works */
 };
 
 static enum level level_of(const struct store_stats *s, enum level before)
@@ -29,6 +30,26 @@ static enum level level_of(const struct store_stats *s, enum level before)
         return REACHED;
     uint64_t from = s->quota_bytes / 100 * (before == WELL ? NEAR_PERCENT : WELL_PERCENT);
     return s->quota_bytes && s->used_bytes >= from ? NEAR : WELL;
+}
+
+static struct json *own_node(const struct store_alarm *m, struct arena *a)
+{
+    struct json *node = json_new(a, JSON_OBJECT), *meta = json_object_at(a, node, "metadata");
+    json_set_cstr(a, node, "apiVersion", "v1");
+    json_set_cstr(a, node, "kind", "Node");
+    json_set_cstr(a, meta, "name", m->node_name);
+    json_set_cstr(a, meta, "uid", m->node_name); /* as kubelets refer to their own */
+    return node;
+}
+
+static void tell_compaction(struct store_alarm *m, struct plan *p, struct arena *a, const char *failure)
+{
+    if (!failure) {
+        m->compaction_told_s = 0;
+    } else if (!m->compaction_told_s || plan_now_s(p) - m->compaction_told_s >= AGAIN_S) {
+        m->compaction_told_s = plan_now_s(p);
+        plan_event(p, own_node(m, a), "Warning", "EtcdCompactionFailed", "store", failure);
+    }
 }
 
 static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum level level, const struct store_stats *s)
@@ -42,20 +63,15 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
         [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected; delete unneeded "
                                                 "objects, or raise store.quota in keelson.yaml"},
     };
-    struct json *node = json_new(a, JSON_OBJECT), *meta = json_object_at(a, node, "metadata");
     const char *text = arena_printf(a, "The cluster's objects use %.1f MiB of a quota of %.1f MiB: %s",
                                     (double)s->used_bytes / MIB, (double)s->quota_bytes / MIB, words[level].what);
-    json_set_cstr(a, node, "apiVersion", "v1");
-    json_set_cstr(a, node, "kind", "Node");
-    json_set_cstr(a, meta, "name", m->node_name);
-    json_set_cstr(a, meta, "uid", m->node_name); /* as kubelets refer to their own */
     if (!text)
         return;
     if (level == WELL)
         log_info("%s", text);
     else
         log_warn("%s", text);
-    plan_event(p, node, words[level].type, words[level].reason, "store", text);
+    plan_event(p, own_node(m, a), words[level].type, words[level].reason, "store", text);
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
@@ -71,6 +87,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         m->told = level;
         m->told_s = plan_now_s(p);
     }
+    tell_compaction(m, p, a, s.etcd.compaction_failure);
     plan_requeue(p, LOOK_MS);
     return 0;
 }

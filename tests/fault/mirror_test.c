@@ -37,6 +37,7 @@ struct world {
     struct etcd *etcd;
     struct net_addr at;
     struct plane planes[2];
+    int64_t compaction_ms;
     /* Who knows the name etcd.example: family 0: nobody, and planes have the address. */
     struct net_addr resolver, named[2];
     size_t named_count;
@@ -121,9 +122,12 @@ static void etcd_stop(struct world *w)
 
 static bool deaf; /* what etcd sends is lost, and the connection with it */
 
+static size_t read_limit; /* bytes that each read returns at most; 0: no limit */
+
 static ssize_t hear(void *ctx, int fd, void *p, size_t n)
 {
     struct net net = net_socket();
+    n = read_limit && read_limit < n ? read_limit : n;
     return deaf ? -E_CLOSED : net.ops->read(ctx, fd, p, n);
 }
 
@@ -181,6 +185,7 @@ static void open_plane(struct plane *p)
                                .prefix = "/test",
                                .name = "plane",
                                .id = (uint64_t)(p - w->planes) + 1,
+                               .compaction_ms = w->compaction_ms,
                                .attach_free = free_nothing,
                                .resolvers = resolvers,
                                .trouble = on_trouble,
@@ -209,6 +214,7 @@ static int begin(void **state)
     struct store_options o = {.on_fatal = fatal_below, .attach_free = free_nothing, .seed = 3, .synchronous = true};
     struct err err = {0};
     w->disk = sim_disk_new(1);
+    w->compaction_ms = 300 * 1000;
     w->at = (struct net_addr){.family = 4, .ip = {127, 0, 0, 1}};
     assert_int_equal(poll_epoll_open(&w->real), 0);
     assert_int_equal(loop_new((struct poll){&ops, w}, &w->loop), 0);
@@ -493,6 +499,48 @@ static void the_leader_compacts_every_five_minutes(void **state)
     assert_true(compacted >= then && compacted < later);
 }
 
+static void compaction_can_be_turned_off(void **state)
+{
+    struct world *w = *state;
+    struct plane *a = &w->planes[0];
+    UNTIL(w, store_leading(a->store));
+    store_close(a->store);
+    w->compaction_ms = 0;
+    open_plane(a);
+    ready(a);
+    UNTIL(w, store_leading(a->store));
+    put(a, "/k", "1");
+    pass(w, 610);
+    assert_true(store_leading(a->store));
+    assert_null(store_get(w->below, STR(SPACE_COMPACTED)));
+}
+
+/* About 20 KB/s, so that one message takes far longer than any timeout. */
+static void a_slow_link_is_not_a_stalled_one(void **state)
+{
+    static char value[600 * 1024];
+    struct world *w = *state;
+    struct plane *a = &w->planes[0], *b = &w->planes[1];
+    struct answer done = {0};
+    memset(value, 'x', sizeof value - 1);
+    struct store_op op = {.key = STR("/large"), .value = str_of(value)};
+    store_close(b->store);
+    read_limit = 1024;
+    assert_int_equal(store_txn(a->store, NULL, 0, &op, 1, on_done, &done), 0);
+    int seconds = 0;
+    for (; !done.count && seconds < 200; seconds++)
+        pass(w, 1);
+    assert_int_equal(done.result.rc, 0);
+    assert_in_range(seconds, 20, 199);
+    open_plane(b); /* the first load */
+    for (seconds = 0; !store_members(b->store)->count && seconds < 200; seconds++) {
+        pass(w, 1);
+        assert_string_equal(b->trouble, "");
+    }
+    read_limit = 0;
+    has_value(b, "/large", value);
+}
+
 static bool has_same(void *ctx, struct store_value *v)
 {
     struct store_value *other = store_get(ctx, store_value_key(v));
@@ -660,6 +708,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_leader_without_etcd_ceases_to_lead, begin, end),
         cmocka_unit_test_setup_teardown(a_lost_answer_is_found_in_the_state, begin, end),
         cmocka_unit_test_setup_teardown(the_leader_compacts_every_five_minutes, begin, end),
+        cmocka_unit_test_setup_teardown(compaction_can_be_turned_off, begin, end),
+        cmocka_unit_test_setup_teardown(a_slow_link_is_not_a_stalled_one, begin, end),
         cmocka_unit_test_setup_teardown(names_are_asked_for_again_and_all_addresses_are_tried, begin, end),
         cmocka_unit_test_setup_teardown(a_state_that_was_set_back_is_noticed, begin, end),
         cmocka_unit_test_setup_teardown(the_nth_allocation_may_fail, begin, end),

@@ -48,11 +48,11 @@ class Control:
             os.chown(self.data, 65534, 65534)
             self.become = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 
-    def start(self):
+    def start(self, seconds=20):
         self.process = subprocess.Popen(
             [*self.become, self.binary, "run", "--data", self.data, "--role", "control", "--listen", f"127.0.0.1:{self.port}", *self.options],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        cluster.retry(lambda: self.k("get", "--raw", "/readyz"), 20)
+        cluster.retry(lambda: self.k("get", "--raw", "/readyz"), seconds)
 
     def stop(self, how=signal.SIGTERM):
         if self.process:

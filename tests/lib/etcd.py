@@ -1,12 +1,14 @@
 """Debian's etcd on loopback: one or more members with TLS, each to be killed and started again."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
 import tempfile
 
 import cluster
+import steps
 
 TOP = cluster.TOP
 
@@ -22,6 +24,23 @@ def find_tool(name, package):
         subprocess.run([os.path.join(TOP, "image", "apt"), "deb", package, tmp], check=True, capture_output=True, timeout=120)
         shutil.copy(os.path.join(tmp, "usr", "bin", name), tools)
     return os.path.join(tools, name)
+
+
+def recent():
+    """The path of sid's etcd, which must be at least 3.5.28. Raises steps.Skip if this machine cannot get or run it."""
+    path = os.path.join(cluster.BUILD, "tools", "etcd-unstable")
+    if not os.path.exists(path):
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=os.path.dirname(path)) as tmp:
+            r = subprocess.run([os.path.join(TOP, "image", "apt"), "unstable", "etcd-server", tmp], capture_output=True, text=True)
+            if r.returncode:
+                raise steps.Skip(f"no etcd from Debian sid: {' '.join(r.stderr.split())[-200:]}")
+            os.replace(os.path.join(tmp, "usr", "bin", "etcd"), path)
+    r = subprocess.run([path, "--version"], capture_output=True, text=True)
+    version = re.match(r"etcd Version: (\d+)\.(\d+)\.(\d+)", r.stdout)
+    if not version or tuple(map(int, version.groups())) < (3, 5, 28):
+        raise steps.Skip(f"Debian sid's etcd is too old or does not run here: {' '.join((r.stdout + r.stderr).split())[:200]}")
+    return path
 
 
 class Certificates:
@@ -49,16 +68,17 @@ class Certificates:
 
 
 class Etcd:
-    def __init__(self, members=3):
+    def __init__(self, members=3, binary=None, options=(), scheme="https"):
         self.dir = tempfile.mkdtemp(prefix="keelson-etcd-")
-        self.binary = find_tool("etcd", "etcd-server")
+        self.binary = binary or find_tool("etcd", "etcd-server")
+        self.options = options
         self.etcdctl = find_tool("etcdctl", "etcd-client")
         self.certs = Certificates(self.dir)
         self.ports = [(cluster.free_port(), cluster.free_port()) for _ in range(members)]
         self.processes = [None] * members
-        self.urls = [f"https://127.0.0.1:{client}" for client, _ in self.ports]
+        self.urls = [f"{scheme}://127.0.0.1:{client}" for client, _ in self.ports]
 
-    def start(self, *which):
+    def start(self, *which, probe=("endpoint", "health")):
         """Those, or all; returns when they answer."""
         c = self.certs
         peers = ",".join(f"m{i}=http://127.0.0.1:{peer}" for i, (_, peer) in enumerate(self.ports))
@@ -70,9 +90,9 @@ class Etcd:
                      "--listen-client-urls", self.urls[i], "--advertise-client-urls", self.urls[i],
                      "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", peers,
                      "--initial-cluster-state", "new", "--unsafe-no-fsync", "--client-cert-auth",
-                     "--trusted-ca-file", c.ca, "--cert-file", c.crt, "--key-file", c.key],
+                     "--trusted-ca-file", c.ca, "--cert-file", c.crt, "--key-file", c.key, *self.options],
                     stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        cluster.retry(lambda: self.ctl("endpoint", "health"), 30)
+        cluster.retry(lambda: self.ctl(*probe), 30)
 
     def kill(self, *which):
         for i in which or range(len(self.ports)):

@@ -129,6 +129,16 @@ static bool moved(const struct api *api)
     return self && address && address[0] && !cstr_eq(self->address, address);
 }
 
+/* A full etcd grants no lease, so nobody may lead although it responds. */
+static void explain_external(const struct api *api, struct buf *out)
+{
+    struct store_stats s;
+    store_stats(api->store, &s);
+    buf_puts(out, s.etcd.full                ? STORE_ETCD_FULL
+                  : store_leader(api->store) ? "the external datastore responds"
+                                             : "the external datastore does not respond");
+}
+
 void quorum_explain(struct api *api, struct buf *out)
 {
     unsigned here, all;
@@ -136,7 +146,7 @@ void quorum_explain(struct api *api, struct buf *out)
     if (store_removed(api->store))
         explain_removed(api, out);
     else if (!all)
-        buf_printf(out, "the external datastore %s", store_leader(api->store) ? "responds" : "does not respond");
+        explain_external(api, out);
     else if (store_leader(api->store))
         explain_leader(api, here, all, out);
     else if (here < all / 2 + 1)

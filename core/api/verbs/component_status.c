@@ -16,7 +16,8 @@ static const char *store_problem(const struct api *api)
     store_stats(api->store, &s);
     return s.disk_full       ? "the disk is full: writes are rejected"
            : s.quota_reached ? "the quota is reached: writes that add or grow objects are rejected"
-                             : NULL;
+           : s.etcd.full     ? "writes are rejected: " STORE_ETCD_FULL
+                             : s.etcd.compaction_failure;
 }
 
 static const char *not_started(const struct api *api)
@@ -39,12 +40,17 @@ enum { COMPONENTS = sizeof components / sizeof components[0] };
 static struct str describe(struct api_request *r, const struct component *c)
 {
     const char *problem = c->problem(r->api);
+    struct buf quoted CLEANUP_BUF;
+    buf_init(&quoted, TEXT_BYTES);
+    json_write_string(&quoted, str_of(problem ? problem : "ok"));
+    if (quoted.failed)
+        return str_of(NULL);
     return str_of(arena_printf(&r->arena,
                                OBJECT_PREFIX "\"name\":\"%s\",\"creationTimestamp\":null},"
                                "\"conditions\":[{\"type\":\"Healthy\",\"status\":\"%s\","
-                               "\"%s\":\"%s\"}]}",
+                               "\"%s\":%s}]}",
                                c->name, problem ? "False" : "True", problem ? "error" : "message",
-                               problem ? problem : "ok"));
+                               buf_cstr(&quoted)));
 }
 
 static void list(struct api_request *r)

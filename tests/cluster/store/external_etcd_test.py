@@ -42,12 +42,12 @@ def indented(text, by):
 class Node(Control):
     """A control plane on the etcd cluster. certs: what it shows and trusts."""
 
-    def __init__(self, name, ca, endpoints, certs):
+    def __init__(self, name, ca, endpoints, certs, settings=""):
         super().__init__()
         self.name = name
         config = os.path.join(self.data, "keelson.yaml")
         with open(config, "w") as f:
-            f.write(f"name: {name}\n{ca}store:\n  etcd:\n    endpoints: {json.dumps(endpoints)}\n")
+            f.write(f"name: {name}\n{ca}store:\n  etcd:\n    endpoints: {json.dumps(endpoints)}\n{indented(settings, 4)}")
             for key, which in (("ca", "ca"), ("cert", "crt"), ("key", "key")):
                 f.write(f"    {key}: |\n{indented(certs.text(which), 6)}")
         os.chmod(config, 0o644)
@@ -92,16 +92,16 @@ class Node(Control):
 
 
 class World:
-    def __init__(self):
-        self.etcd = etcd.Etcd()
+    def __init__(self, **options):
+        self.etcd = etcd.Etcd(**options)
         self.nodes = []
         with tempfile.TemporaryDirectory() as out:
             subprocess.run([KEELSON, "config", "new", "--name", "a", "--out", out], check=True, capture_output=True)
             with open(os.path.join(out, "keelson.yaml")) as f:
                 self.ca = f.read().split("name: a\n", 1)[1]
 
-    def node(self, name, endpoints=None, certs=None):
-        n = Node(name, self.ca, endpoints or self.etcd.urls, certs or self.etcd.certs)
+    def node(self, name, endpoints=None, certs=None, settings=""):
+        n = Node(name, self.ca, endpoints or self.etcd.urls, certs or self.etcd.certs, settings)
         self.nodes.append(n)
         return n
 
