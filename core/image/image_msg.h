@@ -23,8 +23,8 @@ enum image_msg_type {
     UNPACK_CLEAR,   /* descriptor: the directory to empty */
     UNPACK_ARCHIVE, /* descriptors: the archive, an empty directory */
 
-    IMAGE_FOUND,      /* ID, NAME*, REPO_DIGEST, DIFF_ID*, SIZE; descriptor: the configuration.
-                         From pull also ENDPOINT, and DIGEST* with LAYER_SIZE*: of the layers as served */
+    IMAGE_FOUND,      /* ID, NAME*, REPO_DIGEST, RAW_DIFF_ID*, SIZE; descriptor: the configuration.
+                         From pull also ENDPOINT, and RAW_DIGEST* with LAYER_SIZE*: of the layers as served */
     IMAGE_LAYER,      /* INDEX; descriptor: a layer in the archive */
     IMAGE_LAYER_DONE,
     IMAGE_DONE,
@@ -40,12 +40,14 @@ enum {
     IMAGE_TAG_INDEX,
     IMAGE_TAG_ID,
     IMAGE_TAG_REPO_DIGEST,
-    IMAGE_TAG_DIFF_ID, /* lowest layer first */
+    IMAGE_TAG_DIFF_ID,
     IMAGE_TAG_DIGEST,
     IMAGE_TAG_SIZE,
     IMAGE_TAG_CODE,
     IMAGE_TAG_TEXT,
     IMAGE_TAG_LAYER_SIZE,
+    IMAGE_TAG_RAW_DIFF_ID, /* image_role_put_digest; lowest layer first */
+    IMAGE_TAG_RAW_DIGEST,
     IMAGE_TAG_ENDPOINT,  /* pull_image.endpoint */
     IMAGE_TAG_KEYS,      /* pull_options.keys */
     IMAGE_TAG_NEIGHBORS, /* runtime_pull.neighbors_json */

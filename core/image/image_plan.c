@@ -6,6 +6,7 @@
 #include "image/image_msg.h"
 #include "image/images_int.h"
 #include "port/crypto.h"
+#include "port/hash/sha512.h"
 
 void image_plan_free(struct image_plan *p)
 {
@@ -32,11 +33,10 @@ static int add_name(struct image_plan *p, struct str name)
     return p->names[n] ? 0 : -E_NOMEM;
 }
 
-static int add_digest(char list[][IMAGE_DIGEST_TEXT], size_t *count, struct str digest)
+static int spell_digest(char *to, struct str raw)
 {
-    if (*count == LIMIT_IMAGE_LAYERS || !image_digest_ok(digest))
-        return -E_SYNTAX;
-    str_copy(list[(*count)++], IMAGE_DIGEST_TEXT, digest);
+    memcpy(to, raw.n == SHA256_BYTES ? "sha256:" : "sha512:", sizeof "sha256:");
+    hex_encode(to + strlen(to), raw.p, raw.n);
     return 0;
 }
 
@@ -44,10 +44,12 @@ static int take_field(struct image_plan *p, uint8_t tag, struct str bytes)
 {
     switch (tag) {
     case IMAGE_TAG_NAME: return add_name(p, bytes);
-    case IMAGE_TAG_DIFF_ID: return add_digest(p->diff_ids, &p->layer_count, bytes);
-    case IMAGE_TAG_DIGEST:
-        return p->digest_count < LIMIT_IMAGE_LAYERS && pull_digest_ok(bytes) &&
-               str_copy(p->digests[p->digest_count++], PULL_DIGEST_BYTES, bytes) ? 0 : -E_SYNTAX;
+    case IMAGE_TAG_RAW_DIFF_ID:
+        return p->layer_count < LIMIT_IMAGE_LAYERS && bytes.n == SHA256_BYTES
+                   ? spell_digest(p->diff_ids[p->layer_count++], bytes) : -E_SYNTAX;
+    case IMAGE_TAG_RAW_DIGEST:
+        return p->digest_count < LIMIT_IMAGE_LAYERS && (bytes.n == SHA256_BYTES || bytes.n == SHA512_BYTES)
+                   ? spell_digest(p->digests[p->digest_count++], bytes) : -E_SYNTAX;
     case IMAGE_TAG_LAYER_SIZE:
         if (!p->digest_count || field_u64(bytes) > INT64_MAX)
             return -E_SYNTAX;

@@ -6,6 +6,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "port/hash/sha512.h"
+
 int image_role_receive(unsigned char *buffer, struct imsg_in *ret_m, struct err *err)
 {
     struct pollfd wait = {.fd = IMAGE_ROLE_SOCKET, .events = POLLIN};
@@ -31,6 +33,16 @@ void image_role_fail(const struct err *err)
     imsg_put_u64(&m, IMAGE_TAG_CODE, (uint64_t)(err->code ? err->code : E_INTERNAL));
     imsg_put_cstr(&m, IMAGE_TAG_TEXT, err->text);
     (void)!image_role_send(&m, NULL); /* who does not listen learns it from our end */
+}
+
+void image_role_put_digest(struct imsg_out *m, uint8_t tag, const char *digest)
+{
+    uint8_t raw[SHA512_BYTES];
+    const struct str hex = str_of(digest + strlen("sha256:"));
+    if (hex.n > 2 * sizeof raw || hex_decode(raw, hex.n / 2, hex) < 0)
+        m->failed = true;
+    else
+        imsg_put(m, tag, str_make(raw, hex.n / 2));
 }
 
 int image_role_memory(struct str text, int *ret_fd, struct err *err)

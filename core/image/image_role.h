@@ -16,4 +16,7 @@ int image_role_memory(struct str text, int *ret_fd, struct err *err) MUST_CHECK;
 /* All of a descriptor. -E_TOO_LARGE past the buffer's cap. */
 int image_role_read(int fd, struct buf *out, struct err *err) MUST_CHECK;
 
+/* Puts the bytes of a valid digest: as text, those of the deepest image would not fit a message. */
+void image_role_put_digest(struct imsg_out *m, uint8_t tag, const char *digest);
+
 #endif

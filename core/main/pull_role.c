@@ -227,8 +227,8 @@ static int tell_found(struct pull_role *r, struct err *err)
     imsg_put_cstr(&m, IMAGE_TAG_REPO_DIGEST, name);
     for (size_t n = 0; n < i->manifest.layer_count; n++) {
         const struct pull_layer *l = &i->manifest.layers[n];
-        imsg_put_cstr(&m, IMAGE_TAG_DIFF_ID, l->diff_id);
-        imsg_put_cstr(&m, IMAGE_TAG_DIGEST, l->digest);
+        image_role_put_digest(&m, IMAGE_TAG_RAW_DIFF_ID, l->diff_id);
+        image_role_put_digest(&m, IMAGE_TAG_RAW_DIGEST, l->digest);
         imsg_put_u64(&m, IMAGE_TAG_LAYER_SIZE, (uint64_t)l->size_bytes);
         size += (uint64_t)l->size_bytes;
     }

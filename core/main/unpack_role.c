@@ -73,7 +73,7 @@ static int tell_image(void *ctx, const struct archive_image *i, struct err *err)
     for (size_t n = 0; n < i->name_count; n++)
         imsg_put_cstr(&m, IMAGE_TAG_NAME, i->names[n]);
     for (size_t n = 0; n < i->manifest.layer_count; n++) {
-        imsg_put_cstr(&m, IMAGE_TAG_DIFF_ID, i->manifest.layers[n].diff_id);
+        image_role_put_digest(&m, IMAGE_TAG_RAW_DIFF_ID, i->manifest.layers[n].diff_id);
         size += (uint64_t)i->manifest.layers[n].size_bytes;
     }
     imsg_put_u64(&m, IMAGE_TAG_SIZE, size);

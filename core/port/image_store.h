@@ -33,11 +33,11 @@ struct image {
     char *names[IMAGE_NAMES + 1];        /* NULL-terminated */
     char *repo_digests[IMAGE_NAMES + 1]; /* "registry/repo@sha256:...", NULL-terminated */
     char *marks[IMAGE_NAMES + 1];        /* of the signature checks that it has passed, NULL-terminated */
-    char diff_ids[LIMIT_IMAGE_LAYERS][IMAGE_DIGEST_TEXT]; /* lowest first */
     size_t layer_count;
     int64_t size_bytes;
     char *config; /* JSON, as the registry served it */
     size_t config_bytes;
+    char diff_ids[][IMAGE_DIGEST_TEXT]; /* lowest first */
 };
 
 /* "sha256:" and 64 lower-case hex digits. */

@@ -62,25 +62,29 @@ static int take_index(const struct json *list, struct pull_manifest *m, struct e
     return take_descriptor(best, m->digest, &m->size_bytes, "an entry of the index", err);
 }
 
-static bool layer_type_ok(struct str type)
+static bool is_layer(const struct json *descriptor)
 {
-    if (!type.n)
-        return true;
-    bool known = str_starts(type, STR("application/vnd.oci.image.layer.")) ||
-                 str_starts(type, STR("application/vnd.docker.image.rootfs."));
-    return known && str_find(type, STR("encrypted")) < 0;
+    struct str type = json_path_str(descriptor, "mediaType");
+    return !type.n || str_starts(type, STR("application/vnd.oci.image.layer.")) ||
+           str_starts(type, STR("application/vnd.docker.image.rootfs."));
 }
 
+/* Other blobs may lie among the layers; like containerd, this skips them. */
 static int take_layers(const struct json *list, struct pull_manifest *m, struct err *err)
 {
-    if (json_count(list) > LIMIT_IMAGE_LAYERS)
-        return err_set(err, E_LIMIT, "the image has %u layers; the maximum is %d", json_count(list), LIMIT_IMAGE_LAYERS);
+    unsigned count = 0;
+    for (const struct json *d = json_first(list); d; d = d->next)
+        count += is_layer(d);
+    if (count > LIMIT_IMAGE_LAYERS)
+        return err_set(err, E_LIMIT, "the image has %u layers; the maximum is %d", count, LIMIT_IMAGE_LAYERS);
     for (const struct json *d = json_first(list); d; d = d->next) {
         struct pull_layer *l = &m->layers[m->layer_count];
         struct str type = json_path_str(d, "mediaType");
-        if (!layer_type_ok(type))
+        if (!count || (is_layer(d) && str_find(type, STR("encrypted")) >= 0))
             return err_set(err, E_UNSUPPORTED, "not a container image: a layer is of type \"%.*s\"",
                            (int)(type.n < 100 ? type.n : 100), type.p);
+        if (!is_layer(d))
+            continue;
         int rc = take_descriptor(d, l->digest, &l->size_bytes, "a layer", err);
         if (rc < 0)
             return rc;

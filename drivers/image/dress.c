@@ -156,6 +156,26 @@ static int resolve(const struct dress *d, const char *path, char ret_at[PATH_BYT
 
 /* ---- the layer on top ---- */
 
+static int copy_xattrs(int fd, int model)
+{
+    enum { XATTR_BYTES = 64 * 1024 }; /* the kernel's limit, of the names and of a value */
+    char path[PATH_FD_TEXT], *names CLEANUP_FREE = mem_alloc(2 * XATTR_BYTES);
+    if (!names)
+        return -E_NOMEM;
+    char *value = names + XATTR_BYTES;
+    const ssize_t size = listxattr(path_of_fd(model, path), names, XATTR_BYTES);
+    if (size < 0)
+        return errno == EOPNOTSUPP ? 0 : -err_from_errno(errno);
+    for (const char *name = names; name < names + size; name += strlen(name) + 1) {
+        if (!unpack_xattr_wanted(name))
+            continue;
+        const ssize_t n = getxattr(path, name, value, XATTR_BYTES);
+        if (n < 0 || fsetxattr(fd, name, value, (size_t)n, 0) < 0)
+            return -err_from_errno(errno);
+    }
+    return 0;
+}
+
 /* model: an O_PATH descriptor of a directory or link, or -1. */
 static int like(int fd, int model)
 {
@@ -165,7 +185,9 @@ static int like(int fd, int model)
     if (fstat(model, &st) < 0 || fchown(fd, st.st_uid, st.st_gid) < 0 || fchmod(fd, st.st_mode & 07777) < 0)
         return -err_from_errno(errno);
     const struct timespec times[2] = {st.st_mtim, st.st_mtim};
-    return futimens(fd, times) < 0 ? -err_from_errno(errno) : 0;
+    if (futimens(fd, times) < 0)
+        return -err_from_errno(errno);
+    return S_ISDIR(st.st_mode) ? copy_xattrs(fd, model) : 0;
 }
 
 /* Opens the directory on top, made when missing, with all above it as the image has them. model: whom

@@ -254,7 +254,7 @@ static bool list_remove_text(char **list, const char *text)
 static int image_make(const char *id, const char *const *diff_ids, size_t layer_count, int64_t size_bytes,
                       struct str config, struct image **ret_image)
 {
-    struct image *i = mem_zalloc(sizeof *i);
+    struct image *i = mem_zalloc(sizeof *i + layer_count * IMAGE_DIGEST_TEXT);
     if (!i)
         return -E_NOMEM;
     i->config = mem_strndup(config.p, config.n);

@@ -134,7 +134,7 @@ int image_meta_read(struct image_store *s, const char *file, struct image **ret_
     int rc = json_parse(&a, buf_str(&text), NULL, &o, err);
     if (rc < 0)
         return rc;
-    struct image *i = mem_zalloc(sizeof *i);
+    struct image *i = mem_zalloc(sizeof *i + (size_t)json_count(json_get(o, "diffIDs")) * IMAGE_DIGEST_TEXT);
     if (!i)
         return err_set(err, E_NOMEM, "out of memory for an image's metadata");
     rc = take(o, i, err);

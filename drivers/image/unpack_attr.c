@@ -7,12 +7,12 @@
 
 #include "drivers/image/unpack_int.h"
 
-/* File capabilities and what users put there. Overlay's own would forge whiteouts and redirects;
+/* File capabilities, ACLs and what users put there. Overlay's own would forge whiteouts and redirects;
  * trusted.* and other security.* mean this machine's policies, not the image's. */
-static bool wanted(const char *name)
+bool unpack_xattr_wanted(const char *name)
 {
     struct str s = str_of(name);
-    if (str_is(s, "security.capability"))
+    if (str_is(s, "security.capability") || str_starts(s, STR("system.posix_acl_")))
         return true;
     return str_starts(s, STR("user.")) && !str_starts(s, STR("user.overlay."));
 }
@@ -21,7 +21,7 @@ static int set_xattrs(int fd, const struct tar_entry *e, struct err *err)
 {
     for (size_t i = 0; i < e->xattr_count; i++) {
         const struct tar_xattr *x = &e->xattrs[i];
-        if (!wanted(x->name) || fsetxattr(fd, x->name, x->value.p, x->value.n, 0) == 0)
+        if (!unpack_xattr_wanted(x->name) || fsetxattr(fd, x->name, x->value.p, x->value.n, 0) == 0)
             continue;
         if (errno != EOPNOTSUPP && errno != EPERM && errno != EINVAL)
             return err_set_errno(err, "cannot set attribute %s", x->name);
@@ -33,12 +33,12 @@ int unpack_attributes(struct unpack *u, int fd, const struct tar_entry *e, struc
 {
     if (u->o->bare)
         return 0;
-    /* In this order: changing the owner clears set-id bits and capabilities. */
+    /* In this order: changing the owner clears set-id bits and capabilities, and an ACL changes the mode. */
     if (fchown(fd, e->uid, e->gid) < 0)
         return err_set_errno(err, "cannot set the owner");
-    if (fchmod(fd, e->mode) < 0)
-        return err_set_errno(err, "cannot set the mode");
     int rc = set_xattrs(fd, e, err);
+    if (rc == 0 && fchmod(fd, e->mode) < 0)
+        return err_set_errno(err, "cannot set the mode");
     if (rc < 0 || e->type == TAR_DIRECTORY)
         return rc;
     const struct timespec times[2] = {{e->mtime_s, e->mtime_ns}, {e->mtime_s, e->mtime_ns}};

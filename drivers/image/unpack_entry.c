@@ -135,7 +135,7 @@ static int place(struct unpack *u, const struct tar_entry *e, struct err *err)
     int dir_fd, rc;
     if (!u->path[0]) {
         if (e->type != TAR_DIRECTORY)
-            return err_set(err, E_SYNTAX, "the layer's root is not a directory");
+            return 0; /* as containerd does */
         rc = unpack_attributes(u, u->o->root_fd, e, err);
         return rc < 0 ? rc : unpack_keep_times(u, e, err);
     }

@@ -57,6 +57,7 @@ int unpack_data(void *ctx, uint64_t offset, struct str bytes, struct err *err);
 int unpack_end(void *ctx, struct err *err);
 
 /* ---- attributes (unpack_attr.c) ---- */
+bool unpack_xattr_wanted(const char *name);
 int unpack_attributes(struct unpack *u, int fd, const struct tar_entry *e, struct err *err) MUST_CHECK;
 /* Of something that cannot be opened: symbolic links, devices, pipes. */
 int unpack_attributes_at(int dir_fd, const char *name, const struct tar_entry *e, struct err *err) MUST_CHECK;

@@ -1,6 +1,7 @@
 /* Names of a layer as places in its directory. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -69,6 +70,52 @@ static int make_part(int dir_fd, const char *name, struct err *err)
     return rc;
 }
 
+/* The length of the link's target; 0: no link is there. */
+static size_t read_link(struct unpack *u, const char *clean, char ret_target[UNPACK_PATH_BYTES])
+{
+    int fd;
+    if (unpack_open(u, clean, O_PATH | O_NOFOLLOW, &fd) < 0)
+        return 0;
+    ssize_t n = readlinkat(fd, "", ret_target, UNPACK_PATH_BYTES);
+    close(fd);
+    return n > 0 ? (size_t)n : 0;
+}
+
+/* Where a path leads when this layer's links are followed, also to what only a lower layer has. */
+static int follow_links(struct unpack *u, const char *clean, char ret_at[UNPACK_PATH_BYTES], struct err *err)
+{
+    enum { LINKS_MAX = 40 };
+    char text[UNPACK_PATH_BYTES], target[UNPACK_PATH_BYTES];
+    struct str rest = str_of(clean), part;
+    size_t n = 0, links = 0;
+    ret_at[0] = 0;
+    while (str_split(&rest, '/', &part)) {
+        const size_t before = n;
+        if (str_is(part, "..")) {
+            while (n > 0 && ret_at[--n] != '/')
+                ;
+        } else if (part.n && !str_is(part, ".")) {
+            if (part.n > 255 || n + part.n + 2 > UNPACK_PATH_BYTES)
+                return err_set(err, E_LIMIT, "its path is too long");
+            n += (size_t)sprintf(ret_at + n, "%s" STR_FMT, n ? "/" : "", STR_ARG(part));
+        }
+        ret_at[n] = 0;
+        size_t size = n > before ? read_link(u, ret_at, target) : 0;
+        if (!size)
+            continue;
+        if (++links > LINKS_MAX || size + rest.n + 2 > sizeof text)
+            return err_set(err, E_LIMIT, "its path has too many symbolic links");
+        if (rest.n)
+            memmove(text + size + 1, rest.p, rest.n);
+        memcpy(text, target, size);
+        text[size] = '/';
+        rest = str_make(text, size + 1 + rest.n);
+        n = target[0] == '/' ? 0 : before;
+        ret_at[n] = 0;
+    }
+    return 0;
+}
+
 static int make_parents(struct unpack *u, const char *clean, struct err *err)
 {
     char prefix[UNPACK_PATH_BYTES] = "";
@@ -119,10 +166,10 @@ int unpack_parent(struct unpack *u, const char *clean, int *ret_fd, const char *
     int rc = unpack_open(u, u->parent_path, O_RDONLY | O_DIRECTORY, &u->parent_fd);
     if (rc < 0) {
         u->parent_fd = -1;
-        rc = make_parents(u, u->parent_path, err);
-        if (rc < 0)
+        char place[UNPACK_PATH_BYTES];
+        if ((rc = follow_links(u, u->parent_path, place, err)) < 0 || (rc = make_parents(u, place, err)) < 0)
             return rc;
-        rc = unpack_open(u, u->parent_path, O_RDONLY | O_DIRECTORY, &u->parent_fd);
+        rc = unpack_open(u, place, O_RDONLY | O_DIRECTORY, &u->parent_fd);
     }
     if (rc < 0) {
         u->parent_fd = -1;

@@ -117,7 +117,9 @@ static int gzip_feed(struct decompress *d, struct str in, struct err *err)
     d->gzip.next_in = (z_const Bytef *)(uintptr_t)in.p;
     d->gzip.avail_in = (uInt)in.n;
     for (;;) {
-        if (d->complete) { /* another member may follow; padding with zeros may not */
+        if (d->complete) { /* another member may follow, or padding with zeros */
+            for (; d->gzip.avail_in && !*d->gzip.next_in; d->gzip.avail_in--)
+                d->gzip.next_in++;
             if (!d->gzip.avail_in)
                 return 0;
             if (inflateReset(&d->gzip) != Z_OK)
@@ -146,6 +148,9 @@ static int zstd_feed(struct decompress *d, struct str in, struct err *err)
     for (;;) {
         ZSTD_outBuffer output = {d->out, OUT_BYTES, 0};
         size_t z = ZSTD_decompressStream(d->zstd, &output, &input);
+        if (ZSTD_getErrorCode(z) == ZSTD_error_frameParameter_windowTooLarge)
+            return err_set(err, E_LIMIT, "the zstd window exceeds %d MiB; compress with --long=%d or less",
+                           1 << (DECOMPRESS_WINDOW_LOG - 20), DECOMPRESS_WINDOW_LOG);
         if (ZSTD_isError(z))
             return err_set(err, ZSTD_getErrorCode(z) == ZSTD_error_memory_allocation ? E_NOMEM : E_CORRUPT,
                            "bad zstd data: %s", ZSTD_getErrorName(z));

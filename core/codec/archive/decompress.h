@@ -8,7 +8,7 @@
 
 #include "base/str.h"
 
-enum { DECOMPRESS_WINDOW_LOG = 27 }; /* 128 MiB, what zstd --long asks for */
+enum { DECOMPRESS_WINDOW_LOG = 29 }; /* 512 MiB, as in containerd */
 
 struct decompress;
 typedef int decompress_sink_fn(void *ctx, struct str plain, struct err *err);
@@ -16,7 +16,7 @@ typedef int decompress_sink_fn(void *ctx, struct str plain, struct err *err);
 int decompress_new(uint64_t max_output_bytes, decompress_sink_fn *sink, void *ctx,
                    struct decompress **ret_d) MUST_CHECK;
 void decompress_free(struct decompress *d);
-/* -E_CORRUPT, -E_TOO_LARGE (the output's bound), -E_NOMEM, or what the sink returned; final. */
+/* -E_CORRUPT, -E_TOO_LARGE (the output's bound), -E_LIMIT (the window), -E_NOMEM, or what the sink returned; final. */
 int decompress_feed(struct decompress *d, struct str bytes, struct err *err) MUST_CHECK;
 /* No more input: -E_CORRUPT when the stream is not complete. */
 int decompress_finish(struct decompress *d, struct err *err) MUST_CHECK;

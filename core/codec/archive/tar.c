@@ -63,12 +63,12 @@ int tar_number(const unsigned char *field, size_t n, int64_t *ret_value)
     size_t i = 0;
     if (field[0] & 0x80)
         return base256(field, n, ret_value);
-    while (i < n && field[i] == ' ')
+    while (i < n && (field[i] == ' ' || field[i] == 0))
         i++;
     for (; i < n && field[i] >= '0' && field[i] <= '7'; i++)
         v = v << 3 | (uint64_t)(field[i] - '0'); /* at most 12 digits: 36 bits */
-    for (; i < n; i++)
-        if (field[i] != ' ' && field[i] != 0)
+    for (; i < n && field[i]; i++)
+        if (field[i] != ' ')
             return -E_SYNTAX;
     *ret_value = (int64_t)v;
     return 0;
@@ -109,17 +109,27 @@ static void forget_next(struct tar *t)
     arena_clear(&t->names);
 }
 
+/* star has times behind a shorter prefix. GNU has times in its place, but Go before 1.8 wrote a prefix there. */
+static struct str prefix_of(const unsigned char *b)
+{
+    int64_t time;
+    if (memcmp(b + 257, "ustar\0", 6) == 0)
+        return field_text(b + 345, memcmp(b + 508, "tar\0", 4) == 0 ? 131 : 155);
+    if (memcmp(b + 257, "ustar  \0", 8) == 0 && b[345] < 0x80 &&
+        (tar_number(b + 345, 12, &time) < 0 || tar_number(b + 357, 12, &time) < 0))
+        return field_text(b + 345, 155);
+    return STR("");
+}
+
 /* Path and link: an extended header's word, else the header's own. */
 static int take_names(struct tar *t, struct err *err)
 {
     const unsigned char *b = t->block;
     struct tar_entry *e = &t->entry;
-    struct str name = field_text(b, 100), prefix = field_text(b + 345, 155);
-    e->path = t->next.path;
+    struct str name = field_text(b, 100), prefix = prefix_of(b);
+    e->path = t->next.sparse_name ? t->next.sparse_name : t->next.path; /* beside it, path is a placeholder */
     e->link = t->next.link;
     if (!e->path) {
-        if (memcmp(b + 257, "ustar\0", 6) != 0)
-            prefix.n = 0;
         e->path = prefix.n ? arena_printf(&t->names, STR_FMT "/" STR_FMT, STR_ARG(prefix), STR_ARG(name))
                            : arena_strndup(&t->names, name.p, name.n);
     }
@@ -127,8 +137,6 @@ static int take_names(struct tar *t, struct err *err)
         e->link = arena_strndup(&t->names, (const char *)b + 157, strnlen((const char *)b + 157, 100));
     if (!e->path || !e->link)
         return err_set(err, E_NOMEM, "out of memory for a name");
-    if (!e->path[0])
-        return tar_syntax(t, err, "an entry without name");
     return 0;
 }
 
@@ -141,18 +149,18 @@ static int take_numbers(struct tar *t, uint64_t *ret_data_bytes, struct err *err
         tar_number(b + 136, 12, &mtime) < 0)
         return tar_syntax(t, err, "a bad number in a header");
     if (t->next.has_uid)
-        uid = (int64_t)t->next.uid;
+        uid = t->next.uid;
     else if (tar_number(b + 108, 8, &uid) < 0)
         return tar_syntax(t, err, "a bad owner");
     if (t->next.has_gid)
-        gid = (int64_t)t->next.gid;
+        gid = t->next.gid;
     else if (tar_number(b + 116, 8, &gid) < 0)
         return tar_syntax(t, err, "a bad group");
     if ((e->type == TAR_CHAR || e->type == TAR_BLOCK) &&
         (tar_number(b + 329, 8, &major) < 0 || tar_number(b + 337, 8, &minor) < 0))
         return tar_syntax(t, err, "a bad device number");
-    /* UINT32_MAX means "leave it" to chown, so it is nobody's number. */
-    if (uid < 0 || uid >= UINT32_MAX || gid < 0 || gid >= UINT32_MAX)
+    /* Negative ones are those of 32 bits, as macOS writes -2 for "nobody". */
+    if (uid < INT32_MIN || uid > UINT32_MAX || gid < INT32_MIN || gid > UINT32_MAX)
         return tar_syntax(t, err, "an owner or group out of range");
     if (major < 0 || major > 0xfff || minor < 0 || minor > 0xfffff)
         return tar_syntax(t, err, "a device number out of range");
@@ -161,8 +169,9 @@ static int take_numbers(struct tar *t, uint64_t *ret_data_bytes, struct err *err
     if (size < 0 || (uint64_t)size > TAR_SIZE_MAX)
         return tar_syntax(t, err, "a bad size");
     e->mode = (uint32_t)mode & 07777;
-    e->uid = (uint32_t)uid;
-    e->gid = (uint32_t)gid;
+    /* To chown, -1 means "leave it", which leaves it root's. */
+    e->uid = (uint32_t)uid == UINT32_MAX ? 0 : (uint32_t)uid;
+    e->gid = (uint32_t)gid == UINT32_MAX ? 0 : (uint32_t)gid;
     e->mtime_s = t->next.has_mtime ? t->next.mtime_s : mtime;
     e->mtime_ns = t->next.has_mtime ? t->next.mtime_ns : 0;
     e->dev_major = (uint32_t)major;
@@ -232,7 +241,7 @@ static int begin_entry(struct tar *t, char flag, struct err *err)
     else
         return tar_syntax(t, err, "an entry of unknown type");
     int rc = take_names(t, err);
-    if (rc == 0 && flag == 0 && e->path[strlen(e->path) - 1] == '/')
+    if (rc == 0 && flag == 0 && str_ends(str_of(e->path), STR("/")))
         e->type = TAR_DIRECTORY; /* how archives before POSIX say it */
     if (rc == 0)
         rc = take_numbers(t, &data_bytes, err);
@@ -267,6 +276,7 @@ static int header(struct tar *t, struct err *err)
     t->left = (uint64_t)size;
     t->pad = (unsigned)(-(uint64_t)size & (TAR_BLOCK_BYTES - 1));
     if (flag == 'g' || flag == 'V') {
+        forget_next(t);
         t->state = TAR_S_SKIP;
         return 0;
     }
@@ -289,9 +299,9 @@ static int extended_end(struct tar *t, struct err *err)
     const char *name = arena_strndup(&t->names, body.p, body.n ? strnlen(body.p, body.n) : 0);
     if (!name)
         return err_set(err, E_NOMEM, "out of memory for a long name");
-    if (t->extended_type == 'L' && !t->next.path)
+    if (t->extended_type == 'L' && name[0])
         t->next.path = name;
-    if (t->extended_type == 'K' && !t->next.link)
+    if (t->extended_type == 'K' && name[0])
         t->next.link = name;
     return 0;
 }
@@ -427,8 +437,7 @@ int tar_finish(struct tar *t, struct err *err)
 {
     if (t->failed)
         return repeat(t, err);
-    bool pending = t->next.path || t->next.link || t->xattr_count;
-    if (t->state == TAR_S_END || (t->state == TAR_S_HEADER && t->filled == 0 && !pending))
+    if (t->state == TAR_S_END || t->state == TAR_S_PAD || (t->state == TAR_S_HEADER && t->filled == 0))
         return 0;
     t->failed = tar_syntax(t, &t->why, "it is truncated");
     return repeat(t, err);

@@ -4,7 +4,7 @@
  * sink. What the numbers and names mean for a file system is the sink's affair: paths are given
  * as the archive spells them, only free of NUL bytes.
  *
- * Bounds: an extended header of 1 MiB, 64 Ki pieces of a sparse file, sizes below 2^62.
+ * Bounds: an extended header of 1 MiB, 256 Ki pieces of a sparse file, sizes below 2^62.
  */
 #ifndef CODEC_ARCHIVE_TAR_H
 #define CODEC_ARCHIVE_TAR_H
@@ -46,7 +46,8 @@ void tar_free(struct tar *t);
 /* -E_SYNTAX (with the offset in the archive), -E_LIMIT, -E_NOMEM or what the sink returned; after
  * a failure every call repeats it. Bytes behind the end mark are ignored. */
 int tar_feed(struct tar *t, struct str bytes, struct err *err) MUST_CHECK;
-/* The archive ends here: -E_SYNTAX when that is in the middle of something. */
+/* The archive ends here: -E_SYNTAX when that is within a header or data. As with Go's reader, the
+ * end mark and the last padding may be missing. */
 int tar_finish(struct tar *t, struct err *err) MUST_CHECK;
 
 #endif

@@ -9,8 +9,8 @@
 enum {
     TAR_BLOCK_BYTES = 512,
     TAR_EXTENDED_BYTES = 1024 * 1024,
-    TAR_SPARSE_PIECES = 64 * 1024,
-    TAR_XATTRS = 64,
+    TAR_SPARSE_PIECES = 256 * 1024,
+    TAR_XATTRS = 1024,
 };
 #define TAR_SIZE_MAX (UINT64_C(1) << 62)
 
@@ -41,9 +41,10 @@ struct tar {
     /* What extended headers said about the next entry; lives in `names`. */
     struct arena names;
     struct {
-        const char *path, *link;
+        const char *path, *link, *sparse_name;
         bool has_size, has_uid, has_gid, has_mtime;
-        uint64_t size, uid, gid;
+        uint64_t size;
+        int64_t uid, gid;
         int64_t mtime_s;
         uint32_t mtime_ns;
         bool sparse_pax, sparse_in_data; /* 0.x or 1.0; only 1.0 */

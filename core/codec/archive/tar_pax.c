@@ -19,6 +19,11 @@ static int number(struct tar *t, struct str value, uint64_t max, uint64_t *ret_v
     return 0;
 }
 
+static int owner(struct tar *t, struct str value, int64_t *ret_id, struct err *err)
+{
+    return str_to_i64(value, ret_id) < 0 ? tar_syntax(t, err, "a bad number in an extended header") : 0;
+}
+
 /* Seconds with an optional fraction, perhaps before 1970. */
 static int time_of(struct tar *t, struct str value, struct err *err)
 {
@@ -61,10 +66,11 @@ static int xattr(struct tar *t, struct str name, struct str value, struct err *e
 static int sparse(struct tar *t, struct str key, struct str value, struct err *err)
 {
     uint64_t n;
-    if (str_is(key, "major"))
-        t->next.sparse_pax = t->next.sparse_in_data = str_is(value, "1");
-    else if (str_is(key, "name"))
-        return text(t, value, &t->next.path, err);
+    if (str_is(key, "major")) {
+        t->next.sparse_in_data = str_is(value, "1");
+        t->next.sparse_pax |= t->next.sparse_in_data;
+    } else if (str_is(key, "name"))
+        return text(t, value, &t->next.sparse_name, err);
     else if (str_is(key, "size") || str_is(key, "realsize")) {
         t->next.has_sparse_size = true;
         return number(t, value, TAR_SIZE_MAX, &t->next.sparse_size, err);
@@ -91,6 +97,8 @@ static int record(struct tar *t, struct str key, struct str value, struct err *e
     static const struct str xattr_prefix = {"SCHILY.xattr.", 13}, sparse_prefix = {"GNU.sparse.", 11};
     if (str_starts(key, xattr_prefix))
         return xattr(t, str_make(key.p + xattr_prefix.n, key.n - xattr_prefix.n), value, err);
+    if (!value.n)
+        return 0; /* the header's own field holds */
     if (str_starts(key, sparse_prefix))
         return sparse(t, str_make(key.p + sparse_prefix.n, key.n - sparse_prefix.n), value, err);
     if (str_is(key, "path"))
@@ -105,11 +113,11 @@ static int record(struct tar *t, struct str key, struct str value, struct err *e
     }
     if (str_is(key, "uid")) {
         t->next.has_uid = true;
-        return number(t, value, UINT32_MAX - 1, &t->next.uid, err);
+        return owner(t, value, &t->next.uid, err);
     }
     if (str_is(key, "gid")) {
         t->next.has_gid = true;
-        return number(t, value, UINT32_MAX - 1, &t->next.gid, err);
+        return owner(t, value, &t->next.gid, err);
     }
     return 0;
 }

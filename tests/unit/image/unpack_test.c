@@ -232,12 +232,20 @@ static void a_write_through_a_symlink_stays_inside(void **state)
     assert_true(S_ISREG(stat_of(p, "c").st_mode));
 }
 
-static void a_parent_that_is_a_dangling_symlink_is_refused(void **state)
+static void parents_are_made_where_a_dangling_symlink_leads(void **state)
 {
     struct place *p = *state;
     add(p, (struct tar_make){.name = "l", .type = '2', .link = "/nowhere/at/all"});
     add(p, (struct tar_make){.name = "l/x", .data = "x"});
-    refuses(p, E_EXISTS, "directory \"l\"");
+    add(p, (struct tar_make){.name = "a/up", .type = '2', .link = "../../../l/.././made"});
+    add(p, (struct tar_make){.name = "a/up/b/y", .data = "y"});
+    unpacks(p);
+    assert_true(S_ISREG(stat_of(p, "nowhere/at/all/x").st_mode));
+    assert_true(S_ISREG(stat_of(p, "nowhere/at/made/b/y").st_mode));
+    buf_clear(&p->tar);
+    add(p, (struct tar_make){.name = "loop", .type = '2', .link = "loop"});
+    add(p, (struct tar_make){.name = "loop/x", .data = "x"});
+    refuses(p, E_LIMIT, "too many symbolic links");
 }
 
 static void a_hard_link_out_of_the_layer_is_refused(void **state)
@@ -370,7 +378,7 @@ int main(void)
         T(a_path_that_climbs_out_is_refused),
         T(a_climbing_whiteout_is_refused),
         T(a_write_through_a_symlink_stays_inside),
-        T(a_parent_that_is_a_dangling_symlink_is_refused),
+        T(parents_are_made_where_a_dangling_symlink_leads),
         T(a_hard_link_out_of_the_layer_is_refused),
         T(a_hard_link_through_a_symlink_stays_inside),
         T(a_hard_link_to_a_symlink_links_the_symlink),
