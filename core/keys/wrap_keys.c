@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "port/file.h"
+#include "port/key_wrap.h"
 #include "store/crc32c.h"
 #include "store/disk/format.h"
 
@@ -13,10 +14,9 @@ enum {
     LINE_MOST = 64 + (TPM_SEALED_MOST + 2) / 3 * 4,
     FILE_MOST = 2 * (WRAP_KEYS_MAX * LINE_MOST + COPY_STRIDE),
     DAY_S = 24 * 3600,
-    WRAPPED = AEAD_NONCE_BYTES + AEAD_KEY_BYTES + AEAD_TAG_BYTES,
     PACKED_HEAD = 20,
 };
-_Static_assert((int)WRAPPED <= (int)SEAL_WRAPPED_MAX, "a wrapped key has room in the store's file");
+_Static_assert((int)KEY_WRAP_BYTES <= (int)SEAL_WRAPPED_MAX, "a wrapped key has room in the store's file");
 static const char file_name[] = "store.key";
 
 /* ---- the file ---- */
@@ -175,18 +175,12 @@ static int key_open(struct wrap_keys *k, uint32_t generation, const struct wrap_
 
 static int key_wrap(const struct wrap_key *with, struct seal_key *key)
 {
-    struct crypto_aead *a;
-    uint8_t number[4], *w = key->wrapped;
-    int rc = crypto_aead_new(with->key, &a);
+    uint8_t number[4];
+    put_u32(number, key->number);
+    int rc = crypto_key_wrap(with->key, str_make(number, 4), key->key, key->wrapped);
     if (rc < 0)
         return rc;
-    put_u32(number, key->number);
-    crypto_random(w, AEAD_NONCE_BYTES);
-    memcpy(w + AEAD_NONCE_BYTES, key->key, AEAD_KEY_BYTES);
-    crypto_aead_seal_at(a, w, str_make(number, 4), w + AEAD_NONCE_BYTES, AEAD_KEY_BYTES,
-                        w + AEAD_NONCE_BYTES + AEAD_KEY_BYTES);
-    crypto_aead_free(a);
-    key->wrapped_size = WRAPPED;
+    key->wrapped_size = KEY_WRAP_BYTES;
     key->generation = with->generation;
     return 0;
 }
@@ -194,20 +188,15 @@ static int key_wrap(const struct wrap_key *with, struct seal_key *key)
 static int key_unwrap(struct wrap_keys *k, struct seal_key *key, struct err *err)
 {
     const struct wrap_key *with;
-    struct crypto_aead *a;
     uint8_t number[4];
     int rc = key_open(k, key->generation, &with, err);
     if (rc < 0)
         return rc;
-    if ((rc = crypto_aead_new(with->key, &a)) < 0)
-        return err_set(err, -rc, "%s", err_text(rc));
     put_u32(number, key->number);
-    memcpy(key->key, key->wrapped + AEAD_NONCE_BYTES, AEAD_KEY_BYTES);
-    rc = key->wrapped_size != WRAPPED
-             ? -E_CORRUPT
-             : crypto_aead_open_at(a, key->wrapped, str_make(number, 4), key->key, AEAD_KEY_BYTES,
-                                   key->wrapped + AEAD_NONCE_BYTES + AEAD_KEY_BYTES);
-    crypto_aead_free(a);
+    rc = key->wrapped_size != KEY_WRAP_BYTES ? -E_CORRUPT
+                                      : crypto_key_unwrap(with->key, str_make(number, 4), key->wrapped, key->key);
+    if (rc == -E_NOMEM)
+        return err_set(err, -rc, "%s", err_text(rc));
     return rc == 0 ? 0
                    : err_set(err, E_CORRUPT, "file keys/%s: generation %u is not the key that wraps those in store/keys. %s",
                              file_name, key->generation, remedy);

@@ -65,6 +65,8 @@ int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_resul
         rc = decompress_new(max, plain, u, &d);
     if (rc < 0)
         err_set(err, -rc, "out of memory");
+    if (rc == 0 && o->diff_id)
+        decompress_skip_checksums(d);
     if (rc == 0)
         rc = read_all(u, d, err);
     if (rc == 0)

@@ -21,6 +21,7 @@ struct decompress {
     size_t magic_len;
     z_stream gzip;
     bool gzip_open, complete; /* complete: at a boundary, where the input may end */
+    bool skip_checksums;
     ZSTD_DStream *zstd;
     unsigned char *out;
 };
@@ -77,6 +78,11 @@ void decompress_free(struct decompress *d)
     mem_free(d);
 }
 
+void decompress_skip_checksums(struct decompress *d)
+{
+    d->skip_checksums = true;
+}
+
 const char *decompress_kind(const struct decompress *d)
 {
     static const char *const names[] = {[UNKNOWN] = "", [PLAIN] = "plain", [GZIP] = "gzip", [ZSTANDARD] = "zstd"};
@@ -97,6 +103,7 @@ static int open_gzip(struct decompress *d, struct err *err)
     d->gzip.zfree = zlib_free;
     if (inflateInit2(&d->gzip, 15 + 16) != Z_OK)
         return err_set(err, E_NOMEM, "out of memory for gzip");
+    inflateValidate(&d->gzip, !d->skip_checksums);
     d->gzip_open = true;
     d->kind = GZIP;
     return 0;
@@ -108,6 +115,7 @@ static int open_zstd(struct decompress *d, struct err *err)
     if (!d->zstd)
         return err_set(err, E_NOMEM, "out of memory for zstd");
     ZSTD_DCtx_setParameter(d->zstd, ZSTD_d_windowLogMax, DECOMPRESS_WINDOW_LOG);
+    ZSTD_DCtx_setParameter(d->zstd, ZSTD_d_forceIgnoreChecksum, d->skip_checksums);
     d->kind = ZSTANDARD;
     return 0;
 }

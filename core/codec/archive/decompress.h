@@ -16,6 +16,8 @@ typedef int decompress_sink_fn(void *ctx, struct str plain, struct err *err);
 int decompress_new(uint64_t max_output_bytes, decompress_sink_fn *sink, void *ctx,
                    struct decompress **ret_d) MUST_CHECK;
 void decompress_free(struct decompress *d);
+/* For a caller that verifies a digest of the output; before the first input. */
+void decompress_skip_checksums(struct decompress *d);
 /* -E_CORRUPT, -E_TOO_LARGE (the output's bound), -E_LIMIT (the window), -E_NOMEM, or what the sink returned; final. */
 int decompress_feed(struct decompress *d, struct str bytes, struct err *err) MUST_CHECK;
 /* No more input: -E_CORRUPT when the stream is not complete. */

@@ -7,7 +7,7 @@
 #include <mbedtls/gcm.h>
 #include <string.h>
 
-#include "port/crypto.h"
+#include "port/key_wrap.h"
 
 static const uint8_t zeros[32];
 
@@ -125,6 +125,22 @@ static void another_implementation_agrees(void **state)
     }
 }
 
+static void a_wrapped_key_is_nonce_key_and_tag(void **state)
+{
+    (void)state;
+    uint8_t key[32], back[32], wrapped[KEY_WRAP_BYTES];
+    struct crypto_aead *a;
+    crypto_random(key, sizeof key);
+    assert_int_equal(crypto_key_wrap(zeros, STR("1"), key, wrapped), 0);
+    assert_int_equal(crypto_key_unwrap(zeros, STR("2"), wrapped, back), -E_CORRUPT);
+    assert_int_equal(crypto_key_unwrap(zeros, STR("1"), wrapped, back), 0);
+    assert_memory_equal(back, key, 32);
+    assert_int_equal(crypto_aead_new(zeros, &a), 0);
+    assert_int_equal(crypto_aead_open_at(a, wrapped, STR("1"), wrapped + 12, 32, wrapped + 44), 0);
+    assert_memory_equal(wrapped + 12, key, 32);
+    crypto_aead_free(a);
+}
+
 static void keys_are_derived_as_the_standards_say(void **state)
 {
     (void)state;
@@ -150,6 +166,7 @@ int main(void)
         cmocka_unit_test(only_what_was_sealed_opens),
         cmocka_unit_test(sealing_in_place_is_the_same),
         cmocka_unit_test(another_implementation_agrees),
+        cmocka_unit_test(a_wrapped_key_is_nonce_key_and_tag),
         cmocka_unit_test(keys_are_derived_as_the_standards_say),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,6 +21,8 @@ import pods  # noqa: E402
 import registries  # noqa: E402
 
 HERE = hosts.NETWORK + ".1"
+KEY_TYPES = {"p384": ("EC", "-pkeyopt", "ec_paramgen_curve:P-384"), "p521": ("EC", "-pkeyopt", "ec_paramgen_curve:P-521"),
+             "rsa": ("RSA",), "ed25519": ("ED25519",)}
 PROVIDER = """read -r request; echo "$(id -u) $request" >>"$0/asked"
 case $request in *broken*) echo "no such account" >&2; exit 3;; esac
 echo "$ANSWER" """
@@ -38,6 +40,11 @@ class Nodes(hosts.Hosts):
             self.cosign("generate-key-pair", "--output-key-prefix", name)
             with open(f"{self.dir}/{name}.pub") as f:
                 self.keys[name] = f.read()
+        for name, (algorithm, *options) in KEY_TYPES.items():
+            self.run("openssl", "genpkey", "-algorithm", algorithm, *options, "-out", name + ".pem")
+            self.cosign("import-key-pair", "--key", name + ".pem", "--output-key-prefix", name)
+            with open(f"{self.dir}/{name}.pub") as f:
+                self.keys[name] = f.read()
         os.chmod(self.dir, 0o1777)
         self.configure("ours")
 
@@ -46,7 +53,7 @@ class Nodes(hosts.Hosts):
                   "auth": {self.private.host: {"username": "user", "password": "secret"}}}
         trust = [{"host": self.private.host, "skip_verify": True}, {"host": "*", "plain_http": True}]
         self.config = f"registries: {json.dumps(trust)}\nimages: " + json.dumps({
-            "signatures": {self.signed: [self.keys[key]], self.signed + "/free": []},
+            "signatures": {self.signed: [self.keys[key]], self.signed + "/free": [], self.signed + "/types": [self.keys[name] for name in KEY_TYPES]},
             "credential_providers": {"test": {"path": "/bin/sh", "args": ["-c", PROVIDER, self.dir], "env": {"ANSWER": json.dumps(answer)},
                                               "match_images": [self.private.host + "/team"], "cache_seconds": 600},
                                      **{name: {"path": "/bin/sh", "args": ["-c", f"read -r _ <{self.dir}/{name}"], "timeout_seconds": seconds,
@@ -248,6 +255,12 @@ def signatures_are_found_by_tag_and_among_referrers(h: Nodes) -> None:
     h.refuses(h.publish("foreign", *bundle, "https://sigstore.dev/cosign/sign/v1", key="theirs"), "has 1 signatures, but none")
 
 
+def every_type_of_key_verifies(h: Nodes) -> None:
+    for key in KEY_TYPES:
+        h.pull(h.publish("types/" + key, "sign", key=key))
+    h.refuses(h.publish("types/other", "sign"), "has 1 signatures, but none")
+
+
 def what_our_key_has_not_signed_does_not_run(h: Nodes) -> None:
     def signature(name: str) -> str:
         manifest = registries.forward(h.port, f"/v2/{name}/manifests/latest", {"Accept": layers.MANIFEST})[2]
@@ -283,6 +296,6 @@ if __name__ == "__main__":
             a_neighbor_gives_the_layers_that_it_has_intact, a_neighbor_gives_nothing_that_the_registry_would_refuse,
             a_credential_provider_is_asked_once_for_its_images, signatures_are_found_by_tag_and_among_referrers,
             a_provider_that_hangs_holds_up_only_its_images_until_its_time_is_over, an_index_is_taken_when_the_child_for_this_machine_is_signed,
-            what_our_key_has_not_signed_does_not_run, an_image_that_is_there_is_checked_again_only_under_other_keys)]))
+            every_type_of_key_verifies, what_our_key_has_not_signed_does_not_run, an_image_that_is_there_is_checked_again_only_under_other_keys)]))
     finally:
         nodes.process.kill()
