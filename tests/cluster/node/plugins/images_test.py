@@ -42,7 +42,7 @@ class Nodes(hosts.Hosts):
                 self.keys[name] = f.read()
         for name, (algorithm, *options) in KEY_TYPES.items():
             self.run("openssl", "genpkey", "-algorithm", algorithm, *options, "-out", name + ".pem")
-            self.cosign("import-key-pair", "--key", name + ".pem", "--output-key-prefix", name)
+            self.run("openssl", "pkey", "-in", name + ".pem", "-pubout", "-out", name + ".pub")
             with open(f"{self.dir}/{name}.pub") as f:
                 self.keys[name] = f.read()
         os.chmod(self.dir, 0o1777)
@@ -256,8 +256,15 @@ def signatures_are_found_by_tag_and_among_referrers(h: Nodes) -> None:
 
 
 def every_type_of_key_verifies(h: Nodes) -> None:
-    for key in KEY_TYPES:
-        h.pull(h.publish("types/" + key, "sign", key=key))
+    """cosign 2 cannot import the larger curves, so openssl signs with those, and cosign attaches the signature."""
+    for key in ("rsa", "ed25519"):
+        h.cosign("import-key-pair", "--key", key + ".pem", "--output-key-prefix", key + "-imported")
+        h.pull(h.publish("types/" + key, "sign", key=key + "-imported"))
+    for key, digest in (("p384", "sha256"), ("p384", "sha384"), ("p521", "sha512")):
+        image, local = h.publish("types/" + digest), f"127.0.0.1:{h.port}/types/{digest}"
+        h.run("sh", "-ec", f"cosign generate {local} >payload; openssl dgst -{digest} -sign {key}.pem payload | base64 -w0 >signature")
+        h.cosign("attach", "signature", "--payload=payload", "--signature=signature", local)
+        h.pull(image)
     h.refuses(h.publish("types/other", "sign"), "has 1 signatures, but none")
 
 
