@@ -118,9 +118,9 @@ mbedtls_x509_san_list *cert_names(const struct cert_profile *p, mbedtls_x509_san
         list[n].node.san.unstructured_name.p = (unsigned char *)p->ips[i].ip;
         list[n].node.san.unstructured_name.len = p->ips[i].family == 4 ? 4 : 16;
     }
-    for (size_t i = 0; i + 1 < n; i++)
-        list[i].next = &list[i + 1];
-    return n ? list : NULL;
+    for (size_t i = 1; i < n; i++) /* mbedTLS writes the last one first */
+        list[i].next = &list[i - 1];
+    return n ? &list[n - 1] : NULL;
 }
 
 static int set_names(mbedtls_x509write_cert *w, const struct cert_profile *p)

@@ -256,13 +256,11 @@ def signatures_are_found_by_tag_and_among_referrers(h: Nodes) -> None:
 
 
 def every_type_of_key_verifies(h: Nodes) -> None:
-    """cosign 2 cannot import the larger curves, so openssl signs with those, and cosign attaches the signature."""
-    for key in ("rsa", "ed25519"):
-        h.cosign("import-key-pair", "--key", key + ".pem", "--output-key-prefix", key + "-imported")
-        h.pull(h.publish("types/" + key, "sign", key=key + "-imported"))
-    for key, digest in (("p384", "sha256"), ("p384", "sha384"), ("p521", "sha512")):
-        image, local = h.publish("types/" + digest), f"127.0.0.1:{h.port}/types/{digest}"
-        h.run("sh", "-ec", f"cosign generate {local} >payload; openssl dgst -{digest} -sign {key}.pem payload | base64 -w0 >signature")
+    """Debian's cosign imports no keys, so openssl signs, with the hashes of cosign 2 and 3."""
+    for key, digest in (("p384", "sha256"), ("p384", "sha384"), ("p521", "sha512"), ("rsa", "sha256"), ("ed25519", "")):
+        image, local = h.publish(f"types/{key}{digest}"), f"127.0.0.1:{h.port}/types/{key}{digest}"
+        h.run("sh", "-ec", f"cosign generate {local} >payload; "
+              f"openssl pkeyutl -sign -rawin -in payload -inkey {key}.pem {digest and '-digest ' + digest} | base64 -w0 >signature")
         h.cosign("attach", "signature", "--payload=payload", "--signature=signature", local)
         h.pull(image)
     h.refuses(h.publish("types/other", "sign"), "has 1 signatures, but none")
