@@ -60,7 +60,7 @@ CC_sim := $(CC_asan)
 CFLAGS_sim := -O2 -g
 DIR_sim := $(BUILD)/sim
 
-THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 sodium ssl crypto
+THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 ssl crypto
 third = $(THIRD:%=$(DEPS)/$(1)/lib/lib%.a)
 # Objects first: a fake among them takes the place of what an archive has.
 group = $(filter %.o,$(1)) -Wl,--start-group $(filter-out %.o,$(1)) -Wl,--end-group
@@ -82,7 +82,7 @@ all: $(BUILD)/keelson
 # ---- third-party libraries ----
 # Stamps are named by content, so that checkouts can share $(DEPS).
 sum = $(shell cat $(1) | sha256sum | cut -c1-12)
-LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/patches/* image/config/*.h image/config/arch/*)
+LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/config/*.h image/config/arch/*)
 # What ships needs only the musl half, so `make run` does not build the other.
 MUSL_LIBRARIES := $(LIBRARIES)-musl
 LIBRARIES_ship := $(MUSL_LIBRARIES)

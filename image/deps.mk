@@ -5,7 +5,7 @@
 DEPS ?= build/deps
 SRC := $(DEPS)/src
 CONF := image/config
-LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 libsodium openssl
+LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 openssl
 GCC_INCLUDE := $(shell gcc -print-file-name=include 2>/dev/null)
 
 .PHONY: fetch build
@@ -61,16 +61,7 @@ files_llhttp := $(wildcard $(H)/src/*.c)
 files_nghttp2 := $(wildcard $(SRC)/nghttp2/lib/*.c)
 flags_nghttp2 := -I$(SRC)/nghttp2/lib -DHAVE_ARPA_INET_H -DHAVE_NETINET_IN_H -DNGHTTP2_STATICLIB
 
-# Ed25519 alone, and what it calls.
-N := $(SRC)/libsodium/src/libsodium
-files_sodium := $(addprefix $(N)/,crypto_sign/ed25519/ref10/keypair.c crypto_sign/ed25519/ref10/sign.c \
-    crypto_sign/ed25519/ref10/open.c crypto_core/ed25519/ref10/ed25519_ref10.c \
-    crypto_scalarmult/curve25519/scalarmult_curve25519.c crypto_scalarmult/curve25519/ref10/x25519_ref10.c \
-    crypto_hash/sha512/cp/hash_sha512_cp.c crypto_verify/sodium/verify.c sodium/utils.c)
-flags_sodium := -I$(N)/include/sodium -DCONFIGURED=1 -DSODIUM_STATIC -DHAVE_TI_MODE -DHAVE_EXPLICIT_BZERO \
-    -DHAVE_WEAK_SYMBOLS -DNATIVE_LITTLE_ENDIAN -fno-strict-overflow
-
-ARCHIVES := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 sodium
+ARCHIVES := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2
 
 # ---- two flavours ----
 cc_musl = gcc -nostdinc -isystem $(DEPS)/musl/include -isystem $(GCC_INCLUDE) -O2 -g0
@@ -113,9 +104,10 @@ $(DEPS)/glibc/include/.headers: $(FETCHED) $(CONFS)
 
 # ---- OpenSSL, by its own build system ----
 # It reads no file, opens no socket and loads no module. Protocols and algorithms that Go's crypto/tls
-# lacks or disables are left out, so that no setting can enable them.
+# lacks or disables are left out, so that no setting can enable them. Its error strings would cost every
+# process relocated memory, and the drivers word their own.
 OPENSSL_WITHOUT := shared module dso engine legacy apps tests docs makedepend autoload-config atexit async \
-    stdio posix-io sock dgram http ui-console secure-memory thread-pool filenames ssl-trace \
+    stdio posix-io sock dgram http ui-console secure-memory thread-pool filenames ssl-trace err \
     ssl3 tls1 tls1_1 tls1-method tls1_1-method dtls quic comp psk srp srtp nextprotoneg multiblock \
     integrity-only-ciphers tls-deprecated-ec cmp cms ct ocsp ts rfc3779 \
     dh dsa ec2m gost sm2 sm3 sm4 ml-dsa slh-dsa aria bf camellia cast des idea rc2 rc4 seed ocb siv \
@@ -145,7 +137,6 @@ cat $(CONF)/mbedtls_config_tail.h >>$$i/mbedtls/mbedtls_config.h && \
 cp -r $(L)/include/lwip $(L)/include/netif $$i/ && cp -r $(CONF)/lwipopts.h $(CONF)/arch $$i/ && \
 cp $(SRC)/cjson/cJSON.h $(SRC)/libyaml/include/yaml.h $(SRC)/zlib/zlib.h $(SRC)/zlib/zconf.h $$i/ && \
 cp $(Z)/zstd.h $(Z)/zstd_errors.h $(H)/include/llhttp.h $$i/ && \
-mkdir -p $$i/sodium && cp $(N)/include/sodium/*.h $$i/sodium/ && \
 mkdir -p $$i/nghttp2 && cp $(SRC)/nghttp2/lib/includes/nghttp2/nghttp2.h $$i/nghttp2/ && \
 sed 's/@PACKAGE_VERSION@/1.64.0/; s/@PACKAGE_VERSION_NUM@/0x014000/' \
     $(SRC)/nghttp2/lib/includes/nghttp2/nghttp2ver.h.in >$$i/nghttp2/nghttp2ver.h
