@@ -9,7 +9,7 @@ import struct
 import subprocess
 import sys
 import tarfile
-from typing import Any
+from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
 import hosts  # noqa: E402
@@ -91,7 +91,7 @@ def estargz(tar: bytes) -> bytes:
 
 def compression_and_media_types(h: Node) -> None:
     h.up()
-    forms = {
+    forms: dict[str, tuple[Callable[[bytes], bytes], str]] = {
         "chunked": (lambda t: zstd(t[:512]) + zstd(t[512:]) + skippable(b"index") + skippable(bytes(64)), OCI + "v1.tar+zstd"),
         "docker-zstd": (zstd, DOCKER + "diff.tar.zstd"),
         "estargz": (estargz, OCI + "v1.tar+gzip"),
