@@ -9,7 +9,7 @@ BEGIN {
     }
     n = split("port loop codec base", word, " ")
     for (i = 1; i <= n; i++) driver_may[word[i]] = 1
-    only["mbedtls/"] = only["psa/"] = only["bearssl"] = only["lwip/"] = only["netif/"] = "drivers"
+    only["openssl/"] = only["mbedtls/"] = only["psa/"] = only["bearssl"] = only["lwip/"] = only["netif/"] = "drivers"
     only["zlib.h"] = only["zstd"] = only["yaml.h"] = only["cJSON.h"] = "core/codec"
     only["llhttp.h"] = only["nghttp2/"] = "core/wire"
     only["linux/"] = only["asm/"] = only["asm-generic/"] = "kernel-glue"
