@@ -109,6 +109,23 @@ static void *take(size_t *size)
     return p;
 }
 
+/* Frees blocks of the classes that hold the most. Otherwise what a burst left behind would keep the cache full
+ * for good, and the sizes that are in use now would be mapped and unmapped each time. */
+static bool make_room(unsigned class, size_t max_bytes)
+{
+    const size_t size = bytes_of(class);
+    while (kept.bytes + size > max_bytes) {
+        unsigned fullest = 0;
+        for (unsigned c = 1; c < CLASSES; c++)
+            if (kept.count[c] * bytes_of(c) > kept.count[fullest] * bytes_of(fullest))
+                fullest = c;
+        if (kept.count[fullest] * bytes_of(fullest) <= (kept.count[class] + 1) * size)
+            return false;
+        free(take(&(size_t){bytes_of(fullest)}));
+    }
+    return true;
+}
+
 static bool keep(void *p)
 {
     size_t size = malloc_usable_size(p);
@@ -116,8 +133,8 @@ static bool keep(void *p)
     if (class == CLASSES || bytes_of(class) != size)
         return false;
     if ((int64_t)live > LARGE_LIVE
-            ? kept.count[class] * size > LARGE_KEPT_BYTES / 4 || kept.bytes + size > LARGE_KEPT_BYTES
-            : kept.count[class] >= KEPT_A_CLASS || kept.bytes + size > KEPT_BYTES)
+            ? kept.count[class] * size > LARGE_KEPT_BYTES / 4 || !make_room(class, LARGE_KEPT_BYTES)
+            : kept.count[class] >= KEPT_A_CLASS || !make_room(class, KEPT_BYTES))
         return false;
     *(void **)p = kept.blocks[class];
     kept.blocks[class] = p;
