@@ -79,17 +79,27 @@ def by_containerd(folder: str, image: str) -> list[float]:
         daemon.wait()
 
 
-def main() -> None:
-    os.environ["PATH"] += f":{cluster.TOP}/build/tools"
-    host_node.enter_namespace()
-    host_node.make_link()
-    node = host_node.HostNode()
-    registry, port = registries.start_registry(node.data, "registry", node.data + "/registry")
+def serve_image(folder: str) -> tuple[Any, str]:
+    """The registry's process, and the image in it."""
+    registry, port = registries.start_registry(folder, "registry", folder + "/registry")
     try:
         image = f"127.0.0.1:{port}/large:latest"
         made = layers.Registry().add("large", [layers.tar({f"{count}/{i // 50}/{i}": os.urandom(50000).hex().encode() for i in range(count)})
                                                for count in FILES], level=1)
         run("skopeo", "copy", "--src-tls-verify=false", "--dest-tls-verify=false", "docker://" + made, "docker://" + image)
+    except BaseException:
+        registry.kill()
+        raise
+    return registry, image
+
+
+def main() -> None:
+    os.environ["PATH"] += f":{cluster.TOP}/build/tools"
+    host_node.enter_namespace()
+    host_node.make_link()
+    node = host_node.HostNode()
+    registry, image = serve_image(node.data)
+    try:
         node.start()
         print(json.dumps({"keelson": by_node(node.data + "/node", image), "skopeo and umoci": by_skopeo(node.data + "/skopeo", image),
                           "containerd": by_containerd(node.data + "/containerd", image)}))

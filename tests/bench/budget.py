@@ -1,0 +1,120 @@
+#!/usr/bin/python3
+"""What TLS and cryptography cost, beside the last release in alternating runs: size, memory, boot, API rates and a
+pull; and the ingress's handshakes beside nginx's. Each row has its limit, and a row beyond it fails the run.
+
+RUNS sets the runs of the API, and BOOTS those in QEMU (0: none). Run as a program, this measures the node $KEELSON."""
+
+import json
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import Any, Callable
+
+import boot
+import host
+import pulls
+
+sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
+import host_node  # noqa: E402
+from pc import Pc  # noqa: E402
+
+RUNS = int(os.environ.get("RUNS", "3"))
+BOOTS = int(os.environ.get("BOOTS", "1"))
+IDLE_SECONDS = 10
+MAX_BINARY_MB, MAX_MORE_PSS_MB, MAX_SLOWDOWN, MAX_PULL_SHARE = 11, 4, 0.1, 2 / 3
+API_ROUNDS = {"create:1": "create, 1 connection", "create:64": "create, 64 connections", "get:1": "get, 1 connection",
+              "get:64": "get, 64 connections", host.LIST_1000: "list of 1,000 ConfigMaps", "pods:2000": "create a pod",
+              host.LIST_5000: "list of 2,000 pods"}
+Figures = dict[str, float]
+
+
+def measure_node() -> Figures:
+    host_node.enter_namespace()
+    host_node.make_link()
+    node = host_node.HostNode()
+    registry, image = pulls.serve_image(node.data)
+    try:
+        node.start()
+        time.sleep(IDLE_SECONDS)
+        pss_mb = sum(map(host.pss_kb, [node.process.pid, *node.roles().values()])) / 1024
+        seconds, cpu_seconds = pulls.by_node(node.data + "/node", image)
+        return {"pss": pss_mb, "pull": seconds, "pull_cpu": cpu_seconds}
+    finally:
+        registry.kill()
+        node.stop()
+        shutil.rmtree(node.data, ignore_errors=True)
+
+
+def node_figures(build: Path) -> Figures:
+    env = {**os.environ, "KEELSON": str(build / "keelson")}
+    return dict(json.loads(subprocess.check_output([os.path.abspath(__file__)], env=env)))
+
+
+def api_figures(build: Path) -> Figures:
+    class ControlPlane(host.ControlPlane):
+        def commands(self, port: int) -> list[list[str]]:
+            return [[str(build / "keelson"), *super().commands(port)[0][1:]]]
+    server = ControlPlane("budget")
+    try:
+        found = server.load(*API_ROUNDS)
+    finally:
+        server.stop()
+    return {f"{name} {key}": found[name][key] for name in API_ROUNDS for key in ("rate", "server_cpu_us")}
+
+
+def boot_figures(build: Path) -> Figures:
+    pc = Pc(Path(host.BUILD, "bench-boot"), build)
+    try:
+        return {"boot": boot.boot(pc, pc.flash("bench"), "boot")["boot: power-on to Ready, s"]}
+    finally:
+        pc.close()
+
+
+def handshake_rates() -> list[float]:
+    """Per CPU second, of Keelson and nginx."""
+    load = "a full handshake each"
+    said = subprocess.check_output([os.path.join(host.TOP, "tests", "bench", "ingress.py"), load], text=True)
+    row = next(line for line in said.splitlines() if load in line)
+    return [float(rate.replace(",", "")) for rate in re.findall(r"\| ([\d,]+) \(", row)[:2]]
+
+
+def rows(table: Any) -> None:
+    builds = Path(host.BUILD).absolute(), boot.release_build()
+
+    def both(measure: Callable[[Path], Figures], runs: int) -> list[Figures]:
+        pairs = [[measure(build) for build in builds] for _ in range(runs)]
+        return [{key: statistics.median(pair[side][key] for pair in pairs) for key in pairs[0][0]} for side in (0, 1)]
+
+    def row(what: str, limit: str, within: bool, ours: str, theirs: str, ratio: float) -> None:
+        table.beside(f"{what} ({limit}: {'met' if within else 'MISSED'})", ours, theirs, ratio)
+        table.failed |= not within
+
+    table.title(f"**TLS and cryptography** beside {boot.RELEASE}; medians of {RUNS}")
+    a, b = ((build / "keelson").stat().st_size / 1e6 for build in builds)
+    row("binary", f"at most {MAX_BINARY_MB} MB", a <= MAX_BINARY_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
+    ours, theirs = both(node_figures, 1)
+    a, b = ours["pss"], theirs["pss"]
+    row("idle PSS of a node", f"at most {MAX_MORE_PSS_MB} MB more", a - b <= MAX_MORE_PSS_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
+    a, b = ours["pull"], theirs["pull"]
+    row("pull of 200 MB", "at most two thirds", a <= b * MAX_PULL_SHARE, f"{a:.2f} s, CPU {ours['pull_cpu']:.2f} s",
+        f"{b:.2f} s, CPU {theirs['pull_cpu']:.2f} s", b / a)
+    tolerance = f"within {MAX_SLOWDOWN:.0%}"
+    if BOOTS:
+        a, b = (side["boot"] for side in both(boot_figures, BOOTS))
+        row("first boot in QEMU, to Ready", tolerance, a <= b * (1 + MAX_SLOWDOWN), f"{a:.1f} s", f"{b:.1f} s", b / a)
+    ours, theirs = both(api_figures, RUNS)
+    for name, what in API_ROUNDS.items():
+        a, b = ours[f"{name} rate"], theirs[f"{name} rate"]
+        row(what, tolerance, a >= b * (1 - MAX_SLOWDOWN), f"{a:,.0f} /s, CPU {ours[f'{name} server_cpu_us']:,.0f} us",
+            f"{b:,.0f} /s, CPU {theirs[f'{name} server_cpu_us']:,.0f} us", a / b)
+    a, b = handshake_rates()
+    row("ingress handshakes per CPU second", "at least nginx's", a >= b, f"{a:,.0f}", f"nginx: {b:,.0f}", a / b)
+
+
+if __name__ == "__main__":
+    print(json.dumps(measure_node()))
