@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem_cache.h"
 #include "base/slab.h"
 
 enum { CLASSES = 31, KEPT_BYTES = 2048 * 1024 /* a thread, all classes */ };
@@ -56,6 +57,10 @@ static bool keep(void *p)
 {
     (void)p;
     return false;
+}
+
+void mem_cache_release(void)
+{
 }
 #else
 static void *small(size_t size)
@@ -141,6 +146,13 @@ static bool keep(void *p)
     kept.count[class]++;
     kept.bytes += size;
     return true;
+}
+
+void mem_cache_release(void)
+{
+    for (unsigned class = 0; class < CLASSES; class++)
+        while (kept.count[class])
+            free(take(&(size_t){bytes_of(class)}));
 }
 #endif
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/mem_cache.h"
 #include "bgp/speaker.h"
 #include "config/config.h"
 #include "drivers/loop/epoll.h"
@@ -66,6 +67,24 @@ static int open_env(struct role_env *env, enum role_id id, struct err *err)
     return rc < 0 ? rc : config_settings(&env->arena, env->start.settings, &env->settings, err);
 }
 
+/* Starting uses blocks of many sizes that an idle process never needs again. How long it takes depends on the
+ * machine, so they are released a few times, at growing intervals. */
+struct startup_memory {
+    struct loop *loop;
+    struct loop_timer timer;
+    int wait_ms;
+};
+
+static void release_startup_memory(void *ctx)
+{
+    enum { FIRST_MS = 1000, LAST_MS = 32 * 1000 };
+    struct startup_memory *m = ctx;
+    mem_cache_release();
+    m->wait_ms = m->wait_ms ? 2 * m->wait_ms : FIRST_MS;
+    if (m->wait_ms <= LAST_MS)
+        loop_timer_set(m->loop, &m->timer, m->wait_ms);
+}
+
 static int run(enum role_id id)
 {
     const struct role *r = role_get(id);
@@ -87,7 +106,11 @@ static int run(enum role_id id)
     if (rc == 0)
         rc = open_env(&env, id, &err);
     if (rc == 0) {
+        struct startup_memory memory = {.loop = env.loop};
+        loop_timer_init(&memory.timer, release_startup_memory, &memory);
+        release_startup_memory(&memory);
         rc = entry_points[id].run(&env, &err);
+        loop_timer_cancel(env.loop, &memory.timer);
         if (rc < 0)
             role_env_status(&env, "%s", err.text);
         role_env_close(&env);
