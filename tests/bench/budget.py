@@ -30,10 +30,10 @@ MAX_BINARY_MB, MAX_MORE_PSS_MB, MAX_SLOWDOWN, MAX_PULL_SHARE = 11, 4, 0.1, 2 / 3
 API_ROUNDS = {"create:1": "create, 1 connection", "create:64": "create, 64 connections", "get:1": "get, 1 connection",
               "get:64": "get, 64 connections", host.LIST_1000: "list of 1,000 ConfigMaps", "pods:2000": "create a pod",
               host.LIST_5000: "list of 2,000 pods"}
-Figures = dict[str, float]
+Metrics = dict[str, float]
 
 
-def measure_node() -> Figures:
+def measure_node() -> Metrics:
     host_node.enter_namespace()
     host_node.make_link()
     node = host_node.HostNode()
@@ -50,12 +50,12 @@ def measure_node() -> Figures:
         shutil.rmtree(node.data, ignore_errors=True)
 
 
-def node_figures(build: Path) -> Figures:
+def node_metrics(build: Path) -> Metrics:
     env = {**os.environ, "KEELSON": str(build / "keelson")}
     return dict(json.loads(subprocess.check_output([os.path.abspath(__file__)], env=env)))
 
 
-def api_figures(build: Path) -> Figures:
+def api_metrics(build: Path) -> Metrics:
     class ControlPlane(host.ControlPlane):
         def commands(self, port: int) -> list[list[str]]:
             return [[str(build / "keelson"), *super().commands(port)[0][1:]]]
@@ -67,7 +67,7 @@ def api_figures(build: Path) -> Figures:
     return {f"{name} {key}": found[name][key] for name in API_ROUNDS for key in ("rate", "server_cpu_us")}
 
 
-def boot_figures(build: Path) -> Figures:
+def boot_metrics(build: Path) -> Metrics:
     pc = Pc(Path(host.BUILD, "bench-boot"), build)
     try:
         return {"boot": boot.boot(pc, pc.flash("bench"), "boot")["boot: power-on to Ready, s"]}
@@ -86,7 +86,7 @@ def handshake_rates() -> list[float]:
 def rows(table: Any) -> None:
     builds = Path(host.BUILD).absolute(), boot.release_build()
 
-    def both(measure: Callable[[Path], Figures], runs: int) -> list[Figures]:
+    def both(measure: Callable[[Path], Metrics], runs: int) -> list[Metrics]:
         pairs = [[measure(build) for build in builds] for _ in range(runs)]
         return [{key: statistics.median(pair[side][key] for pair in pairs) for key in pairs[0][0]} for side in (0, 1)]
 
@@ -97,7 +97,7 @@ def rows(table: Any) -> None:
     table.title(f"**TLS and cryptography** beside {boot.RELEASE}; medians of {RUNS}")
     a, b = ((build / "keelson").stat().st_size / 1e6 for build in builds)
     row("binary", f"at most {MAX_BINARY_MB} MB", a <= MAX_BINARY_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
-    ours, theirs = both(node_figures, 1)
+    ours, theirs = both(node_metrics, 1)
     a, b = ours["pss"], theirs["pss"]
     row("idle PSS of a node", f"at most {MAX_MORE_PSS_MB} MB more", a - b <= MAX_MORE_PSS_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
     a, b = ours["pull"], theirs["pull"]
@@ -105,9 +105,9 @@ def rows(table: Any) -> None:
         f"{b:.2f} s, CPU {theirs['pull_cpu']:.2f} s", b / a)
     tolerance = f"within {MAX_SLOWDOWN:.0%}"
     if BOOTS:
-        a, b = (side["boot"] for side in both(boot_figures, BOOTS))
+        a, b = (side["boot"] for side in both(boot_metrics, BOOTS))
         row("first boot in QEMU, to Ready", tolerance, a <= b * (1 + MAX_SLOWDOWN), f"{a:.1f} s", f"{b:.1f} s", b / a)
-    ours, theirs = both(api_figures, RUNS)
+    ours, theirs = both(api_metrics, RUNS)
     for name, what in API_ROUNDS.items():
         a, b = ours[f"{name} rate"], theirs[f"{name} rate"]
         row(what, tolerance, a >= b * (1 - MAX_SLOWDOWN), f"{a:,.0f} /s, CPU {ours[f'{name} server_cpu_us']:,.0f} us",
