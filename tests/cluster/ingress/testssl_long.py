@@ -12,6 +12,8 @@ from listeners import API, INGRESS, CompanyBed, the_ingress_serves_each_key_type
 
 # Protocols, cipher categories, forward secrecy, the server's preference, and each cipher of each protocol.
 CHECKS = ("-p", "-s", "-f", "-P", "-E")
+# To learn what its openssl supports, testssl connects to NXCONNECT. The default is a name, and each lookup times out.
+SETTINGS = {"TERM": "dumb", "NXCONNECT": "127.0.0.1:0"}
 HARMLESS = ("OK", "INFO", "LOW", "DEBUG")
 
 
@@ -19,7 +21,7 @@ def scan(c: Bed, host: str, port: int) -> None:
     report = pathlib.Path(c.data, f"testssl-{host}.json")
     subprocess.run(["testssl", "--quiet", "--color", "0", "--warnings", "off", "--nodns", "none", "--ip", NODE,
                     "--jsonfile", str(report), *CHECKS, f"{host}:{port}"],
-                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=1500, env={**os.environ, "TERM": "dumb"})
+                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=1500, env={**os.environ, **SETTINGS})
     findings = json.loads(report.read_text())
     offered = {f["id"] for f in findings if f["finding"].startswith("offered")}
     same({"TLS1_2", "TLS1_3"} - offered, set())
