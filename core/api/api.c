@@ -10,6 +10,7 @@
 #include "api/machine/machine.h"
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
+#include "api/auth/oidc/oidc_auth.h"
 #include "api/metrics/handlers.h"
 #include "api/flow/dangling.h"
 #include "api/flow/ensure.h"
@@ -73,7 +74,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->loop = o->loop;
     api->store = o->store;
     api->port = o->port;
-    api->net = o->net;
+    api->http = o->http;
     api->sign = o->sign;
     api->sign_ctx = o->ctx;
     api->backups = o->backups;
@@ -157,6 +158,7 @@ void api_free(struct api *api)
 
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem)
 {
+    api->proxy_identity++;
     buf_clear(&api->proxy_cert_pem);
     buf_clear(&api->proxy_key_pem);
     buf_append_str(&api->proxy_cert_pem, cert_pem);
@@ -195,6 +197,7 @@ static void request_release(struct api_request *r)
         release(r);
     }
     conversion_release(r);
+    oidc_auth_release(r);
     /* Nobody waits for its charges, and the store may answer after the api has gone. */
     if (r->write)
         quota_flight_end(r->write, false);
@@ -570,13 +573,26 @@ static void dispatch_admitted(struct api_request *r)
     }
 }
 
-static void dispatch(struct api_request *r, const struct api_peer *peer)
+static void authenticate_again(struct api_request *r);
+
+/* Only a bearer token makes a request wait, so nothing else of the peer is needed afterwards. */
+static void keep_peer(struct api_request *r, const struct api_peer *peer)
 {
-    if (r->url.is_resource)
-        find_resource(r);
-    if (check_timeout(r) != 0)
+    if (r->peer || !(r->peer = arena_zalloc(&r->arena, sizeof *r->peer)))
         return;
-    int rc = auth_authenticate(r, peer);
+    r->peer->authorization = arena_strdup(&r->arena, peer->authorization);
+    r->peer->address = peer->address ? arena_strdup(&r->arena, peer->address) : NULL;
+}
+
+static void authenticate(struct api_request *r, const struct api_peer *peer)
+{
+    int rc = auth_authenticate(r, peer, authenticate_again);
+    if (rc == REQUEST_WAITS) {
+        keep_peer(r, peer);
+        if (r->arena.failed)
+            fail_memory(r);
+        return;
+    }
     api_metrics_authentication(r->api, rc == 0);
     if (rc != 0)
         return;
@@ -585,6 +601,19 @@ static void dispatch(struct api_request *r, const struct api_peer *peer)
         return;
     if (flow_admit(r, dispatch_admitted) == 0)
         dispatch_admitted(r);
+}
+
+static void authenticate_again(struct api_request *r)
+{
+    authenticate(r, r->peer);
+}
+
+static void dispatch(struct api_request *r, const struct api_peer *peer)
+{
+    if (r->url.is_resource)
+        find_resource(r);
+    if (check_timeout(r) == 0)
+        authenticate(r, peer);
 }
 
 static bool copy_body(struct api_request *r, const struct api_call *call)

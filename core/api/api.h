@@ -15,6 +15,7 @@
 
 struct api;
 struct client;
+struct url_client;
 struct api_request; /* one request being answered */
 
 /* Who asks, as the transport knows it. */
@@ -79,6 +80,7 @@ struct api_oidc {
     const char *username_prefix;    /* ISSUER#, of "email" nothing; "-": nothing */
     const char *groups_claim;       /* none */
     const char *groups_prefix;      /* "oidc:" */
+    struct str ca_pem;              /* the default roots */
 };
 
 /* Where audit events go, a line each. write never blocks; false: it was dropped. read: appends the
@@ -122,7 +124,7 @@ struct api_options {
     const struct api_oidc *oidc; /* NULL: none */
     const char *audit_policy;    /* JSON; "" or NULL: no audit */
     struct api_audit_sink audit_sink;
-    struct net net;              /* for webhooks; without ops their calls fail */
+    struct url_client *http;     /* outlives the api; NULL: outbound requests fail */
     struct api_backups backups;
     struct api_replicas replicas;
     bool dual_stack;           /* Services may have IPv6 addresses, too */
@@ -148,8 +150,6 @@ void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem
 void api_front(struct api *api, struct client *front);
 /* Others take the place of service_account_public_pem. -E_SYNTAX, -E_NOMEM: as it was. */
 int api_account_keys(struct api *api, struct str public_pem, struct err *err) MUST_CHECK;
-/* The keys of options.oidc's issuer, a JWK set (RFC 7517); until then its tokens are refused. */
-int api_oidc_keys(struct api *api, struct str jwks, struct err *err) MUST_CHECK;
 /* Begins a backup (store/backup/backup.h) of the state as it is. seal: NULL for a plain one; its keys are needed
  * until the end, the rest for the call. */
 int api_backup_begin(struct api *api, const struct backup_seal *seal, struct backup_writer *ret_writer) MUST_CHECK;

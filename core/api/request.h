@@ -52,7 +52,6 @@ bool url_flag(const struct url *u, const char *name);        /* there, and not "
 bool resource_connects(const struct schema_resource *res);
 
 /* ---- who asks (auth/) ---- */
-enum { USER_GROUPS = 128 };
 struct user {
     const char *name, *uid;
     const char **groups; /* in the arena that they were added with */
@@ -60,8 +59,10 @@ struct user {
     struct json *extra; /* key: list of texts; or NULL */
 };
 bool user_in(const struct user *u, const char *group);
-/* Each group once. false: more than USER_GROUPS, or out of memory. */
+/* Each group once. false: out of memory. */
 bool user_add_group(struct arena *a, struct user *u, const char *group);
+/* The same for long lists: duplicates stay, as they do upstream. */
+bool user_append_group(struct arena *a, struct user *u, const char *group);
 
 /* ---- the form of the answer (reply.h) ---- */
 enum media { MEDIA_JSON, MEDIA_YAML, MEDIA_PROTOBUF };
@@ -77,6 +78,7 @@ struct audit_request;
 struct crd;
 struct flow_entry;
 struct kind;
+struct oidc_wait;
 struct write;
 
 struct api_request {
@@ -95,7 +97,6 @@ struct api_request {
     struct str body, content_type;
     struct str if_none_match, accept_header, user_agent, audit_header;
     struct user *as; /* whom the Impersonate- headers name; NULL: there are none */
-    bool as_too_many;
     const struct schema_resource *resource; /* of the path; NULL for non-resource requests */
     struct crd *crd;                        /* that made the resource, or NULL */
     const struct kind *kind;
@@ -117,6 +118,8 @@ struct api_request {
     void *state;   /* what the verb keeps from one callback to the next; on_cancel frees it */
     bool watching; /* it is a watch, whose head is or will be sent */
     struct conversion_wait *conversion; /* conversion/conversion.h */
+    struct api_peer *peer;              /* a copy, while authentication waits */
+    struct oidc_wait *oidc_wait;        /* auth/oidc/oidc_auth.h */
     void (*on_cancel)(struct api_request *r); /* frees what the verb holds */
     void (*on_drained)(struct api_request *r);
 };

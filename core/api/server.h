@@ -64,7 +64,7 @@ struct api {
     struct rbac *rbac;
     struct node_graph *node_graph;
     struct node_pods *node_pods;
-    struct oidc *oidc; /* NULL: none is configured */
+    struct oidc_auth *oidc; /* NULL: none is configured */
     struct arena rules_arena;
     struct rules node_rules; /* of system:node */
     int (*sign)(void *ctx, struct str message,
@@ -94,8 +94,9 @@ struct api {
     struct audit *audit; /* NULL: no policy */
     struct aggregates *aggregates;
     struct buf proxy_cert_pem, proxy_key_pem; /* of api_proxy_identity; empty: not yet */
+    uint64_t proxy_identity;                  /* counts its changes */
     struct api_audit_sink audit_sink;
-    struct net net;
+    struct url_client *http; /* NULL: no network */
     struct expiry *expiry;
     struct prng prng;
     struct bootstrap *bootstrap;
@@ -110,7 +111,9 @@ int64_t api_now_us(struct api *api); /* wall clock */
 /* ---- auth/, verbs/token.c ---- */
 int auth_new(struct api *api, const struct api_options *o, struct err *err) MUST_CHECK;
 void auth_free(struct api *api);
-int auth_authenticate(struct api_request *r, const struct api_peer *peer); /* nonzero: answered */
+/* A step (request.h). After a wait, `resume` calls it again with the same credentials. */
+int auth_authenticate(struct api_request *r, const struct api_peer *peer,
+                      void (*resume)(struct api_request *r));
 void auth_read_impersonation(struct api_request *r, const struct api_header *h);
 /* The user that the request's Impersonate- headers name takes the place of the one who asks.
  * nonzero: answered. */

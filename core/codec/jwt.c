@@ -17,7 +17,7 @@ static int decode_object(struct arena *a, struct str part, const struct json **r
 {
     struct str text;
     struct json *j;
-    const struct json_options options = {.max_depth = 16, .max_nodes = 1000};
+    const struct json_options options = {.max_depth = 16, .max_nodes = JWT_MOST / 4};
     int rc = decode_part(a, part, &text, err);
     rc = rc ? rc : json_parse(a, text, &options, &j, err);
     if (rc)

@@ -8,7 +8,8 @@
 
 #include "codec/json.h"
 
-enum { JWT_MOST = 16 * 1024, JWT_SIGNATURE_MOST = 512 };
+/* Room for thousands of groups, and for the signature of an RSA key of 8192 bits. */
+enum { JWT_MOST = 256 * 1024, JWT_SIGNATURE_MOST = 1024 };
 
 struct jwt {
     struct str signed_part;              /* "header.payload", within the text */

@@ -83,8 +83,8 @@ const char *config_check_extenders(struct config_value *v)
         v->json = e;
         if (json_path_str(e, "bindVerb").n && ++binders > 1)
             return config_blame(v, "bindVerb", "at most one extender with a bindVerb");
-        if (config_https_ok(json_path_str(e, "urlPrefix")) != (json_path_str(e, "ca").n > 0))
-            return config_blame(v, "urlPrefix", "https with ca, or http without");
+        if (json_path_str(e, "ca").n && !config_https_ok(json_path_str(e, "urlPrefix")))
+            return config_blame(v, "urlPrefix", "an https URL, since ca is set");
     }
     return NULL;
 }

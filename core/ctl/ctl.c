@@ -157,7 +157,7 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     c->client_ctx = o->ctx;
     c->zones = o->zones;
     c->front = o->front;
-    c->outside = o->outside;
+    c->http = o->http;
     prng_init(&c->prng, o->seed);
     list_init(&c->units);
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {

@@ -57,12 +57,7 @@ struct ctl_replicas {
 /* Where clients reach the API beside the addresses of its replicas; family 0: nowhere. */
 enum { CTL_API_ADDRS = 2 };
 
-/* The way to servers outside of the cluster. */
-struct ctl_outside {
-    struct net net;
-    const struct machine_net *machine; /* for its resolvers; outlives ctl */
-    size_t (*authorities)(char *pem, size_t size); /* reads those that the machine trusts; 0: none */
-};
+struct url_client;
 
 struct ctl_options {
     struct client *client;    /* outlives ctl; what controllers act with unless client_as is set */
@@ -84,7 +79,7 @@ struct ctl_options {
     /* The API through a front, which alone can ask kubelets; acts as the service account
      * horizontal-pod-autoscaler. Without ops: it is not there yet. Outlives ctl; may be NULL. */
     struct client *front;
-    struct ctl_outside outside;
+    struct url_client *http; /* outlives ctl; NULL: outbound requests fail */
     /* Each node gets a block of pod_block_bits of it for its pods; family 0: none does. */
     struct net_prefix pod_range;
     unsigned pod_block_bits;

@@ -25,7 +25,7 @@ struct ctl {
     struct prng prng;
     struct zone_files zones;
     struct client *front;
-    struct ctl_outside outside;
+    struct url_client *http;
     struct net_prefix pod_range, pod_range6;
     struct net_addr api_addrs[CTL_API_ADDRS];
     unsigned pod_block_bits;

@@ -9,6 +9,8 @@
 #ifndef LINK_FRONT_MSG_H
 #define LINK_FRONT_MSG_H
 
+#include "base/limits.h"
+
 enum front_msg_type {
     /* front -> control */
     FRONT_REQUEST = 1, /* METHOD, TARGET, (HEADER_NAME, HEADER_VALUE)*, peer fields */
@@ -49,7 +51,7 @@ enum {
     FRONT_WINDOW_BYTES = 240 * 1024, /* with its framing it fits into a buffer of 256 KB */
     FRONT_CHUNK_BYTES = 48 * 1024,
     FRONT_AGAIN_BYTES = 32 * 1024,
-    FRONT_HEADERS = 64,
+    FRONT_HEADERS = LIMIT_HEADER_COUNT,
     FRONT_GROUPS = 8
 };
 

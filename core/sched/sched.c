@@ -402,7 +402,7 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
     struct sched *s = mem_zalloc(sizeof *s + count * sizeof s->profiles[0]);
     if (!s)
         return err_set(err, E_NOMEM, "out of memory");
-    s->extenders = (struct extenders){json_get(o->config, "extenders"), c->loop, o->net, o->machine};
+    s->extenders = (struct extenders){json_get(o->config, "extenders"), c->loop, o->http, NULL};
     s->host = (struct sched_host){
         .client = c, .caches = o->caches, .state = &s->state, .extenders = s->extenders.list, .retry = retry,
         .retry_pod = retry_pod};
@@ -417,6 +417,8 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
     int rc = sched_state_init(&s->state);
     if (rc < 0)
         err_set(err, -rc, "%s", err_text(rc));
+    if (rc == 0)
+        rc = extenders_init(&s->extenders, err);
     for (uint32_t i = 0; rc == 0 && i < count; i++)
         rc = sched_profile_init(&s->profiles[s->profile_count++], json_at(profiles, i), &s->host, err);
     if (rc == 0 && (rc = listen(s, o->caches)) < 0)
@@ -436,6 +438,7 @@ void sched_free(struct sched *s)
     if (!s)
         return;
     extender_chain_end(&s->extender_chain);
+    extenders_done(&s->extenders);
     reports_done(&s->reports);
     evictions_done(&s->evictions);
     binder_done(&s->binder);

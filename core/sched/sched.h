@@ -20,16 +20,15 @@
 #define SCHED_SCHED_H
 
 #include "client/cache.h"
-#include "link/start_msg.h"
 
 struct sched;
+struct url_client;
 
 struct sched_options { /* all of it outlives the scheduler */
     struct client *client;
     struct cache_set *caches;
     const struct json *config; /* `scheduler` of keelson.yaml, checked; NULL: the default profile */
-    struct net net;            /* to reach extenders */
-    const struct machine_net *machine;
+    struct url_client *http;   /* to reach extenders */
 };
 
 int sched_new(const struct sched_options *o, struct sched **ret_sched, struct err *err) MUST_CHECK;

@@ -22,8 +22,7 @@ struct aggregates {
 
 static void destroy(struct aggregate *g)
 {
-    if (g->tls)
-        tls_context_free(g->tls);
+    url_tls_free(g->tls);
     arena_done(&g->served);
     arena_done(&g->arena);
     mem_free(g);

@@ -18,8 +18,7 @@
 
 #include "api/request.h"
 #include "client/client.h"
-#include "port/tls.h"
-#include "wire/http/http_client.h"
+#include "wire/http/url_client.h"
 
 enum {
     AGGREGATE_RESOURCES = 256,                    /* of one group version */
@@ -41,7 +40,7 @@ struct aggregate {
     int64_t port;
     bool insecure;
     struct str place; /* that this was made from, as text */
-    struct tls_context *tls;
+    struct url_tls *tls;
     uint64_t identity; /* that tls was made with */
     /* As last checked. */
     bool checked, available;
@@ -70,30 +69,17 @@ bool aggregate_handle(struct api_request *r);
 struct api *aggregate_api(const struct aggregate *g); /* NULL: it is gone */
 
 /* ---- outbound.c ---- */
-struct outbound;
-struct outbound_handlers {
-    void (*head)(void *ctx, const struct http_head *head);
-    void (*body)(void *ctx, struct str bytes);
-    void (*end)(void *ctx, int rc, const char *message); /* once, last */
-};
 struct outbound_options {
-    const char *method, *target;
     const struct user *user;
-    struct str content_type, accept, user_agent, body;
-    const char *address; /* X-Forwarded-For, or NULL */
-    int timeout_ms;      /* 0: none */
-    const struct outbound_handlers *handlers;
-    void *ctx;
+    struct str content_type, accept, user_agent;
+    struct url_request_options request; /* with target; without URL, headers, address and TLS */
 };
-/* Nonzero: no handler is called; err says why. */
-int outbound_new(struct aggregate *g, const struct outbound_options *o, struct outbound **ret,
-                 struct err *err) MUST_CHECK;
-void outbound_pause(struct outbound *o, bool paused);
-void outbound_free(struct outbound *o); /* accepts NULL; closes; from inside a handler too */
+/* As url_request_start. */
+int outbound_start(struct aggregate *g, const struct outbound_options *o,
+                   struct url_request **ret_request, struct err *err) MUST_CHECK;
 /* Where the service is: one of its ready endpoints. reason: upstream's for the condition. */
 int aggregate_place(struct aggregate *g, struct net_addr *ret, const char **ret_reason,
                     struct err *err) MUST_CHECK;
-struct tls_context *aggregate_tls(struct aggregate *g, struct err *err);
 
 /* ---- check.c ---- */
 void check_due(struct aggregate *g, int64_t now_ms);

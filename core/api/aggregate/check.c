@@ -16,9 +16,7 @@ enum { FINE_MS = 10000, AGAIN_MS = 1000, PROBE_MS = 5000, STATUS_BYTES = 16384 }
 
 struct probe {
     struct aggregate *of;
-    struct outbound *out;
-    int status;
-    struct buf body;
+    struct url_request *out;
 };
 
 void check_stop(struct aggregate *g)
@@ -27,8 +25,7 @@ void check_stop(struct aggregate *g)
     g->probe = NULL;
     if (!p)
         return;
-    outbound_free(p->out);
-    buf_done(&p->body);
+    url_request_cancel(p->out);
     mem_free(p);
 }
 
@@ -180,18 +177,6 @@ static int take_document(struct aggregate *g, struct str body, struct err *err)
 
 /* ---- the question ---- */
 
-static void on_head(void *ctx, const struct http_head *head)
-{
-    struct probe *p = ctx;
-    p->status = head->status;
-}
-
-static void on_body(void *ctx, struct str bytes)
-{
-    struct probe *p = ctx;
-    buf_append_str(&p->body, bytes);
-}
-
 static void fail(struct aggregate *g, const char *why)
 {
     char text[AGGREGATE_TEXT];
@@ -202,18 +187,19 @@ static void fail(struct aggregate *g, const char *why)
     conclude(g, false, "FailedDiscoveryCheck", text);
 }
 
-static void on_end(void *ctx, int rc, const char *message)
+static void on_end(void *ctx, const struct url_result *result)
 {
     struct probe *p = ctx;
     struct aggregate *g = p->of;
     struct err err = {0};
     char why[120];
-    if (rc == 0 && p->status / 100 != 2) {
-        snprintf(why, sizeof why, "bad status from the server: %d", p->status);
+    p->out = NULL;
+    if (result->rc == 0 && result->status / 100 != 2) {
+        snprintf(why, sizeof why, "bad status from the server: %d", result->status);
         fail(g, why);
-    } else if (rc < 0 || p->body.failed) {
-        fail(g, rc < 0 ? message[0] ? message : err_text(rc) : "the document is too large");
-    } else if (take_document(g, buf_str(&p->body), &err) < 0) {
+    } else if (result->rc < 0) {
+        fail(g, result->message);
+    } else if (take_document(g, result->body, &err) < 0) {
         fail(g, err.text);
     } else {
         conclude(g, true, "Passed", "all checks passed");
@@ -223,7 +209,6 @@ static void on_end(void *ctx, int rc, const char *message)
 
 static void ask(struct aggregate *g)
 {
-    static const struct outbound_handlers handlers = {on_head, on_body, on_end};
     static const char *const groups[] = {"system:masters"};
     const struct user user = {.name = "system:kube-aggregator", .groups = (const char **)groups, .group_count = 1};
     char target[700];
@@ -232,18 +217,17 @@ static void ask(struct aggregate *g)
     if (!p)
         return;
     p->of = g;
-    buf_init(&p->body, AGGREGATE_DOCUMENT_BYTES);
     snprintf(target, sizeof target, "/apis/%s/%s", g->group, g->version);
-    struct outbound_options o = {.method = "GET",
-                                 .target = target,
-                                 .user = &user,
+    struct outbound_options o = {.user = &user,
                                  .accept = STR("application/json"),
                                  .user_agent = STR("kube-aggregator"),
-                                 .timeout_ms = PROBE_MS,
-                                 .handlers = &handlers,
-                                 .ctx = p};
+                                 .request = {.target = target,
+                                             .deadline_ms = PROBE_MS,
+                                             .max_body_bytes = AGGREGATE_DOCUMENT_BYTES,
+                                             .end = on_end,
+                                             .ctx = p}};
     g->probe = p;
-    if (outbound_new(g, &o, &p->out, &err) < 0) {
+    if (outbound_start(g, &o, &p->out, &err) < 0) {
         fail(g, err.text);
         check_stop(g);
     }

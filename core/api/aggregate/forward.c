@@ -7,7 +7,7 @@ enum { UNSENT_BYTES = 512 * 1024 };
 
 struct forward {
     struct api_request *r;
-    struct outbound *out;
+    struct url_request *out;
 };
 
 static void forward_free(struct api_request *r)
@@ -16,17 +16,18 @@ static void forward_free(struct api_request *r)
     r->state = NULL;
     if (!f)
         return;
-    outbound_free(f->out);
+    url_request_cancel(f->out);
     mem_free(f);
 }
 
-static void on_head(void *ctx, const struct http_head *head)
+static void on_head(void *ctx, const struct http_head *head, const struct url_result *result)
 {
     static const char *const kept[] = {"content-type", "content-length", "etag", "last-modified", "vary", "warning", "retry-after", "www-authenticate", "cache-control"};
     struct forward *f = ctx;
     struct api_request *r = f->r;
     struct api_header headers[LIMIT_HEADER_COUNT];
     size_t n = 0;
+    (void)result;
     for (size_t i = 0; i < head->header_count && n < LIMIT_HEADER_COUNT; i++)
         for (size_t k = 0; k < sizeof kept / sizeof kept[0]; k++)
             if (str_is(head->headers[i].name, kept[k]))
@@ -57,15 +58,15 @@ static void on_body(void *ctx, struct str bytes)
     if (waiting < 0)
         request_gone(r);
     else if (waiting > UNSENT_BYTES)
-        outbound_pause(f->out, true);
+        url_request_pause(f->out, true);
     request_leave(r);
 }
 
 static void on_drained(struct api_request *r)
 {
     struct forward *f = r->state;
-    if (f)
-        outbound_pause(f->out, false);
+    if (f && f->out)
+        url_request_pause(f->out, false);
 }
 
 static void unavailable(struct api_request *r, const char *why)
@@ -73,13 +74,16 @@ static void unavailable(struct api_request *r, const char *why)
     fail_status(r, 503, "ServiceUnavailable", NULL, "error trying to reach service: %s", why);
 }
 
-static void on_end(void *ctx, int rc, const char *message)
+static void on_end(void *ctx, const struct url_result *result)
 {
     struct forward *f = ctx;
     struct api_request *r = f->r;
+    f->out = NULL;
     request_enter(r);
-    if (rc < 0 && !r->head_sent)
-        unavailable(r, message[0] ? message : err_text(rc));
+    if (result->rc < 0 && !r->head_sent)
+        unavailable(r, result->message);
+    else if (result->rc < 0)
+        request_abort(r);
     else
         request_end(r);
     request_leave(r);
@@ -93,7 +97,6 @@ static const char *target_of(struct api_request *r)
 
 static void forward(struct api_request *r, struct aggregate *g)
 {
-    static const struct outbound_handlers handlers = {on_head, on_body, on_end};
     struct forward *f = mem_zalloc(sizeof *f);
     struct err err = {0};
     const char *target = target_of(r);
@@ -103,19 +106,22 @@ static void forward(struct api_request *r, struct aggregate *g)
         return;
     }
     f->r = r;
-    struct outbound_options o = {.method = r->method,
-                                 .target = target,
-                                 .user = &r->user,
+    struct outbound_options o = {.user = &r->user,
                                  .content_type = r->content_type,
                                  .accept = r->accept_header,
                                  .user_agent = r->user_agent,
-                                 .body = r->body,
-                                 .handlers = &handlers,
-                                 .ctx = f};
+                                 .request = {.method = r->method,
+                                             .target = target,
+                                             .body = r->body,
+                                             .stall_ms = -1, /* any response may be a stream */
+                                             .on_head = on_head,
+                                             .on_body = on_body,
+                                             .end = on_end,
+                                             .ctx = f}};
     r->state = f;
     r->on_cancel = forward_free;
     r->on_drained = on_drained;
-    if (outbound_new(g, &o, &f->out, &err) < 0)
+    if (outbound_start(g, &o, &f->out, &err) < 0)
         unavailable(r, err.text);
 }
 

@@ -5,7 +5,7 @@
 #include "api/auth/tokens.h"
 #include "api/request.h"
 
-/* As tokens_verify. */
+/* As tokens_verify, but never waits. */
 int account_token_verify(struct api *api, struct arena *a, struct str jwt,
                          struct audiences *audiences, struct user *ret,
                          struct err *err) MUST_CHECK;

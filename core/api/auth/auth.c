@@ -3,7 +3,7 @@
 
 #include "api/auth/default_roles.h"
 #include "api/auth/node_graph.h"
-#include "api/auth/oidc/oidc.h"
+#include "api/auth/oidc/oidc_auth.h"
 #include "api/auth/seen.h"
 #include "api/server.h"
 
@@ -72,12 +72,6 @@ int api_account_keys(struct api *api, struct str public_pem, struct err *err)
     return 0;
 }
 
-int api_oidc_keys(struct api *api, struct str jwks, struct err *err)
-{
-    return api->oidc ? oidc_set_keys(api->oidc, jwks, err)
-                     : err_set(err, E_NOT_FOUND, "no issuer is configured");
-}
-
 int auth_new(struct api *api, const struct api_options *o, struct err *err)
 {
     arena_init(&api->rules_arena, RULES_BYTES);
@@ -86,8 +80,8 @@ int auth_new(struct api *api, const struct api_options *o, struct err *err)
     int rc = api_account_keys(api, o->service_account_public_pem, err);
     if (rc < 0)
         return rc;
-    if (o->oidc && (rc = oidc_new(o->oidc, &api->oidc)) < 0)
-        return err_set(err, -rc, "OIDC: an issuer URL and a client ID of up to 255 bytes are required");
+    if (o->oidc && (rc = oidc_auth_new(api, o->oidc, &api->oidc, err)) < 0)
+        return rc;
     rc = default_rules_of(&api->rules_arena, "system:node", &api->node_rules);
     if (rc == 0)
         rc = rbac_new(api->store, &api->rbac);
@@ -100,7 +94,7 @@ void auth_free(struct api *api)
 {
     rbac_free(api->rbac);
     node_graph_free(api->node_graph);
-    oidc_free(api->oidc);
+    oidc_auth_free(api->oidc);
     mem_free(api->seen);
     arena_done(&api->rules_arena);
     free_keys(api->account_keys, api->account_key_count);

@@ -21,11 +21,14 @@ bool user_in(const struct user *u, const char *group)
 
 bool user_add_group(struct arena *a, struct user *u, const char *group)
 {
-    if (group && user_in(u, group))
-        return true;
+    return (group && user_in(u, group)) || user_append_group(a, u, group);
+}
+
+bool user_append_group(struct arena *a, struct user *u, const char *group)
+{
     if (u->group_count == u->group_room) {
         size_t room = u->group_room ? u->group_room * 2 : 4;
-        const char **groups = room <= USER_GROUPS ? arena_alloc(a, room * sizeof *groups) : NULL;
+        const char **groups = arena_alloc(a, room * sizeof *groups);
         if (!groups)
             return false;
         if (u->group_count)
@@ -70,13 +73,10 @@ static int take_peer(struct api_request *r, const char *name, const char *const 
     struct user *u = &r->user;
     u->name = arena_strdup(&r->arena, name ? name : "");
     u->uid = "";
-    bool fits = true;
     for (size_t i = 0; groups && groups[i]; i++)
-        fits = user_add_group(&r->arena, u, arena_strdup(&r->arena, groups[i])) && fits;
-    fits = user_add_group(&r->arena, u, "system:authenticated") && fits;
-    if (r->arena.failed)
-        return fail_memory(r);
-    return fits ? 0 : fail_unauthorized(r);
+        user_add_group(&r->arena, u, arena_strdup(&r->arena, groups[i]));
+    user_add_group(&r->arena, u, "system:authenticated");
+    return r->arena.failed ? fail_memory(r) : 0;
 }
 
 static int take_certificate(struct api_request *r, const struct api_peer *peer)
@@ -91,17 +91,20 @@ static int take_certificate(struct api_request *r, const struct api_peer *peer)
     return take_peer(r, peer->cert_user, peer->cert_groups);
 }
 
-static int authenticate_token(struct api_request *r, struct str header)
+static int authenticate_token(struct api_request *r, struct str header,
+                              void (*resume)(struct api_request *r))
 {
     struct err err = {0};
     struct str token = str_trim(str_make(header.p + 7, header.n - 7));
-    int rc = tokens_verify(r->api, &r->arena, token, NULL, &r->user, &err);
+    const struct token_query q = {.token = token, .arena = &r->arena, .resume = resume};
+    int rc = tokens_verify(r, &q, &r->user, &err);
     if (rc == -E_NOMEM)
         return fail_memory(r);
-    return rc < 0 ? fail_unauthorized(r) : 0;
+    return rc < 0 ? fail_unauthorized(r) : rc;
 }
 
-int auth_authenticate(struct api_request *r, const struct api_peer *peer)
+int auth_authenticate(struct api_request *r, const struct api_peer *peer,
+                      void (*resume)(struct api_request *r))
 {
     struct user *u = &r->user;
     struct str header = str_of(peer->authorization ? peer->authorization : "");
@@ -112,7 +115,7 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer)
         return take_certificate(r, peer);
     /* A certificate that says nothing here leaves the word to the token. */
     if (bearer)
-        return authenticate_token(r, header);
+        return authenticate_token(r, header, resume);
     if (peer->cert_problem || header.n || !(auth_path_open(r) || asks_cluster_info(r)))
         return fail_unauthorized(r);
     u->name = "system:anonymous";
@@ -186,8 +189,6 @@ int auth_impersonate(struct api_request *r)
         return r->arena.failed ? fail_memory(r) : 0;
     if (!as->name[0])
         return fail_bad_request(r, "requested groups, uid or extra without impersonating a user");
-    if (r->as_too_many)
-        return fail_bad_request(r, "too many groups to impersonate");
     if (split_account(&r->arena, as->name, &ns, &name))
         rc = may_act_as(r, "", "serviceaccounts", "", ns, name);
     else
@@ -235,7 +236,7 @@ void auth_read_impersonation(struct api_request *r, const struct api_header *h)
     else if (str_is(h->name, "impersonate-uid"))
         as->uid = value;
     else if (str_is(h->name, "impersonate-group"))
-        r->as_too_many = !user_add_group(a, as, value) || r->as_too_many;
+        user_add_group(a, as, value);
     else if (str_starts(h->name, str_of(extra)))
         read_extra(a, as, str_make(h->name.p + sizeof extra - 1, h->name.n - (sizeof extra - 1)),
                    value);

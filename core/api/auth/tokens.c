@@ -4,10 +4,9 @@
 
 #include "api/auth/account_token.h"
 #include "api/auth/auth.h"
-#include "api/auth/oidc/oidc.h"
+#include "api/auth/oidc/oidc_auth.h"
 #include "api/object.h"
 #include "api/server.h"
-#include "codec/jwt.h"
 #include "codec/time.h"
 
 enum { ID = 6, SECRET = 16, BOOTSTRAP = ID + 1 + SECRET, VALUE_MOST = 4096 };
@@ -60,8 +59,7 @@ static int add_groups(struct arena *a, struct user *u, struct str list, struct e
     while (list.n && str_split(&list, ',', &g)) {
         if (!group_ok(g))
             return err_set(err, E_UNAUTHORIZED, "the bootstrap token names a group that is not allowed");
-        if (!user_add_group(a, u, arena_strndup(a, g.p, g.n)))
-            return err_set(err, E_UNAUTHORIZED, "the bootstrap token has too many groups");
+        user_add_group(a, u, arena_strndup(a, g.p, g.n));
     }
     user_add_group(a, u, "system:authenticated");
     return 0;
@@ -91,19 +89,28 @@ static int verify_bootstrap(struct api *api, struct arena *a, struct str token, 
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : rc;
 }
 
-/* Unverified: only to know who is asked to verify it. */
-static bool is_oidc(const struct api *api, struct arena *a, struct str token)
+/* An ID token is valid for the API's own audience, as upstream's is. */
+static int verify_oidc(struct api_request *r, const struct token_query *q, struct user *ret,
+                       struct err *err)
 {
-    struct jwt t;
-    return api->oidc && jwt_parse(a, token, &t, NULL) == 0 && oidc_claims(api->oidc, t.payload);
+    struct audiences *wanted = q->audiences;
+    bool met = !wanted || !wanted->count;
+    for (size_t i = 0; wanted && i < wanted->count; i++)
+        met = met || str_is(wanted->at[i], r->api->issuer);
+    if (!met)
+        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
+    if (wanted)
+        *wanted = (struct audiences){{str_of(r->api->issuer)}, 1};
+    return oidc_auth_verify(r, q, ret, err);
 }
 
-int tokens_verify(struct api *api, struct arena *a, struct str token, struct audiences *audiences,
-                  struct user *ret, struct err *err)
+int tokens_verify(struct api_request *r, const struct token_query *q, struct user *ret,
+                  struct err *err)
 {
-    if (is_bootstrap(token) && !(audiences && audiences->count))
-        return verify_bootstrap(api, a, token, ret, err);
-    if (!(audiences && audiences->count) && is_oidc(api, a, token))
-        return oidc_verify(api->oidc, api, a, token, ret, err);
-    return account_token_verify(api, a, token, audiences, ret, err);
+    struct api *api = r->api;
+    if (is_bootstrap(q->token) && !(q->audiences && q->audiences->count))
+        return verify_bootstrap(api, q->arena, q->token, ret, err);
+    if (api->oidc && oidc_auth_is_issuer(api->oidc, q->arena, q->token))
+        return verify_oidc(r, q, ret, err);
+    return account_token_verify(api, q->arena, q->token, q->audiences, ret, err);
 }

@@ -10,9 +10,17 @@ struct audiences { /* asked for, and on return those that the token is for */
     size_t count;
 };
 
-/* The user of a token. audiences NULL or empty: the API's own; else *audiences is narrowed to those
- * the token is good for. -E_UNAUTHORIZED with why in err; -E_NOMEM. */
-int tokens_verify(struct api *api, struct arena *a, struct str token, struct audiences *audiences,
-                  struct user *ret, struct err *err) MUST_CHECK;
+struct token_query {
+    struct str token;
+    struct arena *arena; /* for the user */
+    /* NULL or empty: the API's own; else it is narrowed to those that the token is valid for. */
+    struct audiences *audiences;
+    void (*resume)(struct api_request *r);
+};
+
+/* The user of a token. -E_UNAUTHORIZED with the reason in err; -E_NOMEM. REQUEST_WAITS: unless the
+ * request ends first, `resume` runs later, and must repeat this call. */
+int tokens_verify(struct api_request *r, const struct token_query *q, struct user *ret,
+                  struct err *err) MUST_CHECK;
 
 #endif

@@ -86,7 +86,7 @@ static bool other_user(struct arena *a, const struct json *spec, struct user *u)
     bool fits = true;
     *u = (struct user){.name = json_path_cstr(spec, "user"), .uid = json_path_cstr(spec, "uid")};
     for (const struct json *m = json_first(json_get(spec, "groups")); m; m = m->next)
-        fits = user_add_group(a, u, json_cstr(m)) && fits;
+        fits = user_append_group(a, u, json_cstr(m)) && fits;
     return fits;
 }
 
@@ -122,7 +122,7 @@ static int access_review(struct api_request *r, struct json *o, const char *plur
                                    : "spec.resourceAttributes.namespace: Invalid value: \"\": "
                                      "must match metadata.namespace");
     if (!other_user(&r->work, spec, &other))
-        return fail_bad_request(r, "too many groups");
+        return fail_memory(r);
     set_answer(r, o, &other);
     return 0;
 }
@@ -178,7 +178,10 @@ static int token_review(struct api_request *r, struct json *o)
             return fail_bad_request(r, "too many audiences");
         audiences.at[audiences.count++] = json_str(m);
     }
-    int rc = tokens_verify(r->api, a, token, &audiences, &u, &err);
+    const struct token_query q = {token, a, &audiences, reviews_handle};
+    int rc = tokens_verify(r, &q, &u, &err);
+    if (rc == REQUEST_WAITS)
+        return rc;
     if (rc == -E_NOMEM)
         return fail_memory(r);
     json_set_bool(a, status, "authenticated", rc == 0);

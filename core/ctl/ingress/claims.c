@@ -1,10 +1,11 @@
 /*
- * Ownership of resources that Ingresses and routes compete for: host names and listener slots.
- * Claims are stored in an annotation of the route set, with an ordered index over it, so they
- * survive controller restarts and lookups stay cheap.
+ * Ownership of resources that Ingresses and routes compete for: host names, listener slots and
+ * ACME Secrets. Claims are stored in an annotation of the route set, with an ordered index over it,
+ * so they survive controller restarts and lookups stay cheap.
  *
  *   Host/HOST CREATED shared|own NAMESPACE
  *   Certificate/HOST:PORT CREATED own NAMESPACE
+ *   Secret/NAMESPACE/NAME CREATED JOB
  *   Gateway/NAMESPACE/NAME LISTENER
  *
  * A host is held by its oldest claim, and an object that is refused makes none: who came first
@@ -94,6 +95,22 @@ bool claim_host(struct job *j, const char *host, bool shared)
 bool claim_certificate(struct job *j, const char *host, int64_t port)
 {
     return !add_claim(j, job_text(j, "Certificate/%s:%ld ", host, port), false).n;
+}
+
+const char *claim_secret_holder(struct job *j, const char *name)
+{
+    const struct cache *sets = job_cache(j, KIND_SET);
+    const char *thing = job_text(j, "Secret/%s/%s ", j->namespace, name);
+    job_depend(j, thing);
+    return sets ? holder_of(sets, thing) : NULL;
+}
+
+void claim_secret(struct job *j, const char *name)
+{
+    json_set_bool(j->a, j->claims,
+                  job_text(j, "Secret/%s/%s %s %s", j->namespace, name,
+                           json_path_cstr(j->object, "metadata.creationTimestamp"), j->key),
+                  true);
 }
 
 static const char *place_at(struct job *j, const struct json *gateway, const struct json *listener)

@@ -1,6 +1,8 @@
 /* Compiles an Ingress into a route set. Source: kubernetes.io, "Ingress". */
 #include "ctl/ingress/routing.h"
 
+#define BASE64URL_ALPHABET "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
 struct ingress {
     struct job *job;
     struct nginx nginx;
@@ -39,13 +41,9 @@ static const struct json *class_of(struct job *j)
     return chosen;
 }
 
-static struct json *add_route(struct ingress *n, const struct json *to)
+static void add_backend(struct ingress *n, struct json *route, const struct json *to)
 {
     struct job *j = n->job;
-    struct json *route =
-        json_append(j->a, json_array_at(j->a, j->set, "routes"), json_clone(j->a, n->nginx.route));
-    if (!to)
-        return route;
     struct json *backend = json_append(j->a, json_array_at(j->a, route, "backends"),
                                        json_clone(j->a, n->nginx.backend));
     const struct json *service = json_get(to, "service");
@@ -59,6 +57,15 @@ static struct json *add_route(struct ingress *n, const struct json *to)
         job_problem(j, why);
         json_set_i64(j->a, backend, "status", 503);
     }
+}
+
+static struct json *add_route(struct ingress *n, const struct json *to)
+{
+    struct job *j = n->job;
+    struct json *route =
+        json_append(j->a, json_array_at(j->a, j->set, "routes"), json_clone(j->a, n->nginx.route));
+    if (to)
+        add_backend(n, route, to);
     return route;
 }
 
@@ -99,6 +106,28 @@ static enum route_path path_type(const struct ingress *n, struct str type, const
     if ((n->nginx.regex || n->nginx.target.n) && (!prefix || strpbrk(path, "()[]{}*+?|^$\\")))
         return ROUTE_REGEX;
     return prefix ? ROUTE_PREFIX : ROUTE_BEGINNING;
+}
+
+/* For the solver of an ACME client such as cert-manager, which may add its path to this Ingress.
+ * The CA has no credentials, so a second route with priority has no access control, redirect or
+ * rewrite. It matches only GET requests for a token. */
+static void add_challenge_route(struct ingress *n, const char *host, const struct json *entry)
+{
+    struct job *j = n->job;
+    const struct str path = json_path_str(entry, "path"), prefix = STR(ACME_CHALLENGE_PATH);
+    const bool any_token = str_starts(prefix, path) && path.n + 1 >= prefix.n;
+    if (any_token ? str_is(json_path_str(entry, "pathType"), "Exact")
+                  : !str_starts(path, prefix) ||
+                        path.p[prefix.n + strspn(path.p + prefix.n, BASE64URL_ALPHABET)])
+        return;
+    struct json *route = job_append(j, j->set, "routes");
+    add_backend(n, route, json_get(entry, "backend"));
+    add_sites(n, route, host);
+    json_set_cstr(j->a, route, "method", "GET");
+    json_set_i64(j->a, route, "pathType", any_token ? ROUTE_REGEX : ROUTE_EXACT);
+    json_set_cstr(j->a, route, "path",
+                  any_token ? "^/\\.well-known/acme-challenge/[A-Za-z0-9_-]+$" : path.p);
+    json_set_i64(j->a, route, "length", (int64_t)path.n);
 }
 
 static void add_path(struct ingress *n, const char *host, const struct json *entry)
@@ -143,8 +172,10 @@ static void add_rule(struct ingress *n, const struct json *rule)
         json_set_i64(j->a, answer, "status", 302);
         json_set_str(j->a, answer, "location", n->nginx.app_root);
     }
-    JSON_EACH (entry, paths)
+    JSON_EACH (entry, paths) {
         add_path(n, host, entry);
+        add_challenge_route(n, host, entry);
+    }
     if (n->nginx.passthrough && (!*host || *host == '*')) {
         job_problem(
             j, "ssl-passthrough is ignored for a rule without an exact host name: it would capture "

@@ -135,7 +135,10 @@ static bool write_set(struct job *j, struct json *secret)
             "Not served: its routes and certificates exceed 1 MB. Split it into several objects");
         return false;
     }
+    CLEANUP_FREE char *acme = json_count(j->acme) ? ctl_text(j->acme) : NULL;
+    j->a->failed |= json_count(j->acme) && !acme;
     if (str_is(secret_get(j, secret, ROUTE_SET_DATA), text) &&
+        str_eq(secret_get(j, secret, ROUTING_ACME_DATA), str_of(acme)) &&
         str_eq(annotation_of(secret, ROUTING_CLAIMS), claims))
         return true;
     if (!secret && !job_get(j, KIND_NAMESPACE, "", ROUTE_SET_NAMESPACE)) {
@@ -149,6 +152,10 @@ static bool write_set(struct job *j, struct json *secret)
     annotate(j, secret, ROUTING_CLAIMS, claims);
     annotate(j, secret, ROUTE_SET_USES, names_joined(j, j->services, ","));
     secret_put(j, secret, ROUTE_SET_DATA, str_of(text));
+    if (acme)
+        secret_put(j, secret, ROUTING_ACME_DATA, str_of(acme));
+    else
+        json_remove(json_get(secret, "data"), ROUTING_ACME_DATA);
     job_store(j, KIND_SET, ROUTE_SET_NAMESPACE, secret);
     plan_event_failed(j->plan, j->object, "NotServed", ROUTING_COMPONENT,
                       "Failed to store its routes");

@@ -9,7 +9,7 @@
  *   common.c    shared by all kinds: class settings, backends, certificates
  *   ingress.c   Ingresses; nginx.c: their annotations
  *   gateway.c   GatewayClasses and Gateways; route.c, rule.c: their routes
- *   renewal.c   when to order a certificate; acme.c, fetch.c: the ACME client
+ *   renewals.c  which Secrets get ACME certificates; renewal.h: one of them; acme.h: the client
  *
  * Allocation failures are recorded in the job's arena.
  */
@@ -27,6 +27,7 @@
 #define ROUTING_SOURCE      INGRESS_ANNOTATION "source"       /* of a set: its job's key */
 #define ROUTING_CLAIMS      INGRESS_ANNOTATION "claims"       /* of a set */
 #define ROUTING_SHARED      INGRESS_ANNOTATION "shared-hosts" /* of a class */
+#define ROUTING_ACME_DATA   "acme" /* of a set: the key of its renewal state */
 #define ROUTING_INDEX       "routing"
 #define ROUTING_NODES       "nodes" /* the key of nodes.c's job, and what depends on it */
 #define JSON_EACH(it, list) for (const struct json *it = json_first(list); it; it = it->next)
@@ -64,7 +65,7 @@ struct routing {
     struct map holders;  /* claims.c's */
     struct map nodes;    /* nodes.c's */
     char *addresses;     /* of those that serve, as JSON; NULL: not known yet */
-    struct map renewals; /* renewal.c's */
+    struct map renewals; /* renewals.c's */
     unsigned orders;     /* in progress */
 };
 
@@ -80,6 +81,8 @@ struct job {
     struct json *set, *status;
     struct json *services, *problems, *claims; /* as names of members */
     struct json *renewals;                     /* name of a Secret -> hosts, likewise */
+    struct json *acme;                         /* name of a Secret -> its state (renewal.h) */
+    const struct json *acme_stored;            /* the same in the stored set, or NULL */
     struct buf read;
     bool waiting; /* for a cache: nothing is written */
 };
@@ -124,6 +127,9 @@ void claims_changed(struct routing *r, const struct json *old, const struct json
 bool claim_host(struct job *j, const char *host, bool shared);
 /* False: that of another namespace is shown for this name, wildcard or "". */
 bool claim_certificate(struct job *j, const char *host, int64_t port);
+/* The key of the job that orders certificates for this Secret of the namespace, or NULL. */
+const char *claim_secret_holder(struct job *j, const char *name);
+void claim_secret(struct job *j, const char *name);
 void claim_listener(struct job *j, const struct json *gateway, const struct json *listener);
 size_t claims_at_listener(struct job *j, const struct json *listener); /* of the job's Gateway */
 
@@ -187,7 +193,7 @@ struct json *listener_kinds(struct job *j, const struct json *gateway, const str
 const char *rule_compile(struct job *j, const struct json *rule, const struct json *base,
                          struct verdict *references);
 
-/* ---- renewal.c ---- */
+/* ---- renewals.c ---- */
 void renewal_want(struct job *j, const char *secret, const char *host);
 void renewals_settle(struct job *j);
 void renewals_done(struct routing *r);

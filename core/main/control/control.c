@@ -12,7 +12,6 @@
 #include "api/api.h"
 #include "api/audit/audit_log.h"
 #include "api/auth/account_share.h"
-#include "api/auth/oidc/oidc_keys.h"
 #include "backup/backups.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -45,7 +44,6 @@ struct control {
     struct api *api;
     struct control_front *fronts[ROLE_FRONTS];
     struct audit_log *audit; /* NULL: no policy is configured */
-    struct oidc_keys *oidc; /* NULL: no issuer is configured */
     struct peers *peers;
     struct recovery recovery;
     struct account_share *accounts;
@@ -336,7 +334,6 @@ static void start_api(struct control *c)
         .ca_pem = buf_str(&c->ca_pem),
         .service_account_public_pem = buf_str(&c->account_pem),
         .service_account_issuer = "https://kubernetes.default.svc.cluster.local",
-        .net = c->env->net,
         .sign = keys_client_sign,
         .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
         .zones = zone_dir,
@@ -347,29 +344,29 @@ static void start_api(struct control *c)
         .ctx = c->keys,
     };
     CLEANUP_BUF struct buf policy;
-    struct api_oidc oidc;
-    struct str oidc_ca;
+    const struct json *issuer = json_path(c->env->settings, "api.oidc");
+    const struct api_oidc oidc = {.issuer = json_path_cstr(issuer, "issuer_url"),
+                                  .client_id = json_path_cstr(issuer, "client_id"),
+                                  .username_claim = json_path_cstr(issuer, "username_claim"),
+                                  .username_prefix = json_path_cstr(issuer, "username_prefix"),
+                                  .groups_claim = json_path_cstr(issuer, "groups_claim"),
+                                  .groups_prefix = json_path_cstr(issuer, "groups_prefix"),
+                                  .ca_pem = json_path_str(issuer, "ca")};
     buf_init(&policy, START_SETTINGS);
-    if (oidc_settings(json_path(c->env->settings, "api.oidc"), &oidc, &oidc_ca))
+    if (issuer)
         o.oidc = &oidc;
     if (c->audit) {
         json_write(&policy, json_path(c->env->settings, "api.audit_policy"));
         o.audit_policy = buf_cstr(&policy);
         o.audit_sink = audit_log_sink(c->audit);
     }
-    int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : api_new(&o, &c->api, &err);
+    int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : role_env_url_client(c->env, &o.http, &err);
+    if (rc == 0)
+        rc = api_new(&o, &c->api, &err);
     if (rc == 0 && (rc = account_share_new(c->env->loop, c->store, accounts_changed, c, &c->accounts)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
     if (rc == 0)
         account_share_set(c->accounts, buf_str(&c->account_pem));
-    if (rc == 0 && o.oidc)
-        rc = oidc_keys_new(&(struct oidc_keys_options){.loop = c->env->loop,
-                                                       .net = c->env->net,
-                                                       .own = &c->env->start.net,
-                                                       .api = c->api,
-                                                       .issuer = oidc.issuer,
-                                                       .ca_pem = oidc_ca},
-                           &c->oidc, &err);
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
         err_set(&err, -rc, "certificate for other API servers: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_SCALER_CLIENT, scaler_identified, c)) < 0)
@@ -488,7 +485,6 @@ void control_free(struct control *c)
     backups_stop(c->backups);
     for (unsigned n = 0; n < ROLE_FRONTS; n++)
         control_front_free(c->fronts[n]);
-    oidc_keys_free(c->oidc);
     if (c->api)
         api_free(c->api);
     audit_log_free(c->audit);

@@ -158,7 +158,8 @@ static int start_clients(struct control_lead *l, struct err *err)
         return err_set(err, -rc, "caches: %s", err_text(rc));
     cache_set_lender(l->caches, api_local_lender(l->o.api));
     o.caches = l->caches;
-    o.outside = (struct ctl_outside){l->o.env->net, &l->o.env->start.net, file_read_authorities};
+    if ((rc = role_env_url_client(l->o.env, &o.http, err)) < 0)
+        return rc;
     if (net_prefix_parse(json_path_str(l->o.env->settings, "pods.cluster_cidr_ipv6"), &o.pod_range6) < 0)
         o.pod_range6.addr.family = 0;
     set_api_addrs(&l->o.env->start, &o);
@@ -167,8 +168,8 @@ static int start_clients(struct control_lead *l, struct err *err)
     crypto_random(&o.seed, sizeof o.seed);
     if ((rc = ctl_new(&o, &l->ctl, err)) < 0)
         return err_wrap(err, rc, "controllers");
-    struct sched_options sched = {.client = &l->sched_client, .caches = l->caches, .net = l->o.env->net,
-                                  .machine = &l->o.env->start.net, .config = json_get(l->o.env->settings, "scheduler")};
+    struct sched_options sched = {.client = &l->sched_client, .caches = l->caches, .http = o.http,
+                                  .config = json_get(l->o.env->settings, "scheduler")};
     if ((rc = sched_new(&sched, &l->sched, err)) < 0)
         return err_wrap(err, rc, "scheduler");
     if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, &l->alarm)) < 0)

@@ -1,31 +1,51 @@
-/* See call.h. Each call resolves, connects and closes. One timer serves as the deadline and to
- * defer completion, since a client cannot be freed from its own callback. */
+/* See call.h. As upstream, calls follow redirects and use the proxy. */
 #include "sched/extenders/call.h"
 
 #include "base/limits.h"
-#include "client/https.h"
 #include "codec/time.h"
-#include "wire/http/http_url.h"
-#include "wire/resolve.h"
 
-enum { DEFAULT_TIMEOUT_MS = 5000, NS_A_MS = 1000000 };
+enum {
+    DEFAULT_TIMEOUT_MS = 5000,
+    NS_A_MS = 1000000,
+    REQUEST_BYTES = 2 * LIMIT_BODY_BYTES,
+    RESPONSE_BYTES = 2 * REQUEST_BYTES,
+    SHOWN_BODY_BYTES = 200,
+};
 
 struct extender_call {
     const struct extenders *all;
     struct arena arena;
     const char *address;
-    struct http_url url;
-    struct buf body;
-    struct tls_context *tls;
-    struct resolve *resolve;
-    struct client client;
-    struct client_call *request;
-    struct loop_timer end;
-    struct json *answer;
+    struct url_request *request;
+    struct loop_timer failed; /* reports a request that could not start */
     struct err failure;
     extender_done_fn *done;
     void *ctx;
 };
+
+int extenders_init(struct extenders *all, struct err *err)
+{
+    size_t i = 0;
+    if (!json_count(all->list) || !all->http)
+        return 0;
+    if (!(all->tls = mem_zalloc(json_count(all->list) * sizeof *all->tls)))
+        return err_set(err, E_NOMEM, "out of memory");
+    for (const struct json *e = json_first(all->list); e; e = e->next, i++) {
+        const struct url_tls_options o = {.ca_pem = json_path_str(e, "ca")};
+        int rc = o.ca_pem.n ? url_tls_new(all->http, &o, &all->tls[i], err) : 0;
+        if (rc < 0)
+            return err_wrap(err, rc, "scheduler.extenders[%zu].ca", i);
+    }
+    return 0;
+}
+
+void extenders_done(struct extenders *all)
+{
+    for (size_t i = 0; all->tls && i < json_count(all->list); i++)
+        url_tls_free(all->tls[i]);
+    mem_free(all->tls);
+    all->tls = NULL;
+}
 
 static bool is_interested(const struct json *extender, const struct sched_class *class)
 {
@@ -66,92 +86,91 @@ void extender_cancel(struct extender_call *c)
 {
     if (!c)
         return;
-    loop_timer_cancel(c->all->loop, &c->end);
-    resolve_cancel(c->resolve);
-    if (c->request)
-        client_cancel(&c->client, c->request);
-    client_https_free(&c->client);
-    if (c->tls)
-        tls_context_free(c->tls);
-    buf_done(&c->body);
+    loop_timer_cancel(c->all->loop, &c->failed);
+    url_request_cancel(c->request);
     arena_done(&c->arena);
     mem_free(c);
 }
 
-static void fail(struct extender_call *c, const char *why)
-{
-    c->answer = NULL;
-    err_set(&c->failure, E_UNAVAILABLE, "extender %s: %s", c->address, why);
-    loop_timer_set(c->all->loop, &c->end, 0);
-}
-
-static void on_end(void *ctx)
+static void report_failure(void *ctx)
 {
     struct extender_call *c = ctx;
-    if (!c->answer && !c->failure.code)
-        fail(c, "no response within its httpTimeout");
-    c->done(c->ctx, c->answer, c->answer ? NULL : c->failure.text);
+    err_wrap(&c->failure, -E_UNAVAILABLE, "extender %s", c->address);
+    c->done(c->ctx, NULL, c->failure.text);
     extender_cancel(c);
 }
 
-static void on_reply(void *ctx, const struct client_reply *reply)
+static int read_response(struct extender_call *c, const struct url_result *result,
+                         struct json **ret_response)
 {
-    struct extender_call *c = ctx;
-    c->request = NULL;
-    if (reply->rc < 0)
-        fail(c, reply->message);
-    else if (json_parse(&c->arena, reply->body, NULL, &c->answer, NULL) < 0)
-        fail(c, "its response is not JSON, or is too large");
-    else if (json_str(extender_member(c->answer, "Error")).n)
-        fail(c, json_cstr(extender_member(c->answer, "Error")));
-    else
-        loop_timer_set(c->all->loop, &c->end, 0);
+    struct err *err = &c->failure;
+    const int shown = (int)(result->body.n < SHOWN_BODY_BYTES ? result->body.n : SHOWN_BODY_BYTES);
+    if (result->deadline_exceeded)
+        return err_set(err, E_TIMEOUT, "no response within its httpTimeout");
+    if (result->rc < 0 || result->status / 100 != 2)
+        return err_set(err, E_UNAVAILABLE, "%s%s%.*s", result->message, shown ? ": " : "", shown,
+                       shown ? result->body.p : "");
+    if (json_parse(&c->arena, result->body, NULL, ret_response, NULL) < 0)
+        return err_set(err, E_SYNTAX, "its response is not JSON, or is too large");
+    const char *error = json_cstr(extender_member(*ret_response, "Error"));
+    return *error ? err_set(err, E_UNAVAILABLE, "%s", error) : 0;
 }
 
-static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
+static void on_end(void *ctx, const struct url_result *result)
 {
     struct extender_call *c = ctx;
-    char host[HTTP_HOST_BYTES + 16];
-    c->resolve = NULL;
-    if (rc < 0 || count == 0) {
-        fail(c, "its host name cannot be resolved");
+    struct json *response = NULL;
+    c->request = NULL;
+    if (read_response(c, result, &response) < 0) {
+        report_failure(c);
         return;
     }
-    http_url_host(&c->url, host);
-    struct client_https_options o = {.loop = c->all->loop,
-                                     .net = c->all->net,
-                                     .tls = c->tls,
-                                     .server = addrs[0],
-                                     .server_name = c->url.host,
-                                     .host = host};
-    struct client_request r = {
-        .method = "POST", .path = c->url.target, .body = buf_str(&c->body), .timeout_ms = -1};
-    rc = client_https_new(&o, &c->client);
-    if (rc == 0)
-        rc = client_do(&c->client, &r, on_reply, c, &c->request);
-    if (rc < 0)
-        fail(c, err_text(rc));
+    c->done(c->ctx, response, NULL);
+    extender_cancel(c);
 }
 
-static int begin(struct extender_call *c, const struct json *extender, struct err *err)
+static struct url_tls *tls_of(const struct extenders *all, const struct json *extender)
 {
-    const struct machine_net *m = c->all->machine;
-    struct resolve_options o = {
-        .loop = c->all->loop, .net = c->all->net, .done = on_resolved, .ctx = c};
-    struct tls_config trust = {.trust_pem = json_path_str(extender, "ca"),
-                               .peer = TLS_PEER_REQUIRED};
-    if (c->body.failed)
-        return err_set(err, E_TOO_LARGE,
+    size_t i = 0;
+    for (const struct json *e = json_first(all->list); e != extender; e = e->next)
+        i++;
+    return all->tls[i];
+}
+
+static int64_t timeout_ms(const struct json *extender)
+{
+    int64_t ns;
+    if (duration_parse(json_path_str(extender, "httpTimeout"), &ns, NULL) < 0 || ns <= 0)
+        return DEFAULT_TIMEOUT_MS;
+    return ns < NS_A_MS ? 1 : ns / NS_A_MS;
+}
+
+static int begin(struct extender_call *c, const struct json *extender, const char *verb,
+                 const struct json *body)
+{
+    const struct http_header headers[] = {{STR("Accept"), STR("application/json")},
+                                          {STR("Content-Type"), STR("application/json")}};
+    struct buf text CLEANUP_BUF = {0};
+    buf_init(&text, REQUEST_BYTES);
+    json_write(&text, body);
+    if (!c->all->http)
+        return err_set(&c->failure, E_UNSUPPORTED, "this scheduler has no network");
+    if (text.failed)
+        return err_set(&c->failure, E_TOO_LARGE,
                        "the node list is too large for one request: set nodeCacheCapable");
-    int rc = http_url_parse(str_of(c->address), &c->url, err);
-    if (rc == 0 && c->url.https)
-        rc = tls_context_new(&trust, &c->tls, err);
-    if (rc < 0)
-        return rc;
-    for (size_t i = 0; i < m->resolver_count && i < RESOLVE_RESOLVERS; i++)
-        o.resolvers[o.resolver_count++] = m->resolvers[i];
-    rc = resolve_start(&o, c->url.host, c->url.port, &c->resolve);
-    return rc < 0 ? err_set(err, -rc, "resolving its host: %s", err_text(rc)) : 0;
+    const struct url_request_options o = {.method = "POST",
+                                          .url = str_of(c->address),
+                                          .headers = headers,
+                                          .header_count = sizeof headers / sizeof *headers,
+                                          .body = buf_str(&text),
+                                          .tls = tls_of(c->all, extender),
+                                          .idempotent = !cstr_eq(verb, "bindVerb"),
+                                          .redirects = URL_REDIRECTS_ANY_ORIGIN,
+                                          .deadline_ms = timeout_ms(extender),
+                                          .max_body_bytes = RESPONSE_BYTES,
+                                          .end = on_end,
+                                          .ctx = c};
+    return url_request_start(c->all->http, &o, &c->request, &c->failure);
 }
 
 struct extender_call *extender_call(const struct extenders *all, const struct json *extender,
@@ -160,15 +179,11 @@ struct extender_call *extender_call(const struct extenders *all, const struct js
 {
     struct extender_call *c = mem_alloc(sizeof *c);
     struct str prefix = json_path_str(extender, "urlPrefix");
-    struct err err = {0};
-    int64_t timeout_ns;
     if (!c)
         return NULL;
     *c = (struct extender_call){.all = all, .done = done, .ctx = ctx};
     arena_init(&c->arena, LIMIT_REQUEST_ARENA);
-    buf_init(&c->body, (size_t)LIMIT_BODY_BYTES * 2);
-    json_write(&c->body, body);
-    loop_timer_init(&c->end, on_end, c);
+    loop_timer_init(&c->failed, report_failure, c);
     prefix.n -= str_ends(prefix, STR("/"));
     c->address =
         arena_printf(&c->arena, STR_FMT "/%s", STR_ARG(prefix), json_path_cstr(extender, verb));
@@ -176,9 +191,7 @@ struct extender_call *extender_call(const struct extenders *all, const struct js
         extender_cancel(c);
         return NULL;
     }
-    bool given = duration_parse(json_path_str(extender, "httpTimeout"), &timeout_ns, NULL) == 0;
-    loop_timer_set(all->loop, &c->end, given ? timeout_ns / NS_A_MS : DEFAULT_TIMEOUT_MS);
-    if (begin(c, extender, &err) < 0)
-        fail(c, err.text);
+    if (begin(c, extender, verb, body) < 0)
+        loop_timer_set(all->loop, &c->failed, 0);
     return c;
 }

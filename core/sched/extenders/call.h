@@ -3,16 +3,20 @@
 #ifndef SCHED_EXTENDERS_CALL_H
 #define SCHED_EXTENDERS_CALL_H
 
-#include "link/start_msg.h"
 #include "loop/loop.h"
 #include "sched/class.h"
+#include "wire/http/url_client.h"
 
 struct extenders {
     const struct json *list; /* scheduler.extenders, checked; NULL: none */
     struct loop *loop;
-    struct net net;
-    const struct machine_net *machine; /* whose resolvers are asked */
+    struct url_client *http; /* NULL: calls fail */
+    struct url_tls **tls;    /* for each of the list; NULL where it has no `ca` */
 };
+
+/* Completes one whose list, loop and http are set. After a failure, too, call extenders_done. */
+int extenders_init(struct extenders *all, struct err *err) MUST_CHECK;
+void extenders_done(struct extenders *all);
 
 /* From this element of the list on, the first that has the verb ("filterVerb") and cares about such
  * pods; NULL: none. */

@@ -146,8 +146,9 @@ struct url_request_options { /* everything is copied; only `url` and `end` are r
     struct net_addr address; /* with port: connect here, with no lookup or proxy; family 0: none */
     const char *server_name; /* for SNI and verification; NULL: the URL's host */
     const char *host;        /* the Host header; NULL: the URL's host and port */
-    bool direct;             /* never use the proxy */
-    bool idempotent;         /* safe to repeat; GET, HEAD, OPTIONS, PUT and DELETE always are */
+    const char *target; /* sent as it is for the URL's path and query, of any length; or NULL */
+    bool direct;        /* never use the proxy */
+    bool idempotent;    /* safe to repeat; GET, HEAD, OPTIONS, PUT and DELETE always are */
 
     enum url_redirects redirects;
     bool redirect_to_http; /* allows a redirect from https to http */

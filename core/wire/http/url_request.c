@@ -427,11 +427,14 @@ static void exchange(void *ctx, struct conn *conn, bool local)
     struct url_request *r = ctx;
     const bool first = http_url_same_origin(&r->url, &r->first);
     const struct http_proxy *forwarder = r->route.https ? NULL : r->route.proxy;
-    char host[HTTP_HOST_BYTES + 16], absolute[sizeof host + HTTP_URL_BYTES + 8];
+    const char *target = r->o.target && !r->redirects ? r->o.target : r->url.target;
+    char host[HTTP_HOST_BYTES + 16];
     http_url_host(&r->url, host);
+    if (forwarder)
+        target = arena_printf(&r->arena, "http://%s%s", host, target);
     struct http_call_options o = {.loop = r->loop,
                                   .method = r->o.method,
-                                  .target = forwarder ? absolute : r->url.target,
+                                  .target = target,
                                   .host = first && r->o.host ? r->o.host : host,
                                   .headers = r->headers,
                                   .header_count = r->o.header_count,
@@ -441,8 +444,6 @@ static void exchange(void *ctx, struct conn *conn, bool local)
                                   .bare_lf = true,
                                   .handlers = &handlers,
                                   .ctx = r};
-    if (forwarder)
-        snprintf(absolute, sizeof absolute, "http://%s%s", host, r->url.target);
     if (forwarder && forwarder->authorization[0])
         r->headers[o.header_count++] =
             (struct http_header){STR("Proxy-Authorization"), str_of(forwarder->authorization)};
@@ -450,7 +451,7 @@ static void exchange(void *ctx, struct conn *conn, bool local)
     r->result.stage = URL_STAGE_RESPONSE;
     r->local = local;
     r->first_local |= first && local;
-    int rc = http_call_new(&o, conn, &r->call);
+    int rc = target ? http_call_new(&o, conn, &r->call) : -E_NOMEM;
     if (rc < 0) {
         conn_free(conn);
         exchange_failed(r, rc, rc == -E_TOO_LARGE ? "the request is too large" : err_text(rc));
@@ -597,6 +598,7 @@ static bool copy_options(struct url_request *r, const struct url_request_options
     r->o.body = o->body.n ? arena_str(a, o->body) : STR("");
     r->o.server_name = o->server_name ? arena_strdup(a, o->server_name) : NULL;
     r->o.host = o->host ? arena_strdup(a, o->host) : NULL;
+    r->o.target = o->target ? arena_strdup(a, o->target) : NULL;
     return !a->failed;
 }
 

@@ -3,6 +3,7 @@
 in with prefixed groups, roles decide what they may, and other tokens are refused."""
 
 import base64
+import http.client
 import http.server
 import json
 import os
@@ -13,6 +14,7 @@ import sys
 import tempfile
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
@@ -22,7 +24,8 @@ from control import Control, expect, run  # noqa: E402
 
 HOME = tempfile.mkdtemp(prefix="keelson-oidc-")
 PORT = cluster.free_port()
-ISSUER = f"https://localhost:{PORT}/realm"
+ISSUER = f"https://localhost:{PORT}/realm/"
+ELSEWHERE = f"https://127.0.0.1:{PORT}"
 
 
 def openssl(*words, data=None):
@@ -48,21 +51,39 @@ def jwk(name, kid):
 def token(key="a.key", kid="a", alg="RS256", **claims):
     body = {"iss": ISSUER, "aud": "kube", "exp": int(time.time()) + 600, "sub": "7", "email": "ann@example.org",
             "groups": ["dev", "system:masters"], **claims}
-    text = b64(json.dumps({"alg": alg, "kid": kid}).encode()) + "." + b64(json.dumps(body).encode())
-    return text + "." + b64(openssl("dgst", "-sha256", "-sign", home(key), data=text.encode()))
+    head = {"alg": alg, "typ": "JWT", "x5t": "unread", **({"kid": kid} if kid else {})}
+    text = b64(json.dumps(head).encode()) + "." + b64(json.dumps({k: v for k, v in body.items() if v is not None}).encode())
+    pss = ("-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:digest") if alg == "PS256" else ()
+    return text + "." + b64(openssl("dgst", "-sha256", *pss, "-sign", home(key), data=text.encode()))
 
 
 KEYS = []
+FETCHES = []  # the times at which the keys were requested
+BUSY = []  # while it has an element, those requests get 429 with this Retry-After
 
 
 class Issuer(http.server.BaseHTTPRequestHandler):
+    """It serves by the Host header. Its keys are on another host, behind a redirect."""
+
     def do_GET(self):
-        answers = {"/realm/.well-known/openid-configuration": {"issuer": ISSUER, "jwks_uri": f"{ISSUER}/keys"},
-                   "/realm/keys": {"keys": KEYS}}
-        body = json.dumps(answers.get(self.path, {})).encode()
-        self.send_response(200 if self.path in answers else 404)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(body)))
+        url = f"https://{self.headers['Host']}{self.path}"
+        status, headers, body = 200, {}, b""
+        if url == ISSUER + ".well-known/openid-configuration":
+            body = json.dumps({"issuer": ISSUER, "jwks_uri": f"{ELSEWHERE}/moved"}).encode()
+        elif url == f"{ELSEWHERE}/moved":
+            status, headers = 302, {"Location": "/keys?v=2"}
+        elif url == f"{ELSEWHERE}/keys?v=2":
+            FETCHES.append(time.time())
+            status, headers, body = (429, {"Retry-After": BUSY[0]}, b"") if BUSY else (200, {}, json.dumps({"keys": KEYS}).encode())
+        elif url == f"{ELSEWHERE}/groups" and self.headers["Authorization"] == "Bearer secret":
+            body = token(groups=["fetched"]).encode()
+        elif url == f"{ELSEWHERE}/forged":
+            body = token(key="b.key", groups=["fetched"]).encode()
+        else:
+            status = 401
+        self.send_response(status)
+        for name, value in {**headers, "Content-Length": str(len(body))}.items():
+            self.send_header(name, value)
         self.end_headers()
         self.wfile.write(body)
 
@@ -74,8 +95,10 @@ def start(c):
     for name in ("a.key", "b.key"):
         openssl("genrsa", "-out", home(name), "2048")
     openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=localhost",
-            "-addext", "subjectAltName=DNS:localhost", "-keyout", home("tls.key"), "-out", home("tls.crt"))
-    KEYS.append(jwk("a.key", "a"))
+            "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-keyout", home("tls.key"), "-out", home("tls.crt"))
+    a = jwk("a.key", "a")
+    KEYS.extend([{**a, "kid": f"old{i}", "x5c": ["A" * 2000], "x5t": "unread"} for i in range(100)])
+    KEYS.extend([{**jwk("b.key", "a"), "use": "enc", "alg": "RSA-OAEP"}, {"kty": "OKP", "crv": "Ed25519", "kid": "ed", "x": "AAAA"}, a])
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(home("tls.crt"), home("tls.key"))
     server = http.server.ThreadingHTTPServer(("127.0.0.1", PORT), Issuer)
@@ -119,17 +142,97 @@ def strangers(c):
         expect("Unauthorized" in out or "logged in" in out or "provide credentials" in out, f"{name}: {out}")
 
 
+def groups_of(c, bearer):
+    """Over HTTP/1.1, while kubectl uses HTTP/2. The status if it is a failure."""
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=60)
+    h.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", "{}", {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json"})
+    r = h.getresponse()
+    return json.load(r)["status"]["userInfo"]["groups"][:-1] if r.status < 300 else r.status
+
+
+def review(c, path, **spec):
+    status, _, body = c.request("POST", path, json.dumps({"spec": spec}), content_type="application/json")
+    expect(status == 201, body)
+    return json.loads(body)["status"]
+
+
+def token_review(c, bearer, **spec):
+    return review(c, "/apis/authentication.k8s.io/v1/tokenreviews", token=bearer, **spec)
+
+
+def shapes(c):
+    for claims in ({"aud": ["account", "kube"], "azp": "kube"}, {"exp": time.time() + 600.5, "nbf": time.time() - 0.5}, {"kid": None},
+                   {"groups": "dev"}, {"email_verified": True}, {"alg": "PS256"}, {"realm_access": {"roles": [f"r{i}" for i in range(2000)]}}):
+        got = groups_of(c, token(**{"groups": ["dev"], **claims}))
+        expect(got == ["oidc:dev"], f"{list(claims)}: {got}")
+    got = token_review(c, token(jti="7"), audiences=["other", "https://kubernetes.default.svc.cluster.local"])
+    expect(got["user"]["extra"] == {"authentication.kubernetes.io/credential-id": ["JTI=7"]} and len(got["audiences"]) == 1, got)
+    expect(not token_review(c, token(), audiences=["other"]).get("authenticated"), "another audience")
+
+
+def many_groups(c):
+    names = [f"{i:08x}-0000-4000-8000-000000000000" for i in range(800)] + ["dev"]
+    prefixed, bearer = ["oidc:" + name for name in names], token(groups=names)
+    expect(len(bearer) > 40000 and groups_of(c, bearer) == prefixed, len(bearer))
+    ask(c, bearer, "get", "pods")
+    expect(review(c, "/apis/authorization.k8s.io/v1/subjectaccessreviews", user="ann", groups=prefixed,
+                  resourceAttributes={"namespace": "default", "verb": "list", "resource": "pods"})["allowed"], "by the last group")
+    larger = token(groups=names * 2)
+    expect(token_review(c, larger)["user"]["groups"][:-1] == prefixed * 2, "in a TokenReview")
+    out = ask(c, larger, "get", "pods", check=False)
+    expect("header" in out.lower(), out)
+
+
+def distributed_groups(c):
+    def pointing(path, **more):
+        return token(groups=None, _claim_names={"groups": "src1"}, _claim_sources={"src1": {"endpoint": ELSEWHERE + path, **more}})
+
+    expect(groups_of(c, pointing("/groups", access_token="secret")) == ["oidc:fetched"], "fetched with its access token")
+    expect(groups_of(c, pointing("/forged")) == 401, "signed by another key")
+    out = ask(c, pointing("/users/7/getMemberObjects"), "get", "pods", check=False)  # as Entra ID's
+    expect("distributed claim that cannot be fetched" in out and "401" in out, out)
+    out = ask(c, token(groups=None, hasgroups=True), "auth", "whoami")
+    expect("the ID token omits your groups" in out and "ann@example.org" in out, out)
+
+
 def new_keys(c):
-    KEYS[:] = [jwk("b.key", "b")]
+    for kid, check in (("b", groups_of), ("c", lambda c, bearer: token_review(c, bearer)["user"]["groups"][:-1])):
+        KEYS[:] = [jwk("b.key", kid)]
+        got = check(c, token(key="b.key", kid=kid, groups=["dev"]))
+        expect(got == ["oidc:dev"], f"the first request with key {kid}: {got}")
+    expect(groups_of(c, token()) == 401, "a withdrawn key")
+    KEYS[:] = [jwk("a.key", "c")]
+    expect(groups_of(c, token(kid="c", groups=[])) == [], "another key with the same ID")
+
+
+def unknown_keys_are_rate_limited(c):
+    bearers, began, before = [token(kid=f"unknown{i}") for i in range(20)], time.time(), len(FETCHES)
+    with ThreadPoolExecutor(20) as pool:
+        expect(set(pool.map(lambda bearer: groups_of(c, bearer), bearers * 2)) == {401}, "all are refused")
+    expect(0 < len(FETCHES) - before <= time.time() - began + 2, f"{len(FETCHES) - before} fetches in {time.time() - began} s")
+
+
+def issuer_fails(c):
+    BUSY.append("600")
+    for _ in range(2):
+        before, got = len(FETCHES), token_review(c, token(kid="d"))
+        expect("key set of the OIDC issuer" in got["error"] and "429" in got["error"], got)
+    expect(len(FETCHES) == before, "Retry-After is obeyed")
+    expect(groups_of(c, token(kid="c", groups=["dev"])) == ["oidc:dev"], "known keys stay")
+    BUSY.clear()
+    KEYS[:] = [jwk("a.key", "d")]
     incidents.kill(c.roles()["control"])
-    cluster.retry(lambda: ask(c, token(key="b.key", kid="b"), "auth", "whoami"), 30)
-    out = ask(c, token(), "get", "pods", check=False)
-    expect("Unauthorized" in out or "logged in" in out, out)
+    cluster.retry(lambda: ask(c, token(kid="d"), "auth", "whoami"), 30)
 
 
 run(Control(), (
     ("an issuer is configured", start),
     ("its users act with prefixed groups and what roles allow", users),
     ("any other token is refused", strangers),
-    ("its keys are fetched anew", new_keys),
+    ("tokens of the shapes that issuers document are accepted", shapes),
+    ("hundreds of groups pass every limit, and too many are an error", many_groups),
+    ("distributed groups are fetched, or the user learns why not", distributed_groups),
+    ("a new key works on the first request", new_keys),
+    ("unknown keys cause at most one fetch per second", unknown_keys_are_rate_limited),
+    ("a failing issuer is reported and its keys are kept", issuer_fails),
 ))

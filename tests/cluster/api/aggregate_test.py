@@ -206,6 +206,8 @@ def used(c):
     expect(user["cn"] == "front-proxy-client" and authorization is None, f"our certificate, not the client's credentials: {user}")
     expect(user["name"] == "kubernetes-admin" and "system:masters" in user["groups"] and "system:authenticated" in user["groups"], user)
     expect(any("credential-id" in k for k in user["extra"]), user)
+    selected = FLUNDERS + "?labelSelector=a+in+(" + "%2C".join(f"value{i}" for i in range(1000)) + ")"
+    expect(c.request("GET", selected)[0] == 200 and wardle.asked[-1][1] == selected, "a long query, byte for byte")
     c.k("delete", "flunder", "one", "--wait=false")
     expect(not wardle.flunders, "deleted")
 
@@ -238,6 +240,9 @@ def allowed(c):
     c.k("get", "flunders", "--as=jane", "--as-group=team")
     user = wardle.asked[-1][2]
     expect(user["name"] == "jane" and user["groups"] == ["team", "system:authenticated"], user)
+    teams = [f"team{i}" for i in range(80)]
+    c.k("get", "flunders", "--as=jane", *(f"--as-group={team}" for team in teams))
+    expect(wardle.asked[-1][2]["groups"] == teams + ["system:authenticated"], wardle.asked[-1][2])
 
 
 def redirects(c):

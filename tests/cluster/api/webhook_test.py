@@ -53,6 +53,8 @@ class Reviewer(Backend):
             time.sleep(2.5)
         elif path == "/redirect":
             status = 302
+        elif path == "/busy" and len(self.seen) == 1:
+            return self.answer(h, 429, b"", **{"Retry-After": "1"})
         elif path == "/broken":
             status, raw = 500, b"oh no"
         elif path == "/garbage":
@@ -167,6 +169,18 @@ def fails(c):
     with Hooks(c, hook("x.example.com", "/broken", ["CREATE"], ["configmaps"], failurePolicy="Ignore")):
         c.k("create", "configmap", "f")
     cleaned(c, "f")
+
+
+def by_url(c):
+    """By name, after Retry-After, and against the default roots."""
+    url = f"https://localhost:{backend.port}/busy"
+    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], timeoutSeconds=30, clientConfig={"url": url, "caBundle": backend.bundle()})):
+        c.k("create", "configmap", "f")
+        expect([p for p, _ in backend.seen] == ["/busy"] * 2, backend.seen)
+    cleaned(c, "f")
+    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], timeoutSeconds=30, clientConfig={"url": url})):
+        refused(c, "certificate", "create", "configmap", "f")
+        expect(not backend.seen, "a server that is not trusted was asked")
 
 
 def dry_run(c):
@@ -400,4 +414,4 @@ def parameters(c):
 control = Control()
 control.start()
 only = sys.argv[1:]
-run(control, [(fn.__name__, fn) for fn in (denies, warns, mutates, reinvokes, fails, dry_run, selects, restarts, through_a_service, policies, parameters, every_verb) if not only or fn.__name__ in only])
+run(control, [(fn.__name__, fn) for fn in (denies, warns, mutates, reinvokes, fails, by_url, dry_run, selects, restarts, through_a_service, policies, parameters, every_verb) if not only or fn.__name__ in only])

@@ -35,6 +35,11 @@ class Extender(http.server.BaseHTTPRequestHandler):
         if answer is None:
             self.rfile.read()
             return
+        if isinstance(answer, str):
+            self.send_response(307)
+            self.send_header("Location", answer)
+            self.end_headers()
+            return
         if self.path == "/gpu/bind":
             CONTROL.request("POST", f"/api/v1/namespaces/{asked['PodNamespace']}/pods/{asked['PodName']}/binding", json.dumps(
                 {"metadata": {"name": asked["PodName"]}, "target": {"name": asked["Node"]}}), Content_Type="application/json")
@@ -96,7 +101,6 @@ def mistakes(c: Control) -> None:
         (profile(plugins={"permit": {}}), "permit"),
         (profile(pluginConfig=[{"name": "NodePorts", "args": {}}]), "no other plugin takes"),
         (profile(pluginConfig=[{"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "RequestedToCapacityRatio"}}}]), "shape"),
-        ({"extenders": [{"urlPrefix": "https://127.0.0.1"}]}, "https with ca"),
         ({"extenders": [{"urlPrefix": "http://127.0.0.1", "bindVerb": "b"}] * 2}, "at most one"),
     ]:
         r = subprocess.run([*c.become, c.binary, "run", "--role", "control", "--data", c.data, "--listen", f"127.0.0.1:{c.port}",
@@ -107,7 +111,8 @@ def mistakes(c: Control) -> None:
 def profiles(c: Control) -> None:
     c.options = ("--config", configure(c, {"profiles": PROFILES, "extenders": [
         extender("gpu", prioritizeVerb="score", preemptVerb="preempt", bindVerb="bind", weight=9, nodeCacheCapable=True),
-        extender("whole", tls=True), extender("slow", httpTimeout="100ms"), extender("optional", ignorable=True)]}))
+        extender("whole", tls=True), extender("slow", httpTimeout="100ms"), extender("optional", ignorable=True),
+        extender("moved"), {k: v for k, v in extender("untrusted", tls=True).items() if k != "ca"}]}))
     c.start()
     for name in ("n1", "n2", "n3"):
         node(c, name)
@@ -144,10 +149,13 @@ def extenders_decide(c: Control) -> None:
 
 
 def extenders_fail(c: Control) -> None:
-    ANSWERS.update({"/slow/filter": None, "/optional/filter": {"Error": "broken"}, "/whole/filter": {"Error": "broken"}})
-    apply(c, *[asking(name, name) for name in ("slow", "whole", "optional")])
+    ANSWERS.update({"/slow/filter": None, "/optional/filter": {"Error": "broken"}, "/whole/filter": {"Error": "broken"},
+                    "/moved/filter": "/moved/here", "/moved/here": {"Error": "redirected"}})
+    apply(c, *[asking(name, name) for name in ("slow", "whole", "optional", "moved", "untrusted")])
     says(c, "slow", "SchedulerError", "/slow/filter: no response within its httpTimeout")
     says(c, "whole", "SchedulerError", "/whole/filter: broken")
+    says(c, "moved", "SchedulerError", "/moved/filter: redirected")
+    says(c, "untrusted", "SchedulerError", "certificate")
     placed(c, "optional")
 
 

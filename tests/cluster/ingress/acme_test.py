@@ -1,15 +1,22 @@
 #!/usr/bin/python3
-"""Certificates from pebble, which runs in the test's own network and checks challenges for real. Needs root."""
+"""Certificates from pebble, which runs in the test's own network and checks challenges for real, and from
+acme_server.py, which fails on demand. Needs root."""
 
 import base64
+import email.utils
+import functools
 import json
 import os
 import pathlib
 import ssl
 import subprocess
+import time
 import urllib.request
 
-from bed import NODE, OURS, Bed, becomes, is_open, main, same, who
+from acme_server import Authority, problem
+from bed import NODE, OURS, Bed, Object, becomes, is_open, main, same, who
+import cluster
+import incidents
 from hosts import die_with_parent
 
 ASKS = {"kubernetes.io/tls-acme": "true"}
@@ -61,6 +68,24 @@ def a_further_host_gets_in_and_others_secrets_stay(c: Bed) -> None:
     becomes(lambda: who("own.test", port=443, trust=own), "a")
 
 
+def challenges_bypass_access_control_and_redirects(c: Bed) -> None:
+    solver, c.backends["a"].asked = "/.well-known/acme-challenge/", []
+    c.put("Secret", "users", stringData={"auth": "ann:{SHA}qUqP5cyxm6YcTAhz05Hph5gvu9M="})
+    guards = {"auth.test": ({"auth-url": "http://rude.default.svc/"}, 500), "basic.test": ({"auth-type": "basic", "auth-secret": "users"}, 401),
+              "listed.test": ({"whitelist-source-range": "10.91.0.7"}, 403), "moved.test": ({"permanent-redirect": "https://shop.test/"}, 301)}
+    c.serve("rude")
+    for host, (nginx, _) in guards.items():
+        c.ingress(host, "Prefix / a", f"ImplementationSpecific {solver}one b", nginx=nginx, notes=ASKS if host == "auth.test" else {},
+                  tls=[{"secretName": "guarded"}] if host == "auth.test" else [])
+    c.ingress("any.test", f"Prefix {solver} b", nginx=guards["listed.test"][0])
+    c.told("auth.test", "has a new certificate")
+    for host, (_, status) in guards.items():
+        becomes(lambda: who(host, solver + "one"), "b")
+        same([who(host, solver + path) for path in ("two", "one/more", "one%2Fmore")] + [who(host, solver + "one", method="POST")], [status] * 4)
+    becomes(lambda: (who("any.test", solver + "a-B_9"), who("any.test", solver + "a/b")), ("b", 403))
+    same(c.backends["a"].asked, [])
+
+
 def a_failed_challenge_is_told_in_the_authoritys_words(c: Bed) -> None:
     urllib.request.urlopen(f"http://{NODE}:8055/set-servfail", json.dumps({"host": "lost.test"}).encode())
     c.ingress("lost.test", notes=ASKS, tls=[{"secretName": "lost"}])
@@ -78,8 +103,87 @@ def a_gateway_gets_one_and_it_is_renewed(c: Bed) -> None:
     same(chain(c, "shop"), lasting)
 
 
+@functools.cache
+def authority(c: Bed) -> Authority:
+    pem = c.certificate("authority", f"IP:{NODE}")
+    ca = Authority(pem)
+    c.put("IngressClass", "mock", {OURS + "acme-directory": ca.url + "directory", OURS + "acme-trust": subprocess.check_output(
+        ["openssl", "x509", "-in", pem], text=True)}, spec={"controller": "keelson.dev/ingress"})
+    return ca
+
+
+def order(c: Bed, host: str, name: str = "") -> None:
+    c.ingress(name or host, host=host, notes=ASKS, tls=[{"secretName": host}], ingressClassName="mock")
+
+
+def stored(c: Bed, secret: str) -> Object:
+    sets = c.call("GET", "Secret", "keelson-ingress/")["items"]
+    states = [json.loads(base64.b64decode(s["data"].get("acme", "e30="))) for s in sets]
+    return next((dict(state[secret]) for state in states if secret in state), {})
+
+
+def retry_after_is_obeyed_at_every_step(c: Bed) -> None:
+    ca = authority(c)
+    busy = {"newOrder": problem(429, "rateLimited", "2"), "order": (200, {"Retry-After": "2"}, {"status": "processing"}),
+            "finalize": problem(503, "serverInternal", "2"), "certificate": problem(503, "serverInternal", "2")}
+    for step, response in busy.items():
+        ca.faults[f"{step.lower()}.test", step] = [response]
+        order(c, f"{step.lower()}.test")
+    for step in busy:
+        host = f"{step.lower()}.test"
+        c.told(host, "has a new certificate")
+        first, second = ca.times[host, step][:2]
+        same((step, second - first > 1.9, len(ca.orders_of(host))), (step, True, 1))
+
+
+def orders_and_back_off_survive_a_restart(c: Bed) -> None:
+    ca, tomorrow = authority(c), time.time() + 86400
+    ca.faults["resumed.test", "certificate"] = [problem(503, "serverInternal", "1")] * 1000
+    ca.faults["expired.test", "order"] = [(200, {"Retry-After": "1"}, {"status": "processing"})] * 1000
+    ca.faults["limited.test", "newOrder"] = [problem(429, "rateLimited", email.utils.formatdate(tomorrow, usegmt=True))]
+    ca.faults["refused.test", "newOrder"] = [problem(400, "rejectedIdentifier")]
+    for host in ("limited.test", "refused.test", "expired.test", "resumed.test"):
+        order(c, host)
+    c.told("limited.test", "test rateLimited", "next attempt at")
+    c.told("refused.test", "test rejectedIdentifier")
+    becomes(lambda: ("resumed.test", "certificate") in ca.times and ("expired.test", "order") in ca.times)
+    order(c, "resumed.test", "a-second-user")
+    refused = stored(c, "refused.test")
+    same((abs(stored(c, "limited.test")["notBefore"] - tomorrow) < 60, refused["failures"]), (True, 1))
+    with ca.lock:
+        incidents.kill(c.roles()["control"])
+        ca.faults["resumed.test", "certificate"] = []
+        ca.faults["expired.test", "order"] = []
+        ca.forgotten.extend(ca.orders_of("expired.test"))
+    cluster.retry(lambda: same(chain(c, "resumed.test"), ca.orders_of("resumed.test")[0].chain), 90)
+    becomes(lambda: chain(c, "expired.test") == ca.orders_of("expired.test")[-1].chain)
+    same([len(ca.orders_of(host)) for host in ("resumed.test", "expired.test")], [1, 2])
+    same((len(ca.times["resumed.test", "finalize"]), len(ca.times["limited.test", "newOrder"])), (1, 1))
+    same(min(ca.times["refused.test", "newOrder"][1:], default=refused["notBefore"]) >= refused["notBefore"], True)
+
+
+def the_authority_can_ask_for_early_renewal(c: Bed) -> None:
+    ca, hosts = authority(c), ("early.test", "replaced.test")
+    for host in hosts:
+        order(c, host)
+    for host in hosts:
+        becomes(lambda: (host, "renewalInfo") in ca.times)
+        same(len(ca.orders_of(host)), 1)
+    ca.faults["replaced.test", "newOrder"] = [problem(409, "alreadyReplaced")]
+    first = [ca.orders_of(host)[0].cert_id for host in hosts]
+    ca.revoked.update(first)
+    for host, replaces in zip(hosts, (first[0], "")):
+        becomes(lambda: [(o.replaces, o.chain == chain(c, host)) for o in ca.orders_of(host)], [("", False), (replaces, True)])
+        becomes(lambda: stored(c, host).get("renewalInfo", {}).get("certificate"), ca.orders_of(host)[1].cert_id)
+    same(ca.times["early.test", "renewalInfo"][1] - ca.times["early.test", "renewalInfo"][0] > 9, True)
+
+
 main(nothing_is_ordered_without_a_directory,
      a_new_host_gets_https_from_a_trusted_directory,
      a_further_host_gets_in_and_others_secrets_stay,
+     challenges_bypass_access_control_and_redirects,
      a_failed_challenge_is_told_in_the_authoritys_words,
-     a_gateway_gets_one_and_it_is_renewed)
+     a_gateway_gets_one_and_it_is_renewed,
+     retry_after_is_obeyed_at_every_step,
+     orders_and_back_off_survive_a_restart,
+     the_authority_can_ask_for_early_renewal)

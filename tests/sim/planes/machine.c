@@ -12,7 +12,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "api/auth/oidc/oidc_keys.h"
 #include "backup/backups.h"
 #include "base/log.h"
 #include "etcd_store/datastore.h"
@@ -335,25 +334,6 @@ void backups_look(struct backups *b)
 void backups_free(struct backups *b)
 {
     (void)b;
-}
-
-/* ---- issuers of ID tokens (api/auth/oidc/oidc_keys.h): none is configured ---- */
-
-bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_ca)
-{
-    (void)j, (void)ret, (void)ret_ca;
-    return false;
-}
-
-int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys, struct err *err)
-{
-    (void)o, (void)ret_keys;
-    return err_set(err, E_UNSUPPORTED, "there is no issuer");
-}
-
-void oidc_keys_free(struct oidc_keys *k)
-{
-    (void)k;
 }
 
 /* ---- front (main/control/control_front.h): the sessions ---- */

@@ -12,6 +12,11 @@ void tls_context_free(struct tls_context *ctx)
     (void)ctx;
 }
 
+void tls_context_release(struct tls_context *ctx)
+{
+    (void)ctx;
+}
+
 int tls_new(struct tls_context *ctx, const char *server_name, struct tls **ret_tls)
 {
     (void)ctx, (void)server_name, (void)ret_tls;

@@ -16,18 +16,11 @@
 
 #include "api/admission/match.h"
 #include "api/request.h"
-#include "client/https.h"
+#include "wire/http/url_client.h"
 
 enum {
     WEBHOOK_CALLS = 512, /* under way at once */
-    WEBHOOK_CLIENTS = 8, /* of one webhook: addresses of its service */
     WEBHOOK_TIMEOUT_S = 10,
-};
-
-struct webhook_client {
-    struct client client;
-    struct net_addr addr; /* family 0: none */
-    unsigned calls;
 };
 
 struct webhook {
@@ -37,8 +30,7 @@ struct webhook {
     const char *review_version; /* "v1", "v1beta1"; NULL: none that we speak */
     bool ignores_failure, reinvoked, dry_run;
     int timeout_s;
-    struct tls_context *tls; /* made with the first call */
-    struct webhook_client clients[WEBHOOK_CLIENTS];
+    struct url_tls *tls; /* for its caBundle; created by the first call */
 };
 
 struct policy;

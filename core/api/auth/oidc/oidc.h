@@ -1,21 +1,38 @@
-/* ID tokens of a configured OpenID Connect issuer. */
+/*
+ * Verifies ID tokens of the configured OpenID Connect issuer, as kube-apiserver does. No I/O:
+ *
+ *   oidc.h       tokens to users; jwks.h: their signatures
+ *   oidc_keys.h  fetches the issuer's keys
+ *   oidc_auth.h  API requests that wait for keys or for a distributed claim
+ */
 #ifndef API_AUTH_OIDC_OIDC_H
 #define API_AUTH_OIDC_OIDC_H
 
-#include "api/auth/tokens.h"
 #include "api/request.h"
 
 struct oidc;
 
 int oidc_new(const struct api_oidc *options, struct oidc **ret_oidc) MUST_CHECK;
 void oidc_free(struct oidc *o); /* accepts NULL */
-/* The issuer's keys, a JWK set; those before are forgotten. Keys of kinds that we do not know are
- * passed over. -E_SYNTAX: it is no JWK set, and all stays as it was. */
+/* Replaces the keys with those of a JWK set. After a failure, the previous keys stay. */
 int oidc_set_keys(struct oidc *o, struct str jwks, struct err *err) MUST_CHECK;
-/* Does the token say that it is this issuer's? */
-bool oidc_claims(const struct oidc *o, const struct json *payload);
-/* As tokens_verify. */
-int oidc_verify(struct oidc *o, struct api *api, struct arena *a, struct str text,
-                struct user *ret, struct err *err) MUST_CHECK;
+/* Whether the (unverified) claims name this issuer. */
+bool oidc_is_issuer(const struct oidc *o, const struct json *claims);
+
+struct oidc_check {
+    struct str token;
+    int64_t now_s;
+    struct str distributed; /* the response of `endpoint`, once it has been fetched */
+
+    /* Results; texts are in the arena. */
+    bool authentic;                    /* the issuer signed it, so its bearer may see the error */
+    bool needs_keys;                   /* it failed, but might pass with the issuer's newest keys */
+    struct str endpoint, access_token; /* it failed because its groups must be fetched from there */
+    const char *warning;               /* or NULL */
+};
+
+/* -E_UNAUTHORIZED with the reason; -E_NOMEM. */
+int oidc_verify(struct oidc *o, struct arena *a, struct oidc_check *check, struct user *ret_user,
+                struct err *err) MUST_CHECK;
 
 #endif

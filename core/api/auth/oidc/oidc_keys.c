@@ -1,188 +1,176 @@
 /*
- * See oidc_keys.h.
- *
- *   discovery: resolve -> GET ISSUER/.well-known/openid-configuration
- *   keys:      resolve -> GET jwks_uri -> the API
- *
- * Each step begins from the timer, so that no transport is freed from within its own callback.
+ * See oidc_keys.h. A fetch reads the discovery document (OpenID Connect Discovery 1.0, section 4),
+ * then its jwks_uri. A fetch on demand skips the first step if the previous fetch succeeded.
  */
 #include "api/auth/oidc/oidc_keys.h"
 
 #include <stdio.h>
 
+#include "api/auth/oidc/jwks.h"
 #include "base/log.h"
-#include "client/https.h"
-#include "port/tls.h"
-#include "wire/http/http_url.h"
-#include "wire/resolve.h"
 
 enum {
     REFRESH_MS = 10 * 60 * 1000,
-    RETRY_LEAST_MS = 2000,
-    RETRY_MOST_MS = 5 * 60 * 1000,
-    DOCUMENT_BYTES = 256 * 1024,
+    MIN_RETRY_MS = 2000,
+    MAX_RETRY_MS = 5 * 60 * 1000,
+    TREE_BYTES = 32 * JWKS_MAX_BYTES,
 };
-
-enum step { STEP_DISCOVERY, STEP_KEYS };
 
 struct oidc_keys {
-    struct loop *loop;
-    struct net net;
-    const struct machine_net *own;
-    struct api *api;
-    char issuer[HTTP_URL_BYTES];
-    struct tls_context *tls;
-    enum step step;
-    struct http_url url; /* of the step */
-    struct client client;
-    struct client_call *call;
-    bool has_client;
-    struct resolve *resolve; /* under way, or NULL */
+    struct oidc_keys_options o;
+    struct oidc_keys_status status;
+    struct url_request *request;
     struct loop_timer timer;
     int64_t retry_ms;
+    int64_t not_before_ms; /* of the next fetch */
+    int64_t discovered_ms;
+    char jwks_uri[HTTP_URL_BYTES]; /* "": to be discovered */
+    char issuer[];
 };
 
-bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_ca)
+static void finish(struct oidc_keys *k, int64_t next_ms)
 {
-    if (!j)
-        return false;
-    *ret = (struct api_oidc){.issuer = json_path_cstr(j, "issuer_url"),
-                             .client_id = json_path_cstr(j, "client_id"),
-                             .username_claim = json_path_cstr(j, "username_claim"),
-                             .username_prefix = json_path_cstr(j, "username_prefix"),
-                             .groups_claim = json_path_cstr(j, "groups_claim"),
-                             .groups_prefix = json_path_cstr(j, "groups_prefix")};
-    *ret_ca = json_path_str(j, "ca");
-    return true;
+    k->status.ended++;
+    loop_timer_set(k->o.loop, &k->timer, next_ms);
+    k->o.fetched(k->o.ctx);
 }
 
-/* ---- ends of a step ---- */
-
-static void drop(struct oidc_keys *k)
+static void fail(struct oidc_keys *k, const char *why, int64_t retry_after_ms)
 {
-    resolve_cancel(k->resolve);
-    k->resolve = NULL;
-    if (k->call)
-        client_cancel(&k->client, k->call);
-    k->call = NULL;
-    if (k->has_client)
-        client_https_free(&k->client);
-    k->has_client = false;
+    const char *what = k->jwks_uri[0] ? "key set" : "discovery document";
+    const struct err previous = k->status.failure;
+    const int64_t now_ms = loop_now_ms(k->o.loop), backoff_ms = k->retry_ms;
+    err_set(&k->status.failure, E_UNAVAILABLE, "%s of the OIDC issuer %s: %s", what, k->issuer,
+            why);
+    if (!previous.code || !cstr_eq(previous.text, k->status.failure.text) ||
+        backoff_ms < MAX_RETRY_MS)
+        log_warn("%s", k->status.failure.text);
+    if (retry_after_ms > REFRESH_MS)
+        retry_after_ms = REFRESH_MS;
+    if (now_ms + retry_after_ms > k->not_before_ms)
+        k->not_before_ms = now_ms + retry_after_ms;
+    k->jwks_uri[0] = 0;
+    k->retry_ms = 2 * backoff_ms < MAX_RETRY_MS ? 2 * backoff_ms : MAX_RETRY_MS;
+    finish(k, retry_after_ms > backoff_ms ? retry_after_ms : backoff_ms);
 }
 
-static void again(struct oidc_keys *k, const char *why)
+static void get(struct oidc_keys *k, const char *url,
+                void (*end)(void *ctx, const struct url_result *result))
 {
-    log_warn("keys of %s: %s", k->issuer, why);
-    k->step = STEP_DISCOVERY;
-    loop_timer_set(k->loop, &k->timer, k->retry_ms);
-    k->retry_ms = k->retry_ms * 2 < RETRY_MOST_MS ? k->retry_ms * 2 : RETRY_MOST_MS;
-}
-
-static void take_discovery(struct oidc_keys *k, struct str body)
-{
-    struct arena a CLEANUP_ARENA;
-    struct json *doc;
+    const struct http_header headers[] = {{STR("Accept"), STR("application/json, */*")},
+                                          {STR("Cache-Control"), STR("no-cache")}};
+    const struct url_request_options o = {.url = str_of(url),
+                                          .headers = headers,
+                                          .header_count = sizeof headers / sizeof *headers,
+                                          .tls = k->o.tls,
+                                          .redirects = URL_REDIRECTS_ANY_ORIGIN,
+                                          .deadline_ms = OIDC_REQUEST_MS,
+                                          .max_body_bytes = JWKS_MAX_BYTES,
+                                          .end = end,
+                                          .ctx = k};
     struct err err = {0};
-    arena_init(&a, 4 * DOCUMENT_BYTES);
-    if (json_parse(&a, body, NULL, &doc, &err) < 0) {
-        again(k, err.text);
-    } else if (!str_is(json_path_str(doc, "issuer"), k->issuer)) {
-        again(k, "its discovery document names a different issuer");
-    } else if (http_url_parse(json_path_str(doc, "jwks_uri"), &k->url, &err) < 0 || !k->url.https) {
-        again(k, "its discovery document has no https jwks_uri");
-    } else {
-        k->step = STEP_KEYS;
-        loop_timer_set(k->loop, &k->timer, 0);
-    }
+    if (url_request_start(k->o.http, &o, &k->request, &err) < 0)
+        fail(k, err.text, 0);
 }
 
-static void answered(void *ctx, const struct client_reply *reply)
+static bool succeeded(struct oidc_keys *k, const struct url_result *result)
+{
+    k->request = NULL;
+    if (result->rc == 0 && result->status == 200)
+        return true;
+    fail(k, result->message, result->retry_after_ms);
+    return false;
+}
+
+static void got_keys(void *ctx, const struct url_result *result)
 {
     struct oidc_keys *k = ctx;
     struct err err = {0};
-    k->call = NULL;
-    if (reply->rc < 0 || reply->body.n > DOCUMENT_BYTES) {
-        again(k, reply->rc < 0 ? reply->message : "its response is too large");
-    } else if (k->step == STEP_DISCOVERY) {
-        take_discovery(k, reply->body);
-    } else if (api_oidc_keys(k->api, reply->body, &err) < 0) {
-        again(k, err.text);
-    } else {
-        k->retry_ms = RETRY_LEAST_MS;
-        k->step = STEP_DISCOVERY;
-        loop_timer_set(k->loop, &k->timer, REFRESH_MS);
+    if (!succeeded(k, result))
+        return;
+    if (oidc_set_keys(k->o.oidc, result->body, &err) < 0) {
+        fail(k, err.text, 0);
+        return;
     }
+    err_clear(&k->status.failure);
+    k->retry_ms = MIN_RETRY_MS;
+    finish(k, REFRESH_MS);
 }
 
-/* ---- a step ---- */
-
-static void fetch(struct oidc_keys *k, struct net_addr server)
+static int read_discovery(struct oidc_keys *k, struct str body, struct err *err)
 {
-    struct client_https_options o = {.loop = k->loop,
-                                     .net = k->net,
-                                     .tls = k->tls,
-                                     .server = server,
-                                     .server_name = k->url.host,
-                                     .user_agent = "keelson"};
-    struct client_request r = {.method = "GET", .path = k->url.target, .accept = "application/json"};
-    int rc = client_https_new(&o, &k->client);
-    k->has_client = rc == 0;
-    if (rc == 0)
-        rc = client_do(&k->client, &r, answered, k, &k->call);
+    struct arena a CLEANUP_ARENA = {0};
+    struct json *document;
+    struct http_url url;
+    arena_init(&a, TREE_BYTES);
+    int rc = json_parse(&a, body, NULL, &document, err);
     if (rc < 0)
-        again(k, err_text(rc));
+        return err_wrap(err, rc, "not JSON");
+    if (!str_is(json_path_str(document, "issuer"), k->issuer))
+        return err_set(err, E_INVALID,
+                       "it names the issuer \"%.200s\", which api.oidc.issuer_url must equal",
+                       json_path_cstr(document, "issuer"));
+    const struct str uri = json_path_str(document, "jwks_uri");
+    if (http_url_parse(uri, &url, NULL) < 0 || !url.https || uri.n >= sizeof k->jwks_uri)
+        return err_set(err, E_INVALID, "its jwks_uri is not an https URL");
+    str_copy(k->jwks_uri, sizeof k->jwks_uri, uri);
+    k->discovered_ms = loop_now_ms(k->o.loop);
+    return 0;
 }
 
-static void resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
+static void got_discovery(void *ctx, const struct url_result *result)
 {
     struct oidc_keys *k = ctx;
-    (void)count;
-    k->resolve = NULL;
-    if (rc < 0)
-        again(k, rc == -E_NOT_FOUND ? "its host has no address" : "its host name cannot be resolved");
+    struct err err = {0};
+    if (!succeeded(k, result))
+        return;
+    if (read_discovery(k, result->body, &err) < 0)
+        fail(k, err.text, 0);
     else
-        fetch(k, addrs[0]);
+        get(k, k->jwks_uri, got_keys);
 }
 
 static void begin(void *ctx)
 {
     struct oidc_keys *k = ctx;
-    struct resolve_options o = {.loop = k->loop, .net = k->net, .done = resolved, .ctx = k};
-    struct err err = {0};
-    char text[HTTP_URL_BYTES + 40];
-    drop(k);
-    if (k->step == STEP_DISCOVERY) {
-        snprintf(text, sizeof text, "%s/.well-known/openid-configuration", k->issuer);
-        if (http_url_parse(str_of(text), &k->url, &err) < 0) {
-            again(k, err.text);
-            return;
-        }
+    const int64_t now_ms = loop_now_ms(k->o.loop);
+    struct str issuer = str_of(k->issuer);
+    char url[HTTP_URL_BYTES];
+    k->status.started++;
+    k->not_before_ms = now_ms + OIDC_MIN_FETCH_INTERVAL_MS;
+    if (k->jwks_uri[0] && now_ms < k->discovered_ms + REFRESH_MS) {
+        get(k, k->jwks_uri, got_keys);
+        return;
     }
-    for (; o.resolver_count < k->own->resolver_count && o.resolver_count < RESOLVE_RESOLVERS; o.resolver_count++)
-        o.resolvers[o.resolver_count] = k->own->resolvers[o.resolver_count];
-    int rc = resolve_start(&o, k->url.host, k->url.port, &k->resolve);
-    if (rc < 0)
-        again(k, err_text(rc));
+    k->jwks_uri[0] = 0;
+    issuer.n -= str_ends(issuer, STR("/"));
+    snprintf(url, sizeof url, STR_FMT "/.well-known/openid-configuration", STR_ARG(issuer));
+    get(k, url, got_discovery);
 }
 
-int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys, struct err *err)
+bool oidc_keys_demand(struct oidc_keys *k)
 {
-    struct tls_config config = {.trust_pem = o->ca_pem, .peer = TLS_PEER_REQUIRED};
-    struct oidc_keys *k = mem_zalloc(sizeof *k);
+    const int64_t wait_ms = k->not_before_ms - loop_now_ms(k->o.loop);
+    if (k->request)
+        return true;
+    loop_timer_set(k->o.loop, &k->timer, wait_ms > 0 ? wait_ms : 0);
+    return wait_ms <= OIDC_MIN_FETCH_INTERVAL_MS;
+}
+
+const struct oidc_keys_status *oidc_keys_status(const struct oidc_keys *k)
+{
+    return &k->status;
+}
+
+int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys)
+{
+    struct oidc_keys *k = mem_zalloc(sizeof *k + strlen(o->issuer) + 1);
     if (!k)
-        return err_set(err, E_NOMEM, "out of memory");
-    k->loop = o->loop;
-    k->net = o->net;
-    k->own = o->own;
-    k->api = o->api;
-    k->retry_ms = RETRY_LEAST_MS;
-    str_copy(k->issuer, sizeof k->issuer, str_of(o->issuer));
+        return -E_NOMEM;
+    k->o = *o;
+    k->o.issuer = strcpy(k->issuer, o->issuer);
+    k->retry_ms = MIN_RETRY_MS;
     loop_timer_init(&k->timer, begin, k);
-    int rc = tls_context_new(&config, &k->tls, err);
-    if (rc < 0) {
-        oidc_keys_free(k);
-        return err_wrap(err, rc, "the CA of the OIDC issuer");
-    }
     loop_timer_set(o->loop, &k->timer, 0);
     *ret_keys = k;
     return 0;
@@ -192,9 +180,7 @@ void oidc_keys_free(struct oidc_keys *k)
 {
     if (!k)
         return;
-    drop(k);
-    loop_timer_cancel(k->loop, &k->timer);
-    if (k->tls)
-        tls_context_free(k->tls);
+    url_request_cancel(k->request);
+    loop_timer_cancel(k->o.loop, &k->timer);
     mem_free(k);
 }

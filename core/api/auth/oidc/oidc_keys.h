@@ -1,26 +1,37 @@
 /*
- * Fetches the keys of the OpenID Connect issuer that keelson.yaml names, for the API: the discovery
- * document, the key set that it points to, and both again every ten minutes; after a failure sooner.
+ * Fetches the OpenID Connect issuer's keys: at the start, every ten minutes, sooner after a
+ * failure, and on demand. Demands share one fetch, and fetches begin at least
+ * OIDC_MIN_FETCH_INTERVAL_MS apart, since anybody can send a token with an unknown key ID.
  */
 #ifndef API_AUTH_OIDC_OIDC_KEYS_H
 #define API_AUTH_OIDC_OIDC_KEYS_H
 
-#include "api/api.h"
-#include "link/start_msg.h"
+#include "api/auth/oidc/oidc.h"
+#include "wire/http/url_client.h"
+
+enum { OIDC_MIN_FETCH_INTERVAL_MS = 1000, OIDC_REQUEST_MS = 10 * 1000 };
 
 struct oidc_keys;
 
-/* j: api.oidc of keelson.yaml, or NULL; the texts are its own. false: none. */
-bool oidc_settings(const struct json *j, struct api_oidc *ret, struct str *ret_ca);
-struct oidc_keys_options {
+struct oidc_keys_options { /* the pointers are kept; the issuer is copied */
     struct loop *loop;
-    struct net net;
-    const struct machine_net *own; /* whose resolvers are asked; kept */
-    struct api *api;
-    const char *issuer; /* it and the CA are copied */
-    struct str ca_pem;
+    struct url_client *http;
+    struct url_tls *tls;
+    struct oidc *oidc; /* receives the keys */
+    const char *issuer;
+    void (*fetched)(void *ctx); /* after each fetch, also a failed one */
+    void *ctx;
 };
-int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys, struct err *err) MUST_CHECK;
-void oidc_keys_free(struct oidc_keys *k);
+
+struct oidc_keys_status {
+    uint64_t started, ended; /* numbers of fetches */
+    struct err failure;      /* of the last one that ended */
+};
+
+int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys) MUST_CHECK;
+void oidc_keys_free(struct oidc_keys *k); /* accepts NULL */
+const struct oidc_keys_status *oidc_keys_status(const struct oidc_keys *k);
+/* True: a fetch is in progress or about to begin. False: the issuer's Retry-After forbids that. */
+bool oidc_keys_demand(struct oidc_keys *k);
 
 #endif

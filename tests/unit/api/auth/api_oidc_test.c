@@ -33,7 +33,8 @@ static void make_jwks(struct fixture *f, const char *kid, char *to, size_t size)
 static int verify(struct fixture *f, struct oidc *o, const char *head, const char *claims,
                   struct user *u)
 {
-    return oidc_verify(o, f->api, &f->arena, str_of(forge(f, head, claims)), u, NULL);
+    struct oidc_check check = {.token = str_of(forge(f, head, claims)), .now_s = 1800000000};
+    return oidc_verify(o, &f->arena, &check, u, NULL);
 }
 
 static void the_right_token_makes_a_user_with_prefixed_groups(void **state)
@@ -126,6 +127,39 @@ static void names_are_set_apart_by_their_issuer(void **state)
     }
 }
 
+static void only_a_token_that_is_otherwise_valid_needs_new_keys(void **state)
+{
+    struct fixture *f = *state;
+    static const struct {
+        const char *head, *dates;
+        int rc;
+        bool needs_keys;
+    } cases[] = {
+        {"\"kid\":\"k\",\"alg\":\"ES256\"", "\"exp\":2000.5,\"nbf\":1.0e3", 0, false},
+        {"\"kid\":\"k\",\"alg\":\"ES256\"", "\"exp\":\"2000\",\"nbf\":null", 0, false},
+        {"\"kid\":\"k\",\"alg\":\"ES256\"", "\"exp\":2000,\"nbf\":\"soon\"", -E_UNAUTHORIZED, false},
+        {"\"kid\":\"new\",\"alg\":\"ES256\"", "\"exp\":2000", -E_UNAUTHORIZED, true},
+        {"\"kid\":\"k\",\"alg\":\"RS256\"", "\"exp\":2000", -E_UNAUTHORIZED, true},
+        {"\"kid\":\"new\",\"alg\":\"ES256\"", "\"exp\":999.9", -E_UNAUTHORIZED, false},
+        {"\"kid\":\"new\",\"alg\":\"HS256\"", "\"exp\":2000", -E_UNAUTHORIZED, false},
+    };
+    struct oidc *o;
+    struct user u;
+    char jwks[600], head[100], claims[200];
+    assert_int_equal(oidc_new(&options, &o), 0);
+    make_jwks(f, "k", jwks, sizeof jwks);
+    assert_int_equal(oidc_set_keys(o, str_of(jwks), NULL), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        snprintf(head, sizeof head, "{%s}", cases[i].head);
+        snprintf(claims, sizeof claims,
+                 "{\"iss\":\"https://id.example\",\"aud\":[\"x\",\"kube\"],\"email\":\"a\",%s}", cases[i].dates);
+        struct oidc_check check = {.token = str_of(forge(f, head, claims)), .now_s = 1000};
+        if (oidc_verify(o, &f->arena, &check, &u, NULL) != cases[i].rc || check.needs_keys != cases[i].needs_keys)
+            fail_msg("case %zu", i);
+    }
+    oidc_free(o);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup, fixture_teardown)
@@ -133,6 +167,7 @@ int main(void)
         T(the_right_token_makes_a_user_with_prefixed_groups),
         T(anything_else_is_refused),
         T(names_are_set_apart_by_their_issuer),
+        T(only_a_token_that_is_otherwise_valid_needs_new_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
