@@ -88,6 +88,13 @@ struct conn *url_pool_take(struct url_client *c, const struct url_route *route, 
     return NULL;
 }
 
+void url_pool_clear(struct url_client *c, const struct url_route *route)
+{
+    bool local;
+    for (struct conn *conn; (conn = url_pool_take(c, route, &local));)
+        conn_free(conn);
+}
+
 /* Those that use t; for NULL, the plain ones. */
 static void close_idle(struct url_client *c, const struct url_tls *t)
 {

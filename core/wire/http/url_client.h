@@ -25,7 +25,7 @@
  *
  * Pool: a connection is reused for the same origin, address, server name, TLS settings and proxy.
  * If a reused connection fails before a response arrives, a request that is safe to repeat is sent
- * again on a new one.
+ * again on a new one. If it times out, the other idle connections to that server are closed.
  */
 #ifndef WIRE_HTTP_URL_CLIENT_H
 #define WIRE_HTTP_URL_CLIENT_H

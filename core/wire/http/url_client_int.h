@@ -47,6 +47,7 @@ void url_pool_put(struct url_client *c, const struct url_route *route, struct co
                   bool local);
 /* The newest idle connection of that route, or NULL. Its handlers must be replaced at once. */
 struct conn *url_pool_take(struct url_client *c, const struct url_route *route, bool *ret_local);
+void url_pool_clear(struct url_client *c, const struct url_route *route);
 
 /* ---- url_connect.c ---- */
 

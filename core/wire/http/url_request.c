@@ -117,6 +117,9 @@ static void end(struct url_request *r, int rc, const char *message)
     r->result.body = rc == 0 ? buf_str(&r->body) : STR("");
     if (r->connect)
         r->result.stage = url_connect_stage(r->connect);
+    /* If the server has vanished, each of its idle connections would cost another timeout. */
+    if (rc == -E_TIMEOUT && r->reused && r->outcome == AWAITED)
+        url_pool_clear(r->client, &r->route);
     stop(r);
     r->in_handler = true;
     r->o.end(r->o.ctx, &r->result);
@@ -390,7 +393,7 @@ static void exchange_failed(struct url_request *r, int rc, const char *message)
         r->avoid_pool = true;
         repeat(r);
     } else if (cstr_eq(message, err_text(E_CLOSED))) {
-        fail(r, rc, "the connection was reset");
+        fail(r, rc, "the server closed the connection unexpectedly");
     } else {
         fail(r, rc, "%s", message);
     }

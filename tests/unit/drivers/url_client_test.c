@@ -13,7 +13,7 @@
 #include "wire/conn.h"
 #include "wire/http/url_client.h"
 
-enum { MAX_PEERS = 64, MAX_REQUESTS = 64, BIG = 24 * 1024 * 1024, CHUNK = 64 * 1024 };
+enum { MAX_PEERS = 256, MAX_REQUESTS = 64, BIG = 24 * 1024 * 1024, CHUNK = 64 * 1024 };
 
 #define OK_RESPONSE        "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 #define EMPTY(status, hdr) "HTTP/1.1 " status "\r\n" hdr "Content-Length: 0\r\n\r\n"
@@ -120,7 +120,8 @@ static void on_accept(void *ctx, unsigned events)
         return;
     assert_true(++w.accepted < MAX_PEERS);
     buf_init(&p->head, BIG);
-    assert_int_equal(conn_adopt(&o, fd, &p->conn), 0);
+    if (conn_adopt(&o, fd, &p->conn) < 0)
+        o.net.ops->close(NULL, fd);
 }
 
 static void server_open(struct server *s)
@@ -259,6 +260,36 @@ static void idle_connections_are_bounded(void **state)
         assert_int_equal(loop_run(w.loop), 0);
     }
     assert_int_equal(w.accepted, BURST + 5);
+}
+
+static void a_timeout_closes_the_other_idle_connections(void **state)
+{
+    (void)state;
+    SCRIPT(OK_RESPONSE, OK_RESPONSE, SILENCE);
+    assert_int_equal(start(w.plain.url, (struct url_request_options){0}), 0);
+    assert_int_equal(REQUEST(w.plain.url, 0), 0);
+    assert_int_equal(REQUEST(w.plain.url, .stall_ms = 50), -E_TIMEOUT);
+    SCRIPT(OK_RESPONSE);
+    assert_int_equal(REQUEST(w.plain.url, 0), 0);
+    assert_int_equal(w.accepted, 3);
+}
+
+/* The servers allocate too, so a failure may also show as silence or a closed connection. */
+static void any_allocation_may_fail(void **state)
+{
+    unsigned out_of_memory = 0;
+    (void)state;
+    for (uint64_t n = 1; n <= 60; n++) {
+        use_client((struct url_client_options){0});
+        SCRIPT(redirect_to(307, &w.other), OK_RESPONSE);
+        mem_fail_nth(n);
+        int rc = REQUEST(w.plain.url, .redirects = URL_REDIRECTS_ANY_ORIGIN, .stall_ms = 100);
+        mem_fail_nth(0);
+        out_of_memory += rc == -E_NOMEM;
+        if (rc == 0)
+            assert_string_equal(w.body, "ok");
+    }
+    assert_true(out_of_memory >= 10);
 }
 
 static void a_service_has_an_address_a_name_and_a_client_certificate(void **state)
@@ -496,6 +527,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(connections_are_reused_and_a_stale_one_is_replaced),
         T(idle_connections_are_bounded),
+        T(a_timeout_closes_the_other_idle_connections),
+        T(any_allocation_may_fail),
         T(a_service_has_an_address_a_name_and_a_client_certificate),
         T(credentials_stay_with_their_origin),
         T(redirects_obey_the_policy),
