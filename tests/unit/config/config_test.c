@@ -83,7 +83,7 @@ static void the_table_is_a_tree_and_each_leaf_is_described(void **state)
 static void roles_see_no_secret(void **state)
 {
     static const char text[] = "join: {token: abcdef.0123456789abcdef}\nbackup: {passphrase: twelve bytes and more}\n"
-                               "registries: [{host: a, password: b}]\npods:\n"
+                               "registries: [{host: a, password: b}]\npods:\noutbound: {http_proxy: 'a:b@c:1'}\n"
                                "store: {quota: 8Mi, etcd: {endpoints: ['http://a:1']}}\n";
     struct config c;
     struct err err = {0};
@@ -203,6 +203,9 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"network:\n  addresses: [192.0.2.2/24]\n  virtual_address: 198.51.100.1\n", "line 3, column 3", "in a subnet of"},
         {"network:\n  dns: [0.0.0.0]\n", "line 2, column 3", "DNS servers"},
         {"network:\n  ntp: [224.0.1.1]\n", "line 2, column 3", "NTP servers"},
+        {"outbound:\n  https_proxy: socks5://a:1\n", "line 2, column 3", "a proxy URL"},
+        {"outbound:\n  no_proxy: ['http://a']\n", "line 2", "no scheme"},
+        {"outbound:\n  ca: AAAA\n", "line 2, column 3", "valid PEM certificates"},
         {"registries:\n  - host: https://a.example\n", "line 2, column 5", "no scheme"},
         {"registries:\n  - host: a.example:http\n", "line 2, column 5", "no scheme"},
         {"registries:\n  - host: a\n    mirrors: ['ftp://b']\n", "line 3, column 15", "mirrors like"},
