@@ -54,7 +54,7 @@ class HostNode(control.Control):
         self.waits_for = []  # nodes; none: all that there are
         os.environ["KUBECACHEDIR"] = os.path.join(self.data, "cache")  # another test's API may be remembered
 
-    def start(self):
+    def start(self, seconds=40):
         make_link()
         self.process = subprocess.Popen(
             [self.binary, "run", "--data", os.path.join(self.data, "node"), "--listen", f"0.0.0.0:{self.port}", *self.options],
@@ -62,7 +62,7 @@ class HostNode(control.Control):
         link = os.path.join(self.data, "admin.kubeconfig")
         if not os.path.islink(link):
             os.symlink("node/admin.kubeconfig", link)
-        cluster.retry(lambda: self.k("wait", "--for=condition=Ready", "node", *(self.waits_for or ["--all"]), "--timeout=5s"), 40)
+        cluster.retry(lambda: self.k("wait", "--for=condition=Ready", "node", *(self.waits_for or ["--all"]), "--timeout=5s"), seconds)
 
     def load_images(self):
         load_images(self.binary, os.path.join(self.data, "admin.kubeconfig"), self.data)

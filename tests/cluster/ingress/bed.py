@@ -158,8 +158,8 @@ class Bed(host_node.HostNode):
         super().__init__()
         self.backends: dict[str, Backend] = {}
 
-    def start(self) -> None:
-        super().start()
+    def start(self, seconds: int = 40) -> None:
+        super().start(seconds)
         for address in ("192.0.2.9", *(f"10.91.0.{n}" for n in range(5, 10))):  # for clients
             subprocess.run(["ip", "route", "add", "local", address, "dev", "lo"], check=True)
         for name in ("a", "b", "c"):
