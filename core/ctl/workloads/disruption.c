@@ -158,19 +158,21 @@ static bool is_successor(struct look *l, const char *name, int64_t evicted_s)
            ctl_time(json_path(object_json(o, l->a), "metadata.creationTimestamp")) >= evicted_s;
 }
 
-/* Pods that were evicted and still look alive are not counted, for two minutes. */
+/* Pods that were evicted and still look alive are not counted, for two minutes. The time is another
+ * node's, so it decides nothing until the pod cache has reached the budget's revision. */
 static struct json *count_healthy(struct look *l, const struct selection *s)
 {
     struct json *disrupted = json_new(l->a, JSON_OBJECT);
+    bool stale = cache_revision(l->unit->selecting.pods) < l->revision;
     l->healthy = l->disruption_counts->healthy;
     for (const struct json *e = json_first(json_path(l->budget, "status.disruptedPods")); e; e = e->next) {
         const struct disruption_pod *pod = disruption_counts_find(s, e->key.p);
         int64_t left = ctl_time(e) + DELETION_S - plan_now_s(l->plan);
-        bool wrong_clock = left > DELETION_S + CLOCKS_APART_S;
-        if (!pod || pod->deleting || left <= 0 || wrong_clock || is_successor(l, e->key.p, ctl_time(e)))
+        bool expired = left <= 0 || left > DELETION_S + CLOCKS_APART_S;
+        if (!pod || pod->deleting || (expired && !stale) || is_successor(l, e->key.p, ctl_time(e)))
             continue;
         json_set_key(l->a, disrupted, e->key, json_clone(l->a, e));
-        plan_requeue(l->plan, left * 1000);
+        plan_requeue(l->plan, expired ? RETRY_MS : left * 1000);
         l->healthy -= pod->healthy;
     }
     ASSERT(l->healthy >= 0);

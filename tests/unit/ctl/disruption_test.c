@@ -34,14 +34,15 @@ static void add_pod(char *out, const char *name, const char *owner, const char *
              n ? "," : "", name, name, ref, more, ready);
 }
 
-static void begin(const char *spec, const char *status, const char *pods)
+/* All lists are of revision 100. */
+static void begin_at(int revision, const char *spec, const char *status, const char *pods)
 {
     char budget[1000];
     snprintf(budget, sizeof budget,
              "{\"apiVersion\":\"policy/v1\",\"kind\":\"PodDisruptionBudget\",\"metadata\":{\"name\":\"b\",\"namespace\":\"ns\","
-             "\"uid\":\"b\",\"generation\":3,\"resourceVersion\":\"90\"},\"spec\":{%s,\"selector\":{\"matchLabels\":{\"app\":\"a\"}}},"
+             "\"uid\":\"b\",\"generation\":3,\"resourceVersion\":\"%d\"},\"spec\":{%s,\"selector\":{\"matchLabels\":{\"app\":\"a\"}}},"
              "\"status\":{%s}}",
-             spec, status);
+             revision, spec, status);
     unit_open(&f);
     unit_start(&f, disruption_start);
     unit_list(&f, BUDGETS, 100, budget);
@@ -59,6 +60,11 @@ static void begin(const char *spec, const char *status, const char *pods)
               "\"kind\":\"Thing\",\"plural\":\"things\"},\"versions\":[{\"name\":\"v1\",\"served\":true,\"subresources\":{"
               "\"scale\":{\"specReplicasPath\":\".spec.replicas\"}}}]}}");
     unit_list(&f, "/api/v1/pods", 100, pods);
+}
+
+static void begin(const char *spec, const char *status, const char *pods)
+{
+    begin_at(90, spec, status, pods);
 }
 
 static void expect_status(int expected, int wanted, int healthy, int allowed)
@@ -114,6 +120,20 @@ static void evicted_pods_do_not_count_for_a_while(void **state)
     expect_status(2, 1, 1, 0);
     assert_non_null(strstr(unit_write(&f, "PUT", STATUS)->body, "\"disruptedPods\":{\"a\":"));
     assert_null(strstr(unit_write(&f, "PUT", STATUS)->body, "gone"));
+}
+
+static void an_eviction_expires_only_once_the_pod_cache_has_passed_it(void **state)
+{
+    static const char status[] = "\"disruptedPods\":{\"a\":\"2023-11-14T21:00:00Z\"}";
+    char pods[8192] = "";
+    (void)state;
+    add_pod(pods, "a", "", "True", "");
+    add_pod(pods, "b", "", "True", "");
+    begin_at(101, "\"minAvailable\":1", status, pods);
+    expect_status(2, 1, 1, 0);
+    unit_close(&f);
+    begin_at(100, "\"minAvailable\":1", status, pods);
+    expect_status(2, 2, 1, 1);
 }
 
 static void other_controllers_are_asked_for_their_scale(void **state)
@@ -179,7 +199,7 @@ int main(void)
         T(a_budget_that_guards_nothing_says_so),       T(a_share_is_of_what_the_deployment_is_scaled_to),
         T(a_number_is_of_the_pods_that_are_there),       T(a_share_is_of_what_the_deployment_is_scaled_to),
         T(evicted_pods_do_not_count_for_a_while),        T(other_controllers_are_asked_for_their_scale),
-        T(without_a_scale_nothing_may_go),
+        T(without_a_scale_nothing_may_go),               T(an_eviction_expires_only_once_the_pod_cache_has_passed_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
