@@ -133,7 +133,7 @@ static void an_eviction_expires_only_once_the_pod_cache_has_passed_it(void **sta
     expect_status(2, 1, 1, 0);
     unit_close(&f);
     begin_at(100, "\"minAvailable\":1", status, pods);
-    expect_status(2, 2, 1, 1);
+    expect_status(2, 1, 2, 1);
 }
 
 static void other_controllers_are_asked_for_their_scale(void **state)
