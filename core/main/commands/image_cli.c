@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,26 +13,24 @@
 #include "link/outbound_client.h"
 #include "main/commands/args.h"
 #include "port/file.h"
-#include "wire/http/http_client.h"
+#include "wire/http/url_client.h"
 #include "wire/url.h"
 
 enum { KUBECONFIG_BYTES = 1024 * 1024, ANSWER_BYTES = 64 * 1024 * 1024, CHUNK_BYTES = 64 * 1024,
-       GET_MS = 30 * 1000, LOAD_MS = 10 * 60 * 1000 };
+       UNPACK_MS = 10 * 60 * 1000 /* a node neither reads nor responds while it unpacks */ };
 
 struct image_cli {
     struct loop *loop;
     struct arena memory;
-    struct tls_context *tls;
-    struct http_url server;
-    char host[HTTP_HOST_BYTES + 16];
+    struct outbound_client *outbound;
+    struct url_tls *tls;
+    struct str server;         /* a URL without a final slash */
     const char *authorization; /* or NULL */
-    struct net_addr addr;
     /* the request under way */
-    struct http_call *call;
-    int body_fd; /* or -1 */
-    bool sent, ended;
-    int status, rc;
-    char message[512];
+    struct url_request *request; /* NULL once it has ended */
+    int body_fd;                 /* or -1 */
+    int status;
+    struct err failure;
     struct buf answer;
 };
 
@@ -72,49 +71,28 @@ static int take_kubeconfig(struct image_cli *c, const struct json *root, struct 
     const struct json *context = json_get(named(json_get(root, "contexts"), json_path_cstr(root, "current-context")), "context");
     const struct json *cluster = json_get(named(json_get(root, "clusters"), json_path_cstr(context, "cluster")), "cluster");
     const struct json *user = json_get(named(json_get(root, "users"), json_path_cstr(context, "user")), "user");
-    struct tls_config tls = {.peer = TLS_PEER_REQUIRED};
+    struct url_tls_options tls = {0};
+    struct http_url server;
     if (!cluster)
         return err_set(err, E_BAD_REQUEST, "its current context names no cluster");
-    int rc = http_url_parse(json_path_str(cluster, "server"), &c->server, err);
-    if (rc == 0 && !c->server.https)
+    c->server = json_path_str(cluster, "server");
+    if (str_ends(c->server, STR("/")))
+        c->server.n--;
+    int rc = http_url_parse(c->server, &server, err);
+    if (rc == 0 && !server.https)
         rc = err_set(err, E_BAD_REQUEST, "its server must be https://");
     if (rc == 0)
-        rc = credential(c, cluster, "certificate-authority", &tls.trust_pem, err);
+        rc = credential(c, cluster, "certificate-authority", &tls.ca_pem, err);
     if (rc == 0)
         rc = credential(c, user, "client-certificate", &tls.cert_chain_pem, err);
     if (rc == 0)
         rc = credential(c, user, "client-key", &tls.key_pem, err);
     if (rc == 0)
-        rc = tls_context_new(&tls, &c->tls, err);
+        rc = url_tls_new(outbound_client_urls(c->outbound), &tls, &c->tls, err);
     const char *token = json_path_cstr(user, "token");
     if (rc == 0 && token[0])
         c->authorization = arena_printf(&c->memory, "Bearer %s", token);
-    http_url_host(&c->server, c->host);
     return rc;
-}
-
-static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
-{
-    struct image_cli *c = ctx;
-    c->rc = rc;
-    if (count)
-        c->addr = addrs[0];
-    loop_stop(c->loop);
-}
-
-static int resolve_server(struct image_cli *c, struct err *err)
-{
-    struct outbound_client *machine;
-    struct resolve *lookup;
-    int rc = outbound_client_of_child(c->loop, net_socket(), STR("{\"resolv_conf\":true}"), &machine, err);
-    if (rc < 0)
-        return rc;
-    const struct resolve_options o = {.loop = c->loop, .net = net_socket(), .source = outbound_client_names(machine),
-                                      .done = on_resolved, .ctx = c, .err = err};
-    if ((rc = resolve_start(&o, c->server.host, c->server.port, &lookup)) == 0 && (rc = loop_run(c->loop)) == 0)
-        rc = c->rc;
-    outbound_client_free(machine);
-    return rc < 0 ? err_wrap(err, rc, "cannot resolve %s", c->server.host) : 0;
 }
 
 static int read_kubeconfig(struct image_cli *c, const char *path, struct err *err)
@@ -128,83 +106,68 @@ static int read_kubeconfig(struct image_cli *c, const char *path, struct err *er
         rc = yaml_parse(&c->memory, str_make(text, n), NULL, &root, NULL, err);
     if (rc == 0)
         rc = take_kubeconfig(c, root, err);
-    if (rc < 0)
-        return err_wrap(err, rc, "kubeconfig %s", path);
-    return resolve_server(c, err);
+    return rc < 0 ? err_wrap(err, rc, "kubeconfig %s", path) : 0;
 }
 
 /* ---- one request ---- */
 
-static void on_head(void *ctx, const struct http_head *head)
+static void on_end(void *ctx, const struct url_result *result)
 {
     struct image_cli *c = ctx;
-    c->status = head->status;
-}
-
-static void on_body(void *ctx, struct str bytes)
-{
-    struct image_cli *c = ctx;
-    buf_append_str(&c->answer, bytes);
-}
-
-static void on_end(void *ctx, int rc, const char *message)
-{
-    struct image_cli *c = ctx;
-    c->ended = true;
-    c->rc = rc;
-    str_copy(c->message, sizeof c->message, str_of(message));
+    c->request = NULL;
+    c->status = result->status;
+    if (result->rc < 0)
+        err_set(&c->failure, -result->rc, "%s", result->message);
+    else
+        buf_append_str(&c->answer, result->body);
 }
 
 /* Sends on as much of the file as the connection takes. */
-static void on_drained(void *ctx)
+static void on_writable(void *ctx)
 {
     struct image_cli *c = ctx;
     char p[CHUNK_BYTES];
-    while (c->body_fd >= 0 && !c->sent && !c->ended && http_call_unsent(c->call) <= CONN_HIGH) {
+    while (c->body_fd >= 0) {
         ssize_t n = read(c->body_fd, p, sizeof p);
-        if (n < 0 && errno == EINTR)
+        if (n > 0 && !url_request_write(c->request, str_make(p, (size_t)n)))
+            return;
+        if (n > 0 || (n < 0 && errno == EINTR))
             continue;
-        if (n > 0 && http_call_write(c->call, str_make(p, (size_t)n)) == 0)
-            continue;
-        c->sent = true;
-        if (n < 0)
-            on_end(c, -E_IO, "cannot read the archive");
-        else if (n == 0)
-            (void)!http_call_write_end(c->call);
+        c->body_fd = -1;
+        if (n == 0) {
+            url_request_write_end(c->request);
+        } else {
+            err_set(&c->failure, E_IO, "cannot read the archive: %s", strerror(errno));
+        }
     }
 }
 
 static int request(struct image_cli *c, const char *method, const char *target, int body_fd, struct err *err)
 {
-    static const struct http_call_handlers handlers = {on_head, on_body, on_end, on_drained};
-    static const struct conn_handlers none = {0};
     struct http_header headers[2] = {{STR("accept"), STR("application/json")}};
-    struct conn_options o = {.loop = c->loop, .net = net_socket(), .tls = c->tls, .server_name = c->server.host, .handlers = &none};
-    struct http_call_options q = {.loop = c->loop, .method = method, .target = target, .host = c->host,
-                                  .headers = headers, .header_count = 1, .streamed = body_fd >= 0,
-                                  .timeout_ms = body_fd >= 0 ? LOAD_MS : GET_MS, .handlers = &handlers, .ctx = c};
-    struct conn *conn;
+    const char *url = arena_printf(&c->memory, STR_FMT "%s", STR_ARG(c->server), target);
     struct stat st;
+    if (!url)
+        return err_set(err, E_NOMEM, "out of memory");
+    struct url_request_options o = {.method = method, .url = str_of(url), .headers = headers, .header_count = 1,
+                                    .streamed = body_fd >= 0, .tls = c->tls, .stall_ms = body_fd >= 0 ? UNPACK_MS : 0,
+                                    .max_body_bytes = ANSWER_BYTES, .writable = on_writable, .end = on_end, .ctx = c};
     if (c->authorization)
-        headers[q.header_count++] = (struct http_header){STR("authorization"), str_of(c->authorization)};
-    q.stream_length = body_fd >= 0 && fstat(body_fd, &st) == 0 && S_ISREG(st.st_mode) ? st.st_size : -1;
+        headers[o.header_count++] = (struct http_header){STR("authorization"), str_of(c->authorization)};
+    o.stream_length = body_fd >= 0 && fstat(body_fd, &st) == 0 && S_ISREG(st.st_mode) ? st.st_size : -1;
     c->body_fd = body_fd;
-    c->sent = c->ended = false;
-    c->status = 0;
+    c->failure = (struct err){0};
     buf_clear(&c->answer);
-    int rc = conn_connect(&o, &c->addr, &conn);
-    if (rc == 0 && (rc = http_call_new(&q, conn, &c->call)) < 0)
-        conn_free(conn);
+    int rc = url_request_start(outbound_client_urls(c->outbound), &o, &c->request, err);
     if (rc < 0)
-        return err_set(err, -rc, "cannot reach %s: %s", c->host, err_text(rc));
-    on_drained(c);
-    while (rc == 0 && !c->ended)
+        return rc;
+    while (rc == 0 && c->request && !c->failure.code)
         rc = loop_turn(c->loop, 1000);
-    http_call_free(c->call);
-    c->call = NULL;
-    if (rc == 0)
-        rc = c->rc;
-    return rc < 0 ? err_set(err, -rc, "%s: %s", c->host, c->message[0] ? c->message : err_text(rc)) : 0;
+    url_request_cancel(c->request);
+    c->request = NULL;
+    if (rc < 0)
+        return err_set(err, -rc, "event loop: %s", err_text(rc));
+    return c->failure.code ? err_set(err, c->failure.code, "%s", c->failure.text) : 0;
 }
 
 /* The answer of a request that must succeed, as a tree. */
@@ -293,12 +256,15 @@ int image_cli_main(int argc, char **argv)
     if (rc < 0)
         err_set(&err, -rc, "cannot create an event loop: %s", err_text(rc));
     if (rc == 0)
+        rc = outbound_client_of_child(c.loop, net_socket(), STR("{\"resolv_conf\":true}"), &c.outbound, &err);
+    if (rc == 0)
         rc = read_kubeconfig(&c, kubeconfig, &err);
     if (rc == 0)
         rc = load(&c, node, archive, &err);
     if (rc < 0)
         fprintf(stderr, "keelson: %s\n", err.text);
-    tls_context_free(c.tls);
+    url_tls_free(c.tls);
+    outbound_client_free(c.outbound);
     loop_free(c.loop);
     buf_done(&c.answer);
     arena_done(&c.memory);
