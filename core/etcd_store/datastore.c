@@ -32,15 +32,6 @@ bool datastore_endpoint_read(struct str url, struct datastore_endpoint *ret_endp
 
 /* ---- endpoints ---- */
 
-/* Names are asked for at each connection, of those that the machine has then. */
-static size_t resolvers(void *ctx, struct net_addr *to, size_t room)
-{
-    const struct machine_net *n = ((const struct datastore_options *)ctx)->own;
-    size_t count = n->resolver_count < room ? n->resolver_count : room;
-    memcpy(to, n->resolvers, count * sizeof *to);
-    return count;
-}
-
 static int read_endpoints(const struct json *list, struct mirror_endpoint to[MIRROR_ENDPOINTS], size_t *ret_count, struct err *err)
 {
     size_t count = 0;
@@ -137,7 +128,7 @@ static int open_mirror(const struct datastore_options *d, const struct json *j, 
                                .name = d->node_name,
                                .compaction_ms = 1000 * json_path_i64(j, "compaction_interval_seconds", COMPACTION_S),
                                .attach_free = o->attach_free,
-                               .resolvers = resolvers,
+                               .names = d->names,
                                .trouble = trouble,
                                .resigned = resigned,
                                .ctx = (void *)d,

@@ -5,9 +5,9 @@
 #ifndef ETCD_STORE_DATASTORE_H
 #define ETCD_STORE_DATASTORE_H
 
-#include "link/start_msg.h"
 #include "port/net.h"
 #include "store/order.h"
+#include "wire/resolve.h"
 
 enum { DATASTORE_ENDPOINTS = 8, DATASTORE_PREFIX = 100, DATASTORE_HOST = 256 };
 
@@ -21,7 +21,7 @@ bool datastore_endpoint_read(struct str url, struct datastore_endpoint *ret_endp
 struct datastore_options { /* kept; all of it outlives the store */
     struct loop *loop;
     struct net net;
-    const struct machine_net *own; /* whose resolvers are asked */
+    struct resolve_source names;
     const char *node_name;
     int settings_fd; /* the JSON text that config.c has checked; closed */
     int dir_fd;      /* this store's directory, where its id is kept */

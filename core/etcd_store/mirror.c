@@ -130,9 +130,7 @@ static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t 
 
 static void ask_name(struct mirror *m, const struct mirror_endpoint *e)
 {
-    struct resolve_options o = {.loop = m->o.loop, .net = m->o.net, .done = on_resolved, .ctx = m};
-    if (m->o.resolvers)
-        o.resolver_count = m->o.resolvers(m->o.ctx, o.resolvers, RESOLVE_RESOLVERS);
+    struct resolve_options o = {.loop = m->o.loop, .net = m->o.net, .source = m->o.names, .done = on_resolved, .ctx = m};
     int rc = resolve_start(&o, e->host, e->addr.port, &m->resolve);
     if (rc < 0)
         mirror_drop(m, err_text(rc));

@@ -20,6 +20,7 @@
 #include "port/net.h"
 #include "port/tls.h"
 #include "store/order.h"
+#include "wire/resolve.h"
 
 enum { MIRROR_ENDPOINTS = 8, MIRROR_HOST = 256, MIRROR_PREFIX = 128, MIRROR_LEASE_S = 6 };
 
@@ -40,8 +41,7 @@ struct mirror_options {
     uint64_t id;             /* of this store, the same at each start; not 0 */
     int64_t compaction_ms;   /* between compactions of etcd's history; 0: never */
     void (*attach_free)(void *attached); /* the store's */
-    /* Whom to ask for names now; NULL: nobody. Returns how many. */
-    size_t (*resolvers)(void *ctx, struct net_addr *to, size_t room);
+    struct resolve_source names; /* for endpoints that are host names */
     /* Why etcd cannot be used now; "": it can. */
     void (*trouble)(void *ctx, const char *message);
     void (*resigned)(void *ctx); /* answers mirror_resign */

@@ -242,7 +242,7 @@ static int create(struct loop *loop, struct net net, struct str text, const stru
         c->fds[f] = c->child ? open_file(f) : -E_NOT_FOUND;
     const struct url_client_options o = {.loop = loop,
                                          .net = net,
-                                         .names = outbound_client_names(c),
+                                         .names = {load_names, c},
                                          .http_proxy = json_path_cstr(settings, "http_proxy"),
                                          .https_proxy = json_path_cstr(settings, "https_proxy"),
                                          .no_proxy = json_path_cstr(settings, "no_proxy"),
@@ -282,11 +282,6 @@ void outbound_client_free(struct outbound_client *c)
         if (c->fds[f] >= 0)
             close(c->fds[f]);
     mem_free(c);
-}
-
-struct resolve_source outbound_client_names(struct outbound_client *c)
-{
-    return (struct resolve_source){load_names, c};
 }
 
 struct url_client *outbound_client_urls(const struct outbound_client *c)

@@ -34,6 +34,5 @@ int outbound_client_of_child(struct loop *loop, struct net net, struct str setti
                              struct outbound_client **ret_client, struct err *err) MUST_CHECK;
 void outbound_client_free(struct outbound_client *c); /* accepts NULL */
 struct url_client *outbound_client_urls(const struct outbound_client *c);
-struct resolve_source outbound_client_names(struct outbound_client *c); /* for other protocols */
 
 #endif

@@ -10,9 +10,9 @@
 #include "config/config.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
+#include "drivers/tls/openssl/allocator.h"
 #include "ingress/ingress.h"
 #include "init/setup/setup.h"
-#include "drivers/tls/openssl/allocator.h"
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/role_env.h"
@@ -67,8 +67,8 @@ static int open_env(struct role_env *env, enum role_id id, struct err *err)
     return rc < 0 ? rc : config_settings(&env->arena, env->start.settings, &env->settings, err);
 }
 
-/* Starting uses blocks of many sizes that an idle process never needs again. How long it takes depends on the
- * machine, so they are released a few times, at growing intervals. */
+/* Starting uses blocks of many sizes that an idle process never needs again. How long it takes
+ * depends on the machine, so they are released a few times, at growing intervals. */
 struct startup_memory {
     struct loop *loop;
     struct loop_timer timer;

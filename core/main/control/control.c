@@ -31,6 +31,7 @@
 #include "port/zone_dir.h"
 #include "store/peers/peers.h"
 #include "store/store.h"
+#include "wire/http/url_client.h"
 
 enum { LOOK_MS = 100, HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };
 
@@ -208,11 +209,12 @@ static int open_directory(struct control *c, struct err *err)
         rc = open_audit(c, c->dir_fd, err);
     if (rc == 0)
         rc = backups_open(c->env->loop, c->dir_fd, &c->backups, err);
-    if (rc == 0 && etcd >= 0) {
+    struct url_client *urls;
+    if (rc == 0 && etcd >= 0 && (rc = role_env_url_client(c->env, &urls, err)) == 0) {
         struct store_options o = store_options_of(c);
         c->datastore = (struct datastore_options){.loop = c->env->loop,
                                                   .net = c->env->net,
-                                                  .own = &c->env->start.net,
+                                                  .names = url_client_names(urls),
                                                   .node_name = c->env->start.node_name,
                                                   .settings_fd = etcd,
                                                   .dir_fd = c->dir_fd,

@@ -260,6 +260,11 @@ int url_client_new(const struct url_client_options *o, struct url_client **ret_c
     return rc;
 }
 
+struct resolve_source url_client_names(const struct url_client *c)
+{
+    return c->o.names;
+}
+
 void url_client_free(struct url_client *c)
 {
     if (!c)

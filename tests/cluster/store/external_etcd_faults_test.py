@@ -129,6 +129,21 @@ def a_frozen_first_endpoint_does_not_block_the_start() -> None:
         expect(f"{w.etcd.urls[frozen].split('//')[1]}: it does not respond" in node.text(), "the log does not name it")
 
 
+def an_endpoint_is_found_in_etc_hosts() -> None:
+    if os.geteuid() != 0:
+        raise steps.Skip("a private /etc/hosts needs root")
+    with world(scheme="http") as w:
+        node = w.node("a", endpoints=[url.replace("127.0.0.1", "etcd.test") for url in w.etcd.urls])
+        hosts = os.path.join(node.data, "hosts")
+        with open(hosts, "w") as f:
+            f.write("127.0.0.1 etcd.test\n")
+        os.chmod(hosts, 0o644)
+        node.become = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts, *node.become]
+        node.start(PATIENCE)
+        node.put_when_possible("started")
+
+
 if __name__ == "__main__":
     sys.exit(steps.run([a_refused_compaction_is_reported_until_it_is_permitted, a_full_etcd_is_reported_until_it_has_space,
-                        a_member_with_nothing_to_report_stays_in_use, a_frozen_first_endpoint_does_not_block_the_start]))
+                        a_member_with_nothing_to_report_stays_in_use, a_frozen_first_endpoint_does_not_block_the_start,
+                        an_endpoint_is_found_in_etc_hosts]))
