@@ -149,7 +149,11 @@ bool config_no_proxy_ok(struct str text)
     struct net_prefix cidr;
     for (struct str entry; str_split(&text, ',', &entry);) {
         entry = str_trim(entry);
-        if (str_find_byte(entry, ' ') >= 0 ||
+        if (str_is(entry, "*"))
+            continue;
+        if (str_starts(entry, STR("*.")))
+            entry = str_make(entry.p + 1, entry.n - 1);
+        if (str_find_byte(entry, ' ') >= 0 || str_find_byte(entry, '*') >= 0 ||
             (str_find_byte(entry, '/') >= 0 && net_prefix_parse(entry, &cidr) < 0))
             return false;
     }

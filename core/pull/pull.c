@@ -204,10 +204,12 @@ static bool is_ours(int rc)
 }
 
 /* The error is of the last endpoint that answered, or of the first when none did; but a wrong digest, which is
- * worse than whatever the others say. ret_pause_ms: until the first of them may be asked again, or -1. */
+ * worse than whatever the others say. The failure of the last other host follows it. ret_pause_ms: until the first
+ * of them may be asked again, or -1. */
 static int ask_each(struct pull *p, ask_fn *ask, void *ctx, int64_t *ret_pause_ms, struct err *err)
 {
-    const struct endpoint *answered = NULL;
+    const struct endpoint *answered = NULL, *reported = NULL;
+    struct err chosen = {0}, other = {0};
     size_t count = p->endpoints.count, first = p->first;
     int rc = 0;
     *ret_pause_ms = -1;
@@ -226,14 +228,21 @@ static int ask_each(struct pull *p, ask_fn *ask, void *ctx, int64_t *ret_pause_m
         }
         http_url_host(&e->url, host);
         log_debug("%s://%s: %s", e->url.https ? "https" : "http", host, why.text);
-        if (rc == 0 || (p->registry.answered && rc != -E_CORRUPT) || is_ours(failed))
-            rc = err_set(err, -failed, "%s://%s: %s", e->url.https ? "https" : "http", host, why.text);
+        err_wrap(&why, failed, "%s://%s", e->url.https ? "https" : "http", host);
+        const bool replaces = rc == 0 || (p->registry.answered && rc != -E_CORRUPT) || is_ours(failed);
+        if (reported && !endpoint_other_scheme(e, reported))
+            other = replaces ? chosen : why;
+        if (replaces) {
+            rc = failed;
+            chosen = why;
+            reported = e;
+        }
         answered = p->registry.answered ? e : answered;
         int64_t pause = p->registry.pause_ms;
         if (pause >= 0 && (*ret_pause_ms < 0 || pause < *ret_pause_ms))
             *ret_pause_ms = pause;
     }
-    return rc;
+    return rc < 0 ? err_set(err, -rc, "%s%s%s", chosen.text, other.text[0] ? "; " : "", other.text) : 0;
 }
 
 static int wait_ms(struct pull *p, int64_t ms)

@@ -214,6 +214,8 @@ int registry_refusal(struct registry *r, const struct response *a, struct err *e
         if (message.n)
             return err_set(err, code, "%.*s", (int)(message.n < 300 ? message.n : 300), message.p);
     }
+    if (status == 403 && !r->o.endpoint.https)
+        return err_set(err, code, "denied (HTTP 403) by the registry, or by an HTTP proxy if one is used");
     if (text)
         return err_set(err, code, "%s", text);
     return err_set(err, code, "unexpected HTTP status %d", status);

@@ -110,7 +110,7 @@ int tokens_verify(struct api_request *r, const struct token_query *q, struct use
     struct api *api = r->api;
     if (is_bootstrap(q->token) && !(q->audiences && q->audiences->count))
         return verify_bootstrap(api, q->arena, q->token, ret, err);
-    if (api->oidc && oidc_auth_is_issuer(api->oidc, q->arena, q->token))
+    if (api->oidc && oidc_auth_handles(api->oidc, q->arena, q->token))
         return verify_oidc(r, q, ret, err);
     return account_token_verify(api, q->arena, q->token, q->audiences, ret, err);
 }

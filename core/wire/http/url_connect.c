@@ -78,7 +78,8 @@ static void fail(struct url_connect *k, int rc, const char *why)
     authority(route->host, route->port, server);
     if (route->proxy)
         authority(route->proxy->host, route->proxy->port, proxy);
-    err_set(&err, -rc, "%s", why);
+    const struct str repeated = STR("TLS handshake: ");
+    err_set(&err, -rc, "%s", why + (str_starts(str_of(why), repeated) ? repeated.n : 0));
     if (k->state == OPENING)
         err_wrap(&err, rc, "%s %s%s%s", route->https ? "TLS handshake with" : "connection to",
                  server, proxy[0] ? " through the proxy " : "", proxy);
@@ -201,11 +202,12 @@ static int read_connect_response(struct url_connect *k, struct err *err)
 int url_proxy_refusal(const struct http_proxy *proxy, int status, struct err *err)
 {
     char text[URL_STATUS_TEXT];
-    if (status != 407)
+    if (status != 407 && status != 401) /* tinyproxy sends 401 */
         return err_set(err, E_UNAVAILABLE, "it responded with %s", url_status_text(status, text));
-    return err_set(err, E_UNAVAILABLE, "%s (HTTP 407)",
+    return err_set(err, E_UNAVAILABLE, "%s (HTTP %d)",
                    proxy->authorization[0] ? "it rejected the user name and password"
-                                           : "it requires a user name and password in its URL");
+                                           : "it requires a user name and password in its URL",
+                   status);
 }
 
 static int shake_proxy(struct url_connect *k, struct err *err)

@@ -140,6 +140,8 @@ def strangers(c):
                          ("unverified", token(email_verified=False)), ("no name", token(email=""))):
         out = ask(c, bearer, "get", "pods", check=False)
         expect("Unauthorized" in out or "logged in" in out or "provide credentials" in out, f"{name}: {out}")
+        signed = name not in ("another key", "an unknown key", "another algorithm")
+        expect(("Warning: the token" in out) == signed, f"{name}: {out}")
 
 
 def groups_of(c, bearer):

@@ -205,6 +205,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"network:\n  ntp: [224.0.1.1]\n", "line 2, column 3", "NTP servers"},
         {"outbound:\n  https_proxy: socks5://a:1\n", "line 2, column 3", "a proxy URL"},
         {"outbound:\n  no_proxy: ['http://a']\n", "line 2", "no scheme"},
+        {"outbound:\n  no_proxy: ['192.168.*']\n", "line 2", "CIDR"},
         {"outbound:\n  ca: AAAA\n", "line 2, column 3", "valid PEM certificates"},
         {"registries:\n  - host: https://a.example\n", "line 2, column 5", "no scheme"},
         {"registries:\n  - host: a.example:http\n", "line 2, column 5", "no scheme"},

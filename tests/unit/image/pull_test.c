@@ -350,6 +350,19 @@ static void a_mirror_is_asked_first_and_told_the_registry(void **state)
     assert_string_equal(w->image->reference.registry, m.name);
 }
 
+static void the_failures_of_mirror_and_registry_are_both_reported(void **state)
+{
+    struct world *w = *state;
+    struct mirrored m;
+    mirror_open(w, &m);
+    liar_says(&w->liar, "/v2/x/manifests/v1", "403 Forbidden", "", STR("<html>"));
+    int rc = mirror_find(w, &m);
+    liar_stop(&m.mirror);
+    assert_int_equal(rc, -E_FORBIDDEN);
+    says(w, "or by an HTTP proxy");
+    says(w, m.host);
+}
+
 static void what_a_mirror_lacks_or_spoils_comes_from_the_next(void **state)
 {
     static const char *const answers[] = {
@@ -491,6 +504,7 @@ int main(void)
         T(wrong_credentials_are_unauthorized),
         T(credentials_do_not_follow_a_redirect_to_another_server),
         T(a_mirror_is_asked_first_and_told_the_registry),
+        T(the_failures_of_mirror_and_registry_are_both_reported),
         T(what_a_mirror_lacks_or_spoils_comes_from_the_next),
         T(a_mirror_gets_its_own_login_and_never_the_pod_s),
         T(each_login_is_tried),

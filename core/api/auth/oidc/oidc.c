@@ -107,7 +107,9 @@ static int check_claims(const struct oidc *o, const struct jwt *t, int64_t now_s
                        "the token must be signed with RS, PS or ES 256, 384 or 512, and have no "
                        "critical header");
     if (!oidc_is_issuer(o, t->payload))
-        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected issuer");
+        return err_set(
+            err, E_UNAUTHORIZED,
+            "the token has an unexpected issuer: it must equal api.oidc.issuer_url exactly");
     if (!jwt_claim_has(t, "aud", str_of(o->client_id)))
         return err_set(err, E_UNAUTHORIZED, "the token's audience does not include the client ID");
     if (date_s(json_get(t->payload, "exp"), 0) <= now_s)
@@ -117,7 +119,7 @@ static int check_claims(const struct oidc *o, const struct jwt *t, int64_t now_s
     return 0;
 }
 
-/* The signature comes last, so that a token which is invalid anyway causes no fetch. */
+/* A token that is invalid anyway is checked against the known keys only, and causes no fetch. */
 static int read_claims(struct oidc *o, struct arena *a, struct oidc_check *check, struct str text,
                        const struct json **ret_claims, struct err *err)
 {
@@ -127,8 +129,10 @@ static int read_claims(struct oidc *o, struct arena *a, struct oidc_check *check
     int rc = jwt_parse(a, text, &t, &why);
     if (rc < 0)
         return err_set(err, rc == -E_NOMEM ? E_NOMEM : E_UNAUTHORIZED, "not a JWT: %s", why.text);
-    if ((rc = check_claims(o, &t, check->now_s, err)) < 0)
+    if ((rc = check_claims(o, &t, check->now_s, err)) < 0) {
+        check->authentic = check->authentic || jwks_verify(o->keys, &t, &why) == 0;
         return rc;
+    }
     sha256_of(text, digest);
     if (!seen_has(&o->seen, digest) && (rc = jwks_verify(o->keys, &t, err)) < 0) {
         check->needs_keys = true;

@@ -192,10 +192,11 @@ int oidc_auth_verify(struct api_request *r, const struct token_query *q, struct 
     return rc;
 }
 
-bool oidc_auth_is_issuer(const struct oidc_auth *auth, struct arena *a, struct str token)
+bool oidc_auth_handles(const struct oidc_auth *auth, struct arena *a, struct str token)
 {
     struct jwt t;
-    return jwt_parse(a, token, &t, NULL) == 0 && oidc_is_issuer(auth->oidc, t.payload);
+    return jwt_parse(a, token, &t, NULL) == 0 && (oidc_is_issuer(auth->oidc, t.payload) ||
+                                                  !str_is(json_path_str(t.header, "alg"), "ES256"));
 }
 
 static int init(struct oidc_auth *auth, struct api *api, const struct api_oidc *options,
