@@ -164,12 +164,13 @@ static void free_nothing(void *attached)
     (void)attached;
 }
 
-static size_t resolvers(void *ctx, struct net_addr *to, size_t room)
+static int load_names(void *ctx, struct resolve_config *config, struct err *err)
 {
     const struct plane *p = ctx;
-    assert_true(room > 0);
-    *to = p->world->resolver;
-    return to->family != 0;
+    (void)err;
+    config->resolvers[0] = p->world->resolver;
+    config->resolver_count = p->world->resolver.family != 0;
+    return 0;
 }
 
 static void open_plane(struct plane *p)
@@ -187,7 +188,7 @@ static void open_plane(struct plane *p)
                                .id = (uint64_t)(p - w->planes) + 1,
                                .compaction_ms = w->compaction_ms,
                                .attach_free = free_nothing,
-                               .resolvers = resolvers,
+                               .names = {load_names, p},
                                .trouble = on_trouble,
                                .resigned = on_resigned,
                                .ctx = p,
