@@ -181,8 +181,7 @@ def many_groups(c):
                   resourceAttributes={"namespace": "default", "verb": "list", "resource": "pods"})["allowed"], "by the last group")
     larger = token(groups=names * 2)
     expect(token_review(c, larger)["user"]["groups"][:-1] == prefixed * 2, "in a TokenReview")
-    out = ask(c, larger, "get", "pods", check=False)
-    expect("header" in out.lower(), out)
+    expect(groups_of(c, larger) == 431, "as a header")
 
 
 def distributed_groups(c):
