@@ -100,11 +100,13 @@ def the_reference_pages_commands_work(site: Site) -> None:
 
 def every_example_is_valid(site: Site) -> None:
     """Objects go to the API as a dry run, and examples of keelson.yaml to `config put`. The configuration reference has
-    its own test. A fragment of something else begins with a comment that says of what."""
+    its own test. A fragment of something else begins with a comment that says of what. An elided certificate is filled in."""
     site.shell.script("cp build/keelson.img example.img")
+    site.shell.script("openssl req -x509 -newkey ed25519 -nodes -subj /CN=example -keyout example.key -out example.crt")
+    certificate = "".join((site.shell.dir / "example.crt").read_text().splitlines()[1:-1])
     for block in (b for page in pages.all_pages() if page != "docs/reference/configuration.md" for b in pages.blocks(page)):
         if block.language == "yaml" and not block.text.startswith("#"):
-            (site.shell.dir / "example.yaml").write_text(block.text)
+            (site.shell.dir / "example.yaml").write_text(re.sub(r"(BEGIN CERTIFICATE-+\s+)…", rf"\g<1>{certificate}", block.text))
             check = "kubectl create --dry-run=server -f" if "apiVersion:" in block.text else "build/keelson config put --image example.img"
             site.shell.script(f"{check} example.yaml", str(block))
 
