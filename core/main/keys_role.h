@@ -1,10 +1,4 @@
-/*
- * The role `keys`: holds the cluster's CA and the service-account key, in files of its own
- * directory that nobody else can read (ca.crt, ca.key, peer-ca.crt, peer-ca.key, sa.key), and signs what its profiles allow.
- * A CA that is there already wins over one in keelson.yaml; without either it makes one.
- * It also holds the key that wraps those of the store (wrap_keys.h).
- * On a control-plane node that joins it waits for the cluster's (hand_over.h) in place of that.
- */
+/* The process `keys`: runs the keys service (keys/server/keys_server.h) with the TPM. */
 #ifndef MAIN_KEYS_ROLE_H
 #define MAIN_KEYS_ROLE_H
 

@@ -1,0 +1,208 @@
+/* The files of the cluster CA and the peer CA, and their hand-over to a joining control plane node.
+ */
+#include "keys/server/keys_server_int.h"
+
+#include <unistd.h>
+
+#include "base/log.h"
+#include "keys/hand_over.h"
+#include "port/file.h"
+
+/* A CA and its two files. */
+struct ca_files {
+    const char *cert, *key, *what;
+};
+static const struct ca_files cluster_ca = {"ca.crt", "ca.key", "the cluster's CA"},
+                             peer_ca = {"peer-ca.crt", "peer-ca.key", "the peer CA"};
+
+static int save_ca(struct keys_server *k, const struct ca_files *f, const struct pki_ca *ca,
+                   struct err *err)
+{
+    /* The key first: with a certificate there is always its key. */
+    int rc = file_write_atomic(k->dir_fd, f->key, buf_str(&ca->key_pem), 0600, err);
+    return rc < 0 ? rc : file_write_atomic(k->dir_fd, f->cert, buf_str(&ca->cert_pem), 0600, err);
+}
+
+/* Both files as one text of PEM blocks. */
+static int load_ca(struct keys_server *k, const struct ca_files *f, struct pki_ca *ca,
+                   struct err *err)
+{
+    CLEANUP_FREE char *text = mem_alloc(2 * KEYS_FILE_MAX);
+    size_t cert, key;
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read(k->dir_fd, f->cert, text, KEYS_FILE_MAX, &cert, err);
+    if (rc == 0)
+        rc = file_read(k->dir_fd, f->key, text + cert, KEYS_FILE_MAX, &key, err);
+    if (rc == 0)
+        rc = pki_ca_parse(str_make(text, cert + key), ca, err);
+    mem_wipe(text, 2 * KEYS_FILE_MAX);
+    return rc < 0 ? err_wrap(err, rc, "%s", f->what) : 0;
+}
+
+static int import_ca(struct keys_server *k, int fd, struct err *err)
+{
+    CLEANUP_FREE char *text = mem_alloc(KEYS_FILE_MAX);
+    size_t n;
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read_fd(fd, text, KEYS_FILE_MAX, &n, err);
+    if (rc == 0)
+        rc = pki_ca_parse(str_make(text, n), &k->ca, err);
+    mem_wipe(text, KEYS_FILE_MAX);
+    return rc < 0 ? err_wrap(err, rc, "the CA of keelson.yaml") : 0;
+}
+
+static int open_ca(struct keys_server *k, struct err *err)
+{
+    int fd = role_env_socket(k->env, ROLE_SOCKET_CA), rc = -E_NOT_FOUND;
+    if (file_exists(k->dir_fd, cluster_ca.cert)) {
+        rc = load_ca(k, &cluster_ca, &k->ca, err);
+    } else if (fd >= 0) {
+        rc = import_ca(k, fd, err);
+        if (rc == 0)
+            rc = save_ca(k, &cluster_ca, &k->ca, err);
+    } else {
+        rc = pki_ca_make_backdated("keelson", keys_now_s(k), &k->ca, err);
+        if (rc == 0)
+            rc = file_write_atomic(k->dir_fd, "kubeconfig.due",
+                                   STR("admin.kubeconfig is to be left once\n"), 0600, err);
+        if (rc == 0)
+            rc = save_ca(k, &cluster_ca, &k->ca, err);
+    }
+    if (fd >= 0)
+        close(fd);
+    return rc;
+}
+
+static int open_peer_ca(struct keys_server *k, struct err *err)
+{
+    if (file_exists(k->dir_fd, peer_ca.cert))
+        return load_ca(k, &peer_ca, &k->peer_ca, err);
+    int rc = pki_ca_make_backdated("keelson peers", keys_now_s(k), &k->peer_ca, err);
+    return rc < 0 ? rc : save_ca(k, &peer_ca, &k->peer_ca, err);
+}
+
+bool keys_authorities_exist(const struct keys_server *k)
+{
+    return file_exists(k->dir_fd, cluster_ca.cert);
+}
+
+int keys_authorities_open(struct keys_server *k, struct err *err)
+{
+    int rc = open_ca(k, err);
+    return rc < 0 ? rc : open_peer_ca(k, err);
+}
+
+void keys_handle_hand_over(struct keys_link *l, const struct imsg_in *m)
+{
+    struct keys_server *k = l->server;
+    struct imsg_out out;
+    struct str der;
+    struct err err = {0};
+    struct crypto_key *to = NULL;
+    CLEANUP_BUF struct buf sealed;
+    buf_init(&sealed, KEYS_FILE_MAX);
+    if (!keys_allowed_sign(l->peer)) {
+        keys_reject(l, m->id, -E_FORBIDDEN, "this link does not hand over keys");
+        return;
+    }
+    const struct str texts[HAND_OVER_TEXTS] = {buf_str(&k->ca.cert_pem), buf_str(&k->ca.key_pem),
+                                               buf_str(&k->peer_ca.cert_pem),
+                                               buf_str(&k->peer_ca.key_pem)};
+    int rc = imsg_get(m, KEYS_TAG_PUBLIC, &der)
+                 ? crypto_key_public_parse_der(der, &to, &err)
+                 : err_set(&err, E_SYNTAX, "malformed request for a hand-over");
+    if (rc == 0)
+        rc = hand_over_seal(to, texts, &sealed, &err);
+    crypto_key_free(to);
+    if (rc < 0) {
+        keys_reject(l, m->id, rc, err.text);
+        return;
+    }
+    log_warn("sending the cluster's keys, encrypted, to a joining control plane node");
+    imsg_begin(&out, k->out, sizeof k->out, KEYS_HANDED_OVER, m->id);
+    imsg_put(&out, KEYS_TAG_CERT, buf_str(&sealed));
+    keys_send(l, &out);
+}
+
+void keys_handle_wanted(struct keys_link *l, const struct imsg_in *m)
+{
+    struct imsg_out out;
+    CLEANUP_BUF struct buf der;
+    buf_init(&der, KEYS_FILE_MAX);
+    int rc = l->server->join_key ? crypto_key_public_der(l->server->join_key, &der) : 0;
+    if (rc < 0) {
+        keys_reject(l, m->id, rc, err_text(rc));
+        return;
+    }
+    imsg_begin(&out, l->server->out, sizeof l->server->out, KEYS_WANTED_IS, m->id);
+    if (l->server->join_key)
+        imsg_put(&out, KEYS_TAG_PUBLIC, buf_str(&der));
+    keys_send(l, &out);
+}
+
+/* Nothing is saved unless all of it is valid. */
+static int adopt(struct keys_server *k, struct str sealed, struct str expected, struct err *err)
+{
+    struct str texts[HAND_OVER_TEXTS];
+    struct cert_info got, wanted;
+    CLEANUP_BUF struct buf plain, ca, peers;
+    buf_init(&plain, KEYS_FILE_MAX);
+    buf_init(&ca, KEYS_FILE_MAX);
+    buf_init(&peers, KEYS_FILE_MAX);
+    int rc = hand_over_open(k->join_key, sealed, &plain, texts, err);
+    if (rc == 0) {
+        buf_append_str(&ca, texts[0]);
+        buf_append_str(&ca, texts[1]);
+        buf_append_str(&peers, texts[2]);
+        buf_append_str(&peers, texts[3]);
+        rc = pki_ca_parse(buf_str(&ca), &k->ca, err);
+    }
+    if (rc == 0)
+        rc = pki_ca_parse(buf_str(&peers), &k->peer_ca, err);
+    if (rc == 0 && (rc = cert_parse(texts[0], &got, err)) == 0)
+        rc = cert_parse(expected, &wanted, err);
+    if (rc == 0 && !crypto_equal(got.fingerprint, wanted.fingerprint, sizeof got.fingerprint))
+        rc = err_set(err, E_UNAUTHORIZED, "the received keys belong to another cluster");
+    if (rc == 0)
+        rc = save_ca(k, &peer_ca, &k->peer_ca, err);
+    if (rc == 0 &&
+        !k->env->start.appliance) /* on the appliance, the administrator already has one */
+        rc = file_write_atomic(k->dir_fd, "kubeconfig.due", STR("admin.kubeconfig is to be left\n"),
+                               0600, err);
+    if (rc == 0) /* last: this file marks the hand-over as complete */
+        rc = save_ca(k, &cluster_ca, &k->ca, err);
+    if (plain.data)
+        mem_wipe(plain.data, plain.cap);
+    if (ca.data)
+        mem_wipe(ca.data, ca.cap);
+    if (peers.data)
+        mem_wipe(peers.data, peers.cap);
+    return rc;
+}
+
+void keys_handle_adopt(struct keys_link *l, const struct imsg_in *m)
+{
+    struct keys_server *k = l->server;
+    struct imsg_out out;
+    struct str sealed, ca;
+    struct err err = {0};
+    int rc = -E_FORBIDDEN;
+    if (!k->join_key || !keys_allowed_sign(l->peer))
+        err_set(&err, E_FORBIDDEN, "this node did not request keys");
+    else if (!imsg_get(m, KEYS_TAG_MESSAGE, &sealed) || !imsg_get(m, KEYS_TAG_CA, &ca))
+        rc = err_set(&err, E_SYNTAX, "malformed keys");
+    else
+        rc = adopt(k, sealed, ca, &err);
+    if (rc < 0) {
+        pki_ca_done(&k->ca);
+        pki_ca_done(&k->peer_ca);
+        keys_reject(l, m->id, rc, err.text);
+        return;
+    }
+    imsg_begin(&out, k->out, sizeof k->out, KEYS_ADOPTED, m->id);
+    keys_send(l, &out);
+    log_info("received the cluster's keys");
+    loop_stop(k->env->loop); /* the supervisor restarts the process, now with the keys */
+}

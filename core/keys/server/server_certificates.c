@@ -1,0 +1,100 @@
+/* Issues and renews the certificates of this node's processes, and signs certificate requests. */
+#include "keys/server/keys_server_int.h"
+
+static void issue(struct keys_link *l, struct keys_issued *i)
+{
+    struct keys_server *k = l->server;
+    struct pki_subject subject = {k->env->start.node_name, &k->env->start.net,
+                                  k->env->start.endpoint, k->env->start.network.virtual_addr,
+                                  i->member};
+    const struct pki_ca *ca = i->profile == KEYS_PEER ? &k->peer_ca : &k->ca;
+    CLEANUP_BUF struct buf cert;
+    struct err err = {0};
+    struct imsg_out m;
+    buf_init(&cert, KEYS_FILE_MAX);
+    int rc = pki_issue(ca, i->profile, &subject, i->public_key, keys_now_s(k), &cert, NULL, &err);
+    if (rc < 0) {
+        keys_reject(l, i->id, rc, err.text);
+        return;
+    }
+    imsg_begin(&m, k->out, sizeof k->out, KEYS_ISSUED, i->id);
+    imsg_put(&m, KEYS_TAG_CERT, buf_str(&cert));
+    imsg_put(&m, KEYS_TAG_CA, buf_str(&ca->cert_pem));
+    keys_send(l, &m);
+}
+
+void keys_certificates_renew(struct keys_server *k)
+{
+    for (int i = 0; i < ROLE__COUNT; i++)
+        for (int p = 0; p < KEYS_PROFILE__COUNT; p++)
+            if (k->links[i].issued[p].public_key && k->links[i].fd >= 0)
+                issue(&k->links[i], &k->links[i].issued[p]);
+}
+
+void keys_handle_issue(struct keys_link *l, const struct imsg_in *m)
+{
+    uint64_t profile, member = 0;
+    struct str der;
+    struct err err = {0};
+    struct crypto_key *key;
+    if (!imsg_get_u64(m, KEYS_TAG_PROFILE, &profile) || !imsg_get(m, KEYS_TAG_PUBLIC, &der)) {
+        keys_reject(l, m->id, -E_SYNTAX, "malformed request for a certificate");
+        return;
+    }
+    if (profile >= KEYS_PROFILE__COUNT ||
+        !keys_allowed_profile(l->peer, (enum keys_profile)profile)) {
+        keys_reject(l, m->id, -E_FORBIDDEN, "this link does not get certificates of that profile");
+        return;
+    }
+    if (profile == KEYS_PEER && (!imsg_get_u64(m, KEYS_TAG_VALUE, &member) || !member)) {
+        keys_reject(l, m->id, -E_SYNTAX, "a replica's certificate needs its id");
+        return;
+    }
+    int rc = crypto_key_public_parse_der(der, &key, &err);
+    if (rc < 0) {
+        keys_reject(l, m->id, rc, err.text);
+        return;
+    }
+    struct keys_issued *i = &l->issued[profile];
+    crypto_key_free(i->public_key);
+    *i = (struct keys_issued){(enum keys_profile)profile, m->id, key, member};
+    issue(l, i);
+}
+
+void keys_handle_grant(struct keys_link *l, const struct imsg_in *m)
+{
+    struct keys_server *k = l->server;
+    struct imsg_out out;
+    struct str csr;
+    uint64_t signer, usage, seconds;
+    struct err err = {0};
+    CLEANUP_BUF struct buf cert;
+    buf_init(&cert, KEYS_FILE_MAX);
+    if (!keys_allowed_sign(l->peer)) {
+        keys_reject(l, m->id, -E_FORBIDDEN, "this link gets no certificates of others");
+        return;
+    }
+    if (!imsg_get(m, KEYS_TAG_MESSAGE, &csr) || !imsg_get_u64(m, KEYS_TAG_PROFILE, &signer) ||
+        !imsg_get_u64(m, KEYS_TAG_USAGE, &usage) || !imsg_get_u64(m, KEYS_TAG_SECONDS, &seconds) ||
+        csr.n > KEYS_SIGN_MOST || seconds > INT32_MAX) {
+        keys_reject(l, m->id, -E_SYNTAX, "malformed request for a certificate");
+        return;
+    }
+    int rc = pki_grant(&k->ca, (enum keys_signer)signer, csr, (unsigned)usage, (int64_t)seconds,
+                       keys_now_s(k), &cert, &err);
+    if (rc < 0) {
+        keys_reject(l, m->id, rc, err.text);
+        return;
+    }
+    imsg_begin(&out, k->out, sizeof k->out, KEYS_GRANTED, m->id);
+    imsg_put(&out, KEYS_TAG_CERT, buf_str(&cert));
+    keys_send(l, &out);
+}
+
+void keys_certificates_unlink(struct keys_link *l)
+{
+    for (int p = 0; p < KEYS_PROFILE__COUNT; p++) {
+        crypto_key_free(l->issued[p].public_key);
+        l->issued[p] = (struct keys_issued){0};
+    }
+}
