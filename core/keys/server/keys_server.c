@@ -12,11 +12,15 @@ static const struct {
     void (*handle)(struct keys_link *l, const struct imsg_in *m);
     bool while_joining; /* also served before this node has the cluster's keys */
 } handlers[] = {
-    [KEYS_ISSUE] = {keys_handle_issue},         [KEYS_GRANT] = {keys_handle_grant},
-    [KEYS_SIGN] = {keys_handle_sign},           [KEYS_INFO] = {keys_handle_info},
-    [KEYS_BACKUP] = {keys_handle_backup},       [KEYS_HAND_OVER] = {keys_handle_hand_over},
-    [KEYS_WANTED] = {keys_handle_wanted, true}, [KEYS_ADOPT] = {keys_handle_adopt, true},
-    [KEYS_STORE] = {keys_handle_store, true},
+    [KEYS_ISSUE] = {.handle = keys_handle_issue},
+    [KEYS_GRANT] = {.handle = keys_handle_grant},
+    [KEYS_SIGN] = {.handle = keys_handle_sign},
+    [KEYS_INFO] = {.handle = keys_handle_info},
+    [KEYS_BACKUP] = {.handle = keys_handle_backup},
+    [KEYS_HAND_OVER] = {.handle = keys_handle_hand_over},
+    [KEYS_WANTED] = {.handle = keys_handle_wanted, .while_joining = true},
+    [KEYS_ADOPT] = {.handle = keys_handle_adopt, .while_joining = true},
+    [KEYS_STORE] = {.handle = keys_handle_store, .while_joining = true},
 };
 
 int64_t keys_now_s(const struct keys_server *k)
@@ -56,7 +60,7 @@ static void unlink_peer(struct keys_link *l)
 
 static void dispatch(struct keys_link *l, const struct imsg_in *m)
 {
-    bool known = m->type < (handlers) && handlers[m->type].handle;
+    bool known = m->type < sizeof handlers / sizeof *handlers && handlers[m->type].handle;
     /* The client repeats the request on its new link, once the keys have arrived. */
     if (l->server->join_key && !(known && handlers[m->type].while_joining))
         return;
