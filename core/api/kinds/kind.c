@@ -68,6 +68,7 @@ static const struct kind *const own[] = {
     &kind_storage_migration,
     &kind_device_taint_rule,
     &kind_upgrade,
+    &kind_key_rotation,
     &kind_node_configuration,
     &kind_backup,
     &kind_member,

@@ -3,6 +3,7 @@
  * are lines of core/schema/machine-api.tsv; each has a file of its own here:
  *   address_pool.c     the kind AddressPool; core/ctl/services/load_balancer.c gives its addresses out
  *   backups.c          the kind Backup; backup_content.c: its subresource `content`
+ *   key_rotation.c     the kind KeyRotation
  *   member.c           the kind Member: a replica of the store, that is a control-plane node. Creating one
  *                      is asking to join; the controller of that name (core/ctl/members.c) makes the
  *                      membership follow. Deleting one is leaving, changing spec.address moving.
@@ -11,8 +12,6 @@
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
  *   scheduled_scaler.c the kind ScheduledScaler; what it wants is done by core/ctl/scaling/scheduled_scaler.c
  *   upgrade.c          the kind Upgrade; its controller is core/ctl/upgrade
- *   (KeyRotation has no rules of its own: whatever replica has store keys from before such an object was
- *   created makes new ones; keys/store_keys.h)
  */
 #ifndef API_MACHINE_MACHINE_H
 #define API_MACHINE_MACHINE_H

@@ -511,6 +511,16 @@ static void upgrade_cells(struct printers_row *row, const struct json *o)
     printers_put_or(row, json_path_cstr(o, "spec.image"), "<none>");
 }
 
+static void key_rotation_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    printers_put_joined(row, json_path(o, "spec.keys"), NULL, "Store");
+    printers_put_bool(row, json_path(o, "spec.revokePrevious"), false);
+    printers_put(row, json_path_cstr(o, "status.ca.phase"));
+    printers_put_created(row, o);
+    printers_put(row, json_path_cstr(printers_condition(o, "CARotated"), "message"));
+}
+
 static void scheduled_scaler_cells(struct printers_row *row, const struct json *o)
 {
     const struct json *target = json_path(o, "spec.scaleTargetRef"), *now = json_path(o, "status.replicas"),
@@ -611,6 +621,7 @@ const struct printers_kind printers_others[] = {
     {"machine.keelson.dev", "addresspools", "Name|Addresses|On Request|Age", address_pool_cells},
     {"machine.keelson.dev", "nodeconfigurations", "Name|Phase|Updated|Age|Message", node_configuration_cells},
     {"machine.keelson.dev", "upgrades", "Name|Version|Phase|Upgraded|Age|Message|Image+", upgrade_cells},
+    {"machine.keelson.dev", "keyrotations", "Name|Keys|Revoke|CA|Age|Message", key_rotation_cells},
     {"machine.keelson.dev", "scheduledscalers",
      "Name|Target|Time Zone|Replicas|Window|Next|Next Replicas|Age|Message+", scheduled_scaler_cells},
     {"machine.keelson.dev", "costs", "Name|#Pods|CPU|Memory|GPU|Storage|Shared|Idle|Hourly|Monthly", cost_cells},
