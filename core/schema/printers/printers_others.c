@@ -514,7 +514,7 @@ static void upgrade_cells(struct printers_row *row, const struct json *o)
 static void key_rotation_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
-    printers_put_joined(row, json_path(o, "spec.keys"), NULL, "Store");
+    printers_put_joined(row, json_path(o, "spec.keys"), "", "Store");
     printers_put_bool(row, json_path(o, "spec.revokePrevious"), false);
     printers_put(row, json_path_cstr(o, "status.ca.phase"));
     printers_put_created(row, o);
