@@ -27,8 +27,11 @@ int file_read(int at_fd, const char *path, char *buffer, size_t size, size_t *re
 int file_read_fd(int fd, char *buffer, size_t size, size_t *ret_n, struct err *err) MUST_CHECK;
 /* Replaces the file atomically: the old or the new content, also across a power cut. */
 int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mode, struct err *err) MUST_CHECK;
-/* The same for a secret: what the former file held is overwritten where it lay, too. */
+/* The same, and overwrites the previous content. After a power cut that may be left as PATH.new, which the
+ * next call erases. It does not encrypt: see secret_file.h. */
 int file_replace_secret(int at_fd, const char *path, struct str content, mode_t mode, struct err *err) MUST_CHECK;
+/* Overwrites a file with zeros and removes it. 0 if there is none. A power cut can leave the zeros. */
+int file_erase(int at_fd, const char *path, struct err *err) MUST_CHECK;
 /* Writes in place, for files of /proc and /sys; no message when err is NULL. */
 int file_put(const char *path, const char *text, struct err *err) MUST_CHECK;
 int file_rename(int at_fd, const char *from, const char *to) MUST_CHECK;

@@ -8,6 +8,9 @@
  *
  * The Upgrade controller raises the number once no Upgrade is in progress and all members are
  * confirmed. From then on nodes refuse a release that cannot read it, and so does `control`.
+ * A new cluster starts with the newest format.
+ *
+ * Format 2: encrypted secret files (port/secret_file.h).
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H

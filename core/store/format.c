@@ -39,7 +39,7 @@ static uint32_t current(void *ctx)
 static void raised(void *ctx, const struct store_result *result)
 {
     if (result->rc == 0)
-        log_info("all members are confirmed: the stored format is now %u", store_format(ctx));
+        log_info("the stored format is now %u", store_format(ctx));
     else if (result->rc != -E_CONFLICT && result->rc != -E_CLOSED)
         log_warn("raising the stored format: %s", err_text(result->rc));
 }
@@ -56,6 +56,11 @@ static int raise_format(void *ctx, uint32_t format)
         .kind = STORE_COMPARE_MOD_REVISION, .key = STR(KEY), .revision = v ? v->mod_revision : 0};
     const struct store_op put = {.key = STR(KEY), .value = str_of(text)};
     return store_txn(s, &unchanged, 1, &put, 1, raised, s);
+}
+
+int store_format_init(struct store *s)
+{
+    return store_revision(s) > 1 ? 0 : raise_format(s, RELEASE_FORMAT_WRITES);
 }
 
 struct stored_format store_format_port(struct store *s)

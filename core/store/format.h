@@ -10,6 +10,8 @@
 uint32_t store_format(struct store *s);
 /* -E_UNSUPPORTED, with the remedy: this release cannot read the store's format. */
 int store_format_check(struct store *s, struct err *err) MUST_CHECK;
+/* For the leader, before its first write: a store that is still empty gets the newest format. */
+int store_format_init(struct store *s) MUST_CHECK;
 /* Valid as long as the store. */
 struct stored_format store_format_port(struct store *s);
 

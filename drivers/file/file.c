@@ -7,7 +7,10 @@
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+
+#include "base/log.h"
 
 int file_make_dir(int at_fd, const char *path, mode_t mode, uid_t uid, int *ret_fd, struct err *err)
 {
@@ -127,12 +130,9 @@ static int sync_parent(int at_fd, const char *path)
     return rc;
 }
 
-int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
+/* Creates PATH.new with the content, durably. */
+static int write_temporary(int at_fd, const char *temporary, struct str content, mode_t mode, struct err *err)
 {
-    char temporary[PATH_MAX];
-    if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
-        return err_set(err, E_TOO_LARGE, "path is too long");
-    unlinkat(at_fd, temporary, 0);
     int fd = openat(at_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
     if (fd < 0)
         return err_set_errno(err, "%s: create", temporary);
@@ -140,6 +140,16 @@ int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mo
     if (write_all(fd, content) < 0 || fsync(fd) < 0)
         rc = err_set_errno(err, "%s: write", temporary);
     close(fd);
+    return rc;
+}
+
+int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
+{
+    char temporary[PATH_MAX];
+    if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
+        return err_set(err, E_TOO_LARGE, "path is too long");
+    unlinkat(at_fd, temporary, 0);
+    int rc = write_temporary(at_fd, temporary, content, mode, err);
     if (rc == 0 && (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0))
         rc = err_set_errno(err, "%s: replace", path);
     if (rc < 0)
@@ -147,28 +157,71 @@ int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mo
     return rc;
 }
 
-/* As far as that goes: a disk may write elsewhere. */
-static void overwrite(int fd)
+/* As far as that goes: a disk may write elsewhere. A file with a second name is still in use. */
+static int overwrite(int fd)
 {
     static const char zeros[4096];
     struct stat st;
-    ssize_t n = 1;
     if (fstat(fd, &st) < 0)
-        return;
-    for (off_t at = 0; at < st.st_size && n > 0; at += n)
-        n = pwrite(fd, zeros, st.st_size - at < (off_t)sizeof zeros ? (size_t)(st.st_size - at) : sizeof zeros, at);
-    fsync(fd);
+        return -1;
+    if (!S_ISREG(st.st_mode) || st.st_nlink > 1)
+        return 0;
+    for (off_t left = st.st_size; left > 0; left -= (off_t)sizeof zeros)
+        if (write_all(fd, str_make(zeros, left < (off_t)sizeof zeros ? (size_t)left : sizeof zeros)) < 0)
+            return -1;
+    return fsync(fd);
 }
 
-/* The descriptor outlives the name: there is no moment without one of the two files. */
-int file_replace_secret(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
+static int open_to_overwrite(int at_fd, const char *path)
 {
-    int old = openat(at_fd, path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
-    int rc = file_write_atomic(at_fd, path, content, mode, err);
-    if (old >= 0 && rc == 0)
-        overwrite(old);
+    return openat(at_fd, path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+}
+
+int file_erase(int at_fd, const char *path, struct err *err)
+{
+    int fd = open_to_overwrite(at_fd, path), rc = 0;
+    if (fd < 0 && errno == ENOENT)
+        return 0;
+    /* After a rename, the old name must be gone from the disk before the content is. */
+    if (fd >= 0 && (sync_parent(at_fd, path) < 0 || overwrite(fd) < 0))
+        rc = err_set_errno(err, "%s: overwrite", path);
+    if (fd >= 0)
+        close(fd);
+    if (unlinkat(at_fd, path, 0) < 0 && rc == 0)
+        rc = err_set_errno(err, "%s: remove", path);
+    return rc;
+}
+
+/* Where names cannot be exchanged, a descriptor keeps the old content within reach. */
+static int replace_by_rename(int at_fd, const char *temporary, const char *path, struct err *err)
+{
+    int old = open_to_overwrite(at_fd, path), rc = 0;
+    if (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0)
+        rc = err_set_errno(err, "%s: replace", path);
+    else if (old >= 0 && overwrite(old) < 0)
+        log_warn("%s: cannot overwrite its previous content: %s", path, strerror(errno));
     if (old >= 0)
         close(old);
+    return rc;
+}
+
+/* The old content keeps a name until it is overwritten, so no power cut leaves it in free space. */
+int file_replace_secret(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
+{
+    enum { EXCHANGE = 2 }; /* RENAME_EXCHANGE */
+    char temporary[PATH_MAX];
+    struct err why = {0};
+    if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
+        return err_set(err, E_TOO_LARGE, "path is too long");
+    int rc = file_erase(at_fd, temporary, err);
+    if (rc == 0)
+        rc = write_temporary(at_fd, temporary, content, mode, err);
+    if (rc == 0 && syscall(SYS_renameat2, at_fd, temporary, at_fd, path, EXCHANGE) < 0)
+        rc = replace_by_rename(at_fd, temporary, path, err);
+    else if (rc == 0 && sync_parent(at_fd, path) < 0)
+        return err_set_errno(err, "%s: replace", path);
+    if (file_erase(at_fd, temporary, &why) < 0)
+        log_warn("%s", why.text);
     return rc;
 }
 

@@ -208,7 +208,9 @@ int control_lead_new(const struct control_lead_options *o, struct control_lead *
     if (!l)
         return err_set(err, E_NOMEM, "out of memory");
     l->o = *o;
-    int rc = api_bootstrap(o->api, bootstrapped, l);
+    int rc = store_format_init(o->store);
+    if (rc == 0)
+        rc = api_bootstrap(o->api, bootstrapped, l);
     if (rc < 0) {
         mem_free(l);
         return err_set(err, -rc, "creating the default objects: %s", err_text(rc));
