@@ -104,7 +104,9 @@ static void idle_keep(struct https *s, struct conn *c)
 
 static struct conn *idle_take(struct https *s)
 {
-    struct idle *i = LIST_FIRST(&s->idle, struct idle, link);
+    struct idle *i;
+    while ((i = LIST_FIRST(&s->idle, struct idle, link)) && tls_outdated(conn_tls(i->conn)))
+        idle_drop(i); /* it has the previous certificate */
     if (!i)
         return NULL;
     struct conn *c = i->conn;

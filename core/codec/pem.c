@@ -103,3 +103,12 @@ void pem_write(struct buf *out, const char *label, struct str bytes)
     }
     buf_printf(out, END "%s" DASHES "\n", label);
 }
+
+bool pem_contains_all(struct str text, struct str blocks)
+{
+    struct pem_block block;
+    while (pem_next(&blocks, &block, NULL) == 0)
+        if (str_find(text, block.body) < 0)
+            return false;
+    return true;
+}

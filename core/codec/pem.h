@@ -21,6 +21,8 @@ int pem_decode(struct arena *a, const struct pem_block *block, struct str *ret_b
 /* The first block of a label, decoded; -E_NOT_FOUND when there is none. */
 int pem_find(struct arena *a, struct str text, const char *label, struct str *ret_bytes,
              struct err *err) MUST_CHECK;
+/* Does each block of `blocks` stand in `text`, spelled the same? */
+bool pem_contains_all(struct str text, struct str blocks);
 /* Lines of 64 characters. */
 void pem_write(struct buf *out, const char *label, struct str bytes);
 

@@ -15,8 +15,6 @@
 
 enum { KUBELET_PORT = 10250 };
 
-static const int64_t half_life_ms = 180LL * 24 * 3600 * 1000;
-
 struct api_client {
     struct role_env *env;
     struct identity identity;
@@ -26,7 +24,6 @@ struct api_client {
     struct client client, local;
     bool open;
     const char *user_agent;
-    int64_t since_ms;
     struct cache *slices; /* of the API servers */
     struct cache_listener *listener;
     struct client_server known[CLIENT_SERVERS];
@@ -209,26 +206,29 @@ static int open_client(struct api_client *c)
     return rc;
 }
 
+/* Creates the TLS context, or updates it with a renewed certificate. */
+static int set_credentials(struct api_client *c, const struct keys_identity *id, struct err *err)
+{
+    arena_done(&c->pem);
+    arena_init(&c->pem, LIMIT_OBJECT_BYTES);
+    c->credentials = (struct tls_config){.cert_chain_pem = arena_str(&c->pem, id->cert_pem), .key_pem = arena_str(&c->pem, id->key_pem),
+                                         .trust_pem = arena_str(&c->pem, id->ca_pem), .peer = TLS_PEER_REQUIRED,
+                                         .library = TLS_MBEDTLS};
+    struct tls_config config = c->credentials;
+    config.resume = config.updatable = true;
+    if (c->pem.failed)
+        return -E_NOMEM;
+    return c->tls ? tls_context_update(c->tls, &config, err) : tls_context_new(&config, &c->tls, err);
+}
+
 static void identified(void *ctx, const struct keys_identity *id)
 {
     struct api_client *c = ctx;
     struct role_env *env = c->env;
     struct err err = {0};
-    if (c->open) { /* renewed: connections go on with the old one, which lasts; long before its end */
-        if (loop_now_ms(env->loop) - c->since_ms > half_life_ms) {
-            log_info("restarting with a renewed certificate");
-            loop_stop(env->loop);
-        }
+    int rc = set_credentials(c, id, &err);
+    if (rc == 0 && c->open)
         return;
-    }
-    struct tls_config config = {
-        .cert_chain_pem = id->cert_pem, .key_pem = id->key_pem, .trust_pem = id->ca_pem, .peer = TLS_PEER_REQUIRED,
-        .resume = true, .library = TLS_MBEDTLS};
-    arena_init(&c->pem, LIMIT_OBJECT_BYTES);
-    c->credentials = (struct tls_config){.cert_chain_pem = arena_str(&c->pem, id->cert_pem), .key_pem = arena_str(&c->pem, id->key_pem),
-                                         .trust_pem = arena_str(&c->pem, id->ca_pem), .peer = TLS_PEER_REQUIRED,
-                                         .library = TLS_MBEDTLS};
-    int rc = c->pem.failed ? -E_NOMEM : tls_context_new(&config, &c->tls, &err);
     if (rc == 0)
         rc = open_client(c);
     if (rc < 0) {
@@ -237,7 +237,6 @@ static void identified(void *ctx, const struct keys_identity *id)
         return;
     }
     c->open = true;
-    c->since_ms = loop_now_ms(env->loop);
     rc = watch_servers(c);
     if (rc < 0)
         log_warn("cannot discover other API servers: %s", err_text(rc));

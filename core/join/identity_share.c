@@ -121,13 +121,9 @@ static void take(struct taker *t, const struct imsg_in *m)
         !imsg_get(m, TAG_CA, &ca))
         return;
     take_servers(t, m);
-    if (buf_len(&t->cert_pem) && !str_eq(buf_str(&t->cert_pem), cert)) {
-        log_info("the node has a new certificate: restarting");
-        loop_stop(t->env->loop);
-        return;
-    }
-    if (buf_len(&t->cert_pem))
-        return;
+    buf_clear(&t->cert_pem);
+    buf_clear(&t->key_pem);
+    buf_clear(&t->ca_pem);
     buf_append_str(&t->cert_pem, cert);
     buf_append_str(&t->key_pem, key);
     buf_append_str(&t->ca_pem, ca);

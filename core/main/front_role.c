@@ -45,7 +45,8 @@ static void control_linked(void *ctx, int fd)
     }
 }
 
-static int make_context(const struct keys_identity *id, bool server, struct tls_context **ret_ctx)
+/* Creates *context, or updates it with a renewed certificate. */
+static int set_context(const struct keys_identity *id, bool server, struct tls_context **context)
 {
     static const char *const alpn[] = {"h2", "http/1.1", NULL}; /* kubelets speak the latter */
     struct tls_config c = {.server = server,
@@ -54,31 +55,24 @@ static int make_context(const struct keys_identity *id, bool server, struct tls_
                            .trust_pem = id->ca_pem,
                            .peer = server ? TLS_PEER_OPTIONAL : TLS_PEER_REQUIRED,
                            .lazy = !server,
+                           .updatable = true,
                            .alpn = server ? alpn : alpn + 1};
     struct err err = {0};
-    int rc = tls_context_new(&c, ret_ctx, &err);
+    int rc = *context ? tls_context_update(*context, &c, &err) : tls_context_new(&c, context, &err);
     if (rc < 0)
         log_err("%s", err.text);
     return rc;
 }
 
-/* A renewed certificate serves new connections; those that are open keep the old context, which
- * stays until the process ends (a certificate is renewed a few times a year). */
 static void serving_ready(void *ctx, const struct keys_identity *id)
 {
     struct front_role *role = ctx;
     struct front *f = &role->front;
-    struct tls_context *fresh;
-    if (make_context(id, true, &fresh) < 0)
+    if (set_context(id, true, &f->serving) < 0 || f->server)
         return;
-    f->serving = fresh;
-    if (f->server) {
-        http_server_set_tls(f->server, fresh);
-        return;
-    }
     struct http_server_options o = {.loop = f->loop,
                                     .net = f->net,
-                                    .tls = fresh,
+                                    .tls = f->serving,
                                     .listen_fd = role_env_socket(role->env, ROLE_SOCKET_API),
                                     .handlers = &front_handlers,
                                     .ctx = f};
@@ -94,9 +88,7 @@ static void serving_ready(void *ctx, const struct keys_identity *id)
 static void kubelet_client_ready(void *ctx, const struct keys_identity *id)
 {
     struct front *f = ctx;
-    struct tls_context *fresh;
-    if (make_context(id, false, &fresh) == 0)
-        f->kubelet_client = fresh;
+    set_context(id, false, &f->kubelet_client);
 }
 
 int front_run(struct role_env *env, struct err *err)

@@ -42,7 +42,6 @@ struct facts { /* of the machine, for the Node object */
     bool no_cgroup_limits;
 };
 
-enum { RENEW_BEFORE_S = 30 * 24 * 3600 };
 enum { AGENT_DELAY_MS = 10000 }; /* if the node does not become Ready */
 
 struct node_role {
@@ -52,7 +51,6 @@ struct node_role {
     struct runtime_link *link;
     struct runtime runtime;
     struct tls_context *serving;
-    int64_t serving_until_s; /* notAfter of its certificate */
     struct node *node;
     struct proxy *proxy;
     struct route_watch routes;
@@ -407,8 +405,6 @@ static void connected(void *ctx, struct client *client)
     start_when_ready(r);
 }
 
-/* A renewed certificate needs a context that connections under way do not hold: the role starts
- * again, which pods do not notice. */
 static void identified(void *ctx, const struct keys_identity *id)
 {
     struct node_role *r = ctx;
@@ -420,21 +416,9 @@ static void identified(void *ctx, const struct keys_identity *id)
         .trust_pem = id->ca_pem,
         .peer = TLS_PEER_OPTIONAL,
         .lazy = true,
+        .updatable = true,
     };
-    struct cert_info cert;
-    int64_t until_s = cert_parse(id->cert_pem, &cert, NULL) == 0 ? cert.not_after_s : 0;
-    if (r->node && until_s > r->serving_until_s &&
-        r->serving_until_s - loop_realtime_ns(r->env->loop) / 1000000000 < RENEW_BEFORE_S) {
-        log_info("the kubelet's serving certificate is renewed: restarting");
-        loop_stop(r->env->loop);
-    }
-    if (r->node)
-        return;
-    r->serving_until_s = until_s;
-    if (r->serving)
-        tls_context_free(r->serving);
-    r->serving = NULL;
-    int rc = tls_context_new(&c, &r->serving, &err);
+    int rc = r->serving ? tls_context_update(r->serving, &c, &err) : tls_context_new(&c, &r->serving, &err);
     if (rc < 0)
         give_up(r, "serving certificate", rc, &err);
     else

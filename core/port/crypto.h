@@ -115,7 +115,11 @@ struct cert_info { /* what a certificate says; text is UTF-8, terminated */
     bool is_ca;
     int64_t not_before_s, not_after_s;
     uint8_t fingerprint[SHA256_BYTES]; /* of the DER */
+    uint64_t subject_id, issuer_id;    /* cert_name_id of both names */
+    bool forbids_sub_ca;               /* a CA with a path length of 0; only from cert_parse */
 };
+/* A hash of a distinguished name, to tell which of a cluster's CAs issued a certificate. */
+uint64_t cert_name_id(struct str name_der);
 int cert_parse(struct str pem_or_der, struct cert_info *ret_info, struct err *err) MUST_CHECK;
 
 /* SHA-256 over the first certificate's SubjectPublicKeyInfo, which pins a CA (RFC 7469). */

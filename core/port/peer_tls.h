@@ -18,7 +18,7 @@
 
 /* Certificate, key and trust, decoded. References are counted by one thread: a connection holds one. */
 struct peer_tls_identity;
-/* PEM. -E_INVALID with why: not a P-256 key, not a certificate; -E_NOMEM. */
+/* PEM; cert_pem may be a chain, and ca_pem a bundle. -E_INVALID with why: not a P-256 key, not a certificate; -E_NOMEM. */
 int peer_tls_identity_new(struct str cert_pem, struct str key_pem, struct str ca_pem,
                           struct peer_tls_identity **ret_identity, struct err *err) MUST_CHECK;
 struct peer_tls_identity *peer_tls_identity_ref(struct peer_tls_identity *id);

@@ -44,10 +44,15 @@ struct tls_config {
     /* For credentials that the cluster issued: the library is initialised and the PEM is parsed by the
      * first tls_new, which logs any error. A context that is never used then costs no memory. */
     bool lazy;
+    bool updatable; /* by tls_context_update */
     const char *const *alpn; /* NULL-terminated, in order of preference, or NULL; kept */
 };
 
 int tls_context_new(const struct tls_config *c, struct tls_context **ret_ctx, struct err *err) MUST_CHECK;
+/* New connections get this configuration, of the same library; on failure nothing changes. Open
+ * connections go on. But if a trust anchor was dropped, reading and writing fail on those whose
+ * peer's certificate is not signed directly by a remaining one. */
+int tls_context_update(struct tls_context *ctx, const struct tls_config *c, struct err *err) MUST_CHECK;
 void tls_context_free(struct tls_context *ctx); /* refused by assertion while connections live */
 void tls_context_release(struct tls_context *ctx); /* freed with its last connection; accepts NULL */
 
@@ -77,5 +82,9 @@ const char *tls_version(const struct tls *t); /* "TLSv1.3" */
 /* 0 and the peer's certificate when it presented a valid one; -E_NOT_FOUND: none presented;
  * -E_UNAUTHORIZED with the reason in err: presented but not acceptable. */
 int tls_peer_cert(const struct tls *t, struct cert_info *ret_info, struct err *err) MUST_CHECK;
+/* True, and the certificate, if a client's was rejected only because it has expired. */
+bool tls_peer_expired_cert(const struct tls *t, struct cert_info *ret_info);
+/* Its context has been updated since: it should not be kept for later requests. Accepts NULL. */
+bool tls_outdated(const struct tls *t);
 
 #endif

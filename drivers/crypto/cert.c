@@ -273,6 +273,16 @@ static bool read_subject(const mbedtls_x509_crt *c, struct cert_info *info)
     return true;
 }
 
+uint64_t cert_name_id(struct str name_der)
+{
+    uint8_t digest[SHA256_BYTES];
+    uint64_t id = 0;
+    sha256_of(name_der, digest);
+    for (size_t i = 0; i < sizeof id; i++)
+        id = id << 8 | digest[i];
+    return id;
+}
+
 int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err *err)
 {
     struct cert_info info = {0};
@@ -291,6 +301,9 @@ int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err 
     info.not_before_s = seconds(&c->valid_from);
     info.not_after_s = seconds(&c->valid_to);
     sha256_of(str_make(c->raw.p, c->raw.len), info.fingerprint);
+    info.subject_id = cert_name_id(str_make(c->subject_raw.p, c->subject_raw.len));
+    info.issuer_id = cert_name_id(str_make(c->issuer_raw.p, c->issuer_raw.len));
+    info.forbids_sub_ca = c->MBEDTLS_PRIVATE(max_pathlen) == 1; /* mbedTLS adds 1 */
     *ret_info = info;
     return 0;
 }

@@ -9,6 +9,8 @@
 
 struct tls {
     struct tls_context *context;
+    struct tls_credentials *credentials; /* that it was opened with */
+    unsigned distrusts;                /* of the context, when the peer was last checked */
     const struct tls_engine *engine;
     void *session; /* the engine's */
     struct buf in, out;
@@ -30,6 +32,9 @@ struct tls_engine {
     ssize_t (*write)(struct tls *t, const void *p, size_t n); /* at least one byte, or -E_* */
     void (*shutdown)(struct tls *t);
     int (*peer_cert)(const struct tls *t, struct cert_info *ret_info, struct err *err);
+    bool (*peer_expired_cert)(const struct tls *t, struct cert_info *ret_info); /* may be NULL */
+    /* Did the peer present no certificate, or one that is signed by one of these anchors? */
+    bool (*peer_anchored)(const struct tls *t, struct str trust_pem);
 };
 
 extern const struct tls_engine tls_openssl, tls_mbedtls;

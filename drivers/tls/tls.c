@@ -1,6 +1,7 @@
 /* The part of port/tls.h that is the same for each library. Empty buffers hold no memory. */
 #include "base/assert.h"
 #include "base/log.h"
+#include "codec/pem.h"
 #include "drivers/tls/engine.h"
 
 enum {
@@ -10,20 +11,29 @@ enum {
     RECORD_BYTES = 16 * 1024,
 };
 
-struct tls_context {
-    const struct tls_engine *engine;
-    void *shared;             /* NULL until a lazy context is used */
-    struct tls_config config; /* of a lazy context; its texts are in `pem` */
+/* One configuration of a context. It lasts while it is the current one or has connections. */
+struct tls_credentials {
+    void *shared;             /* the engine's; NULL until a lazy context is used */
+    struct tls_config config; /* the texts that are still needed are in `pem` */
     char *pem;
     size_t pem_bytes;
+    unsigned refs;
+};
+
+struct tls_context {
+    const struct tls_engine *engine;
+    struct tls_credentials *current;
+    unsigned distrusts; /* updates that dropped a trust anchor */
     unsigned connections;
     bool released;
 };
 
-static int keep_config(struct tls_context *c, const struct tls_config *config, struct err *err)
+static int keep_config(struct tls_credentials *c, const struct tls_config *config, struct err *err)
 {
     struct str *texts[] = {&c->config.cert_chain_pem, &c->config.key_pem, &c->config.trust_pem};
     c->config = *config;
+    if (!config->lazy)
+        c->config.cert_chain_pem = c->config.key_pem = STR("");
     c->pem = mem_alloc(texts[0]->n + texts[1]->n + texts[2]->n);
     if (!c->pem)
         return err_set(err, E_NOMEM, "TLS context: out of memory");
@@ -35,14 +45,40 @@ static int keep_config(struct tls_context *c, const struct tls_config *config, s
     return 0;
 }
 
+static void credentials_unref(const struct tls_engine *engine, struct tls_credentials *c)
+{
+    if (--c->refs)
+        return;
+    if (c->shared)
+        engine->unload(c->shared);
+    mem_free_secret(c->pem, c->pem_bytes);
+    mem_free(c);
+}
+
+static int credentials_new(const struct tls_engine *engine, const struct tls_config *config,
+                           struct tls_credentials **ret_credentials, struct err *err)
+{
+    struct tls_credentials *c = mem_zalloc(sizeof *c);
+    if (!c)
+        return err_set(err, E_NOMEM, "TLS context: out of memory");
+    c->refs = 1;
+    int rc = config->lazy || config->updatable ? keep_config(c, config, err) : 0;
+    if (rc == 0 && !config->lazy)
+        rc = engine->load(config, &c->shared, err);
+    if (rc < 0)
+        credentials_unref(engine, c);
+    else
+        *ret_credentials = c;
+    return rc;
+}
+
 int tls_context_new(const struct tls_config *config, struct tls_context **ret_ctx, struct err *err)
 {
     struct tls_context *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "TLS context: out of memory");
     c->engine = config->library == TLS_MBEDTLS ? &tls_mbedtls : &tls_openssl;
-    const int rc =
-        config->lazy ? keep_config(c, config, err) : c->engine->load(config, &c->shared, err);
+    const int rc = credentials_new(c->engine, config, &c->current, err);
     if (rc < 0) {
         mem_free(c);
         return rc;
@@ -51,14 +87,26 @@ int tls_context_new(const struct tls_config *config, struct tls_context **ret_ct
     return 0;
 }
 
+int tls_context_update(struct tls_context *c, const struct tls_config *config, struct err *err)
+{
+    struct tls_credentials *next = NULL;
+    ASSERT(config->updatable && c->current->config.updatable);
+    ASSERT(config->library == c->current->config.library);
+    const int rc = credentials_new(c->engine, config, &next, err);
+    if (rc < 0)
+        return rc;
+    c->distrusts += !pem_contains_all(config->trust_pem, c->current->config.trust_pem);
+    credentials_unref(c->engine, c->current);
+    c->current = next;
+    return 0;
+}
+
 void tls_context_free(struct tls_context *c)
 {
     if (!c)
         return;
     ASSERT(c->connections == 0);
-    if (c->shared)
-        c->engine->unload(c->shared);
-    mem_free_secret(c->pem, c->pem_bytes);
+    credentials_unref(c->engine, c->current);
     mem_free(c);
 }
 
@@ -73,7 +121,7 @@ void tls_context_release(struct tls_context *c)
 static int load_lazily(struct tls_context *c)
 {
     struct err err = {0};
-    const int rc = c->engine->load(&c->config, &c->shared, &err);
+    const int rc = c->engine->load(&c->current->config, &c->current->shared, &err);
     if (rc < 0)
         log_err("%s", err.text);
     return rc;
@@ -81,18 +129,21 @@ static int load_lazily(struct tls_context *c)
 
 int tls_new(struct tls_context *c, const char *server_name, struct tls **ret_tls)
 {
-    int rc = c->shared ? 0 : load_lazily(c);
+    int rc = c->current->shared ? 0 : load_lazily(c);
     if (rc < 0)
         return rc;
     struct tls *t = mem_zalloc(sizeof *t);
     if (!t)
         return -E_NOMEM;
     t->context = c;
+    t->credentials = c->current;
+    t->distrusts = c->distrusts;
     t->engine = c->engine;
+    c->current->refs++;
     c->connections++;
     buf_init(&t->in, INPUT_MAX);
     buf_init(&t->out, OUTPUT_MAX);
-    rc = t->engine->open(t, c->shared, server_name ? server_name : "");
+    rc = t->engine->open(t, c->current->shared, server_name ? server_name : "");
     if (rc < 0) {
         tls_free(t);
         return rc;
@@ -109,10 +160,27 @@ void tls_free(struct tls *t)
         t->engine->close(t);
     buf_done(&t->in);
     buf_done(&t->out);
+    credentials_unref(t->engine, t->credentials);
     if (--t->context->connections == 0 && t->context->released)
         tls_context_free(t->context);
     mem_free(t->read_error);
     mem_free(t);
+}
+
+bool tls_outdated(const struct tls *t)
+{
+    return t && t->credentials != t->context->current;
+}
+
+/* Verifies the peer again if the context has dropped a trust anchor. */
+static bool peer_distrusted(struct tls *t)
+{
+    if (t->distrusts == t->context->distrusts || !t->established)
+        return false;
+    if (!t->engine->peer_anchored(t, t->context->current->config.trust_pem))
+        return true;
+    t->distrusts = t->context->distrusts;
+    return false;
 }
 
 int tls_feed(struct tls *t, struct str from_network)
@@ -160,7 +228,10 @@ ssize_t tls_read(struct tls *t, void *p, size_t n)
     if (t->read_rc)
         return t->read_rc;
     err.code = 0;
-    const ssize_t got = t->engine->read(t, p, n, &err);
+    const ssize_t got =
+        peer_distrusted(t)
+            ? err_set(&err, E_UNAUTHORIZED, "the CA of the peer's certificate was revoked")
+            : t->engine->read(t, p, n, &err);
     if (got == -E_AGAIN)
         return t->input_ended ? -E_CLOSED : got;
     if (got < 0) {
@@ -178,6 +249,8 @@ const char *tls_read_error(const struct tls *t)
 ssize_t tls_write(struct tls *t, const void *p, size_t n)
 {
     size_t done = 0;
+    if (peer_distrusted(t))
+        return -E_CLOSED;
     while (done < n && buf_len(&t->out) < OUTPUT_HIGH) {
         const size_t step = n - done < RECORD_BYTES ? n - done : RECORD_BYTES;
         const ssize_t taken = t->engine->write(t, (const char *)p + done, step);
@@ -207,4 +280,10 @@ const char *tls_version(const struct tls *t)
 int tls_peer_cert(const struct tls *t, struct cert_info *ret_info, struct err *err)
 {
     return t->established ? t->engine->peer_cert(t, ret_info, err) : -E_NOT_FOUND;
+}
+
+bool tls_peer_expired_cert(const struct tls *t, struct cert_info *ret_info)
+{
+    return t->established && t->engine->peer_expired_cert &&
+           t->engine->peer_expired_cert(t, ret_info);
 }

@@ -299,14 +299,6 @@ static void scaler_identified(void *ctx, const struct keys_identity *id)
 {
     struct control *c = ctx;
     struct err err = {0};
-    if (!own_front_due(&c->front, c->env))
-        return;
-    if (c->front.client.ops) { /* who uses it begins again */
-        control_lead_free(c->lead);
-        c->lead = NULL;
-        loop_defer(c->env->loop, &c->lead_task);
-    }
-    api_front(c->api, NULL);
     if (own_front_open(&c->front, c->env, id, &err) < 0)
         log_err("autoscalers cannot get pod metrics: %s", err.text);
     else

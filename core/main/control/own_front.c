@@ -4,13 +4,6 @@
 #include "client/https.h"
 #include "port/tls.h"
 
-static const int64_t half_life_ms = 180LL * 24 * 3600 * 1000;
-
-bool own_front_due(const struct own_front *f, const struct role_env *env)
-{
-    return !f->client.ops || loop_now_ms(env->loop) - f->since_ms > half_life_ms;
-}
-
 /* Where the fronts listen, as this machine reaches it. */
 static struct net_addr own_address(const struct role_env *env)
 {
@@ -24,10 +17,11 @@ static struct net_addr own_address(const struct role_env *env)
 int own_front_open(struct own_front *f, struct role_env *env, const struct keys_identity *id, struct err *err)
 {
     struct tls_config config = {.cert_chain_pem = id->cert_pem, .key_pem = id->key_pem, .trust_pem = id->ca_pem,
-                                .peer = TLS_PEER_REQUIRED, .resume = true, .library = TLS_MBEDTLS};
+                                .peer = TLS_PEER_REQUIRED, .resume = true, .updatable = true, .library = TLS_MBEDTLS};
     struct client_https_options o = {.loop = env->loop, .net = env->net, .server = own_address(env),
                                      .user_agent = "horizontal-pod-autoscaler"};
-    own_front_close(f);
+    if (f->tls)
+        return tls_context_update(f->tls, &config, err);
     int rc = tls_context_new(&config, &f->tls, err);
     if (rc < 0)
         return rc;
@@ -37,7 +31,6 @@ int own_front_open(struct own_front *f, struct role_env *env, const struct keys_
         own_front_close(f);
         return err_set(err, -rc, "client of the local frontend: %s", err_text(rc));
     }
-    f->since_ms = loop_now_ms(env->loop);
     return 0;
 }
 

@@ -11,11 +11,9 @@ struct tls_context;
 struct own_front {
     struct client client; /* without ops: not open */
     struct tls_context *tls;
-    int64_t since_ms;
 };
 
-/* Is it time to open it with this identity? Then whoever uses the client stops, and own_front_open follows. */
-bool own_front_due(const struct own_front *f, const struct role_env *env);
+/* If it is open already, it takes the renewed certificate. */
 int own_front_open(struct own_front *f, struct role_env *env, const struct keys_identity *id, struct err *err) MUST_CHECK;
 void own_front_close(struct own_front *f);
 

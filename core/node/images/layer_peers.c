@@ -45,6 +45,8 @@ static void conclude(struct layer_peers *all)
     buf_puts(&all->json, "],\"ca\":");
     json_write_string(&all->json, all->node->o.identity->trust_pem);
     buf_putc(&all->json, '}');
+    tls_context_release(all->tls); /* the certificate may be renewed before the next query */
+    all->tls = NULL;
     all->asked = 0;
     all->found_ms = loop_now_ms(all->node->loop);
 }

@@ -490,3 +490,8 @@ bool peer_link_is_open(const struct peer_link *l)
 {
     return l->state == OPEN;
 }
+
+void peer_link_set_handlers(struct peer_link *l, const struct peer_link_handlers *handlers)
+{
+    l->o.handlers = handlers;
+}

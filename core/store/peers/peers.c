@@ -7,9 +7,11 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "codec/pem.h"
 #include "store/peers/peer_link.h"
 
 enum { RETRY_LEAST_MS = 50, RETRY_MOST_MS = 2000, ACCEPTED_MOST = 4 * RAFT_NODES_MAX, SAY_AGAIN_MS = 60 * 1000 };
+enum { REDIAL_MS = 2000, DISTRUST_MS = 3000, TRUST_MAX_BYTES = 64 * 1024 };
 
 /* A replica to which this one sends. */
 struct peer {
@@ -20,6 +22,7 @@ struct peer {
     bool dismissed; /* no member any more, and to be told so */
     bool member; /* else known from its greeting, as long as its link lasts */
     struct peer_link *out;
+    struct peer_link *retiring; /* carries the messages until `out` has replaced it */
     struct loop_timer retry;
     int retry_ms;
     int64_t said_ms; /* when a failure was logged last; 0: none since it was connected */
@@ -32,6 +35,7 @@ struct accepted {
     uint64_t id; /* 0: it has not greeted */
     struct peer_link *in;
     struct loop_task gone;
+    bool distrusted; /* it was accepted before a CA was revoked */
 };
 
 struct peers {
@@ -40,6 +44,8 @@ struct peers {
     struct store *store;
     char address[PEER_LINK_ADDRESS];
     struct peer_tls_identity *identity;
+    struct buf trust_pem;
+    struct loop_timer redial, distrust;
     int listen_fd;
     struct loop_fd listen;
     struct list peers, accepted;
@@ -160,8 +166,23 @@ static struct peer *add(struct peers *ps, uint64_t id, const char *address)
     return p;
 }
 
+static void retired(void *ctx, int rc, const char *why)
+{
+    struct peer *p = ctx;
+    (void)rc;
+    (void)why;
+    peer_link_free(p->retiring);
+    p->retiring = NULL;
+}
+
+static struct peer_link *open_link(const struct peer *p)
+{
+    return p && p->out && peer_link_is_open(p->out) ? p->out : p ? p->retiring : NULL;
+}
+
 static void drop(struct peer *p)
 {
+    peer_link_free(p->retiring);
     peer_link_free(p->out);
     loop_timer_cancel(p->peers->loop, &p->retry);
     list_remove(&p->link);
@@ -266,12 +287,59 @@ static void incoming(void *ctx, unsigned events)
         adopt(ps, fd);
 }
 
+/* ---- a revoked CA ---- */
+
+/* Every link must be authenticated again. A closed link would start an election, so each replica
+ * first dials a replacement, once the others have had time to learn of the revocation. */
+static void redial(void *ctx)
+{
+    static const struct peer_link_handlers retiring_handlers = {.closed = retired};
+    struct peers *ps = ctx;
+    struct peer *p;
+    LIST_EACH(p, &ps->peers, link) {
+        retired(p, 0, "");
+        if (p->out && peer_link_is_open(p->out)) {
+            p->retiring = p->out;
+            peer_link_set_handlers(p->retiring, &retiring_handlers);
+        } else {
+            peer_link_free(p->out);
+        }
+        p->out = NULL;
+        dial(p);
+    }
+    loop_timer_set(ps->loop, &ps->distrust, DISTRUST_MS);
+}
+
+static void close_distrusted(void *ctx)
+{
+    struct peers *ps = ctx;
+    struct accepted *a, *next;
+    struct peer *p;
+    LIST_EACH_SAFE(a, next, &ps->accepted, link)
+        if (a->distrusted)
+            accepted_free(a);
+    LIST_EACH(p, &ps->peers, link)
+        retired(p, 0, "");
+}
+
+static void set_trust(struct peers *ps, struct str ca_pem)
+{
+    struct accepted *a;
+    if (ps->trust_pem.failed || !pem_contains_all(ca_pem, buf_str(&ps->trust_pem))) {
+        LIST_EACH(a, &ps->accepted, link)
+            a->distrusted = true;
+        loop_timer_set(ps->loop, &ps->redial, REDIAL_MS);
+    }
+    buf_clear(&ps->trust_pem);
+    buf_append_str(&ps->trust_pem, ca_pem);
+}
+
 /* ---- the store's side ---- */
 
 static void transport_send(void *ctx, uint64_t to, const struct str *parts, size_t count)
 {
-    struct peer *p = find(ctx, to);
-    if (p && p->out && peer_link_send(p->out, parts, count) < 0)
+    struct peer_link *link = open_link(find(ctx, to));
+    if (link && peer_link_send(link, parts, count) < 0)
         return; /* lost, as messages may be */
 }
 
@@ -323,6 +391,9 @@ int peers_new(struct loop *loop, struct net net, struct peers **ret_peers)
     p->listen_fd = -1;
     list_init(&p->peers);
     list_init(&p->accepted);
+    buf_init(&p->trust_pem, TRUST_MAX_BYTES);
+    loop_timer_init(&p->redial, redial, p);
+    loop_timer_init(&p->distrust, close_distrusted, p);
     loop_fd_init(&p->listen, incoming, p);
     *ret_peers = p;
     return 0;
@@ -342,6 +413,9 @@ void peers_free(struct peers *ps)
     if (ps->listen_fd >= 0)
         ps->net.ops->close(ps->net.ctx, ps->listen_fd);
     peer_tls_identity_unref(ps->identity);
+    loop_timer_cancel(ps->loop, &ps->redial);
+    loop_timer_cancel(ps->loop, &ps->distrust);
+    buf_done(&ps->trust_pem);
     mem_free(ps);
 }
 
@@ -366,6 +440,7 @@ int peers_identity(struct peers *ps, struct str cert_pem, struct str key_pem, st
     bool first = !ps->identity;
     peer_tls_identity_unref(ps->identity); /* connections that are there keep theirs */
     ps->identity = id;
+    set_trust(ps, ca_pem);
     dial_all(ps);
     if (first && ps->listen_fd >= 0 && (rc = loop_fd_add(ps->loop, &ps->listen, ps->listen_fd, POLL_IN)) < 0)
         err_set(err, -rc, "peer port: %s", err_text(rc));
@@ -374,8 +449,7 @@ int peers_identity(struct peers *ps, struct str cert_pem, struct str key_pem, st
 
 bool peers_connected(const struct peers *ps, uint64_t id)
 {
-    const struct peer *p = find(ps, id);
-    return p && p->out && peer_link_is_open(p->out);
+    return open_link(find(ps, id)) != NULL;
 }
 
 void peers_dismiss(struct peers *ps, uint64_t id, const char *address)

@@ -20,7 +20,8 @@ struct store_transport peers_transport(struct peers *p);
 /* Begins: the store is open, and this is its certificate. address: where the others reach this
  * replica, kept. listen_fd: taken over, -1: nobody can dial this replica. */
 int peers_start(struct peers *p, struct store *store, const char *address, int listen_fd) MUST_CHECK;
-/* PEM; again with each renewed certificate. Nothing is dialed or accepted before the first. */
+/* PEM; again with each renewed certificate. Nothing is dialed or accepted before the first.
+ * If a CA was dropped from ca_pem, all links are replaced within 5 seconds. */
 int peers_identity(struct peers *p, struct str cert_pem, struct str key_pem, struct str ca_pem,
                    struct err *err) MUST_CHECK;
 /* Is the replica connected, in the direction from here to it? */

@@ -262,6 +262,12 @@ int http_request_peer_cert(struct http_request *r, struct cert_info *ret_info, s
     return t ? tls_peer_cert(t, ret_info, err) : -E_NOT_FOUND;
 }
 
+bool http_request_peer_expired_cert(struct http_request *r, struct cert_info *ret_info)
+{
+    struct tls *t = conn_tls(r->conn);
+    return t && tls_peer_expired_cert(t, ret_info);
+}
+
 const struct net_addr *http_request_peer(const struct http_request *r)
 {
     return &r->peer;

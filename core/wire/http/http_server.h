@@ -64,6 +64,7 @@ void http_request_set_ctx(struct http_request *r, void *ctx);
 /* The client's certificate: as tls_peer_cert; -E_NOT_FOUND on a plain connection. */
 int http_request_peer_cert(struct http_request *r, struct cert_info *ret_info,
                            struct err *err) MUST_CHECK;
+bool http_request_peer_expired_cert(struct http_request *r, struct cert_info *ret_info);
 const struct net_addr *http_request_peer(const struct http_request *r);
 
 /*

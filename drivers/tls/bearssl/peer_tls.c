@@ -15,9 +15,11 @@ enum { IDENTITY_MOST = 64 * 1024, DAYS_TO_1970 = 719528, DAY_S = 86400, POINT_MO
 struct peer_tls_identity {
     uint32_t refs;
     struct arena arena; /* everything below */
-    br_x509_certificate cert;
+    br_x509_certificate *chain;
+    size_t chain_count;
     br_ec_private_key key;
-    br_x509_trust_anchor anchor;
+    br_x509_trust_anchor *anchors;
+    size_t anchor_count;
 };
 
 struct peer_tls {
@@ -71,7 +73,7 @@ static int take_anchor(struct peer_tls_identity *id, struct str der, struct err 
         struct str name = keep(id, buf_str(&dn.bytes).p, buf_len(&dn.bytes)), q = keep(id, key->key.ec.q, key->key.ec.qlen);
         if (!name.p || !q.p)
             rc = err_set(err, E_NOMEM, "out of memory");
-        id->anchor = (br_x509_trust_anchor){
+        id->anchors[id->anchor_count++] = (br_x509_trust_anchor){
             .dn = {(unsigned char *)name.p, name.n},
             .flags = BR_X509_TA_CA,
             .pkey = {.key_type = BR_KEYTYPE_EC,
@@ -109,6 +111,43 @@ static int find_key(struct peer_tls_identity *id, struct str pem, struct str *re
     return pem_find(&id->arena, pem, "PRIVATE KEY", ret_der, err);
 }
 
+/* Decodes all certificates of a text, of which there must be one. */
+static int decode_certs(struct peer_tls_identity *id, struct str pem, br_x509_certificate **ret_certs,
+                        size_t *ret_count, struct err *err)
+{
+    struct pem_block block;
+    size_t blocks = 0, count = 0;
+    for (struct str rest = pem; pem_next(&rest, &block, NULL) == 0;)
+        blocks++;
+    br_x509_certificate *certs = arena_alloc(&id->arena, (blocks + 1) * sizeof *certs);
+    if (!certs)
+        return err_set(err, E_NOMEM, "out of memory");
+    while (pem_next(&pem, &block, NULL) == 0) {
+        struct str der;
+        if (!str_is(block.label, "CERTIFICATE"))
+            continue;
+        int rc = pem_decode(&id->arena, &block, &der);
+        if (rc < 0)
+            return err_set(err, -rc, "decoding a certificate: %s", err_text(rc));
+        certs[count++] = (br_x509_certificate){(unsigned char *)der.p, der.n};
+    }
+    *ret_certs = certs;
+    *ret_count = count;
+    return count ? 0 : err_set(err, E_NOT_FOUND, "no PEM certificate found");
+}
+
+static int take_anchors(struct peer_tls_identity *id, struct str pem, struct err *err)
+{
+    br_x509_certificate *certs = NULL;
+    size_t count = 0;
+    int rc = decode_certs(id, pem, &certs, &count, err);
+    if (rc == 0 && !(id->anchors = arena_alloc(&id->arena, count * sizeof *id->anchors)))
+        rc = err_set(err, E_NOMEM, "out of memory");
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        rc = take_anchor(id, str_make(certs[i].data, certs[i].data_len), err);
+    return rc;
+}
+
 int peer_tls_identity_new(struct str cert_pem, struct str key_pem, struct str ca_pem,
                           struct peer_tls_identity **ret_identity, struct err *err)
 {
@@ -118,13 +157,11 @@ int peer_tls_identity_new(struct str cert_pem, struct str key_pem, struct str ca
         return err_set(err, E_NOMEM, "out of memory");
     id->refs = 1;
     arena_init(&id->arena, IDENTITY_MOST);
-    int rc = pem_find(&id->arena, ca_pem, "CERTIFICATE", &der, err);
-    if (rc == 0)
-        rc = take_anchor(id, der, err);
+    int rc = take_anchors(id, ca_pem, err);
     if (rc == 0 && (rc = find_key(id, key_pem, &der, err)) == 0)
         rc = take_key(id, der, err);
-    if (rc == 0 && (rc = pem_find(&id->arena, cert_pem, "CERTIFICATE", &der, err)) == 0)
-        id->cert = (br_x509_certificate){(unsigned char *)der.p, der.n};
+    if (rc == 0)
+        rc = decode_certs(id, cert_pem, &id->chain, &id->chain_count, err);
     if (rc < 0)
         peer_tls_identity_unref(id);
     else
@@ -155,7 +192,7 @@ static const unsigned char dns_name[] = {0, 2};
 
 static void set_trust(struct peer_tls *t, int64_t now_s)
 {
-    br_x509_minimal_init(&t->x509, &br_sha256_vtable, &t->id->anchor, 1);
+    br_x509_minimal_init(&t->x509, &br_sha256_vtable, t->id->anchors, t->id->anchor_count);
     br_x509_minimal_set_ecdsa(&t->x509, br_ec_get_default(), br_ecdsa_vrfy_asn1_get_default());
     br_x509_minimal_set_hash(&t->x509, br_sha256_ID, &br_sha256_vtable);
     br_x509_minimal_set_time(&t->x509, (uint32_t)(now_s / DAY_S + DAYS_TO_1970), (uint32_t)(now_s % DAY_S));
@@ -198,7 +235,7 @@ int peer_tls_new(struct peer_tls_identity *id, const char *name, int64_t now_s, 
         t->engine = &t->as.client.eng;
         set_algorithms(t);
         set_trust(t, now_s);
-        br_ssl_client_set_single_ec(&t->as.client, &id->cert, 1, &id->key, BR_KEYTYPE_SIGN, BR_KEYTYPE_EC,
+        br_ssl_client_set_single_ec(&t->as.client, id->chain, id->chain_count, &id->key, BR_KEYTYPE_SIGN, BR_KEYTYPE_EC,
                                     br_ec_get_default(), br_ecdsa_sign_asn1_get_default());
         ok = br_ssl_client_reset(&t->as.client, name, 0);
     } else {
@@ -206,8 +243,8 @@ int peer_tls_new(struct peer_tls_identity *id, const char *name, int64_t now_s, 
         t->engine = &t->as.server.eng;
         set_algorithms(t);
         set_trust(t, now_s);
-        br_ssl_server_set_trust_anchor_names_alt(&t->as.server, &id->anchor, 1);
-        br_ssl_server_set_single_ec(&t->as.server, &id->cert, 1, &id->key, BR_KEYTYPE_SIGN, BR_KEYTYPE_EC,
+        br_ssl_server_set_trust_anchor_names_alt(&t->as.server, id->anchors, id->anchor_count);
+        br_ssl_server_set_single_ec(&t->as.server, id->chain, id->chain_count, &id->key, BR_KEYTYPE_SIGN, BR_KEYTYPE_EC,
                                     br_ec_get_default(), br_ecdsa_sign_asn1_get_default());
         ok = br_ssl_server_reset(&t->as.server);
     }

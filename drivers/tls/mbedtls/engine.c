@@ -309,6 +309,25 @@ static int peer_cert(const struct tls *t, struct cert_info *ret_info, struct err
     return cert_read(cert, ret_info, err);
 }
 
+static bool peer_anchored(const struct tls *t, struct str trust_pem)
+{
+    const struct session *s = t->session;
+    const mbedtls_x509_crt *cert = mbedtls_ssl_get_peer_cert(&s->ssl);
+    if (!cert)
+        return true;
+    CLEANUP_FREE char *text = crypto_terminated(trust_pem);
+    mbedtls_x509_crt trust, leaf; /* a copy, without the certificates that were sent after it */
+    uint32_t flags = MBEDTLS_X509_BADCERT_NOT_TRUSTED;
+    mbedtls_x509_crt_init(&trust);
+    mbedtls_x509_crt_init(&leaf);
+    if (text && mbedtls_x509_crt_parse(&trust, (unsigned char *)text, trust_pem.n + 1) >= 0 &&
+        mbedtls_x509_crt_parse_der(&leaf, cert->raw.p, cert->raw.len) == 0)
+        (void)mbedtls_x509_crt_verify(&leaf, &trust, NULL, NULL, &flags, NULL, NULL);
+    mbedtls_x509_crt_free(&leaf);
+    mbedtls_x509_crt_free(&trust);
+    return !(flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED);
+}
+
 const struct tls_engine tls_mbedtls = {
     .load = load,
     .unload = unload,
@@ -319,4 +338,5 @@ const struct tls_engine tls_mbedtls = {
     .write = write_text,
     .shutdown = send_close_notify,
     .peer_cert = peer_cert,
+    .peer_anchored = peer_anchored,
 };

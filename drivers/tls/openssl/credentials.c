@@ -266,6 +266,13 @@ static bool read_subject(const X509_NAME *subject, struct cert_info *info)
     return true;
 }
 
+static uint64_t name_id(const X509_NAME *name)
+{
+    const unsigned char *der;
+    size_t n;
+    return X509_NAME_get0_der(name, &der, &n) ? cert_name_id(str_make(der, n)) : 0;
+}
+
 int openssl_cert_info(X509 *cert, struct cert_info *ret_info, struct err *err)
 {
     struct cert_info info = {.is_ca = X509_get_extension_flags(cert) & EXFLAG_CA,
@@ -277,6 +284,8 @@ int openssl_cert_info(X509 *cert, struct cert_info *ret_info, struct err *err)
     if (!X509_digest(cert, EVP_sha256(), info.fingerprint, NULL))
         return err_set(err, E_NOMEM, "certificate: out of memory");
     info.use = openssl_cert_use(cert) | (info.is_ca ? CERT_USE_CA : 0);
+    info.subject_id = name_id(X509_get_subject_name(cert));
+    info.issuer_id = name_id(X509_get_issuer_name(cert));
     *ret_info = info;
     return 0;
 }

@@ -314,6 +314,30 @@ static int peer_cert(const struct tls *t, struct cert_info *ret_info, struct err
     return rc;
 }
 
+static bool peer_expired_cert(const struct tls *t, struct cert_info *ret_info)
+{
+    const struct openssl_session *s = t->session;
+    X509 *cert = s->only_expired ? SSL_get0_peer_certificate(s->ssl) : NULL;
+    return cert && openssl_cert_info(cert, ret_info, NULL) == 0;
+}
+
+static bool peer_anchored(const struct tls *t, struct str trust_pem)
+{
+    const struct openssl_session *s = t->session;
+    X509 *cert = SSL_get0_peer_certificate(s->ssl), *anchor;
+    struct openssl_anchors anchors;
+    bool anchored = false;
+    if (!cert)
+        return true;
+    if (openssl_anchors_init(&anchors, trust_pem, NULL) == 0)
+        for (size_t at = 0; !anchored && (anchor = openssl_anchors_next(
+                                              &anchors, X509_get_issuer_name(cert), &at));)
+            anchored = X509_verify(cert, X509_get0_pubkey(anchor)) == 1;
+    openssl_anchors_done(&anchors);
+    ERR_clear_error();
+    return anchored;
+}
+
 const struct tls_engine tls_openssl = {
     .load = load,
     .unload = unload,
@@ -324,4 +348,6 @@ const struct tls_engine tls_openssl = {
     .write = write_text,
     .shutdown = send_close_notify,
     .peer_cert = peer_cert,
+    .peer_expired_cert = peer_expired_cert,
+    .peer_anchored = peer_anchored,
 };

@@ -28,6 +28,7 @@ struct openssl_session {
     struct openssl_shared *shared;
     struct cert_info *peer; /* cached, because each request asks for it */
     char *rejection;        /* why the peer's certificate was not accepted */
+    bool only_expired;      /* and nothing else is wrong with it */
     int alert_received, alert_sent;
     char server_name[]; /* without a final dot */
 };

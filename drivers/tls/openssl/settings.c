@@ -36,6 +36,8 @@ static int verify_peer(X509_STORE_CTX *presented, void *unused)
     if (shared->peer != TLS_PEER_NONE)
         problem = openssl_verify_peer(presented, &shared->anchors,
                                       shared->server ? NULL : s->server_name, &err);
+    s->only_expired = problem == X509_V_ERR_CERT_HAS_EXPIRED && shared->server &&
+                      openssl_verify_expired_client(presented, &shared->anchors);
     X509_STORE_CTX_set_error(presented, problem);
     ERR_clear_error(); /* of paths that failed; SSL_get_error would take them as fatal */
     mem_free(s->rejection);

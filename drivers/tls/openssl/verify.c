@@ -23,7 +23,7 @@ enum {
 struct search {
     X509_STORE_CTX *presented;
     struct openssl_anchors *anchors;
-    bool of_server;
+    bool of_server, accept_expired_leaf;
     X509 *path[PATH_MAX_CERTS]; /* from the leaf */
     int length, steps, paths;
     int problem;  /* of the first path whose signatures are not known to be wrong */
@@ -122,10 +122,12 @@ void openssl_verify_prepare(X509_STORE *store)
 
 /* A node's certificate from a control plane whose clock was ahead starts in the future. Rejecting
  * it once that clock is corrected would leave the node no way to get another one. */
-static int accept_early_node(int ok, X509_STORE_CTX *ctx)
+static int judge_dates(int ok, X509_STORE_CTX *ctx)
 {
     const struct search *s = X509_STORE_CTX_get_app_data(ctx);
     struct cert_info info;
+    if (!ok && X509_STORE_CTX_get_error(ctx) == X509_V_ERR_CERT_HAS_EXPIRED)
+        return s->accept_expired_leaf && X509_STORE_CTX_get_error_depth(ctx) == 0;
     if (ok || X509_STORE_CTX_get_error(ctx) != X509_V_ERR_CERT_NOT_YET_VALID)
         return ok;
     if (s->anchors->accept_early)
@@ -155,7 +157,7 @@ static int validate_path(struct search *s, int *ret_depth)
                             X509_STORE_CTX_get0_untrusted(s->presented)) &&
         X509_STORE_CTX_set_app_data(ctx, s) && set_rules(X509_STORE_CTX_get0_param(ctx))) {
         X509_STORE_CTX_set0_trusted_stack(ctx, anchor);
-        X509_STORE_CTX_set_verify_cb(ctx, accept_early_node);
+        X509_STORE_CTX_set_verify_cb(ctx, judge_dates);
         if (X509_verify_cert(ctx) > 0)
             problem = X509_V_OK;
         else if ((problem = X509_STORE_CTX_get_error(ctx)) == X509_V_OK)
@@ -311,4 +313,14 @@ int openssl_verify_peer(X509_STORE_CTX *presented, struct openssl_anchors *ancho
     if (is_anchor(anchors, leaf) ? try_path(&s) : extend(&s))
         return X509_V_OK;
     return s.problem != X509_V_OK ? s.problem : describe_unknown_authority(&s);
+}
+
+bool openssl_verify_expired_client(X509_STORE_CTX *presented, struct openssl_anchors *anchors)
+{
+    struct search s = {.presented = presented,
+                       .anchors = anchors,
+                       .accept_expired_leaf = true,
+                       .path = {X509_STORE_CTX_get0_cert(presented)},
+                       .length = 1};
+    return extend(&s);
 }

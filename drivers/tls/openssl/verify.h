@@ -13,5 +13,7 @@ void openssl_verify_prepare(X509_STORE *store);
  * the reason in `err`. */
 int openssl_verify_peer(X509_STORE_CTX *presented, struct openssl_anchors *anchors,
                         const char *server_name, struct err *err);
+/* Would a client be accepted if its own certificate had not expired? */
+bool openssl_verify_expired_client(X509_STORE_CTX *presented, struct openssl_anchors *anchors);
 
 #endif

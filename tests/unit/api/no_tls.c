@@ -73,3 +73,15 @@ void tls_shutdown(struct tls *t)
 {
     (void)t;
 }
+
+bool tls_peer_expired_cert(const struct tls *t, struct cert_info *ret_info)
+{
+    (void)t, (void)ret_info;
+    return false;
+}
+
+bool tls_outdated(const struct tls *t)
+{
+    (void)t;
+    return false;
+}

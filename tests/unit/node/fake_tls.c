@@ -24,6 +24,11 @@ void tls_context_free(struct tls_context *ctx)
     (void)ctx;
 }
 
+void tls_context_release(struct tls_context *ctx)
+{
+    (void)ctx;
+}
+
 int tls_new(struct tls_context *ctx, const char *server_name, struct tls **ret_tls)
 {
     struct tls *t = mem_zalloc(sizeof *t);
@@ -115,4 +120,16 @@ int tls_peer_cert(const struct tls *t, struct cert_info *ret_info, struct err *e
         return err_set(err, -fake_tls_peer_rc, "%s", err_text(fake_tls_peer_rc));
     *ret_info = fake_tls_peer;
     return 0;
+}
+
+bool tls_peer_expired_cert(const struct tls *t, struct cert_info *ret_info)
+{
+    (void)t, (void)ret_info;
+    return false;
+}
+
+bool tls_outdated(const struct tls *t)
+{
+    (void)t;
+    return false;
 }
