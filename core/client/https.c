@@ -181,6 +181,7 @@ static void look(void *ctx)
     o.server_name = s->server_name ? s->server_name : s->servers[0].name[0] ? s->servers[0].name : NULL;
     o.bearer_token = s->bearer;
     o.user_agent = s->user_agent;
+    o.health = NULL;
     if (client_https_new(&o, &s->looker) < 0 || client_do(&s->looker, &q, looked, s, &s->look_call) < 0) {
         look_over(s);
         look_later(s);
@@ -191,6 +192,8 @@ static void look(void *ctx)
 static void next_server(struct client_call *c)
 {
     struct https *s = c->https;
+    if (s->o.health)
+        s->o.health(s->o.ctx, false);
     if (s->server_count > 1 && c->generation == s->generation)
         use_server(s, (s->current + 1) % s->server_count);
 }
@@ -280,6 +283,8 @@ static void on_head(void *ctx, const struct http_head *head)
     c->answered = true;
     if (head->status == 503 || head->status == 504)
         next_server(c);
+    else if (c->https->o.health)
+        c->https->o.health(c->https->o.ctx, true);
     if (c->handlers.head)
         c->handlers.head(c->ctx, head->status);
 }

@@ -22,6 +22,9 @@ struct client_https_options {
     const char *bearer_token; /* or NULL */
     const char *user_agent;
     int64_t return_ms; /* how often the first server is looked for; 0: each minute, or a little later */
+    /* Optional: a server has responded, or has failed as described above. Must not call back. */
+    void (*health)(void *ctx, bool responded);
+    void *ctx;
 };
 int client_https_new(const struct client_https_options *o, struct client *ret_client) MUST_CHECK;
 enum { CLIENT_SERVERS = 16, CLIENT_SERVER_NAME = 256 };

@@ -174,7 +174,7 @@ const struct config_key config_keys[] = {
          "keep a reverse tunnel open from this worker, for API servers that cannot connect to it"},
     {"network.mdns", .type = CONFIG_BOOL, .restarts = RESTART(MDNS), .default_text = "`true`",
      .description = "announce a control plane node's API on the LAN by mDNS, so that nodes can "
-                    "join with only a token"},
+                    "join with only a token, and find it when its address has changed"},
     {"network.tunnel", .type = CONFIG_TEXT, .restarts = RESTART(NODE) | RESTART(TUNNEL),
      ONE_OF("auto", "vxlan", "ipip", "udp", "wireguard", "none"), .default_text = "`auto`",
      .description = "encapsulation of pod traffic between nodes: `auto`, `vxlan`, `ipip`, `udp`, "
@@ -417,6 +417,11 @@ const struct config_key config_keys[] = {
      .default_text = "1/8 of the memory, 64Mi to 8Gi",
      .description = "memory quota for stored API objects. When it is reached, writes that add or "
                     "grow objects are rejected"},
+    {"store.peers", .type = CONFIG_LIST, .restarts = RESTART(CONTROL), .max = 16,
+     .default_text = "only mDNS",
+     .description = "up to 16 addresses (`HOST:2380`) at which to search for control plane nodes "
+                    "that have moved. Host names are resolved again for each search"},
+    {"store.peers[]", .type = CONFIG_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
     {"store.etcd_listen", .type = CONFIG_IP_PORT, .restarts = RESTART(CONTROL), KEEP(etcd_listen),
      .ok = config_loopback_ok,
      .expected = "a loopback address with a port, like 127.0.0.1:2379 (this etcd API has neither "

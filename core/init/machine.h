@@ -11,6 +11,8 @@ void machine_net_of_host(const struct net_addr *but, struct machine_net *ret_net
 bool machine_link_of(const struct net_addr *addr, char ret_name[CONFIG_INTERFACE]);
 /* The host's name as a node's name: lower case, the first label; "keelson" when it has none. */
 void machine_host_name(char ret_name[START_NAME]);
+/* Stores the node's name in the data directory. Unless it is configured, one that is stored replaces it. */
+void machine_keep_name(int data_fd, bool configured, char name[START_NAME]);
 
 /* A bound socket, close-on-exec and non-blocking; stream sockets listen. The address need not be
  * there yet. */

@@ -131,6 +131,8 @@ static void send_start(struct supervisor *s, struct supervised *r)
 void supervisor_set_net(struct supervisor *s, const struct machine_net *net)
 {
     struct imsg_out m;
+    if (machine_net_equal(&s->start.net, net))
+        return;
     s->start.net = *net;
     imsg_begin(&m, s->out, sizeof s->out, MSG_ADDRS, 0);
     machine_net_put(&m, net);

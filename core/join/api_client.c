@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "client/cache.h"
+#include "join/api_search.h"
 #include "join/find.h"
 #include "join/name_claim.h"
 #include "join/reverse_tunnel.h"
@@ -29,6 +30,9 @@ struct api_client {
     struct client_server known[CLIENT_SERVERS];
     size_t known_count;
     struct reverse_tunnel *reverse_tunnel;
+    struct api_search *search; /* NULL: this node has its own API server */
+    struct loop_task learning;
+    bool relearn; /* once the server that was found responds: the endpoints may not have changed */
     struct name_claim *claim;
     int claim_dir_fd; /* -1: the name needs no claim */
     void (*connected)(void *ctx, struct client *client);
@@ -59,7 +63,7 @@ static void learn_slice(struct learning *l, const struct json *slice)
         if (!json_path_bool(e, "conditions.ready", true) || port < 1 || port > 65535)
             continue;
         for (const struct json *a = json_first(json_get(e, "addresses")); a; a = a->next) {
-            struct client_server server = {0};
+            struct client_server server = {.name = JOIN_API_NAME};
             if (net_addr_parse(json_str(a), false, &server.addr) < 0 || net_addr_is_local(&server.addr) ||
                 is_own(l, &server.addr))
                 continue;
@@ -117,23 +121,54 @@ void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready)
         log_err("no way back from the API servers: out of memory");
 }
 
-static void learn(struct api_client *c)
+/* first: to be tried before all others, or NULL. */
+static void use_servers(struct api_client *c, const struct learning *l, const struct client_server *first)
 {
-    struct learning l = {.own = &c->env->start.net};
     struct client_server all[CLIENT_SERVERS];
-    if (!cache_synced(c->slices))
-        return;
-    cache_each(c->slices, learn_object, &l);
-    if (!l.count || (l.count == c->known_count && memcmp(l.list, c->known, l.count * sizeof l.list[0]) == 0))
-        return;
-    memcpy(c->known, l.list, sizeof c->known);
-    c->known_count = l.count;
-    identity_learned(&c->identity, l.list, l.count);
+    memcpy(c->known, l->list, sizeof c->known);
+    c->known_count = l->count;
+    identity_learned(&c->identity, l->list, l->count);
     size_t count = all_servers(c, all);
     if (c->reverse_tunnel)
         reverse_tunnel_set_servers(c->reverse_tunnel, all, count);
     spread(c->env, all, count);
+    if (first)
+        client_https_set_servers(&c->client, first, 1);
     client_https_set_servers(&c->client, all, count);
+}
+
+static void learn(struct api_client *c)
+{
+    struct learning l = {.own = &c->env->start.net};
+    struct client_server all[CLIENT_SERVERS];
+    const struct net_addr *used = client_https_server(&c->client);
+    if (!c->slices || !cache_synced(c->slices))
+        return;
+    cache_each(c->slices, learn_object, &l);
+    /* One that was found by searching may be the only way: behind NAT, or by IPv6. */
+    for (size_t i = 0, count = c->search && l.count ? all_servers(c, all) : 0; i < count; i++)
+        if (net_addr_same_ip(&all[i].addr, used) && cstr_eq(all[i].name, JOIN_API_NAME))
+            join_servers_add(l.list, &l.count, &all[i]);
+    if (l.count && (l.count != c->known_count || memcmp(l.list, c->known, l.count * sizeof l.list[0]) != 0))
+        use_servers(c, &l, NULL);
+}
+
+/* None of the known ones responds, so they are forgotten: this one names the others. */
+static void server_found(void *ctx, const struct client_server *server)
+{
+    struct api_client *c = ctx;
+    const struct learning l = {.list = {*server}, .count = 1};
+    use_servers(c, &l, server);
+    c->relearn = true;
+}
+
+static void health(void *ctx, bool responded)
+{
+    struct api_client *c = ctx;
+    api_search_report(c->search, responded);
+    if (responded && c->relearn)
+        loop_defer(c->env->loop, &c->learning);
+    c->relearn &= !responded;
 }
 
 static void slice_changed(void *ctx, struct object *old, struct object *new)
@@ -200,7 +235,12 @@ static int open_client(struct api_client *c)
     spread(env, servers, count);
     struct client_https_options o = {
         .loop = env->loop, .net = env->net, .tls = c->tls, .server = servers[0].addr, .user_agent = c->user_agent};
-    int rc = client_https_new(&o, &c->client);
+    const struct api_search_options search = {.env = env, .tls = &c->tls, .found = server_found, .ctx = c};
+    int rc = env->start.join.role == JOIN_WORKER ? api_search_new(&search, servers, count, &c->search) : 0;
+    o.health = c->search ? health : NULL;
+    o.ctx = c;
+    if (rc == 0)
+        rc = client_https_new(&o, &c->client);
     if (rc == 0)
         client_https_set_servers(&c->client, servers, count);
     return rc;
@@ -253,6 +293,7 @@ int api_client_new(struct role_env *env, enum keys_profile profile, const char *
     if (!c)
         return err_set(err, E_NOMEM, "out of memory");
     *c = (struct api_client){.env = env, .user_agent = user_agent, .connected = connected, .ctx = ctx};
+    loop_task_init(&c->learning, slices_synced, c);
     bool claims = profile == KEYS_NODE_CLIENT && env->start.join.role != JOIN_NONE;
     c->claim_dir_fd = claims ? fcntl(env->sockets[ROLE_SOCKET_DIR], F_DUPFD_CLOEXEC, 0) : -1;
     int rc = claims && c->claim_dir_fd < 0 ? err_set_errno(err, "the node's directory")
@@ -271,6 +312,8 @@ void api_client_free(struct api_client *c)
 {
     if (!c)
         return;
+    loop_task_cancel(&c->learning);
+    api_search_free(c->search);
     name_claim_free(c->claim);
     if (c->claim_dir_fd >= 0)
         close(c->claim_dir_fd);

@@ -1,6 +1,7 @@
 /* A role's client of the API: certificate and servers from its identity, mutual TLS. It learns of further
  * API servers from the endpoints of the Service default/kubernetes, and moves to another one when its
- * own is gone. New connections use a renewed certificate. */
+ * own is gone; a worker that reaches none searches for them (api_search.h). New connections use a renewed
+ * certificate. */
 #ifndef JOIN_API_CLIENT_H
 #define JOIN_API_CLIENT_H
 

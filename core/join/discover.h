@@ -11,7 +11,7 @@
 struct discover;
 
 /* found: once, from the loop, when somebody has answered; until then it goes on asking. One of each cluster
- * first, then the others. Only those of join.ca_hash, where it is given. */
+ * first, then the others. Those of join.ca_hash, where it is given, come before all. */
 int discover_new(const struct join_site *site, void (*found)(void *ctx, const struct client_server *servers, size_t count),
                  void *ctx, struct discover **ret_discover) MUST_CHECK;
 void discover_free(struct discover *d); /* accepts NULL; fine inside found */

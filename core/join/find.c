@@ -2,6 +2,7 @@
  * See find.h.
  *
  *   join.endpoints --resolver--> servers; none --known, or multicast DNS--> servers
+ *   with a token, every other round is by multicast DNS for a node that knew the cluster: it may have moved
  *   servers --without a token--> found
  *   servers --cluster-info of the first, signed with the token--> found
  *                                  |refused: the next one; after the last, from the beginning
@@ -15,11 +16,11 @@
 #include "base/log.h"
 #include "join/discover.h"
 #include "join/join_info.h"
-#include "wire/resolve.h"
+#include "join/lookup.h"
 
 #define CLUSTER_INFO "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 
-enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, CA_MOST = 64 * 1024 };
+enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, MOVED_SEARCH_MS = 5000, CA_MOST = 64 * 1024 };
 
 struct join_find {
     struct join_find_options o;
@@ -29,11 +30,10 @@ struct join_find {
     struct buf ca_pem;
     bool believed;
     bool discovered; /* nobody but the LAN has named them */
-    struct str names; /* of join.endpoints, still to be resolved */
-    char name[CLIENT_SERVER_NAME]; /* that is being resolved */
+    bool moved; /* this round is for the LAN, whatever is configured or known */
     struct loop_timer next;
     int64_t delay_ms;
-    struct resolve *resolve;
+    struct lookup *lookup;
     struct discover *discover;
     struct tls_context *tls;
     struct client http;
@@ -80,35 +80,10 @@ static void again(struct join_find *f, const char *fmt, ...)
 
 /* ---- servers ---- */
 
-static void resolve_next(struct join_find *f);
-
-static void resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
+static void resolved(void *ctx, const struct client_server *server)
 {
     struct join_find *f = ctx;
-    f->resolve = NULL;
-    if (rc < 0)
-        log_warn("API server %s: %s", f->name, rc == -E_NOT_FOUND ? "the name has no address" : err_text(rc));
-    for (size_t i = 0; rc == 0 && i < count; i++) {
-        struct client_server server = {.addr = addrs[i]};
-        str_copy(server.name, sizeof server.name, str_of(f->name));
-        join_servers_add(f->servers, &f->count, &server);
-    }
-    resolve_next(f);
-}
-
-/* text: HOST:PORT, as the configuration was checked to have it. */
-static int resolve(struct join_find *f, struct str text)
-{
-    struct resolve_options o = {.loop = f->o.site.loop, .net = f->o.site.net, .done = resolved, .ctx = f};
-    const struct machine_net *own = f->o.site.own;
-    uint64_t port;
-    ptrdiff_t colon = str_find_byte(text, ':');
-    if (colon <= 0 || !str_copy(f->name, sizeof f->name, str_make(text.p, (size_t)colon)) ||
-        str_to_u64(str_make(text.p + colon + 1, text.n - (size_t)colon - 1), &port) < 0)
-        return -E_INVALID;
-    for (; o.resolver_count < own->resolver_count && o.resolver_count < RESOLVE_RESOLVERS; o.resolver_count++)
-        o.resolvers[o.resolver_count] = own->resolvers[o.resolver_count];
-    return resolve_start(&o, f->name, (uint16_t)port, &f->resolve);
+    join_servers_add(f->servers, &f->count, server);
 }
 
 static void discovered(void *ctx, const struct client_server *servers, size_t count)
@@ -116,27 +91,22 @@ static void discovered(void *ctx, const struct client_server *servers, size_t co
     struct join_find *f = ctx;
     ASSERT(count <= CLIENT_SERVERS);
     memcpy(f->servers, servers, count * sizeof servers[0]);
+    for (size_t i = 0; i < count; i++)
+        str_copy(f->servers[i].name, CLIENT_SERVER_NAME, STR(JOIN_API_NAME));
     f->count = count;
     f->discovered = true;
     discover_free(f->discover);
     f->discover = NULL;
+    loop_timer_cancel(f->o.site.loop, &f->next);
     log_info("found on the LAN: %zu API server%s", count, count == 1 ? "" : "s");
     have_servers(f);
 }
 
-static void resolve_next(struct join_find *f)
+static void all_resolved(void *ctx)
 {
-    struct str one;
-    while (f->names.n && str_split(&f->names, ',', &one)) {
-        struct client_server server = {0};
-        int rc = 0;
-        if (net_addr_parse(one, true, &server.addr) == 0)
-            join_servers_add(f->servers, &f->count, &server);
-        else if ((rc = resolve(f, one)) == 0)
-            return;
-        if (rc < 0)
-            log_warn("API server " STR_FMT ": %s", STR_ARG(one), err_text(rc));
-    }
+    struct join_find *f = ctx;
+    lookup_free(f->lookup);
+    f->lookup = NULL;
     for (size_t i = 0; i < f->known_count; i++)
         join_servers_add(f->servers, &f->count, &f->known[i]);
     if (f->count)
@@ -247,9 +217,17 @@ static void next(void *ctx)
         have_servers(f);
         return;
     }
+    const struct lookup_options o = {
+        .site = f->o.site, .names = f->o.site.join->endpoints, .found = resolved, .done = all_resolved, .ctx = f};
+    discover_free(f->discover); /* of a round in which nobody responded */
+    f->discover = NULL;
     f->discovered = false;
-    f->names = str_of(f->o.site.join->endpoints);
-    resolve_next(f);
+    int rc = f->moved ? discover_new(&f->o.site, discovered, f, &f->discover) : lookup_new(&o, &f->lookup);
+    if (rc < 0)
+        again(f, "finding the cluster: out of memory");
+    else if (f->moved)
+        loop_timer_set(f->o.site.loop, &f->next, MOVED_SEARCH_MS);
+    f->moved = !f->moved && f->known_count && !net_addr_is_local(&f->known[0].addr);
 }
 
 int join_find_new(const struct join_find_options *o, struct join_find **ret_find)
@@ -272,7 +250,7 @@ void join_find_free(struct join_find *f)
     if (!f)
         return;
     hang_up(f);
-    resolve_cancel(f->resolve);
+    lookup_free(f->lookup);
     discover_free(f->discover);
     loop_timer_cancel(f->o.site.loop, &f->next);
     buf_done(&f->ca_pem);

@@ -9,6 +9,10 @@
 #include "client/https.h"
 #include "link/start_msg.h"
 
+/* Every API server's certificate has this name, and no other certificate of the cluster. An address does
+ * not prove as much: it may be a worker's by now. */
+#define JOIN_API_NAME "kubernetes.default.svc"
+
 struct join_site { /* what joining needs of its process; all of it outlives the search */
     struct loop *loop;
     struct net net;

@@ -278,8 +278,15 @@ static size_t servers(void *self, struct client_server ret_servers[CLIENT_SERVER
 static void learned(void *self, const struct client_server *list, size_t count)
 {
     struct join *j = self;
+    size_t kept = 0;
+    for (size_t i = 0; i < j->server_count; i++) /* the configured ones stay */
+        if (!cstr_eq(j->servers[i].name, JOIN_API_NAME))
+            j->servers[kept++] = j->servers[i];
+    j->server_count = kept;
     for (size_t i = 0; i < count; i++)
         join_servers_add(j->servers, &j->server_count, &list[i]);
+    if (j->delay_ms && loop_timer_armed(&j->next)) /* what has failed may succeed there */
+        join_next(j);
     join_files_write_servers(j->dir_fd, list, count);
 }
 

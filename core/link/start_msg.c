@@ -25,6 +25,21 @@ bool start_msg_get_addr(struct str s, struct net_addr *ret_addr)
     return true;
 }
 
+static bool same_addrs(const struct net_addr *a, const struct net_addr *b, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (!net_addr_same_ip(&a[i], &b[i]) || a[i].port != b[i].port || a[i].scope != b[i].scope)
+            return false;
+    return true;
+}
+
+bool machine_net_equal(const struct machine_net *a, const struct machine_net *b)
+{
+    return a->addr_count == b->addr_count && same_addrs(a->addrs, b->addrs, a->addr_count) &&
+           a->resolver_count == b->resolver_count && same_addrs(a->resolvers, b->resolvers, a->resolver_count) &&
+           cstr_eq(a->search, b->search) && cstr_eq(a->host_name, b->host_name);
+}
+
 void machine_net_put(struct imsg_out *m, const struct machine_net *n)
 {
     for (size_t i = 0; i < n->addr_count; i++)

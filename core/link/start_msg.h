@@ -102,6 +102,7 @@ void start_join_put(struct imsg_out *m, const struct start_join *j);
 bool start_join_get(const struct imsg_in *m, struct start_join *j);
 void config_network_put(struct imsg_out *m, const struct config_network *n);
 int config_network_get(const struct imsg_in *m, struct config_network *ret_network) MUST_CHECK;
+bool machine_net_equal(const struct machine_net *a, const struct machine_net *b);
 void machine_net_put(struct imsg_out *m, const struct machine_net *n);
 int machine_net_get(const struct imsg_in *m, struct machine_net *ret_net) MUST_CHECK;
 

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "config/config_sources.h"
 #include "drivers/loop/epoll.h"
+#include "init/host_addresses.h"
 #include "init/machine.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
@@ -21,7 +22,7 @@
 #include "port/file.h"
 #include "store/backup/restore.h"
 
-enum { API_PORT = 6443, KUBELET_PORT = 10250, SETUP_LIMIT_MS = 30000, LOOK_MS = 3000 };
+enum { API_PORT = 6443, KUBELET_PORT = 10250, SETUP_LIMIT_MS = 30000 };
 
 struct host {
     struct supervisor sup;
@@ -40,7 +41,8 @@ struct host {
     const char *restore; /* a file, as the flag says, or NULL */
     char config_restore[START_PATH];
     struct restore restoring;
-    struct loop_timer look; /* for an address, until there is one */
+    struct host_addresses addresses;
+    bool named; /* by keelson.yaml */
     bool over, again; /* again: it restarts once it has stopped */
     int status;
 };
@@ -154,38 +156,12 @@ static void set_api(struct role_start *s)
         log_warn("endpoint %s is a name, not an address: the API is looked for on this host", s->endpoint);
 }
 
-static void look_for_address(void *ctx)
-{
-    struct host *h = ctx;
-    struct machine_net net;
-    char text[NET_ADDR_TEXT];
-    machine_net_of_host(&h->sup.start.network.virtual_addr, &net);
-    if (!net.addr_count) {
-        loop_timer_set(h->loop, &h->look, LOOK_MS);
-        return;
-    }
-    log_info("the node's address is %s", net_addr_format(&net.addrs[0], false, text));
-    supervisor_set_net(&h->sup, &net);
-}
-
-/* A node is registered by its address: without one it is waited for, and that is said. */
-static void want_address(struct host *h)
-{
-    if (!h->start.with_node || h->sup.start.net.addr_count)
-        return;
-    log_warn("this host has no address a node could have, so none is registered until there is one: give an "
-             "interface that is up an address outside 127.0.0.0/8, 169.254.0.0/16, fe80::/10, and the cluster's own "
-             "10.96.0.0/12 (services) and 10.244.0.0/16 (pods), as in: ip address add 192.0.2.1/24 dev eth0");
-    loop_timer_init(&h->look, look_for_address, h);
-    loop_timer_set(h->loop, &h->look, LOOK_MS);
-}
-
 static void start_roles(struct host *h)
 {
     if (path_remove_tree(h->data_fd, RESTORE_PENDING_FILE) < 0)
         log_warn("cannot remove %s/" RESTORE_PENDING_FILE, h->start.data_dir);
     supervisor_start(&h->sup, NEED_ALL);
-    want_address(h);
+    host_addresses_start(&h->addresses, &h->sup);
 }
 
 static void restored(void *ctx, int rc, const char *message)
@@ -254,6 +230,7 @@ static void go(struct host *h)
 {
     struct err err = {0};
     set_api(&h->start);
+    machine_keep_name(h->data_fd, h->named, h->start.node_name);
     h->sup.start = h->start;
     h->sup.configuration.etcd_listen = h->etcd;
     h->sup.configuration.etcd_listen_is_flag = h->etcd_flag;
@@ -340,6 +317,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         return;
     }
     config_apply(&c, &h->start);
+    h->named = c.name[0];
     if (!h->etcd.family)
         h->etcd = c.etcd_listen;
     snprintf(h->config_restore, sizeof h->config_restore, "%s", c.restore);

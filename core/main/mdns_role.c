@@ -33,6 +33,7 @@ struct mdns_role {
     struct role_env *env;
     struct role_link *control;
     char ca_hash[REACH_CA_HASH]; /* "": the API does not serve */
+    uint64_t member;
     struct on_link links[MULTICAST_LINKS];
     size_t count;
 };
@@ -151,7 +152,8 @@ static void begin(void *ctx)
     size_t count = r->ca_hash[0] ? multicast_links(addrs, serving_addrs(&r->env->start, addrs), found) : 0;
     for (; r->count < count; r->count++) {
         struct on_link *l = &r->links[r->count];
-        struct mdns_service s = {.port = r->env->start.listen.port};
+        struct mdns_service s = {
+            .port = r->env->start.listen.port, .member = r->member, .peer_port = r->env->start.peers.port};
         uint32_t seed;
         crypto_random(&seed, sizeof seed);
         snprintf(s.instance, sizeof s.instance, "%s", r->env->start.node_name);
@@ -176,6 +178,8 @@ static void told(void *ctx, struct imsg_in *m)
     if (m->type != REACH_SERVING || !imsg_get(m, REACH_TAG_CA_HASH, &hash) || str_is(hash, r->ca_hash))
         return;
     str_copy(r->ca_hash, sizeof r->ca_hash, hash);
+    if (!r->env->start.peers.family || !imsg_get_u64(m, REACH_TAG_MEMBER, &r->member))
+        r->member = 0;
     begin(r);
 }
 

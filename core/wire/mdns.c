@@ -18,6 +18,7 @@ enum {
 
 #define ENUMERATION "_services._dns-sd._udp.local" /* RFC 6763, 9 */
 #define CA_HASH "ca_hash="
+#define MEMBER "member="
 
 /* ---- our records ---- */
 
@@ -25,7 +26,7 @@ enum { TYPES, POINTER, TEXT, SERVER, FIRST_ADDR, RECORDS = FIRST_ADDR + MDNS_ADD
 enum { ALL = (1u << RECORDS) - 1 - (1u << TYPES), OWNED = 1u << TEXT | 1u << SERVER };
 
 struct records {
-    char instance[NAME], host[NAME], text[MDNS_TEXT];
+    char instance[NAME], host[NAME], text[2 * MDNS_TEXT];
     struct dns_record at[RECORDS];
     size_t count;
 };
@@ -37,15 +38,26 @@ struct net_addr mdns_group(uint8_t family, uint32_t link)
     return family == 6 ? six : four;
 }
 
+/* TXT data is strings, each behind its length. */
+static struct str fill_text(const struct mdns_service *s, char text[2 * MDNS_TEXT])
+{
+    size_t n = 1 + (size_t)snprintf(text + 1, MDNS_TEXT, CA_HASH "%s", s->ca_hash);
+    text[0] = (char)(n - 1);
+    if (!s->member)
+        return str_make(text, n);
+    text[n] = (char)snprintf(text + n + 1, MDNS_TEXT / 2, MEMBER "%016llx:%u", (unsigned long long)s->member,
+                             (unsigned)s->peer_port);
+    return str_make(text, n + 1 + (size_t)text[n]);
+}
+
 static void fill(const struct mdns_service *s, struct records *r)
 {
     snprintf(r->instance, sizeof r->instance, "%s." MDNS_SERVICE, s->instance);
     snprintf(r->host, sizeof r->host, "%s.local", s->host);
-    snprintf(r->text, sizeof r->text, CA_HASH "%s", s->ca_hash);
     r->at[TYPES] = (struct dns_record){.owner = ENUMERATION, .type = DNS_PTR, .ttl_s = TTL_SERVICE_S, .target = MDNS_SERVICE};
     r->at[POINTER] = (struct dns_record){.owner = MDNS_SERVICE, .type = DNS_PTR, .ttl_s = TTL_SERVICE_S, .target = r->instance};
     r->at[TEXT] = (struct dns_record){
-        .owner = r->instance, .type = DNS_TXT, .ttl_s = TTL_SERVICE_S, .text = r->text, .unique = true};
+        .owner = r->instance, .type = DNS_TXT, .ttl_s = TTL_SERVICE_S, .raw = fill_text(s, r->text), .unique = true};
     r->at[SERVER] = (struct dns_record){
         .owner = r->instance, .type = DNS_SRV, .ttl_s = TTL_HOST_S, .target = r->host, .port = s->port, .unique = true};
     r->count = FIRST_ADDR;
@@ -355,7 +367,19 @@ void mdns_question(struct buf *out, uint16_t id)
     dns_question_write(out, MDNS_SERVICE, DNS_PTR, CLASS_IN);
 }
 
-/* TXT data is strings, each behind its length. */
+static void take_member(struct str text, struct mdns_service *s)
+{
+    struct str hex;
+    uint8_t id[8];
+    uint64_t port;
+    if (!str_split(&text, ':', &hex) || hex.n != 2 * sizeof id || hex_decode(id, sizeof id, hex) < 0 ||
+        str_to_u64(text, &port) < 0 || !port || port > UINT16_MAX)
+        return;
+    s->peer_port = (uint16_t)port;
+    for (size_t i = 0; i < sizeof id; i++)
+        s->member = s->member << 8 | id[i];
+}
+
 static void take_text(struct str data, struct mdns_service *s)
 {
     while (data.n) {
@@ -366,6 +390,8 @@ static void take_text(struct str data, struct mdns_service *s)
         if (str_starts(one, STR(CA_HASH)) &&
             !str_copy(s->ca_hash, sizeof s->ca_hash, str_make(one.p + sizeof CA_HASH - 1, n - (sizeof CA_HASH - 1))))
             s->ca_hash[0] = 0;
+        if (str_starts(one, STR(MEMBER)))
+            take_member(str_make(one.p + sizeof MEMBER - 1, n - (sizeof MEMBER - 1)), s);
         data = str_make(data.p + 1 + n, data.n - 1 - n);
     }
 }

@@ -3,7 +3,8 @@
  *
  *   _keelson._tcp.local.          PTR  INSTANCE._keelson._tcp.local.    INSTANCE: the node's name
  *   INSTANCE._keelson._tcp.local. SRV  port of the API at HOST.local.
- *   INSTANCE._keelson._tcp.local. TXT  "ca_hash=sha256:..." of the cluster's CA
+ *   INSTANCE._keelson._tcp.local. TXT  "ca_hash=sha256:..." of the cluster's CA, and
+ *                                      "member=ID:PORT": its replica of the store, if that has a port
  *   HOST.local.                   A, AAAA
  *
  * Nobody vouches for any of it: it says where to ask, never whom to believe.
@@ -32,6 +33,8 @@ struct mdns_service {
     char host[MDNS_LABEL];     /* nobody else's: it is not probed for */
     char ca_hash[MDNS_TEXT - 8];
     uint16_t port;
+    uint64_t member; /* 0: none */
+    uint16_t peer_port;
     struct net_addr addrs[MDNS_ADDRS];
     size_t addr_count;
 };

@@ -40,6 +40,7 @@ struct end {
 struct host {
     struct streams *streams;
     int number;
+    uint8_t octet;
     struct list ends;
     int64_t due_ns;
     bool off;
@@ -171,7 +172,7 @@ static int net_accept(void *ctx, int fd, int *ret_fd, struct net_addr *ret_peer)
         return -E_AGAIN;
     e->state = OPEN;
     *ret_fd = e->fd;
-    *ret_peer = streams_address(e->other_host, 40000);
+    *ret_peer = streams_current_address(h->streams, e->other_host, 40000);
     return 0;
 }
 
@@ -179,8 +180,9 @@ static int net_connect(void *ctx, const struct net_addr *to, int *ret_fd)
 {
     struct host *h = ctx;
     struct streams *s = h->streams;
-    int target = to->ip[3] - 1;
-    assert(target >= 0 && target < STREAMS_HOSTS);
+    int target = 0;
+    while (target < STREAMS_HOSTS - 1 && s->hosts[target].octet != to->ip[3])
+        target++;
     struct end *e = end_new(s, h->number, target, to->port), *l, *listener = NULL;
     e->state = CONNECTS;
     LIST_EACH(l, &s->hosts[target].ends, link)
@@ -279,7 +281,7 @@ static int net_shutdown_write(void *ctx, int fd)
 static int net_local_addr(void *ctx, int fd, struct net_addr *ret_addr)
 {
     struct end *e = end_of(ctx, fd);
-    *ret_addr = streams_address(e->host, e->port);
+    *ret_addr = streams_current_address(((struct host *)ctx)->streams, e->host, e->port);
     return 0;
 }
 
@@ -319,6 +321,16 @@ struct net streams_net(struct streams *s, int host)
 struct net_addr streams_address(int host, uint16_t port)
 {
     return (struct net_addr){.family = 4, .ip = {10, 0, 0, (uint8_t)(host + 1)}, .port = port};
+}
+
+struct net_addr streams_current_address(const struct streams *s, int host, uint16_t port)
+{
+    return streams_address(s->hosts[host].octet - 1, port);
+}
+
+void streams_move(struct streams *s, int host, uint8_t octet)
+{
+    s->hosts[host].octet = octet;
 }
 
 int streams_listen(struct streams *s, int host, uint16_t port)
@@ -447,7 +459,7 @@ struct streams *streams_new(uint64_t seed, const int64_t *now_ns)
     s->now_ns = now_ns;
     prng_init(&s->prng, seed);
     for (int i = 0; i < STREAMS_HOSTS; i++) {
-        s->hosts[i] = (struct host){.streams = s, .number = i, .due_ns = NEVER};
+        s->hosts[i] = (struct host){.streams = s, .number = i, .octet = (uint8_t)(i + 1), .due_ns = NEVER};
         list_init(&s->hosts[i].ends);
     }
     return s;

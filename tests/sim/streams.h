@@ -4,7 +4,8 @@
  * wait, and the sender's window fills. Connections are refused where nobody listens, end when a
  * process ends, and fall silent when a machine loses its power. Datagrams are not there.
  *
- * Everything is decided by the seed and by the clock that the caller moves. Host i is 10.0.0.(i+1).
+ * Everything is decided by the seed and by the clock that the caller moves. Host i is 10.0.0.(i+1)
+ * until it is moved. An address that no host has leads to the last host, which should stay unused.
  */
 #ifndef TESTS_SIM_STREAMS_H
 #define TESTS_SIM_STREAMS_H
@@ -20,6 +21,7 @@ struct streams *streams_new(uint64_t seed, const int64_t *now_ns);
 void streams_free(struct streams *s);
 struct net streams_net(struct streams *s, int host);
 struct net_addr streams_address(int host, uint16_t port);
+struct net_addr streams_current_address(const struct streams *s, int host, uint16_t port);
 int streams_listen(struct streams *s, int host, uint16_t port); /* the descriptor */
 
 /* ---- for the host's struct poll_ops ---- */
@@ -32,6 +34,8 @@ int64_t streams_due(const struct streams *s, int host);
 /* ---- what goes wrong ---- */
 void streams_cut(struct streams *s, int from, int to, bool cut);
 void streams_lossy(struct streams *s, bool lossy);
+/* A host without connections gets the address 10.0.0.octet. */
+void streams_move(struct streams *s, int host, uint8_t octet);
 /* The power goes, before the processes there are taken down: nobody is told. Or it is back. */
 void streams_power(struct streams *s, int host, bool on);
 

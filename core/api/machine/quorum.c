@@ -115,7 +115,8 @@ static void explain_missing(struct api *api, unsigned here, unsigned all, struct
             put_member(api, &m->at[i], out);
             between = ", ";
         }
-    buf_printf(out, ". Restart them. Only if they are permanently lost, recover with this node as the only member, "
+    buf_printf(out, ". Restart them. If they run with new addresses that multicast DNS does not reach, list those in "
+                    "store.peers of keelson.yaml. Only if they are permanently lost, recover with this node as the only member, "
                     "losing writes that only they had: kubectl create --raw '/apis/" MACHINE_GROUP "/v1alpha1/members/%s/recover?lost=", api->node_name);
     put_others(api, out);
     buf_printf(out, "' -f /dev/null");
@@ -152,7 +153,8 @@ void quorum_explain(struct api *api, struct buf *out)
     else if (here < all / 2 + 1)
         explain_missing(api, here, all, out);
     else if (moved(api))
-        buf_printf(out, "the other members do not know the new address of %s. Update it through the API server of "
+        buf_printf(out, "the other members have not connected to the new address of %s yet. If that lasts, check the "
+                        "firewall. Members that run release 0.1.0 must be told, through the API server of "
                         "one of them: kubectl patch member %s --type merge -p '{\"spec\":{\"address\":\"%s\"}}'", api->node_name, api->node_name,
                    api->replicas.address);
     else

@@ -21,7 +21,7 @@ enum {
     LIFE_S = 365 * 24 * 3600,
     REQUEST_MOST = 64 * 1024,
     PEM_MOST = 32 * 1024,
-    SERVING_AGAIN_MS = 30 * 1000,
+    SERVING_AGAIN_MS = 10 * 1000,
 };
 
 struct certificates {

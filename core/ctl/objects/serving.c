@@ -8,6 +8,7 @@
 #define INDEX "address"
 
 struct search { /* for another node that has an address */
+    struct arena *a;
     struct str node; /* who asks */
     const char *other;
 };
@@ -46,7 +47,8 @@ int serving_index(struct cache *nodes, struct cache *slices)
 static bool look_at_node(void *ctx, struct object *o)
 {
     struct search *s = ctx;
-    if (!str_is(s->node, o->name))
+    const struct json *ready = ctl_condition(object_read(o, s->a), "Ready");
+    if (!str_is(s->node, o->name) && !str_is(json_path_str(ready, "status"), "Unknown"))
         s->other = o->name;
     return !s->other;
 }
@@ -74,7 +76,7 @@ static bool is_api(const struct serving_request *r, const struct net_addr *at)
 const char *serving_refused(struct arena *a, const struct serving_request *r)
 {
     const struct csr_info *info = r->info;
-    struct search s = {0};
+    struct search s = {.a = a};
     const char *why = NULL;
     char key[NET_ADDR_TEXT];
     if (!str_starts(r->user, STR(NODE_USER)) || !str_is(r->user, info->common_name))
@@ -87,6 +89,8 @@ const char *serving_refused(struct arena *a, const struct serving_request *r)
     for (size_t i = 0; i < info->dns_count; i++)
         if (!str_is(s.node, info->dns[i]))
             return arena_printf(a, "%s is not the node's name", info->dns[i]);
+        else if (str_starts(s.node, STR("kubernetes.default")))
+            return "it has a name of the API server";
     for (size_t i = 0; i < info->ip_count; i++)
         if (is_special(&info->ips[i]))
             return "it has an IP address that is not a valid node address";

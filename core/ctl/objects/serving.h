@@ -1,5 +1,6 @@
 /* May a node have a serving certificate with these names? It may for its own name and for addresses that
- * are nobody else's: a certificate of the cluster's CA for the API's address would pass for the API. */
+ * are nobody else's: a certificate of the cluster's CA for the API's address would pass for the API.
+ * A node that has stopped reporting has no hold on its addresses: DHCP gives them to others. */
 #ifndef CTL_SERVING_H
 #define CTL_SERVING_H
 

@@ -20,6 +20,7 @@
 #include "etcd_store/datastore.h"
 #include "etcd_store/mirror.h"
 #include "join/join_member.h"
+#include "join/member_addresses.h"
 #include "keys/keys_client.h"
 #include "keys/store_keys.h"
 #include "main/control/control_front.h"
@@ -35,7 +36,7 @@
 #include "store/store.h"
 #include "wire/http/url_client.h"
 
-enum { LOOK_MS = 100, HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };
+enum { LOOK_MS = 100, ANNOUNCE_AFTER_LOOKS = 20, HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };
 
 struct control {
     struct role_env *env;
@@ -48,6 +49,8 @@ struct control {
     struct control_front *fronts[ROLE_FRONTS];
     struct audit_log *audit; /* NULL: no policy is configured */
     struct peers *peers;
+    struct member_addresses *addresses;
+    unsigned looks; /* since the cluster's CA is known */
     struct recovery recovery;
     struct handover handover;
     struct account_share *accounts;
@@ -61,7 +64,7 @@ struct control {
     struct buf token;
     char peer_address[NET_ADDR_TEXT]; /* where the other replicas reach this one; "": nowhere */
     struct buf account_pem; /* this node's public keys of service accounts */
-    char address[NET_ADDR_TEXT]; /* of this machine, as the API was told */
+    char address[NET_ADDR_TEXT]; /* of this machine, as the API and the other members are told */
     struct buf ca_pem;
     bool ready;
     struct err failure;
@@ -131,11 +134,16 @@ static void set_peer_address(struct control *c)
 
 /* ---- leading ---- */
 
+static void announce(struct control *c)
+{
+    control_reach_serving(c->reach, buf_str(&c->ca_pem), c->peers ? store_id(c->store) : 0);
+}
+
 static void ready(struct control *c)
 {
     if (!c->ready) {
         role_env_ready(c->env);
-        control_reach_serving(c->reach, buf_str(&c->ca_pem));
+        announce(c);
     }
     c->ready = true;
 }
@@ -272,6 +280,8 @@ static int start_peers(struct control *c, struct err *err)
         return 0;
     int rc = peers_start(c->peers, c->store, c->peer_address, role_env_socket(c->env, ROLE_SOCKET_PEERS));
     if (rc == 0)
+        rc = member_addresses_new(c->env, c->store, c->peers, &c->addresses);
+    if (rc == 0)
         rc = keys_client_peer(c->keys, store_id(c->store), peer_certified, c);
     return rc < 0 ? err_set(err, -rc, "peer port: %s", err_text(rc)) : 0;
 }
@@ -332,7 +342,7 @@ static void start_api(struct control *c)
         .loop = c->env->loop,
         .store = c->store,
         .node_name = c->env->start.node_name,
-        .node_addr = primary_address(c->env, c->address),
+        .node_addr = c->address,
         .port = c->env->start.listen.port,
         .endpoint = c->env->start.endpoint,
         .ca_pem = buf_str(&c->ca_pem),
@@ -387,6 +397,7 @@ static void start_api(struct control *c)
     struct backups_options backups = {
         .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name};
     backups_start(c->backups, &backups);
+    member_addresses_set_api(c->addresses, c->api);
     if (c->store_keys)
         store_keys_serve(c->store_keys, c->store);
     lead_check(c);
@@ -411,6 +422,9 @@ static void look(void *ctx)
     start_api(c);
     if (c->api && !c->ready && store_leader(c->store) && !store_leading(c->store))
         ready(c);
+    /* Without a leader too: members that have moved must find each other to elect one. */
+    if (!c->ready && c->peers && buf_len(&c->ca_pem) && ++c->looks == ANNOUNCE_AFTER_LOOKS && !store_removed(c->store))
+        announce(c);
     if (!c->ready)
         loop_timer_set(c->env->loop, &c->look, LOOK_MS);
 }
@@ -470,12 +484,12 @@ static int start_join(struct control *c, struct err *err)
     return rc < 0 ? err_set(err, -rc, "joining: %s", err_text(rc)) : 0;
 }
 
-/* default/kubernetes points to the machine's address: a new one is a new start, in a moment. */
+/* default/kubernetes and the other members point to the machine's address: a new one is a new start, in a moment. */
 static void addresses_changed(void *ctx)
 {
     struct control *c = ctx;
     char now[NET_ADDR_TEXT];
-    if (!c->api || !c->env->start.net.addr_count || cstr_eq(primary_address(c->env, now), c->address))
+    if (!c->env->start.net.addr_count || cstr_eq(primary_address(c->env, now), c->address))
         return;
     log_info("the machine's address changed to %s: restarting", now);
     loop_stop(c->env->loop);
@@ -489,6 +503,7 @@ void control_free(struct control *c)
     loop_task_cancel(&c->lead_task);
     loop_timer_cancel(c->env->loop, &c->look);
     control_reach_free(c->reach);
+    member_addresses_free(c->addresses);
     control_lead_free(c->lead);
     if (c->api)
         api_front(c->api, NULL);
@@ -584,6 +599,7 @@ int control_new(struct role_env *env, struct control **ret_control, struct err *
         return err_set(err, E_NOMEM, "out of memory");
     c->env = env;
     c->dir_fd = -1;
+    primary_address(env, c->address);
     buf_init(&c->ca_pem, 64 * 1024);
     buf_init(&c->account_pem, 64 * 1024);
     buf_init(&c->token, 2 * JOIN_TOKEN);

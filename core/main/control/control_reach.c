@@ -17,6 +17,7 @@ struct control_reach {
     struct role_env *env;
     struct listener mdns, vip;
     char ca_hash[REACH_CA_HASH]; /* "": not yet serving */
+    uint64_t member;
     bool leading;
     struct loop_timer again;
 };
@@ -43,6 +44,7 @@ static void say(struct listener *l, uint16_t type, const char *ca_hash)
         return;
     imsg_begin(&m, buffer, sizeof buffer, type, 0);
     imsg_put_cstr(&m, REACH_TAG_CA_HASH, ca_hash);
+    imsg_put_u64(&m, REACH_TAG_MEMBER, l->owner->member);
     if (role_link_send(l->link, &m) < 0)
         log_debug("the process that announces this node is not running"); /* it is told when it returns */
 }
@@ -109,7 +111,7 @@ void control_reach_free(struct control_reach *r)
     mem_free(r);
 }
 
-void control_reach_serving(struct control_reach *r, struct str ca_pem)
+void control_reach_serving(struct control_reach *r, struct str ca_pem, uint64_t member)
 {
     uint8_t digest[SHA256_BYTES];
     char hex[SHA256_HEX];
@@ -118,6 +120,7 @@ void control_reach_serving(struct control_reach *r, struct str ca_pem)
         log_err("the API is not announced: %s", err.text);
         return;
     }
+    r->member = member;
     hex_encode(hex, digest, sizeof digest);
     snprintf(r->ca_hash, sizeof r->ca_hash, "sha256:%s", hex);
     say(&r->mdns, REACH_SERVING, r->ca_hash);

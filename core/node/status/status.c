@@ -9,13 +9,21 @@
 #include "node/pod.h"
 #include "node/resources/resize.h"
 #include "node/static_pods.h"
+#include "node/status/events.h"
 
-enum { RETRY_FIRST_MS = 200, RETRY_LONGEST_MS = 10 * 1000, GATHER_MS = 1000 };
+enum { RETRY_FIRST_MS = 200, RETRY_LONGEST_MS = 10 * 1000, GATHER_MS = 1000, REJECTED_RETRY_MS = 30 * 1000 };
 
 static void on_timer(void *ctx)
 {
     struct pod *p = ctx;
     p->status->dirty = true;
+    pod_wake(p);
+}
+
+static void retry_rejected(void *ctx)
+{
+    struct pod *p = ctx;
+    status_invalidate(p);
     pod_wake(p);
 }
 
@@ -25,12 +33,14 @@ int status_new(struct pod *p)
         return -E_NOMEM;
     p->status->retry_ms = RETRY_FIRST_MS;
     loop_timer_init(&p->status->timer, on_timer, p);
+    loop_timer_init(&p->status->rejected, retry_rejected, p);
     return 0;
 }
 
 void status_cancel(struct pod *p)
 {
     loop_timer_cancel(p->node->loop, &p->status->timer);
+    loop_timer_cancel(p->node->loop, &p->status->rejected);
     if (p->status->call)
         client_cancel(p->node->client, p->status->call);
     p->status->call = NULL;
@@ -99,19 +109,35 @@ void status_recall(struct pod *p, const struct json *tree)
 
 /* ---- sending ---- */
 
-/* Would the same patch be refused again? Then it is given up, or nothing could ever end. */
+/* Would the same patch be refused again? Then the pod does not wait for it, or nothing could ever end. */
 static bool refused_for_good(const struct client_reply *r)
 {
     return r->status >= 400 && r->status < 500 && r->status != 401 && r->status != 409 && r->status != 429;
+}
+
+/* The conditions alone follow at once, since Services depend on them. */
+static void rejected(struct pod *p, const char *message)
+{
+    log_warn("pod %s/%s: its status update was rejected: %s", p->namespace, p->name, message);
+    events_pod(p, NULL, "Warning", "FailedStatusUpdate", "The API server rejected the pod's status, which is "
+               "therefore outdated; will retry: %s", message);
+    loop_timer_set(p->node->loop, &p->status->rejected, REJECTED_RETRY_MS);
+    p->status->conditions_only = !p->status->conditions_only;
+    p->status->dirty |= p->status->conditions_only;
+    p->status->hash = p->status->conditions_only ? 0 : p->status->sending;
 }
 
 static void answered(void *ctx, const struct client_reply *r)
 {
     struct pod *p = ctx;
     p->status->call = NULL;
-    if (r->rc == 0 || refused_for_good(r)) {
-        if (r->rc < 0 && r->rc != -E_NOT_FOUND)
-            log_warn("pod %s/%s: its status update was rejected: %s", p->namespace, p->name, r->message);
+    if (refused_for_good(r) && r->rc != -E_NOT_FOUND) {
+        rejected(p, r->message);
+        pod_wake(p);
+    } else if (r->rc == 0 || r->rc == -E_NOT_FOUND) {
+        if (!p->status->conditions_only)
+            loop_timer_cancel(p->node->loop, &p->status->rejected);
+        p->status->conditions_only = false;
         p->status->hash = p->status->sending;
         p->status->retry_ms = RETRY_FIRST_MS;
         if (r->rc == 0 && p->status->running) {
@@ -127,30 +153,32 @@ static void answered(void *ctx, const struct client_reply *r)
     }
 }
 
-/* A list that merges by key keeps what is not named: an address of an earlier sandbox is taken out
- * by name. */
-static void drop_old_addresses(struct step *s, struct json *status)
+/* A list that merges by key would keep the addresses of an earlier sandbox, or of the node before it moved. */
+static void replace_addresses(struct step *s, struct json *status, const char *list)
 {
-    struct json *now = json_get(status, "podIPs");
-    for (struct json *old = json_first(json_path(s->tree, "status.podIPs")); old; old = old->next) {
-        bool there = false;
-        for (struct json *j = json_first(now); j; j = j->next)
-            there |= json_equal(json_get(j, "ip"), json_get(old, "ip"));
-        if (there)
-            continue;
-        struct json *drop = json_new(s->a, JSON_OBJECT);
-        json_set_cstr(s->a, drop, "ip", json_path_cstr(old, "ip"));
-        json_set_cstr(s->a, drop, "$patch", "delete");
-        json_append(s->a, json_array_at(s->a, status, "podIPs"), drop);
-    }
+    if (json_get(status, list) || json_count(json_get(json_get(s->tree, "status"), list)))
+        json_set_cstr(s->a, json_append(s->a, json_array_at(s->a, status, list), json_new(s->a, JSON_OBJECT)),
+                      "$patch", "replace");
+}
+
+static struct json *conditions_of(struct step *s, const struct json *status)
+{
+    struct json *part = json_new(s->a, JSON_OBJECT);
+    if (json_get(status, "conditions"))
+        json_set(s->a, part, "conditions", json_clone(s->a, json_get(status, "conditions")));
+    return part;
 }
 
 static void send(struct step *s, struct json *status, uint64_t hash)
 {
     struct pod *p = s->pod;
     struct json *body = json_new(s->a, JSON_OBJECT);
-    if (!p->phase) /* one that has ended keeps the address that it had */
-        drop_old_addresses(s, status);
+    if (!p->phase || json_get(status, "podIPs")) /* one that has ended keeps the address that it had */
+        replace_addresses(s, status, "podIPs");
+    if (json_get(status, "hostIPs"))
+        replace_addresses(s, status, "hostIPs");
+    if (p->status->conditions_only)
+        status = conditions_of(s, status);
     json_set_path(s->a, body, "metadata.uid", json_new_cstr(s->a, shown(p)->uid));
     json_set(s->a, body, "status", status);
     const char *path = client_path(s->a, NULL, "v1", p->namespace, "pods", p->name, "status");

@@ -1,7 +1,8 @@
 /*
  * The status of a pod, as upstream's kubelet writes it, told to the API by a patch of /status
  * whenever it differs from what was told before. One patch at a time for each pod; it is repeated
- * with back-off until the API takes it, always with the newest state.
+ * with back-off until the API takes it, always with the newest state. A status that the API rejects
+ * causes a Warning event and is sent again every 30 s; meanwhile its conditions are sent alone.
  */
 #ifndef NODE_STATUS_STATUS_H
 #define NODE_STATUS_STATUS_H

@@ -13,12 +13,19 @@
 enum { RETRY_LEAST_MS = 50, RETRY_MOST_MS = 2000, ACCEPTED_MOST = 4 * RAFT_NODES_MAX, SAY_AGAIN_MS = 60 * 1000 };
 enum { REDIAL_MS = 2000, DISTRUST_MS = 3000, TRUST_MAX_BYTES = 64 * 1024 };
 
+enum source { FROM_MEMBERSHIP, FROM_GREETING, FROM_HINT }; /* of an address, in the order of trying */
+
 /* A replica to which this one sends. */
 struct peer {
     struct peers *peers;
     struct list link;
     uint64_t id;
     char address[PEER_LINK_ADDRESS];
+    char greeted[PEER_LINK_ADDRESS]; /* as its last greeting said; "": none yet */
+    char target[PEER_LINK_ADDRESS];  /* of `out`, or of the next one */
+    enum source source;              /* of target */
+    struct net_addr hints[PEERS_HINTS_MAX];
+    unsigned hint_count, hints_due; /* due: in this round, so that new ones cannot prolong it */
     bool dismissed; /* no member any more, and to be told so */
     bool member; /* else known from its greeting, as long as its link lasts */
     struct peer_link *out;
@@ -50,6 +57,8 @@ struct peers {
     struct loop_fd listen;
     struct list peers, accepted;
     unsigned accepted_count;
+    void (*changed)(void *ctx);
+    void *changed_ctx;
 };
 
 static void dial(struct peer *p);
@@ -84,14 +93,55 @@ static bool has_greeted(const struct peers *ps, uint64_t id)
     return false;
 }
 
+static void changed(const struct peers *ps)
+{
+    if (ps->changed)
+        ps->changed(ps->changed_ctx);
+}
+
+static bool is_open(const struct peer *p)
+{
+    return p->out && peer_link_is_open(p->out);
+}
+
 /* ---- outwards ---- */
+
+static void set_target(struct peer *p, enum source source, const char *address)
+{
+    p->source = source;
+    snprintf(p->target, sizeof p->target, "%s", address);
+}
+
+/* False: the round is over, and the next begins with the membership's address. */
+static bool next_target(struct peer *p)
+{
+    char text[NET_ADDR_TEXT];
+    if (p->source == FROM_MEMBERSHIP)
+        p->hints_due = p->hint_count;
+    if (p->source == FROM_MEMBERSHIP && p->greeted[0] && !cstr_eq(p->greeted, p->address)) {
+        set_target(p, FROM_GREETING, p->greeted);
+        return true;
+    }
+    if (!p->hints_due) {
+        set_target(p, FROM_MEMBERSHIP, p->address);
+        return false;
+    }
+    set_target(p, FROM_HINT, net_addr_format(&p->hints[0], true, text));
+    p->hints_due--;
+    memmove(p->hints, p->hints + 1, --p->hint_count * sizeof p->hints[0]);
+    return true;
+}
 
 static void retry_later(struct peer *p, const char *why)
 {
     int64_t now = loop_now_ms(p->peers->loop);
-    if (!p->dismissed && (!p->said_ms || now - p->said_ms >= SAY_AGAIN_MS)) {
+    if (!p->dismissed && p->source == FROM_MEMBERSHIP && (!p->said_ms || now - p->said_ms >= SAY_AGAIN_MS)) {
         log_warn("replica %016llx at %s: %s", (unsigned long long)p->id, p->address, why);
         p->said_ms = now;
+    }
+    if (next_target(p)) {
+        loop_timer_set(p->peers->loop, &p->retry, 0);
+        return;
     }
     loop_timer_set(p->peers->loop, &p->retry, p->retry_ms);
     p->retry_ms = p->retry_ms * 2 < RETRY_MOST_MS ? p->retry_ms * 2 : RETRY_MOST_MS;
@@ -100,10 +150,20 @@ static void retry_later(struct peer *p, const char *why)
 static void out_opened(void *ctx, uint64_t id, const char *address)
 {
     struct peer *p = ctx;
-    (void)address;
+    bool news = address[0] && !cstr_eq(address, p->greeted) && !cstr_eq(address, p->target);
+    snprintf(p->greeted, sizeof p->greeted, "%s", address);
+    if (p->source != FROM_MEMBERSHIP && news) { /* this may be a relay: its own word comes first */
+        peer_link_free(p->out);
+        p->out = NULL;
+        set_target(p, FROM_GREETING, p->greeted);
+        dial(p);
+        return;
+    }
     p->retry_ms = RETRY_LEAST_MS;
     p->said_ms = 0;
-    log_info("replica %016llx at %s: connected", (unsigned long long)id, p->address);
+    p->hint_count = p->hints_due = 0;
+    log_info("replica %016llx at %s: connected", (unsigned long long)id, p->target);
+    changed(p->peers);
     if (p->dismissed) {
         log_warn("removed replica %016llx at %s reconnected, and was notified of its removal", (unsigned long long)id,
                  p->address);
@@ -116,6 +176,7 @@ static void out_closed(void *ctx, int rc, const char *why)
     struct peer *p = ctx;
     peer_link_free(p->out);
     p->out = NULL;
+    changed(p->peers);
     if (!p->dismissed || (rc != -E_UNAUTHORIZED && rc != -E_CONFLICT)) /* else another is there now */
         retry_later(p, why);
 }
@@ -129,8 +190,12 @@ static void dial(struct peer *p)
         return;
     struct peer_link_options o = options(p->peers, &out_handlers, p);
     loop_timer_cancel(p->peers->loop, &p->retry);
-    if (net_addr_parse(str_of(p->address), true, &to) < 0) {
+    if (net_addr_parse(str_of(p->target), true, &to) < 0) {
         retry_later(p, "its address must be IP:PORT");
+        return;
+    }
+    if (cstr_eq(p->target, p->peers->address) && !p->dismissed) {
+        retry_later(p, "this node has that address now");
         return;
     }
     int rc = peer_link_dial(&o, &to, p->id, &p->out);
@@ -161,6 +226,7 @@ static struct peer *add(struct peers *ps, uint64_t id, const char *address)
     p->id = id;
     p->retry_ms = RETRY_LEAST_MS;
     snprintf(p->address, sizeof p->address, "%s", address);
+    set_target(p, FROM_MEMBERSHIP, address);
     loop_timer_init(&p->retry, retry, p);
     list_push_back(&ps->peers, &p->link);
     return p;
@@ -194,6 +260,10 @@ static void moved(struct peer *p, const char *address)
     if (cstr_eq(p->address, address))
         return;
     snprintf(p->address, sizeof p->address, "%s", address);
+    bool there = p->out && cstr_eq(p->target, address);
+    set_target(p, FROM_MEMBERSHIP, address);
+    if (there)
+        return;
     peer_link_free(p->out);
     p->out = NULL;
     p->retry_ms = RETRY_LEAST_MS;
@@ -230,6 +300,7 @@ static void in_opened(void *ctx, uint64_t id, const char *address)
     a->id = id;
     struct peer *p = find(ps, id);
     if (p) { /* it is back: no need to wait */
+        snprintf(p->greeted, sizeof p->greeted, "%s", address);
         if (!p->member)
             moved(p, address);
         p->retry_ms = RETRY_LEAST_MS;
@@ -365,6 +436,7 @@ static void transport_members(void *ctx, const struct raft_members *members)
         if (!p->member && !p->dismissed && !has_greeted(ps, p->id))
             drop(p);
     dial_all(ps);
+    changed(ps);
 }
 
 static size_t transport_backlog(void *ctx, uint64_t to)
@@ -452,6 +524,47 @@ bool peers_connected(const struct peers *ps, uint64_t id)
     return open_link(find(ps, id)) != NULL;
 }
 
+static bool is_taken(const struct peers *ps, const char *address)
+{
+    const struct peer *p;
+    LIST_EACH(p, &ps->peers, link)
+        if (is_open(p) && cstr_eq(p->target, address))
+            return true;
+    return cstr_eq(ps->address, address);
+}
+
+static void add_hint(struct peer *p, const struct net_addr *at)
+{
+    for (unsigned i = 0; i < p->hint_count; i++)
+        if (net_addr_same_ip(&p->hints[i], at) && p->hints[i].port == at->port)
+            return;
+    if (p->hint_count < PEERS_HINTS_MAX)
+        p->hints[p->hint_count++] = *at;
+}
+
+void peers_hint(struct peers *ps, uint64_t id, const struct net_addr *at)
+{
+    char text[NET_ADDR_TEXT];
+    struct peer *p;
+    if (is_taken(ps, net_addr_format(at, true, text)))
+        return;
+    LIST_EACH(p, &ps->peers, link)
+        if (p->member && (!id || p->id == id) && !is_open(p) && !cstr_eq(text, p->address) && !cstr_eq(text, p->greeted))
+            add_hint(p, at);
+}
+
+const char *peers_new_address(const struct peers *ps, uint64_t id)
+{
+    const struct peer *p = find(ps, id);
+    return p && p->member && is_open(p) && cstr_eq(p->target, p->greeted) && !cstr_eq(p->target, p->address) ? p->target : NULL;
+}
+
+void peers_on_change(struct peers *ps, void (*fn)(void *ctx), void *ctx)
+{
+    ps->changed = fn;
+    ps->changed_ctx = ctx;
+}
+
 void peers_dismiss(struct peers *ps, uint64_t id, const char *address)
 {
     struct peer *p = find(ps, id);
@@ -460,7 +573,7 @@ void peers_dismiss(struct peers *ps, uint64_t id, const char *address)
     if (!p && !(p = add(ps, id, address)))
         return; /* out of memory: once more at the next call */
     p->dismissed = true;
-    if (p->out && peer_link_is_open(p->out))
+    if (is_open(p))
         store_dismiss(ps->store, id);
     else
         dial(p);

@@ -3,6 +3,9 @@
  * Dials every other member, again after 50 ms to 2 s when it is lost; what cannot be sent is
  * dropped, which Raft expects. Members are where the membership says (IP:PORT, never names); one that
  * is not known yet (the leader, to a replica that joins) is where its greeting says.
+ *
+ * A member is known by its certificate, not by its address. While it is not where the membership says,
+ * these are tried in turn: that address, the one in its last greeting, and the hints (peers_hint).
  */
 #ifndef STORE_PEERS_PEERS_H
 #define STORE_PEERS_PEERS_H
@@ -26,6 +29,15 @@ int peers_identity(struct peers *p, struct str cert_pem, struct str key_pem, str
                    struct err *err) MUST_CHECK;
 /* Is the replica connected, in the direction from here to it? */
 bool peers_connected(const struct peers *p, uint64_t id);
+/* A member that is not connected may be at this address; id 0: any of them may. It is tried once.
+ * Anyone may be the source. Hints beyond PEERS_HINTS_MAX untried ones wait until they are given again. */
+enum { PEERS_HINTS_MAX = 32 };
+void peers_hint(struct peers *p, uint64_t id, const struct net_addr *at);
+/* The address at which a member is connected, if the member itself names it and the membership has
+ * another; else NULL. Borrowed until the next turn. */
+const char *peers_new_address(const struct peers *p, uint64_t id);
+/* fn runs when a connection is made or lost, or the membership changes. It must not call back. NULL: none. */
+void peers_on_change(struct peers *p, void (*fn)(void *ctx), void *ctx);
 /* Tells a replica that this cluster went on without it (store_dismiss), whenever it answers there;
  * until another answers in its place. */
 void peers_dismiss(struct peers *p, uint64_t id, const char *address);

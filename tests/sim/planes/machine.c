@@ -113,7 +113,7 @@ void role_env_send(struct role_env *env, const struct imsg_out *m)
 
 void role_env_on_addrs(struct role_env *env, void (*fn)(void *ctx), void *ctx)
 {
-    (void)env, (void)fn, (void)ctx; /* addresses stay */
+    (void)env, (void)fn, (void)ctx; /* addresses change only while a machine is off */
 }
 
 void role_env_on_stop(struct role_env *env, void (*fn)(void *ctx), void *ctx)
@@ -291,9 +291,9 @@ void control_reach_free(struct control_reach *r)
     (void)r;
 }
 
-void control_reach_serving(struct control_reach *r, struct str ca_pem)
+void control_reach_serving(struct control_reach *r, struct str ca_pem, uint64_t member)
 {
-    (void)r, (void)ca_pem;
+    (void)r, (void)ca_pem, (void)member;
 }
 
 void control_reach_leading(struct control_reach *r, bool leading)
@@ -385,9 +385,9 @@ static void start_env(struct plane *p)
     p->env = (struct role_env){
         .role = ROLE_CONTROL, .loop = p->loop, .net = streams_net(p->world->streams, p->number)};
     snprintf(s->node_name, sizeof s->node_name, "plane%d", p->number);
-    s->listen = streams_address(p->number, 6443);
-    s->peers = streams_address(p->number, PEERS_PORT);
-    s->net.addrs[0] = streams_address(p->number, 0);
+    s->listen = streams_current_address(p->world->streams, p->number, 6443);
+    s->peers = streams_current_address(p->world->streams, p->number, PEERS_PORT);
+    s->net.addrs[0] = streams_current_address(p->world->streams, p->number, 0);
     s->net.addr_count = 1;
     s->join.role = p->joins ? JOIN_CONTROL_PLANE : JOIN_NONE;
 }

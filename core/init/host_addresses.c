@@ -1,0 +1,52 @@
+/* See host_addresses.h. */
+#include "init/host_addresses.h"
+
+#include "base/log.h"
+#include "init/machine.h"
+
+enum { POLL_MS = 3000, CONFIRM_MS = 1000 };
+
+static bool has_all(const struct machine_net *now, const struct machine_net *used)
+{
+    size_t found = 0;
+    for (size_t u = 0; u < used->addr_count; u++) {
+        size_t i = 0;
+        while (i < now->addr_count && !net_addr_same_ip(&now->addrs[i], &used->addrs[u]))
+            i++;
+        found += i < now->addr_count;
+    }
+    return found == used->addr_count;
+}
+
+static void poll_addresses(void *ctx)
+{
+    struct host_addresses *h = ctx;
+    struct supervisor *s = h->supervisor;
+    const struct machine_net *used = &s->start.net;
+    struct machine_net now;
+    char text[NET_ADDR_TEXT];
+    machine_net_of_host(&s->start.network.virtual_addr, &now);
+    bool lost = h->lost || !has_all(&now, used);
+    bool due = now.addr_count && (lost || !used->addr_count) && !machine_net_equal(&now, used);
+    bool confirmed = !used->addr_count || machine_net_equal(&now, &h->last);
+    h->last = now;
+    loop_timer_set(s->o.loop, &h->timer, due && !confirmed ? CONFIRM_MS : POLL_MS);
+    if (!due || !confirmed)
+        return;
+    h->lost = lost;
+    log_info("the node's address is %s", net_addr_format(&now.addrs[0], false, text));
+    supervisor_set_net(s, &now);
+}
+
+void host_addresses_start(struct host_addresses *h, struct supervisor *s)
+{
+    *h = (struct host_addresses){.supervisor = s};
+    if (s->start.with_node && !s->start.net.addr_count)
+        log_warn("this host has no address a node could have, so none is registered until there is "
+                 "one: give an interface that is up an address outside 127.0.0.0/8, "
+                 "169.254.0.0/16, fe80::/10, and the cluster's own 10.96.0.0/12 (services) and "
+                 "10.244.0.0/16 (pods), as in: ip address add 192.0.2.1/24 dev eth0");
+    loop_timer_init(&h->timer, poll_addresses, h);
+    if (s->start.with_node || s->start.net.addr_count)
+        loop_timer_set(s->o.loop, &h->timer, POLL_MS);
+}
