@@ -58,6 +58,8 @@ struct user {
     size_t group_count, group_room;
     struct json *extra; /* key: list of texts; or NULL */
 };
+/* May move volumes and Members to a node's new name (ctl/nodes/node_rename.c). */
+#define USER_NODE_RENAME "system:serviceaccount:kube-system:node-rename-controller"
 bool user_in(const struct user *u, const char *group);
 /* Each group once. false: out of memory. */
 bool user_add_group(struct arena *a, struct user *u, const char *group);

@@ -420,6 +420,11 @@ bool cache_synced(const struct cache *c)
     return c->synced;
 }
 
+bool cache_is_restored(const struct cache *c)
+{
+    return c->restored;
+}
+
 int64_t cache_revision(const struct cache *c)
 {
     return c->revision;
@@ -500,6 +505,8 @@ void cache_free(struct cache *c)
     loop_task_cancel(&c->announce);
     if (c->depth)
         return; /* the outermost callback ends it */
+    if (c->on_free)
+        c->on_free(c->on_free_ctx);
     map_done(&c->entries, entry_free_value);
     while (!list_empty(&c->indexes)) {
         struct index *ix = LIST_FIRST(&c->indexes, struct index, link);

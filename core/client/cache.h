@@ -31,6 +31,7 @@ int cache_listen(struct cache *c, const struct cache_handlers *h, void *ctx,
 void cache_unlisten(struct cache_listener *l);
 
 bool cache_synced(const struct cache *c);
+bool cache_is_restored(const struct cache *c); /* its content is from disk (offline.h), not yet from a list */
 int64_t cache_revision(const struct cache *c); /* everything up to here has been seen */
 
 /* Borrowed: ref to keep beyond the turn. namespace "" for cluster scope. */

@@ -10,6 +10,7 @@ struct reflector {
     struct loop_timer retry;
     int64_t retry_ms;    /* next back-off */
     int status;          /* of the answer under way */
+    int last_status;     /* of the last response; 0: the last request got none */
     bool watching;       /* else listing */
     bool relist;         /* the revision is too old, or never listed */
     struct buf input;    /* list body, or the unfinished line of the watch */
@@ -27,6 +28,9 @@ struct cache {
     int64_t revision;
     uint32_t generation; /* of the list under way: entries not seen in it are deleted at its end */
     bool synced;
+    bool restored; /* see offline.h */
+    void (*on_free)(void *ctx); /* or NULL */
+    void *on_free_ctx;
     bool freed; /* cache_free was called from within a callback */
     unsigned depth; /* callbacks under way */
     struct loop_task announce; /* tells late listeners */

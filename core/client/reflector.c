@@ -71,6 +71,7 @@ static int take_chunk(struct cache *c, struct arena *a, const struct json *list)
     struct reflector *r = &c->reflector;
     int rc = 0;
 
+    c->restored = false;
     if (!r->continue_token)
         cache_list_begin(c);
     for (struct json *item = json_first(json_get(list, "items")); item && rc == 0; item = item->next) {
@@ -216,6 +217,7 @@ static void on_end(void *ctx, int rc, const char *message)
     struct cache *c = ctx;
     struct reflector *r = &c->reflector;
     r->call = NULL;
+    r->last_status = r->status;
     if (!r->watching) {
         c->depth++;
         list_ended(c, rc, message);

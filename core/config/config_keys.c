@@ -638,6 +638,10 @@ const struct config_key config_keys[] = {
                     "handlers are rejected"},
     {"pods.runtime_handlers[]", .type = CONFIG_TEXT, .ok = config_name_ok,
      .expected = "the name of a handler"},
+    {"pods.offline_restart", .type = CONFIG_BOOL, .restarts = RESTART(NODE) | RESTART(DNS),
+     .default_text = "`false`",
+     .description = "keep copies of the node's pods and their Secrets on its disk, and restart the "
+                    "pods after a reboot even if no API server responds"},
     {"pods.static_pods", .type = CONFIG_LIST, .restarts = RESTART(NODE), .sensitive = true,
      .former = "static", .max = 32, .check = config_check_static_pods, .default_text = "none",
      .description = "up to 32 static Pod manifests, which run without the API server"},

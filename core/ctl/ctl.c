@@ -52,6 +52,7 @@ static const struct {
     {"token-cleaner", "token-cleaner", token_cleaner_start},
     {"token-signer", "bootstrap-signer", token_signer_start},
     {"account-secrets", NULL, account_secrets_start},
+    {"node-rename", "node-rename-controller", node_rename_start},
     {"machine-reset", "machine-reset-controller", machine_reset_start},
     {"members", "member-controller", members_start},
 };

@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "client/offline.h"
 #include "dns/resolver.h"
 #include "port/sockets.h"
 
@@ -169,7 +170,8 @@ static int open_zone(struct dns *d)
         rc = cache_new_metadata(c, "/api/v1/namespaces", &d->zone.namespaces);
     struct cache *const all[] = {d->zone.services, d->zone.slices, d->zone.namespaces};
     for (size_t i = 0; i < sizeof all / sizeof all[0] && rc == 0; i++)
-        rc = cache_listen(all[i], &handlers, d, &listener);
+        if ((rc = offline_track(d->o.offline, all[i])) == 0)
+            rc = cache_listen(all[i], &handlers, d, &listener);
     return rc < 0 ? rc : zone_init(&d->zone);
 }
 

@@ -107,7 +107,8 @@ static void probe(void *ctx, const struct net_addr *at, const struct mdns_servic
                                            .tls = *s->o.tls,
                                            .server = *at,
                                            .server_name = JOIN_API_NAME};
-    struct probe *p = s->probe_count < PROBES_MAX && !is_probed(s, at) ? mem_alloc(sizeof *p) : NULL;
+    struct probe *p =
+        s->probe_count < PROBES_MAX && !is_probed(s, at) ? mem_alloc(sizeof *p) : NULL;
     (void)service;
     if (!p)
         return;

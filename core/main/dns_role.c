@@ -5,12 +5,14 @@
 #include "client/https.h"
 #include "dns/dns.h"
 #include "join/api_client.h"
+#include "join/offline_open.h"
 #include "link/cluster_net.h"
 
 struct dns_role {
     struct role_env *env;
     struct api_client *api;
     struct dns *dns;
+    struct offline *offline;
     struct err failure;
 };
 
@@ -27,6 +29,7 @@ static void connected(void *ctx, struct client *client)
     struct role_env *env = r->env;
     struct dns_options o = {
         .client = client,
+        .offline = r->offline,
         .net = env->net,
         .domain = "cluster.local",
         .udp_fd = role_env_socket(env, ROLE_SOCKET_DNS_UDP),
@@ -44,7 +47,7 @@ static void connected(void *ctx, struct client *client)
 
 int dns_role_run(struct role_env *env, struct err *err)
 {
-    struct dns_role r = {.env = env};
+    struct dns_role r = {.env = env, .offline = offline_open(env, NULL, NULL)};
     int rc = api_client_new(env, KEYS_DNS_CLIENT, "keelson-dns", connected, &r, &r.api, err);
     if (rc < 0)
         return err_wrap(err, rc, "API client");
@@ -53,6 +56,7 @@ int dns_role_run(struct role_env *env, struct err *err)
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     dns_free(r.dns);
+    offline_free(r.offline);
     api_client_free(r.api);
     return rc;
 }

@@ -17,6 +17,8 @@
 #include "ingress/ingress.h"
 #include "init/machine.h"
 #include "join/api_client.h"
+#include "join/disk_id.h"
+#include "join/offline_open.h"
 #include "kernel-glue/boot/packet.h"
 #include "link/cluster_net.h"
 #include "link/machine_report.h"
@@ -62,6 +64,8 @@ struct node_role {
     struct loop_timer agent_start;
     bool terminating, terminated; /* the pods, for a shutdown or a reset */
     struct facts facts;
+    struct offline *offline;
+    char disk_id[DISK_ID_DIGITS + 1];
     char volumes_dir[START_PATH + 16];
     char os_image[VERSION_TEXT_BYTES + 8];
     struct err failure;
@@ -130,6 +134,11 @@ static void agent_event(void *ctx, bool warning, const char *reason, const char 
     struct node_role *r = ctx;
     if (r->node)
         node_event(r->node, warning, reason, message);
+}
+
+static void offline_warning(void *ctx, const char *reason, const char *message)
+{
+    agent_event(ctx, true, reason, message);
 }
 
 static void pods_terminated(void *ctx)
@@ -239,6 +248,8 @@ static void reached(void *ctx, enum node_mark mark)
 {
     struct node_role *r = ctx;
     tell(r, MSG_REACHED, mark);
+    if (!r->disk_id[0])
+        disk_id_load(r->facts.data_fd, r->disk_id);
     api_client_keep_reverse_tunnel(r->api, true);
     if (!r->agent)
         loop_timer_set(r->env->loop, &r->agent_start, 0);
@@ -308,6 +319,8 @@ static void fill(struct node_role *r, struct node_options *o)
         .loop = r->env->loop,
         .net = r->env->net,
         .client = r->client,
+        .offline = r->offline,
+        .disk_id = r->disk_id,
         .runtime = &r->runtime,
         .operations = r->operations,
         .node_name = s->node_name,
@@ -389,7 +402,7 @@ static void start_when_ready(struct node_role *r)
         .host_port_rejected = node_host_port_rejected,
         .ctx = r->node,
     };
-    if ((rc = proxy_new(&p, &r->proxy)) < 0)
+    if ((rc = proxy_new(&p, &r->proxy)) < 0 || (rc = offline_track(r->offline, proxy_slices(r->proxy))) < 0)
         give_up(r, "service proxy", rc, NULL);
     else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), &r->ingress)) < 0)
         give_up(r, "ingress configuration feed", rc, NULL);
@@ -461,6 +474,7 @@ int node_role_run(struct role_env *env, struct err *err)
     if (rc < 0)
         return err_set(err, -rc, "link to runtime: %s", err_text(rc));
     r.runtime = runtime_link_runtime(r.link);
+    r.offline = offline_open(env, offline_warning, &r);
     role_env_on_link(env, ROLE_RUNTIME, runtime_linked, &r);
     role_env_on_addrs(env, addresses_changed, &r);
     role_env_on_message(env, told, &r);
@@ -484,6 +498,7 @@ int node_role_run(struct role_env *env, struct err *err)
         proxy_free(r.proxy);
     if (r.node)
         node_free(r.node);
+    offline_free(r.offline);
     route_feed_free(r.announced);
     runtime_link_free(r.link);
     if (r.serving)

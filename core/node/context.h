@@ -8,6 +8,7 @@
 
 #include "base/map.h"
 #include "client/cache.h"
+#include "client/offline.h"
 #include "node/node.h"
 #include "node/types.h"
 #include "port/machine_layout.h"
@@ -52,6 +53,8 @@ bool node_recovered(const struct node *n);
 /* The same for one pod: static pods do not wait for the API server. */
 bool node_pod_recovered(const struct node *n, const char *uid);
 bool node_ready(const struct node *n); /* pods of every kind can be started */
+/* Its pods are the last known ones, from disk: no API server has listed them yet. */
+bool node_is_offline(const struct node *n);
 bool node_is_shutting_down(const struct node *n);
 void node_pods_wake(struct node *n);
 /* Calls node_options.reached, the first time. */

@@ -107,6 +107,11 @@ bool node_pod_recovered(const struct node *n, const char *uid)
     return node_private(n)->recovered >= (static_pods_is_uid(uid) ? RECOVERED_STATIC_PODS : RECOVERED_ALL_PODS);
 }
 
+bool node_is_offline(const struct node *n)
+{
+    return cache_is_restored(n->pods_cache);
+}
+
 bool node_ready(const struct node *n)
 {
     return node_recovered(n) && network_up(n->network);
@@ -354,6 +359,10 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = cache_new(n->client, "/api/v1/nodes", selector, NULL, &n->self);
     if (rc == 0)
+        rc = offline_track(n->o.offline, n->services);
+    if (rc == 0)
+        rc = offline_track(n->o.offline, n->self);
+    if (rc == 0)
         rc = network_new(n, &n->network);
     if (rc == 0)
         rc = policies_new(n, &n->policies);
@@ -468,14 +477,6 @@ void node_free(struct node *n)
         cache_free(n->self);
     arena_done(&node_private(n)->strings);
     mem_free(n);
-}
-
-void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count)
-{
-    n->o.addr_count = count < NODE_MAX_ADDRS ? count : NODE_MAX_ADDRS;
-    memcpy(n->o.addrs, addrs, n->o.addr_count * sizeof addrs[0]);
-    registration_refresh(n->registration);
-    node_pods_wake(n);
 }
 
 void node_count(const struct node *n, struct node_counts *ret_counts)

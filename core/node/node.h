@@ -21,6 +21,7 @@
 enum { NODE_MAX_ADDRS = 4, NODE_MAX_RESOLVERS = 4 };
 
 struct object;
+struct offline;
 struct rules_host_port;
 
 enum node_mark { NODE_READY, NODE_FIRST_POD, NODE_MARKS };
@@ -29,6 +30,8 @@ struct node_options {
     struct loop *loop;
     struct net net;          /* probes, and connections accepted on listen_fd */
     struct client *client;   /* of the API; outlives the node */
+    struct offline *offline; /* client/offline.h; outlives the node; or NULL */
+    const char *disk_id;     /* join/disk_id.h; outlives the node, and may be "" at first; or NULL */
     struct runtime *runtime; /* outlives the node */
     struct machine_operations operations; /* for the kubelet's port */
 
@@ -91,8 +94,6 @@ struct cache *node_self(const struct node *n); /* the same for its own Node */
  * to DEFAULT_SHUTDOWN_MS. A further call replaces `done`, also if that has run. */
 void node_shut_down(struct node *n, void (*done)(void *ctx));
 int64_t node_shutdown_ms(const struct node *n);
-/* The machine's addresses changed. */
-void node_set_addrs(struct node *n, const struct net_addr *addrs, size_t count);
 /* The kernel has lost the route to this range, or this address; NULL: perhaps any. */
 void node_routes_lost(struct node *n, const struct net_prefix *range);
 

@@ -154,6 +154,8 @@ struct pod *pods_add(struct node *n, struct object *o)
         return NULL;
     }
     status_recall(p, tree);
+    if (cache_is_restored(n->pods_cache))
+        network_recall(p, tree);
     return p;
 }
 
@@ -180,6 +182,8 @@ void pods_forget(struct pod *p)
     status_cancel(p);
     if (map_get(&n->pods, str_of(p->uid)) == p)
         map_remove(&n->pods, str_of(p->uid));
+    if (cache_synced(n->pods_cache))
+        offline_prune(n->o.offline, &n->pods);
     list_push_back(&node_private(n)->removed, &p->gone_link);
     pod_unref(p);
 }
@@ -236,7 +240,9 @@ static void changed(void *ctx, struct object *old, struct object *new)
 
 static void synced(void *ctx)
 {
-    node_recover(ctx);
+    struct node *n = ctx;
+    offline_prune(n->o.offline, &n->pods);
+    node_recover(n);
 }
 
 int pods_start(struct node *n)
@@ -245,6 +251,8 @@ int pods_start(struct node *n)
     char selector[320];
     snprintf(selector, sizeof selector, "spec.nodeName=%s", n->o.node_name);
     int rc = cache_new(n->client, "/api/v1/pods", selector, NULL, &n->pods_cache);
+    if (rc == 0)
+        rc = offline_track(n->o.offline, n->pods_cache);
     return rc < 0 ? rc : cache_listen(n->pods_cache, &handlers, n, &node_private(n)->pods_listener);
 }
 

@@ -25,6 +25,8 @@
 /* On a volume, "true" when its directory was made: from then on a missing one is a loss, and no
  * pod starts with an empty one in its place. */
 #define STORAGE_LOCAL_MADE "machine.keelson.dev/made"
+/* Annotation of a node's Lease, by which its volumes follow it to a new name (ctl/nodes/node_rename.c). */
+#define STORAGE_DISK_ID "machine.keelson.dev/disk-id"
 
 /* "" when there is none. */
 struct str storage_annotation(const struct json *object, const char *name);

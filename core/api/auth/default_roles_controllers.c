@@ -143,6 +143,9 @@ const struct default_role default_roles_controllers[] = {
     ROLE("machine-reset-controller",
          READ "|machine.keelson.dev|nodemachines\ndelete list watch|machine.keelson.dev|members\n"
               "delete list watch|core|nodes\n" EVENTS),
+    ROLE("node-rename-controller",
+         "create delete|machine.keelson.dev|members\ndelete|core|nodes\n"
+         "update|core|persistentvolumes\n" EVENTS),
     ROLE("configuration-controller",
          "patch|machine.keelson.dev|nodeconfigurations nodemachines\n"
          "update|machine.keelson.dev|nodeconfigurations/status nodemachines/configuration\n" EVENTS),

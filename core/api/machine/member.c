@@ -43,6 +43,8 @@ static void validate_update(struct write *w)
 
 static int before_delete(struct write *w)
 {
+    if (cstr_eq(w->r->user.name, USER_NODE_RENAME)) /* the replica stays, under another name */
+        return 0;
     return quorum_may_leave(w->r, json_path_str(w->old, "spec.id"));
 }
 

@@ -190,6 +190,8 @@ void container_pull(struct container *c)
     }
     u->container = c;
     u->policy = policy_of(spec, image);
+    if (node_is_offline(n) && cstr_eq(u->policy, "Always") && (c->now.id[0] || c->last.id[0]))
+        u->policy = "IfNotPresent"; /* it has run here, and the registry is probably out of reach too */
     node_text_set(&c->image_name, image);
     pod_ref(c->pod);
     n->runtime->ops->image_get(n->runtime->self, image, looked_up, u);

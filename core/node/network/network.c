@@ -318,9 +318,23 @@ static void reserve_addrs(struct network *w, struct pod *p)
 
 void network_adopt(struct pod *p, const struct net_addr *addrs, size_t count)
 {
+    if (!count && node_is_offline(p->node))
+        return; /* it keeps those of network_recall */
     p->network->addr_count = count < RUNTIME_MAX_ADDRS ? count : RUNTIME_MAX_ADDRS;
     memcpy(p->network->addrs, addrs, p->network->addr_count * sizeof *addrs);
     reserve_addrs(p->node->network, p);
+}
+
+void network_recall(struct pod *p, const struct json *tree)
+{
+    struct net_addr addrs[RUNTIME_MAX_ADDRS];
+    struct str phase = json_path_str(tree, "status.phase");
+    size_t count = 0;
+    if (p->network->host || str_is(phase, "Succeeded") || str_is(phase, "Failed"))
+        return;
+    for (const struct json *j = json_first(json_path(tree, "status.podIPs")); j && count < RUNTIME_MAX_ADDRS; j = j->next)
+        count += net_addr_parse(json_path_str(j, "ip"), false, &addrs[count]) == 0;
+    network_adopt(p, addrs, count);
 }
 
 void network_release(struct pod *p)

@@ -39,6 +39,8 @@ struct pod_addrs network_pod_ips(const struct pod *p); /* the same, or with host
 /* An address of each family for the pod, if it has none. -E_AGAIN: the network is not there yet. -E_LIMIT. */
 int network_give(struct network *w, struct pod *p) MUST_CHECK;
 void network_adopt(struct pod *p, const struct net_addr *addrs, size_t count); /* it was found with them */
+/* It gets the addresses of its status again, since the last known EndpointSlices have those. */
+void network_recall(struct pod *p, const struct json *tree);
 void network_release(struct pod *p);
 /* For runtime_pod.network_json. False: not now; if the pod is to blame, it has an event. */
 bool network_annotations(struct step *s, struct str *ret_json);

@@ -264,7 +264,7 @@ int routes_new(struct node *n, struct routes **ret_routes)
     int rc = tunnel_manager_new(n, &r->tunnel_manager);
     if (rc == 0 && !cstr_eq(json_path_cstr(n->o.settings, "network.tunnel"), "none"))
         rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes);
-    if (r->nodes)
+    if (r->nodes && (rc = offline_track(n->o.offline, r->nodes)) == 0)
         rc = cache_listen(r->nodes, &handlers, r, &r->listener);
     if (rc < 0) {
         routes_free(r);

@@ -91,7 +91,8 @@ static int watch(struct policies *w, const char *path, const struct cache_handle
     struct cache_listener *listener;
     struct cache *c;
     int rc = cache_new(w->node->client, path, NULL, NULL, &c);
-    if (rc == 0 && (rc = cache_listen(c, handlers, w, &listener)) < 0)
+    if (rc == 0 && ((rc = offline_track(w->node->o.offline, c)) < 0 ||
+                    (rc = cache_listen(c, handlers, w, &listener)) < 0))
         cache_free(c);
     if (rc == 0)
         *ret_cache = c;

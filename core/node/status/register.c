@@ -15,6 +15,7 @@
 #include "codec/time.h"
 #include "node/context.h"
 #include "node/status/status.h"
+#include "storage/storage.h"
 
 enum {
     STATUS_MS = 10 * 1000,
@@ -310,6 +311,8 @@ static struct json *new_lease(struct registration *r, struct arena *a)
     json_set_cstr(a, o, "kind", "Lease");
     json_set_path(a, o, "metadata.name", json_new_cstr(a, r->node->o.node_name));
     json_set_path(a, o, "metadata.namespace", json_new_cstr(a, "kube-node-lease"));
+    if (r->node->o.disk_id && r->node->o.disk_id[0])
+        json_set_cstr(a, json_object_at(a, json_get(o, "metadata"), "annotations"), STORAGE_DISK_ID, r->node->o.disk_id);
     if (r->uid) {
         owner = json_append(a, json_array_at(a, json_get(o, "metadata"), "ownerReferences"),
                             json_new(a, JSON_OBJECT));

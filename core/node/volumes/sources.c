@@ -31,6 +31,7 @@ struct hold { /* a pod looks at a source */
     struct pod *pod;
     struct source *source;
     int64_t since_ms;
+    int64_t stored_version; /* of the pod's offline copy; 0: none; -1: it says that there is no such object */
 };
 
 struct pod_sources { /* from a pod's first hold on */
@@ -129,6 +130,33 @@ static int take(struct source *s, struct str body)
     return 0;
 }
 
+/* Each pod has its own copies, which go with it. An empty one stands for an object that does not exist. */
+static void store_copies(struct source *s)
+{
+    const int64_t version = s->rc == -E_NOT_FOUND ? -1 : s->object->resource_version;
+    char key[KEY_BYTES];
+    struct hold *h;
+    key_of(key, s->kind, s->namespace, s->name);
+    LIST_EACH (h, &s->holds, source_link) {
+        if (h->stored_version != version)
+            offline_put(s->node->o.offline, h->pod->uid, key, version < 0 ? STR("") : s->object->json);
+        h->stored_version = version;
+    }
+}
+
+static void restore_copy(struct hold *h)
+{
+    struct source *s = h->source;
+    struct buf text CLEANUP_BUF;
+    char key[KEY_BYTES];
+    buf_init(&text, LIMIT_REQUEST_ARENA);
+    key_of(key, s->kind, s->namespace, s->name);
+    if (!offline_get(s->node->o.offline, h->pod->uid, key, &text))
+        return;
+    s->rc = buf_len(&text) ? take(s, buf_str(&text)) : -E_NOT_FOUND;
+    s->fetched_ms = h->since_ms;
+}
+
 static void fetched(void *ctx, const struct client_reply *r)
 {
     struct source *s = ctx;
@@ -136,7 +164,7 @@ static void fetched(void *ctx, const struct client_reply *r)
     int64_t old = s->object ? s->object->resource_version : -1;
     int old_rc = s->rc;
     s->call = NULL;
-    s->fetched_ms = s->asked_ms;
+    s->fetched_ms = s->asked_ms > s->fetched_ms ? s->asked_ms : s->fetched_ms;
     int rc = r->rc == 0 ? take(s, r->body) : r->rc;
     if (rc == 0) {
         s->rc = 0;
@@ -145,8 +173,11 @@ static void fetched(void *ctx, const struct client_reply *r)
     } else {
         /* During an outage what was known stays good. */
         bool known = s->object && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
-        failed(s, known ? 0 : rc, r->rc < 0 ? r->message : err_text(rc));
+        bool absent = s->rc == -E_NOT_FOUND && node_is_offline(s->node);
+        failed(s, absent ? s->rc : known ? 0 : rc, r->rc < 0 ? r->message : err_text(rc));
     }
+    if (rc == 0 || rc == -E_NOT_FOUND)
+        store_copies(s);
     if (s->again) {
         s->again = false;
         fetch(s);
@@ -239,6 +270,8 @@ static struct hold *hold_get(struct pod *p, enum source_kind kind, const char *n
     list_push_back(&s->holds, &h->source_link);
     if (s->asked_ms < h->since_ms || !s->call)
         fetch(s); /* a new holder sees nothing older than itself */
+    if (node_is_offline(p->node))
+        restore_copy(h);
     return h;
 }
 

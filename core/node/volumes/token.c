@@ -48,6 +48,27 @@ void tokens_free(struct volume *v)
         token_free(t);
 }
 
+/* ---- the offline copy ---- */
+
+static const char *copy_key(const struct token *t, struct arena *a)
+{
+    return arena_printf(a, "the token of volume %s for \"%s\" and %lld s", t->volume->name, t->audience,
+                        (long long)t->seconds);
+}
+
+/* It may have expired, but the pod can start, and gets a new one when the API server is back. */
+static void restore_copy(struct token *t)
+{
+    struct pod *p = t->volume->pod;
+    struct arena a CLEANUP_ARENA;
+    struct buf text CLEANUP_BUF;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    buf_init(&text, LIMIT_BODY_BYTES);
+    const char *key = copy_key(t, &a);
+    if (key && offline_get(p->node->o.offline, p->uid, key, &text))
+        t->text = buf_take(&text, NULL);
+}
+
 /* ---- asking ---- */
 
 static void failed(struct token *t, const char *why)
@@ -77,6 +98,9 @@ static void answered(void *ctx, const struct client_reply *r)
     if (t->text)
         mem_free_secret(t->text, strlen(t->text));
     t->text = mem_strdup(json_path_cstr(tree, "status.token"));
+    const char *key = copy_key(t, &a);
+    if (key && t->text)
+        offline_put(n->o.offline, t->volume->pod->uid, key, str_of(t->text));
     int64_t now_ms = loop_realtime_ns(n->loop) / 1000000;
     int64_t until_ms = time_text_ms(json_path_str(tree, "status.expirationTimestamp"), now_ms + t->seconds * 1000);
     int64_t renew_ms = (until_ms - now_ms) * RENEW_PERCENT / 100;
@@ -137,6 +161,8 @@ static struct token *token_new(struct volume *v, const char *account, const char
         token_free(t);
         return NULL;
     }
+    if (node_is_offline(v->pod->node))
+        restore_copy(t);
     ask(t);
     return t;
 }

@@ -369,6 +369,8 @@ const char *check_rest(struct world *w)
     const char *why;
     if (!formed(w))
         return "the planes are not all there";
+    if ((why = lan_check(w)))
+        return why;
     if (!fleet_founded(w))
         return "the fleet is not there";
     for (int i = 0; i < w->plane_count; i++)

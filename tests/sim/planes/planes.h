@@ -131,7 +131,7 @@ struct world {
     struct map placed; /* uid of a pod: the name of its node */
     struct str account_pem;
     struct crypto_key *account_key;
-    uint64_t crashes, cuts, wiped, events, story; /* story: a hash of all that was traced */
+    uint64_t crashes, cuts, wiped, moves, events, story; /* story: a hash of all that was traced */
 };
 
 /* ---- the seed, the story (planes_sim.c) ---- */
@@ -149,6 +149,10 @@ void plane_done(struct plane *p);
 struct plane *leading(struct world *w); /* or NULL */
 /* What control.c calls in place of store_open: the same, without a thread, and small. */
 int simulated_store_open(const struct store_options *o, struct store **ret_store, struct err *err) MUST_CHECK;
+
+/* ---- addresses (lan.c) ---- */
+void lan_renumber(struct world *w); /* some or all machines lose power and get other addresses */
+const char *lan_check(struct world *w); /* of a formed cluster; NULL: it knows every address */
 
 /* ---- clients' connections (session.c) ---- */
 /* To plane, or to any that serves when that is NULL. False: there is none. */

@@ -123,7 +123,7 @@ static void admin_answered(void *ctx, const struct client_reply *r)
 static void add_member(struct world *w, const struct plane *p)
 {
     char path[PATH], body[PATH], address[NET_ADDR_TEXT];
-    struct net_addr at = streams_address(p->number, PEERS_PORT);
+    struct net_addr at = streams_current_address(w->streams, p->number, PEERS_PORT);
     snprintf(path, sizeof path, MEMBERS "/plane%d", p->number);
     snprintf(body, sizeof body,
              "{\"apiVersion\":\"machine.keelson.dev/v1alpha1\",\"kind\":\"Member\",\"metadata\":{\"name\":"
@@ -198,7 +198,7 @@ static void fault(struct world *w)
 {
     struct plane *p = &w->planes[below(w, (uint64_t)w->plane_count)];
     w->fault_due_ns = w->now_ns + (int64_t)below(w, 4 * SECOND) * w->pace;
-    switch (below(w, 15)) {
+    switch (below(w, w->upgrade || w->seed % 2 == 0 ? 15 : 17)) {
     case 0:
     case 1:
         plane_down(p, chance(w, 2));
@@ -241,6 +241,10 @@ static void fault(struct world *w)
     case 12:
         if (settled(w))
             plane_wipe(p);
+        break;
+    case 15:
+    case 16:
+        lan_renumber(w);
         break;
     default:
         part(w);
@@ -443,12 +447,12 @@ static void report(struct world *w, double real)
         unknown += w->users[i].unknown;
     }
     printf("seed %llu: %d planes, %.1f s, %.0f times real time, %llu done, %llu refused, %llu unknown, "
-           "%zu pods, %llu losses checked, %llu events told, %llu crashes, %llu partitions, %llu wiped, story %016llx\n",
+           "%zu pods, %llu losses checked, %llu events told, %llu crashes, %llu partitions, %llu wiped, %llu moved, story %016llx\n",
            (unsigned long long)w->seed, w->plane_count, (double)w->now_ns / 1e9, (double)w->now_ns / 1e9 / real,
            (unsigned long long)done, (unsigned long long)refused, (unsigned long long)unknown, w->placed.count,
            (unsigned long long)w->fleet.losses,
            (unsigned long long)w->events, (unsigned long long)w->crashes, (unsigned long long)w->cuts,
-           (unsigned long long)w->wiped, (unsigned long long)w->story);
+           (unsigned long long)w->wiped, (unsigned long long)w->moves, (unsigned long long)w->story);
     if (w->failure[0])
         printf("FAILED after %.3f s: %s\nreplay: make check-planes SEED=%llu SECONDS=%d PACE=%d%s TRACE=1\n",
                (double)w->now_ns / 1e9, w->failure, (unsigned long long)w->seed, w->seconds, w->pace,

@@ -225,7 +225,8 @@ static void validate_update(struct write *w)
     field_check_immutable(&w->errors, FIELD(NULL, "volumeMode"), json_get(spec, "volumeMode"),
                           json_get(old, "volumeMode"));
     const struct json *affinity = json_get(old, "nodeAffinity");
-    if (!json_absent(affinity) && !json_equal(affinity, json_get(spec, "nodeAffinity")))
+    if (!json_absent(affinity) && !json_equal(affinity, json_get(spec, "nodeAffinity")) &&
+        !cstr_eq(w->r->user.name, USER_NODE_RENAME))
         field_invalid(&w->errors, FIELD(NULL, "nodeAffinity"), json_get(spec, "nodeAffinity"),
                       "field is immutable, except for updating from beta label to GA");
 }
