@@ -13,7 +13,10 @@
 
 struct dns;
 
+struct offline;
+
 struct dns_options { /* all is kept */
+    struct offline *offline; /* client/offline.h; or NULL */
     struct client *client;
     struct net net;
     const char *domain;          /* "cluster.local" */
