@@ -78,6 +78,7 @@ class Host:
 
     def __init__(self, number, directory):
         self.name = f"node{number}"
+        self.host_name = self.name
         self.link = f"n{number}"  # its port at the bridge
         self.address = f"{NETWORK}.{10 + number}"
         self.dir = os.path.join(directory, self.name)
@@ -140,9 +141,10 @@ class Hosts:
             self.move(h.name, h.address)
 
     def move(self, name, address):
-        """Another address, for a node that is off."""
+        """Another address, in a /24 whose first address is the gateway."""
         self.host(name).address = address
-        for words in ("addr flush dev eth0", f"addr add {address}/24 dev eth0", "link set eth0 up", f"route add default via {NETWORK}.1"):
+        gateway = address.rsplit(".", 1)[0] + ".1"
+        for words in ("addr flush dev eth0", f"addr add {address}/24 dev eth0", "link set eth0 up", f"route add default via {gateway}"):
             self.inside(name, "ip", *words.split())
 
     def write_rules(self):
@@ -243,7 +245,7 @@ class Hosts:
                 *h.options]
         with open(h.log, "a") as log:
             h.process = subprocess.Popen(
-                ["sh", "-euc", ENTER, "enter", name, cgroup, blkio, f"/proc/{h.anchor.pid}/ns/net", *argv],
+                ["sh", "-euc", ENTER, "enter", h.host_name, cgroup, blkio, f"/proc/{h.anchor.pid}/ns/net", *argv],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=die_with_parent)
         h.paused = False
         if wait:

@@ -103,12 +103,11 @@ def dead(h):
 
 
 def moves(h):
-    """It is off while its address changes; until the others are told, its own API says how to."""
+    """It is off while its address changes, and comes back by itself. Its Member can also be changed beforehand."""
     h.stop("node3")
     h.move("node3", "10.92.0.23")
-    h.start("node3", wait=False)
-    wait("it says what to do", lambda: "kubectl patch member node3" in h.kubectl("node3", "get", "ns", check=False), 60)
-    follow(h, NODES, "Change a node's address")
+    h.start("node3")
+    wait("its Member follows", lambda: "10.92.0.23:2380" in h.kubectl("node2", "get", "member", "node3", "-o", "json"))
     wait("it follows", lambda: has(h, "first", "node3"))
     wait("its Node tells the address", lambda: h.kubectl(
         "node2", "get", "node", "node3", "-o", "jsonpath={.status.addresses[?(@.type=='InternalIP')].address}") == "10.92.0.23")

@@ -28,6 +28,10 @@ static void other_names_and_addresses_of_the_api_are_refused(void **state)
     arena_init(&a, 65536);
     assert_non_null(strstr(asked(&a, "n1", "192.0.2.100"), "address of the API server"));
     assert_non_null(strstr(asked(&a, "kubernetes", "192.0.2.7"), "not the node's name"));
+    struct csr_info info = {.common_name = "system:node:kubernetes.default.svc", .orgs = {"system:nodes"}, .org_count = 1,
+                            .dns = {"kubernetes.default.svc"}, .dns_count = 1};
+    const struct serving_request r = {.user = str_of(info.common_name), .usages = CTL_USAGE_SERVER, .info = &info};
+    assert_non_null(strstr(serving_refused(&a, &r), "name of the API server"));
     assert_non_null(strstr(asked(&a, "n1", "10.96.0.1"), "not a valid node address"));
 }
 

@@ -315,6 +315,8 @@ static void handle(void *ctx)
         answer_status(c, 404, "NotFound");
     } else if (!strcmp(c->method, "GET")) {
         answer(c, 200, o->json);
+    } else if (!strcmp(c->method, "PATCH") && api->rejects && strstr(c->body, api->rejects)) {
+        answer_status(c, 403, "Forbidden");
     } else if (!strcmp(c->method, "PATCH")) {
         patch(c, o);
     } else if (!strcmp(c->method, "DELETE")) {

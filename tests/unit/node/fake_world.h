@@ -37,6 +37,7 @@ struct fake_api {
     struct list objects, requests, calls;
     int64_t revision;
     bool down;
+    const char *rejects; /* a patch whose body has this text is forbidden; or NULL */
     unsigned tokens;
     const char *pod_range; /* what the node controller gives a new node at once; NULL: nothing yet */
 };
