@@ -193,15 +193,11 @@ void join_have_client(struct join *j)
 void join_have_serving(struct join *j)
 {
     struct err err = {0};
-    bool told = j->asks[KEYS_KUBELET_SERVING].told;
     int rc = join_files_write_pair(j->dir_fd, serving_file, &j->serving, &err);
     role_env_status(j->env, "%s", "");
     if (rc < 0)
         log_warn("cannot store the kubelet's certificate: %s", err.text);
-    if (told) {
-        start_again(j, "the kubelet's serving certificate is renewed");
-        return;
-    }
+    j->asks[KEYS_KUBELET_SERVING].told = false;
     tell(j);
     join_next(j);
 }
