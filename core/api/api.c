@@ -11,6 +11,7 @@
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
+#include "api/auth/signing/key_registry.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/metrics/handlers.h"
 #include "api/flow/dangling.h"
@@ -42,6 +43,7 @@ static void on_tick(void *ctx)
     aggregates_tick(api);
     flow_tick(api);
     expiry_tick(api);
+    key_registry_tick(api->signing_keys);
     crd_cleanup_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
@@ -554,6 +556,34 @@ static void on_current(void *ctx, int rc)
     else
         dispatch_current(r);
     request_leave(r);
+}
+
+static void on_caught_up(void *ctx, int rc)
+{
+    struct api_request *r = ctx;
+    (void)rc; /* without a quorum, what this replica has must do */
+    r->in_store = false;
+    if (!r->on_caught_up)
+        return;
+    request_enter(r);
+    if (r->ended)
+        write_done(r);
+    else
+        r->on_caught_up(r);
+    request_leave(r);
+}
+
+int request_catch_up(struct api_request *r, void (*resume)(struct api_request *r))
+{
+    if (r->caught_up || store_current(r->api->store))
+        return 0;
+    r->caught_up = r->in_store = true;
+    if (store_read(r->api->store, on_caught_up, r) < 0)
+        r->in_store = false;
+    if (!r->in_store)
+        return 0;
+    r->on_caught_up = resume;
+    return REQUEST_WAITS;
 }
 
 /* What is read here was perhaps written by way of another replica: with several of them the store

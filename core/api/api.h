@@ -120,7 +120,7 @@ struct api_options {
     const char *endpoint; /* HOST:PORT that cluster-info names; NULL or "": this machine's address */
     uint16_t port;                         /* 6443 */
     struct str ca_pem;                     /* cluster CA, for kube-root-ca.crt */
-    struct str service_account_public_pem; /* verify tokens; the first of several signs */
+    struct str service_account_public_pem; /* this member's keys; the first one signs */
     const char *service_account_issuer;
     const struct api_oidc *oidc; /* NULL: none */
     const char *audit_policy;    /* JSON; "" or NULL: no audit */
@@ -150,6 +150,13 @@ void api_free(struct api *api);
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem);
 /* Through whom costs learn what pods use (metrics.k8s.io). NULL, before it is closed: nobody. */
 void api_front(struct api *api, struct client *front);
+/* From now on this member's service account key is published, and the keys of the cluster are kept
+ * up to date (auth/signing/key_registry.h). rotate asks the process keys for a new one. */
+int api_account_keys_start(struct api *api, void (*rotate)(void *ctx), void *ctx) MUST_CHECK;
+/* Signs a service account token, once the store has the key. Copies the claims. done runs once,
+ * perhaps after api_free, unless the result is nonzero. */
+int api_sign_token(struct api *api, const struct json *claims,
+                   void (*done)(void *arg, int rc, struct str token), void *arg) MUST_CHECK;
 /* Others take the place of service_account_public_pem. -E_SYNTAX, -E_NOMEM: as it was. */
 int api_account_keys(struct api *api, struct str public_pem, struct err *err) MUST_CHECK;
 /* Begins a backup (store/backup/backup.h) of the state as it is. seal: NULL for a plain one; its keys are needed

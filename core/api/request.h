@@ -124,6 +124,8 @@ struct api_request {
     struct oidc_wait *oidc_wait;        /* auth/oidc/oidc_auth.h */
     void (*on_cancel)(struct api_request *r); /* frees what the verb holds */
     void (*on_drained)(struct api_request *r);
+    bool caught_up; /* request_catch_up was called */
+    void (*on_caught_up)(struct api_request *r);
 };
 
 void request_enter(struct api_request *r);
@@ -133,6 +135,9 @@ void request_end(struct api_request *r);
 void request_abort(struct api_request *r); /* after the head: the body ends before it is whole */
 void request_gone(struct api_request *r); /* the caller went away */
 void request_warn(struct api_request *r, const char *fmt, ...) PRINTF_LIKE(2, 3);
+/* A step: waits until this replica has what was acknowledged anywhere, or until that has failed.
+ * A request waits at most once. */
+int request_catch_up(struct api_request *r, void (*resume)(struct api_request *r));
 /* store_txn whose answer goes to on_stored; nonzero: answered with an error. */
 int request_txn(struct api_request *r, const struct store_compare *compares, size_t compare_count,
                 const struct store_op *ops, size_t op_count,

@@ -44,13 +44,6 @@ struct flow;
 struct flow_entry;
 struct audit_request;
 
-enum { ACCOUNT_KEYS = 8 };
-struct account_key { /* that service-account tokens are verified with; the first one signs */
-    char x[32], y[32];           /* the point on P-256 */
-    struct crypto_jwk *verifier; /* made for the first token */
-    char id[48]; /* "kid" */
-};
-
 struct api {
     struct loop *loop;
     struct store *store;
@@ -58,8 +51,7 @@ struct api {
     char *endpoint; /* HOST:PORT, for cluster-info */
     uint16_t port;
     char *ca_pem, *issuer;
-    struct account_key account_keys[ACCOUNT_KEYS];
-    size_t account_key_count; /* 0: tokens are not accepted */
+    struct key_registry *signing_keys; /* of service account tokens */
     struct seen *seen;        /* service-account tokens whose signature was good */
     struct rbac *rbac;
     struct node_graph *node_graph;

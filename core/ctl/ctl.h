@@ -70,9 +70,9 @@ struct ctl_options {
      * requests stay unsigned. */
     int (*grant)(void *ctx, const struct ctl_grant *grant,
                  void (*done)(void *arg, int rc, struct str pem, struct str why), void *arg);
-    /* Signs a JWT's "header.payload" (ES256); done is called once, from the loop. May be NULL. */
-    int (*sign)(void *ctx, struct str message,
-                void (*done)(void *arg, int rc, const uint8_t sig[64]), void *arg);
+    /* Signs a service account token; done is called once, from the loop. May be NULL. */
+    int (*sign)(void *ctx, const struct json *claims,
+                void (*done)(void *arg, int rc, struct str token), void *arg);
     void *ctx;
     const struct ctl_replicas *replicas; /* outlives ctl; NULL: membership is not ours to keep */
     struct stored_format format;

@@ -15,8 +15,8 @@ struct ctl {
     int (*client_as)(void *ctx, const char *account, struct client *ret_client);
     int (*grant)(void *ctx, const struct ctl_grant *grant,
                  void (*done)(void *arg, int rc, struct str pem, struct str why), void *arg);
-    int (*sign)(void *ctx, struct str message,
-                void (*done)(void *arg, int rc, const uint8_t sig[64]), void *arg);
+    int (*sign)(void *ctx, const struct json *claims,
+                void (*done)(void *arg, int rc, struct str token), void *arg);
     void *client_ctx; /* of all three */
     const char *account; /* of the controller being started */
     const struct ctl_replicas *replicas;

@@ -1,11 +1,13 @@
 /* See account_keys.h. */
 #include "keys/account_keys.h"
 
+#include "base/log.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 
 enum {
     FILE_MOST = 32 * 1024,
-    PUBLIC_MOST = 8, /* that the API takes */
+    PUBLIC_MOST = 8, /* that the API of release 0.1.0 takes */
     DAY_S = 24 * 3600,
     ROTATE_S = 90 * DAY_S,
     FORGET_S = 366 * DAY_S,
@@ -76,7 +78,7 @@ static int write_signing(const struct crypto_key *key, int dir_fd, int64_t creat
     if (rc < 0)
         err_set(err, -rc, "%s", err_text(rc));
     else
-        rc = file_write_atomic(dir_fd, "sa.key", buf_str(&text), 0600, err);
+        rc = secret_file_write(dir_fd, "sa.key", buf_str(&text), err);
     if (text.data)
         mem_wipe(text.data, text.cap);
     return rc;
@@ -129,6 +131,12 @@ static int redate(struct account_keys *k, int dir_fd, int64_t now_s, struct err 
     return 1;
 }
 
+int account_keys_rotate(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err)
+{
+    /* The date names the key, so it must differ. */
+    return rotate(k, dir_fd, now_s > k->created_s ? now_s : k->created_s + 1, err);
+}
+
 int account_keys_turn(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err)
 {
     bool asked = file_exists(dir_fd, "sa.rotate");
@@ -136,7 +144,7 @@ int account_keys_turn(struct account_keys *k, int dir_fd, int64_t now_s, struct 
         return redate(k, dir_fd, now_s, err);
     if (!asked && now_s < k->created_s + ROTATE_S)
         return 0;
-    int rc = rotate(k, dir_fd, now_s > k->created_s ? now_s : k->created_s + 1, err);
+    int rc = account_keys_rotate(k, dir_fd, now_s, err);
     if (rc > 0 && asked)
         (void)!file_rename(dir_fd, "sa.rotate", "sa.rotated");
     return rc;
@@ -148,7 +156,7 @@ static int read_file(struct buf *to, int dir_fd, const char *name, struct err *e
     char *room = buf_reserve(to, FILE_MOST / 2);
     if (!room)
         return err_set(err, E_NOMEM, "out of memory");
-    int rc = file_read(dir_fd, name, room, FILE_MOST / 2, &n, err);
+    int rc = secret_file_read(dir_fd, name, room, FILE_MOST / 2, &n, err);
     if (rc == 0)
         buf_commit(to, n);
     return rc;
@@ -189,8 +197,10 @@ int account_keys_open(struct account_keys *ret, int dir_fd, int64_t now_s, struc
         rc = read_file(&k.old, dir_fd, "sa.old", err);
     if (rc == 0 && (rc = make_public(&k, now_s)) < 0)
         err_set(err, -rc, "%s", err_text(rc));
-    if (rc == 0)
-        rc = account_keys_turn(&k, dir_fd, now_s, err);
+    if (rc == 0 && account_keys_turn(&k, dir_fd, now_s, err) < 0) { /* a full disk must not stop the node */
+        log_err("cannot rotate the service account key, so it stays in use: %s", err->text);
+        err_clear(err);
+    }
     if (rc < 0) {
         account_keys_done(&k);
         return err_wrap(err, rc, "service-account key");

@@ -1,6 +1,6 @@
 /*
- * The keys of service accounts' tokens, kept by the role keys: the one that signs, and the public
- * halves of those that signed before, which verify until every token of theirs has long ended.
+ * The key that signs this node's service account tokens, kept by the process keys. Which keys verify
+ * is the cluster's decision (api/auth/signing/key_registry.h); only release 0.1.0 needs sa.old.
  *
  *   sa.key   "created: SECONDS" and the private key, PEM
  *   sa.old   for each former key "retired: SECONDS" and its public half, PEM; newest first
@@ -26,6 +26,8 @@ int account_keys_open(struct account_keys *ret, int dir_fd, int64_t now_s, struc
 void account_keys_done(struct account_keys *k);
 /* A new key if the time has come. 1: public_pem or created_s has changed. */
 int account_keys_turn(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err) MUST_CHECK;
+/* A new key now. 1, or -E_*. */
+int account_keys_rotate(struct account_keys *k, int dir_fd, int64_t now_s, struct err *err) MUST_CHECK;
 /* The key that was the signing one when it was created at that second; NULL: no more. 0: today's. */
 const struct crypto_key *account_keys_find(const struct account_keys *k, int64_t created_s);
 

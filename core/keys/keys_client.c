@@ -383,6 +383,15 @@ int keys_client_sign(void *client, struct str message, void (*done)(void *arg, i
     return ask(client, &(struct sign){.type = KEYS_SIGN, .done = done, .arg = arg}, message);
 }
 
+void keys_client_rotate(void *client)
+{
+    struct keys_client *k = client;
+    struct imsg_out m;
+    imsg_begin(&m, k->out, sizeof k->out, KEYS_ROTATE, INFO_ID);
+    imsg_put_u64(&m, KEYS_TAG_VALUE, k->info_key);
+    send(k, &m);
+}
+
 int keys_client_backup(void *client, void (*done)(void *arg, int rc, const struct backup_seal *seal), void *arg)
 {
     return ask(client, &(struct sign){.type = KEYS_BACKUP, .sealed = done, .arg = arg}, STR(""));

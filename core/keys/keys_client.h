@@ -40,6 +40,9 @@ int keys_client_info(struct keys_client *k, void (*fn)(void *ctx, const struct k
  * from the loop; sig is NULL when rc is not 0. The signature of api_options.sign: ctx is the client. */
 int keys_client_sign(void *client, struct str message, void (*done)(void *arg, int rc, const uint8_t sig[64]),
                      void *arg) MUST_CHECK;
+/* Asks for a successor of the service account key that keys_client_info last reported, and which it
+ * then reports. The request is lost if keys restarts; repeating it is harmless. */
+void keys_client_rotate(void *client);
 /* The certificate for a request of the certificates API (control only). done runs once, from the
  * loop; pem and why are "" where they say nothing. */
 /* A seal for one backup, borrowed for the call (control only). done runs once, from the loop;

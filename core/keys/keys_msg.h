@@ -31,6 +31,7 @@ enum keys_msg_type {
     /* At any time: */
     KEYS_STORE, /* MESSAGE: the store's keys, wrapped (wrap_keys.h); SECONDS, VALUE: as in wrap_keys_answer */
     KEYS_STORE_IS, /* MESSAGE: the same, unwrapped, or with what is new */
+    KEYS_ROTATE, /* VALUE: the service account key to replace, as KEYS_INFO_IS named it, which is the response */
 };
 
 enum {

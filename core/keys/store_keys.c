@@ -120,13 +120,21 @@ static int ask(struct store_keys *k, bool renew, int64_t wish_s, struct err *err
 
 /* ---- what the administrator wishes ---- */
 
+static bool names_store(const struct json *rotation)
+{
+    const struct json *keys = json_path(rotation, "spec.keys"), *key = json_first(keys);
+    while (key && !str_is(json_str(key), "Store"))
+        key = key->next;
+    return key || !json_count(keys);
+}
+
 static bool later(void *ctx, struct store_value *v)
 {
     int64_t *newest_s = ctx;
     struct json *object;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, ROTATION_MOST);
-    if (json_parse(&a, store_value_bytes(v), NULL, &object, NULL) < 0)
+    if (json_parse(&a, store_value_bytes(v), NULL, &object, NULL) < 0 || !names_store(object))
         return true;
     int64_t created_s = time_text_ms(json_path_str(object, "metadata.creationTimestamp"), 0) / 1000;
     if (created_s > *newest_s)

@@ -6,38 +6,39 @@
 #include "api/auth/account_token.h"
 
 #include "api/auth/auth.h"
-#include "api/auth/seen.h"
+#include "api/auth/signing/secret_token.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "codec/jwt.h"
 #include "codec/time.h"
 
-#define CLAIM "kubernetes.io/serviceaccount/"
+#define CLAIM SECRET_TOKEN_CLAIM
 
-enum { TOKEN_BYTES = 8192, SLACK_S = 60 };
+enum { SLACK_S = 60 };
 
-/* -E_UNAUTHORIZED, -E_NOMEM. */
-static int check_signature(struct api *api, const struct jwt *t, struct str text)
+static int find_signer(struct api *api, const struct jwt *t, const struct signing_key **ret_key, struct err *err)
 {
-    uint8_t digest[SHA256_BYTES];
-    sha256_of(text, digest);
-    if (seen_has(api->seen, digest))
-        return 0;
-    struct str kid = json_str(json_get(t->header, "kid"));
-    for (size_t i = 0; i < api->account_key_count; i++) {
-        struct account_key *k = &api->account_keys[i];
-        /* Tokens signed before keys had ids name none: then each is tried. */
-        if (kid.n && !str_is(kid, k->id))
-            continue;
-        if (!k->verifier && crypto_jwk_ec(STR("P-256"), str_make(k->x, sizeof k->x), str_make(k->y, sizeof k->y),
-                                          &k->verifier) == -E_NOMEM)
-            return -E_NOMEM;
-        if (k->verifier && crypto_jwk_verify(k->verifier, STR("ES256"), t->signed_part, t->signature)) {
-            seen_add(api->seen, digest);
-            return 0;
-        }
-    }
-    return -E_UNAUTHORIZED;
+    int rc = token_find_signer(api, t, ret_key);
+    if (rc == -E_NOMEM)
+        return err_set(err, E_NOMEM, "out of memory");
+    return rc < 0 ? err_set(err, E_NOT_FOUND, "the token's signature is invalid, or its key is no longer trusted") : 0;
+}
+
+/* The Secret holds this token, or a successor of it. */
+static int check_secret(struct api *api, struct arena *a, const struct json *secret, const struct jwt *t,
+                        struct str text, struct err *err)
+{
+    const struct signing_key *key;
+    struct secret_token held;
+    int found = secret_token_read(a, secret, &held);
+    if (found == -E_NOMEM)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (found == 0 && secret_token_succeeds(&held, text))
+        return find_signer(api, &held.jwt, &key, err);
+    int rc = find_signer(api, t, &key, err);
+    if (rc == 0 && (found < 0 || held.text.n != text.n || !crypto_equal(held.text.p, text.p, text.n)))
+        return err_set(err, E_NOT_FOUND, "the token's secret no longer exists");
+    return rc;
 }
 
 /* Narrows to those that the token names; false: none. */
@@ -115,17 +116,14 @@ static int make_secret_user(struct api *api, struct arena *a, const struct jwt *
         arena_printf(a, "system:serviceaccount:" STR_FMT ":" STR_FMT, STR_ARG(ns), STR_ARG(name));
     const struct json *secret = object_load(api, a, "", "secrets", ns, secret_name, NULL),
                       *account = object_load(api, a, "", "serviceaccounts", ns, name, NULL);
-    struct str kept = json_str(json_get(json_get(secret, "data"), "token"));
-    char *plain = arena_alloc(a, kept.n / 4 * 3 + 4);
-    size_t n = 0;
     if (a->failed)
         return err_set(err, E_NOMEM, "out of memory");
-    if (!secret || json_path(secret, "metadata.deletionTimestamp") ||
-        base64_decode(plain, &n, kept) < 0 || n != text.n || !crypto_equal(plain, text.p, n))
-        return err_set(err, E_UNAUTHORIZED, "the token's secret no longer exists");
+    int rc = check_secret(api, a, secret, t, text, err);
+    if (rc < 0)
+        return rc;
     if (!account || !uid.n || !str_eq(json_path_str(account, "metadata.uid"), uid) ||
         !str_is(json_path_str(t->payload, "sub"), full))
-        return err_set(err, E_UNAUTHORIZED, "the token's service account no longer exists");
+        return err_set(err, E_NOT_FOUND, "the token's service account no longer exists");
     *u = (struct user){.name = full, .uid = arena_strndup(a, uid.p, uid.n)};
     user_add_group(a, u, "system:serviceaccounts");
     user_add_group(a, u, arena_printf(a, "system:serviceaccounts:" STR_FMT, STR_ARG(ns)));
@@ -139,12 +137,12 @@ static int check_bound(struct api *api, struct arena *a, const struct json *k8s,
     const struct json *pod = json_get(k8s, "pod"), *secret = json_get(k8s, "secret"),
                       *node = json_get(k8s, "node");
     if (pod && !still_there(api, a, "pods", ns, pod))
-        return err_set(err, E_UNAUTHORIZED, "the token's pod no longer exists");
+        return err_set(err, E_NOT_FOUND, "the token's pod no longer exists");
     if (secret && !still_there(api, a, "secrets", ns, secret))
-        return err_set(err, E_UNAUTHORIZED, "the token's secret no longer exists");
+        return err_set(err, E_NOT_FOUND, "the token's secret no longer exists");
     /* Beside a pod the node only says where that ran; alone the token is bound to it. */
     if (node && !pod && !still_there(api, a, "nodes", STR(""), node))
-        return err_set(err, E_UNAUTHORIZED, "the token's node no longer exists");
+        return err_set(err, E_NOT_FOUND, "the token's node no longer exists");
     return 0;
 }
 
@@ -162,7 +160,7 @@ static int make_user(struct api *api, struct arena *a, const struct jwt *t, stru
     if (!ns.n || !name.n || !str_is(json_path_str(t->payload, "sub"), full))
         return err_set(err, E_UNAUTHORIZED, "the token names no service account");
     if (!still_there(api, a, "serviceaccounts", ns, account))
-        return err_set(err, E_UNAUTHORIZED, "the token's service account no longer exists");
+        return err_set(err, E_NOT_FOUND, "the token's service account no longer exists");
     int rc = check_bound(api, a, k8s, ns, err);
     if (rc < 0)
         return rc;
@@ -179,16 +177,15 @@ int account_token_verify(struct api *api, struct arena *a, struct str text,
                          struct audiences *audiences, struct user *ret, struct err *err)
 {
     struct jwt t;
-    if (!api->account_key_count || text.n > TOKEN_BYTES)
+    const struct signing_key *key;
+    if (text.n > ACCOUNT_TOKEN_BYTES)
         return err_set(err, E_UNAUTHORIZED, "no such token");
     int rc = jwt_parse(a, text, &t, err);
     if (rc == -E_NOMEM)
         return rc;
     if (rc < 0 || !jwt_header_is(&t, "ES256"))
         return err_set(err, E_UNAUTHORIZED, "the token is not an ES256 JWT");
-    if ((rc = check_signature(api, &t, text)) < 0)
-        return err_set(err, -rc, "%s", rc == -E_NOMEM ? "out of memory" : "the token's signature is invalid");
-    if (str_is(json_path_str(t.payload, "iss"), "kubernetes/serviceaccount")) {
+    if (str_is(json_path_str(t.payload, "iss"), SECRET_TOKEN_ISSUER)) {
         /* It names no audience: it is the API's only. */
         if (audiences && audiences->count)
             return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
@@ -196,6 +193,10 @@ int account_token_verify(struct api *api, struct arena *a, struct str text,
             audiences->at[audiences->count++] = str_of(api->issuer);
         return make_secret_user(api, a, &t, text, ret, err);
     }
+    if ((rc = find_signer(api, &t, &key, err)) < 0)
+        return rc;
+    if (key->state != SIGNING_KEY_TRUSTED && !(key->grace_s && json_get(json_get(t.payload, "kubernetes.io"), "pod")))
+        return err_set(err, E_UNAUTHORIZED, "the token's key is no longer trusted");
     rc = check_claims(api, &t, audiences, err);
     return rc < 0 ? rc : make_user(api, a, &t, ret, err);
 }

@@ -5,7 +5,8 @@
 #include "api/auth/tokens.h"
 #include "api/request.h"
 
-/* As tokens_verify, but never waits. */
+/* As tokens_verify, but never waits. -E_NOT_FOUND: this replica lacks its key or an object that it
+ * names, perhaps only because the replica is behind. */
 int account_token_verify(struct api *api, struct arena *a, struct str jwt,
                          struct audiences *audiences, struct user *ret,
                          struct err *err) MUST_CHECK;

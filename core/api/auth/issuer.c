@@ -1,18 +1,19 @@
 /*
  * How others verify service-account tokens: the OpenID Connect discovery document and the key set
- * (RFC 7517) of the keys that this cluster signs and signed with.
+ * (RFC 7517) of the trusted keys of all members, newest first.
  */
 #include "api/auth/auth.h"
+#include "api/auth/signing/key_registry.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
 
-static void add_key(struct arena *a, struct json *list, const struct account_key *k)
+static void add_key(struct arena *a, struct json *list, const struct signing_key *k)
 {
     char x[48], y[48];
     struct json *j = json_new(a, JSON_OBJECT);
-    x[base64url_encode(x, k->x, sizeof k->x)] = 0;
-    y[base64url_encode(y, k->y, sizeof k->y)] = 0;
+    x[base64url_encode(x, k->point, SIGNING_KEY_COORDINATE)] = 0;
+    y[base64url_encode(y, k->point + SIGNING_KEY_COORDINATE, SIGNING_KEY_COORDINATE)] = 0;
     json_set_cstr(a, j, "use", "sig");
     json_set_cstr(a, j, "kty", "EC");
     json_set_cstr(a, j, "kid", k->id);
@@ -53,6 +54,22 @@ static void reply(struct api_request *r, const struct json *document, const char
         reply_bytes(r, 200, type, buf_str(&text));
 }
 
+static void reply_keys(struct api_request *r)
+{
+    struct key_set *set;
+    int rc = key_registry_get(r->api->signing_keys, &set);
+    if (rc < 0) {
+        fail_code(r, rc, "cannot load the service account keys");
+        return;
+    }
+    struct json *document = json_new(&r->arena, JSON_OBJECT);
+    struct json *list = json_array_at(&r->arena, document, "keys");
+    for (size_t i = set->count; i-- > 0;)
+        if (set->keys[i].state == SIGNING_KEY_TRUSTED)
+            add_key(&r->arena, list, &set->keys[i]);
+    reply(r, document, "application/jwk-set+json");
+}
+
 bool issuer_handle(struct api_request *r)
 {
     struct api *api = r->api;
@@ -67,10 +84,7 @@ bool issuer_handle(struct api_request *r)
         reply(r, discovery_document(api, &r->arena), "application/json");
         return true;
     }
-    struct json *set = json_new(&r->arena, JSON_OBJECT);
-    struct json *list = json_array_at(&r->arena, set, "keys");
-    for (size_t i = 0; i < api->account_key_count; i++)
-        add_key(&r->arena, list, &api->account_keys[i]);
-    reply(r, set, "application/jwk-set+json");
+    if (request_catch_up(r, reply_keys) == 0)
+        reply_keys(r);
     return true;
 }

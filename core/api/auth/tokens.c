@@ -104,6 +104,16 @@ static int verify_oidc(struct api_request *r, const struct token_query *q, struc
     return oidc_auth_verify(r, q, ret, err);
 }
 
+/* Another member may have signed the token a moment ago, with a new key or for a new object. */
+static int verify_account(struct api_request *r, const struct token_query *q, struct user *ret,
+                          struct err *err)
+{
+    int rc = account_token_verify(r->api, q->arena, q->token, q->audiences, ret, err);
+    if (rc != -E_NOT_FOUND)
+        return rc;
+    return request_catch_up(r, q->resume) == REQUEST_WAITS ? REQUEST_WAITS : -E_UNAUTHORIZED;
+}
+
 int tokens_verify(struct api_request *r, const struct token_query *q, struct user *ret,
                   struct err *err)
 {
@@ -112,5 +122,5 @@ int tokens_verify(struct api_request *r, const struct token_query *q, struct use
         return verify_bootstrap(api, q->arena, q->token, ret, err);
     if (api->oidc && oidc_auth_handles(api->oidc, q->arena, q->token))
         return verify_oidc(r, q, ret, err);
-    return account_token_verify(api, q->arena, q->token, q->audiences, ret, err);
+    return verify_account(r, q, ret, err);
 }

@@ -10,11 +10,9 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
-#include "codec/jwt.h"
 #include "codec/time.h"
 
 enum {
-    TOKEN_BYTES = 8192,
     EXPIRE_LEAST_S = 600,
     EXPIRE_DEFAULT_S = 3600,
     /* What pods ask for that did not choose a time themselves: such a token is good for a year, since many
@@ -27,7 +25,6 @@ static const int64_t expire_most_s = (int64_t)1 << 32;
 /* What waits for the signature; the request may be gone when it comes. */
 struct signing {
     struct api_request *r;
-    struct buf message;
     int64_t expires_us;
 };
 
@@ -125,12 +122,12 @@ static struct json *make_claims(struct write *w, const struct json *audiences, i
     return c;
 }
 
-static void answer(struct api_request *r, struct write *w, const char *token, int64_t expires_us)
+static void answer(struct api_request *r, struct write *w, struct str token, int64_t expires_us)
 {
     char text[TIME_TEXT];
     struct json *o = w->object, *status = json_new(w->a, JSON_OBJECT);
     time_format(expires_us, text);
-    json_set_cstr(w->a, status, "token", token);
+    json_set_str(w->a, status, "token", token);
     json_set_cstr(w->a, status, "expirationTimestamp", text);
     json_set(w->a, o, "status", status);
     if (w->a->failed)
@@ -139,7 +136,7 @@ static void answer(struct api_request *r, struct write *w, const char *token, in
         reply_tree(r, 201, o);
 }
 
-static void on_signed(void *arg, int rc, const uint8_t sig[64])
+static void on_signed(void *arg, int rc, struct str token)
 {
     struct signing *s = arg;
     struct api_request *r = s->r;
@@ -148,23 +145,17 @@ static void on_signed(void *arg, int rc, const uint8_t sig[64])
     if (r->ended) {
         write_done(r);
     } else if (rc < 0) {
-        fail_code(r, -E_UNAVAILABLE, "the token could not be signed");
+        fail_code(r, -E_UNAVAILABLE, arena_printf(&r->arena, "the token could not be signed: %s", err_text(rc)));
     } else {
-        jwt_write_signature(&s->message, sig, 64);
-        if (s->message.failed)
-            fail_memory(r);
-        else
-            answer(r, r->write, buf_cstr(&s->message), s->expires_us);
+        answer(r, r->write, token, s->expires_us);
     }
     request_leave(r);
-    buf_done(&s->message);
     mem_free(s);
 }
 
 static void sign(struct write *w, const struct json *claims, int64_t seconds)
 {
     struct api_request *r = w->r;
-    struct json *head = json_new(w->a, JSON_OBJECT);
     struct signing *s = mem_zalloc(sizeof *s);
     if (!s) {
         fail_memory(r);
@@ -172,21 +163,11 @@ static void sign(struct write *w, const struct json *claims, int64_t seconds)
     }
     s->r = r;
     s->expires_us = w->now_us + seconds * 1000000;
-    buf_init(&s->message, TOKEN_BYTES);
-    json_set_cstr(w->a, head, "alg", "ES256");
-    json_set_cstr(w->a, head, "typ", "JWT");
-    if (w->api->account_key_count)
-        json_set_cstr(w->a, head, "kid", w->api->account_keys[0].id);
-    jwt_write_signed_part(&s->message, head, claims);
-    int rc = s->message.failed || w->a->failed ? -E_NOMEM : 0;
     r->in_store = true; /* the request outlives its caller until the signature comes */
-    if (rc == 0)
-        rc = r->api->sign ? r->api->sign(r->api->sign_ctx, buf_str(&s->message), on_signed, s)
-                          : -E_UNAVAILABLE;
+    int rc = w->a->failed ? -E_NOMEM : api_sign_token(r->api, claims, on_signed, s);
     if (rc == 0)
         return;
     r->in_store = false;
-    buf_done(&s->message);
     mem_free(s);
     fail_code(r, rc, "the token could not be signed");
 }

@@ -6,7 +6,6 @@
  * The token is signed by the role keys: the question is remembered until its answer brings the
  * Secret's key back.
  */
-#include "codec/jwt.h"
 #include "ctl/ctl_int.h"
 #include "ctl/objects/question.h"
 
@@ -22,13 +21,13 @@ struct secrets {
     struct questions questions;
 };
 
-static void signed_now(void *arg, int rc, const uint8_t sig[64])
+static void signed_now(void *arg, int rc, struct str token)
 {
     struct question *q = arg;
     if (!question_take(q, rc))
         return;
     if (rc == 0)
-        jwt_write_signature(&q->text, sig, 64);
+        buf_append_str(&q->text, token);
     question_answered(q);
 }
 
@@ -36,12 +35,10 @@ static int ask(struct secrets *s, struct arena *a, const char *key, const struct
                const struct object *account)
 {
     struct ctl *ctl = s->unit.ctl;
-    struct json *head = json_new(a, JSON_OBJECT), *claims = json_new(a, JSON_OBJECT);
+    struct json *claims = json_new(a, JSON_OBJECT);
     struct question *q = question_new(&s->questions, key, account->uid, TOKEN_MOST);
     if (!q)
         return -E_NOMEM;
-    json_set_cstr(a, head, "alg", "ES256");
-    json_set_cstr(a, head, "typ", "JWT");
     json_set_cstr(a, claims, "iss", "kubernetes/serviceaccount");
     json_set_cstr(a, claims, "kubernetes.io/serviceaccount/namespace", secret->namespace);
     json_set_cstr(a, claims, "kubernetes.io/serviceaccount/secret.name", secret->name);
@@ -49,10 +46,7 @@ static int ask(struct secrets *s, struct arena *a, const char *key, const struct
     json_set_cstr(a, claims, "kubernetes.io/serviceaccount/service-account.uid", account->uid);
     json_set_cstr(a, claims, "sub",
                   arena_printf(a, "system:serviceaccount:%s:%s", secret->namespace, account->name));
-    jwt_write_signed_part(&q->text, head, claims);
-    int rc = a->failed || q->text.failed ? -E_NOMEM : 0;
-    if (rc == 0)
-        rc = ctl->sign(ctl->client_ctx, buf_str(&q->text), signed_now, q);
+    int rc = a->failed ? -E_NOMEM : ctl->sign(ctl->client_ctx, claims, signed_now, q);
     if (rc < 0)
         question_free(q);
     return rc;
@@ -77,6 +71,19 @@ static void fill(struct secrets *s, struct arena *a, struct plan *p, const struc
     put_data(a, secret, "namespace", str_of(o->namespace));
     put_data(a, secret, "ca.crt", s->unit.ctl->ca_pem);
     if (path)
+        plan_update(p, path, secret, s->secrets);
+}
+
+/* The CA bundle changes during a rotation. */
+static void refresh_ca(struct secrets *s, struct arena *a, struct plan *p, const struct object *o,
+                       struct json *secret)
+{
+    const struct str before = json_str(json_get(json_get(secret, "data"), "ca.crt"));
+    char *path = client_path(a, NULL, "v1", o->namespace, "secrets", o->name, NULL);
+    if (!s->unit.ctl->ca_pem.n || json_path_bool(secret, "immutable", false))
+        return;
+    put_data(a, secret, "ca.crt", s->unit.ctl->ca_pem);
+    if (path && !str_eq(before, json_str(json_get(json_get(secret, "data"), "ca.crt"))))
         plan_update(p, path, secret, s->secrets);
 }
 
@@ -105,6 +112,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
             rc = ask(s, a, key, o, account);
         else if ((rc = q->rc) == 0 && cstr_eq(q->uid, account->uid) && !q->text.failed)
             fill(s, a, p, o, secret, q);
+    } else if (secret) {
+        refresh_ca(s, a, p, o, secret);
     }
     if (q)
         question_free(q);

@@ -15,6 +15,7 @@ static const struct {
     [KEYS_ISSUE] = {.handle = keys_handle_issue},
     [KEYS_GRANT] = {.handle = keys_handle_grant},
     [KEYS_SIGN] = {.handle = keys_handle_sign},
+    [KEYS_ROTATE] = {.handle = keys_handle_rotate},
     [KEYS_INFO] = {.handle = keys_handle_info},
     [KEYS_BACKUP] = {.handle = keys_handle_backup},
     [KEYS_HAND_OVER] = {.handle = keys_handle_hand_over},

@@ -77,6 +77,7 @@ void keys_renewal_start(struct keys_server *k);
 /* server_signing.c */
 void keys_handle_sign(struct keys_link *l, const struct imsg_in *m);
 void keys_handle_info(struct keys_link *l, const struct imsg_in *m);
+void keys_handle_rotate(struct keys_link *l, const struct imsg_in *m);
 void keys_signing_rotate(struct keys_server *k);
 
 /* server_backup.c */

@@ -47,13 +47,30 @@ void keys_handle_info(struct keys_link *l, const struct imsg_in *m)
     send_info(l, m->id);
 }
 
-void keys_signing_rotate(struct keys_server *k)
+/* rc: of account_keys_turn or account_keys_rotate. */
+static void report_rotation(struct keys_server *k, int rc, const struct err *err)
 {
-    struct err err = {0};
-    int rc = account_keys_turn(&k->accounts, k->dir_fd, keys_now_s(k), &err);
     if (rc < 0)
-        log_err("service-account key: %s", err.text);
+        log_err("cannot rotate the service account key: %s", err->text);
     for (int i = 0; i < ROLE__COUNT && rc > 0; i++)
         if (k->links[i].fd >= 0 && k->links[i].info_id)
             send_info(&k->links[i], k->links[i].info_id);
+}
+
+void keys_handle_rotate(struct keys_link *l, const struct imsg_in *m)
+{
+    struct keys_server *k = l->server;
+    struct err err = {0};
+    uint64_t created_s;
+    if (!keys_allowed_sign(l->peer))
+        keys_reject(l, m->id, -E_FORBIDDEN, "this link may not rotate keys");
+    else if (imsg_get_u64(m, KEYS_TAG_VALUE, &created_s) &&
+             created_s == (uint64_t)k->accounts.created_s)
+        report_rotation(k, account_keys_rotate(&k->accounts, k->dir_fd, keys_now_s(k), &err), &err);
+}
+
+void keys_signing_rotate(struct keys_server *k)
+{
+    struct err err = {0};
+    report_rotation(k, account_keys_turn(&k->accounts, k->dir_fd, keys_now_s(k), &err), &err);
 }

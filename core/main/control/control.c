@@ -11,7 +11,6 @@
 
 #include "api/api.h"
 #include "api/audit/audit_log.h"
-#include "api/auth/account_share.h"
 #include "backup/backups.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -53,7 +52,6 @@ struct control {
     unsigned looks; /* since the cluster's CA is known */
     struct recovery recovery;
     struct handover handover;
-    struct account_share *accounts;
     struct backups *backups;
     struct own_front front;
     struct control_lead *lead; /* NULL: this replica does not lead */
@@ -288,15 +286,6 @@ static int start_peers(struct control *c, struct err *err)
 
 /* ---- the API ---- */
 
-static void accounts_changed(void *ctx, struct str public_pem)
-{
-    struct control *c = ctx;
-    struct err err = {0};
-    int rc = c->api ? api_account_keys(c->api, public_pem, &err) : 0;
-    if (rc < 0)
-        log_err("service account keys: %s", err.text);
-}
-
 /* The API answers from here on; what the cluster starts with is written meanwhile. */
 static void identified(void *ctx, const struct keys_identity *id)
 {
@@ -378,10 +367,8 @@ static void start_api(struct control *c)
     int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : role_env_url_client(c->env, &o.http, &err);
     if (rc == 0)
         rc = api_new(&o, &c->api, &err);
-    if (rc == 0 && (rc = account_share_new(c->env->loop, c->store, accounts_changed, c, &c->accounts)) < 0)
+    if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
-    if (rc == 0)
-        account_share_set(c->accounts, buf_str(&c->account_pem));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
         err_set(&err, -rc, "certificate for other API servers: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_SCALER_CLIENT, scaler_identified, c)) < 0)
@@ -410,8 +397,9 @@ static void keys_known(void *ctx, const struct keys_info *info)
     buf_append_str(&c->account_pem, info->service_account_public_pem);
     buf_clear(&c->ca_pem);
     buf_append_str(&c->ca_pem, info->ca_pem);
-    if (c->accounts)
-        account_share_set(c->accounts, info->service_account_public_pem);
+    struct err key_err = {0};
+    if (c->api && api_account_keys(c->api, info->service_account_public_pem, &key_err) < 0)
+        give_up(c, key_err.code, key_err.text);
     start_api(c);
 }
 
@@ -521,7 +509,6 @@ void control_free(struct control *c)
         store_close(c->store);
     recovery_done(&c->recovery, c->dir_fd);
     backups_free(c->backups);
-    account_share_free(c->accounts);
     peers_free(c->peers);
     store_keys_free(c->store_keys);
     if (c->dir_fd >= 0)

@@ -1,6 +1,7 @@
 /* See control_lead.h. */
 #include "main/control/control_lead.h"
 
+#include "api/auth/signing/token_renewal.h"
 #include "api/local.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -22,6 +23,7 @@ struct control_lead {
     struct ctl *ctl;
     struct sched *sched;
     struct store_alarm *alarm;
+    struct token_renewal *tokens;
 };
 
 static int client_as(void *ctx, const char *account, struct client *ret_client)
@@ -45,11 +47,11 @@ static int grant(void *ctx, const struct ctl_grant *g,
     return keys_client_grant(l->o.keys, &k, done, arg);
 }
 
-static int sign(void *ctx, struct str message,
-                void (*done)(void *arg, int rc, const uint8_t sig[64]), void *arg)
+static int sign(void *ctx, const struct json *claims,
+                void (*done)(void *arg, int rc, struct str token), void *arg)
 {
     struct control_lead *l = ctx;
-    return keys_client_sign(l->o.keys, message, done, arg);
+    return api_sign_token(l->o.api, claims, done, arg);
 }
 
 /* ---- the replicas, for the controller of Members ---- */
@@ -185,6 +187,8 @@ static int start_clients(struct control_lead *l, struct err *err)
                                   .config = json_get(l->o.env->settings, "scheduler")};
     if ((rc = sched_new(&sched, &l->sched, err)) < 0)
         return err_wrap(err, rc, "scheduler");
+    if ((rc = token_renewal_new(l->o.api, &l->tokens)) < 0)
+        return err_set(err, -rc, "token renewal: %s", err_text(rc));
     if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, &l->alarm)) < 0)
         return err_set(err, -rc, "datastore alarm: %s", err_text(rc));
     return 0;
@@ -225,6 +229,7 @@ void control_lead_free(struct control_lead *l)
         return;
     api_bootstrap_stop(l->o.api);
     store_alarm_free(l->alarm);
+    token_renewal_free(l->tokens);
     sched_free(l->sched);
     ctl_free(l->ctl);
     if (l->caches)

@@ -1,6 +1,7 @@
 /* Service-account tokens of projected volumes. See volumes.h. */
 #include "base/limits.h"
 #include "base/log.h"
+#include "client/token_annotation.h"
 #include "codec/time.h"
 #include "node/context.h"
 #include "node/pod.h"
@@ -10,6 +11,8 @@ enum {
     DEFAULT_SECONDS = 3600,
     RENEW_PERCENT = 80,
     LONGEST_MS = 24 * 3600 * 1000, /* renewed at least once a day, as upstream */
+    CHECK_MS = 60 * 1000,          /* whether the wall clock was stepped */
+    SPREAD_MS = 5000,              /* of the requests when all tokens are renewed */
     RETRY_FIRST_MS = 500,
     RETRY_LONGEST_MS = 60 * 1000,
 };
@@ -24,6 +27,8 @@ struct token {
     struct client_call *call;
     struct loop_timer timer;
     int64_t retry_ms;
+    int64_t due_ms;                    /* monotonic; 0: when the timer fires */
+    int64_t wall_from_ms, wall_due_ms; /* it is also due when the wall clock leaves this range */
 };
 
 static void token_free(struct token *t)
@@ -74,6 +79,7 @@ static void restore_copy(struct token *t)
 static void failed(struct token *t, const char *why)
 {
     node_text_set(&t->failure, why);
+    t->due_ms = 0;
     loop_timer_set(t->volume->pod->node->loop, &t->timer, t->retry_ms);
     t->retry_ms = t->retry_ms * 2 < RETRY_LONGEST_MS ? t->retry_ms * 2 : RETRY_LONGEST_MS;
     volumes_changed(t->volume->pod);
@@ -103,10 +109,15 @@ static void answered(void *ctx, const struct client_reply *r)
         offline_put(n->o.offline, t->volume->pod->uid, key, str_of(t->text));
     int64_t now_ms = loop_realtime_ns(n->loop) / 1000000;
     int64_t until_ms = time_text_ms(json_path_str(tree, "status.expirationTimestamp"), now_ms + t->seconds * 1000);
-    int64_t renew_ms = (until_ms - now_ms) * RENEW_PERCENT / 100;
-    if (renew_ms > LONGEST_MS)
-        renew_ms = LONGEST_MS;
-    loop_timer_set(n->loop, &t->timer, renew_ms > 1000 ? renew_ms : 1000);
+    int64_t life_ms = until_ms - now_ms;
+    if (life_ms <= 0 || life_ms > t->seconds * 1000) /* the clocks of the node and the API differ */
+        life_ms = t->seconds * 1000;
+    int64_t renew_ms = life_ms * RENEW_PERCENT / 100;
+    renew_ms = renew_ms > LONGEST_MS ? LONGEST_MS : renew_ms < 1000 ? 1000 : renew_ms;
+    t->due_ms = loop_now_ms(n->loop) + renew_ms;
+    t->wall_from_ms = now_ms - CHECK_MS;
+    t->wall_due_ms = now_ms + renew_ms;
+    loop_timer_set(n->loop, &t->timer, renew_ms < CHECK_MS ? renew_ms : CHECK_MS);
     t->retry_ms = RETRY_FIRST_MS;
     node_text_set(&t->failure, NULL);
     volumes_changed(t->volume->pod);
@@ -143,6 +154,65 @@ static void ask(void *ctx)
         failed(t, "cannot send a request to the API server");
 }
 
+static void check_due(void *ctx)
+{
+    struct token *t = ctx;
+    struct loop *loop = t->volume->pod->node->loop;
+    int64_t left_ms = t->due_ms - loop_now_ms(loop), wall_ms = loop_realtime_ns(loop) / 1000000;
+    if (left_ms <= 0 || wall_ms < t->wall_from_ms || wall_ms >= t->wall_due_ms)
+        ask(t);
+    else
+        loop_timer_set(loop, &t->timer, left_ms < CHECK_MS ? left_ms : CHECK_MS);
+}
+
+/* ---- a signing key is no longer trusted ---- */
+
+static void renew_pod(struct pod *p)
+{
+    struct node *n = p->node;
+    struct token *t;
+    for (size_t i = 0; i < volumes_count(p); i++)
+        LIST_EACH (t, &p->volumes->at[i].tokens, link) {
+            if (t->call) /* its response may have the old key's signature */
+                client_cancel(n->client, t->call);
+            t->call = NULL;
+            t->due_ms = 0;
+            loop_timer_set(n->loop, &t->timer, t->text ? (int64_t)(str_hash(str_of(p->uid)) % SPREAD_MS) : 0);
+        }
+}
+
+static uint64_t annotation_hash(struct node *n, uint64_t otherwise)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    struct object *self = cache_get(n->self, "", n->o.node_name);
+    const struct str value = token_annotation_of(self ? object_json(self, &a) : NULL);
+    return value.n ? str_hash(value) : otherwise;
+}
+
+static void node_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct node *n = ctx;
+    struct map_iter it;
+    void *pod;
+    const uint64_t hash = annotation_hash(n, n->volumes->token_annotation);
+    (void)old, (void)new;
+    if (hash == n->volumes->token_annotation)
+        return;
+    n->volumes->token_annotation = hash;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &pod);)
+        renew_pod(pod);
+}
+
+static int listen_to_node(struct node *n)
+{
+    static const struct cache_handlers handlers = {.changed = node_changed};
+    if (n->volumes->token_listener)
+        return 0;
+    n->volumes->token_annotation = annotation_hash(n, 0);
+    return cache_listen(n->self, &handlers, n, &n->volumes->token_listener);
+}
+
 /* ---- finding ---- */
 
 static struct token *token_new(struct volume *v, const char *account, const char *audience, int64_t seconds)
@@ -156,7 +226,7 @@ static struct token *token_new(struct volume *v, const char *account, const char
     t->seconds = seconds;
     t->retry_ms = RETRY_FIRST_MS;
     list_push_back(&v->tokens, &t->link);
-    loop_timer_init(&t->timer, ask, t);
+    loop_timer_init(&t->timer, check_due, t);
     if (!t->account || !t->audience) {
         token_free(t);
         return NULL;
@@ -177,7 +247,7 @@ int token_get(struct volume *v, const struct json *spec, const struct json *sour
     LIST_EACH (t, &v->tokens, link)
         if (cstr_eq(t->audience, audience) && t->seconds == seconds)
             found = t;
-    if (!found)
+    if (!found && listen_to_node(v->pod->node) == 0)
         found = token_new(v, account[0] ? account : "default", audience, seconds);
     if (!found)
         return err_set(err, E_NOMEM, "out of memory");

@@ -52,6 +52,8 @@ void volume_manager_free(struct volume_manager *m)
 {
     if (!m)
         return;
+    if (m->token_listener)
+        cache_unlisten(m->token_listener);
     node_watch_close(&m->trust_bundles);
     node_watch_close(&m->certificate_requests);
     mem_free(m);

@@ -48,6 +48,8 @@ struct node_watch { /* of what few pods need: opened by the first of them */
 
 struct volume_manager {
     struct node_watch trust_bundles, certificate_requests;
+    struct cache_listener *token_listener; /* of the own Node; added for the first token */
+    uint64_t token_annotation;             /* hash of its last value */
 };
 
 /* Nothing when it is open. The handlers' ctx is the node. */
@@ -81,7 +83,8 @@ bool files_is_source(const struct json *volume); /* is it one of these kinds? */
 
 /* ---- token.c ---- */
 /* A service-account token for a projected source, asked for by TokenRequest, bound to the pod and
- * renewed when 80 % of its life are over. The text stays valid until the next turn. */
+ * renewed when 80 % of its life are over, or when the Node's annotation says so.
+ * The text stays valid until the next turn. */
 int token_get(struct volume *v, const struct json *spec, const struct json *source,
               struct str *ret_token, struct err *err) MUST_CHECK;
 void tokens_free(struct volume *v);

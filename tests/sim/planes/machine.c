@@ -211,6 +211,11 @@ int keys_client_sign(void *client, struct str message, void (*done)(void *arg, i
     return 0;
 }
 
+void keys_client_rotate(void *client)
+{
+    (void)client; /* all planes share one key, which nobody revokes */
+}
+
 int keys_client_grant(struct keys_client *client, const struct keys_grant *grant,
                       void (*done)(void *arg, int rc, struct str pem, struct str why), void *arg)
 {
