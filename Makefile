@@ -75,7 +75,7 @@ LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
 LINK_sim = gcc -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lpthread -lm
 LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lcrypt -lm
 
-.PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
+.PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
     format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -298,10 +298,10 @@ test:
 	+@$(call build,test-programs,image)
 	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot docs) -j $$((2 * $(JOBS))) $(call SCRIPTS,cluster oci) \
 	    -j $(JOBS) $(LINTS) $(call SCRIPTS,sim golden) $(CHECK_PROGS)
-test-programs: all asan $(BUILD)/deaths_test $(CHECK_PROGS) $(BUILD)/sim/cluster_sim
+test-programs: all asan $(BUILD)/deaths_test $(CHECK_PROGS) $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
 LONG = $(foreach p,$(call executables,tests,long),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim exhaustive)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim exhaustive) $(BUILD)/aging_sim
 test-long:
 	@image/prerequisites test
 	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
@@ -332,6 +332,13 @@ $(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
 $(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 check-planes: $(BUILD)/sim/planes_sim
 	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) UPGRADE=$(UPGRADE) TRACE=$(TRACE) $<
+# Whole nodes for 25 years. Built like the binary, so it shares its objects; tests/sim/mutants repeats the commands.
+AGING := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/aging/*.c) tests/sim/streams.c)
+$(BUILD)/aging_sim: $(AGING) $(BUILD)/core_main.a $(below_ship)
+	@echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLAGS_ship)' >$@.compile && echo '$(call LINK_ship,$^)' >$@.link
+	@$(call LINK_ship,$^)
+check-aging: $(BUILD)/aging_sim
+	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
 $(eval $(call program,tests/sim/exhaustive.c,$(below_asan)))
 $(BUILD)/sim/exhaustive: $(BUILD)/sim/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(call LINK_sim,$^)

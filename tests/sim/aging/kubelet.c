@@ -1,0 +1,82 @@
+/* A worker's kubelet, reduced to its identity: it joins, registers its Node, and keeps its client
+ * and serving certificates with the code that the real one uses. */
+#include <stdio.h>
+
+#include "aging.h"
+#include "join/api_client.h"
+
+enum { RETRY_MS = 1000, BODY_BYTES = 512 };
+
+struct kubelet {
+    struct machine *machine;
+    struct api_client *api;
+    struct client *client;
+    struct client_call *call;
+    struct loop_timer timer;
+};
+
+static int64_t expiry_of(struct str cert_pem)
+{
+    struct cert_info info;
+    struct err err = {0};
+    if (cert_parse(cert_pem, &info, &err) < 0)
+        fail("a worker's certificate: %s", err.text);
+    return info.not_after_s;
+}
+
+static void registered(void *ctx, const struct client_reply *r)
+{
+    struct kubelet *k = ctx;
+    k->call = NULL;
+    if (r->rc == 0 || r->rc == -E_EXISTS)
+        k->machine->kubelet = k->client;
+    else
+        loop_timer_set(k->client->loop, &k->timer, RETRY_MS);
+}
+
+static void register_node(void *ctx)
+{
+    struct kubelet *k = ctx;
+    char body[BODY_BYTES];
+    snprintf(body, sizeof body,
+             "{\"metadata\":{\"name\":\"%s\"},\"status\":{\"addresses\":[{\"type\":\"InternalIP\","
+             "\"address\":\"10.0.0.%d\"},{\"type\":\"Hostname\",\"address\":\"%s\"}]}}",
+             k->machine->name, k->machine->host + 1, k->machine->name);
+    const struct client_request r = {
+        .method = "POST", .path = "/api/v1/nodes", .body = str_of(body)};
+    if (client_do(k->client, &r, registered, k, &k->call) < 0)
+        fail("%s cannot send a request", k->machine->name);
+}
+
+static void connected(void *ctx, struct client *client)
+{
+    struct kubelet *k = ctx;
+    k->client = client;
+    register_node(k);
+}
+
+static void serving_ready(void *ctx, const struct keys_identity *id)
+{
+    struct kubelet *k = ctx;
+    k->machine->serving_until_s = expiry_of(id->cert_pem);
+}
+
+int kubelet_run(struct role_env *env, struct err *err)
+{
+    struct kubelet k = {.machine = LIST_OF(env, struct process, env)->machine};
+    loop_timer_init(&k.timer, register_node, &k);
+    int rc = api_client_new(env, KEYS_NODE_CLIENT, "keelson-node", connected, &k, &k.api, err);
+    if (rc == 0)
+        rc = identity_ask(api_client_identity(k.api), KEYS_KUBELET_SERVING, serving_ready, &k);
+    if (rc == 0)
+        rc = role_env_loop(env, err);
+    if (k.client)
+        k.machine->client_until_s = expiry_of(api_client_credentials(k.api)->cert_chain_pem);
+    if (k.call)
+        client_cancel(k.client, k.call);
+    k.machine->kubelet = NULL;
+    k.machine->serving_until_s = 0;
+    loop_timer_cancel(env->loop, &k.timer);
+    api_client_free(k.api);
+    return rc;
+}
