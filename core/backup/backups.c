@@ -65,6 +65,7 @@ struct wish {
     int64_t created_s, now_s;
     int64_t due_s;  /* the last time a file is for; 0: there was none yet */
     int64_t next_s; /* 0: there is none to come */
+    size_t files, ahead; /* ahead: those of them that were dated by a clock that was ahead */
     const struct backup_file *newest;
 };
 
@@ -239,6 +240,20 @@ static void removed(void *ctx, int rc, const struct err *err)
 
 /* ---- decisions ---- */
 
+static void count_files(struct backups *b, struct wish *w)
+{
+    enum { CLOCK_SLACK_S = 24 * 3600 };
+    const int64_t latest_s = (w->now_s > w->created_s ? w->now_s : w->created_s) + CLOCK_SLACK_S;
+    for (const struct backup_file *f; (f = backup_dir_file(b->dir, str_of(w->name), w->created_s, false, w->files)); w->files++)
+        w->ahead += f->time_s > latest_s;
+}
+
+/* Newest first. Files with a future date count as the oldest, or no backup would be due until that date. */
+static const struct backup_file *file_at(struct backups *b, const struct wish *w, size_t i)
+{
+    return i < w->files ? backup_dir_file(b->dir, str_of(w->name), w->created_s, false, (i + w->ahead) % w->files) : NULL;
+}
+
 static struct wish wish_of(struct backups *b, struct arena *a, const char *name, const struct json *o, int64_t now_s)
 {
     struct str schedule = json_path_str(o, "spec.schedule");
@@ -246,7 +261,8 @@ static struct wish wish_of(struct backups *b, struct arena *a, const char *name,
     struct cron cron;
     int64_t last, next;
     w.created_s = time_text_ms(json_path_str(o, "metadata.creationTimestamp"), 0) / 1000;
-    w.newest = backup_dir_file(b->dir, str_of(name), w.created_s, false, 0);
+    count_files(b, &w);
+    w.newest = w.ahead < w.files ? file_at(b, &w, 0) : NULL;
     if (!schedule.n) {
         w.due_s = w.created_s;
     } else if (cron_parse(schedule, &zone_dir, a, &cron, NULL) == 0) {
@@ -266,7 +282,7 @@ static const struct backup_file *superfluous(struct backups *b, const struct wis
     struct str name = str_of(w->name);
     const struct backup_file *f = backup_dir_file(b->dir, name, w->created_s, true, 0);
     int64_t keep = json_path_i64(w->spec, "keep", 1);
-    return f ? f : backup_dir_file(b->dir, name, w->created_s, false, (size_t)(keep > 0 ? keep : 1));
+    return f || w->files <= (size_t)(keep > 0 ? keep : 1) ? f : file_at(b, w, w->files - 1);
 }
 
 static bool is_due(struct backups *b, const struct wish *w)
@@ -298,7 +314,7 @@ static void put_files(struct backups *b, struct arena *a, const struct wish *w, 
 {
     const struct backup_file *f;
     struct json *files = json_array_at(a, status, "files");
-    for (size_t i = 0; (f = backup_dir_file(b->dir, str_of(w->name), w->created_s, false, i)); i++) {
+    for (size_t i = 0; (f = file_at(b, w, i)); i++) {
         struct json *one = json_append(a, files, json_new(a, JSON_OBJECT));
         json_set_cstr(a, one, "name", f->name);
         json_set_i64(a, one, "revision", f->revision);

@@ -185,7 +185,9 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     }
     c->front = f;
     c->request = r;
-    c->id = ++f->next_id;
+    do /* after 2^32 requests, an old watch may still have the ID */
+        c->id = ++f->next_id;
+    while (!c->id || map_has(&f->streams, id_key(&c->id)));
     c->held = api_target_connects(head->target);
     c->takes_gzip = front_gzip_accepted(head);
     buf_init(&c->head, 0);

@@ -178,6 +178,10 @@ static bool heap_room(struct loop *l)
 
 void loop_timer_set(struct loop *l, struct loop_timer *t, int64_t delay_ms)
 {
+    /* A date that a user wrote, such as the year 9999, does not fit into nanoseconds. */
+    const int64_t max_delay_ms = 100ll * 365 * 24 * 3600 * 1000;
+    if (delay_ms > max_delay_ms)
+        delay_ms = max_delay_ms;
     int64_t due = l->now_ns + (delay_ms > 0 ? delay_ms : 0) * 1000000;
     if (t->heap_at) {
         t->due_ns = due;

@@ -52,6 +52,7 @@ RUN_BY = {
     "docs/operate/upgrade.md": "tests/boot/upgrade_guide.py",
     "docs/operate/releases.md": "tests/boot/slots.py",
     "docs/operate/rescue.md": RESCUE,
+    "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/operate/troubleshooting.md": OPERATIONS,
     "docs/operate/troubleshooting.md#Read a node's log": TOUR,
     "docs/security/encryption-at-rest.md": OPERATIONS,

@@ -97,6 +97,17 @@ def a_restart_neither_loses_nor_repeats(c):
     expect(Backup(fetch(c, f"{PATH}/once/content")).values, "an old one cannot be fetched")
 
 
+def a_file_with_a_future_date_does_not_stop_the_schedule(c):
+    directory, ahead = os.path.join(c.data, "store", "backups"), "often-20990101T000000Z.backup"
+    c.stop()
+    before = files(c, "often")
+    os.rename(os.path.join(directory, before[-1]), os.path.join(directory, ahead))
+    c.start()
+    c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": false}}')
+    wait("new files replace it", lambda: not {ahead, *before} & set(files(c, "often")))
+    c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": true}}')
+
+
 def without_a_passphrase_it_says_what_to_do(c):
     create(c, "sealed", plain=False)
     wait("it failed", lambda: status(c, "sealed").get("phase") == "Failed")
@@ -137,4 +148,5 @@ if __name__ == "__main__":
     c.start()
     run(c, [(f.__name__.replace("_", " "), f) for f in (
         one_is_written_at_once_and_restored_by_a_fresh_node, on_schedule_the_newest_are_kept, a_restart_neither_loses_nor_repeats,
+        a_file_with_a_future_date_does_not_stop_the_schedule,
         without_a_passphrase_it_says_what_to_do, the_files_go_with_their_object, every_control_plane_node_has_a_copy)])

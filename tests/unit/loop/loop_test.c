@@ -156,12 +156,29 @@ static void a_task_queued_twice_runs_once(void **state)
     loop_free(l);
 }
 
+static void a_timer_for_the_distant_future_does_not_fire_now(void **state)
+{
+    struct fake f = {.now_ns = 1};
+    struct loop *l;
+    struct loop_timer t;
+    (void)state;
+    assert_int_equal(loop_new((struct poll){&fake_ops, &f}, &l), 0);
+    loop_timer_init(&t, count_task, NULL);
+    for (int64_t years = 1; years < 10000; years += 50) {
+        loop_timer_set(l, &t, years * 365 * 24 * 3600 * 1000);
+        assert_int_equal(loop_turn(l, -1), 0);
+        assert_true(loop_timer_armed(&t));
+    }
+    loop_free(l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(timers_fire_in_order_and_only_when_due),
         cmocka_unit_test(no_event_reaches_what_was_removed),
         cmocka_unit_test(a_task_queued_twice_runs_once),
+        cmocka_unit_test(a_timer_for_the_distant_future_does_not_fire_now),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

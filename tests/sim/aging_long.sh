@@ -1,0 +1,6 @@
+#!/bin/sh
+# More clusters age for 25 years, from other seeds every day.
+first=$(date +%Y%m%d)0
+for seed in $(seq "$first" $((first + 9))); do
+    "${BUILD:-build}/aging_sim" seed="$seed" || exit 1
+done
