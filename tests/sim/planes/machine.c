@@ -145,13 +145,15 @@ struct keys_client {
     void (*peer_fn)(void *ctx, const struct keys_identity *id);
     void *info_ctx, *peer_ctx;
     char peer_name[PEER_TLS_NAME];
+    struct crypto_key *account_key; /* a new one at each start */
+    struct buf account_pem;
 };
 
 static void keys_tell(void *ctx)
 {
     struct keys_client *k = ctx;
     struct keys_info info = {STR("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
-                             k->plane->world->account_pem};
+                             buf_str(&k->account_pem)};
     struct keys_identity id = {str_of(k->peer_name), str_of(k->peer_name), STR("the cluster's")};
     if (k->info_fn)
         k->info_fn(k->info_ctx, &info);
@@ -162,7 +164,11 @@ static void keys_tell(void *ctx)
 int keys_client_new(struct role_env *env, struct keys_client **ret_client)
 {
     struct keys_client *k = calloc(1, sizeof *k);
+    struct err err = {0};
     k->plane = plane_of(env);
+    buf_init(&k->account_pem, 4096);
+    if (crypto_key_generate(&k->account_key, &err) || crypto_key_public_pem(k->account_key, &k->account_pem))
+        abort();
     loop_task_init(&k->task, keys_tell, k);
     *ret_client = k;
     return 0;
@@ -170,8 +176,11 @@ int keys_client_new(struct role_env *env, struct keys_client **ret_client)
 
 void keys_client_free(struct keys_client *k)
 {
-    if (k)
-        loop_task_cancel(&k->task);
+    if (!k)
+        return;
+    loop_task_cancel(&k->task);
+    crypto_key_free(k->account_key);
+    buf_done(&k->account_pem);
     free(k);
 }
 
@@ -206,14 +215,14 @@ int keys_client_sign(void *client, struct str message, void (*done)(void *arg, i
 {
     struct keys_client *k = client;
     uint8_t sig[64];
-    int rc = crypto_sign(k->plane->world->account_key, message, sig);
+    int rc = crypto_sign(k->account_key, message, sig);
     done(arg, rc, rc ? NULL : sig);
     return 0;
 }
 
 void keys_client_rotate(void *client)
 {
-    (void)client; /* all planes share one key, which nobody revokes */
+    (void)client; /* no scenario rotates keys */
 }
 
 int keys_client_grant(struct keys_client *client, const struct keys_grant *grant,

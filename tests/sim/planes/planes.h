@@ -129,8 +129,6 @@ struct world {
     size_t admin_step;
     int64_t admin_due_ns, fault_due_ns;
     struct map placed; /* uid of a pod: the name of its node */
-    struct str account_pem;
-    struct crypto_key *account_key;
     uint64_t crashes, cuts, wiped, moves, events, story; /* story: a hash of all that was traced */
 };
 

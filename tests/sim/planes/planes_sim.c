@@ -330,17 +330,11 @@ static void run_to(struct world *w, int64_t until_ns)
 
 static void begin(struct world *w, uint64_t seed, int planes)
 {
-    struct err err = {0};
-    static struct buf pem;
     w->seed = seed;
     w->plane_count = planes;
     prng_init(&w->prng, seed);
     simulated_prng = &w->prng;
     w->streams = streams_new(seed, &w->now_ns);
-    buf_init(&pem, 4096);
-    if (crypto_key_generate(&w->account_key, &err) || crypto_key_public_pem(w->account_key, &pem))
-        abort();
-    w->account_pem = buf_str(&pem);
     w->admin.world = w;
     w->fleet.due_ns = INT64_MAX;
     for (int i = 0; i < planes; i++)
@@ -367,8 +361,6 @@ static void end(struct world *w)
     map_done(&w->placed, NULL);
     map_done(&w->running, mem_free);
     streams_free(w->streams);
-    crypto_key_free(w->account_key);
-    mem_free((char *)w->account_pem.p);
 }
 
 static void await_rest(struct world *w)

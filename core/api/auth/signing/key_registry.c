@@ -68,7 +68,7 @@ bool key_registry_may_sign(struct key_registry *k, int64_t expires_s)
     if (key_registry_get(k, &set) < 0 || !k->set_revision)
         return false;
     const struct signing_key *key = key_set_find(set, str_of(k->own.id));
-    return key && !key_rules_is_retired(set, key) && key->member == store_id(k->api->store) &&
+    return key && key->member && !key_rules_is_retired(set, key, store_id(k->api->store)) &&
            key->expires_s >= expires_s;
 }
 
@@ -198,7 +198,7 @@ static void follow_stored(struct key_registry *k)
     }
     k->in_grace = in_grace;
     const struct signing_key *own = key_set_find(set, str_of(k->own.id));
-    if (own && key_rules_is_retired(set, own) && k->rotate) {
+    if (own && key_rules_is_retired(set, own, store_id(k->api->store)) && k->rotate) {
         k->rotate(k->rotate_ctx);
         k->retry = true;
     }

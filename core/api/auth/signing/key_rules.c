@@ -8,9 +8,10 @@ enum {
     MARGIN_S = 100 * DAY_S,
 };
 
-bool key_rules_is_retired(const struct key_set *s, const struct signing_key *key)
+bool key_rules_is_retired(const struct key_set *s, const struct signing_key *key, uint64_t holder)
 {
-    return key->state != SIGNING_KEY_TRUSTED || key->generation != s->generation;
+    return key->state != SIGNING_KEY_TRUSTED || key->generation != s->generation ||
+           (key->member && key->member != holder);
 }
 
 bool key_rules_verifies_before(const struct key_set *s, int64_t generation)
@@ -56,7 +57,7 @@ static int publish_own(struct key_set *s, const struct key_facts *f)
         key = &s->keys[s->count - 1];
         key->generation = s->generation;
     }
-    if (key_rules_is_retired(s, key))
+    if (key_rules_is_retired(s, key, f->self))
         return 0;
     int64_t needed_s = f->now_s + POD_TOKEN_S;
     if (needed_s < f->wanted_expiry_s)

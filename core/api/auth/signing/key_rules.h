@@ -40,8 +40,9 @@ struct key_facts {
 /* On failure the set is valid, but must not be stored. */
 int key_rules_apply(struct key_set *s, const struct key_facts *f) MUST_CHECK;
 
-/* Whether the key's holder must generate a new one. */
-bool key_rules_is_retired(const struct key_set *s, const struct signing_key *key);
+/* Whether a member that holds the key must generate a new one, also because it is a copy of
+ * another member's. */
+bool key_rules_is_retired(const struct key_set *s, const struct signing_key *key, uint64_t holder);
 /* Whether a key from before that generation still verifies anything. */
 bool key_rules_verifies_before(const struct key_set *s, int64_t generation);
 

@@ -77,7 +77,7 @@ static void a_survivor_keeps_its_own_keys_only(void **state)
     facts.former_self = 1;
     assert_int_equal(other_after(0)->state, SIGNING_KEY_REMOVED);
     assert_int_equal(other_after(GRACE_S)->state, SIGNING_KEY_DROPPED);
-    assert_false(key_rules_is_retired(&set, key_set_find(&set, STR("own"))));
+    assert_false(key_rules_is_retired(&set, key_set_find(&set, STR("own")), 9));
 }
 
 static void with_an_external_etcd_keys_end_only_by_expiry(void **state)
@@ -109,7 +109,16 @@ static void a_removed_key_is_not_published_again(void **state)
     assert_int_equal(other_after(GRACE_S)->state, SIGNING_KEY_DROPPED);
     facts.self = 3;
     facts.own = &again;
-    assert_true(key_rules_is_retired(&set, other_after(0)));
+    assert_true(key_rules_is_retired(&set, other_after(0), 3));
+}
+
+static void a_copy_of_a_key_does_not_take_it_over(void **state)
+{
+    const struct signing_key copy = {.id = "other"};
+    (void)state;
+    facts.own = &copy;
+    assert_int_equal(other_after(0)->member, 2);
+    assert_true(key_rules_is_retired(&set, other_after(0), facts.self));
 }
 
 static void a_rotation_waits_for_members_of_the_first_release(void **state)
@@ -118,11 +127,12 @@ static void a_rotation_waits_for_members_of_the_first_release(void **state)
     struct json *rotations;
     (void)state;
     arena_init(&a, 64 * 1024);
-    const struct str text = STR("[{\"metadata\":{\"uid\":\"u\"},\"spec\":{\"revokePrevious\":true}}]");
+    const struct str text =
+        STR("[{\"metadata\":{\"uid\":\"u\"},\"spec\":{\"revokePrevious\":true}}]");
     assert_int_equal(json_parse(&a, text, NULL, &rotations, NULL), 0);
     facts.rotations = rotations;
     facts.has_old_members = true;
-    assert_false(key_rules_is_retired(&set, other_after(0)));
+    assert_false(key_rules_is_retired(&set, other_after(0), 2));
     facts.has_old_members = false;
     assert_int_equal(other_after(0)->state, SIGNING_KEY_REVOKED);
     assert_int_equal(other_after(GRACE_S - 1)->state, SIGNING_KEY_REVOKED);
@@ -139,6 +149,7 @@ int main(void)
         T(with_an_external_etcd_keys_end_only_by_expiry),
         T(a_clock_that_is_ahead_for_weeks_loses_no_key),
         T(a_removed_key_is_not_published_again),
+        T(a_copy_of_a_key_does_not_take_it_over),
         T(a_rotation_waits_for_members_of_the_first_release),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
