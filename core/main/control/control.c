@@ -403,10 +403,38 @@ static void keys_known(void *ctx, const struct keys_info *info)
     start_api(c);
 }
 
+/* Not before this replica has joined: the etcd API watches the store, and a watch cannot outlast the
+ * first snapshot. Its clients need nobody's identity, so it does not wait for `keys`. */
+static int open_etcd(struct control *c, struct err *err)
+{
+    if (c->etcd || !(is_member(c) || store_removed(c->store)))
+        return 0;
+    struct etcd_options o = {.loop = c->env->loop,
+                             .net = c->env->net,
+                             .store = c->store,
+                             .name = c->env->start.node_name,
+                             .listen_fd = role_env_socket(c->env, ROLE_SOCKET_ETCD)};
+    if (o.listen_fd < 0)
+        return 0;
+    crypto_random(&o.seed, sizeof o.seed);
+    int rc = o.net.ops->local_addr(o.net.ctx, o.listen_fd, &o.listen);
+    if (rc == 0)
+        rc = etcd_new(&o, &c->etcd);
+    if (rc == 0)
+        return 0;
+    o.net.ops->close(o.net.ctx, o.listen_fd);
+    return err_set(err, -rc, "etcd API: %s", err_text(rc));
+}
+
 /* Until this replica serves: it may have become a member, and there may be a leader. */
 static void look(void *ctx)
 {
     struct control *c = ctx;
+    struct err err = {0};
+    if (open_etcd(c, &err) < 0) {
+        give_up(c, err.code, err.text);
+        return;
+    }
     start_api(c);
     if (c->api && !c->ready && store_leader(c->store) && !store_leading(c->store))
         ready(c);
@@ -521,34 +549,12 @@ void control_free(struct control *c)
     mem_free(c);
 }
 
-/* A replica's clients of etcd's API are served from the beginning on: they need nobody's identity. */
-static int open_etcd(struct control *c, struct err *err)
-{
-    struct etcd_options o = {.loop = c->env->loop,
-                             .net = c->env->net,
-                             .store = c->store,
-                             .name = c->env->start.node_name,
-                             .listen_fd = role_env_socket(c->env, ROLE_SOCKET_ETCD)};
-    if (o.listen_fd < 0)
-        return 0;
-    crypto_random(&o.seed, sizeof o.seed);
-    int rc = o.net.ops->local_addr(o.net.ctx, o.listen_fd, &o.listen);
-    if (rc == 0)
-        rc = etcd_new(&o, &c->etcd);
-    if (rc == 0)
-        return 0;
-    o.net.ops->close(o.net.ctx, o.listen_fd);
-    return err_set(err, -rc, "etcd API: %s", err_text(rc));
-}
-
 /* What wants the store. */
 static int start(struct control *c, struct err *err)
 {
     int rc = start_peers(c, err);
     if (rc == 0)
         rc = start_join(c, err);
-    if (rc == 0)
-        rc = open_etcd(c, err);
     if (rc == 0)
         look(c);
     return rc;
