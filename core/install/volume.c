@@ -1,20 +1,11 @@
-/* See volume.h, and Documentation/filesystems/ext4/super.rst of Linux. */
+/* See volume.h. */
 #include "install/volume.h"
 
+#include "codec/ext4.h"
 #include "codec/little_endian.h"
 #include "port/crypto.h"
 
-enum { MIB = 1 << 20, SUPERBLOCK_AT = 1024, EXT4_MAGIC = 0xef53, LOG_BLOCK_SIZE_MAX = 6 };
-enum { /* offsets in the superblock */
-       BLOCKS_LOW = 0x4,
-       FREE_LOW = 0xc,
-       LOG_BLOCK_SIZE = 0x18,
-       MOUNT_TIME = 0x2c,
-       MOUNT_COUNT = 0x34,
-       MAGIC = 0x38,
-       BLOCKS_HIGH = 0x150,
-       FREE_HIGH = 0x158,
-};
+enum { MIB = 1 << 20, LOG_BLOCK_SIZE_MAX = 6 };
 
 /* The "file" of these operations is the disk. */
 static int read_at(void *ctx, struct disk_file *file, uint64_t at, void *p, size_t n, size_t *ret_n)
@@ -80,18 +71,22 @@ int volume_read_ext4(const struct gpt_disk *disk, const struct gpt_partition *pa
                      struct volume_ext4 *ret_fs, struct err *err)
 {
     uint8_t p[1024];
-    int rc =
-        disk->read(disk->ctx, partition->first * disk->sector_bytes + SUPERBLOCK_AT, p, sizeof p);
+    int rc = disk->read(disk->ctx, partition->first * disk->sector_bytes + EXT4_SUPERBLOCK_AT, p,
+                        sizeof p);
     if (rc < 0)
         return err_set(err, -rc, "cannot read %s: %s", partition->name, err_text(rc));
-    if (le_get(p + MAGIC, 2) != EXT4_MAGIC || le_get(p + LOG_BLOCK_SIZE, 4) > LOG_BLOCK_SIZE_MAX)
+    if (le_get(p + EXT4_AT_MAGIC, 2) != EXT4_MAGIC ||
+        le_get(p + EXT4_AT_LOG_BLOCK_SIZE, 4) > LOG_BLOCK_SIZE_MAX)
         return err_set(err, E_CORRUPT, "%s has no ext4 file system: check it with e2fsck",
                        partition->name);
-    uint64_t block_bytes = 1024ULL << le_get(p + LOG_BLOCK_SIZE, 4);
+    uint64_t block_bytes = 1024ULL << le_get(p + EXT4_AT_LOG_BLOCK_SIZE, 4);
     *ret_fs = (struct volume_ext4){
-        .size_bytes = (le_get(p + BLOCKS_HIGH, 4) << 32 | le_get(p + BLOCKS_LOW, 4)) * block_bytes,
-        .free_bytes = (le_get(p + FREE_HIGH, 4) << 32 | le_get(p + FREE_LOW, 4)) * block_bytes,
-        .mounts = le_get(p + MOUNT_COUNT, 2) << 32 | le_get(p + MOUNT_TIME, 4),
+        .size_bytes =
+            (le_get(p + EXT4_AT_BLOCKS_HIGH, 4) << 32 | le_get(p + EXT4_AT_BLOCKS_LOW, 4)) *
+            block_bytes,
+        .free_bytes = (le_get(p + EXT4_AT_FREE_HIGH, 4) << 32 | le_get(p + EXT4_AT_FREE_LOW, 4)) *
+                      block_bytes,
+        .mounts = le_get(p + EXT4_AT_MOUNT_COUNT, 2) << 32 | le_get(p + EXT4_AT_MOUNT_TIME, 4),
     };
     return 0;
 }

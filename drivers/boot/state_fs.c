@@ -1,5 +1,5 @@
 /*
- * See state_fs.h, and Documentation/filesystems/ext4/super.rst of Linux.
+ * See state_fs.h.
  *
  * The journal is replaced in two steps of tune2fs, which a power cut can leave half done. The
  * journal is then still too small or missing, and either leads to a check before anything else.
@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "codec/ext4.h"
 #include "codec/little_endian.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/modules.h"
@@ -19,26 +20,8 @@
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
 
-enum {
-    MIB = 1 << 20,
-    BLOCK = 4096,
-    SUPERBLOCK_AT = 1024,
-    CHECK_PASSES = 3,
-    LARGEST_JOURNAL_FROM_MIB = 32768
-};
-enum { /* offsets in the superblock */
-       BLOCKS_LOW = 0x4,
-       MOUNT_TIME = 0x2c,
-       MOUNT_COUNT = 0x34,
-       MAGIC = 0x38,
-       STATE = 0x3a,
-       COMPAT = 0x5c,
-       RO_COMPAT = 0x64,
-       JOURNAL_SIZE = 0x14c,
-       BLOCKS_HIGH = 0x150,
-       ERROR_COUNT = 0x194,
-};
-enum { EXT4_MAGIC = 0xef53, STATE_CLEAN = 1, COMPAT_JOURNAL = 0x4, RO_COMPAT_PROJECT = 0x2000 };
+enum { MIB = 1 << 20, BLOCK = 4096, CHECK_PASSES = 3, LARGEST_JOURNAL_FROM_MIB = 32768 };
+enum { STATE_CLEAN = 1, COMPAT_JOURNAL = 0x4, RO_COMPAT_PROJECT = 0x2000 };
 enum { FSCK_CORRECTED = 1 | 2, FSCK_CANNOT_OPEN = 8 };
 
 struct superblock {
@@ -55,18 +38,20 @@ static int read_superblock(struct superblock *ret_super, struct err *err)
     if (fd < 0)
         return err_set_errno(err, "cannot open the state partition");
     bool readable = disks_geometry(fd, &bytes, &sector_bytes) == 0 &&
-                    pread(fd, p, sizeof p, SUPERBLOCK_AT) == sizeof p;
+                    pread(fd, p, sizeof p, EXT4_SUPERBLOCK_AT) == sizeof p;
     close(fd);
-    if (!readable || le_get(p + MAGIC, 2) != EXT4_MAGIC)
+    if (!readable || le_get(p + EXT4_AT_MAGIC, 2) != EXT4_MAGIC)
         return err_set(err, E_CORRUPT, "its superblock is %s", readable ? "damaged" : "unreadable");
     *ret_super = (struct superblock){
-        .blocks = le_get(p + BLOCKS_HIGH, 4) << 32 | le_get(p + BLOCKS_LOW, 4),
+        .blocks = le_get(p + EXT4_AT_BLOCKS_HIGH, 4) << 32 | le_get(p + EXT4_AT_BLOCKS_LOW, 4),
         .partition_blocks = bytes / BLOCK,
-        .journal_mib =
-            le_get(p + COMPAT, 4) & COMPAT_JOURNAL ? le_get(p + JOURNAL_SIZE, 4) / MIB : 0,
-        .unused = le_get(p + MOUNT_COUNT, 2) == 0 && le_get(p + MOUNT_TIME, 4) == 0,
-        .has_errors = le_get(p + STATE, 2) != STATE_CLEAN || le_get(p + ERROR_COUNT, 4) != 0,
-        .has_projects = le_get(p + RO_COMPAT, 4) & RO_COMPAT_PROJECT,
+        .journal_mib = le_get(p + EXT4_AT_COMPAT, 4) & COMPAT_JOURNAL
+                           ? le_get(p + EXT4_AT_JOURNAL_SIZE, 4) / MIB
+                           : 0,
+        .unused = le_get(p + EXT4_AT_MOUNT_COUNT, 2) == 0 && le_get(p + EXT4_AT_MOUNT_TIME, 4) == 0,
+        .has_errors =
+            le_get(p + EXT4_AT_STATE, 2) != STATE_CLEAN || le_get(p + EXT4_AT_ERROR_COUNT, 4) != 0,
+        .has_projects = le_get(p + EXT4_AT_RO_COMPAT, 4) & RO_COMPAT_PROJECT,
     };
     return 0;
 }

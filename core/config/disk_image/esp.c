@@ -1,11 +1,11 @@
 /* See esp.h. */
 #include "config/disk_image/esp.h"
 
+#include "codec/ext4.h"
 #include "codec/gpt.h"
 #include "port/crypto.h"
 
 enum { SECTOR = 512, FLASHED_PARTITIONS = 2, STATE_PARTITION = 2 };
-enum { EXT4_MOUNT_TIME_OFFSET = 1024 + 0x2c };
 
 static int read_at(void *ctx, uint64_t at, void *to, size_t n)
 {
@@ -75,7 +75,7 @@ static bool state_was_mounted(struct fat_place *place, const struct gpt *table)
     struct gpt_partition p;
     uint32_t mount_time = 0;
     return gpt_get(table, STATE_PARTITION, &p) &&
-           read_at(place, p.first * SECTOR + EXT4_MOUNT_TIME_OFFSET, &mount_time,
+           read_at(place, p.first * SECTOR + EXT4_SUPERBLOCK_AT + EXT4_AT_MOUNT_TIME, &mount_time,
                    sizeof mount_time) == 0 &&
            mount_time;
 }
