@@ -97,13 +97,13 @@ static bool warn_if_failed(void *ctx, struct store_value *v)
         !json_path_str(other, "metadata.deletionTimestamp").n &&
         !str_eq(json_path_str(other, "metadata.name"), w->name))
         request_warn(w->r,
-                     "the NodeConfiguration %s has failed, and a node that both select tries it "
-                     "again with this change: correct or delete it",
+                     "the NodeConfiguration %s has failed, and this change waits on the nodes "
+                     "that both select: correct, delete or retry it",
                      json_path_cstr(other, "metadata.name"));
     return true;
 }
 
-/* A node applies all its layers together, so any change repeats one that has failed. */
+/* A node applies all its layers together, so a change waits for one that has failed. */
 static int commit(struct write *w)
 {
     if (w->subresource[0] || (!w->is_create && write_spec_same(w)))

@@ -11,7 +11,6 @@
 enum {
     TRIAL_DEFAULT_S = 120,
     RESPONSE_S = 120, /* beyond the trial, for a node to report its end */
-    LAG_MAX_ENTRIES = 64,
     POLL_MS = 1000,
     BATCH_MS = 50,
 };
@@ -37,12 +36,8 @@ static bool keeps_quorum(const struct ctl_replicas *r, uint64_t id)
     if (!leaving || leaving->learner)
         return true;
     for (const struct raft_member *m = members->at; m < members->at + members->count; m++) {
-        uint64_t match = r->match(r->ctx, m->id);
-        bool healthy =
-            m->id == r->self(r->ctx) || (r->connected(r->ctx, m->id) && match &&
-                                         match + LAG_MAX_ENTRIES >= r->last_index(r->ctx));
         voters += !m->learner;
-        others += !m->learner && m->id != id && healthy;
+        others += !m->learner && m->id != id && !upgrade_member_problem(r, m->id);
     }
     return others > voters / 2 || others + 1 == voters;
 }
@@ -148,7 +143,7 @@ static void start_node(struct configuration_controller *c, const struct configur
                   arena_printf(a, "%016llx", (unsigned long long)prng_next(&c->unit.ctl->prng)));
     json_set_cstr(a, request, "revision", n->revision);
     json_set(a, request, "causes", json_clone(a, n->causes));
-    json_set_cstr(a, request, "retry", configuration_retry_of(s, n->causes));
+    json_set_cstr(a, request, "retry", configuration_retry_of(s, n, n->causes));
     json_set_i64(a, request, "trialSeconds", trial_s ? trial_s : TRIAL_DEFAULT_S);
     json_set_cstr(a, request, "startTime", plan_now_text(p));
     json_set_bool(a, request, "expired", false);

@@ -5,11 +5,11 @@
  *   CURRENT --(its layers change)--> PENDING --(request)--> BUSY --(Confirmed)--> CURRENT
  *                                       ^                     | Refused, Reverted, or no response
  *                                       `------------------ FAILED
- *                        its layers, or a retry annotation, change
+ *                  a cause of the request, or its retry annotation, changes
  *
- * The NodeConfigurations that make a node differ are its causes. While a node is FAILED, no node
- * that shares a cause with it is started. A finalizer keeps a deleted NodeConfiguration until the
- * nodes have given it up.
+ * The NodeConfigurations that make a node differ are its causes. A node applies all its layers
+ * together, so other changes wait while it is FAILED, and so do the nodes that have a cause of its
+ * request. A finalizer keeps a deleted NodeConfiguration until the nodes have given it up.
  *
  *   survey.c      finds each node's state
  *   controller.c  starts the next node
@@ -65,9 +65,12 @@ int configuration_survey(struct configuration_controller *c,
 /* The NodeConfiguration of that name, or NULL. */
 const struct json *configuration_find(const struct configuration_survey *s, struct str name);
 bool configuration_has_cause(const struct json *causes, struct str name);
-/* Identifies the retry annotations of these causes. */
-const char *configuration_retry_of(const struct configuration_survey *s, const struct json *causes);
-/* A FAILED node that shares a cause with n, or NULL. */
+/* Identifies what these causes are for this node, with their retry annotations. */
+const char *configuration_retry_of(const struct configuration_survey *s,
+                                   const struct configuration_node *n, const struct json *causes);
+/* The causes of the node's last request. */
+const struct json *configuration_requested(const struct configuration_node *n);
+/* A FAILED node whose request has a cause of n, or NULL. */
 const struct configuration_node *configuration_blocker(const struct configuration_survey *s,
                                                        const struct configuration_node *n);
 

@@ -33,7 +33,8 @@ bool configuration_set_finalizer(struct configuration_controller *c, struct plan
 /* The nodes that one NodeConfiguration selects, or that have yet to give it up. */
 struct progress {
     int64_t total, updated;
-    const struct configuration_node *failed, *busy, *pending, *unreachable; /* the first of each */
+    const struct configuration_node *failed, *held, *busy, *pending,
+        *unreachable; /* the first of each */
 };
 
 static struct progress measure(const struct configuration_survey *s,
@@ -45,7 +46,9 @@ static struct progress measure(const struct configuration_survey *s,
         bool differs = configuration_has_cause(n->causes, name);
         if (!differs && !node_configuration_selects(c, n->node))
             continue;
-        const struct configuration_node **first = n->state == CONFIGURATION_NODE_FAILED ? &g.failed
+        bool requested = configuration_has_cause(configuration_requested(n), name);
+        const struct configuration_node **first = n->state == CONFIGURATION_NODE_FAILED
+                                                      ? (requested ? &g.failed : &g.held)
                                                   : n->state == CONFIGURATION_NODE_BUSY ? &g.busy
                                                   : n->reachable                        ? &g.pending
                                                                  : &g.unreachable;
@@ -82,6 +85,16 @@ static const char *describe_failure(struct arena *a, const struct configuration_
                         cstr_eq(outcome, "Refused") ? "refused" : "reverted", node_message(a, n));
 }
 
+static const char *describe_wait(struct arena *a, const struct configuration_node *n,
+                                 const struct configuration_node *failed)
+{
+    const struct json *causes = configuration_requested(failed);
+    return arena_printf(
+        a, "%s is waiting for the NodeConfiguration %s%s, which has failed on %s: %s", n->name,
+        json_cstr(json_first(causes)), json_count(causes) > 1 ? " and others" : "", failed->name,
+        "correct, delete or retry it");
+}
+
 static const char *describe(const struct configuration_survey *s, const struct progress *g)
 {
     struct arena *a = s->arena;
@@ -92,12 +105,13 @@ static const char *describe(const struct configuration_survey *s, const struct p
     if (g->busy)
         return arena_printf(a, "changing %s%s", g->busy->name, node_message(a, g->busy));
     if (blocker)
-        return arena_printf(a, "%s is waiting for another change, which has failed on %s",
-                            g->pending->name, blocker->name);
+        return describe_wait(a, g->pending, blocker);
     if (g->pending && s->busy)
         return arena_printf(a, "waiting for another change on %s", s->busy->name);
     if (g->pending)
         return s->obstacle;
+    if (g->held)
+        return describe_wait(a, g->held, g->held);
     if (g->unreachable)
         return arena_printf(a, "waiting for %s, which is not reporting", g->unreachable->name);
     return g->total ? "" : "no node is selected";
@@ -111,7 +125,7 @@ static void report_one(struct configuration_controller *c, const struct configur
     const struct progress g = measure(s, configuration);
     /* A node that is away is rolled back when it returns. */
     if (json_path_str(object, "metadata.deletionTimestamp").n && !g.busy && !g.pending &&
-        !(g.failed && g.failed->reachable)) {
+        !(g.failed && g.failed->reachable) && !(g.held && g.held->reachable)) {
         configuration_set_finalizer(c, p, object, false);
         return;
     }

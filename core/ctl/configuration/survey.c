@@ -74,17 +74,26 @@ bool configuration_has_cause(const struct json *causes, struct str name)
     return false;
 }
 
-const char *configuration_retry_of(const struct configuration_survey *s, const struct json *causes)
+const struct json *configuration_requested(const struct configuration_node *n)
+{
+    return json_path(n->machine, "spec.configuration.causes");
+}
+
+const char *configuration_retry_of(const struct configuration_survey *s,
+                                   const struct configuration_node *n, const struct json *causes)
 {
     uint8_t digest[SHA256_BYTES];
     char text[17] = "";
     for (const struct json *cause = json_first(causes); cause; cause = cause->next) {
-        const struct json *object = configuration_find(s, json_str(cause));
-        const struct json *retry =
-            json_get(json_path(object, "metadata.annotations"), RETRY_ANNOTATION);
-        if (!retry)
-            continue;
-        sha256_of(arena_join(s->arena, (struct str[]){str_of(text), json_str(retry)}, 2), digest);
+        const struct node_configuration *c = map_get(&s->by_name, json_str(cause));
+        const struct json *meta = c ? json_get(c->object, "metadata") : NULL;
+        const struct json *layer = c && node_configuration_selects(c, n->node) ? meta : NULL;
+        const char *entry =
+            arena_printf(s->arena, "%s %s %lld %d %s", text, json_path_cstr(layer, "uid"),
+                         (long long)json_path_i64(layer, "generation", 0),
+                         node_configuration_is_for_control_plane(n->node),
+                         json_cstr(json_get(json_get(meta, "annotations"), RETRY_ANNOTATION)));
+        sha256_of(str_of(entry), digest);
         hex_encode(text, digest, sizeof text / 2);
     }
     const char *copy = arena_strdup(s->arena, text);
@@ -124,22 +133,32 @@ const struct configuration_node *configuration_blocker(const struct configuratio
 {
     for (const struct configuration_node *const *f = s->failed; *f; f++)
         for (const struct json *cause = json_first(n->causes); cause; cause = cause->next)
-            if (configuration_has_cause((*f)->causes, json_str(cause)))
+            if (configuration_has_cause(configuration_requested(*f), json_str(cause)))
                 return *f;
     return NULL;
 }
 
 /* ---- states ---- */
 
+static bool any_exists(const struct configuration_survey *s, const struct json *causes)
+{
+    for (const struct json *cause = json_first(causes); cause; cause = cause->next)
+        if (configuration_find(s, json_str(cause)))
+            return true;
+    return false;
+}
+
+/* Once the causes are gone there is nothing to correct or annotate, so any change is a retry. */
 static bool has_failed(const struct configuration_survey *s, const struct configuration_node *n)
 {
     const struct json *request = json_path(n->machine, "spec.configuration");
     const char *outcome = node_configuration_outcome(n->machine);
     bool failed = outcome ? cstr_eq(outcome, "Refused") || cstr_eq(outcome, "Reverted")
                           : json_path_bool(request, "expired", false);
-    return failed && str_is(json_path_str(request, "revision"), n->revision) &&
-           str_is(json_path_str(request, "retry"),
-                  configuration_retry_of(s, json_get(request, "causes")));
+    const struct json *causes = configuration_requested(n);
+    return failed &&
+           (any_exists(s, causes) || str_is(json_path_str(request, "revision"), n->revision)) &&
+           str_is(json_path_str(request, "retry"), configuration_retry_of(s, n, causes));
 }
 
 static void classify(struct configuration_survey *s, struct configuration_node *n)
@@ -164,7 +183,7 @@ static void classify(struct configuration_survey *s, struct configuration_node *
     if (n->state == CONFIGURATION_NODE_PENDING)
         return;
     /* During a trial the node reports the new layers, so only its request tells what is new. */
-    struct json *requested = json_path(n->machine, "spec.configuration.causes");
+    const struct json *requested = configuration_requested(n);
     if (str_is(json_path_str(n->machine, "spec.configuration.revision"), n->revision))
         n->causes = json_new(s->arena, JSON_ARRAY);
     for (const struct json *cause = json_first(requested); cause; cause = cause->next)

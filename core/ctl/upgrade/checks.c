@@ -115,6 +115,16 @@ static const char *member_name(struct upgrade_pass *pass, uint64_t id)
     return s.name ? s.name : upgrade_text(pass, "%s", s.id);
 }
 
+const char *upgrade_member_problem(const struct ctl_replicas *r, uint64_t id)
+{
+    if (id == r->self(r->ctx))
+        return NULL;
+    if (!r->connected(r->ctx, id))
+        return "is not connected";
+    uint64_t match = r->match(r->ctx, id);
+    return match && match + LAG_MAX_ENTRIES >= r->last_index(r->ctx) ? NULL : "has not caught up";
+}
+
 /* NULL if the voter can be relied on while another is down. */
 static const char *voter_problem(struct upgrade_pass *pass, uint64_t id, const char *name)
 {
@@ -124,12 +134,7 @@ static const char *voter_problem(struct upgrade_pass *pass, uint64_t id, const c
         return "has not finished its upgrade";
     if (n && n->going_down)
         return "is rebooting or shutting down";
-    if (id == r->self(r->ctx))
-        return NULL;
-    if (!r->connected(r->ctx, id))
-        return "is not connected";
-    uint64_t match = r->match(r->ctx, id);
-    return match && match + LAG_MAX_ENTRIES >= r->last_index(r->ctx) ? NULL : "has not caught up";
+    return upgrade_member_problem(r, id);
 }
 
 const char *upgrade_check_quorum(struct upgrade_pass *pass, const struct upgrade_node *n)

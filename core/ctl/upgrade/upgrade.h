@@ -10,4 +10,8 @@
  * rollout may start on a node. */
 bool upgrade_disrupts_nodes(const struct json *upgrade);
 
+struct ctl_replicas;
+/* NULL if a quorum can count on this member; otherwise why not, as in "is not connected". */
+const char *upgrade_member_problem(const struct ctl_replicas *r, uint64_t id);
+
 #endif
