@@ -128,6 +128,7 @@ static const struct metric_spec specs[METRIC_COUNT] = {
 struct api_metrics {
     struct metrics *registry;
     struct metric *of[METRIC_COUNT];
+    int64_t started_ms; /* monotonic */
 };
 
 int api_metrics_new(struct api *api)
@@ -142,8 +143,14 @@ int api_metrics_new(struct api *api)
     struct str build[] = {STR(KUBERNETES_VERSION "+keelson"), STR("1"), STR(KUBERNETES_MINOR), STR("linux")};
     metric_set(m->of[BUILD], build, 1);
     metric_set(m->of[STARTED], NULL, (double)(api_now_us(api) / 1000000));
+    m->started_ms = loop_now_ms(api->loop);
     api->metrics = m;
     return 0;
+}
+
+int64_t api_metrics_started_us(struct api *api)
+{
+    return api_now_us(api) - (loop_now_ms(api->loop) - api->metrics->started_ms) * 1000;
 }
 
 void api_metrics_free(struct api *api)

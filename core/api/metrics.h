@@ -13,6 +13,9 @@ void api_metrics_free(struct api *api);
 /* For other parts' own. */
 struct metrics *api_metrics_registry(struct api *api);
 
+/* When this server started, by the clock as it is now: it may have been set since. */
+int64_t api_metrics_started_us(struct api *api);
+
 /* The request ended. */
 void api_metrics_request(struct api_request *r);
 /* What came of an admission webhook. rejected: what it said is why the write was refused; code: of

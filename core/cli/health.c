@@ -4,13 +4,18 @@
 #include "cli/commands.h"
 #include "cli/node.h"
 #include "cli/session.h"
+#include "codec/time.h"
+
+#define NODE_LEASES "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 enum { EXIT_PROBLEMS = 1, EXIT_UNKNOWN = 3, DEFAULT_TIMEOUT_MS = 10 * 60 * 1000 };
+/* A node renews its Lease every 10 s, and is marked NotReady within a minute if it does not. */
+enum { REPORT_WAIT_MS = 15 * 1000, JUST_STARTED_MS = 75 * 1000 };
 
 /* A server that is not ready says why: failed checks, and the state of the quorum. */
 static int check_ready(struct session *s, bool quiet, struct err *err)
 {
-    const int rc = session_get(s, "/readyz", NULL, err);
+    const int rc = session_get(s, "/readyz?verbose", NULL, err);
     struct str rest = buf_str(&s->body), line;
     if (!quiet && !s->status && session_is_transient(rc))
         return err_wrap(err, rc, "no response (try another control plane node with --server)");
@@ -20,6 +25,16 @@ static int check_ready(struct session *s, bool quiet, struct err *err)
         if (str_starts(line, STR("[-]")) || str_starts(line, STR("control plane: ")))
             terminal_line(stdout, STR_FMT, STR_ARG(line));
     return err_set(err, E_UNAVAILABLE, "the API at %s is not ready", s->config.server);
+}
+
+/* From the response to check_ready; 0 if an older release does not say. */
+static int64_t start_time_ms(const struct session *s)
+{
+    const struct str label = STR("started: ");
+    for (struct str rest = buf_str(&s->body), line; str_split(&rest, '\n', &line);)
+        if (str_starts(line, label))
+            return time_text_ms(str_make(line.p + label.n, line.n - label.n), 0);
+    return 0;
 }
 
 /* An older release does not serve all kinds. */
@@ -34,8 +49,8 @@ static int get_list(struct session *s, const char *path, const struct json **ret
 
 /* Whoever may view machines can check them, without the right to read rollouts: that to read
  * NodeConfigurations reveals secrets. */
-static int get_rollouts(struct session *s, const char *path, const struct json **ret_list,
-                        bool *ret_forbidden, struct err *err)
+static int get_if_allowed(struct session *s, const char *path, const struct json **ret_list,
+                          bool *ret_forbidden, struct err *err)
 {
     const int rc = get_list(s, path, ret_list, err);
     *ret_forbidden = s->status == 403;
@@ -46,27 +61,31 @@ static int examine(struct session *s, bool quiet, struct health_objects *o,
                    struct health_report *ret_report, struct err *err)
 {
     int rc = check_ready(s, quiet, err);
+    *o = (struct health_objects){.started_ms = start_time_ms(s)};
+    /* Before the Nodes, because a node reports its status before it renews its Lease. */
+    if (rc == 0 && s->server_time_ms - o->started_ms < JUST_STARTED_MS)
+        rc = get_if_allowed(s, NODE_LEASES, &o->leases, &o->leases_forbidden, err);
     if (rc < 0 || (rc = get_list(s, MACHINE_API "/members", &o->members, err)) < 0 ||
         (rc = get_list(s, "/api/v1/nodes", &o->nodes, err)) < 0 ||
         (rc = get_list(s, MACHINE_API "/nodemachines", &o->machines, err)) < 0 ||
-        (rc = get_rollouts(s, MACHINE_API "/upgrades", &o->upgrades, &o->upgrades_forbidden, err)) <
-            0 ||
-        (rc = get_rollouts(s, MACHINE_API "/nodeconfigurations", &o->configurations,
-                           &o->configurations_forbidden, err)) < 0)
+        (rc = get_if_allowed(s, MACHINE_API "/upgrades", &o->upgrades, &o->upgrades_forbidden,
+                             err)) < 0 ||
+        (rc = get_if_allowed(s, MACHINE_API "/nodeconfigurations", &o->configurations,
+                             &o->configurations_forbidden, err)) < 0)
         return rc;
     o->now_ms = s->server_time_ms;
     rc = health_assess(s->arena, o, ret_report);
     return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
 }
 
-/* As the function of session_wait. */
+/* As the function of session_wait. ctx: a bool, whether it is enough that all nodes have reported.
+ */
 static int check_healthy(struct session *s, void *ctx, struct err *err)
 {
     struct health_objects objects;
     struct health_report report = {0};
-    (void)ctx;
     const int rc = examine(s, true, &objects, &report, err);
-    if (rc < 0 || !json_count(report.problems))
+    if (rc < 0 || (*(const bool *)ctx ? !report.awaits_nodes : !json_count(report.problems)))
         return rc < 0 ? rc : 1;
     progress_update(&s->progress, "%s", json_cstr(json_first(report.problems)));
     return 0;
@@ -139,9 +158,15 @@ int health_main(int argc, char **argv)
     if (timeout && !wait)
         return args_error("--timeout requires --wait");
     int rc = session_open(&s, &err);
-    if (rc == 0 && wait)
-        rc = session_wait(&s, timeout_ms, check_healthy, NULL, &err);
-    if ((rc == 0 || rc == -E_TIMEOUT) && (rc = examine(&s, false, &objects, &report, &err)) == 0)
+    if (rc == 0 && !wait)
+        rc = examine(&s, false, &objects, &report, &err);
+    if (rc == 0 && (wait || report.awaits_nodes)) {
+        rc = session_wait(&s, wait ? timeout_ms : REPORT_WAIT_MS, check_healthy, &(bool){!wait},
+                          &err);
+        if (rc == 0 || rc == -E_TIMEOUT)
+            rc = examine(&s, false, &objects, &report, &err);
+    }
+    if (rc == 0)
         rc = print_report(&s, &objects, &report, &err);
     const int status = json_count(report.problems) ? EXIT_PROBLEMS : 0;
     return session_finish(&s, rc, &err) ? EXIT_UNKNOWN : status;

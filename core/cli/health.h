@@ -7,12 +7,18 @@
 struct health_objects { /* lists; NULL if the API does not serve the kind */
     const struct json *members, *nodes, *machines, *upgrades, *configurations;
     bool upgrades_forbidden, configurations_forbidden; /* the user may not list them */
-    int64_t now_ms;                                    /* by the cluster's clock */
+    /* Just after the API server's start, a Node is as it was before unless its Lease has been
+     * renewed since. NULL at other times. */
+    const struct json *leases;
+    bool leases_forbidden;
+    int64_t started_ms;
+    int64_t now_ms; /* by the cluster's clock */
 };
 
 struct health_report {
     const char *quorum;            /* one line */
     struct json *problems, *notes; /* arrays of lines; the cluster is healthy without problems */
+    bool awaits_nodes;             /* a problem is that a node has yet to report after a start */
 };
 
 /* All of the report is in the arena. -E_NOMEM. */

@@ -96,6 +96,22 @@ static void assess_machine(struct assessment *h, const char *node, const struct 
             json_path_cstr(configuration, "message"));
 }
 
+/* False, with a problem, if the status may be from before a restart of the node or the cluster. */
+static bool check_current(struct assessment *h, const struct json *node, const struct json *machine)
+{
+    const char *name = object_name(node);
+    const struct str renewed = json_path_str(list_find(h->objects->leases, name), "spec.renewTime");
+    const struct str boot = json_path_str(machine, "bootID");
+    if (h->objects->leases && time_text_ms(renewed, 0) < h->objects->started_ms)
+        add(h, true, "%s has not reported since the API server started", name);
+    else if (boot.n && !str_eq(boot, json_path_str(node, "status.nodeInfo.bootID")))
+        add(h, true, "%s has not updated its NodeMachine since it booted", name);
+    else
+        return true;
+    h->report.awaits_nodes = true;
+    return false;
+}
+
 static void assess_node(struct assessment *h, const struct json *node)
 {
     static const char *const troubles[] = {"MemoryPressure", "DiskPressure", "PIDPressure",
@@ -108,12 +124,15 @@ static void assess_node(struct assessment *h, const struct json *node)
             json_path_cstr(node_condition(node, "Ready"), "message"));
         return;
     }
+    const struct json *machine = json_get(list_find(h->objects->machines, name), "status");
+    if (!check_current(h, node, machine))
+        return;
     for (size_t i = 0; i < sizeof troubles / sizeof troubles[0]; i++) {
         const struct json *c = node_condition(node, troubles[i]);
         if (cstr_eq(json_path_cstr(c, "status"), "True"))
             add(h, true, "%s has %s: %s", name, troubles[i], json_path_cstr(c, "message"));
     }
-    assess_machine(h, name, json_get(list_find(h->objects->machines, name), "status"));
+    assess_machine(h, name, machine);
 }
 
 static void assess_versions(struct assessment *h)
@@ -144,6 +163,10 @@ static void assess_rollouts(struct assessment *h)
 {
     const struct json *upgrade = upgrade_current(h->objects->upgrades);
     const char *phase = json_path_cstr(upgrade, "status.phase");
+    if (h->objects->leases_forbidden)
+        add(h, false,
+            "the API server has just started, and you may not list Leases: the nodes' status may "
+            "be outdated");
     if (h->objects->upgrades_forbidden)
         add(h, false, "Upgrades were not checked: you may not list them");
     if (h->objects->configurations_forbidden)

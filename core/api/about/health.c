@@ -6,9 +6,11 @@
  * server reads the store itself: it is in step when the store is.
  */
 #include "api/machine/quorum.h"
+#include "api/metrics.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "codec/time.h"
 
 struct check {
     const char *name;
@@ -133,7 +135,9 @@ void health_handle(struct api_request *r)
     bool good = run_checks(r, str_is(what, "readyz"), &out);
     /* Who is logged in is told more. */
     if (!user_in(&r->user, "system:unauthenticated")) {
-        buf_printf(&out, "control plane: ");
+        char started[TIME_TEXT];
+        time_format_micro(api_metrics_started_us(r->api), started);
+        buf_printf(&out, "started: %s\ncontrol plane: ", started);
         quorum_explain(r->api, &out);
         buf_printf(&out, "\n");
     }

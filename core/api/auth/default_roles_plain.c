@@ -8,7 +8,8 @@
 #define REVIEWS                                                                                    \
     "create|authentication.k8s.io|tokenreviews\n"                                                  \
     "create|authorization.k8s.io|subjectaccessreviews\n"
-#define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status\n" READ "|core|nodes\n"
+#define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status\n" READ "|core|nodes\n" \
+    READ "|coordination.k8s.io|leases\n"
 
 static const char admin_rules[] =
     "create|authorization.k8s.io|localsubjectaccessreviews\n" ALL

@@ -125,6 +125,12 @@ def health_follows_failures(s: Site) -> None:
     cluster.retry(lambda: expect("has lost quorum" in s.keelson("health", 3), "no explanation"), 60)
     s.start("node3", wait=False)
     s.keelson("health --wait")
+    for name in s.hosts:  # a power cut, after which the worker stays off
+        s.kill(name)
+    for name in "node1", "node3":
+        s.start(name, wait=False)
+    cluster.retry(lambda: s.shell.script("kubectl get --raw /readyz"), 60)
+    expect("Problem: node2 has not reported since" in (said := s.keelson("health --wait --timeout=1ms", 1)), said)
 
 
 def every_block_was_run(s: Site) -> None:

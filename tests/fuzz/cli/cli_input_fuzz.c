@@ -37,7 +37,12 @@ static void assess(struct str text)
     arena_init(&a, 64 * 1024 * 1024);
     if (json_parse(&a, text, NULL, &list, NULL) < 0)
         return;
-    const struct health_objects objects = {list, list, list, list, list, 0};
+    const struct health_objects objects = {.members = list,
+                                           .nodes = list,
+                                           .machines = list,
+                                           .upgrades = list,
+                                           .configurations = list,
+                                           .leases = list};
     if (health_assess(&a, &objects, &report) == 0)
         ASSERT(report.quorum);
 }
