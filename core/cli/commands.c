@@ -107,6 +107,9 @@ const struct cli_command cli_commands[] = {
      "Starts no further node."},
     {"upgrade", "resume", upgrade_resume_main, "[NAME]",
      "Continues a paused upgrade."},
+    {"upgrade", "cancel", upgrade_cancel_main, "[NAME] [FLAG...]",
+     "Deletes an upgrade that has not ended. Upgraded nodes keep the release.\n"
+     "  --yes                     do not ask for confirmation; also -y"},
     {"upgrade", "rollback", upgrade_rollback_main, "[VERSION] [FLAG...]",
      "Returns the appliances to the release in their other boot slot. It ends a paused upgrade,\n"
      "and takes the flags of upgrade start."},

@@ -25,6 +25,7 @@ int upgrade_start_main(int argc, char **argv);
 int upgrade_status_main(int argc, char **argv);
 int upgrade_pause_main(int argc, char **argv);
 int upgrade_resume_main(int argc, char **argv);
+int upgrade_cancel_main(int argc, char **argv);
 int upgrade_rollback_main(int argc, char **argv);
 int backup_main(int argc, char **argv);
 int restore_main(int argc, char **argv);

@@ -12,9 +12,9 @@
 #include "config/config.h"
 #include "port/crypto.h"
 #include "port/file.h"
-#include "release/version.h"
+#include "release/manifest.h"
 
-enum { RELEASE_MAX_BYTES = 512 * 1024 * 1024, CREATE_TIMEOUT_MS = 2 * 60 * 1000 };
+enum { CREATE_TIMEOUT_MS = 2 * 60 * 1000 };
 
 struct upgrade {
     bool rollback;
@@ -83,10 +83,13 @@ static int compare_versions(const char *a, const char *b)
     return release_version_compare(&x, &y);
 }
 
+/* An older release is Staged if it was uploaded again, or if its upgrade was cancelled. */
 static const char *older_slot(const struct json *machine)
 {
     for (const struct json *e = json_first(json_path(machine, "status.slots")); e; e = e->next)
-        if (!json_path_bool(e, "booted", false) && cstr_eq(json_path_cstr(e, "state"), "Good") &&
+        if (!json_path_bool(e, "booted", false) &&
+            (cstr_eq(json_path_cstr(e, "state"), "Good") ||
+             cstr_eq(json_path_cstr(e, "state"), "Staged")) &&
             compare_versions(json_path_cstr(e, "version"), running_version(machine)) < 0)
             return json_path_cstr(e, "version");
     return NULL;
@@ -255,7 +258,7 @@ static int check_others(struct session *s, const struct upgrade *u, const char *
     if (!u->rollback || !json_path_bool(other, "spec.paused", false))
         return err_set(err, E_BUSY, "the upgrade %s has not ended: wait for it, or %s%s",
                        object_name(other),
-                       u->rollback ? "pause it first" : "cancel it with kubectl delete upgrade ",
+                       u->rollback ? "pause it first" : "cancel it with keelson upgrade cancel ",
                        u->rollback ? "" : object_name(other));
     *ret_name = object_name(other);
     return 0;

@@ -1,4 +1,4 @@
-/* `keelson upgrade status`, `pause` and `resume`, and following an upgrade. */
+/* `keelson upgrade status`, `pause`, `resume` and `cancel`, and following an upgrade. */
 #include "cli/commands.h"
 #include "cli/node.h"
 #include "cli/upgrade.h"
@@ -157,15 +157,23 @@ int upgrade_status_main(int argc, char **argv)
     return session_finish(&s, rc, &err);
 }
 
-static int set_paused(struct session *s, struct selection *wanted, bool paused, struct err *err)
+static int select_unfinished(struct session *s, struct selection *wanted, struct err *err)
 {
     int rc = session_open(s, err);
     if (rc < 0 || (rc = select_upgrade(s, wanted, err)) < 0)
         return rc;
-    const char *name = object_name(wanted->upgrade);
     if (upgrade_is_finished(wanted->upgrade))
-        return err_set(err, E_INVALID, "the upgrade %s has ended: %s", name,
+        return err_set(err, E_INVALID, "the upgrade %s has ended: %s", object_name(wanted->upgrade),
                        phase_of(wanted->upgrade));
+    return 0;
+}
+
+static int set_paused(struct session *s, struct selection *wanted, bool paused, struct err *err)
+{
+    int rc = select_unfinished(s, wanted, err);
+    if (rc < 0)
+        return rc;
+    const char *name = object_name(wanted->upgrade);
     struct json *patch = json_new(s->arena, JSON_OBJECT);
     json_set_path(s->arena, patch, "spec.paused", json_new_bool(s->arena, paused));
     const struct session_request r = {
@@ -195,4 +203,39 @@ int upgrade_pause_main(int argc, char **argv)
 int upgrade_resume_main(int argc, char **argv)
 {
     return paused_main(false, argc, argv);
+}
+
+static int cancel(struct session *s, struct selection *wanted, bool yes, struct err *err)
+{
+    int rc = select_unfinished(s, wanted, err);
+    if (rc < 0)
+        return rc;
+    const struct json *upgrade = wanted->upgrade;
+    const struct session_request r = {
+        .method = "DELETE", .path = session_path(s, UPGRADES "/", object_name(upgrade), "")};
+    rc = terminal_confirm(
+        yes, NULL, err, "The upgrade %s to %s will be cancelled, with %lld of %lld nodes upgraded.",
+        object_name(upgrade), json_path_cstr(upgrade, "spec.version"),
+        (long long)json_path_i64(upgrade, "status.upgradedNodes", 0),
+        (long long)json_path_i64(upgrade, "status.totalNodes", 0));
+    if (rc < 0 || (rc = session_request(s, &r, NULL, err)) < 0)
+        return rc;
+    terminal_line(stdout,
+                  "%s is cancelled. A node that is rebooting finishes, and upgraded nodes keep the "
+                  "release: keelson upgrade rollback returns them.",
+                  object_name(upgrade));
+    return 0;
+}
+
+int upgrade_cancel_main(int argc, char **argv)
+{
+    struct selection wanted = {0};
+    bool yes = false;
+    const struct args_switch switches[] = {{"--yes", &yes}, {"-y", &yes}, {0}};
+    struct args args = {.switches = switches, .ret_words = &wanted.name, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    return session_finish(&s, cancel(&s, &wanted, yes, &err), &err);
 }

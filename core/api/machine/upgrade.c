@@ -1,6 +1,7 @@
 /* Upgrades: defaults and validation. The controller is core/ctl/upgrade. See machine.h. */
 #include "api/machine/machine.h"
 
+#include "pull/reference.h"
 #include "release/manifest.h"
 #include "release/version.h"
 
@@ -25,13 +26,16 @@ static void check_version(struct write *w, const struct field *f, struct str ver
 
 static void check_image(struct write *w, const struct field *f, struct str image)
 {
-    bool printable = true;
-    for (size_t i = 0; i < image.n; i++)
-        printable = printable && image.p[i] > ' ' && image.p[i] <= '~';
+    struct pull_reference reference;
+    struct err err = {0};
+    if (!image.n)
+        return;
     if (image.n > IMAGE_MAX)
         field_too_long(&w->errors, f, IMAGE_MAX);
-    else if (!printable)
-        field_invalid_str(&w->errors, f, image, "must be an OCI reference");
+    else if (strlen(image.p) != image.n || pull_reference_parse(image.p, &reference, &err) < 0)
+        field_invalid_str(&w->errors, f, image,
+                          arena_printf(w->a, "must be an OCI reference, or empty: %s",
+                                       err.code ? err.text : "it contains a NUL byte"));
 }
 
 static void check_max_unavailable(struct write *w, const struct field *f, const struct json *value)
@@ -57,7 +61,8 @@ static void validate(struct write *w)
     const struct json *spec = json_get(w->object, "spec");
     int64_t trial_s = json_path_i64(spec, "trialSeconds", RELEASE_TRIAL_MIN_S);
     check_version(w, FIELD(f, "version"), json_path_str(spec, "version"));
-    check_image(w, FIELD(f, "image"), json_path_str(spec, "image"));
+    if (w->is_create) /* it is immutable, and a stored one must not block a finalizer */
+        check_image(w, FIELD(f, "image"), json_path_str(spec, "image"));
     field_check_choice(&w->errors, FIELD(f, "backup"), json_get(spec, "backup"), backups);
     check_max_unavailable(w, FIELD(f, "maxUnavailable"), json_get(spec, "maxUnavailable"));
     field_check_label_selector(&w->errors, FIELD(f, "nodeSelector"),

@@ -44,7 +44,7 @@ def upgrade(phase: str, *nodes: str, message: str = "", name: str = "u", created
 def cluster(**changes: Any) -> dict[str, Any]:
     lists = {"members": items(member("a", "Leader"), member("b", "Voter"), member("c", "Voter")), "nodes": items(*map(node, "abc")),
              "nodemachines": items(*map(machine, "abc")), "upgrades": items(), "nodeconfigurations": items(), **changes}
-    return {"GET /readyz": b"ok", "GET /api/v1/nodes*": lists.pop("nodes"), **{f"GET {MACHINE}/{k}": v for k, v in lists.items()}}
+    return {"GET /readyz?verbose": b"ok", "GET /api/v1/nodes*": lists.pop("nodes"), **{f"GET {MACHINE}/{k}": v for k, v in lists.items()}}
 
 
 def health_has_a_meaningful_exit_status(api: MockAPI) -> None:
@@ -80,6 +80,28 @@ def health_has_a_meaningful_exit_status(api: MockAPI) -> None:
     assert "a is not Ready" in (output := api.run("health", "--wait")) and "is healthy" in output, output
     api.script(cluster(nodes=items(node("a", "False"))))
     assert "Problem: a is not Ready" in api.run("health", "--wait", "--timeout=1ms", status=1)
+
+
+def health_waits_for_reports_after_a_boot(api: MockAPI) -> None:
+    def at(seconds: int) -> str:
+        return time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime(time.time() + seconds))
+
+    def leases(renewed: str) -> Any:
+        return items(*({"metadata": {"name": name}, "spec": {"renewTime": renewed}} for name in "abc"))
+
+    def script(started: str, *responses: Any) -> None:
+        api.script({**cluster(), "GET /readyz?verbose": f"started: {started}\n".encode(), "GET /apis/coordination.k8s.io/*": responses})
+
+    script(at(3600), leases(at(-5)))  # recent, however slowly the test runs
+    assert "Problem: a has not reported since the API server started" in api.run("health", "--wait", "--timeout=1ms", status=1)
+    script(at(3600), leases(at(-5)), leases(at(-5)), leases(at(3601)))
+    assert "is healthy" in api.run("health") and sum("leases" in r.target for r in api.requests) > 2
+    script(at(-3600), leases(at(-7200)))  # by now a silent node would be NotReady; this one's clock is behind
+    assert "is healthy" in api.run("health")
+    script(at(3600), failure(403, "forbidden"))
+    assert "may be outdated" in api.run("health")
+    api.script(cluster(nodemachines=items(machine("a", bootID="older"))))
+    assert "Problem: a has not updated its NodeMachine" in api.run("health", "--wait", "--timeout=1ms", status=1)
 
 
 def text_from_the_cluster_is_escaped(api: MockAPI) -> None:
@@ -197,7 +219,7 @@ def a_bad_upgrade_changes_nothing(api: MockAPI) -> None:
     cases: list[tuple[Any, dict[str, Any], str]] = [
         ("cut.tar", {}, "not a complete Keelson release"), ("huge.tar", {}, "at most 512 MiB"), ("dir/gone.tar", {}, "No such file"),
         (make_release(api.dir / "web.tar", "web:1"), {}, "named 'web:1'"), ("registry.test/keelson:latest", {}, "--version"),
-        (release, {"upgrades": items(upgrade("Progressing"))}, "cancel it with kubectl delete upgrade u\n"),
+        (release, {"upgrades": items(upgrade("Progressing"))}, "cancel it with keelson upgrade cancel u\n"),
         (release, {"nodemachines": items(machine("a", appliance=False))}, "upgrade does not apply to a Linux host"),
     ]
     for word, changes, expected in cases:
@@ -230,6 +252,19 @@ def an_upgrade_is_paused_and_rolled_back(api: MockAPI) -> None:
     assert (delete.method, delete.target, create.json["spec"]) == ("DELETE", f"{MACHINE}/upgrades/u", {"version": "1.2.0"})
     api.script(upgrade_routes(nodemachines=items(machine("a", "1.2.0", "1.3.0"))))
     assert "no release older than 1.2.0" in api.run("upgrade", "rollback", "--yes", status=1)
+    staged = machine("a", "1.3.0", "1.2.0")
+    staged["status"]["slots"][1]["state"] = "Staged"
+    api.script(upgrade_routes(nodemachines=items(staged)))
+    api.run("upgrade", "rollback", "--yes", "--no-wait")
+    assert api.changes()[0].json["spec"] == {"version": "1.2.0"}
+
+
+def an_upgrade_is_cancelled(api: MockAPI) -> None:
+    api.script(upgrade_routes(upgrades=items(upgrade("Failed", name="old", created="2020"), upgrade("Progressing", "Upgraded", "Staged"))))
+    assert "has ended" in api.run("upgrade", "cancel", "old", "--yes", status=1)
+    assert "1 of 2 nodes" in api.run("upgrade", "cancel", status=1) and not api.changes()
+    assert "u is cancelled" in api.run("upgrade", "cancel", "--yes")
+    assert [(r.method, r.target) for r in api.changes()] == [("DELETE", f"{MACHINE}/upgrades/u")]
 
 
 if __name__ == "__main__":
@@ -237,4 +272,5 @@ if __name__ == "__main__":
         sys.exit(steps.run([health_has_a_meaningful_exit_status, text_from_the_cluster_is_escaped, log_options_reach_the_node,
                             a_broken_download_replaces_nothing, destructive_commands_confirm, a_reboot_is_followed_through_an_outage,
                             a_release_file_is_uploaded_and_followed, a_registry_release_takes_the_flags,
-                            a_bad_upgrade_changes_nothing, an_upgrade_is_paused_and_rolled_back], MockAPI(Path(scratch))))
+                            a_bad_upgrade_changes_nothing, an_upgrade_is_paused_and_rolled_back, an_upgrade_is_cancelled,
+                            health_waits_for_reports_after_a_boot], MockAPI(Path(scratch))))

@@ -130,11 +130,13 @@ def invalid_upgrades_are_refused(c: Control) -> None:
     spec: Any
     for spec, words in [({"version": ""}, "spec.version: Required"), ({"version": "v1.2"}, "spec.version: Invalid"),
                         ({"version": "1" * 5000}, "spec.version: Too long"), ({"image": "a b\n"}, "spec.image"),
+                        *(({"image": bad}, "must be an OCI reference")
+                          for bad in ("https://example.com/a", "example.com/A", "example.com/a@sha256:00", "example.com/a\0b")),
                         ({"maxUnavailable": 0}, "spec.paused"), ({"maxUnavailable": "0%"}, "greater than 0"),
                         ({"maxUnavailable": "101%"}, "100%"), ({"maxUnavailable": "x"}, "spec.maxUnavailable"),
                         ({"trialSeconds": 1}, "between 30 and 3600"), ({"drain": {"timeoutSeconds": -1}}, "timeoutSeconds"),
                         ({"backup": "yes"}, "spec.backup"), ({"nodeSelector": {"matchLabels": {"a b": ""}}}, "nodeSelector")]:
-        status = call(c, "POST", f"{API}/upgrades", {"metadata": {"name": "it"}, "spec": {"version": NEW, **spec}}, (422,))
+        status = call(c, "POST", f"{API}/upgrades?dryRun=All", {"metadata": {"name": "it"}, "spec": {"version": NEW, **spec}}, (422,))
         expect(words in status["message"], f"{spec}: {status['message']}")
     create(c)
     wait_status(c, "Failed", "no node is selected")
