@@ -100,6 +100,7 @@ bool init_install_start(struct init *i, const char *settings)
         return false;
     }
     str_copy(i->install.settings, sizeof i->install.settings, str_of(settings));
+    init_rescue_dismiss(i);
     notice(i, "looking for the disk to install to");
     init_timer(i, &i->install.timer, select_disk);
     select_disk(i);

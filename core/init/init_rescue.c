@@ -132,11 +132,16 @@ static void still_not_ready(void *ctx)
     collect_panic(i);
 }
 
-void init_rescue_node_ready(struct init *i)
+void init_rescue_dismiss(struct init *i)
 {
     loop_timer_cancel(i->loop, &i->rescue.timer);
     i->console.unhealthy = false;
     console_changed(&i->console);
+}
+
+void init_rescue_node_ready(struct init *i)
+{
+    init_rescue_dismiss(i);
     collect_panic(i);
 }
 

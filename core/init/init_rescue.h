@@ -32,6 +32,8 @@ void init_rescue_config_valid(struct init *i);
 /* Before the processes start that wait for these prerequisites (enum role_need). Returns those
  * that the supervisor is to take as met although they are not. */
 unsigned init_rescue_meeting(struct init *i, unsigned need);
+/* The console offers no rescue from now on: an installer is not meant to become Ready. */
+void init_rescue_dismiss(struct init *i);
 void init_rescue_node_ready(struct init *i);
 
 #endif

@@ -5,6 +5,7 @@ steps by a word of their names; the last two need the one before them."""
 import os
 import re
 import sys
+import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
@@ -55,6 +56,8 @@ def foreign_data_and_other_nodes_are_refused_without_wipe(m: Machine) -> None:
         m.wait(f"not installing: /dev/sd. holds {content}. To erase it, set install.wipe")
         m.monitor(f"device_del {name}-device")
     same((written(foreign), written(node)), before)
+    time.sleep(70)  # a node that is not Ready shows its rescue port after a minute
+    assert "port 10270" not in m.console(), m.console()[-1500:]
 
 
 def after_a_power_cut_it_installs_again_and_then_neither_writes_nor_restarts_for_ever(m: Machine) -> None:
