@@ -12,6 +12,7 @@
 #include "drivers/loop/epoll.h"
 #include "init/init_int.h"
 #include "init/machine.h"
+#include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/button.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
@@ -207,6 +208,8 @@ static void feed_watchdogs(struct init *i)
         return;
     machine_watchdog_feed(i->watchdog_fd);
     machine_watchdog_feed(i->trial.watchdog_fd);
+    if (i->trial.guarded)
+        boot_guard_feed();
 }
 
 static _Noreturn void finish(struct init *i)
@@ -309,6 +312,7 @@ _Noreturn void init_main(void)
     static struct init init; /* the one process that is its own world */
     struct init *i = &init;
     struct err err = {0};
+    boot_guard_start();
     boot_times_start(&i->times);
     early_mounts();
     int kmsg_fd = early_open_kmsg();

@@ -178,6 +178,8 @@ static void disk_found(void *ctx, int rc, const char *message, struct imsg_in *r
         find_disk(i);
         return;
     }
+    if (rc == 0 || rc == -E_NOT_FOUND)
+        init_trial_boot_known(i);
     if (rc < 0 || !imsg_get_u64(result, TAG_STEP_FIRST, &attributes)) {
         retry(i, rc == -E_NOT_FOUND ? FIND_AGAIN_MS : MOUNT_AGAIN_MS,
               "waiting for the boot disk: ", message);
@@ -244,7 +246,10 @@ void init_storage_start(struct init *i)
         early_cmdline("keelson.disk", s->named, sizeof s->named) && cstr_eq(s->named, "none");
     if (!s->without_disk) {
         find_disk(i);
-    } else if (disks_mount_memory(INIT_STATE_DIR, &err) < 0) {
+        return;
+    }
+    init_trial_boot_known(i);
+    if (disks_mount_memory(INIT_STATE_DIR, &err) < 0) {
         notice(i, "", err.text);
     } else {
         start_on_state(i);

@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "init/init_int.h"
+#include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/machine.h"
 #include "port/file.h"
 #include "slots/slots.h"
@@ -39,8 +40,12 @@ static void expired(void *ctx)
 {
     struct init *i = ctx;
     char text[SLOTS_TEXT_BYTES - 1];
+    if (i->trial.state == TRIAL_NONE)
+        log_err("the search for the boot disk hangs or keeps failing: restarting");
+    else
+        log_err("release %s did not become healthy during its trial: rolling back",
+                keelson_version);
     i->trial.state = TRIAL_EXPIRED;
-    log_err("release %s did not become healthy during its trial: rolling back", keelson_version);
     describe_obstacle(i, text, sizeof text);
     record(i, text);
     i->trial.restart_by_ms = loop_now_ms(i->loop) + (int64_t)i->sup.shutdown_ms + RESTART_MS;
@@ -55,8 +60,25 @@ static void set_deadline(struct init *i, int64_t seconds)
 
 void init_trial_start(struct init *i)
 {
-    i->trial = (struct init_trial){.watchdog_fd = -1, .boot_ms = loop_now_ms(i->loop)};
+    i->trial =
+        (struct init_trial){.watchdog_fd = -1, .guarded = true, .boot_ms = loop_now_ms(i->loop)};
     init_timer(i, &i->trial.deadline, expired);
+    set_deadline(i, RELEASE_TRIAL_DEFAULT_S);
+}
+
+static void stop_guard(struct init *i)
+{
+    if (i->trial.guarded)
+        boot_guard_stop();
+    i->trial.guarded = false;
+}
+
+void init_trial_boot_known(struct init *i)
+{
+    if (i->trial.state != TRIAL_NONE)
+        return;
+    loop_timer_cancel(i->loop, &i->trial.deadline);
+    stop_guard(i);
 }
 
 static void watchdog_loaded(void *ctx, int rc, const char *message, struct imsg_in *result)
@@ -68,6 +90,8 @@ static void watchdog_loaded(void *ctx, int rc, const char *message, struct imsg_
     i->trial.watchdog_fd = machine_watchdog_open(WATCHDOG_SOFTWARE, WATCHDOG_S);
     if (i->trial.watchdog_fd < 0)
         log_err("no software watchdog guards this trial%s%s", rc < 0 ? ": " : "", message);
+    else
+        stop_guard(i);
 }
 
 void init_trial_detected(struct init *i)
@@ -99,6 +123,7 @@ void init_trial_report(struct init *i, struct imsg_in *result)
     loop_timer_cancel(i->loop, &t->deadline);
     machine_watchdog_disarm(t->watchdog_fd);
     t->watchdog_fd = -1;
+    stop_guard(i);
 }
 
 static void begun(void *ctx, int rc, const char *message, struct imsg_in *result)

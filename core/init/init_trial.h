@@ -1,5 +1,5 @@
 /*
- * PID 1: the deadline of a trial boot (slots/slots.h). A normal boot runs nothing of this.
+ * PID 1: the deadline of a trial boot (slots/slots.h).
  *
  *   NONE --detected--> RUNNING --confirmed, or nothing to return to--> OVER
  *                         +--deadline--> EXPIRED: restart, which boots the other slot
@@ -7,6 +7,9 @@
  * A trial is detected before the disk is found if the boot loader says that it counts this boot,
  * and otherwise from the state partition. While it runs, a software watchdog turns a hang into a
  * panic, which the kernel records. A hardware watchdog gets more time, and covers the rest.
+ *
+ * Until the boot loader's variables are read, any boot may be a trial. It therefore starts with the
+ * default deadline and with kernel-glue/boot/boot_guard.h in place of the watchdog.
  */
 #ifndef INIT_INIT_TRIAL_H
 #define INIT_INIT_TRIAL_H
@@ -19,11 +22,14 @@ struct init;
 struct init_trial {
     enum { TRIAL_NONE, TRIAL_RUNNING, TRIAL_OVER, TRIAL_EXPIRED } state;
     int watchdog_fd; /* the software watchdog, or -1 */
+    bool guarded;    /* by boot_guard.h */
     int64_t boot_ms, restart_by_ms;
     struct loop_timer deadline;
 };
 
 void init_trial_start(struct init *i);
+/* The boot loader's variables have been read, or do not matter. */
+void init_trial_boot_known(struct init *i);
 /* This boot is probably a trial. Arms the watchdog and the default deadline. */
 void init_trial_detected(struct init *i);
 /* The state partition is mounted: a trial gets its real deadline. */

@@ -15,6 +15,7 @@
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
+#include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/uevent.h"
 
 enum {
@@ -192,6 +193,8 @@ int boot_disk_find(const char *named, bool trial_known, char ret_path[BLOCK_PATH
         return rc;
     if (boot.counted && !trial_known)
         return err_set(err, E_AGAIN, "this boot is a trial");
+    if (!trial_known)
+        boot_guard_stop_detectors(); /* before the drivers of disk controllers, which may be slow */
     s.by_firmware = boot.partition_guid[0];
     if (s.by_firmware)
         s.place = boot.place;

@@ -43,9 +43,6 @@ int crash_record_mount(struct err *err)
 int crash_record_prepare(struct err *err)
 {
     int rc = load("softdog", "soft_panic=1", err);
-    /* A timer cannot end a lockup with interrupts disabled. */
-    if (file_put("/proc/sys/kernel/hardlockup_panic", "1", NULL) < 0)
-        log_info("this kernel does not detect hard lockups");
     load_efi_store();
     return rc;
 }

@@ -198,6 +198,13 @@ def early_panic(n: Node) -> None:
 
 
 @incidents.allowed("Kernel panic")
+def early_hang(n: Node) -> None:
+    """a release whose PID 1 hangs before it has armed a watchdog rolls back"""
+    rolls_back(n, "early-hang", "an early kernel panic or hang")
+    n.wait("Attempted to kill init! exitcode=0x00008e00")
+
+
+@incidents.allowed("Kernel panic")
 def panic(n: Node) -> None:
     """a release that panics later rolls back with the kernel's message"""
     rolls_back(n, "panic", "kernel panic: sysrq triggered crash")

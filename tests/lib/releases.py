@@ -21,21 +21,24 @@ VERSION_BYTES = 64  # core/base/version.h
 # What is added to the kernel's command line.
 ARGUMENTS = {
     "early-panic": "rdinit=/missing panic=1",  # before PID 1
+    "early-hang": "rdinit=/fault/init panic=1",  # PID 1 blocks before it has armed a watchdog
     "panic": "rdinit=/fault/init panic=1",
     "hang": "rdinit=/fault/init panic=1",  # PID 1 stops running
     "pod-network": "module_blacklist=veth",  # pods get no interface
     "services": "module_blacklist=nft_nat",  # pods reach no Service
 }
-# What a process beside PID 1 does once the store has started, or on a worker the runtime.
+# In a process beside PID 1, once the runtime has started.
+LATER = "(until $b grep -q . $root/sys/fs/cgroup/keelson/runtime/cgroup.procs 2>&-; do $b sleep 1; done; %s) &"
 COMMANDS = {
-    "panic": "echo c >/fault/proc/sysrq-trigger",
-    "hang": "g=$root/sys/fs/cgroup/frozen; $b mkdir $g; echo 1 >$g/cgroup.procs; echo 1 >$g/cgroup.freeze",
+    "early-hang": "$b mount -t devtmpfs dev /dev; $b rm /dev/kmsg; $b mknod /dev/kmsg p",
+    "panic": LATER % "echo c >/fault/proc/sysrq-trigger",
+    "hang": LATER % "g=$root/sys/fs/cgroup/frozen; $b mkdir $g; echo 1 >$g/cgroup.procs; echo 1 >$g/cgroup.freeze",
 }
 INIT = """#!/fault/busybox sh
 b=/fault/busybox root=/fault/proc/1/root
 $b mount -t proc proc /fault/proc
 $b mknod /dev/null c 1 3
-(until $b grep -q . $root/sys/fs/cgroup/keelson/runtime/cgroup.procs 2>&-; do $b sleep 1; done; %s) &
+%s
 exec /init
 """
 
