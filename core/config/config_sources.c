@@ -9,7 +9,15 @@
 #include "base/field.h"
 #include "port/file.h"
 
-enum { FIELD_PATH = 1, FIELD_FILE, FIELD_FLAGS, FIELD_LAYERS, FIELD_PROBLEM, FIELD_STATE };
+enum {
+    FIELD_PATH = 1,
+    FIELD_FILE,
+    FIELD_FLAGS,
+    FIELD_LAYERS,
+    FIELD_PROBLEM,
+    FIELD_STATE,
+    FIELD_CHECKS_PODS
+};
 
 int config_sources_write(const struct config_sources *s, int *ret_fd, struct err *err)
 {
@@ -21,6 +29,7 @@ int config_sources_write(const struct config_sources *s, int *ret_fd, struct err
     field_put(&out, FIELD_LAYERS, s->layers);
     field_put(&out, FIELD_PROBLEM, s->problem);
     field_put_u64(&out, FIELD_STATE, s->state);
+    field_put_u64(&out, FIELD_CHECKS_PODS, s->checks_pods);
     if (out.failed)
         return err_set(err, E_NOMEM, "out of memory");
     return file_memory("configuration", buf_str(&out), ret_fd, err);
@@ -73,6 +82,7 @@ int config_sources_read(struct arena *a, int fd, struct config_sources *ret_sour
         .layers = get(fields, FIELD_LAYERS),
         .problem = get(fields, FIELD_PROBLEM),
         .state = (enum config_state)field_get_u64(fields, FIELD_STATE, CONFIG_CONFIRMED),
+        .checks_pods = field_get_u64(fields, FIELD_CHECKS_PODS, 0),
     };
     return 0;
 }

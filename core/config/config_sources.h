@@ -13,6 +13,9 @@
 
 #define CONFIG_STORED_DIR  "configuration"
 #define CONFIG_STORED_FILE CONFIG_STORED_DIR "/applied.json"
+#define CONFIG_INSTALL_ON_HOST                                                                   \
+    "keelson.yaml: install: only the appliance installs itself to a disk; remove this key on a " \
+    "Linux host"
 
 enum { CONFIG_LAYERS_MAX_BYTES = 1024 * 1024, CONFIG_SOURCES_MAX_BYTES = 2 * 1024 * 1024 };
 
@@ -30,6 +33,7 @@ struct config_sources { /* any may be empty */
     struct str layers;
     struct str problem; /* why the last trial was reverted, or why the stored layers are unusable */
     enum config_state state;
+    bool checks_pods; /* the trial must show that pod traffic still works */
 };
 
 /* A new file in memory. */

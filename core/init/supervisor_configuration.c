@@ -184,6 +184,8 @@ static bool trial_has_failed(struct supervisor *s)
         why = err.text;
     } else if (check_processes(s, &err) < 0) {
         why = err.text;
+    } else if (c->failure[0]) {
+        why = c->failure;
     }
     snprintf(c->reason, sizeof c->reason, "not confirmed within %lld s: %.250s",
              (long long)c->trial_ms / 1000, why);
@@ -253,6 +255,7 @@ static int start_trial(struct supervisor *s, struct imsg_in *result, struct err 
         c->exits_before[id] = s->roles[id].restarts;
     }
     c->restarted = restarts_of(result);
+    c->failure[0] = 0;
     c->started_ms = loop_now_ms(s->o.loop);
     int rc = copy_sources(c->running_fd, &c->previous_fd, err);
     if (rc < 0 || (rc = apply(s, result, true, &c->restarted, err)) < 0) {
@@ -300,9 +303,13 @@ int supervisor_configuration_begin(struct supervisor *s, enum machine_operation 
 int supervisor_configuration_end(struct supervisor *s, enum machine_operation operation, int rc,
                                  struct imsg_in *result, struct err *err)
 {
+    struct str failure;
     if (!concerns_configuration(operation))
         return rc;
     s->configuration.busy = false;
+    if (rc == 0 && operation == OPERATION_CONFIGURATION_CHECK &&
+        imsg_get(result, TAG_CONFIG_PROBLEM, &failure))
+        str_copy(s->configuration.failure, sizeof s->configuration.failure, failure);
     if (rc == 0 && operation == OPERATION_CONFIGURATION_TRY)
         return start_trial(s, result, err);
     if (rc == 0 && operation == OPERATION_CONFIGURATION_CONFIRM) {

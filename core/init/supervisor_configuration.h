@@ -22,8 +22,10 @@ struct supervisor;
 enum {
     TAG_CONFIG_RESTARTS = TAG_STEP_FIRST + 8, /* roles, by 1 << role_id */
     TAG_CONFIG_TRIAL_S,
-    TAG_CONFIG_PROBLEM, /* why the stored layers are not used */
+    TAG_CONFIG_PROBLEM, /* why the stored layers are not used, or the trial is not confirmed */
 };
+
+enum { CONFIGURATION_FAILURE_BYTES = 250 };
 
 /* problem: NULL, or why the node runs without its stored layers. */
 typedef void configuration_loaded_fn(void *ctx, const char *problem);
@@ -38,7 +40,8 @@ struct supervisor_configuration {
     int64_t started_ms, trial_ms;
     uint32_t restarted, watched; /* roles */
     uint64_t exits_before[ROLE__COUNT];
-    char reason[320]; /* for the revert */
+    char failure[CONFIGURATION_FAILURE_BYTES]; /* of the node's last check; or "" */
+    char reason[320];                          /* for the revert */
     configuration_loaded_fn *loaded;
 };
 

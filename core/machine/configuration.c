@@ -6,19 +6,24 @@
  * trial in the supervisor, knows that the trial has ended, and never repeats it. The supervisor
  * reverts by itself (init/supervisor_configuration.h); this part only confirms:
  *
- *   the processes run steadily --> the API says that the Node is Ready --> confirm
- *                                   `--> another machine has reached this one --^
+ *   the processes run steadily --> the Node is Ready --> pod traffic works ------------> confirm
+ *                                                         `--> a remote request has arrived --^
  *
  * The detour is for a lone control plane node whose addresses change. Any failure starts over.
+ * Pod traffic counts only if it worked before the trial, or no change could pass while it is
+ * broken.
  */
 #include <stdio.h>
 
 #include "base/limits.h"
 #include "client/node_configuration.h"
+#include "codec/ascii.h"
 #include "machine/parts.h"
+#include "machine/pod_probe.h"
 #include "machine/status_writer.h"
 
 enum { RETRY_MS = 1000, BUSY_MS = 200, CALL_TIMEOUT_MS = 10000, ID_BYTES = 64, PATH_BYTES = 400 };
+enum { PROBE_AGAIN_MS = 300, BASELINE_MS = 30000, FAILURE_BYTES = 512 };
 
 struct configuration {
     struct machine_agent *agent;
@@ -28,12 +33,17 @@ struct configuration {
     bool operating, adopted;
     struct client_call *call;
     int64_t not_before_ms;
+    struct pod_probe probe;
+    bool has_probe_pod;
 
     /* The latest request */
     char request[ID_BYTES], revision[ID_BYTES], phase[16], message[1024];
     int64_t trial_s;
     bool tried;
-    int64_t remote_requests; /* when the processes were first seen running; -1: not yet */
+    enum { PODS_UNKNOWN, PODS_WORK, PODS_BROKEN } pods_before;
+    int64_t baseline_end_ms;
+    char pod_failure[FAILURE_BYTES]; /* during the trial; or "" */
+    int64_t remote_requests;         /* when the processes were first seen running; -1: not yet */
 };
 
 static bool in_progress(const struct configuration *c)
@@ -114,7 +124,37 @@ static void got_running(void *ctx, const struct operation_result *r)
     resume_in(c, c->running ? 0 : r->rc == -E_BUSY ? BUSY_MS : 10 * RETRY_MS);
 }
 
+static void probe_pods(struct configuration *c, void (*done)(void *ctx, const char *failure))
+{
+    c->operating = c->has_probe_pod = true;
+    c->probe.done = done;
+    pod_probe_run(&c->probe);
+}
+
+static void remove_probe_pod(struct configuration *c)
+{
+    if (c->has_probe_pod)
+        c->options->probe_pod_stop(c->options->ctx);
+    c->has_probe_pod = false;
+}
+
 /* ---- starting a trial ---- */
+
+static void probed_before(void *ctx, const char *failure)
+{
+    struct configuration *c = ctx;
+    c->operating = false;
+    if (failure && loop_now_ms(c->options->loop) < c->baseline_end_ms) {
+        resume_in(c, PROBE_AGAIN_MS);
+        return;
+    }
+    if (failure)
+        machine_agent_event(c->agent, true, "PodNetworkNotChecked",
+                            "the trial omits the pod network, which fails already: %s", failure);
+    c->pods_before = failure ? PODS_BROKEN : PODS_WORK;
+    remove_probe_pod(c); /* the trial needs one that got its network afterwards */
+    resume_in(c, 0);
+}
 
 static void tried(void *ctx, const struct operation_result *r)
 {
@@ -147,7 +187,8 @@ static void got_layers(void *ctx, const struct client_reply *r)
     } else if (c->options->control_plane && json_path_bool(layers, "withheld", false)) {
         refuse(c, "secrets of the control plane reach only nodes with the label "
                   "node-role.kubernetes.io/control-plane, which this node lacks");
-    } else if (!json_set_i64(&a, layers, "trialSeconds", c->trial_s)) {
+    } else if (!json_set_i64(&a, layers, "trialSeconds", c->trial_s) ||
+               !json_set_bool(&a, layers, "checksPods", c->pods_before == PODS_WORK)) {
         wait_for(c, "", err_text(E_NOMEM));
     } else {
         c->tried = operate(c, OPERATION_CONFIGURATION_TRY, layers, tried);
@@ -201,6 +242,20 @@ static void got_remote_requests(void *ctx, const struct client_reply *r)
     wait_for(c, "waiting for a request from another machine, such as kubectl's", "");
 }
 
+static void probed_in_trial(void *ctx, const char *failure)
+{
+    struct configuration *c = ctx;
+    c->operating = false;
+    ascii_copy(c->pod_failure, sizeof c->pod_failure, str_of(failure));
+    if (failure)
+        wait_for(c, "", c->pod_failure);
+    else if (c->options->appliance && c->options->control_plane &&
+             json_path_bool(c->running, "addressing", false))
+        get(c, NODE_MACHINES_PATH, "/layers", got_remote_requests);
+    else
+        operate(c, OPERATION_CONFIGURATION_CONFIRM, NULL, confirmed);
+}
+
 static bool is_ready(const struct json *node)
 {
     for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
@@ -219,17 +274,25 @@ static void got_node(void *ctx, const struct client_reply *r)
         return;
     if (!is_ready(node))
         wait_for(c, "waiting for the node to be Ready", "");
-    else if (c->options->appliance && c->options->control_plane &&
-             json_path_bool(c->running, "addressing", false))
-        get(c, NODE_MACHINES_PATH, "/layers", got_remote_requests);
+    else if (json_path_bool(c->running, "checksPods", false))
+        probe_pods(c, probed_in_trial);
     else
-        operate(c, OPERATION_CONFIGURATION_CONFIRM, NULL, confirmed);
+        probed_in_trial(c, NULL);
 }
 
 static void checked(void *ctx, const struct operation_result *r)
 {
     if (is_steady(ctx, r))
         get(ctx, "/api/v1/nodes", "", got_node);
+}
+
+static void check(struct configuration *c)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct json *arguments = json_new(&a, JSON_OBJECT);
+    json_set_cstr(&a, arguments, "failure", c->pod_failure);
+    operate(c, OPERATION_CONFIGURATION_CHECK, arguments, checked);
 }
 
 /* ---- deciding ---- */
@@ -240,6 +303,9 @@ static void take_request(struct configuration *c, const struct json *spec)
     str_copy(c->revision, sizeof c->revision, json_path_str(spec, "revision"));
     c->trial_s = json_path_i64(spec, "trialSeconds", 0);
     c->remote_requests = -1;
+    c->pods_before = PODS_UNKNOWN;
+    c->baseline_end_ms = loop_now_ms(c->options->loop) + BASELINE_MS;
+    c->pod_failure[0] = 0;
 }
 
 /* Continues what an earlier process has reported. */
@@ -278,7 +344,7 @@ static void advance(struct configuration *c, const struct json *spec, const stru
         if (!cstr_eq(c->phase, "Trial"))
             set_phase(c, "Trial", "");
         c->tried = true;
-        operate(c, OPERATION_CONFIGURATION_CHECK, NULL, checked);
+        check(c);
         return;
     }
     if (in_progress(c) && c->tried)
@@ -292,6 +358,8 @@ static void advance(struct configuration *c, const struct json *spec, const stru
         return;
     if (expired || !str_is(request, c->request))
         refuse(c, "the request expired or was withdrawn before the node could start");
+    else if (c->pods_before == PODS_UNKNOWN)
+        probe_pods(c, probed_before);
     else if (str_is(json_path_str(status, "request"), c->request))
         get(c, NODE_MACHINES_PATH, "/layers", got_layers);
 }
@@ -304,6 +372,7 @@ static void report(struct configuration *c)
     const char *message = c->message[0] ? c->message : json_path_cstr(c->running, "problem");
     json_remove(status, "trial");
     json_remove(status, "addressing");
+    json_remove(status, "checksPods");
     json_remove(status, "problem");
     if (!json_path_str(status, "revision").n)
         json_remove(status, "revision");
@@ -336,6 +405,8 @@ static void sync_configuration(void *self, const struct json *machine, const str
         advance(c, spec, status);
     else
         operate(c, OPERATION_CONFIGURATION_STATUS, NULL, got_running);
+    if (!in_progress(c))
+        remove_probe_pod(c);
     if (c->running)
         report(c);
 }
@@ -348,6 +419,7 @@ static int start(struct machine_agent *agent, void **ret_self)
     c->agent = agent;
     c->options = machine_agent_options(agent);
     c->remote_requests = -1;
+    c->probe = (struct pod_probe){.options = c->options, .ctx = c};
     arena_init(&c->arena, LIMIT_RECONCILE_ARENA);
     *ret_self = c;
     return 0;
@@ -357,6 +429,7 @@ static void stop(void *self)
 {
     struct configuration *c = self;
     c->options->operations.cancel(c->options->operations.self, c);
+    pod_probe_cancel(&c->probe);
     if (c->call)
         client_cancel(c->options->client, c->call);
     arena_done(&c->arena);

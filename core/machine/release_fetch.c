@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "codec/ascii.h"
 #include "machine/release_int.h"
 
 enum { RETRY_FIRST_MS = 1000, RETRY_MAX_MS = 60000 };
@@ -20,10 +21,9 @@ static bool may_pass(const struct release_fetch *f, int rc)
 /* Messages from other processes may have been cut within a character. */
 static void set_message(struct release_fetch *f, const char *prefix, const char *message)
 {
-    snprintf(f->message, sizeof f->message, "%s%s", prefix, message);
-    for (char *p = f->message; *p; p++)
-        if (*p < ' ' || *p > '~')
-            *p = '?';
+    char text[RELEASE_MESSAGE_BYTES];
+    snprintf(text, sizeof text, "%s%s", prefix, message);
+    ascii_copy(f->message, sizeof f->message, str_of(text));
 }
 
 void release_fetch_fail(struct release_part *r, int rc, const char *message)

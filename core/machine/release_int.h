@@ -2,7 +2,7 @@
 #ifndef MACHINE_RELEASE_INT_H
 #define MACHINE_RELEASE_INT_H
 
-#include "machine/agent.h"
+#include "machine/pod_probe.h"
 #include "release/manifest.h"
 
 enum { RELEASE_MESSAGE_BYTES = 1200, RELEASE_REQUEST_BYTES = 254, RELEASE_IMAGE_ID_BYTES = 72 };
@@ -31,6 +31,7 @@ struct release_part {
     char concluded_request[RELEASE_REQUEST_BYTES];
     struct client *client; /* of `call` */
     struct client_call *call;
+    struct pod_probe probe;
     char check[RELEASE_MESSAGE_BYTES]; /* the health check that is failing */
 };
 
@@ -53,5 +54,7 @@ void release_fetch_remove_upload(struct release_part *r, const struct json *spec
 
 /* release_trial.c: runs the health checks once, and confirms the release if all pass. */
 void release_trial_check(struct release_part *r);
+/* The `done` of release_part.probe. */
+void release_trial_probed(void *ctx, const char *failure);
 
 #endif

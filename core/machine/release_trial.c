@@ -9,10 +9,10 @@
  * deadline.
  */
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/ascii.h"
 #include "machine/release_int.h"
 
 enum { REQUEST_MS = 10000 };
@@ -20,11 +20,10 @@ enum { REQUEST_MS = 10000 };
 static void fail(struct release_part *r, const char *what, const char *why)
 {
     struct arena a CLEANUP_ARENA;
+    char text[RELEASE_MESSAGE_BYTES];
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    snprintf(r->check, sizeof r->check, "%s%.500s", what, why);
-    for (char *p = r->check; *p; p++)
-        if (*p < ' ' || *p > '~')
-            *p = '?';
+    snprintf(text, sizeof text, "%s%.500s", what, why);
+    ascii_copy(r->check, sizeof r->check, str_of(text));
     const struct json *attempt = json_get(r->disk, "attempt");
     if (!str_is(json_path_str(attempt, "phase"), "Rebooting") ||
         str_is(json_path_str(attempt, "check"), r->check)) {
@@ -49,34 +48,12 @@ static void confirmed(void *ctx, const struct operation_result *result)
     release_finish(r, result);
 }
 
-static void probed(void *ctx, const struct operation_result *result)
+void release_trial_probed(void *ctx, const char *failure)
 {
-    if (result->rc < 0)
-        fail(ctx, "", result->message);
+    if (failure)
+        fail(ctx, "", failure);
     else
         release_request(ctx, OPERATION_RELEASE_CONFIRM, NULL, -1, confirmed);
-}
-
-static void inspected(void *ctx, const struct runtime_result *result,
-                      const struct runtime_streams *streams)
-{
-    if (result->rc < 0) {
-        fail(ctx, "the runtime does not find the probe pod: ", result->message);
-        return;
-    }
-    release_request(ctx, OPERATION_POD_PROBE, NULL, streams->out, probed);
-    close(streams->out);
-}
-
-static void probe(struct release_part *r)
-{
-    struct runtime *runtime = r->options->runtime;
-    struct err err = {0};
-    const char *uid;
-    if (r->options->probe_pod_start(r->options->ctx, &uid, &err) < 0)
-        fail(r, "", err.text);
-    else
-        runtime->ops->plugin_open(runtime->self, RUNTIME_INSPECT, uid, STR(""), inspected, r);
 }
 
 static void check_node(struct release_part *r, const struct json *node)
@@ -93,7 +70,7 @@ static void check_node(struct release_part *r, const struct json *node)
     else if (!str_is(json_path_str(ready, "status"), "True"))
         fail(r, "the node is not Ready: ", json_path_cstr(ready, "message"));
     else
-        probe(r);
+        pod_probe_run(&r->probe);
 }
 
 static void read_failed(struct release_part *r, const char *message)

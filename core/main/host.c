@@ -312,7 +312,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         return;
     }
     if (c.install[0]) {
-        fail(h, "keelson.yaml: install: only the appliance installs itself to a disk; remove this key on a Linux host");
+        fail(h, CONFIG_INSTALL_ON_HOST);
         h->status = 2;
         return;
     }

@@ -1,5 +1,5 @@
 /*
- * The pod from which a trial boot checks the pod network: see node.h. It is a static pod whose
+ * The pod from which a trial checks the pod network: see node.h. It is a static pod whose
  * container is never started, so it needs neither the scheduler nor an image, while CNI plugins
  * that look pods up in the API find its mirror.
  */

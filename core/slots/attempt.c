@@ -4,6 +4,7 @@
  * Both releases read and write the record, so its members keep their meaning.
  */
 #include "base/log.h"
+#include "codec/ascii.h"
 #include "slots/slots_int.h"
 
 enum { RECORD_BYTES = 16 << 10 };
@@ -103,10 +104,7 @@ int slots_activate(struct slots *s, const struct slots_activation *a, struct err
 static void set_text(struct slots *s, const char *member, struct str text)
 {
     char plain[2 * SLOTS_TEXT_BYTES];
-    str_copy(plain, sizeof plain, text);
-    for (char *p = plain; *p; p++)
-        if (*p < ' ' || *p > '~')
-            *p = '?';
+    ascii_copy(plain, sizeof plain, text);
     json_set_cstr(s->arena, s->attempt, member, plain);
 }
 

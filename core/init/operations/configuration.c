@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "codec/ascii.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/supervisor_configuration.h"
@@ -43,6 +44,7 @@ int operation_configuration_status(struct operation_call *call, struct err *err)
     json_set_bool(a, call->result, "trial",
                   sources.state == CONFIG_TRIAL || sources.state == CONFIG_TRIAL_ADDRESSING);
     json_set_bool(a, call->result, "addressing", sources.state == CONFIG_TRIAL_ADDRESSING);
+    json_set_bool(a, call->result, "checksPods", sources.checks_pods);
     json_set_str(a, call->result, "problem", sources.problem);
     return 0;
 }
@@ -72,6 +74,7 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
         return rc;
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
     sources.problem = STR("");
+    sources.checks_pods = json_path_bool(call->arguments, "checksPods", false);
     sources.state = change.addressing ? CONFIG_TRIAL_ADDRESSING : CONFIG_TRIAL;
     imsg_put_u64(call->to_supervisor, TAG_CONFIG_RESTARTS, change.restarts);
     imsg_put_u64(call->to_supervisor, TAG_CONFIG_TRIAL_S, (uint64_t)trial_s);
@@ -80,8 +83,10 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
 
 int operation_configuration_check(struct operation_call *call, struct err *err)
 {
-    (void)call;
+    char failure[CONFIGURATION_FAILURE_BYTES];
     (void)err;
+    ascii_copy(failure, sizeof failure, json_path_str(call->arguments, "failure"));
+    imsg_put_cstr(call->to_supervisor, TAG_CONFIG_PROBLEM, failure);
     return 0;
 }
 
@@ -127,7 +132,8 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
 }
 
 /* In a child without rights, since this process still needs its own. */
-static int validate(struct arena *a, const struct config_sources *sources, struct err *err)
+static int validate(const struct operation_call *call, const struct config_sources *sources,
+                    struct err *err)
 {
     struct err verdict = {0};
     struct config_resolved resolved;
@@ -137,8 +143,11 @@ static int validate(struct arena *a, const struct config_sources *sources, struc
     pid_t pid = fork();
     if (pid == 0) {
         if (setup_confine_parser(&verdict) == 0 &&
-            config_sources_resolve(a, sources, &resolved, &verdict) == 0)
+            config_sources_resolve(call->arena, sources, &resolved, &verdict) == 0) {
             verdict.code = 0;
+            if (!call->appliance && resolved.config->install[0])
+                err_set(&verdict, E_INVALID, CONFIG_INSTALL_ON_HOST);
+        }
         _exit(write(pipe_fds[1], &verdict, sizeof verdict) == sizeof verdict ? 0 : 1);
     }
     close(pipe_fds[1]);
@@ -155,7 +164,7 @@ static int write_file(struct operation_call *call, const struct config_sources *
                       struct err *err)
 {
     if (call->appliance)
-        return setup_esp_write("keelson.yaml", sources->file, err);
+        return setup_esp_put_config(sources->file, err);
     struct str path = arena_str(call->arena, sources->path);
     return path.p ? file_write_atomic(FILE_HERE, path.p, sources->file, 0600, err)
                   : err_set(err, E_NOMEM, "out of memory");
@@ -167,7 +176,7 @@ int operation_configuration_replace(struct operation_call *call, struct err *err
     bool drop = json_path_bool(call->arguments, "dropStored", false);
     bool dry_run = json_path_bool(call->arguments, "dryRun", false);
     struct config_sources sources;
-    if (file ? !json_is(file, JSON_STRING) : !drop)
+    if (file ? !json_str(file).n : !drop)
         return err_set(err, E_INVALID, "give a keelson.yaml, or drop the stored configuration");
     if (json_str(file).n >= CONFIG_FILE_MOST)
         return err_set(err, E_TOO_LARGE, "keelson.yaml is larger than 256 KiB");
@@ -180,7 +189,7 @@ int operation_configuration_replace(struct operation_call *call, struct err *err
     sources.layers = STR("");
     if (!drop)
         rc = setup_read_stored_layers(call->arena, call->data_dir, &sources.layers, err);
-    if (rc < 0 || (rc = validate(call->arena, &sources, err)) < 0)
+    if (rc < 0 || (rc = validate(call, &sources, err)) < 0)
         return rc;
     json_set_bool(call->arena, call->result, "restart", !dry_run);
     if (dry_run)

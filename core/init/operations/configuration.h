@@ -7,13 +7,15 @@
 
 #include "init/operations/operations.h"
 
-/* Result: {revision, sources: [{name, uid, generation}], effective, trial, addressing, problem}.
- * `addressing`: the trial changes how other machines reach this one. */
+/* Result: {revision, sources: [{name, uid, generation}], effective, trial, addressing, checksPods,
+ * problem}. `addressing`: the trial changes how other machines reach this one. */
 int operation_configuration_status(struct operation_call *call, struct err *err) MUST_CHECK;
-/* Starts a trial. Arguments: {revision, layers, trialSeconds}. -E_INVALID changes nothing. */
+/* Starts a trial. Arguments: {revision, layers, trialSeconds, checksPods}. -E_INVALID changes
+ * nothing. */
 int operation_configuration_try(struct operation_call *call, struct err *err) MUST_CHECK;
 /* The supervisor refuses this one and the next with -E_AGAIN until the processes run steadily, and
- * with -E_CONFLICT if there is no trial. This one does nothing else. */
+ * with -E_CONFLICT if there is no trial. Arguments: {failure}, the caller's check that is failing,
+ * which becomes the reason for a revert. */
 int operation_configuration_check(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Stores the layers that are on trial. */
 int operation_configuration_confirm(struct operation_call *call, struct err *err) MUST_CHECK;

@@ -16,7 +16,7 @@
 
 #define SERVICE "kubernetes.default.svc.cluster.local"
 
-enum { UID_PROBE = 2000000098 }; /* nobody else's; see core/link/role.c */
+enum { UID_PROBE = 2000000097 }; /* nobody else's; see core/link/role.c */
 enum { SERVICE_PORT = 443, WAIT_MS = 3000, MESSAGE_BYTES = 1500 };
 
 static int enter_pod(struct operation_call *call, struct err *err)

@@ -1,5 +1,6 @@
 /* The setup steps that read and write files of the boot disk's ESP. See setup.h. */
 #include <stdio.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -8,6 +9,7 @@
 #include "drivers/boot/modules.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_nocloud.h"
+#include "install/volume.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/file.h"
 
@@ -73,6 +75,30 @@ int setup_esp_write(const char *name, struct str content, struct err *err)
     rc = file_write_atomic(FILE_HERE, path, content, 0600, err);
     int released = disks_detach("/esp");
     return rc < 0 ? rc : released;
+}
+
+int setup_open_boot_disk(struct raw_disk *disk, enum raw_disk_access access, const char *name,
+                         struct gpt_partition *ret_partition, struct err *err)
+{
+    struct gpt table;
+    int rc = raw_disk_open(disk, DEVICE_DISK, access, err);
+    if (rc == 0 && (rc = gpt_read(&disk->io, &table, err)) == 0 &&
+        !gpt_find(&table, name, ret_partition))
+        rc = err_set(err, E_IO, "it has no partition %s", name);
+    return rc < 0 ? err_wrap(err, rc, "the boot disk") : 0;
+}
+
+/* Not through the kernel's FAT driver, after which a power cut can leave an empty file or none.
+ * Both are valid, and would make the node start a cluster of its own. */
+int setup_esp_put_config(struct str text, struct err *err)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct gpt_partition esp;
+    int rc = lock_esp(err);
+    if (rc < 0 || (rc = setup_open_boot_disk(&disk, RAW_DISK_WRITE, PARTITION_ESP, &esp, err)) < 0)
+        return rc;
+    struct fat_place place = volume_of(&disk.io, &esp);
+    return fat_put(&place, "keelson.yaml", text, (int64_t)time(NULL), err);
 }
 
 int setup_deliver_esp(struct setup *s, struct err *err)

@@ -2,6 +2,7 @@
 #ifndef INIT_SETUP_SETUP_INT_H
 #define INIT_SETUP_SETUP_INT_H
 
+#include "drivers/install/raw_disk.h"
 #include "init/setup/setup.h"
 
 enum { CONFIG_TEXT_MOST = 256 * 1024 }; /* of keelson.yaml, and of admin.kubeconfig */
@@ -34,6 +35,11 @@ int setup_panic_log(struct setup *s, struct err *err) MUST_CHECK;
 int setup_mount_esp(bool read_only, struct err *err) MUST_CHECK;
 /* Replaces a file in the root directory of the ESP. */
 int setup_esp_write(const char *name, struct str content, struct err *err) MUST_CHECK;
+/* Replaces keelson.yaml there, atomically also across a power cut. text is not empty. */
+int setup_esp_put_config(struct str text, struct err *err) MUST_CHECK;
+/* Opens the boot disk and finds a partition by its name. Close it also after a failure. */
+int setup_open_boot_disk(struct raw_disk *disk, enum raw_disk_access access, const char *name,
+                         struct gpt_partition *ret_partition, struct err *err) MUST_CHECK;
 /* keelson.yaml, already open, parsed after all rights are gone; file: its name in messages. */
 int setup_parse_config(struct setup *s, int fd, const char *file, struct err *err) MUST_CHECK;
 

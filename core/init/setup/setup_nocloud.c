@@ -2,7 +2,6 @@
 #include "init/setup/setup_nocloud.h"
 
 #include <stdio.h>
-#include <time.h>
 
 #include "drivers/boot/disk_layout.h"
 #include "drivers/install/guest_disks.h"
@@ -12,7 +11,6 @@
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "install/nocloud.h"
-#include "install/volume.h"
 #include "port/file.h"
 
 #define MOUNT_DIR "/run/keelson-nocloud/volume"
@@ -25,17 +23,6 @@ static const char *type_of(const char *device)
     return nocloud_volume_type(guest_disks_read_head(device, head, sizeof head));
 }
 
-static int open_boot_disk(struct raw_disk *disk, enum raw_disk_access access, const char *name,
-                          struct gpt_partition *ret_partition, struct err *err)
-{
-    struct gpt table;
-    int rc = raw_disk_open(disk, DEVICE_DISK, access, err);
-    if (rc == 0 && (rc = gpt_read(&disk->io, &table, err)) == 0 &&
-        !gpt_find(&table, name, ret_partition))
-        rc = err_set(err, E_IO, "it has no partition %s", name);
-    return rc < 0 ? err_wrap(err, rc, "the boot disk") : 0;
-}
-
 int setup_nocloud_find(struct err *err)
 {
     CLEANUP_ARENA struct arena a;
@@ -43,7 +30,7 @@ int setup_nocloud_find(struct err *err)
     struct gpt_partition state;
     const char *found = NULL;
     arena_init(&a, ARENA_BYTES);
-    int rc = open_boot_disk(&disk, RAW_DISK_READ, PARTITION_STATE, &state, err);
+    int rc = setup_open_boot_disk(&disk, RAW_DISK_READ, PARTITION_STATE, &state, err);
     if (rc < 0 || (state.attributes & STATE_ATTRIBUTE_IN_USE) ||
         (rc = guest_disks_load_drivers(err)) < 0)
         return rc;
@@ -101,19 +88,12 @@ int setup_nocloud_read(struct setup *s, struct err *err)
     return 0;
 }
 
-/* Not through the kernel's FAT driver: after a power cut, an empty file would be valid. */
 int setup_nocloud_write(struct setup *s, struct err *err)
 {
-    CLEANUP_RAW_DISK struct raw_disk disk;
     CLEANUP_FREE char *text = mem_alloc(CONFIG_TEXT_MOST);
-    struct gpt_partition esp;
     size_t n;
-    int rc = open_boot_disk(&disk, RAW_DISK_WRITE, PARTITION_ESP, &esp, err);
-    if (rc == 0)
-        rc = text ? file_read_fd(s->fd, text, CONFIG_TEXT_MOST, &n, err)
-                  : err_set(err, E_NOMEM, "out of memory");
-    if (rc < 0)
-        return rc;
-    struct fat_place place = volume_of(&disk.io, &esp);
-    return fat_put(&place, "keelson.yaml", str_make(text, n), (int64_t)time(NULL), err);
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read_fd(s->fd, text, CONFIG_TEXT_MOST, &n, err);
+    return rc < 0 ? rc : setup_esp_put_config(str_make(text, n), err);
 }

@@ -30,6 +30,7 @@ Json = dict[str, Any]
 hosts.enter_namespace()
 h = hosts.Hosts(4, control=3, config="pods: {most: 120, pod_pids_limit: 5000}\n")
 h.host("node1").options += ["--etcd-listen", "127.0.0.1:2379"]
+h.host("node3").options += ["--etcd-listen", "127.0.0.1:2379"]  # it joins, and must not restart for that
 shell = pages.Shell(h.dir)
 
 
@@ -94,7 +95,9 @@ def wait_log(node: str, text: str, count: int) -> None:
 
 
 def processes() -> dict[str, dict[str, int]]:
-    return {n: {role: pid for role, pid in h.roles(n).items() if role != "setup"} for n in h.hosts}
+    """The oldest of each title: the runtime's children have its title while they work on the probe pod."""
+    return {n: {m[1]: pid for pid, title in sorted(h.processes(n).items(), reverse=True)
+                if (m := re.match(r"keelson: (\w+)", title)) and m[1] != "setup"} for n in h.hosts}
 
 
 def restarted(before: dict[str, dict[str, int]]) -> dict[str, set[str]]:
@@ -117,6 +120,9 @@ def up() -> None:
     same(effective("node4", "dns.cache_seconds"), ("30", "default"))
     same(effective("node4", "join.token"), ("<redacted>", "file"))
     same(effective("node1", "store.etcd_listen"), ("127.0.0.1:2379", "flag"))
+    etcd = h.inside("node3", "curl", "-s", "--noproxy", "*", "--http2-prior-knowledge", "-XPOST", "-w", "%{http_version}",
+                    "-H", "content-type: application/grpc", "http://127.0.0.1:2379/etcdserverpb.Maintenance/Status", check=False)
+    expect(etcd.stdout.endswith("2"), f"node3 does not serve the etcd API: {etcd}")
     subprocess.run([Path(cluster.IMAGES, "make"), f"{h.dir}/images"], check=True, capture_output=True)
     subprocess.run(["tar", "-C", f"{h.dir}/images/busybox", "-cf", f"{h.dir}/busybox.tar", "."], check=True)
     subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig("node1"), f"{h.dir}/busybox.tar"],
@@ -261,6 +267,26 @@ def cut_off() -> None:
     expect(reported("node4")["request"] != request, "no new request")
 
 
+def pod_traffic() -> None:
+    """a change that breaks DNS for pods is reverted, and an unrelated change does not repeat it"""
+    trials = {n: log(n).count("is on trial") for n in h.hosts}
+    apply("dns", {"dns": {"rewrites": [{"from": "kubernetes.default.svc.cluster.local", "to": "gone.default.svc.cluster.local"}]}},
+          trialSeconds=15)
+    reaches("dns", "Failed", "^node4 reverted the change: not confirmed within 15 s: a pod ")
+    request = reported("node4")["request"]
+    apply("unrelated", {"pods": {"max_pods": 190}}, nodeName="node4")
+    reaches("unrelated", "Progressing", "^node4 is waiting for the NodeConfiguration dns, which has failed on node4")
+    reaches("dns", "Failed")
+    same(get(f"{GROUP}/nodemachines/node4")["spec"]["configuration"]["request"], request)
+    delete("dns")
+    reaches("unrelated", "Applied")
+    same({n: log(n).count("is on trial") - trials[n] for n in h.hosts}, {"node1": 0, "node2": 0, "node3": 0, "node4": 2})
+    delete("unrelated")
+    probes = lambda: get("/api/v1/namespaces/kube-node-lease/pods")["items"]  # noqa: E731
+    wait(probes, lambda: not probes())
+    same([n for n in h.hosts if "omits the pod network" in log(n)], [])
+
+
 def refused() -> None:
     """a node refuses what it cannot apply, and restarts nothing"""
     before = processes()
@@ -347,7 +373,7 @@ def undo() -> None:
 
 
 pods: set[int] = set()
-STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, refused, process_does_not_start,
+STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, refused, process_does_not_start,
          keeps_exiting, boots_without_the_api, later_node, undo]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))

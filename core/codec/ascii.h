@@ -1,0 +1,16 @@
+/* For a message from another process, which may have been cut within a character. */
+#ifndef CODEC_ASCII_H
+#define CODEC_ASCII_H
+
+#include "base/str.h"
+
+/* As str_copy, with '?' for each byte that is not printable ASCII. size is not 0. */
+static inline void ascii_copy(char *dst, size_t size, struct str s)
+{
+    str_copy(dst, size, s);
+    for (char *p = dst; *p; p++)
+        if (*p < ' ' || *p > '~')
+            *p = '?';
+}
+
+#endif

@@ -1,0 +1,23 @@
+/*
+ * The check of pod traffic that the trials of releases and configurations share: a pod gets its
+ * network, resolves the Service default/kubernetes and connects to it. The pod remains until
+ * machine_agent_options.probe_pod_stop.
+ */
+#ifndef MACHINE_POD_PROBE_H
+#define MACHINE_POD_PROBE_H
+
+#include "machine/agent.h"
+
+struct pod_probe {
+    const struct machine_agent_options *options;
+    /* failure: NULL, or what does not work; valid during the call. */
+    void (*done)(void *ctx, const char *failure);
+    void *ctx;
+};
+
+/* Checks once. `done` runs once, perhaps before this returns. The first checks fail while the pod
+ * starts. */
+void pod_probe_run(struct pod_probe *p);
+void pod_probe_cancel(struct pod_probe *p);
+
+#endif
