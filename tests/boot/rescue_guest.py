@@ -16,10 +16,10 @@ class Guest(Pc):
     disk: Disk
     shell: pages.Shell
 
-    def prepare(self) -> None:
-        self.disk = self.flash("node1")
-        self.config = (self.dir / "node1/keelson.yaml").read_text()
-        self.shell = pages.Shell(str(self.dir))
+    def prepare(self, name: str = "node1") -> None:
+        self.disk = self.flash(name)
+        self.config = (self.dir / name / "keelson.yaml").read_text()
+        self.shell = pages.Shell(str(self.dir / name))
         # The node's certificate has this address too, and the test has a network namespace of its own.
         self.shell.env.update(KUBECONFIG=str(self.kubeconfig), ADDRESS="127.0.0.1")
         self.shell.run(RESCUE, "1. Extract your credentials")

@@ -7,7 +7,7 @@ import re
 import sys
 from pathlib import Path
 
-from rescue_guest import RESCUE, Guest, cluster
+from rescue_guest import RESCUE, Guest, cluster, run
 
 import incidents  # noqa: E402
 import pods  # noqa: E402
@@ -24,6 +24,7 @@ def a_restarted_journal_loses_and_repeats_nothing(g: Guest) -> None:
     g.wait_ready()
     g.load_busybox()
     g.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(pods.pod("inspector", nodeName=None, **pods.INSPECTOR)))
+    pods.same(inside(g, "cd /proc/sys/kernel; cat hardlockup_panic softlockup_panic hung_task_panic").split(), ["1", "0", "0"])
     incidents.expect_kill("journal")
     inside(g, "echo before >/host/dev/kmsg; kill -9 $(grep -lx journal /proc/[0-9]*/comm | cut -d/ -f3); echo meanwhile >/host/dev/kmsg")
     inside(g, "grep -q meanwhile /host/state/journal/console.log")
@@ -61,11 +62,31 @@ def a_blank_node_without_a_ca_says_so_on_the_console(g: Guest) -> None:
     g.wait(r"port 10270 +refusing all clients")
 
 
+def a_node_without_a_usable_state_partition_serves_its_log_and_takes_a_file(g: Guest) -> None:
+    g.unplug()
+    g.prepare("broken")
+    state = g.disk.partitions()["KEELSON-STATE"]
+    g.disk.write(state["start"] * 512, bytes(state["size"] * 512))
+    g.boot()
+    g.wait("the state partition cannot be repaired")
+    g.wait(r"port 10270 +cluster certificate")
+    g.wait(r"addresses +10\.0\.2\.15")
+    assert " on broken\n" in g.shell.run(RESCUE, "2. Connect")
+    assert "the state partition cannot be repaired" in g.shell.script("rescue '/logs/?query=init'")
+    g.shell.script("rescue /support-bundle -o bundle.tar.gz; tar -tzf bundle.tar.gz")
+    (g.shell.dir / "keelson.yaml").write_text(g.config + "pods: {max_pods: 77}\n")
+    assert "the node reboots" in g.shell.run(RESCUE, "4. Replace keelson.yaml")
+    g.wait("Keelson: restarting")
+    g.unplug()
+    assert "max_pods: 77" in run("mtype", "-i", f"{g.disk.path}@@1M", "::keelson.yaml")
+
+
 if __name__ == "__main__":
     guest = Guest(Path(cluster.BUILD, "test-rescue-long"))
     try:
         sys.exit(steps.run([a_restarted_journal_loses_and_repeats_nothing, a_panic_is_in_the_log_of_its_boot,
                             a_broken_file_keeps_its_static_address_and_the_stored_ca,
-                            a_blank_node_without_a_ca_says_so_on_the_console], guest))
+                            a_blank_node_without_a_ca_says_so_on_the_console,
+                            a_node_without_a_usable_state_partition_serves_its_log_and_takes_a_file], guest))
     finally:
         guest.close()

@@ -13,6 +13,7 @@ from pathlib import Path
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import cluster  # noqa: E402
 import empty_image  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
@@ -176,6 +177,14 @@ def validate_explains_an_installer(c):
         expect(said in keelson("config", "validate", path, status=status), f"{text}: expected {said}")
 
 
+def a_host_refuses_to_install(c):
+    config = Path(c.dir, "host.yaml")
+    config.write_text("install: {disk: {serial: no-such-disk}}\n")
+    said = keelson("run", "--data", f"{c.dir}/data", "--config", config, "--role=control", f"--listen=127.0.0.1:{cluster.free_port()}", status=2)
+    expect("install: only the appliance installs itself" in said, said)
+    expect(not Path(c.dir, "data/admin.kubeconfig").exists(), "it has started a cluster")
+
+
 class World:
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="keelson-program-")
@@ -189,6 +198,7 @@ if __name__ == "__main__":
         sys.exit(steps.run([help_is_one, new_goes_into_an_image, defaults_lose_nothing, put_keeps_the_identity,
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
-                            restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer], world))
+                            restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,
+                            a_host_refuses_to_install], world))
     finally:
         shutil.rmtree(world.dir)

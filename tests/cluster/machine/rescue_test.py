@@ -99,6 +99,7 @@ def bad_requests_change_nothing(c: Cluster) -> None:
     before = Path(c.host(WORKER).config).read_text()
     for text, query, options, expected in (
             (b"name: node3\nnmae: x\n", "", (), r"line 2, column 1.*422$"), (b"", "", (), r"body is empty.*400$"),
+            (b"install: {disk: {serial: none}}\n", "", (), r"only the appliance installs.*422$"),
             (b"name: \xff\n", "", (), r"UTF-8.*400$"), (b"{}", "?dryrun=All", (), r"only option.*400$"),
             (b"#" * 300000, "", (), "413$"), (b"#" * 300000, "", ("-H", "Transfer-Encoding: chunked"), "413$"),
             (b"{}", "", ("-X", "POST"), r"takes only PUT.*405$"), (b"{}", "?dryRun=All", (), r"nothing was changed.*200$")):
@@ -109,7 +110,7 @@ def bad_requests_change_nothing(c: Cluster) -> None:
     assert Path(c.host(WORKER).config).read_text() == before
 
 
-def a_configuration_from_the_api_is_discarded(c: Cluster) -> None:
+def discards(c: Cluster, request: Callable[[], str]) -> None:
     c.kubectl("node1", "create", "-f", "-", input=json.dumps({
         "apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "few"},
         "spec": {"nodeName": WORKER, "config": {"pods": {"max_pods": 7}}}}))
@@ -117,7 +118,7 @@ def a_configuration_from_the_api_is_discarded(c: Cluster) -> None:
     wait("the worker stores it", lambda: stored.exists() and any("max_pods" in file.read_text() for file in stored.iterdir()))
     c.cut(WORKER)
     c.connect(WORKER)
-    assert "Keelson restarts" in c.shell.run(PAGE, "Discard the configuration from the API")
+    assert "Keelson restarts" in request()
 
     def max_pods() -> object:
         c.sh("rescue /support-bundle -o bundle.tar.gz")
@@ -126,6 +127,19 @@ def a_configuration_from_the_api_is_discarded(c: Cluster) -> None:
     c.kubectl("node1", "delete", "nodeconfiguration", "few", "--wait=false")
     c.heal()
     wait("the node reports it", lambda: c.max_pods(WORKER) == "110")
+
+
+def a_configuration_from_the_api_is_discarded(c: Cluster) -> None:
+    discards(c, lambda: c.shell.run(PAGE, "Discard the configuration from the API"))
+
+
+def the_command_discards_it_too_but_only_when_confirmed(c: Cluster) -> None:
+    def revert() -> str:
+        command = f"{c.binary} rescue revert {c.host(WORKER).address}"
+        assert "add --yes" in c.sh(f"{command} 2>&1 </dev/null || true") and any(Path(c.host(WORKER).data, "configuration").iterdir())
+        return c.sh(f"{command} --yes")
+    wait("the last one is gone", lambda: not c.kubectl("node1", "get", "nodeconfigurations", "-o", "name"))
+    discards(c, revert)
 
 
 def a_node_with_nothing_to_trust_refuses_and_says_so(c: Cluster) -> None:
@@ -179,6 +193,6 @@ if __name__ == "__main__":
     sys.exit(hosts.run(Cluster(3, control=2, options=["--rescue-listen", "0.0.0.0:10270"]), [
         (step.__name__.replace("_", " "), step) for step in (
             a_healthy_node_runs_no_rescue_process_until_a_client_connects, only_administrators_are_admitted,
-            bad_requests_change_nothing, a_configuration_from_the_api_is_discarded,
+            bad_requests_change_nothing, a_configuration_from_the_api_is_discarded, the_command_discards_it_too_but_only_when_confirmed,
             a_node_with_nothing_to_trust_refuses_and_says_so, a_node_trusts_the_ca_that_its_token_signs,
             a_node_with_a_wrong_token_is_corrected_and_joins, a_node_without_quorum_serves_its_log_and_takes_a_configuration)]))

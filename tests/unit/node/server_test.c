@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -535,6 +536,52 @@ static void exec_is_spoken_over_spdy_too(void **state)
     buf_done(&out);
 }
 
+/* ---- uploading a release ---- */
+
+static struct {
+    runtime_image_fn *done;
+    void *ctx;
+} loading;
+
+/* Reads nothing, and responds when the test says so. */
+static void load_slowly(void *self, int fd, runtime_image_fn *done, void *ctx)
+{
+    (void)self;
+    close(fd);
+    loading.done = done;
+    loading.ctx = ctx;
+}
+
+static void a_release_that_announces_too_much_is_refused_at_once(void **state)
+{
+    (void)state;
+    w.node->o.appliance = true;
+    const char *response = ask("POST", "/releases", "Content-Length: 536870913\r\n");
+    assert_true(has(response, "HTTP/1.1 413 ") && has(response, "the limit is 512 MiB"));
+}
+
+static void a_release_without_a_length_is_refused_at_the_limit(void **state)
+{
+    static const char zeros[0x8000];
+    static struct runtime_ops ops;
+    size_t sent = 0;
+    (void)state;
+    signal(SIGPIPE, SIG_IGN);
+    ops = *w.rt.runtime.ops;
+    ops.image_load = load_slowly;
+    w.rt.runtime.ops = &ops;
+    w.node->o.appliance = true;
+    assert_string_equal(ask("POST", "/releases", "Transfer-Encoding: chunked\r\n"), "");
+    for (; !buf_len(&got) && sent < 513 << 20; sent += sizeof zeros) {
+        send_bytes(STR("8000\r\n"));
+        send_bytes(str_make(zeros, sizeof zeros));
+        send_bytes(STR("\r\n"));
+        receive(1);
+    }
+    assert_true(sent > 512 << 20 && has(buf_cstr(&got), "HTTP/1.1 413 "));
+    loading.done(loading.ctx, &(struct runtime_result){-E_EOF, "truncated"}, NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -557,6 +604,8 @@ int main(void)
         T(exec_is_spoken_over_spdy_too),
         T(port_forward_copies_both_ways),
         T(a_refused_port_is_said_on_the_error_stream),
+        T(a_release_that_announces_too_much_is_refused_at_once),
+        T(a_release_without_a_length_is_refused_at_the_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
