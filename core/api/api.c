@@ -26,6 +26,7 @@
 #include "api/verbs/node_pods.h"
 #include "api/write.h"
 #include "base/assert.h"
+#include "client/node_certificates.h"
 #include "codec/time.h"
 #include "store/format.h"
 
@@ -161,6 +162,16 @@ void api_free(struct api *api)
     mem_free(api->ca_pem);
     mem_free(api->issuer);
     mem_free(api);
+}
+
+int api_set_trust(struct api *api, struct str trust_pem)
+{
+    char *copy = mem_strndup(trust_pem.p, trust_pem.n);
+    if (!copy)
+        return -E_NOMEM;
+    mem_free(api->ca_pem);
+    api->ca_pem = copy;
+    return 0;
 }
 
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem)
@@ -523,6 +534,10 @@ static void dispatch_current(struct api_request *r)
         }
     if (str_is(r->url.path, "/logs/audit.log")) {
         audit_log_handle(r);
+        return;
+    }
+    if (str_is(r->url.path, TRUST_BUNDLE_PATH)) {
+        reply_bytes(r, 200, "application/x-pem-file", str_of(r->api->ca_pem));
         return;
     }
     if (str_is(r->url.path, "/metrics")) {

@@ -148,6 +148,8 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err) 
 void api_free(struct api *api);
 /* What other API servers know this one by (client certificate "front-proxy-client"), from now on. */
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem);
+/* Replaces api_options.ca_pem. api_bootstrap publishes it. -E_NOMEM. */
+int api_set_trust(struct api *api, struct str trust_pem) MUST_CHECK;
 /* Through whom costs learn what pods use (metrics.k8s.io). NULL, before it is closed: nobody. */
 void api_front(struct api *api, struct client *front);
 /* From now on this member's service account key is published, and the keys of the cluster are kept

@@ -16,7 +16,7 @@
 #include "join/join_files.h"
 #include "keys/clock_floor.h"
 
-enum { RETRY_MS = 2000, LOOK_MS = 500, MEMORY_MOST = 1024 * 1024, DER_MOST = 512, SEALED_MOST = 16 * 1024 };
+enum { RETRY_MS = 2000, LOOK_MS = 500, MEMORY_MOST = 1024 * 1024, DER_MOST = 512, SEALED_MOST = 48 * 1024 };
 
 struct join_member {
     struct join_member_options o;

@@ -109,7 +109,7 @@ int hand_over_open(const struct crypto_key *own, struct str sealed, struct buf *
                    struct str ret_texts[HAND_OVER_TEXTS], struct err *err)
 {
     size_t n = sealed.n < HEAD ? 0 : (size_t)(unsigned char)sealed.p[1] | (size_t)(unsigned char)sealed.p[2] << 8;
-    if (sealed.n < HEAD || sealed.p[0] != VERSION || !n || n > DER_MOST || sealed.n > HAND_OVER_MOST + 1024 ||
+    if (sealed.n < HEAD || sealed.p[0] != VERSION || !n || n > DER_MOST || sealed.n > HAND_OVER_SEALED_MAX ||
         sealed.n < HEAD + n + AEAD_NONCE_BYTES + AEAD_TAG_BYTES)
         return err_set(err, E_INVALID, "the cluster's keys: malformed");
     struct str der = str_make(sealed.p + HEAD, n), rest = str_make(der.p + n, sealed.n - HEAD - n);

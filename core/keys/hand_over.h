@@ -4,7 +4,8 @@
  *
  * Sealed: u8 version (1), u16 n little-endian, n bytes: the fresh public key (SubjectPublicKeyInfo),
  * 12 bytes nonce, ciphertext, 16 bytes tag. Inside: four texts, each u32 n and n bytes of PEM: CA
- * certificate and key, peer CA certificate and key.
+ * certificate and key, peer CA certificate and key. After a rotation, the first is the set of CAs
+ * (ca_set.h), the second has its keys, and the others are empty.
  */
 #ifndef KEYS_HAND_OVER_H
 #define KEYS_HAND_OVER_H
@@ -12,7 +13,7 @@
 #include "base/buf.h"
 #include "port/crypto.h"
 
-enum { HAND_OVER_TEXTS = 4, HAND_OVER_MOST = 12 * 1024 };
+enum { HAND_OVER_TEXTS = 4, HAND_OVER_MOST = 34 * 1024, HAND_OVER_SEALED_MAX = HAND_OVER_MOST + 1024 };
 
 /* Appends. to: the receiver's public half. */
 int hand_over_seal(const struct crypto_key *to, const struct str texts[HAND_OVER_TEXTS], struct buf *out,

@@ -1,12 +1,13 @@
 /* See key_bundle.h. */
 #include "keys/key_bundle.h"
 
+#include "keys/ca_set.h"
 #include "port/file.h"
 
 enum { FILE_MOST = 32 * 1024 };
 
 /* In the order in which they are written: where there is a certificate, there is its key. */
-static const char *const names[] = {"sa.old", "sa.key", "ca.key", "ca.crt"};
+static const char *const names[] = {"sa.old", "sa.key", "ca.key", CA_SET_FILE, "ca.crt"};
 enum { NAMES = sizeof names / sizeof names[0] };
 
 static int read_one(int dir_fd, const char *name, struct buf *out, struct err *err)

@@ -1,7 +1,8 @@
 /*
  * The files of the role keys that a restored cluster goes on with, as one text: for each "NAME SIZE"
  * on a line, its bytes, and the end of a line. The CA and the service-account keys; what replicas
- * and the store have for themselves is made anew.
+ * and the store have for themselves is made anew, except that a rotated peer CA is part of the set
+ * of CAs (ca_set.h).
  */
 #ifndef KEYS_KEY_BUNDLE_H
 #define KEYS_KEY_BUNDLE_H

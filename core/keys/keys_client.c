@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "keys/hand_over.h"
 #include "keys/keys_backup.h"
 
 enum { PEM_MOST = 64 * 1024, SIGN_WAITING = 256, INFO_ID = 1, IDENTITY_ID = 16, SIGN_ID = 1024 };
@@ -88,7 +89,7 @@ static void ask_sign(struct keys_client *k, const struct sign *s)
         imsg_put(&m, KEYS_TAG_MESSAGE, s->message);
     if (s->type == KEYS_SIGN)
         imsg_put_u64(&m, KEYS_TAG_VALUE, s->key);
-    if (s->type == KEYS_ADOPT)
+    if (s->type == KEYS_ADOPT || s->type == KEYS_CA_APPLY)
         imsg_put(&m, KEYS_TAG_CA, s->ca);
     if (s->type == KEYS_STORE) {
         imsg_put_u64(&m, KEYS_TAG_VALUE, s->renew);
@@ -177,7 +178,9 @@ static void info_is(struct keys_client *k, const struct imsg_in *m)
     buf_append_str(&k->info_public, public);
     if (!imsg_get_u64(m, KEYS_TAG_VALUE, &k->info_key) || k->info_ca.failed || k->info_public.failed)
         return;
-    struct keys_info info = {buf_str(&k->info_ca), buf_str(&k->info_public)};
+    struct keys_info info = {.ca_pem = buf_str(&k->info_ca), .service_account_public_pem = buf_str(&k->info_public)};
+    if (!imsg_get(m, KEYS_TAG_CA_SET, &info.ca_set))
+        return;
     k->info_fn(k->info_ctx, &info);
 }
 
@@ -229,6 +232,7 @@ static void readable(void *ctx, unsigned events)
             if (imsg_get(&m, KEYS_TAG_CERT, &sig))
                 signed_now(k, m.id, 0, sig, STR(""));
             break;
+        case KEYS_CA_IS:
         case KEYS_STORE_IS:
         case KEYS_BACKUP_SEAL:
             if (imsg_get(&m, KEYS_TAG_MESSAGE, &sig))
@@ -353,7 +357,7 @@ int keys_client_info(struct keys_client *k, void (*fn)(void *ctx, const struct k
 
 static int ask(struct keys_client *k, const struct sign *what, struct str message)
 {
-    if (message.n > KEYS_SIGN_MOST)
+    if (message.n > (what->type == KEYS_ADOPT ? HAND_OVER_SEALED_MAX : KEYS_SIGN_MOST))
         return -E_TOO_LARGE;
     if (k->sign_count >= SIGN_WAITING)
         return -E_BUSY;
@@ -419,6 +423,24 @@ int keys_client_adopt(struct keys_client *client, struct str sealed, struct str 
                       void (*done)(void *arg, int rc, struct str nothing, struct str why), void *arg)
 {
     return ask(client, &(struct sign){.type = KEYS_ADOPT, .granted = done, .arg = arg, .ca = ca_pem}, sealed);
+}
+
+int keys_client_ca_create(struct keys_client *client, struct str request,
+                          void (*done)(void *arg, int rc, struct str set, struct str why), void *arg)
+{
+    return ask(client, &(struct sign){.type = KEYS_CA_CREATE, .granted = done, .arg = arg}, request);
+}
+
+int keys_client_ca_apply(struct keys_client *client, struct str set, struct str sealed,
+                         void (*done)(void *arg, int rc, struct str public_der, struct str why), void *arg)
+{
+    return ask(client, &(struct sign){.type = KEYS_CA_APPLY, .granted = done, .arg = arg, .ca = set}, sealed);
+}
+
+int keys_client_ca_seal(struct keys_client *client, struct str public_der,
+                        void (*done)(void *arg, int rc, struct str sealed, struct str why), void *arg)
+{
+    return ask(client, &(struct sign){.type = KEYS_CA_SEAL, .granted = done, .arg = arg}, public_der);
 }
 
 int keys_client_store(struct keys_client *client, struct str packed, bool renew, int64_t made_s,

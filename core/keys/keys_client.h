@@ -18,6 +18,7 @@ struct keys_identity {
 };
 struct keys_info {
     struct str ca_pem;
+    struct str ca_set; /* ca_set.h */
     struct str service_account_public_pem;
 };
 
@@ -69,6 +70,14 @@ int keys_client_wanted(struct keys_client *client,
 /* Gives them to keys, if their CA is the one expected; keys then starts again with them. */
 int keys_client_adopt(struct keys_client *client, struct str sealed, struct str ca_pem,
                       void (*done)(void *arg, int rc, struct str nothing, struct str why), void *arg) MUST_CHECK;
+
+/* ---- rotation of the CAs (KEYS_CA_* in keys_msg.h; control only); done as of keys_client_grant ---- */
+int keys_client_ca_create(struct keys_client *client, struct str request,
+                          void (*done)(void *arg, int rc, struct str set, struct str why), void *arg) MUST_CHECK;
+int keys_client_ca_apply(struct keys_client *client, struct str set, struct str sealed,
+                         void (*done)(void *arg, int rc, struct str public_der, struct str why), void *arg) MUST_CHECK;
+int keys_client_ca_seal(struct keys_client *client, struct str public_der,
+                        void (*done)(void *arg, int rc, struct str sealed, struct str why), void *arg) MUST_CHECK;
 
 /* ---- the store's keys (wrap_keys.h; control only); done as of keys_client_grant ---- */
 /* Gives them packed with their secrets. made_s: what new ones are dated. */

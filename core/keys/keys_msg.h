@@ -28,6 +28,11 @@ enum keys_msg_type {
     KEYS_WANTED_IS,   /* PUBLIC (DER): seal for this; without it: nothing, the keys are here */
     KEYS_ADOPT,       /* MESSAGE (sealed), CA (PEM, which the CA must be); the role ends after it */
     KEYS_ADOPTED,
+    /* Rotation of the CAs (rotation/ca_member.h). KEYS_CA_IS answers each with a MESSAGE. */
+    KEYS_CA_CREATE, /* MESSAGE (UID of the KeyRotation); the set with a next generation, not saved yet */
+    KEYS_CA_APPLY,  /* CA (a set), MESSAGE (sealed keys, or empty); empty, or a key (DER) to seal them for */
+    KEYS_CA_SEAL,   /* MESSAGE (such a key); the set's private keys, sealed */
+    KEYS_CA_IS,
     /* At any time: */
     KEYS_STORE, /* MESSAGE: the store's keys, wrapped (wrap_keys.h); SECONDS, VALUE: as in wrap_keys_answer */
     KEYS_STORE_IS, /* MESSAGE: the same, unwrapped, or with what is new */
@@ -43,6 +48,7 @@ enum {
     KEYS_TAG_SIGNATURE,
     KEYS_TAG_VALUE,
     KEYS_TAG_TEXT,
+    KEYS_TAG_CA_SET, /* in KEYS_INFO_IS: ca_set.h */
     KEYS_TAG_USAGE, /* keys_usage */
     KEYS_TAG_SECONDS,
 };

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "codec/pem.h"
+#include "keys/secret_buf.h"
 
 enum { DAY_S = 24 * 3600, PEM_MOST = 64 * 1024 };
 static const int64_t ca_life_s = 20LL * 365 * DAY_S;
@@ -16,16 +17,24 @@ static void ca_init(struct pki_ca *ca)
     *ca = (struct pki_ca){0};
     buf_init(&ca->cert_pem, PEM_MOST);
     buf_init(&ca->key_pem, PEM_MOST);
+    buf_init(&ca->trust_pem, PEM_MOST);
+    buf_init(&ca->chain_pem, PEM_MOST);
 }
 
 void pki_ca_done(struct pki_ca *ca)
 {
     crypto_key_free(ca->key);
-    if (ca->key_pem.data)
-        mem_wipe(ca->key_pem.data, ca->key_pem.cap);
     buf_done(&ca->cert_pem);
-    buf_done(&ca->key_pem);
+    buf_done_secret(&ca->key_pem);
+    buf_done(&ca->trust_pem);
+    buf_done(&ca->chain_pem);
     *ca = (struct pki_ca){0};
+}
+
+static int trust_itself(struct pki_ca *ca, struct err *err)
+{
+    buf_append_str(&ca->trust_pem, buf_str(&ca->cert_pem));
+    return ca->trust_pem.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
 static int ca_make(const char *name, int64_t not_before_s, int64_t now_s, struct pki_ca *ret_ca, struct err *err)
@@ -43,6 +52,8 @@ static int ca_make(const char *name, int64_t not_before_s, int64_t now_s, struct
         rc = cert_issue(&profile, ca.key, ca.key, STR(""), &ca.cert_pem, err);
     if (rc == 0)
         rc = crypto_key_private_pem(ca.key, &ca.key_pem);
+    if (rc == 0)
+        rc = trust_itself(&ca, err);
     if (rc < 0) {
         pki_ca_done(&ca);
         return err_wrap(err, rc, "make the cluster's CA");
@@ -60,6 +71,28 @@ int pki_ca_make_backdated(const char *name, int64_t now_s, struct pki_ca *ret_ca
 {
     const int64_t year_2000_s = 946684800, year_2026_s = 1767225600;
     return ca_make(name, year_2000_s, now_s > year_2026_s ? now_s : year_2026_s, ret_ca, err);
+}
+
+int pki_ca_make_successor(const struct pki_ca *previous, const char *name, int64_t now_s, struct pki_ca *ret_ca,
+                          struct err *err)
+{
+    struct cert_info old;
+    struct pki_ca ca = {0};
+    int rc = cert_parse(buf_str(&previous->cert_pem), &old, err);
+    if (rc < 0)
+        return rc;
+    /* Whatever the clock says, it is valid whenever the previous one is. */
+    const int64_t from_s = now_s + ca_life_s > old.not_after_s ? now_s : old.not_after_s - ca_life_s;
+    const struct cert_profile cross = {
+        .common_name = name, .use = CERT_USE_CA, .not_before_s = old.not_before_s, .not_after_s = old.not_after_s};
+    rc = ca_make(name, old.not_before_s, from_s, &ca, err);
+    if (rc == 0 && !old.forbids_sub_ca)
+        rc = cert_issue(&cross, ca.key, previous->key, buf_str(&previous->cert_pem), &ca.chain_pem, err);
+    if (rc < 0)
+        pki_ca_done(&ca);
+    else
+        *ret_ca = ca;
+    return rc;
 }
 
 /* The key must be the one that the certificate is about: its public half stands in it. */
@@ -121,6 +154,8 @@ int pki_ca_parse(struct str pem, struct pki_ca *ret_ca, struct err *err)
         rc = err_set(err, E_INVALID, "there is no private key");
     else if ((rc = crypto_key_parse(buf_str(&ca.key_pem), &ca.key, err)) == 0)
         rc = ca_check(&ca, err);
+    if (rc == 0)
+        rc = trust_itself(&ca, err);
     if (rc < 0) {
         pki_ca_done(&ca);
         return rc;
@@ -197,6 +232,23 @@ static int64_t min64(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
+/* Some clients reject a chain with an expired certificate, even if they do not need that one. */
+static int append_chain(const struct pki_ca *ca, int64_t now_s, struct buf *out, struct err *err)
+{
+    struct str rest = buf_str(&ca->chain_pem);
+    struct pem_block block;
+    struct cert_info info;
+    while (pem_next(&rest, &block, NULL) == 0) {
+        int rc = cert_parse(block.text, &info, err);
+        if (rc < 0)
+            return rc;
+        if (info.not_after_s < now_s)
+            break;
+        buf_printf(out, STR_FMT "\n", STR_ARG(str_trim(block.text)));
+    }
+    return out->failed ? err_set(err, E_NOMEM, "certificate: out of memory") : 0;
+}
+
 /* Valid from the start of the CA, so that it survives the correction of a clock that was ahead. */
 static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct crypto_key *key, int64_t now_s,
                  int64_t life_s, struct buf *out, int64_t *ret_not_after_s, struct err *err)
@@ -208,6 +260,8 @@ static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct c
     p->not_before_s = ca_info.not_before_s;
     p->not_after_s = min64((now_s > p->not_before_s ? now_s : p->not_before_s) + life_s, ca_info.not_after_s);
     rc = cert_issue(p, key, ca->key, buf_str(&ca->cert_pem), out, err);
+    if (rc == 0)
+        rc = append_chain(ca, now_s, out, err);
     if (rc == 0 && ret_not_after_s)
         *ret_not_after_s = p->not_after_s;
     return rc;
@@ -322,7 +376,8 @@ int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_p
         .not_before_s = now_s - EARLIER_S > ca_info.not_before_s ? now_s - EARLIER_S : ca_info.not_before_s,
         .not_after_s = min64(now_s + seconds, ca_info.not_after_s),
     };
-    return csr_issue(csr_pem, &grant, ca->key, buf_str(&ca->cert_pem), out, err);
+    rc = csr_issue(csr_pem, &grant, ca->key, buf_str(&ca->cert_pem), out, err);
+    return rc < 0 ? rc : append_chain(ca, now_s, out, err);
 }
 
 /* ---- admin.kubeconfig ---- */
@@ -366,7 +421,7 @@ int pki_admin_kubeconfig(const struct pki_ca *ca, const char *cluster, const cha
     if (rc == 0)
         rc = crypto_key_private_pem(key, &key_pem);
     if (rc == 0)
-        kubeconfig_write(out, cluster, server, buf_str(&ca->cert_pem), buf_str(&cert), buf_str(&key_pem));
+        kubeconfig_write(out, cluster, server, buf_str(&ca->trust_pem), buf_str(&cert), buf_str(&key_pem));
     if (rc == 0 && out->failed)
         rc = err_set(err, E_NOMEM, "out of memory");
     if (key_pem.data)

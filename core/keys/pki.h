@@ -10,12 +10,18 @@
 struct pki_ca {
     struct crypto_key *key;
     struct buf cert_pem, key_pem;
+    struct buf trust_pem; /* what its users trust: cert_pem, and after a rotation other CAs too */
+    struct buf chain_pem; /* cross-certificates, which follow each certificate that it issues */
 };
 
 /* now_s: seconds since 1970. The CA is valid from a day earlier. */
 int pki_ca_make(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
 /* The same, valid from the year 2000: for a node, whose clock may be wrong by years. */
 int pki_ca_make_backdated(const char *name, int64_t now_s, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
+/* A CA to replace `previous`. Its chain_pem is its certificate as signed by `previous`, or empty if
+ * that may not sign CAs. */
+int pki_ca_make_successor(const struct pki_ca *previous, const char *name, int64_t now_s, struct pki_ca *ret_ca,
+                          struct err *err) MUST_CHECK;
 /* From PEM text that holds the certificate and its private key, checked to belong together. */
 int pki_ca_parse(struct str pem, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
 void pki_ca_done(struct pki_ca *ca);

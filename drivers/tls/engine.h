@@ -10,7 +10,7 @@
 struct tls {
     struct tls_context *context;
     struct tls_credentials *credentials; /* that it was opened with */
-    unsigned distrusts;                /* of the context, when the peer was last checked */
+    unsigned distrusts;                  /* of the context, when the peer was last checked */
     const struct tls_engine *engine;
     void *session; /* the engine's */
     struct buf in, out;

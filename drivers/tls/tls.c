@@ -228,10 +228,9 @@ ssize_t tls_read(struct tls *t, void *p, size_t n)
     if (t->read_rc)
         return t->read_rc;
     err.code = 0;
-    const ssize_t got =
-        peer_distrusted(t)
-            ? err_set(&err, E_UNAUTHORIZED, "the CA of the peer's certificate was revoked")
-            : t->engine->read(t, p, n, &err);
+    const ssize_t got = peer_distrusted(t) ? err_set(&err, E_UNAUTHORIZED,
+                                                     "the CA of the peer's certificate was revoked")
+                                           : t->engine->read(t, p, n, &err);
     if (got == -E_AGAIN)
         return t->input_ended ? -E_CLOSED : got;
     if (got < 0) {

@@ -1,12 +1,13 @@
 /*
  * Who asks: a client certificate, a bearer token, or nobody; and whom they ask to act as. Without
- * credentials only health, version and cluster-info may be asked for; what is left of that is decided by
+ * credentials only health, version, the trust bundle and cluster-info may be asked for; what is left of that is decided by
  * roles (system:public-info-viewer, keelson:cluster-info), as for everybody.
  */
 #include "api/auth/auth.h"
 #include "api/auth/tokens.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "client/node_certificates.h"
 #include "codec/percent.h"
 
 static const char *const open_paths[] = {"/healthz", "/livez", "/readyz", "/version"};
@@ -116,7 +117,7 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer,
     /* A certificate that says nothing here leaves the word to the token. */
     if (bearer)
         return authenticate_token(r, header, resume);
-    if (peer->cert_problem || header.n || !(auth_path_open(r) || asks_cluster_info(r)))
+    if (peer->cert_problem || header.n || !(auth_path_open(r) || asks_cluster_info(r) || str_is(r->url.path, TRUST_BUNDLE_PATH)))
         return fail_unauthorized(r);
     u->name = "system:anonymous";
     u->uid = "";

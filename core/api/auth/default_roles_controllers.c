@@ -159,6 +159,9 @@ const struct default_role default_roles_controllers[] = {
     ROLE("backup-controller",
          "get list watch|machine.keelson.dev|backups\n"
          "patch update|machine.keelson.dev|backups/status\n" EVENTS),
+    ROLE("ca-rotation-controller",
+         "create|machine.keelson.dev|keyrotations\nupdate|machine.keelson.dev|keyrotations/status\n"
+         "patch|core|nodes\n" EVENTS),
     ROLE("storage-version-migrator-controller",
          "list patch watch|*|*\nupdate|storagemigration.k8s.io|storageversionmigrations/status\n"),
     /* Ours: the pods' network. */

@@ -202,6 +202,7 @@ const struct default_role default_roles_plain[] = {
      READ "|core|configmaps\nupdate|core|configmaps|cluster-info\n" EVENTS, NULL, NULL},
     /* Ours: who joins reads where the cluster is and what its CA is; before that it shows nobody its
      * token (authenticate.c opens this one object). */
+    {NULL, "keelson:trust-bundle-viewer", "get|/trust-bundle\n", NULL, NULL},
     {"kube-public", "keelson:cluster-info", "get|core|configmaps|cluster-info\n", NULL, NULL},
     {NULL, NULL, NULL, NULL, NULL},
 };
@@ -241,6 +242,8 @@ const struct default_binding default_bindings[] = {
      "Group:system:bootstrappers:kubeadm:default-node-token"},
     {NULL, "keelson:member-joiner", "ClusterRole", "keelson:member-joiner",
      "Group:system:bootstrappers:keelson:control-plane"},
+    {NULL, "keelson:trust-bundle-viewer", "ClusterRole", "keelson:trust-bundle-viewer",
+     "Group:system:authenticated Group:system:unauthenticated"},
     {"kube-public", "keelson:cluster-info", "Role", "keelson:cluster-info",
      "Group:system:bootstrappers Group:system:unauthenticated"},
     /* Ours: nodes enforce NetworkPolicies. */

@@ -13,7 +13,7 @@
 #include "ctl/ctl_int.h"
 #include "ctl/objects/question.h"
 
-enum { LOOK_MS = 1000, CAUGHT_UP = 64, LOST_S = 5, TELL_AGAIN_S = 30, KEY_MOST = 512, SEALED_MOST = 16 * 1024 };
+enum { LOOK_MS = 1000, CAUGHT_UP = 64, LOST_S = 5, TELL_AGAIN_S = 30, KEY_MOST = 512, SEALED_MOST = 64 * 1024 };
 
 static const char group[] = "machine.keelson.dev", version[] = "v1alpha1", all[] = "members";
 static const char merge[] = "application/merge-patch+json";

@@ -19,6 +19,9 @@ static const struct {
     [KEYS_INFO] = {.handle = keys_handle_info},
     [KEYS_BACKUP] = {.handle = keys_handle_backup},
     [KEYS_HAND_OVER] = {.handle = keys_handle_hand_over},
+    [KEYS_CA_CREATE] = {.handle = keys_handle_ca_create},
+    [KEYS_CA_APPLY] = {.handle = keys_handle_ca_apply},
+    [KEYS_CA_SEAL] = {.handle = keys_handle_ca_seal},
     [KEYS_WANTED] = {.handle = keys_handle_wanted, .while_joining = true},
     [KEYS_ADOPT] = {.handle = keys_handle_adopt, .while_joining = true},
     [KEYS_STORE] = {.handle = keys_handle_store, .while_joining = true},
@@ -142,6 +145,7 @@ int keys_server_new(struct role_env *env, struct tpm tpm, struct keys_server **r
         return err_set(err, E_NOMEM, "out of memory");
     }
     k->env = env;
+    keys_rotation_init(k);
     k->dir_fd = role_env_socket(env, ROLE_SOCKET_DIR);
     for (int i = 0; i < ROLE__COUNT; i++) {
         struct keys_link *l = &k->links[i];
@@ -173,6 +177,7 @@ void keys_server_free(struct keys_server *k)
     loop_timer_cancel(k->env->loop, &k->derive_timer);
     pki_ca_done(&k->ca);
     pki_ca_done(&k->peer_ca);
+    keys_rotation_done(k);
     account_keys_done(&k->accounts);
     keys_backup_done(&k->backup);
     wrap_keys_done(&k->wraps);

@@ -32,7 +32,11 @@ struct keys_server {
     int dir_fd;
     struct keys_link links[ROLE__COUNT];
 
-    struct pki_ca ca, peer_ca;
+    struct pki_ca ca, peer_ca;       /* that sign */
+    struct buf ca_set, ca_keys;      /* ca_set.h: its text, and its private keys */
+    bool ca_rotated;                 /* CA_SET_FILE exists */
+    struct buf proposed_keys;        /* of a next generation, until a set with it is applied */
+    struct crypto_key *rotation_key; /* while keys of a set are missing: they are encrypted to it */
     struct crypto_key *join_key; /* while this node joins: the cluster's keys are encrypted to it */
 
     struct account_keys accounts;
@@ -65,6 +69,19 @@ void keys_handle_hand_over(struct keys_link *l, const struct imsg_in *m);
 void keys_handle_wanted(struct keys_link *l, const struct imsg_in *m);
 void keys_handle_adopt(struct keys_link *l, const struct imsg_in *m);
 
+/* server_rotation.c */
+void keys_rotation_init(struct keys_server *k);
+void keys_rotation_done(struct keys_server *k);
+/* Builds the set of a cluster that has never rotated, from k->ca and k->peer_ca. */
+int keys_rotation_begin(struct keys_server *k, struct err *err) MUST_CHECK;
+int keys_rotation_load(struct keys_server *k, struct err *err) MUST_CHECK;
+/* Saves a set and signs with it. -E_NOT_FOUND: a key is missing. On failure nothing changes. */
+int keys_rotation_apply(struct keys_server *k, struct str set_text, struct str keys_pem,
+                        struct err *err) MUST_CHECK;
+void keys_handle_ca_create(struct keys_link *l, const struct imsg_in *m);
+void keys_handle_ca_apply(struct keys_link *l, const struct imsg_in *m);
+void keys_handle_ca_seal(struct keys_link *l, const struct imsg_in *m);
+
 /* server_certificates.c */
 void keys_handle_issue(struct keys_link *l, const struct imsg_in *m);
 void keys_handle_grant(struct keys_link *l, const struct imsg_in *m);
@@ -78,6 +95,7 @@ void keys_renewal_start(struct keys_server *k);
 void keys_handle_sign(struct keys_link *l, const struct imsg_in *m);
 void keys_handle_info(struct keys_link *l, const struct imsg_in *m);
 void keys_handle_rotate(struct keys_link *l, const struct imsg_in *m);
+void keys_info_announce(struct keys_server *k); /* to all links that have asked */
 void keys_signing_rotate(struct keys_server *k);
 
 /* server_backup.c */

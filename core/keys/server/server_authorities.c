@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "keys/ca_set.h"
 #include "keys/hand_over.h"
+#include "keys/secret_buf.h"
 #include "port/file.h"
 
 /* A CA and its two files. */
@@ -85,13 +87,21 @@ static int open_peer_ca(struct keys_server *k, struct err *err)
 
 bool keys_authorities_exist(const struct keys_server *k)
 {
-    return file_exists(k->dir_fd, cluster_ca.cert);
+    return file_exists(k->dir_fd, cluster_ca.cert) || file_exists(k->dir_fd, CA_SET_FILE);
 }
 
 int keys_authorities_open(struct keys_server *k, struct err *err)
 {
+    if (file_exists(k->dir_fd, CA_SET_FILE)) {
+        int fd = role_env_socket(k->env, ROLE_SOCKET_CA); /* only a new cluster starts from it */
+        if (fd >= 0)
+            close(fd);
+        return keys_rotation_load(k, err);
+    }
     int rc = open_ca(k, err);
-    return rc < 0 ? rc : open_peer_ca(k, err);
+    if (rc == 0)
+        rc = open_peer_ca(k, err);
+    return rc < 0 ? rc : keys_rotation_begin(k, err);
 }
 
 void keys_handle_hand_over(struct keys_link *l, const struct imsg_in *m)
@@ -102,7 +112,7 @@ void keys_handle_hand_over(struct keys_link *l, const struct imsg_in *m)
     struct err err = {0};
     struct crypto_key *to = NULL;
     CLEANUP_BUF struct buf sealed;
-    buf_init(&sealed, KEYS_FILE_MAX);
+    buf_init(&sealed, HAND_OVER_SEALED_MAX);
     if (!keys_allowed_sign(l->peer)) {
         keys_reject(l, m->id, -E_FORBIDDEN, "this link does not hand over keys");
         return;
@@ -110,11 +120,13 @@ void keys_handle_hand_over(struct keys_link *l, const struct imsg_in *m)
     const struct str texts[HAND_OVER_TEXTS] = {buf_str(&k->ca.cert_pem), buf_str(&k->ca.key_pem),
                                                buf_str(&k->peer_ca.cert_pem),
                                                buf_str(&k->peer_ca.key_pem)};
+    const struct str rotated[HAND_OVER_TEXTS] = {buf_str(&k->ca_set), buf_str(&k->ca_keys), STR(""),
+                                                 STR("")};
     int rc = imsg_get(m, KEYS_TAG_PUBLIC, &der)
                  ? crypto_key_public_parse_der(der, &to, &err)
                  : err_set(&err, E_SYNTAX, "malformed request for a hand-over");
     if (rc == 0)
-        rc = hand_over_seal(to, texts, &sealed, &err);
+        rc = hand_over_seal(to, k->ca_rotated ? rotated : texts, &sealed, &err);
     crypto_key_free(to);
     if (rc < 0) {
         keys_reject(l, m->id, rc, err.text);
@@ -142,44 +154,61 @@ void keys_handle_wanted(struct keys_link *l, const struct imsg_in *m)
     keys_send(l, &out);
 }
 
-/* Nothing is saved unless all of it is valid. */
+static int parse_ca(struct str cert_pem, struct str key_pem, struct pki_ca *ca, struct err *err)
+{
+    CLEANUP_SECRET_BUF struct buf pem;
+    buf_init(&pem, KEYS_FILE_MAX);
+    buf_append_str(&pem, cert_pem);
+    buf_append_str(&pem, key_pem);
+    return pki_ca_parse(buf_str(&pem), ca, err);
+}
+
+/* The first of the certificates that the node joined with must be one of the set's. */
+static int check_cluster(const struct ca_set *set, struct str expected, struct err *err)
+{
+    struct cert_info got, wanted;
+    int rc = cert_parse(expected, &wanted, err);
+    for (size_t i = 0; i < set->count && rc == 0; i++)
+        if ((rc = cert_parse(set->at[i].ca[CA_CLUSTER].cert_pem, &got, err)) == 0 &&
+            crypto_equal(got.fingerprint, wanted.fingerprint, sizeof got.fingerprint))
+            return 0;
+    return rc < 0 ? rc
+                  : err_set(err, E_UNAUTHORIZED, "the received keys belong to another cluster");
+}
+
+static int save_unrotated(struct keys_server *k, const struct str texts[HAND_OVER_TEXTS],
+                          struct err *err)
+{
+    int rc = parse_ca(texts[0], texts[1], &k->ca, err);
+    if (rc == 0)
+        rc = parse_ca(texts[2], texts[3], &k->peer_ca, err);
+    if (rc == 0)
+        rc = save_ca(k, &peer_ca, &k->peer_ca, err);
+    /* Last: this certificate marks the hand-over as complete. */
+    return rc < 0 ? rc : save_ca(k, &cluster_ca, &k->ca, err);
+}
+
+/* No key is saved unless all are valid. */
 static int adopt(struct keys_server *k, struct str sealed, struct str expected, struct err *err)
 {
     struct str texts[HAND_OVER_TEXTS];
-    struct cert_info got, wanted;
-    CLEANUP_BUF struct buf plain, ca, peers;
-    buf_init(&plain, KEYS_FILE_MAX);
-    buf_init(&ca, KEYS_FILE_MAX);
-    buf_init(&peers, KEYS_FILE_MAX);
+    CLEANUP_SECRET_BUF struct buf plain;
+    CLEANUP_CA_SET struct ca_set set = {0};
+    buf_init(&plain, HAND_OVER_SEALED_MAX);
     int rc = hand_over_open(k->join_key, sealed, &plain, texts, err);
-    if (rc == 0) {
-        buf_append_str(&ca, texts[0]);
-        buf_append_str(&ca, texts[1]);
-        buf_append_str(&peers, texts[2]);
-        buf_append_str(&peers, texts[3]);
-        rc = pki_ca_parse(buf_str(&ca), &k->ca, err);
-    }
+    if (rc < 0)
+        return rc;
+    const bool rotated = !texts[2].n;
+    rc = rotated ? ca_set_parse(texts[0], &set, err) : ca_set_init(&set, texts[0], texts[2], err);
     if (rc == 0)
-        rc = pki_ca_parse(buf_str(&peers), &k->peer_ca, err);
-    if (rc == 0 && (rc = cert_parse(texts[0], &got, err)) == 0)
-        rc = cert_parse(expected, &wanted, err);
-    if (rc == 0 && !crypto_equal(got.fingerprint, wanted.fingerprint, sizeof got.fingerprint))
-        rc = err_set(err, E_UNAUTHORIZED, "the received keys belong to another cluster");
-    if (rc == 0)
-        rc = save_ca(k, &peer_ca, &k->peer_ca, err);
-    if (rc == 0 &&
-        !k->env->start.appliance) /* on the appliance, the administrator already has one */
+        rc = check_cluster(&set, expected, err);
+    if (rc == 0 && !k->env->start.appliance) /* there the administrator already has one */
         rc = file_write_atomic(k->dir_fd, "kubeconfig.due", STR("admin.kubeconfig is to be left\n"),
                                0600, err);
-    if (rc == 0) /* last: this file marks the hand-over as complete */
-        rc = save_ca(k, &cluster_ca, &k->ca, err);
-    if (plain.data)
-        mem_wipe(plain.data, plain.cap);
-    if (ca.data)
-        mem_wipe(ca.data, ca.cap);
-    if (peers.data)
-        mem_wipe(peers.data, peers.cap);
-    return rc;
+    if (rc < 0)
+        return rc;
+    return rotated ? keys_rotation_apply(k, texts[0], texts[1], err)
+                   : save_unrotated(k, texts, err);
 }
 
 void keys_handle_adopt(struct keys_link *l, const struct imsg_in *m)

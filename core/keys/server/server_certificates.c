@@ -19,7 +19,7 @@ static void issue(struct keys_link *l, struct keys_issued *i)
     }
     imsg_begin(&m, k->out, sizeof k->out, KEYS_ISSUED, i->id);
     imsg_put(&m, KEYS_TAG_CERT, buf_str(&cert));
-    imsg_put(&m, KEYS_TAG_CA, buf_str(&ca->cert_pem));
+    imsg_put(&m, KEYS_TAG_CA, buf_str(&ca->trust_pem));
     keys_send(l, &m);
 }
 

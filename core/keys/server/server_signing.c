@@ -34,7 +34,8 @@ static void send_info(struct keys_link *l, uint32_t id)
 {
     struct imsg_out out;
     imsg_begin(&out, l->server->out, sizeof l->server->out, KEYS_INFO_IS, id);
-    imsg_put(&out, KEYS_TAG_CA, buf_str(&l->server->ca.cert_pem));
+    imsg_put(&out, KEYS_TAG_CA, buf_str(&l->server->ca.trust_pem));
+    imsg_put(&out, KEYS_TAG_CA_SET, buf_str(&l->server->ca_set));
     imsg_put(&out, KEYS_TAG_PUBLIC, buf_str(&l->server->accounts.public_pem));
     imsg_put_u64(&out, KEYS_TAG_VALUE, (uint64_t)l->server->accounts.created_s);
     keys_send(l, &out);
@@ -47,14 +48,20 @@ void keys_handle_info(struct keys_link *l, const struct imsg_in *m)
     send_info(l, m->id);
 }
 
+void keys_info_announce(struct keys_server *k)
+{
+    for (int i = 0; i < ROLE__COUNT; i++)
+        if (k->links[i].fd >= 0 && k->links[i].info_id)
+            send_info(&k->links[i], k->links[i].info_id);
+}
+
 /* rc: of account_keys_turn or account_keys_rotate. */
 static void report_rotation(struct keys_server *k, int rc, const struct err *err)
 {
     if (rc < 0)
         log_err("cannot rotate the service account key: %s", err->text);
-    for (int i = 0; i < ROLE__COUNT && rc > 0; i++)
-        if (k->links[i].fd >= 0 && k->links[i].info_id)
-            send_info(&k->links[i], k->links[i].info_id);
+    if (rc > 0)
+        keys_info_announce(k);
 }
 
 void keys_handle_rotate(struct keys_link *l, const struct imsg_in *m)

@@ -63,7 +63,9 @@ struct control {
     char peer_address[NET_ADDR_TEXT]; /* where the other replicas reach this one; "": nowhere */
     struct buf account_pem; /* this node's public keys of service accounts */
     char address[NET_ADDR_TEXT]; /* of this machine, as the API and the other members are told */
-    struct buf ca_pem;
+    struct buf ca_pem; /* the trust bundle */
+    struct buf ca_set; /* of keys */
+    struct ca_member *ca_member;
     bool ready;
     struct err failure;
     struct datastore_options datastore; /* of an external etcd */
@@ -173,6 +175,7 @@ static void lead_check(void *ctx)
                                      .peers = c->peers,
                                      .front = &c->front.client,
                                      .ca_pem = buf_str(&c->ca_pem),
+                                     .ca_member = c->ca_member,
                                      .started = lead_started,
                                      .failed = give_up,
                                      .ctx = c};
@@ -322,6 +325,42 @@ static int go_on_alone(void *ctx)
     return recovery_want(&c->recovery);
 }
 
+/* The leader publishes the bundle when it starts. */
+static void trust_changed(void *ctx, struct str trust_pem)
+{
+    struct control *c = ctx;
+    if (str_eq(trust_pem, buf_str(&c->ca_pem)))
+        return;
+    lead_check(c);
+    control_lead_free(c->lead);
+    c->lead = NULL;
+    buf_clear(&c->ca_pem);
+    buf_append_str(&c->ca_pem, trust_pem);
+    if (c->ca_pem.failed || api_set_trust(c->api, trust_pem) < 0) {
+        give_up(c, E_NOMEM, "the trust bundle: out of memory");
+        return;
+    }
+    if (c->ready)
+        announce(c);
+    lead_check(c);
+}
+
+static int start_ca_member(struct control *c, struct err *err)
+{
+    const struct ca_member_options o = {.loop = c->env->loop,
+                                        .store = c->store,
+                                        .keys = c->keys,
+                                        .node_name = c->env->start.node_name,
+                                        .external_etcd = !c->peers,
+                                        .trust_changed = trust_changed,
+                                        .ctx = c};
+    int rc = ca_member_new(&o, &c->ca_member);
+    if (rc < 0)
+        return err_set(err, -rc, "CA rotation: %s", err_text(rc));
+    ca_member_set_local(c->ca_member, buf_str(&c->ca_set));
+    return 0;
+}
+
 static void start_api(struct control *c)
 {
     struct err err = {0};
@@ -367,6 +406,8 @@ static void start_api(struct control *c)
     int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : role_env_url_client(c->env, &o.http, &err);
     if (rc == 0)
         rc = api_new(&o, &c->api, &err);
+    if (rc == 0)
+        rc = start_ca_member(c, &err);
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
@@ -395,8 +436,14 @@ static void keys_known(void *ctx, const struct keys_info *info)
     struct control *c = ctx;
     buf_clear(&c->account_pem);
     buf_append_str(&c->account_pem, info->service_account_public_pem);
-    buf_clear(&c->ca_pem);
-    buf_append_str(&c->ca_pem, info->ca_pem);
+    if (c->ca_member) {
+        ca_member_set_local(c->ca_member, info->ca_set);
+    } else {
+        buf_clear(&c->ca_pem);
+        buf_append_str(&c->ca_pem, info->ca_pem);
+        buf_clear(&c->ca_set);
+        buf_append_str(&c->ca_set, info->ca_set);
+    }
     struct err key_err = {0};
     if (c->api && api_account_keys(c->api, info->service_account_public_pem, &key_err) < 0)
         give_up(c, key_err.code, key_err.text);
@@ -537,11 +584,13 @@ void control_free(struct control *c)
         store_close(c->store);
     recovery_done(&c->recovery, c->dir_fd);
     backups_free(c->backups);
+    ca_member_free(c->ca_member);
     peers_free(c->peers);
     store_keys_free(c->store_keys);
     if (c->dir_fd >= 0)
         close(c->dir_fd);
     buf_done(&c->ca_pem);
+    buf_done(&c->ca_set);
     buf_done(&c->account_pem);
     if (c->token.data)
         mem_wipe(c->token.data, c->token.cap);
@@ -594,6 +643,7 @@ int control_new(struct role_env *env, struct control **ret_control, struct err *
     c->dir_fd = -1;
     primary_address(env, c->address);
     buf_init(&c->ca_pem, 64 * 1024);
+    buf_init(&c->ca_set, CA_SET_MAX_BYTES);
     buf_init(&c->account_pem, 64 * 1024);
     buf_init(&c->token, 2 * JOIN_TOKEN);
     loop_task_init(&c->lead_task, lead_check, c);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "client/cache.h"
 #include "ctl/ctl.h"
+#include "keys/rotation/ca_controller.h"
 #include "link/cluster_net.h"
 #include "port/zone_dir.h"
 #include "port/file.h"
@@ -24,6 +25,8 @@ struct control_lead {
     struct sched *sched;
     struct store_alarm *alarm;
     struct token_renewal *tokens;
+    struct client ca_client;
+    struct ca_controller *ca;
 };
 
 static int client_as(void *ctx, const char *account, struct client *ret_client)
@@ -153,6 +156,16 @@ static void set_api_addrs(const struct role_start *s, struct ctl_options *o)
     o->api_addrs[1] = s->network.virtual_addr;
 }
 
+static int start_ca_rotation(struct control_lead *l, struct err *err)
+{
+    const struct ca_controller_options o = {
+        .member = l->o.ca_member, .client = &l->ca_client, .caches = l->caches, .connected = replicas_connected, .ctx = l};
+    int rc = api_account_client(l->o.api, "ca-rotation-controller", &l->ca_client);
+    if (rc == 0)
+        rc = ca_controller_new(&o, &l->ca);
+    return rc < 0 ? err_set(err, -rc, "CA rotation: %s", err_text(rc)) : 0;
+}
+
 static int start_clients(struct control_lead *l, struct err *err)
 {
     static const char *const groups[] = {NULL};
@@ -200,7 +213,7 @@ static void bootstrapped(void *ctx, int rc, const char *message)
     struct err err = {0};
     if (rc < 0)
         l->o.failed(l->o.ctx, -rc, message);
-    else if (start_clients(l, &err) < 0)
+    else if (start_clients(l, &err) < 0 || start_ca_rotation(l, &err) < 0)
         l->o.failed(l->o.ctx, err.code, err.text);
     else
         l->o.started(l->o.ctx);
@@ -228,6 +241,9 @@ void control_lead_free(struct control_lead *l)
     if (!l)
         return;
     api_bootstrap_stop(l->o.api);
+    ca_controller_free(l->ca);
+    if (l->ca_client.ops)
+        l->ca_client.ops->close(l->ca_client.self);
     store_alarm_free(l->alarm);
     token_renewal_free(l->tokens);
     sched_free(l->sched);

@@ -7,6 +7,7 @@
 
 #include "api/api.h"
 #include "keys/keys_client.h"
+#include "keys/rotation/ca_member.h"
 #include "store/peers/peers.h"
 
 struct control_lead;
@@ -19,6 +20,7 @@ struct control_lead_options {
     struct peers *peers; /* NULL: the store has no replicas of its own (datastore.h) */
     struct client *front; /* ctl_options.front */
     struct str ca_pem; /* kept */
+    struct ca_member *ca_member;
     /* The first objects are there, controllers and scheduler run. */
     void (*started)(void *ctx);
     void (*failed)(void *ctx, int code, const char *message);

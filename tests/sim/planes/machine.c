@@ -152,8 +152,8 @@ struct keys_client {
 static void keys_tell(void *ctx)
 {
     struct keys_client *k = ctx;
-    struct keys_info info = {STR("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
-                             buf_str(&k->account_pem)};
+    struct keys_info info = {.ca_pem = STR("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
+                             .service_account_public_pem = buf_str(&k->account_pem)};
     struct keys_identity id = {str_of(k->peer_name), str_of(k->peer_name), STR("the cluster's")};
     if (k->info_fn)
         k->info_fn(k->info_ctx, &info);
@@ -240,6 +240,28 @@ int keys_client_backup(void *client, void (*done)(void *arg, int rc, const struc
 
 int keys_client_hand_over(struct keys_client *client, struct str public_der,
                           void (*done)(void *arg, int rc, struct str sealed, struct str why), void *arg)
+{
+    (void)client, (void)public_der, (void)done, (void)arg;
+    return -E_UNSUPPORTED;
+}
+
+/* keys_info has no set of CAs here, so nothing is rotated. */
+int keys_client_ca_create(struct keys_client *client, struct str request,
+                          void (*done)(void *arg, int rc, struct str set, struct str why), void *arg)
+{
+    (void)client, (void)request, (void)done, (void)arg;
+    return -E_UNSUPPORTED;
+}
+
+int keys_client_ca_apply(struct keys_client *client, struct str set, struct str sealed,
+                         void (*done)(void *arg, int rc, struct str public_der, struct str why), void *arg)
+{
+    (void)client, (void)set, (void)sealed, (void)done, (void)arg;
+    return -E_UNSUPPORTED;
+}
+
+int keys_client_ca_seal(struct keys_client *client, struct str public_der,
+                        void (*done)(void *arg, int rc, struct str sealed, struct str why), void *arg)
 {
     (void)client, (void)public_der, (void)done, (void)arg;
     return -E_UNSUPPORTED;

@@ -1,0 +1,18 @@
+/* See node_certificates.h. */
+#include "client/node_certificates.h"
+
+#include <stdio.h>
+
+#include "port/crypto.h"
+
+void trust_id_format(struct str text, char ret_id[CERTIFICATE_ID_BYTES])
+{
+    uint8_t digest[SHA256_BYTES];
+    sha256_of(text, digest);
+    hex_encode(ret_id, digest, CERTIFICATE_ID_BYTES / 2);
+}
+
+void issuer_id_format(uint64_t issuer_id, char ret_id[CERTIFICATE_ID_BYTES])
+{
+    snprintf(ret_id, CERTIFICATE_ID_BYTES, "%016llx", (unsigned long long)issuer_id);
+}
