@@ -11,6 +11,7 @@ int thread_start(size_t stack_bytes, void *(*fn)(void *ctx), void *ctx, pthread_
     if (rc)
         return -err_from_errno(rc);
     sigfillset(&all);
+    sigdelset(&all, SIGSYS); /* its handler logs a denied system call */
     rc = pthread_attr_setstacksize(&attr, stack_bytes);
     if (!rc)
         rc = pthread_sigmask(SIG_SETMASK, &all, &before);

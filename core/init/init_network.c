@@ -1,7 +1,14 @@
 /* See init_network.h. */
+#include <unistd.h>
+
 #include "base/log.h"
 #include "init/init_int.h"
 #include "init/machine.h"
+#include "kernel-glue/abi/mount.h"
+#include "port/confinement.h"
+#include "port/file.h"
+
+#define LEASE_MOUNT CONFINEMENT_LATE_DIRECTORY "/state"
 
 enum { ADDRESS_WAIT_MS = 15000 }; /* then the cluster starts without one: DHCP may come later */
 
@@ -49,15 +56,44 @@ void init_network_message(struct init *i, struct imsg_in *m)
         take_notice(i, NOTICE_TIME, m);
 }
 
+/* The same directory below a path where a `lease` that already runs has rights. */
+static int mount_for_lease(int dir_fd, int *ret_fd, struct err *err)
+{
+    int target_fd, mount_fd = -1;
+    int rc = file_open_dir(FILE_HERE, LEASE_MOUNT, &target_fd, err);
+    if (rc < 0)
+        return rc;
+    if (mount_clone(dir_fd, false, &mount_fd) < 0 ||
+        mount_set(mount_fd, 0, 0, MOUNT_PRIVATE, false) < 0 ||
+        mount_attach(mount_fd, target_fd) < 0)
+        rc = err_set_errno(err, "mount " LEASE_MOUNT);
+    close(target_fd);
+    if (mount_fd >= 0)
+        close(mount_fd);
+    return rc < 0 ? rc : file_open_dir(FILE_HERE, LEASE_MOUNT, ret_fd, err);
+}
+
+static void give_directory_to_lease(struct init *i, int dir_fd)
+{
+    unsigned char buffer[64];
+    struct imsg_out m;
+    struct err err = {0};
+    int fd = -1;
+    if (mount_for_lease(dir_fd, &fd, &err) < 0) {
+        log_err("DHCP leases are not saved: %s", err.text);
+        return;
+    }
+    imsg_begin(&m, buffer, sizeof buffer, MSG_STATE_DIR, 0);
+    imsg_put_fd(&m, fd);
+    supervisor_send(&i->sup, ROLE_LEASE, &m);
+    close(fd);
+}
+
 void init_network_state_mounted(struct init *i)
 {
     const struct supervised *lease = &i->sup.roles[ROLE_LEASE];
-    unsigned char buffer[64];
-    struct imsg_out m;
-    imsg_begin(&m, buffer, sizeof buffer, MSG_STATE_DIR, 0);
-    imsg_put_fd(&m, lease->dir_fd);
     if (lease->pid && lease->dir_fd >= 0)
-        supervisor_send(&i->sup, ROLE_LEASE, &m);
+        give_directory_to_lease(i, lease->dir_fd);
     init_clock_state_mounted(i);
 }
 
@@ -71,6 +107,11 @@ void init_network_start(struct init *i)
     /* Held so that the kernel sends no ICMP errors for the DHCP packets that lwIP reads. */
     const struct net_addr dhcp_client = {.family = 4, .port = 68};
     struct err err = {0};
+    int fd;
+    if (file_make_dir(FILE_HERE, LEASE_MOUNT, 0755, (uid_t)-1, &fd, &err) < 0)
+        log_warn("%s", err.text);
+    else
+        close(fd);
     init_clock_start(i);
     init_timer(i, &i->network.address_wait, address_wait_over);
     if (machine_hold(&dhcp_client, &err) < 0)

@@ -15,8 +15,10 @@
 #include "base/log.h"
 #include "drivers/net/socket/socket.h"
 #include "init/supervisor_int.h"
+#include "kernel-glue/boot/landlock.h"
 #include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/spawn.h"
+#include "link/role_rights.h"
 #include "port/file.h"
 
 enum { BACKOFF_FIRST_MS = 50, BACKOFF_MOST_MS = 10000, LIVED_LONG_MS = 10000, STOP_LIMIT_MS = 5000 };
@@ -624,7 +626,8 @@ int supervisor_make_dirs(struct supervisor *s, int data_fd, struct err *err)
         const struct role *role = role_get((enum role_id)i);
         if (r->state == ROLE_ABSENT || !role->dir)
             continue;
-        int rc = file_make_dir(data_fd, role->dir, 0700, s->start.root ? role->uid : (uid_t)-1, &r->dir_fd, err);
+        const uid_t owner = s->start.root ? role_rights((enum role_id)i)->uid : (uid_t)-1;
+        int rc = file_make_dir(data_fd, role->dir, 0700, owner, &r->dir_fd, err);
         if (rc < 0)
             return err_wrap(err, rc, "directory of %s", role->name);
     }
@@ -670,6 +673,9 @@ int supervisor_init(struct supervisor *s, const struct supervisor_options *o, st
     supervisor_setup_init(s);
     for (int i = 0; i < ROLE__COUNT; i++)
         loop_timer_cancel(o->loop, &s->roles[i].timer);
+    if (!landlock_is_available())
+        log_warn("this kernel has no Landlock, so only file permissions limit which files Keelson's "
+                 "processes can open: use Linux 5.19 or later, with landlock in the kernel's lsm= list");
     return watch_signals(s, err);
 }
 

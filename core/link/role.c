@@ -8,8 +8,6 @@
 
 #define LINK(peer)    (1u << ROLE_##peer)
 #define SOCKET(which) (1u << ROLE_SOCKET_##which)
-enum { UID_FIRST = 2000000000 };                       /* far from what images use */
-enum { CAP_NET_ADMIN_BIT = 12, CAP_NET_RAW_BIT = 13 }; /* linux/capability.h */
 
 static bool front_wanted(enum role_id id, const struct role_start *start)
 {
@@ -28,14 +26,12 @@ static bool vip_wanted(enum role_id id, const struct role_start *start)
     return start->network.virtual_addr.family != 0;
 }
 
-#define FRONT(role_name, number, others)             \
+#define FRONT(role_name, others)                     \
     {.name = role_name,                              \
-     .uid = UID_FIRST + (number),                    \
      .on = ROLE_ON_CONTROL,                          \
      .links = LINK(KEYS) | LINK(CONTROL) | (others), \
      .sockets = SOCKET(API),                         \
      .oom_score_adj = -900,                          \
-     .syscall_filter = true,                         \
      .needs = NEED_DATA | NEED_ADDRESS,              \
      .wanted = front_wanted,                         \
      .supervised = true}
@@ -56,18 +52,14 @@ static const struct role roles[ROLE__COUNT] = {
                   .stops = STOPS_LAST,
                   .supervised = true},
     [ROLE_KEYS] = {.name = "keys",
-                   .uid = UID_FIRST + 1,
                    .on = ROLE_ON_CONTROL | ROLE_ON_NODE,
                    .sockets = SOCKET(DIR) | SOCKET(CA) | SOCKET(PASSPHRASE) | SOCKET(TPM),
                    .dir = "keys",
                    .oom_score_adj = -900,
-                   .syscall_filter = true,
                    .needs = NEED_DATA,
                    .stops = STOPS_WITH_KEYS,
-                   .secret = true,
                    .supervised = true},
     [ROLE_CONTROL] = {.name = "control",
-                      .uid = UID_FIRST + 2,
                       .on = ROLE_ON_CONTROL,
                       .links = LINK(KEYS),
                       .sockets = SOCKET(DIR) | SOCKET(PEERS) | SOCKET(TOKEN) | SOCKET(ETCD) |
@@ -75,14 +67,13 @@ static const struct role roles[ROLE__COUNT] = {
                       .dir = "store",
                       .oom_score_adj = -900,
                       .memory_min_bytes = 64 * 1024 * 1024,
-                      .syscall_filter = true,
                       .needs = NEED_DATA | NEED_ADDRESS,
                       .stops = STOPS_WITH_STORE,
                       .supervised = true},
-    [ROLE_FRONT] = FRONT("front", 3, LINK(FRONT2) | LINK(FRONT3) | LINK(FRONT4)),
-    [ROLE_FRONT2] = FRONT("front2", 8, LINK(FRONT3) | LINK(FRONT4)),
-    [ROLE_FRONT3] = FRONT("front3", 9, LINK(FRONT4)),
-    [ROLE_FRONT4] = FRONT("front4", 10, 0),
+    [ROLE_FRONT] = FRONT("front", LINK(FRONT2) | LINK(FRONT3) | LINK(FRONT4)),
+    [ROLE_FRONT2] = FRONT("front2", LINK(FRONT3) | LINK(FRONT4)),
+    [ROLE_FRONT3] = FRONT("front3", LINK(FRONT4)),
+    [ROLE_FRONT4] = FRONT("front4", 0),
     [ROLE_RUNTIME] = {.name = "runtime",
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                       .links = LINK(NODE),
@@ -92,57 +83,45 @@ static const struct role roles[ROLE__COUNT] = {
                       .stops = STOPS_WITH_RUNTIME,
                       .supervised = true},
     [ROLE_NODE] = {.name = "node",
-                   .uid = UID_FIRST + 4,
                    .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                    .links = LINK(KEYS) | LINK(RUNTIME) | LINK(DNS),
                    .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR),
                    .dir = "node",
                    .oom_score_adj = -999,
-                   .syscall_filter = true,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_CONTAINERS,
                    .stops = STOPS_WITH_NODE,
                    .supervised = true},
     [ROLE_DNS] = {.name = "dns",
-                  .uid = UID_FIRST + 5,
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                   .links = LINK(KEYS),
                   .sockets = SOCKET(DNS_UDP) | SOCKET(DNS_TCP) | SOCKET(DIR),
                   .dir = "dns",
                   .oom_score_adj = -900,
-                  .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
                   .supervised = true},
     [ROLE_BGP] = {.name = "bgp",
-                  .uid = UID_FIRST + 20,
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                   .asked_by = ROLE_NODE,
                   .links = LINK(NODE),
                   .listens = true,
                   .sockets = SOCKET(BGP_PEERS),
                   .oom_score_adj = -900,
-                  .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS,
                   .supervised = true},
     [ROLE_INGRESS] = {.name = "ingress",
-                      .uid = UID_FIRST + 30,
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                       .asked_by = ROLE_NODE,
                       .listens = true,
                       .links = LINK(NODE),
                       .sockets = SOCKET(DIR),
                       .dir = "ingress",
-                      .syscall_filter = true,
-                      .secret = true,
                       .needs = NEED_DATA,
                       .supervised = true},
     [ROLE_LEASE] = {.name = "lease",
-                    .uid = UID_FIRST + 6,
-                    .capabilities = 1u << CAP_NET_ADMIN_BIT | 1u << CAP_NET_RAW_BIT,
                     .on = ROLE_ON_APPLIANCE,
                     .sockets = SOCKET(DIR),
                     .dir = "lease",
                     .oom_score_adj = -900,
-                    .syscall_filter = true,
                     .needs = NEED_CONFIG,
                     .supervised = true},
     [ROLE_TUNNEL] = {.name = "tunnel",
@@ -153,33 +132,25 @@ static const struct role roles[ROLE__COUNT] = {
                      .stops = STOPS_WITH_RUNTIME,
                      .supervised = true},
     [ROLE_MDNS] = {.name = "mdns",
-                   .uid = UID_FIRST + 11,
                    .on = ROLE_ON_CONTROL,
                    .links = LINK(CONTROL),
                    .oom_score_adj = -900,
-                   .syscall_filter = true,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
                    .wanted = mdns_wanted,
                    .supervised = true},
     [ROLE_VIP] = {.name = "vip",
-                  .uid = UID_FIRST + 12,
-                  .capabilities = 1u << CAP_NET_ADMIN_BIT | 1u << CAP_NET_RAW_BIT,
                   .on = ROLE_ON_CONTROL,
                   .links = LINK(CONTROL),
                   .oom_score_adj = -900,
-                  .syscall_filter = true,
                   .needs = NEED_DATA | NEED_ADDRESS,
                   .wanted = vip_wanted,
                   .supervised = true},
     [ROLE_RESCUE] = {.name = "rescue",
-                     .uid = UID_FIRST + 40,
                      .on = ROLE_ON_CONTROL | ROLE_ON_NODE | ROLE_ON_WORKER,
                      .activated_by = ROLE_SOCKET_RESCUE,
                      .sockets = SOCKET(RESCUE) | SOCKET(RESCUE_KEY),
-                     .syscall_filter = true,
-                     .secret = true,
                      .supervised = true},
-    [ROLE_PULL] = {.name = "pull", .uid = UID_FIRST + 7, .on = ROLE_ON_NODE | ROLE_ON_WORKER},
+    [ROLE_PULL] = {.name = "pull", .on = ROLE_ON_NODE | ROLE_ON_WORKER},
     [ROLE_UNPACK] = {.name = "unpack", .on = ROLE_ON_NODE | ROLE_ON_WORKER},
 };
 

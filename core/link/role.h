@@ -1,10 +1,10 @@
 /*
- * The table of roles: which processes make up Keelson, as whom each runs, what it may reach. This
+ * The table of roles: which processes make up Keelson, and what each may reach. This
  * table is the architecture; the supervisor only carries it out.
  *
  * A role is this same program started again with argv[0] "keelson: NAME" and a control socket
  * (link/imsg, core/link/start_msg.h) on descriptor 3. A new one is its id here, its row in
- * role.c and its entry point in core/main/role_main.c.
+ * role.c and role_rights.c, and its entry point in core/main/role_main.c.
  */
 #ifndef LINK_ROLE_H
 #define LINK_ROLE_H
@@ -93,8 +93,6 @@ struct role_start;
 
 struct role {
     const char *name;
-    uint32_t uid;           /* and gid; 0: root */
-    uint64_t capabilities;  /* kept by a role that is not root: bits by CAP_ number */
     unsigned on;            /* ROLE_ON_* */
     /* Is there anything for it to do, as this machine is configured? NULL: always. */
     bool (*wanted)(enum role_id id, const struct role_start *start);
@@ -105,11 +103,9 @@ struct role {
     enum role_stage stops;
     uint32_t links;         /* peers by 1 << role_id; the link exists when either names the other */
     unsigned sockets;       /* 1 << role_socket */
-    const char *dir;        /* below the data directory, made with mode 0700 for uid; NULL: none */
+    const char *dir;        /* below the data directory, made with mode 0700 for its user; NULL: none */
     int oom_score_adj;
     uint64_t memory_min_bytes; /* cgroup memory.min; 0: none */
-    bool syscall_filter; /* confined by the seccomp list of kernel-glue/boot/confine.h */
-    bool secret;         /* holds keys: see confine.secret */
     bool supervised;     /* started and restarted by the supervisor; else init itself or a one-shot child */
 };
 

@@ -6,6 +6,8 @@
 
 #include "base/log.h"
 #include "kernel-glue/boot/clock.h"
+#include "kernel-glue/boot/confine.h"
+#include "link/role_rights.h"
 #include "logs/log_files.h"
 #include "port/file.h"
 
@@ -95,8 +97,9 @@ static int start(struct journal *j, int dir_fd, struct err *err)
     if (rc < 0)
         return rc;
     log_files_init(&j->files, dir_fd, str_trim(str_make(boot_id, n)));
-    if ((rc = log_files_open(&j->files, &j->stored_sequence, err)) < 0 ||
-        (rc = file_open_nonblocking(FILE_HERE, "/dev/kmsg", &j->kmsg_fd, err)) < 0)
+    if ((rc = file_open_nonblocking(FILE_HERE, "/dev/kmsg", &j->kmsg_fd, err)) < 0 ||
+        (rc = confine_apply(role_rights(ROLE_LOG), dir_fd, err)) < 0 ||
+        (rc = log_files_open(&j->files, &j->stored_sequence, err)) < 0)
         return rc;
     rc = loop_fd_add(j->env->loop, &j->watch, j->kmsg_fd, POLL_IN);
     return rc < 0 ? err_set(err, -rc, "/dev/kmsg: %s", err_text(rc)) : 0;

@@ -11,6 +11,7 @@
 #include "drivers/net/socket/socket.h"
 #include "image/image_role.h"
 #include "link/outbound_client.h"
+#include "link/role_rights.h"
 #include "port/image_confine.h"
 #include "pull/digest.h"
 #include "pull/pull.h"
@@ -183,7 +184,7 @@ static int start(struct pull_role *r, struct err *err)
     int settings_fd = imsg_take_fd(&m);
     rc = open_client(r, settings_fd, err);
     if (rc == 0)
-        rc = image_confine_network(empty_fd, role_get(ROLE_PULL)->uid, err);
+        rc = image_confine_network(empty_fd, role_rights(ROLE_PULL), err);
     if (empty_fd >= 0)
         close(empty_fd);
     if (settings_fd >= 0)

@@ -16,6 +16,7 @@
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/role_env.h"
+#include "link/role_rights.h"
 #include "main/control/control.h"
 #include "main/dns_role.h"
 #include "main/front_role.h"
@@ -31,14 +32,17 @@
 #include "main/vip_role.h"
 #include "rescue/rescue.h"
 
+enum { MAX_FILES = 65536 };
+
 static const struct entry_point {
     /* Supervised roles: sets up and runs env->loop until told to stop; 0 or -E_*. */
     int (*run)(struct role_env *env, struct err *err);
     /* One-shot roles, which have arguments of their own: the exit status. */
     int (*main)(int argc, char **argv);
+    bool confines_itself; /* after it has opened a device as root */
 } entry_points[ROLE__COUNT] = {
     [ROLE_SETUP] = {.main = setup_main},
-    [ROLE_LOG] = {.run = log_role_run},
+    [ROLE_LOG] = {.run = log_role_run, .confines_itself = true},
     [ROLE_KEYS] = {.run = keys_run},
     [ROLE_CONTROL] = {.run = control_run},
     [ROLE_FRONT] = {.run = front_run},
@@ -51,7 +55,7 @@ static const struct entry_point {
     [ROLE_BGP] = {.run = bgp_speaker_run},
     [ROLE_INGRESS] = {.run = ingress_role_run},
     [ROLE_LEASE] = {.run = lease_role_run},
-    [ROLE_TUNNEL] = {.run = tunnel_role_run},
+    [ROLE_TUNNEL] = {.run = tunnel_role_run, .confines_itself = true},
     [ROLE_MDNS] = {.run = mdns_role_run},
     [ROLE_VIP] = {.run = vip_role_run},
     [ROLE_RESCUE] = {.run = rescue_role_run},
@@ -67,6 +71,16 @@ static int open_env(struct role_env *env, enum role_id id, struct err *err)
         return err_set(err, -rc, "event loop: %s", err_text(rc));
     rc = role_env_open(env, id, SPAWN_CONTROL_FD, poll, net_socket(), err);
     return rc < 0 ? rc : config_settings(&env->arena, env->start.settings, &env->settings, err);
+}
+
+/* Landlock needs the role's directory, which comes with the supervisor's first messages. */
+static int open_confined(struct role_env *env, enum role_id id, struct err *err)
+{
+    const struct confine *rights = entry_points[id].confines_itself ? NULL : role_rights(id);
+    int rc = rights ? confine_drop_privileges(rights, err) : 0;
+    if (rc == 0)
+        rc = open_env(env, id, err);
+    return rc < 0 || !rights ? rc : confine_restrict(rights, env->sockets[ROLE_SOCKET_DIR], err);
 }
 
 /* Starting uses blocks of many sizes that an idle process never needs again. How long it takes
@@ -92,21 +106,11 @@ static int run(enum role_id id)
     const struct role *r = role_get(id);
     struct role_env env;
     struct err err = {0};
-    struct confine c = {
-        .uid = r->uid,
-        .capabilities = r->capabilities,
-        .files = 65536,
-        .keep_root = r->uid == 0,
-        .syscall_filter = r->syscall_filter,
-        .secret = r->secret,
-        .name = r->name,
-    };
     log_init(r->name, 2, LOG_INFO);
     if (role_is_front(id) || id == ROLE_INGRESS)
         openssl_set_allocator();
-    int rc = confine_apply(&c, &err);
-    if (rc == 0)
-        rc = open_env(&env, id, &err);
+    confine_set_limits(r->name, MAX_FILES);
+    int rc = open_confined(&env, id, &err);
     if (rc == 0) {
         struct startup_memory memory = {.loop = env.loop};
         loop_timer_init(&memory.timer, release_startup_memory, &memory);
@@ -130,8 +134,10 @@ int role_main(int argc, char **argv)
     enum role_id id = role_find(argv[0] + sizeof prefix - 1);
     if (id == ROLE_NONE)
         return -1;
-    if (entry_points[id].main)
+    if (entry_points[id].main) {
+        confine_set_limits(role_get(id)->name, 0);
         return entry_points[id].main(argc, argv);
+    }
     ASSERT(role_get(id)->supervised == (entry_points[id].run != NULL));
     return entry_points[id].run ? run(id) : -1;
 }

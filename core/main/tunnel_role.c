@@ -3,16 +3,14 @@
 
 #include "drivers/netif/relay.h"
 #include "kernel-glue/boot/confine.h"
-
-enum { TUNNEL_UID = 2000000031 }; /* behind those of role.c */
+#include "link/role_rights.h"
 
 int tunnel_role_run(struct role_env *env, struct err *err)
 {
-    const struct confine nobody = {.uid = TUNNEL_UID, .syscall_filter = true, .name = "tunnel"};
     const uint16_t port = (uint16_t)json_path_i64(env->settings, "network.tunnel_port", 0);
     struct relay *relay = NULL;
     int rc = relay_new(env->loop, port, &relay, err);
-    if (rc == 0 && (rc = confine_apply(&nobody, err)) == 0) {
+    if (rc == 0 && (rc = confine_apply(role_rights(ROLE_TUNNEL), -1, err)) == 0) {
         role_env_ready(env);
         rc = role_env_loop(env, err);
     }

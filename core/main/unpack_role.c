@@ -8,6 +8,7 @@
 #include "drivers/image/unpack.h"
 #include "image/archive.h"
 #include "image/image_role.h"
+#include "link/role_rights.h"
 #include "port/image_confine.h"
 
 struct unpack_role {
@@ -26,7 +27,7 @@ static int unpack_one(struct unpack_role *r, struct imsg_in *m, struct err *err)
     struct unpack_options o = {.in_fd = imsg_take_fd(m), .diff_id = text};
     o.root_fd = r->root_fd = imsg_take_fd(m);
     o.implied_fd = imsg_take_fd(m);
-    int rc = image_confine_files(o.root_fd, true, err);
+    int rc = image_confine_files(o.root_fd, role_rights(ROLE_UNPACK), err);
     if (rc == 0 && lseek(o.in_fd, 0, SEEK_SET) < 0)
         rc = err_set_errno(err, "cannot read the layer");
     if (rc == 0)
@@ -88,7 +89,9 @@ static int read_archive(struct unpack_role *r, struct imsg_in *m, struct err *er
     struct unpack_options o = {.in_fd = imsg_take_fd(m), .bare = true};
     struct unpack_result result;
     o.root_fd = r->root_fd = imsg_take_fd(m);
-    int rc = image_confine_files(o.root_fd, false, err);
+    struct confine rights = *role_rights(ROLE_UNPACK);
+    rights.capabilities = 0; /* the owners and modes of an archive are not restored */
+    int rc = image_confine_files(o.root_fd, &rights, err);
     if (rc == 0)
         rc = unpack_layer(&o, &result, err);
     return rc < 0 ? rc : archive_each(r->root_fd, tell_image, r, err);
@@ -105,7 +108,7 @@ static int run(struct unpack_role *r, struct err *err)
     case UNPACK_ARCHIVE: rc = read_archive(r, &m, err); break;
     case UNPACK_CLEAR:
         r->root_fd = imsg_take_fd(&m);
-        rc = image_confine_files(r->root_fd, true, err);
+        rc = image_confine_files(r->root_fd, role_rights(ROLE_UNPACK), err);
         if (rc == 0 && (rc = tree_clear(r->root_fd)) < 0)
             err_set(err, -rc, "cannot empty a directory: %s", err_text(rc));
         break;

@@ -41,6 +41,10 @@ bool file_real_path(int fd, char *path, size_t size);
 int64_t file_time(int at_fd, const char *path); /* of its last change, seconds; 0: none */
 bool file_exists(int at_fd, const char *path);
 
+/* Where distributions keep their CA bundle. */
+#define FILE_CA_BUNDLES                                                       \
+    "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", \
+        "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"
 /* The machine's bundle of certificate authorities. -E_NOT_FOUND; the second returns its size, or 0. */
 int file_open_authorities(int *ret_fd) MUST_CHECK;
 size_t file_read_authorities(char *buffer, size_t size);

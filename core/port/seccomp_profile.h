@@ -29,6 +29,7 @@ enum seccomp_operator {
 };
 /* Those whose programs an x86-64 kernel runs. */
 enum seccomp_architecture { SECCOMP_X86_64, SECCOMP_X86, SECCOMP_X32, SECCOMP_ARCHITECTURES };
+enum { SECCOMP_NATIVE = SECCOMP_X86_64 };
 enum seccomp_flag { SECCOMP_TSYNC, SECCOMP_LOG_ALL, SECCOMP_SPEC_ALLOW, SECCOMP_WAIT_KILLABLE };
 enum { SECCOMP_ARGUMENTS = 6 };
 
@@ -56,7 +57,8 @@ struct seccomp_profile {
     unsigned architectures, flags; /* bits by their enums */
     const struct seccomp_rule *rules;
     size_t rule_count;
-    bool notifies; /* a rule has SECCOMP_NOTIFY */
+    bool notifies;  /* a rule has SECCOMP_NOTIFY */
+    bool no_enosys; /* calls newer than all rules get `otherwise` too */
     const char *listener_path, *listener_metadata;
 };
 

@@ -283,8 +283,7 @@ int file_memory(const char *name, struct str content, int *ret_fd, struct err *e
 
 int file_open_authorities(int *ret_fd)
 {
-    static const char *const places[] = {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
-                                         "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
+    static const char *const places[] = {FILE_CA_BUNDLES};
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
         int fd = open(places[i], O_RDONLY | O_CLOEXEC);
         if (fd >= 0) {

@@ -5,15 +5,15 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "drivers/crypto/crypto_int.h"
-#include "kernel-glue/abi/caps.h"
+#include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
+#include "kernel-glue/boot/confine.h"
 
 enum { ROLE_SOCKET_FD = 3 };
 
@@ -61,47 +61,41 @@ static int enter(int dir_fd, struct err *err)
     return 0;
 }
 
-static int settle(struct err *err)
+int image_confine_network(int empty_dir_fd, const struct confine *rights, struct err *err)
 {
-    const struct rlimit none = {0, 0};
-    setrlimit(RLIMIT_CORE, &none);
+    int rc = crypto_setup_tls(err); /* the empty directory has no /dev/random */
+    if (rc >= 0 && geteuid() == 0 && empty_dir_fd >= 0)
+        rc = enter(empty_dir_fd, err);
+    return rc < 0 ? rc : confine_apply(rights, -1, err);
+}
+
+/* A layer may hold device nodes, so the process can create them. It must not open them. */
+static int replace_with_nodev_mount(int dir_fd, struct err *err)
+{
+    int mount_fd, fd = -1;
+    if (mount_clone(dir_fd, false, &mount_fd) < 0)
+        return err_set_errno(err, "cannot bind-mount the directory");
+    int rc = mount_set(mount_fd, MOUNT_NO_DEV | MOUNT_NO_EXEC, 0, MOUNT_PRIVATE, false);
+    if (rc == 0)
+        rc = path_open_in(mount_fd, ".", O_RDONLY | O_DIRECTORY, 0, &fd);
+    if (rc < 0 || dup3(fd, dir_fd, O_CLOEXEC) < 0)
+        rc = err_set_errno(err, "cannot mount the directory with nodev");
+    if (fd >= 0)
+        close(fd);
+    return rc; /* mount_fd stays open: closing it would unmount */
+}
+
+int image_confine_files(int root_fd, const struct confine *rights, struct err *err)
+{
     umask(0);
-    int rc = process_no_new_privs();
-    return rc < 0 ? err_set(err, -rc, "cannot drop privileges: %s", err_text(rc)) : 0;
-}
-
-int image_confine_network(int empty_dir_fd, uint32_t uid, struct err *err)
-{
-    int seeded = crypto_setup_tls(err); /* the empty directory has no /dev/random */
-    if (seeded < 0)
-        return seeded;
     if (geteuid() == 0) {
-        int rc = empty_dir_fd >= 0 ? enter(empty_dir_fd, err) : 0;
-        if (rc == 0 && ((rc = caps_bound(0)) < 0 || (rc = caps_user(uid, uid, NULL, 0)) < 0 ||
-                        (rc = caps_set(0, 0, 0)) < 0))
-            err_set(err, -rc, "cannot drop privileges: %s", err_text(rc));
-        if (rc < 0)
+        int rc = replace_with_nodev_mount(root_fd, err);
+        if (rc < 0 || (rc = enter(root_fd, err)) < 0)
             return rc;
-        process_die_with_parent(); /* the change of user has cleared it */
+        if ((rc = process_unshare(PROCESS_NEW_NET)) < 0)
+            return err_set(err, -rc, "cannot leave the host's network: %s", err_text(rc));
     }
-    return settle(err);
-}
-
-int image_confine_files(int root_fd, bool restore, struct err *err)
-{
-    static const char *const kept[] = {"CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"};
-    if (geteuid() == 0) {
-        uint64_t mask = 0;
-        for (size_t i = 0; restore && i < sizeof kept / sizeof kept[0]; i++)
-            mask |= CAPS_BIT(caps_number(str_of(kept[i])));
-        int rc = enter(root_fd, err);
-        if (rc == 0 && ((rc = process_unshare(PROCESS_NEW_NET)) < 0 || (rc = caps_bound(mask)) < 0 ||
-                        (rc = caps_set(mask, mask, 0)) < 0))
-            err_set(err, -rc, "cannot drop privileges: %s", err_text(rc));
-        if (rc < 0)
-            return rc;
-    }
-    return settle(err);
+    return confine_apply(rights, root_fd, err);
 }
 
 int image_role_kill(int pidfd)

@@ -18,6 +18,8 @@ int seccomp_default_filter(uint64_t capabilities, struct buf *out) MUST_CHECK;
 /* Appends the program of a profile. Names that an architecture does not have are passed over; a call of
  * an architecture that the profile does not name kills. -E_LIMIT: too long for the kernel. */
 int seccomp_profile_filter(const struct seccomp_profile *p, struct buf *out, struct err *err) MUST_CHECK;
+/* The name of a system call of this architecture. Safe in a signal handler. */
+const char *seccomp_call_name(int number);
 /* What seccomp_install needs for it. */
 unsigned seccomp_profile_flags(const struct seccomp_profile *p);
 /* Puts such a program in force for the calling process. 0, or the listener of a profile that notifies. */

@@ -95,6 +95,14 @@ static int number_of(const char *name, enum seccomp_architecture architecture)
     return row && row->numbers[architecture] < CALLS - 1 ? row->numbers[architecture] : -1;
 }
 
+const char *seccomp_call_name(int number)
+{
+    for (size_t i = 0; number >= 0 && i < sizeof call_names / sizeof call_names[0]; i++)
+        if (call_names[i].numbers[SECCOMP_NATIVE] == number)
+            return call_names[i].name;
+    return "(unknown)";
+}
+
 static void add_branch(struct compiler *c, int number, const struct seccomp_condition *conditions,
                        size_t count, uint32_t result)
 {
@@ -166,7 +174,7 @@ static void fill_calls(struct compiler *c, const struct seccomp_profile *p,
                             sizeof socket_calls / sizeof socket_calls[0], *name, rule);
             add_multiplexed(c, IPC, ipc_calls, sizeof ipc_calls / sizeof ipc_calls[0], *name, rule);
         }
-    if (permits(p->otherwise) || newest < 0)
+    if (permits(p->otherwise) || newest < 0 || p->no_enosys)
         return;
     /* Newer than the profile: programs fall back when told that the kernel lacks it. */
     for (int i = newest + 1; i < (architecture == SECCOMP_X32 ? X32_OWN_FIRST : CALLS); i++)

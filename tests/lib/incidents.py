@@ -1,5 +1,5 @@
-"""Fails a test when a process of Keelson crashes, exits or restarts, or when the API rejects a write
-of one of Keelson's own components as invalid.
+"""Fails a test when a process of Keelson crashes, exits, restarts or makes a system call that its
+filter denies, or when the API rejects a write of one of Keelson's own components as invalid.
 
 A test needs no code for this. Importing the module (cluster.py and steps.py do) wraps
 subprocess.Popen: every file that a child's stderr goes to is read for the lines of PATTERN, and of
@@ -30,6 +30,7 @@ PATTERN = re.compile("|".join([
     r"\berror [\w-]+: .*(was killed by signal|ended with status) \d+",  # core/base/exit_log.h
     r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted",  # keys does that on every node that joins as a control plane
     r"\berror [\w-]+: (assertion failed at |start of \w+: |the shim of pod .* exited)",
+    r"\berror [\w-]+: system call \S+ is not allowed",  # kernel-glue/boot/syscall_filter.c
     r"\berror [\w-]+: the API rejected .* as invalid",  # core/client/client.c
     r"ERROR: \w+Sanitizer|:\d+:\d+: runtime error: ",
     r"\] (Kernel panic|Oops:|BUG: (unable|kernel)|kernel BUG at)",

@@ -10,13 +10,13 @@
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/clock.h"
 #include "kernel-glue/boot/confine.h"
+#include "link/role_rights.h"
 #include "logs/log_files.h"
 #include "logs/log_query.h"
 #include "port/file.h"
 
 #define JOURNALCTL "/usr/bin/journalctl"
 
-enum { UID_READER = 2000000098 }; /* nobody else's; see core/link/role.c */
 enum {
     KMSG_RECORD_BYTES = 8192,
     SOURCE_MAX_BYTES = 2 * LOG_FILE_MAX_BYTES,
@@ -26,9 +26,7 @@ enum {
 
 int logs_drop_rights(struct err *err)
 {
-    static const struct confine reader = {
-        .uid = UID_READER, .syscall_filter = true, .secret = true, .name = "setup"};
-    return confine_apply(&reader, err);
+    return confine_apply(&setup_reader_rights, -1, err);
 }
 
 static int add_part(struct arena *a, struct boot_log *log, enum log_format format, struct str text,

@@ -10,18 +10,17 @@
 #include "kernel-glue/boot/confine.h"
 #include "link/cluster_net.h"
 #include "link/operation.h"
+#include "link/role_rights.h"
 #include "port/crypto.h"
 #include "port/file.h"
 #include "wire/dns.h"
 
 #define SERVICE "kubernetes.default.svc.cluster.local"
 
-enum { UID_PROBE = 2000000097 }; /* nobody else's; see core/link/role.c */
 enum { SERVICE_PORT = 443, WAIT_MS = 3000, MESSAGE_BYTES = 1500 };
 
 static int enter_pod(struct operation_call *call, struct err *err)
 {
-    static const struct confine nobody = {.uid = UID_PROBE, .name = "pod-probe"};
     struct json *pod;
     struct stat own, its;
     char path[64];
@@ -36,7 +35,7 @@ static int enter_pod(struct operation_call *call, struct err *err)
     else if (its.st_ino == own.st_ino)
         rc = err_set(err, E_INVALID, "the probe pod has no network namespace of its own");
     close(fd);
-    return rc < 0 ? rc : confine_apply(&nobody, err);
+    return rc < 0 ? rc : confine_apply(&setup_probe_rights, -1, err);
 }
 
 static int wait_for(int fd, short events)

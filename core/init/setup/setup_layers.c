@@ -3,18 +3,14 @@
 
 #include "init/supervisor_configuration.h"
 #include "kernel-glue/boot/confine.h"
+#include "link/role_rights.h"
 #include "port/file.h"
 
-enum {
-    UID_PARSER = 2000000099, /* nobody else's; see core/link/role.c */
-    ARENA_MAX_BYTES = 32 * CONFIG_SOURCES_MAX_BYTES,
-};
+enum { ARENA_MAX_BYTES = 32 * CONFIG_SOURCES_MAX_BYTES };
 
 int setup_confine_parser(struct err *err)
 {
-    static const struct confine nobody = {
-        .uid = UID_PARSER, .syscall_filter = true, .secret = true, .name = "setup"};
-    return confine_apply(&nobody, err);
+    return confine_apply(&setup_parser_rights, -1, err);
 }
 
 int setup_read_stored_layers(struct arena *a, const char *data_dir, struct str *ret_text,

@@ -16,6 +16,7 @@
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/confine.h"
 #include "keys/key_bundle.h"
+#include "link/role_rights.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "store/backup/restore.h"
@@ -48,8 +49,7 @@ static int read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
 /* Opens what is needed, then gives up all rights but the role's. */
 static int begin(struct restoring *r, struct setup *s, enum role_id role, struct err *err)
 {
-    const struct confine as = {
-        .uid = role_get(role)->uid, .syscall_filter = true, .secret = true, .name = "setup"};
+    const struct confine as = setup_restore_rights(role);
     char path[START_PATH * 2];
     *r = (struct restoring){.fd = s->fd, .dir_fd = -1, .source = {read_at, r, "to restore"}};
     buf_init(&r->keys, KEY_BUNDLE_MOST);
@@ -57,7 +57,7 @@ static int begin(struct restoring *r, struct setup *s, enum role_id role, struct
         return err_set(err, E_INVALID, "restoring wants a data directory");
     snprintf(path, sizeof path, "%s/%s", s->argv[1], role_get(role)->dir);
     int rc = file_open_dir(FILE_HERE, path, &r->dir_fd, err);
-    if (rc < 0 || (rc = confine_apply(&as, err)) < 0 || s->secret_fd < 0)
+    if (rc < 0 || (rc = confine_apply(&as, r->dir_fd, err)) < 0 || s->secret_fd < 0)
         return rc;
     rc = file_read_fd(s->secret_fd, r->passphrase, sizeof r->passphrase, &r->passphrase_size, err);
     return rc < 0 ? err_wrap(err, rc, "the passphrase") : 0;

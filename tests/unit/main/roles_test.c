@@ -9,6 +9,7 @@
 
 #include "keys/keys_msg.h"
 #include "keys/pki.h"
+#include "link/role_rights.h"
 #include "link/start_msg.h"
 
 static void no_two_roles_share_a_user_and_links_are_mutual(void **state)
@@ -18,8 +19,9 @@ static void no_two_roles_share_a_user_and_links_are_mutual(void **state)
         assert_int_equal(role_find(role_get((enum role_id)a)->name), a);
         for (int b = 1; b < ROLE__COUNT; b++) {
             assert_int_equal(role_linked((enum role_id)a, (enum role_id)b), role_linked((enum role_id)b, (enum role_id)a));
-            if (a != b && role_get((enum role_id)a)->uid)
-                assert_int_not_equal(role_get((enum role_id)a)->uid, role_get((enum role_id)b)->uid);
+            const struct confine *first = role_rights((enum role_id)a), *second = role_rights((enum role_id)b);
+            if (a != b && first && second && first->uid)
+                assert_int_not_equal(first->uid, second->uid);
         }
     }
     assert_true(role_linked(ROLE_FRONT, ROLE_CONTROL));

@@ -1,0 +1,19 @@
+/*
+ * The user, capabilities, system calls and paths of each process. docs/security/confinement.md has
+ * the same table, and tests/lib/confinement.py compares it with running processes.
+ */
+#ifndef LINK_ROLE_RIGHTS_H
+#define LINK_ROLE_RIGHTS_H
+
+#include "link/role.h"
+#include "port/confinement.h"
+
+/* NULL for init, setup and runtime, which are root and not confined. */
+const struct confine *role_rights(enum role_id id);
+
+/* What a `setup` child keeps before it parses bytes from outside: a configuration; a log or a
+ * certificate; the responses that a pod gets; a backup, for the directory of this role. */
+extern const struct confine setup_parser_rights, setup_reader_rights, setup_probe_rights;
+struct confine setup_restore_rights(enum role_id id);
+
+#endif
