@@ -1,6 +1,5 @@
 /*
- * On a worker only the role `node` has a certificate. Others that speak to the API (dns) get it from
- * there, over their link with it, and speak as the node.
+ * On a worker, `node` obtains the certificate of `dns` (dns_identity.h) and passes it over their link.
  */
 #ifndef JOIN_IDENTITY_SHARE_H
 #define JOIN_IDENTITY_SHARE_H

@@ -82,8 +82,7 @@ static void tell(struct join *j)
     struct keys_identity id = {buf_str(&j->client.cert_pem), buf_str(&j->client.key_pem), buf_str(&j->ca_pem)};
     if (!usable(&j->client) || !j->server_count)
         return;
-    if (!str_eq(j->giver.id.cert_pem, id.cert_pem))
-        identity_giver_set(&j->giver, &id, j->servers, j->server_count);
+    dns_identity_set(j->dns, &id, j->servers, j->server_count);
     tell_one(j, KEYS_NODE_CLIENT, &j->client);
     tell_one(j, KEYS_KUBELET_SERVING, &j->serving);
 }
@@ -284,6 +283,7 @@ static void learned(void *self, const struct client_server *list, size_t count)
     if (j->delay_ms && loop_timer_armed(&j->next)) /* what has failed may succeed there */
         join_next(j);
     join_files_write_servers(j->dir_fd, list, count);
+    tell(j);
 }
 
 static void addresses_changed(void *self)
@@ -299,7 +299,7 @@ static void close_join(void *self)
     loop_timer_cancel(j->env->loop, &j->next);
     loop_timer_cancel(j->env->loop, &j->begin);
     end_step(j);
-    identity_giver_done(&j->giver);
+    dns_identity_free(j->dns);
     join_pair_done(&j->client);
     join_pair_done(&j->serving);
     join_pair_done(&j->fresh);
@@ -380,8 +380,9 @@ int join_open(struct role_env *env, struct identity *ret_identity, struct err *e
     join_pair_init(&j->serving);
     join_pair_init(&j->fresh);
     buf_init(&j->ca_pem, JOIN_PEM_MOST);
-    identity_giver_init(&j->giver, env);
     int rc = j->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "the role has no directory") : read_token(j, err);
+    if (rc == 0)
+        rc = dns_identity_new(env, j->dir_fd, &j->dns, err);
     if (rc < 0) {
         close_join(j);
         return rc;

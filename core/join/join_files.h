@@ -4,6 +4,7 @@
  *   ca.crt        the cluster's CA
  *   client.pem    certificate and key of system:node:NAME
  *   serving.pem   certificate and key of the kubelet's port; before them a line with the names in it
+ *   dns.pem       certificate and key of `dns`; see dns_identity.h
  *   endpoints     the API servers as the cluster named them last, one a line
  *   name-claim    see name_claim.h
  *   discovered-ca.crt   the CA that the token has signed, for the rescue port of a node that then fails to

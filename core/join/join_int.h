@@ -2,8 +2,8 @@
 #ifndef JOIN_JOIN_INT_H
 #define JOIN_JOIN_INT_H
 
+#include "join/dns_identity.h"
 #include "join/find.h"
-#include "join/identity_share.h"
 #include "join/join.h"
 #include "join/join_files.h"
 #include "join/join_request.h"
@@ -22,7 +22,7 @@ struct join {
     size_t server_count; /* 0: they are to be found */
     struct client_server known[CLIENT_SERVERS]; /* kept, as the cluster named them last */
     size_t known_count;
-    struct identity_giver giver;
+    struct dns_identity *dns;
     struct {
         identity_fn *fn;
         void *ctx;

@@ -144,8 +144,11 @@ static int post(struct join_request *r, struct err *err)
     base64_encode(encoded, buf_str(&pem).p, buf_len(&pem));
     buf_printf(&body,
                "{\"apiVersion\":\"certificates.k8s.io/v1\",\"kind\":\"CertificateSigningRequest\",\"metadata\":"
-               "{\"generateName\":\"%s\"},\"spec\":{\"signerName\":\"%s\",\"usages\":%s,\"request\":\"%s\"}}",
+               "{\"generateName\":\"%s\"},\"spec\":{\"signerName\":\"%s\",\"usages\":%s,\"request\":\"%s\"",
                r->o.prefix, r->o.signer, r->o.usages, encoded);
+    if (r->o.expiration_s)
+        buf_printf(&body, ",\"expirationSeconds\":%lld", (long long)r->o.expiration_s);
+    buf_puts(&body, "}}");
     struct client_request q = {.method = "POST", .path = REQUESTS, .body = buf_str(&body)};
     rc = body.failed ? -E_NOMEM : client_do(r->o.client, &q, created, r, &r->call);
     return rc < 0 ? err_set(err, -rc, "certificate request: %s", err_text(rc)) : 0;

@@ -16,6 +16,7 @@ struct join_request_options {
     const char *usages;    /* JSON array */
     const char *prefix;    /* of the object's name */
     const struct cert_profile *profile; /* subject and names; used by join_request_new only */
+    int64_t expiration_s;  /* 0: the signer's default */
     /* Once, from the loop. pem: the certificate, fitting the key; rc -E_*: what was in its way. */
     void (*done)(void *ctx, int rc, struct str pem, const char *message);
     /* It is created and waits for somebody who approves it. May be NULL. */

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/identities.h"
 #include "base/limits.h"
 #include "codec/pem.h"
 #include "keys/secret_buf.h"
@@ -277,8 +278,7 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
     switch (profile) {
     case KEYS_FRONT_SERVING: fill_front(&p, subject, host); break;
     case KEYS_KUBELET_CLIENT:
-        p.common_name = "kube-apiserver-kubelet-client";
-        p.orgs[p.org_count++] = "system:masters";
+        p.common_name = IDENTITY_KUBELET_CLIENT;
         p.use = CERT_USE_CLIENT;
         break;
     case KEYS_NODE_CLIENT:
@@ -292,11 +292,13 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
         }
         break;
     case KEYS_DNS_CLIENT:
-        p.common_name = "system:coredns";
+        snprintf(node_user, sizeof node_user, IDENTITY_DNS_PREFIX "%s", subject->node_name);
+        p.common_name = node_user;
+        p.orgs[p.org_count++] = IDENTITY_DNS_GROUP;
         p.use = CERT_USE_CLIENT;
         break;
     case KEYS_PROXY_CLIENT:
-        p.common_name = "front-proxy-client";
+        p.common_name = IDENTITY_PROXY_CLIENT;
         p.use = CERT_USE_CLIENT;
         break;
     case KEYS_SCALER_CLIENT:
@@ -337,6 +339,8 @@ static const char *why_not(enum keys_signer signer, const struct csr_info *info,
         return "the signer does not grant these usages";
     if (has_org(info, "system:masters"))
         return "the signer grants no certificate of system:masters";
+    if (identity_is_api_server(info->common_name))
+        return "this common name is reserved for the API server";
     switch (signer) {
     case KEYS_SIGNER_CLIENT: return NULL;
     case KEYS_SIGNER_CLIENT_KUBELET:

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/identities.h"
 #include "base/log.h"
 #include "base/version.h"
 #include "codec/utf8.h"
@@ -195,8 +196,8 @@ static int authorize(const struct rescue_server *s, struct http_request *http,
         return err_set(err, E_UNAUTHORIZED, "a client certificate of the cluster's CA is required");
     if (rc < 0)
         return rc;
-    /* The API server has this certificate, and makes requests on behalf of other users. */
-    bool is_api_server = cstr_eq(peer->common_name, "kube-apiserver-kubelet-client");
+    /* In 0.1.0, the certificate that the API server shows to kubelets was in that group. */
+    bool is_api_server = cstr_eq(peer->common_name, IDENTITY_KUBELET_CLIENT);
     for (size_t i = 0; i < peer->org_count && !is_api_server; i++)
         if (cstr_eq(peer->orgs[i], "system:masters") && (peer->use & CERT_USE_CLIENT))
             return 0;

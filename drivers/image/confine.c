@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "drivers/crypto/crypto_int.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
@@ -63,9 +62,7 @@ static int enter(int dir_fd, struct err *err)
 
 int image_confine_network(int empty_dir_fd, const struct confine *rights, struct err *err)
 {
-    int rc = crypto_setup_tls(err); /* the empty directory has no /dev/random */
-    if (rc >= 0 && geteuid() == 0 && empty_dir_fd >= 0)
-        rc = enter(empty_dir_fd, err);
+    int rc = geteuid() == 0 && empty_dir_fd >= 0 ? enter(empty_dir_fd, err) : 0;
     return rc < 0 ? rc : confine_apply(rights, -1, err);
 }
 

@@ -7,6 +7,7 @@
 #include "api/auth/tokens.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "base/identities.h"
 #include "client/node_certificates.h"
 #include "codec/percent.h"
 
@@ -112,6 +113,8 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer,
     bool bearer = header.n > 7 && str_eq_nocase(str_make(header.p, 7), STR("Bearer "));
     if (peer->local_user)
         return take_peer(r, peer->local_user, peer->cert_groups);
+    if (peer->has_cert && peer->cert_user && identity_is_api_server(peer->cert_user))
+        return fail_unauthorized(r);
     if (!peer->cert_problem && peer->has_cert && peer->cert_user && peer->cert_user[0])
         return take_certificate(r, peer);
     /* A certificate that says nothing here leaves the word to the token. */

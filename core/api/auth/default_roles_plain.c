@@ -1,5 +1,6 @@
 /* The default roles of people, nodes and components. See default_roles.h. */
 #include "api/auth/default_roles.h"
+#include "base/identities.h"
 
 #define READ  "get list watch"
 #define WRITE "create delete deletecollection patch update"
@@ -140,6 +141,9 @@ const struct default_role default_roles_plain[] = {
      "list watch|core|endpoints namespaces pods services\n"
      "list watch|discovery.k8s.io|endpointslices\n",
      NULL, NULL},
+    {NULL, "keelson:dns-reader",
+     "list watch|core|namespaces services\nlist watch|discovery.k8s.io|endpointslices\n", NULL, NULL},
+    {NULL, "keelson:dns-certificate", "create|certificates.k8s.io|certificatesigningrequests/dnsclient\n", NULL, NULL},
     {NULL, "keelson:node-dns", "list watch|core|namespaces\n", NULL, NULL},
     {NULL, "keelson:node-network",
      "list watch|networking.k8s.io|networkpolicies\nlist watch|machine.keelson.dev|addressgroups\n", NULL, NULL},
@@ -248,10 +252,12 @@ const struct default_binding default_bindings[] = {
      "Group:system:bootstrappers Group:system:unauthenticated"},
     /* Ours: nodes enforce NetworkPolicies. */
     {NULL, "keelson:node-network", "ClusterRole", "keelson:node-network", "Group:system:nodes"},
-    /* Ours: cluster DNS of a worker speaks as its node. */
+    {NULL, "keelson:dns-reader", "ClusterRole", "keelson:dns-reader", "Group:" IDENTITY_DNS_GROUP},
+    {NULL, "keelson:dns-certificate", "ClusterRole", "keelson:dns-certificate", "Group:system:nodes"},
+    /* This and keelson:dns are for the cluster DNS of 0.1.0, and see join/dns_identity.h. */
     {NULL, "keelson:node-dns", "ClusterRole", "keelson:node-dns", "Group:system:nodes"},
     {NULL, "keelson:kubelet-client", "ClusterRole", "system:kubelet-api-admin",
-     "User:kube-apiserver-kubelet-client"},
+     "User:" IDENTITY_KUBELET_CLIENT},
     {"kube-system", "system::extension-apiserver-authentication-reader", "Role",
      "extension-apiserver-authentication-reader",
      "User:system:kube-controller-manager User:system:kube-scheduler"},

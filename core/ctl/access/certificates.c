@@ -8,6 +8,7 @@
  *                                        \--keys refuses-> Failed
  */
 #include "ctl/ctl_int.h"
+#include "base/identities.h"
 #include "ctl/objects/question.h"
 #include "ctl/objects/serving.h"
 #include "base/log.h"
@@ -83,19 +84,31 @@ static struct str request_pem(struct arena *a, const struct json *request)
     return to && base64_decode(to, &n, text) == 0 ? str_make(to, n) : STR("");
 }
 
-/* A node's request for its client certificate; *ret_self: the node itself asks. */
-static bool is_node_client(struct arena *a, const struct json *request, bool *ret_self)
+static bool is_own_dns(const struct csr_info *info, struct str user)
+{
+    static const char node[] = "system:node:", dns[] = IDENTITY_DNS_PREFIX;
+    return cstr_eq(info->orgs[0], IDENTITY_DNS_GROUP) && str_starts(user, str_of(node)) &&
+           str_starts(str_of(info->common_name), str_of(dns)) &&
+           str_is(str_make(user.p + strlen(node), user.n - strlen(node)), info->common_name + strlen(dns));
+}
+
+/* For a client certificate of a node or of its DNS server: the subresource that the requester must be
+ * allowed to create. NULL for any other request. */
+static const char *required_subresource(struct arena *a, const struct json *request)
 {
     struct csr_info *info = arena_zalloc(a, sizeof *info);
+    struct str user = json_path_str(request, "spec.username");
     unsigned usage = usages_of(request);
-    if (!info || signer_of(request) != CTL_SIGNER_CLIENT_KUBELET ||
-        csr_parse(request_pem(a, request), info, NULL) < 0)
-        return false;
-    *ret_self = str_is(json_path_str(request, "spec.username"), info->common_name);
-    return info->org_count == 1 && cstr_eq(info->orgs[0], "system:nodes") &&
-           str_starts(str_of(info->common_name), STR("system:node:")) && !info->dns_count &&
-           !info->ip_count && !info->other_names && (usage & CTL_USAGE_CLIENT) &&
-           !(usage & (CTL_USAGE_SERVER | CTL_USAGE_OTHER));
+    if (!info || csr_parse(request_pem(a, request), info, NULL) < 0 || info->org_count != 1 ||
+        info->dns_count || info->ip_count || info->other_names || !(usage & CTL_USAGE_CLIENT) ||
+        (usage & (CTL_USAGE_SERVER | CTL_USAGE_OTHER)))
+        return NULL;
+    if (signer_of(request) == CTL_SIGNER_CLIENT)
+        return is_own_dns(info, user) ? "dnsclient" : NULL;
+    if (signer_of(request) != CTL_SIGNER_CLIENT_KUBELET || !cstr_eq(info->orgs[0], "system:nodes") ||
+        !str_starts(str_of(info->common_name), STR("system:node:")))
+        return NULL;
+    return str_is(user, info->common_name) ? "selfnodeclient" : "nodeclient";
 }
 
 /* ---- approval ---- */
@@ -114,7 +127,7 @@ static void reviewed(void *ctx, const struct client_reply *reply)
 }
 
 static int ask_review(struct certificates *c, struct arena *a, const char *key,
-                      const struct json *request, bool self)
+                      const struct json *request, const char *subresource)
 {
     struct question *q = question_new(&c->questions, key, json_path_cstr(request, "metadata.uid"), 0);
     struct json *review = json_new(a, JSON_OBJECT), *spec = json_object_at(a, review, "spec"),
@@ -132,7 +145,7 @@ static int ask_review(struct certificates *c, struct arena *a, const char *key,
     json_set_cstr(a, what, "group", group);
     json_set_cstr(a, what, "version", "*");
     json_set_cstr(a, what, "resource", "certificatesigningrequests");
-    json_set_cstr(a, what, "subresource", self ? "selfnodeclient" : "nodeclient");
+    json_set_cstr(a, what, "subresource", subresource);
     json_write(&body, review);
     struct client_request r = {.method = "POST",
                                .path = "/apis/authorization.k8s.io/v1/subjectaccessreviews",
@@ -193,20 +206,20 @@ static int approve_serving(struct certificates *c, struct arena *a, struct plan 
 static int approve(struct certificates *c, struct arena *a, struct plan *p, const char *key,
                    struct json *request, struct question *q)
 {
-    bool self = false;
     if (signer_of(request) == CTL_SIGNER_KUBELET_SERVING)
         return approve_serving(c, a, p, request);
-    if (!is_node_client(a, request, &self))
+    const char *subresource = required_subresource(a, request);
+    if (!subresource)
         return 0;
     if (!q)
-        return ask_review(c, a, key, request, self);
+        return ask_review(c, a, key, request, subresource);
     int rc = q->rc;
     if (rc == 0 && q->allowed) {
+        const char *what = cstr_eq(subresource, "dnsclient")        ? "DNS"
+                           : cstr_eq(subresource, "selfnodeclient") ? "self kubelet"
+                                                                    : "kubelet";
         set_condition(a, request, "Approved", "AutoApproved",
-                      self ? "Auto approving self kubelet client certificate after "
-                             "SubjectAccessReview."
-                           : "Auto approving kubelet client certificate after "
-                             "SubjectAccessReview.",
+                      arena_printf(a, "Auto approving %s client certificate after SubjectAccessReview.", what),
                       plan_now_text(p));
         write_part(c, p, a, request, "approval");
     }

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/identities.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/context.h"
@@ -65,7 +66,7 @@ static int authorize(struct http_request *r, struct err *err)
         return err_set(err, E_UNAUTHORIZED, "Unauthorized");
     if (!(peer.use & CERT_USE_CLIENT))
         return err_set(err, E_UNAUTHORIZED, "Unauthorized: the certificate is not for clients");
-    if (cstr_eq(peer.common_name, "kube-apiserver-kubelet-client"))
+    if (cstr_eq(peer.common_name, IDENTITY_KUBELET_CLIENT))
         return 0;
     for (size_t i = 0; i < peer.org_count; i++)
         if (cstr_eq(peer.orgs[i], "system:masters"))

@@ -1,0 +1,23 @@
+/* The subjects of the client certificates that Keelson's own processes hold. */
+#ifndef BASE_IDENTITIES_H
+#define BASE_IDENTITIES_H
+
+#include "base/str.h"
+
+/* `front`, to kubelets. Every release's kubelet recognizes this common name. */
+#define IDENTITY_KUBELET_CLIENT "kube-apiserver-kubelet-client"
+/* `control`, to aggregated API servers, which then believe the user that it names. */
+#define IDENTITY_PROXY_CLIENT "front-proxy-client"
+/* `dns`: the prefix is followed by the node's name. */
+#define IDENTITY_DNS_PREFIX "keelson:dns:"
+#define IDENTITY_DNS_GROUP  "keelson:dns"
+
+/* True for a name that the API server has towards other servers. The API does not accept it,
+ * whatever its groups, and no CertificateSigningRequest is signed for it. */
+static inline bool identity_is_api_server(const char *common_name)
+{
+    return cstr_eq(common_name, IDENTITY_KUBELET_CLIENT) ||
+           cstr_eq(common_name, IDENTITY_PROXY_CLIENT);
+}
+
+#endif
