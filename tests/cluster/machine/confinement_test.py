@@ -116,7 +116,7 @@ def setup_children(h: hosts.Hosts) -> None:
         expect_children(output, {"setup operation read-log": ["setup, a log or certificate"]})
     data, log = f"{h.dir}/restored", open(f"{h.dir}/restored.log", "w")
     backup = Path(h.dir, "cluster.backup")
-    run(h.binary, "backup", "save", "--kubeconfig", h.kubeconfig("node1"), backup)
+    run(h.binary, "backup", backup, "--kubeconfig", h.kubeconfig("node1"))
     command = ["sh", "-c", 'read go; exec "$@"', "sh", h.binary, "run", "--role", "control", "--data", data,
                "--listen", "127.0.0.1:7443", "--config", os.devnull, "--restore", str(backup)]
     with log, subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log) as node, following(node.pid) as output:
@@ -189,12 +189,12 @@ def raft_accepts(h: hosts.Hosts, pem: str) -> bool:
 
 
 def only_kubelets_accept_front(h: hosts.Hosts) -> None:
-    upgrade = "-H", "Connection: Upgrade", "-H", f"Upgrade: @MUXUP@", "--http1.1"
+    upgrade = "-H", "Connection: Upgrade", "-H", "Upgrade: keelson-mux/1", "--http1.1"
     for subject in f"/CN={FRONT}", f"/O=system:masters/CN={FRONT}":  # the second is that of 0.1.0
         pem = issue(h, subject)
         found = {"kubelet": status(h, pem, "node2", 10250, "/pods"), "API": status(h, pem, "node1", 6443, "/api/v1/secrets"),
                  "node proxy": status(h, pem, "node1", 6443, "/api/v1/nodes/node2/proxy/pods"),
-                 "tunnel": status(h, pem, "node1", 6443, "@MUXPATH@", *upgrade),
+                 "tunnel": status(h, pem, "node1", 6443, "/way-back", *upgrade),
                  "rescue": status(h, pem, "node1", 10270, "/"), "Raft": raft_accepts(h, pem)}
         expect(found == {"kubelet": 200, "API": 401, "node proxy": 401, "tunnel": 403, "rescue": 403, "Raft": False}, f"{subject}: {found}")
     expect(status(h, issue(h, "/O=system:masters/CN=admin"), "node1", 6443, "/api/v1/secrets") == 200, "an administrator is refused too")
