@@ -60,7 +60,7 @@ static const struct row rows[] = {
     {EVERY_PROCESS, CALLS("rt_sigaction", "rt_sigprocmask", "rt_sigreturn"), ALWAYS},
     {EVERY_PROCESS, CALLS("clock_gettime", "gettimeofday", "getrandom"), ALWAYS},
     {EVERY_PROCESS, CALLS("getpid", "gettid", "getuid", "geteuid", "getgid", "getegid"), ALWAYS},
-    {EVERY_PROCESS, CALLS("read", "pread64", "write", "writev", "lseek", "fstat"), ALWAYS},
+    {EVERY_PROCESS, CALLS("read", "readv", "pread64", "write", "writev", "lseek", "fstat"), ALWAYS},
     {EVERY_PROCESS, CALLS("close", "dup", "sendmsg", "recvmsg", "poll", "ppoll"), ALWAYS},
     {EVERY_PROCESS, CALLS("epoll_create1", "epoll_ctl", "epoll_pwait"), ALWAYS},
     {EVERY_PROCESS, CALLS("fcntl"),
