@@ -37,6 +37,8 @@ items:
 - {apiVersion: batch/v1, kind: CronJob, metadata: {name: rare}, spec: {schedule: "@every 10h", jobTemplate: {spec: {template: *one}}}}
 - {apiVersion: autoscaling/v1, kind: HorizontalPodAutoscaler, metadata: {name: h},
    spec: {maxReplicas: 5, targetCPUUtilizationPercentage: 60, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: none}}}
+- {apiVersion: v1, kind: Secret, metadata: {name: s, annotations: {private: private}}, stringData: {private: private}}
+- {apiVersion: v1, kind: ConfigMap, metadata: {name: c, annotations: {private: private}}, data: {private: private}}
 - {apiVersion: v1, kind: LimitRange, metadata: {name: l}, spec: {limits: [{type: PersistentVolumeClaim, max: {storage: 1Ki}}]}}
 """
 
@@ -72,7 +74,9 @@ def state(c: Control) -> None:
     c.k("patch", c.k("get", "pods", "-n", "shop", "-o", "name").split()[0], "-n", "shop", "--subresource=status", "-p",
         json.dumps({"status": {"phase": "Running", "containerStatuses": [crashing]}}))
     samples = scrape(c, "/metrics/state?labels=a.b,a-b,costCentre")
+    expect(not [s for s in scrape(c, "/metrics/state?labels=*") if re.search("private|cHJpdmF0ZQ", s)], "data or annotations are revealed")
     has(samples, {
+        'kube_secret_info{namespace="default",secret="s"': [1],
         'kube_pod_status_phase{namespace="shop".*phase="Running"': [1, 0],
         'kube_pod_container_status_waiting_reason{.*container="c",reason="CrashLoopBackOff"': [1],
         'kube_pod_spec_volumes_persistentvolumeclaims_info{.*persistentvolumeclaim="data",ephemeral="false"': [1, 1],

@@ -133,6 +133,9 @@ def a_broken_download_replaces_nothing(api: MockAPI) -> None:
         api.run(*words, directory / "file", status=1)
         assert os.listdir(directory) == ["file"] and (directory / "file").read_text() == "former", (words, reply)
     api.script({"GET *": b"bundle"})
+    (directory / "file").chmod(0o644)
+    api.run("support-bundle", "a", "--out", directory / "file")
+    assert (directory / "file").stat().st_mode & 0o777 == 0o600, "others can read the download"
     assert "No space left" in api.run("support-bundle", "a", "--out", "/dev/full", status=1)
     assert "not text" in api.run_on_terminal("backup", "-", status=1)
 

@@ -116,7 +116,7 @@ def setup_children(h: hosts.Hosts) -> None:
         expect_children(output, {"setup operation read-log": ["setup, a log or certificate"]})
     data, log = f"{h.dir}/restored", open(f"{h.dir}/restored.log", "w")
     backup = Path(h.dir, "cluster.backup")
-    run(h.binary, "backup", backup, "--kubeconfig", h.kubeconfig("node1"))
+    run(h.binary, "backup", backup, "--plain", "--kubeconfig", h.kubeconfig("node1"))
     command = ["sh", "-c", 'read go; exec "$@"', "sh", h.binary, "run", "--role", "control", "--data", data,
                "--listen", "127.0.0.1:7443", "--config", os.devnull, "--restore", str(backup)]
     with log, subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log) as node, following(node.pid) as output:
@@ -300,5 +300,6 @@ STEPS = [
 
 if __name__ == "__main__":
     hosts.enter_namespace()
+    nodes = hosts.Hosts(2, control=1, options=["--rescue-listen", "0.0.0.0:10270"], config=CONFIG)
     chosen = [step for step in STEPS if any(word in step[0] for word in sys.argv[1:] or [""])]
-    sys.exit(hosts.run(hosts.Hosts(2, control=1, config=CONFIG), [("a control plane node and a worker start", start), *chosen]))
+    sys.exit(hosts.run(nodes, [("a control plane node and a worker start", start), *chosen]))

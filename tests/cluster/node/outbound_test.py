@@ -149,6 +149,8 @@ def names_are_resolved_as_on_any_host(c: Company) -> None:
     assert "cannot resolve new.hosts.test: no such host" in c.pull("new.hosts.test/busybox")
     c.write("hosts", f"127.0.0.1 localhost\n{BLACK_HOLE} new.hosts.test\n{HERE} new.hosts.test\n")
     c.expect_pull("new.hosts.test/busybox")
+    for host in ("registry.default.svc", "registry.default.svc.cluster.local"):  # never through the proxy
+        assert f"cannot resolve {host}" in c.pull(f"{host}/busybox")
     assert "CONNECT" not in c.log("requests")[len(before):]
 
 

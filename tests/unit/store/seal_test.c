@@ -230,6 +230,18 @@ static void the_file_of_keys_survives_damage_to_either_copy(void **state)
     must_refuse(f, -E_CORRUPT, "store file keys", "Restore");
 }
 
+static void a_replica_that_cannot_know_its_vote_does_not_start(void **state)
+{
+    struct fixture *f = *state;
+    size_t size;
+    open_node(f);
+    fill(f, 3);
+    node_close(&f->node);
+    char *bytes = file_bytes(f->disk, "hard", &size);
+    memset(bytes, 0, size);
+    must_refuse(f, -E_CORRUPT, "both copies of term and vote", "backup");
+}
+
 static void keys_change_and_old_ones_go_with_what_they_sealed(void **state)
 {
     struct fixture *f = *state;
@@ -327,6 +339,7 @@ int main(void)
         TEST(without_its_keys_it_refuses_and_touches_nothing),
         TEST(with_other_keys_it_refuses_and_touches_nothing),
         TEST(the_file_of_keys_survives_damage_to_either_copy),
+        TEST(a_replica_that_cannot_know_its_vote_does_not_start),
         TEST(keys_change_and_old_ones_go_with_what_they_sealed),
         TEST(a_full_disk_keeps_the_old_key),
         TEST(no_nonce_comes_twice),
