@@ -124,7 +124,7 @@ const struct default_role default_roles_controllers[] = {
          "update|certificates.k8s.io|certificatesigningrequests/approval "
          "certificatesigningrequests/status\n"
          "approve|certificates.k8s.io|signers|kubernetes.io/kube-apiserver-client-kubelet "
-         "kubernetes.io/kubelet-serving\n" READ "|core|nodes\n" READ "|discovery.k8s.io|endpointslices\n"
+         "kubernetes.io/kube-apiserver-client kubernetes.io/kubelet-serving\n" READ "|core|nodes\n" READ "|discovery.k8s.io|endpointslices\n"
          "sign|certificates.k8s.io|signers|" SIGNERS "\n"
          "create|authorization.k8s.io|subjectaccessreviews\n" EVENTS),
     ROLE("pvc-protection-controller",

@@ -144,7 +144,6 @@ const struct default_role default_roles_plain[] = {
     {NULL, "keelson:dns-reader",
      "list watch|core|namespaces services\nlist watch|discovery.k8s.io|endpointslices\n", NULL, NULL},
     {NULL, "keelson:dns-certificate", "create|certificates.k8s.io|certificatesigningrequests/dnsclient\n", NULL, NULL},
-    {NULL, "keelson:dns-approver", "approve|certificates.k8s.io|signers|kubernetes.io/kube-apiserver-client\n", NULL, NULL},
     {NULL, "keelson:node-dns", "list watch|core|namespaces\n", NULL, NULL},
     {NULL, "keelson:node-network",
      "list watch|networking.k8s.io|networkpolicies\nlist watch|machine.keelson.dev|addressgroups\n", NULL, NULL},
@@ -255,7 +254,6 @@ const struct default_binding default_bindings[] = {
     {NULL, "keelson:node-network", "ClusterRole", "keelson:node-network", "Group:system:nodes"},
     {NULL, "keelson:dns-reader", "ClusterRole", "keelson:dns-reader", "Group:" IDENTITY_DNS_GROUP},
     {NULL, "keelson:dns-certificate", "ClusterRole", "keelson:dns-certificate", "Group:system:nodes"},
-    {NULL, "keelson:dns-approver", "ClusterRole", "keelson:dns-approver", "ServiceAccount:certificate-controller"},
     /* This and keelson:dns are for the cluster DNS of 0.1.0; see also join/dns_identity.h. */
     {NULL, "keelson:node-dns", "ClusterRole", "keelson:node-dns", "Group:system:nodes"},
     {NULL, "keelson:kubelet-client", "ClusterRole", "system:kubelet-api-admin",
