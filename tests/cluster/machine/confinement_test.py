@@ -47,8 +47,7 @@ def start(h: hosts.Hosts) -> None:
     confinement.build_inspector(INSPECTOR)
     h.up()
     apply(h, {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "web"},
-              "spec": {"defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}})
-    kubectl(h, "create", "namespace", "first")
+              "spec": {"ingressClassName": "keelson", "defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}})
 
 
 # ---- processes ----
@@ -66,9 +65,9 @@ def long_lived_processes(h: hosts.Hosts) -> None:
                 seen.add(confinement.process_name(record))
                 problems += confinement.differences(record, confinement.process_name(record))
         return problems + [f"{name} does not run" for name in LONG_LIVED - seen]
+    until(lambda: LONG_LIVED - {"rescue", *h.roles("node1"), *h.roles("node2")}, lambda missing: not missing, 40)
     with socket.create_connection((h.host("node1").address, 10270)):
-        until(lambda: LONG_LIVED - {*h.roles("node1"), *h.roles("node2")}, lambda missing: not missing)
-        until(compare, lambda problems: not problems, 10)  # the last one may only just have started
+        until(compare, lambda problems: not problems, 20)  # rescue is only just starting
 
 
 def landlock(h: hosts.Hosts) -> None:
