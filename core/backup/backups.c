@@ -11,6 +11,7 @@
 
 #include "api/local.h"
 #include "backup/backup_dir.h"
+#include "backup/sealed_backups.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -448,6 +449,8 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     if (rc == 0) {
         rc = disk_dir_open(fd, &disk);
         close(fd);
+        if (rc == 0)
+            rc = sealed_backups_open(disk, &disk);
         rc = rc < 0 ? err_set(err, -rc, "directory of backups: %s", err_text(rc))
                     : backup_dir_open(loop, disk, &b->dir, err);
     }
@@ -461,6 +464,12 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
 struct disk *backups_disk(struct backups *b)
 {
     return b ? backup_dir_disk(b->dir) : NULL;
+}
+
+void backups_encrypt(struct backups *b)
+{
+    if (b)
+        sealed_backups_migrate(backup_dir_disk(b->dir));
 }
 
 void backups_start(struct backups *b, const struct backups_options *o)

@@ -18,6 +18,7 @@ struct backups;
 /* The files lie in a directory of their own below the one that dir_fd is. Blocks for a moment. */
 int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, struct err *err) MUST_CHECK;
 struct disk *backups_disk(struct backups *b); /* for api_backups */
+void backups_encrypt(struct backups *b);      /* see sealed_backups_migrate */
 void backups_free(struct backups *b);         /* accepts NULL, as all below */
 
 struct backups_options { /* what outlives backups_stop */

@@ -9,9 +9,11 @@
 #include "cli/host.h"
 #include "cli/terminal.h"
 #include "config/config_sources.h"
+#include "keys/disk_key.h"
 #include "link/role.h"
 #include "port/file.h"
 #include "port/host_cleanup.h"
+#include "port/stored_format.h"
 #include "store/backup/restore.h"
 
 #define UNIT_BELOW_PREFIX "/lib/systemd/system/keelson.service"
@@ -20,8 +22,8 @@ enum { ARENA_BYTES = 16 * 1024 * 1024 };
 
 /* What Keelson creates in the data directory, besides the directories of its processes. */
 static const char *const data_entries[] = {
-    "admin.kubeconfig",  CONFIG_STORED_DIR, "images", "volumes", "logs", "run", "kubelet", "cni",
-    RESTORE_PENDING_FILE};
+    "admin.kubeconfig",   CONFIG_STORED_DIR, "images", "volumes", "logs", "run", "kubelet", "cni",
+    RESTORE_PENDING_FILE, DISK_KEY_DIR};
 /* The administrator's files are in these. */
 static const char *const profile_directories[] = {"seccomp", "apparmor"};
 /* These identify a data directory, so they go last. */
@@ -49,7 +51,8 @@ static bool is_data(const char *name)
             return true;
     }
     return is_listed(name, data_entries, COUNT(data_entries)) ||
-           str_starts(str_of(name), STR(RESTORE_FORMER_PREFIX));
+           str_starts(str_of(name), STR(RESTORE_FORMER_PREFIX)) ||
+           str_starts(str_of(name), STR(STORED_FORMAT_FILE_PREFIX));
 }
 
 static int delete_data(const struct host_node *node, struct err *err)

@@ -12,7 +12,7 @@
 #include "port/configuration_rules.h"
 
 enum { CONFIG_FILE_MOST = 256 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
-enum { CONFIG_INSTALL = 1024 };
+enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024 };
 
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
@@ -24,6 +24,7 @@ struct config {
     char passphrase[CONFIG_PASSPHRASE]; /* of backups, or "" */
     char restore[START_PATH];           /* or "" */
     char install[CONFIG_INSTALL];       /* compact JSON, or "" */
+    char imported[CONFIG_IMPORTED];     /* likewise */
     struct config_network network;
     char registries[CONFIG_REGISTRIES]; /* compact JSON, or "" */
     char bgp_peers[CONFIG_BGP_PEERS];   /* likewise */

@@ -95,6 +95,17 @@ const struct config_key config_keys[] = {
          "backup to restore when the node has no datastore yet: a path on a Linux host, or a file "
          "next to `keelson.yaml` on the appliance. Ignored once a datastore exists"},
 
+    {"boot_partition", .type = CONFIG_OBJECT},
+    {"boot_partition.remove_secrets", .type = CONFIG_BOOL, .restarts = RESTART(NODE),
+     .default_text = "`false`",
+     .description = "on the appliance, move this file's secrets to the state partition, and erase "
+                    "`admin.kubeconfig` and all other files beside it"},
+    {"boot_partition.imported", .type = CONFIG_LIST, .fixed = true, KEEP(imported),
+     .default_text = "none",
+     .description = "written by the node: the keys whose values it has moved. A value in the file "
+                    "takes precedence"},
+    {"boot_partition.imported[]", .type = CONFIG_TEXT},
+
     {"install", .type = CONFIG_OBJECT, .fixed = true, KEEP(install)},
     {"install.disk", .type = CONFIG_ANY, .required = true, .check = config_check_install_disk,
      .expected = "the path of a disk, or a mapping with path, size, model or serial",

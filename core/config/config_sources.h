@@ -12,10 +12,13 @@
 #include "config/config_layers.h"
 
 #define CONFIG_STORED_DIR  "configuration"
-#define CONFIG_STORED_FILE CONFIG_STORED_DIR "/applied.json"
 #define CONFIG_INSTALL_ON_HOST                                                                   \
     "keelson.yaml: install: only the appliance installs itself to a disk; remove this key on a " \
     "Linux host"
+#define CONFIG_STORED_NAME "applied.json"
+#define CONFIG_STORED_FILE CONFIG_STORED_DIR "/" CONFIG_STORED_NAME
+/* Beside it: the secrets that were taken out of keelson.yaml (config_import.h). */
+#define CONFIG_IMPORTED_NAME "imported.json"
 
 enum { CONFIG_LAYERS_MAX_BYTES = 1024 * 1024, CONFIG_SOURCES_MAX_BYTES = 2 * 1024 * 1024 };
 

@@ -16,6 +16,7 @@
 enum console_subject {
     NOTICE_DISK,
     NOTICE_CONFIG,
+    NOTICE_SECRETS,
     NOTICE_INSTALL,
     NOTICE_NOCLOUD,
     NOTICE_IDENTITY,

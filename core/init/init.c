@@ -284,6 +284,7 @@ static int open_all(struct init *i, int kmsg_fd, struct err *err)
         .message = heard,
         .operation_done = init_operation_done,
         .reconfigured = init_config_changed,
+        .waiting = init_config_waiting,
         .restart = init_config_restart,
         .signal = signalled,
         .stopped = stopped,

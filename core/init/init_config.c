@@ -63,6 +63,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
     if (c.etcd_listen.family)
         bind_etcd(i, &c.etcd_listen);
     str_copy(i->restore_file, START_PATH, str_of(c.restore));
+    i->sup.configuration.has_imports = c.imported[0];
     config_apply(&c, &i->sup.start);
     if (c.join.role == JOIN_WORKER) {
         supervisor_limit(&i->sup, ROLE_ON_WORKER | ROLE_ON_APPLIANCE);
@@ -97,7 +98,7 @@ bool init_config_is_complete(struct init *i)
 {
     if (i->config.stored == STORED_UNREAD) {
         i->config.stored = STORED_LOADING;
-        if (!supervisor_configuration_load(&i->sup, stored_loaded))
+        if (!supervisor_state_load(&i->sup, i->trial.state != TRIAL_NONE, stored_loaded))
             i->config.stored = STORED_LOADED;
     }
     return i->config.stored == STORED_LOADED;
@@ -108,6 +109,12 @@ uint32_t init_config_changed(void *ctx)
     struct init *i = ctx;
     console_notice(&i->console, NOTICE_CONFIG, "");
     return 0;
+}
+
+void init_config_waiting(void *ctx, const char *problem)
+{
+    struct init *i = ctx;
+    console_notice(&i->console, NOTICE_SECRETS, problem);
 }
 
 void init_config_restart(void *ctx)

@@ -16,8 +16,9 @@ void init_config_start(struct init *i);
 /* Once keelson.yaml is applied and the state is mounted. False while the stored layers are being
  * read; init_host_update is called afterwards. */
 bool init_config_is_complete(struct init *i);
-/* supervisor_options.reconfigured and .restart; ctx is the struct init. */
+/* supervisor_options.reconfigured, .waiting and .restart; ctx is the struct init. */
 uint32_t init_config_changed(void *ctx);
+void init_config_waiting(void *ctx, const char *problem);
 void init_config_restart(void *ctx);
 
 #endif

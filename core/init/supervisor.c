@@ -247,6 +247,10 @@ static void hear(struct supervised *r, struct imsg_in *m)
     case MSG_RESCUE: rescue_message(r, m); break;
     case MSG_REPORT:
     case MSG_REMOVED: supervisor_report_message(r, m); break;
+    case MSG_FORMAT:
+        if (r->id == ROLE_CONTROL)
+            supervisor_state_raise(s, m);
+        break;
     case MSG_OPERATION: supervisor_operation_request(r, m); break;
     default:
         if (s->o.message)
@@ -656,6 +660,7 @@ int supervisor_init(struct supervisor *s, const struct supervisor_options *o, st
     *s = (struct supervisor){.o = *o, .start = *o->start, .signal_fd = -1};
     loop_timer_init(&s->shutdown, stop_now, s);
     supervisor_configuration_init(s);
+    supervisor_state_init(s);
     for (int i = 0; i < ROLE_SOCKET__COUNT; i++)
         s->sockets[i] = -1;
     for (int i = 0; i < ROLE__COUNT; i++) {
@@ -682,6 +687,7 @@ int supervisor_init(struct supervisor *s, const struct supervisor_options *o, st
 void supervisor_done(struct supervisor *s)
 {
     supervisor_configuration_done(s);
+    supervisor_state_done(s);
     for (int i = 0; i < ROLE__COUNT; i++) {
         drop_control(&s->roles[i]);
         loop_fd_remove(s->o.loop, &s->roles[i].activation);

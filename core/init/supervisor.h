@@ -25,6 +25,7 @@
 #include <sys/types.h>
 
 #include "init/supervisor_configuration.h"
+#include "init/supervisor_state.h"
 #include "link/operation.h"
 #include "link/role.h"
 #include "link/start_msg.h"
@@ -62,6 +63,7 @@ struct setup_step {
     const char *argv[SETUP_ARGS]; /* the step's name and its arguments, NULL-terminated */
     int fd;                       /* handed over (closed here) or -1 */
     int secret_fd;                /* handed over with fd (stays the caller's); 0: none */
+    bool with_key;                /* it also gets the disk key, if there is one */
     int64_t limit_ms;             /* then it is killed, with its children; or SETUP_NO_LIMIT */
     bool retried;                 /* if it is killed it is run again, with twice the time; done is not called */
     bool gives_way;               /* has the lowest CPU priority for its first 5 s */
@@ -86,6 +88,8 @@ struct supervisor_options {
     void (*operation_done)(void *ctx, enum machine_operation operation, struct imsg_in *result);
     /* The configuration has changed `start`. Returns more roles to restart. May be NULL. */
     uint32_t (*reconfigured)(void *ctx);
+    /* The node cannot read its secrets, and waits; "" once it can. May be NULL. */
+    void (*waiting)(void *ctx, const char *problem);
     void (*restart)(void *ctx);            /* the whole node, to read keelson.yaml again */
     void (*signal)(void *ctx, int signal); /* SIGTERM, SIGINT, SIGHUP, SIGPWR */
     void (*stopped)(void *ctx);            /* after supervisor_stop: nobody is left */
@@ -103,6 +107,7 @@ struct supervisor {
     struct loop_timer shutdown;
     unsigned met; /* enum role_need */
     struct supervisor_configuration configuration;
+    struct supervisor_state state;
     bool stopping;
     int stop_stage;
     struct setup_child {

@@ -103,6 +103,14 @@ static void stored_read(void *ctx, int rc, const char *message, struct imsg_in *
     struct str problem;
     uint32_t roles = rc == 0 ? restarts_of(result) : 0;
     s->configuration.busy = false;
+    if (rc < 0 && s->configuration.has_imports) { /* without them it could found a new cluster */
+        err_set(&err, -rc,
+                "cannot read the secrets that were imported from keelson.yaml: %.250s. The node "
+                "waits. Put a complete keelson.yaml on its boot partition, and restart it",
+                message);
+        supervisor_state_wait(s, err.text);
+        return;
+    }
     if (rc < 0)
         err_set(&err, -rc, "%s", message);
     else if ((rc = apply(s, result, false, &roles, &err)) == 0 &&
@@ -112,20 +120,22 @@ static void stored_read(void *ctx, int rc, const char *message, struct imsg_in *
         err_wrap(&err, rc, "this node runs without its NodeConfigurations");
         log_err("%s", err.text);
     }
-    s->configuration.loaded(s->o.ctx, rc < 0 ? err.text : NULL);
+    s->configuration.loaded(s, rc < 0 ? err.text : NULL);
 }
 
 bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn *loaded)
 {
     char path[START_PATH + sizeof CONFIG_STORED_FILE + 1];
     struct err err = {0};
-    struct setup_step step = {.argv = {"config-stored", s->start.data_dir},
+    struct setup_step step = {.argv = {"config-stored", s->start.data_dir,
+                                       s->configuration.has_imports ? "imported" : NULL},
+                              .with_key = true,
                               .limit_ms = STEP_LIMIT_MS,
                               .retried = true,
                               .done = stored_read,
                               .ctx = s};
     snprintf(path, sizeof path, "%s/" CONFIG_STORED_FILE, s->start.data_dir);
-    if (!file_exists(FILE_HERE, path))
+    if (!s->configuration.has_imports && !file_exists(FILE_HERE, path))
         return false;
     s->configuration.loaded = loaded;
     s->configuration.busy = true;

@@ -36,6 +36,7 @@ struct supervisor_configuration {
     int running_fd, previous_fd; /* sources; -1: none */
     struct net_addr etcd_listen; /* of the socket that is bound */
     bool etcd_listen_is_flag;
+    bool has_imports; /* keelson.yaml is incomplete: see config/config_import.h */
     struct loop_timer timer, restart;
     int64_t started_ms, trial_ms;
     uint32_t restarted, watched; /* roles */
@@ -47,11 +48,11 @@ struct supervisor_configuration {
 
 /* Takes the sources and the secrets out of the result of the step that read keelson.yaml. */
 void supervisor_configuration_take(struct supervisor *s, struct imsg_in *result);
-/* Puts the stored layers over keelson.yaml, once it is applied and the data directory is there.
- * False: there are none, and `loaded` is not called. It gets the supervisor's ctx. */
-bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn *loaded);
 
 /* For the rest of the supervisor. */
+/* Puts the imported secrets and the stored layers over keelson.yaml. False: there are none, and
+ * `loaded` is not called. Its ctx is the supervisor. */
+bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn *loaded);
 void supervisor_configuration_init(struct supervisor *s);
 void supervisor_configuration_done(struct supervisor *s);
 /* These two ignore other operations. The first replaces *input_fd with the running sources. Once it

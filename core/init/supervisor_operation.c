@@ -40,6 +40,8 @@ static void finished(void *ctx, int rc, const char *message, struct imsg_in *res
     if (rc < 0)
         err_set(&err, -rc, "%s", message);
     rc = supervisor_configuration_end(s, operation, rc, result, &err);
+    if (rc == 0 && operation == OPERATION_RAISE_FORMAT)
+        supervisor_state_take_format(s, result);
     if (s->roles[o->caller].pid == o->caller_pid)
         respond(s, o->caller, o->request_id, rc, rc ? err.text : "", rc ? NULL : fds);
     for (int i = 0; i < 2 && fds[i] >= 0; i++)
@@ -77,13 +79,12 @@ static int admit(struct supervisor *s, enum role_id from, const struct operation
     return 0;
 }
 
-/* The CA of keelson.yaml has its key, so it goes to the operation and never to its caller. */
-static void give_ca(struct running_operation *o)
+/* For what has secrets, and so goes to the operation and never to its caller. */
+static void give_input(struct running_operation *o, int fd)
 {
-    int ca_fd = o->owner->sockets[ROLE_SOCKET_CA];
     if (o->input_fd >= 0)
         close(o->input_fd);
-    o->input_fd = ca_fd >= 0 ? fcntl(ca_fd, F_DUPFD_CLOEXEC, 3) : -1;
+    o->input_fd = fd >= 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 3) : -1;
 }
 
 void supervisor_operation_request(struct supervised *caller, struct imsg_in *m)
@@ -114,13 +115,16 @@ void supervisor_operation_request(struct supervised *caller, struct imsg_in *m)
         return;
     }
     if (id == OPERATION_RESCUE_IDENTITY)
-        give_ca(o);
+        give_input(o, s->sockets[ROLE_SOCKET_CA]);
+    if (operation->with_sources)
+        give_input(o, s->configuration.running_fd);
     struct setup_step step = {
         .argv = {"operation", operation->name, s->start.data_dir,
                  s->start.appliance ? "appliance" : "host",
                  operation->with_settings ? s->start.settings : ""},
         .fd = arguments_fd,
         .secret_fd = o->input_fd > 0 ? o->input_fd : 0,
+        .with_key = operation->with_key,
         .limit_ms = operation->limit_s * INT64_C(1000),
         .done = finished,
         .exited = release,

@@ -174,9 +174,14 @@ static int launch(struct setup_child *c)
     if (c->step.fd >= 0) {
         struct imsg_out m;
         imsg_begin(&m, s->out, sizeof s->out, MSG_SOCKET, 0);
+        imsg_put_u64(&m, TAG_STORED_FORMAT, s->start.stored_format);
         imsg_put_fd(&m, c->step.fd);
         if (c->step.secret_fd > 0)
             imsg_put_fd(&m, c->step.secret_fd);
+        if (c->step.with_key && s->state.key_fd >= 0) {
+            imsg_put(&m, TAG_DISK_KEY, STR(""));
+            imsg_put_fd(&m, s->state.key_fd);
+        }
         if (imsg_send(c->control_fd, &m) < 0)
             spawn_signal(c->pid, SIGKILL);
     }

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "join/identity_share.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 
 #define NAMES "names "
 
@@ -89,7 +90,7 @@ void join_files_read_pair(int dir_fd, const char *file, struct join_pair *p)
     size_t n;
     if (!text || !file_exists(dir_fd, file))
         return;
-    int rc = file_read(dir_fd, file, text, JOIN_PEM_MOST, &n, &err);
+    int rc = secret_file_read(dir_fd, file, text, JOIN_PEM_MOST, &n, &err);
     if (rc == 0)
         rc = parse_pair(str_make(text, n), p, &err);
     mem_wipe(text, JOIN_PEM_MOST);
@@ -108,7 +109,7 @@ int join_files_write_pair(int dir_fd, const char *file, const struct join_pair *
     buf_append_str(&text, buf_str(&p->cert_pem));
     buf_append_str(&text, buf_str(&p->key_pem));
     int rc = text.failed ? err_set(err, E_NOMEM, "out of memory")
-                         : file_write_atomic(dir_fd, file, buf_str(&text), 0600, err);
+                         : secret_file_write(dir_fd, file, buf_str(&text), err);
     if (text.data)
         mem_wipe(text.data, text.cap);
     return rc;

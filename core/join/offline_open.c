@@ -7,7 +7,7 @@ struct offline *offline_open(struct role_env *env,
                              void (*warn)(void *ctx, const char *reason, const char *message),
                              void *ctx)
 {
-    static const char path[] = "offline";
+    static const char path[] = OFFLINE_DIR;
     const int dir_fd = env->sockets[ROLE_SOCKET_DIR];
     struct offline_options options = {.loop = env->loop, .warn = warn, .ctx = ctx};
     struct offline *offline = NULL;

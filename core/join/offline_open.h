@@ -5,6 +5,8 @@
 #include "client/offline.h"
 #include "link/role_env.h"
 
+#define OFFLINE_DIR "offline" /* in the role's directory */
+
 /* Before the role's directory is taken from env. NULL if pods.offline_restart is off, which erases
  * the copies, or on a failure, which is logged: the node works without them. */
 struct offline *offline_open(struct role_env *env,

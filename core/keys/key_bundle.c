@@ -3,6 +3,7 @@
 
 #include "keys/ca_set.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 
 enum { FILE_MOST = 32 * 1024 };
 
@@ -16,7 +17,7 @@ static int read_one(int dir_fd, const char *name, struct buf *out, struct err *e
     size_t n;
     if (!text)
         return err_set(err, E_NOMEM, "out of memory");
-    int rc = file_read(dir_fd, name, text, FILE_MOST, &n, err);
+    int rc = secret_file_read(dir_fd, name, text, FILE_MOST, &n, err);
     if (rc == 0) {
         buf_printf(out, "%s %zu\n", name, n);
         buf_append(out, text, n);
@@ -63,7 +64,7 @@ static int compare(int dir_fd, const char *name, struct str content, struct err 
         return err_set(err, E_NOMEM, "out of memory");
     if (!file_exists(dir_fd, name))
         return 0;
-    int rc = file_read(dir_fd, name, text, FILE_MOST, &n, err);
+    int rc = secret_file_read(dir_fd, name, text, FILE_MOST, &n, err);
     if (rc == 0 && !str_eq(str_make(text, n), content))
         rc = err_set(err, E_EXISTS,
                      "the data directory has keys of another cluster (%s): restore into an empty one", name);
@@ -85,7 +86,10 @@ int key_bundle_write(int dir_fd, struct str bundle, struct err *err)
         there[i] = rc > 0;
     }
     for (size_t i = 0; i < NAMES; i++) {
-        int rc = found[i].p && !there[i] ? file_write_atomic(dir_fd, names[i], found[i], 0600, err) : 0;
+        if (!found[i].p || there[i])
+            continue;
+        int rc = secret_file_holds_key(found[i]) ? secret_file_write(dir_fd, names[i], found[i], err)
+                                                 : file_write_atomic(dir_fd, names[i], found[i], 0600, err);
         if (rc < 0)
             return rc;
     }

@@ -22,6 +22,8 @@ struct operation {
     bool on_host;       /* also under `keelson run`; otherwise it is refused there by name */
     bool exclusive;     /* writes to the boot disk: -E_BUSY while another such operation runs */
     bool with_settings; /* its handler gets the supervisor's role_start.settings */
+    bool with_key;      /* and the disk key, if there is one */
+    bool with_sources;  /* and, as its input, the running configuration (config/config_sources.h) */
     int limit_s;        /* then it is killed */
 };
 

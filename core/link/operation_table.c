@@ -41,6 +41,7 @@ static const struct operation operations[OPERATION__COUNT] = {
                                   .limit_s = 60},
     [OPERATION_RESCUE_IDENTITY] = {.name = "rescue-identity",
                                    .callers = CALLER(RESCUE),
+                                   .with_key = true,
                                    .on_host = true,
                                    .limit_s = 30},
 
@@ -59,13 +60,34 @@ static const struct operation operations[OPERATION__COUNT] = {
                                        .limit_s = 60},
     [OPERATION_CONFIGURATION_CONFIRM] = {.name = "configuration-confirm",
                                          .callers = CALLER(NODE),
+                                         .with_key = true,
                                          .on_host = true,
                                          .limit_s = 60},
     [OPERATION_CONFIGURATION_REPLACE] = {.name = "configuration-replace",
                                          .callers = CALLER(RESCUE),
+                                         .with_key = true,
                                          .on_host = true,
                                          .exclusive = true,
                                          .limit_s = 60},
+
+    /* Encryption at rest */
+    [OPERATION_ENCRYPTION_STATUS] = {.name = "encryption-status",
+                                     .callers = CALLER(NODE),
+                                     .on_host = true,
+                                     .with_key = true,
+                                     .with_sources = true,
+                                     .limit_s = 1800}, /* it waits for release-stage */
+    [OPERATION_RAISE_FORMAT] = {.name = "raise-format",
+                                .callers = CALLER(NODE),
+                                .on_host = true,
+                                .with_key = true,
+                                .limit_s = 1800},
+    [OPERATION_REMOVE_BOOT_SECRETS] = {.name = "remove-boot-secrets",
+                                       .callers = CALLER(NODE),
+                                       .exclusive = true,
+                                       .with_key = true,
+                                       .with_sources = true,
+                                       .limit_s = 600},
 
     /* Releases and boot slots */
     [OPERATION_RELEASE_STATUS] = {.name = "release-status",

@@ -53,7 +53,8 @@ static const struct role roles[ROLE__COUNT] = {
                   .supervised = true},
     [ROLE_KEYS] = {.name = "keys",
                    .on = ROLE_ON_CONTROL | ROLE_ON_NODE,
-                   .sockets = SOCKET(DIR) | SOCKET(CA) | SOCKET(PASSPHRASE) | SOCKET(TPM),
+                   .sockets = SOCKET(DIR) | SOCKET(CA) | SOCKET(PASSPHRASE) | SOCKET(TPM) |
+                              SOCKET(DISK_KEY),
                    .dir = "keys",
                    .oom_score_adj = -900,
                    .needs = NEED_DATA,
@@ -63,7 +64,8 @@ static const struct role roles[ROLE__COUNT] = {
                       .on = ROLE_ON_CONTROL,
                       .links = LINK(KEYS),
                       .sockets = SOCKET(DIR) | SOCKET(PEERS) | SOCKET(TOKEN) | SOCKET(ETCD) |
-                                 SOCKET(DATASTORE) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV),
+                                 SOCKET(DATASTORE) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV) |
+                                 SOCKET(DISK_KEY),
                       .dir = "store",
                       .oom_score_adj = -900,
                       .memory_min_bytes = 64 * 1024 * 1024,
@@ -85,7 +87,7 @@ static const struct role roles[ROLE__COUNT] = {
     [ROLE_NODE] = {.name = "node",
                    .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                    .links = LINK(KEYS) | LINK(RUNTIME) | LINK(DNS),
-                   .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR),
+                   .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR) | SOCKET(DISK_KEY),
                    .dir = "node",
                    .oom_score_adj = -999,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_CONTAINERS,

@@ -66,6 +66,7 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_TOKEN, /* no socket: a file in memory, the bootstrap token of keelson.yaml or a flag */
     ROLE_SOCKET_BGP_PEERS, /* no socket: a file in memory, bgp.peers of keelson.yaml as JSON, with passwords */
     ROLE_SOCKET_TPM, /* the machine's TPM, opened anew for each start of the role */
+    ROLE_SOCKET_DISK_KEY, /* no socket: a file in memory, the key of secret files (port/secret_file.h) */
     ROLE_SOCKET_DIR, /* no socket: the role's own directory below the data directory */
     ROLE_SOCKET_REGISTRIES, /* no socket: a file in memory, registries of keelson.yaml as JSON, with passwords */
     ROLE_SOCKET_OUTBOUND, /* no socket: a file in memory, outbound of keelson.yaml as JSON, with passwords */

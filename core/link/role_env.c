@@ -61,6 +61,18 @@ static void stop(struct role_env *env)
         loop_stop(env->loop);
 }
 
+static void take_format(struct role_env *env, struct imsg_in *m)
+{
+    if (!imsg_get_u64(m, TAG_VALUE, &env->start.stored_format))
+        return;
+    if (env->sockets[ROLE_SOCKET_DISK_KEY] < 0)
+        env->sockets[ROLE_SOCKET_DISK_KEY] = imsg_take_fd(m);
+    if (env->key_hook.fn)
+        env->key_hook.fn(env->key_hook.ctx);
+    if (env->format_hook.fn)
+        env->format_hook.fn(env->format_hook.ctx);
+}
+
 static void handle(struct role_env *env, struct imsg_in *m)
 {
     struct machine_net net;
@@ -74,6 +86,7 @@ static void handle(struct role_env *env, struct imsg_in *m)
         if (env->addrs_fn)
             env->addrs_fn(env->addrs_ctx);
         break;
+    case MSG_FORMAT: take_format(env, m); break;
     case MSG_STOP: stop(env); break;
     default:
         if (env->message_fn)

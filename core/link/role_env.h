@@ -21,12 +21,19 @@
 struct outbound_client;
 struct url_client;
 
+struct role_env_hook {
+    void (*fn)(void *ctx);
+    void *ctx;
+};
+
 struct role_env {
     enum role_id role;
     struct loop *loop;
     struct net net; /* the kernel's sockets */
     struct role_start start; /* as told at the start; start.net is kept up to date */
     const struct json *settings; /* keelson.yaml, checked, with presets and without secrets (config/config_keys.h) */
+    /* Either may be set. They run in this order when start.stored_format has risen. */
+    struct role_env_hook key_hook, format_hook;
 
     /* the rest is role_env.c's */
     struct arena arena;

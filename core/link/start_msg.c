@@ -114,6 +114,7 @@ void start_msg_put(struct imsg_out *m, const struct role_start *s)
     imsg_put_cstr(m, TAG_SETTINGS, s->settings);
     imsg_put_u64(m, TAG_QUOTA, s->store_quota_bytes);
     imsg_put_u64(m, TAG_FRONTS, s->fronts);
+    imsg_put_u64(m, TAG_STORED_FORMAT, s->stored_format);
     start_join_put(m, &s->join);
     machine_net_put(m, &s->net);
     config_network_put(m, &s->network);
@@ -161,6 +162,8 @@ int start_msg_get(const struct imsg_in *m, struct role_start *s)
         return -E_SYNTAX;
     s->store_quota_bytes = 0;
     (void)imsg_get_u64(m, TAG_QUOTA, &s->store_quota_bytes);
+    s->stored_format = 0;
+    (void)imsg_get_u64(m, TAG_STORED_FORMAT, &s->stored_format);
     s->fronts = 1;
     (void)imsg_get_u64(m, TAG_FRONTS, &s->fronts);
     s->appliance = flags & FLAG_APPLIANCE;

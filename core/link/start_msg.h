@@ -39,6 +39,8 @@ enum start_msg_type {
     MSG_STATE_DIR,      /* to lease, which may start before the state is mounted: descriptor: its directory */
     MSG_OPERATION,      /* both ways: see operation.h */
     MSG_RESCUE,         /* rescue: TEXT: how to connect, for the console; descriptor: ROLE_SOCKET_RESCUE_KEY */
+    MSG_FORMAT,         /* VALUE: from control, the cluster's stored format. To a role, the node's, which has
+                           risen; descriptor: ROLE_SOCKET_DISK_KEY, if it gets one */
     MSG_REPORT,         /* both ways: see machine_report.h */
     MSG_REMOVED,        /* control: the cluster has removed its member of the datastore */
 };
@@ -91,6 +93,8 @@ struct role_start {
     struct machine_net net;
     struct config_network network;
     struct start_join join;
+    /* Of the node's own files (init/supervisor_state.h): it can only roll back to a release that reads it. */
+    uint64_t stored_format;
     uint64_t fronts;            /* how many of them run */
     uint64_t store_quota_bytes; /* store_options.quota_bytes */
     char settings[START_SETTINGS]; /* keelson.yaml without its secrets, as JSON; see role_env.settings */
@@ -134,6 +138,8 @@ enum { /* field tags */
     TAG_ERROR_NS,
     TAG_POLL_S,
     TAG_CLOCK_STEP,
+    TAG_STORED_FORMAT,
+    TAG_DISK_KEY, /* to setup: the last descriptor is the disk key */
     TAG_OPERATION_FILES, /* setup: how many of the last descriptors are for the operation's caller */
     TAG_STEP_FIRST = 64, /* and above: each setup step's own */
 };

@@ -20,6 +20,9 @@ static const struct machine_part *const parts[] = {
     /* Configuration */
     &machine_part_configuration,
 
+    /* Encryption at rest */
+    &machine_part_encryption,
+
     /* Releases and boot slots */
     &machine_part_release,
 };

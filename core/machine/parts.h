@@ -13,6 +13,9 @@ extern const struct machine_part machine_part_identity, machine_part_hardware,
 /* Configuration */
 extern const struct machine_part machine_part_configuration;
 
+/* Encryption at rest */
+extern const struct machine_part machine_part_encryption;
+
 /* Releases and boot slots */
 extern const struct machine_part machine_part_release;
 

@@ -20,6 +20,7 @@
 #include "link/outbound_client.h"
 #include "cli/args.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 #include "store/backup/restore.h"
 
 enum { API_PORT = 6443, KUBELET_PORT = 10250, SETUP_LIMIT_MS = 30000 };
@@ -158,7 +159,7 @@ static void set_api(struct role_start *s)
 
 static void start_roles(struct host *h)
 {
-    if (path_remove_tree(h->data_fd, RESTORE_PENDING_FILE) < 0)
+    if (secret_file_remove(h->data_fd, RESTORE_PENDING_FILE, NULL) < 0)
         log_warn("cannot remove %s/" RESTORE_PENDING_FILE, h->start.data_dir);
     supervisor_start(&h->sup, NEED_ALL);
     host_addresses_start(&h->addresses, &h->sup);
@@ -237,7 +238,7 @@ static void go(struct host *h)
     if (supervisor_make_dirs(&h->sup, h->data_fd, &err) < 0 || bind_all(h, &err) < 0 ||
         give_proxy_env(h, &err) < 0)
         fail(h, err.text);
-    else if (!supervisor_configuration_load(&h->sup, stored_loaded))
+    else if (!supervisor_state_load(&h->sup, false, stored_loaded))
         stored_loaded(h, NULL);
 }
 
@@ -313,6 +314,12 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
     }
     if (c.install[0]) {
         fail(h, CONFIG_INSTALL_ON_HOST);
+        h->status = 2;
+        return;
+    }
+    if (c.imported[0]) {
+        fail(h, "keelson.yaml: boot_partition.imported: these secrets are on the appliance that wrote this file; add "
+                "them and remove this key");
         h->status = 2;
         return;
     }

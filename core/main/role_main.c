@@ -26,6 +26,7 @@
 #include "main/mdns_role.h"
 #include "main/node_role.h"
 #include "main/pull_role.h"
+#include "main/role_secrets.h"
 #include "main/runtime_role.h"
 #include "main/tunnel_role.h"
 #include "main/unpack_role.h"
@@ -105,6 +106,7 @@ static int run(enum role_id id)
 {
     const struct role *r = role_get(id);
     struct role_env env;
+    struct role_secrets secrets;
     struct err err = {0};
     log_init(r->name, 2, LOG_INFO);
     if (role_is_front(id) || id == ROLE_INGRESS)
@@ -115,7 +117,8 @@ static int run(enum role_id id)
         struct startup_memory memory = {.loop = env.loop};
         loop_timer_init(&memory.timer, release_startup_memory, &memory);
         release_startup_memory(&memory);
-        rc = entry_points[id].run(&env, &err);
+        if ((rc = role_secrets_init(&secrets, &env, &err)) == 0)
+            rc = entry_points[id].run(&env, &err);
         loop_timer_cancel(env.loop, &memory.timer);
         if (rc < 0)
             role_env_status(&env, "%s", err.text);

@@ -14,6 +14,7 @@
 #include "oci/spec.h"
 #include "port/file.h"
 #include "port/machine_layout.h"
+#include "port/secret_file.h"
 
 struct runtime_role {
     struct role_env *env;
@@ -93,6 +94,12 @@ static void addrs_changed(void *ctx)
         log_err("image pulls keep the previous DNS servers: %s", err.text);
 }
 
+static void format_raised(void *ctx)
+{
+    struct runtime_role *r = ctx;
+    engine_keep_specs_in_memory(r->engine);
+}
+
 static int start(struct runtime_role *r, struct err *err)
 {
     struct role_env *env = r->env;
@@ -118,7 +125,8 @@ static int start(struct runtime_role *r, struct err *err)
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,
                                     .decode_seccomp = oci_seccomp_decode,
                                     .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_logs = true,
-                                    .settings = env->settings};
+                                    .settings = env->settings,
+                                    .specs_on_disk = env->start.stored_format < SECRET_FILE_FORMAT};
     rc = engine_open(&engine, &r->engine, err);
     if (rc == 0 && (rc = runtime_serve_new(env->loop, engine_runtime(r->engine), &r->serve)) < 0)
         rc = err_set(err, -rc, "runtime: %s", err_text(rc));
@@ -138,6 +146,7 @@ int runtime_role_run(struct role_env *env, struct err *err)
     if (rc == 0) {
         role_env_on_link(env, ROLE_NODE, linked, &r);
         role_env_on_addrs(env, addrs_changed, &r);
+        env->format_hook = (struct role_env_hook){format_raised, &r};
         role_env_ready(env);
         rc = role_env_loop(env, err);
     }

@@ -26,5 +26,7 @@ int secret_dir_open(int at_fd, const char *path, struct secret_dir *ret_dir,
                     struct err *err) MUST_CHECK;
 /* Erases its files. 0 if there is no such directory. */
 int secret_dir_erase(int at_fd, const char *path, struct err *err) MUST_CHECK;
+/* For a process that has got its key while the directory is open: encrypts the files. */
+int secret_dir_encrypt(int at_fd, const char *path, struct err *err) MUST_CHECK;
 
 #endif

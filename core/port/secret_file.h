@@ -16,6 +16,7 @@
 #include "port/crypto.h"
 
 enum { SECRET_FILE_MAX_BYTES = 2 * 1024 * 1024, DISK_KEY_BYTES = AEAD_KEY_BYTES };
+enum { SECRET_FILE_FORMAT = 2 }; /* the stored format from which on processes get the key */
 
 /* As file_read. -E_PERM: it is encrypted, and this process has no key for it. -E_CORRUPT: it is
  * damaged or from another node. Neither means that the file is absent: do not replace it. */
@@ -26,6 +27,8 @@ int secret_file_read(int at_fd, const char *path, char *buffer, size_t size, siz
 int secret_file_write(int at_fd, const char *path, struct str content, struct err *err) MUST_CHECK;
 /* Overwrites and removes the file, durably. 0 if there is none. */
 int secret_file_remove(int at_fd, const char *path, struct err *err) MUST_CHECK;
+/* Whether a file with this content is one, whatever its name: it has a PEM private key. */
+bool secret_file_holds_key(struct str content);
 
 /* ---- for the start of a process ---- */
 
@@ -36,6 +39,8 @@ int secret_file_set_key(const uint8_t disk_key[DISK_KEY_BYTES], const char *scop
 int secret_file_load_key(int fd, const char *scope, struct err *err) MUST_CHECK;
 /* Whether this process writes encrypted files. */
 bool secret_file_has_key(void);
+/* A key for files that are too large for this module. The process must have a key. -E_NOMEM. */
+int secret_file_derive_key(struct str purpose, uint8_t ret_key[SHA256_BYTES]) MUST_CHECK;
 /*
  * Goes through the files directly in a directory. Erases what an interrupted write has left, and,
  * if the process has a key, encrypts each file that holds a PEM private key or is named in `names`
@@ -43,12 +48,10 @@ bool secret_file_has_key(void);
  */
 int secret_file_migrate(int dir_fd, const char *const *names, struct err *err) MUST_CHECK;
 
-struct secret_file_counts {
-    unsigned encrypted, clear;
-};
-/* Adds the encrypted files directly in a directory, and those that secret_file_migrate would
- * encrypt. Needs no key. A directory that is missing has none. */
-int secret_file_count(int at_fd, const char *dir, const char *const *names,
-                      struct secret_file_counts *counts, struct err *err) MUST_CHECK;
+typedef void secret_file_list_fn(void *ctx, const char *name, bool encrypted);
+/* Calls fn for the encrypted files directly in a directory, and for those that secret_file_migrate
+ * would encrypt. Needs no key. A directory that is missing has none. */
+int secret_file_list(int at_fd, const char *dir, const char *const *names, secret_file_list_fn *fn,
+                     void *ctx, struct err *err) MUST_CHECK;
 
 #endif

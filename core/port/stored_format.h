@@ -17,6 +17,9 @@
 
 #include <stdint.h>
 
+/* A node has a number for its own files too: see init/supervisor_state.h. */
+#define STORED_FORMAT_FILE_PREFIX "format-"
+
 struct stored_format {
     uint32_t newest; /* that this release can write */
     uint32_t (*current)(void *ctx);

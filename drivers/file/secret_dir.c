@@ -112,6 +112,35 @@ int secret_dir_open(int at_fd, const char *path, struct secret_dir *ret_dir, str
     return rc;
 }
 
+static int rewrite(void *arg, const char *name)
+{
+    struct erasure *e = arg;
+    CLEANUP_BUF struct buf content;
+    buf_init(&content, (size_t)2 * SECRET_FILE_MAX_BYTES);
+    int rc =
+        str_ends(str_of(name), STR(".new")) ? 1 : read_file(e->directory, name, &content, e->err);
+    if (rc == 0)
+        rc = write_file(e->directory, name, buf_str(&content), e->err);
+    if (content.data)
+        mem_wipe(content.data, content.cap);
+    return rc;
+}
+
+int secret_dir_encrypt(int at_fd, const char *path, struct err *err)
+{
+    struct directory d;
+    struct erasure e = {&d, err};
+    if (!secret_file_has_key() || !file_exists(at_fd, path))
+        return 0;
+    int rc = file_open_dir(at_fd, path, &d.fd, err);
+    if (rc < 0)
+        return rc;
+    if (!file_exists(d.fd, encrypted_mark) && (rc = list(&d, rewrite, &e)) == 0)
+        rc = file_write_atomic(d.fd, encrypted_mark, STR(""), 0600, err);
+    close(d.fd);
+    return rc;
+}
+
 int secret_dir_erase(int at_fd, const char *path, struct err *err)
 {
     struct directory d;

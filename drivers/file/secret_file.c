@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "port/file.h"
 #include "port/key_wrap.h"
@@ -50,6 +51,12 @@ bool secret_file_has_key(void)
     return own.header[0];
 }
 
+int secret_file_derive_key(struct str purpose, uint8_t ret_key[SHA256_BYTES])
+{
+    ASSERT(secret_file_has_key());
+    return hmac_sha256(str_make(own.key, sizeof own.key), purpose, ret_key);
+}
+
 /* ---- single files ---- */
 
 struct raw_file {
@@ -67,15 +74,19 @@ static void raw_file_done(struct raw_file *f)
 static int raw_file_read(struct raw_file *f, int at_fd, const char *path, struct err *err)
 {
     struct stat st;
-    if (fstatat(at_fd, path, &st, 0) < 0)
-        return err_set_errno(err, "%s: open", path);
-    if (st.st_size > SECRET_FILE_MAX_BYTES + OVERHEAD_BYTES)
-        return err_set(err, E_TOO_LARGE, "%s: is larger than %d bytes", path,
-                       SECRET_FILE_MAX_BYTES);
-    f->capacity = (size_t)st.st_size + 1;
-    if (!(f->bytes = mem_alloc(f->capacity)))
-        return err_set(err, E_NOMEM, "%s: out of memory", path);
-    return file_read(at_fd, path, f->bytes, f->capacity, &f->size, err);
+    int fd, rc = file_open_nonblocking(at_fd, path, &fd, err);
+    if (rc < 0)
+        return rc;
+    if (fstat(fd, &st) < 0)
+        rc = err_set_errno(err, "stat");
+    else if (st.st_size > SECRET_FILE_MAX_BYTES + OVERHEAD_BYTES)
+        rc = err_set(err, E_TOO_LARGE, "is larger than %d bytes", SECRET_FILE_MAX_BYTES);
+    else if (!(f->bytes = mem_alloc(f->capacity = (size_t)st.st_size + 1)))
+        rc = err_set(err, E_NOMEM, "out of memory");
+    else
+        rc = file_read_fd(fd, f->bytes, f->capacity, &f->size, err);
+    close(fd);
+    return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
 }
 
 static int decrypt(const char *path, struct str stored, char *buffer, struct err *err)
@@ -152,6 +163,11 @@ int secret_file_remove(int at_fd, const char *path, struct err *err)
 
 enum form { FORM_OTHER, FORM_CLEAR, FORM_ENCRYPTED };
 
+bool secret_file_holds_key(struct str content)
+{
+    return str_find(content, STR("PRIVATE KEY-----")) >= 0;
+}
+
 static enum form form_of(const char *name, struct str stored, const char *const *names)
 {
     if (str_starts(stored, STR(MAGIC)))
@@ -159,38 +175,37 @@ static enum form form_of(const char *name, struct str stored, const char *const 
     for (; names && *names; names++)
         if (cstr_eq(name, *names))
             return FORM_CLEAR;
-    return str_find(stored, STR("PRIVATE KEY-----")) >= 0 ? FORM_CLEAR : FORM_OTHER;
+    return secret_file_holds_key(stored) ? FORM_CLEAR : FORM_OTHER;
 }
 
-/* counts NULL: migrates it. */
-static int visit(int dir_fd, const char *name, const char *const *names,
-                 struct secret_file_counts *counts, struct err *err)
+struct visitor {
+    const char *const *names;
+    secret_file_list_fn *list; /* NULL: the files are migrated */
+    void *ctx;
+};
+
+static int visit(int dir_fd, const char *name, const struct visitor *v, struct err *err)
 {
     CLEANUP_RAW_FILE struct raw_file f = {0};
     struct stat st;
-    if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(st.st_mode) ||
-        st.st_size > SECRET_FILE_MAX_BYTES + OVERHEAD_BYTES)
-        return 0;
     if (str_ends(str_of(name), STR(".new")))
-        return counts ? 0 : file_erase(dir_fd, name, err);
-    if (!counts && !secret_file_has_key())
+        return v->list ? 0 : file_erase(dir_fd, name, err);
+    if ((!v->list && !secret_file_has_key()) ||
+        fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(st.st_mode) ||
+        st.st_size > SECRET_FILE_MAX_BYTES + OVERHEAD_BYTES)
         return 0;
     int rc = raw_file_read(&f, dir_fd, name, err);
     if (rc < 0)
-        return rc;
-    const enum form form = form_of(name, str_make(f.bytes, f.size), names);
-    if (counts) {
-        counts->clear += form == FORM_CLEAR;
-        counts->encrypted += form == FORM_ENCRYPTED;
-        return 0;
-    }
-    if (form != FORM_CLEAR)
+        return rc == -E_NOT_FOUND ? 0 : rc;
+    const enum form form = form_of(name, str_make(f.bytes, f.size), v->names);
+    if (v->list && form != FORM_OTHER)
+        v->list(v->ctx, name, form == FORM_ENCRYPTED);
+    if (v->list || form != FORM_CLEAR)
         return 0;
     return secret_file_write(dir_fd, name, str_make(f.bytes, f.size), err);
 }
 
-static int visit_all(int at_fd, const char *path, const char *const *names,
-                     struct secret_file_counts *counts, struct err *err)
+static int visit_all(int at_fd, const char *path, const struct visitor *v, struct err *err)
 {
     int fd, rc = file_open_dir(at_fd, path, &fd, err);
     if (rc < 0)
@@ -201,18 +216,19 @@ static int visit_all(int at_fd, const char *path, const char *const *names,
         return err_set(err, E_NOMEM, "%s: out of memory", path);
     }
     for (const struct dirent *e; rc == 0 && (e = readdir(dir));)
-        rc = visit(fd, e->d_name, names, counts, err);
+        rc = visit(fd, e->d_name, v, err);
     closedir(dir);
     return rc;
 }
 
 int secret_file_migrate(int dir_fd, const char *const *names, struct err *err)
 {
-    return visit_all(dir_fd, ".", names, NULL, err);
+    return visit_all(dir_fd, ".", &(struct visitor){.names = names}, err);
 }
 
-int secret_file_count(int at_fd, const char *dir, const char *const *names,
-                      struct secret_file_counts *counts, struct err *err)
+int secret_file_list(int at_fd, const char *dir, const char *const *names, secret_file_list_fn *fn,
+                     void *ctx, struct err *err)
 {
-    return file_exists(at_fd, dir) ? visit_all(at_fd, dir, names, counts, err) : 0;
+    const struct visitor v = {names, fn, ctx};
+    return file_exists(at_fd, dir) ? visit_all(at_fd, dir, &v, err) : 0;
 }

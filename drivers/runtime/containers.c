@@ -142,11 +142,12 @@ void containers_create(void *self, const struct runtime_container *from, runtime
     if (rc == 0)
         rc = make_dir(c, &err);
     if (rc == 0)
-        rc = record_write(c->dir, "config.json", from->oci_spec_json, &err);
+        rc = specs_write(c, from->oci_spec_json, &err);
     if (rc == 0) /* last: what has no record is a leftover */
         rc = record_container_write(c, &err);
     if (rc < 0 && c) {
         int all;
+        specs_remove(c);
         if (record_dir(p->dir, "containers", 0755, &all, NULL) == 0) {
             if (path_remove_tree(all, c->id) < 0)
                 err_wrap(&err, rc, "and its directory could not be removed");
@@ -334,6 +335,7 @@ static int remove_all(void *ctx, int64_t values[4])
         if ((rc = cgroup_kill(r->cgroup_root, r->cgroup)) == 0)
             rc = cgroup_remove(r->cgroup_root, r->cgroup);
     }
+    specs_remove(engine_container(r->e, r->id));
     int tree = path_remove_tree(r->all, r->id);
     return tree < 0 ? tree : rc;
 }

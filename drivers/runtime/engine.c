@@ -306,6 +306,8 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
         engine_close(e);
         return rc;
     }
+    if (!o->specs_on_disk)
+        engine_keep_specs_in_memory(e);
     *ret_engine = e;
     return 0;
 }

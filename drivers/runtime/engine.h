@@ -6,11 +6,12 @@
  *   DATA/pods/<uid>/pod.json               what the pod was made from, and the boot it belongs to
  *   DATA/pods/<uid>/files/{hosts,...}      bind-mounted into containers
  *   DATA/pods/<uid>/volumes/<name>/
- *   DATA/pods/<uid>/containers/<id>/       container.json, config.json, exit, termination, upper, work
+ *   DATA/pods/<uid>/containers/<id>/       container.json, exit, termination, upper, work
  *   DATA/volumes/<name>/                   what outlives pods (persistent volumes of this machine)
  *   DATA/seccomp/, DATA/apparmor/          the administrator's profiles
  *   DATA/logs/pods/<log path>
  *   RUN/pods/<uid>/{shim.sock,shim.pid,shm} gone after a reboot
+ *   RUN/pods/<uid>/specs/<id>/config.json  in memory
  *
  * A container is CREATED (directory complete), RUNNING (the shim says so) or EXITED (file exit).
  */
@@ -44,6 +45,7 @@ struct engine_options {
     const struct engine_image_ops *images; /* members may be NULL: -E_UNSUPPORTED */
     void *images_self;
     const struct plugin_host *plugins; /* outlives the engine; NULL: there are none */
+    bool specs_on_disk; /* an older release may take the pods over: see specs.c */
     bool show_logs; /* in /var/log, for log shippers */
 };
 
@@ -52,6 +54,8 @@ struct engine;
 /* Finds the pods that are there and connects to their shims. */
 int engine_open(const struct engine_options *o, struct engine **ret_engine, struct err *err) MUST_CHECK;
 /* Lets go of everything; pods live on. */
+/* Ends specs_on_disk. Moves those of running containers to memory, and overwrites all on the disk. */
+void engine_keep_specs_in_memory(struct engine *e);
 void engine_close(struct engine *e);
 /* The engine as port/runtime.h; valid until engine_close. */
 struct runtime engine_runtime(struct engine *e);

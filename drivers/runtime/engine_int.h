@@ -101,6 +101,15 @@ bool record_exit_read(const struct task *c, struct runtime_exit *ret_exit);
 int record_dir(int parent, const char *path, mode_t mode, int *ret_fd, struct err *err) MUST_CHECK;
 void record_boot_id(char ret_id[40]);
 
+/* ---- specs.c ---- */
+#define SPECS_DIR "specs" /* in RUN/pods/<uid>; a mount point unless RUN is in memory */
+/* The directory for files that repeat the container's config.json. */
+int specs_open_dir(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
+int specs_write(struct task *c, struct str text, struct err *err) MUST_CHECK;
+/* -E_NOT_FOUND once its pod has stopped. */
+int specs_read(const struct task *c, struct buf *out, struct err *err) MUST_CHECK;
+void specs_remove(const struct task *c); /* may wait for the disk */
+
 /* ---- pods.c ---- */
 void pods_create(void *self, const struct runtime_pod *p, runtime_done_fn *done, void *ctx);
 void pods_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx);

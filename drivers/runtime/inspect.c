@@ -59,8 +59,11 @@ static int add_spec(struct arena *a, const struct task *c, struct json *info, st
     struct buf text CLEANUP_BUF = {0};
     struct json *spec = NULL;
     buf_init(&text, ENGINE_RECORD_BYTES);
-    int rc = record_read(c->dir, "config.json", &text, err);
-    if (rc < 0 || (rc = json_parse(a, buf_str(&text), NULL, &spec, err)) < 0)
+    struct err why = {0};
+    int rc = specs_read(c, &text, &why);
+    if (rc < 0)
+        return rc == -E_NOT_FOUND ? 0 : err_set(err, -rc, "%s", why.text);
+    if ((rc = json_parse(a, buf_str(&text), NULL, &spec, err)) < 0)
         return rc;
     for (struct json *m = json_first(json_get(spec, "mounts")); m; m = m->next)
         if (str_is(json_path_str(m, "type"), "bind"))

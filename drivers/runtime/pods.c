@@ -437,9 +437,10 @@ static int remove_all(void *ctx, int64_t values[4])
 {
     struct removal *r = ctx;
     struct timespec pause = {0, REMOVE_PAUSE_MS * 1000000};
-    char shm[ENGINE_PATH_BYTES];
+    char mounted[ENGINE_PATH_BYTES];
     struct err err = {0};
-    const struct sandbox *p = engine_pod(r->e, r->uid);
+    struct sandbox *p = engine_pod(r->e, r->uid);
+    struct task *c;
     int network = r->was_alive ? pod_network_hold(p) : -1, rc = -E_BUSY;
     (void)values;
     for (int i = 0; i < REMOVE_TRIES && rc < 0; i++) {
@@ -450,8 +451,12 @@ static int remove_all(void *ctx, int64_t values[4])
     }
     if (pod_network_end(p, network, &err) < 0)
         rc = -err.code;
-    snprintf(shm, sizeof shm, "%s/shm", r->uid);
-    unmount_below(r->run_dir, shm);
+    snprintf(mounted, sizeof mounted, "%s/shm", r->uid);
+    unmount_below(r->run_dir, mounted);
+    LIST_EACH(c, &p->containers, link)
+        specs_remove(c);
+    snprintf(mounted, sizeof mounted, "%s/" SPECS_DIR, r->uid);
+    unmount_below(r->run_dir, mounted);
     unmount_volumes(r->pods_dir, r->uid);
     if (r->keep_files)
         return rc;

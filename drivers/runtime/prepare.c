@@ -23,7 +23,7 @@ static int load(struct engine *e, struct task *c, struct arena *a, struct contai
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, PREPARE_PLAN_BYTES);
-    int rc = record_read(c->dir, "config.json", &text, err);
+    int rc = specs_read(c, &text, err);
     return rc == 0 ? e->o.decode(a, buf_str(&text), ret_spec, err) : rc;
 }
 
@@ -117,7 +117,11 @@ static int put_bundle(struct preparation *p, struct task *c, struct arena *a, st
     struct buf text CLEANUP_BUF = {0};
     char path[PATH_MAX];
     struct json *config = NULL;
-    int bundle, root, rc = record_dir(c->dir, "bundle", 0755, &bundle, err);
+    int dir, bundle, root, rc = specs_open_dir(c, &dir, err);
+    if (rc < 0)
+        return rc;
+    rc = record_dir(dir, "bundle", 0755, &bundle, err);
+    close(dir);
     if (rc < 0)
         return rc;
     buf_init(&text, PREPARE_PLAN_BYTES);
@@ -125,7 +129,7 @@ static int put_bundle(struct preparation *p, struct task *c, struct arena *a, st
         close(root);
     if (rc == 0 && !file_real_path(bundle, path, sizeof path))
         rc = err_set(err, E_LIMIT, "the path of the container's directory is too long");
-    if (rc == 0 && (rc = record_read(c->dir, "config.json", &text, err)) == 0)
+    if (rc == 0 && (rc = specs_read(c, &text, err)) == 0)
         rc = json_parse(a, buf_str(&text), NULL, &config, err);
     if (rc == 0) {
         const char *place = arena_printf(a, "%s/rootfs", path);

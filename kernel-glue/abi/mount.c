@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <linux/mount.h>
 #include <stdio.h>
 #include <string.h>
@@ -168,6 +169,12 @@ int mount_pivot(int fd)
     if (syscall(SYS_umount2, ".", DETACH) < 0 || chdir("/") < 0)
         return result(-1);
     return 0;
+}
+
+bool mount_is_tmpfs(int fd)
+{
+    struct statfs fs;
+    return fstatfs(fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
 }
 
 int mount_detach(const char *path)

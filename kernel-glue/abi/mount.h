@@ -45,6 +45,7 @@ int mount_set_root_propagation(enum mount_propagation propagation) MUST_CHECK;
 /* Makes the directory behind fd, a mount point, the root of this mount namespace and lets go of the
  * old root. The working directory is "/" then. */
 int mount_pivot(int fd) MUST_CHECK;
+bool mount_is_tmpfs(int fd); /* the file system that it is on */
 int mount_detach(const char *path) MUST_CHECK; /* umount2 MNT_DETACH, follows no link */
 
 enum { MOUNT_MAGIC_PROC = 0x9fa0, MOUNT_MAGIC_SYSFS = 0x62656572, MOUNT_MAGIC_CGROUP2 = 0x63677270,

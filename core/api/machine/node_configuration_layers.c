@@ -6,6 +6,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "link/cluster_net.h"
+#include "store/format.h"
 
 int node_configuration_each_stored(struct api *api, const char *group, const char *resource,
                                    bool (*fn)(void *ctx, struct store_value *v), void *ctx)
@@ -74,6 +75,7 @@ void node_configuration_serve_layers(struct api_request *r)
     json_set_str(a, json_object_at(a, out, "metadata"), "name", r->url.name);
     json_set_cstr(a, out, "revision", revision);
     json_set(a, out, "layers", layers);
+    json_set_i64(a, out, "storedFormat", store_format(r->api->store));
     json_set_bool(a, out, "withheld", withheld);
     if (store_members(r->api->store)->count == 1)
         json_set_i64(a, out, "remoteRequests", r->api->remote_requests);

@@ -39,6 +39,8 @@ typedef bool fat_select_fn(const void *ctx, const char *path);
 /* Removes the selected files, one at a time, and then frees every cluster that no file uses. */
 int fat_purge(const struct fat_place *place, fat_select_fn *select, const void *ctx,
               struct err *err) MUST_CHECK;
+/* Fills every free cluster with zeros, writing only those that hold something else. */
+int fat_overwrite_free_space(const struct fat_place *place, struct err *err) MUST_CHECK;
 /* Changes nothing. */
 int fat_free_bytes_after_purge(const struct fat_place *place, fat_select_fn *select,
                                const void *ctx, uint64_t *ret_bytes, struct err *err) MUST_CHECK;

@@ -84,6 +84,32 @@ int fat_purge(const struct fat_place *place, fat_select_fn *select, const void *
     return rc;
 }
 
+static int overwrite_cluster(struct fat *f, uint32_t cluster, uint8_t *bytes)
+{
+    const struct fat_chain chain = {&cluster, 1};
+    const int rc = fat_chain_read(f, &chain, bytes, f->cluster_bytes);
+    if (rc < 0 || (!bytes[0] && memcmp(bytes, bytes + 1, f->cluster_bytes - 1) == 0))
+        return rc;
+    memset(bytes, 0, f->cluster_bytes);
+    return fat_write(f, fat_cluster_at(f, cluster), bytes, f->cluster_bytes);
+}
+
+int fat_overwrite_free_space(const struct fat_place *place, struct err *err)
+{
+    struct fat f = {.place = place, .err = err};
+    int rc = fat_open(&f);
+    CLEANUP_FREE uint8_t *bytes = rc == 0 ? mem_alloc(f.cluster_bytes) : NULL;
+    if (rc == 0 && !bytes)
+        rc = err_set(err, E_NOMEM, "out of memory");
+    for (uint32_t c = 2; bytes && rc == 0 && c < f.end; c++)
+        if (!next_cluster(&f, c))
+            rc = overwrite_cluster(&f, c, bytes);
+    if (rc == 0)
+        rc = fat_sync(&f);
+    fat_close(&f);
+    return rc;
+}
+
 int fat_free_bytes_after_purge(const struct fat_place *place, fat_select_fn *select,
                                const void *ctx, uint64_t *ret_bytes, struct err *err)
 {

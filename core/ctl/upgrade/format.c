@@ -13,7 +13,7 @@ static bool is_confirmed(const struct upgrade_node *n, const struct release_vers
 {
     struct release_version running;
     struct err err = {0};
-    return n->has_machine && !upgrade_node_switching(n) && !n->activate &&
+    return (n->has_machine || !n->exists) && !upgrade_node_switching(n) && !n->activate &&
            release_version_parse(str_of(n->version), &running, &err) == 0 &&
            release_version_compare(&running, own) >= 0;
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "base/version.h"
 #include "client/node_configuration.h"
 #include "ctl/upgrade/upgrade_int.h"
 #include "port/machine_power.h"
@@ -92,6 +93,16 @@ static bool load_node(void *ctx, struct object *o)
     return !l->scratch.failed;
 }
 
+/* Only the leader's is known. For the others, their administrator has to say. */
+static const char *version_of_member(struct upgrade_pass *pass, struct object *member)
+{
+    const struct ctl_replicas *replicas = pass->controller->unit.ctl->replicas;
+    if (replicas && cstr_eq(replicas->node_name, member->name))
+        return keelson_version;
+    const struct json *meta = json_get(object_json(member, pass->arena), "metadata");
+    return json_cstr(json_get(json_get(meta, "annotations"), "machine.keelson.dev/version"));
+}
+
 /* `keelson run --role control` has a Member, but no Node. */
 static bool load_member(void *ctx, struct object *o)
 {
@@ -99,6 +110,7 @@ static bool load_member(void *ctx, struct object *o)
     if (!cache_get(pass->controller->nodes, "", o->name)) {
         struct upgrade_node *n = add(pass, o->name);
         n->control_plane = true;
+        n->version = pass->upgrade ? "" : version_of_member(pass, o);
         n->selected = !json_get(pass->spec, "nodeSelector");
     }
     return true;

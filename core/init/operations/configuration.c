@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "codec/ascii.h"
+#include "init/operations/encryption.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/supervisor_configuration.h"
@@ -94,23 +95,13 @@ int operation_configuration_check(struct operation_call *call, struct err *err)
  * time at boot, so that need not be durable. */
 static int store_layers(struct operation_call *call, struct str text, bool empty, struct err *err)
 {
-    const char *dir = arena_printf(call->arena, "%s/" CONFIG_STORED_DIR, call->data_dir);
     const char *path = arena_printf(call->arena, "%s/" CONFIG_STORED_FILE, call->data_dir);
-    int fd;
-    if (!dir || !path)
+    if (!path)
         return err_set(err, E_NOMEM, "out of memory");
     if (empty && !file_exists(FILE_HERE, path))
         return 0;
-    int rc = file_make_dir(FILE_HERE, dir, 0700, (uid_t)-1, &fd, err);
-    if (rc < 0)
-        return rc;
-    close(fd);
-    if ((rc = file_open_dir(FILE_HERE, call->data_dir, &fd, err)) < 0)
-        return rc;
-    rc = fsync(fd) < 0 ? err_set_errno(err, "%s: sync", call->data_dir) : 0;
-    close(fd);
-    if (rc == 0 && (rc = file_replace_secret(FILE_HERE, path, text, 0600, err)) == 0 && empty &&
-        file_remove(FILE_HERE, path) < 0)
+    int rc = setup_write_stored(call->arena, call->data_dir, CONFIG_STORED_NAME, text, err);
+    if (rc == 0 && empty && file_remove(FILE_HERE, path) < 0)
         log_warn("cannot remove %s, which holds no layers", path);
     return rc;
 }
@@ -128,7 +119,11 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
     if ((rc = setup_put_sources(call->to_supervisor, &sources, err)) < 0)
         return rc;
     rc = store_layers(call, sources.layers, !json_count(json_get(document, "layers")), err);
-    return rc < 0 ? err_wrap(err, rc, "cannot store the configuration") : 0;
+    if (rc < 0)
+        return err_wrap(err, rc, "cannot store the configuration");
+    if (call->appliance)
+        (void)!file_remove(FILE_HERE, KUBECONFIG_IS_NEW_FILE);
+    return 0;
 }
 
 /* In a child without rights, since this process still needs its own. */
@@ -142,6 +137,7 @@ static int validate(const struct operation_call *call, const struct config_sourc
         return err_set_errno(err, "validate keelson.yaml");
     pid_t pid = fork();
     if (pid == 0) {
+        setup_forget_key(call->key_fd);
         if (setup_confine_parser(&verdict) == 0 &&
             config_sources_resolve(call->arena, sources, &resolved, &verdict) == 0) {
             verdict.code = 0;
@@ -166,7 +162,7 @@ static int write_file(struct operation_call *call, const struct config_sources *
     if (call->appliance)
         return setup_esp_put_config(sources->file, err);
     struct str path = arena_str(call->arena, sources->path);
-    return path.p ? file_write_atomic(FILE_HERE, path.p, sources->file, 0600, err)
+    return path.p ? file_replace_secret(FILE_HERE, path.p, sources->file, 0600, err)
                   : err_set(err, E_NOMEM, "out of memory");
 }
 
@@ -188,7 +184,8 @@ int operation_configuration_replace(struct operation_call *call, struct err *err
     sources.file = file ? json_str(file) : sources.file;
     sources.layers = STR("");
     if (!drop)
-        rc = setup_read_stored_layers(call->arena, call->data_dir, &sources.layers, err);
+        rc = setup_read_stored(call->arena, call->data_dir, CONFIG_STORED_NAME, &sources.layers,
+                               err);
     if (rc < 0 || (rc = validate(call, &sources, err)) < 0)
         return rc;
     json_set_bool(call->arena, call->result, "restart", !dry_run);

@@ -2,6 +2,7 @@
 #include "init/operations/operations.h"
 
 #include "init/operations/configuration.h"
+#include "init/operations/encryption.h"
 #include "init/operations/logs.h"
 #include "init/operations/machine.h"
 #include "init/operations/release.h"
@@ -31,6 +32,11 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_CONFIGURATION_CONFIRM] = operation_configuration_confirm,
     [OPERATION_CONFIGURATION_REPLACE] = operation_configuration_replace,
 
+    /* Encryption at rest */
+    [OPERATION_ENCRYPTION_STATUS] = operation_encryption_status,
+    [OPERATION_RAISE_FORMAT] = operation_raise_format,
+    [OPERATION_REMOVE_BOOT_SECRETS] = operation_remove_boot_secrets,
+
     /* Releases and boot slots */
     [OPERATION_RELEASE_STATUS] = operation_release_status,
     [OPERATION_RELEASE_STAGE] = operation_release_stage,
@@ -49,6 +55,8 @@ static int run(struct setup *s, struct arena *a, enum machine_operation operatio
     struct operation_call call = {.arena = a,
                                   .arguments = arguments,
                                   .input_fd = s->secret_fd,
+                                  .key_fd = s->key_fd,
+                                  .stored_format = s->stored_format,
                                   .data_dir = s->argv[2],
                                   .settings = s->argv[4],
                                   .appliance = cstr_eq(s->argv[3], "appliance"),

@@ -13,6 +13,8 @@ struct operation_call {
     struct arena *arena;
     const struct json *arguments;
     int input_fd; /* or -1 */
+    int key_fd;   /* see struct setup */
+    uint32_t stored_format;
     const char *data_dir;
     const char *settings; /* JSON; "" unless the operation has with_settings */
     bool appliance;

@@ -96,14 +96,20 @@ static int open_layer(const struct operation_call *call, struct str digest, stru
                   : 0;
 }
 
+/* The node's own files may be of a newer format than the cluster's. */
+static int64_t format_to_read(const struct operation_call *call)
+{
+    const int64_t format = json_path_i64(call->arguments, "storedFormat", RELEASE_FORMAT_WRITES);
+    return format > call->stored_format ? format : call->stored_format;
+}
+
 static int stage(struct operation_call *call, struct slots *s, struct err *err)
 {
     CLEANUP_BUF struct buf keys;
     struct disk files = {0};
     struct str layer = json_path_str(call->arguments, "layer");
-    struct slots_release r = {
-        .stored_format = json_path_i64(call->arguments, "storedFormat", RELEASE_FORMAT_WRITES),
-        .files = layer.n ? &files : NULL};
+    struct slots_release r = {.stored_format = format_to_read(call),
+                              .files = layer.n ? &files : NULL};
     buf_init(&keys, (size_t)2 * KEYS_MAX_BYTES);
     int rc = read_version(call, &r.version, err);
     if (rc < 0 || (rc = read_keys(call, &keys, err)) < 0 ||

@@ -11,11 +11,13 @@
 #include "config/config.h"
 #include "init/machine.h"
 #include "init/operations/logs.h"
+#include "init/setup/setup_layers.h"
 #include "join/join_files.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/clock.h"
 #include "keys/pki.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 
 enum { PEM_MAX_BYTES = 32 * 1024 };
 
@@ -45,6 +47,23 @@ static struct str read_file(struct arena *a, int data_fd, const char *path)
     return text;
 }
 
+/* The same for a secret file in a role's directory. */
+static struct str read_secret(const struct operation_call *call, int data_fd, enum role_id owner,
+                              const char *path)
+{
+    char *text = arena_alloc(call->arena, PEM_MAX_BYTES), opened[PATH_FD_TEXT];
+    size_t n = 0;
+    int fd;
+    if (!text || data_fd < 0 ||
+        path_open_plain(data_fd, path, O_RDONLY | O_NONBLOCK, false, &fd) < 0)
+        return STR("");
+    if (secret_file_load_key(call->key_fd, role_get(owner)->name, NULL) < 0 ||
+        secret_file_read(FILE_HERE, path_of_fd(fd, opened), text, PEM_MAX_BYTES, &n, NULL) < 0)
+        n = 0;
+    close(fd);
+    return str_make(text, n);
+}
+
 static bool has_ca(const struct credentials *c)
 {
     return c->ca.n || c->discovered_ca.n;
@@ -58,9 +77,9 @@ static struct credentials find_credentials(const struct operation_call *call)
         fd = -1;
     struct credentials worker = {.ca = read_file(a, fd, "node/ca.crt"),
                                  .discovered_ca = read_file(a, fd, "node/" JOIN_DISCOVERED_CA),
-                                 .serving = read_file(a, fd, "node/serving.pem")};
+                                 .serving = read_secret(call, fd, ROLE_NODE, "node/serving.pem")};
     struct credentials control = {.ca = read_file(a, fd, "keys/ca.crt"),
-                                  .ca_key = read_file(a, fd, "keys/ca.key")};
+                                  .ca_key = read_secret(call, fd, ROLE_KEYS, "keys/ca.key")};
     if (!control.ca.n)
         control.discovered_ca = read_file(a, fd, "store/" JOIN_DISCOVERED_CA);
     if (fd >= 0)
@@ -117,6 +136,7 @@ int operation_rescue_identity(struct operation_call *call, struct err *err)
     struct pki_ca ca;
     buf_init(&anchors, (size_t)4 * PEM_MAX_BYTES);
     machine_net_of_host(&(struct net_addr){0}, &net);
+    setup_forget_key(call->key_fd);
     int rc = logs_drop_rights(err);
     if (rc < 0)
         return rc;

@@ -31,6 +31,7 @@ static void run_step(struct restore *r, const char *name,
     struct setup_step step = {.argv = {name, r->data},
                               .fd = dup(r->fd),
                               .secret_fd = r->sup->sockets[ROLE_SOCKET_PASSPHRASE],
+                              .with_key = true,
                               .limit_ms = LIMIT_MS,
                               .done = done,
                               .ctx = r};

@@ -13,7 +13,9 @@
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/setup/setup_nocloud.h"
+#include "init/setup/setup_state.h"
 #include "kernel-glue/boot/spawn.h"
+#include "port/secret_file.h"
 
 static const struct step {
     const char *name;
@@ -23,6 +25,8 @@ static const struct step {
     {"config-file", setup_config_file, true},
     {"config-stored", setup_config_stored, true},
     {"config-revert", setup_config_revert, true},
+    {"disk-key", setup_disk_key, false},
+    {"raise-format", setup_raise_format, true},
     {"deliver", setup_deliver, true},
     {"config-esp", setup_config_esp, false},
     {"deliver-esp", setup_deliver_esp, true},
@@ -58,12 +62,20 @@ static int take_fd(struct setup *s, unsigned char *buffer, struct err *err)
 {
     struct pollfd p = {.fd = SPAWN_CONTROL_FD, .events = POLLIN};
     struct imsg_in m;
+    struct str flag;
+    uint64_t format = 0;
     if (poll(&p, 1, 5000) <= 0 || imsg_recv(SPAWN_CONTROL_FD, buffer, LIMIT_IMSG_BYTES, &m) < 0)
         return err_set(err, E_TIMEOUT, "nothing was handed over");
+    if (imsg_get(&m, TAG_DISK_KEY, &flag) && m.fd_count)
+        s->key_fd = m.fds[--m.fd_count];
+    if (imsg_get_u64(&m, TAG_STORED_FORMAT, &format))
+        s->stored_format = (uint32_t)format;
     s->fd = imsg_take_fd(&m);
     s->secret_fd = imsg_take_fd(&m);
     imsg_close_fds(&m);
-    return s->fd < 0 ? err_set(err, E_INVALID, "no descriptor was handed over") : 0;
+    if (s->fd < 0)
+        return err_set(err, E_INVALID, "no descriptor was handed over");
+    return secret_file_load_key(format >= SECRET_FILE_FORMAT ? s->key_fd : -1, role_get(ROLE_SETUP)->name, err);
 }
 
 static int run(struct setup *s, unsigned char *buffer, struct err *err)
@@ -82,7 +94,7 @@ int setup_main(int argc, char **argv)
     CLEANUP_FREE unsigned char *in = mem_alloc(LIMIT_IMSG_BYTES), *out = mem_alloc(LIMIT_IMSG_BYTES);
     struct err err = {0};
     struct imsg_out m;
-    struct setup s = {.argc = argc - 1, .argv = argv + 1, .fd = -1, .secret_fd = -1, .result = &m};
+    struct setup s = {.argc = argc - 1, .argv = argv + 1, .fd = -1, .secret_fd = -1, .key_fd = -1, .result = &m};
     if (argc < 2 || !in || !out)
         return 1;
     log_init("setup", 2, LOG_INFO);

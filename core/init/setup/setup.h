@@ -3,8 +3,9 @@
  *
  *   config-file              parses the keelson.yaml handed over, without any rights
  *   config-esp               reads keelson.yaml from the ESP, and goes on as above
- *   config-stored DATA       puts the stored layers over the sources handed over (config/config_sources.h)
+ *   config-stored DATA       puts the imported secrets and the stored layers over the sources handed over (config/config_sources.h)
  *   config-revert REASON     parses the sources handed over again, after a trial has failed
+ *   disk-key, raise-format   see setup_state.h
  *   deliver PATH             writes the file handed over to PATH, mode 0600, atomically
  *   deliver-esp              the same as admin.kubeconfig on the ESP
  *   open-esp FILE            answers with a descriptor of that file of the ESP
@@ -44,6 +45,9 @@ struct setup {
     int argc;
     char **argv;             /* argv[0]: the step */
     int fd, secret_fd;       /* what was handed over, or -1 */
+    /* The disk key, or -1. From SECRET_FILE_FORMAT on, it is installed for the files of `setup`. */
+    int key_fd;
+    uint32_t stored_format;  /* the node's, if anything was handed over */
     struct imsg_out *result; /* fields and descriptors of the answer, added by the step */
 };
 

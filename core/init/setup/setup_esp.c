@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/modules.h"
+#include "init/operations/encryption.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_nocloud.h"
 #include "install/volume.h"
@@ -108,6 +109,8 @@ int setup_deliver_esp(struct setup *s, struct err *err)
     if (!text)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = file_read_fd(s->fd, text, CONFIG_TEXT_MOST, &n, err);
+    if (rc == 0)
+        rc = file_write_atomic(FILE_HERE, KUBECONFIG_IS_NEW_FILE, STR(""), 0600, err);
     if (rc == 0)
         rc = setup_esp_write("admin.kubeconfig", str_make(text, n), err);
     mem_wipe(text, CONFIG_TEXT_MOST);

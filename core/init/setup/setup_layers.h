@@ -13,9 +13,13 @@ int setup_config_revert(struct setup *s, struct err *err) MUST_CHECK;
 
 /* Gives up all rights, before a configuration is parsed. */
 int setup_confine_parser(struct err *err) MUST_CHECK;
-/* The text of the stored layers; empty if there are none. */
-int setup_read_stored_layers(struct arena *a, const char *data_dir, struct str *ret_text,
-                             struct err *err) MUST_CHECK;
+/* Closes the disk key, if it is not -1, and forgets what was derived from it. */
+void setup_forget_key(int key_fd);
+/* The text of a secret file in CONFIG_STORED_DIR; empty if there is none. */
+int setup_read_stored(struct arena *a, const char *data_dir, const char *name, struct str *ret_text,
+                      struct err *err) MUST_CHECK;
+int setup_write_stored(struct arena *a, const char *data_dir, const char *name, struct str text,
+                       struct err *err) MUST_CHECK;
 /* Both must be put before any other descriptor. */
 int setup_put_sources(struct imsg_out *result, const struct config_sources *sources,
                       struct err *err) MUST_CHECK;

@@ -5,23 +5,35 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "config/config_sources.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/erase.h"
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/disks.h"
+#include "keys/disk_key.h"
+#include "port/file.h"
 
-static int erase_state(const char *state, struct err *err)
+/* Secrets that were imported are part of keelson.yaml, so they are kept with it, and so is the key
+ * that they may be encrypted with. */
+static int erase_state(const char *state, bool keep_configuration, struct err *err)
 {
-    static const char *const first[] = {"keys", "node", "lost+found"};
-    static const char *const nothing[] = {NULL}, *const kept[] = {"system", "lost+found", NULL};
-    char dir[START_PATH];
+    static const char *const first[] = {"keys", "node", "lost+found", CONFIG_STORED_DIR};
+    static const char *const nothing[] = {NULL}, *const imported[] = {CONFIG_IMPORTED_NAME, NULL};
+    static const char *const kept[] = {CONFIG_STORED_DIR, DISK_KEY_DIR, "system", "lost+found",
+                                       NULL};
+    char path[START_PATH];
     int rc = 0;
+    snprintf(path, sizeof path, "%s/" CONFIG_STORED_DIR "/" CONFIG_IMPORTED_NAME, state);
+    const bool keep_imported = keep_configuration && file_exists(FILE_HERE, path);
     for (size_t i = 0; rc == 0 && i < sizeof first / sizeof first[0]; i++) {
-        snprintf(dir, sizeof dir, "%s/%s", state, first[i]);
-        rc = erase_directory(dir, nothing, err);
+        snprintf(path, sizeof path, "%s/%s", state, first[i]);
+        rc = erase_directory(path, keep_imported ? imported : nothing, err);
     }
+    snprintf(path, sizeof path, "%s/" DISK_KEY_DIR, state);
+    if (rc == 0 && !keep_imported)
+        rc = erase_directory(path, nothing, err);
     if (rc == 0)
-        rc = erase_directory(state, kept, err);
+        rc = erase_directory(state, keep_imported ? kept : kept + 2, err);
     if (rc == 0 && !disks_discard_free_space(state))
         log_info("reset: the disk does not discard erased blocks");
     return rc;
@@ -45,7 +57,7 @@ int setup_reset(struct setup *s, struct err *err)
 {
     if (s->argc < 2)
         return err_set(err, E_INVALID, "reset needs a directory");
-    int rc = erase_state(s->argv[1], err);
+    int rc = erase_state(s->argv[1], s->argc > 2, err);
     if (rc == 0)
         rc = erase_esp(s->argc > 2, err);
     return rc < 0 ? rc

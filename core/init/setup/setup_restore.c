@@ -19,6 +19,7 @@
 #include "link/role_rights.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 #include "store/backup/restore.h"
 
 struct restoring {
@@ -56,7 +57,11 @@ static int begin(struct restoring *r, struct setup *s, enum role_id role, struct
     if (s->argc < 2)
         return err_set(err, E_INVALID, "restoring wants a data directory");
     snprintf(path, sizeof path, "%s/%s", s->argv[1], role_get(role)->dir);
-    int rc = file_open_dir(FILE_HERE, path, &r->dir_fd, err);
+    int rc = secret_file_load_key(secret_file_has_key() ? s->key_fd : -1, role_get(role)->name, err);
+    if (s->key_fd >= 0)
+        close(s->key_fd);
+    if (rc == 0)
+        rc = file_open_dir(FILE_HERE, path, &r->dir_fd, err);
     if (rc < 0 || (rc = confine_apply(&as, r->dir_fd, err)) < 0 || s->secret_fd < 0)
         return rc;
     rc = file_read_fd(s->secret_fd, r->passphrase, sizeof r->passphrase, &r->passphrase_size, err);

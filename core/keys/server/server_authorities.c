@@ -9,6 +9,7 @@
 #include "keys/hand_over.h"
 #include "keys/secret_buf.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 
 /* A CA and its two files. */
 struct ca_files {
@@ -21,7 +22,7 @@ static int save_ca(struct keys_server *k, const struct ca_files *f, const struct
                    struct err *err)
 {
     /* The key first: with a certificate there is always its key. */
-    int rc = file_write_atomic(k->dir_fd, f->key, buf_str(&ca->key_pem), 0600, err);
+    int rc = secret_file_write(k->dir_fd, f->key, buf_str(&ca->key_pem), err);
     return rc < 0 ? rc : file_write_atomic(k->dir_fd, f->cert, buf_str(&ca->cert_pem), 0600, err);
 }
 
@@ -35,7 +36,7 @@ static int load_ca(struct keys_server *k, const struct ca_files *f, struct pki_c
         return err_set(err, E_NOMEM, "out of memory");
     int rc = file_read(k->dir_fd, f->cert, text, KEYS_FILE_MAX, &cert, err);
     if (rc == 0)
-        rc = file_read(k->dir_fd, f->key, text + cert, KEYS_FILE_MAX, &key, err);
+        rc = secret_file_read(k->dir_fd, f->key, text + cert, KEYS_FILE_MAX, &key, err);
     if (rc == 0)
         rc = pki_ca_parse(str_make(text, cert + key), ca, err);
     mem_wipe(text, 2 * KEYS_FILE_MAX);

@@ -31,11 +31,14 @@
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "port/zone_dir.h"
+#include "release/version.h"
+#include "store/format.h"
 #include "store/peers/peers.h"
 #include "store/store.h"
 #include "wire/http/url_client.h"
 
 enum { LOOK_MS = 100, ANNOUNCE_AFTER_LOOKS = 20, HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };
+enum { FORMAT_MS = 2000 };
 
 struct control {
     struct role_env *env;
@@ -57,6 +60,7 @@ struct control {
     struct control_lead *lead; /* NULL: this replica does not lead */
     struct control_reach *reach;
     struct loop_task lead_task;
+    struct loop_timer format; /* while the node's stored format is older than this release's */
     struct loop_timer look; /* until there is a leader */
     struct join_member *join; /* until keys has the cluster's keys; or NULL */
     struct buf token;
@@ -361,6 +365,27 @@ static int start_ca_member(struct control *c, struct err *err)
     return 0;
 }
 
+/* Where there is a node, its machine agent does this. */
+static void report_format(void *ctx)
+{
+    struct control *c = ctx;
+    unsigned char buffer[64];
+    struct imsg_out m;
+    const struct role_start *start = &c->env->start;
+    if (start->with_node || !start->stored_format || start->stored_format >= RELEASE_FORMAT_WRITES)
+        return;
+    imsg_begin(&m, buffer, sizeof buffer, MSG_FORMAT, 0);
+    imsg_put_u64(&m, TAG_VALUE, store_format(c->store));
+    role_env_send(c->env, &m);
+    loop_timer_set(c->env->loop, &c->format, FORMAT_MS);
+}
+
+static void format_raised(void *ctx)
+{
+    struct control *c = ctx;
+    backups_encrypt(c->backups);
+}
+
 static void start_api(struct control *c)
 {
     struct err err = {0};
@@ -424,8 +449,11 @@ static void start_api(struct control *c)
     }
     struct backups_options backups = {
         .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name};
+    c->env->format_hook = (struct role_env_hook){format_raised, c};
+    backups_encrypt(c->backups);
     backups_start(c->backups, &backups);
     member_addresses_set_api(c->addresses, c->api);
+    report_format(c);
     if (c->store_keys)
         store_keys_serve(c->store_keys, c->store);
     lead_check(c);
@@ -565,6 +593,7 @@ void control_free(struct control *c)
     handover_done(&c->handover);
     loop_task_cancel(&c->lead_task);
     loop_timer_cancel(c->env->loop, &c->look);
+    loop_timer_cancel(c->env->loop, &c->format);
     control_reach_free(c->reach);
     member_addresses_free(c->addresses);
     control_lead_free(c->lead);
@@ -648,6 +677,7 @@ int control_new(struct role_env *env, struct control **ret_control, struct err *
     buf_init(&c->token, 2 * JOIN_TOKEN);
     loop_task_init(&c->lead_task, lead_check, c);
     loop_timer_init(&c->look, look, c);
+    loop_timer_init(&c->format, report_format, c);
     recovery_init(&c->recovery, env->loop);
     int rc = control_reach_new(env, &c->reach);
     rc = rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : open_directory(c, err);

@@ -1,0 +1,157 @@
+/*
+ * Takes the secrets off the boot partition. See encryption.h. Each step is durable before the next,
+ * and the node boots after any of them:
+ *
+ *   1. the secrets are stored on the state partition, and read back
+ *   2. keelson.yaml is replaced with one that lists them
+ *   3. the other files are removed
+ *   4. all free space is overwritten, which holds those files and every earlier copy
+ */
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "config/config_import.h"
+#include "config/config_sources.h"
+#include "init/operations/boot_slots.h"
+#include "init/operations/encryption.h"
+#include "init/setup/setup_layers.h"
+#include "port/file.h"
+#include "port/secret_file.h"
+
+#define FILE_NAME "keelson.yaml"
+
+struct parts {
+    struct err err;
+    int secret_count;
+    size_t rest_bytes, secrets_bytes;
+    char rest[CONFIG_FILE_MOST], secrets[CONFIG_LAYERS_MAX_BYTES];
+};
+
+static int compute_parts(struct arena *a, struct str file, struct str imported, struct parts *p)
+{
+    CLEANUP_BUF struct buf rest, secrets;
+    buf_init(&rest, sizeof p->rest - 1);
+    buf_init(&secrets, sizeof p->secrets - 1);
+    int rc = setup_confine_parser(&p->err);
+    if (rc < 0 || (rc = config_import_join(a, file, imported, &file, &p->err)) < 0 ||
+        (rc = config_import_split(a, file, &rest, &secrets, &p->err)) < 0)
+        return rc;
+    p->secret_count = rc;
+    memcpy(p->rest, buf_str(&rest).p, p->rest_bytes = buf_len(&rest));
+    memcpy(p->secrets, buf_str(&secrets).p, p->secrets_bytes = buf_len(&secrets));
+    return 0;
+}
+
+/* In a child without rights, since this process still needs its own. */
+static int split(struct operation_call *call, struct str file, struct str imported, struct parts *p,
+                 struct err *err)
+{
+    int fd, rc = file_memory("parts", STR(""), &fd, err);
+    if (rc < 0)
+        return rc;
+    const pid_t pid = fork();
+    if (pid == 0) {
+        setup_forget_key(call->key_fd);
+        if (compute_parts(call->arena, file, imported, p) == 0)
+            p->err.code = 0;
+        _exit(write(fd, p, sizeof *p) == sizeof *p ? 0 : 1);
+    }
+    const bool complete = pid > 0 && waitpid(pid, NULL, 0) == pid &&
+                          pread(fd, p, sizeof *p, 0) == sizeof *p &&
+                          p->rest_bytes < sizeof p->rest && p->secrets_bytes < sizeof p->secrets;
+    close(fd);
+    if (!complete)
+        return err_set(err, E_INTERNAL, "cannot read keelson.yaml: the parser failed");
+    return p->err.code ? err_set(err, E_INVALID, "%.500s", p->err.text) : 0;
+}
+
+static int store_secrets(struct operation_call *call, struct str secrets, struct err *err)
+{
+    struct str stored;
+    int rc = setup_write_stored(call->arena, call->data_dir, CONFIG_IMPORTED_NAME, secrets, err);
+    if (rc == 0)
+        rc = setup_read_stored(call->arena, call->data_dir, CONFIG_IMPORTED_NAME, &stored, err);
+    if (rc == 0 && !str_eq(stored, secrets))
+        rc = err_set(err, E_IO, "the imported secrets differ when they are read back");
+    return rc;
+}
+
+static int import(struct operation_call *call, const struct fat_place *esp, bool *changed,
+                  struct err *err)
+{
+    CLEANUP_BUF struct buf file;
+    struct parts *p = arena_alloc(call->arena, sizeof *p);
+    struct str imported;
+    buf_init(&file, CONFIG_FILE_MOST);
+    if (!p)
+        return err_set(err, E_NOMEM, "out of memory");
+    memset(p, 0, sizeof *p);
+    int rc = fat_get(esp, FILE_NAME, &file, err);
+    if (rc == -E_NOT_FOUND)
+        return 0;
+    if (rc < 0 ||
+        (rc = setup_read_stored(call->arena, call->data_dir, CONFIG_IMPORTED_NAME, &imported,
+                                err)) < 0 ||
+        (rc = split(call, buf_str(&file), imported, p, err)) < 0)
+        return rc;
+    const struct str rest = str_make(p->rest, p->rest_bytes);
+    const struct str secrets = str_make(p->secrets, p->secrets_bytes);
+    if ((p->secret_count || imported.n) && !str_eq(secrets, imported) &&
+        (rc = store_secrets(call, secrets, err)) < 0)
+        return rc;
+    if (str_eq(rest, buf_str(&file)))
+        return 0;
+    *changed = true;
+    return fat_put(esp, FILE_NAME, rest, (int64_t)time(NULL), err);
+}
+
+struct selection {
+    bool keep_kubeconfig;
+    bool *changed;
+};
+
+static bool is_below(const char *path, struct str directory)
+{
+    return strlen(path) > directory.n && str_eq_nocase(str_make(path, directory.n), directory);
+}
+
+static bool is_removed(const void *ctx, const char *path)
+{
+    const struct selection *s = ctx;
+    const bool kept = is_below(path, STR("EFI/")) || is_below(path, STR("loader/")) ||
+                      str_eq_nocase(str_of(path), STR(FILE_NAME)) ||
+                      (s->keep_kubeconfig && str_eq_nocase(str_of(path), STR("admin.kubeconfig")));
+    *s->changed |= !kept;
+    return !kept;
+}
+
+static int check(struct operation_call *call, const struct slots *slots, struct err *err)
+{
+    struct config_sources sources = {0};
+    int rc =
+        call->input_fd < 0 ? 0 : config_sources_read(call->arena, call->input_fd, &sources, err);
+    if (rc < 0)
+        return rc;
+    if (sources.state == CONFIG_TRIAL || sources.state == CONFIG_TRIAL_ADDRESSING)
+        return err_set(err, E_AGAIN, "waiting for the configuration to be confirmed");
+    if (slots_on_trial(slots) || call->stored_format < SECRET_FILE_FORMAT)
+        return err_set(err, E_AGAIN, "waiting until the running release can no longer roll back");
+    return 0;
+}
+
+int operation_remove_boot_secrets(struct operation_call *call, struct err *err)
+{
+    struct boot_slots b;
+    bool changed = false;
+    const struct fat_place *esp = &b.slots.at[0].volume;
+    int rc = boot_slots_open(&b, call->arena, call->data_dir, true, err);
+    const struct selection selection = {file_exists(FILE_HERE, KUBECONFIG_IS_NEW_FILE), &changed};
+    if (rc == 0 && (rc = check(call, &b.slots, err)) == 0 &&
+        (rc = import(call, esp, &changed, err)) == 0 &&
+        (rc = fat_purge(esp, is_removed, &selection, err)) == 0)
+        rc = fat_overwrite_free_space(esp, err);
+    boot_slots_close(&b);
+    json_set_bool(call->arena, call->result, "changed", changed);
+    return rc;
+}

@@ -1,0 +1,96 @@
+/* See setup_state.h. */
+#include "init/setup/setup_state.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "config/config_sources.h"
+#include "drivers/tpm/tpm.h"
+#include "init/supervisor_state.h"
+#include "kernel-glue/boot/machine.h"
+#include "keys/disk_key.h"
+#include "port/file.h"
+#include "release/version.h"
+
+enum { PATH_BYTES = START_PATH + 32 };
+
+const char *const setup_secret_files[] = {CONFIG_STORED_NAME, CONFIG_IMPORTED_NAME, NULL};
+
+/* A failure leaves the files as they were, and the next start tries again. */
+static void encrypt_configuration(int data_fd, int key_fd)
+{
+    struct err err = {0};
+    int fd = -1;
+    if (!file_exists(data_fd, CONFIG_STORED_DIR))
+        return;
+    if (secret_file_load_key(key_fd, role_get(ROLE_SETUP)->name, &err) < 0 ||
+        file_open_dir(data_fd, CONFIG_STORED_DIR, &fd, &err) < 0 ||
+        secret_file_migrate(fd, setup_secret_files, &err) < 0)
+        log_err("cannot encrypt the stored configuration: %s", err.text);
+    if (fd >= 0)
+        close(fd);
+}
+
+int setup_write_format(int data_fd, int key_fd, struct imsg_out *result, struct err *err)
+{
+    char path[PATH_BYTES];
+    snprintf(path, sizeof path, STORED_FORMAT_FILE, ".", RELEASE_FORMAT_WRITES);
+    int rc = file_write_atomic(data_fd, path, STR(""), 0644, err);
+    if (rc < 0)
+        return rc;
+    encrypt_configuration(data_fd, key_fd);
+    imsg_put_u64(result, TAG_STORED_FORMAT_RESULT, RELEASE_FORMAT_WRITES);
+    return 0;
+}
+
+int setup_raise_format(struct setup *s, struct err *err)
+{
+    return setup_write_format(s->fd, s->key_fd, s->result, err);
+}
+
+static int open_key(int data_fd, const char *tpm_path, struct disk_key *ret_key, struct err *err)
+{
+    char absent[PATH_BYTES + 64];
+    struct tpm tpm = {0};
+    const int fd = machine_tpm_open(tpm_path);
+    snprintf(absent, sizeof absent, "there is no TPM at %.256s (%s)", tpm_path, strerror(errno));
+    if (fd >= 0 && tpm_open(fd, &tpm) < 0)
+        return err_set(err, E_NOMEM, "out of memory");
+    const int rc = disk_key_open(data_fd, tpm, absent, ret_key, err);
+    if (tpm.ops)
+        tpm.ops->done(tpm.ctx);
+    return rc;
+}
+
+static int return_key(struct setup *s, int data_fd, const struct disk_key *key, struct err *err)
+{
+    char format_file[PATH_BYTES];
+    int fd, rc = file_memory("disk-key", str_make(key->bytes, sizeof key->bytes), &fd, err);
+    if (rc < 0)
+        return rc;
+    imsg_put_fd(s->result, fd); /* lives until this process ends */
+    if (key->in_use)            /* whatever has become of the file that says so */
+        imsg_put_u64(s->result, TAG_STORED_FORMAT_RESULT, SECRET_FILE_FORMAT);
+    snprintf(format_file, sizeof format_file, STORED_FORMAT_FILE, ".", SECRET_FILE_FORMAT);
+    if (key->in_use || file_exists(data_fd, format_file))
+        encrypt_configuration(data_fd, fd);
+    return 0;
+}
+
+int setup_disk_key(struct setup *s, struct err *err)
+{
+    struct disk_key key = {0};
+    int data_fd;
+    if (s->argc < 3)
+        return err_set(err, E_INVALID, "disk-key needs a directory and a TPM");
+    int rc = file_open_dir(FILE_HERE, s->argv[1], &data_fd, err);
+    if (rc < 0)
+        return rc;
+    if ((rc = open_key(data_fd, s->argv[2], &key, err)) == 0 && key.present)
+        rc = return_key(s, data_fd, &key, err);
+    mem_wipe(&key, sizeof key);
+    close(data_fd);
+    return rc;
+}

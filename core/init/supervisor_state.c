@@ -1,0 +1,194 @@
+/* See supervisor_state.h. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "init/supervisor_int.h"
+#include "keys/disk_key.h"
+#include "port/file.h"
+#include "release/version.h"
+
+#define DEFAULT_TPM "/dev/tpmrm0"
+
+enum { RETRY_MS = 5000, STEP_LIMIT_MS = 120000, PATH_BYTES = START_PATH + 32 };
+
+static bool has(const struct supervisor *s, const char *name)
+{
+    char path[PATH_BYTES];
+    snprintf(path, sizeof path, "%s/%s", s->start.data_dir, name);
+    return file_exists(FILE_HERE, path);
+}
+
+/* ---- the format ---- */
+
+/* The file of a new directory is not synced: what relies on it is, and comes later. */
+static uint32_t find_format(const struct supervisor *s, bool on_trial)
+{
+    char path[PATH_BYTES];
+    int fd;
+    for (uint32_t format = RELEASE_FORMAT_WRITES; format > 1; format--) {
+        snprintf(path, sizeof path, STORED_FORMAT_FILE, s->start.data_dir, format);
+        if (file_exists(FILE_HERE, path))
+            return format;
+    }
+    if (on_trial || has(s, "keys/ca.crt") || has(s, "store/hard") || has(s, "pods"))
+        return 1;
+    snprintf(path, sizeof path, STORED_FORMAT_FILE, s->start.data_dir, RELEASE_FORMAT_WRITES);
+    if (file_open_append(FILE_HERE, path, 0644, &fd, NULL) < 0)
+        return 1;
+    close(fd);
+    return RELEASE_FORMAT_WRITES;
+}
+
+static int offer_key(struct supervisor *s)
+{
+    if (s->state.key_fd < 0 || s->start.stored_format < SECRET_FILE_FORMAT)
+        return 0;
+    int fd = fcntl(s->state.key_fd, F_DUPFD_CLOEXEC, 3);
+    if (fd < 0)
+        return -E_LIMIT;
+    supervisor_give_socket(s, ROLE_SOCKET_DISK_KEY, fd);
+    return 0;
+}
+
+void supervisor_state_take_format(struct supervisor *s, const struct imsg_in *result)
+{
+    uint64_t format;
+    if (!imsg_get_u64(result, TAG_STORED_FORMAT_RESULT, &format) ||
+        format <= s->start.stored_format || format > RELEASE_FORMAT_WRITES)
+        return;
+    log_info("this node now writes stored format %u", (unsigned)format);
+    s->start.stored_format = format;
+    if (offer_key(s) < 0)
+        log_err("cannot pass on the disk key: restart the node");
+    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
+        struct imsg_out m;
+        imsg_begin(&m, s->out, sizeof s->out, MSG_FORMAT, 0);
+        imsg_put_u64(&m, TAG_VALUE, format);
+        if (s->state.key_fd >= 0 && (role_get(id)->sockets >> ROLE_SOCKET_DISK_KEY & 1))
+            imsg_put_fd(&m, s->state.key_fd);
+        supervisor_send(s, id, &m);
+    }
+}
+
+static void raised(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct supervisor *s = ctx;
+    s->state.raising = false;
+    if (rc < 0)
+        log_warn("cannot raise this node's stored format: %s", message);
+    else
+        supervisor_state_take_format(s, result);
+}
+
+void supervisor_state_raise(struct supervisor *s, const struct imsg_in *m)
+{
+    struct setup_step step = {.argv = {"raise-format"},
+                              .with_key = true,
+                              .limit_ms = STEP_LIMIT_MS,
+                              .done = raised,
+                              .ctx = s};
+    uint64_t format;
+    if (s->state.raising || s->start.appliance || !imsg_get_u64(m, TAG_VALUE, &format) ||
+        format < RELEASE_FORMAT_WRITES || s->start.stored_format >= RELEASE_FORMAT_WRITES)
+        return;
+    s->state.raising = file_open_dir(FILE_HERE, s->start.data_dir, &step.fd, NULL) == 0 &&
+                       supervisor_setup(s, &step) == 0;
+}
+
+/* ---- loading ---- */
+
+static void set_problem(struct supervisor *s, const char *problem)
+{
+    if (cstr_eq(problem, s->state.problem))
+        return;
+    str_copy(s->state.problem, sizeof s->state.problem, str_of(problem));
+    if (problem[0])
+        log_err("%s", problem);
+    if (s->o.waiting)
+        s->o.waiting(s->o.ctx, problem);
+}
+
+void supervisor_state_wait(struct supervisor *s, const char *problem)
+{
+    set_problem(s, problem);
+    loop_timer_set(s->o.loop, &s->state.retry, RETRY_MS);
+}
+
+static void configuration_loaded(void *ctx, const char *problem)
+{
+    struct supervisor *s = ctx;
+    set_problem(s, "");
+    s->state.loaded(s->o.ctx, problem);
+}
+
+static void load_configuration(struct supervisor *s)
+{
+    if (!supervisor_configuration_load(s, configuration_loaded))
+        configuration_loaded(s, NULL);
+}
+
+static void key_opened(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct supervisor *s = ctx;
+    if (s->stopping)
+        return;
+    if (rc < 0) {
+        supervisor_state_wait(s, message);
+        return;
+    }
+    if (s->state.key_fd >= 0)
+        close(s->state.key_fd);
+    s->state.key_fd = imsg_take_fd(result);
+    supervisor_state_take_format(s, result);
+    if ((rc = offer_key(s)) < 0)
+        supervisor_state_wait(s, err_text(rc));
+    else
+        load_configuration(s);
+}
+
+/* False: this node has nothing to do with a TPM. */
+static bool open_key(struct supervisor *s)
+{
+    const char *tpm = s->o.tpm ? s->o.tpm : DEFAULT_TPM;
+    const struct setup_step step = {.argv = {"disk-key", s->start.data_dir, tpm},
+                                    .fd = -1,
+                                    .limit_ms = STEP_LIMIT_MS,
+                                    .done = key_opened,
+                                    .ctx = s};
+    if (!s->o.tpm && !file_exists(FILE_HERE, tpm) && !has(s, DISK_KEY_DIR))
+        return false;
+    int rc = supervisor_setup(s, &step);
+    if (rc < 0)
+        supervisor_state_wait(s, err_text(rc));
+    return true;
+}
+
+static void load_again(void *ctx)
+{
+    struct supervisor *s = ctx;
+    if (!s->stopping && (s->state.key_fd >= 0 || !open_key(s)))
+        load_configuration(s);
+}
+
+bool supervisor_state_load(struct supervisor *s, bool on_trial, configuration_loaded_fn *loaded)
+{
+    s->state.loaded = loaded;
+    s->start.stored_format = find_format(s, on_trial);
+    return open_key(s) || supervisor_configuration_load(s, configuration_loaded);
+}
+
+void supervisor_state_init(struct supervisor *s)
+{
+    s->state.key_fd = -1;
+    loop_timer_init(&s->state.retry, load_again, s);
+}
+
+void supervisor_state_done(struct supervisor *s)
+{
+    loop_timer_cancel(s->o.loop, &s->state.retry);
+    if (s->state.key_fd >= 0)
+        close(s->state.key_fd);
+    s->state.key_fd = -1;
+}
