@@ -33,7 +33,7 @@ static int unseal(struct tpm tpm, struct str sealed, uint8_t ret_key[DISK_KEY_BY
     if (rc == 0 && buf_len(&secret) != DISK_KEY_BYTES)
         rc = err_set(err, E_INVALID, "the TPM unsealed something that is not a key");
     if (rc == 0)
-        memcpy(ret_key, buf_str(&secret).p, DISK_KEY_BYTES);
+        memcpy(ret_key, buf_str(&secret).p, buf_len(&secret));
     if (secret.data)
         mem_wipe(secret.data, secret.cap);
     return rc;

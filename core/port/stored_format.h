@@ -10,7 +10,8 @@
  * confirmed. From then on nodes refuse a release that cannot read it, and so does `control`.
  * A new cluster starts with the newest format.
  *
- * Format 2: encrypted secret files (port/secret_file.h).
+ * Format 2: encrypted secret files (port/secret_file.h) and backups (backup/sealed_backups.h),
+ * containers' config.json in memory, and `boot_partition.imported` in keelson.yaml.
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H

@@ -10,14 +10,17 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import urllib.request
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
-sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+sys.path[:0] = [os.path.join(TOP, "tests", name) for name in ("lib", "docs")]
 import cluster  # noqa: E402
+import pages  # noqa: E402
+import stolen_disk  # noqa: E402
 
 WEB = """
 apiVersion: v1
@@ -39,10 +42,12 @@ spec:
       containers:
       - name: web
         image: REGISTRY/web:v1
-        command: [sh, -c, "trap 'kill $!; exit 0' TERM; echo serving; httpd -f -p 8080 -h /www & wait $!"]
+        command: [sh, -c, "trap 'kill $!; exit 0' TERM; echo serving; httpd -f -p 8080 -h /www & wait $!", "$(PASSWORD)"]
         env:
         - name: GREETING
           valueFrom: {configMapKeyRef: {name: web-config, key: greeting}}
+        - name: PASSWORD
+          valueFrom: {secretKeyRef: {name: canary, key: v}}
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports: [{containerPort: 8080, name: http}]
@@ -101,19 +106,6 @@ spec:
 CANARY = "canary-8b1f03e2d7"
 
 
-def data_of(f):
-    """What a file with holes holds."""
-    parts, at, size = [], 0, os.fstat(f.fileno()).st_size
-    while at < size:
-        try:
-            start = os.lseek(f.fileno(), at, os.SEEK_DATA)
-        except OSError:  # holes up to the end
-            break
-        at = os.lseek(f.fileno(), start, os.SEEK_HOLE)
-        parts.append(os.pread(f.fileno(), at - start, start))
-    return b"".join(parts)
-
-
 class Steps:
     def __init__(self):
         self.failed = False
@@ -166,12 +158,30 @@ class FirstLight:
     def a_secret(self):
         self.k("create", "secret", "generic", "canary", f"--from-literal=v={CANARY}")
 
+    def on_the_disk(self):
+        with open(os.path.join(self.node.dir, "node1", "keelson.yaml"), "rb") as f:
+            keys = stolen_disk.scalars_of(f.read())
+        assert keys, "keelson.yaml has the CA's key"
+        return stolen_disk.search_image(os.path.join(self.node.dir, "node1", "disk.img"), [CANARY.encode(), *keys])
+
+    def boot_secrets_are_removed(self):
+        found = self.on_the_disk()
+        assert "a PEM key" in found and CANARY not in found, found
+        clear = ("get", "nodemachine", "node1", "-o", "jsonpath={.status.encryption.clear}")
+        cluster.retry(lambda: self.expect(self.k(*clear) == '["boot/keelson.yaml"]', self.k(*clear)), 60)
+        with tempfile.TemporaryDirectory() as directory:
+            shell = pages.Shell(directory)
+            shell.env["KUBECONFIG"] = os.path.abspath(os.path.join(self.node.dir, "kubeconfig"))
+            shell.run("docs/security/encryption-at-rest.md", "Remove secrets from the boot partition")
+            shell.check_all_run("tests/boot/first_light_test.py")
+        stolen_disk.wait_protected(self.k, "node1")
+
     def the_disk_holds_no_secret(self):
         value = json.loads(self.k("get", "secret", "canary", "-o", "json"))["data"]["v"]
         assert base64.b64decode(value).decode() == CANARY, "it is read after the power cut"
-        with open(os.path.join(self.node.dir, "node1", "disk.img"), "rb") as disk:
-            seen = re.findall(rb"%s|%s|\b1 \d{10} (?:tpm|plain) " % (CANARY.encode(), value.encode()), data_of(disk))
-        assert seen and all(s.endswith(b" tpm ") for s in seen), f"only what the TPM has sealed: {seen}"
+        stolen_disk.wait_protected(self.k, "node1")
+        assert not self.on_the_disk(), self.on_the_disk()
+        assert self.k("exec", "deployment/web", "--", "sh", "-c", "echo $PASSWORD").strip() == CANARY
 
     def apply(self):
         self.k("apply", "-f", "-", input=WEB.replace("REGISTRY", self.node.registry))
@@ -364,8 +374,9 @@ def main():
             ("a killed container restarts", t.a_killed_container_restarts),
             ("a bad image says why", t.a_bad_image_says_why),
             ("bad input is refused with the field", t.bad_input_is_refused),
+            ("the secrets are removed from the boot partition", t.boot_secrets_are_removed),
             ("the plug is pulled and everything returns", t.power_cut_and_return),
-            ("the disk holds no Secret, and the key to it only as the TPM has sealed it", t.the_disk_holds_no_secret),
+            ("the whole disk holds no Secret and no key", t.the_disk_holds_no_secret),
             ("nothing is left after deletion", t.nothing_is_left_after_deletion),
         ):
             s.run(name, fn)

@@ -121,6 +121,7 @@ static bool is_removed(const void *ctx, const char *path)
     const struct selection *s = ctx;
     const bool kept = is_below(path, STR("EFI/")) || is_below(path, STR("loader/")) ||
                       str_eq_nocase(str_of(path), STR(FILE_NAME)) ||
+                      str_eq_nocase(str_of(path), STR("recovery.pub")) ||
                       (s->keep_kubeconfig && str_eq_nocase(str_of(path), STR("admin.kubeconfig")));
     *s->changed |= !kept;
     return !kept;

@@ -106,7 +106,8 @@ static int find_on_esp(struct findings *f, const struct fat_place *esp, struct s
     for (rest = buf_str(&names); rc == 0 && rest.n && str_split(&rest, '\n', &name);) {
         if (str_eq_nocase(name, STR("keelson.yaml")))
             rc = fat_get(esp, "keelson.yaml", &text, err);
-        else if (!str_eq_nocase(name, STR("EFI")) && !str_eq_nocase(name, STR("loader")))
+        else if (!str_eq_nocase(name, STR("EFI")) && !str_eq_nocase(name, STR("loader")) &&
+                 !str_eq_nocase(name, STR("recovery.pub")))
             add(f, arena_strndup(f->arena, name.p, name.n), false);
     }
     *ret_file = arena_str(f->arena, buf_str(&text));

@@ -20,6 +20,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
 import cluster
 import host_node
+import stolen_disk
 from control import Control, expect, run
 from host_node import HostNode
 
@@ -143,6 +144,22 @@ def both_backups_are_restored(c: HostNode) -> None:
             shutil.rmtree(restored.data)
 
 
+def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
+    def found() -> list[str]:
+        marks = [mark.encode() for mark in MARKS]
+        return sorted(set(stolen_disk.search_files(c.data + "/node", marks)) - {"admin.kubeconfig"})
+    cluster.retry(lambda: expect(not glob.glob(c.data + "/node/pods/*/containers/*/config.json"), "config.json is on the disk"), 90)
+    expect(c.k("exec", "kept", "--", "/busybox", "cat", "/word") == "word\n", "a running container has lost its config.json")
+    expect({"keys/ca.key", "keys/sa.key"} <= set(found()), found())
+    Control.stop(c)  # the pod runs on
+    tpm = stolen_disk.Tpm(c.data + "/tpm")
+    c.options = (*c.options, "--tpm", tpm.socket)
+    c.start()
+    has_the_marks(c)
+    expect(not found(), found())
+    expect(c.k("exec", "kept", "--", "/busybox", "cat", "/word") == "word\n", "after a restart of all processes")
+
+
 def the_pod_is_removed(c: HostNode) -> None:
     c.k("delete", "pod", "kept")
     cluster.retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"), 30)
@@ -155,5 +172,5 @@ if __name__ == "__main__":
     node.options = ("--config", node.data + "/keelson.yaml")
     steps = [write] if sys.argv[1:2] == ["--write"] else [
         keys_snapshot_and_log_open, the_pod_starts_again_with_its_image_volume_and_log, the_stored_backup_is_given_out,
-        both_backups_are_restored, the_pod_is_removed]
+        both_backups_are_restored, a_tpm_protects_the_data_once_the_format_has_risen, the_pod_is_removed]
     run(node, [(step.__name__.replace("_", " "), step) for step in steps])

@@ -206,9 +206,9 @@ def a_tpm_seals_the_key(c):
         expect(canary(c) == CANARY, "the chip opens it at each start")
         c.stop()
         c.options = (*before, "--tpm", other.socket)
-        refuses(c, ["keys/store.key", "sealed by the TPM of the machine that made it", "restore a backup"])
+        refuses(c, ["sealed by the TPM of the machine that made them", "a different TPM", "restore a backup"])
         c.options = before
-        refuses(c, ["keys/store.key", "sealed by the TPM of the machine that made it", "no TPM"])
+        refuses(c, ["sealed by the TPM of the machine that made them", "no TPM"])
         c.options = (*before, "--tpm", one.socket)
         c.start()
         expect(canary(c) == CANARY, "and on its own machine it works again")

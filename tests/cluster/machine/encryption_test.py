@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+# timeout: 600
+"""docs/security/encryption-at-rest.md on a control plane node and a worker, which get their TPMs later."""
+
+import base64
+import json
+import os
+import sys
+from pathlib import Path
+from typing import Any
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
+import hosts  # noqa: E402
+import incidents  # noqa: E402
+import pages  # noqa: E402
+import pods  # noqa: E402
+import stolen_disk  # noqa: E402
+from control import expect  # noqa: E402
+from pods import same, thing, until  # noqa: E402
+
+PAGE = "docs/security/encryption-at-rest.md"
+MACHINE = "machine.keelson.dev/v1alpha1"
+SECRET, PASSPHRASE = "plum-jam-4711-2f9d61", "a passphrase of the canary"
+VALUES = [SECRET.encode(), PASSPHRASE.encode()]
+
+
+class Nodes(hosts.Hosts):
+    def __init__(self) -> None:
+        super().__init__(2, control=1)
+        self.tpms: dict[str, stolen_disk.Tpm] = {}
+        self.backups: dict[str, bytes] = {}
+        self.values = list(VALUES)
+
+    def found(self, name: str) -> dict[str, set[str]]:
+        found = stolen_disk.search_files(self.host(name).data, self.values)
+        found.pop("admin.kubeconfig", None)  # a host's, which the status lists
+        return found
+
+    def encryption(self, name: str) -> dict[str, Any]:
+        return dict(pods.get(self, "nodemachine", name)["status"].get("encryption", {}))
+
+    def keelson(self, *words: str) -> str:
+        return str(self.inside("node1", self.binary, *words, "--kubeconfig", self.kubeconfig("node1"), timeout=120).stdout)
+
+    def download(self, backup: str) -> bytes:
+        path = Path(self.dir, f"{backup}.backup")
+        path.unlink(missing_ok=True)
+        self.keelson("backup", "--from", backup, str(path))
+        return path.read_bytes()
+
+    def take_backup(self, name: str, plain: bool) -> None:
+        pods.apply(self, thing("Backup", name, MACHINE, spec={"plain": plain}))
+        pods.kubectl(self, "wait", f"backups.machine.keelson.dev/{name}", "--for=jsonpath={.status.phase}=Ready",
+                     "--timeout=90s", timeout=100)
+        self.backups[name] = self.download(name)
+
+    def has_its_secret(self) -> None:
+        until(lambda: pods.inside(self, "db", "echo $pw"), lambda said: said == SECRET + "\n")
+
+
+def secret_values_stay_off_a_disk_without_a_tpm(h: Nodes) -> None:
+    pods.boot(h)
+    pods.apply(h, thing("Secret", "pw", stringData={"pw": SECRET}),
+               thing("ConfigMap", "filler", data={"text": "x" * 400_000}),  # a backup of several chunks
+               thing("NodeConfiguration", "passphrase", MACHINE,
+                     spec={"nodeName": "node1", "config": {"backup": {"passphrase": PASSPHRASE}}}),
+               pods.pod("db", "sleep 10000; : $(pw)", {"secret": {"secretName": "pw"}}, {"envFrom": [{"secretRef": {"name": "pw"}}]}))
+    h.has_its_secret()
+    same([name for name, found in h.found("node2").items() if SECRET in found], [])
+    incidents.kill(h.roles("node2")["runtime"])
+    h.has_its_secret()
+
+
+def without_a_tpm_the_search_finds_what_the_status_lists(h: Nodes) -> None:
+    until(lambda: h.encryption("node1"), lambda status: "configuration/applied.json" in status.get("clear", []))
+    h.take_backup("plain", True)
+    h.take_backup("encrypted", False)
+    for name in h.hosts:
+        h.values += [key for _, data in stolen_disk.files(h.host(name).data) for key in stolen_disk.scalars_of(data)]
+    expect(len(h.values) >= len(VALUES) + 5, "the CA, peer CA, signing and kubelet keys are read")
+    for name in h.hosts:
+        status, found = until(lambda: h.encryption(name), bool), h.found(name)
+        expect(not status["tpm"] and "protected" not in status, status)
+        same({path for path in found if not path.startswith("store/backups/")}, set(status["clear"]) & set(found))
+    expect({"keys/ca.key", "keys/sa.key", "configuration/applied.json"} <= set(h.found("node1")), h.found("node1"))
+    expect(any(SECRET in found for found in h.found("node1").values()), "the plain backup")
+    expect("node/serving.pem" in h.found("node2"), h.found("node2"))
+
+
+def a_tpm_that_is_added_encrypts_everything_and_overwrites_the_old_bytes(h: Nodes) -> None:
+    old = [open(Path(h.host(name).data, path), "rb") for name in h.hosts for path in h.found(name)]
+    for name in h.hosts:
+        h.kill(name)
+        h.tpms[name] = stolen_disk.Tpm(os.path.join(h.dir, f"tpm-{name}"))
+        h.host(name).options += ["--tpm", h.tpms[name].socket]
+        h.start(name, wait=False)
+    for name in h.hosts:
+        h.wait_ready(name, 90)
+        until(lambda: h.found(name), lambda found: not found)
+    until(lambda: [f.name for f in old if os.pread(f.fileno(), 1 << 24, 0).strip(b"\0")], lambda left: not left)
+    h.has_its_secret()
+    until(lambda: h.encryption("node1"), lambda status: status.get("clear") == ["admin.kubeconfig"])
+    expect({"store", "keys/ca.key", "configuration/applied.json"} <= set(h.encryption("node1")["protected"]), "node1")
+    until(lambda: h.encryption("node2"), lambda s: s.get("clear") == ["keelson.yaml"] and "node/serving.pem" in s["protected"])
+    shell = pages.Shell(h.dir)
+    shell.env["KUBECONFIG"] = h.kubeconfig("node1")
+    expect("admin.kubeconfig" in shell.run(PAGE, "Check a node"), "the manual's command")
+    shell.check_all_run("tests/cluster/machine/encryption_test.py")
+
+
+def backups_are_downloaded_as_they_were_and_new_ones_are_encrypted(h: Nodes) -> None:
+    for name, content in h.backups.items():
+        expect(h.download(name) == content, f"{name} has other bytes")
+    h.take_backup("later", True)
+    expect(stolen_disk.search(h.backups["later"], VALUES) >= {SECRET}, "a plain backup has the Secrets")
+    same(h.found("node1"), {})
+    on_disk = [data for _, data in stolen_disk.files(h.host("node1").data + "/store/backups")]
+    expect(h.backups["encrypted"] in on_disk, "one with a passphrase can be taken from the disk")
+    h.take_backup("encrypted-later", False)
+
+
+def waits(h: Nodes, name: str, *words: str) -> None:
+    def state() -> dict[str, bytes]:
+        return {path: data for path, data in stolen_disk.files(h.host(name).data) if path.split("/")[0] != "images"}
+    before, lines = state(), len(h.log(name, 100_000))
+    h.start(name, wait=False)
+    until(lambda: h.log(name, 100_000)[lines:], lambda said: all(word in said for word in ("waits and changes nothing", *words)))
+    expect(state() == before and not {"keys", "control", "node"} & set(h.roles(name)), "it has started")
+
+
+def a_node_waits_for_a_tpm_that_is_missing(h: Nodes) -> None:
+    h.kill("node2")
+    h.tpms["node2"].stop()
+    Path(h.host("node2").data, "disk-key/sealed").write_bytes(b"damaged")
+    waits(h, "node2", "there is no TPM", "put the disk back")
+    h.tpms["node2"].start()
+    h.has_its_secret()
+    same(*(Path(h.host("node2").data, "disk-key", copy).read_bytes() for copy in ("sealed", "copy")))
+
+
+def a_cleared_tpm_needs_a_restore(h: Nodes) -> None:
+    ca = Path(h.host("node1").data, "keys/ca.crt").read_text()
+    h.kill("node1")
+    h.tpms["node1"].clear()
+    waits(h, "node1", "the TPM was cleared", "restore a backup")
+    h.stop("node1")
+    h.write_config("node1", f"endpoint: {h.host('node1').api}\nbackup: {{passphrase: {PASSPHRASE}}}\n")
+    h.inside("node1", h.binary, "restore", f"{h.dir}/encrypted-later.backup", "--data", h.host("node1").data,
+             "--config", h.host("node1").config, timeout=120)
+    h.start("node1", wait=False)
+    h.wait_ready("node1", 120)
+    same(Path(h.host("node1").data, "keys/ca.crt").read_text(), ca)
+    same(base64.b64decode(json.loads(pods.kubectl(h, "get", "secret", "pw", "-o", "json"))["data"]["pw"]).decode(), SECRET)
+    same(h.found("node1"), {})
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    sys.exit(hosts.run(Nodes(), [(step.__name__.replace("_", " "), step) for step in (
+        secret_values_stay_off_a_disk_without_a_tpm, without_a_tpm_the_search_finds_what_the_status_lists,
+        a_tpm_that_is_added_encrypts_everything_and_overwrites_the_old_bytes,
+        backups_are_downloaded_as_they_were_and_new_ones_are_encrypted, a_node_waits_for_a_tpm_that_is_missing,
+        a_cleared_tpm_needs_a_restore)]))
