@@ -146,7 +146,7 @@ def a_cleared_tpm_needs_a_restore(h: Nodes) -> None:
     h.stop("node1")
     h.write_config("node1", f"endpoint: {h.host('node1').api}\nbackup: {{passphrase: {PASSPHRASE}}}\n")
     h.inside("node1", h.binary, "restore", f"{h.dir}/encrypted-later.backup", "--data", h.host("node1").data,
-             "--config", h.host("node1").config, timeout=120)
+             "--config", h.host("node1").config, "--yes", timeout=120)
     h.start("node1", wait=False)
     h.wait_ready("node1", 120)
     same(Path(h.host("node1").data, "keys/ca.crt").read_text(), ca)
