@@ -70,7 +70,7 @@ static const char *revision_at_boot(const struct str *content)
         FILE *out = fopen(path, "we");
         assert_true(out && fwrite(content->p, 1, content->n, out) == content->n && !fclose(out));
     }
-    if (setup_read_stored_layers(&a, disk.after_cut, &sources.layers, &err) < 0 ||
+    if (setup_read_stored(&a, disk.after_cut, CONFIG_STORED_NAME, &sources.layers, &err) < 0 ||
         config_sources_resolve(&a, &sources, &resolved, &err) < 0)
         return "unusable";
     return arena_strdup(&arena, json_path_cstr(resolved.document, "revision"));
