@@ -47,6 +47,20 @@ def formed() -> None:
     founder.kubectl("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef")
 
 
+def lease_restarts() -> None:
+    """the kubelet runs on when the DHCP client restarts and gets the same address"""
+    def pid(role: str) -> str:
+        return founder.inside(f"ps -o pid,args | awk '$2 == \"keelson:\" && $3 == \"{role}\" {{print $1}}'").strip()
+
+    founder.start_inspector()
+    node, lease, acks = pid("node"), pid("lease"), dhcp.log().count("DHCPACK")
+    incidents.expect_kill("lease")
+    founder.inside(f"kill -9 {lease}")
+    until(lambda: dhcp.log().count("DHCPACK"), lambda now: now > acks)
+    until(lambda: pid("lease"), lambda now: now not in ("", lease))
+    same(pid("node"), node)
+
+
 def renumbered() -> None:
     """both come back in the subnet of a new router, which gives them other host names, too"""
     global dhcp
@@ -67,4 +81,4 @@ def renumbered() -> None:
     same(founder.get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes")["endpoints"][0]["addresses"], [address])
 
 
-run([founder, worker], [formed, renumbered])
+run([founder, worker], [formed, lease_restarts, renumbered])

@@ -7,6 +7,7 @@ import os
 import pathlib
 import subprocess
 import sys
+from typing import Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
@@ -145,6 +146,27 @@ def new_worker_takes_an_address(h: Site) -> None:
     h.check_node("node4")
 
 
+# ---- tunnels ----
+
+def tunnels(h: Site) -> None:
+    """pods of two nodes reach each other through a tunnel"""
+    h.found("node2")
+    h.deploy("node2", "node1")
+
+
+def both_ends_move(kind: str, first: int) -> Callable[[Site], None]:
+    def step(h: Site) -> None:
+        kubectl(h, "annotate", "nodes", "--all", "--overwrite", f"machine.keelson.dev/tunnel={kind}")
+        until(lambda: h.inside("node1", "ip", "route", "show", "proto", "107").stdout, lambda routes: "dev keelson-" in routes)
+        h.move("node1", lan(first))
+        h.move("node2", lan(first + 1))
+        h.check_node("node2")
+        h.check_pods("node2")
+        same(get(h, "pod", "web")["status"]["containerStatuses"][0]["restartCount"], 0)
+    step.__doc__ = f"both ends of a {kind} tunnel get new addresses while their pods run"
+    return step
+
+
 # ---- names ----
 
 def names(h: Site) -> None:
@@ -201,4 +223,5 @@ sys.exit(run((lambda: Site(4, control=3), [three, quorum_moves_while_running, sw
              (lambda: Site(2, control=2), [ipv6]),
              (lambda: Site(4, control=1, config="backup:\n  passphrase: twelve letters or more\n"),
               [single, another_cluster_takes_the_address, workers_swap, restored_elsewhere, new_worker_takes_an_address]),
+             (lambda: Site(2, control=1), [tunnels, both_ends_move("vxlan", 21), both_ends_move("udp", 31)]),
              (lambda: Site(2, control=1), [names, host_name_changes, renamed])))
