@@ -311,6 +311,8 @@ static int add_kubernetes(struct bootstrap *b)
                  "\"https\",\"port\":443,"
                  "\"protocol\":\"TCP\",\"targetPort\":%u}]}}",
                  (unsigned)api->port);
+    if (strchr(api->node_addr, ':')) /* the Service is IPv4, and DHCP may be slower than a router advertisement */
+        return rc;
     if (rc == 0)
         rc = add(b, "/api/v1/namespaces/default/endpoints", mine,
                  "{\"metadata\":{\"name\":\"kubernetes\",\"labels\":{\"endpointslice.kubernetes.io/"
