@@ -63,6 +63,10 @@ static void client_granted(void *ctx, int rc, struct str pem, const char *messag
         join_again(j, "the token %.6s may not join nodes, it needs the group "
                    "system:bootstrappers:kubeadm:default-node-token: %s", j->token, message);
     } else if (rc < 0) {
+        if (!join_pair_there(&j->client)) { /* the server may have moved since it was found */
+            j->server_count = 0;
+            buf_clear(&j->ca_pem);
+        }
         join_again(j, "certificate of the node: %s", message);
     } else if (join_pair_set(&j->fresh, STR(""), pem, j->key, &err) < 0) {
         j->key = NULL;
