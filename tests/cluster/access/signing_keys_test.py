@@ -20,25 +20,29 @@ PAGE = "docs/operate/service-account-tokens.md"
 before: dict[str, str] = {}
 
 
+class Node(Site):
+    shell: pages.Shell
+
+
 def key_id(token: str) -> str:
     return str(json.loads(base64.urlsafe_b64decode(token.split(".")[0] + "=="))["kid"])
 
 
-def accepted(h: Site, token: str) -> bool:
+def accepted(h: Node, token: str) -> bool:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
     said = kubectl(h, "create", "--validate=false", "-o", "json", "-f", "-", input=json.dumps(review))
     return bool(json.loads(said)["status"].get("authenticated"))
 
 
-def of_pod(h: Site) -> str:
+def of_pod(h: Node) -> str:
     return inside(h, "app", "cat /var/run/secrets/kubernetes.io/serviceaccount/token")
 
 
-def of_secret(h: Site, name: str) -> str:
+def of_secret(h: Node, name: str) -> str:
     return base64.b64decode(get(h, "secret", name).get("data", {}).get("token", "")).decode()
 
 
-def issued(h: Site) -> None:
+def issued(h: Node) -> None:
     """a pod, Secrets and a user get tokens"""
     h.found()
     h.shell = pages.Shell(h.dir)
@@ -55,7 +59,7 @@ def issued(h: Site) -> None:
     expect(key_id(before["user"]) in h.shell.run(PAGE, "Service account tokens"), "the key is not in the JWKS")
 
 
-def rotated(h: Site) -> None:
+def rotated(h: Node) -> None:
     """after a rotation a new key signs, and all tokens stay valid"""
     h.shell.run(PAGE, "Rotate the keys")
     expect(key_id(kubectl(h, "create", "token", "default")) != key_id(before["user"]), "the previous key signs")
@@ -63,7 +67,7 @@ def rotated(h: Site) -> None:
     expect(of_secret(h, "ci") == before["ci"], "the Secret has changed")
 
 
-def revoked(h: Site) -> None:
+def revoked(h: Node) -> None:
     """a revocation replaces the tokens of pods and Secrets, and ends the previous ones"""
     h.shell.run(PAGE, "Revoke all tokens", 0)
     until(lambda: accepted(h, before["user"]), lambda valid: not valid)
@@ -80,4 +84,4 @@ def revoked(h: Site) -> None:
 
 
 hosts.enter_namespace()
-sys.exit(run((lambda: Site(1, control=1), [issued, rotated, revoked])))
+sys.exit(run((lambda: Node(1, control=1), [issued, rotated, revoked])))
