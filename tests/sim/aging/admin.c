@@ -83,7 +83,7 @@ struct client *admin_at(const struct machine *plane)
 
 struct machine *any_plane(void)
 {
-    size_t i = below(PLANES);
+    size_t i = prng_below(&world.entropy, PLANES);
     while (!world.machines[i].on)
         i = (i + 1) % PLANES;
     return &world.machines[i];

@@ -106,9 +106,11 @@ static const char *worker_is_healthy(struct machine *m)
     const struct response r = request(m->kubelet, "GET", text("/api/v1/nodes/%s", m->name), "");
     if (r.status != 200)
         return text("it gets %d %s", r.status, r.message);
-    return m->serving_until_s > now_s() + ROUND_MAX_DAYS * DAY_S
-               ? NULL
-               : "its serving certificate was not renewed";
+    if (m->serving_until_s <= now_s() + ROUND_MAX_DAYS * DAY_S)
+        return "its serving certificate was not renewed";
+    const struct response port =
+        request(admin_at(any_plane()), "GET", text("/api/v1/nodes/%s/proxy/healthz", m->name), "");
+    return port.status == 200 ? NULL : text("its port: %d %s", port.status, port.message);
 }
 
 static const char *cluster_is_healthy(void *ctx)

@@ -1,11 +1,12 @@
 /* A worker's kubelet, reduced to its identity: it joins, registers its Node, and keeps its client
- * and serving certificates with the code that the real one uses. */
+ * and serving certificates with the code that the real one uses. Its port only says "ok". */
 #include <stdio.h>
 
 #include "aging.h"
 #include "join/api_client.h"
+#include "wire/http/http_server.h"
 
-enum { RETRY_MS = 1000, BODY_BYTES = 512 };
+enum { RETRY_MS = 1000, BODY_BYTES = 512, KUBELET_PORT = 10250 };
 
 struct kubelet {
     struct machine *machine;
@@ -13,6 +14,8 @@ struct kubelet {
     struct client *client;
     struct client_call *call;
     struct loop_timer timer;
+    struct tls_context *tls;
+    struct http_server *server;
 };
 
 static int64_t expiry_of(struct str cert_pem)
@@ -55,10 +58,59 @@ static void connected(void *ctx, struct client *client)
     register_node(k);
 }
 
+static void request_begins(void *ctx, struct http_request *r, const struct http_head *head)
+{
+    (void)ctx, (void)r, (void)head;
+}
+
+static void request_body(void *ctx, struct http_request *r, struct str bytes)
+{
+    (void)ctx, (void)r, (void)bytes;
+}
+
+static void request_complete(void *ctx, struct http_request *r)
+{
+    (void)ctx;
+    http_reply_whole(r, 200, "text/plain", STR("ok"));
+}
+
+static void request_aborted(void *ctx, struct http_request *r)
+{
+    (void)ctx, (void)r;
+}
+
+static void open_port(struct kubelet *k)
+{
+    static const struct http_server_handlers handlers = {.begin = request_begins,
+                                                         .body = request_body,
+                                                         .complete = request_complete,
+                                                         .aborted = request_aborted};
+    struct process *p = &k->machine->processes[0];
+    const struct http_server_options o = {.loop = p->env.loop,
+                                          .net = p->env.net,
+                                          .tls = k->tls,
+                                          .listen_fd = process_listen(p, KUBELET_PORT),
+                                          .handlers = &handlers};
+    if (http_server_new(&o, &k->server) < 0)
+        fail("%s cannot open the kubelet port", k->machine->name);
+}
+
 static void serving_ready(void *ctx, const struct keys_identity *id)
 {
     struct kubelet *k = ctx;
+    const struct tls_config config = {.server = true,
+                                      .cert_chain_pem = id->cert_pem,
+                                      .key_pem = id->key_pem,
+                                      .trust_pem = id->ca_pem,
+                                      .peer = TLS_PEER_REQUIRED,
+                                      .updatable = true};
+    struct err err = {0};
     k->machine->serving_until_s = expiry_of(id->cert_pem);
+    if ((k->tls ? tls_context_update(k->tls, &config, &err)
+                : tls_context_new(&config, &k->tls, &err)) < 0)
+        fail("%s: %s", k->machine->name, err.text);
+    if (!k->server)
+        open_port(k);
 }
 
 int kubelet_run(struct role_env *env, struct err *err)
@@ -77,6 +129,9 @@ int kubelet_run(struct role_env *env, struct err *err)
     k.machine->kubelet = NULL;
     k.machine->serving_until_s = 0;
     loop_timer_cancel(env->loop, &k.timer);
+    if (k.server)
+        http_server_free(k.server);
+    tls_context_release(k.tls);
     api_client_free(k.api);
     return rc;
 }
