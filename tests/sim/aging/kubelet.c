@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "aging.h"
-#include "join/api_client.h"
+#include "join/certificate_report.h"
 #include "wire/http/http_server.h"
 
 enum { RETRY_MS = 1000, BODY_BYTES = 512, KUBELET_PORT = 10250 };
@@ -14,6 +14,8 @@ struct kubelet {
     struct client *client;
     struct client_call *call;
     struct loop_timer timer;
+    struct cache *self;
+    struct certificate_report report;
     struct tls_context *tls;
     struct http_server *server;
 };
@@ -31,10 +33,16 @@ static void registered(void *ctx, const struct client_reply *r)
 {
     struct kubelet *k = ctx;
     k->call = NULL;
-    if (r->rc == 0 || r->rc == -E_EXISTS)
-        k->machine->kubelet = k->client;
-    else
+    if (r->rc < 0 && r->rc != -E_EXISTS) {
         loop_timer_set(k->client->loop, &k->timer, RETRY_MS);
+        return;
+    }
+    k->machine->kubelet = k->client;
+    const char *selector = text("metadata.name=%s", k->machine->name);
+    if (cache_new(k->client, "/api/v1/nodes", selector, NULL, &k->self) < 0 ||
+        certificate_report_start(&k->report, &k->machine->processes[0].env, k->api, k->client,
+                                 k->self) < 0)
+        fail("%s cannot report its certificates", k->machine->name);
 }
 
 static void register_node(void *ctx)
@@ -106,6 +114,7 @@ static void serving_ready(void *ctx, const struct keys_identity *id)
                                       .updatable = true};
     struct err err = {0};
     k->machine->serving_until_s = expiry_of(id->cert_pem);
+    certificate_report_update(&k->report, id);
     if ((k->tls ? tls_context_update(k->tls, &config, &err)
                 : tls_context_new(&config, &k->tls, &err)) < 0)
         fail("%s: %s", k->machine->name, err.text);
@@ -129,6 +138,8 @@ int kubelet_run(struct role_env *env, struct err *err)
     k.machine->kubelet = NULL;
     k.machine->serving_until_s = 0;
     loop_timer_cancel(env->loop, &k.timer);
+    certificate_report_done(&k.report);
+    cache_free(k.self);
     if (k.server)
         http_server_free(k.server);
     tls_context_release(k.tls);
