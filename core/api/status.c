@@ -105,7 +105,7 @@ int fail_store(struct api_request *r, int rc)
         return rc;
     }
     if (rc == -E_NO_SPACE)
-        return fail_code(r, rc, "the datastore's disk is full: the change was not stored");
+        return fail_code(r, rc, "the change was not stored: " STORE_DISK_FULL);
     fail_status(r, err_http_status(rc), err_reason(rc), NULL,
                 "the change was not stored: the cluster's objects use %.1f MiB, and the quota is %.1f MiB. Delete "
                 "unneeded objects (deletes still work), or raise store.quota in keelson.yaml on the control plane "

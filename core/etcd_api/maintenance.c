@@ -15,7 +15,7 @@ static bool out_of_space(const struct etcd *e)
 {
     struct store_stats stats;
     store_stats(e->store, &stats);
-    return stats.disk_full || stats.quota_reached;
+    return store_disk_full(e->store) || stats.quota_reached;
 }
 
 /* Alarms are the store's own: they come and go with their cause. */

@@ -33,7 +33,7 @@ struct disk_ops {
     int (*sync_dir)(void *ctx); /* names durable */
     /* Calls fn for each plain file name. */
     int (*list)(void *ctx, int (*fn)(void *arg, const char *name), void *arg);
-    int (*free_bytes)(void *ctx, uint64_t *ret_bytes);
+    int (*free_bytes)(void *ctx, uint64_t *ret_bytes); /* 0 if inodes have run out */
     void (*done)(void *ctx);
 };
 

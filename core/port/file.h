@@ -30,6 +30,10 @@ int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mo
 /* The same, and overwrites the previous content. After a power cut that may be left as PATH.new, which the
  * next call erases. It does not encrypt: see secret_file.h. */
 int file_replace_secret(int at_fd, const char *path, struct str content, mode_t mode, struct err *err) MUST_CHECK;
+/* Reserves an inode and a few blocks in a directory, as the file ".spare". When the disk is full, the two
+ * functions above write there and exchange the names, so the replaced file is the next spare. On Btrfs, new
+ * files of the directory are also overwritten in place. uid: its owner, or (uid_t)-1. */
+void file_reserve_spare(int dir_fd, uid_t uid);
 /* Overwrites a file with zeros and removes it. 0 if there is none. A power cut can leave the zeros. */
 int file_erase(int at_fd, const char *path, struct err *err) MUST_CHECK;
 /* Writes in place, for files of /proc and /sys; no message when err is NULL. */

@@ -10,10 +10,12 @@ enum {
     ASK_SPACE_MS = 1000,
     RESERVE = 8,  /* this part of the quota is kept for changes that must go on */
     A_LITTLE = 256, /* and this part of what is left of it is the most that one may take */
+    SMALL_GROWTH_BYTES = 2048, /* a deletion timestamp, or the status of a pod that has ended */
 };
 
 struct change {
-    bool any, only_deletes, adds;
+    bool any, only_deletes, adds, adds_optional;
+    uint64_t bytes;
     int64_t growth;
 };
 
@@ -28,24 +30,50 @@ static int64_t cost_at(const struct store *s, struct str key)
     return v ? (int64_t)v->key_size + v->size + STORE_KEY_COST : 0;
 }
 
+static bool is_essential(const struct store *s, struct str key)
+{
+    for (const char *const *p = s->o.essential_prefixes; p && *p; p++)
+        if (str_starts(key, str_of(*p)))
+            return true;
+    return false;
+}
+
 /* Against the state as it is; of a deleted range nothing is counted. */
 static void measure(const struct store *s, const struct store_op *op, struct change *c)
 {
     int64_t before = op->end.n ? 0 : cost_at(s, op->key);
     c->any = true;
     c->growth -= before;
+    c->bytes += op->key.n + op->value.n;
     if (op->is_delete)
         return;
     c->only_deletes = false;
     c->adds = c->adds || !before;
+    c->adds_optional = c->adds_optional || (!before && !is_essential(s, op->key));
     c->growth += (int64_t)(op->key.n + op->value.n + STORE_KEY_COST);
 }
 
+/* Half of the slack is kept for small updates. If no snapshot fits anyway, only a delete can help. */
+static bool snapshot_fits(const struct store *s, const struct change *c)
+{
+    int64_t left = (int64_t)s->room.snapshot_bytes - (int64_t)store_snapshot_bytes(s);
+    if (!c->adds && c->growth <= SMALL_GROWTH_BYTES)
+        return c->growth <= left || left < 0;
+    return c->growth + (int64_t)(s->pending_bytes + s->o.reserve_slack_bytes / 2) <= left;
+}
+
 /* Deletes pass longer than puts: they are what makes room. */
+static bool fits_on_full_disk(const struct store *s, const struct change *c)
+{
+    uint64_t bytes = s->pending_bytes + c->bytes;
+    if (c->only_deletes)
+        return s->free_bytes >= s->o.min_free_bytes / 2 || bytes < s->room.log_bytes;
+    return !c->adds_optional && bytes + JOURNAL_RESERVE_BYTES < s->room.log_bytes && snapshot_fits(s, c);
+}
+
 static int disk_check(struct store *s, const struct change *c)
 {
-    uint64_t least = c->only_deletes ? s->o.min_free_bytes / 2 : s->o.min_free_bytes;
-    if (!c->any || s->free_bytes >= least)
+    if (!c->any || fits_on_full_disk(s, c))
         return 0;
     if (loop_now_ms(s->o.loop) - s->asked_space_ms >= ASK_SPACE_MS) {
         s->asked_space_ms = loop_now_ms(s->o.loop);
@@ -66,7 +94,7 @@ static int quota_check(const struct store *s, const struct change *c)
 /* Where somebody else orders commands, each store looks after its own memory, and has no disk. */
 static bool disk_good(const struct store *s)
 {
-    return s->o.order.ops || s->free_bytes >= s->o.min_free_bytes;
+    return !store_disk_full(s);
 }
 
 static bool quota_good(const struct store *s)

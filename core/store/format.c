@@ -6,11 +6,8 @@
 #include "base/log.h"
 #include "release/version.h"
 
-#define KEY "!format"
-
-uint32_t store_format(struct store *s)
+uint32_t store_format_of(const struct store_value *v)
 {
-    const struct store_value *v = store_get(s, STR(KEY));
     int64_t format;
     if (!v)
         return 1;
@@ -18,6 +15,11 @@ uint32_t store_format(struct store *s)
     if (str_to_i64(store_value_bytes(v), &format) < 0 || format < 1 || format > UINT32_MAX)
         return UINT32_MAX;
     return (uint32_t)format;
+}
+
+uint32_t store_format(struct store *s)
+{
+    return store_format_of(store_get(s, STR(STORE_FORMAT_KEY)));
 }
 
 int store_format_check(struct store *s, struct err *err)
@@ -47,14 +49,14 @@ static void raised(void *ctx, const struct store_result *result)
 static int raise_format(void *ctx, uint32_t format)
 {
     struct store *s = ctx;
-    const struct store_value *v = store_get(s, STR(KEY));
+    const struct store_value *v = store_get(s, STR(STORE_FORMAT_KEY));
     char text[16];
     if (format <= store_format(s))
         return 0;
     snprintf(text, sizeof text, "%u", format);
     const struct store_compare unchanged = {
-        .kind = STORE_COMPARE_MOD_REVISION, .key = STR(KEY), .revision = v ? v->mod_revision : 0};
-    const struct store_op put = {.key = STR(KEY), .value = str_of(text)};
+        .kind = STORE_COMPARE_MOD_REVISION, .key = STR(STORE_FORMAT_KEY), .revision = v ? v->mod_revision : 0};
+    const struct store_op put = {.key = STR(STORE_FORMAT_KEY), .value = str_of(text)};
     return store_txn(s, &unchanged, 1, &put, 1, raised, s);
 }
 

@@ -15,4 +15,8 @@ int store_format_init(struct store *s) MUST_CHECK;
 /* Valid as long as the store. */
 struct stored_format store_format_port(struct store *s);
 
+#define STORE_FORMAT_KEY "!format"
+/* What a value of that key says; NULL: 1. */
+uint32_t store_format_of(const struct store_value *v);
+
 #endif

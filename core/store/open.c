@@ -294,8 +294,18 @@ int replica_open(struct store *s, struct err *err)
     struct worker *w = &s->worker;
     w->disk = &s->disk;
     struct err own = {0};
-    int rc = recover(s, &own);
+    uint64_t slack = s->o.reserve_slack_bytes;
+    int rc = slack ? reserve_open(&s->disk, s->o.segment_bytes + JOURNAL_RESERVE_BYTES, slack, &w->reserve) : 0;
+    if (rc)
+        return err_set(err, -rc, "store directory: spare files: %s", err_text(rc));
+    rc = recover(s, &own);
     if (!rc) {
+        if (w->reserve)
+            reserve_set_snapshot_bytes(w->reserve, store_snapshot_bytes(s));
+        if (s->disk.ops->free_bytes(s->disk.ctx, &s->free_bytes))
+            s->free_bytes = UINT64_MAX;
+        s->room = worker_room(w);
+        full_disk_note(s);
         rc = worker_start(w, &s->disk, s->o.synchronous);
         if (rc)
             err_set(&own, -rc, "store: starting the disk thread: %s", err_text(rc));
@@ -310,8 +320,6 @@ int replica_open(struct store *s, struct err *err)
     s->log_written = w->journal.written;
     s->log_bytes = journal_bytes(&w->journal);
     s->sealing = worker_sealing(w);
-    if (s->disk.ops->free_bytes(s->disk.ctx, &s->free_bytes))
-        s->free_bytes = UINT64_MAX;
     if (s->removed)
         return 0;
     if (!replica_alone(s))

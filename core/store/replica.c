@@ -225,7 +225,8 @@ bool replica_job_fill(struct store *s)
     s->queue_count -= count;
     memmove(s->queue, s->queue + count, s->queue_count * sizeof(s->queue[0]));
     s->job_demand = s->queue_count ? s->queue[0].demand - 1 : s->demand;
-    *job = (struct worker_job){s->hard_dirty, s->hard, s->others, s->removed, s->job_entries, count};
+    *job = (struct worker_job){s->hard_dirty, s->hard, s->others, s->removed, s->job_entries, count,
+                               store_snapshot_bytes(s)};
     s->hard_dirty = false;
     return job->save_hard || count;
 }
@@ -255,7 +256,7 @@ static void snapshot_begin_if_due(struct store *s)
     uint64_t after = s->o.snapshot_after_bytes;
     if (after < s->value_bytes / 2)
         after = s->value_bytes / 2;
-    if (s->snapshot_root || !s->root || s->log_written - s->snapshot_from < after)
+    if (s->snapshot_root || !s->root || (s->log_written - s->snapshot_from < after && !full_disk_compaction_due(s)))
         return;
     struct snapfile_meta meta = {s->worker.hard.log_id, s->applied, s->applied_term, s->revision,
                                  s->members};
@@ -424,12 +425,15 @@ void replica_progress(struct store *s)
 static void report_take(struct store *s, const struct worker_report *r)
 {
     s->free_bytes = r->free_bytes;
+    s->room = r->room;
+    full_disk_note(s);
     s->log_bytes = r->log_bytes;
     s->log_written = r->log_written;
     s->syncs = r->syncs;
     s->asked_space_ms = loop_now_ms(s->o.loop);
     if (r->snapshot_done) {
         s->snapshots += r->snapshot_ok;
+        s->snapshot_failed_ms = r->snapshot_ok ? 0 : loop_now_ms(s->o.loop);
         tree_unref(s->snapshot_root);
         s->snapshot_root = NULL;
         if (s->incoming.writing)
@@ -524,6 +528,7 @@ void replica_on_tick(void *ctx)
         forward_tick(s);
         stream_tick(s);
         hash_tell(s);
+        full_disk_tick(s);
     }
     replica_flush_soon(s);
     if (!replica_alone(s) || !list_empty(&s->pending))

@@ -441,7 +441,6 @@ void store_stats(const struct store *s, struct store_stats *ret_stats)
         .used_bytes = store_used(s),
         .quota_bytes = s->o.quota_bytes,
         .quota_reached = s->o.quota_bytes && store_used(s) >= s->o.quota_bytes,
-        .disk_full = !s->o.order.ops && s->free_bytes < s->o.min_free_bytes,
         .history_events = s->history.next - s->history.first,
         .history_bytes = s->history.bytes,
         .log_bytes = s->log_bytes,

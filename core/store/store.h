@@ -107,8 +107,15 @@ struct store_options {
     /* Log bytes between snapshots (and at least half of all values' bytes); 0: 16 MiB. */
     uint64_t snapshot_after_bytes;
     uint64_t segment_bytes; /* preallocated log file; 0: 8 MiB */
-    /* Below: writes are refused with -E_NO_SPACE, and below half of it deletes too; 0: 8 MiB. */
+    /* Below, the disk is full: what adds keys or grows much is refused with -E_NO_SPACE. Deletes and
+     * other updates go on while the log has room. 0: 8 MiB. */
     uint64_t min_free_bytes;
+    /* Keeps disk space for the log and for snapshots (disk/reserve.h), so that it always has room. The
+     * state may grow by this much while the disk is full. 0: no reserve. */
+    uint64_t reserve_slack_bytes;
+    /* Prefixes of keys that may be added on a full disk, until half of the slack is used. Ends with
+     * NULL, and is kept. May be NULL. */
+    const char *const *essential_prefixes;
     uint64_t seed; /* random: log records are salted with it, so that no value can forge one */
     /* -- replicas -- */
     struct store_transport transport;
@@ -277,13 +284,18 @@ bool store_watch_live(const struct store_watch *w);
  * -E_UNSUPPORTED: the store is plain; -E_BUSY: another change is under way; -E_CLOSED. */
 int store_seal_change(struct store *s, struct seal *next, store_ready_fn *done, void *ctx) MUST_CHECK;
 
+/* Less than min_free_bytes was free at the last write. */
+bool store_disk_full(const struct store *s);
+#define STORE_DISK_FULL                                                                              \
+    "the datastore's disk is full (no space or no inodes left): new objects are rejected, and deletes " \
+    "still work. Delete the pods or PersistentVolumeClaims that fill it"
+
 struct store_stats {
     uint64_t keys, value_bytes, history_events, history_bytes, log_bytes, syncs, commits, snapshots;
     uint32_t seal_key, seal_generation; /* numbers of the key that seals and of the one it is wrapped by; 0: plain */
     int64_t seal_made_s;
     uint64_t sealed; /* frames and blocks, with that key, by this process */
-    uint64_t free_bytes; /* of the file system, when last asked */
-    bool disk_full;      /* it is less than min_free_bytes */
+    uint64_t free_bytes; /* of the file system, when last asked, less what the reserve lacks */
     uint64_t used_bytes, quota_bytes; /* see store_options.quota_bytes */
     bool quota_reached;
     struct {

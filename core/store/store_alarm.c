@@ -21,6 +21,7 @@ struct store_alarm {
     struct controller *controller;
     enum level told;
     int64_t told_s;
+    int64_t full_told_s;       /* of the last Event about a full disk; 0: it has room */
     int64_t compaction_told_s; /* of the last Event about a failed compaction; 0: it works */
 };
 
@@ -49,6 +50,18 @@ static void tell_compaction(struct store_alarm *m, struct plan *p, struct arena 
     } else if (!m->compaction_told_s || plan_now_s(p) - m->compaction_told_s >= AGAIN_S) {
         m->compaction_told_s = plan_now_s(p);
         plan_event(p, own_node(m, a), "Warning", "EtcdCompactionFailed", "store", failure);
+    }
+}
+
+static void tell_disk(struct store_alarm *m, struct plan *p, struct arena *a)
+{
+    if (!store_disk_full(m->store)) {
+        if (m->full_told_s)
+            plan_event(p, own_node(m, a), "Normal", "StoreDiskHasRoom", "store", "the datastore's disk has room again");
+        m->full_told_s = 0;
+    } else if (!m->full_told_s || plan_now_s(p) - m->full_told_s >= AGAIN_S) {
+        m->full_told_s = plan_now_s(p);
+        plan_event(p, own_node(m, a), "Warning", "StoreDiskFull", "store", STORE_DISK_FULL);
     }
 }
 
@@ -87,6 +100,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         m->told = level;
         m->told_s = plan_now_s(p);
     }
+    tell_disk(m, p, a);
     tell_compaction(m, p, a, s.etcd.compaction_failure);
     plan_requeue(p, LOOK_MS);
     return 0;

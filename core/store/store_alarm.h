@@ -2,7 +2,7 @@
  * Says in time that the store's quota of memory (store_options.quota_bytes) will be reached: in the log
  * and as an Event of the leader's Node, from 80 % on, and again when it is reached, and when all is well
  * again. At the quota itself no Event can be added any more; `kubectl get componentstatuses` still tells.
- * A failed compaction of an external etcd is an Event too.
+ * A full disk and a failed compaction of an external etcd are Events too.
  */
 #ifndef STORE_STORE_ALARM_H
 #define STORE_STORE_ALARM_H

@@ -7,6 +7,7 @@
  *   stream.c   the whole state on its way to another replica
  *   removal.c  members that are none any more
  *   admit.c    whether there is room for a command
+ *   full_disk.c what a replica does while its disk is full
  *   apply.c    the state machine
  */
 #ifndef STORE_STORE_INT_H
@@ -104,6 +105,10 @@ struct store {
     uint64_t durable_index, durable_term;
     struct tree_node *snapshot_root; /* being written */
     uint64_t snapshot_from;          /* log_written when the last one began */
+    int64_t snapshot_failed_ms;      /* 0: the last one did not fail */
+    struct worker_room room;
+    bool full_told;                           /* the log says that the disk is full */
+    int64_t full_since_ms, transfer_after_ms; /* of a leader with a full disk */
     bool ask_space;
     int64_t asked_space_ms;
     struct outgoing *outbox; /* in order */
@@ -168,6 +173,12 @@ void pending_free(struct pending *p);
 int store_admit(struct store *s, const struct command *command) MUST_CHECK;
 int store_admit_bytes(struct store *s, struct str command) MUST_CHECK;
 uint64_t store_used(const struct store *s); /* see store_options.quota_bytes */
+
+/* ---- full_disk.c ---- */
+uint64_t store_snapshot_bytes(const struct store *s); /* no less than a snapshot would have */
+void full_disk_note(struct store *s);                 /* after free_bytes has changed */
+bool full_disk_compaction_due(const struct store *s);
+void full_disk_tick(struct store *s);
 
 /* ---- store.c ---- */
 void store_seal_changed(struct store *s, int rc); /* the worker is done with it */

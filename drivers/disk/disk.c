@@ -15,6 +15,8 @@
 
 #include "base/mem.h"
 
+enum { MIN_FREE_INODES = 16 };
+
 struct disk_file {
     int fd;
 };
@@ -192,7 +194,8 @@ static int dir_free_bytes(void *ctx, uint64_t *ret_bytes)
     struct statvfs st;
     if (fstatvfs(dir->fd, &st))
         return last_error();
-    *ret_bytes = (uint64_t)st.f_bavail * st.f_frsize;
+    bool no_inodes = st.f_files && st.f_favail < MIN_FREE_INODES;
+    *ret_bytes = no_inodes ? 0 : (uint64_t)st.f_bavail * st.f_frsize;
     return 0;
 }
 

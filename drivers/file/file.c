@@ -11,6 +11,10 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "kernel-glue/abi/path.h"
+
+#define SPARE ".spare"
+enum { SPARE_BYTES = 64 * 1024, EXCHANGE = 2 /* RENAME_EXCHANGE */ };
 
 int file_make_dir(int at_fd, const char *path, mode_t mode, uid_t uid, int *ret_fd, struct err *err)
 {
@@ -143,20 +147,6 @@ static int write_temporary(int at_fd, const char *temporary, struct str content,
     return rc;
 }
 
-int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
-{
-    char temporary[PATH_MAX];
-    if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
-        return err_set(err, E_TOO_LARGE, "path is too long");
-    unlinkat(at_fd, temporary, 0);
-    int rc = write_temporary(at_fd, temporary, content, mode, err);
-    if (rc == 0 && (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0))
-        rc = err_set_errno(err, "%s: replace", path);
-    if (rc < 0)
-        unlinkat(at_fd, temporary, 0);
-    return rc;
-}
-
 /* As far as that goes: a disk may write elsewhere. A file with a second name is still in use. */
 static int overwrite(int fd)
 {
@@ -192,6 +182,62 @@ int file_erase(int at_fd, const char *path, struct err *err)
     return rc;
 }
 
+void file_reserve_spare(int dir_fd, uid_t uid)
+{
+    if (faccessat(dir_fd, SPARE, F_OK, 0) == 0)
+        return;
+    path_disable_copy_on_write(dir_fd);
+    int fd = openat(dir_fd, SPARE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return; /* the disk is full already: at the next start */
+    if ((uid != (uid_t)-1 && fchown(fd, uid, (gid_t)uid) < 0) || fallocate(fd, 0, 0, SPARE_BYTES) < 0)
+        unlinkat(dir_fd, SPARE, 0);
+    close(fd);
+}
+
+/* See file_reserve_spare. Clears err if it succeeds. An earlier exchange must be durable first. */
+static bool replace_through_spare(int at_fd, const char *temporary, const char *path, struct str content,
+                                  mode_t mode, struct err *err)
+{
+    char spare[PATH_MAX + sizeof SPARE];
+    const char *slash = strrchr(path, '/');
+    snprintf(spare, sizeof spare, "%.*s" SPARE, slash ? (int)(slash + 1 - path) : 0, path);
+    int fd = file_erase(at_fd, temporary, NULL) < 0 || sync_parent(at_fd, path) < 0 ? -1 : open_to_overwrite(at_fd, spare);
+    if (fd < 0)
+        return false;
+    bool written = fchmod(fd, mode) == 0 && write_all(fd, content) == 0 && ftruncate(fd, (off_t)content.n) == 0 &&
+                   fsync(fd) == 0;
+    close(fd);
+    bool replaced = written && (syscall(SYS_renameat2, at_fd, spare, at_fd, path, EXCHANGE) == 0 ||
+                                renameat(at_fd, spare, at_fd, path) == 0);
+    if (replaced && sync_parent(at_fd, path) < 0)
+        return false;
+    if ((fd = open_to_overwrite(at_fd, spare)) >= 0) {
+        if (overwrite(fd) < 0)
+            log_warn("%s: cannot overwrite its content: %s", spare, strerror(errno));
+        close(fd);
+    }
+    if (replaced)
+        err_clear(err);
+    return replaced;
+}
+
+int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
+{
+    char temporary[PATH_MAX];
+    if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
+        return err_set(err, E_TOO_LARGE, "path is too long");
+    unlinkat(at_fd, temporary, 0);
+    int rc = write_temporary(at_fd, temporary, content, mode, err);
+    if (rc == -E_NO_SPACE && replace_through_spare(at_fd, temporary, path, content, mode, err))
+        return 0;
+    if (rc == 0 && (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0))
+        rc = err_set_errno(err, "%s: replace", path);
+    if (rc < 0)
+        unlinkat(at_fd, temporary, 0);
+    return rc;
+}
+
 /* Where names cannot be exchanged, a descriptor keeps the old content within reach. */
 static int replace_by_rename(int at_fd, const char *temporary, const char *path, struct err *err)
 {
@@ -208,7 +254,6 @@ static int replace_by_rename(int at_fd, const char *temporary, const char *path,
 /* The old content keeps a name until it is overwritten, so no power cut leaves it in free space. */
 int file_replace_secret(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
 {
-    enum { EXCHANGE = 2 }; /* RENAME_EXCHANGE */
     char temporary[PATH_MAX];
     struct err why = {0};
     if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
@@ -216,6 +261,8 @@ int file_replace_secret(int at_fd, const char *path, struct str content, mode_t 
     int rc = file_erase(at_fd, temporary, err);
     if (rc == 0)
         rc = write_temporary(at_fd, temporary, content, mode, err);
+    if (rc == -E_NO_SPACE && replace_through_spare(at_fd, temporary, path, content, mode, err))
+        return 0;
     if (rc == 0 && syscall(SYS_renameat2, at_fd, temporary, at_fd, path, EXCHANGE) < 0)
         rc = replace_by_rename(at_fd, temporary, path, err);
     else if (rc == 0 && sync_parent(at_fd, path) < 0)

@@ -2,16 +2,18 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "codec/json.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "port/file.h"
 
-enum { SPEC_ARENA = 16 * 1024 * 1024, FD_ROOT = 3, FD_CGROUP = 4 };
+enum { SPEC_ARENA = 16 * 1024 * 1024, FD_ROOT = 3, FD_CGROUP = 4, OOM_SCORE_UNCHANGED = -1001 };
 
 void prepared_done(struct prepared *p)
 {
@@ -32,6 +34,33 @@ static bool says(const struct container_spec *s, const char *annotation, const c
     return cstr_eq(container_annotation(s, annotation), value);
 }
 
+/* Without CAP_SYS_RESOURCE, a shim lowers what it may not set to what it has. The shims of release 157a2ff fail
+ * instead, so it is done for them. Pods get only these two limits. */
+static int fit_early_shim(const struct sandbox *pod, struct arena *a, struct container_spec *s, struct err *err)
+{
+    if (!pod->early_shim || caps_has(caps_number(STR("SYS_RESOURCE"))))
+        return 0;
+    struct container_rlimit *limits = arena_zalloc(a, (s->rlimit_count + 1) * sizeof *limits);
+    if (!limits)
+        return err_set(err, E_NOMEM, "out of memory");
+    for (size_t i = 0; i < s->rlimit_count; i++) {
+        struct container_rlimit *l = &limits[i];
+        struct rlimit max;
+        *l = s->rlimits[i];
+        bool files = cstr_eq(l->type, "RLIMIT_NOFILE");
+        if (!files && !cstr_eq(l->type, "RLIMIT_NPROC"))
+            continue;
+        if (prlimit(pod->shim_pid, files ? RLIMIT_NOFILE : RLIMIT_NPROC, NULL, &max) < 0)
+            return err_set_errno(err, "%s of the pod's shim", l->type);
+        l->hard = l->hard < max.rlim_max ? l->hard : max.rlim_max;
+        l->soft = l->soft < l->hard ? l->soft : l->hard;
+    }
+    s->rlimits = limits;
+    if (s->oom_score_adj < 0)
+        s->oom_score_adj = OOM_SCORE_UNCHANGED;
+    return 0;
+}
+
 /* What holds for each process of the container. */
 static int put_process(struct preparation *p, struct task *c, struct arena *a, struct container_spec *s, struct err *err)
 {
@@ -42,6 +71,8 @@ static int put_process(struct preparation *p, struct task *c, struct arena *a, s
     int rc = security_filter(c, a, s, &p->plan, err);
     if (rc == 0)
         rc = security_load_apparmor(c, a, s, err);
+    if (rc == 0)
+        rc = fit_early_shim(c->pod, a, s, err);
     return rc == 0 ? prepare_process(p, s, err) : rc;
 }
 

@@ -42,12 +42,11 @@ int record_write(int dir, const char *name, struct str bytes, struct err *err)
     if (n >= 0 && (size_t)n < bytes.n)
         errno = ENOSPC;
     bool failed = n != (ssize_t)bytes.n || renameat(dir, temporary, dir, name) < 0;
-    if (failed) {
-        err_set_errno(err, "%s", name);
+    int rc = failed ? err_set_errno(err, "%s", name) : 0;
+    if (failed)
         unlinkat(dir, temporary, 0);
-    }
     close(fd);
-    return failed ? -E_IO : 0;
+    return rc;
 }
 
 int record_read(int dir, const char *name, struct buf *out, struct err *err)
@@ -77,12 +76,31 @@ void record_boot_id(char ret_id[40])
     ret_id[n > 0 ? n : 0] = 0;
 }
 
+/* For a full disk: one write over the old record, which is no shorter. Spaces may follow JSON. */
+static bool overwrite_json(int dir, const char *name, struct buf *text)
+{
+    struct stat st;
+    int fd = openat(dir, name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool fits = fstat(fd, &st) == 0 && buf_len(text) <= (size_t)st.st_size;
+    while (fits && !text->failed && buf_len(text) < (size_t)st.st_size)
+        buf_putc(text, ' ');
+    bool written = fits && !text->failed && write(fd, buf_str(text).p, buf_len(text)) == st.st_size;
+    close(fd);
+    return written;
+}
+
 static int write_json(int dir, const char *name, struct arena *a, const struct json *j, struct err *err)
 {
     struct buf out CLEANUP_BUF;
     buf_init(&out, ENGINE_RECORD_BYTES);
     json_write(&out, j);
-    return out.failed || a->failed ? err_set(err, E_NOMEM, "out of memory") : record_write(dir, name, buf_str(&out), err);
+    int rc = out.failed || a->failed ? err_set(err, E_NOMEM, "out of memory") : record_write(dir, name, buf_str(&out), err);
+    if (rc != -E_NO_SPACE || !overwrite_json(dir, name, &out))
+        return rc;
+    err_clear(err);
+    return 0;
 }
 
 static int read_json(int dir, const char *name, struct arena *a, struct json **ret_j, struct err *err)
@@ -117,7 +135,8 @@ int record_pod_write(const struct sandbox *p, struct err *err)
     json_set_bool(&a, j, "hostPID", p->host_pid);
     json_set_bool(&a, j, "hostIPC", p->host_ipc);
     json_set_cstr(&a, j, "boot", p->e->boot_id);
-    json_set_i64(&a, j, "firstId", p->first_id);
+    if (!p->early_shim)
+        json_set_i64(&a, j, "firstId", p->first_id);
     json_set_i64(&a, j, "shimPid", p->shim_pid);
     addrs = json_array_at(&a, j, "addrs");
     for (size_t i = 0; i < p->addr_count; i++)

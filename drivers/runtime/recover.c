@@ -164,7 +164,7 @@ static int take_pod(void *ctx, const char *uid)
         return 0;
     struct sandbox *p = pod_new(e, uid);
     rc = p ? pod_open_dirs(p, &err) : -E_NOMEM;
-    if (rc == 0)
+    if (rc == 0 || (rc == -E_NO_SPACE && p->dir >= 0)) /* after a reboot, only its run directory is missing */
         rc = record_pod_read(p, &err);
     if (rc < 0) {
         log_warn("pod %s: %s; removed", uid, err.text);

@@ -124,10 +124,30 @@ static int find_entry(int volume, const char *path, struct entry *e)
 
 /* ---- updates ---- */
 
+bool links_file_holds(int dir_fd, const char *path, struct str content)
+{
+    char piece[4096];
+    size_t at = 0;
+    int fd;
+    bool same = true;
+    ssize_t n = 0;
+    if (path_open_plain(dir_fd, path, O_RDONLY, true, &fd) < 0)
+        return false;
+    while (same && (n = read(fd, piece, sizeof piece)) > 0) {
+        same = (size_t)n <= content.n - at && memcmp(piece, content.p + at, (size_t)n) == 0;
+        at += same ? (size_t)n : 0;
+    }
+    close(fd);
+    return same && n == 0 && at == content.n;
+}
+
 /* Replacing the file would detach what is mounted on it. */
 static int rewrite(int volume, const struct entry *e, const struct runtime_file *f)
 {
     struct stat st;
+    if (links_file_holds(e->dir, e->name, f->content) && fstatat(e->dir, e->name, &st, 0) == 0 &&
+        !(st.st_mode & LINKS_MOUNT_POINT))
+        return 0;
     int fd, rc = links_open_payload(volume, f->path, &fd);
     if (rc < 0)
         return rc;
@@ -167,6 +187,8 @@ static bool in_payload(int volume, const char *path)
 
 static int empty_file(int dir, const char *name)
 {
+    if (links_file_holds(dir, name, STR("")))
+        return 0;
     int fd, rc = path_open_plain(dir, name, O_WRONLY | O_TRUNC, true, &fd);
     if (rc == 0)
         close(fd);

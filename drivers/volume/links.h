@@ -26,4 +26,7 @@ int links_make_mount_point(int dir_fd, const char *path, bool is_dir) MUST_CHECK
  */
 int links_open_payload(int volume_fd, const char *path, int *ret_fd) MUST_CHECK;
 
+/* The file has exactly this content. Follows no link. */
+bool links_file_holds(int dir_fd, const char *path, struct str content);
+
 #endif

@@ -35,6 +35,20 @@ static int give_group(int fd, int64_t group, mode_t mode)
     return fchown(fd, (uid_t)-1, (gid_t)group) < 0 ? -1 : fchmod(fd, mode | 02000 | 0070);
 }
 
+static bool is_empty(int dir)
+{
+    int copy = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *d = copy >= 0 ? fdopendir(copy) : NULL;
+    const struct dirent *e = NULL;
+    while (d && (e = readdir(d)) && (cstr_eq(e->d_name, ".") || cstr_eq(e->d_name, "..")))
+        ;
+    if (d)
+        closedir(d);
+    else if (copy >= 0)
+        close(copy);
+    return !e;
+}
+
 /* ---- mounts ---- */
 
 bool volume_is_mounted(int volumes_fd, const char *name)
@@ -84,7 +98,7 @@ static int empty_dir(int volumes, const struct runtime_volume *v, struct err *er
     int dir = -1, rc = make_dir(volumes, v->name, 0777, &dir, err);
     if (rc < 0)
         return rc;
-    if (give_group(dir, v->fs_group, 0777) < 0)
+    if (is_empty(dir) && give_group(dir, v->fs_group, 0777) < 0) /* once in use, its mode is the pod's */
         rc = err_set_errno(err, "volume %s: group", v->name);
     close(dir);
     return rc;
@@ -125,23 +139,6 @@ static int write_one(int dir, const struct runtime_file *f, int64_t group, struc
     return rc;
 }
 
-static bool same_file(int dir, const struct runtime_file *f)
-{
-    char piece[4096];
-    size_t at = 0;
-    int fd;
-    bool same = true;
-    ssize_t n = 0;
-    if (path_open_plain(dir, f->path, O_RDONLY, true, &fd) < 0)
-        return false;
-    while (same && (n = read(fd, piece, sizeof piece)) > 0) {
-        same = (size_t)n <= f->content.n - at && memcmp(piece, f->content.p + at, (size_t)n) == 0;
-        at += same ? (size_t)n : 0;
-    }
-    close(fd);
-    return same && n == 0 && at == f->content.n;
-}
-
 static size_t count_files(int dir)
 {
     int copy = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), child;
@@ -171,7 +168,7 @@ static bool unchanged(int volume, const char *data, const struct runtime_volume 
     if (!same)
         return false;
     for (size_t i = 0; i < v->file_count && same; i++)
-        same = same_file(dir, &v->files[i]);
+        same = links_file_holds(dir, v->files[i].path, v->files[i].content);
     same = same && count_files(dir) == v->file_count;
     close(dir);
     return same;
@@ -224,7 +221,7 @@ static int files(int volumes, const struct runtime_volume *v, struct err *err)
     int volume, rc = make_dir(volumes, v->name, 0755, &volume, err);
     if (rc < 0)
         return rc;
-    if (fchmod(volume, 0755) < 0)
+    if (is_empty(volume) && fchmod(volume, 0755) < 0)
         rc = err_set_errno(err, "volume %s", v->name);
     ssize_t n = readlinkat(volume, "..data", old, sizeof old - 1);
     old[n > 0 ? n : 0] = 0;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fs.h>
 #include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
@@ -276,4 +277,13 @@ const char *path_of_fd(int fd, char ret_text[PATH_FD_TEXT])
 {
     snprintf(ret_text, PATH_FD_TEXT, "/proc/self/fd/%d", fd);
     return ret_text;
+}
+
+void path_disable_copy_on_write(int dir_fd)
+{
+    int flags = 0;
+    if (syscall(SYS_ioctl, dir_fd, FS_IOC_GETFLAGS, &flags) < 0 || flags & FS_NOCOW_FL)
+        return;
+    flags |= FS_NOCOW_FL;
+    syscall(SYS_ioctl, dir_fd, FS_IOC_SETFLAGS, &flags);
 }

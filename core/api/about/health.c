@@ -30,6 +30,11 @@ static bool store_good(const struct api *api)
     return store_revision(api->store) > 0 && store_leader(api->store);
 }
 
+static bool store_has_room(const struct api *api)
+{
+    return !store_disk_full(api->store);
+}
+
 /* Of a replica that follows, the leader saw to it. */
 static bool bootstrapped(const struct api *api)
 {
@@ -41,6 +46,7 @@ static const struct check checks[] = {
     {"log", always, false},
     {"etcd", store_good, false},
     {"etcd-readiness", store_good, true},
+    {"store-space", store_has_room, true},
     {"informer-sync", store_good, true},
     {"poststarthook/start-kube-apiserver-admission-initializer", store_good, false},
     {"poststarthook/generic-apiserver-start-informers", store_good, false},

@@ -99,6 +99,8 @@ static void explain_leader(struct api *api, unsigned here, unsigned all, struct 
                     "for its datastore",
                m ? "" : "another", here, all, api->node_name, (long long)store_revision(api->store),
                (unsigned long long)(stats.free_bytes / 1000000));
+    if (store_disk_full(api->store))
+        buf_puts(out, "; " STORE_DISK_FULL);
 }
 
 static void explain_missing(struct api *api, unsigned here, unsigned all, struct buf *out)

@@ -14,7 +14,7 @@ static const char *store_problem(const struct api *api)
 {
     struct store_stats s;
     store_stats(api->store, &s);
-    return s.disk_full       ? "the disk is full: writes are rejected"
+    return store_disk_full(api->store) ? STORE_DISK_FULL
            : s.quota_reached ? "the quota is reached: writes that add or grow objects are rejected"
            : s.etcd.full     ? "writes are rejected: " STORE_ETCD_FULL
                              : s.etcd.compaction_failure;

@@ -30,6 +30,7 @@ int setup_seed(struct setup *s, struct err *err)
     }
     crypto_random(seed, sizeof seed);
     rc = file_write_atomic(dir_fd, "random-seed", str_make(seed, sizeof seed), 0600, err);
+    file_reserve_spare(dir_fd, (uid_t)-1);
     mem_wipe(seed, sizeof seed);
     mem_wipe(old, sizeof old);
     close(dir_fd);

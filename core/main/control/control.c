@@ -199,8 +199,20 @@ static void leading_changed(void *ctx, bool leading)
 
 /* ---- the store ---- */
 
+/* What explains a full disk, keeps nodes alive, or has to exist before the controllers of a new release start. */
+static const char *const essential_prefixes[] = {"!",
+                                                 "/core/events/",
+                                                 "/coordination.k8s.io/leases/",
+                                                 "/certificates.k8s.io/certificatesigningrequests/",
+                                                 "/core/configmaps/kube-system/",
+                                                 "/core/serviceaccounts/kube-system/",
+                                                 "/rbac.authorization.k8s.io/",
+                                                 "/flowcontrol.apiserver.k8s.io/",
+                                                 NULL};
+
 static struct store_options store_options_of(struct control *c)
 {
+    enum { RESERVE_SLACK_BYTES = 4 * 1024 * 1024 };
     set_peer_address(c);
     return (struct store_options){.loop = c->env->loop,
                                   .on_fatal = store_failed,
@@ -209,6 +221,8 @@ static struct store_options store_options_of(struct control *c)
                                   .on_leading = leading_changed,
                                   .address = c->peer_address,
                                   .quota_bytes = c->env->start.store_quota_bytes,
+                                  .reserve_slack_bytes = RESERVE_SLACK_BYTES,
+                                  .essential_prefixes = essential_prefixes,
                                   .history_age_ms = HISTORY_AGE_MS,
                                   .history_bytes = HISTORY_BYTES,
                                   .join = c->env->start.join.role == JOIN_CONTROL_PLANE,

@@ -142,7 +142,11 @@ static void start_one(struct probe *p, const struct json *container)
     if (p->kind == PROBE_READINESS)
         p->result = p->last_ok = p->container->probes->recalled.ready;
     loop_timer_init(&p->timer, on_timer, p);
-    loop_timer_set(n->loop, &p->timer, json_path_i64(spec, "initialDelaySeconds", 0) * 1000);
+    int64_t delay_ms = json_path_i64(spec, "initialDelaySeconds", 0) * 1000;
+    int64_t age_ms = (loop_realtime_ns(n->loop) - p->container->now.started_ns) / 1000000;
+    if (p->container->probes->recalled.started && p->container->now.started_ns && age_ms > 0) /* no second delay */
+        delay_ms = age_ms < delay_ms ? delay_ms - age_ms : 0;
+    loop_timer_set(n->loop, &p->timer, delay_ms);
 }
 
 /* Liveness and readiness wait for the startup probe. */

@@ -103,7 +103,7 @@ static void set_path(struct step *s, struct volume *v, const struct json *volume
     const struct json *security = json_get(s->spec, "securityContext");
     struct runtime_volume path = {
         .pod_uid = v->pod->uid, .name = v->name, .kind = RUNTIME_VOLUME_PATH,
-        .fs_group = v->read_only ? -1 : json_path_i64(security, "fsGroup", -1),
+        .fs_group = v->read_only || v->recalled ? -1 : json_path_i64(security, "fsGroup", -1),
         .size_limit_bytes = ours ? storage_volume_size(volume) : 0, .path = v->path, .make = ours && !storage_annotation(volume, STORAGE_LOCAL_MADE).n,
         .group_once = str_is(json_path_str(security, "fsGroupChangePolicy"), "OnRootMismatch")};
     v->unmarked = path.make;

@@ -1,7 +1,10 @@
 /* Service-account tokens of projected volumes. See volumes.h. */
+#include <unistd.h>
+
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/token_annotation.h"
+#include "codec/jwt.h"
 #include "codec/time.h"
 #include "node/context.h"
 #include "node/pod.h"
@@ -13,6 +16,7 @@ enum {
     LONGEST_MS = 24 * 3600 * 1000, /* renewed at least once a day, as upstream */
     CHECK_MS = 60 * 1000,          /* whether the wall clock was stepped */
     SPREAD_MS = 5000,              /* of the requests when all tokens are renewed */
+    TOKEN_FILE_BYTES = 64 * 1024,
     RETRY_FIRST_MS = 500,
     RETRY_LONGEST_MS = 60 * 1000,
 };
@@ -85,6 +89,22 @@ static void failed(struct token *t, const char *why)
     volumes_changed(t->volume->pod);
 }
 
+static int64_t renew_after_ms(int64_t life_ms)
+{
+    int64_t ms = life_ms * RENEW_PERCENT / 100;
+    return ms > LONGEST_MS ? LONGEST_MS : ms < 1000 ? 1000 : ms;
+}
+
+static void renew_in(struct token *t, int64_t renew_ms)
+{
+    struct loop *loop = t->volume->pod->node->loop;
+    int64_t now_ms = loop_realtime_ns(loop) / 1000000;
+    t->due_ms = loop_now_ms(loop) + renew_ms;
+    t->wall_from_ms = now_ms - CHECK_MS;
+    t->wall_due_ms = now_ms + renew_ms;
+    loop_timer_set(loop, &t->timer, renew_ms < CHECK_MS ? renew_ms : CHECK_MS);
+}
+
 static void answered(void *ctx, const struct client_reply *r)
 {
     struct token *t = ctx;
@@ -112,12 +132,7 @@ static void answered(void *ctx, const struct client_reply *r)
     int64_t life_ms = until_ms - now_ms;
     if (life_ms <= 0 || life_ms > t->seconds * 1000) /* the clocks of the node and the API differ */
         life_ms = t->seconds * 1000;
-    int64_t renew_ms = life_ms * RENEW_PERCENT / 100;
-    renew_ms = renew_ms > LONGEST_MS ? LONGEST_MS : renew_ms < 1000 ? 1000 : renew_ms;
-    t->due_ms = loop_now_ms(n->loop) + renew_ms;
-    t->wall_from_ms = now_ms - CHECK_MS;
-    t->wall_due_ms = now_ms + renew_ms;
-    loop_timer_set(n->loop, &t->timer, renew_ms < CHECK_MS ? renew_ms : CHECK_MS);
+    renew_in(t, renew_after_ms(life_ms));
     t->retry_ms = RETRY_FIRST_MS;
     node_text_set(&t->failure, NULL);
     volumes_changed(t->volume->pod);
@@ -213,9 +228,92 @@ static int listen_to_node(struct node *n)
     return cache_listen(n->self, &handlers, n, &n->volumes->token_listener);
 }
 
+/* ---- the token that an earlier kubelet left ---- */
+
+static void reviewed(void *ctx, const struct client_reply *r)
+{
+    struct token *t = ctx;
+    struct arena a CLEANUP_ARENA = {0};
+    struct json *tree = NULL;
+    t->call = NULL;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (r->rc < 0 || json_parse(&a, r->body, NULL, &tree, NULL) < 0 || !json_path_bool(tree, "status.authenticated", false))
+        ask(t);
+}
+
+/* Its signing key may have been revoked while no kubelet ran. */
+static void review(struct token *t, struct arena *a)
+{
+    struct buf text CLEANUP_BUF;
+    struct json *o = json_new(a, JSON_OBJECT), *spec = json_object_at(a, o, "spec");
+    buf_init(&text, LIMIT_BODY_BYTES);
+    json_set_cstr(a, o, "apiVersion", "authentication.k8s.io/v1");
+    json_set_cstr(a, o, "kind", "TokenReview");
+    json_set_cstr(a, spec, "token", t->text);
+    if (t->audience[0])
+        json_append(a, json_array_at(a, spec, "audiences"), json_new_cstr(a, t->audience));
+    json_write(&text, o);
+    struct client_request q = {.method = "POST", .path = "/apis/authentication.k8s.io/v1/tokenreviews", .body = buf_str(&text)};
+    if (a->failed || text.failed || client_do(t->volume->pod->node->client, &q, reviewed, t, &t->call) < 0)
+        ask(t);
+}
+
+static bool adopt(struct token *t, int fd)
+{
+    struct pod *p = t->volume->pod;
+    struct arena a CLEANUP_ARENA = {0};
+    struct jwt jwt;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    char *text = arena_zalloc(&a, TOKEN_FILE_BYTES);
+    if (!text || pread(fd, text, TOKEN_FILE_BYTES - 1, 0) <= 0 || jwt_parse(&a, str_of(text), &jwt, NULL) < 0)
+        return false;
+    int64_t now_s = loop_realtime_ns(p->node->loop) / 1000000000;
+    int64_t issued_s = json_path_i64(jwt.payload, "iat", 0), expires_s = json_path_i64(jwt.payload, "exp", 0);
+    if (issued_s <= 0 || issued_s > now_s || expires_s <= now_s)
+        return false;
+    int64_t life_s = expires_s - issued_s < t->seconds ? expires_s - issued_s : t->seconds;
+    int64_t left_ms = renew_after_ms(life_s * 1000) - (now_s - issued_s) * 1000;
+    const char *key = copy_key(t, &a);
+    if (left_ms <= 0 || !key || !(t->text = mem_strdup(text)))
+        return false;
+    offline_put(p->node->o.offline, p->uid, key, str_of(text));
+    renew_in(t, left_ms);
+    review(t, &a);
+    return true;
+}
+
+static void file_opened(void *ctx, const struct runtime_result *r, const struct runtime_streams *s)
+{
+    struct token *t = ctx;
+    struct pod *p = t->volume->pod;
+    if (r->rc == 0 && !t->text && !t->call && adopt(t, s->out))
+        volumes_changed(p);
+    else
+        ask(t);
+    if (r->rc == 0)
+        close(s->out);
+    pod_unref(p);
+}
+
+static void recall(struct token *t, const char *file)
+{
+    struct pod *p = t->volume->pod;
+    struct runtime *rt = p->node->runtime;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const char *path = arena_printf(&a, "%s/%s/%s", p->uid, t->volume->name, file);
+    if (!path) {
+        ask(t);
+        return;
+    }
+    pod_ref(p);
+    rt->ops->volume_open(rt->self, path, file_opened, t);
+}
+
 /* ---- finding ---- */
 
-static struct token *token_new(struct volume *v, const char *account, const char *audience, int64_t seconds)
+static struct token *token_new(struct volume *v, const char *account, const char *audience, int64_t seconds,
+                               const char *file)
 {
     struct token *t = mem_zalloc(sizeof *t);
     if (!t)
@@ -233,7 +331,10 @@ static struct token *token_new(struct volume *v, const char *account, const char
     }
     if (node_is_offline(v->pod->node))
         restore_copy(t);
-    ask(t);
+    if (v->recalled && !t->text)
+        recall(t, file);
+    else
+        ask(t);
     return t;
 }
 
@@ -248,7 +349,7 @@ int token_get(struct volume *v, const struct json *spec, const struct json *sour
         if (cstr_eq(t->audience, audience) && t->seconds == seconds)
             found = t;
     if (!found && listen_to_node(v->pod->node) == 0)
-        found = token_new(v, account[0] ? account : "default", audience, seconds);
+        found = token_new(v, account[0] ? account : "default", audience, seconds, json_path_cstr(source, "path"));
     if (!found)
         return err_set(err, E_NOMEM, "out of memory");
     if (found->text) {

@@ -299,14 +299,22 @@ void volumes_recall(struct step *s)
 {
     struct pod *p = s->pod;
     const struct json *j = json_first(json_get(s->spec, "volumes"));
-    for (size_t i = 0; j && i < p->volumes->count && pod_any_running(p) && sandbox_is_running(p); i++, j = j->next)
-        set_ready(&p->volumes->at[i], files_is_source(j) || json_get(j, "image"));
+    bool any_ran = false;
+    for (size_t i = 0; i < p->container_count; i++)
+        any_ran |= p->containers[i]->now.id[0] != 0;
+    for (size_t i = 0; j && i < p->volumes->count && any_ran && sandbox_is_running(p); i++, j = j->next) {
+        p->volumes->at[i].recalled = true;
+        /* A claim's path is still to be looked up. Between two runs of a container, the sandbox may be a new one. */
+        set_ready(&p->volumes->at[i], pod_any_running(p) && !volumes_is_claim(j));
+    }
 }
 
 void volumes_forget(struct pod *p)
 {
-    for (size_t i = 0; i < p->volumes->count; i++)
+    for (size_t i = 0; i < p->volumes->count; i++) {
         set_ready(&p->volumes->at[i], false);
+        p->volumes->at[i].recalled = false;
+    }
     p->volumes->stale = true;
 }
 

@@ -15,7 +15,8 @@ void volumes_free(struct pod *p);
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
 void volumes_changed(struct pod *p); /* something that they are made of: the pod is woken */
-/* Of a pod that is found running: its files and images are there, whatever has become of their sources. */
+/* Of a pod that is found running: its volumes are there, whatever has become of their sources. Their owners, modes
+ * and tokens are left as they are. */
 void volumes_recall(struct step *s);
 /* The sandbox is gone: all are set up again. */
 void volumes_forget(struct pod *p);

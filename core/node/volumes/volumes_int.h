@@ -29,6 +29,7 @@ struct volume {
                                 this machine */
     bool read_only,
         unmarked;      /* unmarked: the volume does not say yet that its directory was made */
+    bool recalled;     /* an earlier kubelet set it up, and containers have used it */
     bool block;        /* path is a device, for volumeDevices */
     bool image_absent; /* of an image (image_volume.c): it was looked for */
     int64_t pull_at_ms, pull_delay_ms;

@@ -177,10 +177,9 @@ static int make_room(struct journal *j, uint64_t bytes, struct err *err)
         return rc && rc != -E_UNSUPPORTED ? io_error(j, err, rc, "making room", j->at) : 0;
     }
     int rc = journal_segment_create(j, bytes, &new_err);
-    if (rc == -E_NO_SPACE && j->at + bytes <= j->segment_bytes + JOURNAL_RESERVE_BYTES) {
-        j->no_space = true;
+    j->no_space = rc == -E_NO_SPACE;
+    if (j->no_space && j->at + bytes <= j->segment_bytes + JOURNAL_RESERVE_BYTES)
         return 0;
-    }
     return rc ? err_set(err, -rc, "%s", new_err.text) : 0;
 }
 

@@ -93,7 +93,8 @@ void journal_close(struct journal *j);
  * no segment is left. Of a closed journal. */
 int journal_cut(struct disk *d, const struct journal_damage *damage, struct err *err) MUST_CHECK;
 
-/* Writes the entries as one frame and syncs. After a failure the journal may only be closed. */
+/* Writes the entries as one frame and syncs. After a failure the journal may only be closed, but
+ * -E_NOMEM, and -E_NO_SPACE with no_space set, may be tried again. */
 int journal_append(struct journal *j, struct raft_entry *const *entries, size_t count,
                    struct err *err) MUST_CHECK;
 /* Marks the last frame as durable; not synced itself. */

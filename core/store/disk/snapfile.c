@@ -10,10 +10,12 @@
 #include "store/crc32c.h"
 #include "store/disk/format.h"
 #include "store/disk/record.h"
+#include "store/format.h"
 
 enum {
     VERSION_PLAIN = 2,
     VERSION_SEALED = 3,
+    PADDED_FROM_FORMAT = 2, /* zeros may follow the last block */
     HEAD_FIXED = 64,
     HEAD = 1024,
     BLOCK_HEAD = 16,
@@ -123,10 +125,23 @@ static bool add_record(void *ctx, struct store_value *v)
     return !w->block.failed && buf_len(&w->block) < BLOCK_FULL;
 }
 
+/* A file from the reserve is longer than the snapshot, which readers of format 1 refuse. */
+static int cut_padding(struct snapfile_writer *w)
+{
+    struct disk *d = w->disk;
+    uint64_t size = 0;
+    if (store_format_of(tree_get(w->root, STR(STORE_FORMAT_KEY))) >= PADDED_FROM_FORMAT)
+        return 0;
+    int rc = d->ops->size(d->ctx, w->file, &size);
+    return rc || size <= w->at ? rc : d->ops->truncate(d->ctx, w->file, w->at);
+}
+
 static int finish(struct snapfile_writer *w, struct err *err)
 {
     struct disk *d = w->disk;
-    int rc = d->ops->sync(d->ctx, w->file);
+    int rc = cut_padding(w);
+    if (!rc)
+        rc = d->ops->sync(d->ctx, w->file);
     if (rc)
         return failed(w, err, rc, "fsync");
     char name[NAME_MAX_BYTES];
@@ -334,6 +349,24 @@ static int block_load(struct loader *l)
     return BLOCK_HEAD + size > heads;
 }
 
+static int padding_check(struct loader *l, uint64_t size)
+{
+    if (size != l->at && store_format_of(tree_get(l->is.root, STR(STORE_FORMAT_KEY))) < PADDED_FROM_FORMAT)
+        return corrupt(l, "data after the trailer");
+    while (l->at < size) {
+        size_t n = size - l->at < BLOCK_FULL ? (size_t)(size - l->at) : BLOCK_FULL;
+        buf_clear(&l->block);
+        int rc = read_bytes(l, n);
+        if (rc)
+            return rc;
+        const char *p = buf_str(&l->block).p;
+        if (p[0] || memcmp(p, p + 1, n - 1) != 0)
+            return corrupt(l, "data after the trailer");
+        l->at += n;
+    }
+    return 0;
+}
+
 static int load_file(struct loader *l, uint64_t log_id, uint64_t index)
 {
     int rc = l->disk->ops->open(l->disk->ctx, l->name, false, &l->file);
@@ -351,9 +384,7 @@ static int load_file(struct loader *l, uint64_t log_id, uint64_t index)
         rc = l->disk->ops->size(l->disk->ctx, l->file, &size);
         if (rc)
             rc = load_error(l, rc, "size");
-        else if (size != l->at)
-            rc = corrupt(l, "data after the trailer");
-        else if (tree_total(l->is.root) != l->keys)
+        else if (!(rc = padding_check(l, size)) && tree_total(l->is.root) != l->keys)
             rc = corrupt(l, "the number of keys does not match the header");
     }
     l->disk->ops->close(l->disk->ctx, l->file);

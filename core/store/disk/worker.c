@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/thread.h"
+#include "store/disk/journal_int.h"
 
 enum { STACK_BYTES = 256 * 1024 };
 
@@ -20,6 +21,20 @@ int worker_perform(struct worker *w, const struct worker_job *job, struct err *e
     return rc;
 }
 
+struct worker_room worker_room(const struct worker *w)
+{
+    const struct journal *j = &w->journal;
+    struct worker_room room = {.log_bytes = j->at < j->segment_bytes ? j->segment_bytes - j->at : 0};
+    if (!w->reserve)
+        return room;
+    struct reserve_room spares = reserve_room(w->reserve);
+    room.log_bytes += spares.segments * (j->segment_bytes - SEGMENT_DATA_AT);
+    room.snapshot_bytes = spares.snapshot_bytes;
+    if (spares.needs_compaction && j->segment_count > 1)
+        room.compact_index = j->segments[1].before_index;
+    return room;
+}
+
 /* With the lock held. */
 static void tell(struct worker *w)
 {
@@ -29,6 +44,8 @@ static void tell(struct worker *w)
     /* What is free is worth nothing while the next segment does not fit. */
     if (w->journal.no_space && free_bytes < 2 * w->journal.segment_bytes)
         w->report.free_bytes = 0;
+    w->report.room = worker_room(w);
+    w->reserve_due = w->reserve != NULL;
     w->report.sealing = worker_sealing(w);
     w->report.log_bytes = journal_bytes(&w->journal);
     w->report.log_written = w->journal.written;
@@ -48,16 +65,26 @@ static void fail(struct worker *w, int rc, const struct err *err)
     w->report.err = *err;
 }
 
+/* The log is out of segments, and the reserve has room for the snapshot that frees some. */
+static bool compaction_helps(const struct worker *w)
+{
+    struct worker_room room = worker_room(w);
+    return w->journal.no_space && room.compact_index &&
+           (w->snapshot_wanted || room.snapshot_bytes >= w->job.snapshot_bytes);
+}
+
 static void run_job(struct worker *w)
 {
     struct err err = {0};
     pthread_mutex_unlock(&w->lock);
+    if (w->reserve)
+        reserve_set_snapshot_bytes(w->reserve, w->job.snapshot_bytes);
     int rc = w->failed ? 0 : worker_perform(w, &w->job, &err);
     pthread_mutex_lock(&w->lock);
-    if (rc && rc != -E_NOMEM)
+    w->report.job_again = rc == -E_NOMEM || (rc == -E_NO_SPACE && compaction_helps(w));
+    if (rc && !w->report.job_again)
         fail(w, rc, &err);
     w->job_waits = false;
-    w->report.job_again = rc == -E_NOMEM;
     w->report.job_done = !w->report.job_again;
     tell(w);
 }
@@ -130,6 +157,14 @@ static void run_seal(struct worker *w)
     tell(w);
 }
 
+static void run_reserve(struct worker *w)
+{
+    pthread_mutex_unlock(&w->lock);
+    bool more = reserve_step(w->reserve);
+    pthread_mutex_lock(&w->lock);
+    w->reserve_due = more;
+}
+
 static void *thread_main(void *arg)
 {
     struct worker *w = arg;
@@ -138,7 +173,8 @@ static void *thread_main(void *arg)
         if (w->seal_next && !w->failed)
             run_seal(w);
         bool snapshot = w->snapshot_wanted && !w->failed;
-        if (!w->job_waits && !snapshot) {
+        bool reserve = w->reserve_due && !w->failed;
+        if (!w->job_waits && !snapshot && !reserve) {
             pthread_cond_wait(&w->wake, &w->lock);
             continue;
         }
@@ -148,6 +184,8 @@ static void *thread_main(void *arg)
         }
         if (snapshot && !w->stop)
             run_snapshot(w);
+        if (reserve && !w->stop && !w->failed)
+            run_reserve(w);
     }
     pthread_mutex_unlock(&w->lock);
     return NULL;
@@ -158,6 +196,7 @@ int worker_start(struct worker *w, struct disk *d, bool synchronous)
 {
     w->disk = d;
     w->synchronous = synchronous;
+    w->reserve_due = w->reserve != NULL;
     w->fds[0] = w->fds[1] = -1;
     if (!synchronous && pipe2(w->fds, O_CLOEXEC | O_NONBLOCK))
         return -err_from_errno(errno);
@@ -255,6 +294,8 @@ bool worker_turn(struct worker *w)
     }
     if (snapshot)
         run_snapshot(w);
+    while (w->reserve_due && !w->failed)
+        run_reserve(w);
     pthread_mutex_unlock(&w->lock);
     return job || snapshot || seal;
 }

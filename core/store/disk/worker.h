@@ -12,6 +12,7 @@
 
 #include "store/disk/hard.h"
 #include "store/disk/journal.h"
+#include "store/disk/reserve.h"
 #include "store/disk/snapfile.h"
 
 struct worker_job {
@@ -21,11 +22,18 @@ struct worker_job {
     bool removed;
     struct raft_entry **entries; /* the caller holds references until it has collected */
     size_t count;
+    uint64_t snapshot_bytes; /* that the state would take */
+};
+
+/* What can be written without a single free block. */
+struct worker_room {
+    uint64_t log_bytes, snapshot_bytes;
+    uint64_t compact_index; /* a snapshot from here on returns a segment to the reserve; 0: none is needed */
 };
 
 struct worker_report {
     bool job_done;
-    bool job_again; /* not done for lack of memory; nothing was promised: submit it again */
+    bool job_again; /* not done for lack of memory, or before a compaction; nothing was promised: submit it again */
     bool snapshot_done; /* with or without success: snapshot_ok */
     bool snapshot_ok;   /* false: no space; tried again later */
     bool seal_done; /* seal_rc: 0; -E_NO_SPACE, -E_NOMEM: as before; or rc too */
@@ -37,11 +45,14 @@ struct worker_report {
     } sealing;
     int rc;             /* an error is final */
     struct err err;
+    struct worker_room room;
     uint64_t free_bytes, log_bytes, log_written, syncs;
 };
 
 struct worker {
     struct disk *disk;
+    struct reserve *reserve; /* that disk is, or NULL; the thread's */
+    bool reserve_due;
     struct hard_file hard; /* these six: the thread's while it runs */
     struct journal journal;
     struct snapfile_writer snapshot;
@@ -76,6 +87,7 @@ void worker_snapshot(struct worker *w, const struct snapfile_meta *meta,
 /* Seals with next from then on; taken over. Until seal_done was reported, no other. */
 void worker_seal(struct worker *w, struct seal *next);
 struct worker_sealing worker_sealing(const struct worker *w); /* before the start; then see the report */
+struct worker_room worker_room(const struct worker *w);       /* likewise */
 /* Does what waits, in this thread: only when synchronous. False when there was nothing. */
 bool worker_turn(struct worker *w);
 /* False when nothing was reported since. */

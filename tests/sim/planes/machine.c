@@ -408,6 +408,7 @@ int simulated_store_open(const struct store_options *o, struct store **ret_store
     small.snapshot_after_bytes = 512 * 1024;
     small.segment_bytes = 1024 * 1024;
     small.min_free_bytes = 1;
+    small.reserve_slack_bytes = 0;
     int rc = store_open(&small, ret_store, err);
     for (int i = 0; i < running->plane_count; i++)
         if (running->planes[i].loop == o->loop)
