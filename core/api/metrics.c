@@ -4,6 +4,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "base/kubernetes.h"
+#include "codec/time.h"
 
 #include <stdio.h>
 #include <sys/resource.h>
@@ -26,6 +27,7 @@ static const char *const result_labels[] = {"result", NULL};
 static const char *const hook_labels[] = {"name", "operation", "rejected", "type", NULL};
 static const char *const refusal_labels[] = {"error_type", "name", "operation", "rejection_code",
                                              "type", NULL};
+static const char *const backup_labels[] = {"backup", "location", NULL};
 static const char *const build_labels[] = {"git_version", "major", "minor", "platform", NULL};
 
 enum {
@@ -52,6 +54,9 @@ enum {
     STORE_SEAL_KEY,
     STORE_SEAL_GENERATION,
     STORE_SEAL_MADE,
+    STORE_FULL,
+    BACKUP_FAILED,
+    BACKUP_TIME,
     ETCD_NO_SPACE,
     ETCD_COMPACTION_FAILURES,
     CPU,
@@ -110,6 +115,13 @@ static const struct metric_spec specs[METRIC_COUNT] = {
     [STORE_SEAL_GENERATION] = {"keelson_store_seal_generation", "Generation of the key encryption key that wraps "
                                                                 "the data key.",
                                METRIC_GAUGE, NULL, NULL},
+    [STORE_FULL] = {"keelson_store_disk_full", "1 while new objects are rejected because the disk is full.",
+                    METRIC_GAUGE, NULL, NULL},
+    [BACKUP_FAILED] = {"keelson_backup_failed", "1 if the last attempt to write (local) or upload (s3) a backup failed.",
+                       METRIC_GAUGE, backup_labels, NULL},
+    [BACKUP_TIME] = {"keelson_backup_last_success_timestamp_seconds",
+                     "When the newest backup at that location was taken, in seconds since the epoch; 0 if there is none.",
+                     METRIC_GAUGE, backup_labels, NULL},
     [ETCD_NO_SPACE] = {"keelson_store_etcd_no_space", "1 while the external etcd rejects writes for lack of space.",
                        METRIC_GAUGE, NULL, NULL},
     [ETCD_COMPACTION_FAILURES] = {"keelson_store_etcd_compaction_failures_total",
@@ -317,6 +329,26 @@ static bool count_object(void *ctx, struct store_value *v)
     return true;
 }
 
+static void take_backup_status(struct api_metrics *m, struct str name, const char *location, const struct json *status)
+{
+    const struct str labels[] = {name, str_of(location)};
+    metric_set(m->of[BACKUP_FAILED], labels, str_is(json_path_str(status, "phase"), "Failed"));
+    metric_set(m->of[BACKUP_TIME], labels, (double)time_text_ms(json_path_str(status, "time"), 0) / 1000);
+}
+
+static bool take_backup(void *ctx, struct store_value *v)
+{
+    struct arena a CLEANUP_ARENA;
+    struct json *o;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (json_parse(&a, store_value_bytes(v), NULL, &o, NULL) < 0)
+        return true;
+    take_backup_status(ctx, json_path_str(o, "metadata.name"), "local", json_get(o, "status"));
+    if (json_path(o, "spec.s3"))
+        take_backup_status(ctx, json_path_str(o, "metadata.name"), "s3", json_path(o, "status.s3"));
+    return true;
+}
+
 static void take_store(struct api *api, struct api_metrics *m)
 {
     struct store_stats s;
@@ -340,11 +372,15 @@ static void take_store(struct api *api, struct api_metrics *m)
         metric_set(m->of[ETCD_NO_SPACE], NULL, s.etcd.full);
         metric_set(m->of[ETCD_COMPACTION_FAILURES], NULL, (double)s.etcd.compaction_failures);
     }
+    metric_set(m->of[STORE_FULL], NULL, store_disk_full(api->store));
+    metric_clear(m->of[BACKUP_FAILED]);
+    metric_clear(m->of[BACKUP_TIME]);
     metric_clear(m->of[OBJECTS]);
     if (store_snapshot_take(api->store, &snap) < 0)
         return;
     store_snapshot_range(snap, STR("/"), STR("0"), count_object, &c);
     take_count(&c);
+    store_snapshot_range(snap, STR("/machine.keelson.dev/backups/"), STR("/machine.keelson.dev/backups0"), take_backup, m);
     store_snapshot_release(snap);
 }
 

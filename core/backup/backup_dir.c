@@ -57,7 +57,7 @@ struct backup_dir {
 
 /* ---- names ---- */
 
-static void name_make(char name[BACKUP_FILE_NAME], struct str backup, int64_t time_s)
+void backup_file_name(char name[BACKUP_FILE_NAME], struct str backup, int64_t time_s)
 {
     int64_t days = time_s / DAY_S, in_day = time_s % DAY_S, year;
     int month, day;
@@ -66,23 +66,22 @@ static void name_make(char name[BACKUP_FILE_NAME], struct str backup, int64_t ti
              (int)(in_day / 3600), (int)(in_day / 60 % 60), (int)(in_day % 60), ending);
 }
 
-/* The part of a file's name that is the Backup's; empty: it is no such file. */
-static struct str name_backup(const char *name)
+struct str backup_file_owner(const char *name)
 {
     size_t n = strlen(name), rest = 1 + STAMP + strlen(ending);
     return str_make(name, n > rest ? n - rest : 0);
 }
 
-static bool name_read(const char *name, int64_t *ret_time_s)
+bool backup_file_time(const char *name, int64_t *ret_time_s)
 {
-    struct str backup = name_backup(name);
+    struct str backup = backup_file_owner(name);
     char again[BACKUP_FILE_NAME];
     int year, month, day, hour, minute, second;
     if (!backup.n || strlen(name) >= BACKUP_FILE_NAME ||
         sscanf(name + backup.n, "-%4d%2d%2dT%2d%2d%2dZ", &year, &month, &day, &hour, &minute, &second) != 6)
         return false;
     *ret_time_s = time_days_from_civil(year, month, day) * DAY_S + hour * 3600 + minute * 60 + second;
-    name_make(again, backup, *ret_time_s);
+    backup_file_name(again, backup, *ret_time_s);
     return strcmp(again, name) == 0;
 }
 
@@ -119,7 +118,7 @@ const struct backup_file *backup_dir_file(const struct backup_dir *d, struct str
                                           size_t n)
 {
     for (size_t i = 0; i < d->count; i++)
-        if (str_eq(name_backup(d->files[i].name), backup) && (d->files[i].time_s < since_s) == older && n-- == 0)
+        if (str_eq(backup_file_owner(d->files[i].name), backup) && (d->files[i].time_s < since_s) == older && n-- == 0)
             return &d->files[i];
     return NULL;
 }
@@ -127,7 +126,7 @@ const struct backup_file *backup_dir_file(const struct backup_dir *d, struct str
 void backup_dir_owners(const struct backup_dir *d, void (*fn)(void *ctx, struct str backup), void *ctx)
 {
     for (size_t i = 0; i < d->count; i++)
-        fn(ctx, name_backup(d->files[i].name));
+        fn(ctx, backup_file_owner(d->files[i].name));
 }
 
 /* ---- what is there ---- */
@@ -136,6 +135,7 @@ struct source {
     const struct disk *disk;
     struct disk_file *file;
     int64_t revision;
+    bool encrypted;
 };
 
 static int source_read(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
@@ -150,6 +150,7 @@ static int header_seen(void *ctx, const struct backup_info *info, struct err *er
     struct source *s = ctx;
     (void)err;
     s->revision = info->revision;
+    s->encrypted = info->sealed;
     return -E_EOF;
 }
 
@@ -161,7 +162,7 @@ static int found(void *ctx, const char *name)
     struct backup_source bytes = {source_read, &source, name};
     struct backup_visitor visitor = {.header = header_seen, .ctx = &source};
     struct err why = {0};
-    if (!name_read(name, &file.time_s))
+    if (!backup_file_time(name, &file.time_s))
         return 0;
     int rc = d->disk.ops->open(d->disk.ctx, name, false, &source.file);
     if (rc < 0)
@@ -174,6 +175,7 @@ static int found(void *ctx, const char *name)
         return rc;
     snprintf(file.name, sizeof file.name, "%s", name);
     file.revision = source.revision;
+    file.encrypted = source.encrypted;
     return files_add(d, &file);
 }
 
@@ -325,8 +327,9 @@ int backup_dir_write(struct backup_dir *d, struct str backup, int64_t time_s, st
     if (rc == 0) {
         d->job = (struct job){.writer = *writer, .wanted_bytes = wanted_bytes};
         d->job.file.time_s = time_s;
+        d->job.file.encrypted = writer->aead != NULL;
         d->job.file.revision = store_snapshot_revision(writer->snapshot);
-        name_make(d->job.file.name, backup, time_s);
+        backup_file_name(d->job.file.name, backup, time_s);
         rc = job_begin(d, done, ctx);
     }
     if (rc < 0)

@@ -22,7 +22,12 @@ struct backup_file {
     int64_t time_s; /* that it is for */
     int64_t revision;
     uint64_t size_bytes;
+    bool encrypted;
 };
+
+void backup_file_name(char name[BACKUP_FILE_NAME], struct str backup, int64_t time_s);
+struct str backup_file_owner(const char *name);               /* the Backup's name; empty: it is no such file */
+bool backup_file_time(const char *name, int64_t *ret_time_s); /* false: it is no such file */
 
 struct backup_dir;
 

@@ -12,6 +12,7 @@
 #include "api/local.h"
 #include "backup/backup_dir.h"
 #include "backup/sealed_backups.h"
+#include "backup/uploads.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -52,6 +53,7 @@ struct backups {
     struct cache *cache;
     struct cache_listener *listener;
     struct controller *controller;
+    struct uploads *uploads;
     struct list troubles;
     struct asked *asked; /* NULL: nothing is asked */
     char writing[NAME];  /* the Backup whose file is being made, or "" */
@@ -116,7 +118,7 @@ static void again(struct backups *b)
 
 void backups_look(struct backups *b)
 {
-    if (b && b->controller)
+    if (b && b->uploads)
         again(b);
 }
 
@@ -329,7 +331,7 @@ static void put_files(struct backups *b, struct arena *a, const struct wish *w, 
     }
 }
 
-static void tell(struct backups *b, struct plan *p, struct arena *a, struct json *o, const struct wish *w)
+static int tell(struct backups *b, struct plan *p, struct arena *a, struct json *o, const struct wish *w)
 {
     struct trouble *t = trouble_of(b, w->name);
     struct json *status = json_new(a, JSON_OBJECT);
@@ -347,13 +349,15 @@ static void tell(struct backups *b, struct plan *p, struct arena *a, struct json
         plan_event(p, o, "Warning", "BackupFailed", "backup-controller", t->why.text);
     if (t)
         t->told = true;
+    int rc = uploads_reconcile(b->uploads, p, o, w->newest, status);
     const struct json *before = json_get(o, "status");
-    if (before && json_equal(before, status))
-        return;
+    if (rc < 0 || (before && json_equal(before, status)))
+        return rc;
     json_set(a, o, "status", status);
     char *path = client_path(a, "machine.keelson.dev", "v1alpha1", NULL, "backups", w->name, "status");
     if (path)
         plan_update(p, path, o, b->cache);
+    return 0;
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
@@ -364,6 +368,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!object) { /* all of its files go */
         const struct backup_file *f = backup_dir_file(b->dir, str_of(key), INT64_MAX, true, 0);
         trouble_end(trouble_of(b, key));
+        uploads_forget(b->uploads, key);
         return f && !b->writing[0] && !backup_dir_busy(b->dir) ? backup_dir_remove(b->dir, f, removed, b) : 0;
     }
     struct json *o = object_json(object, a);
@@ -373,8 +378,10 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     int rc = act(b, &w);
     if (rc < 0)
         return rc;
-    if (store_leading(b->o.store))
-        tell(b, p, a, o, &w);
+    if (!store_leading(b->o.store))
+        uploads_forget(b->uploads, key);
+    else if ((rc = tell(b, p, a, o, &w)) < 0)
+        return rc;
     const struct trouble *t = trouble_of(b, key);
     int64_t then_s = t && t->again_s > w.now_s && (!w.next_s || t->again_s < w.next_s) ? t->again_s : w.next_s;
     if (then_s)
@@ -405,6 +412,10 @@ static int run(struct backups *b)
         rc = cache_new(&b->client, PATH, NULL, NULL, &b->cache);
     if (rc == 0)
         rc = controller_new(&o, &b->controller);
+    struct uploads_options uploads = {.loop = b->loop, .store = b->o.store, .disk = backup_dir_disk(b->dir),
+                                      .controller = b->controller, .url_client = b->o.url_client, .ctx = b->o.ctx};
+    if (rc == 0)
+        rc = uploads_new(&uploads, &b->uploads);
     if (rc == 0)
         rc = controller_await(b->controller, b->cache);
     if (rc == 0)
@@ -489,6 +500,8 @@ void backups_stop(struct backups *b)
         b->asked->backups = NULL;
     b->asked = NULL;
     backup_dir_stop(b->dir);
+    uploads_free(b->uploads);
+    b->uploads = NULL;
     controller_free(b->controller);
     if (b->listener)
         cache_unlisten(b->listener);

@@ -4,7 +4,7 @@
  *
  * Every control-plane node writes a copy of its own from its replica of the state, under the same name, so
  * that a node that is lost takes no backup with it and any API server gives out the files. The leader's are
- * told in the status.
+ * told in the status, and uploaded if the Backup names a bucket (uploads.h).
  */
 #ifndef BACKUP_BACKUPS_H
 #define BACKUP_BACKUPS_H
@@ -14,6 +14,7 @@
 #include "port/disk.h"
 
 struct backups;
+struct url_client;
 
 /* The files lie in a directory of their own below the one that dir_fd is. Blocks for a moment. */
 int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, struct err *err) MUST_CHECK;
@@ -26,6 +27,8 @@ struct backups_options { /* what outlives backups_stop */
     struct api *api;
     struct keys_client *keys;
     const char *node_name;
+    int (*url_client)(void *ctx, struct url_client **ret_client, struct err *err); /* see uploads.h */
+    void *ctx;
 };
 void backups_start(struct backups *b, const struct backups_options *o);
 void backups_stop(struct backups *b);

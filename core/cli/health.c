@@ -71,7 +71,9 @@ static int examine(struct session *s, bool quiet, struct health_objects *o,
         (rc = get_if_allowed(s, MACHINE_API "/upgrades", &o->upgrades, &o->upgrades_forbidden,
                              err)) < 0 ||
         (rc = get_if_allowed(s, MACHINE_API "/nodeconfigurations", &o->configurations,
-                             &o->configurations_forbidden, err)) < 0)
+                             &o->configurations_forbidden, err)) < 0 ||
+        (rc = get_if_allowed(s, MACHINE_API "/backups", &o->backups, &o->backups_forbidden, err)) <
+            0)
         return rc;
     o->now_ms = s->server_time_ms;
     rc = health_assess(s->arena, o, ret_report);

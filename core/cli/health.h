@@ -5,8 +5,9 @@
 #include "codec/json.h"
 
 struct health_objects { /* lists; NULL if the API does not serve the kind */
-    const struct json *members, *nodes, *machines, *upgrades, *configurations;
-    bool upgrades_forbidden, configurations_forbidden; /* the user may not list them */
+    const struct json *members, *nodes, *machines, *upgrades, *configurations, *backups;
+    /* The user may not list them. */
+    bool upgrades_forbidden, configurations_forbidden, backups_forbidden;
     /* Just after the API server's start, a Node is as it was before unless its Lease has been
      * renewed since. NULL at other times. */
     const struct json *leases;

@@ -183,6 +183,20 @@ static void assess_rollouts(struct assessment *h)
     }
 }
 
+static void assess_backups(struct assessment *h)
+{
+    if (h->objects->backups_forbidden)
+        add(h, false, "Backups were not checked: you may not list them");
+    for (const struct json *b = first_item(h->objects->backups); b; b = b->next) {
+        if (str_is(json_path_str(b, "status.phase"), "Failed"))
+            add(h, json_path_str(b, "spec.schedule").n > 0, "the Backup %s has failed: %s",
+                object_name(b), json_path_cstr(b, "status.message"));
+        if (str_is(json_path_str(b, "status.s3.phase"), "Failed"))
+            add(h, true, "the upload of the Backup %s has failed: %s", object_name(b),
+                json_path_cstr(b, "status.s3.message"));
+    }
+}
+
 int health_assess(struct arena *a, const struct health_objects *objects,
                   struct health_report *ret_report)
 {
@@ -197,6 +211,7 @@ int health_assess(struct arena *a, const struct health_objects *objects,
         assess_node(&h, node);
     assess_versions(&h);
     assess_rollouts(&h);
+    assess_backups(&h);
     if (a->failed)
         return -E_NOMEM;
     *ret_report = h.report;

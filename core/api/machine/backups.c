@@ -14,6 +14,7 @@ static void set_defaults(struct write *w)
 {
     struct json *spec = json_object_at(w->a, w->object, "spec");
     set_missing_i64(w->a, spec, "keep", KEEP_DEFAULT);
+    backup_s3_set_defaults(w);
 }
 
 static void check_schedule(struct write *w, const struct field *f, struct str schedule)
@@ -37,6 +38,7 @@ static void validate(struct write *w)
     check_schedule(w, FIELD(f, "schedule"), json_path_str(spec, "schedule"));
     if (keep < 1 || keep > KEEP_MOST)
         field_invalid_int(&w->errors, FIELD(f, "keep"), keep, "must be between 1 and 1000");
+    backup_s3_validate(w);
 }
 
 /* The name is part of files' names. */

@@ -25,4 +25,8 @@ bool machine_handle(struct api_request *r);
 
 void backup_content(struct api_request *r);
 
+/* Of a Backup's spec.s3, if it has one. */
+void backup_s3_set_defaults(struct write *w);
+void backup_s3_validate(struct write *w);
+
 #endif

@@ -307,6 +307,11 @@ static int start_peers(struct control *c, struct err *err)
 
 /* ---- the API ---- */
 
+static int url_client_of(void *env, struct url_client **ret_client, struct err *err)
+{
+    return role_env_url_client(env, ret_client, err);
+}
+
 /* The API answers from here on; what the cluster starts with is written meanwhile. */
 static void identified(void *ctx, const struct keys_identity *id)
 {
@@ -462,7 +467,8 @@ static void start_api(struct control *c)
         return;
     }
     struct backups_options backups = {
-        .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name};
+        .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name,
+        .url_client = url_client_of, .ctx = c->env};
     c->env->format_hook = (struct role_env_hook){format_raised, c};
     backups_encrypt(c->backups);
     backups_start(c->backups, &backups);

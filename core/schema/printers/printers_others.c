@@ -555,8 +555,9 @@ static void backup_cells(struct printers_row *row, const struct json *o)
     else
         printers_putf(row, "%.1fMi", (double)size / (1024 * 1024));
     printers_put_int(row, json_count(json_path(o, "status.files")));
+    printers_put_or(row, json_path_cstr(o, "status.s3.phase"), "<none>");
     printers_put_created(row, o);
-    put_path(row, o, "status.message");
+    put_path(row, o, json_path(o, "status.message") ? "status.message" : "status.s3.message");
 }
 
 #define ADMISSION       "admissionregistration.k8s.io"
@@ -616,7 +617,7 @@ const struct printers_kind printers_others[] = {
     {"flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations",
      "Name|Type|NominalConcurrencyShares|Queues|HandSize|QueueLengthLimit|Age",
      priority_level_cells},
-    {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Age|Message+", backup_cells},
+    {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Upload|Age|Message+", backup_cells},
     {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
     {"machine.keelson.dev", "addresspools", "Name|Addresses|On Request|Age", address_pool_cells},
     {"machine.keelson.dev", "nodeconfigurations", "Name|Phase|Updated|Age|Message", node_configuration_cells},

@@ -39,6 +39,9 @@ enum {
     BACKUP_OPTIONAL = (int)0x80000000u,
 };
 
+/* The one key that is left out: it tells a cluster from those restored from its backups. */
+#define BACKUP_CLUSTER_ID_KEY "!backup-cluster-id"
+
 /* ---- sealing ---- */
 
 /* What keys gives to who writes a backup. */

@@ -123,6 +123,8 @@ static bool add_value(void *ctx, struct store_value *v)
     struct backup_writer *w = ctx;
     struct str key = store_value_key(v);
     char head[BACKUP_VALUE_HEAD];
+    if (str_is(key, BACKUP_CLUSTER_ID_KEY))
+        return true;
     put_u16(head, (uint16_t)v->key_size);
     put_u32(head + 2, v->size);
     put_u64(head + 6, (uint64_t)v->create_revision);
