@@ -1,7 +1,9 @@
 """A node whose disk a pod fills, and keeps full by taking every block and inode that is freed."""
 
+import contextlib
 import json
 import os
+import pathlib
 import subprocess
 from typing import Any
 
@@ -11,13 +13,13 @@ from pods import Object, apply, get, kubectl, pod, thing, until, wait_event, wai
 
 # Critical, so that it is not evicted. It waits for /v/go, so that the test decides when.
 GREEDY = """until [ -e /v/go ]; do sleep 0.2; done
-while :; do cat /dev/zero >>/v/blocks; while echo -n >/v/i$((i += 1)) && [ $((i % 500)) != 0 ] && [ "$1" ]; do :; done; usleep 5000; done 2>/dev/null"""
+while :; do cat /dev/zero >>/v/blocks; while echo -n >/v/i$((i += 1)) && [ $((i % 500)) != 0 ] && [ "$1" ]; do :; done; usleep 20000; done 2>/dev/null"""
 FULL = "disk is full"
 SEGMENT_BYTES = 8 << 20
 
 
-def claim(name: str) -> Object:
-    return thing("PersistentVolumeClaim", name, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}})
+def claim(name: str, size: str = "10Mi") -> Object:
+    return thing("PersistentVolumeClaim", name, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}})
 
 
 def with_claim(name: str, script: str) -> Object:
@@ -70,7 +72,7 @@ def ends(h: hosts.Hosts) -> None:
     record = f"{h.host('node1').data}/pods/{get(h, 'pod', 'ends')['metadata']['uid']}/pod.json"
 
     def addresses() -> Any:
-        with open(record) as f:
+        with contextlib.suppress(FileNotFoundError), open(record) as f:  # disk pressure may have removed its files
             return json.load(f)["addrs"]
     with open(f"{h.dir}/end", "w"):
         pass
@@ -86,10 +88,16 @@ def delete(h: hosts.Hosts, name: str) -> None:
 def reboot(h: hosts.Hosts) -> None:
     """Whatever the stop frees is taken too."""
     h.kill("node1")
-    subprocess.run(["dd", "if=/dev/zero", f"of={h.host('node1').data}/volumes/filler", "bs=4k"], capture_output=True)
+    volume = next(pathlib.Path(h.host("node1").data).glob("volumes/*/go")).parent
+    subprocess.run(["dd", "if=/dev/zero", f"of={volume}/more", "bs=4k"], capture_output=True)
     renewed = ["get", "lease", "node1", "-n", "kube-node-lease", "-o", "jsonpath={.spec.renewTime}"]
     h.start("node1", wait=False)
-    before = until(lambda: kubectl(h, *renewed), bool)
+
+    def read() -> str:
+        if not h.host("node1").running:
+            raise SystemError("the node has ended")
+        return kubectl(h, *renewed)
+    before = until(read, bool)
     until(lambda: kubectl(h, *renewed), lambda now: now != before)
     expect(FULL in create(h), "the disk did not stay full")
 

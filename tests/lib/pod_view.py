@@ -4,6 +4,7 @@ import difflib
 import json
 import os
 import pathlib
+import re
 import signal
 
 import hosts
@@ -48,9 +49,10 @@ def start(h: hosts.Hosts, nested: bool = True) -> None:
     watched["spec"]["initContainers"] = [{**pod("", "echo init >>/v/calls")["spec"]["containers"][0], "name": "init",
                                           "volumeMounts": [{"name": "scratch", "mountPath": "/v"}]}]
     apply(h, thing("ConfigMap", "watched", data={"a": "1", "b": "2"}), thing("Secret", "watched", stringData={"key": "3"}),
-          thing("ConfigMap", "marker", data={"n": "0"}), thing("Service", "watched", spec={"selector": {"app": "watched"}, "ports": [{"port": 80}]}),
+          thing("Service", "watched", spec={"selector": {"app": "watched"}, "ports": [{"port": 80}]}),
           thing("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}}),
-          watched, pod("marker", volume={"configMap": {"name": "marker"}}, nodeName="node1"))
+          watched, pod("marker", volume={"downwardAPI": {"items": [{"path": "n", "fieldRef": {"fieldPath": "metadata.labels['n']"}}]}},
+                       nodeName="node1"))
     wait_ready(h, "watched", "marker")
     inside(h, "watched", CHANGES)
     os.rmdir(f"{h.dir}/host")
@@ -62,7 +64,7 @@ def settle(h: hosts.Hosts) -> None:
     """Until the kubelet has twice carried a change to another pod, so it has been through all pods."""
     for _ in range(2):
         value = os.urandom(4).hex()
-        until(lambda: kubectl(h, "patch", "configmap", "marker", "-p", json.dumps({"data": {"n": value}})), bool)
+        until(lambda: kubectl(h, "label", "--overwrite", "pod", "marker", f"n={value}"), bool)
         until(lambda: inside(h, "marker", "cat /v/n"), lambda seen: seen == value)
 
 
@@ -77,8 +79,11 @@ def of_pod(h: hosts.Hosts) -> list[str]:
 
 
 def of_node(h: hosts.Hosts) -> list[str]:
-    return [line for command in ("ip route", "ip rule", "ip -o -4 addr", "nft --stateless list ruleset")
-            for line in sorted(h.inside("node1", *command.split()).stdout.splitlines())]
+    """Of nftables, the lines with addresses: unused chains stay only until the table is next replaced."""
+    def lines(command: str) -> list[str]:
+        return sorted(h.inside("node1", *command.split()).stdout.splitlines())
+    return [*lines("ip route"), *lines("ip rule"), *lines("ip -o -4 addr"),
+            *(line for line in lines("nft --stateless list ruleset") if re.search(r"\d+\.\d+\.\d+\.\d+", line))]
 
 
 def same_view(before: list[str], after: list[str]) -> None:

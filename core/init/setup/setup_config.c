@@ -1,6 +1,7 @@
 /* The steps of setup that read keelson.yaml and leave admin.kubeconfig. See setup.h. */
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "config/config.h"
 #include "init/setup/setup_int.h"
@@ -48,6 +49,10 @@ int setup_deliver(struct setup *s, struct err *err)
     int rc = file_read_fd(s->fd, text, CONFIG_FILE_MOST, &n, err);
     if (rc == 0)
         rc = file_write_atomic(FILE_HERE, s->argv[1], str_make(text, n), 0600, err);
+    if (rc == -E_NO_SPACE && file_exists(FILE_HERE, s->argv[1])) { /* the node is needed to make room */
+        log_err("%s; the previous file stays", err->text);
+        rc = 0;
+    }
     mem_wipe(text, CONFIG_FILE_MOST);
     return rc;
 }

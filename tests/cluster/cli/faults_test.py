@@ -43,7 +43,7 @@ def upgrade(phase: str, *nodes: str, message: str = "", name: str = "u", created
 
 def cluster(**changes: Any) -> dict[str, Any]:
     lists = {"members": items(member("a", "Leader"), member("b", "Voter"), member("c", "Voter")), "nodes": items(*map(node, "abc")),
-             "nodemachines": items(*map(machine, "abc")), "upgrades": items(), "nodeconfigurations": items(), **changes}
+             "nodemachines": items(*map(machine, "abc")), "upgrades": items(), "nodeconfigurations": items(), "backups": items(), **changes}
     return {"GET /readyz?verbose": b"ok", "GET /api/v1/nodes*": lists.pop("nodes"), **{f"GET {MACHINE}/{k}": v for k, v in lists.items()}}
 
 
@@ -70,6 +70,8 @@ def health_has_a_meaningful_exit_status(api: MockAPI) -> None:
         ({"nodemachines": failure(404, "an older release")}, 0, "is healthy"),
         ({"upgrades": failure(403, "forbidden")}, 0, "Note: Upgrades were not checked"),
         ({"nodeconfigurations": failure(403, "forbidden")}, 0, "Note: NodeConfigurations were not checked"),
+        ({"backups": failure(403, "forbidden")}, 0, "Note: Backups were not checked"),
+        ({"backups": items({"metadata": {"name": "n"}, "spec": {"schedule": "@daily"}, "status": {"phase": "Failed"}})}, 1, "the Backup n has failed"),
         ({"members": failure(403, "members is forbidden")}, 3, "members is forbidden"),
         ({"nodes": b"<html>a captive portal"}, 3, "is not JSON"),
     ]
