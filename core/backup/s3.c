@@ -236,9 +236,9 @@ static void put_element(const struct s3_bucket *b, struct buf *out, const char *
 int s3_result_check(const struct s3_bucket *b, const struct url_result *result, struct err *err)
 {
     struct buf details CLEANUP_BUF;
+    buf_init(&details, URL_BODY_BYTES);
     if (result->rc == 0 && result->status / 100 == 2)
         return 0;
-    buf_init(&details, URL_BODY_BYTES);
     put_element(b, &details, ": ", result->body, "Code");
     put_element(b, &details, ": ", result->body, "Message");
     put_element(b, &details, " Set spec.s3.region to ", result->body, "Region");

@@ -1,14 +1,13 @@
 /* The store on a full disk, beside a writer that takes every block that is freed. */
-#include <cmocka.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/mem.h"
+#include <cmocka.h>
+
 #include "sim_node.h"
 #include "store/format.h"
 
