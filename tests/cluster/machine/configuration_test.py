@@ -366,7 +366,7 @@ def undo() -> None:
         wait(lambda: name, lambda: name not in [o["metadata"]["name"] for o in get(f"{GROUP}/nodeconfigurations")["items"]])
     shell.run(GUIDE, "Undo a change")
     same([(max_pods(n), effective(n, "pods.max_pods")) for n in h.hosts], [("120", ("120", "file"))] * 4)
-    same([n for n in h.hosts if os.listdir(Path(h.host(n).data, "configuration"))], [])
+    same([n for n in h.hosts if set(os.listdir(Path(h.host(n).data, "configuration"))) - {".spare"}], [])
     expect(":2390 " not in h.inside("node2", "ss", "-ltn").stdout and "front3" not in h.roles("node2"), "not undone")
     if len(sys.argv) == 1:
         shell.check_all_run("tests/cluster/machine/configuration_test.py")

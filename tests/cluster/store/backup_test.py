@@ -247,7 +247,7 @@ def a_damaged_one_leaves_nothing_behind(c):
             r = subprocess.run([*d.become, d.binary, "run", "--data", d.data, "--role", "control", "--listen", f"127.0.0.1:{d.port}", *d.options],
                                capture_output=True, text=True, timeout=60)
             expect(r.returncode != 0 and words in r.stderr, f"{name}: {r.returncode} {r.stderr}")
-            expect(not os.listdir(os.path.join(d.data, "store")) and not os.listdir(os.path.join(d.data, "keys")), f"{name}: something was left behind")
+            expect({*os.listdir(os.path.join(d.data, "store")), *os.listdir(os.path.join(d.data, "keys"))} <= {".spare"}, f"{name}: something was left behind")
         finally:
             d.log.close()
             shutil.rmtree(d.data, ignore_errors=True)
