@@ -99,7 +99,11 @@ static int allocate(struct reserve *r, enum reserve_kind kind, unsigned n, uint6
     if (rc < 0)
         return rc;
     rc = size ? d->ops->allocate(d->ctx, f, size) : 0;
+    if (rc == 0 && size > s->size)
+        rc = d->ops->sync(d->ctx, f);
     d->ops->close(d->ctx, f);
+    if (!s->exists)
+        (void)d->ops->sync_dir(d->ctx); /* if the name is lost, the spare is made again */
     s->exists = s->allocated = true;
     if (rc < 0 && rc != -E_UNSUPPORTED)
         return rc;

@@ -102,11 +102,13 @@ static int wrap_truncate(void *ctx, struct disk_file *file, uint64_t size)
 /* When they are full, XFS and Btrfs refuse to allocate even blocks that the file has. */
 static int wrap_allocate(void *ctx, struct disk_file *f, uint64_t size)
 {
-    const struct reserve *r = ctx;
+    struct reserve *r = ctx;
     uint64_t have = 0;
-    if (file_of(f)->taken && wrap_size(ctx, f, &have) == 0 && have >= size)
-        return 0;
-    return r->disk.ops->allocate(r->disk.ctx, file_of(f)->file, size);
+    int rc = wrap_size(r, f, &have);
+    if (rc < 0 || (file_of(f)->taken && have >= size))
+        return rc;
+    rc = r->disk.ops->allocate(r->disk.ctx, file_of(f)->file, size);
+    return rc == -E_UNSUPPORTED ? reserve_write_zeros(r, file_of(f)->file, have, size) : rc;
 }
 
 static int wrap_rename(void *ctx, const char *from, const char *to)

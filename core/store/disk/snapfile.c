@@ -359,7 +359,7 @@ static int padding_check(struct loader *l, uint64_t size)
         int rc = read_bytes(l, n);
         if (rc)
             return rc;
-        const char *p = buf_str(&l->block).p;
+        const char *p = l->block.data + l->block.head;
         if (p[0] || memcmp(p, p + 1, n - 1) != 0)
             return corrupt(l, "data after the trailer");
         l->at += n;

@@ -90,7 +90,8 @@ static void begin(uint64_t seed, const char *format, bool can_allocate)
     assert_int_equal(node_put(&world.node, STORE_FORMAT_KEY, format), 0);
     for (int i = 0; i < OBJECTS; i++)
         assert_int_equal(put("object/", i, VALUE_BYTES, 'x'), 0);
-    assert_int_equal(put("large/", 0, UPDATE_BYTES, 'x'), 0);
+    for (int i = 0; i < 2; i++) /* the reserve follows the state by one write */
+        assert_int_equal(put("large/", 0, UPDATE_BYTES, 'x'), 0);
     world.greedy = true;
     world.capacity = UINT64_MAX;
     take_freed(0);
