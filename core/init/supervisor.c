@@ -634,7 +634,7 @@ int supervisor_make_dirs(struct supervisor *s, int data_fd, struct err *err)
         int rc = file_make_dir(data_fd, role->dir, 0700, owner, &r->dir_fd, err);
         if (rc < 0)
             return err_wrap(err, rc, "directory of %s", role->name);
-        file_reserve_spare(r->dir_fd, s->start.root ? role_rights((enum role_id)i)->uid : (uid_t)-1);
+        file_reserve_spare(r->dir_fd, owner);
     }
     return 0;
 }
