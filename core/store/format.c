@@ -54,8 +54,9 @@ static int raise_format(void *ctx, uint32_t format)
     if (format <= store_format(s))
         return 0;
     snprintf(text, sizeof text, "%u", format);
-    const struct store_compare unchanged = {
-        .kind = STORE_COMPARE_MOD_REVISION, .key = STR(STORE_FORMAT_KEY), .revision = v ? v->mod_revision : 0};
+    const struct store_compare unchanged = {.kind = STORE_COMPARE_MOD_REVISION,
+                                            .key = STR(STORE_FORMAT_KEY),
+                                            .revision = v ? v->mod_revision : 0};
     const struct store_op put = {.key = STR(STORE_FORMAT_KEY), .value = str_of(text)};
     return store_txn(s, &unchanged, 1, &put, 1, raised, s);
 }
