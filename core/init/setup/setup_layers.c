@@ -35,6 +35,7 @@ int setup_write_stored(struct arena *a, const char *data_dir, const char *name, 
     int rc = file_make_dir(FILE_HERE, dir, 0700, (uid_t)-1, &fd, err);
     if (rc < 0)
         return rc;
+    file_reserve_spare(fd, (uid_t)-1);
     close(fd);
     if ((rc = file_open_dir(FILE_HERE, data_dir, &fd, err)) < 0)
         return rc;
