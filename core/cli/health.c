@@ -4,7 +4,9 @@
 #include "cli/commands.h"
 #include "cli/node.h"
 #include "cli/session.h"
+#include "client/node_certificates.h"
 #include "codec/time.h"
+#include "port/crypto.h"
 
 #define NODE_LEASES "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
@@ -57,6 +59,12 @@ static int get_if_allowed(struct session *s, const char *path, const struct json
     return *ret_forbidden ? 0 : rc;
 }
 
+static int64_t expiry_ms(struct str pem)
+{
+    struct cert_outline cert;
+    return pem.n && cert_outline(pem, &cert) == 0 ? cert.not_after_s * 1000 : 0;
+}
+
 static int examine(struct session *s, bool quiet, struct health_objects *o,
                    struct health_report *ret_report, struct err *err)
 {
@@ -76,6 +84,10 @@ static int examine(struct session *s, bool quiet, struct health_objects *o,
             0)
         return rc;
     o->now_ms = s->server_time_ms;
+    o->own_expiry_ms = expiry_ms(s->config.cert_pem);
+    /* Release 0.1.0 does not serve it. */
+    rc = session_get(s, TRUST_BUNDLE_PATH, NULL, &(struct err){0});
+    o->ca_expiry_ms = rc == 0 ? expiry_ms(buf_str(&s->body)) : 0;
     rc = health_assess(s->arena, o, ret_report);
     return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
 }
@@ -134,6 +146,8 @@ static int print_report(struct session *s, const struct health_objects *o,
         return rc;
     putchar('\n');
     terminal_line(stdout, "%s", report->quorum);
+    if (report->certificates && report->certificates[0])
+        terminal_line(stdout, "%s", report->certificates);
     for (const struct json *line = json_first(report->notes); line; line = line->next)
         terminal_line(stdout, "Note: %s", json_cstr(line));
     for (const struct json *line = json_first(report->problems); line; line = line->next)

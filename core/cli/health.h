@@ -13,11 +13,13 @@ struct health_objects { /* lists; NULL if the API does not serve the kind */
     const struct json *leases;
     bool leases_forbidden;
     int64_t started_ms;
-    int64_t now_ms; /* by the cluster's clock */
+    int64_t ca_expiry_ms, own_expiry_ms; /* own: of the user's certificate; 0: unknown */
+    int64_t now_ms;                      /* by the cluster's clock */
 };
 
 struct health_report {
     const char *quorum;            /* one line */
+    const char *certificates;      /* one line, or "" */
     struct json *problems, *notes; /* arrays of lines; the cluster is healthy without problems */
     bool awaits_nodes;             /* a problem is that a node has yet to report after a start */
 };

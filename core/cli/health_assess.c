@@ -2,6 +2,7 @@
 #include "cli/health.h"
 #include "cli/node.h"
 #include "cli/upgrade.h"
+#include "client/node_certificates.h"
 #include "codec/time.h"
 #include "release/version.h"
 
@@ -197,6 +198,44 @@ static void assess_backups(struct assessment *h)
     }
 }
 
+/* Returns ", WHAT DATE" for the summary. */
+static const char *assess_expiry(struct assessment *h, const char *what, int64_t expiry_ms,
+                                 const char *remedy, bool problem)
+{
+    char when[TIME_TEXT];
+    if (!expiry_ms || !what)
+        return "";
+    time_format(expiry_ms * 1000, when);
+    if (expiry_ms - h->objects->now_ms < CERTIFICATE_WARNING_S * 1000LL)
+        add(h, problem, "%s %s at %s: %s", what,
+            expiry_ms > h->objects->now_ms ? "expires" : "expired", when, remedy);
+    const char *text = arena_printf(h->arena, ", %s %.10s", what, when);
+    return text ? text : "";
+}
+
+static void assess_certificates(struct assessment *h)
+{
+    const struct health_objects *o = h->objects;
+    const char *ca =
+        assess_expiry(h, "the cluster CA", o->ca_expiry_ms, "see kubectl get keyrotations", true);
+    const char *own = assess_expiry(h, "your certificate", o->own_expiry_ms, "renew it", false);
+    const char *worker = "";
+    int64_t first_ms = INT64_MAX;
+    for (const struct json *node = first_item(o->nodes); node; node = node->next) {
+        const struct json *when = json_get(json_path(node, "metadata.annotations"), NODE_EXPIRY);
+        const int64_t expiry_ms = time_text_ms(json_str(when), 0);
+        const char *text =
+            assess_expiry(h, arena_printf(h->arena, "the certificate of %s", object_name(node)),
+                          expiry_ms, "see kubectl get csr", true);
+        if (expiry_ms && expiry_ms < first_ms) {
+            first_ms = expiry_ms;
+            worker = text;
+        }
+    }
+    const char *all = arena_printf(h->arena, "%s%s%s", ca, own, worker);
+    h->report.certificates = all && all[0] ? arena_printf(h->arena, "Expiry:%s.", all + 1) : "";
+}
+
 int health_assess(struct arena *a, const struct health_objects *objects,
                   struct health_report *ret_report)
 {
@@ -212,6 +251,7 @@ int health_assess(struct arena *a, const struct health_objects *objects,
     assess_versions(&h);
     assess_rollouts(&h);
     assess_backups(&h);
+    assess_certificates(&h);
     if (a->failed)
         return -E_NOMEM;
     *ret_report = h.report;

@@ -11,8 +11,9 @@
 #define NODE_TRUST  "machine.keelson.dev/trust"              /* trust_id of its bundle */
 #define NODE_ISSUER "machine.keelson.dev/certificate-issuer" /* see issuer_id_format */
 /* Written by workers. */
-#define NODE_CLIENT_KEY "machine.keelson.dev/client-key"         /* cert_public_hash, in hex */
-#define NODE_EXPIRY     "machine.keelson.dev/certificate-expiry" /* the earlier of both, RFC 3339 */
+#define NODE_CLIENT_KEY     "machine.keelson.dev/client-key"         /* cert_public_hash, in hex */
+#define NODE_EXPIRY         "machine.keelson.dev/certificate-expiry" /* the earlier of both, RFC 3339 */
+#define NODE_SERVING_EXPIRY "machine.keelson.dev/serving-certificate-expiry"
 /* Written by the control plane. If it is not the worker's NODE_TRUST, that fetches the bundle. */
 #define NODE_WANTED_TRUST "machine.keelson.dev/wanted-trust"
 

@@ -10,6 +10,7 @@
 
 #include "api/api.h"
 #include "base/log.h"
+#include "client/node_certificates.h"
 #include "base/map.h"
 #include "codec/json.h"
 #include "front/front_int.h"
@@ -107,18 +108,32 @@ static bool own_header(struct str name)
     return false;
 }
 
+/* It may still request a new one: see take_expired_node in the API's authenticate.c. */
+static bool has_expired_node_cert(struct http_request *r, struct cert_info *cert)
+{
+    return http_request_peer_expired_cert(r, cert) && cert->org_count == 1 && cstr_eq(cert->orgs[0], "system:nodes");
+}
+
 static void put_peer(struct imsg_out *m, struct http_request *r)
 {
     struct cert_info cert;
     struct err err = {0};
     char addr[NET_ADDR_TEXT], print[SHA256_HEX];
     int rc = http_request_peer_cert(r, &cert, &err);
+    bool expired_node = rc < 0 && has_expired_node_cert(r, &cert);
+    if (expired_node) {
+        imsg_put_cstr(m, FRONT_TAG_GROUP, EXPIRED_NODES_GROUP);
+        rc = 0;
+    }
     if (rc == 0 && !(cert.use & CERT_USE_CLIENT))
         imsg_put_cstr(m, FRONT_TAG_PROBLEM, "the certificate is not valid for client authentication");
     else if (rc == 0) {
         hex_encode(print, cert.fingerprint, sizeof cert.fingerprint);
         imsg_put_cstr(m, FRONT_TAG_USER, cert.common_name);
         imsg_put_cstr(m, FRONT_TAG_FINGERPRINT, print);
+        imsg_put_u64(m, FRONT_TAG_ISSUER, cert.issuer_id);
+        imsg_put_u64(m, FRONT_TAG_NOT_BEFORE, (uint64_t)cert.not_before_s);
+        imsg_put_u64(m, FRONT_TAG_NOT_AFTER, (uint64_t)cert.not_after_s);
         for (size_t i = 0; i < cert.org_count; i++)
             imsg_put_cstr(m, FRONT_TAG_GROUP, cert.orgs[i]);
     } else if (rc != -E_NOT_FOUND) {

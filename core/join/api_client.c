@@ -192,10 +192,19 @@ static int watch_servers(struct api_client *c)
 
 /* ---- the node's name ---- */
 
+/* The console then says that, which is why the API does not respond. */
+static bool is_expired(const struct api_client *c)
+{
+    struct cert_info cert;
+    return cert_parse(c->credentials.cert_chain_pem, &cert, NULL) == 0 &&
+           cert.not_after_s <= loop_realtime_ns(c->env->loop) / 1000000000;
+}
+
 static void name_granted(void *ctx)
 {
     struct api_client *c = ctx;
-    role_env_status(c->env, "%s", "");
+    if (!is_expired(c))
+        role_env_status(c->env, "%s", "");
     c->connected(c->ctx, &c->client);
 }
 
@@ -208,7 +217,8 @@ static void name_lost(void *ctx)
 static void name_status(void *ctx, const char *text)
 {
     struct api_client *c = ctx;
-    role_env_status(c->env, "%s", text);
+    if (!is_expired(c))
+        role_env_status(c->env, "%s", text);
 }
 
 static void claim_name(struct api_client *c)

@@ -103,3 +103,9 @@ void identity_addresses_changed(struct identity *i)
     if (i->ops->addresses_changed)
         i->ops->addresses_changed(i->self);
 }
+
+void identity_check_trust(struct identity *i)
+{
+    if (i->ops->check_trust)
+        i->ops->check_trust(i->self);
+}

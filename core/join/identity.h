@@ -17,6 +17,7 @@ struct identity_ops {
     void (*learned)(void *self, const struct client_server *servers, size_t count); /* may be NULL */
     void (*addresses_changed)(void *self);                                          /* may be NULL */
     void (*close)(void *self);
+    void (*check_trust)(void *self); /* may be NULL */
 };
 
 struct identity {
@@ -36,5 +37,7 @@ size_t identity_servers(struct identity *i, struct client_server ret_servers[CLI
 /* The cluster has named its API servers: kept for the next start. */
 void identity_learned(struct identity *i, const struct client_server *servers, size_t count);
 void identity_addresses_changed(struct identity *i);
+/* The cluster may have another trust bundle by now. */
+void identity_check_trust(struct identity *i);
 
 #endif

@@ -4,7 +4,10 @@
  *   nothing --find.h--> servers and CA
  *   CA --request by token--> client
  *   client --request as node--> serving
- *   client or serving near its end, other addresses --request as node--> renewed: the role starts again
+ *   now and then, or when the control plane says so --join_trust.c--> the current trust bundle
+ *   client or serving near its end or of a previous CA, other addresses --request as node--> renewed
+ *   client expired --request as node, with the same key--> renewed
+ *   client not accepted --find.h, request by token--> renewed
  *
  * Whatever fails is said (log and console) and tried again, later and later.
  */
@@ -21,20 +24,27 @@
 #include "keys/clock_floor.h"
 #include "port/file.h"
 
-enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, LOOK_MS = 60 * 60 * 1000, DAY_S = 24 * 3600 };
+enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, DAY_S = 24 * 3600 };
+enum {
+    LOOK_MS = 10 * 1000, /* also how soon a step of the clock is noticed */
+    FIRST_TRUST_MS = 10 * 1000,
+    FIND_AGAIN_MS = 20 * 1000,
+    HOLD_FIRST_MS = 2000,
+    HOLD_MAX_MS = 10 * 60 * 1000,
+};
 
 static const char client_file[] = "client.pem", serving_file[] = "serving.pem";
 
 /* ---- what there is ---- */
 
-static bool expired(const struct join_pair *p)
+bool join_pair_expired(const struct join_pair *p)
 {
     return p->until_s <= (int64_t)time(NULL);
 }
 
 static bool usable(const struct join_pair *p)
 {
-    return join_pair_there(p) && !expired(p);
+    return join_pair_there(p) && !join_pair_expired(p);
 }
 
 /* When it is to be renewed: with 10 to 30 of 100 parts of its life left, so that nodes which joined
@@ -46,6 +56,25 @@ static int64_t due_s(const struct join *j, const struct join_pair *p)
     if (p->obtained_s > (int64_t)time(NULL) + DAY_S)
         return 0;
     return from_s + life_s - life_s * j->share / 100;
+}
+
+static bool is_due(const struct join *j, const struct join_pair *p)
+{
+    return loop_now_ms(j->env->loop) >= j->held_until_ms &&
+           (due_s(j, p) <= (int64_t)time(NULL) || (j->signer_id && p->issuer_id != j->signer_id));
+}
+
+/* A new certificate is due at once if its CA is about to expire, or has just been replaced. */
+static void hold_if_due(struct join *j, const struct join_pair *p)
+{
+    j->held_until_ms = 0;
+    if (!is_due(j, p)) {
+        j->hold_ms = 0;
+        return;
+    }
+    j->hold_ms = !j->hold_ms ? HOLD_FIRST_MS : j->hold_ms < HOLD_MAX_MS ? 2 * j->hold_ms : j->hold_ms;
+    j->held_until_ms = loop_now_ms(j->env->loop) + j->hold_ms;
+    j->trust_due_ms = 0;
 }
 
 void join_serving_names(const struct join *j, char text[JOIN_NAMES])
@@ -62,16 +91,16 @@ static bool serving_wanted(const struct join *j)
     char names[JOIN_NAMES];
     join_serving_names(j, names);
     return j->asks[KEYS_KUBELET_SERVING].fn && names[0] &&
-           (!usable(&j->serving) || !str_is(buf_str(&j->serving.names), names) ||
-            due_s(j, &j->serving) <= (int64_t)time(NULL));
+           (!join_pair_there(&j->serving) || !str_is(buf_str(&j->serving.names), names) || is_due(j, &j->serving));
 }
 
 /* ---- who is told ---- */
 
+/* Also an expired certificate: the kubelet needs one to start, and then runs its static pods. */
 static void tell_one(struct join *j, enum keys_profile profile, const struct join_pair *p)
 {
     struct keys_identity id = {buf_str(&p->cert_pem), buf_str(&p->key_pem), buf_str(&j->ca_pem)};
-    if (!j->asks[profile].fn || j->asks[profile].told || !usable(p))
+    if (!j->asks[profile].fn || j->asks[profile].told || !join_pair_there(p))
         return;
     j->asks[profile].told = true;
     j->asks[profile].fn(j->asks[profile].ctx, &id);
@@ -80,14 +109,21 @@ static void tell_one(struct join *j, enum keys_profile profile, const struct joi
 static void tell(struct join *j)
 {
     struct keys_identity id = {buf_str(&j->client.cert_pem), buf_str(&j->client.key_pem), buf_str(&j->ca_pem)};
-    if (!usable(&j->client) || !j->server_count)
+    if (!join_pair_there(&j->client) || !j->server_count)
         return;
-    dns_identity_set(j->dns, &id, j->servers, j->server_count);
+    if (usable(&j->client))
+        dns_identity_set(j->dns, &id, j->servers, j->server_count);
     tell_one(j, KEYS_NODE_CLIENT, &j->client);
     tell_one(j, KEYS_KUBELET_SERVING, &j->serving);
 }
 
 /* ---- for the steps ---- */
+
+void join_tell_again(struct join *j)
+{
+    j->asks[KEYS_NODE_CLIENT].told = j->asks[KEYS_KUBELET_SERVING].told = false;
+    tell(j);
+}
 
 void join_next(struct join *j)
 {
@@ -119,6 +155,10 @@ void join_again(struct join *j, const char *fmt, ...)
 
 static void end_step(struct join *j)
 {
+    if (j->call)
+        client_cancel(&j->http, j->call);
+    j->call = NULL;
+    j->finding_again = false;
     join_request_free(j->request);
     j->request = NULL;
     join_find_free(j->find);
@@ -159,12 +199,6 @@ int join_connect(struct join *j, enum join_as as, const struct join_pair *pair, 
 
 /* ---- what was obtained ---- */
 
-static void start_again(struct join *j, const char *why)
-{
-    log_info("%s: restarting", why);
-    loop_stop(j->env->loop);
-}
-
 void join_have_client(struct join *j)
 {
     struct err err = {0};
@@ -180,12 +214,17 @@ void join_have_client(struct join *j)
     j->client = j->fresh;
     join_pair_init(&j->fresh);
     role_env_status(j->env, "%s", "");
-    if (renewed) {
-        start_again(j, "the node's certificate is renewed");
-        return;
+    if (renewed)
+        log_info("the node's certificate is renewed");
+    else
+        log_info("this machine has joined the cluster as node %s", j->env->start.node_name);
+    if (j->by_token) { /* it may be another cluster */
+        buf_clear(&j->serving.names);
+        j->signer_id = 0;
     }
-    log_info("this machine has joined the cluster as node %s", j->env->start.node_name);
-    tell(j);
+    j->token_tried = false;
+    hold_if_due(j, &j->client);
+    join_tell_again(j);
     join_next(j);
 }
 
@@ -196,6 +235,7 @@ void join_have_serving(struct join *j)
     role_env_status(j->env, "%s", "");
     if (rc < 0)
         log_warn("cannot store the kubelet's certificate: %s", err.text);
+    hold_if_due(j, &j->serving);
     j->asks[KEYS_KUBELET_SERVING].told = false;
     tell(j);
     join_next(j);
@@ -206,13 +246,10 @@ void join_have_serving(struct join *j)
 static void join_first(struct join *j)
 {
     if (!j->token[0]) {
-        join_again(j, "this machine is no node of the cluster %s: give join.token (kubeadm and kubectl make such tokens)",
-                   join_pair_there(&j->client) ? "any more, its certificate has expired" : "yet");
+        join_again(j, "this machine is no node of the cluster yet: give join.token (kubeadm and kubectl make such tokens)");
         return;
     }
-    if (join_pair_there(&j->fresh))
-        join_have_client(j);
-    else if (!buf_len(&j->ca_pem))
+    if (!buf_len(&j->ca_pem))
         join_find_cluster(j);
     else
         join_request_client(j, JOIN_AS_TOKEN);
@@ -220,26 +257,42 @@ static void join_first(struct join *j)
 
 static void rest(struct join *j)
 {
-    int64_t now_s = (int64_t)time(NULL), due = due_s(j, &j->client), wait_ms;
-    if (join_pair_there(&j->serving) && due_s(j, &j->serving) < due)
-        due = due_s(j, &j->serving);
-    wait_ms = (due - now_s) * 1000;
-    if (wait_ms > LOOK_MS)
-        wait_ms = LOOK_MS;
-    loop_timer_set(j->env->loop, &j->next, wait_ms < 1000 ? 1000 : wait_ms);
+    int64_t held_ms = j->held_until_ms - loop_now_ms(j->env->loop);
+    loop_timer_set(j->env->loop, &j->next, held_ms > 0 && held_ms < LOOK_MS ? held_ms : LOOK_MS);
+}
+
+/* The token may have expired long ago, so the search is given up after a while. */
+static void fall_back(struct join *j)
+{
+    enum join_fallback step = j->fallback;
+    j->fallback = JOIN_FALLBACK_NONE;
+    j->token_tried = true;
+    if (step == JOIN_FALLBACK_REQUEST) {
+        join_request_client(j, JOIN_AS_TOKEN);
+        return;
+    }
+    j->finding_again = true;
+    loop_timer_set(j->env->loop, &j->next, FIND_AGAIN_MS);
+    join_find_cluster(j);
 }
 
 static void plan(void *ctx)
 {
     struct join *j = ctx;
     end_step(j);
-    if (!j->server_count && (j->token[0] || usable(&j->client)))
+    if (!j->server_count && (j->token[0] || join_pair_there(&j->client)))
         join_find_cluster(j);
-    else if (!usable(&j->client))
+    else if (join_pair_there(&j->fresh))
+        join_have_client(j);
+    else if (!join_pair_there(&j->client))
         join_first(j);
-    else if (due_s(j, &j->client) <= (int64_t)time(NULL))
+    else if (j->fallback && j->token[0])
+        fall_back(j);
+    else if (loop_now_ms(j->env->loop) >= j->trust_due_ms)
+        join_fetch_trust(j);
+    else if (is_due(j, &j->client))
         join_request_client(j, JOIN_AS_NODE);
-    else if (serving_wanted(j))
+    else if (usable(&j->client) && serving_wanted(j))
         join_request_serving(j);
     else
         rest(j);
@@ -293,6 +346,14 @@ static void addresses_changed(void *self)
         join_next(j);
 }
 
+static void check_trust(void *self)
+{
+    struct join *j = self;
+    j->trust_due_ms = 0;
+    if (!j->request && !j->find && !j->call)
+        loop_timer_set(j->env->loop, &j->next, 0);
+}
+
 static void close_join(void *self)
 {
     struct join *j = self;
@@ -335,43 +396,50 @@ static bool is_for_this_name(const struct join *j)
     return cert_parse(buf_str(&j->client.cert_pem), &info, NULL) == 0 && cstr_eq(info.common_name, user);
 }
 
+static bool matches_pin(const struct join *j)
+{
+    char pin[JOIN_CA_HASH + 1];
+    size_t n;
+    return join_info_check_ca(buf_str(&j->ca_pem), j->env->start.join.ca_hash, NULL) == 0 ||
+           (file_read(j->dir_fd, JOIN_CA_PIN, pin, sizeof pin, &n, NULL) == 0 && n &&
+            cstr_eq(pin, j->env->start.join.ca_hash));
+}
+
 /* What was kept counts if it is of the cluster that join.ca_hash means, and for this node's name. */
 static void read_kept(struct join *j)
 {
-    struct err err = {0};
     join_files_read_ca(j->dir_fd, &j->ca_pem);
     join_files_read_pair(j->dir_fd, client_file, &j->client);
     join_files_read_pair(j->dir_fd, serving_file, &j->serving);
     bool whole = buf_len(&j->ca_pem) && join_pair_there(&j->client);
-    bool ours = whole && join_info_check_ca(buf_str(&j->ca_pem), j->env->start.join.ca_hash, &err) == 0;
+    bool ours = whole && matches_pin(j);
     if (whole && !ours)
         log_warn("ignoring the stored certificates: their CA does not match join.ca_hash");
     if (ours && !is_for_this_name(j)) {
         log_warn("the stored certificates are for another node name: joining again as %s", j->env->start.node_name);
         ours = false;
     }
-    if (ours && !(expired(&j->client) && j->token[0])) {
+    if (ours) {
         (void)!file_remove(j->dir_fd, JOIN_DISCOVERED_CA); /* it may be of a cluster that was never joined */
         return;
     }
     buf_clear(&j->ca_pem);
-    if (!ours) {
-        join_pair_done(&j->client);
-        join_pair_init(&j->client);
-    }
+    join_pair_done(&j->client);
+    join_pair_init(&j->client);
     join_pair_done(&j->serving);
     join_pair_init(&j->serving);
 }
 
 int join_open(struct role_env *env, struct identity *ret_identity, struct err *err)
 {
-    static const struct identity_ops ops = {ask, servers, learned, addresses_changed, close_join};
+    static const struct identity_ops ops = {ask, servers, learned, addresses_changed, close_join, check_trust};
     struct join *j = mem_zalloc(sizeof *j);
     uint8_t random;
     if (!j)
         return err_set(err, E_NOMEM, "out of memory");
     crypto_random(&random, 1);
     j->env = env;
+    j->trust_due_ms = loop_now_ms(env->loop) + FIRST_TRUST_MS;
     j->share = 10 + random % 21;
     j->dir_fd = role_env_socket(env, ROLE_SOCKET_DIR);
     loop_timer_init(&j->next, plan, j);

@@ -42,6 +42,7 @@ static int fill(struct join_pair *p, struct str names, struct str cert_pem, stru
         return rc;
     if (!cert_is_of_key(cert_pem, p->key))
         return err_set(err, E_INVALID, "the certificate does not match the private key");
+    p->issuer_id = info.issuer_id;
     p->from_s = info.not_before_s;
     p->until_s = info.not_after_s;
     p->obtained_s = (int64_t)time(NULL);

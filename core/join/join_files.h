@@ -1,7 +1,8 @@
 /*
  * What a worker keeps of having joined, in the directory of its role `node`, mode 0600:
  *
- *   ca.crt        the cluster's CA
+ *   ca.crt        the cluster's trust bundle
+ *   ca.pin        join.ca_hash as it was when the bundle last changed, which may have dropped that CA
  *   client.pem    certificate and key of system:node:NAME
  *   serving.pem   certificate and key of the kubelet's port; before them a line with the names in it
  *   dns.pem       certificate and key of `dns`; see dns_identity.h
@@ -16,6 +17,7 @@
 #include "client/https.h"
 #include "port/crypto.h"
 
+#define JOIN_CA_PIN "ca.pin"
 #define JOIN_DISCOVERED_CA "discovered-ca.crt"
 
 enum { JOIN_PEM_MOST = 64 * 1024 };
@@ -24,6 +26,7 @@ struct join_pair { /* a certificate with its key; empty: there is none */
     struct buf names, cert_pem, key_pem;
     struct crypto_key *key;
     int64_t from_s, until_s; /* by the issuer's clock */
+    uint64_t issuer_id;
     int64_t obtained_s;      /* by this node's */
 };
 

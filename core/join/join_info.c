@@ -1,6 +1,7 @@
 /* See join_info.h. */
 #include "join/join_info.h"
 
+#include "codec/pem.h"
 #include "codec/yaml/yaml.h"
 #include "port/crypto.h"
 
@@ -28,6 +29,22 @@ static bool signature_fits(struct arena *a, struct str jws, struct str content, 
     return got_n == sizeof expected && crypto_equal(got, expected, sizeof expected);
 }
 
+/* The certificate of the bundle that has this hash; empty if none has. */
+static struct str find_pinned(struct str bundle, const char *ca_hash)
+{
+    uint8_t digest[SHA256_BYTES];
+    char hex[SHA256_HEX];
+    struct pem_block block;
+    while (ca_hash[0] && pem_next(&bundle, &block, NULL) == 0) {
+        if (cert_public_hash(block.text, digest, NULL) < 0)
+            continue;
+        hex_encode(hex, digest, sizeof digest);
+        if (cstr_eq(hex, ca_hash + strlen("sha256:")))
+            return block.text;
+    }
+    return STR("");
+}
+
 int join_info_check_ca(struct str ca_pem, const char *ca_hash, struct err *err)
 {
     uint8_t digest[SHA256_BYTES];
@@ -36,10 +53,10 @@ int join_info_check_ca(struct str ca_pem, const char *ca_hash, struct err *err)
     if (rc < 0)
         return err_wrap(err, rc, "the cluster's CA");
     hex_encode(hex, digest, sizeof digest);
-    if (!ca_hash[0] || str_is(str_of(hex), ca_hash + strlen("sha256:")))
+    if (!ca_hash[0] || find_pinned(ca_pem, ca_hash).n)
         return 0;
     return err_set(err, E_UNAUTHORIZED,
-                   "the cluster's CA has the hash sha256:%s, not the one that was given: either it is another cluster or "
+                   "the cluster's CA has the hash sha256:%s, not the one that was given: it is another cluster, that CA was revoked, or "
                    "somebody stands between; compare join.ca_hash with the cluster", hex);
 }
 
@@ -86,7 +103,12 @@ int join_info_read(struct arena *a, struct str map, struct str token, const char
     rc = take_ca(a, config, &pem, err);
     if (rc == 0)
         rc = join_info_check_ca(pem, ca_hash, err);
-    if (rc == 0)
-        ret_info->ca_pem = pem;
+    if (rc < 0)
+        return rc;
+    /* Whoever knows the token could add a CA beside the pinned one, so only that is trusted. */
+    struct str pinned = str_trim(find_pinned(pem, ca_hash));
+    if (pinned.n && !(pem = arena_join(a, (struct str[]){pinned, STR("\n")}, 2)).p)
+        return err_set(err, E_NOMEM, "out of memory");
+    ret_info->ca_pem = pem;
     return rc;
 }

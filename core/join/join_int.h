@@ -9,7 +9,9 @@
 #include "join/join_request.h"
 
 enum { JOIN_NAMES = START_NAME + MACHINE_MAX_ADDRS * NET_ADDR_TEXT };
-enum join_as { JOIN_AS_NOBODY, JOIN_AS_TOKEN, JOIN_AS_NODE };
+enum join_as { JOIN_AS_NOBODY, JOIN_AS_ANONYMOUS /* verifies the server */, JOIN_AS_TOKEN, JOIN_AS_NODE };
+/* The next step of one attempt with the token, by a node whose certificate is not accepted. */
+enum join_fallback { JOIN_FALLBACK_NONE, JOIN_FALLBACK_FIND, JOIN_FALLBACK_REQUEST };
 
 struct join {
     struct role_env *env;
@@ -31,8 +33,15 @@ struct join {
     struct loop_timer next, begin;
     int64_t delay_ms;
     int share; /* of a certificate's life, in parts of 100, that is left when it is renewed */
+    uint64_t signer_id;   /* of the CA that the cluster signs with; 0: not known */
+    int64_t trust_due_ms; /* when the trust bundle is fetched next */
+    int64_t hold_ms, held_until_ms; /* no renewal meanwhile: the last one gave a certificate that is due again */
+    enum join_fallback fallback;
+    bool token_tried;
 
     /* of the step under way */
+    struct client_call *call;
+    bool finding_again;
     struct tls_context *tls;
     struct client http;
     struct join_find *find;
@@ -46,11 +55,14 @@ struct join {
 void join_find_cluster(struct join *j); /* servers, and the CA unless it is believed already */
 void join_request_client(struct join *j, enum join_as as);
 void join_request_serving(struct join *j);
+void join_fetch_trust(struct join *j); /* join_trust.c */
 
 /* For them: a client of the API in j->http. */
 int join_connect(struct join *j, enum join_as as, const struct join_pair *pair, struct err *err) MUST_CHECK;
 /* What the serving certificate must be for; "" while the machine has no address. */
 void join_serving_names(const struct join *j, char text[JOIN_NAMES]);
+void join_tell_again(struct join *j); /* a certificate or the trust bundle has changed */
+bool join_pair_expired(const struct join_pair *p);
 void join_next(struct join *j);
 void join_found_cluster(struct join *j);
 void join_again(struct join *j, const char *fmt, ...) PRINTF_LIKE(2, 3);

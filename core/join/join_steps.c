@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "codec/time.h"
 #include "join/join_int.h"
 
 static void failed(struct join *j, const char *what, const struct err *err)
@@ -21,6 +22,10 @@ static void found(void *ctx, const struct join_found *found)
     struct join *j = ctx;
     memcpy(j->servers, found->servers, found->count * sizeof found->servers[0]);
     j->server_count = found->count;
+    if (j->finding_again) {
+        buf_clear(&j->ca_pem);
+        j->fallback = JOIN_FALLBACK_REQUEST;
+    }
     buf_append_str(&j->ca_pem, found->ca_pem);
     join_files_write_discovered_ca(j->dir_fd, found->ca_pem);
     if (j->ca_pem.failed)
@@ -31,7 +36,7 @@ static void found(void *ctx, const struct join_found *found)
 
 void join_find_cluster(struct join *j)
 {
-    bool believed = buf_len(&j->ca_pem) > 0;
+    bool believed = buf_len(&j->ca_pem) > 0 && !j->finding_again;
     struct join_find_options o = {
         .site = {j->env->loop, j->env->net, &j->env->start.net, &j->env->start.join, say, j->env},
         .token = believed ? STR("") : str_of(j->token),
@@ -45,11 +50,31 @@ void join_find_cluster(struct join *j)
 
 /* ---- certificates ---- */
 
+static bool renews_expired(const struct join *j)
+{
+    return !j->by_token && join_pair_there(&j->client) && join_pair_expired(&j->client);
+}
+
+static void say_expired(struct join *j, const char *remedy, const char *name)
+{
+    char when[TIME_TEXT];
+    time_format(j->client.until_s * 1000000, when);
+    log_warn("this node's certificate expired at %s: %s%s", when, remedy, name);
+    role_env_status(j->env, "certificate expired at %s: %s%s", when, remedy, name);
+}
+
 static void waits(void *ctx, const char *name)
 {
     struct join *j = ctx;
-    log_warn("the certificate request %s is waiting for approval", name);
-    role_env_status(j->env, "the certificate request %s is waiting for approval", name);
+    if (!renews_expired(j)) {
+        log_warn("the certificate request %s is waiting for approval", name);
+        role_env_status(j->env, "the certificate request %s is waiting for approval", name);
+    } else if (j->token[0] && !j->token_tried) {
+        j->fallback = JOIN_FALLBACK_FIND;
+        join_next(j);
+    } else {
+        say_expired(j, "run kubectl certificate approve ", name);
+    }
 }
 
 static void client_granted(void *ctx, int rc, struct str pem, const char *message)
@@ -62,12 +87,16 @@ static void client_granted(void *ctx, int rc, struct str pem, const char *messag
     } else if (rc == -E_FORBIDDEN && j->by_token) {
         join_again(j, "the token %.6s may not join nodes, it needs the group "
                    "system:bootstrappers:kubeadm:default-node-token: %s", j->token, message);
+    } else if (rc == -E_UNAUTHORIZED) {
+        j->fallback = JOIN_FALLBACK_FIND;
+        join_again(j, "this node's certificate %s and cannot be renewed (%s): put a new bootstrap token in "
+                   "join.token, with its join.ca_hash", renews_expired(j) ? "has expired" : "is not accepted", message);
     } else if (rc < 0) {
         if (!join_pair_there(&j->client)) { /* the server may have moved since it was found */
             j->server_count = 0;
             buf_clear(&j->ca_pem);
         }
-        join_again(j, "certificate of the node: %s", message);
+        join_again(j, "certificate of the node%s: %s", renews_expired(j) ? ", which has expired" : "", message);
     } else if (join_pair_set(&j->fresh, STR(""), pem, j->key, &err) < 0) {
         j->key = NULL;
         failed(j, "certificate of the node", &err);
@@ -93,8 +122,12 @@ void join_request_client(struct join *j, enum join_as as)
     snprintf(user, sizeof user, "system:node:%s", j->env->start.node_name);
     j->by_token = as == JOIN_AS_TOKEN;
     int rc = join_connect(j, as, &j->client, &err);
-    if (rc == 0)
+    if (rc == 0 && renews_expired(j)) { /* the Node names this key, which gets the request approved */
+        say_expired(j, "requesting a new one", "");
+        rc = crypto_key_parse(buf_str(&j->client.key_pem), &j->key, &err);
+    } else if (rc == 0) {
         rc = crypto_key_generate(&j->key, &err);
+    }
     if (rc == 0)
         rc = join_request_new(&o, j->key, &j->request, &err);
     if (rc < 0)

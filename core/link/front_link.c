@@ -283,6 +283,9 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
             break;
         }
     }
+    if (!r->user || !imsg_get_u64(&in, FRONT_TAG_ISSUER, &r->issuer_id) ||
+        !imsg_get_u64(&in, FRONT_TAG_NOT_BEFORE, &r->not_before_s) || !imsg_get_u64(&in, FRONT_TAG_NOT_AFTER, &r->not_after_s))
+        r->not_after_s = 0;
     struct str all = buf_str(&s->request);
     r->body = str_make(all.p + s->head_size, all.n - s->head_size);
 }

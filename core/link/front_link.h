@@ -20,6 +20,7 @@ struct front_request { /* views, valid during the callback */
     const char *groups[FRONT_GROUPS + 1]; /* NULL-terminated */
     const char *fingerprint;              /* of the certificate, hex; NULL: none */
     const char *problem;                  /* NULL: none */
+    uint64_t issuer_id, not_before_s, not_after_s; /* of the certificate; 0: none */
     const char *authorization;            /* the header's value, or NULL; not among headers */
     const char *address;
     struct str body; /* whole; at most LIMIT_BODY_BYTES, front refuses more */

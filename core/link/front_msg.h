@@ -43,6 +43,9 @@ enum front_msg_tag {
     FRONT_TAG_VALUE,
     FRONT_TAG_HOST,
     FRONT_TAG_SERVER_NAME, /* empty: TLS, the certificate is not verified */
+    FRONT_TAG_ISSUER, /* these three of the client's certificate, as in struct cert_info */
+    FRONT_TAG_NOT_BEFORE,
+    FRONT_TAG_NOT_AFTER,
     FRONT_TAG_FINGERPRINT, /* SHA-256 of the client's certificate, hex */
     FRONT_TAG_PREFIX,
 };

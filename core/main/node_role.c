@@ -17,6 +17,7 @@
 #include "ingress/ingress.h"
 #include "init/machine.h"
 #include "join/api_client.h"
+#include "join/certificate_report.h"
 #include "join/disk_id.h"
 #include "join/offline_open.h"
 #include "kernel-glue/boot/packet.h"
@@ -53,6 +54,7 @@ struct node_role {
     struct runtime_link *link;
     struct runtime runtime;
     struct tls_context *serving;
+    struct certificate_report certificates;
     struct node *node;
     struct proxy *proxy;
     struct route_watch routes;
@@ -248,6 +250,8 @@ static void reached(void *ctx, enum node_mark mark)
 {
     struct node_role *r = ctx;
     tell(r, MSG_REACHED, mark);
+    if (certificate_report_start(&r->certificates, r->env, r->api, r->client, node_self(r->node)) < 0)
+        give_up(r, "reporting the node's certificates", -E_NOMEM, NULL);
     if (!r->disk_id[0])
         disk_id_load(r->facts.data_fd, r->disk_id);
     api_client_keep_reverse_tunnel(r->api, true);
@@ -431,6 +435,7 @@ static void identified(void *ctx, const struct keys_identity *id)
         .lazy = true,
         .updatable = true,
     };
+    certificate_report_update(&r->certificates, id);
     int rc = r->serving ? tls_context_update(r->serving, &c, &err) : tls_context_new(&c, &r->serving, &err);
     if (rc < 0)
         give_up(r, "serving certificate", rc, &err);
@@ -491,6 +496,7 @@ int node_role_run(struct role_env *env, struct err *err)
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     loop_timer_cancel(env->loop, &r.agent_start);
+    certificate_report_done(&r.certificates);
     machine_agent_free(r.agent);
     route_watch_close(&r.routes);
     ingress_feed_free(r.ingress);

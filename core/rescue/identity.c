@@ -51,7 +51,9 @@ int rescue_identity_init(const struct rescue_identity_options *o,
     bool self_signed = !config.cert_chain_pem.n;
     buf_init(&own_cert, PEM_MAX_BYTES);
     buf_init(&own_key, PEM_MAX_BYTES);
-    if (strlen(o->ca_hash) > scheme &&
+    const bool superseded = json_path_bool(o->found, "rotated", false) ||
+                            str_is(json_path_str(o->found, "supersededPin"), o->ca_hash);
+    if (!superseded && strlen(o->ca_hash) > scheme &&
         hex_decode(pin, sizeof pin, str_of(o->ca_hash + scheme)) == 0)
         config.trust_pin = str_make(pin, sizeof pin);
     id.has_trust = config.trust_pem.n || config.trust_pin.n;

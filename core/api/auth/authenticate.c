@@ -93,6 +93,20 @@ static int take_certificate(struct api_request *r, const struct api_peer *peer)
     return take_peer(r, peer->cert_user, peer->cert_groups);
 }
 
+/* A node whose certificate has expired, and has not been revoked, may only request a new one. */
+static int take_expired_node(struct api_request *r)
+{
+    static const char node[] = "system:node:";
+    static const char *const groups[] = {EXPIRED_NODES_GROUP, NULL};
+    const struct url *u = &r->url;
+    if (!str_starts(str_of(r->user.name), str_of(node)) || !u->is_resource || !str_is(u->group, "certificates.k8s.io") ||
+        !str_is(u->resource, "certificatesigningrequests") || u->subresource.n ||
+        !(cstr_eq(u->verb, "create") || cstr_eq(u->verb, "get")))
+        return fail_unauthorized(r);
+    r->user.group_count = 0;
+    return take_peer(r, arena_printf(&r->arena, EXPIRED_NODE_PREFIX "%s", r->user.name + strlen(node)), groups);
+}
+
 static int authenticate_token(struct api_request *r, struct str header,
                               void (*resume)(struct api_request *r))
 {
@@ -115,8 +129,10 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer,
         return take_peer(r, peer->local_user, peer->cert_groups);
     if (peer->has_cert && peer->cert_user && identity_is_api_server(peer->cert_user))
         return fail_unauthorized(r);
-    if (!peer->cert_problem && peer->has_cert && peer->cert_user && peer->cert_user[0])
-        return take_certificate(r, peer);
+    if (!peer->cert_problem && peer->has_cert && peer->cert_user && peer->cert_user[0]) {
+        int rc = take_certificate(r, peer);
+        return rc == 0 && user_in(&r->user, EXPIRED_NODES_GROUP) ? take_expired_node(r) : rc;
+    }
     /* A certificate that says nothing here leaves the word to the token. */
     if (bearer)
         return authenticate_token(r, header, resume);

@@ -246,6 +246,7 @@ const struct default_binding default_bindings[] = {
      "Group:system:bootstrappers:kubeadm:default-node-token"},
     {NULL, "keelson:member-joiner", "ClusterRole", "keelson:member-joiner",
      "Group:system:bootstrappers:keelson:control-plane"},
+    {NULL, "keelson:expired-nodes", "ClusterRole", "system:node-bootstrapper", "Group:keelson:expired-nodes"},
     {NULL, "keelson:trust-bundle-viewer", "ClusterRole", "keelson:trust-bundle-viewer",
      "Group:system:authenticated Group:system:unauthenticated"},
     {"kube-public", "keelson:cluster-info", "Role", "keelson:cluster-info",

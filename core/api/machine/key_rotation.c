@@ -14,8 +14,6 @@ static void validate(struct write *w)
         if (!is_known_key(json_str(key)))
             field_invalid_str(&w->errors, FIELD(f, "keys"), json_str(key),
                               "must be Store, ServiceAccount or CA");
-    if (json_path_bool(spec, "force", false) && !json_path_bool(spec, "revokePrevious", false))
-        field_forbidden(&w->errors, FIELD(f, "force"), "requires revokePrevious");
 }
 
 static void validate_update(struct write *w)

@@ -12,6 +12,8 @@
 #include "ctl/objects/question.h"
 #include "ctl/objects/serving.h"
 #include "base/log.h"
+#include "client/node_certificates.h"
+#include "codec/pem.h"
 #include "port/crypto.h"
 
 static const char group[] = "certificates.k8s.io";
@@ -203,11 +205,37 @@ static int approve_serving(struct certificates *c, struct arena *a, struct plan 
     return 0;
 }
 
+/* A node whose certificate has expired asks with the key that its Node names. */
+static int approve_expired(struct certificates *c, struct arena *a, struct plan *p, struct json *request,
+                           const char *name)
+{
+    const struct object *node = cache_get(c->nodes, "", name);
+    struct csr_info *info = arena_zalloc(a, sizeof *info);
+    struct str pem = request_pem(a, request), der;
+    uint8_t digest[SHA256_BYTES];
+    char key[SHA256_HEX];
+    if (!info || !node || node->deleting || signer_of(request) != CTL_SIGNER_CLIENT_KUBELET ||
+        csr_parse(pem, info, NULL) < 0 || !cstr_eq(info->common_name, arena_printf(a, "system:node:%s", name)) ||
+        pem_find(a, pem, "CERTIFICATE REQUEST", &der, NULL) < 0 || csr_public_hash(der, digest, NULL) < 0)
+        return a->failed ? -E_NOMEM : 0;
+    hex_encode(key, digest, sizeof digest);
+    if (!str_is(json_str(json_get(json_path(object_json(node, a), "metadata.annotations"), NODE_CLIENT_KEY)), key))
+        return a->failed ? -E_NOMEM : 0;
+    set_condition(a, request, "Approved", "AutoApproved",
+                  "Auto approving the renewal of an expired kubelet client certificate: the Node has this key.",
+                  plan_now_text(p));
+    write_part(c, p, a, request, "approval");
+    return 0;
+}
+
 static int approve(struct certificates *c, struct arena *a, struct plan *p, const char *key,
                    struct json *request, struct question *q)
 {
     if (signer_of(request) == CTL_SIGNER_KUBELET_SERVING)
         return approve_serving(c, a, p, request);
+    const char *user = json_path_cstr(request, "spec.username");
+    if (str_starts(str_of(user), STR(EXPIRED_NODE_PREFIX)))
+        return approve_expired(c, a, p, request, user + strlen(EXPIRED_NODE_PREFIX));
     const char *subresource = required_subresource(a, request);
     if (!subresource)
         return 0;

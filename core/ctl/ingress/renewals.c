@@ -129,5 +129,6 @@ void renewals_settle(struct job *j)
         int64_t left_s = reconcile_secret(j, hosts) - plan_now_s(j->plan);
         wait_s = left_s > 0 && left_s < wait_s ? left_s : wait_s;
     }
-    plan_requeue(j->plan, wait_s * 1000);
+    enum { WAIT_MAX_S = 600 }; /* the wall clock may be stepped meanwhile */
+    plan_requeue(j->plan, (wait_s < WAIT_MAX_S ? wait_s : WAIT_MAX_S) * 1000);
 }

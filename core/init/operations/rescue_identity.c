@@ -15,7 +15,7 @@
 #include "join/join_files.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/clock.h"
-#include "keys/pki.h"
+#include "keys/ca_set.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 
@@ -24,6 +24,9 @@ enum { PEM_MAX_BYTES = 32 * 1024 };
 struct credentials {
     struct str ca;            /* of the cluster that the node is part of */
     struct str ca_key;        /* on a control plane node */
+    struct str ca_set;        /* there, after a rotation */
+    bool rotated;             /* also if that file cannot be decrypted */
+    struct str pin;           /* JOIN_CA_PIN of a worker */
     struct str discovered_ca; /* that the join token has signed */
     struct str serving;       /* a worker's certificate and key */
 };
@@ -80,6 +83,9 @@ static struct credentials find_credentials(const struct operation_call *call)
                                  .serving = read_secret(call, fd, ROLE_NODE, "node/serving.pem")};
     struct credentials control = {.ca = read_file(a, fd, "keys/ca.crt"),
                                   .ca_key = read_secret(call, fd, ROLE_KEYS, "keys/ca.key")};
+    control.ca_set = read_secret(call, fd, ROLE_KEYS, "keys/" CA_SET_FILE);
+    control.rotated = read_file(a, fd, "keys/" CA_SET_FILE).n > 0;
+    worker.pin = read_file(a, fd, "node/" JOIN_CA_PIN);
     if (!control.ca.n)
         control.discovered_ca = read_file(a, fd, "store/" JOIN_DISCOVERED_CA);
     if (fd >= 0)
@@ -126,6 +132,21 @@ static void use_serving_pair(struct operation_call *call, struct str pem)
     }
 }
 
+/* join.ca_hash and `ca` of keelson.yaml may name a CA that has been revoked since. */
+static int use_ca_set(struct operation_call *call, struct str text, const struct machine_net *net,
+                      struct err *err)
+{
+    CLEANUP_CA_SET struct ca_set set = {0};
+    struct pki_ca ca;
+    int rc = ca_set_parse(text, &set, err);
+    if (rc < 0 || (rc = ca_set_signer(&set, CA_CLUSTER, ca_set_file_keys(text), &ca, err)) < 0)
+        return rc;
+    json_set_str(call->arena, call->result, "ca", buf_str(&ca.trust_pem));
+    rc = issue(call, &ca, net, err);
+    pki_ca_done(&ca);
+    return rc;
+}
+
 int operation_rescue_identity(struct operation_call *call, struct err *err)
 {
     CLEANUP_BUF struct buf anchors;
@@ -140,8 +161,15 @@ int operation_rescue_identity(struct operation_call *call, struct err *err)
     int rc = logs_drop_rights(err);
     if (rc < 0)
         return rc;
+    if (c.rotated)
+        json_set_bool(call->arena, call->result, "rotated", true);
+    if (c.ca_set.n)
+        return use_ca_set(call, c.ca_set, &net, err);
+    if (c.pin.n)
+        json_set_str(call->arena, call->result, "supersededPin", c.pin);
     trust(&anchors, c.ca);
-    trust(&anchors, c.discovered_ca);
+    if (!c.rotated)
+        trust(&anchors, c.discovered_ca);
     if (signer.n && pki_ca_parse(signer, &ca, NULL) == 0) {
         if (!c.ca.n)
             trust(&anchors, buf_str(&ca.cert_pem));

@@ -11,6 +11,8 @@
 
 #include "api/api.h"
 #include "api/audit/audit_log.h"
+#include "api/local.h"
+#include "api/metrics.h"
 #include "backup/backups.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -21,6 +23,7 @@
 #include "join/join_member.h"
 #include "join/member_addresses.h"
 #include "keys/keys_client.h"
+#include "keys/rotation/certificate_usage.h"
 #include "keys/store_keys.h"
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
@@ -70,6 +73,7 @@ struct control {
     struct buf ca_pem; /* the trust bundle */
     struct buf ca_set; /* of keys */
     struct ca_member *ca_member;
+    struct certificate_usage *usage;
     bool ready;
     struct err failure;
     struct datastore_options datastore; /* of an external etcd */
@@ -368,6 +372,27 @@ static void trust_changed(void *ctx, struct str trust_pem)
     lead_check(c);
 }
 
+static void list_clients(void *ctx, struct arena *a, struct json *array)
+{
+    struct control *c = ctx;
+    certificate_usage_list(c->usage, a, array);
+}
+
+static int start_usage(struct control *c)
+{
+    struct client client;
+    int rc = api_account_client(c->api, "ca-rotation-controller", &client);
+    if (rc == 0 && (rc = certificate_usage_new(client, api_metrics_registry(c->api), c->env->start.node_name, &c->usage)) < 0)
+        client.ops->close(client.self);
+    return rc;
+}
+
+static void set_cas(struct control *c, struct str set_text)
+{
+    ca_member_set_local(c->ca_member, set_text);
+    certificate_usage_set_cas(c->usage, set_text);
+}
+
 static int start_ca_member(struct control *c, struct err *err)
 {
     const struct ca_member_options o = {.loop = c->env->loop,
@@ -376,11 +401,14 @@ static int start_ca_member(struct control *c, struct err *err)
                                         .node_name = c->env->start.node_name,
                                         .external_etcd = !c->peers,
                                         .trust_changed = trust_changed,
+                                        .list_clients = list_clients,
                                         .ctx = c};
-    int rc = ca_member_new(&o, &c->ca_member);
+    int rc = start_usage(c);
+    if (rc == 0)
+        rc = ca_member_new(&o, &c->ca_member);
     if (rc < 0)
         return err_set(err, -rc, "CA rotation: %s", err_text(rc));
-    ca_member_set_local(c->ca_member, buf_str(&c->ca_set));
+    set_cas(c, buf_str(&c->ca_set));
     return 0;
 }
 
@@ -459,7 +487,8 @@ static void start_api(struct control *c)
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_SCALER_CLIENT, scaler_identified, c)) < 0)
         err_set(&err, -rc, "certificate for autoscalers: %s", err_text(rc));
     for (unsigned n = 0; n < ROLE_FRONTS && rc == 0; n++)
-        rc = control_front_new(c->env, role_front(n), c->api, give_up, c, &c->fronts[n]);
+        if ((rc = control_front_new(c->env, role_front(n), c->api, give_up, c, &c->fronts[n])) == 0)
+            control_front_set_usage(c->fronts[n], c->usage);
     if (rc < 0 && !err.code)
         err_set(&err, -rc, "link to front: %s", err_text(rc));
     if (rc < 0) {
@@ -485,7 +514,7 @@ static void keys_known(void *ctx, const struct keys_info *info)
     buf_clear(&c->account_pem);
     buf_append_str(&c->account_pem, info->service_account_public_pem);
     if (c->ca_member) {
-        ca_member_set_local(c->ca_member, info->ca_set);
+        set_cas(c, info->ca_set);
     } else {
         buf_clear(&c->ca_pem);
         buf_append_str(&c->ca_pem, info->ca_pem);
@@ -623,6 +652,7 @@ void control_free(struct control *c)
     backups_stop(c->backups);
     for (unsigned n = 0; n < ROLE_FRONTS; n++)
         control_front_free(c->fronts[n]);
+    certificate_usage_free(c->usage);
     if (c->api)
         api_free(c->api);
     audit_log_free(c->audit);

@@ -3,12 +3,14 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "keys/rotation/certificate_usage.h"
 #include "link/front_link.h"
 
 struct control_front {
     struct role_env *env;
     struct api *api;
     struct front_link *link; /* NULL while front is away */
+    struct certificate_usage *usage;
     void (*broken)(void *ctx, int code, const char *message);
     void *ctx;
 };
@@ -105,6 +107,9 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     call.peer.cert_problem = r->problem;
     call.peer.authorization = r->authorization;
     call.peer.address = r->address;
+    if (r->not_after_s && f->usage)
+        certificate_usage_add(f->usage, &(struct certificate_use){r->user, r->groups, r->issuer_id,
+                                                                  (int64_t)r->not_before_s, (int64_t)r->not_after_s});
     c->stream = s;
     front_stream_set_ctx(s, c);
     struct api_request *request = NULL;
@@ -170,6 +175,11 @@ int control_front_new(struct role_env *env, enum role_id front, struct api *api,
     role_env_on_link(env, front, linked, f);
     *ret_front = f;
     return 0;
+}
+
+void control_front_set_usage(struct control_front *f, struct certificate_usage *usage)
+{
+    f->usage = usage;
 }
 
 void control_front_free(struct control_front *f)

@@ -11,6 +11,9 @@ struct control_front;
 int control_front_new(struct role_env *env, enum role_id front, struct api *api,
                       void (*broken)(void *ctx, int code, const char *message), void *ctx,
                       struct control_front **ret_front) MUST_CHECK;
+/* Client certificates are recorded there from now on. It outlives the front. */
+struct certificate_usage;
+void control_front_set_usage(struct control_front *f, struct certificate_usage *usage);
 void control_front_free(struct control_front *f);
 
 #endif

@@ -1,6 +1,10 @@
 /* /metrics and /metrics/probes of the kubelet, under upstream's metric names. */
 #include <time.h>
 
+#include "base/limits.h"
+#include "client/cache.h"
+#include "client/node_certificates.h"
+#include "codec/time.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/metrics/op_metrics.h"
@@ -72,6 +76,32 @@ static void put_pods(struct node *n, struct buf *out)
     buf_printf(out, "volume_manager_total_volumes{state=\"actual_state_of_world\"} %zu\n", mounted);
 }
 
+static void put_ttl(struct buf *out, const char *name, const char *help, int64_t left_s)
+{
+    snapshot_write_head(out, name, help);
+    buf_printf(out, "%s %lld\n", name, (long long)left_s);
+}
+
+/* A control plane node reports no expiry on its Node: both its certificates are issued together. */
+static void put_certificates(struct node *n, struct buf *out)
+{
+    CLEANUP_ARENA struct arena a;
+    struct cert_info client;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (!n->o.identity || cert_parse(n->o.identity->cert_chain_pem, &client, NULL) < 0)
+        return;
+    const struct object *self = cache_get(node_self(n), "", n->o.node_name);
+    const struct json *notes =
+        self ? json_path(object_json(self, &a), "metadata.annotations") : NULL;
+    const int64_t now_s = loop_realtime_ns(n->loop) / 1000000000;
+    const int64_t serving_ms =
+        time_text_ms(json_str(json_get(notes, NODE_SERVING_EXPIRY)), client.not_after_s * 1000);
+    put_ttl(out, "kubelet_certificate_manager_client_ttl_seconds",
+            "Seconds until the client certificate expires.", client.not_after_s - now_s);
+    put_ttl(out, "kubelet_certificate_manager_server_ttl_seconds",
+            "Seconds until the serving certificate expires.", serving_ms / 1000 - now_s);
+}
+
 void snapshot_write_kubelet(struct snapshot *s, struct buf *out)
 {
     struct node *n = s->node;
@@ -88,6 +118,7 @@ void snapshot_write_kubelet(struct snapshot *s, struct buf *out)
                         "Start time of the process since the Unix epoch in seconds.");
     buf_printf(out, "process_start_time_seconds %lld\n", (long long)n->started_s);
     put_pods(n, out);
+    put_certificates(n, out);
     put_volumes(s, out);
     op_metrics_write(n->op_metrics, out);
 }

@@ -389,6 +389,11 @@ int control_front_new(struct role_env *env, enum role_id front, struct api *api,
     return 0;
 }
 
+void control_front_set_usage(struct control_front *f, struct certificate_usage *usage)
+{
+    (void)f, (void)usage;
+}
+
 void control_front_free(struct control_front *f)
 {
     struct plane *p = (struct plane *)f;
