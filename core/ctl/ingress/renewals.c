@@ -6,6 +6,8 @@
 #include "ctl/ingress/renewal.h"
 #include "ctl/ingress/renewal_schedule.h"
 
+enum { CLOCK_CHECK_S = 600 }; /* how soon a step of the clock is noticed */
+
 #define ASKS "kubernetes.io/tls-acme"
 
 static void renewal_free(void *value)
@@ -116,7 +118,7 @@ static void release_others(struct job *j)
 
 void renewals_settle(struct job *j)
 {
-    int64_t wait_s = RENEWAL_MAX_BACKOFF_S; /* the clock may be set meanwhile */
+    int64_t wait_s = CLOCK_CHECK_S;
     struct json *stored;
     release_others(j);
     if (!json_count(j->renewals))
@@ -129,6 +131,5 @@ void renewals_settle(struct job *j)
         int64_t left_s = reconcile_secret(j, hosts) - plan_now_s(j->plan);
         wait_s = left_s > 0 && left_s < wait_s ? left_s : wait_s;
     }
-    enum { WAIT_MAX_S = 600 }; /* the wall clock may be stepped meanwhile */
-    plan_requeue(j->plan, (wait_s < WAIT_MAX_S ? wait_s : WAIT_MAX_S) * 1000);
+    plan_requeue(j->plan, wait_s * 1000);
 }

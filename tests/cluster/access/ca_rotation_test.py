@@ -1,0 +1,232 @@
+#!/usr/bin/env python3
+# timeout: 600
+"""Rotation of the CAs and renewal of certificates on three control planes and a worker, by
+docs/operate/certificates.md. Arguments select the steps after the first by their numbers."""
+
+import http.client
+import json
+import os
+import shutil
+import ssl
+import subprocess
+import sys
+import threading
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "..", "lib"), os.path.join(HERE, "..", "..", "docs")]
+import hosts  # noqa: E402
+import pages  # noqa: E402
+import witness  # noqa: E402
+from control import expect  # noqa: E402
+from pods import apply, boot, get, kubectl, pod, thing, until  # noqa: E402
+
+PAGE = "docs/operate/certificates.md"
+WORKER = "node4"
+CLIENT_KEY = "machine.keelson.dev/client-key"
+SHELLS: list[pages.Shell] = []
+FIRST: list[ssl.SSLContext] = []  # the administrator, with the first CA and a certificate of it
+
+
+def openssl(h: hosts.Hosts, *words: str) -> str:
+    r = subprocess.run(["openssl", *words], capture_output=True, text=True, cwd=h.dir, timeout=60)
+    expect(r.returncode == 0, f"openssl {words}: {r.stderr}")
+    return r.stdout
+
+
+def data(h: hosts.Hosts, name: str, path: str) -> str:
+    return os.path.join(h.host(name).data, path)
+
+
+def read(path: str) -> str:
+    with open(path) as f:
+        return f.read()
+
+
+def status_of(context: ssl.SSLContext, address: str, path: str) -> int:
+    connection = http.client.HTTPSConnection(address, context=context, timeout=30)
+    try:
+        connection.request("GET", path)
+        return connection.getresponse().status
+    finally:
+        connection.close()
+
+
+def first_admin_gets(h: hosts.Hosts, wanted: int) -> None:
+    places = [(h.host(n).api, "/api/v1/nodes") for n in h.controls if h.host(n).running]
+    places += [(f"{x.address}:10250", "/pods") for x in h.hosts.values() if x.running]
+    got = {place: status_of(FIRST[0], *place) for place in places}
+    expect(set(got.values()) == {wanted}, str(got))
+
+
+class Clients:
+    """One per API server. Each alternates writes and reads on new connections, and never retries."""
+
+    def __init__(self, h: hosts.Hosts, context: ssl.SSLContext) -> None:
+        self.failures: list[str] = []
+        self.count = 0
+        self.over = threading.Event()
+        self.threads = [threading.Thread(target=self.run, args=(h.host(n).api, context), daemon=True) for n in h.controls]
+
+    def run(self, address: str, context: ssl.SSLContext) -> None:
+        while not self.over.wait(0.1):
+            to = witness.Connection(address, context, 60)
+            try:
+                got = (to.ask("POST", witness.PATH, {"metadata": {"generateName": "w-"}}), to.ask("GET", "/api/v1/namespaces/default"))
+                if [status for status, _ in got] != [201, 200]:
+                    self.failures.append(f"{address}: {got}")
+            except (OSError, http.client.HTTPException) as e:
+                self.failures.append(f"{address}: {e!r}")
+            to.http.close()
+            self.count += 1
+
+    def __enter__(self) -> None:
+        for t in self.threads:
+            t.start()
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        self.over.set()
+        for t in self.threads:
+            t.join(70)
+        expect(kind or (self.count and not self.failures), f"of {self.count} clients, these failed: {self.failures[:5]}")
+
+
+def guide(h: hosts.Hosts, heading: str) -> str:
+    try:
+        return SHELLS[0].run(PAGE, heading)
+    except AssertionError as e:
+        raise AssertionError(f"{e}\n{kubectl(h, 'get', 'keyrotations')}") from e
+
+
+def start(h: hosts.Hosts) -> None:
+    boot(h)
+    FIRST.append(witness.tls(h))
+    SHELLS.append(pages.Shell(h.dir))
+    SHELLS[0].env["KUBECONFIG"] = h.kubeconfig("node1")
+    until(lambda: get(h, "node", WORKER)["metadata"].get("annotations", {}), lambda notes: CLIENT_KEY in notes)
+
+
+def expire_worker(h: hosts.Hosts) -> None:
+    """Signs both certificates of the worker again, with no time left."""
+    h.kill(WORKER)
+    for name in ("node/client.pem", "node/serving.pem"):
+        text = read(data(h, WORKER, name))
+        begin, key = text.index("-----BEGIN CERT"), text.rindex("-----BEGIN ")
+        cert = openssl(h, "x509", "-in", data(h, WORKER, name), "-days", "0", "-set_serial", "7",
+                       "-CA", data(h, "node1", "keys/ca.crt"), "-CAkey", data(h, "node1", "keys/ca.key"))
+        with open(data(h, WORKER, name), "w") as f:
+            f.write(text[:begin] + cert + text[key:])
+    shutil.copy(data(h, WORKER, "node/client.pem"), os.path.join(h.dir, "expired.pem"))
+    expired_at = time.time() + 1
+    until(time.time, lambda now: now > expired_at)
+
+
+def worker_serves(h: hosts.Hosts) -> None:
+    until(lambda: kubectl(h, "get", "--raw", f"/api/v1/nodes/{WORKER}/proxy/metrics"),
+          lambda text: text.count("_ttl_seconds 31") == 2)
+
+
+def expired_worker(h: hosts.Hosts) -> None:
+    static = pod("agent", "sleep 12345")
+    del static["spec"]["nodeName"], static["spec"]["volumes"]
+    join = "".join(line for line in h.join_text(WORKER).splitlines(True) if "token" not in line)
+    expire_worker(h)
+    h.write_config(WORKER, join + f"pods: {json.dumps({'static_pods': [static]})}\n")
+    h.start(WORKER, wait=False)
+    worker_serves(h)
+
+    expire_worker(h)
+    kubectl(h, "annotate", "node", WORKER, "--overwrite", f"{CLIENT_KEY}=another")
+    h.start(WORKER, wait=False)
+    until(lambda: list(h.processes(WORKER).values()), lambda titles: any("sleep 12345" in t for t in titles))
+    log = until(lambda: h.log(WORKER, 200), lambda text: "run kubectl certificate approve" in text)
+    context = ssl.create_default_context(cafile=data(h, WORKER, "node/ca.crt"))
+    context.load_cert_chain(os.path.join(h.dir, "expired.pem"))
+    expect(status_of(context, h.host("node1").api, f"/api/v1/nodes/{WORKER}") == 401, "an expired certificate is accepted")
+    kubectl(h, "certificate", "approve", log.split("run kubectl certificate approve ")[-1].split()[0])
+    worker_serves(h)
+
+
+def old_release(h: hosts.Hosts) -> None:
+    apply(h, thing("Node", "old", status={"nodeInfo": {"osImage": "Keelson 0.1.0"}}),
+          thing("KeyRotation", "early", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"]}))
+    until(lambda: kubectl(h, "get", "keyrotations"), lambda text: "(0.1.0 cannot): old\n" in text)
+    kubectl(h, "delete", "keyrotation/early")
+    kubectl(h, "delete", "node/old")
+
+
+def published(h: hosts.Hosts, count: int) -> None:
+    bundle = kubectl(h, "get", "--raw", "/trust-bundle")
+    expect(bundle.count("BEGIN CERTIFICATE") == count, bundle)
+    for namespace, name, key in (("default", "kube-root-ca.crt", "ca.crt"),
+                                 ("kube-system", "extension-apiserver-authentication", "client-ca-file")):
+        until(lambda: get(h, "configmap", "-n", namespace, name)["data"][key], lambda text: text == bundle)
+    until(lambda: read(data(h, WORKER, "node/ca.crt")), lambda text: text == bundle)
+
+
+def rotation(h: hosts.Hosts) -> None:
+    before = {name: h.roles(name)["node"] for name in h.hosts}
+    with Clients(h, FIRST[0]):
+        guide(h, "Rotate the CA")
+    published(h, 2)
+    first_admin_gets(h, 200)
+    worker_serves(h)
+    expect("keelson 1-" in openssl(h, "x509", "-noout", "-issuer", "-in", data(h, WORKER, "node/client.pem")), "the issuer")
+    expect(before == {name: h.roles(name)["node"] for name in h.hosts}, "a kubelet has restarted")
+    expect(not any(os.path.exists(data(h, name, "keys/ca.key")) for name in h.controls), "the previous key is still there")
+    expect('state="previous"' in guide(h, "Check expiry"), "the metric")
+    health = subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True, timeout=60)
+    expect("Expiry: the cluster CA 20" in health.stdout and f"certificate of {WORKER}" in health.stdout, health.stdout)
+
+
+def off_meanwhile(h: hosts.Hosts) -> None:
+    def message() -> str:
+        return kubectl(h, "get", "keyrotation", "third")
+    h.kill("node3")
+    h.kill(WORKER)
+    for name in ("node3", WORKER):  # spares the wait until they are found to be off
+        kubectl(h, "patch", "node", name, "--subresource=status", "-p", '{"status":{"conditions":[{"type":"Ready","status":"Unknown"}]}}')
+    apply(h, thing("KeyRotation", "second", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"]}))
+    kubectl(h, "wait", "keyrotation/second", "--for=condition=CARotated", "--timeout=120s", timeout=130)
+    apply(h, thing("KeyRotation", "third", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"], "revokePrevious": True}))
+    until(message, lambda text: f"lock out: member node3, node node3, node {WORKER}" in text)
+    kubectl(h, "delete", "keyrotation/third")
+    for name in ("node3", WORKER):
+        h.start(name, wait=False)
+    published(h, 4)
+    until(lambda: openssl(h, "x509", "-noout", "-issuer", "-in", data(h, "node3", "keys/ca.crt")), lambda text: "keelson 3-" in text)
+    until(lambda: openssl(h, "x509", "-noout", "-issuer", "-in", data(h, WORKER, "node/client.pem")), lambda text: "keelson 3-" in text)
+    h.wait_ready("node3")
+    first_admin_gets(h, 200)
+
+
+def revocation(h: hosts.Hosts) -> None:
+    opened = witness.Connection(h.host("node2").api, FIRST[0], 30)
+    expect(opened.ask("GET", "/api/v1/nodes")[0] == 200, "before the revocation")
+    with Clients(h, witness.tls(h)):
+        guide(h, "Revoke the previous CA")
+        published(h, 1)
+        replaced_at = time.time() + 6  # the links between members
+        until(time.time, lambda now: now > replaced_at)
+    first_admin_gets(h, 401)
+    try:
+        got = opened.ask("GET", "/api/v1/nodes")[0]
+    except (OSError, http.client.HTTPException):
+        got = 0
+    expect(got == 0, f"an open connection got {got}")
+    h.kill(WORKER)  # its join.ca_hash names the revoked CA
+    h.start(WORKER, wait=False)
+    worker_serves(h)
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    STEPS = [
+        ("a worker past its expiry runs static pods, and comes back without a token", expired_worker),
+        ("a rotation names the nodes of release 0.1.0, and waits", old_release),
+        ("a rotation fails no request, and restarts nothing", rotation),
+        ("nodes that are off hold up a revocation, and catch up after two rotations", off_meanwhile),
+        ("after a revocation, certificates of previous CAs are rejected", revocation),
+    ]
+    chosen = [STEPS[int(n) - 1] for n in sys.argv[1:]] or STEPS
+    sys.exit(hosts.run(hosts.Hosts(4, control=3), [("three control planes and a worker", start), *chosen]))
