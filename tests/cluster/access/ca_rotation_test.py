@@ -109,10 +109,12 @@ def start(h: hosts.Hosts) -> None:
 def expire_worker(h: hosts.Hosts) -> None:
     """Signs both certificates of the worker again, with no time left."""
     h.kill(WORKER)
-    for name in ("node/client.pem", "node/serving.pem"):
+    for name, use in (("node/client.pem", "clientAuth"), ("node/serving.pem", "serverAuth")):
         text = read(data(h, WORKER, name))
         begin, key = text.index("-----BEGIN CERT"), text.rindex("-----BEGIN ")
-        cert = openssl(h, "x509", "-in", data(h, WORKER, name), "-days", "0", "-set_serial", "7",
+        openssl(h, "req", "-new", "-config", os.devnull, "-key", data(h, WORKER, name), "-out", "worker.csr",
+                "-subj", f"/O=system:nodes/CN=system:node:{WORKER}", "-addext", f"extendedKeyUsage={use}")
+        cert = openssl(h, "x509", "-req", "-in", "worker.csr", "-copy_extensions", "copy", "-days", "0", "-set_serial", "7",
                        "-CA", data(h, "node1", "keys/ca.crt"), "-CAkey", data(h, "node1", "keys/ca.key"))
         with open(data(h, WORKER, name), "w") as f:
             f.write(text[:begin] + cert + text[key:])
