@@ -12,6 +12,7 @@
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
 #include "api/auth/signing/key_registry.h"
+#include "api/auth/revocations.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/metrics/handlers.h"
 #include "api/flow/dangling.h"
@@ -46,6 +47,7 @@ static void on_tick(void *ctx)
     expiry_tick(api);
     key_registry_tick(api->signing_keys);
     crd_cleanup_tick(api);
+    revocations_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
 
@@ -113,7 +115,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
         rc = auth_new(api, o, err);
     if (rc == 0 && ((rc = crds_new(api)) < 0 || (rc = crd_cleanup_new(api)) < 0 ||
                     (rc = hooks_new(api)) < 0 || (rc = conversions_new(api)) < 0 || (rc = api_metrics_new(api)) < 0 ||
-                    (rc = aggregates_new(api)) < 0 ||
+                    (rc = aggregates_new(api)) < 0 || (rc = revocations_new(api)) < 0 ||
                     (rc = flow_new(api)) < 0))
         err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && o->audit_policy && o->audit_policy[0])
@@ -155,6 +157,7 @@ void api_free(struct api *api)
     bootstrap_free(api->bootstrap);
     flow_ensure_free(api->flow_ensure);
     flow_dangling_free(api->flow_dangling);
+    revocations_free(api);
     auth_free(api);
     mem_free(api->node_name);
     mem_free(api->node_addr);
@@ -511,6 +514,8 @@ static void dispatch_current(struct api_request *r)
             "application/vnd.kubernetes.protobuf");
         return;
     }
+    if (revocations_check(r) != 0) /* again: this replica may have been behind */
+        return;
     int rc = auth_authorize(r);
     api_metrics_authorization(r->api, rc == 0);
     if (rc != 0)

@@ -26,6 +26,8 @@ struct api_peer {
     const char *cert_user;          /* CN */
     const char *const *cert_groups; /* O, NULL-terminated */
     const char *cert_fingerprint;   /* SHA-256, hex; or NULL */
+    const uint8_t *cert_public_hash; /* these two as in struct cert_info; NULL: none */
+    int64_t cert_issued_s;
     const char *authorization;      /* header value or NULL */
     const char *local_user;         /* in-process caller: user name; groups in cert_groups */
     const char *address;            /* text, for audit */
@@ -150,6 +152,13 @@ void api_free(struct api *api);
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem);
 /* Replaces api_options.ca_pem. api_bootstrap publishes it. -E_NOMEM. */
 int api_set_trust(struct api *api, struct str trust_pem) MUST_CHECK;
+struct api_revocations_listener {
+    struct list link; /* list_remove ends it, before api_free */
+    void (*changed)(void *ctx, struct str text); /* as wire/revocation_list.h reads it */
+    void *ctx;
+};
+/* `changed` is called with the current revocations, and again after each change. */
+void api_revocations_listen(struct api *api, struct api_revocations_listener *listener);
 /* Through whom costs learn what pods use (metrics.k8s.io). NULL, before it is closed: nobody. */
 void api_front(struct api *api, struct client *front);
 /* From now on this member's service account key is published, and the keys of the cluster are kept

@@ -66,6 +66,12 @@ bool user_add_group(struct arena *a, struct user *u, const char *group);
 /* The same for long lists: duplicates stay, as they do upstream. */
 bool user_append_group(struct arena *a, struct user *u, const char *group);
 
+struct request_certificate { /* what revocations are compared with */
+    const char *user;        /* NULL: the request has other credentials */
+    uint8_t public_hash[SHA256_BYTES];
+    int64_t issued_s;
+};
+
 /* ---- the form of the answer (reply.h) ---- */
 enum media { MEDIA_JSON, MEDIA_YAML, MEDIA_PROTOBUF };
 enum form { FORM_OBJECT, FORM_TABLE, FORM_PARTIAL, FORM_DISCOVERY };
@@ -95,6 +101,7 @@ struct api_request {
     const char *method;
     struct url url;
     struct user user;
+    struct request_certificate certificate;
     struct accept accept;
     struct str body, content_type;
     struct str if_none_match, accept_header, user_agent, audit_header;

@@ -54,6 +54,7 @@ struct api {
     struct key_registry *signing_keys; /* of service account tokens */
     struct seen *seen;        /* service-account tokens whose signature was good */
     struct rbac *rbac;
+    struct revocations *revocations;
     struct node_graph *node_graph;
     struct node_pods *node_pods;
     struct oidc_auth *oidc; /* NULL: none is configured */

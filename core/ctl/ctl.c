@@ -35,6 +35,7 @@ static const struct {
     {"pod-garbage-collector", "pod-garbage-collector", pod_gc_start},
     {"clusterrole-aggregation", "clusterrole-aggregation-controller", aggregation_start},
     {"certificates", "certificate-controller", certificates_start},
+    {"revocation-notice", "revocation-controller", revocation_notice_start},
     {"disruption", "disruption-controller", disruption_start},
     {"resource-quota", "resourcequota-controller", resource_quota_start},
     {"volume-binder", "persistent-volume-binder", volume_binder_start},

@@ -12,6 +12,7 @@
 #include "wire/http/http_client.h"
 #include "wire/http/http_server.h"
 #include "wire/http/websocket.h"
+#include "wire/revocation_list.h"
 
 struct front {
     struct loop *loop;
@@ -22,6 +23,9 @@ struct front {
     struct tls_context *serving, *kubelet_client;
     struct tls_context *any_server; /* verifies nobody: https of pods and services; made when needed */
     struct reverse_tunnels *reverse_tunnels;
+    struct conn_group connections; /* with clients and kubelets */
+    struct revocation_list revocations;
+    struct buf revocations_text; /* the parts received so far */
     struct map streams; /* id -> struct front_call, those that control answers */
     struct list calls;  /* all */
     bool choked;        /* some call may be */
@@ -84,6 +88,11 @@ void front_call_free(struct front_call *c); /* the answer has ended or was given
 void front_refuse(struct front_call *c, int status, const char *reason, const char *message);
 void front_call_gone(struct front_call *c); /* the client went away: control is told, c is gone */
 void front_pay(struct front_call *c); /* gives control room back for what the client has taken */
+
+/* front_revocations.c */
+void front_revocations_receive(struct front *f, const struct imsg_in *m);
+void front_revocations_discard_parts(struct front *f);
+bool front_revocations_match(struct front *f, struct http_request *r);
 
 /* front_gzip.c */
 bool front_gzip_accepted(const struct http_head *head);

@@ -338,6 +338,10 @@ static void kubelet_opened(void *ctx)
                                   .stream_length = c->body_length,
                                   .handlers = &handlers,
                                   .ctx = c};
+    if (revocation_list_has_peer(&c->front->revocations, conn)) {
+        front_refuse(c, 502, "InternalError", "error dialing backend: " REVOKED_MESSAGE);
+        return;
+    }
     c->kubelet = NULL;
     conn_allow_backpressure(conn); /* a command reads its stdin when it likes */
     int rc = http_call_new(&o, conn, &c->fetch);
@@ -433,6 +437,7 @@ void front_proxy(struct front_call *c, const struct front_place *to)
     struct conn_options o = {.loop = f->loop,
                              .net = f->net,
                              .tls = tls,
+                             .group = &f->connections,
                              .server_name = to->server_name && to->server_name[0] ? to->server_name : NULL,
                              .handlers = &handlers,
                              .ctx = c};

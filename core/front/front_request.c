@@ -114,7 +114,7 @@ static bool has_expired_node_cert(struct http_request *r, struct cert_info *cert
     return http_request_peer_expired_cert(r, cert) && cert->org_count == 1 && cstr_eq(cert->orgs[0], "system:nodes");
 }
 
-static void put_peer(struct imsg_out *m, struct http_request *r)
+static void put_peer(struct imsg_out *m, struct http_request *r, int64_t now_s)
 {
     struct cert_info cert;
     struct err err = {0};
@@ -127,7 +127,12 @@ static void put_peer(struct imsg_out *m, struct http_request *r)
     }
     if (rc == 0 && !(cert.use & CERT_USE_CLIENT))
         imsg_put_cstr(m, FRONT_TAG_PROBLEM, "the certificate is not valid for client authentication");
-    else if (rc == 0) {
+    else if (rc == 0 && !expired_node && cert.not_after_s < now_s) { /* since the handshake */
+        imsg_put_cstr(m, FRONT_TAG_PROBLEM, "the certificate has expired");
+        http_request_reconnect(r); /* the client may have renewed it */
+    } else if (rc == 0) {
+        imsg_put(m, FRONT_TAG_PUBLIC_HASH, str_make(cert.public_hash, sizeof cert.public_hash));
+        imsg_put_u64(m, FRONT_TAG_ISSUED, (uint64_t)cert.issued_s);
         hex_encode(print, cert.fingerprint, sizeof cert.fingerprint);
         imsg_put_cstr(m, FRONT_TAG_USER, cert.common_name);
         imsg_put_cstr(m, FRONT_TAG_FINGERPRINT, print);
@@ -154,7 +159,7 @@ static int send_request(struct front_call *c, const struct http_head *head)
         imsg_put(&m, FRONT_TAG_HEADER_NAME, head->headers[i].name);
         imsg_put(&m, FRONT_TAG_HEADER_VALUE, head->headers[i].value);
     }
-    put_peer(&m, c->request);
+    put_peer(&m, c->request, loop_realtime_ns(c->front->loop) / 1000000000);
     return role_link_send(c->front->control, &m);
 }
 
@@ -273,6 +278,10 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
 static void on_complete(void *request_ctx, struct http_request *r)
 {
     struct front_call *c = request_ctx;
+    if (c->way && front_revocations_match(c->front, r)) {
+        front_refuse(c, 401, "Unauthorized", "Unauthorized: " REVOKED_MESSAGE);
+        return;
+    }
     if (c->way) {
         reverse_tunnels_accept(c->front->reverse_tunnels, r, c->way);
         front_call_free(c);
@@ -434,6 +443,10 @@ void front_control_message(struct front *f, struct imsg_in *m)
     struct front_call *c = map_get(&f->streams, id_key(&m->id));
     struct http_request *r;
     struct str data = data_of(f, m);
+    if (m->type == FRONT_REVOCATIONS) {
+        front_revocations_receive(f, m);
+        return;
+    }
     if (!c || (!c->request && !c->socket))
         return;
     switch (m->type) {
@@ -500,6 +513,7 @@ static bool may_repeat(const struct front_call *c)
 void front_control_gone(struct front *f)
 {
     struct front_call *c, *next;
+    front_revocations_discard_parts(f);
     LIST_EACH_SAFE(c, next, &f->calls, link)
     if (!c->fetch && !c->kubelet)
         (may_repeat(c) ? put_off : front_refuse)(c, 503, "ServiceUnavailable", "the control plane has restarted");

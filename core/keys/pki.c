@@ -258,6 +258,7 @@ static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct c
     int rc = cert_parse(buf_str(&ca->cert_pem), &ca_info, err);
     if (rc < 0)
         return rc;
+    p->issued_s = now_s;
     p->not_before_s = ca_info.not_before_s;
     p->not_after_s = min64((now_s > p->not_before_s ? now_s : p->not_before_s) + life_s, ca_info.not_after_s);
     rc = cert_issue(p, key, ca->key, buf_str(&ca->cert_pem), out, err);
@@ -377,6 +378,7 @@ int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_p
         .digital_signature = usage & KEYS_USAGE_SIGNATURE,
         .key_encipherment = usage & KEYS_USAGE_ENCIPHERMENT,
         .use = usage & KEYS_USAGE_SERVER ? CERT_USE_SERVER : CERT_USE_CLIENT,
+        .issued_s = now_s,
         .not_before_s = now_s - EARLIER_S > ca_info.not_before_s ? now_s - EARLIER_S : ca_info.not_before_s,
         .not_after_s = min64(now_s + seconds, ca_info.not_after_s),
     };

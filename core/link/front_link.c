@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "port/crypto.h"
 
 /* Bodies of requests that nobody has looked at yet, all clients together: who they are from is
  * only known once they are complete. */
@@ -186,6 +187,19 @@ void front_stream_gather(struct front_stream *s, const struct front_place *at, b
     send_place(s, FRONT_GATHER, at, last);
 }
 
+void front_link_send_revocations(struct front_link *k, struct str text)
+{
+    do {
+        struct imsg_out m;
+        size_t n = text.n < FRONT_CHUNK_BYTES ? text.n : FRONT_CHUNK_BYTES;
+        imsg_begin(&m, k->buffer, LIMIT_IMSG_BYTES, FRONT_REVOCATIONS, 0);
+        imsg_put(&m, FRONT_TAG_BYTES, str_make(text.p, n));
+        imsg_put_u64(&m, FRONT_TAG_VALUE, n == text.n);
+        (void)!role_link_send(k->link, &m); /* a link that fails is replaced, and gets the list again */
+        text = str_make(text.p + n, text.n - n);
+    } while (text.n);
+}
+
 /* ---- requests ---- */
 
 /* Out of memory: the client must not wait for ever. */
@@ -269,6 +283,9 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
         case FRONT_TAG_FINGERPRINT:
             r->fingerprint = text(a, bytes);
             break;
+        case FRONT_TAG_PUBLIC_HASH:
+            r->public_hash = bytes.n == SHA256_BYTES ? (const uint8_t *)bytes.p : NULL;
+            break;
         case FRONT_TAG_GROUP:
             if (groups < FRONT_GROUPS)
                 r->groups[groups++] = text(a, bytes);
@@ -286,6 +303,9 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
     if (!r->user || !imsg_get_u64(&in, FRONT_TAG_ISSUER, &r->issuer_id) ||
         !imsg_get_u64(&in, FRONT_TAG_NOT_BEFORE, &r->not_before_s) || !imsg_get_u64(&in, FRONT_TAG_NOT_AFTER, &r->not_after_s))
         r->not_after_s = 0;
+    uint64_t issued_s;
+    if (imsg_get_u64(&in, FRONT_TAG_ISSUED, &issued_s))
+        r->issued_s = (int64_t)issued_s;
     struct str all = buf_str(&s->request);
     r->body = str_make(all.p + s->head_size, all.n - s->head_size);
 }

@@ -19,6 +19,8 @@ struct front_request { /* views, valid during the callback */
     const char *user;                     /* NULL: no acceptable client certificate */
     const char *groups[FRONT_GROUPS + 1]; /* NULL-terminated */
     const char *fingerprint;              /* of the certificate, hex; NULL: none */
+    const uint8_t *public_hash;           /* of the certificate; NULL: none */
+    int64_t issued_s;
     const char *problem;                  /* NULL: none */
     uint64_t issuer_id, not_before_s, not_after_s; /* of the certificate; 0: none */
     const char *authorization;            /* the header's value, or NULL; not among headers */
@@ -41,6 +43,8 @@ struct front_link_handlers {
 int front_link_new(struct loop *l, int fd, const struct front_link_handlers *handlers, void *ctx,
                    struct front_link **ret_link) MUST_CHECK;
 void front_link_free(struct front_link *k); /* cancels what is under way; accepts NULL */
+
+void front_link_send_revocations(struct front_link *k, struct str text);
 
 void front_stream_set_ctx(struct front_stream *s, void *stream_ctx);
 void front_stream_head(struct front_stream *s, int status, const struct http_header *headers,

@@ -28,6 +28,8 @@ enum front_msg_type {
     /* DATA with the bytes of the link's last DATA of at most FRONT_AGAIN_BYTES, whatever stream that was
      * for: an event crosses the link once for all its watchers. */
     FRONT_DATA_AGAIN,
+    /* Of no stream. BYTES: a part of the text of wire/revocation_list.h; VALUE: 1 with the last. */
+    FRONT_REVOCATIONS,
 };
 
 enum front_msg_tag {
@@ -48,6 +50,8 @@ enum front_msg_tag {
     FRONT_TAG_NOT_AFTER,
     FRONT_TAG_FINGERPRINT, /* SHA-256 of the client's certificate, hex */
     FRONT_TAG_PREFIX,
+    FRONT_TAG_PUBLIC_HASH, /* these two of the client's certificate, as in struct cert_info */
+    FRONT_TAG_ISSUED,
 };
 
 enum {

@@ -16,6 +16,7 @@ static const struct machine_part *const parts[] = {
     &machine_part_power,
 
     /* Logs and rescue */
+    &machine_part_revocations,
 
     /* Configuration */
     &machine_part_configuration,

@@ -9,6 +9,7 @@ extern const struct machine_part machine_part_identity, machine_part_hardware,
     machine_part_processes, machine_part_power;
 
 /* Logs and rescue */
+extern const struct machine_part machine_part_revocations;
 
 /* Configuration */
 extern const struct machine_part machine_part_configuration;

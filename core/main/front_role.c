@@ -74,6 +74,7 @@ static void serving_ready(void *ctx, const struct keys_identity *id)
                                     .net = f->net,
                                     .tls = f->serving,
                                     .listen_fd = role_env_socket(role->env, ROLE_SOCKET_API),
+                                    .group = &f->connections,
                                     .handlers = &front_handlers,
                                     .ctx = f};
     int rc = o.listen_fd < 0 ? -E_NOT_FOUND : http_server_new(&o, &f->server);
@@ -101,6 +102,7 @@ int front_run(struct role_env *env, struct err *err)
     f->loop = env->loop;
     f->net = env->net;
     list_init(&f->calls);
+    conn_group_init(&f->connections);
     f->buffer = mem_alloc(LIMIT_IMSG_BYTES);
     int rc = f->buffer ? keys_client_new(env, &f->keys) : -E_NOMEM;
     if (rc == 0)

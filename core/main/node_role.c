@@ -194,6 +194,11 @@ static void probe_pod_stop(void *ctx)
     node_probe_pod_stop(((struct node_role *)ctx)->node);
 }
 
+static void announce_revocations(void *ctx, bool announced)
+{
+    node_revocations_announce(((struct node_role *)ctx)->node, announced);
+}
+
 static struct client *local_client(void *ctx)
 {
     return api_client_local(((struct node_role *)ctx)->api);
@@ -224,6 +229,7 @@ static void start_agent(void *ctx)
         .hold_image = hold_image,
         .probe_pod_start = probe_pod_start,
         .probe_pod_stop = probe_pod_stop,
+        .announce_revocations = announce_revocations,
         .local_client = local_client,
         .ctx = r,
     };

@@ -105,6 +105,8 @@ void node_host_port_rejected(void *node, const struct net_addr *pod, const char 
 
 /* Keeps one image from garbage collection, in the place of the last; NULL or "": none. */
 void node_hold_image(struct node *n, const char *image_id);
+/* Whether the cluster has CertificateRevocations: see node/server/revocations.h. */
+void node_revocations_announce(struct node *n, bool announced);
 /* Starts a pod without containers, also on a node that is cordoned or full. Call it until it returns 0 and
  * the running pod's UID; meanwhile err says what is missing. */
 int node_probe_pod_start(struct node *n, const char **ret_uid, struct err *err) MUST_CHECK;

@@ -99,6 +99,7 @@ struct cert_profile {
     size_t ip_count;
     unsigned use;
     int64_t not_before_s, not_after_s; /* seconds since 1970 */
+    int64_t issued_s; /* recorded in the serial number. Required of what can be revoked; else 0 */
 };
 
 /* At most one organisation is written (-E_LIMIT). Self-signed when issuer_cert_pem is empty. subject: only its
@@ -114,9 +115,11 @@ struct cert_info { /* what a certificate says; text is UTF-8, terminated */
     unsigned use;
     bool is_ca;
     int64_t not_before_s, not_after_s;
+    int64_t issued_s;                  /* as in cert_profile; not_before_s if it has none */
     uint8_t fingerprint[SHA256_BYTES]; /* of the DER */
     uint64_t subject_id, issuer_id;    /* cert_name_id of both names */
     bool forbids_sub_ca;               /* a CA with a path length of 0; only from cert_parse */
+    uint8_t public_hash[SHA256_BYTES]; /* see cert_public_hash */
 };
 /* A hash of a distinguished name, to tell which of a cluster's CAs issued a certificate. */
 uint64_t cert_name_id(struct str name_der);
@@ -130,7 +133,7 @@ bool cert_is_of_key(struct str cert_pem, const struct crypto_key *key);
 /* ---- certificates of outside parties, whatever their algorithms and extensions; OpenSSL ---- */
 struct cert_outline {
     bool is_ca;
-    int64_t not_before_s, not_after_s;
+    int64_t not_before_s, not_after_s, issued_s;
     uint8_t fingerprint[SHA256_BYTES], public_hash[SHA256_BYTES]; /* see cert_public_hash */
 };
 /* Of the first certificate; nothing is verified. -E_SYNTAX, -E_NOMEM. */
@@ -163,7 +166,7 @@ int csr_public_hash(struct str der, uint8_t ret_digest[SHA256_BYTES], struct err
 struct csr_grant {
     bool digital_signature, key_encipherment;
     unsigned use; /* CERT_USE_SERVER, CERT_USE_CLIENT */
-    int64_t not_before_s, not_after_s;
+    int64_t not_before_s, not_after_s, issued_s;
 };
 /* A certificate with the request's key (RSA, ECDSA or Ed25519), subject and names. Appends
  * PEM. Whether they may be granted is for the caller to decide. */

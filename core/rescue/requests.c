@@ -8,6 +8,7 @@
 #include "base/version.h"
 #include "codec/utf8.h"
 #include "config/config.h"
+#include "port/credentials.h"
 #include "wire/http/http_status.h"
 #include "wire/url.h"
 
@@ -196,12 +197,15 @@ static int authorize(const struct rescue_server *s, struct http_request *http,
         return err_set(err, E_UNAUTHORIZED, "a client certificate of the cluster's CA is required");
     if (rc < 0)
         return rc;
+    if (revocation_list_has_cert(&s->revocations, peer))
+        return err_set(err, E_UNAUTHORIZED, REVOKED_MESSAGE);
     /* In 0.1.0, the certificate that the API server shows to kubelets was in that group. */
     bool is_api_server = cstr_eq(peer->common_name, IDENTITY_KUBELET_CLIENT);
     for (size_t i = 0; i < peer->org_count && !is_api_server; i++)
-        if (cstr_eq(peer->orgs[i], "system:masters") && (peer->use & CERT_USE_CLIENT))
+        if ((cstr_eq(peer->orgs[i], "system:masters") || cstr_eq(peer->orgs[i], ADMIN_GROUP)) &&
+            (peer->use & CERT_USE_CLIENT))
             return 0;
-    return err_set(err, E_FORBIDDEN, "%.100s is not an administrator in the group system:masters",
+    return err_set(err, E_FORBIDDEN, "%.100s is not an administrator in the group system:masters or " ADMIN_GROUP,
                    peer->common_name);
 }
 

@@ -3,6 +3,7 @@
 #define RESCUE_REQUESTS_H
 
 #include "logs/log_service.h"
+#include "wire/revocation_list.h"
 
 /* The context of rescue_handlers. */
 struct rescue_server {
@@ -12,6 +13,7 @@ struct rescue_server {
     const struct json *settings;
     bool appliance;
     bool has_trust;
+    struct revocation_list revocations;
     uint64_t request_count; /* including those that were refused */
 };
 

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "link/operation.h"
+#include "port/credentials.h"
 #include "port/file.h"
 #include "rescue/identity.h"
 #include "rescue/requests.h"
@@ -23,6 +24,7 @@ struct rescue {
     struct crypto_key *key;
     struct tls_context *tls;
     struct http_server *http;
+    struct conn_group connections;
     struct loop_timer tick;
     bool identifying;
     uint64_t requests_seen;
@@ -81,6 +83,7 @@ static int listen_with(struct rescue *r, struct tls_context *tls, struct err *er
                                     .net = r->env->net,
                                     .tls = tls,
                                     .listen_fd = role_env_socket(r->env, ROLE_SOCKET_RESCUE),
+                                    .group = &r->connections,
                                     .handlers = &rescue_handlers,
                                     .ctx = &r->server};
     int rc = http_server_new(&o, &r->http);
@@ -110,6 +113,14 @@ static int use_identity(struct rescue *r, const struct json *found, struct err *
     return r->http ? 0 : listen_with(r, id.tls, err);
 }
 
+static void use_revocations(struct rescue *r, const struct json *found)
+{
+    int rc = revocation_list_load(&r->server.revocations, json_path_str(found, "revocations"));
+    if (rc < 0)
+        log_err("revoked certificates may be accepted: node/%s: %s", REVOCATIONS_FILE, err_text(rc));
+    revocation_list_enforce(&r->server.revocations, &r->connections);
+}
+
 /* If the data directory hangs or is unusable, join.ca_hash can still admit an administrator. */
 static void identified(void *ctx, const struct operation_result *result)
 {
@@ -118,6 +129,8 @@ static void identified(void *ctx, const struct operation_result *result)
     r->identifying = false;
     if (result->rc == -E_UNAVAILABLE) /* the node is shutting down */
         return;
+    if (result->rc == 0)
+        use_revocations(r, result->body);
     int rc = result->rc < 0 ? err_set(&err, -result->rc, "%s", result->message)
                             : use_identity(r, result->body, &err);
     if (rc == 0)
@@ -181,6 +194,7 @@ int rescue_role_run(struct role_env *env, struct err *err)
                                   .appliance = env->start.appliance}};
     r.server.operations = operation_client_init(&r.operations, env);
     log_service_init(&r.server.logs, env->loop, r.server.operations);
+    conn_group_init(&r.connections);
     loop_timer_init(&r.tick, tick, &r);
     role_env_on_message(env, received, &r);
     role_env_on_addrs(env, identify, &r);
@@ -195,6 +209,7 @@ int rescue_role_run(struct role_env *env, struct err *err)
     if (r.http)
         http_server_free(r.http);
     log_service_done(&r.server.logs);
+    revocation_list_done(&r.server.revocations);
     tls_context_release(r.tls);
     crypto_key_free(r.key);
     return rc;

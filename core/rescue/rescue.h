@@ -8,7 +8,8 @@
  *   PUT    /configuration        replaces keelson.yaml; ?dryRun=All only validates
  *   DELETE /configuration/api    discards the configuration that the API has delivered
  *
- * A client needs a certificate of the cluster's CA in the group system:masters (identity.h).
+ * A client needs a certificate of the cluster's CA (identity.h) in the group system:masters or
+ * keelson:admins, which is not in the node's copy of the CertificateRevocations.
  *
  * The supervisor holds the port, and starts the role for a connection, or to have the console
  * show how to connect. The role exits when it has been idle for a while.

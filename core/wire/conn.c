@@ -43,6 +43,7 @@ struct conn {
     struct loop_timer timer;
     struct loop_task send;  /* what this turn wrote */
     struct loop_task again; /* bytes that were unread, or TLS that holds more plain text */
+    struct list in_group;
     struct tls *tls;
     struct buf out; /* plain connection: unsent bytes; TLS: plain text not yet encrypted */
     struct buf unread;
@@ -85,6 +86,7 @@ static void release(struct conn *c)
     if (c->state == CLOSED)
         return;
     c->state = CLOSED;
+    list_remove(&c->in_group);
     loop_fd_remove(c->loop, &c->fd);
     loop_timer_cancel(c->loop, &c->timer);
     loop_task_cancel(&c->again);
@@ -623,6 +625,7 @@ static int make(const struct conn_options *o, struct conn **ret_conn)
     c->ctx = o->ctx;
     c->bulk = o->bulk;
     c->linger_ms = o->linger_ms ? o->linger_ms : LINGER_MS;
+    list_init(&c->in_group);
     buf_init(&c->out, CONN_OUTPUT_MAX);
     buf_init(&c->unread, CONN_OUTPUT_MAX);
     loop_fd_init(&c->fd, on_fd, c);
@@ -649,6 +652,8 @@ static int start(struct conn *c, const struct conn_options *o, int fd, enum stat
         mem_free(c);
         return rc;
     }
+    if (o->group)
+        list_push_back(&o->group->members, &c->in_group);
     if (state != OPEN)
         loop_timer_set(c->loop, &c->timer, o->handshake_ms ? o->handshake_ms : HANDSHAKE_MS);
     return 0;
@@ -717,6 +722,29 @@ void conn_allow_backpressure(struct conn *c)
 void conn_keep_input(struct conn *c)
 {
     c->keep_input = true;
+}
+
+void conn_group_init(struct conn_group *g)
+{
+    list_init(&g->members);
+}
+
+void conn_group_abort(struct conn_group *g, bool (*matches)(const void *ctx, struct conn *c),
+                      const void *ctx, int rc, const char *message)
+{
+    struct list chosen;
+    struct conn *c, *next;
+    list_init(&chosen);
+    LIST_EACH_SAFE(c, next, &g->members, in_group)
+        if (c->state >= OPEN && matches(ctx, c)) {
+            list_remove(&c->in_group);
+            list_push_back(&chosen, &c->in_group);
+        }
+    while ((c = LIST_FIRST(&chosen, struct conn, in_group))) { /* an owner may free others */
+        enter(c);
+        end(c, rc, message);
+        leave(c);
+    }
 }
 
 struct tls *conn_tls(struct conn *c)

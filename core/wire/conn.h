@@ -30,6 +30,11 @@ enum { CONN_STALL_MS = 60 * 1000 };
  * each one hide a slow reader's progress from the previous one. */
 enum { CONN_RELAYED_LINGER_MS = 5 * 60 * 1000 };
 
+/* Connections that can be aborted together, whoever owns them by then. It must outlive them. */
+struct conn_group {
+    struct list members;
+};
+
 struct conn_options {
     struct loop *loop;
     struct net net;
@@ -38,6 +43,7 @@ struct conn_options {
     int handshake_ms;                     /* connect and handshake together; 0: 10 s */
     bool bulk;                            /* `data` may get 64 KB at once, not only 16 */
     int linger_ms;                        /* of conn_finish; 0: 10 s */
+    struct conn_group *group;             /* or NULL */
     const struct conn_handlers *handlers; /* kept */
     void *ctx;
 };
@@ -90,6 +96,12 @@ struct conn_sample { /* zeroed before the first use */
  * owners with their own timer, who call it CONN_SAMPLES times per timeout. Makes a system call. */
 bool conn_output_advanced(struct conn *c, struct conn_sample *sample);
 enum { CONN_SAMPLES = 4 };
+
+void conn_group_init(struct conn_group *g);
+/* Ends the established connections that `matches` selects, and drops their output. Their owners
+ * get `closed` during the call, so it must not be made from one of their callbacks. */
+void conn_group_abort(struct conn_group *g, bool (*matches)(const void *ctx, struct conn *c),
+                      const void *ctx, int rc, const char *message);
 
 struct tls *conn_tls(struct conn *c); /* NULL when plain; for the peer's certificate */
 bool conn_is_open(const struct conn *c);

@@ -46,12 +46,6 @@ static bool put_issuer(struct buf *b, const mbedtls_x509_name *name)
     return true;
 }
 
-void cert_serial(uint8_t ret_serial[CERT_SERIAL_BYTES])
-{
-    crypto_random(ret_serial, CERT_SERIAL_BYTES);
-    ret_serial[0] = (uint8_t)((ret_serial[0] & 0x7f) | 0x01);
-}
-
 static void cert_time(int64_t s, char out[16])
 {
     time_t t = (time_t)s;
@@ -172,7 +166,7 @@ static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_us
 
     if (cert_subject_text(p, i->subject, sizeof i->subject) < 0)
         return MBEDTLS_ERR_X509_BUFFER_TOO_SMALL;
-    cert_serial(serial);
+    cert_serial(p->issued_s, serial);
     cert_time(p->not_before_s, from);
     cert_time(p->not_after_s, until);
     mbedtls_x509write_crt_set_version(&i->write, MBEDTLS_X509_CRT_VERSION_3);
@@ -300,10 +294,12 @@ int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err 
         info.use |= CERT_USE_CA;
     info.not_before_s = seconds(&c->valid_from);
     info.not_after_s = seconds(&c->valid_to);
+    info.issued_s = cert_serial_issued_s(str_make(c->serial.p, c->serial.len), info.not_before_s);
     sha256_of(str_make(c->raw.p, c->raw.len), info.fingerprint);
     info.subject_id = cert_name_id(str_make(c->subject_raw.p, c->subject_raw.len));
     info.issuer_id = cert_name_id(str_make(c->issuer_raw.p, c->issuer_raw.len));
     info.forbids_sub_ca = c->MBEDTLS_PRIVATE(max_pathlen) == 1; /* mbedTLS adds 1 */
+    sha256_of(str_make(c->pk_raw.p, c->pk_raw.len), info.public_hash);
     *ret_info = info;
     return 0;
 }

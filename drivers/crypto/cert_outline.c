@@ -3,6 +3,7 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
+#include "drivers/crypto/cert_serial.h"
 #include "drivers/crypto/openssl_util.h"
 #include "port/crypto.h"
 
@@ -25,6 +26,19 @@ static bool hash_der(int n, unsigned char **der, uint8_t ret_digest[SHA256_BYTES
     return n > 0;
 }
 
+bool openssl_public_hash(const X509 *cert, uint8_t ret_digest[SHA256_BYTES])
+{
+    unsigned char *der = NULL;
+    return hash_der(i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der), &der, ret_digest);
+}
+
+int64_t openssl_issued_s(const X509 *cert, int64_t not_before_s)
+{
+    const ASN1_INTEGER *serial = X509_get0_serialNumber(cert);
+    return cert_serial_issued_s(
+        str_make(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial)), not_before_s);
+}
+
 static bool is_ca(const X509 *cert)
 {
     BASIC_CONSTRAINTS *constraints = X509_get_ext_d2i(cert, NID_basic_constraints, NULL, NULL);
@@ -42,7 +56,8 @@ int cert_outline(struct str pem, struct cert_outline *ret_outline)
         cert && read_time(X509_get0_notBefore(cert), &o.not_before_s) &&
         read_time(X509_get0_notAfter(cert), &o.not_after_s) &&
         hash_der(i2d_X509(cert, &der), &der, o.fingerprint) &&
-        hash_der(i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der), &der, o.public_hash);
+        openssl_public_hash(cert, o.public_hash);
+    o.issued_s = ok ? openssl_issued_s(cert, o.not_before_s) : 0;
     o.is_ca = ok && is_ca(cert);
     X509_free(cert);
     if (!ok)

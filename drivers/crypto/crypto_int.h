@@ -6,6 +6,7 @@
 #include <mbedtls/pk.h>
 #include <mbedtls/x509_crt.h>
 
+#include "drivers/crypto/cert_serial.h"
 #include "port/crypto.h"
 
 struct crypto_key {
@@ -21,8 +22,6 @@ int crypto_rng(void *ctx, unsigned char *p, size_t n); /* mbedTLS's f_rng */
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing);
 /* What a parsed certificate says. */
 int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err *err) MUST_CHECK;
-enum { CERT_SERIAL_BYTES = 16 };
-void cert_serial(uint8_t ret_serial[CERT_SERIAL_BYTES]); /* random, big-endian, positive */
 /* As cert_issue, with these MBEDTLS_X509_KU_* bits; 0: without that extension. */
 int cert_write(const struct cert_profile *profile, unsigned key_usage, const struct crypto_key *subject,
                const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,

@@ -36,6 +36,7 @@ static int issue_profile(const struct csr *csr, const struct csr_grant *grant,
                              .dns_count = info->dns_count,
                              .ip_count = info->ip_count,
                              .use = grant->use,
+                             .issued_s = grant->issued_s,
                              .not_before_s = grant->not_before_s,
                              .not_after_s = grant->not_after_s};
     for (size_t i = 0; i < info->dns_count; i++)
@@ -93,7 +94,7 @@ static bool add_extensions(X509 *cert, X509 *issuer, const struct csr *csr,
 static bool fill(X509 *cert, X509 *issuer, const struct csr *csr, const struct csr_grant *grant)
 {
     uint8_t serial[CERT_SERIAL_BYTES];
-    cert_serial(serial);
+    cert_serial(grant->issued_s, serial);
     return X509_set_version(cert, X509_VERSION_3) &&
            ASN1_STRING_set(X509_get_serialNumber(cert), serial, sizeof serial) &&
            X509_set_issuer_name(cert, X509_get_subject_name(issuer)) &&

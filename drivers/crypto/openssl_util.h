@@ -8,7 +8,7 @@
 #include <openssl/evp.h>
 #include <openssl/x509.h>
 
-#include "base/str.h"
+#include "port/crypto.h"
 
 static inline const unsigned char *bytes_of(struct str s)
 {
@@ -24,6 +24,10 @@ EVP_PKEY *openssl_read_private_key(struct str pem);
 EVP_PKEY *openssl_read_public_key(struct str pem);
 /* PEM or DER. */
 X509_REQ *openssl_read_request(struct str text);
+
+/* As cert_info has them. False: out of memory. */
+bool openssl_public_hash(const X509 *cert, uint8_t ret_digest[SHA256_BYTES]);
+int64_t openssl_issued_s(const X509 *cert, int64_t not_before_s);
 
 enum signature_scheme {
     SCHEME_DEFAULT,   /* RSA PKCS #1 v1.5, ECDSA in DER, or Ed25519 */

@@ -4,6 +4,7 @@
  * roles (system:public-info-viewer, keelson:cluster-info), as for everybody.
  */
 #include "api/auth/auth.h"
+#include "api/auth/revocations.h"
 #include "api/auth/tokens.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -90,7 +91,13 @@ static int take_certificate(struct api_request *r, const struct api_peer *peer)
                     json_array_at(a, r->user.extra, "authentication.kubernetes.io/credential-id"),
                     json_new_cstr(a, arena_printf(a, "X509SHA256=%s", peer->cert_fingerprint)));
     }
-    return take_peer(r, peer->cert_user, peer->cert_groups);
+    int rc = take_peer(r, peer->cert_user, peer->cert_groups);
+    if (rc != 0)
+        return rc;
+    r->certificate = (struct request_certificate){.user = r->user.name, .issued_s = peer->cert_issued_s};
+    if (peer->cert_public_hash)
+        memcpy(r->certificate.public_hash, peer->cert_public_hash, SHA256_BYTES);
+    return revocations_check(r);
 }
 
 /* A node whose certificate has expired, and has not been revoked, may only request a new one. */

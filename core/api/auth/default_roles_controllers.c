@@ -176,6 +176,7 @@ const struct default_role default_roles_controllers[] = {
          "create patch|rbac.authorization.k8s.io|rolebindings roles|ingress\n"
          "create|networking.k8s.io|ingressclasses\nupdate|networking.k8s.io|ingresses/status\n"
          "create|gateway.networking.k8s.io|gatewayclasses\nupdate|gateway.networking.k8s.io|*/status\n" EVENTS),
+    ROLE("revocation-controller", "patch|machine.keelson.dev|nodemachines\n"),
     ROLE("upgrade-controller",
          "update|machine.keelson.dev|upgrades upgrades/status nodemachines/release\n"
          "patch|machine.keelson.dev|nodemachines\ncreate delete|machine.keelson.dev|backups\n"

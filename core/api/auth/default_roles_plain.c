@@ -1,6 +1,7 @@
 /* The default roles of people, nodes and components. See default_roles.h. */
 #include "api/auth/default_roles.h"
 #include "base/identities.h"
+#include "port/credentials.h"
 
 #define READ  "get list watch"
 #define WRITE "create delete deletecollection patch update"
@@ -216,6 +217,7 @@ const struct default_role default_roles_plain[] = {
 
 const struct default_binding default_bindings[] = {
     {NULL, "cluster-admin", "ClusterRole", "cluster-admin", MASTERS},
+    {NULL, ADMIN_GROUP, "ClusterRole", "cluster-admin", "Group:" ADMIN_GROUP},
     {NULL, "system:monitoring", "ClusterRole", "system:monitoring", "Group:system:monitoring"},
     {NULL, "system:discovery", "ClusterRole", "system:discovery", ANYBODY},
     {NULL, "system:basic-user", "ClusterRole", "system:basic-user", ANYBODY},

@@ -312,6 +312,8 @@ static bool allow_other(struct api *api, const struct auth_ask *ask, const char 
         return allow_certificate_request(api, ask, node, reason);
     if (cstr_eq(group, "certificates.k8s.io") && cstr_eq(resource, "clustertrustbundles"))
         return verb_in(ask, "get list watch");
+    if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "certificaterevocations"))
+        return verb_in(ask, "get list watch");
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "nodemachines"))
         return allow_machine(ask, node, reason);
     *ret_decided = false;

@@ -75,6 +75,7 @@ static const struct kind *const own[] = {
     &kind_node_machine,
     &kind_scheduled_scaler,
     &kind_address_pool,
+    &kind_certificate_revocation,
 };
 
 static const struct kind generic = {.group = "", .resource = ""};

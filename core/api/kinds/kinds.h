@@ -16,6 +16,7 @@ extern const struct kind kind_api_service, kind_pod, kind_deployment, kind_repli
     kind_custom_resource_definition, kind_mutating_webhooks, kind_validating_webhooks,
     kind_admission_policy, kind_admission_binding, kind_resource_quota;
 
+extern const struct kind kind_certificate_revocation; /* in machine/ */
 extern const struct kind kind_node_configuration, kind_upgrade; /* in machine/ */
 extern const struct kind kind_key_rotation;
 extern const struct kind kind_mutating_policy, kind_mutating_binding, kind_trust_bundle,

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "client/node_certificates.h"
 #include "codec/pem.h"
+#include "port/credentials.h"
 #include "port/crypto.h"
 
 static const char group[] = "certificates.k8s.io";
@@ -21,7 +22,6 @@ static const char group[] = "certificates.k8s.io";
 enum {
     PENDING_S = 24 * 3600, /* how long upstream keeps them */
     DECIDED_S = 3600,
-    LIFE_S = 365 * 24 * 3600,
     REQUEST_MOST = 64 * 1024,
     PEM_MOST = 32 * 1024,
     SERVING_AGAIN_MS = 10 * 1000,
@@ -267,15 +267,27 @@ static void granted(void *arg, int rc, struct str pem, struct str why)
     question_answered(q);
 }
 
+static int64_t lifetime_s(struct arena *a, const struct json *request)
+{
+    int64_t seconds = json_path_i64(request, "spec.expirationSeconds", CLIENT_LIFETIME_MAX_S);
+    if (seconds <= CLIENT_LIFETIME_MAX_S)
+        return seconds;
+    struct csr_info *info = arena_zalloc(a, sizeof *info);
+    if (info && signer_of(request) == CTL_SIGNER_CLIENT && csr_parse(request_pem(a, request), info, NULL) == 0)
+        for (size_t i = 0; i < info->org_count; i++)
+            if (cstr_eq(info->orgs[i], ADMIN_GROUP))
+                return seconds < ADMIN_LIFETIME_MAX_S ? seconds : ADMIN_LIFETIME_MAX_S;
+    return CLIENT_LIFETIME_MAX_S;
+}
+
 static int ask_grant(struct certificates *c, struct arena *a, const char *key,
                      const struct json *request)
 {
     struct ctl *ctl = c->unit.ctl;
-    int64_t seconds = json_path_i64(request, "spec.expirationSeconds", LIFE_S);
     struct ctl_grant g = {.signer = signer_of(request),
                           .usage = usages_of(request),
                           .csr_pem = request_pem(a, request),
-                          .seconds = (uint32_t)(seconds < LIFE_S ? seconds : LIFE_S)};
+                          .seconds = (uint32_t)lifetime_s(a, request)};
     struct question *q = question_new(&c->questions, key, json_path_cstr(request, "metadata.uid"), PEM_MOST);
     if (!q)
         return -E_NOMEM;

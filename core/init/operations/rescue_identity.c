@@ -16,8 +16,10 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/clock.h"
 #include "keys/ca_set.h"
+#include "port/credentials.h"
 #include "port/file.h"
 #include "port/secret_file.h"
+#include "wire/revocation_list.h"
 
 enum { PEM_MAX_BYTES = 32 * 1024 };
 
@@ -147,6 +149,26 @@ static int use_ca_set(struct operation_call *call, struct str text, const struct
     return rc;
 }
 
+static int add_revocations(struct operation_call *call, struct err *err)
+{
+    int data_fd, fd;
+    size_t n;
+    if (file_open_dir(FILE_HERE, call->data_dir, &data_fd, NULL) < 0)
+        return 0;
+    int rc = path_open_plain(data_fd, "node/" REVOCATIONS_FILE, O_RDONLY | O_NONBLOCK, false, &fd);
+    close(data_fd);
+    if (rc < 0)
+        return 0;
+    CLEANUP_FREE char *text = mem_alloc(REVOCATION_LIST_MAX_BYTES);
+    rc = text ? file_read_fd(fd, text, REVOCATION_LIST_MAX_BYTES, &n, err)
+              : err_set(err, E_NOMEM, "out of memory");
+    close(fd);
+    if (rc < 0)
+        return err_wrap(err, rc, "node/" REVOCATIONS_FILE);
+    json_set_str(call->arena, call->result, "revocations", str_make(text, n));
+    return 0;
+}
+
 int operation_rescue_identity(struct operation_call *call, struct err *err)
 {
     CLEANUP_BUF struct buf anchors;
@@ -158,8 +180,8 @@ int operation_rescue_identity(struct operation_call *call, struct err *err)
     buf_init(&anchors, (size_t)4 * PEM_MAX_BYTES);
     machine_net_of_host(&(struct net_addr){0}, &net);
     setup_forget_key(call->key_fd);
-    int rc = logs_drop_rights(err);
-    if (rc < 0)
+    int rc = add_revocations(call, err);
+    if (rc < 0 || (rc = logs_drop_rights(err)) < 0)
         return rc;
     if (c.rotated)
         json_set_bool(call->arena, call->result, "rotated", true);

@@ -11,6 +11,7 @@ struct control_front {
     struct api *api;
     struct front_link *link; /* NULL while front is away */
     struct certificate_usage *usage;
+    struct api_revocations_listener revocations;
     void (*broken)(void *ctx, int code, const char *message);
     void *ctx;
 };
@@ -104,6 +105,8 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     call.peer.cert_user = r->user;
     call.peer.cert_groups = r->groups;
     call.peer.cert_fingerprint = r->fingerprint;
+    call.peer.cert_public_hash = r->public_hash;
+    call.peer.cert_issued_s = r->issued_s;
     call.peer.cert_problem = r->problem;
     call.peer.authorization = r->authorization;
     call.peer.address = r->address;
@@ -148,6 +151,13 @@ static void on_closed(void *ctx, int rc)
         f->broken(f->ctx, E_LIMIT, "front is not reading responses: the send queue is full");
 }
 
+static void revocations_changed(void *ctx, struct str text)
+{
+    struct control_front *f = ctx;
+    if (f->link)
+        front_link_send_revocations(f->link, text);
+}
+
 static void linked(void *ctx, int fd)
 {
     static const struct front_link_handlers handlers = {on_request, on_cancelled, on_drained, on_closed};
@@ -159,6 +169,8 @@ static void linked(void *ctx, int fd)
         log_err("link to front: %s", err_text(rc));
         f->env->net.ops->close(f->env->net.ctx, fd);
     }
+    list_remove(&f->revocations.link);
+    api_revocations_listen(f->api, &f->revocations);
 }
 
 int control_front_new(struct role_env *env, enum role_id front, struct api *api,
@@ -172,6 +184,8 @@ int control_front_new(struct role_env *env, enum role_id front, struct api *api,
     f->api = api;
     f->broken = broken;
     f->ctx = ctx;
+    f->revocations = (struct api_revocations_listener){.changed = revocations_changed, .ctx = f};
+    list_init(&f->revocations.link);
     role_env_on_link(env, front, linked, f);
     *ret_front = f;
     return 0;
@@ -186,6 +200,7 @@ void control_front_free(struct control_front *f)
 {
     if (!f)
         return;
+    list_remove(&f->revocations.link);
     front_link_free(f->link);
     mem_free(f);
 }

@@ -180,11 +180,24 @@ void request_take_upgrade(struct request *q, const struct http_head *head)
     q->protocols = arena_str(&q->arena, buf_str(&all));
 }
 
+static bool is_revoked(const struct server *s, struct http_request *r)
+{
+    struct cert_info peer;
+    struct err err = {0};
+    return s->revocations.list.users.count && http_request_peer_cert(r, &peer, &err) == 0 &&
+           revocation_list_has_cert(&s->revocations.list, &peer);
+}
+
 static void on_begin(void *server_ctx, struct http_request *r, const struct http_head *head)
 {
     struct server *s = server_ctx;
     struct err err = {0};
     struct str path, query;
+    if (is_revoked(s, r)) {
+        http_request_set_ctx(r, NULL);
+        http_reply_status(r, 401, "Unauthorized: " REVOKED_MESSAGE);
+        return;
+    }
     if (s->node->layer_server && cstr_eq(head->method, "GET") && str_starts(head->target, STR(LAYER_SERVER))) {
         http_request_set_ctx(r, NULL);
         layer_server_respond(s->node->layer_server, r, head->target);
@@ -269,10 +282,13 @@ int server_new(struct node *n, int listen_fd, struct server **ret_server)
     list_init(&s->requests);
     list_init(&s->upgrades);
     log_service_init(&s->logs, n->loop, n->o.operations);
+    node_revocations_init(&s->revocations, n);
     struct http_server_options o = {.loop = n->loop, .net = n->o.net, .tls = n->o.serving,
-                                    .listen_fd = listen_fd, .handlers = &handlers, .ctx = s};
+                                    .listen_fd = listen_fd, .group = &s->revocations.connections,
+                                    .handlers = &handlers, .ctx = s};
     int rc = http_server_new(&o, &s->http);
     if (rc < 0) {
+        node_revocations_done(&s->revocations);
         mem_free(s);
         return rc;
     }
@@ -294,5 +310,6 @@ void server_free(struct server *s)
         request_free(q);
     }
     log_service_done(&s->logs);
+    node_revocations_done(&s->revocations);
     mem_free(s);
 }

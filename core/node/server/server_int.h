@@ -4,6 +4,7 @@
 
 #include "logs/log_service.h"
 #include "node/server/logread.h"
+#include "node/server/revocations.h"
 #include "node/server/server.h"
 #include "node/server/streams.h"
 #include "wire/http/http_server.h"
@@ -16,6 +17,7 @@ struct server {
     struct list upgrades; /* struct upgrade */
     unsigned reviews;     /* under way */
     struct log_service logs;
+    struct node_revocations revocations;
     struct stream_tokens *stream_tokens; /* or NULL */
 };
 

@@ -477,6 +477,27 @@ static void address_pool_cells(struct printers_row *row, const struct json *o)
     printers_put_created(row, o);
 }
 
+static void revocation_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    printers_put(row, json_path_cstr(o, "spec.user"));
+    printers_put_or(row, json_path_cstr(o, "spec.issuedBefore"), "<any>");
+    printers_put_or(row, json_path_cstr(o, "spec.publicKeySHA256"), "<all>");
+    printers_put_created(row, o);
+    printers_put(row, json_path_cstr(o, "spec.reason"));
+}
+
+static void client_certificate_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    printers_put(row, json_path_cstr(o, "spec.user"));
+    printers_put_joined(row, json_path(o, "spec.groups"), "", "<none>");
+    printers_put(row, json_path_cstr(o, "spec.expirationTime"));
+    printers_put(row, json_path_cstr(o, "spec.requestedBy"));
+    printers_put_created(row, o);
+    printers_put(row, json_path_cstr(o, "spec.publicKeySHA256"));
+}
+
 static void address_group_cells(struct printers_row *row, const struct json *o)
 {
     const struct json *namespaces = json_path(o, "spec.namespaceSelector");
@@ -619,6 +640,8 @@ const struct printers_kind printers_others[] = {
      priority_level_cells},
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Upload|Age|Message+", backup_cells},
     {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
+    {"machine.keelson.dev", "certificaterevocations", "Name|User|Issued Before|Key|Age|Reason", revocation_cells},
+    {"machine.keelson.dev", "clientcertificates", "Name|User|Groups|Expires|Requested By|Age|Key+", client_certificate_cells},
     {"machine.keelson.dev", "addresspools", "Name|Addresses|On Request|Age", address_pool_cells},
     {"machine.keelson.dev", "nodeconfigurations", "Name|Phase|Updated|Age|Message", node_configuration_cells},
     {"machine.keelson.dev", "upgrades", "Name|Version|Phase|Upgraded|Age|Message|Image+", upgrade_cells},

@@ -501,6 +501,13 @@ void http2_trailers(struct http_request *r, const struct http_header *fields, si
         reset(r->h2, r->stream, NGHTTP2_INTERNAL_ERROR);
 }
 
+void http2_go_away(struct http_request *r)
+{
+    /* It leaves with the response. Without memory, the next request tries again. */
+    (void)nghttp2_submit_goaway(r->h2->session, NGHTTP2_FLAG_NONE,
+                                nghttp2_session_get_last_proc_stream_id(r->h2->session), NGHTTP2_NO_ERROR, NULL, 0);
+}
+
 void http2_unhurried(struct http_request *r)
 {
     r->unhurried = true;

@@ -28,6 +28,7 @@ void http2_write(struct http_request *r, struct str bytes);
 void http2_give(struct http_request *r, struct buf *bytes);
 void http2_end(struct http_request *r, bool give_up); /* r may live on until the peer has it all */
 void http2_trailers(struct http_request *r, const struct http_header *fields, size_t count);
+void http2_go_away(struct http_request *r); /* no further stream on its connection */
 void http2_unhurried(struct http_request *r);
 void http2_pause(struct http_request *r, bool paused);
 

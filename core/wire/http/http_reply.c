@@ -215,3 +215,11 @@ void http_request_close_after(struct http_request *r)
 {
     r->close = true;
 }
+
+void http_request_reconnect(struct http_request *r)
+{
+    if (r->stream)
+        http2_go_away(r);
+    else
+        http_request_close_after(r);
+}

@@ -26,6 +26,7 @@ struct http_server {
     struct loop *loop;
     struct net net;
     struct tls_context *tls;
+    struct conn_group *group;
     bool http2;
     uint32_t streams;
     struct http_body_limit body_limit;
@@ -310,7 +311,7 @@ int http_server_take(struct http_server *s, struct conn *c, const struct net_add
 /* Takes fd over in every case. */
 static int adopt(struct http_server *s, int fd, const struct net_addr *peer)
 {
-    struct conn_options o = {.loop = s->loop, .net = s->net, .tls = s->tls, .handshake_ms = HEAD_MS};
+    struct conn_options o = {.loop = s->loop, .net = s->net, .tls = s->tls, .handshake_ms = HEAD_MS, .group = s->group};
     struct conn *c;
     int rc = conn_adopt(&o, fd, &c);
     if (rc < 0)
@@ -368,6 +369,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **re
     s->loop = o->loop;
     s->net = o->net;
     s->tls = o->tls;
+    s->group = o->group;
     s->http2 = o->http2 && !o->tls;
     s->streams = o->streams;
     s->body_limit = o->body_limit.ms ? o->body_limit : (struct http_body_limit){BODY_STEP, BODY_MS};

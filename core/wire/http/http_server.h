@@ -38,6 +38,7 @@ struct http_server_options {
     uint32_t streams;   /* of one HTTP/2 connection at once; 0: 250 */
     struct http_body_limit body_limit;           /* zeroed: 4 KB in 30 s */
     int listen_fd;                               /* taken over on success; non-blocking; -1: none */
+    struct conn_group *group;                    /* of accepted connections, or NULL */
     const struct http_server_handlers *handlers; /* kept */
     void *ctx;
 };
@@ -86,6 +87,8 @@ void http_reply_whole(struct http_request *r, int status, const char *content_ty
 void http_request_head_only(struct http_request *r);
 /* The connection is closed after this answer. Before http_reply. */
 void http_request_close_after(struct http_request *r);
+/* The client has to open another connection for further requests. Before http_reply. */
+void http_request_reconnect(struct http_request *r);
 /*
  * After reply with length -1 on an HTTP/2 stream, before end: fields sent behind the body. Copied.
  * Dropped where the request came over HTTP/1.

@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "codec/pem.h"
+#include "drivers/crypto/openssl_util.h"
 
 #define PEM_BEGIN STR("-----BEGIN ")
 
@@ -281,8 +282,10 @@ int openssl_cert_info(X509 *cert, struct cert_info *ret_info, struct err *err)
     if (!read_subject(X509_get_subject_name(cert), &info))
         return err_set(err, E_BAD_REQUEST,
                        "certificate: its subject has too many or too long names");
-    if (!X509_digest(cert, EVP_sha256(), info.fingerprint, NULL))
+    if (!X509_digest(cert, EVP_sha256(), info.fingerprint, NULL) ||
+        !openssl_public_hash(cert, info.public_hash))
         return err_set(err, E_NOMEM, "certificate: out of memory");
+    info.issued_s = openssl_issued_s(cert, info.not_before_s);
     info.use = openssl_cert_use(cert) | (info.is_ca ? CERT_USE_CA : 0);
     info.subject_id = name_id(X509_get_subject_name(cert));
     info.issuer_id = name_id(X509_get_issuer_name(cert));

@@ -2,11 +2,12 @@
  * CertificateSigningRequest (pkg/registry/certificates): who asks is noted by us, what is asked is
  * fixed; who may approve or sign for a signer says so by the verbs "approve" and "sign" on it.
  */
+#include "api/kinds/access/certificate_issue.h"
 #include "api/kinds/kinds.h"
 #include "api/status.h"
 #include "codec/names.h"
 
-enum { REQUEST_MOST = 64 * 1024, SHORTEST_S = 600 };
+enum { SHORTEST_S = 600 };
 
 static const char *const usages[] = {
     "any",           "cert sign",        "client auth",     "code signing",
@@ -58,8 +59,10 @@ static void prepare_update(struct write *w)
 {
     if (!w->subresource[0])
         json_set(w->a, w->object, "spec", json_clone(w->a, json_get(w->old, "spec")));
-    if (cstr_eq(w->subresource, "status"))
+    if (cstr_eq(w->subresource, "status")) {
         keep_decisions(w);
+        certificate_withhold_revoked(w);
+    }
     for (struct json *c = json_first(json_path(w->object, "status.conditions")); c; c = c->next) {
         set_missing(w->a, c, "lastUpdateTime", w->now);
         set_missing(w->a, c, "lastTransitionTime", w->now);
@@ -67,15 +70,6 @@ static void prepare_update(struct write *w)
 }
 
 /* ---- what is asked ---- */
-
-/* The PEM text of spec.request; "" when it is no base64. */
-static struct str request_text(struct write *w)
-{
-    struct str text = json_path_str(w->object, "spec.request");
-    char *to = text.n && text.n <= REQUEST_MOST ? arena_alloc(w->a, text.n / 4 * 3 + 4) : NULL;
-    size_t n;
-    return to && base64_decode(to, &n, text) == 0 ? str_make(to, n) : STR("");
-}
 
 static bool known_usage(struct str u)
 {
@@ -144,7 +138,7 @@ static void validate(struct write *w)
         validate_conditions(w);
         return;
     }
-    struct str text = request_text(w);
+    struct str text = certificate_field_pem(w, "spec.request");
     if (str_find(text, STR("-----BEGIN CERTIFICATE REQUEST-----")) < 0)
         err_set(&err, E_INVALID, "PEM block type must be CERTIFICATE REQUEST");
     if (err.text[0] || !info || csr_parse(text, info, &err) < 0)
@@ -201,7 +195,7 @@ static int restrict_subject(struct write *w)
     CLEANUP_FREE struct csr_info *info = mem_zalloc(sizeof *info);
     if (!str_is(json_path_str(w->object, "spec.signerName"), "kubernetes.io/kube-apiserver-client"))
         return 0;
-    if (!info || csr_parse(request_text(w), info, NULL) < 0)
+    if (!info || csr_parse(certificate_field_pem(w, "spec.request"), info, NULL) < 0)
         return fail_memory(w->r);
     for (size_t i = 0; i < info->org_count; i++)
         if (cstr_eq(info->orgs[i], "system:masters"))
@@ -221,14 +215,16 @@ static bool changed(const struct write *w, const char *path)
 
 static int commit(struct write *w)
 {
+    int rc = 0;
     if (w->is_create)
         return restrict_subject(w);
-    if (cstr_eq(w->subresource, "approval"))
-        return require(w, "approve");
+    if (cstr_eq(w->subresource, "approval") && (rc = require(w, "approve")) == 0)
+        rc = certificate_check_admin_approval(w);
     if (cstr_eq(w->subresource, "status") &&
-        (changed(w, "status.certificate") || changed(w, "status.conditions")))
-        return require(w, "sign");
-    return 0;
+        (changed(w, "status.certificate") || changed(w, "status.conditions")) &&
+        (rc = require(w, "sign")) == 0)
+        rc = certificate_record_issue(w);
+    return rc;
 }
 
 static const struct kind_field fields[] = {{SELECTABLE("spec.signerName")}, {.selector = NULL}};

@@ -1,0 +1,124 @@
+/* See revocations.h. */
+#include "api/auth/revocations.h"
+
+#include "api/server.h"
+#include "api/status.h"
+
+/* Listeners close connections. The delay lets the response reach a client that revokes itself. */
+enum { NOTIFY_DELAY_MS = 100 };
+
+struct revocations {
+    struct api *api;
+    struct store_watch *watch;
+    struct revocation_list list;
+    struct buf text;
+    bool stale, unannounced;
+    struct loop_timer notify;
+    struct list listeners;
+};
+
+static bool append_stored(void *ctx, struct store_value *v)
+{
+    struct buf *text = ctx;
+    CLEANUP_ARENA struct arena a = {0};
+    struct json *object;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (json_parse(&a, store_value_bytes(v), NULL, &object, NULL) < 0)
+        text->failed = true;
+    else
+        revocation_list_write(text, object);
+    return !text->failed;
+}
+
+const struct revocation_list *revocations_current(struct api *api)
+{
+    struct revocations *all = api->revocations;
+    struct store_snapshot *snap;
+    if (!all->stale)
+        return &all->list;
+    if (store_snapshot_take(api->store, &snap) < 0)
+        return NULL;
+    buf_done(&all->text);
+    buf_init(&all->text, REVOCATION_LIST_MAX_BYTES);
+    store_snapshot_range(snap, STR(REVOCATIONS_KEY), STR(REVOCATIONS_KEY_END), append_stored,
+                         &all->text);
+    store_snapshot_release(snap);
+    all->stale = all->text.failed || revocation_list_load(&all->list, buf_str(&all->text)) < 0;
+    return all->stale ? NULL : &all->list;
+}
+
+int revocations_check(struct api_request *r)
+{
+    const struct request_certificate *c = &r->certificate;
+    if (!c->user)
+        return 0;
+    const struct revocation_list *list = revocations_current(r->api);
+    if (!list)
+        return fail_memory(r);
+    if (!revocation_list_has(list, c->user, c->public_hash, c->issued_s))
+        return 0;
+    fail_status(r, 401, "Unauthorized", NULL, "Unauthorized: " REVOKED_MESSAGE);
+    return -E_UNAUTHORIZED;
+}
+
+static void notify(void *ctx)
+{
+    struct revocations *all = ctx;
+    struct api_revocations_listener *listener;
+    if (!revocations_current(all->api))
+        return;
+    all->unannounced = false;
+    LIST_EACH(listener, &all->listeners, link)
+        listener->changed(listener->ctx, buf_str(&all->text));
+}
+
+void revocations_tick(struct api *api)
+{
+    struct revocations *all = api->revocations;
+    if (all->unannounced && !loop_timer_armed(&all->notify))
+        loop_timer_set(api->loop, &all->notify, NOTIFY_DELAY_MS);
+}
+
+static void changed(void *ctx, const struct store_event *e)
+{
+    struct revocations *all = ctx;
+    (void)e;
+    all->stale = all->unannounced = true;
+    revocations_tick(all->api);
+}
+
+void api_revocations_listen(struct api *api, struct api_revocations_listener *listener)
+{
+    struct revocations *all = api->revocations;
+    list_push_back(&all->listeners, &listener->link);
+    if (revocations_current(api))
+        listener->changed(listener->ctx, buf_str(&all->text));
+    else
+        all->unannounced = true;
+}
+
+int revocations_new(struct api *api)
+{
+    struct revocations *all = api->revocations = mem_alloc(sizeof *all);
+    if (!all)
+        return -E_NOMEM;
+    *all = (struct revocations){.api = api, .stale = true};
+    list_init(&all->listeners);
+    loop_timer_init(&all->notify, notify, all);
+    const int rc = store_watch_new(api->store, STR(REVOCATIONS_KEY), store_revision(api->store),
+                                   changed, all, &all->watch);
+    return rc < 0 || revocations_current(api) ? rc : -E_NOMEM;
+}
+
+void revocations_free(struct api *api)
+{
+    struct revocations *all = api->revocations;
+    if (!all)
+        return;
+    if (all->watch)
+        store_watch_free(all->watch);
+    loop_timer_cancel(api->loop, &all->notify);
+    revocation_list_done(&all->list);
+    buf_done(&all->text);
+    mem_free(all);
+}

@@ -1,0 +1,20 @@
+/* The stored CertificateRevocations as a list, which is rebuilt when one of them changes. */
+#ifndef API_AUTH_REVOCATIONS_H
+#define API_AUTH_REVOCATIONS_H
+
+#include "api/request.h"
+#include "wire/revocation_list.h"
+
+#define REVOCATIONS_KEY     "/machine.keelson.dev/certificaterevocations/"
+#define REVOCATIONS_KEY_END "/machine.keelson.dev/certificaterevocations0"
+
+int revocations_new(struct api *api) MUST_CHECK;
+void revocations_free(struct api *api);
+void revocations_tick(struct api *api);
+
+/* Valid until the store changes. NULL: out of memory. */
+const struct revocation_list *revocations_current(struct api *api);
+/* A step (request.h): 401 if the request's client certificate is revoked. */
+int revocations_check(struct api_request *r);
+
+#endif

@@ -1,0 +1,128 @@
+/* See certificate_issue.h. */
+#include "api/kinds/access/certificate_issue.h"
+
+#include "api/auth/auth.h"
+#include "api/auth/revocations.h"
+#include "api/machine/client_certificate.h"
+#include "api/status.h"
+#include "codec/time.h"
+#include "port/credentials.h"
+
+#define CLIENT_SIGNER "kubernetes.io/kube-apiserver-client"
+
+enum { FIELD_MAX_BYTES = 64 * 1024 };
+
+struct str certificate_field_pem(struct write *w, const char *path)
+{
+    const struct str text = json_path_str(w->object, path);
+    char *to = text.n && text.n <= FIELD_MAX_BYTES ? arena_alloc(w->a, text.n / 4 * 3 + 4) : NULL;
+    size_t n;
+    return to && base64_decode(to, &n, text) == 0 ? str_make(to, n) : STR("");
+}
+
+static bool has_client_signer(const struct write *w)
+{
+    return str_is(json_path_str(w->object, "spec.signerName"), CLIENT_SIGNER);
+}
+
+/* The request was valid when it was created, so a failure means that memory ran out. */
+static const struct csr_info *read_request(struct write *w)
+{
+    struct csr_info *info = arena_zalloc(w->a, sizeof *info);
+    if (info && csr_parse(certificate_field_pem(w, "spec.request"), info, NULL) == 0)
+        return info;
+    w->a->failed = true;
+    return NULL;
+}
+
+/* False unless this update delivers a certificate of one of the cluster's signers. */
+static bool read_issued(struct write *w, struct client_certificate *ret)
+{
+    if (json_path_str(w->old, "status.certificate").n ||
+        !json_path_str(w->object, "status.certificate").n ||
+        !str_starts(json_path_str(w->object, "spec.signerName"), STR("kubernetes.io/")))
+        return false;
+    struct client_certificate c = {.requested_by = json_path_cstr(w->object, "spec.username")};
+    const int rc = cert_outline(certificate_field_pem(w, "status.certificate"), &c.outline);
+    const struct csr_info *info = rc < 0 ? NULL : read_request(w);
+    w->a->failed |= rc == -E_NOMEM;
+    if (!info)
+        return false;
+    c.user = info->common_name;
+    for (; c.group_count < info->org_count; c.group_count++)
+        c.groups[c.group_count] = info->orgs[c.group_count];
+    *ret = c;
+    return true;
+}
+
+static const char *find_revocation(struct write *w, const struct revocation_list *list)
+{
+    const int64_t created_ms = time_text_ms(json_path_str(w->old, "metadata.creationTimestamp"), 0);
+    struct client_certificate c;
+    if (!list->users.count || !read_issued(w, &c))
+        return NULL;
+    if (revocation_list_voids_request(list, c.requested_by, created_ms / 1000))
+        return "a certificate of the requester was revoked after this request was made";
+    if (revocation_list_has(list, c.user, c.outline.public_hash, c.outline.issued_s))
+        return "a CertificateRevocation covers this key or user: request again with a new key";
+    return NULL;
+}
+
+void certificate_withhold_revoked(struct write *w)
+{
+    const struct revocation_list *list = revocations_current(w->api);
+    const char *why = list ? find_revocation(w, list) : NULL;
+    w->a->failed |= !list;
+    if (!why)
+        return;
+    struct json *status = json_get(w->object, "status");
+    struct json *failed =
+        json_append(w->a, json_array_at(w->a, status, "conditions"), json_new(w->a, JSON_OBJECT));
+    json_remove(status, "certificate");
+    json_set_cstr(w->a, failed, "type", "Failed");
+    json_set_cstr(w->a, failed, "status", "True");
+    json_set_cstr(w->a, failed, "reason", "Revoked");
+    json_set_cstr(w->a, failed, "message", why);
+}
+
+static bool is_approved(const struct json *request)
+{
+    for (const struct json *c = json_first(json_path(request, "status.conditions")); c; c = c->next)
+        if (str_is(json_path_str(c, "type"), "Approved"))
+            return true;
+    return false;
+}
+
+int certificate_check_admin_approval(struct write *w)
+{
+    const struct auth_ask everything = {.user = &w->r->user,
+                                        .verb = "*",
+                                        .is_resource = true,
+                                        .group = "*",
+                                        .version = "*",
+                                        .resource = "*",
+                                        .subresource = "",
+                                        .ns = "",
+                                        .name = "",
+                                        .path = ""};
+    if (!has_client_signer(w) || !is_approved(w->object) || is_approved(w->old) ||
+        auth_allows(w->api, &everything, NULL))
+        return 0;
+    const struct csr_info *info = read_request(w);
+    if (!info)
+        return fail_memory(w->r);
+    for (size_t i = 0; i < info->org_count; i++)
+        if (cstr_eq(info->orgs[i], ADMIN_GROUP))
+            return fail_forbidden(
+                w->r, w->resource, w->name,
+                "only a cluster administrator may approve a certificate of " ADMIN_GROUP);
+    return 0;
+}
+
+int certificate_record_issue(struct write *w)
+{
+    struct client_certificate c;
+    if (has_client_signer(w) && read_issued(w, &c))
+        return client_certificate_record(w, &c);
+    return w->a->failed ? fail_memory(w->r) : 0;
+}

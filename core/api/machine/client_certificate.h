@@ -1,0 +1,25 @@
+/*
+ * ClientCertificates: the record of what was issued to users. Only the server writes them, in the
+ * command that stores the certificate. Expired ones are removed when another is added.
+ */
+#ifndef API_MACHINE_CLIENT_CERTIFICATE_H
+#define API_MACHINE_CLIENT_CERTIFICATE_H
+
+#include "api/write.h"
+
+struct client_certificate {
+    struct cert_outline outline;
+    const char *user, *requested_by;
+    const char *groups[CERT_MAX_ORGS];
+    size_t group_count;
+};
+
+/* The record as an object without apiVersion and kind. The arena tells if memory ran out. */
+struct json *client_certificate_object(struct arena *a, const struct client_certificate *c,
+                                       int64_t now_us);
+/* The operation that stores such a cluster-scoped record. */
+struct store_op client_certificate_put(struct arena *a, const struct json *object);
+/* Adds the record to a write's command. nonzero: answered. */
+int client_certificate_record(struct write *w, const struct client_certificate *c);
+
+#endif

@@ -1,0 +1,28 @@
+/* Names that the API server, the nodes and the command line share for client credentials. */
+#ifndef PORT_CREDENTIALS_H
+#define PORT_CREDENTIALS_H
+
+/* Bound to cluster-admin, and admitted by the rescue port. Only a user who has every permission can
+ * approve a certificate of this group. */
+#define ADMIN_GROUP "keelson:admins"
+
+#define REVOCATIONS_PATH "/apis/machine.keelson.dev/v1alpha1/certificaterevocations"
+/* On every NodeMachine while there are revocations. Nodes watch them only then. */
+#define REVOCATIONS_ANNOTATION "machine.keelson.dev/certificate-revocations"
+/* A node's copy for its rescue port, in the directory of `node`: see wire/revocation_list.h. */
+#define REVOCATIONS_FILE "revocations"
+
+/* The public key that the owner leaves on the boot partition, or in a host's data directory. */
+#define RECOVERY_FILE "recovery.pub"
+/* Where that node serves the certificate for it, followed by the CA bundle, to anybody. */
+#define RECOVERY_PATH "/recovery-certificate"
+
+enum {
+    CLIENT_LIFETIME_MAX_S = 365 * 24 * 3600,
+    ADMIN_LIFETIME_MAX_S = 10 * CLIENT_LIFETIME_MAX_S,
+    /* A revocation reaches this far past its creation: until it is committed, the revoked
+     * credential can still request a certificate. */
+    REVOCATION_MARGIN_S = 2,
+};
+
+#endif
