@@ -328,20 +328,24 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
 
 /* ---- dispatch ---- */
 
+static struct str *header_field(struct api_request *r, struct str name)
+{
+    return str_is(name, "accept")          ? &r->accept_header
+           : str_is(name, "content-type")  ? &r->content_type
+           : str_is(name, "if-none-match") ? &r->if_none_match
+           : str_is(name, "user-agent")    ? &r->user_agent
+           : str_is(name, "audit-id")      ? &r->audit_header
+                                           : NULL;
+}
+
+/* Of a repeated header the first one counts, as upstream. */
 static void read_headers(struct api_request *r, const struct api_call *call)
 {
     for (size_t i = 0; i < call->header_count; i++) {
         const struct api_header *h = &call->headers[i];
-        if (str_is(h->name, "accept"))
-            r->accept_header = arena_str(&r->arena, h->value);
-        else if (str_is(h->name, "content-type"))
-            r->content_type = arena_str(&r->arena, h->value);
-        else if (str_is(h->name, "if-none-match"))
-            r->if_none_match = arena_str(&r->arena, h->value);
-        else if (str_is(h->name, "user-agent"))
-            r->user_agent = arena_str(&r->arena, h->value);
-        else if (str_is(h->name, "audit-id"))
-            r->audit_header = arena_str(&r->arena, h->value);
+        struct str *field = header_field(r, h->name);
+        if (field && !field->p)
+            *field = arena_str(&r->arena, h->value);
         else if (str_starts(h->name, STR("impersonate-")))
             auth_read_impersonation(r, h);
     }
@@ -449,6 +453,8 @@ static void warn_deprecated(struct api_request *r)
 static void dispatch_resource(struct api_request *r)
 {
     warn_deprecated(r);
+    if (r->url.query.dropped)
+        request_warn(r, URL_QUERY_DROPPED ", and is ignored");
     r->path_warnings = r->warning_count;
     if (!verb_served(r) ||
         (cstr_eq(r->url.verb, "create") && r->url.name.n && !r->url.subresource.n) ||

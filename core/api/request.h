@@ -19,35 +19,37 @@
 #include "base/arena.h"
 #include "base/limits.h"
 #include "schema/schema.h"
+#include "wire/url.h"
 
 enum { REQUEST_WAITS = 1 };
 
-/* A command to execute has a parameter for each word. */
-enum { URL_PARAMS = 4096, WARNINGS_MOST = 16 };
+enum { WARNINGS_MOST = 16 };
 /* Of those that patch one object at once, one gets through in each attempt. */
 enum { WRITE_RETRIES = 256 };
 
 /* ---- request_info.c ---- */
-struct url_param {
-    struct str name, value; /* decoded */
-};
-
 struct url {
-    struct str path;  /* undecoded, without query */
-    struct str query; /* undecoded */
+    struct str target; /* as it was sent: for the audit log and for other API servers */
+    struct str path;   /* without the query; decoded unless is_resource */
+    struct url_query query;
     bool is_resource; /* below /api/VERSION or /apis/GROUP/VERSION, with a resource */
     const char *verb; /* "get", "list" ... or the lower-case method */
     struct str group, version, ns, resource, name, subresource; /* decoded; n == 0: none */
-    struct str rest; /* behind a proxy subresource, undecoded, with its leading slash */
-    struct url_param *params;
-    size_t param_count;
+    struct str proxy_root; /* the path up to a proxy subresource, undecoded */
+    struct str rest;       /* what follows that, as url_path_decode returns it; or empty */
 };
 
 /* -E_BAD_REQUEST: an encoded slash, a dot segment or a NUL in what names an object; -E_LIMIT. */
 int url_parse(struct arena *a, const char *method, struct str target, struct url *ret,
               struct err *err) MUST_CHECK;
-struct str url_param(const struct url *u, const char *name); /* first one, or {NULL, 0} */
-bool url_flag(const struct url *u, const char *name);        /* there, and not "0" or "false" */
+static inline struct str url_param(const struct url *u, const char *name)
+{
+    return url_query_get(&u->query, name);
+}
+static inline bool url_flag(const struct url *u, const char *name)
+{
+    return url_query_flag(&u->query, name);
+}
 /* Does a request of it end at a kubelet or a pod (exec, log, proxy ...)? NULL: no. */
 bool resource_connects(const struct schema_resource *res);
 
@@ -113,6 +115,7 @@ struct api_request {
     size_t warning_count, path_warnings; /* the first ones are of the path: no attempt drops them */
     unsigned attempts;
     bool dry_run;
+    const struct json *delete_options; /* of the body and the query together, for admission */
     struct flow_entry *flow; /* waits, or holds seats; flow/flow.h */
     const char *flow_schema_uid, *flow_level_uid; /* what it was counted to; NULL: nothing */
     int retry_after; /* seconds, of a refusal; 0: none */

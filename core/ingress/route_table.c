@@ -149,7 +149,7 @@ static bool matches(struct route_query *q, const struct route *r)
         if (!holds(q, c, http_header_get(q->head, c->name.p)))
             return false;
     for (const struct condition *c = r->query; c; c = c->next)
-        if (!holds(q, c, url_query_get(q->arena, q->query, c->name.p)))
+        if (!holds(q, c, url_query_find(q->arena, q->query, c->name.p)))
             return false;
     return true;
 }

@@ -248,7 +248,7 @@ static void set_value(struct arena *a, struct front_request *r, struct str value
     struct http_header *h = &r->headers[r->header_count - 1];
     h->value = value;
     if (str_is(h->name, "authorization")) {
-        r->authorization = text(a, value);
+        r->authorization = r->authorization ? r->authorization : text(a, value); /* the first one counts */
         r->header_count--;
     }
 }

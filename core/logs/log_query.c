@@ -64,13 +64,16 @@ static int read_parameters(struct arena *a, struct str query, struct parameters 
                    {"tailLines", &p->tail},
                    {"boot", &p->boot},
                    {"pattern", &p->pattern}};
-    struct str pair, name, value;
-    while (query.n && str_split(&query, '&', &pair)) {
-        if (!pair.n)
-            continue;
-        if (!url_query_next(a, &pair, &name, &value))
-            return a->failed ? err_set(err, E_NOMEM, "out of memory")
-                             : err_set(err, E_BAD_REQUEST, "the URL's query has an invalid escape");
+    struct url_query all;
+    const int rc = url_query_parse(a, query, &all, err);
+    if (rc < 0)
+        return rc == -E_NOMEM ? rc : err_set(err, E_BAD_REQUEST, "too many query parameters");
+    if (all.dropped)
+        return err_set(err, E_BAD_REQUEST, URL_QUERY_DROPPED);
+    for (size_t at = 0; at < all.count; at++) {
+        const struct str name = all.params[at].name, value = all.params[at].value;
+        if (str_find_byte(value, 0) >= 0)
+            return err_set(err, E_BAD_REQUEST, "the URL's query has an invalid escape");
         if (str_is(name, "query"))
             add_query(p, q, value);
         for (size_t i = 0; i < sizeof options / sizeof options[0]; i++)

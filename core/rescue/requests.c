@@ -221,8 +221,10 @@ static void on_begin(void *server_ctx, struct http_request *http, const struct h
     s->request_count++;
     url_split(head->target, &path, &query);
     struct request *q = NULL;
-    if (authorize(s, http, &peer, &err) == 0 && find_route(head->method, path, &route, &err) == 0 &&
-        !(q = mem_alloc(sizeof *q)))
+    CLEANUP_ARENA struct arena scratch = {0};
+    arena_init(&scratch, ARENA_MAX_BYTES);
+    if (authorize(s, http, &peer, &err) == 0 && url_path_decode(&scratch, path, &path, &err) == 0 &&
+        find_route(head->method, path, &route, &err) == 0 && !(q = mem_alloc(sizeof *q)))
         err_set(&err, E_NOMEM, "out of memory");
     if (!q) {
         refuse(http, &err);

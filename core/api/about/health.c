@@ -72,8 +72,8 @@ static const struct check checks[] = {
 /* Is the check among those that the request does not ask for? */
 static bool excluded(const struct api_request *r, const char *name)
 {
-    for (size_t i = 0; i < r->url.param_count; i++)
-        if (str_is(r->url.params[i].name, "exclude") && str_is(r->url.params[i].value, name))
+    for (size_t i = 0; i < r->url.query.count; i++)
+        if (str_is(r->url.query.params[i].name, "exclude") && str_is(r->url.query.params[i].value, name))
             return true;
     return false;
 }
@@ -102,12 +102,12 @@ static bool run_checks(struct api_request *r, bool ready, struct buf *out)
         buf_printf(out, "[%c]%s %s\n", ok ? '+' : '-', c->name,
                    ok ? "ok" : "failed: reason withheld");
     }
-    for (size_t i = 0; i < r->url.param_count; i++)
-        if (str_is(r->url.params[i].name, "exclude") && !known(r->url.params[i].value))
+    for (size_t i = 0; i < r->url.query.count; i++)
+        if (str_is(r->url.query.params[i].name, "exclude") && !known(r->url.query.params[i].value))
             buf_printf(out,
                        "warn: some health checks cannot be excluded: no matches for \"%.*s\"\n",
-                       (int)(r->url.params[i].value.n < 200 ? r->url.params[i].value.n : 200),
-                       r->url.params[i].value.p);
+                       (int)(r->url.query.params[i].value.n < 200 ? r->url.query.params[i].value.n : 200),
+                       r->url.query.params[i].value.p);
     return good;
 }
 

@@ -256,11 +256,9 @@ static struct json *options_json(const struct hook_request *q)
         json_set_str(a, o, "fieldManager", manager);
     if (mode.n && !is_delete)
         json_set_str(a, o, "fieldValidation", mode);
-    struct json *sent;
-    if (is_delete && q->w->r->body.n && json_parse(a, q->w->r->body, NULL, &sent, NULL) == 0)
-        for (const struct json *m = json_first(sent); m; m = m->next)
-            if (!json_get_str(o, m->key))
-                json_set_key(a, o, m->key, json_clone(a, m));
+    for (const struct json *m = is_delete ? json_first(q->w->r->delete_options) : NULL; m; m = m->next)
+        if (!json_get_str(o, m->key))
+            json_set_key(a, o, m->key, json_clone(a, m));
     return o;
 }
 

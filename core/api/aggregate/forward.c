@@ -91,8 +91,7 @@ static void on_end(void *ctx, const struct url_result *result)
 
 static const char *target_of(struct api_request *r)
 {
-    return arena_printf(&r->arena, STR_FMT "%s" STR_FMT, STR_ARG(r->url.path),
-                        r->url.query.n ? "?" : "", STR_ARG(r->url.query));
+    return r->url.target.p;
 }
 
 static void forward(struct api_request *r, struct aggregate *g)

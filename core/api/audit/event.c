@@ -99,11 +99,7 @@ bool audit_event(const struct api_request *r, const struct audit_request *q,
     json_set_cstr(&a, e, "level", levels[level]);
     json_set_cstr(&a, e, "auditID", q->id);
     json_set_cstr(&a, e, "stage", stages[stage]);
-    struct str uri = r->url.query.n
-                         ? str_of(arena_printf(&a, STR_FMT "?" STR_FMT, STR_ARG(r->url.path),
-                                               STR_ARG(r->url.query)))
-                         : r->url.path;
-    json_set_str(&a, e, "requestURI", uri);
+    json_set_str(&a, e, "requestURI", r->url.target);
     json_set_cstr(&a, e, "verb", r->url.verb);
     put_user(&a, e, "user", &q->user);
     if (r->user.name != q->user.name)

@@ -252,16 +252,16 @@ void auth_read_impersonation(struct api_request *r, const struct api_header *h)
 {
     struct arena *a = &r->arena;
     const char *value = arena_strndup(a, h->value.p, h->value.n);
-    static const char extra[] = "impersonate-extra-";
+    static const char extra[] = "impersonate-extra-", unset[] = "";
     if (!r->as && (r->as = arena_zalloc(a, sizeof *r->as)))
-        r->as->name = r->as->uid = "";
+        r->as->name = r->as->uid = unset;
     struct user *as = r->as;
     if (!value || !as)
         return;
-    if (str_is(h->name, "impersonate-user"))
-        as->name = value;
+    if (str_is(h->name, "impersonate-user")) /* the first one counts */
+        as->name = as->name == unset ? value : as->name;
     else if (str_is(h->name, "impersonate-uid"))
-        as->uid = value;
+        as->uid = as->uid == unset ? value : as->uid;
     else if (str_is(h->name, "impersonate-group"))
         user_add_group(a, as, value);
     else if (str_starts(h->name, str_of(extra)))

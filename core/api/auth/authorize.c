@@ -95,7 +95,10 @@ int auth_ask_of(struct api_request *r, struct auth_ask *ret)
 {
     const struct url *u = &r->url;
     struct arena *a = &r->arena;
-    struct str selector = url_param(u, "fieldSelector");
+    /* Selectors count only where they narrow what the request does. */
+    bool reads_many = !u->name.n && (cstr_eq(u->verb, "list") || cstr_eq(u->verb, "watch"));
+    bool selects = reads_many || cstr_eq(u->verb, "deletecollection");
+    struct str selector = selects ? url_param(u, "fieldSelector") : STR("");
     bool namespace = str_is(u->resource, "namespaces") && !u->group.n;
     *ret = (struct auth_ask){
         .user = &r->user,
@@ -108,10 +111,10 @@ int auth_ask_of(struct api_request *r, struct auth_ask *ret)
         /* A namespace lies in itself: who may read in it may read it. */
         .ns = text_of(a, namespace ? u->name : u->ns),
         /* A list of one name is a question about that object. */
-        .name = text_of(a, u->name.n ? u->name : auth_selected(a, selector, "metadata.name")),
+        .name = text_of(a, reads_many ? auth_selected(a, selector, "metadata.name") : u->name),
         .path = text_of(a, u->path),
         .field_selector = selector,
-        .label_selector = url_param(u, "labelSelector"),
+        .label_selector = selects ? url_param(u, "labelSelector") : STR(""),
     };
     return r->arena.failed ? fail_memory(r) : 0;
 }

@@ -155,8 +155,7 @@ void flow_free(struct api *api)
 static unsigned width_of(struct api_request *r)
 {
     struct store_snapshot *snap;
-    struct str text = url_param(&r->url, "limit");
-    uint64_t limit = 0;
+    int64_t limit = 0;
     if (!cstr_eq(r->url.verb, "list") || !r->resource)
         return 1;
     struct str from = object_key(&r->arena, r->resource, STR(""), STR(""));
@@ -166,9 +165,9 @@ static unsigned width_of(struct api_request *r)
     to[from.n - 1]++;
     uint64_t count = store_snapshot_count(snap, from, str_of(to));
     store_snapshot_release(snap);
-    if (text.n && str_to_u64(text, &limit) == 0 && limit && limit < count &&
+    if (url_query_int(&r->url.query, "limit", &limit, NULL) > 0 && limit > 0 && (uint64_t)limit < count &&
         !url_param(&r->url, "labelSelector").n && !url_param(&r->url, "fieldSelector").n)
-        count = limit;
+        count = (uint64_t)limit;
     uint64_t seats = (count + FLOW_OBJECTS_A_SEAT - 1) / FLOW_OBJECTS_A_SEAT;
     return seats > FLOW_LIST_SEATS ? FLOW_LIST_SEATS : seats ? (unsigned)seats : 1;
 }

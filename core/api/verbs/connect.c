@@ -1,7 +1,8 @@
 /*
  * Requests that end somewhere else: logs, exec, attach, port-forward at the kubelet, proxy at
  * nodes, pods and services. Here it is decided where to, with upstream's checks
- * (pkg/registry/core/pod/strategy.go); whoever carries the bytes is told through ops->proxy.
+ * (pkg/registry/core/pod/strategy.go); whoever carries the bytes is told through ops->proxy. The query is
+ * decoded once, into the object that admission judges, and only that object is carried out.
  *
  * Where to is taken from objects that others write, so addresses that would reach this machine's
  * own services (loopback, link-local, ...) are refused (CVE-2022-3294), except the machine's own.
@@ -17,6 +18,7 @@
 #include "api/verbs/connect.h"
 #include "api/write.h"
 #include "port/net.h"
+#include "wire/pod_options.h"
 
 enum { KUBELET_PORT = 10250 };
 
@@ -24,6 +26,7 @@ struct place {
     struct api_request *r;
     struct arena *a;
     const struct json *object; /* the pod, node or service */
+    const char *target, *prefix;
     struct str name, port;     /* of "scheme:name:port" */
     bool https;
 };
@@ -123,12 +126,11 @@ static bool has_container(const struct json *list, struct str name)
 }
 
 /* The container that is meant; nonzero: answered. */
-static int find_container(struct api_request *r, const struct json *pod, struct str *ret)
+static int find_container(struct api_request *r, const struct json *pod, struct str name, struct str *ret)
 {
     const struct json *main = json_path(pod, "spec.containers"),
                       *init = json_path(pod, "spec.initContainers");
     const struct json *ephemeral = json_path(pod, "spec.ephemeralContainers");
-    struct str name = url_param(&r->url, "container");
     struct buf text CLEANUP_BUF;
     buf_init(&text, 4096);
     if (!name.n && json_count(main) == 1) {
@@ -152,26 +154,6 @@ static int find_container(struct api_request *r, const struct json *pod, struct 
     return 0;
 }
 
-static void put_escaped(struct buf *out, struct str s)
-{
-    for (size_t i = 0; i < s.n; i++) {
-        char c = s.p[i];
-        bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-                     c == '-' || c == '_' || c == '.' || c == '~';
-        if (plain)
-            buf_putc(out, c);
-        else
-            buf_printf(out, "%%%02X", (unsigned char)c);
-    }
-}
-
-void connect_put_param(struct buf *out, const char *name, struct str value)
-{
-    bool first = str_find_byte(buf_str(out), '?') < 0;
-    buf_printf(out, "%c%s=", first ? '?' : '&', name);
-    put_escaped(out, value);
-}
-
 static const char *kept(struct api_request *r, struct buf *b)
 {
     return b->failed ? NULL : arena_strdup(&r->arena, buf_cstr(b));
@@ -192,13 +174,19 @@ static int load_pod(struct api_request *r, const struct json **ret)
 
 static void pod_log(struct api_request *r)
 {
-    static const char *const passed[] = {"follow",     "previous",  "sinceSeconds", "sinceTime",
-                                         "timestamps", "tailLines", "limitBytes",   "stream"};
     const struct json *pod;
+    struct pod_log_options o;
     struct str container;
+    struct err err = {0};
     struct buf target CLEANUP_BUF;
-    buf_init(&target, 16 * 1024);
-    if (load_pod(r, &pod) != 0 || find_container(r, pod, &container) != 0)
+    buf_init(&target, LIMIT_HEADER_BYTES);
+    int rc = pod_log_options_decode(&r->url.query, &o, &err);
+    if (rc == -E_INVALID)
+        fail_status(r, 422, "Invalid", NULL, "PodLogOptions \"" STR_FMT "\" is invalid: %s", STR_ARG(r->url.name),
+                    err.text);
+    else if (rc < 0)
+        fail_code(r, rc, err.text);
+    if (rc < 0 || load_pod(r, &pod) != 0 || find_container(r, pod, o.container, &container) != 0)
         return;
     struct str node = json_path_str(pod, "spec.nodeName");
     if (!node.n) {
@@ -207,54 +195,48 @@ static void pod_log(struct api_request *r)
     }
     buf_printf(&target, "/containerLogs/" STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(r->url.ns),
                STR_ARG(r->url.name), STR_ARG(container));
-    for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++) {
-        struct str v = url_param(&r->url, passed[i]);
-        if (v.n)
-            connect_put_param(&target, passed[i], v);
-    }
+    pod_log_options_encode(&target, &o);
     connect_to_kubelet(r, node, kept(r, &target), NULL);
 }
 
-static void put_streams(struct api_request *r, struct buf *target)
+static const struct stream_route {
+    const char *subresource, *kubelet_path;
+    enum pod_stream stream;
+} stream_routes[] = {{"exec", "exec", POD_EXEC}, {"attach", "attach", POD_ATTACH},
+                     {"portforward", "portForward", POD_PORT_FORWARD}};
+
+/* NULL: the request is for a proxy. */
+static const struct stream_route *stream_route_of(const struct api_request *r)
 {
-    static const struct {
-        const char *own, *kubelet;
-    } flags[] = {{"stdin", "input"}, {"stdout", "output"}, {"stderr", "error"}, {"tty", "tty"}};
-    for (size_t i = 0; i < 4; i++)
-        if (url_flag(&r->url, flags[i].own))
-            connect_put_param(target, flags[i].kubelet, STR("1"));
-    for (size_t i = 0; i < r->url.param_count; i++)
-        if (str_is(r->url.params[i].name, "command"))
-            connect_put_param(target, "command", r->url.params[i].value);
+    for (size_t i = 0; i < sizeof stream_routes / sizeof stream_routes[0]; i++)
+        if (cstr_eq(schema_resource_subresource(r->resource), stream_routes[i].subresource))
+            return &stream_routes[i];
+    return NULL;
 }
 
-static void pod_stream(struct api_request *r, const char *verb)
+static void pod_stream(struct api_request *r, const struct stream_route *route, const struct json *options)
 {
     const struct json *pod;
     struct str container;
     struct buf target CLEANUP_BUF;
-    bool ports = cstr_eq(verb, "portForward");
-    buf_init(&target, 64 * 1024);
-    if (load_pod(r, &pod) != 0 || (!ports && find_container(r, pod, &container) != 0))
+    bool ports = route->stream == POD_PORT_FORWARD;
+    buf_init(&target, LIMIT_BODY_BYTES);
+    if (load_pod(r, &pod) != 0 ||
+        (!ports && find_container(r, pod, json_path_str(options, "container"), &container) != 0))
         return;
     struct str node = json_path_str(pod, "spec.nodeName");
     if (!node.n) {
         fail_bad_request(r, "pod " STR_FMT " does not have a host assigned", STR_ARG(r->url.name));
         return;
     }
-    if (cstr_eq(verb, "exec") && !url_param(&r->url, "command").n) {
+    if (route->stream == POD_EXEC && !json_str(json_first(json_get(options, "command"))).n) {
         fail_bad_request(r, "you must specify at least 1 command for the container");
         return;
     }
-    buf_printf(&target, "/%s/" STR_FMT "/" STR_FMT, verb, STR_ARG(r->url.ns), STR_ARG(r->url.name));
-    if (ports) {
-        for (size_t i = 0; i < r->url.param_count; i++)
-            if (str_is(r->url.params[i].name, "ports"))
-                connect_put_param(&target, "port", r->url.params[i].value);
-    } else {
+    buf_printf(&target, "/%s/" STR_FMT "/" STR_FMT, route->kubelet_path, STR_ARG(r->url.ns), STR_ARG(r->url.name));
+    if (!ports)
         buf_printf(&target, "/" STR_FMT, STR_ARG(container));
-        put_streams(r, &target);
-    }
+    pod_stream_options_encode(&target, options);
     connect_to_kubelet(r, node, kept(r, &target), NULL);
 }
 
@@ -270,23 +252,24 @@ static int split_name(struct place *p)
     p->name = n == 3 ? part[1] : part[0];
     p->port = n == 3 ? part[2] : n == 2 ? part[1] : STR("");
     p->https = n == 3 && str_is(part[0], "https");
-    if (n == 3 && !p->https && part[0].n && !str_is(part[0], "http"))
+    if (rest.p || (n == 3 && !p->https && part[0].n && !str_is(part[0], "http")))
         p->name = STR("");
     return p->name.n ? 0
                      : fail_bad_request(p->r, "invalid proxy request \"" STR_FMT "\"",
                                         STR_ARG(p->r->url.name));
 }
 
-static const char *proxy_target(struct api_request *r)
+/* The query is the backend's to read, so it stays as it was sent. */
+static const char *proxy_target(struct api_request *r, struct str path)
 {
-    struct str rest = r->url.rest.n ? r->url.rest : STR("/");
-    return arena_printf(&r->arena, STR_FMT "%s" STR_FMT, STR_ARG(rest), r->url.query.n ? "?" : "",
-                        STR_ARG(r->url.query));
-}
-
-static const char *proxy_prefix(struct api_request *r)
-{
-    return arena_strndup(&r->arena, r->url.path.p, r->url.path.n - r->url.rest.n);
+    struct buf target CLEANUP_BUF;
+    buf_init(&target, LIMIT_BODY_BYTES);
+    if (!str_starts(path, STR("/")))
+        buf_putc(&target, '/');
+    url_path_encode(&target, path);
+    if (r->url.query.text.n)
+        buf_printf(&target, "?" STR_FMT, STR_ARG(r->url.query.text));
+    return kept(r, &target);
 }
 
 /* A page's own links are relative to its root, which ends in a slash. */
@@ -296,7 +279,7 @@ static bool sent_to_root(struct api_request *r)
     if (r->url.rest.n || !reads)
         return false;
     const char *to = arena_printf(&r->arena, STR_FMT "/%s" STR_FMT, STR_ARG(r->url.path),
-                                  r->url.query.n ? "?" : "", STR_ARG(r->url.query));
+                                  r->url.query.text.n ? "?" : "", STR_ARG(r->url.query.text));
     if (!to) {
         fail_memory(r);
         return true;
@@ -319,15 +302,32 @@ static int load(struct place *p, const char *resource)
                           p->name);
 }
 
+/* *port stays if the name has none. nonzero: answered. */
+static int read_port(const struct place *p, int64_t *port)
+{
+    if (p->port.n && (str_to_i64(p->port, port) < 0 || *port < 1 || *port > UINT16_MAX))
+        return fail_bad_request(p->r, "invalid port in \"" STR_FMT "\"", STR_ARG(p->r->url.name));
+    return 0;
+}
+
+/* Another port than the kubelet's is dialed like a pod's, without our certificate. */
+static void node_proxy(struct place *p)
+{
+    struct api_proxy_target kubelet;
+    int64_t port = 0;
+    if (read_port(p, &port) != 0 || (port && load(p, "nodes") != 0))
+        return;
+    if (port && connect_find_kubelet(p->r, p->object, &kubelet) == 0 && port != kubelet.port)
+        hand_over(p->r, str_of(kubelet.host), port, p->https ? "" : NULL, p->target, p->prefix);
+    else
+        connect_to_kubelet(p->r, p->name, p->target, p->prefix);
+}
+
 static void pod_proxy(struct place *p)
 {
     int64_t port = 0;
-    if (load(p, "pods") != 0)
+    if (load(p, "pods") != 0 || read_port(p, &port) != 0)
         return;
-    if (p->port.n && str_to_i64(p->port, &port) < 0) {
-        fail_bad_request(p->r, "invalid port in \"" STR_FMT "\"", STR_ARG(p->r->url.name));
-        return;
-    }
     for (const struct json *c = json_first(json_path(p->object, "spec.containers")); c && !port;
          c = c->next)
         port = json_path_i64(json_first(json_get(c, "ports")), "containerPort", 0);
@@ -335,7 +335,7 @@ static void pod_proxy(struct place *p)
     if (!ip.n)
         fail_bad_request(p->r, "address not allowed: the pod has no address yet");
     else
-        hand_over(p->r, ip, port ? port : 80, p->https ? "" : NULL, proxy_target(p->r), proxy_prefix(p->r));
+        hand_over(p->r, ip, port ? port : 80, p->https ? "" : NULL, p->target, p->prefix);
 }
 
 static const struct json *find_port(const struct place *p)
@@ -370,25 +370,20 @@ static void service_proxy(struct place *p)
         fail_elsewhere(r, arena_printf(&r->arena, "no endpoints available for service \"" STR_FMT "\"",
                                STR_ARG(p->name)));
     else
-        hand_over(r, chosen.ip, chosen.addr.port, p->https ? "" : NULL, proxy_target(r), proxy_prefix(r));
+        hand_over(r, chosen.ip, chosen.addr.port, p->https ? "" : NULL, p->target, p->prefix);
 }
 
-static void connect_to(struct api_request *r)
+static void proxy(struct api_request *r, const struct json *options)
 {
     const char *name = schema_resource_name(r->resource);
-    struct place p = {.r = r, .a = &r->work};
-    if (cstr_eq(name, "pods/log"))
-        pod_log(r);
-    else if (cstr_eq(name, "pods/exec"))
-        pod_stream(r, "exec");
-    else if (cstr_eq(name, "pods/attach"))
-        pod_stream(r, "attach");
-    else if (cstr_eq(name, "pods/portforward"))
-        pod_stream(r, "portForward");
+    struct place p = {.r = r, .a = &r->work, .target = proxy_target(r, json_path_str(options, "path")),
+                      .prefix = arena_str(&r->arena, r->url.proxy_root).p};
+    if (!p.target || !p.prefix)
+        fail_memory(r);
     else if (split_name(&p) != 0 || sent_to_root(r))
         return;
     else if (cstr_eq(name, "nodes/proxy"))
-        connect_to_kubelet(r, p.name, proxy_target(r), proxy_prefix(r));
+        node_proxy(&p);
     else if (cstr_eq(name, "pods/proxy"))
         pod_proxy(&p);
     else if (cstr_eq(name, "services/proxy"))
@@ -399,12 +394,37 @@ static void connect_to(struct api_request *r)
 
 static void admitted(struct write *w)
 {
-    connect_to(w->r);
+    const struct stream_route *route = stream_route_of(w->r);
+    if (route)
+        pod_stream(w->r, route, w->view);
+    else
+        proxy(w->r, w->view);
+}
+
+/* PodExecOptions, PodProxyOptions and the like. nonzero: answered. */
+static int decode_options(struct write *w)
+{
+    struct api_request *r = w->r;
+    const struct stream_route *route = stream_route_of(r);
+    struct err err = {0};
+    w->view = json_new(w->a, JSON_OBJECT);
+    int rc = route ? pod_stream_options_decode(w->a, &r->url.query, route->stream, POD_QUERY_API, &w->view, &err) : 0;
+    if (rc < 0)
+        return fail_code(r, rc, err.text);
+    if (r->url.rest.n)
+        json_set_str(w->a, w->view, "path", r->url.rest);
+    json_set_cstr(w->a, w->view, "kind", schema_resource_kind(r->resource));
+    json_set_cstr(w->a, w->view, "apiVersion", "v1");
+    return w->a->failed ? fail_memory(r) : 0;
 }
 
 void connect_handle(struct api_request *r)
 {
-    if (cstr_eq(schema_resource_subresource(r->resource), "log") ||
-        hooks_ask_connect(r, admitted) == 0)
-        connect_to(r);
+    if (cstr_eq(schema_resource_subresource(r->resource), "log")) {
+        pod_log(r);
+        return;
+    }
+    struct write *w = write_new(r, schema_resource_main(r->resource), r->url.ns, r->url.name);
+    if (w && decode_options(w) == 0 && hooks_ask(w, "CONNECT", admitted) == 0)
+        admitted(w);
 }

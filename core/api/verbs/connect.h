@@ -13,7 +13,5 @@ int connect_find_kubelet(struct api_request *r, const struct json *node,
 void connect_hand_over(struct api_request *r, const struct api_proxy_target *to);
 void connect_to_kubelet(struct api_request *r, struct str node, const char *target,
                         const char *prefix);
-/* Appends to a target's query. */
-void connect_put_param(struct buf *out, const char *name, struct str value);
 
 #endif

@@ -61,27 +61,44 @@ static int read_body(struct api_request *r, struct json **ret)
     return 0;
 }
 
-static int read_conditions(struct api_request *r, struct delete_options *o, const struct json *body)
+/* Puts the query's options over those of the body. Preconditions come from one of the two. */
+static int merge_query(struct api_request *r, struct json *options)
 {
-    struct str revision = json_path_str(body, "preconditions.resourceVersion");
-    o->uid = body ? json_path_str(body, "preconditions.uid") : url_param(&r->url, "uid");
-    if (!body && r->url.name.n)
-        revision = url_param(&r->url, "resourceVersion");
+    struct arena *a = &r->arena;
+    const struct url *u = &r->url;
+    struct str policy = url_param(u, "propagationPolicy"), uid = url_param(u, "uid");
+    struct str revision = url_param(u, "resourceVersion");
+    int64_t grace = 0;
+    int rc = options_number(r, "gracePeriodSeconds", &grace);
+    if (rc != 0)
+        return rc;
+    if (url_param(u, "gracePeriodSeconds").p)
+        json_set_i64(a, options, "gracePeriodSeconds", grace);
+    if (policy.n)
+        json_set_str(a, options, "propagationPolicy", policy);
+    if (!json_get(options, "orphanDependents") && url_param(u, "orphanDependents").p)
+        json_set_bool(a, options, "orphanDependents", url_flag(u, "orphanDependents"));
+    if (!r->body.n && uid.n)
+        json_set_path(a, options, "preconditions.uid", json_new_str(a, uid));
+    if (!r->body.n && revision.n && u->name.n)
+        json_set_path(a, options, "preconditions.resourceVersion", json_new_str(a, revision));
+    return a->failed ? fail_memory(r) : 0;
+}
+
+static int read_conditions(struct api_request *r, struct delete_options *o, const struct json *options)
+{
+    struct str revision = json_path_str(options, "preconditions.resourceVersion");
+    o->uid = json_path_str(options, "preconditions.uid");
     if (revision.n && str_to_i64(revision, &o->revision) < 0)
         return fail_bad_request(r, "preconditions.resourceVersion: Invalid value: \"" STR_FMT "\"",
                                 STR_ARG(revision));
     return 0;
 }
 
-static int read_propagation(struct api_request *r, struct delete_options *o, const struct json *body)
+static int read_propagation(struct api_request *r, struct delete_options *o, const struct json *options)
 {
-    struct str policy = url_param(&r->url, "propagationPolicy");
-    const struct json *orphan = json_get(body, "orphanDependents");
-    if (!orphan && url_param(&r->url, "orphanDependents").p)
-        orphan = json_new_bool(&r->arena, url_flag(&r->url, "orphanDependents"));
-    if (r->arena.failed)
-        return fail_memory(r);
-    o->propagation = policy.n ? policy : json_path_str(body, "propagationPolicy");
+    const struct json *orphan = json_get(options, "orphanDependents");
+    o->propagation = json_path_str(options, "propagationPolicy");
     if (o->propagation.n && json_is(orphan, JSON_BOOL))
         return fail_option(r, "propagationPolicy", "FieldValueInvalid",
                            arena_printf(&r->arena, "Invalid value: \"" STR_FMT "\": orphanDependents and "
@@ -91,19 +108,21 @@ static int read_propagation(struct api_request *r, struct delete_options *o, con
     return o->propagation.n ? options_check_propagation(r, o->propagation) : 0;
 }
 
+/* Admission gets the very object that the options are read from. That of an eviction has seen its
+ * deleteOptions already, so the query cannot add to them. */
 static int read_options(struct api_request *r, struct delete_options *ret)
 {
     struct delete_options *o = ret;
-    struct json *body = NULL;
-    int rc = r->body.n ? read_body(r, &body) : 0;
-    if (rc != 0)
+    struct json *options = json_new(&r->arena, JSON_OBJECT);
+    int rc = r->body.n ? read_body(r, &options) : 0;
+    if (rc != 0 || (!eviction_is(r) && (rc = merge_query(r, options)) != 0))
         return rc;
-    int64_t grace = json_path_i64(body, "gracePeriodSeconds", INT64_MIN);
-    rc = options_number(r, "gracePeriodSeconds", &grace);
+    int64_t grace = json_path_i64(options, "gracePeriodSeconds", INT64_MIN);
     *o = (struct delete_options){.grace_seconds = grace == INT64_MIN ? -1 : grace < 0 ? 1 : grace};
-    rc = rc ? rc : read_conditions(r, o, body);
-    rc = rc ? rc : read_propagation(r, o, body);
-    return rc ? rc : options_take_dry_run(r, json_get(body, "dryRun"));
+    r->delete_options = options;
+    rc = read_conditions(r, o, options);
+    rc = rc ? rc : read_propagation(r, o, options);
+    return rc ? rc : options_take_dry_run(r, json_get(options, "dryRun"));
 }
 
 static int check_preconditions(struct write *w, const struct delete_options *o)

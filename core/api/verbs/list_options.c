@@ -38,14 +38,14 @@ static void check_list(struct api_request *r, struct field_errors *e, const stru
         field_unsupported(e, match_at, match, allowed);
     if (str_is(match, "Exact") && str_is(version, "0"))
         field_forbidden(e, match_at, "resourceVersionMatch \"exact\" is forbidden for resourceVersion \"0\"");
-    if (url_param(&r->url, "sendInitialEvents").n)
+    if (url_param(&r->url, "sendInitialEvents").p)
         field_forbidden(e, FIELD(NULL, "sendInitialEvents"), "sendInitialEvents is forbidden for list");
 }
 
 static void check_watch(struct api_request *r, struct field_errors *e, const struct field *match_at, struct str match)
 {
     static const char *const allowed[] = {"NotOlderThan", NULL};
-    bool initial = url_param(&r->url, "sendInitialEvents").n != 0;
+    bool initial = url_param(&r->url, "sendInitialEvents").p != NULL;
     if (initial && !str_is(match, "NotOlderThan"))
         field_forbidden(e, match_at, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan");
     if (match.n && !initial)
@@ -58,10 +58,8 @@ static void check_watch(struct api_request *r, struct field_errors *e, const str
 
 int options_number(struct api_request *r, const char *name, int64_t *value)
 {
-    struct str text = url_param(&r->url, name);
-    if (text.n && str_to_i64(text, value) < 0)
-        return fail_bad_request(r, "%s: Invalid value: \"" STR_FMT "\": must be an integer", name, STR_ARG(text));
-    return 0;
+    struct err err = {0};
+    return url_query_int(&r->url.query, name, value, &err) < 0 ? fail_bad_request(r, "%s", err.text) : 0;
 }
 
 static int fail_future(struct api_request *r, int64_t wanted)

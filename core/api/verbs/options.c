@@ -68,11 +68,13 @@ int options_check_query(struct api_request *r)
 {
     struct json *dry = json_new(&r->arena, JSON_ARRAY);
     struct str mode = url_param(&r->url, "fieldValidation");
-    for (size_t i = 0; i < r->url.param_count; i++)
-        if (str_is(r->url.params[i].name, "dryRun"))
-            json_append(&r->arena, dry, json_new_str(&r->arena, r->url.params[i].value));
+    for (size_t i = 0; i < r->url.query.count; i++)
+        if (str_is(r->url.query.params[i].name, "dryRun"))
+            json_append(&r->arena, dry, json_new_str(&r->arena, r->url.query.params[i].value));
     if (r->arena.failed)
         return fail_memory(r);
+    if (r->url.query.dropped) /* it may have been a selector, or dryRun */
+        return fail_bad_request(r, URL_QUERY_DROPPED);
     if (mode.n && !cstr_eq(options_kind(r), "DeleteOptions") && !str_is(mode, "Ignore") &&
         !str_is(mode, "Warn") && !str_is(mode, "Strict"))
         return fail_unsupported(r, "fieldValidation", json_new_str(&r->arena, mode),

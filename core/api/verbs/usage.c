@@ -152,7 +152,7 @@ static const char *target_of(struct api_request *r, bool of_nodes)
     buf_puts(&target, of_nodes ? "/usage/nodes" : "/usage/pods");
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
         if (passed[i].value.n)
-            connect_put_param(&target, passed[i].name.p, passed[i].value);
+            url_query_append(&target, passed[i].name.p, passed[i].value);
     return target.failed ? NULL : arena_strdup(&r->arena, buf_cstr(&target));
 }
 

@@ -520,7 +520,7 @@ static int parse_options(struct api_request *r, int64_t *ret_after, bool *ret_in
     w->deadline_ms = now + (seconds < 1000000 ? seconds : 1000000) * 1000;
     w->bookmark_ms = next_bookmark_ms(w, now);
     w->mark_initial = initial && w->bookmarks;
-    bool told = url_param(&r->url, "sendInitialEvents").n != 0;
+    bool told = url_param(&r->url, "sendInitialEvents").p != NULL;
     *ret_initial = told ? initial : after == 0;
     *ret_after = after;
     return 0;

@@ -37,7 +37,7 @@ static void put_usage(struct arena *a, struct json *o, int64_t cpu_nano, int64_t
 
 static struct str param(struct request *q, const char *name)
 {
-    return url_query_get(&q->arena, q->query, name);
+    return url_query_get(&q->query, name);
 }
 
 static void response(struct request *q, struct snapshot *s, const char *kind,

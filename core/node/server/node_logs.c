@@ -80,7 +80,7 @@ void node_logs_respond(struct request *q)
     struct err err = {0};
     struct log_request request = {.http = q->http,
                                   .path = str_of(q->path),
-                                  .query = q->query,
+                                  .query = q->query.text,
                                   .finished = finished,
                                   .ctx = q};
     arena_init(&a, SCRATCH_MAX_BYTES);

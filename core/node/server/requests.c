@@ -2,7 +2,6 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "codec/time.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
@@ -10,7 +9,7 @@
 #include "node/server/server_int.h"
 #include "wire/http/websocket.h"
 
-enum { MOST_ARGS = 4096, UPGRADE_OUT_BYTES = 8 * 1024 * 1024 };
+enum { UPGRADE_OUT_BYTES = 8 * 1024 * 1024 };
 
 /* ---- logs ---- */
 
@@ -48,23 +47,15 @@ void requests_logs_drained(struct request *q)
         logread_resume(q->logread);
 }
 
-static int64_t number(struct request *q, const char *name, int64_t otherwise)
-{
-    int64_t value;
-    struct str text = url_query_get(&q->arena, q->query, name);
-    return text.n && str_to_i64(text, &value) == 0 ? value : otherwise;
-}
-
 static struct logread_options log_options(struct request *q)
 {
-    struct logread_options o = {.follow = request_flag(q, "follow"), .timestamps = request_flag(q, "timestamps"),
-                                .tail_lines = number(q, "tailLines", -1), .limit_bytes = number(q, "limitBytes", -1)};
-    struct str since = url_query_get(&q->arena, q->query, "sinceTime");
-    int64_t seconds = number(q, "sinceSeconds", -1), us;
-    if (seconds >= 0)
-        o.since_us = loop_realtime_ns(q->server->node->loop) / 1000 - seconds * 1000000;
-    else if (since.n && time_parse(since, &us, NULL) == 0)
-        o.since_us = us;
+    const struct pod_log_options *wanted = &q->log_options;
+    struct logread_options o = {.follow = wanted->follow, .timestamps = wanted->timestamps,
+                                .tail_lines = wanted->tail_lines, .limit_bytes = wanted->limit_bytes,
+                                .since_us = wanted->since_time_us};
+    int64_t now_us = loop_realtime_ns(q->server->node->loop) / 1000;
+    if (wanted->since_seconds > 0 && wanted->since_seconds < now_us / 1000000)
+        o.since_us = now_us - wanted->since_seconds * 1000000;
     return o;
 }
 
@@ -106,7 +97,7 @@ static bool choose_attempt(struct request *q)
     bool waiting = container_waiting(c) || c->state == CONTAINER_CREATING;
     const struct instance *current = waiting && !c->now.exited ? &c->last : &c->now;
     const struct instance *previous = waiting ? current : &c->last;
-    if (request_flag(q, "previous")) {
+    if (q->log_options.previous) {
         if (!previous->id[0] || !previous->exited) {
             request_fail(q, 400, "previous terminated container \"%s\" in pod \"%s\" not found", c->name, c->pod->name);
             return false;
@@ -126,6 +117,11 @@ static bool choose_attempt(struct request *q)
 void requests_logs(struct request *q)
 {
     struct runtime *rt = q->server->node->runtime;
+    struct err err = {0};
+    if (pod_log_options_decode(&q->query, &q->log_options, &err) < 0) {
+        request_fail(q, err_http_status(err.code), "%s", err.text);
+        return;
+    }
     if (!choose_attempt(q))
         return;
     const char *path = container_log_path(&q->arena, q->container, q->attempt);
@@ -224,47 +220,33 @@ static void conn_closed(void *ctx, int rc, const char *message)
     upgrade_free(ctx);
 }
 
-static const char **arguments(struct request *q)
+/* NULL: there is no command. */
+static const char **arguments(struct request *q, const struct json *command)
 {
-    struct str rest = q->query, name, value;
-    const char **args = arena_zalloc(&q->arena, (MOST_ARGS + 1) * sizeof *args);
     size_t count = 0;
-    while (args && count < MOST_ARGS && url_query_next(&q->arena, &rest, &name, &value))
-        if (str_is(name, "command"))
-            args[count++] = arena_strndup(&q->arena, value.p, value.n);
-    return count ? args : NULL;
+    const char **args = command ? arena_zalloc(&q->arena, (json_count(command) + 1) * sizeof *args) : NULL;
+    for (const struct json *word = json_first(command); word && args; word = word->next)
+        args[count++] = json_cstr(word);
+    return args;
 }
 
-/* "port=8080,9090&port=53"; false: answered with what is wrong with them. */
-static bool ports(struct request *q, struct stream_options *o)
+/* false: answered with what is wrong with them. */
+static bool ports(struct request *q, const struct json *wanted, struct stream_options *o)
 {
-    struct str rest = q->query, name, value, part;
     uint16_t *list = arena_zalloc(&q->arena, STREAM_PORTS * sizeof *list);
-    size_t count = 0;
-    while (list && url_query_next(&q->arena, &rest, &name, &value)) {
-        if (!str_is(name, "port"))
-            continue;
-        while (str_split(&value, ',', &part)) {
-            int64_t port;
-            if (str_to_i64(part, &port) < 0 || port < 1 || port > 65535 || count == STREAM_PORTS) {
-                request_fail(q, 400, "unable to parse \"" STR_FMT "\" as a port", STR_ARG(part));
-                return false;
-            }
-            list[count++] = (uint16_t)port;
-        }
-    }
-    if (!count) {
+    if (!list)
+        request_fail(q, 500, "out of memory");
+    else if (!json_count(wanted))
         request_fail(q, 400, "query parameter \"port\" is required");
-        return false;
+    else if (json_count(wanted) > STREAM_PORTS)
+        request_fail(q, 400, "at most %d ports can be forwarded over one connection", STREAM_PORTS);
+    else {
+        for (const struct json *port = json_first(wanted); port; port = port->next)
+            list[o->port_count++] = (uint16_t)json_i64(port, 0);
+        o->ports = list;
+        return true;
     }
-    o->ports = list;
-    o->port_count = count;
-    return true;
-}
-
-static bool either(struct request *q, const char *ours, const char *theirs)
-{
-    return request_flag(q, ours) || request_flag(q, theirs);
+    return false;
 }
 
 /* Does the container's input outlive a client that attaches to it? */
@@ -280,6 +262,13 @@ static bool stream_options(struct request *q, bool exec, bool port_forward, stru
 {
     struct stream_options o = {.node = q->server->node, .pod = q->pod, .port_forward = port_forward,
                                .framing = q->websocket ? STREAM_WEBSOCKET : STREAM_SPDY};
+    struct json *wanted;
+    struct err err = {0};
+    enum pod_stream stream = port_forward ? POD_PORT_FORWARD : exec ? POD_EXEC : POD_ATTACH;
+    if (pod_stream_options_decode(&q->arena, &q->query, stream, POD_QUERY_KUBELET, &wanted, &err) < 0) {
+        request_fail(q, err_http_status(err.code), "%s", err.text);
+        return false;
+    }
     if (!q->websocket && !q->spdy) {
         request_fail(q, 400, "unable to upgrade: missing upgrade headers in request");
         return false;
@@ -292,12 +281,15 @@ static bool stream_options(struct request *q, bool exec, bool port_forward, stru
     }
     if (port_forward) {
         *ret_o = o;
-        return o.framing == STREAM_SPDY || cstr_eq(o.protocol, "SPDY/3.1+portforward.k8s.io") || ports(q, ret_o);
+        return o.framing == STREAM_SPDY || cstr_eq(o.protocol, "SPDY/3.1+portforward.k8s.io") ||
+               ports(q, json_get(wanted, "ports"), ret_o);
     }
     o.container_id = q->container->now.id;
-    o.session = (struct session_options){.args = exec ? arguments(q) : NULL, .tty = request_flag(q, "tty"),
-                                         .in = either(q, "input", "stdin"), .out = either(q, "output", "stdout"),
-                                         .error = either(q, "error", "stderr"),
+    o.session = (struct session_options){.args = arguments(q, json_get(wanted, "command")),
+                                         .tty = json_path_bool(wanted, "tty", false),
+                                         .in = json_path_bool(wanted, "stdin", false),
+                                         .out = json_path_bool(wanted, "stdout", false),
+                                         .error = json_path_bool(wanted, "stderr", false),
                                          .stays = !exec && input_stays(q)};
     if (exec && !o.session.args)
         request_fail(q, 400, "you must specify at least 1 command");

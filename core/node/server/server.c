@@ -49,12 +49,6 @@ void request_fail(struct request *q, int status, const char *fmt, ...)
     request_free(q);
 }
 
-bool request_flag(struct request *q, const char *name)
-{
-    struct str v = url_query_get(&q->arena, q->query, name);
-    return str_is(v, "1") || str_is(v, "true");
-}
-
 /* ---- authorization ---- */
 
 /* 0, or -E_UNAUTHORIZED, -E_FORBIDDEN with the reason. */
@@ -136,14 +130,13 @@ static void route(struct request *q)
     struct str rest = str_of(q->path), part;
     size_t count = 0;
     while (str_split(&rest, '/', &part)) {
-        struct str plain = url_decode(&q->arena, part, false);
-        if (plain.n == 0)
+        if (part.n == 0)
             continue;
         if (count == MOST_PARTS) {
             count = 0;
             break;
         }
-        parts[count++] = arena_strndup(&q->arena, plain.p, plain.n);
+        parts[count++] = arena_strndup(&q->arena, part.p, part.n);
     }
     const char *verb = count ? parts[0] : "";
     if (q->arena.failed)
@@ -180,6 +173,15 @@ void request_take_upgrade(struct request *q, const struct http_head *head)
     q->protocols = arena_str(&q->arena, buf_str(&all));
 }
 
+static int decode_target(struct request *q, struct str target, struct err *err)
+{
+    struct str path, query;
+    url_split(arena_str(&q->arena, target), &path, &query);
+    int rc = url_path_decode(&q->arena, path, &path, err);
+    q->path = rc < 0 ? "" : path.p;
+    return rc < 0 ? rc : url_query_parse(&q->arena, query, &q->query, err);
+}
+
 static bool is_revoked(const struct server *s, struct http_request *r)
 {
     struct cert_info peer;
@@ -191,8 +193,7 @@ static bool is_revoked(const struct server *s, struct http_request *r)
 static void on_begin(void *server_ctx, struct http_request *r, const struct http_head *head)
 {
     struct server *s = server_ctx;
-    struct err err = {0};
-    struct str path, query;
+    struct err err = {0}, malformed = {0};
     if (is_revoked(s, r)) {
         http_request_set_ctx(r, NULL);
         http_reply_status(r, 401, "Unauthorized: " REVOKED_MESSAGE);
@@ -214,10 +215,8 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     q->http = r;
     arena_init(&q->arena, ARENA_BYTES);
     list_push_back(&s->requests, &q->link);
-    url_split(head->target, &path, &query);
+    int decoded = decode_target(q, head->target, &malformed);
     q->method = arena_strdup(&q->arena, head->method);
-    q->path = arena_strndup(&q->arena, path.p, path.n);
-    q->query = arena_str(&q->arena, query);
     q->stranger = rc < 0;
     q->authorization = arena_str(&q->arena, http_header_get(head, "authorization"));
     request_take_upgrade(q, head);
@@ -225,6 +224,8 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
         request_fail(q, 500, "out of memory");
     else if (q->stranger && !(cstr_eq(q->method, "GET") && request_subresource(q->path)))
         request_fail(q, err_http_status(err.code), "%s", err.text);
+    else if (decoded < 0)
+        request_fail(q, 400, "%s", malformed.text);
     else if (cstr_eq(q->method, "POST") && cstr_eq(q->path, "/images/load"))
         load_begin(q);
     else if (cstr_eq(q->method, "POST") && cstr_eq(q->path, "/releases"))

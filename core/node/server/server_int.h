@@ -8,7 +8,7 @@
 #include "node/server/server.h"
 #include "node/server/streams.h"
 #include "wire/http/http_server.h"
-#include "wire/url.h"
+#include "wire/pod_options.h"
 
 struct server {
     struct node *node;
@@ -27,8 +27,8 @@ struct request {
     struct server *server;
     struct http_request *http; /* NULL once it is answered or aborted */
     struct arena arena;
-    char *method, *path;
-    struct str query;
+    const char *method, *path; /* the path as url_path_decode returns it */
+    struct url_query query;
     bool stranger; /* not the API server: RBAC decides */
     struct str authorization;
     struct client_call *review;
@@ -38,6 +38,7 @@ struct request {
     struct pod *pod; /* referenced */
     struct container *container;
     /* logs */
+    struct pod_log_options log_options;
     struct logread *logread;
     struct log_socket *log_socket; /* over a WebSocket: its connection */
     uint32_t attempt;
@@ -50,7 +51,6 @@ struct request {
 void request_fail(struct request *q, int status, const char *fmt, ...) PRINTF_LIKE(3, 4);
 void request_free(struct request *q);
 void request_take_upgrade(struct request *q, const struct http_head *head); /* notes what it asks for */
-bool request_flag(struct request *q, const char *name); /* "1" or "true" in the query */
 /* The subresource of nodes that grants a GET of this path; NULL: only the API server may. */
 const char *request_subresource(const char *path);
 void request_respond(struct request *q); /* for such a path */

@@ -97,6 +97,6 @@ static void collected(void *ctx, struct snapshot *s)
 void stats_respond(struct request *q)
 {
     unsigned parts = page_of(q->path)->parts;
-    stats_collect(q, request_flag(q, "only_cpu_and_memory") ? parts & SNAPSHOT_GROUPS : parts,
-                  collected);
+    bool brief = url_query_flag(&q->query, "only_cpu_and_memory");
+    stats_collect(q, brief ? parts & SNAPSHOT_GROUPS : parts, collected);
 }

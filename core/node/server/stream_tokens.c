@@ -62,10 +62,13 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     list_push_back(&all->server->requests, &q->link);
     arena_init(&q->arena, LIMIT_REQUEST_ARENA);
     q->path = arena_strdup(&q->arena, t->exec ? "exec" : "");
-    q->query = arena_str(&q->arena, str_of(t->query));
+    struct err err = {0};
+    int rc = url_query_parse(&q->arena, arena_str(&q->arena, str_of(t->query)), &q->query, &err);
     request_take_upgrade(q, head);
     if (q->arena.failed)
         request_fail(q, 500, "out of memory");
+    else if (rc < 0)
+        request_fail(q, 400, "%s", err.text);
 }
 
 static void on_body(void *ctx, struct http_request *r, struct str bytes)

@@ -1,6 +1,12 @@
-/* No spelling of a path names an object that another part of the server would read differently. */
+/*
+ * No spelling of a target means one thing to the API server and another to what it is passed on to:
+ * a kubelet, or the server behind a proxy.
+ */
 #include "api/request.h"
 #include "base/assert.h"
+#include "wire/pod_options.h"
+
+enum { MAX_BYTES = 64 << 20 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -10,20 +16,77 @@ static void check_name(struct str s)
     ASSERT(str_find_byte(s, '/') < 0 && str_find_byte(s, 0) < 0);
 }
 
+static struct url_query query_of(struct arena *a, const struct buf *target)
+{
+    struct str path, text;
+    struct url_query query;
+    url_split(buf_str(target), &path, &text);
+    ASSERT(url_query_parse(a, text, &query, NULL) == 0 && !query.dropped);
+    return query;
+}
+
+static void check_stream(struct arena *a, const struct url *u, enum pod_stream stream)
+{
+    CLEANUP_BUF struct buf target = {0};
+    struct json *admitted, *executed;
+    buf_init(&target, MAX_BYTES);
+    if (pod_stream_options_decode(a, &u->query, stream, POD_QUERY_API, &admitted, NULL) < 0 ||
+        json_count(json_get(admitted, "ports")) > URL_PARAMS)
+        return;
+    pod_stream_options_encode(&target, admitted);
+    const struct url_query query = query_of(a, &target);
+    ASSERT(pod_stream_options_decode(a, &query, stream, POD_QUERY_KUBELET, &executed, NULL) == 0);
+    json_remove(admitted, "container"); /* it is in the kubelet's path */
+    ASSERT(json_equal(admitted, executed));
+}
+
+static void check_log(struct arena *a, const struct url *u)
+{
+    CLEANUP_BUF struct buf target = {0};
+    struct pod_log_options sent, got;
+    struct err err = {0};
+    buf_init(&target, MAX_BYTES);
+    if (pod_log_options_decode(&u->query, &sent, &err) < 0)
+        return;
+    pod_log_options_encode(&target, &sent);
+    const struct url_query query = query_of(a, &target);
+    ASSERT(pod_log_options_decode(&query, &got, &err) == 0);
+    ASSERT(got.follow == sent.follow && got.previous == sent.previous &&
+           got.timestamps == sent.timestamps && got.since_seconds == sent.since_seconds &&
+           got.since_time_us == sent.since_time_us && got.tail_lines == sent.tail_lines &&
+           got.limit_bytes == sent.limit_bytes);
+}
+
+static void check_proxy_path(struct arena *a, struct str admitted)
+{
+    CLEANUP_BUF struct buf target = {0};
+    struct str served;
+    buf_init(&target, MAX_BYTES);
+    url_path_encode(&target, admitted);
+    ASSERT(str_find_byte(buf_str(&target), '?') < 0 && str_find(admitted, STR("//")) < 0 &&
+           str_find(admitted, STR("/../")) < 0 && !str_ends(admitted, STR("/..")));
+    ASSERT(url_path_decode(a, buf_str(&target), &served, NULL) == 0 && str_eq(served, admitted));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct arena a;
+    CLEANUP_ARENA struct arena a = {0};
     struct url u;
-    struct err err;
-    arena_init(&a, 16 << 20);
-    if (url_parse(&a, size % 2 ? "GET" : "POST", str_make(data, size), &u, &err) == 0 &&
-        u.is_resource) {
-        check_name(u.ns);
-        check_name(u.name);
-        check_name(u.resource);
-        check_name(u.subresource);
-        ASSERT(u.param_count <= URL_PARAMS);
-    }
-    arena_done(&a);
+    struct err err = {0};
+    arena_init(&a, MAX_BYTES);
+    if (url_parse(&a, size % 2 ? "GET" : "POST", str_make(data, size), &u, &err) < 0)
+        return 0;
+    check_name(u.ns);
+    check_name(u.name);
+    check_name(u.resource);
+    check_name(u.subresource);
+    ASSERT(u.query.count <= URL_PARAMS);
+    ASSERT(!u.subresource.n || !cstr_eq(u.verb, "watch"));
+    check_stream(&a, &u, POD_EXEC);
+    check_stream(&a, &u, POD_ATTACH);
+    check_stream(&a, &u, POD_PORT_FORWARD);
+    check_log(&a, &u);
+    if (u.rest.n)
+        check_proxy_path(&a, u.rest);
     return 0;
 }

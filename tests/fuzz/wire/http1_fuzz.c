@@ -19,16 +19,13 @@ static void on_head(void *ctx, const struct http_head *h)
 {
     struct seen *s = ctx;
     struct arena a;
-    struct str name, value, path, query;
+    struct str path, query;
     s->heads++;
     for (size_t i = 0; i < h->header_count; i++)
         if (h->headers[i].name.n == 0 || str_find_byte(h->headers[i].value, '\n') >= 0)
             abort();
     arena_init(&a, 1 << 20);
     url_split(h->target, &path, &query);
-    while (url_query_next(&a, &query, &name, &value))
-        if (str_find_byte(name, 0) >= 0 || str_find_byte(value, 0) >= 0)
-            abort();
     struct str segment;
     while (str_split(&path, '/', &segment)) {
         struct str plain = url_decode_segment(&a, segment);

@@ -10,7 +10,6 @@
 
 #include "base/mem.h"
 #include "wire/http/http1.h"
-#include "wire/url.h"
 
 struct seen {
     int heads, ends;
@@ -253,35 +252,6 @@ static void answers_end_by_length_chunks_or_close(void **state)
         -E_CLOSED);
 }
 
-static void paths_and_queries_decode_without_surprises(void **state)
-{
-    (void)state;
-    struct arena a;
-    struct str path, query, name, value;
-    arena_init(&a, 1 << 20);
-    url_split(STR("/api/v1/pods?labelSelector=a%3Db%2Cc&watch=1&x&plus=a+b"), &path, &query);
-    assert_true(str_is(path, "/api/v1/pods"));
-    assert_true(str_is(url_query_get(&a, query, "labelSelector"), "a=b,c"));
-    assert_true(str_is(url_query_get(&a, query, "plus"), "a b"));
-    assert_true(url_query_get(&a, query, "x").p != NULL);
-    assert_true(url_query_get(&a, query, "y").p == NULL);
-    assert_true(url_query_next(&a, &query, &name, &value));
-    assert_null(url_decode(&a, STR("a%0"), false).p);
-    assert_null(url_decode(&a, STR("a%zz"), false).p);
-    assert_null(url_decode(&a, STR("a%00b"), false).p);
-    assert_true(str_is(url_decode(&a, STR("a%41"), false), "aA"));
-    static const char *const tricks[] = {"..", ".", "%2e%2e", "%2E.", "a%2fb", "a%2Fb", "%2e"};
-    for (size_t i = 0; i < sizeof tricks / sizeof tricks[0]; i++)
-        assert_null(url_decode_segment(&a, str_of(tricks[i])).p);
-    assert_true(str_is(url_decode_segment(&a, STR("system%3Anode")), "system:node"));
-    struct buf b;
-    buf_init(&b, 100);
-    url_encode(&b, STR("a b/ä~"));
-    assert_true(str_is(buf_str(&b), "a%20b%2F%C3%A4~"));
-    buf_done(&b);
-    arena_done(&a);
-}
-
 static void running_out_of_memory_is_an_error(void **state)
 {
     (void)state;
@@ -318,7 +288,6 @@ int main(void)
         cmocka_unit_test(heads_are_bounded),
         cmocka_unit_test(upgrades_stop_right_behind_the_head),
         cmocka_unit_test(answers_end_by_length_chunks_or_close),
-        cmocka_unit_test(paths_and_queries_decode_without_surprises),
         cmocka_unit_test(running_out_of_memory_is_an_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -79,8 +79,6 @@ int hooks_validate(const struct hook_request *q, const struct hook_ops *ops) MUS
 /* webhook_ask.c: both, for what does not go through write_decide; the object is w->view. As above
  * with go_on. */
 int hooks_ask(struct write *w, const char *operation, void (*go_on)(struct write *w)) MUST_CHECK;
-/* A CONNECT, whose options are those of the query. */
-int hooks_ask_connect(struct api_request *r, void (*go_on)(struct write *w)) MUST_CHECK;
 /* Ends what the write waits for. */
 void hooks_release(struct write *w);
 
