@@ -12,6 +12,7 @@
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
 #include "api/auth/signing/key_registry.h"
+#include "api/auth/recovery.h"
 #include "api/auth/revocations.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/metrics/handlers.h"
@@ -48,6 +49,7 @@ static void on_tick(void *ctx)
     key_registry_tick(api->signing_keys);
     crd_cleanup_tick(api);
     revocations_tick(api);
+    access_recovery_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
 
@@ -158,6 +160,7 @@ void api_free(struct api *api)
     flow_ensure_free(api->flow_ensure);
     flow_dangling_free(api->flow_dangling);
     revocations_free(api);
+    access_recovery_free(api);
     auth_free(api);
     mem_free(api->node_name);
     mem_free(api->node_addr);
@@ -518,6 +521,10 @@ static void dispatch_current(struct api_request *r)
             r, 406, "NotAcceptable", NULL,
             "only the following media types are accepted: application/json, application/yaml, "
             "application/vnd.kubernetes.protobuf");
+        return;
+    }
+    if (access_recovery_requested(r)) {
+        access_recovery_serve(r);
         return;
     }
     if (revocations_check(r) != 0) /* again: this replica may have been behind */

@@ -152,6 +152,8 @@ void api_free(struct api *api);
 void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem);
 /* Replaces api_options.ca_pem. api_bootstrap publishes it. -E_NOMEM. */
 int api_set_trust(struct api *api, struct str trust_pem) MUST_CHECK;
+/* The certificate that this node has issued for recovery.pub: see auth/recovery.h. Empty: no change. */
+int api_recovery_certificate(struct api *api, struct str pem, struct err *err) MUST_CHECK;
 struct api_revocations_listener {
     struct list link; /* list_remove ends it, before api_free */
     void (*changed)(void *ctx, struct str text); /* as wire/revocation_list.h reads it */

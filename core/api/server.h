@@ -55,6 +55,7 @@ struct api {
     struct seen *seen;        /* service-account tokens whose signature was good */
     struct rbac *rbac;
     struct revocations *revocations;
+    struct access_recovery *access_recovery; /* or NULL */
     struct node_graph *node_graph;
     struct node_pods *node_pods;
     struct oidc_auth *oidc; /* NULL: none is configured */

@@ -48,6 +48,35 @@ const struct cli_command cli_commands[] = {
      "Lists the bootstrap tokens, without their secrets."},
     {"token", "delete", token_delete_main, "ID",
      "Deletes a bootstrap token."},
+    {"access", "issue", access_issue_main, "USER [FLAG...]",
+     "Generates a key, has the cluster certify it, and writes USER.kubeconfig.\n"
+     "  --admin                   an administrator, in the group keelson:admins\n"
+     "  --group GROUP             a member of this group\n"
+     "  --ttl DURATION            lifetime (default and maximum 8760h; with --admin up to 87600h)\n"
+     "  --out FILE                write to this file; - is standard output\n"
+     "  --timeout DURATION        how long to wait for approval (default 10m; 0: no limit)"},
+    {"access", "renew", access_renew_main, "[FLAG...]",
+     "Replaces the key, the certificate and the CA bundle in the current kubeconfig.\n"
+     "  --ttl DURATION            lifetime (default: that of the current certificate)\n"
+     "  --timeout DURATION        how long to wait for approval (default 10m; 0: no limit)"},
+    {"access", "list", access_list_main, "",
+     "Lists the certificates that were issued to users, and the revocations."},
+    {"access", "revoke", access_revoke_main, "USER [FLAG...]",
+     "Revokes all certificates of a user, or of a node as system:node:NAME.\n"
+     "  --key KEY                 only those for this key, as access list or access renew shows it\n"
+     "  --reason TEXT             shown by access list\n"
+     "  --force                   even if that revokes the kubeconfig in use\n"
+     "  --yes                     do not ask for confirmation; also -y"},
+    {"access", "prepare-recovery", access_prepare_recovery_main, "[FLAG...]",
+     "Writes recovery.pub, which makes a control plane node issue a certificate when it boots.\n"
+     "  --key FILE                the private key, generated if missing (default recovery.key)\n"
+     "  --image IMAGE             put recovery.pub into this disk or disk image"},
+    {"access", "recover", access_recover_main, "[FLAG...]",
+     "Fetches that certificate from the node, and writes recovery.kubeconfig.\n"
+     "  --key FILE                the private key (default recovery.key)\n"
+     "  --ca-fingerprint TEXT     trust the CA that the node's console shows\n"
+     "  --out FILE                write to this file; - is standard output\n"
+     "  --yes                     do not ask for confirmation; also -y"},
     {"logs", "", logs_main, "NODE [PROCESS...] [FLAG...]",
      "Prints a node's log: all of it, or that of up to four processes or of kernel.\n"
      "  --previous                of the previous boot; also -p\n"

@@ -118,6 +118,14 @@ static int take_user(const struct json *user, const struct kubeconfig_flags *f,
                                  json_path_cstr(provider, "name"));
 }
 
+static struct kubeconfig_origin origin_of(const struct json *entry)
+{
+    const struct json *origin = json_get(entry, KUBECONFIG_ORIGIN);
+    return (struct kubeconfig_origin){.name = entry ? entry->key.p : "",
+                                      .file = json_path_cstr(origin, "file"),
+                                      .index = (uint32_t)json_path_i64(origin, "index", 0)};
+}
+
 int kubeconfig_select(struct arena *a, const struct json *merged,
                       const struct kubeconfig_flags *flags, struct kubeconfig *ret_config,
                       const char *ret_pem_paths[3], struct err *err)
@@ -143,6 +151,8 @@ int kubeconfig_select(struct arena *a, const struct json *merged,
         (rc = take_user(user, flags, &c, paths, err)) < 0 ||
         (rc = take_server(a, server, &c, err)) < 0)
         return c.context[0] ? err_wrap(err, rc, "context %s", c.context) : rc;
+    c.cluster = origin_of(cluster);
+    c.user = origin_of(user);
     memcpy(ret_pem_paths, paths, sizeof paths);
     *ret_config = c;
     return 0;

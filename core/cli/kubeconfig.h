@@ -22,9 +22,15 @@ struct kubeconfig_flags { /* NULL or "": not given */
     bool insecure;
 };
 
+struct kubeconfig_origin { /* of an entry of `clusters` or `users` */
+    const char *name, *file;
+    uint32_t index; /* in that file's list */
+};
+
 struct kubeconfig {      /* in the arena; a string that is not set is "" */
     const char *context; /* its name */
-    const char *server;  /* a URL without a final slash */
+    struct kubeconfig_origin cluster, user;
+    const char *server; /* a URL without a final slash */
     const char *tls_server_name, *proxy_url;
     bool insecure;
     struct str ca_pem, cert_pem, key_pem;
@@ -40,7 +46,11 @@ struct kubeconfig {      /* in the arena; a string that is not set is "" */
 int kubeconfig_load(struct arena *a, const struct kubeconfig_flags *flags,
                     struct kubeconfig *ret_config, struct err *err) MUST_CHECK;
 
+extern const struct json_options kubeconfig_yaml_options;
+
 /* The steps of kubeconfig_load. */
+
+#define KUBECONFIG_ORIGIN "keelson-origin" /* {file, index}, added to each merged entry */
 
 /* Adds a file to `merged`, which starts as an empty object. path: for messages and relative paths.
  */

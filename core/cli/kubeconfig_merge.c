@@ -56,6 +56,7 @@ static const struct section {
 
 struct reader {
     struct arena *arena;
+    const char *path;
     struct str directory; /* with its final slash; empty: the working directory */
     struct yaml_marks marks;
     struct err *err;
@@ -186,8 +187,13 @@ static int take_section(struct reader *r, struct json *merged, const struct json
         if (json_get(seen, name))
             return err_set(r->err, E_INVALID, "two %s have the name '%s'", s->list, name);
         json_set_bool(a, seen, name, true);
-        if (!json_get(all, name))
-            json_set(a, all, name, body ? json_clone(a, body) : json_new(a, JSON_OBJECT));
+        if (json_get(all, name))
+            continue;
+        body = json_set(a, all, name,
+                        json_absent(body) ? json_new(a, JSON_OBJECT) : json_clone(a, body));
+        struct json *origin = json_set(a, body, KUBECONFIG_ORIGIN, json_new(a, JSON_OBJECT));
+        json_set_cstr(a, origin, "file", r->path);
+        json_set_i64(a, origin, "index", (int64_t)json_count(seen) - 1);
     }
     return 0;
 }
@@ -199,11 +205,12 @@ static void allow_duplicate(void *ctx, const char *path)
     (void)path;
 }
 
+const struct json_options kubeconfig_yaml_options = {.duplicate = allow_duplicate};
+
 static int take_file(struct reader *r, struct json *merged, struct str text)
 {
-    const struct json_options options = {.duplicate = allow_duplicate};
     struct json *root;
-    int rc = yaml_parse(r->arena, text, &options, &root, &r->marks, r->err);
+    int rc = yaml_parse(r->arena, text, &kubeconfig_yaml_options, &root, &r->marks, r->err);
     if (rc < 0 || json_absent(root) || (rc = take_fields(r, root, "the file", file_fields)) < 0)
         return rc;
     const char *kind = json_path_cstr(root, "kind");
@@ -221,6 +228,7 @@ int kubeconfig_merge(struct arena *a, struct json *merged, const char *path, str
 {
     const char *slash = strrchr(path, '/');
     struct reader r = {.arena = a,
+                       .path = path,
                        .directory = str_make(path, slash ? (size_t)(slash - path) + 1 : 0),
                        .err = err};
     const int rc = take_file(&r, merged, text);

@@ -5,6 +5,7 @@
 
 #include "cli/input.h"
 #include "cli/session.h"
+#include "wire/revocation_list.h"
 
 enum {
     CHUNK_BYTES = 64 * 1024,
@@ -263,7 +264,8 @@ static int explain_status(struct session *s, struct err *err)
     message.n = message.n < MESSAGE_MAX_BYTES ? message.n : MESSAGE_MAX_BYTES;
     if (s->status == 401 && !s->rescue)
         return err_set(err, E_UNAUTHORIZED,
-                       "the server does not accept the kubeconfig's credentials (HTTP 401)");
+                       "the server does not accept the kubeconfig's credentials (HTTP 401)%s",
+                       str_ends(message, STR(REVOKED_MESSAGE)) ? ": " REVOKED_MESSAGE : "");
     if (json_path_str(tree, "message").n)
         return err_set(err, code_of(s->status), STR_FMT, STR_ARG(message));
     return err_set(err, code_of(s->status), "HTTP %d: " STR_FMT, s->status,

@@ -170,6 +170,20 @@ int session_refresh_credential(struct session *s, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "the kubeconfig's certificates") : 0;
 }
 
+void session_use_certificate(struct session *s, struct str ca_pem, struct str cert_pem,
+                             struct str key_pem)
+{
+    struct kubeconfig *c = &s->config;
+    c->ca_pem = ca_pem;
+    c->insecure = c->insecure && !ca_pem.n;
+    c->cert_pem = cert_pem;
+    c->key_pem = key_pem;
+    c->token = c->token_file = c->username = c->as = c->as_uid = "";
+    c->as_groups = c->as_extra = c->exec = NULL;
+    url_tls_free(s->tls);
+    s->tls = NULL;
+}
+
 int session_finish(struct session *s, int rc, const struct err *err)
 {
     progress_clear(&s->progress);

@@ -50,6 +50,10 @@ int session_open(struct session *s, struct err *err) MUST_CHECK;
  * NULL, or sha256//BASE64 of the node's public key in place of the cluster's CA. */
 int session_open_rescue(struct session *s, const char *address, const char *pin,
                         struct err *err) MUST_CHECK;
+/* Further requests have these credentials and no others; texts are kept. A CA ends
+ * --insecure-skip-tls-verify. */
+void session_use_certificate(struct session *s, struct str ca_pem, struct str cert_pem,
+                             struct str key_pem);
 /* Frees it, prints err if rc < 0, and returns the exit status. */
 int session_finish(struct session *s, int rc, const struct err *err);
 

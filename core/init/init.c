@@ -119,6 +119,7 @@ static void told_ca(struct init *i, struct imsg_in *m)
     if (imsg_get(m, TAG_TEXT, &print))
         str_copy(i->console.fingerprint, sizeof i->console.fingerprint, print);
     console_changed(&i->console);
+    init_recovery_offer(i);
     if (fd >= 0)
         init_step(i, (struct setup_step){.argv = {"deliver-esp"}, .fd = fd, .done = delivered});
 }
@@ -138,6 +139,8 @@ static void heard(void *ctx, enum role_id from, struct imsg_in *m)
     uint64_t mark;
     if (m->type == MSG_CA && from == ROLE_KEYS)
         told_ca(i, m);
+    else if (m->type == MSG_RECOVERY && from == ROLE_KEYS)
+        init_recovery_message(i, m);
     else if (m->type == MSG_CLOCK_FLOOR)
         init_clock_floor(i, from, m);
     else if (from == ROLE_LEASE)

@@ -69,6 +69,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         supervisor_limit(&i->sup, ROLE_ON_WORKER | ROLE_ON_APPLIANCE);
         i->sup.start.with_control = false;
     }
+    init_recovery_take(i);
     init_configured(i);
     init_host_configured(i, c.name);
 }

@@ -9,6 +9,7 @@
 #include "init/init_install.h"
 #include "init/init_network.h"
 #include "init/init_nocloud.h"
+#include "init/init_recovery.h"
 #include "init/init_rescue.h"
 #include "init/init_storage.h"
 #include "init/init_trial.h"
@@ -36,6 +37,7 @@ struct init {
     struct init_host host;
     struct init_install install;
     struct init_network network;
+    struct init_recovery recovery;
     struct init_rescue rescue;
     struct init_nocloud nocloud;
     struct init_storage storage;

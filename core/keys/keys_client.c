@@ -181,6 +181,8 @@ static void info_is(struct keys_client *k, const struct imsg_in *m)
     struct keys_info info = {.ca_pem = buf_str(&k->info_ca), .service_account_public_pem = buf_str(&k->info_public)};
     if (!imsg_get(m, KEYS_TAG_CA_SET, &info.ca_set))
         return;
+    if (!imsg_get(m, KEYS_TAG_CERT, &info.recovery_pem))
+        info.recovery_pem = STR("");
     k->info_fn(k->info_ctx, &info);
 }
 

@@ -20,6 +20,7 @@ struct keys_info {
     struct str ca_pem;
     struct str ca_set; /* ca_set.h */
     struct str service_account_public_pem;
+    struct str recovery_pem; /* the certificate for recovery.pub, or empty; valid during the call */
 };
 
 int keys_client_new(struct role_env *env, struct keys_client **ret_client) MUST_CHECK;

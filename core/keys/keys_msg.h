@@ -15,7 +15,7 @@ enum keys_msg_type {
     KEYS_SIGNED,    /* SIGNATURE (64 bytes) */
     KEYS_INFO,
     KEYS_INFO_IS, /* CA, PUBLIC (PEM, of the service-account keys, the signing one first), VALUE (names
-                   * the signing one). Comes again when they change. */
+                   * the signing one). Comes again when they change. CERT: that for recovery.pub, or empty. */
     KEYS_REFUSED, /* VALUE (E_*), TEXT */
     KEYS_GRANT,   /* MESSAGE (a certificate request, PEM), PROFILE (keys_signer), USAGE, SECONDS */
     KEYS_GRANTED, /* CERT */

@@ -317,6 +317,21 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
     return issue(ca, &p, public_key, now_s, leaf_life_s, out, ret_not_after_s, err);
 }
 
+int pki_issue_recovery(const struct pki_ca *ca, const struct crypto_key *public_key, int64_t now_s, struct buf *out,
+                       struct err *err)
+{
+    char name[32] = "keelson:recovery:";
+    uint8_t hash[SHA256_BYTES];
+    struct cert_profile p = {.common_name = name, .orgs = {"system:masters"}, .org_count = 1, .use = CERT_USE_CLIENT};
+    CLEANUP_BUF struct buf der;
+    buf_init(&der, PEM_MOST);
+    if (crypto_key_public_der(public_key, &der) < 0)
+        return err_set(err, E_NOMEM, "out of memory");
+    sha256_of(buf_str(&der), hash);
+    hex_encode(name + strlen(name), hash, 4);
+    return issue(ca, &p, public_key, now_s, 30LL * DAY_S, out, NULL, err);
+}
+
 /* ---- the certificates API ---- */
 
 static bool has_org(const struct csr_info *info, const char *org)

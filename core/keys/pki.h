@@ -43,6 +43,11 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
 int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_pem, unsigned usage,
               int64_t seconds, int64_t now_s, struct buf *out, struct err *err) MUST_CHECK;
 
+/* Appends a certificate of system:masters for 30 days. Its user is named after the key, so no
+ * earlier revocation covers it. */
+int pki_issue_recovery(const struct pki_ca *ca, const struct crypto_key *public_key, int64_t now_s, struct buf *out,
+                       struct err *err) MUST_CHECK;
+
 /* A complete admin.kubeconfig with a fresh key: kubernetes-admin of system:masters. server:
  * "https://HOST:PORT". */
 int pki_admin_kubeconfig(const struct pki_ca *ca, const char *cluster, const char *server, int64_t now_s,

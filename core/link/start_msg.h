@@ -42,6 +42,7 @@ enum start_msg_type {
     MSG_FORMAT,         /* VALUE: from control, the cluster's stored format. To a role, the node's, which has
                            risen; descriptor: ROLE_SOCKET_DISK_KEY, if it gets one */
     MSG_REPORT,         /* both ways: see machine_report.h */
+    MSG_RECOVERY,       /* to keys: descriptor: the owner's recovery.pub. From it: TEXT: why it was refused; empty: certified */
     MSG_REMOVED,        /* control: the cluster has removed its member of the datastore */
 };
 

@@ -41,7 +41,8 @@ struct machine_agent_options {
     void (*hold_image)(void *ctx, const char *image_id);
     int (*probe_pod_start)(void *ctx, const char **ret_uid, struct err *err);
     void (*probe_pod_stop)(void *ctx);
-    void (*announce_revocations)(void *ctx, bool announced); /* node_revocations_announce; or NULL */
+    void (*announce_revocations)(void *ctx,
+                                 bool announced); /* node_revocations_announce; or NULL */
     /* A client of this control plane node's own API server alone. NULL: out of memory. */
     struct client *(*local_client)(void *ctx);
     void *ctx;

@@ -19,6 +19,8 @@
 #include "link/cluster_net.h"
 #include "link/outbound_client.h"
 #include "cli/args.h"
+#include "init/recovery.h"
+#include "port/credentials.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 #include "store/backup/restore.h"
@@ -104,11 +106,24 @@ static void delivered(void *ctx, int rc, const char *message, struct imsg_in *re
         log_info("%s is written", h->kubeconfig);
 }
 
+static void request_recovery(struct host *h)
+{
+    int fd;
+    if (file_open_nonblocking(h->data_fd, RECOVERY_FILE, &fd, NULL) < 0)
+        return;
+    recovery_request(&h->sup, fd);
+    close(fd);
+}
+
 static void heard(void *ctx, enum role_id from, struct imsg_in *m)
 {
     struct host *h = ctx;
+    if (m->type == MSG_RECOVERY && from == ROLE_KEYS && !recovery_refusal(m).n &&
+        file_remove(h->data_fd, RECOVERY_FILE) < 0 && file_exists(h->data_fd, RECOVERY_FILE))
+        log_err("%s/" RECOVERY_FILE " cannot be removed, and is certified at each start", h->start.data_dir);
     if (m->type != MSG_CA || from != ROLE_KEYS)
         return;
+    request_recovery(h);
     int fd = imsg_take_fd(m);
     struct setup_step step = {
         .argv = {"deliver", h->kubeconfig}, .fd = fd, .limit_ms = SETUP_LIMIT_MS, .done = delivered, .ctx = h};

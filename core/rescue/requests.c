@@ -205,7 +205,8 @@ static int authorize(const struct rescue_server *s, struct http_request *http,
         if ((cstr_eq(peer->orgs[i], "system:masters") || cstr_eq(peer->orgs[i], ADMIN_GROUP)) &&
             (peer->use & CERT_USE_CLIENT))
             return 0;
-    return err_set(err, E_FORBIDDEN, "%.100s is not an administrator in the group system:masters or " ADMIN_GROUP,
+    return err_set(err, E_FORBIDDEN,
+                   "%.100s is not an administrator in the group system:masters or " ADMIN_GROUP,
                    peer->common_name);
 }
 

@@ -117,7 +117,8 @@ static void use_revocations(struct rescue *r, const struct json *found)
 {
     int rc = revocation_list_load(&r->server.revocations, json_path_str(found, "revocations"));
     if (rc < 0)
-        log_err("revoked certificates may be accepted: node/%s: %s", REVOCATIONS_FILE, err_text(rc));
+        log_err("revoked certificates may be accepted: node/%s: %s", REVOCATIONS_FILE,
+                err_text(rc));
     revocation_list_enforce(&r->server.revocations, &r->connections);
 }
 

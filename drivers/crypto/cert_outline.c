@@ -52,11 +52,10 @@ int cert_outline(struct str pem, struct cert_outline *ret_outline)
     struct cert_outline o = {0};
     unsigned char *der = NULL;
     X509 *cert = openssl_read_cert(pem);
-    const bool ok =
-        cert && read_time(X509_get0_notBefore(cert), &o.not_before_s) &&
-        read_time(X509_get0_notAfter(cert), &o.not_after_s) &&
-        hash_der(i2d_X509(cert, &der), &der, o.fingerprint) &&
-        openssl_public_hash(cert, o.public_hash);
+    const bool ok = cert && read_time(X509_get0_notBefore(cert), &o.not_before_s) &&
+                    read_time(X509_get0_notAfter(cert), &o.not_after_s) &&
+                    hash_der(i2d_X509(cert, &der), &der, o.fingerprint) &&
+                    openssl_public_hash(cert, o.public_hash);
     o.issued_s = ok ? openssl_issued_s(cert, o.not_before_s) : 0;
     o.is_ca = ok && is_ca(cert);
     X509_free(cert);

@@ -69,7 +69,7 @@ static void notify(void *ctx)
         return;
     all->unannounced = false;
     LIST_EACH(listener, &all->listeners, link)
-        listener->changed(listener->ctx, buf_str(&all->text));
+    listener->changed(listener->ctx, buf_str(&all->text));
 }
 
 void revocations_tick(struct api *api)

@@ -40,15 +40,20 @@ struct json *client_certificate_object(struct arena *a, const struct client_cert
     return object;
 }
 
-struct store_op client_certificate_put(struct arena *a, const struct json *object)
+struct str client_certificate_encode(struct arena *a, const struct json *object)
 {
     CLEANUP_BUF struct buf text = {0};
     buf_init(&text, LIMIT_OBJECT_BYTES);
     json_write(&text, object);
     a->failed |= text.failed;
+    return arena_str(a, buf_str(&text));
+}
+
+struct store_op client_certificate_put(struct arena *a, const struct json *object)
+{
     return (struct store_op){
         .key = str_of(arena_printf(a, KEY "%s", json_path_cstr(object, "metadata.name"))),
-        .value = arena_str(a, buf_str(&text))};
+        .value = client_certificate_encode(a, object)};
 }
 
 struct pruning {

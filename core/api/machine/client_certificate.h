@@ -17,7 +17,9 @@ struct client_certificate {
 /* The record as an object without apiVersion and kind. The arena tells if memory ran out. */
 struct json *client_certificate_object(struct arena *a, const struct client_certificate *c,
                                        int64_t now_us);
-/* The operation that stores such a cluster-scoped record. */
+/* The stored form of such an object, or of another one that begins with its metadata. */
+struct str client_certificate_encode(struct arena *a, const struct json *object);
+/* The operation that stores the record. */
 struct store_op client_certificate_put(struct arena *a, const struct json *object);
 /* Adds the record to a write's command. nonzero: answered. */
 int client_certificate_record(struct write *w, const struct client_certificate *c);

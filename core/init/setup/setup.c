@@ -30,6 +30,7 @@ static const struct step {
     {"deliver", setup_deliver, true},
     {"config-esp", setup_config_esp, false},
     {"deliver-esp", setup_deliver_esp, true},
+    {"recovery-done", setup_recovery_done, false},
     {"open-esp", setup_open_esp, false},
     {"restore-keys", setup_restore_keys, true},
     {"restore-store", setup_restore_store, true},

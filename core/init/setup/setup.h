@@ -8,6 +8,7 @@
  *   disk-key, raise-format   see setup_state.h
  *   deliver PATH             writes the file handed over to PATH, mode 0600, atomically
  *   deliver-esp              the same as admin.kubeconfig on the ESP
+ *   recovery-done            removes recovery.pub from the ESP
  *   open-esp FILE            answers with a descriptor of that file of the ESP
  *   restore-keys DATA        the backup handed over (with its passphrase, a second file) gives a data
  *   restore-store DATA       directory without a store what the roles keys and control begin with

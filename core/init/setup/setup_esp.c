@@ -44,6 +44,7 @@ int setup_config_esp(struct setup *s, struct err *err)
     int fd = -1, rc = setup_mount_esp(true, err);
     if (rc < 0)
         return rc;
+    setup_recovery_copy();
     rc = file_open(FILE_HERE, "/esp/keelson.yaml", &fd, err);
     /* Read to memory: the ESP is let go before anything of it is looked at. */
     if (rc == 0) {

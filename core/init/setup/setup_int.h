@@ -31,6 +31,10 @@ int setup_seed(struct setup *s, struct err *err) MUST_CHECK;
 int setup_config_salvage(struct setup *s, struct err *err) MUST_CHECK;
 int setup_panic_log(struct setup *s, struct err *err) MUST_CHECK;
 
+int setup_recovery_done(struct setup *s, struct err *err) MUST_CHECK;
+/* While the ESP is mounted. A failure is logged: the node boots regardless. */
+void setup_recovery_copy(void);
+
 /* At /esp. Never -E_NOT_FOUND, which callers take to mean that a file is absent. */
 int setup_mount_esp(bool read_only, struct err *err) MUST_CHECK;
 /* Replaces a file in the root directory of the ESP. */

@@ -181,6 +181,7 @@ void keys_server_free(struct keys_server *k)
     account_keys_done(&k->accounts);
     keys_backup_done(&k->backup);
     wrap_keys_done(&k->wraps);
+    buf_done(&k->recovery_pem);
     crypto_key_free(k->join_key);
     close(k->dir_fd);
     mem_free(k);

@@ -41,6 +41,8 @@ struct keys_server {
 
     struct account_keys accounts;
 
+    struct buf recovery_pem; /* the certificate for the owner's recovery.pub, or empty */
+
     struct wrap_keys wraps;
 
     struct keys_backup backup;
@@ -105,6 +107,9 @@ void keys_backups_unlink(struct keys_link *l);
 
 /* server_store.c */
 void keys_handle_store(struct keys_link *l, const struct imsg_in *m);
+
+/* server_recovery.c */
+void keys_recovery_handle(struct keys_server *k, struct imsg_in *m);
 
 /* server_admin.c */
 bool keys_admin_kubeconfig_due(struct keys_server *k);

@@ -67,6 +67,8 @@ void keys_admin_report(struct keys_server *k)
 void keys_admin_on_message(void *ctx, struct imsg_in *m)
 {
     struct keys_server *k = ctx;
+    if (m->type == MSG_RECOVERY)
+        keys_recovery_handle(k, m);
     if (m->type != MSG_DELIVERED || !file_exists(k->dir_fd, "kubeconfig.due"))
         return;
     int rc = file_rename(k->dir_fd, "kubeconfig.due", "kubeconfig.done");

@@ -34,6 +34,7 @@ static void send_info(struct keys_link *l, uint32_t id)
 {
     struct imsg_out out;
     imsg_begin(&out, l->server->out, sizeof l->server->out, KEYS_INFO_IS, id);
+    imsg_put(&out, KEYS_TAG_CERT, buf_str(&l->server->recovery_pem));
     imsg_put(&out, KEYS_TAG_CA, buf_str(&l->server->ca.trust_pem));
     imsg_put(&out, KEYS_TAG_CA_SET, buf_str(&l->server->ca_set));
     imsg_put(&out, KEYS_TAG_PUBLIC, buf_str(&l->server->accounts.public_pem));

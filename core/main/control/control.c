@@ -70,6 +70,7 @@ struct control {
     char peer_address[NET_ADDR_TEXT]; /* where the other replicas reach this one; "": nowhere */
     struct buf account_pem; /* this node's public keys of service accounts */
     char address[NET_ADDR_TEXT]; /* of this machine, as the API and the other members are told */
+    struct buf recovery_pem; /* until the API has it */
     struct buf ca_pem; /* the trust bundle */
     struct buf ca_set; /* of keys */
     struct ca_member *ca_member;
@@ -433,6 +434,13 @@ static void format_raised(void *ctx)
     backups_encrypt(c->backups);
 }
 
+static void offer_recovery(struct control *c)
+{
+    struct err err = {0};
+    if (c->api && api_recovery_certificate(c->api, buf_str(&c->recovery_pem), &err) < 0)
+        log_err("the recovery certificate: %s", err.text);
+}
+
 static void start_api(struct control *c)
 {
     struct err err = {0};
@@ -495,6 +503,7 @@ static void start_api(struct control *c)
         give_up(c, -rc, err.text);
         return;
     }
+    offer_recovery(c);
     struct backups_options backups = {
         .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name,
         .url_client = url_client_of, .ctx = c->env};
@@ -513,6 +522,9 @@ static void keys_known(void *ctx, const struct keys_info *info)
     struct control *c = ctx;
     buf_clear(&c->account_pem);
     buf_append_str(&c->account_pem, info->service_account_public_pem);
+    buf_clear(&c->recovery_pem);
+    buf_append_str(&c->recovery_pem, info->recovery_pem);
+    offer_recovery(c);
     if (c->ca_member) {
         set_cas(c, info->ca_set);
     } else {
@@ -668,6 +680,7 @@ void control_free(struct control *c)
     store_keys_free(c->store_keys);
     if (c->dir_fd >= 0)
         close(c->dir_fd);
+    buf_done(&c->recovery_pem);
     buf_done(&c->ca_pem);
     buf_done(&c->ca_set);
     buf_done(&c->account_pem);
@@ -721,6 +734,7 @@ int control_new(struct role_env *env, struct control **ret_control, struct err *
     c->env = env;
     c->dir_fd = -1;
     primary_address(env, c->address);
+    buf_init(&c->recovery_pem, 64 * 1024);
     buf_init(&c->ca_pem, 64 * 1024);
     buf_init(&c->ca_set, CA_SET_MAX_BYTES);
     buf_init(&c->account_pem, 64 * 1024);

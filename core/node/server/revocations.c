@@ -109,7 +109,8 @@ static int load_file(struct node_revocations *r, struct err *err)
 {
     CLEANUP_FREE char *text = mem_alloc(REVOCATION_LIST_MAX_BYTES);
     size_t n;
-    int rc = text ? file_read(r->node->o.data_fd, REVOCATIONS_FILE, text, REVOCATION_LIST_MAX_BYTES, &n, err)
+    int rc = text ? file_read(r->node->o.data_fd, REVOCATIONS_FILE, text, REVOCATION_LIST_MAX_BYTES,
+                              &n, err)
                   : err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && (rc = revocation_list_load(&r->list, str_make(text, n))) < 0)
         err_set(err, -rc, "%s", err_text(rc));

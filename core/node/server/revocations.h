@@ -14,9 +14,9 @@ struct node_revocations {
     struct node *node;
     struct conn_group connections; /* of the kubelet port */
     struct revocation_list list;
-    bool damaged;              /* the file could not be read or written */
-    bool failing;              /* the last update failed, and that was reported */
-    struct cache *cache;       /* NULL while the cluster has none */
+    bool damaged;        /* the file could not be read or written */
+    bool failing;        /* the last update failed, and that was reported */
+    struct cache *cache; /* NULL while the cluster has none */
     struct cache_listener *listener;
     struct loop_timer update;
     bool announced;
