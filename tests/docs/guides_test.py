@@ -79,14 +79,6 @@ def a_database_keeps_its_data(site: Site) -> None:
     assert b"message" in (site.shell.dir / "build/dump.rdb").read_bytes()
 
 
-def a_user_gets_a_certificate(site: Site) -> None:
-    output = site.run_page("docs/operate/access.md")
-    assert re.search(r"Username +alice", output), output
-    assert site.shell.script("kubectl --kubeconfig alice.kubeconfig auth can-i create deployments") == "yes\n"
-    administrator = re.findall(r"client-key-data: *\"?([\w+/=]+)", pathlib.Path(site.kubeconfig("node1")).read_text())[0]
-    assert administrator not in (site.shell.dir / "alice.kubeconfig").read_text(), "she has the administrator's key"
-
-
 def the_reference_pages_commands_work(site: Site) -> None:
     site.shell.script("kubectl create deployment web --image=demo/web:1 --replicas=0\n"
                       "kubectl run web --image=demo/web:1 --overrides='" '{"spec":{"containers":[{"name":"web","image":"demo/web:1",'
@@ -134,7 +126,7 @@ def every_block_was_run(site: Site) -> None:
 
 
 STEPS = (three_nodes_form_a_cluster, the_api_fails_over, an_image_is_loaded_from_an_archive, an_app_is_served_over_https,
-         a_database_keeps_its_data, a_user_gets_a_certificate, the_reference_pages_commands_work, every_example_is_valid,
+         a_database_keeps_its_data, the_reference_pages_commands_work, every_example_is_valid,
          a_backup_is_restored, every_block_was_run)
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ RUN_BY = {
     "docs/networking/https.md": GUIDES,
     "docs/networking/https.md#3. Send a request#1": TOUR,
     "docs/networking/pod-network.md": GUIDES,
-    "docs/operate/access.md": GUIDES,
+    "docs/operate/access.md": "tests/cluster/access/credentials_test.py",
     "docs/operate/address-changes.md": "tests/cluster/node/addresses_test.py",
     "docs/operate/backup-restore.md": GUIDES,
     "docs/operate/backup-restore.md#In QEMU": TOUR,

@@ -13,6 +13,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
 import host_node  # noqa: E402
+import options  # noqa: E402
 import streams_test  # noqa: E402
 from control import run  # noqa: E402
 
@@ -51,6 +52,7 @@ def client(argv, what):
 
 JS = ["node", os.path.join(MODULES, "client.mjs")]
 PY = ["/usr/bin/python3", os.path.join(SOURCES, "client.py")]
+STREAMING = ["/usr/bin/python3", os.path.join(SOURCES, "streaming.py")]
 WHAT = (("informer", "list, watch, list again after 410"), ("apply", "server-side apply and its conflict"),
         ("exec", "exec with input, both outputs, exit code"), ("portForward", "port-forward"), ("log", "logs"))
 
@@ -62,4 +64,9 @@ if __name__ == "__main__":
         [("a node on the host runs pods", streams_test.boot)] +
         [(f"JavaScript: {words}", client(JS, what)) for what, words in WHAT] +
         [("WebSocket protocols in their own words", client(JS, "protocols"))] +
-        [(f"Python: {words}", client(PY, what)) for what, words in WHAT])
+        [(f"Python: {words}", client(PY, what)) for what, words in WHAT] +
+        [("pods and a server for every call", options.prepare)] +
+        [(f"Python: all {what}", client(STREAMING, what)) for what in ("connections", "logs", "watches")] +
+        [(step.__name__.replace("_", " "), step) for step in (
+            options.admission_sees_what_is_carried_out, options.a_selector_or_a_watch_widens_no_permission,
+            options.invalid_options_are_refused)])
