@@ -1,7 +1,7 @@
 /* See recovery.h. */
 #include "api/auth/recovery.h"
 
-#include "api/machine/client_certificate.h"
+#include "api/client_certificate.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/server.h"

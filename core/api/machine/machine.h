@@ -4,7 +4,7 @@
  *   address_pool.c     the kind AddressPool; core/ctl/services/load_balancer.c gives its addresses out
  *   backups.c          the kind Backup; backup_content.c: its subresource `content`
  *   key_rotation.c     the kind KeyRotation
- *   certificate_revocation.c, client_certificate.c  the kinds of these names
+ *   certificate_revocation.c  the kind CertificateRevocation
  *   member.c           the kind Member: a replica of the store, that is a control-plane node. Creating one
  *                      is asking to join; the controller of that name (core/ctl/members.c) makes the
  *                      membership follow. Deleting one is leaving, changing spec.address moving.

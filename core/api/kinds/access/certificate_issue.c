@@ -3,7 +3,7 @@
 
 #include "api/auth/auth.h"
 #include "api/auth/revocations.h"
-#include "api/machine/client_certificate.h"
+#include "api/client_certificate.h"
 #include "api/status.h"
 #include "codec/time.h"
 #include "port/credentials.h"

@@ -1,5 +1,5 @@
 /* See client_certificate.h. */
-#include "api/machine/client_certificate.h"
+#include "api/client_certificate.h"
 
 #include "api/server.h"
 #include "api/status.h"

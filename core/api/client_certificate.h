@@ -2,8 +2,8 @@
  * ClientCertificates: the record of what was issued to users. Only the server writes them, in the
  * command that stores the certificate. Expired ones are removed when another is added.
  */
-#ifndef API_MACHINE_CLIENT_CERTIFICATE_H
-#define API_MACHINE_CLIENT_CERTIFICATE_H
+#ifndef API_CLIENT_CERTIFICATE_H
+#define API_CLIENT_CERTIFICATE_H
 
 #include "api/write.h"
 
