@@ -1,5 +1,6 @@
 /* Obtains a client certificate through the certificates API. See access.h. */
 #include "cli/access.h"
+#include "client/node_certificates.h"
 
 #define REQUESTS_PATH "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 
@@ -104,7 +105,7 @@ int access_fetch_ca(struct session *s, struct str *ret_ca, struct err *err)
 {
     CLEANUP_BUF struct buf bundle = {0};
     buf_init(&bundle, ACCESS_PEM_MAX_BYTES);
-    const struct session_request r = {.path = "/trust-bundle", .sink = append_to, .ctx = &bundle};
+    const struct session_request r = {.path = TRUST_BUNDLE_PATH, .sink = append_to, .ctx = &bundle};
     const int rc = session_request(s, &r, NULL, err);
     const bool unknown = s->status == 403 || s->status == 404;
     if (rc < 0 && !unknown)

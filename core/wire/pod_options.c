@@ -45,7 +45,7 @@ int pod_log_options_decode(const struct url_query *q, struct pod_log_options *re
 static void encode_flag(struct buf *target, const char *name, bool value)
 {
     if (value)
-        url_query_append(target, name, STR("1"));
+        url_query_append(target, name, STR("true"));
 }
 
 static void encode_count(struct buf *target, const char *name, int64_t value)
@@ -139,7 +139,8 @@ int pod_stream_options_decode(struct arena *a, const struct url_query *q, enum p
 void pod_stream_options_encode(struct buf *target, const struct json *options)
 {
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
-        encode_flag(target, flags[i].kubelet, json_bool(json_get(options, flags[i].api), false));
+        if (json_bool(json_get(options, flags[i].api), false))
+            url_query_append(target, flags[i].kubelet, STR("1"));
     for (const struct json *word = json_first(json_get(options, "command")); word;
          word = word->next)
         url_query_append(target, "command", json_str(word));

@@ -49,9 +49,7 @@ void keys_recovery_handle(struct keys_server *k, struct imsg_in *m)
         log_warn("issued an administrator's certificate for " RECOVERY_FILE);
         buf_done(&k->recovery_pem);
         k->recovery_pem = certificate;
-        struct keys_link *control = &k->links[ROLE_CONTROL];
-        if (control->fd >= 0 && control->info_id)
-            keys_handle_info(control, &(struct imsg_in){.id = control->info_id});
+        keys_info_announce(k);
     }
     imsg_begin(&response, k->out, sizeof k->out, MSG_RECOVERY, 0);
     imsg_put_cstr(&response, TAG_TEXT, rc < 0 ? err.text : "");

@@ -112,7 +112,7 @@ def admission_sees_what_is_carried_out(c: Any) -> None:
 
 
 def a_selector_or_a_watch_widens_no_permission(c: Any) -> None:
-    maps, node = "/api/v1/namespaces/default/configmaps", c.json("nodes")["items"][0]["metadata"]["name"]
+    maps = "/api/v1/namespaces/default/configmaps"
     create(c, "rbac.authorization.k8s.io/v1", "Role", "narrow", rules=[
         {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["mine"], "verbs": ["*"]},
         {"apiGroups": [""], "resources": ["*"], "verbs": ["watch"]}])
@@ -122,7 +122,7 @@ def a_selector_or_a_watch_widens_no_permission(c: Any) -> None:
     check(c, [("GET", maps + mine, 200), ("GET", maps + mine + ";x", 403), ("GET", f"{maps}?fieldSelector=&{mine[1:]}", 403),
               ("GET", f"{POD}/talker/exec?command=true&stdout=1&watch=1", 403), ("GET", f"{POD}/web/proxy/?watch=1", 403),
               ("GET", "/api/v1/watch/namespaces/default/pods/talker/exec?command=true&stdout=1", 404)], impersonate_user="narrow")
-    check(c, [("GET", f"/api/v1/nodes/{node}?fieldSelector=metadata.name%3Dother", 403)],
+    check(c, [("GET", f"{POD}/talker?watch=1&timeoutSeconds=1&fieldSelector=spec.nodeName%3Dother", 403)],
           impersonate_user="system:node:other", impersonate_group="system:nodes")
 
 

@@ -226,6 +226,7 @@ static int setup(void **state)
     assert_int_equal(loop_new(poll, &fx.front.loop), 0);
     fx.front.net = net_socket();
     list_init(&fx.front.calls);
+    conn_group_init(&fx.front.connections);
     fx.front.buffer = mem_alloc(LIMIT_IMSG_BYTES);
     assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair),
                      0);

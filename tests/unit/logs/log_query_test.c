@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "logs/log_query.h"
+#include "wire/url.h"
 
 static struct arena arena;
 
@@ -96,7 +97,7 @@ static void bad_requests_get_upstreams_status_and_reason(void **state)
         {"/", "query=a&untilTime=1", "400 untilTime: "},
         {"/", "query=a&boot=x", "400 boot: "},
         {"/", "query=a&tailLines=99999999999999999999", "400 tailLines: "},
-        {"/", "query=a&pattern=%zz&boot=-1", "400 the URL's query has an invalid escape"},
+        {"/", "query=a&pattern=%zz&boot=-1", "400 " URL_QUERY_DROPPED},
         {"/node.log", "query=a", "406 path not allowed in query mode"},
         {"/", "tailLines=1", "406 query: Required value: cannot be empty with options"},
         {"/", "query=a;b", "406 query: Invalid value: \"a;b\": input contains unsupported"},
