@@ -1,8 +1,13 @@
 /* See revocation_list.h. */
 #include "wire/revocation_list.h"
 
+#include <stdio.h>
+
+#include "base/identities.h"
 #include "codec/time.h"
 #include "port/credentials.h"
+
+enum { NODE_USER_BYTES = 272 };
 
 struct revoked_user {
     int64_t issued_before_s, requested_before_s;
@@ -73,13 +78,28 @@ void revocation_list_done(struct revocation_list *list)
     *list = (struct revocation_list){0};
 }
 
+static bool has_user(const struct revocation_list *list, const char *user, int64_t issued_s)
+{
+    const struct revoked_user *revoked = map_get(&list->users, str_of(user));
+    return revoked && issued_s < revoked->issued_before_s;
+}
+
+/* A node's disk also holds the certificate of its `dns` process. */
+static bool has_node_of(const struct revocation_list *list, const char *user, int64_t issued_s)
+{
+    char node[NODE_USER_BYTES];
+    if (!str_starts(str_of(user), STR(IDENTITY_DNS_PREFIX)))
+        return false;
+    snprintf(node, sizeof node, "system:node:%s", user + strlen(IDENTITY_DNS_PREFIX));
+    return has_user(list, node, issued_s);
+}
+
 bool revocation_list_has(const struct revocation_list *list, const char *user,
                          const uint8_t public_hash[SHA256_BYTES], int64_t issued_s)
 {
     if (!list->users.count)
         return false;
-    const struct revoked_user *revoked = map_get(&list->users, str_of(user));
-    return (revoked && issued_s < revoked->issued_before_s) ||
+    return has_user(list, user, issued_s) || has_node_of(list, user, issued_s) ||
            map_has(&list->keys, str_make(public_hash, SHA256_BYTES));
 }
 

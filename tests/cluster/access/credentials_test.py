@@ -277,9 +277,10 @@ def a_stolen_worker_is_revoked(c: Cluster) -> None:
     tunnel = (CONTROL, API, "/way-back", {"Connection": "Upgrade", "Upgrade": "keelson-mux/1"})
     c.sh(f"keelson token delete {c.token}")
     held = c.hold("worker.pem", *tunnel)
+    assert c.code(c.sign(f"/O=keelson:dns/CN=keelson:dns:{WORKER}", "dns.pem")) == 200
     c.sh(f"keelson access revoke system:node:{WORKER} --yes")
     expect_closed("the reverse tunnel", held)
-    assert c.code("worker.pem") == c.code("worker.pem", *tunnel) == 401
+    assert c.code("worker.pem") == c.code("worker.pem", *tunnel) == c.code("dns.pem") == 401
     assert "has been revoked" in c.refused(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz")
     c.kill(WORKER)
 
