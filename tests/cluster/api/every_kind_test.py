@@ -22,7 +22,8 @@ ONE_WAY = "create get list watch update patch delete deletecollection".split()
 ELSEWHERE = {"v1/bindings", "v1/componentstatuses", "authentication.k8s.io/v1/selfsubjectreviews", "authentication.k8s.io/v1/tokenreviews",
              "authorization.k8s.io/v1/localsubjectaccessreviews", "authorization.k8s.io/v1/selfsubjectaccessreviews",
              "authorization.k8s.io/v1/selfsubjectrulesreviews", "authorization.k8s.io/v1/subjectaccessreviews",
-             "metrics.k8s.io/v1beta1/nodes", "metrics.k8s.io/v1beta1/pods", "machine.keelson.dev/v1alpha1/costs"}
+             "metrics.k8s.io/v1beta1/nodes", "metrics.k8s.io/v1beta1/pods", "machine.keelson.dev/v1alpha1/costs",
+             "machine.keelson.dev/v1alpha1/clientcertificates"}
 
 
 def request_pem():
