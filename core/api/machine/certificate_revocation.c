@@ -85,10 +85,11 @@ static int commit(struct write *w)
     store_snapshot_release(snap);
     if (count < REVOCATIONS_MAX)
         return 0;
-    const char *why = arena_printf(w->a,
-                                   "the limit of %d revocations is reached: delete those whose "
-                                   "certificates have expired, or rotate the CA",
-                                   REVOCATIONS_MAX);
+    const char *why =
+        arena_printf(w->a,
+                     "the limit of %d revocations is reached: delete those of users whose "
+                     "certificates have expired, or rotate the CA",
+                     REVOCATIONS_MAX);
     return why ? fail_forbidden(w->r, w->resource, w->name, why) : fail_memory(w->r);
 }
 
