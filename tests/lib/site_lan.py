@@ -20,6 +20,9 @@ CLAIM = thing("PersistentVolumeClaim", "data",
 
 
 class Site(hosts.Hosts):
+    shell: Any  # a pages.Shell, for tests that follow the manual
+    ips: dict[str, str]  # of pods, for tests that compare them later
+
     def wait_ready(self, name: str, seconds: int = 120) -> None:
         super().wait_ready(name, seconds)
 

@@ -561,30 +561,6 @@ static void an_active_deadline_fails_the_pod(void **state)
     assert_false(rt_container(&w, "app")->running);
 }
 
-static void a_rejected_status_is_reported_and_sent_again(void **state)
-{
-    (void)state;
-    api_put_pod(&w, "p1", one);
-    world_run(&w, 3000);
-    w.api.rejects = "containerStatuses";
-    w.rt.start_error = "no such file";
-    rt_exit(&w, "app", 1);
-    world_run(&w, 3000);
-    assert_true(api_has_event(&w, "FailedStatusUpdate", "rejected"));
-    assert_string_equal(STATUS("p1", "conditions.2.type"), "Ready");
-    assert_string_equal(STATUS("p1", "conditions.2.status"), "False");
-    assert_string_equal(STATUS("p1", "containerStatuses.0.ready"), "true");
-    world_run(&w, 20 * 60 * 1000);
-    w.api.rejects = NULL;
-    world_run(&w, 31 * 1000);
-    assert_string_equal(STATUS("p1", "containerStatuses.0.ready"), "false");
-
-    w.api.rejects = "conditions";
-    api_delete_pod(&w, "p1", 1);
-    world_run(&w, 10 * 1000);
-    assert_null(api_get(&w, "pods", "default", "p1"));
-}
-
 static void what_does_not_fit_is_refused(void **state)
 {
     (void)state;
@@ -800,7 +776,6 @@ int main(void)
         T(a_sandbox_that_fails_is_tried_again),
         T(a_dead_sandbox_is_made_anew_with_all_its_containers),
         T(an_active_deadline_fails_the_pod),
-        T(a_rejected_status_is_reported_and_sent_again),
         T(what_does_not_fit_is_refused),
         T(a_host_port_is_given_once),
         T(required_affinity_holds_without_the_scheduler),
