@@ -35,7 +35,7 @@ struct world world;
 
 static struct {
     uint64_t seed;
-    unsigned replaced, absences, clock_steps, tokens;
+    unsigned replaced, absences, expired, clock_steps, tokens;
     size_t max_keys;
 } run;
 
@@ -194,15 +194,12 @@ static void switch_off(struct machine *m)
     run.absences++;
 }
 
-/* A worker whose certificate has expired is given a new token, as the manual says. */
-static void switch_on_if_due(struct machine *m)
+/* A worker whose certificate has expired meanwhile must come back by itself. */
+static void switch_on(struct machine *m)
 {
-    if (m->on || now_s() < m->off_until_s)
-        return;
-    if (m->host >= PLANES && m->client_until_s < now_s() + HOUR_S)
-        start_with_token(m);
-    else
-        machine_power(m, true);
+    run.expired += m->host >= PLANES && m->client_until_s < now_s();
+    machine_power(m, true);
+    await_health();
 }
 
 /* For a few hours, long enough for every periodic check to see it. */
@@ -272,10 +269,8 @@ static void play_round(int round)
         reboot_a_plane();
     admin_renew_kubeconfig();
     for (int i = 0; i < MACHINES; i++)
-        if (!world.machines[i].on) {
-            switch_on_if_due(&world.machines[i]);
-            await_health();
-        }
+        if (!world.machines[i].on && world.machines[i].off_until_s <= now_s())
+            switch_on(&world.machines[i]);
     run_for(SECOND);
     const size_t keys = tokens_check();
     if (keys > run.max_keys)
@@ -339,10 +334,11 @@ int main(int argc, char **argv)
     found_cluster();
     for (int round = 0; age_years() < (double)years; round++)
         play_round(round);
-    printf("ok the cluster ages: seed %llu, %llu years, %u nodes replaced, %u switched off, %u "
+    printf("ok the cluster ages: seed %llu, %llu years, %u nodes replaced, %u switched off "
+           "(%u past their expiry), %u "
            "clock steps, at most %zu service account keys\n",
            (unsigned long long)run.seed, (unsigned long long)years, run.replaced, run.absences,
-           run.clock_steps, run.max_keys);
+           run.expired, run.clock_steps, run.max_keys);
     remove_directory(world.dir);
     return 0;
 }
