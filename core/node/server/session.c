@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -129,7 +130,8 @@ static void check_over(struct session *s)
 static void on_quiet(void *ctx)
 {
     struct session *s = ctx;
-    if (s->paused) {
+    struct pollfd unread[] = {{s->out.fd, POLLIN, 0}, {s->error.fd, POLLIN, 0}};
+    if (s->paused || poll(unread, 2, 0) > 0) { /* a slow turn of the loop is no silence */
         loop_timer_set(s->node->loop, &s->timer, QUIET_MS);
         return;
     }
