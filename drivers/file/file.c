@@ -7,14 +7,13 @@
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "kernel-glue/abi/path.h"
 
 #define SPARE ".spare"
-enum { SPARE_BYTES = 64 * 1024, EXCHANGE = 2 /* RENAME_EXCHANGE */ };
+enum { SPARE_BYTES = 64 * 1024 };
 
 int file_make_dir(int at_fd, const char *path, mode_t mode, uid_t uid, int *ret_fd, struct err *err)
 {
@@ -208,8 +207,7 @@ static bool replace_through_spare(int at_fd, const char *temporary, const char *
     bool written = fchmod(fd, mode) == 0 && write_all(fd, content) == 0 && ftruncate(fd, (off_t)content.n) == 0 &&
                    fsync(fd) == 0;
     close(fd);
-    bool replaced = written && (syscall(SYS_renameat2, at_fd, spare, at_fd, path, EXCHANGE) == 0 ||
-                                renameat(at_fd, spare, at_fd, path) == 0);
+    bool replaced = written && (path_exchange(at_fd, spare, path) == 0 || renameat(at_fd, spare, at_fd, path) == 0);
     if (replaced && sync_parent(at_fd, path) < 0)
         return false;
     if ((fd = open_to_overwrite(at_fd, spare)) >= 0) {
@@ -263,7 +261,7 @@ int file_replace_secret(int at_fd, const char *path, struct str content, mode_t 
         rc = write_temporary(at_fd, temporary, content, mode, err);
     if (rc == -E_NO_SPACE && replace_through_spare(at_fd, temporary, path, content, mode, err))
         return 0;
-    if (rc == 0 && syscall(SYS_renameat2, at_fd, temporary, at_fd, path, EXCHANGE) < 0)
+    if (rc == 0 && path_exchange(at_fd, temporary, path) < 0)
         rc = replace_by_rename(at_fd, temporary, path, err);
     else if (rc == 0 && sync_parent(at_fd, path) < 0)
         return err_set_errno(err, "%s: replace", path);

@@ -279,6 +279,11 @@ const char *path_of_fd(int fd, char ret_text[PATH_FD_TEXT])
     return ret_text;
 }
 
+int path_exchange(int dir_fd, const char *a, const char *b)
+{
+    return syscall(SYS_renameat2, dir_fd, a, dir_fd, b, RENAME_EXCHANGE) < 0 ? -err_from_errno(errno) : 0;
+}
+
 void path_disable_copy_on_write(int dir_fd)
 {
     int flags = 0;

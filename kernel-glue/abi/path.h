@@ -33,6 +33,8 @@ int path_remove_tree(int dir_fd, const char *name) MUST_CHECK;
 enum { PATH_FD_TEXT = 32 };
 const char *path_of_fd(int fd, char ret_text[PATH_FD_TEXT]);
 
+/* Swaps two names atomically. -E_NOT_FOUND if one does not exist. */
+int path_exchange(int dir_fd, const char *a, const char *b) MUST_CHECK;
 /* On Btrfs, files made in the directory from now on are overwritten in place. Elsewhere nothing. */
 void path_disable_copy_on_write(int dir_fd);
 

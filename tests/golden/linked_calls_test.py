@@ -55,8 +55,7 @@ LIBC = {
 NO_CALLS = re.compile(r"(mem|str|is)[a-z_]+$|pthread_(?!create)")
 # The callers of functions whose arguments decide.
 BY_CALLER = {
-    "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "file_replace_secret": "renameat2",
-                "replace_through_spare": "renameat2"},
+    "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "path_exchange": "renameat2"},
     "socket": {"netlink_socket_in": "socket(NETLINK_ROUTE)", "multicast_open": "socket(UDP)", "packet_card_of": "socket(UDP)",
                "packet_open": "socket(AF_PACKET)", "sockets_connect_guarded": "socket(TCP)"},
     "ioctl": {"card_facts": "ioctl(read-interface)"},
