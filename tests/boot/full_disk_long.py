@@ -20,7 +20,7 @@ from steps import attempt  # noqa: E402
 
 VERSION = "machine.keelson.dev/v1alpha1"
 # Into a host path, which has no quota. ext4 returns what it had set aside for a write once that is on the disk.
-FILL = "while ! cat /dev/zero >>/v/blocks && sync && head -c 4096 /dev/zero >>/v/blocks; do :; done 2>/dev/null"
+FILL = "for i in 1 2 3; do cat /dev/zero >>/v/blocks; sync; done 2>/dev/null"
 
 pc = Pc(Path(cluster.BUILD, "full-disk-long"))
 signed = releases.Releases(pc.dir / "releases")
