@@ -20,4 +20,10 @@ static inline bool identity_is_api_server(const char *common_name)
            cstr_eq(common_name, IDENTITY_PROXY_CLIENT);
 }
 
+/* True for the group of a certificate that a worker requests by itself. */
+static inline bool identity_is_worker_group(const char *group)
+{
+    return cstr_eq(group, "system:nodes") || cstr_eq(group, IDENTITY_DNS_GROUP);
+}
+
 #endif

@@ -5,6 +5,7 @@
  */
 #include <mbedtls/ssl.h>
 
+#include "base/identities.h"
 #include "codec/time.h"
 #include "drivers/crypto/crypto_int.h"
 #include "drivers/tls/engine.h"
@@ -178,7 +179,7 @@ static bool is_node(const mbedtls_x509_crt *cert)
 {
     struct cert_info info;
     return cert_read(cert, &info, NULL) == 0 && info.org_count == 1 &&
-           cstr_eq(info.orgs[0], "system:nodes");
+           identity_is_worker_group(info.orgs[0]);
 }
 
 /* Called for each certificate, the leaf last. Like the OpenSSL engine, it accepts a node's

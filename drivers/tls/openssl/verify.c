@@ -8,6 +8,7 @@
 #include <openssl/x509v3.h>
 #include <stdio.h>
 
+#include "base/identities.h"
 #include "drivers/tls/messages.h"
 #include "port/net.h"
 
@@ -134,7 +135,7 @@ static int judge_dates(int ok, X509_STORE_CTX *ctx)
         return 1;
     return X509_STORE_CTX_get_error_depth(ctx) == 0 &&
            openssl_cert_info(X509_STORE_CTX_get_current_cert(ctx), &info, NULL) == 0 &&
-           info.org_count == 1 && cstr_eq(info.orgs[0], "system:nodes");
+           info.org_count == 1 && identity_is_worker_group(info.orgs[0]);
 }
 
 static bool set_rules(X509_VERIFY_PARAM *param)

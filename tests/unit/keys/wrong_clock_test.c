@@ -100,6 +100,7 @@ static void only_a_node_may_present_a_future_certificate(void **state)
 {
     (void)state;
     assert_true(connects_as("system:nodes", year_s, 2 * year_s));
+    assert_true(connects_as("keelson:dns", year_s, 2 * year_s));
     assert_false(connects_as("system:masters", year_s, 2 * year_s));
     assert_false(connects_as("system:nodes", -2 * year_s, -year_s));
 }
