@@ -109,7 +109,7 @@ static void follow(pid_t parent)
             continue;
         if (event == PTRACE_EVENT_EXIT && is_short_lived(pid))
             print_record(pid);
-        if (event == PTRACE_EVENT_EXEC && !is_short_lived(pid))
+        if (event == PTRACE_EVENT_EXEC && pid != parent && !is_short_lived(pid))
             ptrace(PTRACE_DETACH, pid, 0, 0);
         else
             ptrace(PTRACE_CONT, pid, 0, event ? 0 : WSTOPSIG(status));

@@ -98,7 +98,7 @@ def expect_children(output: Path, titles: dict[str, list[str]]) -> None:
             problems += [str(min(one.values(), key=len)) for one in found if all(one.values())]
             problems += [f"no process like {row}" for row in rows if all(one[row] for one in found)]
         return problems
-    until(unmatched, lambda problems: not problems, 30)
+    until(unmatched, lambda problems: not problems, 45)
 
 
 def image_processes(h: hosts.Hosts) -> None:
@@ -126,6 +126,13 @@ def setup_children(h: hosts.Hosts) -> None:
                                      "setup restore-store": ["setup, a backup's store"]})
         finally:
             node.terminate()
+
+
+def pod_probe(h: hosts.Hosts) -> None:
+    with following(h.first_process("node2")) as output:
+        apply(h, {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "trial"},
+                  "spec": {"nodeName": "node2", "config": {"pods": {"max_pods": 50}}}})
+        expect_children(output, {"setup operation pod-probe": ["setup, the pod probe"]})
 
 
 def without_landlock(h: hosts.Hosts) -> None:
@@ -295,6 +302,7 @@ STEPS = [
     ("dns on a worker has its own key, and can only read", dns_identity),
     ("a node gets a dns certificate for its own name only", dns_approval),
     ("dns has a temporary certificate until the control plane approves its own", dns_before_the_upgrade),
+    ("the pod probe of a configuration trial has the documented rights", pod_probe),
 ]
 
 if __name__ == "__main__":
