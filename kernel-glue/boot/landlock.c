@@ -44,8 +44,9 @@ static const struct row {
     {PATHS_CA_BUNDLE | PATHS_RESOLVER, "/etc", READ_FILE},
     {PATHS_RESOLVER, "/run", READ_FILE},
     {PATHS_RANDOM, "/dev/random", READ_FILE},
+    {PATHS_TIME_ZONES, "/usr/share", READ}, /* they may be installed later */
     {PATHS_TIME_ZONES, "/usr/share/zoneinfo", READ},
-    /* The inodes below these two are created anew when the kernel reclaims memory. */
+    /* The inodes below these two are created again when the kernel reclaims memory. */
     {PATHS_MACHINE | SANITIZERS, "/proc", READ_FILE},
     {PATHS_MACHINE, "/sys", READ},
     {PATHS_MACHINE, "/etc/machine-id", READ_FILE},
