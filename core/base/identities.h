@@ -8,7 +8,7 @@
 #define IDENTITY_KUBELET_CLIENT "kube-apiserver-kubelet-client"
 /* `control`, to aggregated API servers, which then believe the user that it names. */
 #define IDENTITY_PROXY_CLIENT "front-proxy-client"
-/* `dns`: the prefix is followed by the node's name. */
+/* `dns` on a worker: the prefix is followed by the node's name. */
 #define IDENTITY_DNS_PREFIX "keelson:dns:"
 #define IDENTITY_DNS_GROUP  "keelson:dns"
 

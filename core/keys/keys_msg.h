@@ -75,7 +75,7 @@ enum keys_profile {
     KEYS_KUBELET_CLIENT,  /* client: kube-apiserver-kubelet-client, which only kubelets accept */
     KEYS_NODE_CLIENT,     /* client: system:node:NAME, system:nodes */
     KEYS_KUBELET_SERVING, /* server: system:node:NAME, the machine's addresses */
-    KEYS_DNS_CLIENT,      /* client: keelson:dns:NAME */
+    KEYS_DNS_CLIENT,      /* client: system:coredns */
     KEYS_PROXY_CLIENT,    /* client: front-proxy-client, whom other API servers believe */
     KEYS_SCALER_CLIENT,   /* client: the service account kube-system/horizontal-pod-autoscaler */
     KEYS_PEER,            /* both: a replica of the store; of the peer CA, which signs nothing else */

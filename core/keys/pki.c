@@ -293,9 +293,7 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
         }
         break;
     case KEYS_DNS_CLIENT:
-        snprintf(node_user, sizeof node_user, IDENTITY_DNS_PREFIX "%s", subject->node_name);
-        p.common_name = node_user;
-        p.orgs[p.org_count++] = IDENTITY_DNS_GROUP;
+        p.common_name = "system:coredns"; /* which a leader of 0.1.0 authorizes too */
         p.use = CERT_USE_CLIENT;
         break;
     case KEYS_PROXY_CLIENT:

@@ -103,7 +103,8 @@ static const struct row rows[] = {
     {SANITIZERS, CALLS("open", "openat", "stat", "newfstatat", "readlink", "getdents64"), ALWAYS},
     {SANITIZERS, CALLS("prlimit64", "getrlimit", "sched_getaffinity", "sigaltstack"), ALWAYS},
     {SANITIZERS, CALLS("rseq", "tgkill", "pipe2", "ioctl", "prctl", "time", "epoll_wait"), ALWAYS},
-    {SANITIZERS, CALLS("nanosleep", "clock_nanosleep", "access", "faccessat2"), ALWAYS},
+    {SANITIZERS, CALLS("nanosleep", "clock_nanosleep", "sysinfo", "uname", "access", "faccessat2"),
+     ALWAYS},
 };
 
 enum { ROWS = sizeof rows / sizeof rows[0] };

@@ -138,10 +138,6 @@ const struct default_role default_roles_plain[] = {
     {NULL, "system:kube-controller-manager", manager_rules, NULL, NULL},
     {NULL, "system:kube-scheduler", scheduler_rules, NULL, NULL},
     {NULL, "system:kube-dns", "list watch|core|endpoints services\n", NULL, NULL},
-    {NULL, "keelson:dns",
-     "list watch|core|endpoints namespaces pods services\n"
-     "list watch|discovery.k8s.io|endpointslices\n",
-     NULL, NULL},
     {NULL, "keelson:dns-reader",
      "list watch|core|namespaces services\nlist watch|discovery.k8s.io|endpointslices\n", NULL, NULL},
     {NULL, "keelson:dns-certificate", "create|certificates.k8s.io|certificatesigningrequests/dnsclient\n", NULL, NULL},
@@ -227,7 +223,6 @@ const struct default_binding default_bindings[] = {
     {NULL, "system:kube-controller-manager", "ClusterRole", "system:kube-controller-manager",
      "User:system:kube-controller-manager"},
     {NULL, "system:kube-dns", "ClusterRole", "system:kube-dns", "ServiceAccount:kube-dns"},
-    {NULL, "keelson:dns", "ClusterRole", "keelson:dns", "User:system:coredns"},
     {NULL, "system:kube-scheduler", "ClusterRole", "system:kube-scheduler",
      "User:system:kube-scheduler"},
     {NULL, "system:volume-scheduler", "ClusterRole", "system:volume-scheduler",
@@ -255,9 +250,9 @@ const struct default_binding default_bindings[] = {
      "Group:system:bootstrappers Group:system:unauthenticated"},
     /* Ours: nodes enforce NetworkPolicies. */
     {NULL, "keelson:node-network", "ClusterRole", "keelson:node-network", "Group:system:nodes"},
-    {NULL, "keelson:dns-reader", "ClusterRole", "keelson:dns-reader", "Group:" IDENTITY_DNS_GROUP},
+    {NULL, "keelson:dns-reader", "ClusterRole", "keelson:dns-reader", "User:system:coredns Group:" IDENTITY_DNS_GROUP},
     {NULL, "keelson:dns-certificate", "ClusterRole", "keelson:dns-certificate", "Group:system:nodes"},
-    /* This and keelson:dns are for the cluster DNS of 0.1.0; see also join/dns_identity.h. */
+    /* The cluster DNS of a worker speaks as its node in 0.1.0; see also join/dns_identity.h. */
     {NULL, "keelson:node-dns", "ClusterRole", "keelson:node-dns", "Group:system:nodes"},
     {NULL, "keelson:kubelet-client", "ClusterRole", "system:kubelet-api-admin",
      "User:" IDENTITY_KUBELET_CLIENT},
