@@ -205,7 +205,7 @@ static int check_margin_passed(struct session *s, void *ctx, struct err *err)
     return rc < 0 ? rc : s->server_time_ms >= r->effective_ms;
 }
 
-static int revoke(struct session *s, struct revoke *r, struct err *err)
+static int run_revoke(struct session *s, struct revoke *r, struct err *err)
 {
     int rc = session_open(s, err);
     if (rc < 0 || (rc = get_items(s, CLIENT_CERTIFICATES_PATH, &r->records, err)) < 0 ||
@@ -244,5 +244,5 @@ int access_revoke_main(int argc, char **argv)
         return args_error("access revoke requires a USER, such as alice or system:node:NAME");
     if (r.key && (!r.key[0] || strlen(r.key) >= SHA256_HEX))
         return args_error("--key: expected a key of keelson access list, or its 64 digits");
-    return session_finish(&s, revoke(&s, &r, &err), &err);
+    return session_finish(&s, run_revoke(&s, &r, &err), &err);
 }

@@ -123,7 +123,8 @@ void node_revocations_init(struct node_revocations *r, struct node *n)
     *r = (struct node_revocations){.node = n};
     conn_group_init(&r->connections);
     loop_timer_init(&r->update, update, r);
-    r->damaged = file_exists(n->o.data_fd, REVOCATIONS_FILE) && load_file(r, &err) < 0;
+    const int rc = load_file(r, &err);
+    r->damaged = rc < 0 && rc != -E_NOT_FOUND;
     if (r->damaged)
         log_err("revoked certificates are accepted until the API responds: node/%s: %s",
                 REVOCATIONS_FILE, err.text);

@@ -100,7 +100,7 @@ static void bad_requests_get_upstreams_status_and_reason(void **state)
         {"/", "query=a&pattern=%zz&boot=-1", "400 " URL_QUERY_DROPPED},
         {"/node.log", "query=a", "406 path not allowed in query mode"},
         {"/", "tailLines=1", "406 query: Required value: cannot be empty with options"},
-        {"/", "query=a;b", "406 query: Invalid value: \"a;b\": input contains unsupported"},
+        {"/", "query=a%3Bb", "406 query: Invalid value: \"a;b\": input contains unsupported"},
         {"/", "query=a&query=b&query=c&query=d&query=e", "406 query: Too many: 5: "},
         {"/", "query=a&query=/b", "406 query: Invalid value: \"/b\": cannot specify a file and"},
         {"/", "query=/a&query=/b", "406 query: Invalid value: \"/b\": cannot specify more than"},
