@@ -71,7 +71,7 @@ def what_a_control_plane_nodes_keys_sign_is_refused(h: Nodes) -> None:
                                                  ("-H", f"Authorization: Bearer {token}")]
     for credential in credentials:
         h.works(*credential)
-    for heading in "1. Remove the node", "2. Rotate the cluster's keys", "3. Renew your kubeconfig":
+    for heading in "1. Remove the node", "2. Rotate the cluster's keys", "3. Revoke the previous CA":
         h.shell.run(PAGE, heading)
     h.shell.check_all_run("tests/cluster/machine/stolen_disk_long.py")
     for credential in credentials:
