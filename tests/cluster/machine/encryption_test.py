@@ -61,7 +61,7 @@ class Nodes(hosts.Hosts):
 def secret_values_stay_off_a_disk_without_a_tpm(h: Nodes) -> None:
     pods.boot(h)
     pods.apply(h, thing("Secret", "pw", stringData={"pw": SECRET}),
-               thing("ConfigMap", "filler", data={"text": "x" * 400_000}),  # a backup of several chunks
+               *(thing("ConfigMap", f"filler-{n}", data={"text": "x" * 100_000}) for n in range(3)),  # for several chunks
                thing("NodeConfiguration", "passphrase", MACHINE,
                      spec={"nodeName": "node1", "config": {"backup": {"passphrase": PASSPHRASE}}}),
                pods.pod("db", "sleep 10000; : $(pw)", {"secret": {"secretName": "pw"}}, {"envFrom": [{"secretRef": {"name": "pw"}}]}))
