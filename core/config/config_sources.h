@@ -11,7 +11,7 @@
 
 #include "config/config_layers.h"
 
-#define CONFIG_STORED_DIR  "configuration"
+#define CONFIG_STORED_DIR "configuration"
 #define CONFIG_INSTALL_ON_HOST                                                                   \
     "keelson.yaml: install: only the appliance installs itself to a disk; remove this key on a " \
     "Linux host"
