@@ -129,7 +129,7 @@ def worker_serves(h: hosts.Hosts) -> None:
 
 
 def expired_worker(h: hosts.Hosts) -> None:
-    static = pod("agent", "sleep 12345")
+    static = pod("agent", "sleep 12345", hostNetwork=True)
     del static["spec"]["nodeName"], static["spec"]["volumes"]
     join = "".join(line for line in h.join_text(WORKER).splitlines(True) if "token" not in line)
     expire_worker(h)
