@@ -40,13 +40,14 @@ int rescue_identity_init(const struct rescue_identity_options *o,
 {
     const size_t scheme = strlen("sha256:");
     CLEANUP_BUF struct buf own_cert, own_key;
-    struct rescue_identity id = {0};
+    struct rescue_identity id = {.tls = o->tls};
     uint8_t pin[SHA256_BYTES];
     struct tls_config config = {.server = true,
                                 .cert_chain_pem = json_path_str(o->found, "certificate"),
                                 .key_pem = json_path_str(o->found, "key"),
                                 .trust_pem = json_path_str(o->found, "ca"),
                                 .accept_early = true,
+                                .updatable = true,
                                 .peer = TLS_PEER_OPTIONAL};
     bool self_signed = !config.cert_chain_pem.n;
     buf_init(&own_cert, PEM_MAX_BYTES);
@@ -67,7 +68,8 @@ int rescue_identity_init(const struct rescue_identity_options *o,
     if (rc == 0)
         rc = write_notice(&id, config.cert_chain_pem, self_signed, err);
     if (rc == 0)
-        rc = tls_context_new(&config, &id.tls, err);
+        rc = id.tls ? tls_context_update(id.tls, &config, err)
+                    : tls_context_new(&config, &id.tls, err);
     if (own_key.data)
         mem_wipe(own_key.data, own_key.cap);
     if (rc == 0)

@@ -24,7 +24,8 @@ struct rescue_identity_options {
     const struct json *found; /* the operation's result */
     const struct crypto_key *key;
     const char *node_name;
-    const char *ca_hash; /* as in struct start_join */
+    const char *ca_hash;     /* as in struct start_join */
+    struct tls_context *tls; /* of an earlier identity, which is updated; NULL: a new one */
     int64_t now_s;
 };
 

@@ -98,15 +98,13 @@ static int use_identity(struct rescue *r, const struct json *found, struct err *
     struct rescue_identity id;
     struct rescue_identity_options o = {.found = found,
                                         .key = r->key,
+                                        .tls = r->tls,
                                         .node_name = r->env->start.node_name,
                                         .ca_hash = r->env->start.join.ca_hash,
                                         .now_s = loop_realtime_ns(r->env->loop) / 1000000000};
     int rc = rescue_identity_init(&o, &id, err);
     if (rc < 0)
         return rc;
-    if (r->http)
-        http_server_set_tls(r->http, id.tls);
-    tls_context_release(r->tls);
     r->tls = id.tls;
     r->server.has_trust = id.has_trust;
     tell_supervisor(r, id.notice, -1);

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 900
-"""A CA of the owner's that is about to expire is rotated unasked; rotations survive crashes; and a
-control plane node joins afterwards with the first CA's hash."""
+"""A CA of the owner's that is about to expire is rotated unasked; nodes join with the first CA's
+hash; rotations survive crashes; and a worker that a revocation left behind comes back."""
 
 import json
 import os
@@ -88,10 +88,27 @@ def crashes(h: hosts.Hosts) -> None:
             signs_with(h, node, generation)
 
 
+def left_behind(h: hosts.Hosts) -> None:
+    h.kill("node4")
+    kubectl(h, "patch", "node", "node4", "--subresource=status", "-p", '{"status":{"conditions":[{"type":"Ready","status":"Unknown"}]}}')
+    kubectl(h, "annotate", "node", "node4", "--overwrite", "machine.keelson.dev/certificate-expiry=2021-01-01T00:00:00Z")
+    apply(h, thing("KeyRotation", "forced", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"], "revokePrevious": True, "force": True}))
+    until(lambda: kubectl(h, "get", "keyrotation", "forced"), lambda text: "are revoked" in text)
+    until(lambda: kubectl(h, "get", "events"), lambda text: "NodeCertificateExpired" in text)
+    h.start("node4", wait=False)
+    until(lambda: h.log("node4", 400), lambda text: "put a new bootstrap token" in text)
+    h.kill("node4")
+    expect(get(h, "keyrotation", "forced")["status"]["ca"]["hash"] == h.ca_hash(), "status.ca.hash")
+    h.write_config("node4", h.join_text("node4"))
+    h.start("node4", wait=False)
+    h.wait_ready("node4", 120)
+
+
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(hosts.Hosts(4, control=3), [
         ("a CA that expires soon is rotated, with warnings", automatic),
         ("nodes join with the hash of the previous CA", join_with_first_hash),
         ("a rotation continues after all control planes crash", crashes),
+        ("a worker that a forced revocation left behind says so, and joins with a token", left_behind),
     ]))

@@ -15,6 +15,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", "..", "lib"), os.path.join(HERE, "..", "..", "docs")]
+import cluster  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
@@ -55,6 +56,7 @@ def status_of(context: ssl.SSLContext, address: str, path: str) -> int:
 def first_admin_gets(h: hosts.Hosts, wanted: int) -> None:
     places = [(h.host(n).api, "/api/v1/nodes") for n in h.controls if h.host(n).running]
     places += [(f"{x.address}:10250", "/pods") for x in h.hosts.values() if x.running]
+    places += [(f"{h.host(n).address}:10270", "/") for n in ("node1", WORKER)]
     got = {place: status_of(FIRST[0], *place) for place in places}
     expect(set(got.values()) == {wanted}, str(got))
 
@@ -210,7 +212,7 @@ def revocation(h: hosts.Hosts) -> None:
         published(h, 1)
         replaced_at = time.time() + 6  # the links between members
         until(time.time, lambda now: now > replaced_at)
-    first_admin_gets(h, 401)
+    cluster.retry(lambda: first_admin_gets(h, 401), 60)  # the rescue port looks at its files now and then
     try:
         got = opened.ask("GET", "/api/v1/nodes")[0]
     except (OSError, http.client.HTTPException):
@@ -219,6 +221,7 @@ def revocation(h: hosts.Hosts) -> None:
     h.kill(WORKER)  # its join.ca_hash names the revoked CA
     h.start(WORKER, wait=False)
     worker_serves(h)
+    SHELLS[0].check_all_run("tests/cluster/access/ca_rotation_test.py")
 
 
 if __name__ == "__main__":
@@ -231,4 +234,4 @@ if __name__ == "__main__":
         ("after a revocation, certificates of previous CAs are rejected", revocation),
     ]
     chosen = [STEPS[int(n) - 1] for n in sys.argv[1:]] or STEPS
-    sys.exit(hosts.run(hosts.Hosts(4, control=3), [("three control planes and a worker", start), *chosen]))
+    sys.exit(hosts.run(hosts.Hosts(4, control=3, options=["--rescue-listen", "0.0.0.0:10270"]), [("three control planes and a worker", start), *chosen]))
