@@ -415,11 +415,6 @@ struct http_body_limit http_server_body_limit(const struct http_server *s)
     return s->body_limit;
 }
 
-void http_server_set_tls(struct http_server *s, struct tls_context *tls)
-{
-    s->tls = tls;
-}
-
 size_t http_server_connections(const struct http_server *s)
 {
     return s->count;

@@ -49,8 +49,6 @@ void http_server_free(struct http_server *s); /* aborts what is under way */
 /* Serves a connection that the caller has accepted; takes it over on success. http2: as the option. */
 int http_server_take(struct http_server *s, struct conn *c, const struct net_addr *peer,
                      bool http2) MUST_CHECK;
-/* Connections accepted from now on use this context. */
-void http_server_set_tls(struct http_server *s, struct tls_context *tls);
 size_t http_server_connections(const struct http_server *s);
 
 struct http_weighing {
