@@ -63,7 +63,14 @@ static int raise_format(void *ctx, uint32_t format)
 
 int store_format_init(struct store *s)
 {
-    return store_revision(s) > 1 ? 0 : raise_format(s, RELEASE_FORMAT_WRITES);
+    struct store_snapshot *snapshot;
+    int rc = store_snapshot_take(s, &snapshot);
+    if (rc < 0)
+        return rc;
+    /* Not by the revision: that of an external etcd counts its other writes too. */
+    const bool is_new = store_snapshot_count(snapshot, STR("/"), STR("0")) == 0;
+    store_snapshot_release(snapshot);
+    return is_new ? raise_format(s, RELEASE_FORMAT_WRITES) : 0;
 }
 
 struct stored_format store_format_port(struct store *s)
