@@ -145,7 +145,9 @@ static void a_node_that_needs_no_key_starts_with_any_tpm(void **state)
     f->failure = E_PERM;
     assert_int_equal(open_key(f), 0);
     assert_true(!f->key.present && file_exists(f->data_fd, DISK_KEY_PROBLEM_FILE));
-    for (f->failure = 0; f->chip <= 'b'; f->chip++) {
+    f->failure = 0;
+    for (const char *chip = "ab"; *chip; chip++) {
+        f->chip = *chip;
         assert_int_equal(open_key(f), 0);
         assert_true(f->key.present && !file_exists(f->data_fd, DISK_KEY_PROBLEM_FILE));
     }
