@@ -142,7 +142,7 @@ def a_credential_plugin_is_run_and_renewed(api: MockAPI) -> None:
             "command": "./plugin", "args": ["run"], "apiVersion": version, "env": [{"name": "OUTPUT", "value": output}], **more}})
 
     def tokens(config: Path, nodes: Any) -> list[str]:
-        api.script({"GET /readyz": b"ok", "GET /api/v1/nodes": nodes})
+        api.script({"GET /readyz?verbose": b"ok", "GET /api/v1/nodes": nodes})
         api.run("health", status=1, KUBECONFIG=config)
         return [r.headers["authorization"].split()[1] for r in api.requests]
 
