@@ -17,7 +17,7 @@ from pods import same, until  # noqa: E402
 TOKEN = "abcdef.0123456789abcdef"
 NO_NTP = "network:\n  ntp: [192.0.2.99]\n"
 switch = make_switch({0: "192.0.2.1/24"})
-dhcp = Dnsmasq("lan", "192.0.2.10", "192.0.2.11")
+dhcp = Dnsmasq("lan", "192.0.2.20", "192.0.2.21")
 founder, worker = LanGuest(switch, "founder", (1,)), LanGuest(switch, "worker", (2,))
 
 
@@ -26,7 +26,8 @@ def use_founder(network: str) -> str:
     pattern = rf"addresses +({network}\.\d+)"
     founder.wait(pattern + r"\D")
     address = str(re.findall(pattern, founder.console())[-1])
-    founder.kubectl("config", "set-cluster", "keelson", f"--server=https://{address}:6443")
+    name = founder.kubectl("config", "view", "--minify", "-o", "jsonpath={.clusters[0].name}")
+    founder.kubectl("config", "set-cluster", name, f"--server=https://{address}:6443")
     return address
 
 
