@@ -10,6 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
 import incidents  # noqa: E402
+from control import expect  # noqa: E402
 from lan import Dnsmasq, sh  # noqa: E402
 from lan_guest import LanGuest, make_switch, run  # noqa: E402
 from pods import same, until  # noqa: E402
@@ -51,10 +52,12 @@ def formed() -> None:
 def lease_restarts() -> None:
     """the kubelet runs on when the DHCP client restarts and gets the same address"""
     def pid(role: str) -> str:
-        return founder.inside(f"ps -o pid,args | awk '$2 == \"keelson:\" && $3 == \"{role}\" {{print $1}}'").strip()
+        found = re.search(rf"^ *(\d+) .*keelson: {role}\b", founder.inside("ps -o pid,args"), re.M)
+        return found[1] if found else ""
 
     founder.start_inspector()
     node, lease, acks = pid("node"), pid("lease"), dhcp.log().count("DHCPACK")
+    expect(node and lease, "the inspector does not see the processes")
     incidents.expect_kill("lease")
     founder.inside(f"kill -9 {lease}")
     until(lambda: dhcp.log().count("DHCPACK"), lambda now: now > acks)
