@@ -57,6 +57,7 @@ static void a_sub_path_that_is_made_is_as_writable_as_its_volume(void **state)
     set_empty_dir(f, 3000);
     expect(f, 'a', "\"uid\":1001,\"gid\":1001", BIND("/x", "volume:e/one/two"), "",
            "touch /x/f && stat -c '%a %u %g' /x", "2777 0 3000\n");
+    expect(f, 'c', ROOT, BIND("/x", "volume:e"), "", "rm -r /x/one", ""); /* one in use keeps its mode */
     set_empty_dir(f, -1);
     expect(f, 'b', "\"uid\":1001,\"gid\":1001", BIND("/x", "volume:e/three"), "", "touch /x/f && stat -c '%a %u' /x", "777 0\n");
 }
