@@ -313,7 +313,7 @@ check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 $(eval $(call program,tests/sim/cluster_sim.c,$(call obj,$(filter-out tests/sim/cluster_sim.c,$(SIM))) \
     $(below_asan)))
 $(eval $(call archive,sim,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
-SIM_BELOW := $(patsubst %,$(BUILD)/sim/%.a,core_store core_wire core_raft core_loop core_port core_base crypto)
+SIM_BELOW := $(patsubst %,$(BUILD)/sim/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base crypto)
 $(BUILD)/sim/cluster_sim: $(SIM:%.c=$(BUILD)/sim/obj/%.o) $(SIM_BELOW)
 	@echo $^ >$@.objects && $(call LINK_sim,$^)
 check-sim: $(BUILD)/sim/cluster_sim

@@ -246,7 +246,7 @@ static void check_job(struct picture *p, const struct json *job, bool node_lost)
 static void check_users(struct world *w, struct picture *p)
 {
     for (int i = 0; i < USERS; i++) {
-        const struct user *u = &w->users[i];
+        const struct sim_user *u = &w->users[i];
         char name[16];
         const struct json *found = NULL;
         snprintf(name, sizeof name, "app%d", i);

@@ -80,7 +80,7 @@ struct kubelet {
 
 /* One who works on one Deployment with its Service, on ConfigMaps under a quota, on volumes and claims,
  * and on a Job of JOB_COMPLETIONS pods. */
-struct user {
+struct sim_user {
     struct world *world;
     int number;
     struct session session;
@@ -116,7 +116,7 @@ struct world {
     int plane_count;
     struct plane planes[PLANES];
     struct kubelet kubelets[WORKERS];
-    struct user users[USERS];
+    struct sim_user users[USERS];
     struct fleet fleet;
     struct upgrade_world *upgrade; /* NULL unless that is the scenario: see upgrade.h */
     int64_t upgrade_due_ns;
@@ -164,7 +164,7 @@ void session_check(struct session *s);
 /* ---- who uses the cluster ---- */
 void kubelet_act(struct kubelet *k);
 void kubelet_done(struct kubelet *k);
-void user_act(struct user *u);
+void user_act(struct sim_user *u);
 void fleet_act(struct world *w);
 bool fleet_founded(const struct world *w);
 /* All at once: objects are deleted, orphaned, made up and given a false status. */

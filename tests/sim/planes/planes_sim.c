@@ -346,7 +346,7 @@ static void begin(struct world *w, uint64_t seed, int planes)
         snprintf(k->name, sizeof k->name, "worker%d", i);
     }
     for (int i = 0; i < USERS; i++)
-        w->users[i] = (struct user){.world = w, .number = i, .session.world = w, .sure = true, .due_ns = INT64_MAX};
+        w->users[i] = (struct sim_user){.world = w, .number = i, .session.world = w, .sure = true, .due_ns = INT64_MAX};
 }
 
 static void end(struct world *w)

@@ -15,7 +15,7 @@ enum { DOUBT_S = 30 };
 static const char *const masters[] = {"system:masters", NULL};
 static const char merge[] = "application/merge-patch+json";
 
-static void doubt(struct user *u)
+static void doubt(struct sim_user *u)
 {
     u->unknown++;
     if (u->does < DO_SERVICE && u->does != DO_READ) {
@@ -32,7 +32,7 @@ static void broken(void *ctx, bool called)
 
 /* ---- what the answer says, and what it must ---- */
 
-static void read_object(struct user *u, struct str body)
+static void read_object(struct sim_user *u, struct str body)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct json *o;
@@ -58,14 +58,14 @@ static void read_object(struct user *u, struct str body)
 }
 
 /* It was found, or it was not: both must agree with what is known. */
-static void found(struct user *u, bool is_there)
+static void found(struct sim_user *u, bool is_there)
 {
     if (u->sure && u->exists != is_there)
         fail(u->world, "user %d: its Deployment, %s, is %s", u->number, u->exists ? "created" : "not there",
              is_there ? "there" : "gone");
 }
 
-static void deployment_answered(struct user *u, const struct client_reply *r)
+static void deployment_answered(struct sim_user *u, const struct client_reply *r)
 {
     bool ok = r->rc == 0, missing = r->rc == -E_NOT_FOUND, there = r->rc == -E_EXISTS;
     if (!ok && !missing && !there)
@@ -87,7 +87,7 @@ static void deployment_answered(struct user *u, const struct client_reply *r)
 
 static void answered(void *ctx, const struct client_reply *r)
 {
-    struct user *u = ctx;
+    struct sim_user *u = ctx;
     static const char *const names[DO_COUNT] = {"create", "scale", "roll", "delete", "read", "service", "config", "unconfig",
                                                  "claim", "volume", "job"};
     trace(u->world, "user %d: %s %lld at plane %d: %d %s", u->number, names[u->does], (long long)u->asked,
@@ -105,14 +105,14 @@ static void answered(void *ctx, const struct client_reply *r)
 
 /* ---- what they do ---- */
 
-static void ask(struct user *u, const char *method, const char *collection, const char *name, const char *body)
+static void ask(struct sim_user *u, const char *method, const char *collection, const char *name, const char *body)
 {
     char path[PATH + 80];
     snprintf(path, sizeof path, "%s%s%s", collection, name[0] ? "/" : "", name);
     session_call(&u->session, method, path, method[1] == 'A' ? merge : NULL, body);
 }
 
-static void create(struct user *u, const char *collection)
+static void create(struct sim_user *u, const char *collection)
 {
     char body[1024];
     snprintf(body, sizeof body,
@@ -124,7 +124,7 @@ static void create(struct user *u, const char *collection)
     ask(u, "POST", collection, "", body);
 }
 
-static void deployment_do(struct user *u)
+static void deployment_do(struct sim_user *u)
 {
     char collection[PATH], name[16], body[PATH];
     snprintf(collection, sizeof collection, "/apis/apps/v1/namespaces/shop%d/deployments", u->number % APPS);
@@ -145,7 +145,7 @@ static void deployment_do(struct user *u)
     }
 }
 
-static void service_do(struct user *u)
+static void service_do(struct sim_user *u)
 {
     char collection[PATH], name[16], body[512];
     snprintf(collection, sizeof collection, "/api/v1/namespaces/shop%d/services", u->number % APPS);
@@ -157,7 +157,7 @@ static void service_do(struct user *u)
     ask(u, away ? "DELETE" : "POST", collection, away ? name : "", away ? "" : body);
 }
 
-static void config_do(struct user *u)
+static void config_do(struct sim_user *u)
 {
     static const char collection[] = "/api/v1/namespaces/counted/configmaps";
     char name[32], body[PATH];
@@ -168,7 +168,7 @@ static void config_do(struct user *u)
 }
 
 /* Fewer names than there is time: each is made and deleted again and again. */
-static void storage_do(struct user *u)
+static void storage_do(struct sim_user *u)
 {
     char collection[PATH], name[16], body[512];
     bool claim = u->does == DO_CLAIM, away = chance(u->world, 3);
@@ -183,7 +183,7 @@ static void storage_do(struct user *u)
     ask(u, away ? "DELETE" : "POST", collection, away ? name : "", away ? "" : body);
 }
 
-static void job_do(struct user *u)
+static void job_do(struct sim_user *u)
 {
     char collection[PATH], name[64], body[1024];
     bool away = chance(u->world, 3);
@@ -196,7 +196,7 @@ static void job_do(struct user *u)
     ask(u, away ? "DELETE" : "POST", collection, away ? name : "", away ? "" : body);
 }
 
-static int choose(struct user *u)
+static int choose(struct sim_user *u)
 {
     struct world *w = u->world;
     if (!u->sure && u->doubt_ns <= w->now_ns)
@@ -212,7 +212,7 @@ static bool rush(const struct world *w)
     return w->now_ns % (2 * SECOND) == 0;
 }
 
-void user_act(struct user *u)
+void user_act(struct sim_user *u)
 {
     struct world *w = u->world;
     u->due_ns = w->now_ns + MS * (int64_t)(50 + below(w, 2000)) * (w->quiet ? 1 : w->pace);
