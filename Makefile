@@ -322,7 +322,7 @@ check-sim: $(BUILD)/sim/cluster_sim
 PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c
 $(eval $(call archive,sim,tls,$(TLS_DRIVERS)))
-PLANES_BELOW := $(patsubst %,$(BUILD)/sim/core_%.a,$(filter-out ingress node proxy dns lease pull oci,$(FOLDERS))) \
+PLANES_BELOW := $(patsubst %,$(BUILD)/sim/core_%.a,$(filter-out ingress node proxy dns lease oci,$(FOLDERS))) \
     $(BUILD)/sim/crypto.a $(BUILD)/sim/tls.a
 $(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/sim/obj/%.o) $(PLANES_BELOW)
 	@echo $^ >$@.objects && $(call LINK_sim,$^)

@@ -352,6 +352,11 @@ struct disk *backups_disk(struct backups *b)
     return NULL;
 }
 
+void backups_encrypt(struct backups *b)
+{
+    (void)b;
+}
+
 void backups_start(struct backups *b, const struct backups_options *o)
 {
     (void)b, (void)o;
