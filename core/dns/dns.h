@@ -15,7 +15,7 @@ struct dns;
 
 struct offline;
 
-struct dns_options { /* all is kept */
+struct dns_options {         /* all is kept */
     struct offline *offline; /* client/offline.h; or NULL */
     struct client *client;
     struct net net;

@@ -42,7 +42,8 @@ struct pod_status {
     bool dirty;               /* the timer has expired, and the pod has not been synced since */
     bool running;             /* the pending or last patch says Running */
     bool start_counted;       /* in the kubelet's metrics */
-    bool conditions_only;     /* the whole status was just rejected: the next or pending patch has only these */
+    bool conditions_only; /* the whole status was just rejected: the next or pending patch has only
+                             these */
     int64_t retry_ms;
     struct loop_timer timer;
     struct loop_timer rejected; /* armed while the API server lacks a status that it has rejected */

@@ -147,7 +147,7 @@ static void a_failure_to_seed_is_told_and_does_not_last(void **state)
     struct err err = {0};
     (void)state;
     const struct tls_config config = {.library = TLS_MBEDTLS};
-    mem_fail_nth(2);
+    mem_fail_nth(3); /* after the context and its credentials */
     assert_true(tls_context_new(&config, &ctx, &err) < 0);
     assert_non_null(strstr(err.text, "cannot seed"));
     assert_int_equal(tls_context_new(&config, &ctx, &err), 0);
