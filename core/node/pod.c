@@ -224,6 +224,8 @@ static void work_preparing(struct step *s)
         pod_event(p, POD_EV_STOP);
         return;
     }
+    if (!sandbox_is_running(p) && !containers_reset_init(p))
+        return;
     if (plugins_prepare(s) && sandbox_work(s) && volumes_work(s))
         pod_event(p, POD_EV_PREPARED);
 }

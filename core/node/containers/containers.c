@@ -98,6 +98,21 @@ static enum init initialize(struct step *s)
     return INIT_COMPLETE;
 }
 
+bool containers_reset_init(struct pod *p)
+{
+    bool done = true;
+    p->initialized = false;
+    for (size_t i = 0; i < p->init_count; i++) {
+        struct container *c = p->containers[i];
+        done &= c->state != CONTAINER_REAPING;
+        if (c->kind != CONTAINER_INIT || c->state != CONTAINER_EXITED || failed(c))
+            continue; /* one that has failed follows its restart policy */
+        probes_set_ready(c, false);
+        container_enter(c, CONTAINER_IDLE);
+    }
+    return done;
+}
+
 /* Once each, whatever the others do; they keep no pod alive. */
 static void begin_ephemeral(struct pod *p)
 {
@@ -146,6 +161,9 @@ bool containers_work(struct step *s)
     if (restart_all(s))
         return true;
     begin_ephemeral(p);
+    for (size_t i = 0; i < p->init_count; i++)
+        if (p->containers[i]->kind == CONTAINER_INIT && container_running(p->containers[i]))
+            p->initialized = false; /* recovery has found the containers of an earlier sandbox */
     if (!p->initialized) {
         enum init at = initialize(s);
         if (at != INIT_COMPLETE)

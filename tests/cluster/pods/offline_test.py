@@ -28,7 +28,7 @@ def fetched(h: Site, client: str) -> str:
 
 
 def page(starts: int) -> str:
-    return "started " * starts + "config offline-secret offline-secret ca.crt namespace token\n"
+    return "init started " * starts + "config offline-secret offline-secret ca.crt namespace token\n"
 
 
 def copies(h: Site) -> str:
@@ -51,6 +51,7 @@ def deploy(h: Site) -> None:
     del web["spec"]["nodeName"]
     web["spec"]["volumes"] += [{"name": "config", "configMap": {"name": "c"}}, {"name": "secret", "secret": {"secretName": "s"}}]
     web["spec"]["containers"][0]["volumeMounts"] += [{"name": name, "mountPath": f"/{name}"} for name in ("config", "secret")]
+    web["spec"]["initContainers"] = [{**pod("", "echo init >>/v/log", {"emptyDir": {}})["spec"]["containers"][0], "name": "init"}]
     doomed = pod("doomed", "exec sleep 77777", {"secret": {"secretName": "doomed"}})
     apply(h, thing("ConfigMap", "c", data={"k": "config\n"}), thing("Secret", "s", data={"k": SECRET}), CLAIM,
           thing("Secret", "doomed", stringData={"only-for-doomed": "x"}), doomed, web,
@@ -68,7 +69,7 @@ def deploy(h: Site) -> None:
 
 
 def reboot(h: Site) -> None:
-    """without the API, the worker restarts them: DNS, the Service and the policy work"""
+    """without the API, the worker restarts them with their init containers: DNS, the Service and the policy work"""
     h.kill("node2")
     h.cut("node2")
     kubectl(h, "delete", "pod", "doomed", "--force")

@@ -677,6 +677,35 @@ static void after_a_reboot_pods_run_again(void **state)
     assert_int_equal(rt_count(&w, "container_start once"), 1);
 }
 
+/* The runtime still knows the dead sandbox and its containers. */
+static void after_a_reboot_init_containers_run_again_first(void **state)
+{
+    (void)state;
+    struct fake_pod *p;
+    api_put_pod(&w, "p1", "\"initContainers\":[{\"name\":\"i1\",\"image\":\"i\"}]," APP);
+    world_run(&w, 1000);
+    rt_exit(&w, "i1", 0);
+    world_run(&w, 1000);
+    struct fake_container *c = rt_container(&w, "app");
+    c->running = false;
+    c->exited = true;
+    c->code = 137;
+    LIST_EACH (p, &w.rt.pods, link)
+        p->stopped = true;
+    for (int i = 0; i < 2; i++) { /* the second time, only the kubelet restarts */
+        world_restart_node(&w);
+        world_run(&w, 3000);
+        assert_int_equal(rt_count(&w, "container_start i1"), 2);
+        assert_int_equal(rt_count(&w, "container_start app"), 1);
+        assert_string_equal(STATUS("p1", "conditions.1.reason"), "ContainersNotInitialized");
+    }
+    rt_exit(&w, "i1", 0);
+    world_run(&w, 1000);
+    assert_int_equal(rt_count(&w, "container_start app"), 2);
+    assert_string_equal(STATUS("p1", "initContainerStatuses.0.restartCount"), "1");
+    assert_string_equal(STATUS("p1", "phase"), "Running");
+}
+
 static void orphans_of_the_runtime_are_removed(void **state)
 {
     (void)state;
@@ -782,6 +811,7 @@ int main(void)
         T(a_restart_of_the_role_is_not_noticed_by_pods),
         T(an_exit_while_the_role_was_away_is_seen),
         T(after_a_reboot_pods_run_again),
+        T(after_a_reboot_init_containers_run_again_first),
         T(orphans_of_the_runtime_are_removed),
         T(an_api_outage_loses_neither_status_nor_events),
         T(the_same_event_again_is_counted),
