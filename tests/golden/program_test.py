@@ -31,7 +31,7 @@ def keelson(*words, status=0, cwd=None):
 def help_is_one(c):
     whole = keelson("help")
     expect(keelson("--help") == whole and keelson("-h") == whole, "--help differs from help")
-    commands = re.findall(r"^keelson ([a-z-]+)(?: ([a-z]+)\b)?", whole, re.M)
+    commands = re.findall(r"^keelson ([a-z-]+)(?: ([a-z][a-z-]*)\b)?", whole, re.M)
     expect(len(commands) >= 6, f"{commands}")
     for words in [[w for w in c if w] for c in commands]:
         text = keelson("help", *words)
