@@ -29,7 +29,7 @@ start_switch() {
         wait_for_socket "$at/control" "$at/log"
     fi
     if ! alive "$at/outside.pid"; then
-        net=user,id=user${VIRTUAL_IP_PORT:+$(forward "$VIRTUAL_IP_PORT" $VIRTUAL_IP 6443)}
+        net=user,id=user${USER_NET:+,$USER_NET}${VIRTUAL_IP_PORT:+$(forward "$VIRTUAL_IP_PORT" $VIRTUAL_IP 6443)}
         for name in $NODES; do
             . "$1/$name/ports"
             to=$(address_of "$name")
