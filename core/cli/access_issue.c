@@ -122,9 +122,22 @@ static int describe_successor(const struct cert_info *old, struct access_request
     return 0;
 }
 
+/* For a command that is meant to be pasted into a shell. */
+static void put_shell_word(struct buf *out, const char *word)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:@/";
+    const char *quote = word[strspn(word, plain)] ? "'" : "";
+    buf_printf(out, "%s", quote);
+    for (; *word; word++)
+        buf_printf(out, "%c%s", *word, *word == '\'' ? "\\''" : "");
+    buf_printf(out, "%s", quote);
+}
+
 static int renew(struct session *s, struct access_request *r, struct err *err)
 {
     struct access_credential credential;
+    CLEANUP_BUF struct buf user = {0};
     struct cert_info old;
     char expiry[TIME_TEXT], key[SHA256_HEX];
     int rc = session_open(s, err);
@@ -145,7 +158,12 @@ static int renew(struct session *s, struct access_request *r, struct err *err)
                   s->config.user.file, with_ca ? ", and updated the CA bundle" : "",
                   expiry_of(&credential, expiry));
     terminal_line(stdout, "Copies of the previous one work until it expires or is revoked:");
-    terminal_line(stdout, "  keelson access revoke %s --key %s", r->user, key);
+    buf_init(&user, sizeof "'\\''" * sizeof old.common_name);
+    put_shell_word(&user, r->user);
+    if (user.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    terminal_line(stdout, "  keelson access revoke " STR_FMT " --key %s", STR_ARG(buf_str(&user)),
+                  key);
     return 0;
 }
 

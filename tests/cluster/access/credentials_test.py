@@ -184,6 +184,9 @@ def a_kubeconfig_is_renewed_in_place(c: Cluster) -> None:
     assert c.file(c.pem("carol.kubeconfig", "carol-2.pem")).read_text() != c.file("carol.pem").read_text()
     assert c.days_left("carol.kubeconfig") == 365 and c.code("carol.pem") == c.code("carol-2.pem") == 200
     c.shell.env["REVOKE_OLD"] = output.splitlines()[-1]
+    c.sh("""keelson access issue "o'x \\$(false) y" --admin --out odd.kubeconfig; cp odd.kubeconfig odd-1.kubeconfig
+            eval "$(keelson access renew --kubeconfig odd.kubeconfig | tail -n 1) --yes" """)
+    assert "has been revoked" in c.refused("kubectl --kubeconfig odd-1.kubeconfig get --raw /api")
     # The user and the cluster are in different files, among other entries, and name files of their own.
     certificate, key, ca = control.certificates(str(c.file("first.kubeconfig")), c.dir)
     c.sh(f"openssl req -x509 {NEW_KEY} -keyout /dev/null -subj /CN=retired | cat {ca} - >stale.crt; cp {certificate} {key} .")
