@@ -18,7 +18,9 @@ enum {
 
 struct entry { /* by the issuer's ID, followed by the user */
     int64_t seen_ms, warned_ms;
-    int64_t expiring_s; /* notAfter, while a warning is to be sent */
+    int64_t expiring_s;                /* notAfter, while a warning is to be sent */
+    int64_t issued_s;                  /* of the newest certificate */
+    uint8_t public_hash[SHA256_BYTES]; /* all zeros, unless all certificates have this key */
     bool admin;
 };
 
@@ -62,6 +64,16 @@ static bool is_admin(const char *const *groups)
     return false;
 }
 
+static void add_certificate(struct entry *e, const struct certificate_use *use, bool is_first)
+{
+    if (is_first || use->issued_s > e->issued_s)
+        e->issued_s = use->issued_s;
+    if (is_first && use->public_hash)
+        memcpy(e->public_hash, use->public_hash, SHA256_BYTES);
+    else if (!use->public_hash || memcmp(e->public_hash, use->public_hash, SHA256_BYTES) != 0)
+        memset(e->public_hash, 0, SHA256_BYTES);
+}
+
 void certificate_usage_add(struct certificate_usage *u, const struct certificate_use *use)
 {
     const int64_t now_ms = loop_now_ms(u->client.loop);
@@ -74,12 +86,14 @@ void certificate_usage_add(struct certificate_usage *u, const struct certificate
     issuer_id_format(use->issuer_id, key);
     str_copy(key + ID_DIGITS, sizeof key - ID_DIGITS, user);
     struct entry *e = map_get(&u->entries, str_of(key));
+    const bool is_first = !e;
     if (!e && now_ms - u->pruned_ms > WARN_AGAIN_MS)
         prune(u, now_ms);
     if (!e && (!(e = mem_zalloc(sizeof *e)) || map_set(&u->entries, str_of(key), e, NULL) < 0)) {
         mem_free(e); /* the next request tries again */
         return;
     }
+    add_certificate(e, use, is_first);
     e->seen_ms = now_ms;
     e->admin |= is_admin(use->groups);
     if (left_s >= CERTIFICATE_WARNING_S || left_s >= (use->not_after_s - use->not_before_s) / 5 ||
@@ -111,7 +125,8 @@ static int warn(void *ctx, const char *key, struct arena *a, struct plan *p, str
     return 0;
 }
 
-void certificate_usage_list(struct certificate_usage *u, struct arena *a, struct json *array)
+void certificate_usage_list(struct certificate_usage *u, const struct revocation_list *revoked,
+                            struct arena *a, struct json *array)
 {
     struct map_iter it;
     struct str key;
@@ -119,10 +134,15 @@ void certificate_usage_list(struct certificate_usage *u, struct arena *a, struct
     prune(u, loop_now_ms(u->client.loop));
     map_iter_init(&u->entries, &it);
     while (map_iter_next(&u->entries, &it, &key, &value)) {
+        const struct entry *e = value;
+        char user[KEY_BYTES];
+        str_copy(user, sizeof user, str_make(key.p + ID_DIGITS, key.n - ID_DIGITS));
+        if (revoked && revocation_list_has(revoked, user, e->public_hash, e->issued_s))
+            continue;
         struct json *client = json_append(a, array, json_new(a, JSON_OBJECT));
         json_set_str(a, client, "user", str_make(key.p + ID_DIGITS, key.n - ID_DIGITS));
         json_set_str(a, client, "issuer", str_make(key.p, ID_DIGITS));
-        json_set_bool(a, client, "admin", ((struct entry *)value)->admin);
+        json_set_bool(a, client, "admin", e->admin);
     }
 }
 

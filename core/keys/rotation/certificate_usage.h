@@ -9,6 +9,7 @@
 #include "base/metrics.h"
 #include "client/client.h"
 #include "codec/json.h"
+#include "wire/revocation_list.h"
 
 struct certificate_usage;
 
@@ -16,7 +17,8 @@ struct certificate_use {
     const char *user;
     const char *const *groups; /* NULL-terminated */
     uint64_t issuer_id;
-    int64_t not_before_s, not_after_s;
+    int64_t not_before_s, not_after_s, issued_s;
+    const uint8_t *public_hash; /* SHA256_BYTES; or NULL */
 };
 
 /* The client, which is taken over on success, creates events on the Node. node_name is kept. */
@@ -25,8 +27,10 @@ int certificate_usage_new(struct client client, struct metrics *registry, const 
 void certificate_usage_free(struct certificate_usage *u); /* before the registry; accepts NULL */
 
 void certificate_usage_add(struct certificate_usage *u, const struct certificate_use *use);
-/* As ca_member_options.list_clients. */
-void certificate_usage_list(struct certificate_usage *u, struct arena *a, struct json *array);
+/* As ca_member_options.list_clients. Leaves out users who were seen only with certificates in
+ * `revoked`, which may be NULL: they are locked out already. */
+void certificate_usage_list(struct certificate_usage *u, const struct revocation_list *revoked,
+                            struct arena *a, struct json *array);
 /* Sets the metrics of the CAs from the text of a set (ca_set.h). */
 void certificate_usage_set_cas(struct certificate_usage *u, struct str set_text);
 

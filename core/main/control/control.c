@@ -11,6 +11,7 @@
 
 #include "api/api.h"
 #include "api/audit/audit_log.h"
+#include "api/auth/revocations.h"
 #include "api/local.h"
 #include "api/metrics.h"
 #include "backup/backups.h"
@@ -376,7 +377,7 @@ static void trust_changed(void *ctx, struct str trust_pem)
 static void list_clients(void *ctx, struct arena *a, struct json *array)
 {
     struct control *c = ctx;
-    certificate_usage_list(c->usage, a, array);
+    certificate_usage_list(c->usage, revocations_current(c->api), a, array);
 }
 
 static int start_usage(struct control *c)

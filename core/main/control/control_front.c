@@ -112,7 +112,8 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     call.peer.address = r->address;
     if (r->not_after_s && f->usage)
         certificate_usage_add(f->usage, &(struct certificate_use){r->user, r->groups, r->issuer_id,
-                                                                  (int64_t)r->not_before_s, (int64_t)r->not_after_s});
+                                                                  (int64_t)r->not_before_s, (int64_t)r->not_after_s,
+                                                                  r->issued_s, r->public_hash});
     c->stream = s;
     front_stream_set_ctx(s, c);
     struct api_request *request = NULL;

@@ -539,7 +539,9 @@ static void key_rotation_cells(struct printers_row *row, const struct json *o)
     printers_put_bool(row, json_path(o, "spec.revokePrevious"), false);
     printers_put(row, json_path_cstr(o, "status.ca.phase"));
     printers_put_created(row, o);
-    printers_put(row, json_path_cstr(printers_condition(o, "CARotated"), "message"));
+    const struct json *ca = printers_condition(o, "CARotated"), *tokens = printers_condition(o, "ServiceAccountRotated");
+    const bool only_tokens_wait = str_is(json_path_str(ca, "status"), "True") && str_is(json_path_str(tokens, "status"), "False");
+    printers_put(row, json_path_cstr(!ca || only_tokens_wait ? tokens : ca, "message"));
 }
 
 static void scheduled_scaler_cells(struct printers_row *row, const struct json *o)

@@ -157,6 +157,8 @@ def old_release(h: hosts.Hosts) -> None:
     until(lambda: kubectl(h, "get", "keyrotations"), lambda text: "(0.1.0 cannot): old\n" in text)
     kubectl(h, "delete", "keyrotation/early")
     kubectl(h, "delete", "node/old")
+    apply(h, thing("KeyRotation", "tokens", "machine.keelson.dev/v1alpha1", spec={"keys": ["ServiceAccount"]}))
+    until(lambda: kubectl(h, "get", "keyrotations"), lambda text: "Existing tokens stay valid" in text)
 
 
 def published(h: hosts.Hosts, count: int) -> None:
@@ -168,10 +170,33 @@ def published(h: hosts.Hosts, count: int) -> None:
     until(lambda: read(data(h, WORKER, "node/ca.crt")), lambda text: text == bundle)
 
 
+def keelson(h: hosts.Hosts, *words: str) -> str:
+    r = subprocess.run([h.binary, *words], capture_output=True, text=True, cwd=h.dir, timeout=120,
+                       env={**os.environ, "KUBECONFIG": h.kubeconfig("node1")})
+    expect(r.returncode == 0, f"keelson {words}: {r.stderr}")
+    return r.stdout
+
+
+def revoked_users_are_no_dependents(h: hosts.Hosts, revoke_first_key: list[str]) -> None:
+    def users() -> list[str]:
+        kubectl(h, "annotate", "keyrotation/new-ca", "--overwrite", f"checked={time.time()}")  # else it takes a minute
+        return [d for d in get(h, "keyrotation", "new-ca")["status"]["ca"].get("dependents", []) if d in ("user ann", "user ben")]
+    until(users, lambda found: found == ["user ann", "user ben"])
+    keelson(h, *revoke_first_key, "--yes")
+    keelson(h, "access", "revoke", "ben", "--yes")
+    until(users, lambda found: found == ["user ann"])  # her second key is valid
+    keelson(h, "access", "revoke", "ann", "--yes")
+    until(users, lambda found: not found)
+
+
 def rotation(h: hosts.Hosts) -> None:
     before = {name: h.roles(name)["node"] for name in h.hosts}
+    for user in ("ann", "ben"):
+        keelson(h, "access", "issue", user, "--admin")
+    revoke_first_key = keelson(h, "access", "renew", "--kubeconfig", "ann.kubeconfig").splitlines()[-1].split()[1:]
     with Clients(h, FIRST[0]):
         guide(h, "Rotate the CA")
+    revoked_users_are_no_dependents(h, revoke_first_key)
     published(h, 2)
     first_admin_gets(h, 200)
     worker_serves(h)
