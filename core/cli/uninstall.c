@@ -21,9 +21,17 @@
 enum { ARENA_BYTES = 16 * 1024 * 1024 };
 
 /* What Keelson creates in the data directory, besides the directories of its processes. */
-static const char *const data_entries[] = {
-    "admin.kubeconfig",   CONFIG_STORED_DIR, "images", "volumes", "logs", "run", "kubelet", "cni",
-    RESTORE_PENDING_FILE, DISK_KEY_DIR};
+static const char *const data_entries[] = {"admin.kubeconfig",
+                                           CONFIG_STORED_DIR,
+                                           "images",
+                                           "volumes",
+                                           "logs",
+                                           "run",
+                                           "kubelet",
+                                           "cni",
+                                           RESTORE_PENDING_FILE,
+                                           DISK_KEY_DIR,
+                                           NODE_NAME_FILE};
 /* The administrator's files are in these. */
 static const char *const profile_directories[] = {"seccomp", "apparmor"};
 /* These identify a data directory, so they go last. */

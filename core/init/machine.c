@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "config/config.h"
+#include "config/config_sources.h"
 #include "port/file.h"
 
 static bool is_ours(const struct net_addr *a) /* the pods' and services' own networks */
@@ -131,17 +132,16 @@ void machine_host_name(char ret_name[START_NAME])
 
 void machine_keep_name(int data_fd, bool configured, char name[START_NAME])
 {
-    static const char file[] = "node-name";
     char stored[START_NAME + 1];
     struct err err = {0};
     size_t n;
-    bool valid = file_read(data_fd, file, stored, sizeof stored, &n, NULL) == 0 && config_name_ok(str_of(stored));
+    bool valid = file_read(data_fd, NODE_NAME_FILE, stored, sizeof stored, &n, NULL) == 0 && config_name_ok(str_of(stored));
     if (valid && cstr_eq(stored, name))
         return;
     if (valid && !configured) {
         log_info("the host name is %s, but this node keeps its name %s; `name` in keelson.yaml renames it", name, stored);
         str_copy(name, START_NAME, str_of(stored));
-    } else if (file_write_atomic(data_fd, file, str_of(name), 0644, &err) < 0) {
+    } else if (file_write_atomic(data_fd, NODE_NAME_FILE, str_of(name), 0644, &err) < 0) {
         log_warn("cannot store the node's name, so a new host name would rename it: %s", err.text);
     }
 }
