@@ -21,6 +21,8 @@ from steps import Skip
 KEY_ID, SECRET_KEY = "test-key-id", "test/secret+key"
 DOMAIN = "s3.example.test"
 OUTSIDE = f"{hosts.NETWORK}.1"
+# SeaweedFS connects its parts through sockets with fixed names in /tmp, which another instance would share.
+WITH_OWN_TMP = 'exec 3<"$0" && mount --bind . /tmp && cd /tmp && exec /proc/self/fd/3 "$@"'
 
 
 def serve(server: socketserver.ThreadingTCPServer | http.server.ThreadingHTTPServer) -> int:
@@ -76,11 +78,11 @@ class Seaweed:
                                        "actions": ["Admin", "Read", "Write", "List"]}]}, f)
         with open(f"{directory}/weed.log", "w") as log:
             self.process = subprocess.Popen(
-                [weed, "server", f"-dir={directory}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.peers=none", "-master.telemetry=false",
+                ["unshare", "--mount", "sh", "-c", WITH_OWN_TMP, weed, "server", "-dir=/tmp", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+                 "-master.peers=none", "-master.telemetry=false",
                  "-master.volumeSizeLimitMB=64", "-volume.max=50", "-volume.minFreeSpace=0", "-s3", "-s3.ip.bind=127.0.0.1", "-s3.port.iceberg=0",
-                 f"-s3.port={self.PORT}", f"-s3.port.https={self.TLS_PORT}", f"-s3.config={directory}/s3.json", f"-s3.domainName={DOMAIN}",
-                 f"-s3.cert.file={self.ca}", f"-s3.key.file={directory}/s3.key", f"-s3.localSocket={directory}/s3.sock",
-                 f"-filer.localSocket={directory}/filer.sock"],
+                 f"-s3.port={self.PORT}", f"-s3.port.https={self.TLS_PORT}", "-s3.config=/tmp/s3.json", f"-s3.domainName={DOMAIN}",
+                 "-s3.cert.file=/tmp/s3.crt", "-s3.key.file=/tmp/s3.key"],
                 cwd=directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
         cluster.retry(lambda: self.request("/backups", "-X", "PUT"), 60)
 
