@@ -22,6 +22,33 @@ static int get_items(struct session *s, const char *path, const struct json **re
     return rc;
 }
 
+static int get_revocations(struct session *s, const struct json **ret_items,
+                           struct revocation_list *revoked, struct err *err)
+{
+    CLEANUP_BUF struct buf text = {0};
+    buf_init(&text, REVOCATION_LIST_MAX_BYTES);
+    int rc = get_items(s, REVOCATIONS_PATH, ret_items, err);
+    if (rc < 0)
+        return rc;
+    for (const struct json *r = json_first(*ret_items); r; r = r->next)
+        revocation_list_write(&text, r);
+    rc = text.failed ? -E_NOMEM : revocation_list_load(revoked, buf_str(&text));
+    return rc < 0 ? err_set(err, -rc, "the revocations: %s", err_text(rc)) : 0;
+}
+
+static const char *status_of(const struct session *s, const struct json *record,
+                             const struct revocation_list *revoked)
+{
+    uint8_t hash[SHA256_BYTES];
+    if (seconds_of(record, "spec.expirationTime") < s->server_time_ms / 1000)
+        return "expired";
+    if (hex_decode(hash, sizeof hash, json_path_str(record, "spec.publicKeySHA256")) == 0 &&
+        revocation_list_has(revoked, json_path_cstr(record, "spec.user"), hash,
+                            seconds_of(record, "spec.issueTime")))
+        return "revoked";
+    return "valid";
+}
+
 /* ---- list ---- */
 
 static const char *key_prefix(struct arena *a, const struct json *object)
@@ -33,18 +60,12 @@ static const char *key_prefix(struct arena *a, const struct json *object)
 static void add_record(struct session *s, struct terminal_table *table, const struct json *record,
                        const struct revocation_list *revoked)
 {
-    const char *user = json_path_cstr(record, "spec.user"), *groups = "", *status = "valid";
-    uint8_t hash[SHA256_BYTES];
+    const char *user = json_path_cstr(record, "spec.user"), *groups = "";
     for (const struct json *g = json_first(json_path(record, "spec.groups")); g && groups;
          g = g->next)
         groups = arena_printf(s->arena, "%s%s%s", groups, groups[0] ? "," : "", json_cstr(g));
-    if (seconds_of(record, "spec.expirationTime") < s->server_time_ms / 1000)
-        status = "expired";
-    else if (hex_decode(hash, sizeof hash, json_path_str(record, "spec.publicKeySHA256")) == 0 &&
-             revocation_list_has(revoked, user, hash, seconds_of(record, "spec.issueTime")))
-        status = "revoked";
-    terminal_table_add(table, user, groups, key_prefix(s->arena, record), status,
-                       json_path_cstr(record, "spec.expirationTime"),
+    terminal_table_add(table, user, groups, key_prefix(s->arena, record),
+                       status_of(s, record, revoked), json_path_cstr(record, "spec.expirationTime"),
                        json_path_cstr(record, "spec.requestedBy"), NULL);
 }
 
@@ -66,19 +87,13 @@ static int print_revocations(struct session *s, const struct json *revocations, 
 
 static int list(struct session *s, struct err *err)
 {
-    CLEANUP_BUF struct buf text = {0};
     const struct json *records = NULL, *revocations = NULL;
     struct revocation_list revoked = {0};
     struct terminal_table table;
-    buf_init(&text, REVOCATION_LIST_MAX_BYTES);
     int rc = session_open(s, err);
     if (rc < 0 || (rc = get_items(s, CLIENT_CERTIFICATES_PATH, &records, err)) < 0 ||
-        (rc = get_items(s, REVOCATIONS_PATH, &revocations, err)) < 0)
+        (rc = get_revocations(s, &revocations, &revoked, err)) < 0)
         return rc;
-    for (const struct json *r = json_first(revocations); r; r = r->next)
-        revocation_list_write(&text, r);
-    if ((rc = text.failed ? -E_NOMEM : revocation_list_load(&revoked, buf_str(&text))) < 0)
-        return err_set(err, -rc, "the revocations: %s", err_text(rc));
     terminal_table_init(&table, s->arena, "USER", "GROUPS", "KEY", "STATUS", "EXPIRES",
                         "REQUESTED BY", NULL);
     for (const struct json *r = json_first(records); r; r = r->next)
@@ -160,17 +175,22 @@ static const char *warning_for(const struct revoke *r)
     return " No certificate of this user is on record: check the spelling.";
 }
 
-static void mention_derived(const struct revoke *r)
+static int mention_derived(struct session *s, const char *user, struct err *err)
 {
-    for (const struct json *c = json_first(r->records); c; c = c->next) {
-        const char *user = json_path_cstr(c, "spec.user");
-        const char *key = json_path_cstr(c, "spec.publicKeySHA256");
-        if (cstr_eq(json_path_cstr(c, "spec.requestedBy"), r->user) &&
-            !(r->key ? cstr_eq(key, r->key) : cstr_eq(user, r->user)))
+    const struct json *records = NULL, *revocations = NULL;
+    struct revocation_list revoked = {0};
+    int rc = get_items(s, CLIENT_CERTIFICATES_PATH, &records, err);
+    if (rc < 0 || (rc = get_revocations(s, &revocations, &revoked, err)) < 0)
+        return rc;
+    for (const struct json *c = json_first(records); c; c = c->next)
+        if (cstr_eq(json_path_cstr(c, "spec.requestedBy"), user) &&
+            cstr_eq(status_of(s, c, &revoked), "valid"))
             terminal_line(stdout,
-                          "Not covered: the certificate that it requested for %s (key %.*s).", user,
-                          KEY_PREFIX_DIGITS, key);
-    }
+                          "Not covered: the certificate that it requested for %s (key %.*s).",
+                          json_path_cstr(c, "spec.user"), KEY_PREFIX_DIGITS,
+                          json_path_cstr(c, "spec.publicKeySHA256"));
+    revocation_list_done(&revoked);
+    return 0;
 }
 
 static int create_revocation(struct session *s, struct revoke *r, struct err *err)
@@ -222,10 +242,8 @@ static int run_revoke(struct session *s, struct revoke *r, struct err *err)
         terminal_line(stderr, "Warning:%s", warning_for(r));
     if (rc < 0 || (rc = create_revocation(s, r, err)) < 0 || own)
         return rc;
-    if ((rc = session_wait(s, EFFECT_TIMEOUT_MS, check_margin_passed, r, err)) == 0 &&
-        (rc = get_items(s, CLIENT_CERTIFICATES_PATH, &r->records, err)) == 0)
-        mention_derived(r);
-    return rc;
+    rc = session_wait(s, EFFECT_TIMEOUT_MS, check_margin_passed, r, err);
+    return rc < 0 ? rc : mention_derived(s, r->user, err);
 }
 
 int access_revoke_main(int argc, char **argv)

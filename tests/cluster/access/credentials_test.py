@@ -281,7 +281,8 @@ def a_stolen_worker_is_revoked(c: Cluster) -> None:
     c.sh(f"keelson token delete {c.token}")
     held = c.hold("worker.pem", *tunnel)
     assert c.code(c.sign(f"/O=keelson:dns/CN=keelson:dns:{WORKER}", "dns.pem")) == 200
-    c.sh(f"keelson access revoke system:node:{WORKER} --yes")
+    assert "valid" in c.listed(f"keelson:dns:{WORKER}")
+    assert "Not covered" not in c.sh(f"keelson access revoke system:node:{WORKER} --yes")
     expect_closed("the reverse tunnel", held)
     assert c.code("worker.pem") == c.code("worker.pem", *tunnel) == c.code("dns.pem") == 401
     assert "has been revoked" in c.refused(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz")
