@@ -7,6 +7,7 @@
  *   now and then, or when the control plane says so --join_trust.c--> the current trust bundle
  *   client or serving near its end or of a previous CA, other addresses --request as node--> renewed
  *   client expired --request as node, with the same key--> renewed
+ *   client, once after a start --request as node--> accepted, or not if it was revoked
  *   client not accepted --find.h, request by token--> renewed
  *
  * Whatever fails is said (log and console) and tried again, later and later.
@@ -223,6 +224,7 @@ void join_have_client(struct join *j)
         j->signer_id = 0;
     }
     j->token_tried = false;
+    j->client_accepted = true;
     hold_if_due(j, &j->client);
     join_tell_again(j);
     join_next(j);
@@ -292,6 +294,8 @@ static void plan(void *ctx)
         join_fetch_trust(j);
     else if (is_due(j, &j->client))
         join_request_client(j, JOIN_AS_NODE);
+    else if (usable(&j->client) && j->signer_id && !j->client_accepted) /* the API has responded */
+        join_check_client(j);
     else if (usable(&j->client) && serving_wanted(j))
         join_request_serving(j);
     else

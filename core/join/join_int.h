@@ -38,6 +38,7 @@ struct join {
     int64_t hold_ms, held_until_ms; /* no renewal meanwhile: the last one gave a certificate that is due again */
     enum join_fallback fallback;
     bool token_tried;
+    bool client_accepted; /* by the API, since this process started */
 
     /* of the step under way */
     struct client_call *call;
@@ -53,6 +54,7 @@ struct join {
 
 /* The steps. Each ends in join_next, join_again, join_have_*. */
 void join_find_cluster(struct join *j); /* servers, and the CA unless it is believed already */
+void join_check_client(struct join *j); /* whether the API still accepts it */
 void join_request_client(struct join *j, enum join_as as);
 void join_request_serving(struct join *j);
 void join_fetch_trust(struct join *j); /* join_trust.c */

@@ -5,6 +5,8 @@
 #include "codec/time.h"
 #include "join/join_int.h"
 
+enum { CHECK_TIMEOUT_MS = 10 * 1000 };
+
 static void failed(struct join *j, const char *what, const struct err *err)
 {
     join_again(j, "%s: %s", what, err->text);
@@ -77,6 +79,40 @@ static void waits(void *ctx, const char *name)
     }
 }
 
+static void client_refused(struct join *j, const char *message)
+{
+    j->fallback = JOIN_FALLBACK_FIND;
+    join_again(j, "this node's certificate %s and cannot be renewed (%s): put a new bootstrap token in "
+               "join.token, with its join.ca_hash", renews_expired(j) ? "has expired" : "is not accepted", message);
+}
+
+static void client_checked(void *ctx, const struct client_reply *reply)
+{
+    struct join *j = ctx;
+    j->call = NULL;
+    if (reply->rc == -E_UNAUTHORIZED) {
+        client_refused(j, reply->message);
+    } else if (!reply->status || reply->status >= 500 || reply->status == 429) {
+        join_again(j, "checking the node's certificate: %s", reply->message);
+    } else {
+        j->client_accepted = true;
+        if (j->delay_ms)
+            role_env_status(j->env, "%s", "");
+        join_next(j);
+    }
+}
+
+void join_check_client(struct join *j)
+{
+    const struct client_request request = {.method = "GET", .path = "/api", .timeout_ms = CHECK_TIMEOUT_MS};
+    struct err err = {0};
+    int rc = join_connect(j, JOIN_AS_NODE, &j->client, &err);
+    if (rc == 0)
+        rc = client_do(&j->http, &request, client_checked, j, &j->call);
+    if (rc < 0)
+        join_again(j, "checking the node's certificate: %s", err.code ? err.text : err_text(rc));
+}
+
 static void client_granted(void *ctx, int rc, struct str pem, const char *message)
 {
     struct join *j = ctx;
@@ -88,9 +124,7 @@ static void client_granted(void *ctx, int rc, struct str pem, const char *messag
         join_again(j, "the token %.6s may not join nodes, it needs the group "
                    "system:bootstrappers:kubeadm:default-node-token: %s", j->token, message);
     } else if (rc == -E_UNAUTHORIZED) {
-        j->fallback = JOIN_FALLBACK_FIND;
-        join_again(j, "this node's certificate %s and cannot be renewed (%s): put a new bootstrap token in "
-                   "join.token, with its join.ca_hash", renews_expired(j) ? "has expired" : "is not accepted", message);
+        client_refused(j, message);
     } else if (rc < 0) {
         if (!join_pair_there(&j->client)) { /* the server may have moved since it was found */
             j->server_count = 0;

@@ -289,6 +289,17 @@ def a_stolen_worker_is_revoked(c: Cluster) -> None:
     c.kill(WORKER)
 
 
+def a_revoked_worker_joins_with_a_new_token(c: Cluster) -> None:
+    c.sh(f"kubectl delete node {WORKER}")
+    c.write_config(WORKER, c.sh("keelson token create 2>/dev/null"))
+    c.start(WORKER, wait=False)
+    c.wait_ready(WORKER, 120)
+    cluster.retry(lambda: c.sh(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz"), 60)
+    wait("dns has a new certificate", lambda: c.listed(f"keelson:dns:{WORKER}") == ["revoked", "valid"])
+    assert c.code("worker.pem") == 401
+    c.kill(WORKER)
+
+
 def access_is_recovered_through_the_disk(c: Cluster) -> None:
     data = Path(c.host(CONTROL).data)
     c.shell.env["ADDRESS"] = c.host(CONTROL).address
@@ -328,8 +339,8 @@ def revocations_survive_a_restore(c: Cluster) -> None:
 STEPS = [kubeconfigs_are_issued, mistakes_and_escalation_are_refused, a_kubeconfig_is_renewed_in_place,
          renewal_never_trades_a_working_certificate_for_a_powerless_one, a_key_is_revoked_whatever_its_signature,
          a_user_is_revoked_with_pending_requests, the_first_administrator_is_revoked_on_open_connections,
-         revocations_hold_without_the_api_and_after_a_restart, a_stolen_worker_is_revoked, access_is_recovered_through_the_disk,
-         revocations_survive_a_restore]
+         revocations_hold_without_the_api_and_after_a_restart, a_stolen_worker_is_revoked, a_revoked_worker_joins_with_a_new_token,
+         access_is_recovered_through_the_disk, revocations_survive_a_restore]
 
 if __name__ == "__main__":
     hosts.enter_namespace()
