@@ -17,10 +17,10 @@
     "Linux host"
 #define CONFIG_STORED_NAME "applied.json"
 #define CONFIG_STORED_FILE CONFIG_STORED_DIR "/" CONFIG_STORED_NAME
-/* In the data directory of a Linux host: the name that the node keeps. */
-#define NODE_NAME_FILE "node-name"
 /* Beside it: the secrets that were taken out of keelson.yaml (config_import.h). */
 #define CONFIG_IMPORTED_NAME "imported.json"
+/* In the data directory of a Linux host: the name that the node keeps. */
+#define NODE_NAME_FILE "node-name"
 
 enum { CONFIG_LAYERS_MAX_BYTES = 1024 * 1024, CONFIG_SOURCES_MAX_BYTES = 2 * 1024 * 1024 };
 
