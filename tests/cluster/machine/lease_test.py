@@ -69,10 +69,11 @@ class Machine:
     """NIC ethN has its cable's other end, portN, in the namespace that the test runs in."""
 
     def __init__(self, directory: str) -> None:
-        self.directory = directory
+        self.directory = "/run/keelson-lease/state"  # Landlock allows no other
         expect(libc.unshare(NEWNET | NEWNS) == 0, "unshare")
         self.inside = os.open("/proc/self/ns/net", os.O_RDONLY)
         sh("mount --make-rprivate / && mount -t tmpfs none /sys/class/net && ip link set lo up")
+        sh(f"mount -t tmpfs none /run && mkdir -p {self.directory} && mount --bind {directory} {self.directory}")
         expect(libc.unshare(NEWNET) == 0, "unshare")
         self.outside = os.open("/proc/self/ns/net", os.O_RDONLY)
         sh("ip link set lo up")
@@ -340,10 +341,10 @@ def tagged(m: Machine) -> None:
     wire.bind(("port0", 0))
     wire.settimeout(60)
     m.start()
-    for kind in 2, 5:  # OFFER, ACK
+    offer, ack, kind = 2, 5, 0
+    while kind != ack:  # a client may start again with another transaction ID
         request = wire.recv(2048)
-        while kind == 5 and b"\x35\x01\x03" not in request[282:]:
-            request = wire.recv(2048)
+        kind = ack if b"\x35\x01\x03" in request[282:] else offer
         for tag, address in (7, "198.51.100.10"), (0xa000, "192.0.2.10"):
             dhcp = (b"\x02" + request[43:58] + socket.inet_aton(address) + request[62:282] +
                     bytes([53, 1, kind, 54, 4, 192, 0, 2, 1, 51, 4, 0, 0, 14, 16, 255]))
