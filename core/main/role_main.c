@@ -1,6 +1,7 @@
 /* See role_main.h. */
 #include "main/role_main.h"
 
+#include <signal.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -109,6 +110,7 @@ static int run(enum role_id id)
     struct role_secrets secrets;
     struct err err = {0};
     log_init(r->name, 2, LOG_INFO);
+    signal(SIGPIPE, SIG_IGN); /* a pipe without a reader is an error of the write */
     if (role_is_front(id) || id == ROLE_INGRESS)
         openssl_set_allocator();
     confine_set_limits(r->name, MAX_FILES);

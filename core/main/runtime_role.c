@@ -1,7 +1,6 @@
 /* See runtime_role.h. */
 #include "main/runtime_role.h"
 
-#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -136,7 +135,6 @@ static int start(struct runtime_role *r, struct err *err)
 int runtime_role_run(struct role_env *env, struct err *err)
 {
     struct runtime_role r = {.env = env};
-    signal(SIGPIPE, SIG_IGN);
     for (enum memory_kind k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++) {
         const struct json *count = json_get(json_path(env->settings, "pods.hugepages"), memory_kinds[k].size);
         if (count && machine_huge_pages_set(k, json_i64(count, 0), err) < 0)

@@ -104,6 +104,17 @@ def ended_pods(h: hosts.Hosts) -> None:
     expect("terminated" in evicted, f"an evicted container, which the runtime has forgotten: {evicted}")
 
 
+def bad_archive(h: hosts.Hosts) -> None:
+    before = h.roles("node2")["node"]
+    with open(f"{h.dir}/bad.tar", "wb") as f:
+        f.write(b"not an archive\n" * (1 << 20))
+    for _ in range(3):  # the runtime stops reading while the kubelet writes
+        said = subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig("node1"), "--node", "node2", f.name],
+                              capture_output=True, text=True, timeout=120).stderr
+        expect("failed to load the image archive" in said, said)
+    expect(h.roles("node2")["node"] == before, "the kubelet has restarted")
+
+
 def top(h: hosts.Hosts, *words: str) -> dict[str, list[str]]:
     lines = kubectl(h, "top", *words, "--no-headers").splitlines()
     return {name: rest for name, *rest in map(str.split, lines)}
@@ -147,6 +158,7 @@ if __name__ == "__main__":
         ("a pod is resized in place, or told why not", resize),
         ("pods that exceed their storage or fill the disk are evicted, which frees it", evictions),
         ("a pod that has ended gives its network back; its log and status outlast a restart", ended_pods),
+        ("a bad image archive is rejected with the reason, and the kubelet runs on", bad_archive),
         ("kubectl top: whole machines, and the pods of all nodes", top_of_all),
         ("kubectl top names a node that is off, and shows the others", top_without_one),
     ]))
