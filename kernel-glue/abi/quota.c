@@ -10,6 +10,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+/* One block, so that only empty files and links can reach the limit of inodes before that of bytes. */
+enum { BYTES_PER_INODE = 4096 };
+
 /* Never 0, which is everybody's. */
 static int project_of(int dir_fd, uint32_t *ret_project)
 {
@@ -39,7 +42,9 @@ int quota_tree_begin(int dir_fd)
 int quota_tree_limit(int dir_fd, int64_t bytes)
 {
     struct fsxattr x;
-    struct if_dqblk limit = {.dqb_bhardlimit = ((uint64_t)bytes + 1023) / 1024, .dqb_valid = QIF_BLIMITS};
+    struct if_dqblk limit = {.dqb_bhardlimit = ((uint64_t)bytes + 1023) / 1024,
+                             .dqb_ihardlimit = ((uint64_t)bytes + BYTES_PER_INODE - 1) / BYTES_PER_INODE,
+                             .dqb_valid = QIF_LIMITS};
     uint32_t project;
     int rc = project_of(dir_fd, &project);
     if (rc < 0)

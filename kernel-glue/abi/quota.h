@@ -12,7 +12,8 @@
 /* What is made in this empty directory from now on is counted as one tree. -E_*: the file system does not
  * count. */
 int quota_tree_begin(int dir_fd) MUST_CHECK;
-/* The tree that begins here may have so many bytes. -E_UNSUPPORTED: none does, or nothing is enforced. */
+/* The tree that begins here may have so many bytes, and one inode per 4 KiB of them. -E_UNSUPPORTED: no tree
+ * begins here, or nothing is enforced. */
 int quota_tree_limit(int dir_fd, int64_t bytes) MUST_CHECK;
 
 #endif

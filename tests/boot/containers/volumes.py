@@ -58,6 +58,15 @@ def counted(g: Guest) -> None:
     g.delete(*files)
 
 
+def limited(g: Guest) -> None:
+    g.apply(thing("PersistentVolumeClaim", "small", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}),
+            g.pod("small", volume={"persistentVolumeClaim": {"claimName": "small"}}, nodeName=""))
+    g.wait_ready("small")
+    said = g.inside("small", "cd /v; fallocate -l 2M big 2>&1; rm big; seq 300 | xargs touch 2>/dev/null; ls | wc -l")
+    expect("quota exceeded" in said and said.split()[-1] == "255", said)
+    g.delete("small")
+
+
 def propagation(g: Guest) -> None:
     # Shows SecurityContext: privileged
     shared = {"hostPath": {"path": "/state/shared", "type": "DirectoryOrCreate"}}
@@ -90,5 +99,6 @@ def block_device(g: Guest) -> None:
 STEPS = [("a subPath stays in its volume through links and races, and so does the clearing away", links),
          ("gitRepo is refused, and a shell's signs in paths are just names", strings),
          ("what is written into /etc/hosts counts as the pod's storage", counted),
+         ("a claim's size limits its bytes and its files", limited),
          ("a claim of mode Block is a device", block_device),
          ("mounts propagate as each container asks", propagation)]
