@@ -203,10 +203,6 @@ static int log_recover(struct store *s, struct restored *r, struct err *err)
 /* Before its first change a cluster has one member, unless this store waits to be added to one. */
 static void members_begin(struct store *s)
 {
-    struct raft_member *only = &s->members.at[0];
-    /* Nobody else keeps the address of an only member: it may change from start to start. */
-    if (s->members.count == 1 && only->id == s->worker.hard.member_id && s->o.address && s->o.address[0])
-        snprintf(only->address, RAFT_ADDRESS_MAX, "%s", s->o.address);
     if (s->applied || s->worker.hard.joins)
         return;
     s->members = (struct raft_members){.count = 1, .at = {{.id = s->worker.hard.member_id}}};
@@ -237,6 +233,14 @@ static int raft_open(struct store *s, const struct restored *r)
     return rc;
 }
 
+/* Nobody else keeps the address of an only member: it may change from start to start. The snapshot and the
+ * log may both have an older one. */
+static void use_current_address(const struct store *s, struct raft_members *m)
+{
+    if (m->count == 1 && m->at[0].id == s->worker.hard.member_id && s->o.address && s->o.address[0])
+        snprintf(m->at[0].address, RAFT_ADDRESS_MAX, "%s", s->o.address);
+}
+
 /* A cluster of one elects itself: its vote, then the first entry of the term, both durable. */
 static int start(struct store *s, struct err *err)
 {
@@ -258,6 +262,8 @@ static int start(struct store *s, struct err *err)
         return err_set(err, E_CORRUPT, "store: the log contains a command that this version does not know");
     if (replica_alone(s))
         ASSERT(s->raft.role == RAFT_LEADER && s->applied == raft_last_index(&s->raft));
+    use_current_address(s, &s->members);
+    use_current_address(s, &s->raft.members);
     return 0;
 }
 

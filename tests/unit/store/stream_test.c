@@ -398,6 +398,23 @@ static void a_changed_byte_is_refused_or_told(void **state)
     assert_true(refused > 1 && told > 5);
 }
 
+static void an_only_member_has_its_current_address_whatever_the_log_says(void **state)
+{
+    (void)state;
+    struct pair p;
+    pair_begin(&p, 1);
+    struct raft_members m = *store_members(p.at[0].store);
+    snprintf(m.at[0].address, RAFT_ADDRESS_MAX, "earlier");
+    assert_int_equal(store_change_members(p.at[0].store, &m, on_changed, NULL), 0);
+    for (int i = 0; i < 20; i++)
+        step(&p);
+    assert_string_equal(store_members(p.at[0].store)->at[0].address, "earlier");
+    store_close(p.at[0].store);
+    assert_int_equal(side_open(&p.at[0]), 0);
+    assert_string_equal(store_members(p.at[0].store)->at[0].address, "founder");
+    pair_end(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -407,6 +424,7 @@ int main(void)
         cmocka_unit_test(a_failed_sync_only_delays_it),
         cmocka_unit_test(memory_that_runs_out_only_delays_it),
         cmocka_unit_test(a_changed_byte_is_refused_or_told),
+        cmocka_unit_test(an_only_member_has_its_current_address_whatever_the_log_says),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
