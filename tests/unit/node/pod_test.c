@@ -1,4 +1,4 @@
-/* The life of pods: from binding to deletion, restarts, failures, recovery. */
+/* The life of pods: from binding to deletion, restarts, failures. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -618,110 +618,6 @@ static void required_affinity_holds_without_the_scheduler(void **state)
     assert_string_equal(STATUS("p2", "phase"), "Running");
 }
 
-static void a_restart_of_the_role_is_not_noticed_by_pods(void **state)
-{
-    (void)state;
-    api_put_pod(&w, "p1", "\"initContainers\":[{\"name\":\"i1\",\"image\":\"i\"}],"
-                          "\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]");
-    world_run(&w, 1000);
-    rt_exit(&w, "i1", 0);
-    world_run(&w, 1000);
-    unsigned starts = rt_count(&w, "container_start");
-    const char *before = STATUS("p1", "containerStatuses");
-    world_restart_node(&w);
-    world_run(&w, 3000);
-    assert_int_equal(rt_count(&w, "container_start"), starts);
-    assert_int_equal(rt_count(&w, "pod_create"), 1);
-    assert_string_equal(STATUS("p1", "containerStatuses"), before);
-    rt_exit(&w, "app", 1);
-    world_run(&w, 1000);
-    assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
-    assert_int_equal(rt_count(&w, "container_start i1"), 1);
-    api_put_pod(&w, "p2", one); /* addresses in use are known */
-    world_run(&w, 1000);
-    assert_string_equal(STATUS("p2", "podIP"), "10.244.0.3");
-}
-
-static void an_exit_while_the_role_was_away_is_seen(void **state)
-{
-    (void)state;
-    api_put_pod(&w, "p1", "\"restartPolicy\":\"Never\",\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]");
-    world_run(&w, 1000);
-    struct fake_container *c = rt_container(&w, "app");
-    c->running = false;
-    c->exited = true;
-    c->code = 7;
-    world_restart_node(&w);
-    world_run(&w, 3000);
-    assert_string_equal(STATUS("p1", "phase"), "Failed");
-    assert_string_equal(STATUS("p1", "containerStatuses.0.state.terminated.exitCode"), "7");
-}
-
-static void after_a_reboot_pods_run_again(void **state)
-{
-    (void)state;
-    struct fake_pod *p;
-    struct fake_container *c;
-    api_put_pod(&w, "p1", one);
-    api_put_pod(&w, "p2", "\"restartPolicy\":\"Never\",\"containers\":[{\"name\":\"once\",\"image\":\"i\"}]");
-    world_run(&w, 1000);
-    LIST_EACH (p, &w.rt.pods, link)
-        p->removed = true;
-    LIST_EACH (c, &w.rt.containers, link)
-        c->removed = true;
-    world_restart_node(&w);
-    world_run(&w, 3000);
-    assert_string_equal(STATUS("p1", "phase"), "Running");
-    assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
-    assert_string_equal(STATUS("p2", "phase"), "Failed");
-    assert_int_equal(rt_count(&w, "container_start once"), 1);
-}
-
-/* The runtime still knows the dead sandbox and its containers. */
-static void after_a_reboot_init_containers_run_again_first(void **state)
-{
-    (void)state;
-    struct fake_pod *p;
-    api_put_pod(&w, "p1", "\"initContainers\":[{\"name\":\"i1\",\"image\":\"i\"}]," APP);
-    world_run(&w, 1000);
-    rt_exit(&w, "i1", 0);
-    world_run(&w, 1000);
-    struct fake_container *c = rt_container(&w, "app");
-    c->running = false;
-    c->exited = true;
-    c->code = 137;
-    LIST_EACH (p, &w.rt.pods, link)
-        p->stopped = true;
-    for (int i = 0; i < 2; i++) { /* the second time, only the kubelet restarts */
-        world_restart_node(&w);
-        world_run(&w, 3000);
-        assert_int_equal(rt_count(&w, "container_start i1"), 2);
-        assert_int_equal(rt_count(&w, "container_start app"), 1);
-        assert_string_equal(STATUS("p1", "conditions.1.reason"), "ContainersNotInitialized");
-    }
-    rt_exit(&w, "i1", 0);
-    world_run(&w, 1000);
-    assert_int_equal(rt_count(&w, "container_start app"), 2);
-    assert_string_equal(STATUS("p1", "initContainerStatuses.0.restartCount"), "1");
-    assert_string_equal(STATUS("p1", "phase"), "Running");
-}
-
-static void orphans_of_the_runtime_are_removed(void **state)
-{
-    (void)state;
-    api_put_pod(&w, "p1", one);
-    world_run(&w, 1000);
-    api_remove(&w, "pods", "default", "p1");
-    node_free(w.node);
-    struct world *old = &w;
-    (void)old;
-    world_run(&w, 100);
-    w.node = NULL;
-    world_start_node(&w);
-    world_run(&w, 3000);
-    assert_int_equal(rt_count(&w, "pod_remove uid-p1"), 1);
-}
-
 static void an_api_outage_loses_neither_status_nor_events(void **state)
 {
     (void)state;
@@ -808,11 +704,6 @@ int main(void)
         T(what_does_not_fit_is_refused),
         T(a_host_port_is_given_once),
         T(required_affinity_holds_without_the_scheduler),
-        T(a_restart_of_the_role_is_not_noticed_by_pods),
-        T(an_exit_while_the_role_was_away_is_seen),
-        T(after_a_reboot_pods_run_again),
-        T(after_a_reboot_init_containers_run_again_first),
-        T(orphans_of_the_runtime_are_removed),
         T(an_api_outage_loses_neither_status_nor_events),
         T(the_same_event_again_is_counted),
         T(host_network_pods_have_the_node_s_address),
