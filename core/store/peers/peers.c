@@ -43,6 +43,7 @@ struct accepted {
     struct peer_link *in;
     struct loop_task gone;
     bool distrusted; /* it was accepted before a CA was revoked */
+    bool replaced;   /* by a newer one, which has brought no message yet */
 };
 
 struct peers {
@@ -289,14 +290,26 @@ static void gone(void *ctx)
     accepted_free(ctx);
 }
 
+static bool is_member(const struct peers *ps, uint64_t id)
+{
+    const struct peer *p = find(ps, id);
+    return p && p->member;
+}
+
 static void in_opened(void *ctx, uint64_t id, const char *address)
 {
     struct accepted *a = ctx, *other, *next;
     struct peers *ps = a->peers;
-    /* What an older connection still holds must not come after what this one brings. */
-    LIST_EACH_SAFE(other, next, &ps->accepted, link)
-        if (other != a && other->id == id)
+    /* What an older connection still holds must not come after what this one brings. After a
+     * revocation, a member still sends on that one until it has read this one's greeting. */
+    LIST_EACH_SAFE(other, next, &ps->accepted, link) {
+        if (other == a || other->id != id)
+            continue;
+        if (other->distrusted && is_member(ps, id))
+            other->replaced = true;
+        else
             accepted_free(other);
+    }
     a->id = id;
     struct peer *p = find(ps, id);
     if (p) { /* it is back: no need to wait */
@@ -312,7 +325,10 @@ static void in_opened(void *ctx, uint64_t id, const char *address)
 
 static void in_message(void *ctx, uint64_t id, struct str message)
 {
-    struct accepted *a = ctx;
+    struct accepted *a = ctx, *other, *next;
+    LIST_EACH_SAFE(other, next, &a->peers->accepted, link)
+        if (other->replaced && !a->replaced && other->id == id)
+            accepted_free(other);
     int rc = store_receive(a->peers->store, id, message);
     if (rc == -E_CORRUPT) {
         log_err("replica %016llx sent an invalid message: connection closed", (unsigned long long)id);
@@ -325,7 +341,7 @@ static void in_closed(void *ctx, int rc, const char *why)
     struct accepted *a = ctx;
     if (!a->id && rc != -E_CLOSED)
         log_warn("connection to the peer port: %s", why);
-    else if (a->id)
+    else if (a->id && !a->replaced)
         store_lost(a->peers->store, a->id);
     accepted_free(a);
 }

@@ -82,6 +82,21 @@ class Clients:
             to.http.close()
             self.count += 1
 
+    def add_writers(self, h: hosts.Hosts, context: ssl.SSLContext) -> "Clients":
+        """They do not pause, so that a write is in transit whenever a link between members is replaced."""
+        self.threads += [threading.Thread(target=self.write, args=(h.host(n).api, context), daemon=True) for n in h.controls * 4]
+        return self
+
+    def write(self, address: str, context: ssl.SSLContext) -> None:
+        to = witness.Connection(address, context, 60)
+        try:
+            while not self.over.is_set():
+                status, body = to.ask("POST", witness.PATH, {"metadata": {"generateName": "w-"}})
+                if status != 201:
+                    self.failures.append(f"{address}: {body}")
+        except (OSError, http.client.HTTPException) as e:
+            self.failures.append(f"{address}: {e!r}")
+
     def __enter__(self) -> None:
         for t in self.threads:
             t.start()
@@ -232,7 +247,7 @@ def off_meanwhile(h: hosts.Hosts) -> None:
 def revocation(h: hosts.Hosts) -> None:
     opened = witness.Connection(h.host("node2").api, FIRST[0], 30)
     expect(opened.ask("GET", "/api/v1/nodes")[0] == 200, "before the revocation")
-    with Clients(h, witness.tls(h)):
+    with Clients(h, witness.tls(h)).add_writers(h, witness.tls(h)):
         guide(h, "Revoke the previous CA")
         published(h, 1)
         replaced_at = time.time() + 6  # the links between members
