@@ -117,8 +117,8 @@ def a_backup_is_restored(site: Site) -> None:
     output = site.shell.run(BACKUP, "After a restore")
     assert "deployment.apps/hello" in output, output
     assert site.shell.script("kubectl get members -o name").split() == ["member.machine.keelson.dev/node1"], output
-    site.shell.script(f"kubectl --kubeconfig alice.kubeconfig config set-credentials old --token={token}")
-    assert "system:serviceaccount:default:default" in site.shell.script("kubectl --kubeconfig alice.kubeconfig --user=old auth whoami")
+    site.shell.script(f"cp \"$KUBECONFIG\" old.kubeconfig && kubectl --kubeconfig old.kubeconfig config set-credentials old --token={token}")
+    assert "system:serviceaccount:default:default" in site.shell.script("kubectl --kubeconfig old.kubeconfig --user=old auth whoami")
 
 
 def every_block_was_run(site: Site) -> None:
