@@ -352,6 +352,8 @@ int hpa_start(struct ctl *c)
     if (rc == 0)
         rc = scaling_definitions(u, &ctl->definitions);
     if (rc == 0)
+        rc = ctl_unit_cache(u, "/apis/apiregistration.k8s.io/v1/apiservices", &ctl->api_services);
+    if (rc == 0)
         rc = ctl_unit_cache(u, "/api/v1/nodes", &ctl->nodes);
     if (rc == 0)
         rc = cache_index_add(ctl->nodes, "unreachable", index_unreachable);

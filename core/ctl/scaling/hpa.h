@@ -12,7 +12,7 @@ enum { HPA_PERIOD_S = 15 };
 
 struct hpas {
     struct ctl_unit unit;
-    struct cache *hpas, *pods, *definitions;
+    struct cache *hpas, *pods, *definitions, *api_services;
     struct cache *nodes; /* index "unreachable": its name, if it has stopped reporting */
     struct map states;   /* key -> struct hpa_state */
     struct selector_index selectors; /* of struct hpa_state */

@@ -4,6 +4,7 @@
 #include "codec/selector.h"
 #include "codec/time.h"
 #include "ctl/scaling/hpa.h"
+#include "quota/quota.h"
 #include "wire/url.h"
 
 #define RESOURCES "/apis/metrics.k8s.io/v1beta1"
@@ -47,6 +48,19 @@ static void ask(struct hpa_look *l, struct hpa_ask *q, int metric, struct buf *p
     buf_clear(path);
 }
 
+static bool has_metrics_server(struct hpa_look *l)
+{
+    const struct json *api = object_json(cache_get(l->ctl->api_services, "", "v1beta1.metrics.k8s.io"), l->arena);
+    return !json_absent(json_path(api, "spec.service")) &&
+           cstr_eq(json_path_cstr(ctl_condition(api, "Available"), "status"), "True");
+}
+
+static void put_pod_metrics_path(struct hpa_look *l, struct buf *path)
+{
+    buf_printf(path, RESOURCES "/namespaces/%s/pods?labelSelector=", l->ns);
+    url_encode(path, json_path_str(l->scale, "status.selector"));
+}
+
 /* Each node's kubelet knows its own pods. */
 static void ask_nodes(struct hpa_look *l, struct hpa_ask *asks, size_t *count, struct buf *path)
 {
@@ -55,8 +69,7 @@ static void ask_nodes(struct hpa_look *l, struct hpa_ask *asks, size_t *count, s
         struct str node = json_path_str(l->pods.at[i].tree, "spec.nodeName");
         if (!node.n || cache_index_count(l->ctl->nodes, "unreachable", node.p) || map_has(&seen, node) || map_set(&seen, node, l, NULL) < 0)
             continue;
-        buf_printf(path, RESOURCES "/namespaces/%s/pods?labelSelector=", l->ns);
-        url_encode(path, json_path_str(l->scale, "status.selector"));
+        put_pod_metrics_path(l, path);
         buf_puts(path, "&fieldSelector=spec.nodeName%3D");
         url_encode(path, node);
         ask(l, &asks[*count], -1, path);
@@ -103,8 +116,12 @@ struct hpa_ask *hpa_metric_asks(struct hpa_look *l, size_t *ret_count)
     buf_init(&path, LIMIT_BODY_BYTES);
     for (m = json_first(metrics); m && !is_resource(m); m = m->next)
         ;
-    if (asks && m)
+    if (asks && m && has_metrics_server(l)) {
+        put_pod_metrics_path(l, &path);
+        ask(l, &asks[count++], -1, &path);
+    } else if (asks && m) {
         ask_nodes(l, asks, &count, &path);
+    }
     for (m = json_first(metrics); asks && m; m = m->next, number++) {
         if (is_resource(m))
             continue;
@@ -164,19 +181,34 @@ static bool pod_use(const struct json *item, const char *resource, const struct 
     return any;
 }
 
-/* The requests of the pod (KEP-2837), else those of its containers, or of one. NULL: good; or which one has none. */
+/* A pod with any pod-level request counts as the scheduler counts it (KEP-2837). */
+static const char *pod_level_request(struct hpa_look *l, const struct json *pod, const char *resource, int64_t *ret)
+{
+    struct arena a CLEANUP_ARENA;
+    struct amounts total, overhead;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    amounts_init(&total, &a);
+    amounts_init(&overhead, &a);
+    pod_spec_total(json_get(pod, "spec"), "requests", &total);
+    amounts_read(&overhead, json_path(pod, "spec.overhead"));
+    amounts_add(&total, &overhead);
+    l->arena->failed |= a.failed;
+    const struct amount *request = amounts_get(&total, str_of(resource));
+    if (!request)
+        return arena_printf(l->arena, "missing pod-level request for %s in Pod %s", resource, json_path_cstr(pod, "metadata.name"));
+    *ret = quantity_milli(&request->quantity);
+    return NULL;
+}
+
+/* The requests of the pod, else those of its containers, or of one. NULL: good; or which one has none. */
 static const char *pod_request(struct hpa_look *l, const struct json *pod, const char *resource, const struct json *container,
                                int64_t *ret)
 {
     static const char *const lists[] = {"spec.containers", "spec.initContainers"};
-    const struct json *own = json_get(json_path(pod, "spec.resources.requests"), resource);
     bool found = json_absent(container);
     *ret = 0;
-    if (own && json_absent(container)) {
-        const struct json *overhead = json_get(json_path(pod, "spec.overhead"), resource);
-        *ret = quantity_text_milli(json_str(own)) + (overhead ? quantity_text_milli(json_str(overhead)) : 0);
-        return NULL;
-    }
+    if (json_count(json_path(pod, "spec.resources.requests")) && json_absent(container))
+        return pod_level_request(l, pod, resource, ret);
     for (size_t i = 0; i < 2; i++)
         for (const struct json *c = json_first(json_path(pod, lists[i])); c; c = c->next) {
             const struct json *v = json_get(json_path(c, "resources.requests"), resource);

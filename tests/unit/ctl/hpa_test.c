@@ -4,6 +4,7 @@
 #define HPAS   "/apis/autoscaling/v2/horizontalpodautoscalers"
 #define STATUS "/apis/autoscaling/v2/namespaces/ns/horizontalpodautoscalers/h/status"
 #define SCALE  "/apis/apps/v1/namespaces/ns/deployments/d/scale"
+#define API_SERVICES "/apis/apiregistration.k8s.io/v1/apiservices"
 #define CPU(target) "\"metrics\":[{\"type\":\"Resource\",\"resource\":{\"name\":\"cpu\",\"target\":{" target "}}}]"
 #define HALF   CPU("\"type\":\"Utilization\",\"averageUtilization\":50")
 
@@ -44,8 +45,10 @@ static void begin_with(const char *kind, int min, const char *spec, const char *
     unit_start(&f, hpa_start);
     unit_list(&f, HPAS, 100, hpa);
     unit_list(&f, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", 100, "");
+    unit_list(&f, API_SERVICES, 100, "");
     unit_list(&f, "/api/v1/nodes", 100, nodes);
     unit_list(&f, "/api/v1/pods", 100, pod_list);
+    unit_pass(&f, 5); /* the controller looks again whether its caches have synced */
 }
 
 #define DEPLOYMENT "\"apiVersion\":\"apps/v1\",\"kind\":\"Deployment\""
@@ -321,6 +324,39 @@ static void a_pods_own_requests_count(void **state)
     expect_write(SCALE, "\"spec\":{\"replicas\":3}");
 }
 
+static void beside_other_pod_level_requests_a_container_needs_none(void **state)
+{
+    (void)state;
+    begin_with(DEPLOYMENT, 1, HALF, "", "",
+               POD("p0", "n1", "\"resources\":{\"requests\":{\"memory\":\"1Gi\"}},\"overhead\":{\"cpu\":\"100m\"},"
+                               "\"initContainers\":[{\"name\":\"s\",\"restartPolicy\":\"Always\","
+                               "\"resources\":{\"requests\":{\"cpu\":\"100m\"}}}],"));
+    scale_is(1);
+    use_is(1, 300);
+    expect_write(SCALE, "\"spec\":{\"replicas\":3}");
+}
+
+static void an_installed_metrics_server_is_used_while_it_is_available(void **state)
+{
+#define METRICS_SERVER(available)                                                                                  \
+    "{\"metadata\":{\"name\":\"v1beta1.metrics.k8s.io\",\"uid\":\"m\",\"resourceVersion\":\"101\"},\"spec\":{\"service\":" \
+    "{\"name\":\"s\"}},\"status\":{\"conditions\":[{\"type\":\"Available\",\"status\":\"" available "\"}]}}"
+    static const char path[] = "/apis/metrics.k8s.io/v1beta1/namespaces/ns/pods?labelSelector=app%3Da";
+    (void)state;
+    begin(HALF, 1);
+    unit_event(&f, API_SERVICES, "ADDED", METRICS_SERVER("True"));
+    scale_is(1);
+    assert_string_equal(unit_write(&f, "GET", path)->path, path);
+    answer(path, "{\"items\":[{\"metadata\":{\"name\":\"p0\"},\"containers\":[{\"usage\":{\"cpu\":\"100m\"}}]}]}");
+    expect_write(SCALE, "\"spec\":{\"replicas\":2}");
+    unit_close(&f);
+    begin(HALF, 1);
+    unit_event(&f, API_SERVICES, "ADDED", METRICS_SERVER("False"));
+    scale_is(1);
+    use_is(1, 100);
+    expect_write(SCALE, "\"spec\":{\"replicas\":2}");
+}
+
 static void it_wakes_only_what_it_has_scaled_to_zero(void **state)
 {
     (void)state;
@@ -382,6 +418,8 @@ int main(void)
         T(a_failed_write_is_told_and_uses_up_no_policy),
         T(nodes_are_asked_at_once_unless_they_are_unreachable),
         T(a_pods_own_requests_count),
+        T(beside_other_pod_level_requests_a_container_needs_none),
+        T(an_installed_metrics_server_is_used_while_it_is_available),
         T(it_wakes_only_what_it_has_scaled_to_zero),
         T(the_metric_of_a_namespace_is_always_its_own),
         T(a_kind_of_an_aggregated_api_is_discovered),
