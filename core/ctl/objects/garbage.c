@@ -240,6 +240,16 @@ static void report_invalid(const struct item *it, const struct json *ref)
                       json_path_cstr(ref, "kind"), json_path_cstr(ref, "name")));
 }
 
+static void report_elsewhere(const struct item *it, const struct json *ref)
+{
+    warn(it, "OwnerRefInvalidNamespace",
+         arena_printf(it->arena,
+                      "%s %s does not exist in namespace %s and counts as deleted: an owner must "
+                      "be in the namespace of its dependents",
+                      json_path_cstr(ref, "kind"), json_path_cstr(ref, "name"),
+                      it->object->namespace));
+}
+
 struct owners {
     struct map leaving; /* uids of those that are absent or waiting */
     bool present, waiting, blocked;
@@ -255,6 +265,8 @@ static bool classify_owners(const struct item *it, const char *key, struct owner
             await_resource(it, key, ref);
         if (state == OWNER_INVALID)
             report_invalid(it, ref);
+        if (state == OWNER_ELSEWHERE)
+            report_elsewhere(it, ref);
         if (state == OWNER_UNSERVED || state == OWNER_INVALID)
             return false;
         known &= state != OWNER_PENDING;
@@ -262,7 +274,7 @@ static bool classify_owners(const struct item *it, const char *key, struct owner
         owners->waiting |= state == OWNER_WAITING;
         owners->blocked |=
             state == OWNER_WAITING && json_path_bool(ref, "blockOwnerDeletion", false);
-        if (state == OWNER_ABSENT || state == OWNER_WAITING)
+        if (state == OWNER_ABSENT || state == OWNER_ELSEWHERE || state == OWNER_WAITING)
             it->arena->failed |=
                 map_set(&owners->leaving, json_path_str(ref, "uid"), owners, NULL) < 0;
     }

@@ -30,11 +30,12 @@ struct garbage {
 
 enum owner_state {
     OWNER_PRESENT,
-    OWNER_WAITING,  /* it is being deleted in the foreground */
-    OWNER_ABSENT,   /* its deletion was seen, or the API said so; a cache alone may lag */
-    OWNER_PENDING,  /* not known yet: the dependent will be enqueued again */
-    OWNER_UNSERVED, /* the API does not serve its kind in that version, or can have no such name */
-    OWNER_INVALID,  /* it is namespaced, and the dependent is not */
+    OWNER_WAITING,   /* it is being deleted in the foreground */
+    OWNER_ABSENT,    /* its deletion was seen, or the API said so; a cache alone may lag */
+    OWNER_ELSEWHERE, /* it is in another namespace than the dependent, and so counts as absent */
+    OWNER_PENDING,   /* not known yet: the dependent will be enqueued again */
+    OWNER_UNSERVED,  /* the API does not serve its kind in that version, or can have no such name */
+    OWNER_INVALID,   /* it is namespaced, and the dependent is not */
 };
 
 /* ---- garbage.c ---- */

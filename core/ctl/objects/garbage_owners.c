@@ -19,6 +19,7 @@ struct owner_lookup {
     struct garbage *garbage;
     struct client_call *call;
     enum owner_state state; /* present, absent or pending */
+    bool elsewhere;         /* another namespace has an object of this name and uid */
     int64_t valid_until_ms, retry_ms;
     const char *uid, *versions;
     char place[];
@@ -123,6 +124,29 @@ static void on_owner(void *lookup, const struct client_reply *reply)
     garbage_enqueue_dependents(l->garbage, l->uid);
 }
 
+struct namespace_search {
+    const struct graph_resource *resource;
+    const struct json *reference;
+    bool found;
+};
+
+static bool search_namespace(void *search, struct object *namespace)
+{
+    struct namespace_search *s = search;
+    s->found = owner_cached(s->resource, namespace->name, s->reference);
+    return !s->found;
+}
+
+static bool is_in_any_namespace(const struct garbage *g, const struct graph_resource *r,
+                                const struct json *reference)
+{
+    const struct graph_resource *namespaces = graph_get(g->listener.graph, STR("namespaces."));
+    struct namespace_search s = {r, reference, false};
+    if (r->type.namespaced && namespaces)
+        cache_each(namespaces->cache, search_namespace, &s);
+    return s.found;
+}
+
 /* An owner that exists is looked up again until it is in a cache, which then reports its deletion.
  */
 static enum owner_state look_up(struct garbage *g, struct plan *p, const struct graph_resource *r,
@@ -131,7 +155,7 @@ static enum owner_state look_up(struct garbage *g, struct plan *p, const struct 
     const char *name = json_path_cstr(reference, "name");
     struct owner_lookup *l = lookup_of(g, r, ns, name, json_path_cstr(reference, "uid"));
     if (l && l->state == OWNER_ABSENT)
-        return OWNER_ABSENT;
+        return l->elsewhere ? OWNER_ELSEWHERE : OWNER_ABSENT;
     if (l && l->call)
         return OWNER_PENDING;
     const int64_t valid_ms = l ? l->valid_until_ms - loop_now_ms(loop_of(g)) : 0;
@@ -143,6 +167,8 @@ static enum owner_state look_up(struct garbage *g, struct plan *p, const struct 
         .method = "GET", .path = graph_path(plan_arena(p), r, ns, name), .accept = METADATA};
     if (!l || !get.path || client_do(&g->unit.client, &get, on_owner, l, &l->call) < 0)
         plan_requeue(p, GARBAGE_RETRY_MS);
+    else
+        l->elsewhere = is_in_any_namespace(g, r, reference);
     return OWNER_PENDING;
 }
 

@@ -106,6 +106,21 @@ static void a_reference_to_a_version_that_is_not_served_protects_the_dependent(v
     objects_accept(&f, "DELETE", MAP "m", "");
 }
 
+static void an_owner_in_another_namespace_counts_as_deleted_and_is_reported(void **state)
+{
+    (void)state;
+    objects_change(&f, "/api/v1/namespaces", "ADDED", "{'metadata':{'name':'far'}}");
+    put(MAPS, "ADDED", "stale", OWNED(REFERENCE("v1", "ConfigMap", "gone")));
+    objects_reply(&f, "GET", MAP "gone", 404, NOT_FOUND);
+    objects_accept(&f, "DELETE", MAP "stale", "");
+    assert_null(strstr(f.events, "OwnerRefInvalidNamespace"));
+    objects_change(&f, MAPS, "ADDED", "{'metadata':{'namespace':'far','name':'owner'}}");
+    put(MAPS, "ADDED", "near", OF_MAP);
+    objects_reply(&f, "GET", MAP "owner", 404, NOT_FOUND);
+    objects_accept(&f, "DELETE", MAP "near", "");
+    assert_non_null(strstr(f.events, "OwnerRefInvalidNamespace"));
+}
+
 static void names_cannot_change_the_path_of_a_request(void **state)
 {
     (void)state;
@@ -280,6 +295,7 @@ int main(void)
         T(an_object_that_outlasts_its_crd_keeps_its_dependents),
         T(an_owner_of_a_kind_that_is_defined_later_is_looked_up_then),
         T(a_reference_to_a_version_that_is_not_served_protects_the_dependent),
+        T(an_owner_in_another_namespace_counts_as_deleted_and_is_reported),
         T(names_cannot_change_the_path_of_a_request),
         T(only_a_dependent_with_dependents_is_deleted_in_the_foreground),
         T(aggregated_objects_own_and_are_owned),
