@@ -353,6 +353,8 @@ static const char *why_not(enum keys_signer signer, const struct csr_info *info,
                        (signer == KEYS_SIGNER_KUBELET_SERVING ? KEYS_USAGE_SERVER : KEYS_USAGE_CLIENT);
     if (usage & ~allowed || !(usage & (KEYS_USAGE_CLIENT | KEYS_USAGE_SERVER)))
         return "the signer does not grant these usages";
+    if (signer != KEYS_SIGNER_CLIENT && !(usage & KEYS_USAGE_SIGNATURE))
+        return "the usages of a kubelet's certificate must include \"digital signature\"";
     if (has_org(info, "system:masters"))
         return "the signer grants no certificate of system:masters";
     if (identity_is_api_server(info->common_name))

@@ -64,31 +64,19 @@ static void put_data(struct arena *a, struct json *secret, const char *name, str
                      str_make(text, base64_encode(text, value.p, value.n)));
 }
 
-static void fill(struct secrets *s, struct arena *a, struct plan *p, const struct object *o,
-                 struct json *secret, const struct question *q)
+/* Adds what is missing; the CA bundle also changes during a rotation. token: NULL if it has one. */
+static void fill(struct secrets *s, struct plan *p, const struct object *o, struct json *secret,
+                 const struct object *account, const struct buf *token)
 {
-    struct json *notes =
-        json_object_at(a, json_object_at(a, secret, "metadata"), "annotations");
-    char *path = client_path(a, NULL, "v1", o->namespace, "secrets", o->name, NULL);
-    json_set_cstr(a, notes, of_uid, q->uid);
-    put_data(a, secret, "token", buf_str(&q->text));
-    put_data(a, secret, "namespace", str_of(o->namespace));
-    put_data(a, secret, "ca.crt", s->unit.ctl->ca_pem);
-    if (path)
-        plan_update(p, path, secret, s->secrets);
-}
-
-/* The CA bundle changes during a rotation. */
-static void refresh(struct secrets *s, struct arena *a, struct plan *p, const struct object *o,
-                       struct json *secret)
-{
+    struct arena *a = plan_arena(p);
     const struct json *before = json_clone(a, json_get(secret, "data"));
     char *path = client_path(a, NULL, "v1", o->namespace, "secrets", o->name, NULL);
-    if (!s->unit.ctl->ca_pem.n || json_path_bool(secret, "immutable", false))
-        return;
-    put_data(a, secret, "ca.crt", s->unit.ctl->ca_pem);
+    if (token)
+        put_data(a, secret, "token", buf_str(token));
     if (!json_str(json_get(before, "namespace")).n)
         put_data(a, secret, "namespace", str_of(o->namespace));
+    put_data(a, secret, "ca.crt", s->unit.ctl->ca_pem);
+    json_set_cstr(a, json_path(secret, "metadata.annotations"), of_uid, account->uid);
     if (path && !json_equal(before, json_get(secret, "data")))
         plan_update(p, path, secret, s->secrets);
 }
@@ -143,13 +131,13 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
             plan_requeue(p, 1000);
         else if (path)
             plan_delete(p, path, o, NULL, s->secrets);
-    } else if (secret && !json_get(json_get(secret, "data"), "token") && s->unit.ctl->sign) {
+    } else if (secret && !json_path_str(secret, "data.token").n && s->unit.ctl->sign) {
         if (!q)
             rc = ask(s, a, key, o, account);
         else if ((rc = q->rc) == 0 && cstr_eq(q->uid, account->uid) && !q->text.failed)
-            fill(s, a, p, o, secret, q);
-    } else if (secret) {
-        refresh(s, a, p, o, secret);
+            fill(s, p, o, secret, account, &q->text);
+    } else if (secret && s->unit.ctl->ca_pem.n && !json_path_bool(secret, "immutable", false)) {
+        fill(s, p, o, secret, account, NULL);
     }
     if (q)
         question_free(q);

@@ -95,6 +95,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         (!json_count(rules) && !json_count(json_get(role, "rules"))))
         return 0;
     char *path = client_path(a, group, "v1", NULL, "clusterroles", name, NULL);
+    /* Tools such as Argo CD are told to ignore the fields of this manager. */
+    path = path ? arena_printf(a, "%s?fieldManager=clusterrole-aggregation-controller", path) : NULL;
     json_set(a, role, "rules", rules);
     if (path)
         plan_update(p, path, role, u->roles);

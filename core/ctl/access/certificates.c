@@ -103,8 +103,8 @@ static const char *required_subresource(struct arena *a, const struct json *requ
     struct str user = json_path_str(request, "spec.username");
     unsigned usage = usages_of(request);
     if (!info || csr_parse(request_pem(a, request), info, NULL) < 0 || info->org_count != 1 ||
-        info->dns_count || info->ip_count || info->other_names || !(usage & CTL_USAGE_CLIENT) ||
-        (usage & (CTL_USAGE_SERVER | CTL_USAGE_OTHER)))
+        info->dns_count || info->ip_count || info->other_names ||
+        (usage & ~(unsigned)CTL_USAGE_ENCIPHERMENT) != (CTL_USAGE_SIGNATURE | CTL_USAGE_CLIENT))
         return NULL;
     if (signer_of(request) == CTL_SIGNER_CLIENT)
         return is_own_dns(info, user) ? "dnsclient" : NULL;

@@ -133,9 +133,14 @@ def bootstrap_token_to_node(c):
     for word in ("system:bootstrap:abcdef", "system:bootstrappers:kubeadm:default-node-token"):
         expect(word in out, out)
     kubectl(c, token, "create", "-f", "-", input=request_yaml(
+        c, "bare9", "/O=system:nodes/CN=system:node:node9", "kubernetes.io/kube-apiserver-client-kubelet", ("client auth",)))
+    kubectl(c, token, "create", "-f", "-", input=request_yaml(
         c, "node9", "/O=system:nodes/CN=system:node:node9", "kubernetes.io/kube-apiserver-client-kubelet", ("digital signature", "client auth")))
     certificate(c, "node9")
     expect("Auto approving kubelet client certificate" in c.k("get", "csr", "node9", "-o", "yaml"), "by itself")
+    expect("Pending" in c.k("get", "csr", "bare9"), "approved without the usage digital signature")
+    c.k("certificate", "approve", "bare9")
+    c.k("wait", "--for=condition=Failed", "csr/bare9", "--timeout=60s")
     out = kubectl(c, user(c, "node9"), "get", "secrets", "-A", check=False)
     expect("forbidden" in out, out)
     kubectl(c, user(c, "node9"), "create", "-f", "-", input="apiVersion: v1\nkind: Node\nmetadata: {name: node9}\n")

@@ -58,7 +58,7 @@ static void rules_are_aggregated_selector_by_selector(void **state)
     objects_change(&f, ROLES, "ADDED",
                    "{'metadata':{'name':'all'},'aggregationRule':{'clusterRoleSelectors':[{"
                    "'matchLabels':{'first':''}},{'matchLabels':{'second':''}}]}}");
-    objects_accept(&f, "PUT", ROLES "/all",
+    objects_accept(&f, "PUT", ROLES "/all?fieldManager=clusterrole-aggregation-controller",
                    "'rules':[{'verbs':['1']},{'verbs':['2']},{'verbs':['3']}]");
 }
 
@@ -75,6 +75,36 @@ static void a_token_secret_waits_for_its_account_and_leaves_its_list(void **stat
     objects_change(&f, "/api/v1/secrets", "DELETED", SECRET);
     objects_accept(&f, "PUT", "/api/v1/namespaces/ns/serviceaccounts/a",
                    "'secrets':[{'name':'other'}]");
+}
+
+static int sign_nothing(void *ctx, const struct json *claims,
+                        void (*done)(void *arg, int rc, struct str token), void *arg)
+{
+    (void)claims, (void)done, (void)arg;
+    ++*(int *)ctx;
+    return -E_UNAVAILABLE;
+}
+
+static void a_token_secret_gets_only_what_it_lacks(void **state)
+{
+    static const char secret[] =
+        "{'metadata':{'namespace':'ns','name':'t','annotations':{"
+        "'kubernetes.io/service-account.name':'a'}},'data':{'namespace':'eA==','token':'%s'}}";
+    int signings = 0;
+    (void)state;
+    objects_begin(&f, account_secrets_start);
+    f.ctl.ca_pem = STR("ca");
+    f.ctl.sign = sign_nothing;
+    f.ctl.client_ctx = &signings;
+    objects_change(&f, "/api/v1/serviceaccounts", "ADDED",
+                   "{'metadata':{'namespace':'ns','name':'a'}}");
+    objects_change(&f, "/api/v1/secrets", "ADDED", secret, "eQ==");
+    assert_non_null(strstr(unit_write(&f, "PUT", "/")->body, "service-account.uid\":\"a\""));
+    objects_accept(&f, "PUT", "/api/v1/namespaces/ns/secrets/t",
+                   "{'namespace':'eA==','token':'eQ==','ca.crt':'Y2E='}");
+    assert_int_equal(signings, 0);
+    objects_change(&f, "/api/v1/secrets", "MODIFIED", secret, "");
+    assert_int_not_equal(signings, 0);
 }
 
 static void a_token_secret_without_an_account_is_deleted(void **state)
@@ -105,6 +135,7 @@ int main(void)
         T(a_request_is_kept_from_the_time_of_its_decision),
         T(rules_are_aggregated_selector_by_selector),
         T(a_token_secret_waits_for_its_account_and_leaves_its_list),
+        T(a_token_secret_gets_only_what_it_lacks),
         T(a_token_secret_without_an_account_is_deleted),
         T(the_description_of_the_ca_is_restored),
     };
