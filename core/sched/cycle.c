@@ -449,3 +449,10 @@ void sched_choose(struct sched_cycle *c, const char *nominated, struct sched_cho
     if (count && !asks)
         ret_choice->node = best_of(c, fit, count);
 }
+
+void sched_post_filter(struct sched_cycle *c)
+{
+    for (struct sched_part *p = c->parts; p < c->parts + c->part_count && !c->refused; p++)
+        if (p->plugin->post_filter && c->refused_by & bit_of(p))
+            p->plugin->post_filter(p);
+}

@@ -43,6 +43,9 @@ struct sched_choice {
 };
 void sched_choose(struct sched_cycle *c, const char *nominated, struct sched_choice *ret_choice);
 
+/* After a choice without a node, when preemption does not help either. */
+void sched_post_filter(struct sched_cycle *c);
+
 /* Whether the node would take the pod now, also with the pods for which room was made there. Ask
  * sched_state_settle for the node afterwards. */
 enum sched_verdict sched_fits(struct sched_cycle *c, struct sched_node *node);

@@ -5,7 +5,8 @@
  *   enqueue -> pre_filter -> filter (each node) -> pre_score -> score (each node that passed) -> normalise
  *           -> reserve -> pre_bind (may wait for the API) -> the pod is bound
  *
- * A plugin decides and never writes to the API, except in pre_bind. Any function may be NULL.
+ * A plugin decides and never writes to the API, except in post_filter and pre_bind.
+ * Any function may be NULL.
  *
  * Source: kubernetes.io, "Scheduling Framework".
  */
@@ -144,6 +145,9 @@ struct sched_plugin {
     /* Lets filter's answers be kept (filter_cache.h). Writes to key all of the pod that they depend on, and returns a
      * digest of all else that can change them without a sched_state_touch of the node. */
     uint64_t (*basis)(struct sched_part *p, struct buf *key);
+
+    /* No node will do, even by preemption, and its filter refused some. */
+    void (*post_filter)(struct sched_part *p);
 
     enum sched_verdict (*pre_score)(struct sched_part *p, struct sched_node *const *nodes, size_t count);
     int64_t (*score)(struct sched_part *p, const struct sched_node *node);

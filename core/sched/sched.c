@@ -309,6 +309,7 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
         evict_all(&s->evictions, &c->pod, it->profile->name, &p);
     } else if (!p.undecided) {
         nominate(s, it, NULL);
+        sched_post_filter(c);
     }
     say(s, it, "Unschedulable", text);
     if (c->advice && c->advice->refused) /* nothing tells when an extender changes its mind */

@@ -1,8 +1,9 @@
 /*
  * Releases ResourceClaims, one write at a time: removes the reservations of terminated pods,
  * deallocates after the last one, deletes a claim that was generated for such a pod, and removes
- * the finalizer of a deleted claim.
+ * the finalizer of a deleted or deallocated claim.
  */
+#include "base/limits.h"
 #include "ctl/ctl_int.h"
 #include "devices/devices.h"
 
@@ -12,6 +13,9 @@ struct claim_release {
     struct ctl_unit unit;
     struct cache *pods, *claims;
     struct map doubts; /* a claim's uid -> int64_t: since when this version names an unknown pod */
+    /* Uids of claims whose last change deallocated them. On any other claim without an allocation,
+     * the finalizer is the scheduler's first step. */
+    struct map deallocated;
 };
 
 /* Another scheduler may reserve for a pod that our cache has yet to hear of. A cache without news
@@ -77,7 +81,8 @@ static void release(struct claim_release *u, struct plan *p, const struct object
         if (deallocate)
             json_set(a, claim, "status", json_new(a, JSON_OBJECT));
         plan_update(p, path, claim, u->claims);
-    } else if (unused && o->deleting && finalizer >= 0) {
+    } else if (unused && finalizer >= 0 &&
+               (o->deleting || map_has(&u->deallocated, str_of(o->uid)))) {
         json_remove_at(json_path(claim, "metadata.finalizers"), (uint32_t)finalizer);
         plan_update(p, path, claim, u->claims);
     } else if (unused && !o->deleting && owner_is_over(u, p, o, claim)) {
@@ -120,14 +125,22 @@ static void pod_changed(void *unit, struct object *old, struct object *new)
 static void claim_changed(void *unit, struct object *old, struct object *new)
 {
     struct claim_release *u = unit;
-    if (old)
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (old) {
         mem_free(map_remove(&u->doubts, str_of(old->uid)));
+        map_remove(&u->deallocated, str_of(old->uid));
+    }
+    if (old && new && !devices_allocated(object_read(new, &a)) &&
+        devices_allocated(object_read(old, &a)) && !a.failed) /* else it stays until deletion */
+        (void)!map_set(&u->deallocated, str_of(new->uid), u, NULL);
     ctl_enqueue_self(u, old, new);
 }
 
 static void done(struct ctl_unit *u)
 {
     map_done(&((struct claim_release *)u)->doubts, mem_free);
+    map_done(&((struct claim_release *)u)->deallocated, NULL);
 }
 
 int claim_release_start(struct ctl *c)

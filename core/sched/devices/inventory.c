@@ -304,6 +304,7 @@ int inventory_start(struct sched_host *host, const struct json *args, void **ret
     if (v->refs++ == 0) {
         host->devices = v;
         v->host = host;
+        list_init(&v->revocations);
         rc = host->caches ? open_caches(v) : 0;
     }
     if (rc < 0) {
@@ -321,6 +322,7 @@ void inventory_stop(void *self)
         return;
     for (size_t i = 0; i < sizeof v->listeners / sizeof v->listeners[0]; i++)
         cache_unlisten(v->listeners[i]);
+    reservation_revocations_cancel(v);
     map_done(&v->decoded, decoded_free);
     map_done(&v->promised, NULL);
     v->host->devices = NULL;

@@ -17,6 +17,7 @@ struct inventory {
         promised; /* keys of devices, and uids of claims, whose allocation is being written */
     uint64_t generation;                /* goes up with changes that are not of single nodes */
     struct selector_index reservations; /* under the uids of their claims; see reservation.h */
+    struct list revocations;            /* requests under way; see reservation.h */
 };
 
 /* A device that a node can reach. Valid until a cache changes. */

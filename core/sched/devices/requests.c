@@ -150,7 +150,7 @@ struct json *allocation_new(struct arena *a, const struct pod_claim *claim,
         while (p < end && !(p->device_request->claim == claim &&
                             device_request_is_named(p->device_request, c)))
             p++;
-        if (p < end)
+        if (p < end || !json_count(json_get(c, "requests")))
             add_config(a, devices, c, "FromClaim");
     }
     if (local || json_count(term))

@@ -2,6 +2,7 @@
 #include "sched/devices/reservation.h"
 
 #include "base/limits.h"
+#include "base/log.h"
 
 enum { PATIENCE_MS = 30 * 1000 };
 
@@ -159,4 +160,55 @@ static void wake(void *loop, void *reservation)
 void reservations_wake(struct inventory *v, const char *claim_uid)
 {
     selector_index_each(&v->reservations, claim_uid, wake, v->host->client->loop);
+}
+
+/* ---- revoking ---- */
+
+struct revocation {
+    struct list link;
+    struct client_call *call;
+};
+
+static void revocation_free(struct revocation *r)
+{
+    list_remove(&r->link);
+    mem_free(r);
+}
+
+static void revoked(void *revocation, const struct client_reply *reply)
+{
+    if (reply->rc < 0 && reply->rc != -E_CONFLICT && reply->rc != -E_NOT_FOUND)
+        log_warn("deallocating a resource claim: %s", reply->message);
+    revocation_free(revocation);
+}
+
+void reservation_revoke(struct inventory *v, const struct json *claim)
+{
+    struct arena a CLEANUP_ARENA;
+    struct buf body CLEANUP_BUF;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    buf_init(&body, LIMIT_BODY_BYTES);
+    struct json *copy = json_clone(&a, claim);
+    json_set(&a, copy, "status", json_new(&a, JSON_OBJECT));
+    json_write(&body, copy);
+    struct client_request q = {.method = "PUT", .body = buf_str(&body)};
+    q.path = client_path(&a, DEVICES_GROUP, "v1", json_path_cstr(claim, "metadata.namespace"),
+                         "resourceclaims", json_path_cstr(claim, "metadata.name"), "status");
+    struct revocation *r = a.failed || body.failed ? NULL : mem_zalloc(sizeof *r);
+    int rc = r ? client_do(v->host->client, &q, revoked, r, &r->call) : -E_NOMEM;
+    if (rc == 0) {
+        list_push_back(&v->revocations, &r->link);
+        return;
+    }
+    log_warn("deallocating a resource claim: %s", err_text(rc));
+    mem_free(r);
+}
+
+void reservation_revocations_cancel(struct inventory *v)
+{
+    while (!list_empty(&v->revocations)) {
+        struct revocation *r = LIST_FIRST(&v->revocations, struct revocation, link);
+        client_cancel(v->host->client, r->call);
+        revocation_free(r);
+    }
 }

@@ -4,7 +4,7 @@
  * the cache to see a newer one. A device stays assumed until the cache shows it as allocated.
  *
  * Writes are not rolled back when binding fails, because the binding may have succeeded without a
- * response.
+ * response. They are revoked when the pod is tried again and no node suits it.
  */
 #ifndef SCHED_DEVICES_RESERVATION_H
 #define SCHED_DEVICES_RESERVATION_H
@@ -28,5 +28,10 @@ int reservation_init(struct reservation *r, struct sched_part *p,
 void reservation_write(struct reservation *r); /* ends in sched_part_done */
 void reservation_done(struct reservation *r);  /* any number of times */
 void reservations_wake(struct inventory *v, const char *claim_uid);
+
+/* Deallocates this version of a claim; its change then wakes the pod. A failure is logged, and the
+ * pod's next attempt repeats it. */
+void reservation_revoke(struct inventory *v, const struct json *claim);
+void reservation_revocations_cancel(struct inventory *v);
 
 #endif

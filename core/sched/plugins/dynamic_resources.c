@@ -11,6 +11,15 @@ struct claim_state {
     struct reservation reservation;
 };
 
+/* The controller creates the claims of templates, and reports why it cannot. */
+static bool enqueue(const struct json *pod)
+{
+    const struct json *entry = json_first(json_path(pod, "spec.resourceClaims"));
+    while (entry && devices_claim_name(pod, entry))
+        entry = entry->next;
+    return !entry;
+}
+
 /* Why the pod cannot have the claim now, or NULL. */
 static const char *unusable(struct sched_part *p, const struct json *entry, const struct object *o,
                             const struct json *claim)
@@ -104,6 +113,17 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return try_node(p, node, false);
 }
 
+/* A binding that failed has left the claim allocated on a node that no longer suits the pod. */
+static void post_filter(struct sched_part *p)
+{
+    const struct claim_state *w = p->data;
+    for (const struct pod_claim *c = w->claims; c; c = c->next)
+        if (json_path(c->tree, "status.allocation.nodeSelector") &&
+            json_count(json_path(c->tree, "status.reservedFor")) == 1 &&
+            devices_reserved_for(c->tree, p->cycle->pod.uid))
+            reservation_revoke(p->self, c->tree);
+}
+
 static uint64_t basis(struct sched_part *p, struct buf *key)
 {
     const struct claim_state *w = p->data;
@@ -173,9 +193,11 @@ const struct sched_plugin sched_dynamic_resources = {
     .changes = SCHED_NODE_CHANGED | SCHED_POD_CHANGED,
     .start = inventory_start,
     .stop = inventory_stop,
+    .enqueue = enqueue,
     .pre_filter = pre_filter,
     .filter = filter,
     .basis = basis,
+    .post_filter = post_filter,
     .pre_score = pre_score,
     .score = score,
     .normalise = normalise,

@@ -92,6 +92,7 @@ def templates(c: Control) -> None:
                  gpu("hot", 4, taints=[{"key": "hot", "effect": "NoSchedule"}])),
            *[pod(f"p{i}", resourceClaims=[{"name": "g", "resourceClaimTemplateName": "one"}]) for i in range(5)])
     says(c, "/api/v1/events", 'resource claim template "one": not found')
+    expect("FailedScheduling" not in str(get(c, "/api/v1/events")), "a pod was tried before it had its claim")
     create(c, thing("ResourceClaimTemplate", "one", spec={"devices": wants(ask())}))
 
     def settled(bound: int, claims: int) -> str:
@@ -117,6 +118,30 @@ def choices(c: Control) -> None:
     says(c, PODS + "/all", "2 cannot allocate all claims")
     c.k("delete", "pod", "pair", "guest")
     given(c, "all", "n1", "a", "b", "c")
+    cluster.retry(lambda: expect(not get(c, CLAIMS + "/pair")["metadata"].get("finalizers"), "its finalizer stays"), 20, 0.1)
+    clear(c)
+
+
+def reserved_elsewhere(c: Control) -> None:
+    """The state after a failed binding: reserved for the pod, on a node that it cannot use."""
+    claim, waiting = claimed("moved", ask())
+    waiting["spec"]["schedulingGates"] = [{"name": "wait"}]
+    create(c, claim, waiting)
+    gone = {"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["gone"]}]}]}
+    status = {"reservedFor": [{"resource": "pods", "name": "moved", "uid": get(c, PODS + "/moved")["metadata"]["uid"]}],
+              "allocation": {"nodeSelector": gone,
+                             "devices": {"results": [{"request": "r", "driver": DRIVER, "pool": "gone", "device": "x"}]}}}
+    c.k("patch", "resourceclaim", "moved", "--subresource=status", "--type=merge", "-p", json.dumps({"status": status}))
+    c.k("patch", "pod", "moved", "--type=merge", "-p", '{"spec": {"schedulingGates": null}}')
+    says(c, PODS + "/moved", "'nodeName': 'n")
+    expect(devices_of(get(c, CLAIMS + "/moved")) in (["a"], ["big"]), get(c, CLAIMS + "/moved"))
+    clear(c)
+
+
+def only_configuration(c: Control) -> None:
+    config = [{"opaque": {"driver": DRIVER, "parameters": {"fan": 2}}}]
+    create(c, thing("ResourceClaim", "plain", devices={"config": config}), user("plain", "plain"))
+    says(c, CLAIMS + "/plain", "'source': 'FromClaim'")
     clear(c)
 
 
@@ -154,6 +179,8 @@ if __name__ == "__main__":
     run(Control(), [
         ("each pod gets a claim and a device of its own, which the next gets when it has ended", templates),
         ("selectors, constraints, alternatives, all devices, and a shared claim", choices),
+        ("a claim that holds its pod to an unusable node is allocated again", reserved_elsewhere),
+        ("a claim without requests keeps its configuration", only_configuration),
         ("a pod's event says what stands in the way", refusals),
         ("taints of slices and rules evict who does not tolerate them", taints),
     ])
