@@ -1,6 +1,6 @@
 /*
  * Node lifecycle: a node whose kubelet is not heard becomes Unknown, conditions become taints, and the
- * pods of a node that is not ready are not ready. Driving pods away is taint_eviction.c's.
+ * pods of a silent node are not ready. Driving pods away is taint_eviction.c's.
  *
  * Heard is what changes before our eyes: renewals are never compared with our clock, so a node whose
  * clock is wrong is as good as any, and a control plane that has just begun gives everybody the
@@ -12,13 +12,13 @@
 #include "ctl/ctl_int.h"
 #include "ctl/nodes/node_zones.h"
 
-enum { GRACE_MS = 50 * 1000, STARTUP_GRACE_MS = 60 * 1000, CHECK_MS = 5000, MARK_TRIES = 2 };
+enum { GRACE_MS = 50 * 1000, STARTUP_GRACE_MS = 60 * 1000, CHECK_MS = 5000 };
 
 struct health { /* of one node, as observed */
     uint64_t renewed, beat; /* hashes of its lease's renewal and of its last heartbeat */
     int64_t heard_ms;
     bool ready, reconciled;
-    unsigned mark; /* tries left to say that its pods are not ready */
+    bool fell; /* it was ready, and no event has said yet that it is not */
 };
 
 struct lifecycle {
@@ -250,19 +250,18 @@ static bool mark_pod(void *ctx, struct object *o)
     return true;
 }
 
-/* A silent node's pods are never ready. Those of one that says that it is not ready are marked once:
- * its kubelet goes on saying what they are. */
+/* A silent node's pods are never ready. A kubelet that reports its node as not ready goes on
+ * reporting its pods. */
 static void mark_pods(struct lifecycle *l, struct arena *a, struct plan *p, const struct json *node, struct health *h)
 {
     struct marking m = {l, a, p};
-    const char *ready = ready_status(node), *name = json_path_cstr(node, "metadata.name");
-    if (h->mark == MARK_TRIES)
+    const char *name = json_path_cstr(node, "metadata.name");
+    if (h->fell)
         plan_event(p, node, "Normal", "NodeNotReady", "node-controller",
                    arena_printf(a, "Node %s status is now: NodeNotReady", name));
-    if (cstr_eq(ready, "Unknown") || (h->mark && cstr_eq(ready, "False")))
+    if (cstr_eq(ready_status(node), "Unknown"))
         cache_index_each(l->pods, "node", name, mark_pod, &m);
-    if (h->mark)
-        h->mark--;
+    h->fell = false;
 }
 
 /* ---- nodes that come and go ---- */
@@ -315,7 +314,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!node || !h)
         return o ? -E_NOMEM : 0;
     int64_t left = grace_left(l, node, h);
-    bool well = left && !h->mark && cstr_eq(ready_status(node), "True");
+    bool well = left && cstr_eq(ready_status(node), "True");
     plan_requeue(p, well ? left : CHECK_MS); /* whatever changes brings it back sooner */
     report_registered(p, node, h);
     mark_pods(l, a, p, node, h);
@@ -370,7 +369,7 @@ static int count_node(struct lifecycle *l, struct object *old, struct object *ne
         return -E_NOMEM;
     hear(l, h, &h->beat, json_get(ready_now, "lastHeartbeatTime"));
     if (old && !ready && h->ready)
-        h->mark = MARK_TRIES;
+        h->fell = true;
     h->ready = ready;
     l->any_ready |= ready;
     if (json_get(labels, "node.kubernetes.io/exclude-disruption"))

@@ -172,11 +172,12 @@ static void a_node_that_is_not_ready_is_tainted_so_and_its_taint_is_exchanged(vo
     snprintf(nodes, sizeof nodes, "%s,%s", node("a", "True", ""), node("b", "True", ""));
     begin(nodes, pod("web", "a", "True"));
     unit_event(&f, NODES, "MODIFIED", node("a", "False", ""));
-    take_pod_mark();
+    assert_null(unit_write(&f, "PATCH", "/api/v1/namespaces/ns/pods")); /* its kubelet reports them */
     assert_true(has(accept("PUT", NODES "/a"), "{\"key\":\"node.kubernetes.io/not-ready\",\"effect\":\"NoExecute\""));
     /* Silent now: the one takes the place of the other without waiting for a turn. */
     unit_event(&f, NODES, "MODIFIED", node("a", "Unknown", "\"taints\":[{\"key\":\"node.kubernetes.io/not-ready\","
                                                            "\"effect\":\"NoExecute\",\"timeAdded\":\"2023-11-14T22:13:20Z\"}]"));
+    take_pod_mark();
     const char *spec = accept("PUT", NODES "/a");
     assert_true(has(spec, "{\"key\":\"node.kubernetes.io/unreachable\",\"effect\":\"NoExecute\""));
     assert_false(has(spec, "not-ready"));
