@@ -116,6 +116,7 @@ int admit_gateway_addresses(struct write *w);
 int admit_owner_references(struct write *w);
 int admit_service_account(struct write *w);
 int admit_limit_ranger(struct write *w);
+int admit_limit_ranger_validated(struct write *w);
 int admit_tolerations(struct write *w);
 int admit_pod_security(struct write *w);
 int admit_priority(struct write *w);

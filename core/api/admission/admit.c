@@ -27,6 +27,7 @@ int admit_result(struct write *w)
 
 int admit_validated(struct write *w)
 {
-    int rc = admit_persistent_volume_claim_resize(w);
+    int rc = admit_limit_ranger_validated(w);
+    rc = rc ? rc : admit_persistent_volume_claim_resize(w);
     return rc ? rc : admit_runtime_class_validated(w);
 }

@@ -292,21 +292,37 @@ static int check_all(struct write *w, const struct ranges *all, bool pod)
     return rc;
 }
 
+static bool is_core(const struct write *w, const char *plural)
+{
+    return !schema_resource_group(w->resource)[0] && cstr_eq(schema_resource_plural(w->resource), plural);
+}
+
+static bool applies(const struct write *w)
+{
+    bool pod = is_core(w, "pods");
+    bool sized = w->subresource[0] ? pod && cstr_eq(w->subresource, "resize")
+                                   : (pod && w->is_create) || is_core(w, "persistentvolumeclaims");
+    /* The finalizers of a deleted object can be removed even if it breaks a newer LimitRange. */
+    return sized && !w->is_delete && json_absent(json_path(w->old, "metadata.deletionTimestamp"));
+}
+
 int admit_limit_ranger(struct write *w)
 {
-    const char *plural = schema_resource_plural(w->resource);
-    bool core = !schema_resource_group(w->resource)[0];
-    bool pod = core && cstr_eq(plural, "pods");
-    bool claim = core && cstr_eq(plural, "persistentvolumeclaims");
     struct ranges all;
-    bool applies = w->subresource[0] ? pod && cstr_eq(w->subresource, "resize") : claim || (pod && w->is_create);
-    /* The finalizers of a deleted object can be removed even if it breaks a newer LimitRange. */
-    if (!applies || w->is_delete || !json_absent(json_path(w->old, "metadata.deletionTimestamp")))
+    if (!is_core(w, "pods") || !applies(w))
         return 0;
     int rc = load_ranges(w, &all);
     if (rc != 0 || !json_count(all.list))
         return rc;
-    if (pod)
-        default_containers(w, &all);
-    return w->a->failed ? fail_memory(w->r) : check_all(w, &all, pod);
+    default_containers(w, &all);
+    return w->a->failed ? fail_memory(w->r) : 0;
+}
+
+int admit_limit_ranger_validated(struct write *w)
+{
+    struct ranges all;
+    if (!applies(w))
+        return 0;
+    int rc = load_ranges(w, &all);
+    return rc != 0 || !json_count(all.list) ? rc : check_all(w, &all, is_core(w, "pods"));
 }

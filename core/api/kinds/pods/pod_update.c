@@ -309,6 +309,15 @@ static void check_sizes(struct field_errors *e, const struct field *f, const str
         field_forbidden(e, spec_field(), "only cpu and memory resources are mutable");
 }
 
+/* A kubelet that can resize reports the resources of each running container. */
+static bool node_can_resize(const struct json *pod)
+{
+    const struct json *s = json_first(json_path(pod, "status.containerStatuses"));
+    while (s && json_absent(json_path(s, "state.running")))
+        s = s->next;
+    return !s || !json_absent(json_get(s, "resources"));
+}
+
 static void check_resize(struct write *w)
 {
     static const char *const lists[] = {"containers", "initContainers"};
@@ -318,6 +327,8 @@ static void check_resize(struct write *w)
     if (!cstr_eq(before, after))
         field_invalid_str(e, spec_field(), str_of(after),
                           "Pod QOS Class may not change as a result of resizing");
+    if (!node_can_resize(w->old))
+        field_forbidden(e, spec_field(), "Pod running on node without support for resize");
     check_sizes(e, spec_field(), now, was);
     for (size_t k = 0; k < 2; k++) {
         const struct json *c = json_first(json_get(now, lists[k])),

@@ -137,6 +137,32 @@ static void a_limit_range_bounds_pod_level_resources_and_resizes(void **state)
         "maximum cpu usage per Pod is 2, but limit is 3");
 }
 
+static void a_limit_range_checks_only_valid_pods(void **state)
+{
+    struct fixture *f = *state;
+    limit_range(f, "'type':'Container','max':{'cpu':'1'}");
+    expect_refusal(create(f, "", "", "'requests':{'cpu':'2'}", ""), 422, "cpu limit of 1");
+    expect(create(f, "", "", "'requests':{'cpu':'100m'}", ""), 201);
+    expect_refusal(
+        send(f, PODS "/p/resize", STRATEGIC,
+             "{'spec':{'containers':[{'name':'a','resources':{'requests':{'cpu':'2'}}}]}}"),
+        422, "cpu limit of 1");
+}
+
+static void a_resize_needs_a_kubelet_that_reports_resources(void **state)
+{
+    static const char status[] =
+        "{'status':{'containerStatuses':[{'name':'a','state':{'running':{}}%s}]}}";
+    static const char resize[] =
+        "{'spec':{'containers':[{'name':'b','resources':{'requests':{'cpu':'2'}}}]}}";
+    struct fixture *f = *state;
+    expect(create(f, "", "", "", "'requests':{'cpu':'1'}"), 201);
+    expect(send(f, PODS "/p/status", MERGE, status, ""), 200);
+    expect_refusal(send(f, PODS "/p/resize", STRATEGIC, resize), 422, "without support for resize");
+    expect(send(f, PODS "/p/status", MERGE, status, ",'resources':{}"), 200);
+    expect(send(f, PODS "/p/resize", STRATEGIC, resize), 200);
+}
+
 static void a_limit_range_counts_sidecars_beside_later_init_containers(void **state)
 {
     struct fixture *f = *state;
@@ -230,6 +256,8 @@ int main(void)
         T(pod_level_resources_must_cover_the_containers),
         T(an_update_keeps_pod_level_resources_and_a_resize_completes_them),
         T(a_limit_range_bounds_pod_level_resources_and_resizes),
+        T(a_limit_range_checks_only_valid_pods),
+        T(a_resize_needs_a_kubelet_that_reports_resources),
         T(a_limit_range_counts_sidecars_beside_later_init_containers),
         T(a_newer_limit_range_does_not_hold_a_deleted_claim),
         T(claims_and_pods_share_the_quota_of_an_extended_resource),
