@@ -93,7 +93,9 @@ int body_check_kind(struct api_request *r, struct arena *a, const struct schema_
         group_version(a, schema_resource_kind_group(res), schema_resource_kind_version(res));
     struct str has_kind = json_str(json_get(object, "kind"));
     struct str has_version = json_str(json_get(object, "apiVersion"));
-    if (has_version.n && !str_is(has_version, version))
+    /* Older clients send the beta version of an Eviction, which has the same fields. */
+    bool beta = str_is(has_version, "policy/v1beta1") && cstr_eq(kind, "Eviction");
+    if (has_version.n && !str_is(has_version, version) && !beta)
         return fail_bad_request(r,
                                 "the API version in the data (" STR_FMT
                                 ") does not match the expected API version (%s)",

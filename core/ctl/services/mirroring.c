@@ -19,9 +19,22 @@ struct pass {
     struct plan *plan;
     const struct json *endpoints;
     struct map wanted; /* names of slices */
+    struct map seen;   /* an address -> its entry that counts in the current subset */
     size_t skipped;
     bool wrote;
 };
+
+static struct str identity_of(struct arena *a, const struct json *address)
+{
+    return str_of(arena_printf(a, "%s %s", json_path_cstr(address, "ip"),
+                               json_path_cstr(address, "targetRef.uid")));
+}
+
+static void note_addresses(struct pass *s, const struct json *addresses)
+{
+    for (struct json *from = json_first(addresses); from; from = from->next)
+        s->arena->failed |= map_set(&s->seen, identity_of(s->arena, from), from, NULL) < 0;
+}
 
 static void add_addresses(struct pass *s, struct json *to, const struct json *addresses, bool ready,
                           bool v6)
@@ -30,7 +43,7 @@ static void add_addresses(struct pass *s, struct json *to, const struct json *ad
     struct arena *a = s->arena;
     for (const struct json *from = json_first(addresses); from; from = from->next) {
         struct str ip = json_path_str(from, "ip");
-        if ((str_find_byte(ip, ':') >= 0) != v6)
+        if ((str_find_byte(ip, ':') >= 0) != v6 || map_get(&s->seen, identity_of(a, from)) != from)
             continue;
         if (json_count(to) == SERVICE_ADDRESSES) {
             s->skipped++;
@@ -106,6 +119,9 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     const struct json *subset =
         opts_out(s.endpoints) ? NULL : json_first(json_get(s.endpoints, "subsets"));
     for (unsigned i = 0; subset && rc == 0; subset = subset->next, i++) {
+        /* An address that is listed twice counts once, and as not ready if either says so. */
+        note_addresses(&s, json_get(subset, "addresses"));
+        note_addresses(&s, json_get(subset, "notReadyAddresses"));
         rc = mirror(&s, subset, i, false);
         if (rc == 0)
             rc = mirror(&s, subset, i, true);
@@ -113,6 +129,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     plan_barrier(p);
     cache_index_each(s.unit->slices, SLICES_MIRRORED, key, drop_unwanted, &s);
     map_done(&s.wanted, NULL);
+    map_done(&s.seen, NULL);
     if (s.skipped && s.wrote)
         plan_event(
             p, s.endpoints, "Warning", "TooManyAddressesToMirror", COMPONENT,

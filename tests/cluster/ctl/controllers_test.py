@@ -89,6 +89,9 @@ def mirrors(c: Plane) -> None:
     c.make(CORE + "endpoints", "outside", subsets=[
         {"addresses": [{"ip": "192.0.2.1"}, {"ip": "2001:db8::1"}], "notReadyAddresses": [{"ip": "192.0.2.2"}], "ports": [{"port": 81}]}])
     until(lambda: c.addresses("outside"), ["192.0.2.1", "2001:db8::1"])
+    twice, unready = {"ip": "192.0.2.3"}, {"ip": "192.0.2.4"}
+    c.patch(CORE + "endpoints/outside", subsets=[{"addresses": [twice, twice, unready], "notReadyAddresses": [unready]}])
+    until(lambda: c.addresses("outside"), ["192.0.2.3"])
     c.patch(CORE + "endpoints/outside", subsets=[{"addresses": [{"ip": f"10.9.{i // 250}.{i % 250 + 1}"} for i in range(1002)]}])
     until(lambda: len(c.addresses("outside")), 1000)
     until(lambda: "2 addresses get no traffic" in c.told("outside", "TooManyAddressesToMirror"))
@@ -146,8 +149,9 @@ def drain(c: Plane) -> None:
     until(lambda: c.pods("kept"), ["kept-0", "kept-1"])
     c.make(BUDGETS, "kept", spec={"minAvailable": 2, "selector": {"matchLabels": {"app": "kept"}}})
     until(lambda: "lower spec.minAvailable, or run more replicas" in c.told("kept", "DrainBlocked"))
-    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "kept-0"}})
-    expect(c.request("POST", CORE + "pods/kept-0/eviction", eviction, Content_Type="application/json")[0] == 429, "refused")
+    for version in "policy/v1beta1", "policy/v1":
+        eviction = json.dumps({"apiVersion": version, "kind": "Eviction", "metadata": {"name": "kept-0"}})
+        expect(c.request("POST", CORE + "pods/kept-0/eviction", eviction, Content_Type="application/json")[0] == 429, version)
     c.patch(APPS + "statefulsets/kept", spec={"replicas": 3})
     until(lambda: c.get(BUDGETS + "/kept")["status"]["disruptionsAllowed"], 1)
     node = c.get(CORE + "pods/kept-0")["spec"]["nodeName"]
