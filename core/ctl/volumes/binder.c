@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "client/free_volumes.h"
+#include "codec/quantity.h"
 
 #define COMPONENT "persistentvolume-controller"
 #define OLD_PROVISIONER "volume.beta.kubernetes.io/storage-provisioner"
@@ -89,7 +90,7 @@ static void settle_bound(struct look *l, const struct json *volume)
     json_set(l->a, status, "accessModes", json_clone(l->a, modes));
     if (!bound)
         json_set(l->a, status, "capacity", json_clone(l->a, size));
-    if (!bound && before_resize.n) /* its file system has yet to grow */
+    if (!bound && quantity_text_value(before_resize) > 0) /* its file system has yet to grow */
         json_set_str(l->a, json_get(status, "capacity"), "storage", before_resize);
     if (pending && !json_absent(attributes))
         json_set(l->a, status, "currentVolumeAttributesClassName", json_clone(l->a, attributes));

@@ -62,6 +62,19 @@ static bool retention(const struct stateful_pass *s, const char *when)
     return cstr_eq(json_path_cstr(policy, when), "Delete");
 }
 
+/* Events about the write that was added last. */
+static void tell(struct stateful_pass *s, const char *verb, const char *reason, const char *name)
+{
+    struct arena *a = s->arena;
+    char *what = arena_printf(a, "%s Pod %s in StatefulSet %s", verb, name, s->object->name);
+    char *done = arena_printf(a, "%s successful", what), *failed = arena_printf(a, "%s failed error", what);
+    char *good = arena_printf(a, "Successful%s", reason), *bad = arena_printf(a, "Failed%s", reason);
+    if (!done || !failed || !good || !bad)
+        return;
+    plan_event_done(s->plan, s->set, good, COMPONENT, done);
+    plan_event_failed(s->plan, s->set, bad, COMPONENT, failed);
+}
+
 /* ---- claims ---- */
 
 /* Who takes a claim along: the set when it goes, a pod beyond the set's size when that goes, nobody. */
@@ -174,8 +187,10 @@ static bool mend_claim(struct stateful_pass *s, const struct object *claim, cons
     if (want)
         json_append(a, owners, want);
     char *path = ctl_object_path(a, NULL, "v1", "persistentvolumeclaims", tree, NULL);
-    if (path)
-        plan_update(s->plan, path, tree, s->ctl->claims);
+    if (!path)
+        return true;
+    plan_update(s->plan, path, tree, s->ctl->claims);
+    tell(s, "update", "Update", m->item.object->name);
     return true;
 }
 
@@ -210,18 +225,6 @@ static void set_identity(struct stateful_pass *s, struct json *labels, const cha
     snprintf(index, sizeof index, "%lld", (long long)ordinal);
     json_set_cstr(s->arena, labels, "statefulset.kubernetes.io/pod-name", name);
     json_set_cstr(s->arena, labels, "apps.kubernetes.io/pod-index", index);
-}
-
-static void tell(struct stateful_pass *s, const char *verb, const char *reason, const char *name)
-{
-    struct arena *a = s->arena;
-    char *what = arena_printf(a, "%s Pod %s in StatefulSet %s", verb, name, s->object->name);
-    char *done = arena_printf(a, "%s successful", what), *failed = arena_printf(a, "%s failed error", what);
-    char *good = arena_printf(a, "Successful%s", reason), *bad = arena_printf(a, "Failed%s", reason);
-    if (!done || !failed || !good || !bad)
-        return;
-    plan_event_done(s->plan, s->set, good, COMPONENT, done);
-    plan_event_failed(s->plan, s->set, bad, COMPONENT, failed);
 }
 
 void stateful_create(struct stateful_pass *s, int64_t ordinal, const struct ctl_item *revision)

@@ -229,12 +229,25 @@ static void a_volume_is_not_released_while_its_claim_may_be_newer_than_the_cache
     }
 }
 
+static void an_unreadable_capacity_before_a_resize_is_ignored(void **state)
+{
+    struct unit_fixture f;
+    (void)state;
+    open_with(&f, "",
+              "{\"metadata\":{\"name\":\"v\",\"uid\":\"v\",\"annotations\":{\"volume.alpha.kubernetes.io/pre-resize-capacity\":\"x\"}},"
+              "\"spec\":{\"capacity\":{\"storage\":\"2Gi\"},\"claimRef\":{\"namespace\":\"x\",\"name\":\"data\",\"uid\":\"u1\"}}}",
+              claim(",\"annotations\":{\"pv.kubernetes.io/bind-completed\":\"yes\"}", ",\"volumeName\":\"v\"", "Pending"));
+    assert_non_null(strstr(unit_write(&f, "PUT", DATA "/status")->body, "\"capacity\":{\"storage\":\"2Gi\"}"));
+    unit_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_claim_that_is_being_provisioned_takes_no_free_volume),
         cmocka_unit_test(modes_and_attributes_must_match_even_in_a_reserved_volume),
         cmocka_unit_test(a_volume_is_not_released_while_its_claim_may_be_newer_than_the_cache),
+        cmocka_unit_test(an_unreadable_capacity_before_a_resize_is_ignored),
         cmocka_unit_test(a_claim_of_a_class_that_is_not_there_says_so),
         cmocka_unit_test(the_smallest_that_fits_is_bound_and_the_claim_is_told_last),
         cmocka_unit_test(a_claim_that_lost_the_race_for_a_volume_looks_again),

@@ -118,6 +118,7 @@ static void a_retained_claim_loses_a_plain_reference_to_its_set(void **state)
     answer("POST", CLAIMS, "data-web-0");
     answer("POST", PODS, "web-0");
     answer("PUT", CLAIMS "/data-web-0", "\"ownerReferences\":[]");
+    assert_non_null(strstr(f.events, "update Pod web-0 in StatefulSet web successful"));
 }
 
 static void a_claim_with_another_controller_is_reported(void **state)
