@@ -71,10 +71,10 @@ void buf_append(struct buf *b, const void *p, size_t n)
 {
     if (n == 0)
         return;
-    char *to = buf_reserve(b, n);
+    char *to = n <= b->cap - b->len && !b->failed ? b->data + b->len : buf_reserve(b, n);
     if (to) {
-        memcpy(to, p, n);
         b->len += n;
+        memcpy(to, p, n);
     }
 }
 
@@ -101,11 +101,15 @@ void buf_printf(struct buf *b, const char *fmt, ...)
     va_list ap, again;
     va_start(ap, fmt);
     va_copy(again, ap);
-    int n = vsnprintf(NULL, 0, fmt, ap);
+    char text[256]; /* most are formatted only once */
+    int n = vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
     char *to = n < 0 ? NULL : buf_reserve(b, (size_t)n + 1);
     if (to) {
-        vsnprintf(to, (size_t)n + 1, fmt, again);
+        if ((size_t)n < sizeof text)
+            memcpy(to, text, (size_t)n + 1);
+        else
+            vsnprintf(to, (size_t)n + 1, fmt, again);
         b->len += (size_t)n;
     } else {
         b->failed = true;

@@ -101,14 +101,23 @@ void *memmove(void *to, const void *from, size_t n)
     return to;
 }
 
+static inline int order(uint64_t left, uint64_t right)
+{
+    return left == right ? 0 : __builtin_bswap64(left) < __builtin_bswap64(right) ? -1 : 1;
+}
+
 int memcmp(const void *a, const void *b, size_t n)
 {
     const unsigned char *x = a, *y = b;
-    for (; n >= 8; n -= 8, x += 8, y += 8) {
-        uint64_t left = *(const u64 *)x, right = *(const u64 *)y;
-        if (left != right)
-            return __builtin_bswap64(left) < __builtin_bswap64(right) ? -1 : 1;
+    if (n >= 8) {
+        for (size_t i = 0; i < n - 8; i += 8)
+            if (*(const u64 *)(x + i) != *(const u64 *)(y + i))
+                return order(*(const u64 *)(x + i), *(const u64 *)(y + i));
+        return order(*(const u64 *)(x + n - 8), *(const u64 *)(y + n - 8));
     }
+    if (n >= 4)
+        return order(*(const u32 *)x | (uint64_t) * (const u32 *)(x + n - 4) << 32,
+                     *(const u32 *)y | (uint64_t) * (const u32 *)(y + n - 4) << 32);
     for (; n; n--, x++, y++)
         if (*x != *y)
             return *x - *y;
@@ -129,15 +138,34 @@ static inline size_t offset_of(const char *p, char c, size_t n)
     return hits ? at + (size_t)__builtin_ctz(hits) : n;
 }
 
+enum { PAGE = 4096 };
+
+/* Most texts are short. Looking at two lanes at once, where they are in one page, saves a branch that depends
+ * on the alignment and is often mispredicted. */
+static inline size_t find(const char *p, char c, size_t n)
+{
+#ifdef __x86_64__
+    if ((uintptr_t)p % PAGE <= PAGE - BLOCK) {
+        const struct two v = load(p);
+        const unsigned hits = (unsigned)__builtin_ia32_pmovmskb128((lane)((lane)v.low == c)) |
+                              (unsigned)__builtin_ia32_pmovmskb128((lane)((lane)v.high == c)) << 16;
+        if (hits)
+            return (size_t)__builtin_ctz(hits);
+        return n <= BLOCK ? n : BLOCK + offset_of(p + BLOCK, c, n - BLOCK);
+    }
+#endif
+    return offset_of(p, c, n);
+}
+
 void *memchr(const void *p, int c, size_t n)
 {
-    size_t at = n ? offset_of(p, (char)c, n) : 0;
+    size_t at = n ? find(p, (char)c, n) : 0;
     return at < n ? (char *)p + at : NULL;
 }
 
 size_t strlen(const char *s)
 {
-    return offset_of(s, 0, SIZE_MAX);
+    return find(s, 0, SIZE_MAX);
 }
 
 #endif

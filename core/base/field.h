@@ -10,17 +10,17 @@
 
 enum { FIELD_HEAD = 5 };
 
+_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "numbers are copied as they are");
+
 static inline void put_le(unsigned char *p, uint64_t v, int bytes)
 {
-    for (int i = 0; i < bytes; i++)
-        p[i] = (unsigned char)(v >> (8 * i));
+    memcpy(p, &v, (size_t)bytes);
 }
 
 static inline uint64_t get_le(const void *at, int bytes)
 {
     uint64_t v = 0;
-    for (int i = 0; i < bytes; i++)
-        v |= (uint64_t)((const unsigned char *)at)[i] << (8 * i);
+    memcpy(&v, at, (size_t)bytes);
     return v;
 }
 

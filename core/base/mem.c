@@ -9,7 +9,6 @@
  */
 #include "base/mem.h"
 
-#include <malloc.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,16 +49,19 @@ static void *small(size_t size)
     return NULL;
 }
 
-static void *take(size_t *size)
+static void *large(size_t size, bool zeroed)
 {
-    *size = *size ? *size : 1;
-    return NULL;
+    return zeroed ? calloc(1, size ? size : 1) : malloc(size ? size : 1);
 }
 
-static bool keep(void *p)
+static void *large_resize(void *p, size_t size)
 {
-    (void)p;
-    return false;
+    return realloc(p, size ? size : 1);
+}
+
+static void large_free(void *p)
+{
+    free(p);
 }
 
 void mem_cache_release(void)
@@ -84,42 +86,64 @@ static const uint16_t units[CLASSES] = {63,   72,   84,   102,  127,  146,  170,
 
 static _Thread_local struct kept kept;
 
+/* Before each block from malloc, whose own record of the size takes several cache misses to read. */
+struct head {
+    size_t size;  /* that the block holds */
+    size_t class; /* CLASSES: none */
+};
+
 static size_t bytes_of(unsigned class)
 {
-    return (size_t)units[class] * 16 - 4;
+    return (size_t)units[class] * 16 - 4 - sizeof(struct head);
 }
 
 /* The smallest class whose blocks hold size; CLASSES: none. */
 static unsigned class_of(size_t size)
 {
-    unsigned low = 0, high = CLASSES;
-    while (low < high) {
-        unsigned middle = (low + high) / 2;
-        if (bytes_of(middle) < size)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    _Static_assert(CLASSES == 31, "five steps reach every class");
+    unsigned class = 0;
+    for (unsigned step = 16; step; step /= 2)
+        class += bytes_of(class + step - 1) < size ? step : 0;
+    return size > bytes_of(0) ? class : CLASSES;
 }
 
-/* A kept block that holds *size; else NULL, and *size is what to allocate. */
-static void *take(size_t *size)
+static struct head *head_of(void *p)
 {
-    unsigned class = *size > bytes_of(0) ? class_of(*size) : CLASSES;
-    if (class == CLASSES) {
-        *size = *size ? *size : 1;
-        return NULL;
-    }
-    *size = bytes_of(class);
-    if (!kept.count[class])
-        return NULL;
-    kept.bytes -= *size;
+    return (struct head *)p - 1;
+}
+
+/* Of a class that has a block. */
+static void *take(unsigned class)
+{
+    kept.bytes -= bytes_of(class);
     if (--kept.count[class] < kept.unused[class])
         kept.unused[class] = kept.count[class];
     void *p = kept.blocks[class];
     kept.blocks[class] = *(void **)p;
     return p;
+}
+
+/* Resizes `old`, which may be NULL. */
+static void *from_malloc(struct head *old, size_t size, unsigned class, bool zeroed)
+{
+    size_t all;
+    size = class < CLASSES ? bytes_of(class) : size;
+    if (__builtin_add_overflow(size, sizeof *old, &all))
+        return NULL;
+    struct head *h = zeroed ? calloc(1, all) : realloc(old, all);
+    if (!h)
+        return NULL;
+    *h = (struct head){size, class};
+    return h + 1;
+}
+
+static void *large(size_t size, bool zeroed)
+{
+    const unsigned class = class_of(size);
+    if (class == CLASSES || !kept.count[class])
+        return from_malloc(NULL, size, class, zeroed);
+    void *p = take(class);
+    return zeroed ? memset(p, 0, size) : p;
 }
 
 /* Frees blocks of the classes that hold the most. Otherwise what a burst left behind would keep the cache full
@@ -134,16 +158,16 @@ static bool make_room(unsigned class, size_t max_bytes)
                 fullest = c;
         if (kept.count[fullest] * bytes_of(fullest) <= (kept.count[class] + 1) * size)
             return false;
-        free(take(&(size_t){bytes_of(fullest)}));
+        free(head_of(take(fullest)));
     }
     return true;
 }
 
 static bool keep(void *p)
 {
-    size_t size = malloc_usable_size(p);
-    unsigned class = size > bytes_of(0) ? class_of(size) : CLASSES;
-    if (class == CLASSES || bytes_of(class) != size)
+    const size_t size = head_of(p)->size;
+    const unsigned class = (unsigned)head_of(p)->class;
+    if (class == CLASSES)
         return false;
     if (kept.trims || (int64_t)live > LARGE_LIVE
             ? kept.count[class] * size > LARGE_KEPT_BYTES / 4 || !make_room(class, LARGE_KEPT_BYTES)
@@ -156,11 +180,29 @@ static bool keep(void *p)
     return true;
 }
 
+static void large_free(void *p)
+{
+    if (!keep(p))
+        free(head_of(p));
+}
+
+static void *large_resize(void *p, size_t size)
+{
+    const unsigned class = class_of(size);
+    if (class < CLASSES && class == head_of(p)->class)
+        return p;
+    if (class == CLASSES || !kept.count[class])
+        return from_malloc(head_of(p), size, class, false);
+    void *q = memcpy(take(class), p, head_of(p)->size < size ? head_of(p)->size : size);
+    large_free(p);
+    return q;
+}
+
 void mem_cache_release(void)
 {
     for (unsigned class = 0; class < CLASSES; class++)
         while (kept.count[class])
-            free(take(&(size_t){bytes_of(class)}));
+            free(head_of(take(class)));
 }
 
 void mem_cache_trim(void)
@@ -168,7 +210,7 @@ void mem_cache_trim(void)
     kept.trims = true;
     for (unsigned class = 0; class < CLASSES; class++) {
         for (unsigned n = kept.unused[class]; n && kept.bytes > KEPT_BYTES; n--)
-            free(take(&(size_t){bytes_of(class)}));
+            free(head_of(take(class)));
         kept.unused[class] = kept.count[class];
     }
 }
@@ -179,8 +221,8 @@ void *mem_alloc(size_t size_bytes)
     if (must_fail())
         return NULL;
     void *p = small(size_bytes);
-    if (!p && !(p = take(&size_bytes)))
-        p = malloc(size_bytes);
+    if (!p)
+        p = large(size_bytes, false);
     if (p)
         live++;
     return p;
@@ -188,15 +230,11 @@ void *mem_alloc(size_t size_bytes)
 
 void *mem_calloc(size_t count, size_t size)
 {
-    size_t bytes, all;
+    size_t bytes;
     if (must_fail() || __builtin_mul_overflow(count, size, &bytes))
         return NULL;
-    all = bytes;
     void *p = small(bytes);
-    if (p || (p = take(&all)))
-        memset(p, 0, bytes);
-    else
-        p = calloc(1, all);
+    p = p ? memset(p, 0, bytes) : large(bytes, true);
     if (p)
         live++;
     return p;
@@ -211,33 +249,26 @@ static void release(void *p)
 {
     if (slab_has(p))
         slab_give(p);
-    else if (!keep(p))
-        free(p);
+    else
+        large_free(p);
 }
 
 void *mem_realloc(void *p, size_t size_bytes)
 {
+    if (!p)
+        return mem_alloc(size_bytes);
     if (must_fail())
         return NULL;
-    bool from_slab = p && slab_has(p);
-    size_t old = !p ? 0 : from_slab ? slab_size(p) : malloc_usable_size(p);
-    if (from_slab && size_bytes <= old && size_bytes > old / 2)
+    if (!slab_has(p))
+        return large_resize(p, size_bytes);
+    const size_t old = slab_size(p);
+    if (size_bytes <= old && size_bytes > old / 2)
         return p;
-    void *q = !p || from_slab ? small(size_bytes) : NULL;
-    if (!q)
-        q = take(&size_bytes);
-    if (!q && !from_slab) {
-        q = realloc(p, size_bytes);
-    } else {
-        if (!q)
-            q = malloc(size_bytes);
-        if (q && p) {
-            memcpy(q, p, old < size_bytes ? old : size_bytes);
-            release(p);
-        }
-    }
-    if (q && !p)
-        live++;
+    void *q = small(size_bytes);
+    if (!q && !(q = large(size_bytes, false)))
+        return NULL;
+    memcpy(q, p, old < size_bytes ? old : size_bytes);
+    slab_give(p);
     return q;
 }
 

@@ -179,6 +179,7 @@ void *slab_take(size_t size)
     void *p = s->given;
     if (p) {
         s->given = *(void **)p;
+        __builtin_prefetch(s->given, 1);
     } else {
         p = bytes_of(at) + s->fresh;
         s->fresh += rounded;

@@ -307,7 +307,12 @@ uint64_t str_hash(struct str s)
         h = mix(h ^ w, 0xa0761d6478bd642fu);
     }
     uint64_t tail = 0;
-    if (n)
-        memcpy(&tail, p, n);
+    if (n && s.n >= 8) { /* the last word, without the bytes that were hashed already */
+        memcpy(&tail, p + n - 8, 8);
+        tail >>= 8 * (8 - n);
+    } else {
+        for (size_t i = 0; i < n; i++)
+            tail |= (uint64_t)(unsigned char)p[i] << 8 * i;
+    }
     return mix(h ^ tail, 0xe7037ed1a0b428dbu);
 }

@@ -61,15 +61,21 @@ static void put_ip4(const struct net_addr *a, char *to)
 
 const char *net_addr_format(const struct net_addr *a, bool with_port, char *dst)
 {
-    char ip[NET_ADDR_TEXT - 8] = "";
+    char ip[NET_ADDR_TEXT - (sizeof "[]:65535" - 1)] = "";
     if (a->family == 4)
         put_ip4(a, ip);
     else if (a->family == 6)
         put_ip6(a, ip, sizeof ip);
-    if (!with_port)
-        memcpy(dst, ip, strlen(ip) + 1);
-    else
-        STR_MUST_FORMAT(dst, NET_ADDR_TEXT, a->family == 6 ? "[%s]:%u" : "%s:%u", ip, a->port);
+    const bool brackets = with_port && a->family == 6;
+    char *to = mempcpy(mempcpy(dst, "[", brackets), ip, strlen(ip));
+    to = mempcpy(to, "]", brackets);
+    if (with_port) {
+        *to++ = ':';
+        for (unsigned unit = 10000; unit; unit /= 10)
+            if (a->port >= unit || unit == 1)
+                *to++ = (char)('0' + a->port / unit % 10);
+    }
+    *to = 0;
     return dst;
 }
 

@@ -6,6 +6,8 @@
 #include <cmocka.h>
 
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/prng.h"
 
@@ -94,11 +96,26 @@ static void a_byte_is_found_from_any_start_and_never_past_the_end(void **state)
         }
 }
 
+static void no_search_reads_into_the_next_page(void **state)
+{
+    const size_t size = (size_t)sysconf(_SC_PAGESIZE);
+    char *page = mmap(NULL, 2 * size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    (void)state;
+    assert_true(page != MAP_FAILED && mprotect(page + size, size, PROT_NONE) == 0);
+    memset(page, 'a', size - 1);
+    for (size_t n = 1; n < 100; n++) {
+        assert_int_equal(own_length(page + size - n), n - 1);
+        assert_null(own_find(page + size - n, 'b', n));
+    }
+    munmap(page, 2 * size);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bytes_move_as_if_one_by_one),
         cmocka_unit_test(copies_are_equal_and_order_is_that_of_the_first_difference),
+        cmocka_unit_test(no_search_reads_into_the_next_page),
         cmocka_unit_test(a_byte_is_found_from_any_start_and_never_past_the_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -46,8 +46,39 @@ static void a_thread_that_trims_keeps_what_it_needs(void **state)
     assert_int_equal(mem_live_count(), 0);
 }
 
+/* Between slabs, kept blocks and blocks of no class, in both directions. */
+static void a_block_keeps_its_content_through_any_resizing(void **state)
+{
+    static const size_t sizes[] = {0, 100, 988, 1025, 4096, 4100, 30000, 262160, 300000};
+    const size_t count = sizeof sizes / sizeof sizes[0];
+    (void)state;
+    for (size_t i = 0; i < 2 * count * count; i++) {
+        const size_t from = sizes[i % count], to = sizes[i / count % count];
+        unsigned char *p = mem_zalloc(from);
+        size_t wrong = 0;
+        assert_true(p && (uintptr_t)p % 16 == 0);
+        for (size_t at = 0; at < from; at++) {
+            wrong += p[at] != 0;
+            p[at] = (unsigned char)(at % 251);
+        }
+        p = mem_realloc(p, to);
+        assert_non_null(p);
+        for (size_t at = 0; at < from && at < to; at++)
+            wrong += p[at] != at % 251;
+        assert_int_equal(wrong, 0);
+        memset(p, 0xff, to);
+        mem_free(p);
+    }
+    assert_null(mem_alloc(SIZE_MAX - 1));
+    mem_cache_release();
+    assert_int_equal(mem_live_count(), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_thread_that_trims_keeps_what_it_needs)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_block_keeps_its_content_through_any_resizing),
+        cmocka_unit_test(a_thread_that_trims_keeps_what_it_needs),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
