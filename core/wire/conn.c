@@ -13,6 +13,9 @@
  * Output of one turn of the loop leaves together, from a task (`send`): an answer that is written
  * in pieces is one record and one system call. From SEND_NOW bytes on it does not wait.
  *
+ * With TLS, a turn reads from all connections, then decrypts for all, encrypts for all, and writes to
+ * all: the kernel's TCP and the TLS library would evict each other from the instruction cache.
+ *
  * Progress of output is what the peer acknowledges. Successful writes do not show it: the kernel
  * takes megabytes at once, and asks for more only when a third of them has left. It is sampled from
  * the timer, so that a connection which is fast pays nothing for it.
@@ -229,22 +232,28 @@ static int write_buf(struct conn *c, struct buf *b)
     return 0;
 }
 
-/* Encrypts what is queued, as much as the engine takes, and sends. */
+/* Encrypts what is queued, as much as the engine takes. */
+static int encrypt_queued(struct conn *c)
+{
+    struct str left = buf_str(&c->out);
+    ssize_t n = tls_write(c->tls, left.p, left.n);
+    if (n < 0)
+        return (int)n;
+    buf_consume(&c->out, (size_t)n);
+    if (buf_len(&c->out) == 0)
+        buf_done(&c->out);
+    return 0;
+}
+
 static int flush_tls(struct conn *c)
 {
     for (;;) {
         int rc = write_buf(c, tls_output(c->tls));
         if (rc < 0 || buf_len(tls_output(c->tls)) || c->state < OPEN || !buf_len(&c->out))
             return rc;
-        struct str left = buf_str(&c->out);
-        ssize_t n = tls_write(c->tls, left.p, left.n);
-        if (n == -E_AGAIN)
-            return 0;
-        if (n < 0)
-            return (int)n;
-        buf_consume(&c->out, (size_t)n);
-        if (buf_len(&c->out) == 0)
-            buf_done(&c->out);
+        rc = encrypt_queued(c);
+        if (rc < 0)
+            return rc == -E_AGAIN ? 0 : rc;
     }
 }
 
@@ -362,6 +371,10 @@ int conn_write(struct conn *c, struct str bytes)
 static void on_send(void *ctx)
 {
     struct conn *c = ctx;
+    if (c->tls && c->state == OPEN && buf_len(&c->out) && !buf_len(tls_output(c->tls)) && encrypt_queued(c) == 0) {
+        loop_defer(c->loop, &c->send);
+        return;
+    }
     enter(c);
     int rc = flush(c);
     if (rc < 0)
@@ -467,7 +480,7 @@ static void shake(struct conn *c)
     on_opened(c);
 }
 
-static void input(struct conn *c, struct str bytes)
+static void input(struct conn *c, struct str bytes, bool socket_empty)
 {
     if (!c->tls) {
         deliver(c, bytes);
@@ -479,7 +492,9 @@ static void input(struct conn *c, struct str bytes)
     }
     if (c->state == HANDSHAKE)
         shake(c);
-    if (c->state == OPEN || c->state == FINISHING)
+    if (c->state == OPEN && socket_empty)
+        loop_defer(c->loop, &c->again);
+    else if (c->state == OPEN || c->state == FINISHING)
         drain_tls(c);
 }
 
@@ -511,6 +526,8 @@ static void read_some(struct conn *c)
 {
     char bytes[BULK_BYTES];
     const size_t step = c->bulk ? BULK_BYTES : READ_STEP;
+    if (c->tls && !list_empty(&c->again.link)) /* an error must not overtake what was read before */
+        return;
     for (int i = 0; i < READS_A_TURN && c->state != CLOSED && !c->paused && !c->peer_ended &&
                     !buf_len(&c->unread);
          i++) {
@@ -527,7 +544,7 @@ static void read_some(struct conn *c)
         }
         if (c->progress.kinds & CONN_RECEIVING)
             c->progress.last_ms = loop_now_ms(c->loop);
-        input(c, str_make(bytes, (size_t)n));
+        input(c, str_make(bytes, (size_t)n), (size_t)n < step);
         if ((size_t)n < step)
             return;
     }
@@ -592,7 +609,7 @@ static void on_timer(void *ctx)
     leave(c);
 }
 
-/* Bytes given back, and plain text that the TLS engine still holds after a pause. */
+/* Bytes given back, and what the TLS engine holds: from this turn, or from before a pause. */
 static void on_again(void *ctx)
 {
     struct conn *c = ctx;

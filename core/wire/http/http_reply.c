@@ -1,10 +1,8 @@
 /* The server's answers: heads, bodies fixed or chunked, hand-overs. See http_server.h. The framing
  * is HTTP/1.1's here; that of a stream is in http2.c. */
-#include <stdio.h>
-
 #include "wire/http/http2.h"
 
-enum { HEAD_MAX = 64 * 1024 };
+enum { HEAD_MAX = 64 * 1024, USUAL_HEAD = 512 };
 
 static void put_header(struct buf *b, const char *name, const char *value)
 {
@@ -66,6 +64,7 @@ void http_reply(struct http_request *r, int status, const struct http_header *he
         http2_reply(r, status, headers, header_count, length);
         return;
     }
+    (void)!buf_reserve(&b, USUAL_HEAD); /* the buffer tells */
     put_status(&b, status);
     buf_puts(&b, "Date: ");
     buf_append_str(&b, http_server_date(r->server));
@@ -106,8 +105,10 @@ void http_reply_write(struct http_request *r, struct str bytes)
         send(r, bytes);
         return;
     }
-    snprintf(size, sizeof size, "%zx\r\n", bytes.n);
-    send(r, str_of(size));
+    char *at = memcpy(size + sizeof size - 2, "\r\n", 2);
+    for (size_t n = bytes.n; n; n /= 16)
+        *--at = "0123456789abcdef"[n % 16];
+    send(r, str_make(at, (size_t)(size + sizeof size - at)));
     send(r, bytes);
     send(r, STR("\r\n"));
 }

@@ -299,8 +299,11 @@ static void send_close_notify(struct tls *t)
 static int peer_cert(const struct tls *t, struct cert_info *ret_info, struct err *err)
 {
     struct openssl_session *s = t->session;
-    if (s->peer) {
-        *ret_info = *s->peer;
+    if (s->peer) { /* for each request: the unused organizations are most of it */
+        const size_t rest = offsetof(struct cert_info, org_count);
+        memcpy(ret_info, s->peer,
+               offsetof(struct cert_info, orgs) + s->peer->org_count * sizeof s->peer->orgs[0]);
+        memcpy((char *)ret_info + rest, (const char *)s->peer + rest, sizeof *ret_info - rest);
         return 0;
     }
     X509 *cert = SSL_get0_peer_certificate(s->ssl);
