@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "codec/json.h"
 #include "front/front_int.h"
+#include "link/imsg_tail.h"
 
 static struct str id_key(const uint32_t *id)
 {
@@ -264,8 +265,8 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
         struct imsg_out m;
         size_t n = bytes.n < FRONT_CHUNK_BYTES ? bytes.n : FRONT_CHUNK_BYTES;
         imsg_begin(&m, c->front->buffer, LIMIT_IMSG_BYTES, FRONT_BODY, c->id);
-        imsg_put(&m, FRONT_TAG_BYTES, str_make(bytes.p, n));
-        (void)!role_link_send(c->front->control, &m);
+        imsg_put_tail_head(&m, FRONT_TAG_BYTES, n);
+        (void)!role_link_send_with_tail(c->front->control, &m, str_make(bytes.p, n));
         bytes.p += n;
         bytes.n -= n;
     }

@@ -3,6 +3,9 @@
  *
  *   RECEIVING --BODY_END--> ANSWERING --end--> (waits for its queue) --sent--> gone
  *
+ * A GET begins only after the messages that came with it have been read. One that is cancelled at once
+ * (the rapid reset of HTTP/2) then costs no response, which may be a megabyte.
+ *
  * Invariant: only a wide stream has more than FRONT_WINDOW_BYTES on their way, so it does not end before that
  * excess has been taken.
  */
@@ -11,8 +14,10 @@
 #include <sys/socket.h>
 
 #include "base/arena.h"
+#include "base/field.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "link/imsg_tail.h"
 #include "port/crypto.h"
 
 /* Bodies of requests that nobody has looked at yet, all clients together: who they are from is
@@ -27,6 +32,7 @@ enum { LINK_HIGH = 4 * 1024 * 1024 };
 struct front_stream {
     struct list link;
     struct list waiting_link; /* while `waiting` holds something */
+    struct list ready_link;   /* of a GET that is complete and has not begun */
     struct front_link *owner;
     uint32_t id;
     void *ctx;
@@ -43,7 +49,9 @@ struct front_link {
     struct role_link *link;
     const struct front_link_handlers *handlers;
     void *ctx;
-    struct list streams, waiting;
+    struct loop *loop;
+    struct list streams, waiting, ready;
+    struct loop_task begin_ready;
     struct map by_id;
     size_t body_bytes; /* of requests that are not complete yet */
     unsigned wide_count;
@@ -83,6 +91,7 @@ static void stream_free(struct front_stream *s)
     map_remove(&s->owner->by_id, id_key(&s->id));
     list_remove(&s->link);
     list_remove(&s->waiting_link);
+    list_remove(&s->ready_link);
     buf_done(&s->request);
     buf_done(&s->waiting);
     mem_free(s);
@@ -131,13 +140,13 @@ static void send_data(struct front_stream *s, struct str bytes)
     bool again = str_eq(bytes, str_make(k->last, k->last_size));
     begin(s, &m, again ? FRONT_DATA_AGAIN : FRONT_DATA);
     if (!again)
-        imsg_put(&m, FRONT_TAG_BYTES, bytes);
+        imsg_put_tail_head(&m, FRONT_TAG_BYTES, bytes.n);
     if (!again && bytes.n <= sizeof k->last) {
         memcpy(k->last, bytes.p, bytes.n);
         k->last_size = bytes.n;
     }
     s->on_the_way += bytes.n;
-    send_out(s, &m);
+    (void)!role_link_send_with_tail(k->link, &m, again ? STR("") : bytes); /* a dead link tells itself */
 }
 
 static void send_simple(struct front_stream *s, uint16_t type)
@@ -253,6 +262,7 @@ static void on_request(struct front_link *k, struct imsg_in *in)
     s->owner = k;
     s->id = in->id;
     list_init(&s->waiting_link);
+    list_init(&s->ready_link);
     list_push_back(&k->streams, &s->link);
     buf_init(&s->request, (size_t)LIMIT_BODY_BYTES + LIMIT_IMSG_BYTES);
     buf_init(&s->waiting, WAITING_MAX);
@@ -294,7 +304,9 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
     uint8_t tag;
     size_t groups = 0;
 
-    *r = (struct front_request){.method = "GET", .address = ""};
+    memset(r, 0, offsetof(struct front_request, headers));
+    r->method = "GET";
+    r->address = "";
     while (imsg_next(&in, &at, &tag, &bytes)) {
         switch (tag) {
         case FRONT_TAG_METHOD:
@@ -329,16 +341,24 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
         case FRONT_TAG_ADDRESS:
             r->address = text(a, bytes);
             break;
+        case FRONT_TAG_ISSUER:
+            r->issuer_id = field_u64(bytes);
+            break;
+        case FRONT_TAG_NOT_BEFORE:
+            r->not_before_s = field_u64(bytes);
+            break;
+        case FRONT_TAG_NOT_AFTER:
+            r->not_after_s = field_u64(bytes);
+            break;
+        case FRONT_TAG_ISSUED:
+            r->issued_s = (int64_t)field_u64(bytes);
+            break;
         default:
             break;
         }
     }
-    if (!r->user || !imsg_get_u64(&in, FRONT_TAG_ISSUER, &r->issuer_id) ||
-        !imsg_get_u64(&in, FRONT_TAG_NOT_BEFORE, &r->not_before_s) || !imsg_get_u64(&in, FRONT_TAG_NOT_AFTER, &r->not_after_s))
+    if (!r->user)
         r->not_after_s = 0;
-    uint64_t issued_s;
-    if (imsg_get_u64(&in, FRONT_TAG_ISSUED, &issued_s))
-        r->issued_s = (int64_t)issued_s;
     struct str all = buf_str(&s->request);
     r->body = str_make(all.p + s->head_size, all.n - s->head_size);
 }
@@ -364,7 +384,7 @@ static void on_body(struct front_stream *s, struct str bytes)
     buf_append_str(&s->request, bytes);
 }
 
-static void on_body_end(struct front_stream *s)
+static void begin_request(struct front_stream *s)
 {
     struct arena a CLEANUP_ARENA;
     struct front_request r;
@@ -383,6 +403,27 @@ static void on_body_end(struct front_stream *s)
     buf_init(&s->request, 0);
     s->owner->handlers->request(s->owner->ctx, s, &r);
     buf_done(&request);
+}
+
+static void begin_ready(void *ctx)
+{
+    struct front_link *k = ctx;
+    struct front_stream *s;
+    while ((s = LIST_FIRST(&k->ready, struct front_stream, ready_link))) {
+        list_remove(&s->ready_link);
+        begin_request(s);
+    }
+}
+
+static void on_body_end(struct front_stream *s)
+{
+    struct str method;
+    if (!field_get(buf_str(&s->request), FRONT_TAG_METHOD, &method) || !str_is(method, "GET")) {
+        begin_request(s);
+    } else if (list_empty(&s->ready_link)) {
+        list_push_back(&s->owner->ready, &s->ready_link);
+        loop_defer(s->owner->loop, &s->owner->begin_ready);
+    }
 }
 
 static void go_on(struct front_stream *s)
@@ -482,6 +523,9 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
     k->ctx = ctx;
     list_init(&k->streams);
     list_init(&k->waiting);
+    list_init(&k->ready);
+    k->loop = l;
+    loop_task_init(&k->begin_ready, begin_ready, k);
     k->buffer = mem_alloc(LIMIT_IMSG_BYTES);
     int rc = k->buffer ? role_link_new(l, fd, &link_handlers, k, &k->link) : -E_NOMEM;
     if (rc < 0) {
@@ -501,6 +545,7 @@ void front_link_free(struct front_link *k)
         return;
     while (!list_empty(&k->streams))
         cancel(LIST_FIRST(&k->streams, struct front_stream, link));
+    loop_task_cancel(&k->begin_ready);
     map_done(&k->by_id, NULL);
     role_link_free(k->link);
     mem_free(k->buffer);

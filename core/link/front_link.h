@@ -14,7 +14,6 @@ struct front_stream; /* one request; lives until its answer ended or `cancelled`
 struct front_request { /* views, valid during the callback */
     const char *method;
     struct str target;
-    struct http_header headers[FRONT_HEADERS];
     size_t header_count;
     const char *user;                     /* NULL: no acceptable client certificate */
     const char *groups[FRONT_GROUPS + 1]; /* NULL-terminated */
@@ -26,6 +25,7 @@ struct front_request { /* views, valid during the callback */
     const char *authorization;            /* the header's value, or NULL; not among headers */
     const char *address;
     struct str body; /* whole; at most LIMIT_BODY_BYTES, front refuses more */
+    struct http_header headers[FRONT_HEADERS]; /* last: not cleared beyond header_count */
 };
 
 struct front_link_handlers {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/field.h"
+#include "link/imsg_tail.h"
 
 enum { VERSION = 1, HEADER = 8 };
 
@@ -25,17 +26,24 @@ void imsg_begin(struct imsg_out *m, void *buffer, size_t size, uint16_t type, ui
     put_le(m->p + 4, id, 4);
 }
 
-void imsg_put(struct imsg_out *m, uint8_t tag, struct str bytes)
+void imsg_put_tail_head(struct imsg_out *m, uint8_t tag, size_t size_bytes)
 {
-    if (m->failed || bytes.n > m->size || m->size - m->n < FIELD_HEAD + bytes.n) {
+    if (m->failed || size_bytes > m->size || m->size - m->n < FIELD_HEAD + size_bytes) {
         m->failed = true;
         return;
     }
     m->p[m->n] = tag;
-    put_le(m->p + m->n + 1, bytes.n, 4);
-    if (bytes.n)
-        memcpy(m->p + m->n + FIELD_HEAD, bytes.p, bytes.n);
-    m->n += FIELD_HEAD + bytes.n;
+    put_le(m->p + m->n + 1, size_bytes, 4);
+    m->n += FIELD_HEAD;
+}
+
+void imsg_put(struct imsg_out *m, uint8_t tag, struct str bytes)
+{
+    imsg_put_tail_head(m, tag, bytes.n);
+    if (!m->failed && bytes.n) {
+        memcpy(m->p + m->n, bytes.p, bytes.n);
+        m->n += bytes.n;
+    }
 }
 
 void imsg_put_cstr(struct imsg_out *m, uint8_t tag, const char *s)
@@ -117,9 +125,14 @@ union control {
 
 int imsg_send(int sock, const struct imsg_out *m)
 {
+    return imsg_send_with_tail(sock, m, STR(""));
+}
+
+int imsg_send_with_tail(int sock, const struct imsg_out *m, struct str tail)
+{
     union control control;
-    struct iovec iov = {m->p, m->n};
-    struct msghdr h = {.msg_iov = &iov, .msg_iovlen = 1};
+    struct iovec iov[] = {{m->p, m->n}, {(char *)tail.p, tail.n}};
+    struct msghdr h = {.msg_iov = iov, .msg_iovlen = tail.n ? 2 : 1};
     if (m->failed)
         return -E_TOO_LARGE;
     if (m->fd_count) {

@@ -9,8 +9,9 @@
 
 #include "base/assert.h"
 #include "base/field.h"
+#include "link/imsg_tail.h"
 
-enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64 };
+enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64, SMALL_BATCH = 4096 };
 /* After this much the turn ends, so that what the handlers have written leaves before more piles up. */
 enum { BYTES_A_TURN = 96 * 1024 };
 /* From SEND_NOW queued bytes on nothing waits for the end of the turn. */
@@ -23,7 +24,7 @@ struct role_link {
     void *ctx;
     struct buf queue;
     struct loop_task broken, send;
-    unsigned char *buffer, *batch;
+    unsigned char *buffer;
     bool inside, freed, dead;
     bool queued; /* something was, and `drained` has not told yet that it has gone */
     int rc;
@@ -33,7 +34,6 @@ static void destroy(struct role_link *k)
 {
     ASSERT(!k->inside);
     mem_free(k->buffer);
-    mem_free(k->batch);
     mem_free(k);
 }
 
@@ -75,8 +75,8 @@ static int fail(struct role_link *k, int rc)
     return rc;
 }
 
-/* The front of the queue as one message, and how much of the queue that is. */
-static struct imsg_out gather(struct role_link *k, size_t *ret_taken)
+/* Sends the front of the queue as one message. */
+static int send_front(struct role_link *k)
 {
     struct str all = buf_str(&k->queue);
     struct imsg_out m;
@@ -88,27 +88,25 @@ static struct imsg_out gather(struct role_link *k, size_t *ret_taken)
         taken += FIELD_HEAD + size;
     }
     ASSERT(count > 0 && taken <= all.n);
-    *ret_taken = taken;
-    imsg_begin(&m, k->batch, LIMIT_IMSG_BYTES, BATCH, 0);
-    if (count == 1)
-        return (struct imsg_out){.p = (unsigned char *)all.p + FIELD_HEAD, .n = taken - FIELD_HEAD, .size = taken - FIELD_HEAD};
-    memcpy(m.p + m.n, all.p, taken);
-    m.n += taken;
-    return m;
+    unsigned char head[BATCH_HEADER];
+    imsg_begin(&m, head, sizeof head, BATCH, 0);
+    const size_t skipped = count == 1 ? FIELD_HEAD : 0; /* one alone may be too large for a batch */
+    m.n = count == 1 ? 0 : m.n;
+    int rc = imsg_send_with_tail(k->fd.fd, &m, str_make(all.p + skipped, taken - skipped));
+    if (rc == 0)
+        buf_consume(&k->queue, taken);
+    return rc;
 }
 
 /* Sends what is queued. -E_AGAIN: the kernel has no room, the loop tells when it has. */
 static int push(struct role_link *k)
 {
     while (buf_len(&k->queue)) {
-        size_t taken;
-        struct imsg_out m = gather(k, &taken);
-        int rc = imsg_send(k->fd.fd, &m);
+        int rc = send_front(k);
         if (rc == -E_AGAIN)
             loop_fd_set(k->loop, &k->fd, POLL_IN | POLL_OUT);
         if (rc < 0)
             return rc == -E_AGAIN ? rc : fail(k, rc);
-        buf_consume(&k->queue, taken);
     }
     buf_done(&k->queue);
     return 0;
@@ -189,14 +187,12 @@ int role_link_new(struct loop *l, int fd, const struct role_link_handlers *handl
                   struct role_link **ret_link)
 {
     struct role_link *k = mem_zalloc(sizeof *k);
-    unsigned char *buffer = mem_alloc(LIMIT_IMSG_BYTES), *batch = mem_alloc(LIMIT_IMSG_BYTES);
-    if (!k || !buffer || !batch) {
+    unsigned char *buffer = mem_alloc(LIMIT_IMSG_BYTES);
+    if (!k || !buffer) {
         mem_free(k);
         mem_free(buffer);
-        mem_free(batch);
         return -E_NOMEM;
     }
-    k->batch = batch;
     k->loop = l;
     k->handlers = handlers;
     k->ctx = ctx;
@@ -214,17 +210,38 @@ int role_link_new(struct loop *l, int fd, const struct role_link_handlers *handl
     return 0;
 }
 
+static void enqueue(struct role_link *k, const struct imsg_out *m, struct str tail)
+{
+    const size_t size = FIELD_HEAD + m->n + tail.n, after = buf_len(&k->queue) + size;
+    /* A batch that is not small gets its room at once, not by doubling. */
+    const bool grows = after > SMALL_BATCH && after < SEND_NOW;
+    char *to = buf_reserve(&k->queue, grows ? SEND_NOW - buf_len(&k->queue) : size);
+    if (!to)
+        return;
+    to[0] = BATCH_TAG;
+    put_le((unsigned char *)to + 1, size - FIELD_HEAD, 4);
+    memcpy(to + FIELD_HEAD, m->p, m->n);
+    if (tail.n)
+        memcpy(to + FIELD_HEAD + m->n, tail.p, tail.n);
+    buf_commit(&k->queue, size);
+}
+
 int role_link_send(struct role_link *k, const struct imsg_out *m)
+{
+    return role_link_send_with_tail(k, m, STR(""));
+}
+
+int role_link_send_with_tail(struct role_link *k, const struct imsg_out *m, struct str tail)
 {
     if (k->dead || k->freed)
         return -E_CLOSED;
     if (m->failed)
         return -E_TOO_LARGE;
     bool full = k->fd.events & POLL_OUT;
-    if (!full && (m->fd_count || m->n + buf_len(&k->queue) >= SEND_NOW)) {
+    if (!full && (m->fd_count || m->n + tail.n + buf_len(&k->queue) >= SEND_NOW)) {
         int rc = push(k);
         if (rc == 0)
-            rc = imsg_send(k->fd.fd, m);
+            rc = imsg_send_with_tail(k->fd.fd, m, tail);
         if (rc != -E_AGAIN)
             return rc < 0 ? fail(k, rc) : 0;
         loop_fd_set(k->loop, &k->fd, POLL_IN | POLL_OUT);
@@ -232,7 +249,7 @@ int role_link_send(struct role_link *k, const struct imsg_out *m)
     }
     if (m->fd_count)
         return -E_AGAIN;
-    field_put(&k->queue, BATCH_TAG, str_make(m->p, m->n));
+    enqueue(k, m, tail);
     if (k->queue.failed)
         return fail(k, -E_TOO_LARGE);
     k->queued = true;

@@ -170,12 +170,22 @@ def attack(c, what):
     return frames
 
 
+def config_maps_read(c):
+    lines = c.request("GET", "/metrics")[2].decode().splitlines()
+    return sum(float(line.split()[-1]) for line in lines
+               if line.startswith("apiserver_request_total") and '"configmaps"' in line and '"GET"' in line)
+
+
 def rapid_reset(c):
+    """A thousand resets are allowed. Only those that get to `control` later than their request cost a response."""
     def flood(x):
         for i in range(20000):
             x.s.sendall(x.frame(HEADERS, END_STREAM | END_HEADERS, 2 * i + 1, head(b"/api/v1/namespaces/default/configmaps/big")) +
                         x.frame(RST, 0, 2 * i + 1, struct.pack(">I", 8)))
+    before = config_maps_read(c)
     attack(c, flood)
+    served = config_maps_read(c) - before
+    expect(before > 0 and served < 100, f"{served} requests were served although they were reset")
 
 
 def continuation_flood(c):
