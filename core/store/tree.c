@@ -341,14 +341,15 @@ bool tree_range(const struct tree_node *root, struct str from, struct str to,
 {
     if (!root)
         return true;
-    unsigned at = root->leaf ? lower_bound(root, from) : child_of(root, from);
-    for (; at < root->count; at++) {
-        if (root->leaf && at + PREFETCHED < root->count)
-            __builtin_prefetch(root->values[at + PREFETCHED]->bytes);
-        if (to.n && str_cmp(store_value_key(root->values[at]), to) >= 0)
-            return true;
+    /* Only the nodes at the two ends of the range compare keys: each is a cache miss. */
+    const unsigned first = !from.n ? 0 : root->leaf ? lower_bound(root, from) : child_of(root, from);
+    const unsigned end = to.n ? lower_bound(root, to) : root->count;
+    for (unsigned at = first; at < end; at++) {
+        if (root->leaf && at + PREFETCHED < end)
+            __builtin_prefetch(root->values[at + PREFETCHED]);
         bool more = root->leaf ? fn(ctx, root->values[at])
-                               : tree_range(root->children[at], from, to, fn, ctx);
+                               : tree_range(root->children[at], at == first ? from : STR(""),
+                                            at + 1 == end ? to : STR(""), fn, ctx);
         if (!more)
             return false;
     }
