@@ -26,6 +26,7 @@
 #include "api/status.h"
 #include "api/verbs/list_items.h"
 #include "api/verbs/node_pods.h"
+#include "api/verbs/write_release.h"
 #include "api/write.h"
 #include "base/assert.h"
 #include "base/mem_cache.h"
@@ -258,6 +259,8 @@ void request_leave(struct api_request *r)
     ASSERT(r->entered > 0);
     if (--r->entered == 0 && r->ended && !r->in_store)
         request_free(r);
+    else if (r->entered == 0 && r->in_store)
+        write_release_trees(r);
 }
 
 void request_end(struct api_request *r)

@@ -136,6 +136,15 @@ bool resource_connects(const struct schema_resource *res)
                    cstr_eq(schema_resource_name(res), "pods/log"));
 }
 
+/* Most requests: /api/v1/namespaces/NS/RESOURCE/NAME, or less. */
+static bool ends_before_subresource(struct str path)
+{
+    size_t slashes = 0;
+    for (size_t i = 0; i < path.n; i++)
+        slashes += path.p[i] == '/';
+    return slashes <= 6 && str_starts(path, STR("/api/v1/namespaces/"));
+}
+
 bool api_target_connects(struct str target)
 {
     struct arena a CLEANUP_ARENA;
@@ -145,7 +154,8 @@ bool api_target_connects(struct str target)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     if (mark >= 0)
         target.n = (size_t)mark;
-    if (url_parse(&a, "GET", target, &u, &err) < 0 || !u.subresource.n)
+    if (ends_before_subresource(target) || url_parse(&a, "GET", target, &u, &err) < 0 ||
+        !u.subresource.n)
         return false;
     const char *name = arena_printf(&a, STR_FMT "/" STR_FMT, STR_ARG(u.resource), STR_ARG(u.subresource));
     return name && resource_connects(schema_resource_find(u.group, u.version, str_of(name)));

@@ -4,7 +4,14 @@
 #include "api/crd/crd.h"
 #include "codec/names.h"
 
+/* The most requested come first. */
 static const struct kind *const own[] = {
+    &kind_pod,
+    &kind_event,
+    &kind_lease,
+    &kind_config_map,
+    &kind_node,
+    &kind_secret,
     &kind_api_service,
     &kind_flow_schema,
     &kind_priority_level,
@@ -26,22 +33,16 @@ static const struct kind *const own[] = {
     &kind_resource_claim,
     &kind_resource_claim_template,
     &kind_resource_slice,
-    &kind_pod,
     &kind_deployment,
     &kind_replicaset,
     &kind_replication_controller,
     &kind_stateful_set,
     &kind_daemon_set,
     &kind_service,
-    &kind_config_map,
-    &kind_secret,
     &kind_namespace,
-    &kind_node,
     &kind_service_account,
-    &kind_lease,
     &kind_endpoints,
     &kind_endpoint_slice,
-    &kind_event,
     &kind_priority_class,
     &kind_job,
     &kind_cron_job,

@@ -88,6 +88,7 @@ static void bind(struct api_request *r)
         fail_invalid(w);
         return;
     }
+    w->subresource = "binding";
     if (write_load(w) != 0)
         return;
     struct str has = json_path_str(w->old, "spec.nodeName");
@@ -110,7 +111,6 @@ static void bind(struct api_request *r)
                  STR_ARG(w->name));
         refuse_binding(r, w->name, why);
     } else {
-        w->subresource = "binding";
         w->object = json_clone_nodes(w->a, w->old);
         set_condition(w, "PodScheduled", "True");
         w->view = binding;

@@ -12,6 +12,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/write_release.h"
 #include "api/write.h"
 #include "codec/json_lazy.h"
 #include "codec/time.h"
@@ -19,6 +20,7 @@
 
 /* One of those that contend for a quota gets through each time, in the order in which they came. */
 enum { CHARGES_MOST = 2 * LIMIT_CONNECTIONS };
+enum { USUAL_ARENA_BYTES = 60 * 1024 }; /* enough for most pods */
 
 static void attempt(struct api_request *r);
 
@@ -45,8 +47,10 @@ struct write *write_new(struct api_request *r, const struct schema_resource *mai
                         struct str ns, struct str name)
 {
     write_done(r);
+    char *room = arena_alloc(&r->work, USUAL_ARENA_BYTES); /* one chunk instead of many */
+    r->work.at = room ? room : r->work.at;
     struct write *w = arena_alloc(&r->work, sizeof *w);
-    if (!w) {
+    if (r->work.failed) {
         fail_memory(r);
         return NULL;
     }
@@ -75,6 +79,12 @@ static bool make_key(struct write *w)
     return w->key.p != NULL;
 }
 
+/* A binding sets nothing that has defaults or another spelling, so the rest of the pod is not read. */
+static bool keeps_text(const struct write *w)
+{
+    return cstr_eq(w->subresource, "binding") && !w->api->general_path;
+}
+
 int write_load(struct write *w)
 {
     if (!make_key(w))
@@ -91,7 +101,7 @@ int write_load(struct write *w)
     /* Stored by an earlier version it may lack what this one writes: that is no change. */
     const struct schema_type *type = schema_resource_type(w->resource);
     struct json *managed = managed_detach(w->old);
-    if (rc == 0 && type)
+    if (rc == 0 && type && !keeps_text(w))
         rc = schema_check(w->a, type, w->old, SCHEMA_IGNORE, NULL, NULL);
     managed_attach(w->old, managed);
     return rc < 0 ? fail_code(w->r, rc, NULL) : 0;
@@ -230,6 +240,7 @@ static void charge(struct write *w);
 static void on_stored(struct api_request *r, const struct store_result *result)
 {
     struct write *w = r->write;
+    r->on_stored = NULL; /* see write_release_trees */
     quota_flight_end(w, result->rc == 0);
     if (result->rc == 0) {
         w->on_done(w, write_bytes(w), w->removes ? w->current->mod_revision : result->revision);
@@ -262,6 +273,31 @@ static void submit(struct write *w)
     }
     if (write_submit(w, own, on_stored) == 0)
         quota_flight_begin(w);
+}
+
+void write_release_trees(struct api_request *r)
+{
+    struct write *w = r->write;
+    struct arena small;
+    if (r->on_stored != on_stored || !w || !w->object || w->charged || w->stored_form || w->api->general_path)
+        return;
+    arena_init(&small, r->work.cap_bytes);
+    struct write *kept = arena_alloc(&small, sizeof *kept);
+    const struct str name = arena_str(&small, w->name);
+    if (small.failed) {
+        arena_done(&small);
+        return;
+    }
+    hooks_release(w);
+    *kept = (struct write){.r = r, .api = w->api, .a = w->a, .kind = w->kind, .resource = w->resource, .name = name,
+                           .current = w->current, .subresource = w->subresource, .is_create = w->is_create,
+                           .applied = w->applied, .own_compares = w->own_compares,
+                           .wanted_revision = w->wanted_revision, .generated_name = w->generated_name,
+                           .status = w->status, .stored = w->stored, .own_form = w->own_form, .removes = w->removes,
+                           .on_done = w->on_done, .again = w->again};
+    arena_done(&r->work);
+    r->work = small;
+    r->write = kept;
 }
 
 /* Only what quotas say is decided again on a conflict with one of them. */
@@ -300,6 +336,8 @@ static int settle(struct write *w)
         if (!w->subresource[0] && (w->kind->flags & KIND_STATUS))
             take(w, w->object, w->old, "status");
     }
+    if (keeps_text(w))
+        return 0;
     if (type && schema_default(w->a, type, w->object) < 0)
         return fail_memory(w->r);
     if (w->kind->set_defaults)

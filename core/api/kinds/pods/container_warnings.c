@@ -38,7 +38,8 @@ static void warn_profile(struct write *w, const struct field *f, const struct js
                          const char *since)
 {
     const struct json *annotations = json_path(template, "metadata.annotations");
-    const char *key = arena_printf(w->a, "%s%s", prefix, json_path_cstr(container, "name"));
+    const struct str parts[] = {str_of(prefix), json_path_str(container, "name")};
+    const char *key = annotations ? arena_join(w->a, parts, 2).p : NULL;
     if (!key || !json_get(annotations, key) ||
         !json_absent(json_get(json_get(container, "securityContext"), member)))
         return;

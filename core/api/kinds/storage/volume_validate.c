@@ -271,46 +271,25 @@ static void check_source(struct field_errors *e, const struct field *f, const ch
 
 static void check_volume(struct field_errors *e, const struct field *f, const struct json *volume)
 {
-    static const char *const kinds[] = {"emptyDir",
-                                        "hostPath",
-                                        "gitRepo",
-                                        "gcePersistentDisk",
-                                        "awsElasticBlockStore",
-                                        "secret",
-                                        "nfs",
-                                        "iscsi",
-                                        "glusterfs",
-                                        "flocker",
-                                        "persistentVolumeClaim",
-                                        "rbd",
-                                        "cinder",
-                                        "cephfs",
-                                        "quobyte",
-                                        "downwardAPI",
-                                        "fc",
-                                        "flexVolume",
-                                        "configMap",
-                                        "azureFile",
-                                        "vsphereVolume",
-                                        "photonPersistentDisk",
-                                        "portworxVolume",
-                                        "azureDisk",
-                                        "storageos",
-                                        "projected",
-                                        "scaleIO",
-                                        "csi",
-                                        "ephemeral",
-                                        "image"};
+    static const struct str kinds[] = {
+        STR("emptyDir"), STR("hostPath"), STR("gitRepo"), STR("gcePersistentDisk"),
+        STR("awsElasticBlockStore"), STR("secret"), STR("nfs"), STR("iscsi"), STR("glusterfs"),
+        STR("flocker"), STR("persistentVolumeClaim"), STR("rbd"), STR("cinder"), STR("cephfs"),
+        STR("quobyte"), STR("downwardAPI"), STR("fc"), STR("flexVolume"), STR("configMap"),
+        STR("azureFile"), STR("vsphereVolume"), STR("photonPersistentDisk"), STR("portworxVolume"),
+        STR("azureDisk"), STR("storageos"), STR("projected"), STR("scaleIO"), STR("csi"),
+        STR("ephemeral"), STR("image")};
     bool any = false;
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        const struct json *source = json_get(volume, kinds[i]);
+        const struct json *source = json_get_str(volume, kinds[i]);
+        const char *kind = kinds[i].p;
         if (json_absent(source))
             continue;
         if (any)
-            field_forbidden(e, FIELD(f, cstr_eq(kinds[i], "cephfs") ? "cephFS" : kinds[i]),
+            field_forbidden(e, FIELD(f, cstr_eq(kind, "cephfs") ? "cephFS" : kind),
                             "may not specify more than 1 volume type");
         else
-            check_source(e, FIELD(f, kinds[i]), kinds[i], source);
+            check_source(e, FIELD(f, kind), kind, source);
         any = true;
     }
     if (portal_too_long(volume, json_path_str(volume, "name")))

@@ -74,6 +74,15 @@ static const char *random_managed_fields(struct game *g)
         ",'managedFields':[" ENTRY("m1", "v1", "{'wrong':{}}") "]");
 }
 
+/* Those that admission or the pod's own rules add to after the defaults. */
+static const char *random_pod_fields(struct game *g)
+{
+    return PICK(g, "", "", ",'automountServiceAccountToken':false", ",'hostNetwork':true",
+                ",'priorityClassName':'system-node-critical'",
+                ",'tolerations':[{'operator':'Exists'}]", ",'resources':{'limits':{'cpu':'1.5'}}",
+                ",'volumes':[{'name':'v'}]");
+}
+
 static const char *random_status(struct game *g)
 {
     return PICK(g, "'phase':'Running'", "'phase':'Pending','message':null", "'message':'a & b'",
@@ -98,8 +107,8 @@ static struct request random_pod_request(struct game *g)
             pods,
             NULL,
             NULL,
-            arena_printf(g->a, "{'metadata':{'name':'@'%s%s},'spec':{'containers':[%s]}}", meta,
-                         managed, container),
+            arena_printf(g->a, "{'metadata':{'name':'@'%s%s},'spec':{'containers':[%s]%s}}", meta,
+                         managed, container, random_pod_fields(g)),
             false};
     case 2:
         return (struct request){
