@@ -21,9 +21,11 @@
  */
 #include <fcntl.h>
 #include <nghttp2/nghttp2.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "client/https.h"
@@ -33,6 +35,7 @@
 #include "port/crypto.h"
 #include "port/file.h"
 #include "wire/conn.h"
+#include "wire/http/http1.h"
 
 enum { MAX_SAMPLES = 4 * 1000 * 1000, OBJECT_BYTES = 1000, OBJECTS = 1000, TEXT = 65536, OPENING = 16, BURST_CLIENTS = 8 };
 enum { ROUND_MS = 2000, PATIENCE_S = 900, BIND_CLIENTS = 64, BIND_WATCHES_MAX = 100, QUIET_EVENTS = 20, BURST_EVENTS = 40, EVENTS_MAX = QUIET_EVENTS + BURST_EVENTS };
@@ -65,7 +68,9 @@ struct bench {
 
 struct worker {
     struct bench *bench;
-    struct client client;
+    struct conn *conn; /* NULL until its first request */
+    struct http1 *parser;
+    bool busy;
     enum kind kind;
     int64_t began_ns;
     int status;
@@ -142,10 +147,10 @@ static double own_cpu(void)
 
 static void next(struct worker *w);
 
-static void on_head(void *ctx, int status)
+static void on_head(void *ctx, const struct http_head *head)
 {
     struct worker *w = ctx;
-    w->status = status;
+    w->status = head->status;
 }
 
 /* Counted and dropped: keeping a list would cost this side more than sending it costs the server. */
@@ -155,17 +160,72 @@ static void on_body(void *ctx, struct str bytes)
     w->bench->bytes += bytes.n;
 }
 
-static void on_end(void *ctx, int rc, const char *message)
+static void on_end(void *ctx)
 {
     struct worker *w = ctx;
     struct bench *b = w->bench;
-    if (rc < 0 || w->status >= 300) {
+    w->busy = false;
+    if (w->status >= 300) {
         if (b->failures++ == 0)
-            fprintf(stderr, "api_bench: a request failed: %d %s\n", w->status, rc < 0 ? message : "");
+            fprintf(stderr, "api_bench: a request failed: %d\n", w->status);
     } else if (w->kind != CHANGE && b->sample_count < MAX_SAMPLES) {
         b->samples[b->sample_count++] = now_ns(b) - w->began_ns;
     }
     next(w);
+}
+
+static void on_data(void *ctx, struct str bytes)
+{
+    struct worker *w = ctx;
+    struct err err;
+    bool upgraded;
+    for (size_t taken; bytes.n; bytes = str_make(bytes.p + taken, bytes.n - taken))
+        if (http1_feed(w->parser, bytes, &taken, &upgraded, &err) < 0)
+            die("a response", err.text);
+}
+
+static void on_closed(void *ctx, int rc, const char *message)
+{
+    struct worker *w = ctx;
+    if (w->busy)
+        die("a connection ended", rc < 0 ? message : "the server closed it");
+    conn_free(w->conn);
+    http1_free(w->parser);
+    w->conn = NULL;
+}
+
+static void on_opened(void *ctx)
+{
+    if (conn_write(((struct worker *)ctx)->conn, STR("")) < 0) /* sends the request that has waited */
+        die("request", "cannot be sent");
+}
+
+/* The generator shares the CPUs with the server, so it has no client library: a worker keeps one connection. */
+static void send_request(struct worker *w, const struct client_request *r)
+{
+    static const struct conn_handlers handlers = {on_opened, on_data, NULL, on_closed};
+    static const struct http1_handlers parser = {on_head, on_body, on_end};
+    struct bench *b = w->bench;
+    const struct conn_options o = {.loop = b->loop, .net = net_socket(), .tls = b->tls, .server_name = "127.0.0.1",
+                                   .bulk = true, .handlers = &handlers, .ctx = w};
+    if (!w->conn && (http1_new(false, &parser, w, &w->parser) < 0 || conn_connect(&o, &b->server, &w->conn) < 0))
+        die("request", "cannot connect");
+    char room[1024];
+    struct buf head = {.data = room, .cap = sizeof room, .max_bytes = sizeof room};
+    const char *parts[] = {r->method, " ", r->path, " HTTP/1.1\r\nHost: 127.0.0.1\r\nUser-Agent: bench\r\nAccept: ",
+                           r->accept ? r->accept : "application/json"};
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        buf_puts(&head, parts[i]);
+    if (r->body.n) {
+        buf_puts(&head, "\r\nContent-Type: ");
+        buf_puts(&head, r->content_type ? r->content_type : "application/json");
+        buf_puts(&head, "\r\nContent-Length: ");
+        buf_put_u64(&head, r->body.n);
+    }
+    buf_puts(&head, "\r\n\r\n");
+    w->busy = true;
+    if (head.failed || conn_write(w->conn, buf_str(&head)) < 0 || conn_write(w->conn, r->body) < 0)
+        die("request", "cannot be sent");
 }
 
 static void put_config_map(struct bench *b, struct buf *body)
@@ -247,13 +307,13 @@ static void next(struct worker *w)
     }
     if (b->left != UINT64_MAX)
         b->left--;
-    snprintf(path, sizeof path, "/api/v1/namespaces/default/configmaps");
     if (w->kind == CHANGE) {
-        snprintf(path, sizeof path, WATCHED);
+        r.path = WATCHED;
         if (b->changes < EVENTS_MAX)
             b->sent_ns[b->changes++] = w->began_ns;
         put_config_map(b, &body);
     } else if (w->kind == CREATE) {
+        r.path = "/api/v1/namespaces/default/configmaps";
         put_config_map(b, &body);
     } else if (w->kind == POD || w->kind == BOUND_POD) {
         r.path = "/api/v1/namespaces/default/pods";
@@ -273,10 +333,7 @@ static void next(struct worker *w)
         r.accept = b->accept;
     }
     r.body = buf_str(&body);
-    static const struct client_handlers handlers = {on_head, on_body, on_end, NULL};
-    struct client_call *call;
-    if (w->client.ops->send(w->client.self, &r, &handlers, w, &call) < 0)
-        die("request", "out of memory");
+    send_request(w, &r);
 }
 
 static struct client new_client(struct bench *b)
@@ -674,7 +731,7 @@ static void one_round(struct bench *b, const char *name)
     else if (strncmp(name, "bind:", 5) == 0)
         bind_round(b, name, n);
     else if (strncmp(name, "seconds:", 8) == 0)
-        printf("%s\tms\t%lld\n", name, (long long)(b->round_ms = (int64_t)n * 1000));
+        printf("%s\tms\t%lld\n", name, (long long)(b->round_ms = (int64_t)(strtod(value, NULL) * 1000)));
     else if (strncmp(name, "serial:", 7) == 0)
         printf("%s\tnext\t%llu\n", name, (unsigned long long)(b->serial = n));
     else if (strncmp(name, "watch:", 6) == 0)
@@ -703,10 +760,11 @@ int main(int argc, char **argv)
     memset(b.body, 'x', OBJECT_BYTES);
     b.pids = argv[2];
     read_config(&b, &a, argv[1]);
-    for (size_t i = 0; i < b.worker_count; i++) {
+    for (size_t i = 0; i < b.worker_count; i++)
         b.workers[i].bench = &b;
-        b.workers[i].client = new_client(&b);
-    }
+    /* A response does not interrupt a server that has more of them to write. */
+    if (syscall(SYS_sched_setscheduler, 0, SCHED_BATCH, &(struct sched_param){0}) != 0)
+        die("setting up", "cannot set the scheduling policy");
     for (int i = 3; i < argc; i++)
         one_round(&b, argv[i]);
     return 0;
