@@ -12,9 +12,10 @@
 #include "base/limits.h"
 #include "codec/json_index.h"
 #include "codec/json_lazy.h"
+#include "schema/merged_list.h"
 #include "schema/schema_int.h"
 
-enum { MERGED_MOST = 8192, DEPTH_MOST = 2 * LIMIT_JSON_DEPTH };
+enum { DEPTH_MOST = 2 * LIMIT_JSON_DEPTH };
 
 #define DIRECTIVE     "$patch"
 #define DELETE_PREFIX "$deleteFromPrimitiveList/"
@@ -41,54 +42,6 @@ static int fail(struct merger *m, const char *what, struct str name)
                    (int)(name.n < 120 ? name.n : 120), name.p ? name.p : "");
 }
 
-static int fail_too_long(struct merger *m, struct str name)
-{
-    return err_set(m->err, E_TOO_LARGE, "%.*s: a strategic merge patch cannot merge lists of more than %d elements: "
-                   "use server-side apply, a JSON patch or an update", (int)(name.n < 120 ? name.n : 120), name.p,
-                   MERGED_MOST);
-}
-
-/* What identifies an element: its merge key's value, or itself when the list is of plain values. */
-static const struct json *identity(const struct json *e, const char *key)
-{
-    return *key ? json_get(e, key) : e;
-}
-
-static bool same(const struct json *a, const struct json *b, const char *key)
-{
-    const struct json *x = identity(a, key), *y = identity(b, key);
-    return x && y && json_equal(x, y);
-}
-
-static struct json *find(const struct json *list, const struct json *like, const char *key)
-{
-    for (struct json *e = json_first(list); e; e = e->next)
-        if (same(e, like, key))
-            return e;
-    return NULL;
-}
-
-static int64_t position(const struct json *list, const struct json *like, const char *key)
-{
-    int64_t at = 0;
-    for (struct json *e = json_first(list); e; e = e->next, at++)
-        if (same(e, like, key))
-            return at;
-    return -1;
-}
-
-static void remove_matching(struct json *list, const struct json *like, const char *key)
-{
-    uint32_t at = 0;
-    for (struct json *e = json_first(list), *next; e; e = next) {
-        next = e->next;
-        if (same(e, like, key))
-            json_remove_at(list, at);
-        else
-            at++;
-    }
-}
-
 /* Takes the first element off a list; NULL when it is empty. */
 static struct json *shift(struct json *list)
 {
@@ -99,84 +52,41 @@ static struct json *shift(struct json *list)
 }
 
 /*
- * Order of a merged list: `named` (in the patch's order) with `others` (in the server's) put before
- * the first named element that stood behind them on the server.
- */
-static void interleave(struct merger *m, struct json *named, struct json *others,
-                       const struct json *server, const char *key, struct json *into)
-{
-    while (json_first(named) || json_first(others)) {
-        bool from_others = !json_first(named);
-        if (json_first(named) && json_first(others)) {
-            int64_t left = position(server, json_first(others), key);
-            int64_t right = position(server, json_first(named), key);
-            from_others = left >= 0 && right >= 0 && left < right;
-        }
-        json_append(m->arena, into, shift(from_others ? others : named));
-    }
-}
-
-static int reorder(struct merger *m, struct json *merged, const struct json *order,
-                   const struct json *server, const char *key)
-{
-    struct json *named = json_new(m->arena, JSON_ARRAY), *others = json_new(m->arena, JSON_ARRAY);
-    if (!named || !others)
-        return fail_memory(m);
-    for (const struct json *o = json_first(order); o; o = o->next) {
-        int64_t at = position(merged, o, key);
-        if (at < 0)
-            continue;
-        struct json *e = json_at(merged, (uint32_t)at);
-        json_remove_at(merged, (uint32_t)at);
-        json_append(m->arena, named, e);
-    }
-    for (struct json *e = shift(merged); e; e = shift(merged))
-        json_append(m->arena, others, e);
-    interleave(m, named, others, server, key, merged);
-    return 0;
-}
-
-/*
  * Carries out and takes out the elements of a patch that are directives. *ret_replace: the whole
  * list is replaced by what is left of the patch.
  */
-static int list_directives(struct merger *m, struct json *list, struct json *patch, const char *key,
+static int list_directives(struct merger *m, struct merged_list *list, struct json *patch, const char *key,
                            bool *ret_replace)
 {
-    uint32_t at = 0;
     *ret_replace = false;
-    for (struct json *e = json_first(patch), *next; e; e = next) {
-        struct json *directive = json_get(e, DIRECTIVE);
+    for (uint32_t left = json_count(patch); left > 0; left--) {
+        struct json *e = shift(patch), *directive = json_get(e, DIRECTIVE);
         struct str what = json_str(directive);
-        next = e->next;
         if (!directive || str_is(what, "merge")) {
             json_remove(e, DIRECTIVE);
-            at++;
-            continue;
-        }
-        if (str_is(what, "replace")) {
+            json_append(m->arena, patch, e);
+        } else if (str_is(what, "replace")) {
             *ret_replace = true;
         } else if (!str_is(what, "delete")) {
             return fail(m, "unknown $patch directive", what);
-        } else if (!identity(e, key)) {
+        } else if (!json_get(e, key)) {
             return fail(m, "an element to delete lacks the merge key", str_of(key));
         } else {
-            remove_matching(list, e, key);
+            merged_list_remove(list, e);
         }
-        json_remove_at(patch, at);
     }
     return 0;
 }
 
-static int merge_element(struct merger *m, const struct schema_type *type, struct json *list,
+static int merge_element(struct merger *m, const struct schema_type *type, struct merged_list *list,
                          struct json *element, const char *key)
 {
     struct json *merged, *there = NULL;
     if (!json_is(element, JSON_OBJECT))
         return fail(m, "an element of a list of objects is not an object; merge key", str_of(key));
-    if (!identity(element, key))
+    if (!json_get(element, key))
         return fail(m, "an element lacks the merge key", str_of(key));
-    there = find(list, element, key);
+    there = merged_list_find(list, element);
     struct json *on = there ? there : json_new(m->arena, JSON_OBJECT);
     if (!on)
         return fail_memory(m);
@@ -184,23 +94,23 @@ static int merge_element(struct merger *m, const struct schema_type *type, struc
     if (rc)
         return rc;
     if (!there) /* elements with a directive are gone by now, so merged is `on` */
-        json_append(m->arena, list, merged);
+        merged_list_append(list, merged);
     return 0;
 }
 
-/* order may be NULL: then the patch itself gives it. */
+/* order may be NULL: then the patch itself gives it. patch may be NULL: only the order changes. */
 static int merge_list(struct merger *m, const struct schema_field *f, struct json *list,
                       struct json *patch, const struct json *order)
 {
     const char *key = schema_field_patch_key(f);
+    struct merged_list merged;
     bool replace = false;
-    if (json_count(list) + json_count(patch) + json_count(order) > MERGED_MOST)
-        return fail_too_long(m, str_of(schema_field_name(f)));
-    struct json *server = json_clone_nodes(m->arena, list);
-    struct json *patch_order = json_clone_nodes(m->arena, patch);
-    if (!server || !patch_order)
+    order = order ? order : patch;
+    if (merged_list_init(&merged, m->arena, list, key, json_count(patch) + json_count(order)) < 0)
         return fail_memory(m);
-    int rc = *key ? list_directives(m, list, patch, key, &replace) : 0;
+    for (const struct json *o = json_first(order); o; o = o->next)
+        merged_list_name(&merged, o);
+    int rc = *key ? list_directives(m, &merged, patch, key, &replace) : 0;
     if (rc)
         return rc;
     if (replace) {
@@ -209,11 +119,13 @@ static int merge_list(struct merger *m, const struct schema_field *f, struct jso
     }
     for (struct json *e = shift(patch); e && rc == 0; e = rc ? NULL : shift(patch)) {
         if (*key)
-            rc = merge_element(m, schema_field_type(f), list, e, key);
-        else if (!find(list, e, key))
-            json_append(m->arena, list, e);
+            rc = merge_element(m, schema_field_type(f), &merged, e, key);
+        else if (!merged_list_find(&merged, e))
+            merged_list_append(&merged, e);
     }
-    return rc ? rc : reorder(m, list, order ? order : patch_order, server, key);
+    if (rc == 0)
+        merged_list_finish(&merged);
+    return rc;
 }
 
 static int apply_retain_keys(struct merger *m, struct json_index *members, struct json *patch)
@@ -249,11 +161,14 @@ static int apply_deletions(struct merger *m, struct json_index *members,
     struct json *list = json_index_get(members, name);
     if (!json_is(directive, JSON_ARRAY))
         return fail(m, "not a list:", directive->key);
-    if (json_count(list) + json_count(directive) > MERGED_MOST)
-        return fail_too_long(m, name);
-    if (json_is(list, JSON_ARRAY))
-        for (const struct json *v = json_first(directive); v; v = v->next)
-            remove_matching(list, v, "");
+    if (!json_is(list, JSON_ARRAY))
+        return 0;
+    struct merged_list rest;
+    if (merged_list_init(&rest, m->arena, list, "", 0) < 0)
+        return fail_memory(m);
+    for (const struct json *v = json_first(directive); v; v = v->next)
+        merged_list_remove(&rest, v);
+    merged_list_finish(&rest);
     return 0;
 }
 
@@ -271,10 +186,7 @@ static int apply_order(struct merger *m, const struct schema_type *type, struct 
         return fail(m, "$setElementOrder for a list that is not merged:", name);
     if (json_get_str(patch, name) || !json_is(list, JSON_ARRAY))
         return 0; /* merge_list takes care of it */
-    if (json_count(list) + json_count(order) > MERGED_MOST)
-        return fail_too_long(m, name);
-    struct json *server = json_clone_nodes(m->arena, list);
-    return server ? reorder(m, list, order, server, schema_field_patch_key(f)) : fail_memory(m);
+    return merge_list(m, f, list, NULL, order);
 }
 
 /* One ordinary member of the patch; value is taken out of the patch already. */

@@ -416,16 +416,15 @@ static void all_labels_of_a_cell_are_shown(void **state)
                  arena_printf(&arena, "a|||%sz=v", cell));
 }
 
-static void lists_too_long_to_merge_are_named(void **state)
+/* A pod may have two variables of one name. */
+static void elements_with_one_merge_key_stay_apart(void **state)
 {
-    struct json *patch = parse_yaml("{metadata: {finalizers: []}}"), *merged;
+    static const char pod[] = "{spec: {containers: [{name: a, image: x}, {name: b}, {name: a, image: z}]}}";
     (void)state;
-    for (int i = 0; i < 8193; i++)
-        json_append(&arena, json_path(patch, "metadata.finalizers"), json_new_cstr(&arena, "x"));
-    assert_int_equal(schema_strategic_merge(&arena, schema_type_of_kind(STR(""), STR("v1"), STR("Pod")),
-                                            parse_yaml("{}"), patch, &merged, &err), -E_TOO_LARGE);
-    assert_string_equal(err.text, "finalizers: a strategic merge patch cannot merge lists of more than 8192 elements: "
-                                  "use server-side apply, a JSON patch or an update");
+    expect_merged("Pod", pod, "{spec: {containers: [{name: c}, {name: a, image: w}]}}",
+                  "{spec: {containers: [{name: c}, {name: a, image: w}, {name: b}, {name: a, image: z}]}}");
+    expect_merged("Pod", pod, "{spec: {containers: [{name: a, $patch: delete}, {name: a, image: w}]}}",
+                  "{spec: {containers: [{name: a, image: w}, {name: b}]}}");
 }
 
 int main(void)
@@ -447,7 +446,7 @@ int main(void)
         T(common_kinds_have_upstreams_columns),
         T(every_resource_has_a_cell_for_each_column),
         T(all_labels_of_a_cell_are_shown),
-        T(lists_too_long_to_merge_are_named),
+        T(elements_with_one_merge_key_stay_apart),
         T(ages_are_human),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
