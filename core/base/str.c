@@ -81,9 +81,14 @@ static inline lane equal_bytes(const char *p, char c)
  * it is often a quote. */
 ptrdiff_t str_find(struct str s, struct str needle)
 {
+    enum { SHORT_NEEDLE = 64 };
     typedef uint64_t halves __attribute__((vector_size(16)));
     if (needle.n == 0 || needle.n > s.n)
         return needle.n ? -1 : 0;
+    if (needle.n > SHORT_NEEDLE) { /* comparing it at many places could take the product of both lengths */
+        const char *hit = memmem(s.p, s.n, needle.p, needle.n);
+        return hit ? hit - s.p : -1;
+    }
     const size_t places = s.n - needle.n + 1, second = needle.n > 1, middle = needle.n / 2, last = needle.n - 1;
     const char a = needle.p[second], b = needle.p[middle], c = needle.p[last];
     for (size_t i = 0; i < places; i += sizeof(lane)) {

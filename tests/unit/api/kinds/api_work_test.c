@@ -8,14 +8,15 @@
 
 enum { SMALL = 200, FACTOR = 10 };
 
-static size_t comparisons;
+static size_t comparisons, compared_bytes;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the sanitizer's name */
 void __sanitizer_weak_hook_memcmp(void *pc, const void *a, const void *b, size_t n, int result);
 void __sanitizer_weak_hook_memcmp(void *pc, const void *a, const void *b, size_t n, int result)
 {
-    (void)pc, (void)a, (void)b, (void)n, (void)result;
+    (void)pc, (void)a, (void)b, (void)result;
     comparisons++;
+    compared_bytes += n;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -113,6 +114,49 @@ static void the_selector_of_a_deployment(void **state)
                         "}}}}");
 }
 
+static void a_patch_of_long_lists(void **state)
+{
+    struct fixture *f = *state;
+    size_t counts[2];
+    for (int i = 0; i < 2; i++) {
+        const int size = i ? SMALL * FACTOR : SMALL;
+        const char *name = i ? "large" : "small";
+        expect(ask(f, "POST", DEFAULT "/configmaps",
+                   arena_printf(&f->arena, "{\"metadata\":{\"name\":\"%s\",\"finalizers\":%s}}",
+                                name, expand(f, "[$K]", size))),
+               201);
+        const char *patch = expand(f, "{\"metadata\":{\"finalizers\":[$O]}}", size);
+        comparisons = 0;
+        expect(ask(f, "PATCH", arena_printf(&f->arena, DEFAULT "/configmaps/%s", name), patch),
+               200);
+        counts[i] = comparisons;
+    }
+    assert_true(is_proportional(counts));
+}
+
+/* A variable that is defined again is searched for a reference to itself. */
+static void a_long_name_in_a_long_value(void **state)
+{
+    struct fixture *f = *state;
+    size_t counts[2];
+    for (int i = 0; i < 2; i++) {
+        CLEANUP_BUF struct buf near = {.max_bytes = 1 << 20};
+        for (int k = 0; k < (i ? SMALL * FACTOR : SMALL); k++)
+            buf_puts(&near, ")$(");
+        const char *x = buf_cstr(&near);
+        const char *body = arena_printf(
+            &f->arena,
+            "{\"metadata\":{\"name\":\"p\"},\"spec\":{\"containers\":[{\"name\":\"c\",\"image\":"
+            "\"i\","
+            "\"env\":[{\"name\":\"%s)$X\"},{\"name\":\"%s)$X\",\"value\":\"%s%s%s\"}]}]}}",
+            x, x, x, x, x);
+        compared_bytes = 0;
+        expect(ask(f, "POST", DEFAULT "/pods?dryRun=All", body), 201);
+        counts[i] = compared_bytes;
+    }
+    assert_true(is_proportional(counts));
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, fixture_setup_boot, fixture_teardown)
@@ -122,6 +166,8 @@ int main(void)
         WITH(resources_of_a_pod_and_a_limit_range),
         WITH(label_keys_of_a_pod),
         WITH(the_selector_of_a_deployment),
+        WITH(a_patch_of_long_lists),
+        WITH(a_long_name_in_a_long_value),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
