@@ -13,6 +13,20 @@
 #include "node/resources/limits.h"
 #include "node/status/cloud.h"
 
+struct downward downward_of(struct step *s)
+{
+    return (struct downward){.step = s,
+                             .labels = json_index_of(json_path(s->tree, "metadata.labels")),
+                             .annotations = json_index_of(json_path(s->tree, "metadata.annotations"))};
+}
+
+void downward_done(struct downward *d)
+{
+    json_index_done(&d->labels);
+    json_index_done(&d->annotations);
+    map_done(&d->containers, NULL);
+}
+
 /* As Go's %q for the text that labels and annotations hold. */
 static void put_quoted(struct buf *b, struct str s)
 {
@@ -93,8 +107,9 @@ static bool address_field(struct step *s, const char *path, struct str *ret)
     return true;
 }
 
-int downward_field(struct step *s, const char *path, struct str *ret_text, struct err *err)
+int downward_field(struct downward *d, const char *path, struct str *ret_text, struct err *err)
 {
+    struct step *s = d->step;
     static const char *const plain[] = {"metadata.name",  "metadata.namespace",     "metadata.uid",
                                         "spec.nodeName", "spec.serviceAccountName", NULL};
     for (int i = 0; plain[i]; i++) {
@@ -109,25 +124,27 @@ int downward_field(struct step *s, const char *path, struct str *ret_text, struc
         return format_map(s->a, json_path(s->tree, path), ret_text);
     struct str key = subscript(path, STR("metadata.labels"));
     if (key.p) {
-        *ret_text = json_str(json_get_str(json_path(s->tree, "metadata.labels"), key));
+        *ret_text = json_str(json_index_get(&d->labels, key));
         return 0;
     }
     key = subscript(path, STR("metadata.annotations"));
     if (key.p) {
-        *ret_text = json_str(json_get_str(json_path(s->tree, "metadata.annotations"), key));
+        *ret_text = json_str(json_index_get(&d->annotations, key));
         return 0;
     }
     return err_set(err, E_INVALID, "unsupported fieldPath: %s", path);
 }
 
-static const struct json *find_container(const struct json *spec, const char *name)
+static int index_containers(struct downward *d)
 {
     static const char *const lists[] = {"containers", "initContainers"};
+    int rc = 0;
     for (int i = 0; i < 2; i++)
-        for (struct json *c = json_first(json_get(spec, lists[i])); c; c = c->next)
-            if (cstr_eq(json_path_cstr(c, "name"), name))
-                return c;
-    return NULL;
+        for (struct json *c = json_first(json_get(d->step->spec, lists[i])); c && rc == 0; c = c->next)
+            rc = map_set(&d->containers, json_path_str(c, "name"), c, NULL);
+    if (rc < 0)
+        map_done(&d->containers, NULL);
+    return rc;
 }
 
 /* Without a limit the pod's counts, or what the node could give. */
@@ -145,11 +162,14 @@ static int64_t resource_value(struct step *s, const struct json *container, cons
     return cstr_eq(kind, "limits") && !str_starts(name, STR("hugepages-")) ? limits_allocatable(s->pod->node, name) : 0;
 }
 
-int downward_resource(struct step *s, const struct json *ref, const struct json *own,
+int downward_resource(struct downward *d, const struct json *ref, const struct json *own,
                       struct str *ret_text, struct err *err)
 {
     const char *name = json_path_cstr(ref, "containerName");
-    const struct json *container = name[0] ? find_container(s->spec, name) : own;
+    struct step *s = d->step;
+    if (name[0] && !d->containers.count && index_containers(d) < 0)
+        return err_set(err, E_NOMEM, "out of memory");
+    const struct json *container = name[0] ? map_get(&d->containers, str_of(name)) : own;
     struct str resource = json_path_str(ref, "resource");
     if (!container)
         return err_set(err, E_INVALID, "container %s of a resourceFieldRef is not in the pod", name);

@@ -55,16 +55,18 @@ bool env_get(const struct env *e, struct str name, struct str *ret_value)
     return at != 0;
 }
 
-/* At text.p[0] == '$': how many bytes of text were read; what they stand for goes to b. */
-static size_t expand_one(struct buf *b, const struct env *e, struct str text)
+/* At text.p[0] == '$': how many bytes of text were read; what they stand for goes to b.
+ * *unclosed: the rest of the text is known to have no ')'. */
+static size_t expand_one(struct buf *b, const struct env *e, struct str text, bool *unclosed)
 {
     struct str value;
     if (text.n > 1 && text.p[1] == '$') {
         buf_putc(b, '$');
         return 2;
     }
-    if (text.n > 1 && text.p[1] == '(') {
+    if (text.n > 1 && text.p[1] == '(' && !*unclosed) {
         ptrdiff_t end = str_find_byte(text, ')');
+        *unclosed = end < 0;
         if (end > 0) {
             size_t whole = (size_t)end + 1;
             if (env_get(e, str_make(text.p + 2, whole - 3), &value))
@@ -81,6 +83,7 @@ static size_t expand_one(struct buf *b, const struct env *e, struct str text)
 struct str env_expand(struct arena *a, const struct env *e, struct str text)
 {
     struct buf b CLEANUP_BUF = {0};
+    bool unclosed = false;
     buf_init(&b, LIMIT_OBJECT_BYTES);
     if (str_find_byte(text, '$') < 0)
         return arena_str(a, text);
@@ -89,7 +92,7 @@ struct str env_expand(struct arena *a, const struct env *e, struct str text)
             buf_putc(&b, text.p[i++]);
             continue;
         }
-        i += expand_one(&b, e, str_make(text.p + i, text.n - i));
+        i += expand_one(&b, e, str_make(text.p + i, text.n - i), &unclosed);
     }
     if (b.failed)
         a->failed = true;
@@ -104,9 +107,11 @@ struct str env_missing(const struct env *e, struct str text)
             continue;
         i++; /* also passes "$$" by */
         struct str rest = str_make(text.p + i, text.n - i);
-        ptrdiff_t end = str_find_byte(rest, ')');
-        if (rest.p[0] != '(' || end < 0)
+        if (rest.p[0] != '(')
             continue;
+        ptrdiff_t end = str_find_byte(rest, ')');
+        if (end < 0)
+            break;
         struct str name = str_make(rest.p + 1, (size_t)end - 1);
         if (!env_get(e, name, &value) || !value.n)
             return name;
@@ -243,17 +248,55 @@ static int put_all(struct step *s, struct env *e, const struct json *from, enum 
     return 0;
 }
 
-static int key_ref(struct step *s, const struct json *ref, enum source_kind kind, bool *ret_set,
+/* What the variables of one container refer to. Each ConfigMap and Secret is decoded once. */
+struct references {
+    struct step *step;
+    struct downward pod;
+    struct map config_maps, secrets; /* name -> struct json_index of its data, in the step's arena */
+};
+
+static void forget_data(void *index)
+{
+    json_index_done(index);
+}
+
+static void references_done(struct references *r)
+{
+    downward_done(&r->pod);
+    map_done(&r->config_maps, forget_data);
+    map_done(&r->secrets, forget_data);
+}
+
+static int read_data(struct references *r, enum source_kind kind, const char *name, struct json_index **ret_data,
+                     struct err *err)
+{
+    struct map *known = kind == SOURCE_CONFIG_MAP ? &r->config_maps : &r->secrets;
+    struct json_index *data = map_get(known, str_of(name));
+    if (!data) {
+        struct json *object = NULL;
+        int rc = sources_read(r->step->pod, r->step->a, kind, name, &object, err);
+        if (rc < 0)
+            return rc;
+        if (!(data = arena_alloc(r->step->a, sizeof *data)) || map_set(known, str_of(name), data, NULL) < 0)
+            return err_set(err, E_NOMEM, "out of memory");
+        *data = json_index_of(json_get(object, "data"));
+    }
+    *ret_data = data;
+    return 0;
+}
+
+static int key_ref(struct references *r, const struct json *ref, enum source_kind kind, bool *ret_set,
                    struct str *ret, struct err *err)
 {
-    struct json *object = NULL;
+    struct step *s = r->step;
+    struct json_index *data = NULL;
     const char *name = json_path_cstr(ref, "name");
-    int rc = sources_read(s->pod, s->a, kind, name, &object, err);
+    int rc = read_data(r, kind, name, &data, err);
     if (rc == -E_NOT_FOUND && optional(ref))
         return 0;
     if (rc < 0)
         return rc;
-    const struct json *value = json_get_str(json_get(object, "data"), json_path_str(ref, "key"));
+    const struct json *value = json_index_get(data, json_path_str(ref, "key"));
     if (!value && optional(ref))
         return 0;
     if (!value)
@@ -263,9 +306,10 @@ static int key_ref(struct step *s, const struct json *ref, enum source_kind kind
     return decoded(s->a, kind, value, ret);
 }
 
-static int put_one(struct step *s, struct env *e, const struct json *container,
+static int put_one(struct references *r, struct env *e, const struct json *container,
                    const struct json *entry, struct err *err)
 {
+    struct step *s = r->step;
     const struct json *from = json_get(entry, "valueFrom"), *ref;
     struct str value = {"", 0};
     bool set = true;
@@ -273,15 +317,15 @@ static int put_one(struct step *s, struct env *e, const struct json *container,
     if (json_absent(from)) {
         value = env_expand(s->a, e, json_path_str(entry, "value"));
     } else if ((ref = json_get(from, "fieldRef"))) {
-        rc = downward_field(s, json_path_cstr(ref, "fieldPath"), &value, err);
+        rc = downward_field(&r->pod, json_path_cstr(ref, "fieldPath"), &value, err);
     } else if ((ref = json_get(from, "resourceFieldRef"))) {
-        rc = downward_resource(s, ref, container, &value, err);
+        rc = downward_resource(&r->pod, ref, container, &value, err);
     } else if ((ref = json_get(from, "configMapKeyRef"))) {
         set = false;
-        rc = key_ref(s, ref, SOURCE_CONFIG_MAP, &set, &value, err);
+        rc = key_ref(r, ref, SOURCE_CONFIG_MAP, &set, &value, err);
     } else if ((ref = json_get(from, "secretKeyRef"))) {
         set = false;
-        rc = key_ref(s, ref, SOURCE_SECRET, &set, &value, err);
+        rc = key_ref(r, ref, SOURCE_SECRET, &set, &value, err);
     } else if ((ref = json_get(from, "fileKeyRef"))) {
         rc = env_files_value(pod_container(s->pod, json_path_cstr(container, "name")), ref, &value, err);
         if (rc == -E_NOT_FOUND && optional(ref))
@@ -310,8 +354,10 @@ int env_build(struct step *s, const struct json *container, struct env *ret_env,
         else if (json_get(f, "secretRef"))
             rc = put_all(s, &e, f, SOURCE_SECRET, err);
     }
-    for (struct json *v = json_first(json_get(container, "env")); v && rc == 0; v = v->next)
-        rc = put_one(s, &e, container, v, err);
+    struct references references = {.step = s, .pod = downward_of(s)};
+    for (struct json *v = json_first(json_get(container, "env")); v && rc == 0 && !s->a->failed; v = v->next)
+        rc = put_one(&references, &e, container, v, err);
+    references_done(&references);
     if (rc == 0 && s->a->failed)
         rc = err_set(err, E_NOMEM, "out of memory");
     if (rc == 0)
@@ -321,9 +367,8 @@ int env_build(struct step *s, const struct json *container, struct env *ret_env,
 
 static void want(struct step *s, enum source_kind kind, const struct json *ref)
 {
-    struct json *ignored;
     if (ref)
-        (void)!sources_read(s->pod, s->a, kind, json_path_cstr(ref, "name"), &ignored, NULL);
+        sources_prefetch(s->pod, kind, json_path_cstr(ref, "name"));
 }
 
 void env_prefetch(struct step *s)

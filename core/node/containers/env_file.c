@@ -14,8 +14,9 @@ enum { FILE_BYTES = 1 << 20 };
 struct env_file {
     struct env_file *next;
     struct container *container;
-    struct str volume, path, text;
-    struct err failure;
+    struct str volume, path;
+    struct map values;  /* see env_file_parse */
+    struct err failure; /* for the keys that `values` lacks */
 };
 
 struct env_files {
@@ -42,28 +43,42 @@ static bool take_value(struct str *rest, struct str *ret_value)
     return !tail.n || tail.p[0] == '#';
 }
 
-int env_file_find(struct str text, struct str key, struct str *ret_value, struct err *err)
+/* Takes a variable from *rest, which is the end of text. 1: there was one; 0; -E_SYNTAX. */
+static int next_variable(struct str text, struct str *rest, struct str *ret_name,
+                         struct str *ret_value, struct err *err)
 {
-    struct str rest = text, line, value = {0};
-    while (str_split(&rest, '\n', &line)) {
+    struct str line;
+    while (str_split(rest, '\n', &line)) {
         line = str_trim(line);
         if (!line.n || line.p[0] == '#')
             continue;
         ptrdiff_t sign = str_find_byte(line, '=');
-        rest = after(text, (size_t)(line.p - text.p + sign + 1));
-        if (sign <= 0 || !take_value(&rest, &value) || str_find_byte(value, 0) >= 0) {
+        *rest = after(text, (size_t)(line.p - text.p + sign + 1));
+        if (sign <= 0 || !take_value(rest, ret_value) || str_find_byte(*ret_value, 0) >= 0) {
             size_t number = 1;
             for (const char *p = text.p; p < line.p; p++)
                 number += *p == '\n';
             return err_set(err, E_SYNTAX, "line %zu: expected NAME='value'", number);
         }
-        if (str_eq(str_make(line.p, (size_t)sign), key)) {
-            *ret_value = value;
-            return 0;
-        }
+        *ret_name = str_make(line.p, (size_t)sign);
+        return 1;
     }
-    return err_set(err, E_NOT_FOUND, "environment variable key \"" STR_FMT "\" not found",
-                   STR_ARG(key));
+    return 0;
+}
+
+int env_file_parse(struct arena *a, struct str text, struct map *values, struct err *err)
+{
+    struct str rest = text, name = {0}, value = {0};
+    int rc;
+    while ((rc = next_variable(text, &rest, &name, &value, err)) > 0) {
+        if (map_has(values, name))
+            continue;
+        struct str *kept = arena_alloc(a, sizeof *kept);
+        if (!kept || map_set(values, name, kept, NULL) < 0)
+            return err_set(err, E_NOMEM, "out of memory");
+        *kept = value;
+    }
+    return rc;
 }
 
 /* ---- fetching ---- */
@@ -83,13 +98,22 @@ int env_files_value(const struct container *c, const struct json *ref, struct st
     const struct env_file *f = file_of(c, ref);
     if (!f)
         return err_set(err, E_NOMEM, "out of memory");
-    int rc = f->failure.code ? err_set(err, f->failure.code, "%s", f->failure.text)
-                             : env_file_find(f->text, json_path_str(ref, "key"), ret_value, err);
-    return rc < 0 ? err_wrap(err, rc, "file \"%s\" of volume \"%s\"", f->path.p, f->volume.p) : 0;
+    const struct str key = json_path_str(ref, "key"), *value = map_get(&f->values, key);
+    if (value) {
+        *ret_value = *value;
+        return 0;
+    }
+    int rc = f->failure.code
+                 ? err_set(err, f->failure.code, "%s", f->failure.text)
+                 : err_set(err, E_NOT_FOUND, "environment variable key \"" STR_FMT "\" not found",
+                           STR_ARG(key));
+    return err_wrap(err, rc, "file \"%s\" of volume \"%s\"", f->path.p, f->volume.p);
 }
 
 void env_files_free(struct container *c)
 {
+    for (struct env_file *f = c->env_files ? c->env_files->first : NULL; f; f = f->next)
+        map_done(&f->values, NULL);
     if (c->env_files)
         arena_done(&c->env_files->arena);
     mem_free(c->env_files);
@@ -117,7 +141,8 @@ static void read_text(struct env_file *f, int fd)
     else if (n < 0)
         err_set_errno(&f->failure, "reading");
     else
-        f->text = str_make(text, (size_t)n);
+        (void)!env_file_parse(&f->container->env_files->arena, str_make(text, (size_t)n),
+                              &f->values, &f->failure);
     close(fd);
 }
 

@@ -5,11 +5,13 @@
 #ifndef NODE_CONTAINERS_ENV_FILE_H
 #define NODE_CONTAINERS_ENV_FILE_H
 
+#include "base/map.h"
 #include "node/types.h"
 
-/* The first value of key, within text. -E_NOT_FOUND; -E_SYNTAX with the line. */
-int env_file_find(struct str text, struct str key, struct str *ret_value,
-                  struct err *err) MUST_CHECK;
+/* Maps each name to its first value, a struct str in the arena that points into text. -E_NOMEM;
+ * -E_SYNTAX with the line: `values` has what stands before it. */
+int env_file_parse(struct arena *a, struct str text, struct map *values,
+                   struct err *err) MUST_CHECK;
 
 /* Reads the files that the container names, if any, and goes on to create it. */
 void env_files_fetch(struct container *c);

@@ -109,6 +109,7 @@ static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l,
 static int add_downward(struct step *s, const struct json *items, int64_t mode, struct file_list *l,
                         struct err *err)
 {
+    CLEANUP_DOWNWARD struct downward pod = downward_of(s);
     int rc = 0;
     for (struct json *i = json_first(items); i && rc == 0; i = i->next) {
         const char *path = json_path_cstr(i, "path");
@@ -116,9 +117,9 @@ static int add_downward(struct step *s, const struct json *items, int64_t mode, 
         struct str text = {"", 0};
         rc = check_path(path, err);
         if (rc == 0 && field)
-            rc = downward_field(s, json_path_cstr(field, "fieldPath"), &text, err);
+            rc = downward_field(&pod, json_path_cstr(field, "fieldPath"), &text, err);
         else if (rc == 0 && resource)
-            rc = downward_resource(s, resource, NULL, &text, err);
+            rc = downward_resource(&pod, resource, NULL, &text, err);
         if (rc == 0)
             rc = add(s->a, l, path, text, json_path_i64(i, "mode", mode));
     }

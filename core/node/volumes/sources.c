@@ -239,13 +239,17 @@ static struct source *source_get(struct node *n, enum source_kind kind, const ch
     return s;
 }
 
+/* A source has no more holds than the node has pods, while a pod may have thousands. */
 static struct hold *hold_find(struct pod *p, enum source_kind kind, const char *name)
 {
+    char key[KEY_BYTES];
     struct hold *h;
-    if (!p->sources)
+    key_of(key, kind, p->namespace, name);
+    struct source *s = map_get(&p->node->sources->by_key, str_of(key));
+    if (!s)
         return NULL;
-    LIST_EACH (h, &p->sources->holds, pod_link)
-        if (h->source->kind == kind && cstr_eq(h->source->name, name))
+    LIST_EACH (h, &s->holds, source_link)
+        if (h->pod == p)
             return h;
     return NULL;
 }
@@ -274,6 +278,11 @@ static struct hold *hold_get(struct pod *p, enum source_kind kind, const char *n
     if (node_is_offline(p->node))
         restore_copy(h);
     return h;
+}
+
+void sources_prefetch(struct pod *p, enum source_kind kind, const char *name)
+{
+    (void)hold_get(p, kind, name); /* sources_read reports a lack of memory */
 }
 
 int sources_read(struct pod *p, struct arena *a, enum source_kind kind, const char *name,

@@ -18,6 +18,8 @@ void sources_free(struct sources *s);
  * woken when it changes. -E_AGAIN: being fetched; -E_NOT_FOUND; -E_UNAVAILABLE with the reason. */
 int sources_read(struct pod *p, struct arena *a, enum source_kind kind, const char *name,
                  struct json **ret_object, struct err *err) MUST_CHECK;
+/* Holds the source, so that it is there when it is read. */
+void sources_prefetch(struct pod *p, enum source_kind kind, const char *name);
 /* What was read is not what is waited for: it is fetched again now, or when it is SOURCE_SOON_MS old. */
 void sources_again(struct pod *p, enum source_kind kind, const char *name);
 void sources_let_go(struct pod *p, enum source_kind kind, const char *name); /* it is not needed any more */

@@ -7,9 +7,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct str text = str_make(data, size), value;
-    if (env_file_find(text, STR("KEY"), &value, NULL) == 0 &&
-        (value.p < text.p || value.p + value.n > text.p + text.n || memchr(value.p, 0, value.n)))
-        abort();
+    const struct str text = str_make(data, size);
+    CLEANUP_ARENA struct arena a;
+    struct map values = {0};
+    struct map_iter it;
+    void *found;
+    arena_init(&a, 1 << 26);
+    (void)!env_file_parse(&a, text, &values, NULL);
+    for (map_iter_init(&values, &it); map_iter_next(&values, &it, NULL, &found);) {
+        const struct str value = *(const struct str *)found;
+        if (value.p < text.p || value.p + value.n > text.p + text.n || memchr(value.p, 0, value.n))
+            abort();
+    }
+    map_done(&values, NULL);
     return 0;
 }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "fake_world.h"
+#include "node/containers/env_file.h"
 #include "node/containers/spec.h"
 #include "node/network/ipam.h"
 #include "node/qos.h"
@@ -205,6 +206,40 @@ static void environment_from_config_maps_and_secrets(void **state)
     assert_true(has_env(s, "A=v"));
     assert_true(has_env(s, "B=hunter2"));
     assert_null(strstr(text_of(json_path(s, "process.env")), "\"C="));
+}
+
+/* A copy of the ConfigMap for each variable would not fit the memory of a step. */
+static void many_variables_come_from_one_large_config_map(void **state)
+{
+    struct buf text CLEANUP_BUF = {.max_bytes = 1 << 21};
+    (void)state;
+    buf_puts(&text, "{\"metadata\":{\"name\":\"cm\",\"namespace\":\"default\"},\"data\":{\"K\":\"v\",\"big\":\"");
+    for (int i = 0; i < 1000 * 1000; i++)
+        buf_putc(&text, 'x');
+    buf_puts(&text, "\"}}");
+    api_put(&w, "configmaps", "default", "cm", buf_cstr(&text));
+    buf_clear(&text);
+    buf_puts(&text, "\"containers\":[{\"name\":\"app\",\"image\":\"i\",\"env\":[{\"name\":\"U\",\"value\":\"$($($$\"}");
+    for (int i = 0; i < 90; i++)
+        buf_printf(&text, ",{\"name\":\"V%d\",\"valueFrom\":{\"configMapKeyRef\":{\"name\":\"cm\",\"key\":\"K\"}}}", i);
+    buf_puts(&text, "]}]");
+    api_put_pod(&w, "p1", buf_cstr(&text));
+    world_run(&w, 3000);
+    assert_non_null(rt_container(&w, "app"));
+    assert_true(has_env(parse(rt_container(&w, "app")->spec), "V89=v"));
+    assert_true(has_env(parse(rt_container(&w, "app")->spec), "U=$($($"));
+}
+
+static void an_env_file_has_the_first_values_before_an_error(void **state)
+{
+    struct map values = {0};
+    struct err err = {0};
+    (void)state;
+    assert_int_equal(env_file_parse(&a, STR("# c\nA='1\n2'\nA=3\nB=4\nwrong\nC=5\n"), &values, &err), -E_SYNTAX);
+    assert_non_null(strstr(err.text, "line 6"));
+    assert_int_equal(values.count, 2);
+    assert_true(str_is(*(struct str *)map_get(&values, STR("A")), "1\n2"));
+    map_done(&values, NULL);
 }
 
 static void a_missing_config_map_is_waited_for(void **state)
@@ -494,6 +529,8 @@ int main(void)
         T(resources_become_cgroup_limits),
         T(environment_from_fields_and_resources),
         T(environment_from_config_maps_and_secrets),
+        T(many_variables_come_from_one_large_config_map),
+        T(an_env_file_has_the_first_values_before_an_error),
         T(a_missing_config_map_is_waited_for),
         T(services_are_in_the_environment),
         T(volumes_are_mounted),
