@@ -36,7 +36,7 @@ static bool requirement(const struct json *r, const struct json *value)
     return false;
 }
 
-bool node_selector_term(const struct json *term, const char *node_name, const struct json *labels)
+bool node_selector_term(const struct json *term, const char *node_name, struct json_index *labels)
 {
     const struct json *expressions = json_get(term, "matchExpressions");
     const struct json *fields = json_get(term, "matchFields");
@@ -45,7 +45,7 @@ bool node_selector_term(const struct json *term, const char *node_name, const st
     if (json_count(expressions) + json_count(fields) == 0)
         return false;
     for (struct json *r = json_first(expressions); r; r = r->next)
-        if (!requirement(r, json_get_str(labels, json_str(json_get(r, "key")))))
+        if (!requirement(r, json_index_get(labels, json_str(json_get(r, "key")))))
             return false;
     for (struct json *r = json_first(fields); r; r = r->next)
         if (!cstr_eq(json_path_cstr(r, "key"), "metadata.name") || !requirement(r, &name))
@@ -55,8 +55,9 @@ bool node_selector_term(const struct json *term, const char *node_name, const st
 
 bool node_selector_matches(const struct json *selector, const char *node_name, const struct json *labels)
 {
+    CLEANUP_JSON_INDEX struct json_index index = json_index_of(labels);
     for (struct json *t = json_first(json_get(selector, "nodeSelectorTerms")); t; t = t->next)
-        if (node_selector_term(t, node_name, labels))
+        if (node_selector_term(t, node_name, &index))
             return true;
     return false;
 }

@@ -2,11 +2,11 @@
 #ifndef CODEC_NODE_SELECTOR_H
 #define CODEC_NODE_SELECTOR_H
 
-#include "codec/json.h"
+#include "codec/json_index.h"
 
-/* One v1.NodeSelectorTerm. labels of the node, or NULL. A term that says nothing matches nothing. */
-bool node_selector_term(const struct json *term, const char *node_name, const struct json *labels);
-/* A v1.NodeSelector. */
+/* One v1.NodeSelectorTerm. labels: an index of the node's. A term that says nothing matches nothing. */
+bool node_selector_term(const struct json *term, const char *node_name, struct json_index *labels);
+/* A v1.NodeSelector. labels of the node, or NULL. */
 bool node_selector_matches(const struct json *selector, const char *node_name, const struct json *labels);
 
 #endif

@@ -39,18 +39,26 @@ static struct amount *array(struct arena *a, size_t count)
     return p ? (struct amount *)(void *)(p + (off ? sizeof(__int128) - off : 0)) : NULL;
 }
 
+static bool reserve(struct amounts *s, size_t count)
+{
+    if (count <= s->room)
+        return true;
+    size_t room = s->room ? s->room * 2 : 16;
+    room = room < count ? count : room;
+    struct amount *more = array(s->arena, room);
+    if (!more)
+        return false;
+    if (s->count)
+        memcpy(more, s->at, s->count * sizeof *more);
+    s->at = more;
+    s->room = room;
+    return true;
+}
+
 static struct amount *make_room(struct amounts *s, size_t at)
 {
-    if (s->count == s->room) {
-        size_t room = s->room ? s->room * 2 : 16;
-        struct amount *more = array(s->arena, room);
-        if (!more)
-            return NULL;
-        if (s->count)
-            memcpy(more, s->at, s->count * sizeof *more);
-        s->at = more;
-        s->room = room;
-    }
+    if (!reserve(s, s->count + 1))
+        return NULL;
     memmove(s->at + at + 1, s->at + at, (s->count - at) * sizeof *s->at);
     s->count++;
     return &s->at[at];
@@ -118,23 +126,49 @@ struct json *amounts_write(const struct amounts *s, struct arena *a)
     return list;
 }
 
+/* Adds the names that s lacks with a quantity of zero, and moves each of its own at most once. */
+static void add_names(struct amounts *s, const struct amounts *more)
+{
+    size_t missing = 0, bytes = 0;
+    for (size_t i = 0; i < more->count; i++)
+        if (!amounts_get(s, more->at[i].name)) {
+            missing++;
+            bytes += more->at[i].name.n + 1;
+        }
+    char *names = missing ? arena_zalloc(s->arena, bytes) : NULL;
+    if (!names || !reserve(s, s->count + missing))
+        return;
+    struct amounts rest = *s; /* that has not moved yet */
+    s->count += missing;
+    for (size_t i = more->count; missing > 0;) {
+        const struct amount *x = &more->at[--i];
+        const size_t at = place(&rest, x->name);
+        if (at < rest.count && str_eq(rest.at[at].name, x->name))
+            continue;
+        memmove(s->at + at + missing, s->at + at, (rest.count - at) * sizeof *s->at);
+        rest.count = at;
+        s->at[at + --missing] = (struct amount){.name = str_make(memcpy(names, x->name.p, x->name.n), x->name.n)};
+        names += x->name.n + 1;
+    }
+}
+
 void amounts_add(struct amounts *s, const struct amounts *more)
 {
+    add_names(s, more);
     for (size_t i = 0; i < more->count; i++) {
         struct amount *have = amounts_get(s, more->at[i].name);
         if (have)
             quantity_add(&have->quantity, &more->at[i].quantity);
-        else
-            amounts_set(s, more->at[i].name, &more->at[i].quantity);
     }
 }
 
 void amounts_max(struct amounts *s, const struct amounts *other)
 {
+    add_names(s, other);
     for (size_t i = 0; i < other->count; i++) {
         struct amount *have = amounts_get(s, other->at[i].name);
-        if (!have || quantity_cmp(&have->quantity, &other->at[i].quantity) < 0)
-            amounts_set(s, other->at[i].name, &other->at[i].quantity);
+        if (have && quantity_cmp(&have->quantity, &other->at[i].quantity) < 0)
+            have->quantity = other->at[i].quantity;
     }
 }
 

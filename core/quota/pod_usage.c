@@ -7,10 +7,13 @@
 
 #include "base/buf.h"
 #include "base/limits.h"
+#include "codec/json_index.h"
 #include "codec/time.h"
 #include "quota/quota.h"
 
 #define STATUS_LISTS 3
+
+enum { FEW_CONTAINERS = 16 };
 
 /* ---- resources ---- */
 
@@ -19,13 +22,28 @@ static bool is_sidecar(const struct json *container)
     return str_is(json_path_str(container, "restartPolicy"), "Always");
 }
 
-static const struct json *status_of(const struct json *pod, struct str name)
+static const char *const status_lists[STATUS_LISTS] = {"status.containerStatuses", "status.initContainerStatuses",
+                                                       "status.ephemeralContainerStatuses"};
+
+struct statuses {
+    const struct json *pod; /* NULL: there are none */
+    struct map by_name;     /* empty unless there are many containers */
+};
+
+static void index_statuses(struct arena *a, struct statuses *all)
 {
-    static const char *const lists[STATUS_LISTS] = {"status.containerStatuses",
-                                                    "status.initContainerStatuses",
-                                                    "status.ephemeralContainerStatuses"};
     for (size_t i = 0; i < STATUS_LISTS; i++)
-        for (const struct json *s = json_first(json_path(pod, lists[i])); s; s = s->next)
+        for (struct json *s = json_first(json_path(all->pod, status_lists[i])); s; s = s->next)
+            if (!map_has(&all->by_name, json_path_str(s, "name")))
+                a->failed |= map_set(&all->by_name, json_path_str(s, "name"), s, NULL) < 0;
+}
+
+static const struct json *status_of(const struct statuses *all, struct str name)
+{
+    if (all->by_name.count)
+        return map_get(&all->by_name, name);
+    for (size_t i = 0; i < STATUS_LISTS; i++)
+        for (const struct json *s = json_first(json_path(all->pod, status_lists[i])); s; s = s->next)
             if (str_eq(json_path_str(s, "name"), name))
                 return s;
     return NULL;
@@ -46,10 +64,10 @@ static bool is_infeasible(const struct json *pod)
 enum stage { DESIRED, ALLOCATED, ACTUAL };
 
 /* A stage that the status does not report is taken to be like the one before it. */
-static const struct json *container_list(const struct json *pod, const struct json *c,
+static const struct json *container_list(const struct statuses *statuses, const struct json *c,
                                          const char *part, enum stage stage)
 {
-    const struct json *status = stage == DESIRED ? NULL : status_of(pod, json_path_str(c, "name"));
+    const struct json *status = stage == DESIRED ? NULL : status_of(statuses, json_path_str(c, "name"));
     const struct json *actual = json_get(status, "resources");
     const struct json *allocated = cstr_eq(part, "requests") ? json_get(status, "allocatedResources") : NULL;
     if (allocated && (stage == ALLOCATED || !json_get(actual, part)))
@@ -57,30 +75,63 @@ static const struct json *container_list(const struct json *pod, const struct js
     return json_get(actual ? actual : json_get(c, "resources"), part);
 }
 
+/* All that the containers name, as zero. Adding a container to such a list moves none of it. */
+static void read_names(const struct statuses *statuses, const struct json *spec, const char *part,
+                       enum stage stage, struct amounts *ret)
+{
+    static const char *const lists[] = {"containers", "initContainers"};
+    struct arena *a = ret->arena;
+    CLEANUP_JSON_INDEX struct json_index names = json_index_of(json_new(a, JSON_OBJECT));
+    for (size_t i = 0; i < 2; i++)
+        for (const struct json *c = json_first(json_get(spec, lists[i])); c; c = c->next)
+            for (const struct json *m = json_first(container_list(statuses, c, part, stage)); m; m = m->next)
+                if (!json_index_get(&names, m->key))
+                    json_index_set(&names, a, m->key, json_new_cstr(a, "0"));
+    amounts_read(ret, names.object);
+}
+
+/* What an init container does not name is used only by the sidecars, which the total has already. */
+static void add_sidecars(struct amounts *init, const struct amounts *sidecars)
+{
+    for (size_t i = 0; i < init->count; i++) {
+        const struct amount *beside = amounts_get(sidecars, init->at[i].name);
+        if (beside && beside->quantity.nano)
+            quantity_add(&init->at[i].quantity, &beside->quantity);
+    }
+}
+
 static void containers_amounts(const struct json *pod, const struct json *spec, const char *part,
                                enum stage stage, struct amounts *ret)
 {
+    struct statuses statuses = {.pod = stage == DESIRED ? NULL : pod};
     struct amounts sidecars, starting, one;
     amounts_init(&sidecars, ret->arena);
     amounts_init(&starting, ret->arena);
     amounts_init(&one, ret->arena);
+    if (json_count(json_get(spec, "containers")) + json_count(json_get(spec, "initContainers")) > FEW_CONTAINERS) {
+        index_statuses(ret->arena, &statuses);
+        read_names(&statuses, spec, part, stage, ret);
+        amounts_add(&sidecars, ret);
+        amounts_add(&starting, ret);
+    }
     for (const struct json *c = json_first(json_get(spec, "containers")); c; c = c->next) {
         one.count = 0;
-        amounts_read(&one, container_list(pod, c, part, stage));
+        amounts_read(&one, container_list(&statuses, c, part, stage));
         amounts_add(ret, &one);
     }
     for (const struct json *c = json_first(json_get(spec, "initContainers")); c; c = c->next) {
         one.count = 0;
-        amounts_read(&one, container_list(pod, c, part, stage));
+        amounts_read(&one, container_list(&statuses, c, part, stage));
         if (is_sidecar(c)) {
             amounts_add(ret, &one);
             amounts_add(&sidecars, &one);
         } else {
-            amounts_add(&one, &sidecars);
+            add_sidecars(&one, &sidecars);
             amounts_max(&starting, &one);
         }
     }
     amounts_max(ret, &starting);
+    map_done(&statuses.by_name, NULL);
 }
 
 void pod_containers_total(const struct json *spec, const char *part, struct amounts *ret)
@@ -93,14 +144,25 @@ bool pod_level_supports(struct str name)
     return str_is(name, "cpu") || str_is(name, "memory") || str_starts(name, STR("hugepages-"));
 }
 
+/* A pod of a workload from version 0.1.0 may request less than its containers, which then count. */
 static void apply_pod_level(const struct json *spec, const char *part, struct amounts *ret)
 {
-    struct amounts whole;
+    struct amounts whole, containers;
+    size_t count = 0;
     amounts_init(&whole, ret->arena);
+    amounts_init(&containers, ret->arena);
     amounts_read(&whole, json_get(json_get(spec, "resources"), part));
+    if (whole.count && cstr_eq(part, "requests"))
+        pod_containers_total(spec, part, &containers);
+    for (size_t i = 0; i < whole.count; i++) {
+        const struct amount *x = &whole.at[i], *total = amounts_get(&containers, x->name);
+        if (pod_level_supports(x->name))
+            whole.at[count++] = total && quantity_cmp(&total->quantity, &x->quantity) > 0 ? *total : *x;
+    }
+    whole.count = count;
+    amounts_add(ret, &whole); /* for the names, in one pass */
     for (size_t i = 0; i < whole.count; i++)
-        if (pod_level_supports(whole.at[i].name))
-            amounts_set(ret, whole.at[i].name, &whole.at[i].quantity);
+        amounts_set(ret, whole.at[i].name, &whole.at[i].quantity);
 }
 
 void pod_spec_total(const struct json *spec, const char *part, struct amounts *ret)
@@ -167,12 +229,13 @@ void pod_compute(const struct amounts *requests, const struct amounts *limits, s
         if (limit)
             set_as(ret, "limits.", limit->name, &limit->quantity);
     }
+    /* In the order of the resulting names, or each would move all that were added before. */
+    for (size_t i = 0; i < requests->count; i++)
+        if (str_starts(requests->at[i].name, STR("hugepages-")))
+            amounts_set(ret, requests->at[i].name, &requests->at[i].quantity);
     for (size_t i = 0; i < requests->count; i++) {
         const struct amount *r = &requests->at[i];
-        bool pages = str_starts(r->name, STR("hugepages-"));
-        if (pages)
-            amounts_set(ret, r->name, &r->quantity);
-        if (pages || quota_name_device(r->name))
+        if (str_starts(r->name, STR("hugepages-")) || quota_name_device(r->name))
             set_as(ret, "requests.", r->name, &r->quantity);
     }
 }

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
+#include "codec/json_index.h"
 #include "sched/counts/topology_counts.h"
 
 enum { HARD_WEIGHT = 1 }; /* of affinity that pods there require of a new one: hardPodAffinityWeight */
@@ -135,36 +136,35 @@ static void require(struct arena *a, struct json *selector, struct str key, cons
     json_append(a, json_array_at(a, selector, "matchExpressions"), r);
 }
 
-static bool requires(const struct json *selector, struct str key, const char *operator)
-{
-    for (struct json *r = json_first(json_get(selector, "matchExpressions")); r; r = r->next)
-        if (str_eq(json_path_str(r, "key"), key) && cstr_eq(json_path_cstr(r, "operator"), operator) &&
-            json_count(json_get(r, "values")) == 1)
-            return true;
-    return false;
-}
-
 /* The API server adds the pod's own value of each key to the selector, where it stays when the label changes.
  * That of 0.1.0 did not. Source: KEP-3243, KEP-3633. */
-static void add_keys(struct sched_class *c, struct json *selector, const struct json *keys, const char *operator)
+static void add_keys(struct sched_class *c, struct json_index *labels, struct json *selector, const struct json *keys,
+                     const char *operator)
 {
+    struct map required = {0};
+    for (struct json *r = json_first(json_get(selector, "matchExpressions")); r; r = r->next)
+        if (cstr_eq(json_path_cstr(r, "operator"), operator) && json_count(json_get(r, "values")) == 1)
+            c->arena.failed |= map_set(&required, json_path_str(r, "key"), r, NULL) < 0;
     for (struct json *k = json_first(keys); k; k = k->next) {
-        const struct json *value = json_get_str(c->labels, json_str(k));
-        if (value && !requires(selector, json_str(k), operator))
-            require(&c->arena, selector, json_str(k), operator, json_str(value));
+        const struct json *value = json_index_get(labels, json_str(k));
+        if (!value || map_has(&required, json_str(k)))
+            continue;
+        require(&c->arena, selector, json_str(k), operator, json_str(value));
+        c->arena.failed |= map_set(&required, json_str(k), k, NULL) < 0;
     }
+    map_done(&required, NULL);
 }
 
 /* A selector that cannot be read selects nothing: it was validated when it was written. */
-static void compile_selector(struct sched_class *c, const struct json *of, struct selector *ret)
+static void compile_selector(struct sched_class *c, struct json_index *labels, const struct json *of, struct selector *ret)
 {
     struct err err = {0};
     const struct json *keys = json_get(of, "matchLabelKeys"), *not_keys = json_get(of, "mismatchLabelKeys");
     const struct json *written = json_get(of, "labelSelector");
     if (written && (json_count(keys) || json_count(not_keys))) {
         struct json *s = json_clone(&c->arena, written);
-        add_keys(c, s, keys, "In");
-        add_keys(c, s, not_keys, "NotIn");
+        add_keys(c, labels, s, keys, "In");
+        add_keys(c, labels, s, not_keys, "NotIn");
         written = s;
     }
     if (selector_from_object(&c->arena, written, ret, &err) < 0)
@@ -173,15 +173,15 @@ static void compile_selector(struct sched_class *c, const struct json *of, struc
 
 /* ---- terms ---- */
 
-static int compile_term(struct sched_state *s, struct sched_class *c, const struct json *term, int64_t weight,
-                        struct sched_terms *to)
+static int compile_term(struct sched_state *s, struct sched_class *c, struct json_index *labels,
+                        const struct json *term, int64_t weight, struct sched_terms *to)
 {
     struct sched_term *t = &to->at[to->count];
     struct err err = {0};
     const struct json *names = json_get(term, "namespaces"), *which = json_get(term, "namespaceSelector");
 
     *t = (struct sched_term){.weight = weight, .namespaces = json_count(names) ? names : NULL};
-    compile_selector(c, term, &t->selector);
+    compile_selector(c, labels, term, &t->selector);
     t->selects_namespaces = !json_absent(which);
     if (t->selects_namespaces && selector_from_object(&c->arena, which, &t->namespace_selector, &err) < 0)
         t->namespace_selector = (struct selector){.nothing = true};
@@ -197,7 +197,7 @@ static int room(struct sched_class *c, struct sched_terms *t, uint32_t count)
     return count && !t->at ? -E_NOMEM : 0;
 }
 
-static int compile_terms(struct sched_state *s, struct sched_class *c)
+static int compile_terms(struct sched_state *s, struct sched_class *c, struct json_index *labels)
 {
     static const char required[] = "requiredDuringSchedulingIgnoredDuringExecution";
     static const char preferred[] = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -218,7 +218,7 @@ static int compile_terms(struct sched_state *s, struct sched_class *c)
         rc = room(c, &c->preferred, json_count(lists[2].list) + json_count(lists[3].list));
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         for (struct json *t = json_first(lists[i].list); rc == 0 && t; t = t->next)
-            rc = compile_term(s, c, lists[i].sign ? json_get(t, "podAffinityTerm") : t,
+            rc = compile_term(s, c, labels, lists[i].sign ? json_get(t, "podAffinityTerm") : t,
                               lists[i].sign * json_path_i64(t, "weight", 0), lists[i].to);
     return rc;
 }
@@ -233,7 +233,7 @@ int sched_spread_read(struct sched_state *s, const struct json *t, struct sched_
     return sched_topology_ref(s, json_path_str(t, "topologyKey"), &p->topology);
 }
 
-static int compile_spread(struct sched_state *s, struct sched_class *c)
+static int compile_spread(struct sched_state *s, struct sched_class *c, struct json_index *labels)
 {
     const struct json *list = json_path(c->tree, "spec.topologySpreadConstraints");
     if (json_count(list) == 0)
@@ -243,7 +243,7 @@ static int compile_spread(struct sched_state *s, struct sched_class *c)
         return -E_NOMEM;
     for (struct json *t = json_first(list); t; t = t->next) {
         struct sched_spread *p = &c->spread[c->spread_count];
-        compile_selector(c, t, &p->selector);
+        compile_selector(c, labels, t, &p->selector);
         p->selector.nothing |= !p->selector.term_count; /* an empty selector counts no pods */
         int rc = sched_spread_read(s, t, p);
         if (rc < 0)
@@ -390,9 +390,10 @@ static int compile(struct sched_state *s, struct sched_class *c, struct str key)
     if (!c->namespace)
         return -E_NOMEM;
     list_push_back(&c->namespace->classes, &c->link);
-    rc = compile_terms(s, c);
+    CLEANUP_JSON_INDEX struct json_index labels = json_index_of(c->labels);
+    rc = compile_terms(s, c, &labels);
     if (rc == 0)
-        rc = compile_spread(s, c);
+        rc = compile_spread(s, c, &labels);
     if (rc == 0)
         rc = c->arena.failed ? -E_NOMEM : shelve(s, c);
     if (rc < 0)

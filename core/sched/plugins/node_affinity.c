@@ -10,8 +10,9 @@ static const struct json *required(const struct json *spec)
 
 bool sched_selects_node(const struct json *spec, const struct sched_node *node)
 {
+    CLEANUP_JSON_INDEX struct json_index labels = json_index_of(node->labels);
     for (struct json *m = json_first(json_get(spec, "nodeSelector")); m; m = m->next) {
-        const struct json *has = json_get_str(node->labels, m->key);
+        const struct json *has = json_index_get(&labels, m->key);
         if (!has || !str_eq(json_str(has), json_str(m)))
             return false;
     }
@@ -92,9 +93,10 @@ static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *con
 
 static int64_t score(struct sched_part *p, const struct sched_node *node)
 {
+    CLEANUP_JSON_INDEX struct json_index labels = json_index_of(node->labels);
     int64_t sum = 0;
     for (struct json *t = json_first(preferred(p)); t; t = t->next)
-        if (node_selector_term(json_get(t, "preference"), node->name, node->labels))
+        if (node_selector_term(json_get(t, "preference"), node->name, &labels))
             sum += json_path_i64(t, "weight", 0);
     return sum;
 }

@@ -48,6 +48,8 @@ static const struct row rows[] = {
     {"", "pods", "{\"spec\":{\"containers\":[{\"resources\":{\"requests\":{\"deviceclass.resource.kubernetes.io/gpu\":\"2\"}}}]}}",
      "count/pods=1,pods=1,requests.deviceclass.resource.kubernetes.io/gpu=2"},
     {"", "pods", "{\"spec\":{\"containers\":[{}]}}", "count/pods=1,pods=1"},
+    {"", "pods", "{\"spec\":{\"resources\":{\"requests\":{\"cpu\":\"1\"}},\"containers\":[{\"resources\":{\"requests\":{\"cpu\":\"2\"}}}]}}",
+     "count/pods=1,cpu=2,pods=1,requests.cpu=2"},
     {"", "pods", "{\"spec\":{\"containers\":[{}]},\"status\":{\"phase\":\"Failed\"}}", "count/pods=1"},
     {"", "pods",
      "{\"metadata\":{\"deletionTimestamp\":\"1970-01-01T00:10:00Z\",\"deletionGracePeriodSeconds\":30}}",
@@ -232,9 +234,49 @@ static void amounts_add_up(void **state)
     assert_string_equal(amounts_text(&y), "a=0,c=0");
 }
 
+static void lists_are_merged_in_order(void **state)
+{
+    struct arena a CLEANUP_ARENA;
+    struct amounts sum, more;
+    (void)state;
+    arena_init(&a, 1 << 20);
+    amounts_init(&sum, &a);
+    amounts_init(&more, &a);
+    amounts_read(&sum, parse(&a, "{\"b\":\"1\",\"d\":\"1\",\"e\":\"5\",\"h\":\"1\"}"));
+    amounts_read(&more, parse(&a, "{\"a\":\"2Ki\",\"d\":\"2\",\"f\":\"2\",\"g\":\"0\",\"i\":\"2\"}"));
+    amounts_add(&sum, &more);
+    assert_string_equal(amounts_text(&sum), "a=2Ki,b=1,d=3,e=5,f=2,g=0,h=1,i=2");
+    amounts_max(&more, &sum);
+    assert_string_equal(amounts_text(&more), amounts_text(&sum));
+}
+
+/* Beyond 16 containers, names and statuses are indexed. */
+static void empty_containers_change_no_total(void **state)
+{
+    struct arena a CLEANUP_ARENA;
+    struct buf empty CLEANUP_BUF = {.max_bytes = 1000};
+    (void)state;
+    arena_init(&a, 1 << 22);
+    for (int i = 0; i < 20; i++, buf_puts(&empty, "{},")) {
+        struct amounts used;
+        struct quota_item pod = {.group = "", .plural = "pods"};
+        pod.object = parse(&a, arena_printf(&a,
+            "{\"spec\":{\"containers\":[%s{\"name\":\"c\",\"resources\":{\"requests\":{\"memory\":\"1Gi\"}}}],\"initContainers\":["
+            "{\"restartPolicy\":\"Always\",\"resources\":{\"requests\":{\"cpu\":\"1\",\"a.test/b\":\"1\"}}},"
+            "{\"resources\":{\"requests\":{\"cpu\":\"2\"}}}]},"
+            "\"status\":{\"containerStatuses\":[{\"name\":\"c\",\"allocatedResources\":{\"memory\":\"2Gi\"}}]}}", buf_cstr(&empty)));
+        amounts_init(&used, &a);
+        quota_usage(&pod, &used);
+        assert_string_equal(amounts_text(&used),
+                            "count/pods=1,cpu=3,memory=2Gi,pods=1,requests.a.test/b=1,requests.cpu=3,requests.memory=2Gi");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(lists_are_merged_in_order),
+        cmocka_unit_test(empty_containers_change_no_total),
         cmocka_unit_test(each_object_costs_what_upstream_charges),
         cmocka_unit_test(a_name_counts_one_resource),
         cmocka_unit_test(scopes_select_pods),
