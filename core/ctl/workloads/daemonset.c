@@ -233,6 +233,7 @@ static struct daemon_set *recall(struct pass *s, const char *key, const struct o
     mem_free(d->hash);
     d->hash = copy;
     d->generation = generation;
+    d->updating |= generation != json_path_i64(s->set, "status.observedGeneration", 0);
     cache_each(s->ctl->nodes, touch_node, d);
     return d;
 }
@@ -275,7 +276,9 @@ static int perform(struct pass *s, const struct revisions *revisions)
         plan_requeue(s->plan, 1);
         return 0;
     }
-    if (rolling(s))
+    /* Version 0.1.0 left old pods on nodes that take no new one. They stay until the next update. */
+    d->updating |= d->counts[PLACE_UPDATED] < d->counts[PLACE_CURRENT];
+    if (rolling(s) && d->updating)
         roll(s);
     revisions_trim(s->ctl->revisions, s->plan, s->set, revisions, true, in_use, s);
     return 0;

@@ -76,6 +76,7 @@ struct place {
 struct daemon_set {
     char *uid, *hash;
     int64_t generation;
+    bool updating; /* since this state was made, the set has changed or a node has needed a newer pod */
     struct map places; /* node name -> struct place */
     struct list dirty, todo;
     struct ordered late; /* places, by when they are to be looked at again */

@@ -50,20 +50,30 @@ static const char *pod(const char *node_name, const char *hash, const char *phas
     return at;
 }
 
-static void begin(const char *rolling, const char *nodes, const char *pods)
+static const char *daemon_set(const char *rolling, int generation, int observed)
 {
-    char set[2048];
+    static char set[2048];
     snprintf(set, sizeof set,
              "{\"apiVersion\":\"apps/v1\",\"kind\":\"DaemonSet\",\"metadata\":{\"name\":\"d\",\"namespace\":\"ns\",\"uid\":\"set\","
-             "\"resourceVersion\":\"90\",\"generation\":2},\"spec\":{\"selector\":{\"matchLabels\":{\"app\":\"a\"}},"
+             "\"resourceVersion\":\"%d\",\"generation\":%d},\"status\":{\"observedGeneration\":%d},\"spec\":{\"selector\":{\"matchLabels\":{\"app\":\"a\"}},"
              "\"template\":" TEMPLATE("now") "},\"updateStrategy\":{\"type\":\"RollingUpdate\",\"rollingUpdate\":{%s}}}}",
-             rolling);
+             generation == 2 ? 90 : 400, generation, observed, rolling);
+    return set;
+}
+
+static void begin_with(const char *set, const char *nodes, const char *pods)
+{
     unit_open(&f);
     unit_start(&f, daemonset_start);
     unit_list(&f, "/apis/apps/v1/daemonsets", 100, set);
     unit_list(&f, "/api/v1/pods", 100, pods);
     unit_list(&f, "/api/v1/nodes", 100, nodes);
     unit_list(&f, "/apis/apps/v1/controllerrevisions", 100, REVISION("old", "old", "1") "," REVISION("new", "now", "2"));
+}
+
+static void begin(const char *rolling, const char *nodes, const char *pods)
+{
+    begin_with(daemon_set(rolling, 2, 1), nodes, pods);
 }
 
 static void answer(const char *method, const char *path, const char *part)
@@ -166,6 +176,25 @@ static void an_update_removes_the_old_pod_of_a_node_that_takes_no_new_one(void *
     assert_null(unit_write(&f, "POST", PODS));
 }
 
+/* Version 0.1.0 ended its updates like that. */
+static void an_old_pod_that_a_finished_update_left_stays_until_the_set_changes(void **state)
+{
+    (void)state;
+    begin_with(daemon_set("\"maxUnavailable\":1", 2, 2), node("a", "{\"key\":\"mine\",\"effect\":\"NoSchedule\"}"),
+               pod("a", "old", "Running", "True"));
+    status_written("\"numberMisscheduled\":1");
+    assert_null(unit_write(&f, "DELETE", PODS));
+    unit_event(&f, "/apis/apps/v1/daemonsets", "MODIFIED", daemon_set("\"maxUnavailable\":1", 3, 2));
+    answer("DELETE", PODS "/d-a", "p-a");
+}
+
+static void a_new_leader_goes_on_with_an_update(void **state)
+{
+    (void)state;
+    begin_with(daemon_set("\"maxUnavailable\":1", 2, 2), node("a", ""), pod("a", "old", "Running", "True"));
+    answer("DELETE", PODS "/d-a", "p-a");
+}
+
 static void a_surge_keeps_a_pod_that_moves_until_it_is_available_elsewhere(void **state)
 {
     char nodes[2048] = "", pods[4096] = "";
@@ -219,6 +248,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_deleted_pod_is_awaited_only_while_it_runs_and_nothing_surges),
         T(an_update_removes_the_old_pod_of_a_node_that_takes_no_new_one),
+        T(an_old_pod_that_a_finished_update_left_stays_until_the_set_changes),
+        T(a_new_leader_goes_on_with_an_update),
         T(all_pods_of_a_node_are_seen),
         T(old_pods_of_nodes_that_take_no_new_one_go_within_the_limit),
         T(a_surge_keeps_a_pod_that_moves_until_it_is_available_elsewhere),
