@@ -16,6 +16,9 @@
 #include "codec/quantity.h"
 #include "quota/quota.h"
 
+enum { MESSAGES_MAX = 100 }; /* of one refusal */
+enum { NOTES_BYTES = 16 * 1024 }; /* of the annotation that lists the defaults */
+
 static const char *const container_lists[] = {"initContainers", "containers"};
 
 struct ranges { /* of the namespace, decoded */
@@ -79,37 +82,63 @@ static const char *merge(struct arena *a, struct json *resources, const char *pa
 static void put_note(struct buf *notes, const char *names, const char *what, const char *of,
                      struct str container)
 {
-    if (names)
+    if (names && buf_len(notes) < NOTES_BYTES)
         buf_printf(notes, "%s%s %s for %s " STR_FMT, buf_len(notes) ? "; " : "", names, what, of,
                    STR_ARG(container));
 }
 
-static void set_defaults(struct write *w, const struct json *limit, struct buf *notes)
+static void set_defaults(struct write *w, const struct json *default_requests, const struct json *default_limits,
+                         struct buf *notes)
 {
     static const char *const kinds[] = {"init container", "container"};
     for (size_t i = 2; i-- > 0;) { /* upstream looks at the containers first */
         struct json *c = json_first(json_get(json_get(w->object, "spec"), container_lists[i]));
-        for (; c; c = c->next) {
+        for (; c && !w->a->failed; c = c->next) {
             struct json *resources = json_object_at(w->a, c, "resources");
-            const char *limits = merge(w->a, resources, "limits", json_get(limit, "default"));
-            const char *requests =
-                merge(w->a, resources, "requests", json_get(limit, "defaultRequest"));
+            const char *limits = merge(w->a, resources, "limits", default_limits);
+            const char *requests = merge(w->a, resources, "requests", default_requests);
             put_note(notes, requests, "request", kinds[i], json_path_str(c, "name"));
             put_note(notes, limits, "limit", kinds[i], json_path_str(c, "name"));
         }
     }
 }
 
+/* Takes out the defaults that an earlier range has set: every container has those by now. */
+static const struct json *new_defaults(struct arena *a, struct json_index *seen, struct json *defaults)
+{
+    CLEANUP_JSON_INDEX struct json_index own = json_index_of(defaults);
+    for (struct json *d = json_first(defaults), *next; d; d = next) {
+        next = d->next;
+        if (json_index_get(seen, d->key))
+            json_index_remove(&own, d->key);
+        else
+            json_index_set(seen, a, d->key, json_new(a, JSON_NULL));
+    }
+    return defaults;
+}
+
 static void default_containers(struct write *w, const struct ranges *all)
 {
     struct buf notes CLEANUP_BUF;
-    buf_init(&notes, 16 * 1024);
+    CLEANUP_JSON_INDEX struct json_index seen_requests = json_index_of(json_new(w->a, JSON_OBJECT));
+    CLEANUP_JSON_INDEX struct json_index seen_limits = json_index_of(json_new(w->a, JSON_OBJECT));
+    buf_init(&notes, LIMIT_BODY_BYTES);
     for (const struct json *r = json_first(all->list); r; r = r->next)
-        for (const struct json *l = json_first(json_path(r, "spec.limits")); l; l = l->next)
-            if (str_is(json_path_str(l, "type"), "Container"))
-                set_defaults(w, l, &notes);
+        for (const struct json *l = json_first(json_path(r, "spec.limits")); l; l = l->next) {
+            if (!str_is(json_path_str(l, "type"), "Container"))
+                continue;
+            const struct json *requests = new_defaults(w->a, &seen_requests, json_get(l, "defaultRequest"));
+            const struct json *limits = new_defaults(w->a, &seen_limits, json_get(l, "default"));
+            if (json_count(requests) || json_count(limits))
+                set_defaults(w, requests, limits, &notes);
+        }
     if (!buf_len(&notes) || !w->is_create) /* a resize leaves metadata alone */
         return;
+    if (buf_len(&notes) >= NOTES_BYTES) {
+        buf_truncate(&notes, NOTES_BYTES);
+        buf_puts(&notes, "...");
+    }
+    w->a->failed |= notes.failed;
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     json_set_cstr(w->a, json_object_at(w->a, meta, "annotations"), "kubernetes.io/limit-ranger",
                   arena_printf(w->a, "LimitRanger plugin set: %s", buf_cstr(&notes)));
@@ -131,6 +160,10 @@ static void say(struct verdict *v, const char *fmt, ...)
 {
     char text[512];
     va_list ap;
+    if (v->count >= MESSAGES_MAX) {
+        buf_puts(&v->text, v->count++ == MESSAGES_MAX ? ", and more" : "");
+        return;
+    }
     va_start(ap, fmt);
     str_shorten_vformat(text, sizeof text, fmt, ap);
     va_end(ap);
@@ -212,7 +245,7 @@ static void check_usage(struct verdict *v, const struct json *limit, const struc
     CLEANUP_JSON_INDEX struct json_index limits = json_index_of(u->limits);
     for (size_t i = 0; i < 3; i++) {
         const struct json *all = json_get(limit, bounds[i].name);
-        for (const struct json *q = json_first(all); q; q = q->next) {
+        for (const struct json *q = json_first(all); q && v->count <= MESSAGES_MAX; q = q->next) {
             struct bound b;
             if (bound_get(&b, type, q, &requests, &limits))
                 bounds[i].check(v, &b);
@@ -249,45 +282,88 @@ static const struct json *pod_sum(struct write *w, const char *part)
     struct amounts total;
     if (json_get(spec, "resources")) {
         spec = json_clone(w->a, spec);
-        pod_resources_default(w->a, spec);
+        pod_resources_default(w, spec);
     }
     amounts_init(&total, w->a);
     pod_spec_total(spec, part, &total);
     return amounts_write(&total, w->a);
 }
 
-static void check_pod(struct write *w, struct verdict *v, const struct json *limit)
+/* ---- all ranges ---- */
+
+/* An item of type Container with the tightest bounds of all ranges. */
+static const struct json *tightest_item(struct arena *a, const struct ranges *all)
 {
-    struct usage u;
-    if (str_is(json_path_str(limit, "type"), "Pod")) {
-        u = (struct usage){pod_sum(w, "requests"), pod_sum(w, "limits")};
-        check_usage(v, limit, &u);
+    static const char *const bounds[] = {"min", "max", "maxLimitRequestRatio"};
+    struct json *item = json_new(a, JSON_OBJECT);
+    for (size_t i = 0; i < 3; i++) {
+        CLEANUP_JSON_INDEX struct json_index tightest = json_index_of(json_object_at(a, item, bounds[i]));
+        for (const struct json *r = json_first(all->list); r; r = r->next)
+            for (const struct json *l = json_first(json_path(r, "spec.limits")); l; l = l->next) {
+                const struct json *q = json_first(json_get(l, bounds[i]));
+                for (; q && str_is(json_path_str(l, "type"), "Container"); q = q->next) {
+                    struct quantity now, before;
+                    if (quantity_parse(json_str(q), &now, NULL) == 0 &&
+                        (quantity_parse(json_str(json_index_get(&tightest, q->key)), &before, NULL) < 0 ||
+                         (quantity_cmp(&now, &before) > 0) == (i == 0)))
+                        json_index_set(&tightest, a, q->key, json_clone(a, q));
+                }
+            }
     }
-    for (size_t i = 0; str_is(json_path_str(limit, "type"), "Container") && i < 2; i++) {
-        const struct json *c =
-            json_first(json_get(json_get(w->object, "spec"), container_lists[1 - i]));
-        for (; c; c = c->next) {
-            u = (struct usage){json_path(c, "resources.requests"), json_path(c, "resources.limits")};
-            check_usage(v, limit, &u);
+    return item;
+}
+
+struct pod_usage {
+    struct usage whole; /* without requests: not summed yet */
+    struct usage offenders[MESSAGES_MAX + 1]; /* containers that break a bound, and no more than get a message */
+    size_t offender_count;
+};
+
+/* Only these containers are compared with each range, or the work would be the product of both numbers. */
+static void find_offenders(struct write *w, const struct ranges *all, struct pod_usage *pod)
+{
+    const struct json *tightest = tightest_item(w->a, all);
+    for (size_t i = 2; i-- > 0;) {
+        const struct json *c = json_first(json_get(json_get(w->object, "spec"), container_lists[i]));
+        for (; c && pod->offender_count <= MESSAGES_MAX; c = c->next) {
+            const struct usage u = {json_path(c, "resources.requests"), json_path(c, "resources.limits")};
+            struct verdict one = {.count = MESSAGES_MAX}; /* ends at the first message, and keeps none */
+            check_usage(&one, tightest, &u);
+            if (one.count > MESSAGES_MAX)
+                pod->offenders[pod->offender_count++] = u;
         }
     }
+}
+
+static void check_pod(struct write *w, struct verdict *v, const struct json *limit, struct pod_usage *pod)
+{
+    if (str_is(json_path_str(limit, "type"), "Pod")) {
+        if (!pod->whole.requests)
+            pod->whole = (struct usage){pod_sum(w, "requests"), pod_sum(w, "limits")};
+        check_usage(v, limit, &pod->whole);
+    }
+    for (size_t i = 0; i < pod->offender_count && str_is(json_path_str(limit, "type"), "Container"); i++)
+        check_usage(v, limit, &pod->offenders[i]);
 }
 
 static int check_all(struct write *w, const struct ranges *all, bool pod)
 {
     struct verdict v = {.count = 0};
     struct usage claim = {json_path(w->object, "spec.resources.requests"), NULL};
-    buf_init(&v.text, 16 * 1024);
-    for (const struct json *r = json_first(all->list); r; r = r->next)
+    struct pod_usage usage = {0};
+    buf_init(&v.text, LIMIT_OBJECT_BYTES);
+    if (pod)
+        find_offenders(w, all, &usage);
+    for (const struct json *r = json_first(all->list); r && !w->a->failed; r = r->next)
         for (const struct json *l = json_first(json_path(r, "spec.limits")); l; l = l->next) {
             if (pod)
-                check_pod(w, &v, l);
+                check_pod(w, &v, l, &usage);
             else if (str_is(json_path_str(l, "type"), "PersistentVolumeClaim"))
                 check_claim(&v, l, &claim);
         }
     const char *why = v.count ? arena_printf(w->a, v.count > 1 ? "[%s]" : "%s", buf_cstr(&v.text))
                               : NULL;
-    int rc = v.count ? fail_forbidden(w->r, w->resource, w->name, why ? why : "") : 0;
+    int rc = w->a->failed ? fail_memory(w->r) : v.count ? fail_forbidden(w->r, w->resource, w->name, why) : 0;
     buf_done(&v.text);
     return rc;
 }

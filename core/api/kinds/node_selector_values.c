@@ -1,6 +1,7 @@
 /* See node_selector_values.h. */
 #include "api/kinds/node_selector_values.h"
 
+#include "api/kinds/old_workloads.h"
 #include "codec/names.h"
 
 typedef void report_fn(struct write *w, const struct field *f, struct str value);
@@ -59,7 +60,8 @@ static void report_warning(struct write *w, const struct field *f, struct str va
 void node_selector_values_validate(struct write *w, const struct field *f,
                                    const struct json *selector)
 {
-    if (check_terms(w, f, selector, NULL) && !check_terms(w, f, field_value_at(w->old, f), NULL))
+    if (check_terms(w, f, selector, NULL) && !check_terms(w, f, field_value_at(w->old, f), NULL) &&
+        !write_is_for_old_workload(w))
         check_terms(w, f, selector, report_error);
 }
 

@@ -5,6 +5,7 @@
 #include "api/kinds/node_selector_values.h"
 #include "api/kinds/storage/volume_source.h"
 #include "api/kinds/unique.h"
+#include "api/local.h"
 #include "codec/names.h"
 
 enum {
@@ -146,7 +147,8 @@ static void check_allocation(struct write *w, const struct field *f, const struc
                 check_config, spec);
     if (!json_absent(selector))
         node_selector_validate(e, FIELD(f, "nodeSelector"), selector);
-    node_selector_values_validate(w, FIELD(f, "nodeSelector"), selector);
+    if (!api_local_sent(w->r)) /* the scheduler copies it from slices, which 0.1.0 may have stored */
+        node_selector_values_validate(w, FIELD(f, "nodeSelector"), selector);
 }
 
 /* ---- consumers ---- */

@@ -68,7 +68,7 @@ const char *pod_qos_class(struct arena *a, const struct json *spec)
 static void prepare_create(struct write *w)
 {
     struct json *status = json_new(w->a, JSON_OBJECT);
-    pod_resources_default(w->a, json_get(w->object, "spec"));
+    pod_resources_default(w, json_get(w->object, "spec"));
     json_set_cstr(w->a, status, "phase", "Pending");
     json_set_cstr(w->a, status, "qosClass", pod_qos_class(w->a, json_get(w->object, "spec")));
     const struct json *gates = json_path(w->object, "spec.schedulingGates");

@@ -2,6 +2,7 @@
 #include "api/pod_resources.h"
 
 #include "api/kinds/node_selector_values.h"
+#include "api/kinds/old_workloads.h"
 #include "codec/json_index.h"
 #include "quota/quota.h"
 
@@ -91,7 +92,7 @@ static void write_absent(struct arena *a, struct json *resources, const char *na
         json_add_missing(a, json_object_at(a, resources, name), amounts_write(all, a));
 }
 
-void pod_resources_default(struct arena *a, struct json *spec)
+static void set_defaults(struct arena *a, struct json *spec)
 {
     if (!has_resources(spec))
         return;
@@ -101,13 +102,19 @@ void pod_resources_default(struct arena *a, struct json *spec)
     write_absent(a, json_get(spec, "resources"), "limits", &limits.own);
 }
 
+void pod_resources_default(struct write *w, struct json *spec)
+{
+    if (has_resources(spec) && !write_is_for_old_workload(w))
+        set_defaults(w->a, spec);
+}
+
 /* Version 0.1.0 stored pods without the defaults, which could change their QoS class now. */
 static bool has_defaults(struct arena *a, const struct json *spec)
 {
     if (!has_resources(spec))
         return true;
     struct json *copy = json_clone(a, spec);
-    pod_resources_default(a, copy);
+    set_defaults(a, copy);
     return json_equal(json_get(copy, "resources"), json_get(spec, "resources"));
 }
 
@@ -121,7 +128,7 @@ void pod_resources_prepare_update(struct write *w)
     if (!json_absent(stored) && json_absent(json_get(spec, "resources")))
         json_set(w->a, spec, "resources", json_clone(w->a, stored));
     if (resize && has_defaults(w->a, old))
-        pod_resources_default(w->a, spec);
+        set_defaults(w->a, spec);
 }
 
 /* ---- validation ---- */
@@ -211,7 +218,8 @@ void pod_resources_validate(struct write *w, const struct field *f, const struct
     const struct json *spec = json_get(template, "spec");
     const struct field *at = FIELD(f, "spec");
     struct check c = {.arena = w->a, .field = FIELD(at, "resources")};
-    if (!is_invalid(c, spec) || is_invalid(c, field_value_at(w->old, at)))
+    if (!is_invalid(c, spec) || is_invalid(c, field_value_at(w->old, at)) ||
+        write_is_for_old_workload(w))
         return;
     c.errors = &w->errors;
     is_invalid(c, spec);
