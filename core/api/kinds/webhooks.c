@@ -206,10 +206,11 @@ void hook_client_validate(struct field_errors *e, const struct field *f, const s
     if (!json_absent(service)) {
         const struct field *s = FIELD(f, "service");
         int64_t port = json_path_i64(service, "port", 443);
-        if (!json_path_str(service, "name").n)
-            field_required(e, FIELD(s, "name"), "service name is required");
+        /* Upstream reports each at the other's field, so the message says which one is missing. */
         if (!json_path_str(service, "namespace").n)
-            field_required(e, FIELD(s, "namespace"), "service namespace is required");
+            field_required(e, FIELD(s, "name"), "the service needs a name and a namespace, and has no namespace");
+        if (!json_path_str(service, "name").n)
+            field_required(e, FIELD(s, "namespace"), "the service needs a name and a namespace, and has no name");
         if (port < 1 || port > 65535)
             field_invalid(e, FIELD(s, "port"), json_get(service, "port"),
                           "port is not valid: must be between 1 and 65535, inclusive");
