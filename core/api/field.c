@@ -1,9 +1,24 @@
 /* Validation errors. See field.h. */
 #include "api/field.h"
 
+#include "base/limits.h"
+#include "base/str_buffer.h"
 #include "codec/names.h"
 
 enum { LISTED_MAX = 1000 }; /* further errors are only counted */
+
+enum { PATH_PART_BYTES = 1024, PATH_BYTES = 2 * LIMIT_JSON_DEPTH * PATH_PART_BYTES };
+
+/* A key or name may be what the error is about, and of any length. */
+static void write_part(struct buf *out, struct str part)
+{
+    char text[PATH_PART_BYTES];
+    if (part.n >= sizeof text) {
+        str_shorten(text, sizeof text, part);
+        part = str_of(text);
+    }
+    buf_append_str(out, part);
+}
 
 static void write_path(struct buf *out, const struct field *f)
 {
@@ -13,10 +28,10 @@ static void write_path(struct buf *out, const struct field *f)
     if (f->name) {
         if (f->up)
             buf_putc(out, '.');
-        buf_puts(out, f->name);
+        write_part(out, str_of(f->name));
     } else if (f->key.p) {
         buf_putc(out, '[');
-        buf_append_str(out, f->key);
+        write_part(out, f->key);
         buf_putc(out, ']');
     } else {
         buf_printf(out, "[%lld]", (long long)f->index);
@@ -26,7 +41,7 @@ static void write_path(struct buf *out, const struct field *f)
 const char *field_text(struct arena *a, const struct field *f)
 {
     struct buf path CLEANUP_BUF;
-    buf_init(&path, 4096);
+    buf_init(&path, PATH_BYTES);
     write_path(&path, f);
     const char *text = arena_strdup(a, buf_cstr(&path));
     return text ? text : "";
@@ -40,7 +55,7 @@ void field_add(struct field_errors *e, const struct field *f, const char *reason
         return;
     }
     struct buf path CLEANUP_BUF;
-    buf_init(&path, 4096);
+    buf_init(&path, PATH_BYTES);
     write_path(&path, f);
     struct field_error *one = arena_zalloc(e->arena, sizeof *one);
     const char *text = arena_strdup(e->arena, buf_cstr(&path));

@@ -135,7 +135,7 @@ static int find_container(struct api_request *r, const struct json *pod, struct 
                       *init = json_path(pod, "spec.initContainers");
     const struct json *ephemeral = json_path(pod, "spec.ephemeralContainers");
     struct buf text CLEANUP_BUF;
-    buf_init(&text, 4096);
+    buf_init(&text, LIMIT_OBJECT_BYTES);
     if (!name.n && json_count(main) == 1) {
         *ret = json_path_str(json_first(main), "name");
         return 0;

@@ -9,7 +9,7 @@ static int fail_options(struct api_request *r, const struct field_errors *errors
     struct arena *a = &r->arena;
     struct buf text CLEANUP_BUF;
     struct json *details = json_new(a, JSON_OBJECT);
-    buf_init(&text, 8000);
+    buf_init(&text, LIMIT_BODY_BYTES);
     json_set_cstr(a, details, "group", "meta.k8s.io");
     json_set_cstr(a, details, "kind", "ListOptions");
     struct json *causes = json_array_at(a, details, "causes");

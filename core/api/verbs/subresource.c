@@ -159,12 +159,13 @@ static struct json *scale_of(struct write *w, const struct json *o, int64_t revi
     }
     struct selector selector;
     struct buf text CLEANUP_BUF;
-    buf_init(&text, 64 * 1024);
+    buf_init(&text, LIMIT_BODY_BYTES);
     const struct json *sel = json_path(o, "spec.selector");
     bool plain = cstr_eq(schema_resource_plural(w->resource), "replicationcontrollers");
     if ((plain ? selector_from_map(a, sel, &selector)
                : selector_from_object(a, sel, &selector, NULL)) == 0) {
         selector_write(&text, &selector);
+        a->failed |= text.failed;
         json_set_path(a, s, "status.selector", json_new_str(a, buf_str(&text)));
     }
     return a->failed ? NULL : s;

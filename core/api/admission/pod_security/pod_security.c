@@ -17,7 +17,7 @@
 
 #define LABEL "pod-security.kubernetes.io/"
 
-enum { PODS_MOST = 3000, TEXT_MOST = 64 * 1024 };
+enum { PODS_MOST = 3000, TEXT_MOST = LIMIT_REQUEST_ARENA };
 enum mode { ENFORCE, AUDIT, WARN, MODES };
 
 static const char *const modes[MODES] = {"enforce", "audit", "warn"};

@@ -1,16 +1,20 @@
 /* Files of one volume that would lie on each other. See pod_parts.h. */
+#include <stdlib.h>
+
 #include "api/kinds/pods/pod_parts.h"
 
-enum { PATHS_MOST = 200 }; /* looked at */
+struct path {
+    struct str text;
+    const char *source; /* "" or where a projected file comes from */
+    size_t position;
+    const struct path *above; /* the nearest one that covers it */
+};
 
 struct paths {
     struct write *w;
     const char *volume, *kind;
-    size_t count;
-    struct {
-        struct str path;
-        const char *source; /* "" or where a projected file comes from */
-    } list[PATHS_MOST];
+    struct path *at;
+    size_t count, room;
 };
 
 /* Is the one path the other, or a directory above it? */
@@ -19,26 +23,68 @@ static bool covers(struct str above, struct str path)
     return str_starts(path, above) && (path.n == above.n || path.p[above.n] == '/');
 }
 
-static const char *shown(struct paths *p, struct str path, const char *source)
+/* A directory is followed at once by all that it covers. */
+static int by_path(const void *x, const void *y)
 {
-    return arena_printf(p->w->a, "\"" STR_FMT "\"%s%s%s", STR_ARG(path), source[0] ? " (" : "", source,
-                        source[0] ? ")" : "");
+    const struct path *a = x, *b = y;
+    size_t i = 0;
+    while (i < a->text.n && i < b->text.n && a->text.p[i] == b->text.p[i])
+        i++;
+    const int left = i == a->text.n ? -2 : a->text.p[i] == '/' ? -1 : (unsigned char)a->text.p[i];
+    const int right = i == b->text.n ? -2 : b->text.p[i] == '/' ? -1 : (unsigned char)b->text.p[i];
+    const int order = left != right ? left - right : strcmp(a->source, b->source);
+    return order ? order : (a->position > b->position) - (a->position < b->position);
+}
+
+static void warn_pair(struct paths *p, const struct path *later, const struct path *earlier)
+{
+    request_warn(p->w->r, "volume \"%s\" (%s): overlapping paths: \"" STR_FMT "\"%s%s%s with \"" STR_FMT "\"%s%s%s",
+                 p->volume, p->kind,
+                 STR_ARG(later->text), later->source[0] ? " (" : "", later->source, later->source[0] ? ")" : "",
+                 STR_ARG(earlier->text), earlier->source[0] ? " (" : "", earlier->source, earlier->source[0] ? ")" : "");
+}
+
+/* Of the paths added so far. Beyond WARNINGS_MOST, the response says that more were omitted. */
+static void warn_overlaps(struct paths *p)
+{
+    const struct path *top = NULL;
+    unsigned warnings = 0;
+    if (p->count)
+        qsort(p->at, p->count, sizeof *p->at, by_path);
+    for (struct path *x = p->at; p->count && x < p->at + p->count && warnings < WARNINGS_MOST; x++) {
+        while (top && !covers(top->text, x->text))
+            top = top->above;
+        if (top && str_eq(top->text, x->text) && cstr_eq(top->source, x->source)) {
+            if (top == x - 1) /* any other warning would repeat one */
+                warn_pair(p, x, top);
+            continue;
+        }
+        for (const struct path *o = top; o; o = o->above, warnings++)
+            warn_pair(p, o->position < x->position ? x : o, o->position < x->position ? o : x);
+        x->above = top;
+        top = x;
+    }
+    p->count = 0;
 }
 
 static void add(struct paths *p, struct str path, const char *source)
 {
     while (path.n && path.p[path.n - 1] == '/')
         path.n--;
-    for (size_t i = 0; i < p->count && path.n; i++) {
-        struct str other = p->list[i].path;
-        if (other.n && (covers(path, other) || covers(other, path)))
-            request_warn(p->w->r, "volume \"%s\" (%s): overlapping paths: %s with %s", p->volume,
-                         p->kind, shown(p, path, source), shown(p, other, p->list[i].source));
-    }
-    if (p->count == PATHS_MOST || !source)
+    if (!path.n || !source)
         return;
-    p->list[p->count].path = path;
-    p->list[p->count++].source = source;
+    if (p->count == p->room) {
+        const size_t room = p->room ? 2 * p->room : 4;
+        struct path *more = arena_alloc(p->w->a, room * sizeof *more);
+        if (!more)
+            return;
+        if (p->count)
+            memcpy(more, p->at, p->count * sizeof *more);
+        p->at = more;
+        p->room = room;
+    }
+    p->at[p->count] = (struct path){path, source, p->count, NULL};
+    p->count++;
 }
 
 static void add_items(struct paths *p, const struct json *items, const char *source)
@@ -74,10 +120,7 @@ void volume_overlap_warn(struct write *w, const struct json *v)
     static const char *const kinds[][3] = {{"configMap", "ConfigMap", "name"},
                                            {"secret", "Secret", "secretName"},
                                            {"downwardAPI", "DownwardAPI", NULL}};
-    struct paths paths, *p = &paths;
-    p->w = w;
-    p->count = 0;
-    p->volume = json_path_cstr(v, "name");
+    struct paths *p = &(struct paths){.w = w, .volume = json_path_cstr(v, "name")};
     for (size_t i = 0; i < 3; i++) {
         const struct json *source = json_get(v, kinds[i][0]);
         if (json_absent(source))
@@ -86,10 +129,13 @@ void volume_overlap_warn(struct write *w, const struct json *v)
                                              json_path_cstr(source, kinds[i][2]))
                               : kinds[i][1];
         add_items(p, json_get(source, "items"), "");
+        if (p->kind)
+            warn_overlaps(p);
     }
     if (json_absent(json_get(v, "projected")))
         return;
     p->kind = "Projected";
     for (const struct json *s = json_first(json_path(v, "projected.sources")); s; s = s->next)
         add_projection(p, s);
+    warn_overlaps(p);
 }

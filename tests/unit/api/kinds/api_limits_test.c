@@ -5,6 +5,8 @@
 #include "store/format.h"
 
 #define MAPS        "/api/v1/namespaces/default/configmaps"
+#define PODS        "/api/v1/namespaces/default/pods"
+#define RANGES      "/api/v1/namespaces/default/limitranges"
 #define SERVICES    "/api/v1/namespaces/default/services"
 #define QUOTAS      "/api/v1/namespaces/default/resourcequotas"
 #define RBAC        "/apis/rbac.authorization.k8s.io/v1/namespaces/default"
@@ -295,6 +297,134 @@ static void many_validation_errors_are_counted(void **state)
     assert_int_equal(count_at(a, "details.causes"), 1000);
 }
 
+static void a_patch_merges_lists_of_any_length(void **state)
+{
+    enum { COUNT = 9000 };
+    struct fixture *f = *state;
+    struct arena *a = &f->arena;
+    expect(ask(f, "POST", MAPS,
+               arena_printf(a, "{\"metadata\":{\"name\":\"m\",\"finalizers\":[%s]}}",
+                            items(f, "\"a.test/f", "\"", COUNT, false))),
+           201);
+    const struct answer *r = ask(f, "PATCH", MAPS "/m",
+                                 arena_printf(a, "{\"metadata\":{\"finalizers\":[%s]}}",
+                                              items(f, "\"a.test/f", "\"", COUNT + 1, true)));
+    expect(r, 200);
+    assert_int_equal(count_at(r, "metadata.finalizers"), COUNT + 1);
+    assert_string_equal(json_cstr(json_at(json_path(r->json, "metadata.finalizers"), 1)),
+                        "a.test/f8999");
+    r = ask(f, "PATCH", MAPS "/m",
+            arena_printf(a, "{\"metadata\":{\"$deleteFromPrimitiveList/finalizers\":[%s]}}",
+                         items(f, "\"a.test/f", "\"", COUNT, true)));
+    expect(r, 200);
+    assert_int_equal(count_at(r, "metadata.finalizers"), 1);
+}
+
+static struct answer *post_pod(struct fixture *f, const char *containers, const char *volumes)
+{
+    return ask(f, "POST", PODS "?dryRun=All",
+               arena_printf(&f->arena,
+                            "{\"metadata\":{\"name\":\"p\"},\"spec\":{\"containers\":[%s],"
+                            "\"volumes\":[%s]}}",
+                            containers, volumes));
+}
+
+static void all_ports_and_paths_get_their_warnings(void **state)
+{
+    struct fixture *f = *state;
+    const struct answer *a = post_pod(
+        f,
+        arena_printf(&f->arena,
+                     "{\"name\":\"c\",\"image\":\"i\",\"ports\":[%s,"
+                     "{\"containerPort\":9,\"hostPort\":9,\"hostIP\":\"192.0.2.1\",\"name\":\"n\"}]"
+                     "},{\"name\":\"d\",\"image\":\"i\",\"ports\":[{\"containerPort\":1299},"
+                     "{\"containerPort\":9,\"hostPort\":9,\"name\":\"n\"},"
+                     "{\"containerPort\":9,\"hostPort\":10},"
+                     "{\"containerPort\":9,\"protocol\":\"UDP\"}]}",
+                     items(f, "{\"containerPort\":1", "}", 300, false)),
+        arena_printf(&f->arena,
+                     "{\"name\":\"v\",\"configMap\":{\"name\":\"m\",\"items\":[%s,"
+                     "{\"key\":\"k\",\"path\":\"d-e\"},{\"key\":\"k\",\"path\":\"d/e\"},"
+                     "{\"key\":\"k\",\"path\":\"d/\"},{\"key\":\"k\",\"path\":\"f299\"}]}}",
+                     items(f, "{\"key\":\"k\",\"path\":\"f", "\"}", 300, false)));
+    static const char *const expected[] = {
+        "[1].ports[0]: duplicate port definition with spec.containers[0].ports[299]",
+        "[1].ports[1]: dangerously ambiguous port definition with spec.containers[0].ports[300]",
+        "[1].ports[1]: duplicate port name \\\"n\\\" with spec.containers[0].ports[300]",
+        "paths: \\\"d\\\" with \\\"d/e\\\"", "paths: \\\"f299\\\" with \\\"f299\\\""};
+    size_t count = 0;
+    expect(a, 201);
+    for (const char *p = a->warning; (p = strstr(p, "299 - ")); p++)
+        count++;
+    assert_int_equal(count, sizeof expected / sizeof expected[0]);
+    for (size_t i = 0; i < count; i++)
+        if (!strstr(a->warning, expected[i]))
+            fail_msg("no %s in %s", expected[i], a->warning);
+}
+
+static void post_range(struct fixture *f, const char *name, const char *bounds)
+{
+    expect(ask(f, "POST", RANGES,
+               arena_printf(&f->arena,
+                            "{\"metadata\":{\"name\":\"%s\"},\"spec\":{\"limits\":[{\"type\":"
+                            "\"Container\",%s}]}}",
+                            name, bounds)),
+           201);
+}
+
+static void limit_ranges_report_on_any_number_of_containers(void **state)
+{
+    struct fixture *f = *state;
+    post_range(f, "a",
+               "\"max\":{\"cpu\":\"4\"},\"min\":{\"cpu\":\"1\"},\"default\":{\"cpu\":\"2\"}");
+    post_range(f, "b", "\"max\":{\"cpu\":\"3\"},\"min\":{\"cpu\":\"2\"}");
+    post_range(f, "c", "\"max\":{\"cpu\":\"5\"},\"min\":{\"cpu\":\"1m\"}");
+    const struct answer *a =
+        post_pod(f, items(f, "{\"name\":\"c", "\",\"image\":\"i\"}", 400, false), "");
+    expect(a, 201);
+    const struct str note = json_str(
+        json_get(json_path(a->json, "metadata.annotations"), "kubernetes.io/limit-ranger"));
+    assert_true(str_starts(note, STR("LimitRanger plugin set: cpu request for container c0;")));
+    assert_true(str_ends(note, STR("...")));
+    a = post_pod(f,
+                 items(f, "{\"name\":\"c",
+                       "\",\"image\":\"i\",\"resources\":{\"limits\":{\"cpu\":\"4\"}}}", 400,
+                       false),
+                 "");
+    expect_refusal(a, 403, "[maximum cpu usage per Container is 3, but limit is 4, ");
+    expect_refusal(a, 403, ", and more]");
+    expect_refusal(
+        post_pod(f, "{\"name\":\"c\",\"image\":\"i\",\"resources\":{\"limits\":{\"cpu\":\"1\"}}}",
+                 ""),
+        403, "forbidden: minimum cpu usage per Container is 2, but request is 1");
+}
+
+static void a_scale_has_the_whole_selector(void **state)
+{
+    struct fixture *f = *state;
+    const char *labels = items(f, arena_printf(&f->arena, "\"%0200d/k", 0), "\":\"v\"", 400, false);
+    expect(ask(f, "POST", "/apis/apps/v1/namespaces/default/replicasets",
+               arena_printf(&f->arena,
+                            "{\"metadata\":{\"name\":\"r\"},\"spec\":{\"selector\":{\"matchLabels\""
+                            ":{%s}},\"template\":{\"metadata\":{\"labels\":{%s}},\"spec\":{"
+                            "\"containers\":[{\"name\":\"c\",\"image\":\"i\"}]}}}}",
+                            labels, labels)),
+           201);
+    const struct answer *a =
+        ask(f, "GET", "/apis/apps/v1/namespaces/default/replicasets/r/scale", NULL);
+    assert_true(strlen(at(a, "status.selector")) > 400 * (size_t)200);
+}
+
+static void an_error_names_a_field_with_a_long_key(void **state)
+{
+    struct fixture *f = *state;
+    expect_refusal(
+        ask(f, "POST", MAPS,
+            arena_printf(&f->arena, "{\"metadata\":{\"name\":\"m\"},\"data\":{\"%05000d\":\"\"}}",
+                         0)),
+        422, "0...]: Invalid value");
+}
+
 static void the_request_metrics_of_a_definition_go_with_it(void **state)
 {
     struct fixture *f = *state;
@@ -322,6 +452,11 @@ int main(void)
         WITH(a_service_has_a_thousand_node_ports_once_no_node_can_roll_back),
         WITH(a_large_role_is_compared_with_what_its_author_holds),
         WITH(many_validation_errors_are_counted),
+        WITH(a_patch_merges_lists_of_any_length),
+        WITH(all_ports_and_paths_get_their_warnings),
+        WITH(limit_ranges_report_on_any_number_of_containers),
+        WITH(a_scale_has_the_whole_selector),
+        WITH(an_error_names_a_field_with_a_long_key),
         WITH(the_request_metrics_of_a_definition_go_with_it),
         WITH(a_name_that_the_store_cannot_hold_is_refused),
         WITH(a_document_that_is_too_deep_or_has_too_many_values_is_refused),
