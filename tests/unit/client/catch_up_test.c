@@ -116,6 +116,19 @@ static void a_list_from_before_is_not_enough(void **state)
     assert_int_equal(f.done, 1);
 }
 
+static void a_cache_that_must_list_again_is_awaited(void **state)
+{
+    (void)state;
+    answer(NODES, 200, AT("10"));
+    begin();
+    answer(REVISION, 200, AT("20"));
+    event(PODS, BOOKMARK("20") "{\"type\":\"ERROR\",\"object\":{\"code\":410}}\n");
+    event(NODES, BOOKMARK("20"));
+    assert_int_equal(f.done, 0);
+    answer(PODS "limit", 200, AT("20"));
+    assert_int_equal(f.done, 1);
+}
+
 static void a_back_off_ends_once_the_server_responds(void **state)
 {
     (void)state;
@@ -147,6 +160,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(every_cache_must_reach_the_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_list_from_before_is_not_enough, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_cache_that_must_list_again_is_awaited, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_back_off_ends_once_the_server_responds, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(it_can_be_freed_while_it_waits, set_up, tear_down),

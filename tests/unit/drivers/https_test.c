@@ -216,17 +216,16 @@ static void a_timeout_ends_the_connection_only_if_that_was_silent(void **state)
     assert_int_equal(ask("GET", "/me", STR("")).status, 200);
 }
 
-static void a_slow_response_leaves_a_live_connection_open(void **state)
+static void expect_timeout_beside_watch(int timeout_ms)
 {
-    const struct client_request slow = {.method = "GET", .path = "/wait", .timeout_ms = 20000};
+    const struct client_request slow = {.method = "GET", .path = "/wait", .timeout_ms = timeout_ms};
     struct client_call *call;
     struct reply watched = {0}, r = {0};
-    (void)state;
     open_watches(&call, &watched, 1);
     http_reply(fx.waiting, 200, NULL, 0, -1);
     assert_int_equal(ask("GET", "/me", STR("")).status, 200);
     assert_int_equal(client_do(&fx.client, &slow, on_reply, &r, NULL), 0);
-    for (int seconds = 0; seconds < 30; seconds++) {
+    for (int seconds = 0; seconds < 50; seconds++) {
         for (int i = 0; i < 3; i++)
             assert_int_equal(loop_turn(fx.loop, 1), 0);
         skew_ns += 1000000000;
@@ -234,6 +233,13 @@ static void a_slow_response_leaves_a_live_connection_open(void **state)
     assert_true(r.done && r.rc == -E_TIMEOUT);
     assert_false(watched.done);
     client_cancel(&fx.client, call);
+}
+
+static void a_slow_response_leaves_a_live_connection_open(void **state)
+{
+    (void)state;
+    expect_timeout_beside_watch(20000);
+    expect_timeout_beside_watch(0); /* the default, which counts silence */
 }
 
 static void calls_that_wait_for_one_connection_fail_together(void **state)

@@ -120,6 +120,17 @@ static void pods_of_an_old_workload_keep_their_qos_class(void **state)
     assert_string_equal(at(roll_out(f, "new", ONLY_LIMITS), "status.qosClass"), "Burstable");
 }
 
+static void a_resize_gives_an_old_pod_no_defaults(void **state)
+{
+    struct fixture *f = *state;
+    store_deployment(f, "old", ONLY_LIMITS);
+    const char *pod = at(roll_out(f, "old", ONLY_LIMITS), "metadata.name");
+    const struct answer *a = ask(f, "PATCH", arena_printf(&f->arena, PODS "/%s/resize", pod),
+                                 "{\"spec\":{\"resources\":{\"limits\":{\"cpu\":\"5\"}}}}");
+    expect(a, 200);
+    assert_null(json_path(a->json, "spec.resources.requests"));
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, fixture_setup_boot, fixture_teardown)
@@ -127,6 +138,7 @@ int main(void)
         WITH(an_old_workload_may_have_invalid_label_values),
         WITH(an_old_workload_may_request_less_than_its_containers),
         WITH(pods_of_an_old_workload_keep_their_qos_class),
+        WITH(a_resize_gives_an_old_pod_no_defaults),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
