@@ -86,8 +86,8 @@ int env_file_parse(struct arena *a, struct str text, struct map *values, struct 
 static const struct env_file *file_of(const struct container *c, const struct json *ref)
 {
     const struct env_file *f = c->env_files ? c->env_files->first : NULL;
-    while (f && !(str_eq(f->volume, json_path_str(ref, "volumeName")) &&
-                  str_eq(f->path, json_path_str(ref, "path"))))
+    const struct str volume = json_path_str(ref, "volumeName"), path = json_path_str(ref, "path");
+    while (f && !(str_eq(f->path, path) && str_eq(f->volume, volume)))
         f = f->next;
     return f;
 }
