@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "api/object.h"
-#include "api/pod_resources.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -275,15 +274,10 @@ static void check_claim(struct verdict *v, const struct json *limit, const struc
 
 /* ---- what a pod uses as a whole ---- */
 
-/* With the defaults that its pod-level resources get after admission. */
 static const struct json *pod_sum(struct write *w, const char *part)
 {
     struct json *spec = json_get(w->object, "spec");
     struct amounts total;
-    if (json_get(spec, "resources")) {
-        spec = json_clone(w->a, spec);
-        pod_resources_default(w, spec);
-    }
     amounts_init(&total, w->a);
     pod_spec_total(spec, part, &total);
     return amounts_write(&total, w->a);
