@@ -568,6 +568,7 @@ static int session_new(struct http2 *h)
         rc = nghttp2_option_new(&option);
     if (rc == 0) {
         nghttp2_option_set_no_auto_window_update(option, 1);
+        nghttp2_option_set_no_closed_streams(option, 1); /* they would only serve priorities */
         /* Clients written in Go send what they are given: as in HTTP/1.1 spaces around a value are not part of it. */
         nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(option, 1);
         /* On a unix socket they send its path as :authority, which HTTP's rules forbid. */
