@@ -7,7 +7,7 @@
 #include "base/str_buffer.h"
 #include "sched/filter_cache.h"
 
-enum { ALWAYS_NODES = 100, USUALLY_MOST = 250, LEAST_PERCENT = 5 };
+enum { ALWAYS_NODES = 100, USUALLY_MOST = 250, LEAST_PERCENT = 5, PREFETCHED_NODES = 12 };
 enum { SIEVE_COST = 4 }; /* making a sieve may cost so many times the search that was too long */
 
 /* ---- reasons ---- */
@@ -359,6 +359,12 @@ static void add_hopeful(struct sched_cycle *c, struct sched_choice *choice, stru
     choice->hopeful[choice->hopeful_count++] = node;
 }
 
+static void prefetch(const struct sched_node *n)
+{
+    __builtin_prefetch(&n->memo);
+    __builtin_prefetch(&n->requested.pods);
+}
+
 /* How many nodes it has looked at. */
 static size_t search(struct sched_cycle *c, struct sched_node **fit, size_t *ret_count, struct sched_choice *choice)
 {
@@ -373,6 +379,8 @@ static size_t search(struct sched_cycle *c, struct sched_node **fit, size_t *ret
         struct sched_node *n = filter_cache            ? sched_filter_cache_next(filter_cache, SCHED_PASSED)
                                : c->narrowed_by ? c->only[seen]
                                                 : s->known[s->next_node++];
+        if (s->next_node + PREFETCHED_NODES < s->known_count)
+            prefetch(s->known[s->next_node + PREFETCHED_NODES]);
         enum sched_verdict v = judge(c, n);
         if (v == SCHED_YES) {
             fit[count++] = n;

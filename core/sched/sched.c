@@ -121,8 +121,10 @@ static void pod_changed(void *ctx, struct object *old, struct object *new)
     if (old && new && !cstr_eq(old->uid, new->uid)) /* a list has found its successor of the same name */
         pod_changed(s, old, NULL);
     const struct json *pod = object_read(o, &a);
-    struct sched_class *class = pod && new ? sched_state_class(&s->state, pod) : NULL;
-    if (!pod || (new && !class))
+    /* The pod of another scheduler matters once it has a node. */
+    const bool matters = pod && new && (!sched_node_name.enqueue(pod) || profile_of(s, pod));
+    struct sched_class *class = matters ? sched_state_class(&s->state, pod) : NULL;
+    if (!pod || (matters && !class))
         return;
     struct sched_moved moved = sched_state_pod(&s->state, pod, class, !new);
     queue_pod(s, o, pod, class);

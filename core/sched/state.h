@@ -54,13 +54,16 @@ struct sched_memo {
 };
 
 struct sched_node {
+    /* What each pod's search reads of hundreds of nodes comes first, so that it takes few cache lines. */
     struct sched_memo memo;
+    struct list nominated;
+    const struct json *taints; /* NULL when none */
+    struct resources requested, allocatable;
     char *name;
-    struct resources allocatable, requested;
     int64_t scored_cpu_milli, scored_memory_bytes; /* of its pods, see class.h */
-    struct list pods, shares, nominated;
+    struct list pods, shares;
     struct arena arena;                 /* of labels, taints and extended resources */
-    const struct json *labels, *taints; /* NULL when none */
+    const struct json *labels;          /* NULL when none */
     const struct json *data_disks;      /* storage/data_disks.h; in the same arena */
     struct sched_image **images;
     size_t image_count;
