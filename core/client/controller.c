@@ -321,7 +321,13 @@ static bool all_synced(const struct controller *c)
 static void work(void *ctx, const char *key)
 {
     struct controller *c = ctx;
-    if (!all_synced(c) || !settled(c, key)) {
+    if (!all_synced(c)) { /* no other key could go on either */
+        queue_pause(c->queue, UNSETTLED_MS);
+        queue_add(c->queue, key);
+        queue_done(c->queue, key, 0);
+        return;
+    }
+    if (!settled(c, key)) {
         queue_add_after(c->queue, key, UNSETTLED_MS);
         queue_done(c->queue, key, 0);
         return;

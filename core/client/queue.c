@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "client/queue_metrics.h"
 
-enum { FIRST_DELAY_MS = 5, LONGEST_DELAY_MS = 1000 * 1000 };
+enum { FIRST_DELAY_MS = 5, LONGEST_DELAY_MS = 1000 * 1000, KEYS_PER_TURN = 32 };
 
 struct item {
     struct queue *queue;
@@ -25,6 +25,7 @@ struct item {
 struct queue {
     struct loop *loop;
     unsigned workers, busy;
+    unsigned started; /* keys, since the last pause */
     void (*work)(void *ctx, const char *key);
     void *ctx;
     struct map items; /* key -> struct item */
@@ -33,18 +34,28 @@ struct queue {
     uint64_t adds, retries;
     struct histogram waited, worked;
     struct loop_task task;
-    struct loop_timer rest; /* what one turn did not get to */
+    struct loop_timer pause;
 };
+
+void queue_pause(struct queue *q, int64_t delay_ms)
+{
+    loop_timer_set(q->loop, &q->pause, delay_ms);
+}
+
+static void resume(void *ctx)
+{
+    struct queue *q = ctx;
+    q->started = 0;
+    loop_defer(q->loop, &q->task);
+}
 
 static void run(void *ctx)
 {
     struct queue *q = ctx;
-    /* Bounded work a turn: items that add each other would keep everybody else waiting. */
-    for (unsigned n = 0; q->busy < q->workers && !list_empty(&q->ready); n++) {
-        if (n == q->workers) {
-            loop_timer_set(q->loop, &q->rest, 0);
-            return;
-        }
+    while (q->busy < q->workers && !list_empty(&q->ready) && !loop_timer_armed(&q->pause)) {
+        /* A new leader has a key for every object. Requests and heartbeats must not wait for them all. */
+        if (++q->started == KEYS_PER_TURN)
+            queue_pause(q, 0);
         struct item *it = LIST_FIRST(&q->ready, struct item, ready);
         list_remove(&it->ready);
         q->ready_count--;
@@ -71,7 +82,7 @@ int queue_new(struct loop *l, unsigned workers, void (*work)(void *ctx, const ch
     list_init(&q->ready);
     list_init(&q->out);
     loop_task_init(&q->task, run, q);
-    loop_timer_init(&q->rest, run, q);
+    loop_timer_init(&q->pause, resume, q);
     *ret_queue = q;
     return 0;
 }
@@ -93,7 +104,7 @@ void queue_free(struct queue *q)
     if (!q)
         return;
     loop_task_cancel(&q->task);
-    loop_timer_cancel(q->loop, &q->rest);
+    loop_timer_cancel(q->loop, &q->pause);
     map_done(&q->items, item_free_value);
     mem_free(q);
 }

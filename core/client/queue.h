@@ -20,6 +20,8 @@ void queue_add(struct queue *q, const char *key); /* added while out: works agai
 void queue_add_after(struct queue *q, const char *key, int64_t delay_ms);
 /* rc 0: back-off is forgotten; else the key comes back after its back-off. */
 void queue_done(struct queue *q, const char *key, int rc);
+/* No key is started for that long. */
+void queue_pause(struct queue *q, int64_t delay_ms);
 size_t queue_len(const struct queue *q);
 
 #endif

@@ -129,6 +129,8 @@ static void list_ended(struct cache *c, int rc, const char *message)
         err_set(&err, -rc, "%s", err_text(rc));
     } else if (rc == 0) {
         err_set(&err, E_UNAVAILABLE, "status %d: %s", r->status, json_path_cstr(list, "message"));
+    } else if (rc == -E_SYNTAX && r->status >= 400) { /* flow control responds with plain text */
+        err_set(&err, E_UNAVAILABLE, "status %d", r->status);
     }
     forget_list(r); /* an expired continue token too: from the start */
     buf_done(&r->input);
@@ -165,6 +167,7 @@ static bool take_event(struct cache *c, struct str line)
         if (str_to_i64(json_path_str(object, "metadata.resourceVersion"), &revision) == 0 &&
             revision > c->revision)
             c->revision = revision;
+        r->retry_ms = RETRY_FIRST_MS; /* or else each outage would double the delay of a quiet watch */
         return true;
     }
     if (cache_apply(c, object, cstr_eq(type, "DELETED")) < 0) {

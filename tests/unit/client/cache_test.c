@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "client/controller.h"
+#include "client/queue_metrics.h"
 #include "script.h"
 
 struct seen {
@@ -109,6 +110,14 @@ static void a_cache_lists_in_chunks_watches_and_resumes(void **state)
     script_answer(list, 200, LIST("99", "", POD("a", "11", "y")));
     assert_string_equal(seen.text, "-c synced ");
     assert_int_equal(cache_revision(c), 99);
+
+    for (int outage = 0; outage < 3; outage++) { /* a bookmark ends the back-off */
+        script_turn(&s, 25);
+        assert_non_null(watch = script_find(&s, "GET", "/api/v1/pods?"));
+        script_head(watch, 200);
+        script_data(watch, EVENT("BOOKMARK", "{\"metadata\":{\"resourceVersion\":\"99\"}}"));
+        script_end(watch, -E_CLOSED);
+    }
     cache_free(c);
     script_done(&s);
 }
@@ -211,6 +220,40 @@ static void a_controller_waits_to_see_its_own_write(void **state)
     script_done(&s);
 }
 
+static void many_keys_neither_poll_for_the_caches_nor_fill_a_turn(void **state)
+{
+    enum { KEYS = 1000 };
+    struct script s;
+    struct wish w = {0};
+    struct controller *c;
+    struct buf adds CLEANUP_BUF;
+    char key[16];
+    (void)state;
+    script_init(&s);
+    assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &w.cache), 0);
+    struct controller_options o = {.client = &s.client, .name = "test", .reconcile = reconcile, .ctx = &w};
+    assert_int_equal(controller_new(&o, &c), 0);
+    assert_int_equal(controller_await(c, w.cache), 0);
+    for (int i = 0; i < KEYS; i++) {
+        snprintf(key, sizeof key, "ns/%d", i);
+        controller_enqueue(c, key);
+    }
+    for (int i = 0; i < 10; i++)
+        script_turn(&s, 10);
+    buf_init(&adds, 256);
+    controller_write_metric(c, QUEUE_ADDS, &adds);
+    assert_string_equal(buf_cstr(&adds), "workqueue_adds_total{name=\"test\"} 1010\n");
+    script_answer(script_find(&s, "GET", "/api/v1/pods?"), 200, LIST("10", "", POD("made", "9", "z")));
+    script_turn(&s, 10);
+    assert_in_range(w.reconciles, 1, KEYS / 10);
+    for (int i = 0; i < KEYS / 50; i++)
+        script_turn(&s, 0);
+    assert_int_equal(w.reconciles, KEYS);
+    controller_free(c);
+    cache_free(w.cache);
+    script_done(&s);
+}
+
 static void a_refused_write_brings_the_key_back(void **state)
 {
     struct script s;
@@ -267,6 +310,7 @@ int main(void)
         cmocka_unit_test(a_failing_list_is_tried_again_with_patience),
         cmocka_unit_test(a_late_listener_is_told_what_is_there),
         cmocka_unit_test(a_controller_waits_to_see_its_own_write),
+        cmocka_unit_test(many_keys_neither_poll_for_the_caches_nor_fill_a_turn),
         cmocka_unit_test(a_refused_write_brings_the_key_back),
         cmocka_unit_test(error_answers_carry_code_reason_and_message),
     };
