@@ -20,6 +20,7 @@ enum {
     /* Applied entries kept in memory for replicas that lag. */
     KEEP_BYTES = 4 * 1024 * 1024,
     KEEP_ENTRIES = 8192,
+    KEEP_STATE_SHARE = 8, /* more while one needs them, up to this fraction of the state */
     HASH_TICKS = 100,
 };
 
@@ -348,6 +349,18 @@ static int apply_next(struct store *s)
     return rc;
 }
 
+/* A large state takes so long to send that the usual entries would be gone by then, and it would be sent
+ * again and again. */
+static bool is_awaited(const struct store *s, uint64_t index)
+{
+    if (s->raft.role != RAFT_LEADER || s->kept_bytes > s->value_bytes / KEEP_STATE_SHARE)
+        return false;
+    for (const struct raft_peer *p = s->raft.peers; p < s->raft.peers + s->raft.peer_count; p++)
+        if (p->match < index && (p->streaming || p->next >= index))
+            return true;
+    return false;
+}
+
 /* What is applied leaves memory, but for what replicas that lag may still want. */
 static uint64_t compact_to(struct store *s)
 {
@@ -356,7 +369,8 @@ static uint64_t compact_to(struct store *s)
         return s->applied;
     }
     uint64_t to = s->raft.log.base_index;
-    while (to < s->applied && (s->kept_bytes > KEEP_BYTES || s->applied - to > KEEP_ENTRIES)) {
+    while (to < s->applied && (s->kept_bytes > KEEP_BYTES || s->applied - to > KEEP_ENTRIES) &&
+           !is_awaited(s, to + 1)) {
         const struct raft_entry *e = raft_entry_at(&s->raft, ++to);
         uint64_t cost = sizeof(*e) + e->size;
         s->kept_bytes = s->kept_bytes > cost ? s->kept_bytes - cost : 0;

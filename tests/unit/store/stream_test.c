@@ -16,7 +16,7 @@
 #include "loop/loop.h"
 #include "sim_disk.h"
 #include "store/peers/peer_msg.h"
-#include "store/store.h"
+#include "store/store_int.h"
 
 enum { VALUES = 36, VALUE_BYTES = 8 * 1024 }; /* more than one chunk */
 #define MS 1000000ll
@@ -298,6 +298,42 @@ static void a_slow_link_carries_it_once(void **state)
     pair_end(&p);
 }
 
+static void put_small(struct pair *p, int count)
+{
+    const struct store_op op = {.key = STR("k"), .value = STR("v")};
+    int waiting = count;
+    for (int i = 0; i < count; i++)
+        assert_int_equal(store_txn(p->at[0].store, NULL, 0, &op, 1, on_done, &waiting), 0);
+    for (int i = 0; waiting && i < 1000; i++)
+        step(p);
+    assert_int_equal(waiting, 0);
+}
+
+static void a_large_state_is_sent_once_although_writes_go_on(void **state)
+{
+    enum { LARGE_VALUES = 1000, WRITES = 9000 }; /* more than a leader usually keeps */
+    struct pair p;
+    (void)state;
+    pair_begin(&p, 1);
+    for (int i = VALUES; i < LARGE_VALUES; i++)
+        put(&p, i, 'l');
+    assert_int_equal(side_open(&p.at[1]), 0);
+    p.rate = 20 * 1024;
+    for (int i = 0; i < 1000 && !p.chunk_bytes; i++) {
+        add_member(&p);
+        step(&p);
+    }
+    for (int i = 0; i < 10; i++)
+        put_small(&p, WRITES / 10);
+    assert_in_range(p.chunk_bytes, 1, LARGE_VALUES * VALUE_BYTES - 1);
+    p.rate = 0;
+    join(&p);
+    assert_true(p.chunk_bytes < 3 * LARGE_VALUES * VALUE_BYTES / 2);
+    put_small(&p, 1);
+    assert_true(p.at[0].store->applied - p.at[0].store->raft.log.base_index < WRITES);
+    pair_end(&p);
+}
+
 /* ---- the sweeps ---- */
 
 static void sweep_disk(void (*plant)(struct sim_disk *d, uint64_t nth), uint64_t least)
@@ -418,6 +454,7 @@ static void an_only_member_has_its_current_address_whatever_the_log_says(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_large_state_is_sent_once_although_writes_go_on),
         cmocka_unit_test(a_slow_link_carries_it_once),
         cmocka_unit_test(power_that_goes_at_any_operation_only_delays_it),
         cmocka_unit_test(a_failed_write_only_delays_it),
