@@ -306,20 +306,20 @@ static void catch_up_one(struct watch_index *x, struct store_watch *w)
 
 bool watch_catch_up(struct watch_index *x)
 {
-    /* Those present now, once each: a callback may add or remove any of them. */
+    /* The first ones, once each, and then they go to the back: a callback may add or remove any of them. */
     struct list round;
     list_init(&round);
     x->depth++;
-    while (!list_empty(&x->catching)) {
+    for (unsigned n = 0; n < WATCH_CATCH_UP_WATCHES && !list_empty(&x->catching); n++) {
         struct store_watch *w = LIST_FIRST(&x->catching, struct store_watch, catch);
         list_remove(&w->catch);
         list_push_back(&round, &w->catch);
         catch_up_one(x, w);
     }
     while (!list_empty(&round)) {
-        struct list *l = round.prev;
+        struct list *l = round.next;
         list_remove(l);
-        list_push_front(&x->catching, l);
+        list_push_back(&x->catching, l);
     }
     x->depth--;
     reap(x);

@@ -13,7 +13,8 @@
 #include "base/map.h"
 #include "store/history.h"
 
-enum { WATCH_CATCH_UP_EVENTS = 512 }; /* looked at for one watch in one turn */
+/* In one turn, so many events are looked at for each of so many watches. */
+enum { WATCH_CATCH_UP_EVENTS = 512, WATCH_CATCH_UP_WATCHES = 64 };
 
 struct watch_length {
     uint32_t length, groups;

@@ -247,6 +247,30 @@ static void a_watch_tells_history_then_live_without_gap(void **state)
                      -E_BAD_REQUEST);
 }
 
+static void count_event(void *count, const struct store_event *e)
+{
+    (void)e;
+    ++*(int *)count;
+}
+
+static void many_watches_catch_up_over_several_turns(void **state)
+{
+    enum { WATCHES = 2000 };
+    struct fixture *f = *state;
+    struct sim_node *n = &f->node;
+    struct store_watch *w;
+    int told = 0;
+    node_put(n, "/a", "x");
+    for (int i = 0; i < WATCHES; i++)
+        assert_int_equal(store_watch_new(n->store, STR("/"), 1, count_event, &told, &w), 0);
+    for (int turn = 0; turn < WATCHES / 10; turn++) {
+        const int before = told;
+        assert_int_equal(loop_turn(n->loop, 0), 0);
+        assert_in_range(told - before, before < WATCHES, WATCHES / 10);
+    }
+    assert_int_equal(told, WATCHES);
+}
+
 static int whole_value(const void *ctx, struct store_value *v, struct str *ret_facet)
 {
     (void)ctx;
@@ -621,6 +645,7 @@ int main(void)
         T(a_snapshot_does_not_change),
         T(a_snapshot_may_be_of_an_earlier_revision),
         T(a_watch_tells_history_then_live_without_gap),
+        T(many_watches_catch_up_over_several_turns),
         T(a_narrowed_watch_is_told_only_of_its_facet),
         T(history_is_bounded_and_past_it_a_watch_is_expired),
         T(what_a_watch_still_has_to_read_is_not_dropped),
