@@ -12,6 +12,7 @@ import sys
 import time
 from typing import Any, Callable, Iterator
 
+import host
 from scale_cluster import Cluster, Connection, Count, Object
 
 NODES = int(os.environ.get("SCALE_NODES", "5000"))
@@ -20,6 +21,7 @@ ROWS = os.environ.get("SCALE_ROWS", "bind deployment namespace full leader peers
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 BOUND, RUNNING = "spec.nodeName!=", "status.phase=Running"
 PODS_A_NAMESPACE, CHURN_A_SECOND, CHURN_CLIENTS, SAMPLE_SECONDS = 1000, 100, 20, 10
+QUIET_CORES = 0.5
 OURS = {"matchLabels": {"app": "bench"}}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 HELD, PREEMPTION, UNSCHEDULABLE = "basic, kubelets held", "preemption", "among as many that fit nowhere"
@@ -160,6 +162,13 @@ def add_replicas(c: Cluster) -> None:
     for name in ("scale-1", "scale-2"):
         c.add_plane("--join", f"127.0.0.1:{c.port}", "--token", "abcdef.0123456789abcdef", "--join-role", "control-plane")
         c.wait(f"{name} to vote", lambda: member_role(c, name) in ("Voter", "Leader"))
+        c.wait(f"{name} to fill its standby scheduler", lambda: is_quiet(c.planes[-1].pids()))
+
+
+def is_quiet(pids: list[int]) -> bool:
+    before = sum(map(host.ticks, pids))
+    time.sleep(1)
+    return bool(sum(map(host.ticks, pids)) - before < QUIET_CORES * os.sysconf("SC_CLK_TCK"))
 
 
 def member_role(c: Cluster, name: str) -> str:
@@ -174,19 +183,15 @@ def leader(c: Cluster) -> Row:
     c.order("port", c.port)
     c.measured = next(p for p in c.planes if p is not leading)
     c.pids = c.measured.pids()
+    bound, running = Count(c, "leader", BOUND), Count(c, "leader", RUNNING)
     for pid in leading.pids():
         c.watched.remove(pid)
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
-    began, marks = time.monotonic(), []
-    steps: dict[str, Callable[[], object]] = {
-        "a pod is made": lambda: c.ask("POST", path, pod("after"))[0] in (201, 409),
-        "bound": lambda: c.ask("GET", path + "/after")[1].get("spec", {}).get("nodeName"),
-        "Running": lambda: Count(c, "leader", RUNNING).reach(1)}
-    for what, done in steps.items():
-        c.wait(what, done)
-        marks.append(f"{what} after {time.monotonic() - began:.1f} s")
-    return "the leader of three is killed at that size", ", ".join(marks)
+    began = time.monotonic()
+    c.wait("a new pod", lambda: c.ask("POST", path, pod("after"))[0] in (201, 409))
+    marks = {"a pod is made": time.monotonic(), "bound": bound.reach(1), "Running": running.reach(1)}
+    return "the leader of three is killed at that size", ", ".join(f"{what} after {at - began:.1f} s" for what, at in marks.items())
 
 
 def measure(c: Cluster) -> Iterator[Row]:
