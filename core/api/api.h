@@ -149,6 +149,9 @@ struct api_options {
     void *ctx;
 };
 
+/* The values that the api's store may pack: whatever may read one of them uses store_value_text. */
+#define API_PACKED_PREFIX "/core/pods/"
+
 /* store_options.attach_free of the store that the api is given: without it what is kept beside
  * values (labels, selectable fields) leaks. */
 void api_attached_free(void *attached);

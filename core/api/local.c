@@ -187,13 +187,19 @@ static void unref_value(void *value)
     store_value_unref(value);
 }
 
+static struct str text_of_value(void *value, struct arena *a)
+{
+    return store_value_text(value, a);
+}
+
 static void tell_value(struct client_call *c, const struct queued_value *q)
 {
+    static const struct client_holder_ops holder_ops = {ref_value, unref_value, text_of_value};
     char api_version[128];
     struct client_stored object = {.kind = STR("PartialObjectMetadata"), .api_version = STR("meta.k8s.io/v1"),
-                                   .text = store_value_bytes(q->value), .revision = q->revision,
+                                   .revision = q->revision,
                                    .deleted = q->deleted, .metadata_only = !q->resource,
-                                   .holder = q->value, .ref = ref_value, .unref = unref_value};
+                                   .holder = q->value, .ops = &holder_ops};
     if (q->resource) {
         const char *group = schema_resource_group(q->resource), *version = schema_resource_version(q->resource);
         if (group[0])

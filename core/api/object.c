@@ -158,7 +158,7 @@ struct json *object_load(struct api *api, struct arena *a, const char *group, co
     struct str key = object_key_of(a, group, resource, ns, name);
     struct store_value *v = key.p ? store_get(api->store, key) : NULL;
     struct json *o = NULL;
-    if (!v || json_parse(a, store_value_bytes(v), NULL, &o, NULL) < 0)
+    if (!v || json_parse(a, store_value_text(v, a), NULL, &o, NULL) < 0)
         return NULL;
     if (ret_value)
         *ret_value = v;
@@ -171,7 +171,7 @@ struct json *object_load_lazily(struct api *api, struct arena *a, const char *gr
     struct str key = object_key_of(a, group, resource, ns, name);
     struct store_value *v = key.p ? store_get(api->store, key) : NULL;
     struct json *o = NULL;
-    return v && json_parse_lazily(a, store_value_bytes(v), &o) == 0 ? o : NULL;
+    return v && json_parse_lazily(a, store_value_text(v, a), &o) == 0 ? o : NULL;
 }
 
 /* ---- companions ---- */
@@ -268,8 +268,11 @@ const struct companion *companion_of(const struct kind *kind, struct store_value
         api_attached_free(v->attached);
         v->attached = NULL;
     }
-    if (!v->attached)
-        v->attached = companion_parse(kind, store_value_bytes(v));
+    if (v->attached)
+        return v->attached;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    v->attached = companion_parse(kind, store_value_text(v, &a));
     return v->attached;
 }
 

@@ -474,6 +474,16 @@ int form_list_item(struct api_request *r, struct buf *out, const struct schema_r
     return out->failed ? -E_NOMEM : 0;
 }
 
+int form_list_value(struct api_request *r, struct buf *out, const struct store_value *v)
+{
+    if (!v->delta_size)
+        return form_list_item(r, out, r->resource, store_value_bytes(v), v->mod_revision);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct str text = store_value_text(v, &a);
+    return text.p ? form_list_item(r, out, r->resource, text, v->mod_revision) : -E_NOMEM;
+}
+
 void reply_made_list(struct api_request *r, struct buf *list)
 {
     struct json *tree;

@@ -34,6 +34,8 @@ int form_list_head(struct api_request *r, struct buf *out, const struct schema_r
 /* One item of it (without a comma). */
 int form_list_item(struct api_request *r, struct buf *out, const struct schema_resource *res,
                    struct str stored, int64_t revision);
+/* The same for a stored object of the request's resource. */
+int form_list_value(struct api_request *r, struct buf *out, const struct store_value *v);
 /* Closes and sends a list of what is not stored: its head (none in protobuf) and items. Ends. */
 void reply_made_list(struct api_request *r, struct buf *list);
 /* Text that names the form, for caching what was written: "json", "table/v1/None" ... */

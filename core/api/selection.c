@@ -93,8 +93,10 @@ int selection_matches(const struct selection *s, struct store_value *v)
         return -E_NOMEM;
     if (!selector_matches_by(&s->labels, label_get, c))
         return 0;
+    if (!s->converts)
+        return fields_match(s, ns, name, c);
     struct str stored = store_value_bytes(v), seen = stored;
-    if (s->converts && conversion_find(crd_of(s->converts), stored, &seen) < 0)
+    if (conversion_find(crd_of(s->converts), stored, &seen) < 0)
         return fields_match(s, ns, name, NULL);
     if (seen.p == stored.p)
         return fields_match(s, ns, name, c);

@@ -21,6 +21,7 @@ struct write {
     struct json *object;         /* new state */
     struct json *old;            /* NULL on create */
     struct store_value *current; /* referenced; NULL on create */
+    struct str current_text;
     const char *subresource;     /* "" or "status" ... */
     bool is_create, is_delete;
     bool applied; /* by server-side apply: managedFields are done */

@@ -21,15 +21,22 @@ struct client_request {
     int timeout_ms;           /* in total; 0: 30 s without progress; -1: none (watches) */
 };
 
+/* Of what holds the text of a stored object. */
+struct client_holder_ops {
+    void (*ref)(void *holder), (*unref)(void *holder);
+    /* Borrowed, or in the arena; {NULL, 0}: out of memory. It lacks kind, apiVersion and resourceVersion,
+     * and starts with {"metadata":{ */
+    struct str (*text)(void *holder, struct arena *a);
+};
+
 /* An object of a list or watch, as the store of this process holds it. */
 struct client_stored {
     struct str kind, api_version;
-    struct str text; /* without those two and resourceVersion; it starts with {"metadata":{ */
     int64_t revision;
     bool deleted;       /* of a watch: it is gone, or no longer selected */
     bool metadata_only; /* the rest of the text was not requested */
     void *holder;       /* keeps the text, if a reference is taken */
-    void (*ref)(void *holder), (*unref)(void *holder);
+    const struct client_holder_ops *ops;
 };
 
 struct client_handlers { /* any may be NULL but end */

@@ -114,7 +114,8 @@ static void prepend(struct arena *a, struct json *object, struct str key, struct
 
 /* Takes managedFields out of the tree, and finds the stored text around them. False: they are in a form or
  * place that the API server does not give them. */
-static bool cut_managed(const struct client_stored *s, struct json *meta, struct str ret_parts[2])
+static bool cut_managed(const struct client_stored *s, size_t size, struct json *meta,
+                        struct object_range ret_parts[2])
 {
     const size_t start = strlen("{\"metadata\":"), key = strlen(",\"managedFields\":");
     const struct str whole = json_unread_text(meta);
@@ -124,11 +125,11 @@ static bool cut_managed(const struct client_stored *s, struct json *meta, struct
     json_remove(meta, "managedFields");
     if (!usual)
         return false;
-    const size_t end = s->metadata_only ? start + whole.n : s->text.n - 1;
+    const size_t end = s->metadata_only ? start + whole.n : size - 1;
     const size_t from = list ? start + (size_t)(managed.p - whole.p) - key : end;
     const size_t to = list ? from + key + managed.n : end;
-    ret_parts[0] = str_make(s->text.p + start + 1, from - start - 1);
-    ret_parts[1] = str_make(s->text.p + to, end - to);
+    ret_parts[0] = (struct object_range){(uint32_t)(start + 1), (uint32_t)(from - start - 1)};
+    ret_parts[1] = (struct object_range){(uint32_t)to, (uint32_t)(end - to)};
     return true;
 }
 
@@ -136,15 +137,16 @@ int object_of_stored(struct arena *a, const struct client_stored *s, const struc
                      struct object **ret_object)
 {
     struct json *tree;
-    struct str borrowed[2];
+    struct object_range borrowed[2];
+    const struct str text = s->ops->text(s->holder, a);
     struct buf digits CLEANUP_BUF;
     buf_init(&digits, 24);
     buf_put_i64(&digits, s->revision);
-    int rc = digits.failed ? -E_NOMEM : json_parse_lazily(a, s->text, &tree);
+    int rc = digits.failed || !text.p ? -E_NOMEM : json_parse_lazily(a, text, &tree);
     if (rc < 0)
         return rc;
     struct json *meta = json_get(tree, "metadata");
-    const bool borrows = cut_managed(s, meta, borrowed) && meta == json_first(tree);
+    const bool borrows = cut_managed(s, text.n, meta, borrowed) && meta == json_first(tree);
     while (s->metadata_only && meta && meta->next)
         json_remove_key(tree, meta->next->key);
     prepend(a, meta, STR("resourceVersion"), buf_str(&digits));
@@ -153,16 +155,16 @@ int object_of_stored(struct arena *a, const struct client_stored *s, const struc
     const struct str parts[] = {STR("{\"kind\":\""), s->kind, STR("\",\"apiVersion\":\""), s->api_version,
                                 STR("\",\"metadata\":{\"resourceVersion\":\""), buf_str(&digits), STR("\",")};
     const struct str start = arena_join(a, parts, sizeof parts / sizeof parts[0]);
-    if (!json_lazy_reserve(a, tree, s->text.n))
+    if (!json_lazy_reserve(a, tree, text.n))
         return -E_NOMEM;
     rc = borrows ? make(meta, s->revision, start, ret_object) : object_new(tree, ret_object);
     if (rc < 0)
         return rc;
     if (borrows) {
-        s->ref(s->holder);
+        s->ops->ref(s->holder);
         memcpy((*ret_object)->borrowed, borrowed, sizeof borrowed);
         (*ret_object)->holder = s->holder;
-        (*ret_object)->unref = s->unref;
+        (*ret_object)->holder_ops = s->ops;
     }
     *ret_tree = tree;
     return 0;
@@ -182,14 +184,37 @@ void object_unref(struct object *o)
     if (!o || --o->refs)
         return;
     if (o->holder)
-        o->unref(o->holder);
+        o->holder_ops->unref(o->holder);
     mem_free(o);
+}
+
+/* False: out of memory. */
+static bool borrow(const struct object *o, struct arena *a, struct str ret_parts[2])
+{
+    const struct str text = o->holder_ops->text(o->holder, a);
+    for (size_t i = 0; text.p && i < 2; i++)
+        ret_parts[i] = str_make(text.p + o->borrowed[i].from, o->borrowed[i].size);
+    return text.p != NULL;
 }
 
 bool object_mentions(const struct object *o, struct str text)
 {
-    return str_find(o->json, text) >= 0 || str_find(o->borrowed[0], text) >= 0 ||
-           str_find(o->borrowed[1], text) >= 0;
+    struct arena a CLEANUP_ARENA;
+    struct str parts[2];
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return str_find(o->json, text) >= 0 ||
+           (o->holder && (!borrow(o, &a, parts) || str_find(parts[0], text) >= 0 || str_find(parts[1], text) >= 0));
+}
+
+static struct str whole_text(const struct object *o, struct arena *a)
+{
+    struct arena scratch CLEANUP_ARENA;
+    struct str parts[4] = {o->json, [3] = STR("}")};
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    if (borrow(o, &scratch, parts + 1))
+        return arena_join(a, parts, 4);
+    a->failed = true;
+    return str_make(NULL, 0);
 }
 
 struct json *object_json(const struct object *o, struct arena *a)
@@ -197,8 +222,7 @@ struct json *object_json(const struct object *o, struct arena *a)
     struct json *tree = NULL;
     if (!o)
         return NULL;
-    const struct str parts[] = {o->json, o->borrowed[0], o->borrowed[1], STR("}")};
-    struct str text = o->holder ? arena_join(a, parts, 4) : o->json;
+    struct str text = o->holder ? whole_text(o, a) : o->json;
     return text.p && json_parse(a, text, NULL, &tree, NULL) == 0 ? tree : NULL;
 }
 

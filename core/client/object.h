@@ -5,7 +5,12 @@
 
 #include "codec/json.h"
 
+struct client_holder_ops;
 struct client_stored;
+
+struct object_range {
+    uint32_t from, size;
+};
 
 struct object {
     uint32_t refs;
@@ -16,9 +21,10 @@ struct object {
     const char *uid;
     const char *controller_uid; /* metadata.ownerReferences[controller=true].uid or "" */
     struct str json;            /* points into this allocation; only the start, if it has a holder */
-    struct str borrowed[2];     /* then the text before and behind managedFields, but for the last brace */
-    void *holder;               /* of that text; or NULL */
-    void (*unref)(void *holder);
+    /* Then the holder's text before and behind managedFields, but for the last brace. */
+    struct object_range borrowed[2];
+    void *holder; /* or NULL */
+    const struct client_holder_ops *holder_ops;
     const struct json *tree;    /* while a cache tells of it, else NULL: for object_read */
 };
 
@@ -29,7 +35,8 @@ int object_new(const struct json *tree, struct object **ret_object) MUST_CHECK;
  * arena that nothing else may allocate from afterwards. */
 int object_of_stored(struct arena *a, const struct client_stored *stored, const struct json **ret_tree,
                      struct object **ret_object) MUST_CHECK;
-/* A quick look before decoding: whether a name or string in it holds this text. */
+/* A quick look before decoding: whether a name or string in it holds this text. Without memory to
+ * look, it says yes. */
 bool object_mentions(const struct object *o, struct str text);
 struct object *object_ref(struct object *o);
 void object_unref(struct object *o);

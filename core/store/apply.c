@@ -7,7 +7,6 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "store/disk/format.h"
 #include "store/order.h"
 #include "store/store_int.h"
 #include "store/value.h"
@@ -37,7 +36,7 @@ static bool compare_holds(const struct store *s, const struct store_compare *c)
     case STORE_COMPARE_EXISTS:
         return v != NULL;
     case STORE_COMPARE_VALUE:
-        return v && store_hash(store_value_bytes(v)) == c->revision;
+        return v && store_value_hash(v) == c->revision;
     case STORE_COMPARE_RANGE:
         return tree_range(s->root, c->key, c->end, is_not_newer, (void *)&c->revision);
     }
@@ -76,6 +75,7 @@ static int put_apply(struct store *s, struct tree_node **root, const struct stor
     int rc = value_for(s, op, made, &v);
     if (rc)
         return rc;
+    packer_pack(&s->packer, s->value_bytes, &v);
     rc = tree_put(root, v, &old);
     if (rc) {
         store_value_unref(v);
@@ -154,12 +154,7 @@ static int ops_apply(struct store *s, struct command_reader *r, struct pending *
 /* A sum over all values, so that it follows each change and says nothing of the order. */
 static uint64_t value_hash(const struct store_value *v)
 {
-    uint64_t h = v->key_size;
-    size_t n = (size_t)v->key_size + v->size, i = 0;
-    for (; i + 8 <= n; i += 8)
-        h = ((h << 29 | h >> 35) ^ get_u64(v->bytes + i)) * 0x9e3779b97f4a7c15u;
-    for (; i < n; i++)
-        h = ((h << 29 | h >> 35) ^ (unsigned char)v->bytes[i]) * 0x9e3779b97f4a7c15u;
+    uint64_t h = store_value_checksum(v);
     h = (h ^ (uint64_t)v->mod_revision) * 0xbf58476d1ce4e5b9u;
     h = (h ^ (uint64_t)v->create_revision) * 0x94d049bb133111ebu;
     h = (h ^ (uint64_t)v->version) * 0x9e3779b97f4a7c15u;

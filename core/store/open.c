@@ -130,7 +130,7 @@ static bool may_repair(const struct store *s, int rc)
 static int snapshot_recover(struct store *s, struct snapfile_loaded *ret_loaded, struct err *err)
 {
     static const struct journal_damage all = {0, 0};
-    int rc = snapfile_load(&s->disk, s->o.seal, s->worker.hard.log_id, s->o.attach_free, ret_loaded, err);
+    int rc = snapfile_load(&s->disk, s->o.seal, s->worker.hard.log_id, s->o.attach_free, &s->packer, ret_loaded, err);
     if (!may_repair(s, rc))
         return rc;
     rc = repair_begin(s, err);

@@ -19,6 +19,13 @@ static void on_watch_task(void *ctx)
     history_trim(&s->history, watch_pinned(&s->watches), loop_now_ms(s->o.loop));
 }
 
+/* A timer that set itself again would run many times in one turn. */
+static void on_watch_timer(void *ctx)
+{
+    struct store *s = ctx;
+    loop_defer(s->o.loop, &s->watch_task);
+}
+
 static void set_defaults(struct store_options *o)
 {
     if (!o->history_revisions)
@@ -50,6 +57,7 @@ int store_open(const struct store_options *o, struct store **ret_store, struct e
     s->disk = o->disk;
     set_defaults(&s->o);
     s->revision = 1;
+    packer_init(&s->packer, o->order.ops ? (struct store_packing){0} : o->packing);
     list_init(&s->pending);
     list_init(&s->readers);
     history_init(&s->history, s->o.history_revisions, s->o.history_bytes, s->o.history_age_ms, 0);
@@ -57,7 +65,7 @@ int store_open(const struct store_options *o, struct store **ret_store, struct e
     loop_fd_init(&s->fd, replica_on_fd, s);
     loop_task_init(&s->flush, replica_on_flush, s);
     loop_task_init(&s->watch_task, on_watch_task, s);
-    loop_timer_init(&s->watch_timer, on_watch_task, s);
+    loop_timer_init(&s->watch_timer, on_watch_timer, s);
     loop_timer_init(&s->retry, replica_on_retry, s);
     loop_timer_init(&s->tick, replica_on_tick, s);
     s->raft.id = o->order.id;
@@ -92,6 +100,7 @@ void store_close(struct store *s)
     watch_index_done(&s->watches);
     history_done(&s->history);
     tree_unref(s->root);
+    packer_done(&s->packer);
     if (!s->o.order.ops)
         s->disk.ops->done(s->disk.ctx);
     seal_free(s->o.seal);

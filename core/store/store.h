@@ -15,6 +15,7 @@
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
+#include "base/assert.h"
 #include "base/str.h"
 #include "loop/loop.h"
 #include "port/disk.h"
@@ -55,23 +56,36 @@ struct store_transport {
 struct store_value {
     uint32_t refs; /* through store_value_ref/unref only */
     uint32_t key_size, size;
+    uint32_t delta_size; /* 0: plain; else it is packed (store_packing) */
     int64_t create_revision, mod_revision, version;
     /* One decoded companion (labels, owner ...), freed with attach_free (store_options) when the
      * value goes. A reader may set it once where it is NULL. */
     void *attached;
     void (*attach_free)(void *attached);
-    char bytes[]; /* key, then value */
+    char bytes[]; /* key, then a plain value */
 };
 static inline struct str store_value_key(const struct store_value *v)
 {
     return str_make(v->bytes, v->key_size);
 }
+/* Only of a value whose key is not under store_packing.prefix. */
 static inline struct str store_value_bytes(const struct store_value *v)
 {
+    ASSERT(!v->delta_size);
     return str_make(v->bytes + v->key_size, v->size);
 }
+/* The bytes of any value: borrowed from a plain one, or unpacked into the arena. {NULL, 0}, and the
+ * arena has failed: out of memory. */
+struct arena;
+struct str store_value_text(const struct store_value *v, struct arena *a) MUST_CHECK;
 struct store_value *store_value_ref(struct store_value *v);
 void store_value_unref(struct store_value *v); /* accepts NULL */
+
+/* Values that take less memory and a little longer to read (packer.h). Not with store_options.order. */
+struct store_packing {
+    const char *prefix;  /* of their keys; kept. NULL: none */
+    uint64_t from_bytes; /* those put while the store holds fewer bytes stay plain */
+};
 
 struct store_restore;
 struct seal;
@@ -96,6 +110,7 @@ struct store_options {
     void (*on_damaged)(void *ctx, const char *message);
     void (*attach_free)(void *attached);
     void *ctx;
+    struct store_packing packing;
     uint64_t history_revisions; /* events kept for watches; 0: 10,000 */
     uint64_t history_bytes;     /* and their values together; 0: 4 MiB */
     int64_t history_age_ms; /* younger ones are kept beyond history_revisions; 0: none */

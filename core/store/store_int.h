@@ -18,6 +18,7 @@
 #include "store/command.h"
 #include "store/disk/worker.h"
 #include "store/history.h"
+#include "store/packer.h"
 #include "store/peers/peer_msg.h"
 #include "store/peers/stream.h"
 #include "store/store.h"
@@ -80,6 +81,7 @@ struct store {
     struct raft_members members; /* as of applied */
     uint64_t value_bytes;
     uint64_t state_hash;
+    struct packer packer;
     struct history history;
     struct watch_index watches;
 

@@ -12,6 +12,9 @@
  */
 #include "sim.h"
 
+#include "base/arena.h"
+#include "base/limits.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -111,9 +114,11 @@ static bool same_value(void *ctx, struct store_value *v)
 {
     struct store *other = ctx;
     struct store_value *o = store_get(other, store_value_key(v));
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_OBJECT_BYTES);
     return o && o->mod_revision == v->mod_revision && o->version == v->version &&
            o->create_revision == v->create_revision &&
-           str_eq(store_value_bytes(o), store_value_bytes(v));
+           str_eq(store_value_text(o, &a), store_value_text(v, &a));
 }
 
 static bool at_rest(struct sim *s, struct node **ret_leader)

@@ -1,6 +1,9 @@
 /* Replicas with simulated clocks, disks and a network: in order between two nodes, or lost. */
 #include "sim.h"
 
+#include "base/arena.h"
+#include "base/limits.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -197,9 +200,11 @@ static int key_of(struct str key)
 
 uint64_t number_of(struct store_value *v)
 {
+    struct arena a CLEANUP_ARENA;
     uint64_t number = 0;
+    arena_init(&a, LIMIT_OBJECT_BYTES);
     if (v)
-        memcpy(&number, store_value_bytes(v).p, 8);
+        memcpy(&number, store_value_text(v, &a).p, 8);
     return number;
 }
 
@@ -323,6 +328,8 @@ void node_open(struct node *n)
         .snapshot_after_bytes = 24 * 1024,
         .segment_bytes = 32 * 1024,
         .min_free_bytes = 1,
+        /* Replicas pack all values, some or none, and differently after a restart. */
+        .packing = {"/k/", (uint64_t)(n->number + n->opened) % 3 * 1000},
         .seed = prng_next(&s->prng),
         .transport = n->peers ? peers_transport(n->peers) : (struct store_transport){&net_ops, n},
         .address = address,

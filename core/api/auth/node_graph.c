@@ -240,12 +240,10 @@ static void forget(struct node_graph *g, struct str key)
         pod_free(g, p);
 }
 
-static void read_pod(struct node_graph *g, struct store_value *v)
+static void read_pod(struct node_graph *g, struct arena *a, struct store_value *v, struct str text)
 {
-    struct arena a CLEANUP_ARENA;
     struct json *pod;
-    arena_init(&a, POD_BYTES);
-    if (json_parse_lazily(&a, store_value_bytes(v), &pod) < 0 || !json_lazy_reserve(&a, pod, v->size))
+    if (json_parse_lazily(a, text, &pod) < 0 || !json_lazy_reserve(a, pod, text.n))
         return;
     struct edges n = {g, json_path_str(pod, "spec.nodeName"), json_path_str(pod, "metadata.namespace"), NULL};
     size_t count = 0;
@@ -272,12 +270,14 @@ static bool may_differ(struct str bytes)
 static void take(struct node_graph *g, struct store_value *v)
 {
     const struct pod *known = map_get(&g->pods, store_value_key(v));
-    struct str bytes = store_value_bytes(v);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, POD_BYTES);
+    struct str bytes = store_value_text(v, &a); /* without memory: the edges stay, and none is added */
     if (known && known->create_revision == v->create_revision && !may_differ(bytes))
         return;
     forget(g, store_value_key(v));
     if (str_find(bytes, STR("\"nodeName\":\"")) >= 0)
-        read_pod(g, v);
+        read_pod(g, &a, v, bytes);
 }
 
 static void changed(void *ctx, const struct store_event *e)

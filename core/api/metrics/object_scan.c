@@ -30,10 +30,11 @@ static bool visit(void *ctx, struct store_value *v)
         s->stopped = true;
         return false;
     }
-    s->read_bytes += store_value_bytes(v).n;
+    s->read_bytes += v->size;
     s->revision = v->mod_revision;
     buf_truncate(&s->labels, 0);
-    if (json_parse(&s->scratch, store_value_bytes(v), &json_options_trusted, &object, NULL) == 0)
+    const struct str text = store_value_text(v, &s->scratch);
+    if (json_parse(&s->scratch, text, &json_options_trusted, &object, NULL) == 0)
         s->each(s, object);
     s->failed |= s->scratch.failed;
     arena_clear(&s->scratch);
@@ -182,10 +183,10 @@ const struct json *object_scan_load(struct object_scan *s, const char *prefix, s
     struct str key = arena_join(&s->scratch, parts, sizeof parts / sizeof parts[0]);
     struct store_value *v = key.p ? store_snapshot_get(s->snapshot, key) : NULL;
     struct json *object;
-    if (!v ||
-        json_parse(&s->scratch, store_value_bytes(v), &json_options_trusted, &object, NULL) < 0)
+    if (!v || json_parse(&s->scratch, store_value_text(v, &s->scratch), &json_options_trusted,
+                         &object, NULL) < 0)
         return NULL;
-    s->read_bytes += store_value_bytes(v).n;
+    s->read_bytes += v->size;
     return object;
 }
 

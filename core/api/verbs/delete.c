@@ -269,7 +269,7 @@ static void finish_collection(struct api_request *r)
     int rc = form_list_head(r, &out, r->resource, d->revision, NULL, -1);
     for (size_t i = 0; i < count && rc == 0; i++) {
         buf_puts(&out, i ? "," : "");
-        rc = form_list_item(r, &out, r->resource, store_value_bytes(d->found[i]), d->found[i]->mod_revision);
+        rc = form_list_value(r, &out, d->found[i]);
     }
     buf_puts(&out, "]}\n");
     if (rc < 0 || out.failed)
@@ -313,7 +313,7 @@ static void on_stored(struct api_request *r, const struct store_result *result)
         advance(r);
         attempt(r);
     } else if (result->rc == 0) {
-        answer(w, w->removes ? store_value_bytes(w->current) : write_bytes(w), result->revision);
+        answer(w, w->removes ? w->current_text : write_bytes(w), result->revision);
     } else if (result->rc != -E_CONFLICT) {
         fail_store(r, result->rc);
     } else if (++r->attempts < WRITE_RETRIES) {
@@ -396,7 +396,7 @@ static bool remove_one(struct write *w)
     else if (change && !w->removes)
         answer_dry_run(w);
     else
-        answer(w, store_value_bytes(w->current), w->current->mod_revision);
+        answer(w, w->current_text, w->current->mod_revision);
     return true;
 }
 

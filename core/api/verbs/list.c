@@ -280,8 +280,7 @@ static bool write_item(void *ctx, struct store_value *v)
         if (!l->first)
             buf_putc(&l->out, ',');
         l->first = false;
-        matches = form_list_item(p->r, &l->out, p->r->resource, store_value_bytes(v),
-                                 v->mod_revision);
+        matches = form_list_value(p->r, &l->out, v);
     }
     if (matches < 0) {
         l->rc = matches;

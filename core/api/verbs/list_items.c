@@ -58,8 +58,7 @@ int list_item_encode(struct api_request *r, struct store_value *v, struct str *r
         return 0;
     }
     buf_clear(&all->scratch);
-    int rc =
-        protobuf_put_item(r, &all->scratch, r->resource, store_value_bytes(v), v->mod_revision);
+    int rc = form_list_value(r, &all->scratch, v);
     if (rc < 0)
         return rc;
     *ret = buf_str(&all->scratch);

@@ -224,7 +224,7 @@ static bool stored_as_older(struct write *w)
 {
     const struct schema_resource *storage = conversion_storage(w->resource);
     return crd_of(storage) &&
-           !str_ends(store_value_bytes(w->current), str_of(arena_printf(w->a, "/%s\"}", schema_resource_version(storage))));
+           !str_ends(w->current_text, str_of(arena_printf(w->a, "/%s\"}", schema_resource_version(storage))));
 }
 
 /* Members in another order and other times in managedFields are no change. */

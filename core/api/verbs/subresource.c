@@ -231,7 +231,7 @@ static void scale(struct api_request *r)
     if (write_load(w) != 0)
         return;
     if (cstr_eq(r->url.verb, "get")) {
-        scale_answer(w, store_value_bytes(w->current), w->current->mod_revision);
+        scale_answer(w, w->current_text, w->current->mod_revision);
         return;
     }
     if ((applying ? patch_read_config(r, w->a, r->resource, &wanted)

@@ -64,7 +64,7 @@ static bool look_at_pod(void *ctx, struct store_value *v)
     struct arena a CLEANUP_ARENA;
     struct json *pod = NULL;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    c->failed = json_parse(&a, store_value_bytes(v), &json_options_trusted, &pod, NULL) < 0;
+    c->failed = json_parse(&a, store_value_text(v, &a), &json_options_trusted, &pod, NULL) < 0;
     struct str node = json_path_str(pod, "spec.nodeName");
     if (node.n && !map_has(&c->seen, node) && selected(c, pod)) {
         c->failed = map_set(&c->seen, node, c, NULL) < 0;

@@ -113,13 +113,17 @@ static void watch_release(struct api_request *r)
 static int frame_write(struct api_request *r, struct buf *out, enum event_type type,
                        struct store_value *v, int64_t revision)
 {
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct str text = store_value_text(v, &a);
+    if (!text.p)
+        return -E_NOMEM;
     if (r->accept.media == MEDIA_PROTOBUF)
-        return protobuf_put_stored_event(r, out, event_names[type], r->resource,
-                                         store_value_bytes(v),                                         revision);
+        return protobuf_put_stored_event(r, out, event_names[type], r->resource, text, revision);
     buf_puts(out, "{\"type\":\"");
     buf_puts(out, event_names[type]);
     buf_puts(out, "\",\"object\":");
-    int rc = form_write(r, out, r->resource, store_value_bytes(v), revision, false);
+    int rc = form_write(r, out, r->resource, text, revision, false);
     buf_puts(out, "}\n");
     return rc < 0 || out->failed ? -E_NOMEM : 0;
 }

@@ -93,10 +93,13 @@ int write_load(struct write *w)
     if (!v)
         return fail_not_found(w->r, w->resource, w->name);
     w->current = store_value_ref(v);
+    w->current_text = store_value_text(v, w->a);
+    if (!w->current_text.p)
+        return fail_memory(w->r);
     int rc = conversion_prepare(w->r, w->resource, &v, 1, w->again, NULL);
     if (rc != 0)
         return rc;
-    rc = (w->api->general_path ? object_decode : object_decode_lazily)(w->a, w->resource, store_value_bytes(v),
+    rc = (w->api->general_path ? object_decode : object_decode_lazily)(w->a, w->resource, w->current_text,
                                                                        v->mod_revision, &w->old);
     /* Stored by an earlier version it may lack what this one writes: that is no change. */
     const struct schema_type *type = schema_resource_type(w->resource);
@@ -505,7 +508,7 @@ static void finish(struct write *w, struct json *object)
     if (w->removes && w->kind->deleted)
         w->kind->deleted(w);
     if (manager_unchanged(w))
-        w->on_done(w, store_value_bytes(w->current), w->current->mod_revision);
+        w->on_done(w, w->current_text, w->current->mod_revision);
     else if (w->removes || conversion_for_store(w, keep) == 0)
         keep(w);
 }
@@ -708,8 +711,11 @@ void rest_get(struct api_request *r)
     const struct schema_resource *res = resource_main(r->resource);
     struct str key = object_key(&r->arena, res, r->url.ns, r->url.name);
     struct store_value *v = key.p ? store_get(r->api->store, key) : NULL;
+    struct str text = v ? store_value_text(v, &r->arena) : STR("");
     if (!v)
         fail_not_found(r, res, r->url.name);
+    else if (!text.p)
+        fail_memory(r);
     else if (!conversion_asks(r, res) || conversion_prepare(r, res, &v, 1, rest_get, NULL) == 0)
-        reply_stored(r, 200, r->resource, store_value_bytes(v), v->mod_revision);
+        reply_stored(r, 200, r->resource, text, v->mod_revision);
 }

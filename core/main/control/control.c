@@ -45,7 +45,7 @@
 #include "wire/http/url_client.h"
 
 enum { LOOK_MS = 100, ANNOUNCE_AFTER_LOOKS = 20, HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };
-enum { FORMAT_MS = 2000 };
+enum { FORMAT_MS = 2000, PACKING_BYTES = 64 * 1024 * 1024 };
 
 struct control {
     struct role_env *env;
@@ -68,7 +68,7 @@ struct control {
     struct own_front front;
     struct control_lead *lead; /* NULL: this replica does not lead */
     struct standby *standby;   /* with the API */
-    uint64_t standby_pods;
+    struct control_thresholds large;
     struct control_reach *reach;
     struct loop_task lead_task;
     struct loop_timer format; /* while the node's stored format is older than this release's */
@@ -208,6 +208,7 @@ static struct store_options store_options_of(struct control *c)
                                   .on_fatal = store_failed,
                                   .on_damaged = store_damaged_told,
                                   .attach_free = api_attached_free,
+                                  .packing = {API_PACKED_PREFIX, c->large.packing_bytes},
                                   .on_leading = leading_changed,
                                   .address = c->peer_address,
                                   .quota_bytes = c->env->start.store_quota_bytes,
@@ -478,7 +479,7 @@ static void start_api(struct control *c)
         rc = start_ca_member(c, &err);
     }
     if (rc == 0)
-        rc = standby_new(&(struct standby_options){c->env, c->api, c->store, c->standby_pods}, &c->standby, &err);
+        rc = standby_new(&(struct standby_options){c->env, c->api, c->store, c->large.standby_pods}, &c->standby, &err);
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
@@ -725,13 +726,13 @@ static int unseal(struct control *c, struct err *err)
     return rc < 0 ? rc : control_failure(c, err);
 }
 
-int control_new(struct role_env *env, uint64_t standby_pods, struct control **ret_control, struct err *err)
+int control_new(struct role_env *env, struct control_thresholds large, struct control **ret_control, struct err *err)
 {
     struct control *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "out of memory");
     c->env = env;
-    c->standby_pods = standby_pods;
+    c->large = large;
     c->dir_fd = -1;
     own_address_primary(env, c->address);
     buf_init(&c->recovery_pem, 64 * 1024);
@@ -767,7 +768,7 @@ int control_failure(const struct control *c, struct err *err)
 int control_run(struct role_env *env, struct err *err)
 {
     struct control *c;
-    int rc = control_new(env, STANDBY_MIN_PODS, &c, err);
+    int rc = control_new(env, (struct control_thresholds){STANDBY_MIN_PODS, PACKING_BYTES}, &c, err);
     if (rc < 0)
         return rc;
     rc = role_env_loop(env, err);

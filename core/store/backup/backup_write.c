@@ -5,6 +5,7 @@
 #include "base/str_buffer.h"
 #include "store/crc32c.h"
 #include "store/disk/format.h"
+#include "store/value.h"
 
 int backup_writer_init(struct backup_writer *w, const struct backup_options *o)
 {
@@ -132,7 +133,7 @@ static bool add_value(void *ctx, struct store_value *v)
     put_u64(head + 14, (uint64_t)v->mod_revision);
     put_u64(head + 22, (uint64_t)v->version);
     buf_append(&w->plain, head, sizeof head);
-    buf_append(&w->plain, v->bytes, (size_t)v->key_size + v->size);
+    store_value_append(&w->plain, v);
     /* The least key behind this one is it and a zero byte. */
     memcpy(w->next, key.p, key.n);
     w->next[key.n] = 0;

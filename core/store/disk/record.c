@@ -13,7 +13,7 @@ void store_record_append(struct buf *b, const struct store_value *v)
     put_u64(head + 14, (uint64_t)v->mod_revision);
     put_u64(head + 22, (uint64_t)v->version);
     buf_append(b, head, RECORD_HEAD);
-    buf_append(b, v->bytes, (size_t)v->key_size + v->size);
+    store_value_append(b, v);
 }
 
 int store_record_read(const char **at, const char *end, void (*attach_free)(void *attached),

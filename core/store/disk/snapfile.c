@@ -209,6 +209,7 @@ struct loader {
     uint64_t keys, at, block_number;
     struct buf block;
     void (*attach_free)(void *);
+    struct packer *packer;
     struct err *err;
 };
 
@@ -281,6 +282,7 @@ static int record_load(struct loader *l, const char **at, const char *end)
         return corrupt(l, "a record is longer than its block");
     if (rc)
         return load_error(l, rc, "loading");
+    packer_pack(l->packer, l->at, &v);
     rc = tree_put(&l->is.root, v, &old);
     store_value_unref(v);
     if (rc)
@@ -408,7 +410,7 @@ static int tmp_remove(struct disk *d, struct err *err)
 }
 
 int snapfile_load(struct disk *d, struct seal *seal, uint64_t log_id, void (*attach_free)(void *),
-                  struct snapfile_loaded *ret_loaded, struct err *err)
+                  struct packer *packer, struct snapfile_loaded *ret_loaded, struct err *err)
 {
     uint64_t newest = 0;
     int rc = d->ops->list(d->ctx, newest_fn, &newest);
@@ -418,7 +420,8 @@ int snapfile_load(struct disk *d, struct seal *seal, uint64_t log_id, void (*att
         rc = tmp_remove(d, err);
         return rc ? rc : -E_NOT_FOUND;
     }
-    struct loader l = {.disk = d, .seal = seal, .attach_free = attach_free, .err = err, .is.least_key = UINT32_MAX};
+    struct loader l = {.disk = d, .seal = seal, .attach_free = attach_free, .packer = packer, .err = err,
+                       .is.least_key = UINT32_MAX};
     name_of(l.name, newest);
     buf_init(&l.block, BLOCK_HEAD + BLOCK_MAX);
     rc = load_file(&l, log_id, newest);

@@ -18,6 +18,7 @@
 #include "port/disk.h"
 #include "raft/raft.h"
 #include "store/disk/seal.h"
+#include "store/packer.h"
 #include "store/tree.h"
 
 struct snapfile_meta {
@@ -55,7 +56,7 @@ struct snapfile_loaded {
     uint32_t least_key; /* as in the writer */
 };
 int snapfile_load(struct disk *d, struct seal *seal, uint64_t log_id, void (*attach_free)(void *),
-                  struct snapfile_loaded *ret_loaded, struct err *err) MUST_CHECK;
+                  struct packer *packer, struct snapfile_loaded *ret_loaded, struct err *err) MUST_CHECK;
 /* Removes all snapshots before index. */
 int snapfile_trim(struct disk *d, uint64_t index, struct err *err) MUST_CHECK;
 

@@ -168,6 +168,7 @@ static int records_take(struct store *s, struct str records)
         int rc = store_record_read(&at, end, s->o.attach_free, &v);
         if (rc)
             return rc;
+        packer_pack(&s->packer, s->incoming.wanted * STREAM_CHUNK_BYTES, &v);
         rc = tree_put(&s->incoming.root, v, &old);
         store_value_unref(v);
         if (rc)

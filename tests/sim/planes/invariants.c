@@ -22,7 +22,9 @@ struct change {
 static struct json *tree_of(struct change *c, struct store_value *v)
 {
     struct json *tree;
-    return v && json_parse(&c->arena, store_value_bytes(v), NULL, &tree, NULL) == 0 ? tree : NULL;
+    return v && json_parse(&c->arena, store_value_text(v, &c->arena), NULL, &tree, NULL) == 0
+               ? tree
+               : NULL;
 }
 
 static bool collect(void *ctx, struct store_value *v)

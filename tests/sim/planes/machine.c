@@ -460,7 +460,11 @@ void plane_open(struct plane *p)
     running = w;
     /* Some planes have a standby scheduler from the start, some from a few pods on, and some never. */
     const uint64_t standby_pods[] = {0, 4, UINT64_MAX};
-    int rc = control_new(&p->env, standby_pods[(w->seed + (uint64_t)p->number) % 3], &p->control, &err);
+    /* Likewise for packed pods, whatever the standby. */
+    const uint64_t packing_bytes[] = {0, 256 * 1024, UINT64_MAX};
+    const struct control_thresholds large = {standby_pods[(w->seed + (uint64_t)p->number) % 3],
+                                             packing_bytes[(w->seed / 3 + (uint64_t)p->number) % 3]};
+    int rc = control_new(&p->env, large, &p->control, &err);
     p->wake_ns = w->now_ns;
     trace(w, "plane %d: opens: %s", p->number, rc ? err.text : "");
     if (!rc)

@@ -42,7 +42,7 @@ enum { SETUP_STEPS = sizeof setup / sizeof setup[0] };
 static struct json *parse(struct arena *a, const struct store_value *v)
 {
     struct json *tree;
-    return v && json_parse(a, store_value_bytes(v), NULL, &tree, NULL) == 0 ? tree : NULL;
+    return v && json_parse(a, store_value_text(v, a), NULL, &tree, NULL) == 0 ? tree : NULL;
 }
 
 struct json *stored_object(struct store *s, struct arena *a, const char *prefix, const char *name)

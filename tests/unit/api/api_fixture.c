@@ -29,6 +29,7 @@ static void start(struct fixture *f)
     f->node.options.snapshot_after_bytes = 1 << 20;
     f->node.options.history_revisions = 40;
     f->node.options.attach_free = api_attached_free;
+    f->node.options.packing.prefix = API_PACKED_PREFIX;
     assert_int_equal(node_open(&f->node, sim_disk_port(f->disk)), 0);
     buf_init(&pem, 4096);
     assert_int_equal(crypto_key_public_pem(f->key, &pem), 0);

@@ -41,6 +41,13 @@ static void unref(void *holder)
     references--;
 }
 
+static struct str text_of(void *holder, struct arena *a)
+{
+    return arena_str(a, str_of(holder));
+}
+
+static const struct client_holder_ops holder_ops = {ref, unref, text_of};
+
 static void stored_text_is_borrowed_wherever_its_managers_are(void **state)
 {
     static const struct {
@@ -61,8 +68,8 @@ static void stored_text_is_borrowed_wherever_its_managers_are(void **state)
         arena_init(&own, 1 << 20);
         const struct client_stored stored = {
             .kind = STR("A"), .api_version = STR("v1"), .revision = 7, .metadata_only = i % 2,
-            .text = str_of(arena_printf(&a, "{\"metadata\":{%s},\"spec\":{\"a\":1}}", cases[i / 2].metadata)),
-            .holder = &references, .ref = ref, .unref = unref};
+            .holder = arena_printf(&a, "{\"metadata\":{%s},\"spec\":{\"a\":1}}", cases[i / 2].metadata),
+            .ops = &holder_ops};
         const char *text = arena_printf(&a, "{\"kind\":\"A\",\"apiVersion\":\"v1\",\"metadata\":{\"resourceVersion\":\"7\","
                                             "\"name\":\"x\",\"uid\":\"u\"}%s}", i % 2 ? "" : ",\"spec\":{\"a\":1}");
         assert_int_equal(json_parse(&a, str_of(text), NULL, &wanted, NULL), 0);

@@ -138,7 +138,7 @@ static bool survey_pod(void *ctx, struct store_value *v)
     if (s->seen == PODS_MOST)
         return false;
     s->seen++;
-    if (json_parse(&a, store_value_bytes(v), NULL, &pod, NULL) < 0)
+    if (json_parse(&a, store_value_text(v, &a), NULL, &pod, NULL) < 0)
         return true;
     const struct json *meta = json_get(pod, "metadata");
     if (pod_security_check(&a, s->policy, meta, json_get(pod, "spec"), NULL, &why)) {

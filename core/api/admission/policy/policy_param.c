@@ -37,7 +37,7 @@ static bool look_at(void *ctx, struct store_value *v)
 {
     struct search *s = ctx;
     struct json *o;
-    if (object_decode(s->a, s->resource, store_value_bytes(v), v->mod_revision, &o) == 0 &&
+    if (object_decode(s->a, s->resource, store_value_text(v, s->a), v->mod_revision, &o) == 0 &&
         selector_matches(&s->selector, json_path(o, "metadata.labels"))) {
         s->found++;
         s->fn(s->ctx, o);
@@ -71,7 +71,7 @@ static int search(struct search *s, struct api *api, const struct json *ref, str
         return by_selector(s, api, json_get(ref, "selector"), ns, err);
     struct str key = object_key(s->a, s->resource, ns, name);
     struct store_value *v = key.p ? store_get(api->store, key) : NULL;
-    if (v && object_decode(s->a, s->resource, store_value_bytes(v), v->mod_revision, &o) == 0) {
+    if (v && object_decode(s->a, s->resource, store_value_text(v, s->a), v->mod_revision, &o) == 0) {
         s->found++;
         s->fn(s->ctx, o);
     }

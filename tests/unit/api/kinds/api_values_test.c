@@ -75,7 +75,7 @@ static void ignore_result(void *ctx, const struct store_result *result)
 /* As a release that did not check would have stored it. */
 static void replace_in_store(struct fixture *f, const char *key, const char *from, const char *to)
 {
-    struct str stored = store_value_bytes(store_get(f->api->store, str_of(key)));
+    struct str stored = store_value_text(store_get(f->api->store, str_of(key)), &f->arena);
     char *text = arena_strndup(&f->arena, stored.p, stored.n);
     memcpy(strstr(text, from), to, strlen(to));
     struct store_op op = {.key = str_of(key), .value = str_of(text)};

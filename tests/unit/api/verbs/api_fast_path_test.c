@@ -245,7 +245,7 @@ static const char *outcome(struct game *g, const struct request *q, const char *
     const struct store_value *v = store_get(g->f->node.store, str_of(key));
     return arena_printf(a, "%d %s%s%s", answer->status, answer->warning,
                         masked(a, buf_str(&answer->body)),
-                        v ? masked(a, store_value_bytes(v)) : "");
+                        v ? masked(a, store_value_text(v, a)) : "");
 }
 
 static void step(struct game *g, uint64_t seed, int64_t *now_s)
