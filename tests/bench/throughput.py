@@ -25,6 +25,7 @@ BIND_TARGET = 3  # times the release
 # A round of api_bench, its row, and its target as a multiple of kube-apiserver's rate.
 API_ROWS = [("get:64", "get, 64 connections", 12), (host.LIST_1000, "list of 1,000 ConfigMaps", 10),
             ("create:64", "create a ConfigMap, 64 connections", 10), ("pod:64", "create a pod, 64 connections", 8)]
+WHOLE_UPSTREAM = "upstream's control plane"  # it takes minutes to bind the pods, so it is measured once
 Results = dict[str, dict[str, float]]
 Start = Callable[[], Any]
 
@@ -57,6 +58,8 @@ def medians(servers: dict[str, Start], measure: Callable[[Any], Results]) -> dic
     names = list(servers)
     for run in range(RUNS):
         for name in names[run % len(names):] + names[:run % len(names)]:
+            if name == WHOLE_UPSTREAM and runs[name]:
+                continue
             server = servers[name]()
             try:
                 runs[name].append(measure(server))
@@ -83,12 +86,12 @@ def rows(table: Any) -> None:
     if kube_apiserver.version():
         api["kube-apiserver"] = lambda: kube_apiserver.Upstream("throughput")
     if kube_apiserver.has_control_plane():
-        whole["upstream's control plane"] = lambda: kube_apiserver.WholeUpstream("throughput")
+        whole[WHOLE_UPSTREAM] = lambda: kube_apiserver.WholeUpstream("throughput")
     table.title(f"**Throughput** beside {RELEASE} and {kube_apiserver.version() or 'no upstream'}; medians of {RUNS}")
     found = medians(whole, measure_binding)
     what = f"pods created and bound, {PODS:,} on {NODES:,} nodes that are only objects"
     compare(table, what, found, BIND, RELEASE, BIND_TARGET)
-    compare(table, what, found, BIND, "upstream's control plane")
+    compare(table, what, found, BIND, WHOLE_UPSTREAM)
     found = medians(api, measure_api)
     for row, what, target in API_ROWS:
         compare(table, what, found, row, "kube-apiserver", target)
