@@ -151,6 +151,8 @@ int watch_add(struct watch_index *x, struct str prefix, uint64_t next,
     *w = (struct store_watch){.index = x, .group = g, .next = next, .fn = fn, .ctx = ctx};
     list_push_back(&g->watches, &w->link);
     list_init(&w->catch);
+    if (!watch_catching(x))
+        x->turn_next = x->history->next;
     if (next < x->history->next)
         list_push_back(&x->catching, &w->catch);
     *ret_watch = w;
@@ -304,13 +306,24 @@ static void catch_up_one(struct watch_index *x, struct store_watch *w)
         list_remove(&w->catch);
 }
 
+/* On average each watch advances by twice the events that were added since the last turn. */
+static uint64_t watches_due(const struct watch_index *x)
+{
+    uint64_t count = 0;
+    for (const struct list *l = x->catching.next; l != &x->catching; l = l->next)
+        count++;
+    return WATCH_CATCH_UP_WATCHES + count * 2 * (x->history->next - x->turn_next) / WATCH_CATCH_UP_EVENTS;
+}
+
 bool watch_catch_up(struct watch_index *x)
 {
+    const uint64_t due = watches_due(x);
+    x->turn_next = x->history->next;
     /* The first ones, once each, and then they go to the back: a callback may add or remove any of them. */
     struct list round;
     list_init(&round);
     x->depth++;
-    for (unsigned n = 0; n < WATCH_CATCH_UP_WATCHES && !list_empty(&x->catching); n++) {
+    for (uint64_t n = 0; n < due && !list_empty(&x->catching); n++) {
         struct store_watch *w = LIST_FIRST(&x->catching, struct store_watch, catch);
         list_remove(&w->catch);
         list_push_back(&round, &w->catch);

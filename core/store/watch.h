@@ -13,7 +13,8 @@
 #include "base/map.h"
 #include "store/history.h"
 
-/* In one turn, so many events are looked at for each of so many watches. */
+/* In one turn, so many events are looked at for each of so many watches. More watches get
+ * their turn if they would otherwise fall behind the writes. */
 enum { WATCH_CATCH_UP_EVENTS = 512, WATCH_CATCH_UP_WATCHES = 64 };
 
 struct watch_length {
@@ -26,6 +27,7 @@ struct watch_index {
     struct watch_length *lengths; /* rising */
     size_t length_count, length_capacity;
     struct list catching;
+    uint64_t turn_next; /* the history's end at their last turn */
     struct list dead; /* freed from within a callback; reaped behind it */
     unsigned depth;   /* of callbacks */
 };

@@ -271,6 +271,25 @@ static void many_watches_catch_up_over_several_turns(void **state)
     assert_int_equal(told, WATCHES);
 }
 
+static void many_watches_catch_up_although_writes_go_on(void **state)
+{
+    enum { WATCHES = 1000, EVENTS = 400 }; /* of one command */
+    static struct store_op ops[EVENTS];
+    static struct store_watch *w[WATCHES];
+    struct fixture *f = *state;
+    struct sim_node *n = &f->node;
+    int told = 0;
+    for (int i = 0; i < EVENTS; i++)
+        ops[i] = (struct store_op){.key = STR("/other"), .value = STR("x")};
+    for (int command = 0; command < 15; command++) {
+        for (int i = 0; command == 3 && i < WATCHES; i++)
+            assert_int_equal(store_watch_new(n->store, STR("/a"), 1, count_event, &told, &w[i]), 0);
+        assert_int_equal(node_txn(n, NULL, 0, ops, EVENTS), 0);
+    }
+    for (int i = 0; i < WATCHES; i++)
+        assert_true(store_watch_live(w[i]));
+}
+
 static int whole_value(const void *ctx, struct store_value *v, struct str *ret_facet)
 {
     (void)ctx;
@@ -646,6 +665,7 @@ int main(void)
         T(a_snapshot_may_be_of_an_earlier_revision),
         T(a_watch_tells_history_then_live_without_gap),
         T(many_watches_catch_up_over_several_turns),
+        T(many_watches_catch_up_although_writes_go_on),
         T(a_narrowed_watch_is_told_only_of_its_facet),
         T(history_is_bounded_and_past_it_a_watch_is_expired),
         T(what_a_watch_still_has_to_read_is_not_dropped),
