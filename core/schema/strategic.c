@@ -16,6 +16,8 @@
 #include "schema/schema_int.h"
 
 enum { DEPTH_MOST = 2 * LIMIT_JSON_DEPTH };
+/* Merging into an element takes work in proportion to its size, and a patch can name one repeatedly. */
+enum { MERGED_MAX_BYTES = 32 * 1024 * 1024, VALUE_BYTES = 8 };
 
 #define DIRECTIVE     "$patch"
 #define DELETE_PREFIX "$deleteFromPrimitiveList/"
@@ -25,6 +27,7 @@ enum { DEPTH_MOST = 2 * LIMIT_JSON_DEPTH };
 struct merger {
     struct arena *arena;
     uint32_t depth;
+    size_t merged_bytes;
     struct err *err;
 };
 
@@ -78,6 +81,17 @@ static int list_directives(struct merger *m, struct merged_list *list, struct js
     return 0;
 }
 
+static size_t size_of(const struct json *j)
+{
+    size_t bytes = VALUE_BYTES + j->key.n + json_str(j).n;
+    const struct str text = json_unread_text(j);
+    if (text.p)
+        return bytes + text.n;
+    for (const struct json *member = json_first(j); member; member = member->next)
+        bytes += size_of(member);
+    return bytes;
+}
+
 static int merge_element(struct merger *m, const struct schema_type *type, struct merged_list *list,
                          struct json *element, const char *key)
 {
@@ -87,6 +101,9 @@ static int merge_element(struct merger *m, const struct schema_type *type, struc
     if (!json_get(element, key))
         return fail(m, "an element lacks the merge key", str_of(key));
     there = merged_list_find(list, element);
+    if (there && (m->merged_bytes += size_of(there)) > MERGED_MAX_BYTES)
+        return err_set(m->err, E_TOO_LARGE,
+                       "a strategic merge patch repeats the merge key \"%s\" too often: name each element once", key);
     struct json *on = there ? there : json_new(m->arena, JSON_OBJECT);
     if (!on)
         return fail_memory(m);

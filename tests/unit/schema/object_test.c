@@ -427,6 +427,26 @@ static void elements_with_one_merge_key_stay_apart(void **state)
                   "{spec: {containers: [{name: a, image: w}, {name: b}]}}");
 }
 
+static int merge_repeatedly(int members, int repeats)
+{
+    struct json *patch = parse_yaml("{spec: {containers: [{name: a}]}}"), *merged;
+    struct json *list = json_path(patch, "spec.containers");
+    for (int i = 0; i < members; i++)
+        json_set_i64(&arena, json_first(list), arena_printf(&arena, "member-%050d", i), i);
+    for (int i = 0; i < repeats; i++)
+        json_append(&arena, list, parse_yaml("{name: a, z: 0}"));
+    return schema_strategic_merge(&arena, schema_type_of_kind(STR(""), STR("v1"), STR("Pod")), parse_yaml("{}"), patch,
+                                  &merged, &err);
+}
+
+static void merging_into_one_large_element_repeatedly_is_refused(void **state)
+{
+    (void)state;
+    assert_int_equal(merge_repeatedly(10, 600), 0);
+    assert_int_equal(merge_repeatedly(1000, 600), -E_TOO_LARGE);
+    assert_non_null(strstr(err.text, "repeats the merge key \"name\" too often"));
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -447,6 +467,7 @@ int main(void)
         T(every_resource_has_a_cell_for_each_column),
         T(all_labels_of_a_cell_are_shown),
         T(elements_with_one_merge_key_stay_apart),
+        T(merging_into_one_large_element_repeatedly_is_refused),
         T(ages_are_human),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
