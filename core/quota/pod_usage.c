@@ -144,7 +144,23 @@ bool pod_level_supports(struct str name)
     return str_is(name, "cpu") || str_is(name, "memory") || str_starts(name, STR("hugepages-"));
 }
 
-/* A pod of a workload from version 0.1.0 may request less than its containers, which then count. */
+/* As for the scheduler, a limit is the request where nothing else is requested. */
+static void request_limits(const struct json *spec, const struct amounts *containers, struct amounts *requests)
+{
+    struct amounts limits;
+    size_t count = 0;
+    amounts_init(&limits, requests->arena);
+    amounts_read(&limits, json_path(spec, "resources.limits"));
+    for (size_t i = 0; i < limits.count; i++) {
+        const struct amount *total = amounts_get(containers, limits.at[i].name);
+        if (!amounts_get(requests, limits.at[i].name) && !(total && total->quantity.nano))
+            limits.at[count++] = limits.at[i];
+    }
+    limits.count = count;
+    amounts_add(requests, &limits);
+}
+
+/* A pod of a workload from version 0.1.0 may lack requests, or request less than its containers, which then count. */
 static void apply_pod_level(const struct json *spec, const char *part, struct amounts *ret)
 {
     struct amounts whole, containers;
@@ -152,8 +168,10 @@ static void apply_pod_level(const struct json *spec, const char *part, struct am
     amounts_init(&whole, ret->arena);
     amounts_init(&containers, ret->arena);
     amounts_read(&whole, json_get(json_get(spec, "resources"), part));
-    if (whole.count && cstr_eq(part, "requests"))
+    if (json_get(spec, "resources") && cstr_eq(part, "requests")) {
         pod_containers_total(spec, part, &containers);
+        request_limits(spec, &containers, &whole);
+    }
     for (size_t i = 0; i < whole.count; i++) {
         const struct amount *x = &whole.at[i], *total = amounts_get(&containers, x->name);
         if (pod_level_supports(x->name))

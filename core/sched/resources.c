@@ -5,6 +5,7 @@
 
 #include "base/map.h"
 #include "codec/quantity.h"
+#include "quota/quota.h"
 
 enum { DEFAULT_CPU_MILLI = 100, DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024 };
 
@@ -195,10 +196,11 @@ static void add_pod_level(struct totals *all, const struct json *spec)
 {
     const struct json *m;
     for (m = json_first(json_path(spec, "resources.limits")); m; m = m->next)
-        if (total_value(total_of(all, m->key)) == 0)
+        if (pod_level_supports(m->key) && total_value(total_of(all, m->key)) == 0)
             adjust(all, total_of(all, m->key), amount_of(m), false);
     for (m = json_first(json_path(spec, "resources.requests")); m; m = m->next)
-        adjust(all, total_of(all, m->key), amount_of(m), false);
+        if (pod_level_supports(m->key))
+            adjust(all, total_of(all, m->key), amount_of(m), false);
     for (m = json_first(json_get(spec, "overhead")); m; m = m->next)
         adjust(all, total_of(all, m->key), amount_of(m), true);
 }

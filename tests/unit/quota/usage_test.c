@@ -50,6 +50,8 @@ static const struct row rows[] = {
     {"", "pods", "{\"spec\":{\"containers\":[{}]}}", "count/pods=1,pods=1"},
     {"", "pods", "{\"spec\":{\"resources\":{\"requests\":{\"cpu\":\"1\"}},\"containers\":[{\"resources\":{\"requests\":{\"cpu\":\"2\"}}}]}}",
      "count/pods=1,cpu=2,pods=1,requests.cpu=2"},
+    {"", "pods", "{\"spec\":{\"resources\":{\"limits\":{\"cpu\":\"4\",\"memory\":\"1Gi\"}},\"containers\":[{\"resources\":{\"requests\":{\"cpu\":\"2\"}}}]}}",
+     "count/pods=1,cpu=2,limits.cpu=4,limits.memory=1Gi,memory=1Gi,pods=1,requests.cpu=2,requests.memory=1Gi"},
     {"", "pods", "{\"spec\":{\"containers\":[{}]},\"status\":{\"phase\":\"Failed\"}}", "count/pods=1"},
     {"", "pods",
      "{\"metadata\":{\"deletionTimestamp\":\"1970-01-01T00:10:00Z\",\"deletionGracePeriodSeconds\":30}}",

@@ -65,6 +65,7 @@ static void resources_of_the_whole_pod_count_in_place_of_the_sum(void **state)
     assert_string_equal(why, "0/2 nodes are available: 2 Insufficient cpu. "
                              "preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.");
     assert_null(choose(*state, "{\"resources\":{\"limits\":{\"memory\":\"9Gi\"}},\"containers\":[{}]}", NULL));
+    assert_non_null(choose(*state, "{\"resources\":{\"requests\":{\"example.com/gpu\":\"8\"}},\"containers\":[{}]}", NULL));
     assert_string_equal(choose(*state, "{\"resources\":{\"requests\":{\"cpu\":\"2\"}},\"containers\":["
                                        "{\"resources\":{\"requests\":{\"cpu\":\"1\"}}},{}]}", NULL), "big");
 }
