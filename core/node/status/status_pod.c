@@ -160,24 +160,51 @@ static struct verdict ready(struct step *s, struct verdict containers)
     return containers;
 }
 
-/* It is there only as long as it is true: a list that merges by key keeps what is not taken out by name. */
+static const struct json *shown_condition(struct step *s, enum status_condition which)
+{
+    for (struct json *c = json_first(json_path(s->tree, "status.conditions")); c; c = c->next)
+        if (cstr_eq(json_path_cstr(c, "type"), status_condition_name(which)))
+            return c;
+    return NULL;
+}
+
+/* A list that merges by key keeps what is not taken out by name. */
+static void drop_condition(struct step *s, struct json *list, enum status_condition which)
+{
+    s->pod->status->conditions[which].value = CONDITION_UNSET;
+    if (!shown_condition(s, which))
+        return;
+    struct json *drop = json_append(s->a, list, json_new(s->a, JSON_OBJECT));
+    json_set_cstr(s->a, drop, "type", status_condition_name(which));
+    json_set_cstr(s->a, drop, "$patch", "delete");
+}
+
+/* It is there only as long as it is true. */
 static void put_resize(struct step *s, struct json *list, enum status_condition which, bool holds)
 {
     static const char *const reasons[RESIZE_STATES] = {[RESIZE_DEFERRED] = "Deferred", [RESIZE_INFEASIBLE] = "Infeasible",
                                                        [RESIZE_IN_PROGRESS] = "", [RESIZE_ERROR] = "Error"};
     struct pod *p = s->pod;
     const struct resize_status r = resize_status(p);
-    if (!p->phase && r.state != RESIZE_NONE && holds) {
+    if (!p->phase && r.state != RESIZE_NONE && holds)
         put_condition(s, list, which, (struct verdict){true, reasons[r.state], r.message ? r.message : ""});
-        return;
-    }
-    p->status->conditions[which].value = CONDITION_UNSET;
-    for (struct json *c = json_first(json_path(s->tree, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), status_condition_name(which))) {
-            struct json *drop = json_append(s->a, list, json_new(s->a, JSON_OBJECT));
-            json_set_cstr(s->a, drop, "type", status_condition_name(which));
-            json_set_cstr(s->a, drop, "$patch", "delete");
-        }
+    else
+        drop_condition(s, list, which);
+}
+
+static bool is_final(const char *phase)
+{
+    return cstr_eq(phase, "Succeeded") || cstr_eq(phase, "Failed");
+}
+
+/* See put_reason. */
+static void put_disruption(struct step *s, struct json *list, const char *phase)
+{
+    static const char reason[] = "TerminationByKubelet";
+    if (is_final(phase) && s->pod->disrupted && s->pod->message)
+        put_condition(s, list, CONDITION_DISRUPTED, (struct verdict){true, reason, s->pod->message});
+    else if (!is_final(phase) && cstr_eq(json_path_cstr(shown_condition(s, CONDITION_DISRUPTED), "reason"), reason))
+        drop_condition(s, list, CONDITION_DISRUPTED);
 }
 
 static void put_conditions(struct step *s, struct json *status, const char *phase)
@@ -196,8 +223,7 @@ static void put_conditions(struct step *s, struct json *status, const char *phas
     if (s->pod->restarting || s->pod->status->conditions[CONDITION_RESTARTING].value != CONDITION_UNSET)
         put_condition(s, list, CONDITION_RESTARTING,
                       s->pod->restarting ? (struct verdict){true, "RestartAllContainersStarted", ""} : no);
-    if (s->pod->disrupted && s->pod->message)
-        put_condition(s, list, CONDITION_DISRUPTED, (struct verdict){true, "TerminationByKubelet", s->pod->message});
+    put_disruption(s, list, phase);
 }
 
 /* ---- addresses ---- */
@@ -222,6 +248,21 @@ static void put_text(struct arena *a, struct json *o, const char *key, const cha
         json_set_cstr(a, o, key, text);
 }
 
+/* As upstream, why a pod is terminated is reported only with its final phase: if the kubelet or the
+ * machine restarts before that, the pod goes on. Release 0.1.0 reported it earlier, so a pod that
+ * has outlived its termination may still have such a reason. */
+static void put_reason(struct step *s, struct json *status, const char *phase)
+{
+    const struct str shown = json_path_str(s->tree, "status.reason");
+    if (is_final(phase)) {
+        put_text(s->a, status, "reason", s->pod->reason);
+        put_text(s->a, status, "message", s->pod->message);
+    } else if (str_is(shown, "Terminated") || str_is(shown, "Evicted") || str_is(shown, "Preempting")) {
+        json_set(s->a, status, "reason", json_new(s->a, JSON_NULL));
+        json_set(s->a, status, "message", json_new(s->a, JSON_NULL));
+    }
+}
+
 struct json *status_build(struct step *s)
 {
     struct pod *p = s->pod;
@@ -233,8 +274,7 @@ struct json *status_build(struct step *s)
     if (generation > 0)
         json_set_i64(s->a, status, "observedGeneration", generation);
     json_set_cstr(s->a, status, "phase", phase);
-    put_text(s->a, status, "reason", p->reason);
-    put_text(s->a, status, "message", p->message);
+    put_reason(s, status, phase);
     time_format(p->seen_ns / 1000, text);
     json_set_cstr(s->a, status, "startTime", text);
     json_set_cstr(s->a, status, "qosClass", qos_name(qos_of(s->spec)));

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <string.h>
 
 #include "fake_world.h"
 
@@ -75,25 +76,92 @@ static void an_exit_while_the_role_was_away_is_seen(void **state)
     assert_string_equal(STATUS("p1", "containerStatuses.0.state.terminated.exitCode"), "7");
 }
 
-static void after_a_reboot_pods_run_again(void **state)
+static void reboot(void)
 {
-    (void)state;
     struct fake_pod *p;
     struct fake_container *c;
-    api_put_pod(&w, "p1", one);
-    api_put_pod(&w, "p2",
-                "\"restartPolicy\":\"Never\",\"containers\":[{\"name\":\"once\",\"image\":\"i\"}]");
-    world_run(&w, 1000);
     LIST_EACH(p, &w.rt.pods, link)
     p->removed = true;
     LIST_EACH(c, &w.rt.containers, link)
     c->removed = true;
     world_restart_node(&w);
     world_run(&w, 3000);
+}
+
+static void after_a_reboot_pods_run_again(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p1", one);
+    api_put_pod(&w, "p2",
+                "\"restartPolicy\":\"Never\",\"containers\":[{\"name\":\"once\",\"image\":\"i\"}]");
+    world_run(&w, 1000);
+    reboot();
     assert_string_equal(STATUS("p1", "phase"), "Running");
     assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
     assert_string_equal(STATUS("p2", "phase"), "Failed");
     assert_int_equal(rt_count(&w, "container_start once"), 1);
+}
+
+static void go_down(void *ctx)
+{
+    (void)ctx;
+}
+
+static bool says(const char *pod, const char *text)
+{
+    return strstr(api_get(&w, "pods", "default", pod), text) != NULL;
+}
+
+static void expect_undisturbed(const char *pod)
+{
+    assert_string_equal(STATUS(pod, "phase"), "Running");
+    assert_false(says(pod, "\"Terminated\""));
+    assert_false(says(pod, "node shutdown"));
+    assert_false(says(pod, "DisruptionTarget"));
+}
+
+static void a_shutdown_is_reported_only_of_pods_that_have_ended(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "slow", one);
+    api_put_pod(&w, "quick", "\"containers\":[{\"name\":\"quick\",\"image\":\"i\"}]");
+    world_run(&w, 1000);
+    w.rt.ignore_term = w.rt.ignore_kill = true;
+    node_shut_down(w.node, true, go_down);
+    world_run(&w, 1000);
+    rt_exit(&w, "quick", 143);
+    world_run(&w, 60000);
+    expect_undisturbed("slow");
+    reboot();
+    expect_undisturbed("slow");
+    assert_string_equal(STATUS("slow", "containerStatuses.0.restartCount"), "1");
+    assert_string_equal(STATUS("quick", "phase"), "Failed");
+    assert_string_equal(STATUS("quick", "reason"), "Terminated");
+    assert_true(says("quick", "TerminationByKubelet"));
+}
+
+static void mark(const char *pod, const char *reason, const char *condition_reason)
+{
+    api_replace(
+        &w, &a, "pods", "default", pod, "\"conditions\":[",
+        arena_printf(&a,
+                     "\"reason\":\"%s\",\"message\":\"node shutdown\",\"conditions\":[{"
+                     "\"type\":\"DisruptionTarget\",\"status\":\"True\",\"reason\":\"%s\"},",
+                     reason, condition_reason));
+}
+
+static void a_pod_that_runs_again_loses_what_an_earlier_release_reported(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "ours", one);
+    api_put_pod(&w, "theirs", one);
+    world_run(&w, 1000);
+    mark("ours", "Terminated", "TerminationByKubelet");
+    mark("theirs", "Custom", "EvictionByEvictionAPI");
+    reboot();
+    expect_undisturbed("ours");
+    assert_string_equal(STATUS("theirs", "reason"), "Custom");
+    assert_true(says("theirs", "EvictionByEvictionAPI"));
 }
 
 /* The runtime still knows the dead sandbox and its containers. */
@@ -160,6 +228,8 @@ int main(void)
         T(a_restart_of_the_role_is_not_noticed_by_pods),
         T(an_exit_while_the_role_was_away_is_seen),
         T(after_a_reboot_pods_run_again),
+        T(a_shutdown_is_reported_only_of_pods_that_have_ended),
+        T(a_pod_that_runs_again_loses_what_an_earlier_release_reported),
         T(after_a_reboot_init_containers_run_again_first),
         T(orphans_of_the_runtime_are_removed),
     };
