@@ -185,7 +185,8 @@ int prepare_load(const struct task *c, struct arena *a, struct container_spec *r
 mount_resolver_fn prepare_source; /* ctx: the task */
 /* Makes the mount points that lie in read-only volumes of the pod, where the container's process cannot (upstream's
  * MakeNestedMountpoints). A read-only hostPath or persistent volume is not written to: it must have them. */
-int prepare_nested_mount_points(struct task *c, const struct container_spec *s, struct err *err) MUST_CHECK;
+int prepare_nested_mount_points(struct task *c, const struct container_spec *s, uint64_t *progress,
+                                struct err *err) MUST_CHECK;
 bool prepare_has_nested_mount_points(const struct container_spec *s);
 int prepare_root(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
 
@@ -242,8 +243,8 @@ void pod_volumes_host_path(void *self, const char *path, const char *type, runti
 /* O_PATH. Does not wait for what a container has mounted there. */
 int pod_volumes_open(const struct sandbox *p, const char *name, int *ret_fd, struct err *err) MUST_CHECK;
 void pod_volumes_path(const struct sandbox *p, const char *name, char ret_path[PATH_MAX]);
-/* In a worker: opens the directory of the pod's volumes once no other worker changes them. */
-int pod_volumes_lock(const struct sandbox *p, int *ret_fd, struct err *err) MUST_CHECK;
+/* In a worker: waits until no other worker changes the pod's volumes, and keeps them out until it exits. */
+int pod_volumes_lock(const struct sandbox *p, struct worker_output *out) MUST_CHECK;
 
 /* ---- volume_dirs.c ---- */
 void volume_dirs_call(void *self, const struct volume_dir_call *request, runtime_streams_fn *done, void *ctx);

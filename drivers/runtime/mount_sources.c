@@ -158,7 +158,7 @@ static int open_all(void *ctx, struct worker_output *out)
     const struct opening *o = ctx;
     struct task *c = engine_container(o->e, o->id);
     char path[PATH_MAX];
-    int lock_fd, rc = 0;
+    int rc = 0;
     worker_keep_fds(out, (int[]){c->dir, c->pod->dir, c->pod->run}, 3);
     c->sources = o->sources;
     if (!(out->fds = mem_calloc(o->sources->count + 1, sizeof *out->fds)))
@@ -172,10 +172,9 @@ static int open_all(void *ctx, struct worker_output *out)
     if (rc < 0 || !prepare_has_nested_mount_points(o->spec))
         return rc;
     pod_volumes_path(c->pod, "", path);
-    if ((rc = worker_enter(out, path)) < 0 ||
-        (rc = pod_volumes_lock(c->pod, &lock_fd, &out->err)) < 0)
+    if ((rc = worker_enter(out, path)) < 0 || (rc = pod_volumes_lock(c->pod, out)) < 0)
         return rc;
-    return prepare_nested_mount_points(c, o->spec, &out->err);
+    return prepare_nested_mount_points(c, o->spec, &out->progress, &out->err);
 }
 
 /* ---- in the loop ---- */

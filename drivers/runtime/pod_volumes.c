@@ -2,11 +2,11 @@
  * volume_set, volume_open and host_path of port/runtime.h.
  *
  * A pod's own volumes are set up in the loop only until its first container is created. From then
- * on a container may have mounted anything in them.
+ * on a container may have mounted anything in them. Many files are never written in the loop,
+ * where all other pods would wait for them.
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -22,6 +22,7 @@ enum {
     WRITE_DEADLINE_MS = 60 * 1000,
     SHOWN_BYTES = ENGINE_UID_BYTES + 2 * NAME_MAX,
     FILE_MAX_BYTES = 1024 * 1024,
+    LOOP_FILES_MAX = 32,
 };
 
 struct volume_call {
@@ -71,17 +72,12 @@ void pod_volumes_path(const struct sandbox *p, const char *name, char ret_path[P
     STR_MUST_FORMAT(ret_path, PATH_MAX, "%s/pods/%s/volumes/%s", p->e->o.data_dir, p->uid, name);
 }
 
-int pod_volumes_lock(const struct sandbox *p, int *ret_fd, struct err *err)
+int pod_volumes_lock(const struct sandbox *p, struct worker_output *out)
 {
-    int fd, rc = record_dir(p->dir, "volumes", 0755, &fd, err);
-    if (rc < 0)
-        return rc;
-    if (flock(fd, LOCK_EX) < 0) {
-        path_close(&fd);
-        return err_set_errno(err, "cannot lock the pod's volumes");
-    }
-    *ret_fd = fd;
-    return 0;
+    int fd, rc = record_dir(p->dir, "volumes", 0755, &fd, &out->err);
+    if (rc == 0 && worker_lock(out, fd, p) < 0)
+        return err_set_errno(&out->err, "cannot lock the pod's volumes");
+    return rc;
 }
 
 int pod_volumes_open(const struct sandbox *p, const char *name, int *ret_fd, struct err *err)
@@ -104,14 +100,16 @@ static void warn_not_shown(const struct volume_call *c, const struct err *err)
              err->text);
 }
 
-static int set_own(const struct volume_call *c, struct sandbox *p, int volumes_fd, struct err *err)
+static int set_own(const struct volume_call *c, struct sandbox *p, uint64_t *progress,
+                   struct err *err)
 {
     const struct runtime_volume *v = c->volume;
-    CLEANUP_FD int fd = -1;
+    CLEANUP_FD int volumes_fd = -1, fd = -1;
     struct err why = {0};
-    const int rc = v->exists                         ? 0
-                   : v->kind == RUNTIME_VOLUME_IMAGE ? image_volumes_set(p, volumes_fd, v, err)
-                                                     : volume_set(volumes_fd, v, err);
+    int rc = record_dir(p->dir, "volumes", 0755, &volumes_fd, err);
+    if (rc == 0 && !v->exists)
+        rc = v->kind == RUNTIME_VOLUME_IMAGE ? image_volumes_set(p, volumes_fd, v, err)
+                                             : volume_set(volumes_fd, v, progress, err);
     if (rc == 0 && c->shown[0] &&
         (pod_volumes_open(p, v->name, &fd, &why) < 0 ||
          kubelet_dir_show(c->e->kubelet_pods.fd, c->shown, fd, &why) < 0))
@@ -122,22 +120,29 @@ static int set_own(const struct volume_call *c, struct sandbox *p, int volumes_f
 static int set_own_in_worker(void *ctx, struct worker_output *out)
 {
     const struct volume_call *c = ctx;
-    int volumes_fd, rc = pod_volumes_lock(c->pod, &volumes_fd, &out->err);
-    return rc < 0 ? rc : set_own(c, c->pod, volumes_fd, &out->err);
+    const int rc = pod_volumes_lock(c->pod, out);
+    return rc < 0 ? rc : set_own(c, c->pod, &out->progress, &out->err);
 }
 
-/* An image volume is only ever mounted on, never entered. */
+static bool needs_worker(const struct sandbox *p, const struct runtime_volume *v)
+{
+    const bool of_files = v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_FILES_MEMORY;
+    if (v->kind == RUNTIME_VOLUME_IMAGE) /* it is only ever mounted on, never entered */
+        return false;
+    /* A worker may still be writing this volume for a kubelet that has restarted since. */
+    return p->had_containers || v->file_count > LOOP_FILES_MAX || (of_files && p->volume_workers);
+}
+
 static void begin_own(struct volume_call *c, struct sandbox *p)
 {
-    CLEANUP_FD int volumes_fd = -1;
     struct err err = {0};
-    if (p->had_containers && c->volume->kind != RUNTIME_VOLUME_IMAGE) {
+    uint64_t progress = 0;
+    if (needs_worker(p, c->volume)) {
         pod_volumes_path(p, c->volume->name, c->path);
         start(c, p, WRITE_DEADLINE_MS, set_own_in_worker, finished);
         return;
     }
-    const int rc = record_dir(p->dir, "volumes", 0755, &volumes_fd, &err);
-    finish(c, rc < 0 ? rc : set_own(c, p, volumes_fd, &err), &err);
+    finish(c, set_own(c, p, &progress, &err), &err);
 }
 
 static int show_local(void *ctx, struct worker_output *out)

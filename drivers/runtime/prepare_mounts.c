@@ -99,10 +99,10 @@ static int make_mount_point(struct task *c, const struct container_mount *parent
     return rc;
 }
 
-int prepare_nested_mount_points(struct task *c, const struct container_spec *s, struct err *err)
+int prepare_nested_mount_points(struct task *c, const struct container_spec *s, uint64_t *progress, struct err *err)
 {
     int rc = 0;
-    for (size_t i = 0; rc == 0 && i < s->mount_count; i++)
+    for (size_t i = 0; rc == 0 && i < s->mount_count; i++, ++*progress)
         if (read_only_parent(s, i))
             rc = make_mount_point(c, read_only_parent(s, i), &s->mounts[i], err);
     return rc;

@@ -2,14 +2,16 @@
  * See worker.h.
  *
  *   running --exits--> done
- *      | deadline: SIGKILL
+ *      | no progress until the deadline: SIGKILL
  *   killed  --exits--> done
  *      | KILL_WAIT_MS
  *    done, stuck --exits--> reaped
  */
 #include "drivers/runtime/worker.h"
 
+#include <errno.h>
 #include <signal.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -21,16 +23,17 @@
 #include "drivers/runtime/shim_msg.h"
 #include "kernel-glue/abi/process.h"
 
-enum { KILL_WAIT_MS = 1000 };
+enum { KILL_WAIT_MS = 1000, CHECKS_PER_DEADLINE = 10 };
 
 struct worker {
     struct list link; /* in workers.running or workers.stuck */
     struct workers *all;
     struct loop_fd watch;
     struct loop_timer deadline;
-    int pidfd, socket, deadline_ms;
+    int pidfd, socket, check_ms;
     enum { RUNNING, KILLED, STUCK } state;
     uint64_t progress;
+    unsigned idle_checks; /* since it last changed */
     struct worker_output *out;
     void (*done)(void *ctx, const struct worker_output *out);
     void *ctx;
@@ -66,6 +69,7 @@ static int check_path(const struct workers *all, const char *path, struct err *e
 int worker_enter(struct worker_output *out, const char *path)
 {
     const int rc = check_path(out->workers, path, &out->err);
+    out->progress++;
     if (rc == 0 && !str_copy(out->path, sizeof out->path, str_of(path)))
         return err_set(&out->err, E_LIMIT, "%.300s...: the path is too long", path);
     return rc;
@@ -74,6 +78,16 @@ int worker_enter(struct worker_output *out, const char *path)
 void worker_leave(struct worker_output *out)
 {
     out->path[0] = 0;
+}
+
+int worker_lock(struct worker_output *out, int fd, const void *key)
+{
+    out->lock = key;
+    if (flock(fd, LOCK_EX) < 0)
+        return -err_from_errno(errno);
+    out->holds_lock = true;
+    out->progress++;
+    return 0;
 }
 
 void worker_keep_fds(const struct worker_output *out, const int *fds, size_t count)
@@ -174,6 +188,22 @@ static void exited(void *ctx, unsigned events)
     worker_free(w);
 }
 
+static bool has_time_left(struct worker *w)
+{
+    const struct worker *other;
+    uint64_t progress = w->out->progress;
+    if (w->out->lock && !w->out->holds_lock) {
+        LIST_EACH(other, &w->all->running, link)
+        {
+            if (other->out->lock == w->out->lock && other->out->holds_lock)
+                progress += other->out->progress;
+        }
+    }
+    w->idle_checks = progress == w->progress ? w->idle_checks + 1 : 0;
+    w->progress = progress;
+    return w->idle_checks < CHECKS_PER_DEADLINE;
+}
+
 static void expired(void *ctx)
 {
     struct worker *w = ctx;
@@ -184,9 +214,8 @@ static void expired(void *ctx)
         list_remove(&w->link);
         list_push_back(&w->all->stuck, &w->link);
         report(w);
-    } else if (w->progress != w->out->progress) {
-        w->progress = w->out->progress;
-        loop_timer_set(w->all->loop, &w->deadline, w->deadline_ms);
+    } else if (has_time_left(w)) {
+        loop_timer_set(w->all->loop, &w->deadline, w->check_ms);
     } else {
         w->state = KILLED;
         (void)!process_signal(w->pidfd, SIGKILL);
@@ -215,7 +244,7 @@ static int spawn(struct worker *w, const struct worker_job *job, struct err *err
     if (rc < 0)
         return err_set(err, -rc, "cannot start a worker process: %s", err_text(rc));
     w->pidfd = pidfd;
-    loop_timer_set(w->all->loop, &w->deadline, w->deadline_ms);
+    loop_timer_set(w->all->loop, &w->deadline, w->check_ms);
     return 0;
 }
 
@@ -228,7 +257,7 @@ static int start(struct workers *all, const struct worker_job *job, struct err *
     *w = (struct worker){.all = all,
                          .pidfd = -1,
                          .socket = -1,
-                         .deadline_ms = job->deadline_ms,
+                         .check_ms = job->deadline_ms / CHECKS_PER_DEADLINE + 1,
                          .done = job->done,
                          .ctx = job->ctx};
     loop_fd_init(&w->watch, exited, w);

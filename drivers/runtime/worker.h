@@ -2,9 +2,9 @@
  * Work that may take long or hang, done in a short-lived child with a deadline, so that the loop
  * goes on. Every file system call on a user's path is such work.
  *
- * A worker that misses its deadline is killed. One that survives that, in an uninterruptible wait,
- * is stuck. While a worker is stuck on a path, others that announce the same path fail at once, so
- * retries add no processes.
+ * The deadline applies to each step: a worker that makes no progress for that long is killed. One
+ * that survives that, in an uninterruptible wait, is stuck. While a worker is stuck on a path,
+ * others that announce the same path fail at once, so retries add no processes.
  */
 #ifndef DRIVERS_RUNTIME_WORKER_H
 #define DRIVERS_RUNTIME_WORKER_H
@@ -36,12 +36,14 @@ struct worker_output {
     int *fds;
     unsigned fd_count;
     _Alignas(8) char data[WORKER_DATA_BYTES];
-    uint64_t progress; /* the deadline is extended as long as fn increments this */
+    uint64_t progress; /* fn increments it to begin a new step */
     bool finished;     /* fn has returned */
 
     /* Private. */
     const struct workers *workers;
     int socket, one_fd;
+    const void *lock; /* the key of worker_lock */
+    bool holds_lock;
     char path[PATH_MAX];
 };
 
@@ -67,9 +69,12 @@ void worker_start(struct workers *all, const struct worker_job *job);
 /* In the child, before anything that may hang: closes all other descriptors, which a stuck worker
  * would keep open. Entries of -1 are ignored; at most WORKER_KEPT_FDS_MAX. */
 void worker_keep_fds(const struct worker_output *out, const int *fds, size_t count);
-/* In the child: announces the path that it works on next, for the message of a timeout.
+/* In the child: begins a new step, and announces its path for the message of a timeout.
  * -E_TIMEOUT, with out->err set: another worker is stuck on it. */
 int worker_enter(struct worker_output *out, const char *path) MUST_CHECK;
 void worker_leave(struct worker_output *out);
+/* In the child: locks fd exclusively until it exits. While it waits, the progress of a worker that
+ * holds the lock under the same key counts as its own. -E_* by errno, left in errno. */
+int worker_lock(struct worker_output *out, int fd, const void *key) MUST_CHECK;
 
 #endif

@@ -185,12 +185,12 @@ static int empty_file(int dir, const char *name)
 }
 
 /* Below the real directory `path`, which is "" for the volume and is restored on return. */
-static int remove_stale(int volume, char path[PATH_MAX])
+static int remove_stale(int volume, char path[PATH_MAX], uint64_t *progress)
 {
     const size_t length = strlen(path);
     DIR *d = path_open_dir(volume, length ? path : ".");
     int rc = status(!d);
-    for (const struct dirent *e; d && rc == 0 && (e = readdir(d));) {
+    for (const struct dirent *e; d && rc == 0 && (e = readdir(d)); ++*progress) {
         if (is_dots(e->d_name) || (!length && strncmp(e->d_name, "..", 2) == 0))
             continue;
         const mode_t type = type_at(dirfd(d), e->d_name);
@@ -199,7 +199,7 @@ static int remove_stale(int volume, char path[PATH_MAX])
             break;
         }
         if (type == S_IFDIR)
-            rc = remove_stale(volume, path);
+            rc = remove_stale(volume, path, progress);
         else if (!in_payload(volume, path))
             rc = type == S_IFREG ? empty_file(dirfd(d), e->d_name)
                                  : status(unlinkat(dirfd(d), e->d_name, 0) < 0);
@@ -210,13 +210,13 @@ static int remove_stale(int volume, char path[PATH_MAX])
     return rc;
 }
 
-int links_update(int volume_fd, const struct runtime_volume *v, struct err *err)
+int links_update(int volume_fd, const struct runtime_volume *v, uint64_t *progress, struct err *err)
 {
     char path[PATH_MAX] = "";
-    for (size_t i = 0; i < v->file_count; i++)
+    for (size_t i = 0; i < v->file_count; i++, ++*progress)
         if (make_visible(volume_fd, &v->files[i]) < 0)
             return err_set_errno(err, "volume file %s", v->files[i].path);
-    return remove_stale(volume_fd, path) < 0
+    return remove_stale(volume_fd, path, progress) < 0
                ? err_set_errno(err, "volume %s: removing deleted keys", v->name)
                : 0;
 }

@@ -16,8 +16,10 @@
 /* Mode bit of the empty files that are made as mount points: they are not part of the payload. */
 enum { LINKS_MOUNT_POINT = S_ISVTX };
 
-/* After `..data` has changed: makes each file of v visible, and removes the links of all others. */
-int links_update(int volume_fd, const struct runtime_volume *v, struct err *err) MUST_CHECK;
+/* After `..data` has changed: makes each file of v visible, and removes the links of all others.
+ * *progress is incremented for each. */
+int links_update(int volume_fd, const struct runtime_volume *v, uint64_t *progress,
+                 struct err *err) MUST_CHECK;
 /* Makes sure that there is a directory or file to mount on at `path`, which is relative and clean.
  * dir_fd is any volume or subPath; nothing outside of it is touched. -E_* by errno, left in errno.
  */

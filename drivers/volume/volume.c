@@ -164,23 +164,23 @@ static size_t count_files(int dir)
 }
 
 /* The present contents are exactly these files. */
-static bool unchanged(int volume, const char *data, const struct runtime_volume *v)
+static bool unchanged(int volume, const char *data, const struct runtime_volume *v, uint64_t *progress)
 {
     int dir;
     bool same = data[0] && path_open_plain(volume, data, O_RDONLY | O_DIRECTORY, true, &dir) == 0;
     if (!same)
         return false;
-    for (size_t i = 0; i < v->file_count && same; i++)
+    for (size_t i = 0; i < v->file_count && same; i++, ++*progress)
         same = links_file_holds(dir, v->files[i].path, v->files[i].content);
     same = same && count_files(dir) == v->file_count;
     close(dir);
     return same;
 }
 
-static int write_all(int dir, const struct runtime_volume *v, struct err *err)
+static int write_all(int dir, const struct runtime_volume *v, uint64_t *progress, struct err *err)
 {
     int rc = 0;
-    for (size_t i = 0; rc == 0 && i < v->file_count; i++)
+    for (size_t i = 0; rc == 0 && i < v->file_count; i++, ++*progress)
         rc = path_ok(v->files[i].path) ? write_one(dir, &v->files[i], v->fs_group, err)
                                        : err_set(err, E_INVALID, "volume file %s: bad path", v->files[i].path);
     return rc;
@@ -197,14 +197,14 @@ static void stamp(char *dst, size_t size)
              tm.tm_hour, tm.tm_min, tm.tm_sec, now.tv_nsec);
 }
 
-static int replace(int volume, const char *old, const struct runtime_volume *v, struct err *err)
+static int replace(int volume, const char *old, const struct runtime_volume *v, uint64_t *progress, struct err *err)
 {
     char name[NAME_BYTES];
     int dir, rc;
     stamp(name, sizeof name);
     if ((rc = make_dir(volume, name, 0755, &dir, err)) < 0)
         return rc;
-    if ((rc = write_all(dir, v, err)) == 0 && give_group(dir, v->fs_group, 0755) < 0)
+    if ((rc = write_all(dir, v, progress, err)) == 0 && give_group(dir, v->fs_group, 0755) < 0)
         rc = err_set_errno(err, "volume %s", v->name);
     close(dir);
     unlinkat(volume, "..data_tmp", 0);
@@ -212,13 +212,13 @@ static int replace(int volume, const char *old, const struct runtime_volume *v, 
         rc = err_set_errno(err, "volume %s", v->name);
     const char *leave = rc == 0 ? old : name;
     if (rc == 0)
-        rc = links_update(volume, v, err);
+        rc = links_update(volume, v, progress, err);
     if (leave[0] && path_remove_tree(volume, leave) < 0 && rc == 0)
         rc = err_set(err, E_IO, "volume %s: its old contents could not be removed", v->name);
     return rc;
 }
 
-static int files(int volumes, const struct runtime_volume *v, struct err *err)
+static int files(int volumes, const struct runtime_volume *v, uint64_t *progress, struct err *err)
 {
     char old[NAME_BYTES] = "";
     int volume, rc = make_dir(volumes, v->name, 0755, &volume, err);
@@ -231,7 +231,8 @@ static int files(int volumes, const struct runtime_volume *v, struct err *err)
     if (strncmp(old, "..", 2) != 0 || strchr(old, '/'))
         old[0] = 0;
     if (rc == 0) /* the last update may have ended before its links */
-        rc = unchanged(volume, old, v) ? links_update(volume, v, err) : replace(volume, old, v, err);
+        rc = unchanged(volume, old, v, progress) ? links_update(volume, v, progress, err)
+                                                 : replace(volume, old, v, progress, err);
     close(volume);
     return rc;
 }
@@ -245,14 +246,14 @@ static bool has_files(int volumes, const char *name)
     return fstatat(volumes, path, &st, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-int volume_set(int volumes_fd, const struct runtime_volume *v, struct err *err)
+int volume_set(int volumes_fd, const struct runtime_volume *v, uint64_t *progress, struct err *err)
 {
     bool on_disk = v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_EMPTY_DIR;
     bool of_files = v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_FILES_MEMORY;
     int rc = on_disk || has_files(volumes_fd, v->name) ? 0 : mount_memory(volumes_fd, v, err);
     if (rc < 0)
         return rc;
-    return of_files ? files(volumes_fd, v, err) : empty_dir(volumes_fd, v, err);
+    return of_files ? files(volumes_fd, v, progress, err) : empty_dir(volumes_fd, v, err);
 }
 
 int volume_unmount(int dir_fd, const char *name, bool lazily)

@@ -10,8 +10,8 @@
 
 #include "port/runtime.h"
 
-/* Makes or updates the volume below volumes_fd. */
-int volume_set(int volumes_fd, const struct runtime_volume *v, struct err *err) MUST_CHECK;
+/* Makes or updates the volume below volumes_fd. *progress is incremented for each file. */
+int volume_set(int volumes_fd, const struct runtime_volume *v, uint64_t *progress, struct err *err) MUST_CHECK;
 bool volume_is_mounted(int volumes_fd, const char *name);
 /* Makes the volume of a detached mount, which stays the caller's to close. */
 int volume_attach(int volumes_fd, const char *name, int mount_fd, struct err *err) MUST_CHECK;

@@ -439,6 +439,39 @@ static void volumes_change_at_once_and_follow_no_link_out(void **state)
     assert_int_equal(fixture_create(f, 'b', nothing, "", BIND("/u", "volume:e/up", "rw"), false), -E_FORBIDDEN);
 }
 
+static void set_keys(struct fixture *f, size_t count)
+{
+    static struct runtime_file files[200];
+    static char names[200][24];
+    for (size_t i = 0; i < count; i++) {
+        snprintf(names[i], sizeof names[i], "k%zu", i);
+        files[i] = (struct runtime_file){names[i], STR("v"), 0644, 0};
+    }
+    struct runtime_volume v = {.pod_uid = TEST_UID, .name = "cm", .kind = RUNTIME_VOLUME_FILES_MEMORY, .fs_group = -1,
+                               .files = files, .file_count = count};
+    const struct runtime direct = engine_runtime(f->engine);
+    f->answered = false;
+    direct.ops->volume_set(direct.self, &v, fixture_done, f);
+}
+
+static void many_files_are_written_outside_the_loop(void **state)
+{
+    struct fixture *f = *state;
+    char last[300];
+    snprintf(last, sizeof last, "%s/pods/" TEST_UID "/volumes/cm/k199", f->data);
+    set_keys(f, 3);
+    assert_true(f->answered);
+    set_keys(f, 200);
+    assert_false(f->answered);
+    fixture_wait(f, &f->answered);
+    assert_int_equal(f->rc, 0);
+    assert_int_equal(access(last, R_OK), 0);
+    set_keys(f, 0);
+    fixture_wait(f, &f->answered);
+    assert_int_equal(f->rc, 0);
+    assert_int_equal(readlink(last, (char[8]){0}, 8), -1);
+}
+
 static void a_flood_of_output_is_bounded_on_disk(void **state)
 {
     struct fixture *f = *state;
@@ -470,6 +503,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_attaches_first_sees_all, setup, teardown),
         cmocka_unit_test_setup_teardown(closing_a_session_ends_its_process, setup, teardown),
         cmocka_unit_test_setup_teardown(volumes_change_at_once_and_follow_no_link_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(many_files_are_written_outside_the_loop, setup, teardown),
         cmocka_unit_test_setup_teardown(a_flood_of_output_is_bounded_on_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(a_pod_that_could_not_be_made_can_be_tried_again, setup, teardown),
         cmocka_unit_test_setup_teardown(nothing_is_left_of_a_removed_pod, setup, teardown),
