@@ -143,6 +143,15 @@ static int start_unpack(struct image_job *j, size_t i, struct err *err)
     return rc;
 }
 
+/* Only if one waits: the task also searches the directory of all layers for garbage. */
+static void wake_held_up(struct images *im)
+{
+    struct image_job *j;
+    LIST_EACH(j, &im->active, link)
+    if (j->plan && j->plan->held_up)
+        loop_defer(im->o.loop, &im->next);
+}
+
 static int keep(struct image_job *j, size_t i, struct err *err)
 {
     struct image_plan *p = j->plan;
@@ -152,7 +161,7 @@ static int keep(struct image_job *j, size_t i, struct err *err)
     p->states[i] = LAYER_KEPT;
     close(p->layer_fds[i]);
     p->layer_fds[i] = -1;
-    loop_defer(j->images->o.loop, &j->images->next); /* others may wait for it */
+    wake_held_up(j->images);
     if (j->neighbors)
         image_store_blob_keep(j->images->store, p->diff_ids[i]);
     else

@@ -71,6 +71,7 @@ bool image_store_has_layer(const struct image_store *s, const char *diff_id);
 int image_store_layer_begin(struct image_store *s, const char *diff_id, int *ret_fd, struct err *err) MUST_CHECK;
 /* A file for the names of directories that the layer implies; its descriptor is the caller's. */
 int image_store_layer_list(struct image_store *s, const char *diff_id, int *ret_fd, struct err *err) MUST_CHECK;
+/* A power cut may undo it until image_store_put has stored an image with the layer. */
 int image_store_layer_commit(struct image_store *s, const char *diff_id, struct err *err) MUST_CHECK;
 /* Removes what was unpacked so far. May take long unless the directory was cleared before. */
 void image_store_layer_abort(struct image_store *s, const char *diff_id);

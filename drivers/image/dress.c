@@ -7,17 +7,37 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/arena.h"
 #include "base/map.h"
 #include "base/str_buffer.h"
 #include "drivers/image/unpack_int.h"
 #include "kernel-glue/abi/path.h"
 
 enum { PATH_BYTES = UNPACK_PATH_BYTES, LINKS = 40, DEPTH = 100, MOVED = 100 * 1000 };
+enum { FEW_LAYERS = 8 /* looking into each is cheaper than listing their directories */, INDEX_BYTES = 1 << 30 };
+
+struct candidate {
+    size_t layer;
+    struct candidate *next; /* further down */
+};
+
+/* The root, an implied directory or one above such. Once its parent is scanned, it has the layers with
+ * an entry at its path that no parent hides, so that a lookup need not try every layer. */
+struct place {
+    struct candidate *first, *last;
+    size_t count;
+    enum { UNSCANNED, SCANNED, UNREADABLE } state;
+    size_t floor; /* SCANNED: the layer that hides the directory's contents in those below it, or 0 */
+    bool dressed;
+};
 
 struct dress {
     const struct dress_layer *layers;
     struct map *implied; /* of each layer */
     struct map alone;    /* paths that one layer has for itself, with all below them */
+    struct map places;   /* by path */
+    struct place root;
+    struct arena memory; /* of places and candidates */
     size_t count;
     int top;
     unsigned made, moved;
@@ -72,11 +92,83 @@ static bool reach(int layer_fd, const char *path, int *ret_fd, struct stat *ret_
     }
 }
 
-static struct seen look(const struct dress *d, const char *path)
+static int join(char ret[PATH_BYTES], const char *a, const char *b)
+{
+    return str_format(ret, PATH_BYTES, "%s%s%s", a, a[0] && b[0] ? "/" : "", b) ? 0 : -E_LIMIT;
+}
+
+static bool add_candidate(struct dress *d, struct place *p, size_t layer)
+{
+    struct candidate *c = arena_zalloc(&d->memory, sizeof *c);
+    if (!c)
+        return false;
+    c->layer = layer;
+    *(p->last ? &p->last->next : &p->first) = c;
+    p->last = c;
+    p->count++;
+    return true;
+}
+
+static bool scan_layer(struct dress *d, size_t layer, int dir_fd, const char *path)
+{
+    char inner[PATH_BYTES];
+    DIR *list = path_open_dir(dir_fd, ".");
+    bool good = list != NULL;
+    for (const struct dirent *e; good && (errno = 0, e = readdir(list));) {
+        struct place *p = join(inner, path, e->d_name) == 0 ? map_get(&d->places, str_of(inner)) : NULL;
+        good = !p || add_candidate(d, p, layer);
+    }
+    good = good && errno == 0;
+    if (list)
+        closedir(list);
+    return good;
+}
+
+static void scan(struct dress *d, struct place *p, struct str directory)
+{
+    char path[PATH_BYTES];
+    bool good = str_copy(path, sizeof path, directory);
+    for (const struct candidate *c = p->first; good && c && !p->floor; c = c->next) {
+        struct stat st;
+        bool last;
+        int fd;
+        if (reach(d->layers[c->layer].fd, path, &fd, &st, &last)) {
+            good = !S_ISDIR(st.st_mode) || scan_layer(d, c->layer, fd, path);
+            close(fd);
+        }
+        if (last && path[0]) /* overlayfs knows no opaque root */
+            p->floor = c->layer;
+    }
+    p->state = good ? SCANNED : UNREADABLE;
+}
+
+/* From the top down, at least the layers that have the path or hide it, as far as *ret_floor: that one
+ * hides it in all below, unless it is 0. */
+static const struct candidate *candidates(struct dress *d, const char *path, size_t *ret_floor)
+{
+    struct place *at = &d->root;
+    *ret_floor = 0;
+    for (size_t n = 0; path[n] && at->count > FEW_LAYERS;) {
+        const size_t end = n + 1 + strcspn(path + n + 1, "/");
+        struct place *inner = map_get(&d->places, str_make(path, end));
+        if (inner && at->state == UNSCANNED)
+            scan(d, at, str_make(path, n));
+        if (!inner || at->state != SCANNED)
+            break;
+        *ret_floor = at->floor ? at->floor : *ret_floor;
+        at = inner;
+        n = end;
+    }
+    return at->first;
+}
+
+static struct seen look(struct dress *d, const char *path)
 {
     struct seen s = {.fd = -1};
     bool last = false;
-    for (size_t k = d->count; k-- > 0 && !last;) {
+    size_t floor;
+    for (const struct candidate *c = candidates(d, path, &floor); c && !last; c = c->next) {
+        const size_t k = c->layer;
         struct stat st;
         int fd;
         if (!reach(d->layers[k].fd, path, &fd, &st, &last))
@@ -113,13 +205,8 @@ static const char *name_of(const char *path)
     return slash ? slash + 1 : path;
 }
 
-static int join(char ret[PATH_BYTES], const char *a, const char *b)
-{
-    return str_format(ret, PATH_BYTES, "%s%s%s", a, a[0] && b[0] ? "/" : "", b) ? 0 : -E_LIMIT;
-}
-
 /* Where a path leads when the image's links are followed; what is not there stays as it is. */
-static int resolve(const struct dress *d, const char *path, char ret_at[PATH_BYTES])
+static int resolve(struct dress *d, const char *path, char ret_at[PATH_BYTES])
 {
     char rest[PATH_BYTES], next[PATH_BYTES], text[PATH_BYTES], part[256];
     unsigned links = 0;
@@ -219,20 +306,21 @@ static int ensure(struct dress *d, const char *path, int model, int otherwise, i
 }
 
 /* Do layers above this one say something about the path? */
-static bool overridden(const struct dress *d, size_t layer, const char *path)
+static bool overridden(struct dress *d, size_t layer, const char *path)
 {
-    for (size_t k = layer + 1; k < d->count; k++) {
+    size_t floor;
+    for (const struct candidate *c = candidates(d, path, &floor); c && c->layer > layer; c = c->next) {
         struct stat st;
         bool last;
         int fd;
-        if (reach(d->layers[k].fd, path, &fd, &st, &last)) {
+        if (reach(d->layers[c->layer].fd, path, &fd, &st, &last)) {
             close(fd);
             return true;
         }
         if (last)
             return true;
     }
-    return false;
+    return floor > layer;
 }
 
 static int graft(struct dress *d, size_t layer, const char *from, const char *to, unsigned depth);
@@ -326,6 +414,10 @@ static int dress_one(struct dress *d, const char *path)
     int fd, rc = 0;
     if (strlen(path) >= PATH_BYTES)
         return -E_LIMIT;
+    struct place *p = map_get(&d->places, str_of(path));
+    if (p->dressed) /* for all layers that imply it */
+        return 0;
+    p->dressed = true;
     parent_of(path, above);
     if (map_has(&d->alone, str_of(above)) || depth_of(path) > DEPTH)
         return map_set(&d->alone, str_of(path), d, NULL);
@@ -340,13 +432,26 @@ static int dress_one(struct dress *d, const char *path)
     return rc < 0 ? err_set(d->err, -rc, "directory \"%.200s\": %s", path, err_text(rc)) : 0;
 }
 
+static int add_places(struct dress *d, struct str path)
+{
+    int rc = 0;
+    while (rc == 0 && path.n && !map_has(&d->places, path)) {
+        struct place *p = arena_zalloc(&d->memory, sizeof *p);
+        rc = p ? map_set(&d->places, path, p, NULL) : -E_NOMEM;
+        while (path.n && path.p[--path.n] != '/')
+            ;
+    }
+    return rc;
+}
+
 static int index_implied(struct dress *d)
 {
     int rc = 0;
-    for (size_t k = 0; k < d->count; k++) {
+    for (size_t k = d->count; rc == 0 && k-- > 0;) {
+        rc = add_candidate(d, &d->root, k) ? 0 : -E_NOMEM;
         struct str rest = d->layers[k].implied, path;
         while (rc == 0 && str_split(&rest, '\0', &path))
-            if (path.n && path.n < PATH_BYTES)
+            if (path.n && path.n < PATH_BYTES && (rc = add_places(d, path)) == 0)
                 rc = map_set(&d->implied[k], path, d, NULL);
     }
     return rc;
@@ -355,6 +460,7 @@ static int index_implied(struct dress *d)
 int image_dress(const struct dress_layer *layers, size_t count, int top_fd, bool *ret_needed, struct err *err)
 {
     struct dress d = {.layers = layers, .count = count, .top = top_fd, .err = err};
+    arena_init(&d.memory, INDEX_BYTES);
     d.implied = mem_calloc(count + 1, sizeof *d.implied);
     int rc = d.implied ? index_implied(&d) : -E_NOMEM;
     if (rc < 0)
@@ -370,6 +476,8 @@ int image_dress(const struct dress_layer *layers, size_t count, int top_fd, bool
         map_done(&d.implied[k], NULL);
     mem_free(d.implied);
     map_done(&d.alone, NULL);
+    map_done(&d.places, NULL);
+    arena_done(&d.memory);
     if (rc == 0)
         *ret_needed = d.made > 0;
     return rc;

@@ -285,6 +285,8 @@ int image_store_put(struct image_store *s, const char *id, const char *name, con
     bool is_new = !i;
     if (layer_count > LIMIT_IMAGE_LAYERS || !image_digest_ok(str_of(id)))
         return err_set(err, E_LIMIT, "the image has %zu layers; the maximum is %d", layer_count, LIMIT_IMAGE_LAYERS);
+    if (is_new && fsync(s->layers_fd) < 0) /* once for all of its layers */
+        return err_set_errno(err, "cannot store the layers of image %s", id);
     if (is_new && image_make(id, diff_ids, layer_count, size_bytes, config, &i) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image");
     if (is_new) /* before the image is known on disk */

@@ -67,7 +67,7 @@ int image_store_layer_commit(struct image_store *s, const char *diff_id, struct 
     char part[STORE_NAME_BYTES], name[STORE_NAME_BYTES];
     image_layer_name(diff_id, true, part);
     image_layer_name(diff_id, false, name);
-    if (renameat(s->layers_fd, part, s->layers_fd, name) < 0 || fsync(s->layers_fd) < 0)
+    if (renameat(s->layers_fd, part, s->layers_fd, name) < 0)
         return err_set_errno(err, "cannot store layer %s", diff_id);
     return 0;
 }

@@ -6,14 +6,18 @@
 #include <cmocka.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "drivers/image/tree.h"
 #include "drivers/image/unpack.h"
 #include "drivers/runtime/overlay.h"
+#include "image/archive.h"
 #include "kernel-glue/abi/path.h"
 #include "port/image_store.h"
 #include "tests/lib/tar_make.h"
@@ -256,6 +260,86 @@ static void an_image_keeps_every_name(void **state)
     assert_non_null(image_store_find(p->store, "example.test/app:39"));
 }
 
+static size_t directories_examined;
+
+/* Each directory that is looked at in a layer is checked for being opaque. */
+ssize_t getxattr(const char *path, const char *name, void *value, size_t size)
+{
+    directories_examined++;
+    return syscall(SYS_getxattr, path, name, value, size);
+}
+
+enum { MANY = 80 };
+
+/* Each implies a directory that all share, one of its own, and one behind a link. */
+static void fill(struct place *p, const char **ids, size_t from, size_t to)
+{
+    static char texts[MANY][IMAGE_DIGEST_TEXT];
+    for (size_t i = from; i < to; i++) {
+        char own[64], linked[64];
+        snprintf(own, sizeof own, "home/app/d%zu/x", i);
+        snprintf(linked, sizeof linked, "lib/%zu.so", i);
+        ids[i] = layer(p, (struct tar_make[]){{.name = own, .data = "x"}, {.name = linked, .data = "x"}, {0}}, texts[i]);
+    }
+}
+
+static void the_work_grows_with_the_number_of_layers(void **state)
+{
+    struct place *p = *state;
+    char a[IMAGE_DIGEST_TEXT];
+    const char *ids[MANY] = {layer(p, base, a)};
+    fill(p, ids, 1, MANY);
+    directories_examined = 0;
+    close(root_of(p, '1', ids, MANY / 4));
+    const size_t few = directories_examined;
+    directories_examined = 0;
+    int root = root_of(p, '2', ids, MANY);
+    assert_in_range(directories_examined, few + 1, 5 * few);
+    expect(root, "home/app", S_IFDIR | 0700, 1001, 1002);
+    expect(root, "home/app/d40/x", S_IFREG | 0644, 0, 0);
+    expect(root, "usr/lib/40.so", S_IFREG | 0644, 0, 0);
+    close(root);
+}
+
+static void among_many_layers_what_is_hidden_gives_nothing(void **state)
+{
+    struct place *p = *state;
+    static const struct tar_make opaque[] = {{.name = "home/", .type = '5', .mode = 0750, .uid = 7},
+                                             {.name = "home/.wh..wh..opq"}, {.name = ".wh.gone"}, {0}};
+    static const struct tar_make again[] = {{.name = "gone/y", .data = "y"}, {.name = "tmp/y", .data = "y"}, {0}};
+    char a[IMAGE_DIGEST_TEXT], b[IMAGE_DIGEST_TEXT], c[IMAGE_DIGEST_TEXT];
+    const char *ids[24] = {layer(p, base, a), [11] = layer(p, opaque, b), [23] = layer(p, again, c)};
+    fill(p, ids, 1, 11);
+    fill(p, ids, 12, 23);
+    int root = root_of(p, '1', ids, 24);
+    expect(root, "home", S_IFDIR | 0750, 7, 0);
+    expect(root, "home/app", S_IFDIR | 0755, 0, 0);
+    expect(root, "gone", S_IFDIR | 0755, 0, 0);
+    expect(root, "tmp", S_IFDIR | 01777, 0, 0);
+    close(root);
+}
+
+static int must_not_be_found(void *ctx, const struct archive_image *image, struct err *err)
+{
+    (void)ctx, (void)image, (void)err;
+    fail();
+    return 0;
+}
+
+static void too_many_layers_are_refused_before_any_is_opened(void **state)
+{
+    struct place *p = *state;
+    struct err err = {0};
+    int fd = openat(p->top_fd, "manifest.json", O_WRONLY | O_CREAT, 0600);
+    dprintf(fd, "[{\"Config\":\"config.json\",\"Layers\":[\"absent.tar\"");
+    for (int i = 0; i < LIMIT_IMAGE_LAYERS; i++)
+        dprintf(fd, ",\"absent.tar\"");
+    dprintf(fd, "]}]");
+    close(fd);
+    assert_int_equal(archive_each(p->top_fd, must_not_be_found, NULL, &err), -E_LIMIT);
+    assert_string_equal(err.text, "the image has 500 layers; the maximum is 499");
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -266,6 +350,9 @@ int main(void)
         T(what_was_removed_in_between_gives_nothing),
         T(nothing_of_it_outlives_the_image),
         T(hostile_links_lead_nowhere),
+        T(the_work_grows_with_the_number_of_layers),
+        T(among_many_layers_what_is_hidden_gives_nothing),
+        T(too_many_layers_are_refused_before_any_is_opened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
