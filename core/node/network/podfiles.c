@@ -3,10 +3,12 @@
 #include "node/network/network.h"
 #include "node/pod.h"
 #include "node/sandbox.h"
+#include "node/status/events.h"
 
 #include "base/limits.h"
+#include "base/map.h"
 
-enum { MOST_NAMESERVERS = 3, MOST_SEARCHES = 32, MOST_OPTIONS = 32 };
+enum { MOST_NAMESERVERS = 3, MOST_SEARCHES = 32 };
 
 void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
 {
@@ -47,24 +49,41 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
 /* ---- resolv.conf ---- */
 
 struct resolv {
-    struct str servers[MOST_NAMESERVERS], searches[MOST_SEARCHES], options[MOST_OPTIONS];
-    size_t server_count, search_count, option_count;
+    struct str servers[MOST_NAMESERVERS], searches[MOST_SEARCHES];
+    size_t server_count, search_count;
+    bool servers_omitted, searches_omitted;
+    struct str *options;
+    size_t option_count;
+    struct map option_by_name; /* to an element of options */
 };
 
-static void add(struct str *list, size_t *count, size_t most, struct str s)
+/* False: it is new, and the list is full. */
+static bool add(struct str *list, size_t *count, size_t most, struct str s)
 {
     for (size_t i = 0; i < *count; i++)
         if (str_eq(list[i], s))
-            return;
-    if (*count < most && s.n)
+            return true;
+    if (s.n && *count == most)
+        return false;
+    if (s.n)
         list[(*count)++] = s;
+    return true;
+}
+
+static void add_nameserver(struct resolv *r, struct str ip)
+{
+    r->servers_omitted |= !add(r->servers, &r->server_count, MOST_NAMESERVERS, ip);
+}
+
+static void add_search(struct resolv *r, struct str domain)
+{
+    r->searches_omitted |= !add(r->searches, &r->search_count, MOST_SEARCHES, domain);
 }
 
 static void add_server(struct resolv *r, struct arena *a, const struct net_addr *at)
 {
     char ip[NET_ADDR_TEXT];
-    add(r->servers, &r->server_count, MOST_NAMESERVERS,
-        arena_str(a, str_of(net_addr_format(at, false, ip))));
+    add_nameserver(r, arena_str(a, str_of(net_addr_format(at, false, ip))));
 }
 
 void node_set_resolvers(struct node *n, const struct net_addr *resolvers, size_t count, const char *search)
@@ -99,7 +118,7 @@ static void add_machine(struct resolv *r, struct step *s, bool servers)
         add_machine_servers(r, s);
     while (str_split(&rest, ' ', &part))
         if (!str_is(part, ".")) /* systemd-resolved writes it for an empty list */
-            add(r->searches, &r->search_count, MOST_SEARCHES, part);
+            add_search(r, part);
 }
 
 static void add_cluster(struct resolv *r, struct step *s)
@@ -107,37 +126,54 @@ static void add_cluster(struct resolv *r, struct step *s)
     const struct node_options *o = &s->pod->node->o;
     const char *domain = o->cluster_domain;
     add_server(r, s->a, &o->cluster_dns);
-    add(r->searches, &r->search_count, MOST_SEARCHES,
-        str_of(arena_printf(s->a, "%s.svc.%s", s->pod->namespace, domain)));
-    add(r->searches, &r->search_count, MOST_SEARCHES, str_of(arena_printf(s->a, "svc.%s", domain)));
-    add(r->searches, &r->search_count, MOST_SEARCHES, str_of(domain));
+    add_search(r, str_of(arena_printf(s->a, "%s.svc.%s", s->pod->namespace, domain)));
+    add_search(r, str_of(arena_printf(s->a, "svc.%s", domain)));
+    add_search(r, str_of(domain));
     add_machine(r, s, false);
-    add(r->options, &r->option_count, MOST_OPTIONS, STR("ndots:5"));
 }
 
-static void set_option(struct resolv *r, struct str name, struct str text)
+/* A later option replaces an earlier one of that name. False: out of memory. */
+static bool set_option(struct resolv *r, struct str name, struct str text)
 {
-    for (size_t i = 0; i < r->option_count; i++) {
-        struct str rest = r->options[i], own;
-        if (str_split(&rest, ':', &own) && str_eq(own, name)) {
-            r->options[i] = text;
-            return;
-        }
+    struct str *option = map_get(&r->option_by_name, name);
+    if (!option) {
+        option = &r->options[r->option_count++];
+        if (map_set(&r->option_by_name, name, option, NULL) < 0)
+            return false;
     }
-    add(r->options, &r->option_count, MOST_OPTIONS, text);
+    *option = text;
+    return true;
 }
 
-static void add_config(struct resolv *r, struct step *s, const struct json *config)
+/* False: out of memory. */
+static bool add_options(struct resolv *r, struct step *s, const struct json *options, bool cluster)
 {
-    for (struct json *j = json_first(json_get(config, "nameservers")); j; j = j->next)
-        add(r->servers, &r->server_count, MOST_NAMESERVERS, json_str(j));
-    for (struct json *j = json_first(json_get(config, "searches")); j; j = j->next)
-        add(r->searches, &r->search_count, MOST_SEARCHES, json_str(j));
-    for (struct json *j = json_first(json_get(config, "options")); j; j = j->next) {
+    r->options = arena_alloc(s->a, (json_count(options) + 1) * sizeof *r->options);
+    bool ok = r->options && (!cluster || set_option(r, STR("ndots"), STR("ndots:5")));
+    for (struct json *j = json_first(options); j && ok; j = j->next) {
         struct str name = json_path_str(j, "name");
         const char *value = json_path_cstr(j, "value");
-        set_option(r, name, value[0] ? str_of(arena_printf(s->a, STR_FMT ":%s", STR_ARG(name), value)) : name);
+        if (name.n)
+            ok = set_option(r, name, value[0] ? str_of(arena_printf(s->a, STR_FMT ":%s", STR_ARG(name), value)) : name);
     }
+    map_done(&r->option_by_name, NULL);
+    return ok && !s->a->failed;
+}
+
+static void add_config(struct resolv *r, const struct json *config)
+{
+    for (struct json *j = json_first(json_get(config, "nameservers")); j; j = j->next)
+        add_nameserver(r, json_str(j));
+    for (struct json *j = json_first(json_get(config, "searches")); j; j = j->next)
+        add_search(r, json_str(j));
+}
+
+static void report_omitted(struct pod *p, const char *what, const struct str *list, size_t count)
+{
+    events_pod(p, NULL, "Warning", "DNSConfigForming",
+               "resolv.conf holds at most %zu %s, so those after " STR_FMT " are omitted; "
+               "configure fewer for the pod or the node, or use dnsPolicy None",
+               count, what, STR_ARG(list[count - 1]));
 }
 
 static void put_line(struct buf *out, const char *word, const struct str *list, size_t count)
@@ -161,7 +197,15 @@ void podfiles_resolv_conf(struct step *s, struct buf *out)
         add_cluster(&r, s);
     else if (!cstr_eq(policy, "None"))
         add_machine(&r, s, true);
-    add_config(&r, s, json_get(s->spec, "dnsConfig"));
+    add_config(&r, json_get(s->spec, "dnsConfig"));
+    if (!add_options(&r, s, json_path(s->spec, "dnsConfig.options"), cluster)) {
+        out->failed = true;
+        return;
+    }
+    if (r.servers_omitted)
+        report_omitted(s->pod, "nameservers", r.servers, r.server_count);
+    if (r.searches_omitted)
+        report_omitted(s->pod, "search domains", r.searches, r.search_count);
     put_line(out, "search", r.searches, r.search_count);
     for (size_t i = 0; i < r.server_count; i++)
         put_line(out, "nameserver", &r.servers[i], 1);

@@ -445,6 +445,32 @@ static void dns_config_and_host_aliases_are_written(void **state)
     assert_int_equal(rt_count(&w, "# Entries added by HostAliases.\n9.9.9.9\ta.b\tc.d\n"), 1);
 }
 
+static void all_dns_options_are_written(void **state)
+{
+    const char *options = "", *line = "";
+    (void)state;
+    for (int i = 0; i < 100; i++) {
+        options = arena_printf(&a, "%s{\"name\":\"o%d\"},", options, i);
+        line = arena_printf(&a, "%s o%d", line, i);
+    }
+    spec_of(arena_printf(&a, "\"dnsConfig\":{\"options\":[%s{\"name\":\"timeout\",\"value\":\"1\"},"
+                             "{\"name\":\"ndots\",\"value\":\"2\"}]}", options), "");
+    assert_int_equal(rt_count(&w, arena_printf(&a, "options ndots:2%s timeout:1\n", line)), 1);
+    assert_false(api_has_event(&w, "DNSConfigForming", ""));
+}
+
+static void omitted_nameservers_and_search_domains_are_reported(void **state)
+{
+    const char *searches = "\"s0\"";
+    (void)state;
+    for (int i = 1; i < 32; i++)
+        searches = arena_printf(&a, "%s,\"s%d\"", searches, i);
+    spec_of(arena_printf(&a, "\"dnsConfig\":{\"nameservers\":[\"192.0.2.1\",\"192.0.2.2\",\"192.0.2.3\"],"
+                             "\"searches\":[%s]}", searches), "");
+    assert_true(api_has_event(&w, "DNSConfigForming", "at most 3 nameservers, so those after 192.0.2.2 are omitted"));
+    assert_true(api_has_event(&w, "DNSConfigForming", "at most 32 search domains"));
+}
+
 static void pods_of_the_machines_network_know_its_names(void **state)
 {
     (void)state;
@@ -546,6 +572,8 @@ int main(void)
         T(labels_reach_a_downward_volume),
         T(pull_secrets_are_found_by_registry),
         T(dns_config_and_host_aliases_are_written),
+        T(all_dns_options_are_written),
+        T(omitted_nameservers_and_search_domains_are_reported),
         T(pods_of_the_machines_network_know_its_names),
         T(quality_of_service_follows_requests_and_limits),
         T(addresses_are_given_taken_and_returned),
