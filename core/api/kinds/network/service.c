@@ -3,6 +3,7 @@
  * be is in service_validate.c and service_address.c, what they reserve in service_alloc.c.
  */
 #include "api/kinds/network/service.h"
+#include "api/kinds/network/service_ports.h"
 #include "codec/names.h"
 
 static const struct kind_field fields[] = {
@@ -110,19 +111,15 @@ static void drop_of_type(struct json *spec, const struct json *old)
     drop(spec, old, "loadBalancerClass", was, is);
 }
 
-static bool same_port(const struct json *a, const struct json *b)
-{
-    return json_path_i64(a, "port", 0) == json_path_i64(b, "port", 0) &&
-           str_eq(json_path_str(a, "protocol"), json_path_str(b, "protocol"));
-}
-
 /* A type without node ports gives them back, unless the update names them; another keeps them. */
 static void keep_node_ports(struct write *w, const struct json *spec, const struct json *old)
 {
-    for (struct json *p = json_first(json_get(spec, "ports")); p; p = p->next) {
-        const struct json *was = json_first(json_get(old, "ports"));
-        while (was && !(same_port(was, p) && json_path_i64(was, "nodePort", 0)))
-            was = was->next;
+    struct map before = {0};
+    for (struct json *p = json_first(json_get(old, "ports")); p; p = p->next)
+        if (json_path_i64(p, "nodePort", 0))
+            service_ports_add(&before, w->a, service_ports_key(w->a, p, "port"), p);
+    for (struct json *p = json_first(json_get(spec, "ports")); p && before.count; p = p->next) {
+        const struct json *was = map_get(&before, service_ports_key(w->a, p, "port"));
         int64_t number = json_path_i64(was, "nodePort", 0), own = json_path_i64(p, "nodePort", 0);
         if (was && !service_has_node_ports(w->object) && own == number &&
             !str_is(json_path_str(spec, "type"), "LoadBalancer"))
@@ -130,6 +127,7 @@ static void keep_node_ports(struct write *w, const struct json *spec, const stru
         else if (was && service_has_node_ports(w->object) && !own)
             json_set_i64(w->a, p, "nodePort", number);
     }
+    map_done(&before, NULL);
 }
 
 /* What was given to the service stays its own when an update does not name it. */

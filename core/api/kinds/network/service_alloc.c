@@ -9,10 +9,13 @@
  * service_ranges.h says which addresses there are.
  */
 #include "api/kinds/network/service.h"
+#include "api/kinds/network/service_ports.h"
 #include "api/kinds/network/service_ranges.h"
 #include "api/server.h"
 #include "base/str_buffer.h"
 #include "store/format.h"
+
+#include <stdlib.h>
 
 #define IP_KEYS  "/alloc/clusterips/"
 #define PORT_KEY "/alloc/nodeports/" STR_FMT "/%lld"
@@ -23,7 +26,7 @@ enum { NODE_PORTS_MAX = 1000, NODE_PORTS_ETCD_MAX = 100 };
 enum { OLD_KEYS_MAX = 60, FORMAT_WITH_MANY_KEYS = 2 };
 
 struct reservations {
-    struct str *keys;
+    struct str *keys; /* sorted */
     size_t count;
 };
 
@@ -47,12 +50,14 @@ static void add(struct reservations *all, struct str key)
         all->keys[all->count++] = key;
 }
 
+static int compare_keys(const void *a, const void *b)
+{
+    return str_cmp(*(const struct str *)a, *(const struct str *)b);
+}
+
 static bool has(const struct reservations *all, struct str key)
 {
-    for (size_t i = 0; i < all->count; i++)
-        if (str_eq(all->keys[i], key))
-            return true;
-    return false;
+    return key.p && all->count && bsearch(&key, all->keys, all->count, sizeof key, compare_keys);
 }
 
 static void held_by(struct write *w, const struct json *service, struct reservations *ret)
@@ -74,6 +79,7 @@ static void held_by(struct write *w, const struct json *service, struct reservat
     int64_t check = json_path_i64(service, "spec.healthCheckNodePort", 0);
     if (check)
         add(ret, port_key(w, STR("TCP"), check));
+    qsort(ret->keys, ret->count, sizeof *ret->keys, compare_keys);
 }
 
 static bool is_free(struct write *w, struct str key)
@@ -183,63 +189,99 @@ static const char *port_refused(struct write *w, struct str protocol, int64_t nu
     return text ? text : "provided port is not in the valid range";
 }
 
-static bool node_port_free(struct write *w, const struct json *ports, const struct json *self,
+/* The ports of the Service that is being written. */
+struct own_ports {
+    struct map by_node_port; /* store key -> the port that has it */
+    struct map by_number;    /* the bytes of `port` -> struct sibling */
+};
+
+/* Ports with one number, in their order. Validation allows one for each protocol. */
+struct sibling {
+    const struct json *port;
+    struct sibling *next;
+};
+
+static struct str number_key(const int64_t *number)
+{
+    return str_make((const char *)number, sizeof *number);
+}
+
+static void note_node_port(struct write *w, struct own_ports *own, struct json *port)
+{
+    const int64_t number = json_path_i64(port, "nodePort", 0);
+    if (number)
+        service_ports_add(&own->by_node_port, w->a, port_key(w, json_path_str(port, "protocol"), number), port);
+}
+
+static void index_ports(struct write *w, struct own_ports *own)
+{
+    for (struct json *p = json_first(json_path(w->object, "spec.ports")); p; p = p->next) {
+        const int64_t number = json_path_i64(p, "port", 0);
+        struct sibling *self = arena_alloc(w->a, sizeof *self);
+        if (!self)
+            return;
+        *self = (struct sibling){p, NULL};
+        struct sibling *last = service_ports_add(&own->by_number, w->a, number_key(&number), self);
+        while (last && last->next)
+            last = last->next;
+        if (last)
+            last->next = self;
+        note_node_port(w, own, p);
+    }
+}
+
+static bool node_port_free(struct write *w, const struct own_ports *own, const struct json *self,
                            struct str protocol, int64_t number)
 {
     char key[64]; /* not in the arena: a search may try every port */
     STR_MUST_FORMAT(key, sizeof key, PORT_KEY, STR_ARG(protocol), (long long)number);
-    if (is_nodes_port(protocol, number) || !is_free(w, str_of(key)))
-        return false;
-    for (const struct json *p = json_first(ports); p; p = p->next)
-        if (p != self && json_i64(json_get(p, "nodePort"), 0) == number &&
-            str_eq(json_path_str(p, "protocol"), protocol))
-            return false;
-    return true;
+    const struct json *holder = map_get(&own->by_node_port, str_of(key));
+    return (!holder || holder == self) && !is_nodes_port(protocol, number) && is_free(w, str_of(key));
 }
 
 /* One port of a service has the same under each protocol, if it can. 0: there is none left.
  * The search starts behind `previous`, so that it does not try a Service's own ports again and
  * again; with 0, anywhere. */
-static int64_t free_node_port(struct write *w, const struct json *ports, const struct json *self,
+static int64_t free_node_port(struct write *w, const struct own_ports *own, const struct json *self,
                               struct str protocol, int64_t previous)
 {
     const int64_t port = json_i64(json_get(self, "port"), 0);
-    for (const struct json *p = json_first(ports); p && self; p = p->next)
-        if (json_i64(json_get(p, "port"), 0) == port && json_path_i64(p, "nodePort", 0) &&
-            node_port_free(w, ports, self, protocol, json_path_i64(p, "nodePort", 0)))
-            return json_path_i64(p, "nodePort", 0);
+    for (const struct sibling *s = self ? map_get(&own->by_number, number_key(&port)) : NULL; s; s = s->next) {
+        const int64_t number = json_path_i64(s->port, "nodePort", 0);
+        if (number && node_port_free(w, own, self, protocol, number))
+            return number;
+    }
     const int64_t first = w->api->cluster.node_port_first, count = w->api->cluster.node_port_last - first + 1;
     int64_t start = previous >= first ? previous + 1 - first : (int64_t)prng_below(&w->api->prng, (uint64_t)count);
     for (int64_t i = 0; i < count; i++) {
         int64_t number = first + (start + i) % count;
-        if (node_port_free(w, ports, self, protocol, number))
+        if (node_port_free(w, own, self, protocol, number))
             return number;
     }
     return 0;
 }
 
 /* Where balancers ask whether this node has endpoints of the service. */
-static void take_check_port(struct write *w, const struct reservations *held)
+static void take_check_port(struct write *w, const struct own_ports *own, const struct reservations *held)
 {
     struct json *spec = json_get(w->object, "spec");
-    const struct json *ports = json_get(spec, "ports");
     const struct field *f = FIELD(FIELD(NULL, "spec"), "healthCheckNodePort");
     int64_t number = json_path_i64(spec, "healthCheckNodePort", 0);
     if (!service_health_checked(spec) || (number && has(held, port_key(w, STR("TCP"), number))))
         return;
     if (!number) {
-        number = free_node_port(w, ports, NULL, STR("TCP"), 0);
+        number = free_node_port(w, own, NULL, STR("TCP"), 0);
         json_set_i64(w->a, spec, "healthCheckNodePort", number);
         if (!number)
             field_invalid_int(&w->errors, f, 0, "failed to allocate a nodePort: range is full");
     } else if (port_refused(w, STR("TCP"), number)) {
         field_invalid_int(&w->errors, f, number, port_refused(w, STR("TCP"), number));
-    } else if (!node_port_free(w, ports, NULL, STR("TCP"), number)) {
+    } else if (!node_port_free(w, own, NULL, STR("TCP"), number)) {
         field_invalid_int(&w->errors, f, number, "provided port is already allocated");
     }
 }
 
-static void take_ports(struct write *w, const struct reservations *held)
+static void take_ports(struct write *w, struct own_ports *own, const struct reservations *held)
 {
     const struct json *ports = json_path(w->object, "spec.ports");
     int64_t i = 0, previous = 0;
@@ -247,8 +289,9 @@ static void take_ports(struct write *w, const struct reservations *held)
         const struct field *f = FIELD_AT(FIELD(FIELD(NULL, "spec"), "ports"), i);
         int64_t number = json_path_i64(p, "nodePort", 0);
         if (!number && service_has_node_ports(w->object)) {
-            previous = free_node_port(w, ports, p, json_path_str(p, "protocol"), previous);
+            previous = free_node_port(w, own, p, json_path_str(p, "protocol"), previous);
             json_set_i64(w->a, p, "nodePort", previous);
+            note_node_port(w, own, p);
             if (previous)
                 continue;
             field_invalid_int(&w->errors, FIELD(f, "nodePort"), 0,
@@ -261,7 +304,7 @@ static void take_ports(struct write *w, const struct reservations *held)
         const char *refused = port_refused(w, json_path_str(p, "protocol"), number);
         if (refused)
             field_invalid_int(&w->errors, FIELD(f, "nodePort"), number, refused);
-        else if (!node_port_free(w, ports, p, json_path_str(p, "protocol"), number))
+        else if (!node_port_free(w, own, p, json_path_str(p, "protocol"), number))
             field_invalid_int(&w->errors, FIELD(f, "nodePort"), number,
                               "provided port is already allocated");
     }
@@ -299,8 +342,12 @@ int service_allocate(struct write *w)
     if (!check_port_count(w))
         return 0;
     hold_ranges(w, &held);
-    take_ports(w, &held);
-    take_check_port(w, &held);
+    struct own_ports own = {0};
+    index_ports(w, &own);
+    take_ports(w, &own, &held);
+    take_check_port(w, &own, &held);
+    map_done(&own.by_node_port, NULL);
+    map_done(&own.by_number, NULL);
     if (w->errors.count)
         return 0;
     held_by(w, w->object, &wanted);

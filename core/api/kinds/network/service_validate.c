@@ -1,6 +1,7 @@
 /* What a Service must be (pkg/apis/core/validation). Addresses are judged in service_address.c. */
 #include "api/kinds/network/cidr.h"
 #include "api/kinds/network/service.h"
+#include "api/kinds/network/service_ports.h"
 #include "codec/names.h"
 
 enum { AFFINITY_MOST = 86400 };
@@ -35,11 +36,6 @@ static void check_port(struct field_errors *e, const struct field *f, const stru
         field_check_name(e, FIELD(f, "appProtocol"), json_str(app), names_qualified);
 }
 
-static bool same_protocol(const struct json *a, const struct json *b)
-{
-    return str_eq(json_path_str(a, "protocol"), json_path_str(b, "protocol"));
-}
-
 /* What upstream shows of a port that is there twice. */
 static const struct json *port_key(struct arena *a, const struct json *p)
 {
@@ -55,30 +51,27 @@ static const struct json *port_key(struct arena *a, const struct json *p)
 
 static void check_ports(struct field_errors *e, const struct field *f, const struct json *spec)
 {
-    const struct json *ports = json_get(spec, "ports"), *o;
+    const struct json *ports = json_get(spec, "ports");
+    struct map names = {0}, node_ports = {0}, numbers = {0};
+    struct arena *a = e->arena;
     int64_t i = 0;
-    for (const struct json *p = json_first(ports); p; p = p->next, i++) {
+    for (struct json *p = json_first(ports); p; p = p->next, i++) {
         const struct field *at = FIELD_AT(f, i);
         struct str name = json_path_str(p, "name");
         int64_t node_port = json_path_i64(p, "nodePort", 0);
         check_port(e, at, p, json_count(ports) > 1);
-        for (o = json_first(ports); o != p && name.n && !str_eq(json_path_str(o, "name"), name);)
-            o = o->next;
-        if (o != p && name.n)
+        if (name.n && service_ports_add(&names, a, name, p))
             field_duplicate(e, FIELD(at, "name"), name);
         if (node_port && is_type(spec, "ClusterIP"))
             field_forbidden(e, FIELD(at, "nodePort"), "may not be used when `type` is 'ClusterIP'");
-        for (o = json_first(ports); o != p; o = o->next)
-            if (node_port && json_path_i64(o, "nodePort", 0) == node_port && same_protocol(o, p))
-                break;
-        if (o != p)
+        if (node_port && service_ports_add(&node_ports, a, service_ports_key(a, p, "nodePort"), p))
             field_duplicate_json(e, FIELD(at, "nodePort"), json_get(p, "nodePort"));
-        for (o = json_first(ports); o != p; o = o->next)
-            if (json_path_i64(o, "port", 0) == json_path_i64(p, "port", 0) && same_protocol(o, p))
-                break;
-        if (o != p)
-            field_duplicate_json(e, at, port_key(e->arena, p));
+        if (service_ports_add(&numbers, a, service_ports_key(a, p, "port"), p))
+            field_duplicate_json(e, at, port_key(a, p));
     }
+    map_done(&names, NULL);
+    map_done(&node_ports, NULL);
+    map_done(&numbers, NULL);
 }
 
 /* ---- who may come ---- */

@@ -3,6 +3,8 @@
  * each. */
 #include "../api_fixture.h"
 
+#include "store/format.h"
+
 #define DEFAULT   "/api/v1/namespaces/default"
 #define CONTAINER "\"containers\":[{\"name\":\"c\",\"image\":\"i\"}]"
 
@@ -157,6 +159,44 @@ static void a_long_name_in_a_long_value(void **state)
     assert_true(is_proportional(counts));
 }
 
+static void ports_of_a_service(void **state)
+{
+    static const struct {
+        const char *method, *path;
+        int status;
+    } steps[] = {{"POST", "?dryRun=All&", 201},
+                 {"POST", "?", 201},
+                 {"PUT", "/s?", 200},
+                 {"DELETE", "/s?", 200}};
+    struct fixture *f = *state;
+    const struct stored_format format = store_format_port(f->node.store);
+    size_t counts[4][2];
+    assert_int_equal(format.raise(format.ctx, format.newest), 0);
+    fixture_turn(f, 20);
+    for (int i = 0; i < 2; i++) {
+        CLEANUP_BUF struct buf ports = {.max_bytes = 1 << 20};
+        for (int k = 0; k < (i ? 100 * FACTOR : 100); k++)
+            buf_printf(&ports, "%s{\"name\":\"p%04d\",\"port\":%d}", k ? "," : "", k, 1000 + k);
+        for (int k = 0; k < 4; k++) {
+            const char *body = arena_printf(&f->arena,
+                                            "{\"metadata\":{\"name\":\"s\",\"labels\":{\"step\":\"%"
+                                            "d\"}},\"spec\":{\"type\":\"NodePort\","
+                                            "\"ports\":[%s]}}",
+                                            k, buf_cstr(&ports));
+            const char *path =
+                arena_printf(&f->arena, DEFAULT "/services%sfieldManager=m", steps[k].path);
+            comparisons = 0;
+            const struct answer *a = ask(f, steps[k].method, path, k < 3 ? body : NULL);
+            counts[k][i] = comparisons;
+            expect(a, steps[k].status);
+        }
+    }
+    int quadratic = 0;
+    for (int k = 0; k < 4; k++)
+        quadratic += !is_proportional(counts[k]);
+    assert_int_equal(quadratic, 0);
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, fixture_setup_boot, fixture_teardown)
@@ -168,6 +208,7 @@ int main(void)
         WITH(the_selector_of_a_deployment),
         WITH(a_patch_of_long_lists),
         WITH(a_long_name_in_a_long_value),
+        WITH(ports_of_a_service),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
