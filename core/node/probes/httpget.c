@@ -175,11 +175,6 @@ static bool pump_tls(struct httpget *h)
             fail(h, err.text);
             return false;
         }
-        struct str head = buf_str(&h->out);
-        if (tls_write(h->tls, head.p, head.n) != (ssize_t)head.n) {
-            fail(h, "the request does not fit TLS's buffer");
-            return false;
-        }
         h->stage = STAGE_ANSWER;
     }
     for (;;) {
@@ -220,13 +215,29 @@ static bool read_some(struct httpget *h)
     return true;
 }
 
+/* TLS takes a large request in pieces, as its output drains. */
+static int encrypt_some(struct httpget *h)
+{
+    const struct str rest = buf_str(&h->out);
+    if (!h->tls || h->stage == STAGE_HANDSHAKE || !rest.n)
+        return 0;
+    ssize_t n = tls_write(h->tls, rest.p, rest.n);
+    if (n > 0)
+        buf_consume(&h->out, (size_t)n);
+    return n >= 0 || n == -E_AGAIN ? 0 : (int)n;
+}
+
 static bool write_some(struct httpget *h)
 {
     const struct net *net = &h->node->o.net;
     struct buf *out = h->tls ? tls_output(h->tls) : &h->out;
-    while (buf_len(out)) {
+    for (;;) {
+        ssize_t n = encrypt_some(h);
         struct str s = buf_str(out);
-        ssize_t n = net->ops->write(net->ctx, h->fd, s.p, s.n);
+        if (n == 0 && !s.n)
+            break;
+        if (n == 0)
+            n = net->ops->write(net->ctx, h->fd, s.p, s.n);
         if (n == -E_AGAIN)
             break;
         if (n <= 0) {

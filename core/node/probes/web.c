@@ -15,6 +15,8 @@
 #include "base/str_buffer.h"
 
 enum { MOST_REDIRECTS = 10, HOST_BYTES = 256, MESSAGE_BYTES = 1024 };
+/* Holds the request of any pod: escaping makes three bytes of one. */
+enum { REQUEST_BYTES = 4 * LIMIT_OBJECT_BYTES };
 
 struct web {
     struct node *node;
@@ -83,7 +85,7 @@ static int take_headers(struct web *w, const struct json *get)
         buf_puts(&w->headers, "User-Agent: kube-probe/1." KUBERNETES_MINOR "\r\n");
     if (!accept)
         buf_puts(&w->headers, "Accept: */*\r\n");
-    return w->headers.failed ? -E_TOO_LARGE : 0;
+    return w->headers.failed ? -E_NOMEM : 0;
 }
 
 /* `base` and `rest` become the target, without a fragment, and with what no URL may hold escaped. */
@@ -91,15 +93,18 @@ static int set_target(struct web *w, struct str base, struct str rest)
 {
     struct buf b CLEANUP_BUF = {0};
     size_t n;
-    buf_init(&b, LIMIT_HEADER_BYTES);
+    buf_init(&b, REQUEST_BYTES);
     buf_append_str(&b, base.n || str_starts(rest, STR("/")) ? base : STR("/"));
     for (size_t i = 0; i < rest.n && rest.p[i] != '#'; i++) {
         unsigned char c = (unsigned char)rest.p[i];
-        buf_printf(&b, c <= ' ' || c > '~' ? "%%%02X" : "%c", c);
+        if (c <= ' ' || c > '~')
+            buf_printf(&b, "%%%02X", c);
+        else
+            buf_putc(&b, (char)c);
     }
     char *target = buf_take(&b, &n);
     if (!target)
-        return -E_TOO_LARGE;
+        return -E_NOMEM;
     mem_free(w->target);
     w->target = target;
     return 0;
@@ -112,7 +117,7 @@ static int ask(struct web *w)
     struct buf head CLEANUP_BUF = {0};
     struct httpget_request r = {.node = w->node, .to = w->to, .tls = w->tls};
     char at[NET_ADDR_TEXT];
-    buf_init(&head, 3 * LIMIT_HEADER_BYTES);
+    buf_init(&head, REQUEST_BYTES);
     if (w->get) {
         buf_printf(&head, "GET %s HTTP/1.1\r\nHost: %s\r\n", w->target,
                    w->host_header ? w->host_header : net_addr_format(&w->to, true, at));
@@ -120,7 +125,7 @@ static int ask(struct web *w)
         buf_puts(&head, "Connection: close\r\n\r\n");
         r.head = buf_str(&head);
     }
-    return head.failed ? -E_TOO_LARGE : httpget_start(&r, answered, w, &w->connection);
+    return head.failed ? -E_NOMEM : httpget_start(&r, answered, w, &w->connection);
 }
 
 /* ---- redirects ---- */
@@ -255,12 +260,11 @@ int web_start(struct container *c, const struct json *container, const struct js
         return err_set(err, E_NOMEM, "out of memory");
     *w = (struct web){.node = c->pod->node, .get = get != NULL, .hook = hook, .done = done, .ctx = ctx,
                       .tls = cstr_eq(json_path_cstr(get, "scheme"), "HTTPS")};
-    buf_init(&w->headers, LIMIT_HEADER_BYTES);
+    buf_init(&w->headers, REQUEST_BYTES);
     int rc = web_address(c, container, target, &w->to, err);
     if (rc == 0) {
         net_addr_format(&w->to, false, w->host);
-        rc = set_target(w, (struct str){0}, path) < 0 || take_headers(w, get) < 0
-                 ? err_set(err, E_TOO_LARGE, "the request of the handler is too large") : ask(w);
+        rc = set_target(w, (struct str){0}, path) < 0 || take_headers(w, get) < 0 ? -E_NOMEM : ask(w);
         if (rc < 0 && !err->code)
             err_set(err, -rc, "%s", err_text(rc));
     }

@@ -92,8 +92,10 @@ const char *tls_read_error(const struct tls *t)
 
 ssize_t tls_write(struct tls *t, const void *p, size_t n)
 {
-    buf_append(&t->out, p, n);
-    return (ssize_t)n;
+    const size_t high = 64 * 1024, room = buf_len(&t->out) < high ? high - buf_len(&t->out) : 0;
+    const size_t taken = n < room ? n : room;
+    buf_append(&t->out, p, taken);
+    return taken || !n ? (ssize_t)taken : -E_AGAIN;
 }
 
 void tls_shutdown(struct tls *t)

@@ -191,6 +191,45 @@ static void a_request_is_written_as_upstream_writes_it(void **state)
     assert_string_equal(READY, "true");
 }
 
+static void expect_large_request(const char *scheme)
+{
+    enum { PATH_BYTES = 60000, HEADERS = 1000, VALUE_BYTES = 300 };
+    CLEANUP_BUF struct buf pod = {.max_bytes = 1 << 20}, wanted = {.max_bytes = 1 << 20}, got = {.max_bytes = 1 << 20};
+    buf_printf(&pod, "{\"metadata\":{\"name\":\"p1\",\"namespace\":\"default\",\"uid\":\"uid-p1\"},"
+                     "\"status\":{\"phase\":\"Pending\"},\"spec\":{\"nodeName\":\"n1\",\"containers\":[{\"name\":\"app\","
+                     "\"image\":\"i\",\"readinessProbe\":{\"timeoutSeconds\":60,\"httpGet\":{\"port\":8080,"
+                     "\"scheme\":\"%s\",\"path\":\"/%0*d\",\"httpHeaders\":[", scheme, PATH_BYTES, 1);
+    buf_printf(&wanted, "GET /%0*d HTTP/1.1\r\nHost: 10.244.0.2:8080\r\n", PATH_BYTES, 1);
+    for (int i = 0; i < HEADERS; i++) {
+        buf_printf(&pod, "%s{\"name\":\"X-%d\",\"value\":\"%0*d\"}", i ? "," : "", i, VALUE_BYTES, i);
+        buf_printf(&wanted, "X-%d: %0*d\r\n", i, VALUE_BYTES, i);
+    }
+    buf_puts(&pod, "]}}}]}}");
+    api_put(&w, "pods", "default", "p1", buf_cstr(&pod));
+    for (int i = 0; i < 20; i++) {
+        char chunk[4096];
+        world_run(&w, 100);
+        for (ssize_t n; (n = read(w.connected, chunk, sizeof chunk)) > 0;)
+            buf_append(&got, chunk, (size_t)n);
+    }
+    assert_true(str_starts(buf_str(&got), buf_str(&wanted)));
+    assert_true(str_ends(buf_str(&got), STR("\r\n\r\n")));
+    answer("HTTP/1.1 200 OK\r\n\r\n");
+    assert_string_equal(READY, "true");
+}
+
+static void a_large_request_is_sent(void **state)
+{
+    (void)state;
+    expect_large_request("HTTP");
+}
+
+static void a_large_request_is_sent_over_tls(void **state)
+{
+    (void)state;
+    expect_large_request("HTTPS");
+}
+
 static void redirects_in_a_circle_end(void **state)
 {
     (void)state;
@@ -264,6 +303,7 @@ int main(void)
         T(https_is_spoken_too),      T(tcp_only_connects),         T(redirects_on_the_same_host_are_followed),
         T(a_redirect_elsewhere_is_a_success_with_a_warning),       T(redirects_in_a_circle_end), T(a_request_is_written_as_upstream_writes_it),
         T(any_answer_does_for_a_hook), T(grpc_serving_is_ready),   T(grpc_says_what_is_wrong),
+        T(a_large_request_is_sent),  T(a_large_request_is_sent_over_tls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
