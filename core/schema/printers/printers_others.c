@@ -222,27 +222,47 @@ static void runtime_class_cells(struct printers_row *row, const struct json *o)
     printers_put_created(row, o);
 }
 
-/* One metric of an HPA's spec beside its current value. Resource metrics have both forms in full.
- */
-static void write_metric(struct buf *b, const struct json *metric, const struct json *current)
+static void write_metric_value(struct buf *b, const struct json *value, const char *absent)
 {
-    const char *name = json_path_cstr(metric, "resource.name");
-    const struct json *want = json_path(metric, "resource.target.averageUtilization");
-    const struct json *now = json_path(current, "resource.current.averageUtilization");
-    if (*name)
-        buf_printf(b, "%s: ", name);
-    if (!json_absent(want)) {
-        if (json_absent(now))
-            buf_puts(b, "<unknown>");
-        else
-            buf_printf(b, "%d%%", (int)json_i64(now, 0));
-        buf_printf(b, "/%d%%", (int)json_i64(want, 0));
+    if (json_absent(value))
+        buf_puts(b, absent);
+    else if (json_is(value, JSON_INT)) /* a utilization; quantities are strings */
+        buf_printf(b, "%lld%%", (long long)value->i64);
+    else
+        buf_append_str(b, json_str(value));
+}
+
+/* One metric of an HPA's spec beside its current value. */
+static void write_metric(struct buf *b, const struct json *metric, const struct json *status)
+{
+    static const struct {
+        const char *type, *member;
+        const char *otherwise; /* what is shown if the target has no averageValue */
+        const char *average_suffix;
+    } sources[] = {
+        {"Resource", "resource", "averageUtilization", ""},
+        {"ContainerResource", "containerResource", "averageUtilization", ""},
+        {"Pods", "pods", "averageValue", ""},
+        {"Object", "object", "value", " (avg)"},
+        {"External", "external", "value", " (avg)"},
+    };
+    for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
+        if (!cstr_eq(json_path_cstr(metric, "type"), sources[i].type))
+            continue;
+        const struct json *source = json_get(metric, sources[i].member);
+        const struct json *target = json_get(source, "target");
+        const struct json *current = json_get(json_get(status, sources[i].member), "current");
+        const bool average = !json_absent(json_get(target, "averageValue"));
+        const char *shown = average ? "averageValue" : sources[i].otherwise;
+        if (json_path_str(source, "name").n)
+            buf_printf(b, "%s: ", json_path_cstr(source, "name"));
+        write_metric_value(b, json_get(current, shown), "<unknown>");
+        buf_putc(b, '/');
+        write_metric_value(b, json_get(target, shown), "<auto>");
+        buf_puts(b, average ? sources[i].average_suffix : "");
         return;
     }
-    const char *value = json_path_cstr(current, "resource.current.averageValue");
-    buf_printf(b, "%s/%s", *value ? value : "<unknown>",
-               *name ? json_path_cstr(metric, "resource.target.averageValue")
-                     : json_cstr(json_get(metric, "type")));
+    buf_puts(b, "<unknown type>");
 }
 
 static void put_targets(struct printers_row *row, const struct json *o)

@@ -259,6 +259,7 @@ static void expect_cells(const char *resource, const char *object, const char *c
     const struct schema_resource *r = schema_resource_find(STR(""), STR("v1"), str_of(resource));
     r = r ? r : schema_resource_find(STR("apps"), STR("v1"), str_of(resource));
     r = r ? r : schema_resource_find(STR("discovery.k8s.io"), STR("v1"), str_of(resource));
+    r = r ? r : schema_resource_find(STR("autoscaling"), STR("v2"), str_of(resource));
     struct json *row = printers_row(&arena, r, parse_yaml(object), &o);
     assert_int_equal(json_count(json_get(row, "cells")), json_count(printers_columns(&arena, r)));
     CLEANUP_BUF struct buf b;
@@ -374,6 +375,35 @@ static void every_resource_has_a_cell_for_each_column(void **state)
     }
 }
 
+static void autoscalers_show_every_type_of_metric(void **state)
+{
+    static const char *const cases[][4] = {
+        {"Resource", "resource", "averageUtilization: 80", "cpu: 5%/80%"},
+        {"Resource", "resource", "averageValue: 1k", "cpu: 2m/1k"},
+        {"ContainerResource", "containerResource", "averageUtilization: 80", "cpu: 5%/80%"},
+        {"ContainerResource", "containerResource", "averageValue: 10Ki", "cpu: 2m/10Ki"},
+        {"Pods", "pods", "averageValue: 1k", "2m/1k"},
+        {"Object", "object", "value: 1k", "3m/1k"},
+        {"Object", "object", "averageValue: 1k", "2m/1k (avg)"},
+        {"External", "external", "value: 1k", "3m/1k"},
+        {"External", "external", "averageValue: 1k", "2m/1k (avg)"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const char *const *c = cases[i];
+        const char *name = strstr(c[0], "Resource") ? "name: cpu, " : "";
+        const char *metric = arena_printf(&arena, "{type: %s, %s: {%starget: {%s}}}", c[0], c[1], name, c[2]);
+        expect_cells("horizontalpodautoscalers",
+                     arena_printf(&arena,
+                                  "{metadata: {name: h}, spec: {scaleTargetRef: {kind: K, name: w}, maxReplicas: 2, "
+                                  "metrics: [%s, %s]}, status: {currentMetrics: [{%s: {current: "
+                                  "{averageUtilization: 5, averageValue: 2m, value: 3m}}}]}}",
+                                  metric, metric, c[1]),
+                     arena_printf(&arena, "h|K/w|%s, %s<unknown>%s|<unset>|2|0|<unknown>", c[3],
+                                  name[0] ? "cpu: " : "", strchr(c[3], '/')));
+    }
+}
+
 static void ages_are_human(void **state)
 {
     (void)state;
@@ -468,6 +498,7 @@ int main(void)
         T(all_labels_of_a_cell_are_shown),
         T(elements_with_one_merge_key_stay_apart),
         T(merging_into_one_large_element_repeatedly_is_refused),
+        T(autoscalers_show_every_type_of_metric),
         T(ages_are_human),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
