@@ -450,7 +450,9 @@ void front_proxy(struct front_call *c, const struct front_place *to)
     reverse_tunnels_resolve(f->reverse_tunnels, o.server_name, &at);
     if (rc == 0)
         rc = conn_connect(&o, &at, &c->kubelet);
-    if (rc < 0)
+    if (rc == -E_UNAVAILABLE)
+        kubelet_closed(c, rc, "connection refused or host unreachable");
+    else if (rc < 0)
         refuse_unreachable(c, err_text(rc));
 }
 

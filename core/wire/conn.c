@@ -555,7 +555,7 @@ static void connected(struct conn *c)
     ASSERT(c->state == CONNECTING);
     int rc = c->net.ops->connect_result(c->net.ctx, c->fd.fd);
     if (rc < 0) {
-        end(c, rc, NULL);
+        end(c, rc, rc == -E_UNAVAILABLE ? "connection refused or host unreachable" : NULL);
         return;
     }
     c->state = HANDSHAKE;

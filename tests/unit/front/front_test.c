@@ -512,7 +512,9 @@ static void a_pod_that_does_not_listen_is_unavailable(void **state)
     http_server_free(serve(&(struct http_server_handlers){0}, NULL, &fx.kubelet_at));
     int fd = dial(0);
     put(fd, HEAD("GET", POD "x/proxy/") "\r\n");
-    gather(fd, p, sizeof p, "error trying to reach service", &closed);
+    gather(fd, p, sizeof p, "connection refused", &closed);
+    assert_non_null(strstr(p, "error trying to reach service: dial "));
+    assert_non_null(strstr(p, ": connection refused"));
     assert_int_equal(strncmp(p, "HTTP/1.1 503 ", 13), 0);
     assert_non_null(strstr(p, "ServiceUnavailable"));
     close(fd);
