@@ -7,7 +7,7 @@
 #include "logs/log_query.h"
 #include "logs/redact.h"
 
-enum { LINE_MAX_BYTES = 16 * 1024, PATTERN_MAX_STEPS = 500 * 1000 * 1000, SECOND_US = 1000000 };
+enum { PATTERN_MAX_STEPS = 500 * 1000 * 1000, SECOND_US = 1000000 };
 
 static bool name_selects(struct str name, struct str source)
 {
@@ -55,12 +55,11 @@ static void put_time(struct buf *out, const struct log_record *r)
 /* What the pattern sees. It is redacted first, or a pattern could probe for a secret. */
 static struct str line_of(const struct log_record *r, struct buf *line)
 {
-    size_t n = r->message.n < LINE_MAX_BYTES ? r->message.n : LINE_MAX_BYTES;
     buf_clear(line);
     if (r->level.n)
         buf_printf(line, STR_FMT " ", STR_ARG(r->level));
     buf_printf(line, STR_FMT ": ", STR_ARG(r->source));
-    redact_append(line, str_make(r->message.p, n));
+    redact_append(line, r->message);
     return buf_str(line);
 }
 
@@ -72,7 +71,7 @@ static int put_matches(const struct log_query *q, const struct boot_log *log, st
     struct log_record r;
     uint64_t steps_left = PATTERN_MAX_STEPS;
     bool by_time = q->since_us != INT64_MIN || q->until_us != INT64_MAX;
-    buf_init(&line, (size_t)4 * LINE_MAX_BYTES);
+    buf_init(&line, SIZE_MAX / 2); /* the log, which is in memory, bounds it */
     for (log_reader_init(&reader, log); log_reader_next(&reader, &r);) {
         struct regex_match match = {.found = true};
         if (!selects(q, r.source))

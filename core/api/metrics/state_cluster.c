@@ -75,15 +75,17 @@ static const struct state_family services[] = {
     {0},
 };
 
+/* Addresses times ports can be millions in one object: an EndpointSlice's bound holds. */
+enum { ADDRESS_PORTS_MAX = 100 };
+
 static void on_each_port(const struct state_item *at, const struct json *ports)
 {
     struct object_scan *s = at->object_scan;
     size_t before = buf_len(&s->labels);
     if (!json_count(ports))
         state_sample(at, 1);
-    /* Addresses times ports can be millions in one object: an EndpointSlice's bound holds. */
     const struct json *p = json_first(ports);
-    for (int i = 0; p && i < 100; p = p->next, i++) {
+    for (int i = 0; p && i < ADDRESS_PORTS_MAX; p = p->next, i++) {
         const char *number = arena_printf(&s->scratch, "%d", (int)json_path_i64(p, "port", 0));
         object_scan_label(s, STR("port_protocol"), json_path_str(p, "protocol"));
         object_scan_label(s, STR("port_number"), str_of(number));
@@ -92,10 +94,26 @@ static void on_each_port(const struct state_item *at, const struct json *ports)
     }
 }
 
+/* How many series on_each_port leaves out, if any. */
+static void on_omitted_ports(const struct state_item *at, const struct json *subsets)
+{
+    double omitted = 0;
+    for (const struct json *s = json_first(subsets); s; s = s->next) {
+        const double ports = json_count(json_get(s, "ports"));
+        const double addresses =
+            json_count(json_get(s, "addresses")) + json_count(json_get(s, "notReadyAddresses"));
+        if (ports > ADDRESS_PORTS_MAX)
+            omitted += addresses * (ports - ADDRESS_PORTS_MAX);
+    }
+    if (omitted > 0)
+        state_sample(at, omitted);
+}
+
 static const struct state_family endpoints[] = {
     INFO(NULL),
     FAMILY("address", on_each_port, "<ports", "ip=ip ready='true", "subsets addresses"),
     FAMILY("address", on_each_port, "<ports", "ip=ip ready='false", "subsets notReadyAddresses"),
+    FAMILY("address_omitted", on_omitted_ports, "subsets"),
     FAMILY("ports", state_info, "", "port_name=name port_protocol=protocol port_number=port",
            "subsets ports"),
     {0},

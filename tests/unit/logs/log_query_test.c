@@ -199,6 +199,14 @@ static void a_pattern_cannot_find_a_secret(void **state)
     assert_string_equal(get(&log, "/", "query=all&pattern=hunter"), "-- No entries --\n");
 }
 
+static void a_long_line_is_matched_and_returned_whole(void **state)
+{
+    const char *line = arena_printf(&arena, "info node: %0*d end\n", 100000, 1);
+    struct boot_log log = log_of(LOG_FORMAT_STDERR, line);
+    (void)state;
+    assert_string_equal(get(&log, "/", "query=all&pattern=1.end"), line);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +218,7 @@ int main(void)
         cmocka_unit_test(the_log_of_release_0_1_0_is_read),
         cmocka_unit_test(a_hosts_log_is_read_and_what_it_lacks_is_named),
         cmocka_unit_test(a_pattern_cannot_find_a_secret),
+        cmocka_unit_test(a_long_line_is_matched_and_returned_whole),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }

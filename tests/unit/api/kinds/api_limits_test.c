@@ -439,6 +439,26 @@ static void the_request_metrics_of_a_definition_go_with_it(void **state)
     assert_non_null(strstr(text, "resource=\"customresourcedefinitions\""));
 }
 
+static void omitted_series_of_an_endpoints_object_are_counted(void **state)
+{
+    struct fixture *f = *state;
+    const char *ports = "{\"name\":\"p1\",\"port\":1}";
+    for (int i = 2; i <= 103; i++)
+        ports = arena_printf(&f->arena, "%s,{\"name\":\"p%d\",\"port\":%d}", ports, i, i);
+    expect(ask(f, "POST", "/api/v1/namespaces/default/endpoints",
+               arena_printf(&f->arena,
+                            "{\"metadata\":{\"name\":\"e\"},\"subsets\":[{\"addresses\":[{\"ip\":"
+                            "\"10.0.0.1\"}],"
+                            "\"notReadyAddresses\":[{\"ip\":\"10.0.0.2\"}],\"ports\":[%s]}]}",
+                            ports)),
+           201);
+    struct answer *a = ask(f, "GET", "/metrics/state?resources=endpoints", NULL);
+    expect(a, 200);
+    assert_non_null(
+        strstr(buf_cstr(&a->body),
+               "kube_endpoint_address_omitted{namespace=\"default\",endpoint=\"e\"} 6\n"));
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, fixture_setup_boot, fixture_teardown)
@@ -455,6 +475,7 @@ int main(void)
         WITH(a_patch_merges_lists_of_any_length),
         WITH(all_ports_and_paths_get_their_warnings),
         WITH(limit_ranges_report_on_any_number_of_containers),
+        WITH(omitted_series_of_an_endpoints_object_are_counted),
         WITH(a_scale_has_the_whole_selector),
         WITH(an_error_names_a_field_with_a_long_key),
         WITH(the_request_metrics_of_a_definition_go_with_it),
