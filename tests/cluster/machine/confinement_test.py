@@ -212,7 +212,7 @@ def request_certificate(h: hosts.Hosts, name: str, subject: str, *options: str) 
     pem = run("openssl", "req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", os.devnull, "-subj", subject)
     kubectl(h, "create", "--validate=false", "-f", "-", *options, input=json.dumps({
         "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": name},
-        "spec": {"signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"],
+        "spec": {"signerName": "kubernetes.io/kube-apiserver-client", "usages": ["digital signature", "client auth"],
                  "request": base64.b64encode(pem.encode()).decode()}}))
 
 
