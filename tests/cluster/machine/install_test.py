@@ -32,6 +32,17 @@ def kubectl(root, *words):
     return command("kubectl", "--kubeconfig", root.kubeconfig, "--request-timeout=10s", *words)
 
 
+def shutdown_ends_the_pod(root):
+    """The API stops right after the pod's last status, so only a watch sees that."""
+    status = r'-o=jsonpath={.status.phase} {.status.message}{"\n"}'
+    with subprocess.Popen(["timeout", "60", "kubectl", "--kubeconfig", root.kubeconfig, "get", "pod/stays", "--watch", status],
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as watch:
+        seen = watch.stdout.readline()
+        root.run("systemctl", "poweroff", "--no-block", check=False)
+        seen += watch.stdout.read()
+    expect("Failed Pod was terminated in response to imminent node shutdown" in seen, f"the shutdown does not end the pod: {seen}")
+
+
 def runs_its_main_job(root, *restart):
     """Enabled before the machine starts, as an administrator does, it comes up with it; pods stay when it is restarted
     by these words."""
@@ -55,9 +66,7 @@ def runs_its_main_job(root, *restart):
         journal = root.run("journalctl", "-u", "keelson", "-o", "cat")
         expect("the runtime is up" in journal, f"the journal lacks the node's log: {journal}")
         incidents.scan(journal, "the journal")
-        root.run("systemctl", "poweroff", "--no-block", check=False)
-        cluster.retry(lambda: expect("imminent node shutdown" in kubectl(root, "get", "pod/stays", "-o", "yaml"),
-                                     "the machine's shutdown does not end the pod"), 30, 0.2)
+        shutdown_ends_the_pod(root)
     finally:
         root.stop()
 
