@@ -1,7 +1,9 @@
 # Keelson's build. `make help` lists the targets. Everything made goes to $(BUILD); the libraries and
 # the kernel go to $(DEPS), which several build directories can share:  make BUILD=/tmp/mine unit DIR=store
-BUILD ?= build
-DEPS ?= build/deps
+include image/arch.mk
+ARCH_DIR := $(addprefix /,$(filter-out amd64,$(ARCH)))
+BUILD ?= build$(ARCH_DIR)
+DEPS ?= build/deps$(ARCH_DIR)
 KERNEL ?= debian
 TIME ?= 60
 JOBS ?= $(shell image/cores)
@@ -13,6 +15,7 @@ JOBS ?= $(shell image/cores)
 %:: s.%
 %:: SCCS/s.%
 export KEELSON_DEPS := $(abspath $(DEPS))
+export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell image/version --epoch | grep -x "[0-9]*"),0)
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
 .SECONDARY:
@@ -40,12 +43,15 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla \
     -Wpointer-arith -Wwrite-strings -Werror=implicit-function-declaration \
     -Werror=incompatible-pointer-types -Werror=int-conversion -Werror=return-type
 CPPFLAGS := -D_GNU_SOURCE -I. -Icore -I$(BUILD)/gen
-CFLAGS := -std=gnu17 $(WARN) -ffunction-sections -fdata-sections -fno-strict-aliasing
-GCC_INCLUDE := $(shell gcc -print-file-name=include 2>/dev/null)
+# char is signed everywhere, so that all nodes hash, sort and parse alike, and as in the fuzzers.
+CFLAGS_arm64 := -fsigned-char
+CFLAGS := -std=gnu17 $(WARN) -ffunction-sections -fdata-sections -fno-strict-aliasing $(CFLAGS_$(ARCH))
+# binutils before 2.43 cannot do this for arm64.
+LDFLAGS_amd64 := -Wl,-z,pack-relative-relocs
 M := $(DEPS)/musl
 
 # Three flavours of the same tree: what ships, what the tests run, what libFuzzer drives.
-CC_ship := gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
+CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 -g -fPIE -fstack-protector-strong
 CC_asan := gcc -isystem $(DEPS)/glibc/include
 CFLAGS_asan := -O1 -g -fPIC -fno-omit-frame-pointer -fsanitize=address,undefined \
@@ -64,10 +70,12 @@ THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 ssl crypto
 third = $(THIRD:%=$(DEPS)/$(1)/lib/lib%.a)
 # Objects first: a fake among them takes the place of what an archive has.
 group = $(filter %.o,$(1)) -Wl,--start-group $(filter-out %.o,$(1)) -Wl,--end-group
-LIBGCC := $(shell gcc -print-libgcc-file-name 2>/dev/null)
-crt = $(shell gcc -print-file-name=$(1) 2>/dev/null)
-# A real static PIE: musl's self-relocating start file and no interpreter.
-LINK_ship = gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,-z,pack-relative-relocs,--gc-sections -o $@ $(M)/lib/rcrt1.o \
+LIBGCC := $(shell $(CROSS)gcc -print-libgcc-file-name 2>/dev/null)
+crt = $(shell $(CROSS)gcc -print-file-name=$(1) 2>/dev/null)
+# A real static PIE: musl's self-relocating start file and no interpreter. A build ID would cover the debug
+# information, which names the build directory.
+LINK_ship = $(CROSS)gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-sections,--build-id=none \
+    $(LDFLAGS_$(ARCH)) -o $@ $(M)/lib/rcrt1.o \
     $(M)/lib/crti.o $(call crt,crtbeginS.o) $(call group,$(1) $(call third,musl) $(M)/lib/libc.a \
     $(LIBGCC) $(call crt,libgcc_eh.a)) $(call crt,crtendS.o) $(M)/lib/crtn.o
 LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
@@ -125,7 +133,7 @@ $(BUILD)/gen/schema_tables.c: $(BUILD)/schema_gen $(wildcard core/schema/*-api.t
 # archive FLAVOUR NAME SOURCES [EXTRA OBJECTS]
 define archive
 $(DIR_$(1))/$(2).a: $(patsubst %.c,$(DIR_$(1))/obj/%.o,$(3)) $(4)
-	@rm -f $$@ && ar rcs $$@ $$^
+	@rm -f $$@ && $(CROSS)ar rcs $$@ $$^
 endef
 define flavour
 $(DIR_$(1))/obj/%.o: %.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
@@ -151,7 +159,7 @@ $(BUILD)/asan/core_client.a: $(BUILD)/asan/obj/tests/lib/steps.o
 # ---- the pods' shim: a second, tiny program carried inside the binary ----
 $(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(BUILD)/core_base.a
 	@echo "  LD      $@" && : >$@
-	@test -z "$(SHIM)" || { gcc -nostdlib -static -no-pie -Wl,--gc-sections,-z,noseparate-code -s -o $@ \
+	@test -z "$(SHIM)" || { $(CROSS)gcc -nostdlib -static -no-pie -Wl,--gc-sections,--build-id=none,-z,noseparate-code -s -o $@ \
 	    $(M)/lib/crt1.o $(M)/lib/crti.o $(filter %.o,$^) \
 	    $(call group,$(filter %.a,$^) $(M)/lib/libc.a $(LIBGCC)) $(M)/lib/crtn.o; }
 $(BUILD)/shim/%.o: %.c $(MUSL_LIBRARIES)
@@ -159,7 +167,7 @@ $(BUILD)/shim/%.o: %.c $(MUSL_LIBRARIES)
 	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) -Os -fno-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
 	    -MMD -MP -c $< -o $@
 $(BUILD)/obj/shim_elf.o: $(BUILD)/shim.elf
-	@mkdir -p $(@D) && printf '.section .rodata.shim,"a"\n.balign 16\n.globl shim_elf_start,shim_elf_end\nshim_elf_start:\n.incbin "$<"\nshim_elf_end:\n.section .note.GNU-stack,"",@progbits\n' | gcc -c -x assembler - -o $@
+	@mkdir -p $(@D) && printf '.section .rodata.shim,"a"\n.balign 16\n.globl shim_elf_start,shim_elf_end\nshim_elf_start:\n.incbin "$<"\nshim_elf_end:\n.section .note.GNU-stack,"",@progbits\n' | $(CROSS)gcc -c -x assembler - -o $@
 
 # ---- the binary ----
 $(BUILD)/keelson.debug: $(BUILD)/core_main.a $(below_ship)
@@ -167,7 +175,7 @@ $(BUILD)/keelson.debug: $(BUILD)/core_main.a $(below_ship)
 	@! readelf -lW $@ | grep -q INTERP || { echo "$@ asks for an interpreter" >&2; exit 1; }
 # Only debuggers unwind the stack, and they read keelson.debug.
 $(BUILD)/keelson: $(BUILD)/keelson.debug
-	@strip -R .eh_frame -R .eh_frame_hdr -o $@ $< && echo "  BIN     $@ $$(stat -c %s $@) bytes"
+	@$(CROSS)strip -R .eh_frame -R .eh_frame_hdr -o $@ $< && echo "  BIN     $@ $$(stat -c %s $@) bytes"
 	@ln -sf keelson $(BUILD)/kubectl-keelson
 $(BUILD)/asan/keelson: $(BUILD)/asan/core_main.a $(below_asan)
 	@echo "  LD      $@" && $(call LINK_asan,$^)
@@ -186,8 +194,10 @@ $(ZONES):
 TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk)
 $(TOOLS): | $(MUSL_LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
-FIRMWARE_PACKAGES ?= firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
+FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
     firmware-intel-misc firmware-intel-graphics intel-microcode amd64-microcode
+FIRMWARE_arm64 := firmware-realtek firmware-misc-nonfree
+FIRMWARE_PACKAGES ?= $(FIRMWARE_$(ARCH))
 FWDIR := $(DEPS)/firmware-$(shell { cat image/firmware; echo $(FIRMWARE_PACKAGES); } | sha256sum | cut -c1-12)
 kernel: $(FWDIR)
 $(FWDIR):
@@ -218,7 +228,8 @@ $(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode
 	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/release-keys.pem $(BUILD)/initramfs
 	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
 $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
-	@image/mkdisk $(FWDIR)/systemd-bootx64.efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
+	@image/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
+ifeq ($(wildcard image/release.mk),)
 # A node identifies a release by its version, so two different trees must never share one.
 release:
 	@test -n "$(RELEASE_KEY)" || { echo "make release RELEASE_KEY=key.pem; see docs/operate/releases.md" >&2; exit 2; }
@@ -226,12 +237,15 @@ release:
 	@image/prerequisites run
 	+@$(call build,all,$(BUILD)/keelson.efi)
 	@image/mkrelease $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) "$(RELEASE_KEY)" $(BUILD)/keelson-$(VERSION).tar
+endif
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
 build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) -o $(MUSL_LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
     $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) \
     $(if $(2),kernel $(BUILD)/boot.cpio.zst) $(1) $(2)
+
+-include image/boot-media.mk image/release.mk
 
 # ---- on an ordinary Linux ----
 PREFIX ?= /usr/local

@@ -2,11 +2,11 @@
 # libc (for the sanitizer builds of the tests). Called by the Makefile:
 #   make -f image/deps.mk -j2 fetch && make -f image/deps.mk -j2 build
 # The result is $(DEPS)/{musl,glibc}/{include,lib}.
+include image/arch.mk
 DEPS ?= build/deps
 SRC := $(DEPS)/src
 CONF := image/config
 LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 openssl
-GCC_INCLUDE := $(shell gcc -print-file-name=include 2>/dev/null)
 
 .PHONY: fetch build
 .DELETE_ON_ERROR:
@@ -34,7 +34,9 @@ files_bearssl := $(call rec,bearssl/src)
 flags_bearssl := -I$(SRC)/bearssl/src -I$(SRC)/bearssl/inc
 
 files_mbedtls := $(wildcard $(SRC)/mbedtls/library/*.c)
-flags_mbedtls := -I$(SRC)/mbedtls/library
+# The CPU's instructions are detected at run time; for AES and GCM that is the default.
+mbedtls_arm64 := -DMBEDTLS_SHA256_USE_ARMV8_A_CRYPTO_IF_PRESENT -DMBEDTLS_SHA512_USE_A64_CRYPTO_IF_PRESENT
+flags_mbedtls := -I$(SRC)/mbedtls/library $(mbedtls_$(ARCH))
 
 L := $(SRC)/lwip/src
 files_lwip := $(wildcard $(L)/core/*.c $(L)/core/ipv4/*.c $(L)/core/ipv6/*.c $(L)/apps/mdns/*.c) \
@@ -64,19 +66,19 @@ flags_nghttp2 := -I$(SRC)/nghttp2/lib -DHAVE_ARPA_INET_H -DHAVE_NETINET_IN_H -DN
 ARCHIVES := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2
 
 # ---- two flavours ----
-cc_musl = gcc -nostdinc -isystem $(DEPS)/musl/include -isystem $(GCC_INCLUDE) -O2 -g0
-cc_glibc = gcc -isystem $(DEPS)/glibc/include -g -O1
+cc_musl = $(CROSS)gcc -nostdinc -isystem $(DEPS)/musl/include -isystem $(GCC_INCLUDE) -O2 -g0
+cc_glibc = $(CROSS)gcc -isystem $(DEPS)/glibc/include -g -O1
 common := -fPIC -ffunction-sections -fdata-sections -fno-strict-aliasing -w
 
-# $(1) flavour, $(2) archive
+# $(1) flavour, $(2) archive. Assertions name their file without the build directory.
 define archive
 objs_$(1)_$(2) := $$(patsubst $(SRC)/%.c,$(DEPS)/obj/$(1)/%.o,$$(files_$(2)))
 $$(objs_$(1)_$(2)): $(DEPS)/obj/$(1)/%.o: $(SRC)/%.c $(DEPS)/$(1)/include/.headers
 	@mkdir -p $$(@D)
-	@$$(cc_$(1)) $$(common) $$(flags_$(2)) -c $$< -o $$@
+	@$$(cc_$(1)) $$(common) $$(flags_$(2)) -fmacro-prefix-map=$(SRC)/= -c $$< -o $$@
 $(DEPS)/$(1)/lib/lib$(2).a: $$(objs_$(1)_$(2))
 	@echo "  LIB     $(1) $(2)"
-	@mkdir -p $$(@D) && rm -f $$@ && ar rcs $$@ $$(sort $$^)
+	@mkdir -p $$(@D) && rm -f $$@ && $(CROSS)ar rcs $$@ $$(sort $$^)
 build: $(DEPS)/$(1)/lib/lib$(2).a
 endef
 # musl comes first: it takes longest, and everything else waits only for its headers.
@@ -88,15 +90,16 @@ FETCHED := $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
 
 $(SRC)/musl/config.mak: $(SRC)/musl/.fetched
 	@cd $(SRC)/musl && CFLAGS='-O2 -g0 -fPIC -ffunction-sections -fdata-sections -w' ./configure \
-	    --prefix=$(abspath $(DEPS))/musl --syslibdir=$(abspath $(DEPS))/musl/lib \
-	    --disable-shared >configure.log
+	    CROSS_COMPILE=$(CROSS) --disable-shared >configure.log
+# musl has a variable ARCH too, which the caller's command line would override.
+musl_options := -s -C $(SRC)/musl ARCH=$(MACHINE) prefix=$(abspath $(DEPS))/musl DESTDIR=
 
 $(DEPS)/musl/lib/libc.a: $(SRC)/musl/config.mak $(DEPS)/musl/include/.headers
 	@echo "  LIB     musl"
-	@+$(MAKE) -s -C $(SRC)/musl install
+	@+$(MAKE) $(musl_options) install
 
 $(DEPS)/musl/include/.headers: $(SRC)/musl/config.mak $(FETCHED) $(CONFS)
-	@$(MAKE) -s -C $(SRC)/musl install-headers
+	@$(MAKE) $(musl_options) install-headers
 	@$(call install_headers,musl) && touch $@
 
 $(DEPS)/glibc/include/.headers: $(FETCHED) $(CONFS)
@@ -118,8 +121,9 @@ define openssl
 $(DEPS)/$(1)/lib/libssl.a: B := $(DEPS)/obj/$(1)/openssl
 $(DEPS)/$(1)/lib/libssl.a: $(SRC)/openssl/.fetched image/deps.mk | $(DEPS)/$(1)/include/.headers
 	@rm -rf $$B $(DEPS)/$(1)/include/openssl && mkdir -p $$B $$(@D)
-	@cd $$B && CC='$(subst $(DEPS),../../..,$(cc_$(1)))' CFLAGS='$(common)' perl ../../../src/openssl/Configure \
-	    linux-x86_64 --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%) >configure.log
+	@cd $$B && CC='$(subst $(DEPS),../../..,$(cc_$(1)))' CFLAGS='$(common)' AR=$(CROSS)ar RANLIB=$(CROSS)ranlib \
+	    perl ../../../src/openssl/Configure \
+	    linux-$(MACHINE) --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%) >configure.log
 	@+SOURCE_DATE_EPOCH=0 $$(MAKE) -s -C $$B build_libs >$$B/build.log 2>&1 || { tail -n 20 $$B/build.log; exit 1; }
 	@cp -r $(SRC)/openssl/include/openssl $$B/include/openssl $(DEPS)/$(1)/include/
 	@echo "  LIB     $(1) openssl" && cp $$B/libcrypto.a $$B/libssl.a $$(@D)
@@ -130,7 +134,7 @@ $(foreach f,musl glibc,$(eval $(call openssl,$(f))))
 # mbedTLS's configuration is installed with ours appended: users need no -D to see the right one.
 define install_headers
 i=$(DEPS)/$(1)/include && u=$(SRC)/uapi/usr/include && \
-cp -rL $$u/linux $$u/asm-generic $$u/x86_64-linux-gnu/asm $$i/ && \
+cp -rL $$u/linux $$u/asm-generic $$u/$(TRIPLET)/asm $$i/ && \
 cp $(SRC)/bearssl/inc/*.h $$i/ && \
 cp -r $(SRC)/mbedtls/include/mbedtls $(SRC)/mbedtls/include/psa $$i/ && \
 cat $(CONF)/mbedtls_config_tail.h >>$$i/mbedtls/mbedtls_config.h && \

@@ -1,10 +1,12 @@
 # Builds the static tools of image/tools.lock against musl:
 #   make -f image/tools.mk DEPS=DIR OUT=DIR
 # OUT then holds e2fsck, tune2fs, mke2fs, blkid, modprobe and their licences.
+include image/arch.mk
 SRC := $(abspath $(DEPS))/src
 MUSL := $(abspath $(DEPS))/musl
-MUSL_CC := gcc -nostdinc -isystem $(MUSL)/include -isystem $(shell gcc -print-file-name=include) \
-    -B$(MUSL)/lib -L$(MUSL)/lib -static -no-pie -fno-pie -w -Os -ffunction-sections -fdata-sections -Wl,--gc-sections
+MUSL_CC := $(CROSS)gcc -nostdinc -isystem $(MUSL)/include -isystem $(GCC_INCLUDE) \
+    -B$(MUSL)/lib -L$(MUSL)/lib -static -no-pie -fno-pie -w -Os -ffunction-sections -fdata-sections \
+    -Wl,--gc-sections,--build-id=none
 
 .PHONY: all
 .DELETE_ON_ERROR:
@@ -16,13 +18,13 @@ $(OUT)/e2fsck:
 	@cd $(E2FS) && CC='$(MUSL_CC)' BUILD_CC=gcc CFLAGS=-g0 PKG_CONFIG=false ./configure --disable-nls --enable-libuuid \
 	    --enable-libblkid --disable-fuse2fs --disable-debugfs --disable-imager --disable-resizer --disable-defrag \
 	    --disable-uuidd --disable-testio-debug --disable-tdb --disable-backtrace --disable-bmap-stats \
-	    --without-libarchive --without-pthread >configure.log 2>&1 || { tail configure.log >&2; exit 1; }
+	    $(if $(CROSS),--host=$(TRIPLET)) --without-libarchive --without-pthread >configure.log 2>&1 || { tail configure.log >&2; exit 1; }
 	@+{ $(MAKE) -s -C $(E2FS) subs && for dir in et uuid blkid e2p ext2fs support; do \
 	    $(MAKE) -s -C $(E2FS)/lib/$$dir || exit 1; done && \
 	    $(MAKE) -s -C $(E2FS)/e2fsck e2fsck && $(MAKE) -s -C $(E2FS)/misc tune2fs mke2fs blkid; } >$(E2FS)/build.log 2>&1 || \
 	    { tail $(E2FS)/build.log >&2; exit 1; }
 	@cp $(E2FS)/debian/copyright $(OUT)/e2fsprogs.copyright
-	@for tool in misc/tune2fs misc/mke2fs misc/blkid e2fsck/e2fsck; do strip -o $(OUT)/$${tool#*/} $(E2FS)/$$tool || exit 1; done
+	@for tool in misc/tune2fs misc/mke2fs misc/blkid e2fsck/e2fsck; do $(CROSS)strip -o $(OUT)/$${tool#*/} $(E2FS)/$$tool || exit 1; done
 
 # Without decompressors: the kernel decompresses modules.
 KMOD := $(SRC)/kmod
