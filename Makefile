@@ -15,7 +15,7 @@ JOBS ?= $(shell image/cores)
 %:: s.%
 %:: SCCS/s.%
 export KEELSON_DEPS := $(abspath $(DEPS))
-export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell image/version --epoch | grep -x "[0-9]*"),0)
+export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell image/version --epoch))
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
 .SECONDARY:
