@@ -117,8 +117,8 @@ $(BUILD)/gen/layers.mk: core/LAYERS tests/lint/layers.awk
 	@mkdir -p $(@D) && awk -v out=make -f tests/lint/layers.awk core/LAYERS >$@
 
 $(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(MUSL_LIBRARIES)
-	@$< $(M)/include/asm >$@
-lint $(foreach f,ship asan fuzz sim,$(DIR_$(f))/obj/kernel-glue/abi/seccomp_profile.o): $(BUILD)/gen/syscall_names.h
+	@$< $(DEPS)/src/uapi/usr/include >$@
+lint $(foreach f,ship asan fuzz sim,$(DIR_$(f))/obj/kernel-glue/abi/syscall_table.o): $(BUILD)/gen/syscall_names.h
 
 SCHEMA_GEN := $(call find_c,core/schema/gen)
 ifneq ($(SCHEMA_GEN),)
@@ -282,6 +282,9 @@ $(call prog,$(1)): $(call obj,$(1)) $(2)
 endef
 $(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call folder_of,$(t))/%,$(UNIT_LIB))) \
     $(call archives_of,$(t)))))
+ifneq ($(filter $(BUILD)/tests/unit/%,$(MAKECMDGOALS)),)
+include tests/unit/shipped.mk
+endif
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 $(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
 $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call obj,tests/fault/attach_world.c \

@@ -1,7 +1,8 @@
 # What qemu/cluster and qemu/run share. Sourced; `top` is the checkout.
-build=${BUILD:-$top/build}
+. "$top/qemu/arch.sh"
+build=${BUILD:-$top/build$(arch_dir "$ARCH")}
 case $build in /*) ;; *) build=$top/$build ;; esac
-deps=${KEELSON_DEPS:-$top/build/deps}
+deps=${KEELSON_DEPS:-$top/build/deps$(arch_dir "$ARCH")}
 KERNEL=${KERNEL:-$(cat "$build/kernel-choice" 2>/dev/null || echo debian)}
 PATH=$PATH:/usr/sbin:/sbin:$top/build/tools
 me=${0##*/}
@@ -10,6 +11,7 @@ me=${0##*/}
 
 die() { echo "qemu/$me: $*" >&2; exit 1; }
 usage_error() { echo "qemu/$me: $* (see qemu/$me help)" >&2; exit 2; }
+keelson() { "$top/image/run-target" "$build/keelson" "$@"; }
 alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
 
 # Prints kvm or tcg. /dev/kvm that opens proves nothing: on some hosts a guest hangs in it. So a
@@ -17,15 +19,15 @@ alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
 # The answer is kept in build/accelerator.
 accelerator() {
     answer=$top/build/accelerator
+    [ "$qemu" = "qemu-system-$(uname -m)" ] || { echo tcg; return; }
     [ -z "${ACCEL:-}" ] || { echo "$ACCEL"; return; }
     if [ ! -s "$answer" ]; then
         mkdir -p "$top/build"
         result=tcg
-        kernel=$deps/kernel-$KERNEL/vmlinuz
         if [ -w /dev/kvm ] && [ -e "$kernel" ]; then
             # In braces: the shell itself would tell that QEMU was killed.
-            last=$({ timeout -s KILL 6 qemu-system-x86_64 $(guest_like kvm) -m 512 -no-reboot -serial stdio \
-                -kernel "$kernel" -append 'console=ttyS0 panic=-1' </dev/null |
+            last=$({ timeout -s KILL 6 "$qemu" $(guest_like kvm) -m 512 -no-reboot -serial stdio \
+                -kernel "$kernel" -append "console=$serial_port panic=-1" </dev/null |
                 grep -a 'VFS: Unable to mount root' || true; } 2>/dev/null)
             [ -z "$last" ] || result=kvm
         fi
@@ -36,8 +38,8 @@ accelerator() {
 
 # guest_like ACCEL: the options that decide whether an accelerator works
 guest_like() {
-    case $1 in kvm) cpu=host ;; *) cpu=${TCG_CPU:-max} ;; esac
-    echo "-accel $1 -cpu $cpu -M ${board:-q35} -smp ${SMP:-2} -nodefaults -display none"
+    case $1 in kvm) cpu=host ;; *) cpu=$tcg_cpu ;; esac
+    echo "-accel $1 -cpu $cpu -M ${board:-$default_board} -smp ${SMP:-2} -nodefaults -display none"
 }
 
 port_free() { ! (ss -Htln "sport = :$1" 2>/dev/null | grep -q .); }
@@ -70,6 +72,8 @@ forward() { printf ',hostfwd=tcp:127.0.0.1:%s-%s:%s' "$1" "$2" "$3"; }
 start_node() {
     node=$1/$2
     . "$1/env"
+    load_arch "$2"
+    board=
     accel=$(accelerator)
     mac=52:54:00:12:34:56
     if [ "$NODES" = "$2" ]; then
@@ -82,6 +86,7 @@ start_node() {
     fi
     [ "$POWER_LOSS" = 0 ] || start_disk "$node"
     load_profile "$(profile_of "${HARDWARE:-virtio}" "$(number_of "$2")")" "$mac"
+    [ "$node_arch" = amd64 ] || board=$default_board
     append=
     [ "$has_uefi" = 1 ] || append="keelson.disk=PARTUUID=$(esp_guid "$node/disk.img")"
     # Without a serial port console.log comes from a virtio console.
@@ -103,11 +108,11 @@ start_node() {
             -device tpm-crb,tpmdev=tpm0
     fi
     if [ "$DIRECT" = 1 ] || [ "$has_uefi" = 0 ]; then
-        set -- "$@" -kernel "$deps/kernel-$KERNEL/vmlinuz" -initrd "$build/initramfs.cpio.zst" \
-            -append "$(cat "$build/cmdline") $append"
+        set -- "$@" -kernel "$kernel" -initrd "$node_build/initramfs.cpio.zst" \
+            -append "$(cat "$node_build/cmdline") $append"
     else
-        [ -e "$node/vars.fd" ] || cp /usr/share/OVMF/OVMF_VARS_4M.fd "$node/vars.fd"
-        set -- "$@" -drive if=pflash,format=raw,unit=0,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd \
+        [ -e "$node/vars.fd" ] || cp --sparse=always "$firmware_vars" "$node/vars.fd"
+        set -- "$@" -drive "if=pflash,format=raw,unit=0,readonly=on,file=$firmware_code" \
             -drive "if=pflash,format=raw,unit=1,file=$node/vars.fd"
         [ "$append" = ' ' ] ||
             set -- "$@" -smbios "type=11,value=io.systemd.stub.kernel-cmdline-extra=$(echo "$append" | sed 's/,/,,/g')"
@@ -120,9 +125,9 @@ start_node() {
     fi
     serial="id=serial0,logfile=$node/console.log,logappend=on"
     if [ -n "${FOREGROUND:-}" ]; then
-        qemu-system-x86_64 "$@" -chardev "stdio,mux=off,signal=off,$serial"
+        "$qemu" "$@" -chardev "stdio,mux=off,signal=off,$serial"
     else
-        qemu-system-x86_64 "$@" -chardev "socket,path=$node/console,server=on,wait=off,$serial" \
+        "$qemu" "$@" -chardev "socket,path=$node/console,server=on,wait=off,$serial" \
             ${unplugged:+-S} -daemonize </dev/null || die "QEMU did not start"
         if [ -n "$unplugged" ]; then
             "$top/qemu/monitor" "$node/qmp" set_link "name=$unplugged" up=false >/dev/null
@@ -136,7 +141,12 @@ prepare() {
     dir=$1
     shift
     if [ -e "$dir/env" ]; then return; fi
-    [ -e "$build/keelson.img" ] || die "$build/keelson.img is missing: make image"
+    for name; do
+        load_arch "$name"
+        [ -e "$node_build/keelson.img" ] || die "$node_build/keelson.img is missing: make image ARCH=$node_arch"
+        command -v "$qemu" >/dev/null || die "$qemu is missing: ARCH=$node_arch image/prerequisites run"
+        [ "$node_arch${TPM:-0}" != arm641 ] || die "--tpm needs amd64: Debian's arm64 kernel has no driver for QEMU's TPM"
+    done
     mkdir -p "$dir"
     port=$(free_base $#)
     VIRTUAL_IP_PORT=
@@ -168,6 +178,7 @@ prepare() {
         echo "MEMORY=$MEMORY"
         echo "DIRECT=$DIRECT"
         echo "HARDWARE=${hardware:-virtio}"
+        echo "NODE_ARCHS=$NODE_ARCHS"
         echo "POWER_LOSS=${POWER_LOSS:-0}"
         echo "TPM=${TPM:-0}"
         echo "SEPARATE=${SEPARATE:-0}"
@@ -193,17 +204,18 @@ write_ports() {
 
 # new_config NAME ENDPOINT DIR
 new_config() {
-    "$build/keelson" config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
+    keelson config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
         { cat "$dir/config.log" >&2; die "keelson config new failed"; }
 }
 
 # blank_disk DIR NAME: as the node finds it when it boots for the first time
 blank_disk() {
     rm -f "$1/$2/vars.fd"
-    cp --sparse=always "${DISK_IMAGE:-$build/keelson.img}" "$1/$2/disk.img"
+    load_arch "$2"
+    cp --sparse=always "${DISK_IMAGE:-$node_build/keelson.img}" "$1/$2/disk.img"
     # The state partition is grown by the node itself on first boot.
     truncate -s "${DISK:-4G}" "$1/$2/disk.img"
-    "$build/keelson" config put --image "$1/$2/disk.img" "$1/$2/keelson.yaml" >/dev/null
+    keelson config put --image "$1/$2/disk.img" "$1/$2/keelson.yaml" >/dev/null
 }
 
 kube() { kubectl --kubeconfig "$dir/kubeconfig" --request-timeout=5s "$@"; }

@@ -115,8 +115,8 @@ const struct cli_command cli_commands[] = {
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default 30m; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
-    {"upgrade", "start", upgrade_start_main, "RELEASE [FLAG...]",
-     "Upgrades the appliances. RELEASE is an image in a registry, or a file, which is uploaded.\n"
+    {"upgrade", "start", upgrade_start_main, "RELEASE... [FLAG...]",
+     "Upgrades the appliances. RELEASE is an image in a registry, or a file for each architecture.\n"
      "  --version VERSION         version of the image, if its tag is not one\n"
      "  --selector LABELS         only the nodes with these labels; also -l\n"
      "  --max-unavailable N       workers at a time, or a percentage (default 1)\n"

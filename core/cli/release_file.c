@@ -1,4 +1,5 @@
-/* The version of a release archive, from the image name in its index.json. See upgrade.h. */
+/* What a release archive claims to be: the version from the image name in its index.json, and the
+ * architectures from its image configurations. See upgrade.h. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -13,7 +14,9 @@ enum { INDEX_MAX_BYTES = 64 * 1024, ARENA_BYTES = 4 * 1024 * 1024 };
 
 struct reader {
     struct buf index;
+    struct buf blob; /* the current entry, unless it is too large for a configuration */
     bool in_index;
+    struct release_claims file;
 };
 
 static int on_entry(void *ctx, const struct tar_entry *e, struct err *err)
@@ -23,6 +26,8 @@ static int on_entry(void *ctx, const struct tar_entry *e, struct err *err)
     r->in_index = cstr_eq(e->path, "index.json") || cstr_eq(e->path, "./index.json");
     if (r->in_index)
         buf_clear(&r->index);
+    buf_done(&r->blob);
+    buf_init(&r->blob, INDEX_MAX_BYTES);
     return 0;
 }
 
@@ -30,15 +35,25 @@ static int on_data(void *ctx, uint64_t offset, struct str bytes, struct err *err
 {
     struct reader *r = ctx;
     (void)offset;
-    if (r->in_index)
-        buf_append_str(&r->index, bytes);
+    buf_append_str(r->in_index ? &r->index : &r->blob, bytes);
     return r->index.failed ? err_set(err, E_TOO_LARGE, "its index.json is too large") : 0;
 }
 
 static int on_end(void *ctx, struct err *err)
 {
-    (void)ctx;
-    (void)err;
+    struct reader *r = ctx;
+    struct release_claims *f = &r->file;
+    CLEANUP_ARENA struct arena a = {0};
+    struct json *config;
+    arena_init(&a, ARENA_BYTES);
+    if (r->blob.failed || json_parse(&a, buf_str(&r->blob), NULL, &config, NULL) < 0 ||
+        !json_get(config, "rootfs"))
+        return 0;
+    if (f->architecture_count == RELEASE_FILES_MAX)
+        return err_set(err, E_LIMIT, "it has more than %d images", RELEASE_FILES_MAX);
+    if (!str_copy(f->architectures[f->architecture_count++], sizeof f->architectures[0],
+                  json_path_str(config, "architecture")))
+        return err_set(err, E_SYNTAX, "the name of its architecture is too long");
     return 0;
 }
 
@@ -82,13 +97,16 @@ static int take_version(struct str index, char ret_version[VERSION_TEXT_BYTES], 
     return rc;
 }
 
-int release_file_version(int fd, char ret_version[VERSION_TEXT_BYTES], struct err *err)
+int release_file_read(int fd, struct release_claims *ret_file, struct err *err)
 {
     struct reader r = {0};
     buf_init(&r.index, INDEX_MAX_BYTES);
     int rc = read_archive(fd, &r, err);
     if (rc == 0)
-        rc = take_version(buf_str(&r.index), ret_version, err);
+        rc = take_version(buf_str(&r.index), r.file.version, err);
+    if (rc == 0)
+        *ret_file = r.file;
+    buf_done(&r.blob);
     buf_done(&r.index);
     return rc < 0 ? err_wrap(err, rc, "not a complete Keelson release") : 0;
 }

@@ -14,8 +14,15 @@ const struct json *upgrade_current(const struct json *list);
 int upgrade_follow(struct session *s, const char *name, int64_t timeout_ms,
                    struct err *err) MUST_CHECK;
 
-/* Reads a release archive to its end, and returns the version that it claims to be. The nodes
- * verify the rest. */
-int release_file_version(int fd, char ret_version[VERSION_TEXT_BYTES], struct err *err) MUST_CHECK;
+enum { RELEASE_FILES_MAX = 4 }; /* of one command, and images in one file */
+
+struct release_claims {
+    char version[VERSION_TEXT_BYTES];
+    char architectures[RELEASE_FILES_MAX][16];
+    size_t architecture_count;
+};
+
+/* Reads a release archive to its end, and returns what it claims to be. The nodes verify it. */
+int release_file_read(int fd, struct release_claims *ret_file, struct err *err) MUST_CHECK;
 
 #endif

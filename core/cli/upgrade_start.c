@@ -1,6 +1,6 @@
 /*
  * `keelson upgrade start` and `rollback`. Both create an Upgrade. Whatever can be refused is
- * refused before the confirmation, and a release file is on all nodes before the object exists.
+ * refused before the confirmation, and each node has its release file before the object exists.
  */
 #include <unistd.h>
 
@@ -16,45 +16,80 @@
 
 enum { CREATE_TIMEOUT_MS = 2 * 60 * 1000 };
 
+struct file {
+    const char *path;
+    struct session_upload upload;
+    struct release_claims claims;
+};
+
 struct upgrade {
     bool rollback;
-    const char *word; /* the release; of a rollback: the version, or NULL */
+    const char
+        *words[RELEASE_FILES_MAX]; /* an image or files; of a rollback: the version, if any */
     const char *version, *selector, *max_unavailable, *backup;
     int64_t trial_ms, drain_ms, timeout_ms;
     bool skip_drain, allow_quorum_loss, no_wait, yes;
-    const char *image;          /* or NULL */
-    struct session_upload file; /* fd -1: none */
-    struct json *machines;      /* of the selected appliances */
+    const char *image; /* or NULL */
+    struct file files[RELEASE_FILES_MAX];
+    size_t file_count;
+    struct json *nodes;    /* the list of the selected ones */
+    struct json *machines; /* of the selected appliances */
     struct json *object;
     bool maybe_created;
 };
 
 /* ---- the release ---- */
 
-static int take_file(struct session *s, struct upgrade *u, struct err *err)
+static struct file *file_for(struct upgrade *u, const char *architecture)
 {
-    char version[VERSION_TEXT_BYTES];
-    int rc = input_open(u->word, &u->file.fd, &u->file.size_bytes, err);
+    for (struct file *f = u->files; f < u->files + u->file_count; f++)
+        for (size_t i = 0; i < f->claims.architecture_count; i++)
+            if (cstr_eq(f->claims.architectures[i], architecture))
+                return f;
+    return NULL;
+}
+
+static int take_file(struct upgrade *u, const char *path, struct err *err)
+{
+    struct file *f = &u->files[u->file_count];
+    int rc = input_open(path, &f->upload.fd, &f->upload.size_bytes, err);
     if (rc < 0)
         return rc;
-    if (u->file.size_bytes < 0 || u->file.size_bytes > RELEASE_MAX_BYTES)
-        return err_set(err, E_INVALID, "%s: a release is a regular file of at most %d MiB", u->word,
+    f->path = path;
+    u->file_count++;
+    if (f->upload.size_bytes < 0 || f->upload.size_bytes > RELEASE_MAX_BYTES)
+        return err_set(err, E_INVALID, "%s: a release is a regular file of at most %d MiB", path,
                        RELEASE_MAX_BYTES >> 20);
-    if ((rc = release_file_version(u->file.fd, version, err)) < 0)
-        return err_wrap(err, rc, "%s", u->word);
-    if (u->version && !cstr_eq(u->version, version))
-        return err_set(err, E_INVALID, "%s is release %s, not %s", u->word, version, u->version);
-    u->version = arena_strdup(s->arena, version);
-    return u->version ? 0 : err_set(err, E_NOMEM, "out of memory");
+    if ((rc = release_file_read(f->upload.fd, &f->claims, err)) < 0)
+        return err_wrap(err, rc, "%s", path);
+    if (u->version && !cstr_eq(u->version, f->claims.version))
+        return err_set(err, E_INVALID, "%s is release %s, not %s", path, f->claims.version,
+                       u->version);
+    u->version = f->claims.version;
+    for (size_t i = 0; i < f->claims.architecture_count; i++) {
+        const struct file *first = file_for(u, f->claims.architectures[i]);
+        if (first && first != f)
+            return err_set(err, E_INVALID, "%s and %s are both for %s: name one of them",
+                           first->path, path, f->claims.architectures[i]);
+    }
+    return 0;
+}
+
+static int take_files(struct upgrade *u, struct err *err)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < RELEASE_FILES_MAX && u->words[i]; i++)
+        rc = take_file(u, u->words[i], err);
+    return rc;
 }
 
 static int take_release(struct session *s, struct upgrade *u, struct err *err)
 {
-    const char *word = u->word, *slash = strrchr(word, '/');
+    const char *word = u->words[0], *slash = strrchr(word, '/');
     struct release_version parsed;
-    if (file_exists(FILE_HERE, word) || word[0] == '/' || word[0] == '.' || !slash ||
+    if (u->words[1] || file_exists(FILE_HERE, word) || word[0] == '/' || word[0] == '.' || !slash ||
         str_ends(str_of(word), STR(".tar")))
-        return take_file(s, u, err);
+        return take_files(u, err);
     u->image = word;
     if (u->version)
         return 0;
@@ -132,6 +167,7 @@ static int find_machines(struct session *s, struct upgrade *u, struct err *err)
     int rc = session_get(s, path, &nodes, err);
     if (rc < 0 || (rc = session_get(s, MACHINE_API "/nodemachines", &machines, err)) < 0)
         return rc;
+    u->nodes = nodes;
     u->machines = json_new(s->arena, JSON_ARRAY);
     for (const struct json *n = json_first(json_get(nodes, "items")); n; n = n->next) {
         const struct json *machine = list_find(machines, object_name(n));
@@ -152,19 +188,37 @@ static int find_machines(struct session *s, struct upgrade *u, struct err *err)
     return err_set(err, E_NOT_FOUND, "no selected node reports a NodeMachine");
 }
 
-static int upload(struct session *s, const struct upgrade *u, struct err *err)
+static const char *architecture_of(const struct upgrade *u, const struct json *machine)
+{
+    return json_path_cstr(list_find(u->nodes, object_name(machine)),
+                          "status.nodeInfo.architecture");
+}
+
+static int check_files(struct upgrade *u, struct err *err)
+{
+    for (const struct json *m = json_first(u->machines); m && u->file_count; m = m->next)
+        if (!cstr_eq(running_version(m), u->version) && !file_for(u, architecture_of(u, m)))
+            return err_set(err, E_INVALID,
+                           "%s needs the release for the architecture '%s': add that file, or "
+                           "leave the node out with --selector",
+                           object_name(m), architecture_of(u, m));
+    return 0;
+}
+
+static int upload(struct session *s, struct upgrade *u, struct err *err)
 {
     for (const struct json *m = json_first(u->machines); m; m = m->next) {
         const char *node = object_name(m);
+        const struct file *f = file_for(u, architecture_of(u, m));
+        if (!f || cstr_eq(running_version(m), u->version))
+            continue;
         const struct session_request r = {
             .method = "POST",
             .path = session_path(s, "/api/v1/nodes/", node, "/proxy/releases"),
-            .upload = &u->file,
+            .upload = &f->upload,
             .progress = arena_printf(s->arena, "uploading to %s", node)};
-        if (cstr_eq(running_version(m), u->version))
-            continue;
-        const int rc = lseek(u->file.fd, 0, SEEK_SET) < 0 ? err_set_errno(err, "%s", u->word)
-                                                          : session_request(s, &r, NULL, err);
+        const int rc = lseek(f->upload.fd, 0, SEEK_SET) < 0 ? err_set_errno(err, "%s", f->path)
+                                                            : session_request(s, &r, NULL, err);
         if (rc < 0)
             return err_wrap(err, rc, "the upgrade was not started: cannot upload to %s", node);
         progress_note(&s->progress, "%s: uploaded %s", node, u->version);
@@ -270,7 +324,7 @@ static int prepare(struct session *s, struct upgrade *u, const char **ret_replac
     if (rc < 0 || (rc = session_open(s, err)) < 0 || (rc = find_machines(s, u, err)) < 0 ||
         (rc = check_others(s, u, ret_replaced, err)) < 0 ||
         (!u->version && (rc = find_previous_version(u, err)) < 0) ||
-        (rc = make_object(s->arena, u, err)) < 0)
+        (rc = check_files(u, err)) < 0 || (rc = make_object(s->arena, u, err)) < 0)
         return rc;
     const struct session_request dry_run = {
         .method = "POST", .path = UPGRADES "?dryRun=All", .object = u->object};
@@ -294,7 +348,7 @@ static int run(struct session *s, struct upgrade *u, struct err *err)
     rc = terminal_confirm(u->yes, NULL, err, "%u node%s of %s will reboot into %s%s%s.", count,
                           count == 1 ? "" : "s", s->config.server, u->version,
                           replaced ? ", in place of the paused " : "", replaced ? replaced : "");
-    if (rc < 0 || (u->file.fd >= 0 && (rc = upload(s, u, err)) < 0))
+    if (rc < 0 || (rc = upload(s, u, err)) < 0)
         return rc;
     if (replaced) {
         const struct session_request end = {.method = "DELETE",
@@ -311,7 +365,7 @@ static int run(struct session *s, struct upgrade *u, struct err *err)
 
 static int upgrade_main(bool rollback, int argc, char **argv)
 {
-    struct upgrade u = {.rollback = rollback, .trial_ms = -1, .drain_ms = -1, .file.fd = -1};
+    struct upgrade u = {.rollback = rollback, .trial_ms = -1, .drain_ms = -1};
     const char *trial = NULL, *drain = NULL, *timeout = NULL;
     const struct args_option options[] = {{"--selector", &u.selector},
                                           {"-l", &u.selector},
@@ -328,21 +382,23 @@ static int upgrade_main(bool rollback, int argc, char **argv)
                                            {"--yes", &u.yes},
                                            {"-y", &u.yes},
                                            {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &u.word, .max_words = 1};
+    struct args args = {.options = options,
+                        .switches = switches,
+                        .ret_words = u.words,
+                        .max_words = rollback ? 1 : RELEASE_FILES_MAX};
     struct session s;
     struct err err = {0};
     if (!session_parse(&s, argc, argv, &args) || !args_duration("--trial", trial, &u.trial_ms) ||
         !args_duration("--drain-timeout", drain, &u.drain_ms) ||
         !args_duration("--timeout", timeout, &u.timeout_ms))
         return 2;
-    if (!rollback && !u.word)
+    if (!rollback && !u.words[0])
         return args_error("upgrade start requires a RELEASE: a file, or an image in a registry");
     if (rollback)
-        u.version = u.word;
+        u.version = u.words[0];
     const int rc = run(&s, &u, &err);
-    if (u.file.fd >= 0)
-        close(u.file.fd);
+    for (size_t i = 0; i < u.file_count; i++)
+        close(u.files[i].upload.fd);
     return session_finish(&s, rc, &err);
 }
 

@@ -66,10 +66,11 @@ static inline unsigned json_lane_bits(json_lane v)
 #else
 static inline unsigned json_lane_bits(json_lane v)
 {
-    unsigned bits = 0;
-    for (unsigned i = 0; i < sizeof v; i++)
-        bits |= (unsigned)(v[i] & 1) << i;
-    return bits;
+    typedef uint64_t halves __attribute__((vector_size(16)));
+    /* Each byte keeps the bit of its place, and the product sums them in its top byte. */
+    const halves bits = (halves)v & 0x8040201008040201;
+    const uint64_t ones = 0x0101010101010101;
+    return (unsigned)(bits[0] * ones >> 56 | bits[1] * ones >> 56 << 8);
 }
 #endif
 

@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "base/arch.h"
 #include "base/str_buffer.h"
 #include "codec/json.h"
 #include "image/image_role.h"
@@ -189,7 +190,7 @@ int archive_each(int dir_fd, int (*found)(void *ctx, const struct archive_image 
             err_set(err, E_NOT_FOUND, "not an image archive: neither index.json nor manifest.json is in it");
     }
     if (rc == 0 && a->count == 0)
-        rc = err_set(err, E_NOT_FOUND, "the archive contains no image for linux/amd64");
+        rc = err_set(err, E_NOT_FOUND, "the archive contains no image for linux/" ARCH_NAME);
     arena_done(&a->paths);
     buf_done(&a->config);
     mem_free(a);

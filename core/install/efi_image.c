@@ -1,9 +1,10 @@
 /* See efi_image.h. */
 #include "install/efi_image.h"
 
+#include "base/arch.h"
 #include "codec/little_endian.h"
 
-enum { HEADER_OFFSET_AT = 0x3c, MACHINE_X86_64 = 0x8664 };
+enum { HEADER_OFFSET_AT = 0x3c };
 enum { /* offsets from the PE signature */
        MACHINE_AT = 4,
        SECTION_COUNT_AT = 6,
@@ -36,8 +37,8 @@ int efi_image_parse(struct str file, struct efi_image *ret_image, struct err *er
     if (!str_starts(file, STR("MZ")) || !has(file, header, HEADER_MIN_BYTES) ||
         memcmp(p + header, "PE\0\0", 4) != 0)
         return err_set(err, E_SYNTAX, "it is not an EFI program");
-    if (le_get(p + header + MACHINE_AT, 2) != MACHINE_X86_64)
-        return err_set(err, E_UNSUPPORTED, "it is not a program for x86-64");
+    if (le_get(p + header + MACHINE_AT, 2) != ARCH_PE_MACHINE)
+        return err_set(err, E_UNSUPPORTED, "it is not a program for " ARCH_NAME);
     uint64_t at = header + OPTIONAL_AT + le_get(p + header + OPTIONAL_SIZE_AT, 2);
     for (uint64_t left = le_get(p + header + SECTION_COUNT_AT, 2); left; left--) {
         if (!has(file, at, SECTION_BYTES) ||

@@ -11,7 +11,7 @@ struct efi_image {
     struct str version; /* its VERSION_ID, within the file */
 };
 
-/* -E_SYNTAX: not an EFI program, or truncated. -E_UNSUPPORTED: not for x86-64. */
+/* -E_SYNTAX: not an EFI program, or truncated. -E_UNSUPPORTED: for another architecture. */
 int efi_image_parse(struct str file, struct efi_image *ret_image, struct err *err) MUST_CHECK;
 
 #endif

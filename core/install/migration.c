@@ -1,6 +1,7 @@
 /* See migration.h. */
 #include "install/migration.h"
 
+#include "base/arch.h"
 #include "base/str_buffer.h"
 #include "config/config.h"
 #include "install/efi_image.h"
@@ -8,7 +9,7 @@
 #include "port/disk_layout.h"
 
 #define OLD_VERSION   "0.1.0"
-#define DEFAULT_PATH  "EFI/BOOT/BOOTX64.EFI"
+#define DEFAULT_PATH  "EFI/BOOT/" ARCH_EFI_LOADER
 #define SLOT_DIR      "EFI/Linux"
 #define FALLBACK_NAME "keelson-" OLD_VERSION ".efi"
 #define TRIAL_NAME    "keelson-1-%s+1.efi"

@@ -97,7 +97,7 @@ const struct seccomp_profile *oci_read_seccomp(struct oci_reader *r, const struc
     if (r->rc < 0)
         return NULL;
     p->otherwise = read_verdict(r, profile, where, "defaultAction", "defaultErrnoRet");
-    p->architectures = 1u << SECCOMP_X86_64 |
+    p->architectures = 1u << SECCOMP_NATIVE |
                        oci_choices(r, profile, where, "architectures", oci_seccomp_architectures);
     p->flags = json_absent(json_get(profile, "flags"))
                    ? 1u << SECCOMP_SPEC_ALLOW

@@ -2,12 +2,14 @@
 #ifndef PORT_DISK_LAYOUT_H
 #define PORT_DISK_LAYOUT_H
 
+#include "base/arch.h"
+
 #define PARTITION_ESP   "KEELSON-ESP"
 #define PARTITION_STATE "KEELSON-STATE"
 #define PARTITION_BOOT  "KEELSON-BOOT"
 
 /* With 512-byte sectors. */
-enum { DISK_MIN_MIB = 512, DISK_ESP_MIB = 34, DISK_BOOT_MIB = 64 };
+enum { DISK_MIN_MIB = 512, DISK_ESP_MIB = ARCH_IS_ARM64 ? 80 : 34, DISK_BOOT_MIB = 64 };
 
 /* Only disks with such sectors have KEELSON-BOOT: systemd-boot 257 cannot read the partition table
  * of others. Their ESP is large enough for both slots, because FAT32 has a minimum of clusters. */

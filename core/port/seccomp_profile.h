@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/arch.h"
+
 enum seccomp_action {
     SECCOMP_ALLOW,
     SECCOMP_ERRNO,
@@ -27,9 +29,17 @@ enum seccomp_operator {
     SECCOMP_GE,
     SECCOMP_MASKED_EQ
 };
-/* Those whose programs an x86-64 kernel runs. */
-enum seccomp_architecture { SECCOMP_X86_64, SECCOMP_X86, SECCOMP_X32, SECCOMP_ARCHITECTURES };
-enum { SECCOMP_NATIVE = SECCOMP_X86_64 };
+enum seccomp_architecture {
+    SECCOMP_X86_64,
+    SECCOMP_X86,
+    SECCOMP_X32,
+    SECCOMP_AARCH64,
+    SECCOMP_ARM,
+    SECCOMP_ARCHITECTURES
+};
+/* This program's, and that of the 32-bit programs which its kernel also runs. */
+#define SECCOMP_NATIVE (ARCH_IS_ARM64 ? SECCOMP_AARCH64 : SECCOMP_X86_64)
+#define SECCOMP_COMPAT (ARCH_IS_ARM64 ? SECCOMP_ARM : SECCOMP_X86)
 enum seccomp_flag { SECCOMP_TSYNC, SECCOMP_LOG_ALL, SECCOMP_SPEC_ALLOW, SECCOMP_WAIT_KILLABLE };
 enum { SECCOMP_ARGUMENTS = 6 };
 

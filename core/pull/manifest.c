@@ -1,6 +1,7 @@
 /* See manifest.h. */
 #include "pull/manifest.h"
 
+#include "base/arch.h"
 #include "base/str_buffer.h"
 #include "codec/json.h"
 
@@ -32,7 +33,7 @@ static int take_descriptor(const struct json *d, char digest[PULL_DIGEST_BYTES],
 
 bool pull_platform_is_here(const char *os, const char *architecture)
 {
-    static const char *const names[] = {"amd64", "x86_64", "x86-64"};
+    static const char *const names[] = {ARCH_IMAGE_NAMES};
     bool here = false;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         here |= str_eq_nocase(str_of(architecture), str_of(names[i]));
@@ -42,6 +43,7 @@ bool pull_platform_is_here(const char *os, const char *architecture)
 /* The entry for this kind of machine; one without platform serves when there is nothing better. */
 static int take_index(const struct json *list, struct pull_manifest *m, struct err *err)
 {
+    static const char *const variants[] = {ARCH_IMAGE_VARIANTS, NULL};
     const struct json *best = NULL;
     for (const struct json *d = json_first(list); d; d = d->next) {
         const struct json *p = json_get(d, "platform");
@@ -50,7 +52,7 @@ static int take_index(const struct json *list, struct pull_manifest *m, struct e
             continue;
         bool here = pull_platform_is_here(json_path_cstr(p, "os"), json_path_cstr(p, "architecture"));
         struct str variant = json_path_str(p, "variant");
-        if (here && (!variant.n || str_is(variant, "v1"))) {
+        if (here && (!variant.n || one_of(variant, variants))) {
             best = d;
             break;
         }
@@ -58,7 +60,7 @@ static int take_index(const struct json *list, struct pull_manifest *m, struct e
             best = d;
     }
     if (!best)
-        return err_set(err, E_NOT_FOUND, "no matching manifest for linux/amd64 in the manifest list entries");
+        return err_set(err, E_NOT_FOUND, "no matching manifest for linux/" ARCH_NAME " in the manifest list entries");
     m->is_index = true;
     return take_descriptor(best, m->digest, &m->size_bytes, "an entry of the index", err);
 }
@@ -133,8 +135,8 @@ int pull_config_parse(struct str text, struct pull_manifest *m, struct err *err)
     if (rc < 0)
         return err_wrap(err, rc, "image configuration");
     const char *os = json_path_cstr(o, "os"), *architecture = json_path_cstr(o, "architecture");
-    if (!pull_platform_is_here(os[0] ? os : "linux", architecture[0] ? architecture : "amd64"))
-        return err_set(err, E_UNSUPPORTED, "the image is for %.40s/%.40s, but this node is linux/amd64", os, architecture);
+    if (!pull_platform_is_here(os[0] ? os : "linux", architecture[0] ? architecture : ARCH_NAME))
+        return err_set(err, E_UNSUPPORTED, "the image is for %.40s/%.40s, but this node is linux/" ARCH_NAME, os, architecture);
     const struct json *ids = json_path(o, "rootfs.diff_ids");
     if (json_count(ids) != m->layer_count)
         return err_set(err, E_SYNTAX, "image configuration: %u diff_ids for %zu layers", json_count(ids), m->layer_count);

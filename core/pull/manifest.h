@@ -26,12 +26,12 @@ struct pull_manifest {
 };
 
 /* media_type: of the Content-Type header, or empty. -E_SYNTAX, -E_UNSUPPORTED (old schema, other
- * artifact), -E_NOT_FOUND (no linux/amd64 in the index), -E_LIMIT. */
+ * artifact), -E_NOT_FOUND (nothing for this platform in the index), -E_LIMIT. */
 int pull_manifest_parse(struct str text, struct str media_type, struct pull_manifest *ret_manifest,
                         struct err *err) MUST_CHECK;
 /* Fills diff_id of each layer. -E_SYNTAX when the numbers do not agree. */
 int pull_config_parse(struct str text, struct pull_manifest *m, struct err *err) MUST_CHECK;
-/* Is this linux on what is called amd64, x86_64 or x86-64? Nothing said is no answer: false. */
+/* Is this linux on this architecture, by any of its names? Nothing said is no answer: false. */
 bool pull_platform_is_here(const char *os, const char *architecture);
 
 #endif

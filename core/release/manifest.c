@@ -125,9 +125,8 @@ int release_manifest_check(const struct release_manifest *m, const char *running
                            int64_t stored_format, struct err *err)
 {
     struct release_version own, target, oldest;
-    if (!cstr_eq(m->architecture, RELEASE_ARCHITECTURE))
-        return err_set(err, E_INVALID,
-                       "it is for the architecture %s, and this node is " RELEASE_ARCHITECTURE,
+    if (!cstr_eq(m->architecture, ARCH_NAME))
+        return err_set(err, E_INVALID, "it is for the architecture %s, and this node is " ARCH_NAME,
                        m->architecture);
     int rc = release_version_parse(str_of(running), &own, err);
     if (rc < 0)

@@ -14,6 +14,7 @@
 #ifndef RELEASE_MANIFEST_H
 #define RELEASE_MANIFEST_H
 
+#include "base/arch.h"
 #include "codec/json.h"
 #include "port/crypto.h"
 #include "release/version.h"
@@ -24,11 +25,13 @@
 #define RELEASE_SYSTEM_FILE    "system.img"
 /* Followed by the version: the name of an uploaded release in the image store. */
 #define RELEASE_IMAGE_PREFIX "localhost/keelson-release:"
-#define RELEASE_ARCHITECTURE "amd64"
 
 enum {
     RELEASE_MAX_BYTES = 512 << 20, /* of the archive or the layer */
-    RELEASE_KERNEL_MAX_BYTES = 30 << 20,
+    RELEASE_KERNEL_AMD64_MAX_BYTES = 30 << 20,
+    RELEASE_KERNEL_ARM64_MAX_BYTES = 60 << 20, /* its kernel is not compressed */
+    RELEASE_KERNEL_MAX_BYTES =
+        ARCH_IS_ARM64 ? RELEASE_KERNEL_ARM64_MAX_BYTES : RELEASE_KERNEL_AMD64_MAX_BYTES,
     RELEASE_SYSTEM_MAX_BYTES = 480 << 20,
     RELEASE_MANIFEST_MAX_BYTES = 64 << 10,
     RELEASE_SYSTEM_NAME_BYTES = 17,

@@ -65,7 +65,7 @@ static int record_running(const struct slots *s, struct err *err)
 {
     CLEANUP_BUF struct buf text;
     struct release_manifest m = {.upgrades_from = "0.0.0",
-                                 .architecture = RELEASE_ARCHITECTURE,
+                                 .architecture = ARCH_NAME,
                                  .reads_min = RELEASE_FORMAT_READS_MIN,
                                  .reads_max = RELEASE_FORMAT_READS_MAX,
                                  .writes = RELEASE_FORMAT_WRITES};

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/arch.h"
+
 static const uint32_t table[256] = {
     0x00000000, 0xf26b8303, 0xe13b70f7, 0x1350f3f4, 0xc79a971f, 0x35f1141c, 0x26a1e7e8, 0xd4ca64eb,
     0x8ad958cf, 0x78b2dbcc, 0x6be22838, 0x9989ab3b, 0x4d43cfd0, 0xbf284cd3, 0xac78bf27, 0x5e133c24,
@@ -60,26 +62,23 @@ __attribute__((target("sse4.2"))) static uint32_t crc_fast(uint32_t crc, const u
         crc = __builtin_ia32_crc32qi(crc, *p++);
     return crc;
 }
-
-static int have_fast(void)
-{
-    return __builtin_cpu_supports("sse4.2");
-}
 #else
-static uint32_t crc_fast(uint32_t crc, const unsigned char *p, size_t n)
+__attribute__((target("+crc"))) static uint32_t crc_fast(uint32_t crc, const unsigned char *p, size_t n)
 {
-    return crc_table(crc, p, n);
-}
-
-static int have_fast(void)
-{
-    return 0;
+    for (; n >= 8; n -= 8, p += 8) {
+        uint64_t word;
+        memcpy(&word, p, 8);
+        crc = __builtin_aarch64_crc32cx(crc, word);
+    }
+    while (n--)
+        crc = __builtin_aarch64_crc32cb(crc, *p++);
+    return crc;
 }
 #endif
 
 uint32_t crc32c(uint32_t crc, const void *p, size_t n)
 {
-    return ~(have_fast() ? crc_fast(~crc, p, n) : crc_table(~crc, p, n));
+    return ~(arch_has_crc32c() ? crc_fast(~crc, p, n) : crc_table(~crc, p, n));
 }
 
 uint32_t crc32c_portable(uint32_t crc, const void *p, size_t n)

@@ -138,7 +138,7 @@ static int drop_rights(struct err *err)
         "syslog",        NULL};
     const struct seccomp_rule rule = {.names = denied, .verdict = {SECCOMP_ERRNO, EPERM}};
     const struct seccomp_profile less = {
-        .architectures = 1u << SECCOMP_X86_64, .rules = &rule, .rule_count = 1};
+        .architectures = 1u << SECCOMP_NATIVE, .rules = &rule, .rule_count = 1};
     const uint64_t kept = CAPS_BIT(caps_number(STR("NET_ADMIN"))) |
                           CAPS_BIT(caps_number(STR("NET_RAW"))) |
                           CAPS_BIT(caps_number(STR("SYS_ADMIN")));

@@ -76,6 +76,24 @@ static struct str find_value(struct str text, const char *key, char separator)
     return STR("");
 }
 
+/* On arm64 the kernel gives only the numbers of the CPU's designer and of the part. */
+static struct str cpu_model(struct arena *a, struct str cpuinfo)
+{
+    static const char arm_parts[] = "0xd03:Cortex-A53\n0xd05:Cortex-A55\n0xd07:Cortex-A57\n"
+                                    "0xd08:Cortex-A72\n0xd09:Cortex-A73\n0xd0b:Cortex-A76\n"
+                                    "0xd0c:Neoverse-N1\n0xd40:Neoverse-V1\n0xd49:Neoverse-N2\n"
+                                    "0xd4f:Neoverse-V2";
+    const struct str implementer = find_value(cpuinfo, "CPU implementer", ':');
+    const struct str number = find_value(cpuinfo, "CPU part", ':');
+    const char *part = arena_strndup(a, number.p, number.n);
+    if (!implementer.n || !part)
+        return find_value(cpuinfo, "model name", ':');
+    const struct str name = find_value(str_of(arm_parts), part, ':');
+    if (name.n && str_is(implementer, "0x41"))
+        return name;
+    return str_of(arena_printf(a, "implementer " STR_FMT ", part %s", STR_ARG(implementer), part));
+}
+
 static struct json *describe_cpu(struct arena *a, const char *root)
 {
     struct json *cpu = json_new(a, JSON_OBJECT);
@@ -87,7 +105,7 @@ static struct json *describe_cpu(struct arena *a, const char *root)
         cores += str_is(str_make(siblings, strcspn(siblings, ",-")), sysfs_name(*dir) + 3);
     }
     json_set_i64(a, cpu, "cores", cores);
-    put_text(a, cpu, "model", find_value(sysfs_bytes(a, root, "proc/cpuinfo"), "model name", ':'));
+    put_text(a, cpu, "model", cpu_model(a, sysfs_bytes(a, root, "proc/cpuinfo")));
     json_set_i64(a, cpu, "threads", threads);
     return cpu;
 }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "base/arch.h"
 #include "base/buf.h"
 #include "base/str_buffer.h"
 #include "codec/little_endian.h"
@@ -14,7 +15,7 @@
 #define VARIABLES "/run/keelson-install/efivars"
 #define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 #define TITLE     "Keelson"
-#define LOADER    "\\EFI\\BOOT\\BOOTX64.EFI"
+#define LOADER    "\\EFI\\BOOT\\" ARCH_EFI_LOADER
 
 enum { ARENA_BYTES = 4 << 20, VARIABLE_BYTES = 4096, ENTRIES_MAX = 256, NAME_BYTES = 64 };
 enum { ATTRIBUTE_BYTES = 4, PERSISTENT_AND_ACCESSIBLE = 7, OPTION_ACTIVE = 1, TITLE_AT = 6 };

@@ -1,11 +1,11 @@
 /* See guest_disks.h. The registers are those of Serial ATA AHCI 1.3.1, chapter 3. */
 #include "drivers/install/guest_disks.h"
 
-#include <cpuid.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/arch.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
@@ -16,11 +16,21 @@
 enum { ARENA_BYTES = 8 << 20, CPUID_HYPERVISOR_BIT = 31, PAGE_BYTES = 4096 };
 enum { PORTS_IMPLEMENTED = 0x0c, PORT_STATUS = 0x128, PORT_BYTES = 0x80, DEVICE_DETECTED = 0xf };
 
-static bool is_guest(void)
+#if defined(__x86_64__)
+#include <cpuid.h>
+
+static bool may_be_guest(void)
 {
     unsigned eax, ebx, ecx, edx;
     return __get_cpuid(1, &eax, &ebx, &ecx, &edx) && (ecx >> CPUID_HYPERVISOR_BIT);
 }
+#else
+/* An arm64 CPU does not tell. */
+static bool may_be_guest(void)
+{
+    return true;
+}
+#endif
 
 static const char *below(struct arena *a, const char *dir, const char *name)
 {
@@ -29,10 +39,11 @@ static const char *below(struct arena *a, const char *dir, const char *name)
 }
 
 /* Many virtual machines have an AHCI controller that nothing is attached to, and its driver takes
- * longer to find that out than all the rest. */
+ * longer to find that out than all the rest. On arm64, reading a device that is off can be fatal.
+ */
 static bool is_empty_ahci(struct arena *a, const char *dir)
 {
-    int fd = cstr_eq(sysfs_text(a, dir, "class"), PCI_CLASS_AHCI)
+    int fd = !ARCH_IS_ARM64 && cstr_eq(sysfs_text(a, dir, "class"), PCI_CLASS_AHCI)
                  ? open(below(a, dir, "resource5"), O_RDONLY | O_CLOEXEC)
                  : -1;
     if (fd < 0)
@@ -62,7 +73,7 @@ int guest_disks_load_drivers(struct err *err)
     CLEANUP_ARENA struct arena a;
     int rc = 0;
     arena_init(&a, ARENA_BYTES);
-    if (!is_guest())
+    if (!may_be_guest())
         return 0;
     for (const char *const *dir = sysfs_list(&a, "/sys/bus/pci/devices/*"); *dir && rc == 0; dir++)
         if (str_starts(str_of(sysfs_text(&a, *dir, "class")), STR(PCI_CLASS_STORAGE)) &&

@@ -11,8 +11,9 @@
 
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/seccomp_calls.h"
+#include "kernel-glue/abi/syscall_table.h"
 
-enum { CALLS = 512, X32_BIT = 0x40000000, NAMESPACE_FLAGS = 0x7E020000, VSOCK = 40, PART_BYTES = 16 * 1024 };
+enum { NAMESPACE_FLAGS = 0x7E020000, VSOCK = 40, PART_BYTES = 16 * 1024 };
 
 static void put(struct buf *out, uint16_t code, uint8_t jt, uint8_t jf, uint32_t k)
 {
@@ -34,29 +35,29 @@ static const uint32_t deny = SECCOMP_RET_ERRNO | EPERM;
 static const uint32_t missing = SECCOMP_RET_ERRNO | ENOSYS;
 
 /* Before the table: calls whose first argument decides. Leaves the number loaded. */
-static void put_head(struct buf *out, const struct seccomp_table *t, bool admin)
+static void put_head(struct buf *out, enum seccomp_architecture arch, bool admin)
 {
     static const uint32_t personalities[] = {0, 8, 0x20000, 0x20008, 0xffffffff};
     enum { COUNT = sizeof personalities / sizeof personalities[0] };
     size_t first = offsetof(struct seccomp_data, args);
     load(out, offsetof(struct seccomp_data, nr));
-    put(out, BPF_JMP | BPF_JGE | BPF_K, 0, 1, X32_BIT);
+    put(out, BPF_JMP | BPF_JGE | BPF_K, 0, 1, SYSCALL_X32_BIT);
     ret(out, missing);
     if (!admin) {
-        put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 1, (uint32_t)t->clone3);
+        put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 1, (uint32_t)syscall_index(STR("clone3"), arch));
         ret(out, missing);
-        put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 4, (uint32_t)t->clone);
+        put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 4, (uint32_t)syscall_index(STR("clone"), arch));
         load(out, first);
         put(out, BPF_JMP | BPF_JSET | BPF_K, 0, 1, NAMESPACE_FLAGS);
         ret(out, deny);
         ret(out, SECCOMP_RET_ALLOW);
     }
-    put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 4, (uint32_t)t->socket);
+    put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 4, (uint32_t)syscall_index(STR("socket"), arch));
     load(out, first);
     put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 1, VSOCK);
     ret(out, deny);
     ret(out, SECCOMP_RET_ALLOW);
-    put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 3 + COUNT, (uint32_t)t->personality);
+    put(out, BPF_JMP | BPF_JEQ | BPF_K, 0, 3 + COUNT, (uint32_t)syscall_index(STR("personality"), arch));
     load(out, first);
     for (int i = 0; i < COUNT; i++)
         put(out, BPF_JMP | BPF_JEQ | BPF_K, (uint8_t)(COUNT - i), 0, personalities[i]);
@@ -64,40 +65,48 @@ static void put_head(struct buf *out, const struct seccomp_table *t, bool admin)
     ret(out, SECCOMP_RET_ALLOW);
 }
 
-static void put_ranges(struct buf *out, const bool allowed[CALLS])
+/* Numbers below a range that no earlier range has matched get `otherwise`. */
+static void put_ranges(struct buf *out, enum seccomp_architecture arch, const bool *allowed, unsigned from, unsigned end,
+                       uint32_t otherwise)
 {
-    for (uint32_t at = 0; at < CALLS; at++) {
-        uint32_t first = at;
+    for (unsigned at = from; at < end; at++) {
+        unsigned first = at;
         if (!allowed[at])
             continue;
-        while (at + 1 < CALLS && allowed[at + 1])
+        while (at + 1 < end && allowed[at + 1])
             at++;
-        put(out, BPF_JMP | BPF_JGT | BPF_K, 3, 0, at);
-        put(out, BPF_JMP | BPF_JGE | BPF_K, 0, 1, first);
+        put(out, BPF_JMP | BPF_JGT | BPF_K, 3, 0, syscall_number(at, arch));
+        put(out, BPF_JMP | BPF_JGE | BPF_K, 0, 1, syscall_number(first, arch));
         ret(out, SECCOMP_RET_ALLOW);
-        ret(out, deny);
+        ret(out, otherwise);
     }
-    /* Newer than this table: programs fall back when told that the kernel lacks it. */
-    put(out, BPF_JMP | BPF_JGE | BPF_K, 0, 1, NR_removexattrat + 1);
-    ret(out, missing);
-    ret(out, deny);
+}
+
+static void allow(const char *names, enum seccomp_architecture arch, bool allowed[SYSCALL_INDEXES])
+{
+    for (struct str rest = str_of(names), name; str_split(&rest, ' ', &name);) {
+        const int index = syscall_index(name, arch);
+        if (index >= 0)
+            allowed[index] = true;
+    }
 }
 
 /* One architecture's part; others pass it by. */
-static int put_part(struct buf *out, const struct seccomp_table *t, uint64_t capabilities)
+static int put_part(struct buf *out, enum seccomp_architecture arch, uint64_t capabilities)
 {
     struct buf part CLEANUP_BUF;
-    bool allowed[CALLS] = {false}, admin = capabilities & CAPS_BIT(CAP_ADMIN);
+    bool allowed[SYSCALL_INDEXES] = {false}, admin = capabilities & CAPS_BIT(CAP_SYS_ADMIN);
     buf_init(&part, PART_BYTES);
-    for (size_t i = 0; i < t->always_count; i++)
-        allowed[t->always[i]] = true;
-    for (size_t i = 0; i < t->with_count; i++)
-        if (capabilities & CAPS_BIT(t->with[i].capability))
-            allowed[t->with[i].call] = true;
-    allowed[t->clone] = admin;
-    put_head(&part, t, admin);
-    put_ranges(&part, allowed);
-    put(out, BPF_JMP | BPF_JEQ | BPF_K, 1, 0, t->architecture);
+    allow(seccomp_always, arch, allowed);
+    for (size_t i = 0; i < sizeof seccomp_with_capability / sizeof seccomp_with_capability[0]; i++)
+        if (capabilities & CAPS_BIT(seccomp_with_capability[i].capability))
+            allow(seccomp_with_capability[i].names, arch, allowed);
+    put_head(&part, arch, admin);
+    put_ranges(&part, arch, allowed, 0, SYSCALL_OWN_FIRST, deny);
+    /* Newer than all allowed calls: programs fall back when told that the kernel lacks it. */
+    put_ranges(&part, arch, allowed, SYSCALL_OWN_FIRST, SYSCALL_INDEXES, missing);
+    ret(&part, missing);
+    put(out, BPF_JMP | BPF_JEQ | BPF_K, 1, 0, syscall_audit_architecture(arch));
     put(out, BPF_JMP | BPF_JA, 0, 0, (uint32_t)(buf_len(&part) / sizeof(struct sock_filter)));
     buf_append_str(out, buf_str(&part));
     return part.failed || out->failed ? -E_NOMEM : 0;
@@ -106,9 +115,9 @@ static int put_part(struct buf *out, const struct seccomp_table *t, uint64_t cap
 int seccomp_default_filter(uint64_t capabilities, struct buf *out)
 {
     load(out, offsetof(struct seccomp_data, arch));
-    int rc = put_part(out, &seccomp_x86_64, capabilities);
+    int rc = put_part(out, SECCOMP_NATIVE, capabilities);
     if (rc == 0)
-        rc = put_part(out, &seccomp_i386, capabilities);
+        rc = put_part(out, SECCOMP_COMPAT, capabilities);
     ret(out, missing);
     return out->failed ? -E_NOMEM : rc;
 }

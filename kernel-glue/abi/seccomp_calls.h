@@ -1,103 +1,83 @@
-/* Tables of system calls for seccomp.c, one for each architecture that the machine's kernel runs. */
+/* What the default filter of seccomp.c allows, as names that each end with a space. An architecture
+ * gets those that it has. */
 #ifndef KERNEL_GLUE_ABI_SECCOMP_CALLS_H
 #define KERNEL_GLUE_ABI_SECCOMP_CALLS_H
 
-#include <stddef.h>
-#include <stdint.h>
+#include <linux/capability.h>
 
-struct seccomp_with {
-    short capability, call;
+static const char seccomp_always[] =
+    "accept accept4 access adjtimex alarm arch_prctl bind brk cachestat capget capset chdir "
+    "chmod chown clock_adjtime clock_getres clock_gettime clock_nanosleep close close_range "
+    "connect copy_file_range creat dup dup2 dup3 epoll_create epoll_create1 epoll_ctl "
+    "epoll_ctl_old epoll_pwait epoll_pwait2 epoll_wait epoll_wait_old eventfd eventfd2 execve "
+    "execveat exit exit_group faccessat faccessat2 fadvise64 fallocate fanotify_mark fchdir "
+    "fchmod fchmodat fchmodat2 fchown fchownat fcntl fdatasync fgetxattr flistxattr flock "
+    "fork fremovexattr fsetxattr fstat fstatfs fsync ftruncate futex futex_requeue futex_wait "
+    "futex_waitv futex_wake futimesat get_robust_list get_thread_area getcpu getcwd getdents "
+    "getdents64 getegid geteuid getgid getgroups getitimer getpeername getpgid getpgrp getpid "
+    "getppid getpriority getrandom getresgid getresuid getrlimit getrusage getsid getsockname "
+    "getsockopt gettid gettimeofday getuid getxattr getxattrat inotify_add_watch inotify_init "
+    "inotify_init1 inotify_rm_watch io_cancel io_destroy io_getevents io_pgetevents io_setup "
+    "io_submit ioctl ioprio_get ioprio_set kill landlock_add_rule landlock_create_ruleset "
+    "landlock_restrict_self lchown lgetxattr link linkat listen listxattr listxattrat "
+    "llistxattr lremovexattr lseek lsetxattr lstat madvise map_shadow_stack membarrier "
+    "memfd_create memfd_secret mincore mkdir mkdirat mknod mknodat mlock mlock2 mlockall mmap "
+    "modify_ldt mprotect mq_getsetattr mq_notify mq_open mq_timedreceive mq_timedsend "
+    "mq_unlink mremap mseal msgctl msgget msgrcv msgsnd msync munlock munlockall munmap "
+    "name_to_handle_at nanosleep newfstatat open openat openat2 pause pidfd_open "
+    "pidfd_send_signal pipe pipe2 pkey_alloc pkey_free pkey_mprotect poll ppoll prctl pread64 "
+    "preadv preadv2 prlimit64 process_mrelease process_vm_readv process_vm_writev pselect6 "
+    "ptrace pwrite64 pwritev pwritev2 read readahead readlink readlinkat readv recvfrom "
+    "recvmmsg recvmsg remap_file_pages removexattr removexattrat rename renameat renameat2 "
+    "restart_syscall rmdir rseq rt_sigaction rt_sigpending rt_sigprocmask rt_sigqueueinfo "
+    "rt_sigreturn rt_sigsuspend rt_sigtimedwait rt_tgsigqueueinfo sched_get_priority_max "
+    "sched_get_priority_min sched_getaffinity sched_getattr sched_getparam sched_getscheduler "
+    "sched_rr_get_interval sched_setaffinity sched_setattr sched_setparam sched_setscheduler "
+    "sched_yield seccomp select semctl semget semop semtimedop sendfile sendmmsg sendmsg "
+    "sendto set_robust_list set_thread_area set_tid_address setfsgid setfsuid setgid "
+    "setgroups setitimer setpgid setpriority setregid setresgid setresuid setreuid setrlimit "
+    "setsid setsockopt setuid setxattr setxattrat shmat shmctl shmdt shmget shutdown "
+    "sigaltstack signalfd signalfd4 socketpair splice stat statfs statx symlink symlinkat "
+    "sync sync_file_range syncfs sysinfo tee tgkill time timer_create timer_delete "
+    "timer_getoverrun timer_gettime timer_settime timerfd_create timerfd_gettime "
+    "timerfd_settime times tkill truncate umask uname unlink unlinkat utime utimensat utimes "
+    "vfork vmsplice wait4 waitid write writev "
+    /* 32-bit programs: older forms, and newer ones with 64-bit times and sizes */
+    "_llseek _newselect chown32 clock_adjtime64 clock_getres_time64 clock_gettime64 "
+    "clock_nanosleep_time64 fadvise64_64 fchown32 fcntl64 fstat64 fstatat64 fstatfs64 "
+    "ftruncate64 futex_time64 getegid32 geteuid32 getgid32 getgroups32 getresgid32 "
+    "getresuid32 getuid32 io_pgetevents_time64 ipc lchown32 lstat64 mmap2 "
+    "mq_timedreceive_time64 mq_timedsend_time64 nice oldfstat oldlstat oldolduname oldstat "
+    "olduname ppoll_time64 pselect6_time64 readdir recvmmsg_time64 rt_sigtimedwait_time64 "
+    "sched_rr_get_interval_time64 semtimedop_time64 sendfile64 setfsgid32 setfsuid32 setgid32 "
+    "setgroups32 setregid32 setresgid32 setresuid32 setreuid32 setuid32 sgetmask sigaction "
+    "signal sigpending sigprocmask sigreturn sigsuspend socketcall ssetmask stat64 statfs64 "
+    "timer_gettime64 timer_settime64 timerfd_gettime64 timerfd_settime64 truncate64 "
+    "ugetrlimit utimensat_time64 waitpid "
+    /* 32-bit arm */
+    "arm_fadvise64_64 arm_sync_file_range breakpoint cacheflush recv send set_tls ";
+
+static const struct {
+    int capability;
+    const char *names;
+} seccomp_with_capability[] = {
+    {CAP_DAC_READ_SEARCH, "open_by_handle_at "},
+    {CAP_SYS_ADMIN,
+     "bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick listmount lookup_dcookie "
+     "mount mount_setattr move_mount open_tree perf_event_open quotactl quotactl_fd "
+     "setdomainname sethostname setns statmount syslog umount umount2 unshare "},
+    {CAP_SYS_BOOT, "reboot "},
+    {CAP_SYS_CHROOT, "chroot "},
+    {CAP_SYS_MODULE, "delete_module finit_module init_module "},
+    {CAP_SYS_PACCT, "acct "},
+    {CAP_SYS_PTRACE, "kcmp pidfd_getfd process_madvise "},
+    {CAP_SYS_RAWIO, "ioperm iopl "},
+    {CAP_SYS_TIME, "adjtimex clock_settime clock_settime64 settimeofday stime "},
+    {CAP_SYS_TTY_CONFIG, "vhangup "},
+    {CAP_SYS_NICE, "get_mempolicy mbind set_mempolicy set_mempolicy_home_node "},
+    {CAP_SYSLOG, "syslog "},
+    {CAP_BPF, "bpf "},
+    {CAP_PERFMON, "perf_event_open "},
 };
-
-struct seccomp_table {
-    uint32_t architecture; /* AUDIT_ARCH_* */
-    const short *always;
-    size_t always_count;
-    const struct seccomp_with *with; /* allowed to containers that have the capability */
-    size_t with_count;
-    short clone, clone3, socket, personality; /* whose arguments count */
-};
-extern const struct seccomp_table seccomp_x86_64, seccomp_i386;
-
-enum { CAP_DAC_READ = 2, CAP_MODULE = 16, CAP_RAWIO = 17, CAP_CHROOT = 18, CAP_PTRACE = 19, CAP_PACCT = 20,
-       CAP_ADMIN = 21, CAP_BOOT = 22, CAP_NICE = 23, CAP_TIME = 25, CAP_TTY = 26, CAP_LOG = 34,
-       CAP_PERF = 38, CAP_EBPF = 39 };
-
-/* Newer than some headers; from 424 on a call has one number on all architectures. */
-enum { NR_quotactl_fd = 443, NR_futex_waitv = 449, NR_set_mempolicy_home_node = 450,
-       NR_cachestat = 451, NR_fchmodat2 = 452, NR_map_shadow_stack = 453, NR_futex_wake = 454,
-       NR_futex_wait = 455, NR_futex_requeue = 456, NR_statmount = 457, NR_listmount = 458,
-       NR_mseal = 462, NR_setxattrat = 463, NR_getxattrat = 464, NR_listxattrat = 465,
-       NR_removexattrat = 466 };
-
-/* N(name): known to both architectures under this name. */
-#define SECCOMP_ALWAYS(N)                                                                         \
-    N(accept4) N(access) N(alarm) N(arch_prctl) N(bind) N(brk) N(capget) N(capset) N(chdir)       \
-    N(chmod) N(chown) N(clock_adjtime) N(clock_getres) N(clock_gettime) N(clock_nanosleep)        \
-    N(close) N(close_range) N(connect) N(copy_file_range) N(creat) N(dup) N(dup2) N(dup3)         \
-    N(epoll_create) N(epoll_create1) N(epoll_ctl) N(epoll_pwait) N(epoll_pwait2) N(epoll_wait)    \
-    N(eventfd) N(eventfd2) N(execve) N(execveat) N(exit) N(exit_group) N(faccessat) N(faccessat2) \
-    N(fadvise64) N(fallocate) N(fanotify_mark) N(fchdir) N(fchmod) N(fchmodat) N(fchown)          \
-    N(fchownat) N(fcntl) N(fdatasync) N(fgetxattr) N(flistxattr) N(flock) N(fork) N(fremovexattr) \
-    N(fsetxattr) N(fstat) N(fstatfs) N(fsync) N(ftruncate) N(futex) N(futimesat) N(getcpu)        \
-    N(getcwd) N(getdents) N(getdents64) N(getegid) N(geteuid) N(getgid) N(getgroups) N(getitimer) \
-    N(getpeername) N(getpgid) N(getpgrp) N(getpid) N(getppid) N(getpriority) N(getrandom)         \
-    N(getresgid) N(getresuid) N(getrlimit) N(get_robust_list) N(getrusage) N(getsid)              \
-    N(getsockname) N(getsockopt) N(get_thread_area) N(gettid) N(gettimeofday) N(getuid)           \
-    N(getxattr) N(inotify_add_watch) N(inotify_init) N(inotify_init1) N(inotify_rm_watch)         \
-    N(io_cancel) N(ioctl) N(io_destroy) N(io_getevents) N(io_pgetevents) N(ioprio_get)            \
-    N(ioprio_set) N(io_setup) N(io_submit) N(kill) N(landlock_add_rule)                           \
-    N(landlock_create_ruleset) N(landlock_restrict_self) N(lchown) N(lgetxattr) N(link) N(linkat) \
-    N(listen) N(listxattr) N(llistxattr) N(lremovexattr) N(lseek) N(lsetxattr) N(lstat)           \
-    N(madvise) N(membarrier) N(memfd_create) N(mincore) N(mkdir) N(mkdirat) N(mknod) N(mknodat)   \
-    N(mlock) N(mlock2) N(mlockall) N(mmap) N(modify_ldt) N(mprotect) N(mq_getsetattr)             \
-    N(mq_notify) N(mq_open) N(mq_timedreceive) N(mq_timedsend) N(mq_unlink) N(mremap) N(msgctl)   \
-    N(msgget) N(msgrcv) N(msgsnd) N(msync) N(munlock) N(munlockall) N(munmap)                     \
-    N(name_to_handle_at) N(nanosleep) N(open) N(openat) N(openat2) N(pause) N(pidfd_open)         \
-    N(pidfd_send_signal) N(pipe) N(pipe2) N(pkey_alloc) N(pkey_free) N(pkey_mprotect) N(poll)     \
-    N(ppoll) N(prctl) N(pread64) N(preadv) N(preadv2) N(prlimit64) N(process_mrelease)            \
-    N(process_vm_readv) N(process_vm_writev) N(pselect6) N(ptrace) N(pwrite64) N(pwritev)         \
-    N(pwritev2) N(read) N(readahead) N(readlink) N(readlinkat) N(readv) N(recvfrom) N(recvmmsg)   \
-    N(recvmsg) N(remap_file_pages) N(removexattr) N(rename) N(renameat) N(renameat2)              \
-    N(restart_syscall) N(rmdir) N(rseq) N(rt_sigaction) N(rt_sigpending) N(rt_sigprocmask)        \
-    N(rt_sigqueueinfo) N(rt_sigreturn) N(rt_sigsuspend) N(rt_sigtimedwait) N(rt_tgsigqueueinfo)   \
-    N(sched_getaffinity) N(sched_getattr) N(sched_getparam) N(sched_get_priority_max)             \
-    N(sched_get_priority_min) N(sched_getscheduler) N(sched_rr_get_interval) N(sched_setaffinity) \
-    N(seccomp) N(adjtimex) N(memfd_secret)                                                        \
-    N(sched_setattr) N(sched_setparam) N(sched_setscheduler) N(sched_yield) N(select) N(semctl)   \
-    N(semget) N(sendfile) N(sendmmsg) N(sendmsg) N(sendto) N(setfsgid) N(setfsuid) N(setgid)      \
-    N(setgroups) N(setitimer) N(setpgid) N(setpriority) N(setregid) N(setresgid) N(setresuid)     \
-    N(setreuid) N(setrlimit) N(set_robust_list) N(setsid) N(setsockopt) N(set_thread_area)        \
-    N(set_tid_address) N(setuid) N(setxattr) N(shmat) N(shmctl) N(shmdt) N(shmget) N(shutdown)    \
-    N(sigaltstack) N(signalfd) N(signalfd4) N(socketpair) N(splice) N(stat) N(statfs) N(statx)    \
-    N(symlink) N(symlinkat) N(sync) N(sync_file_range) N(syncfs) N(sysinfo) N(tee) N(tgkill)      \
-    N(time) N(timer_create) N(timer_delete) N(timer_getoverrun) N(timer_gettime) N(timer_settime) \
-    N(timerfd_create) N(timerfd_gettime) N(timerfd_settime) N(times) N(tkill) N(truncate)         \
-    N(umask) N(uname) N(unlink) N(unlinkat) N(utime) N(utimensat) N(utimes) N(vfork) N(vmsplice)  \
-    N(wait4) N(waitid) N(write) N(writev)
-
-#define SECCOMP_ALWAYS_NEW                                                                        \
-    NR_futex_waitv, NR_cachestat, NR_fchmodat2, NR_map_shadow_stack, NR_futex_wake,               \
-    NR_futex_wait, NR_futex_requeue, NR_mseal, NR_setxattrat, NR_getxattrat, NR_listxattrat,      \
-    NR_removexattrat
-
-/* W(capability, name) */
-#define SECCOMP_WITH(W)                                                                           \
-    W(CAP_DAC_READ, open_by_handle_at) W(CAP_ADMIN, bpf) W(CAP_ADMIN, clone3)                     \
-    W(CAP_ADMIN, fanotify_init) W(CAP_ADMIN, fsconfig) W(CAP_ADMIN, fsmount) W(CAP_ADMIN, fsopen) \
-    W(CAP_ADMIN, fspick) W(CAP_ADMIN, lookup_dcookie) W(CAP_ADMIN, mount)                         \
-    W(CAP_ADMIN, mount_setattr) W(CAP_ADMIN, move_mount) W(CAP_ADMIN, open_tree)                  \
-    W(CAP_ADMIN, perf_event_open) W(CAP_ADMIN, quotactl) W(CAP_ADMIN, setdomainname)              \
-    W(CAP_ADMIN, sethostname) W(CAP_ADMIN, setns) W(CAP_ADMIN, syslog) W(CAP_ADMIN, umount2)      \
-    W(CAP_ADMIN, unshare) W(CAP_BOOT, reboot) W(CAP_CHROOT, chroot) W(CAP_MODULE, delete_module)  \
-    W(CAP_MODULE, init_module) W(CAP_MODULE, finit_module) W(CAP_PACCT, acct) W(CAP_PTRACE, kcmp) \
-    W(CAP_PTRACE, pidfd_getfd) W(CAP_PTRACE, process_madvise) W(CAP_RAWIO, iopl)                  \
-    W(CAP_RAWIO, ioperm) W(CAP_TIME, settimeofday) W(CAP_TIME, clock_settime)                     \
-    W(CAP_TIME, adjtimex) W(CAP_TTY, vhangup) W(CAP_NICE, get_mempolicy) W(CAP_NICE, mbind)       \
-    W(CAP_NICE, set_mempolicy) W(CAP_LOG, syslog) W(CAP_EBPF, bpf) W(CAP_PERF, perf_event_open)
-
-#define SECCOMP_WITH_NEW                                                                          \
-    {CAP_ADMIN, NR_quotactl_fd}, {CAP_ADMIN, NR_statmount}, {CAP_ADMIN, NR_listmount},            \
-    {CAP_NICE, NR_set_mempolicy_home_node}
 
 #endif

@@ -7,25 +7,17 @@
  * dropped, one without conditions wins over those with, and otherwise the first wins.
  */
 #include <errno.h>
-#include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
-#include <stdlib.h>
 
 #include "base/arena.h"
 #include "kernel-glue/abi/seccomp.h"
+#include "kernel-glue/abi/syscall_table.h"
 
-enum { CALLS = 576, X32_BIT = 0x40000000, X32_OWN_FIRST = 512, SOCKETCALL = 102, IPC = 117 };
+enum { CALLS = SYSCALL_INDEXES, SOCKETCALL = 102, IPC = 117 };
 enum { ARENA_BYTES = 4 * 1024 * 1024 };
 /* Targets of jumps that are filled in when their place is known. */
 enum { HOLDS = 254, FAILS = 255 };
-
-static const struct call_name {
-    char name[28];
-    short numbers[SECCOMP_ARCHITECTURES];
-} call_names[] = {
-#include "syscall_names.h"
-};
 
 /* What i386 programs also reach through socketcall(2) and ipc(2), by their first argument. */
 static const char socket_calls[][12] = {"",           "socket",   "bind",        "connect",
@@ -82,26 +74,6 @@ static bool permits(struct seccomp_verdict v)
 }
 
 /* ---- from rules to calls ---- */
-
-static int by_name(const void *name, const void *row)
-{
-    return strcmp(name, ((const struct call_name *)row)->name);
-}
-
-static int number_of(const char *name, enum seccomp_architecture architecture)
-{
-    const struct call_name *row =
-        bsearch(name, call_names, sizeof call_names / sizeof *row, sizeof *row, by_name);
-    return row && row->numbers[architecture] < CALLS - 1 ? row->numbers[architecture] : -1;
-}
-
-const char *seccomp_call_name(int number)
-{
-    for (size_t i = 0; number >= 0 && i < sizeof call_names / sizeof call_names[0]; i++)
-        if (call_names[i].numbers[SECCOMP_NATIVE] == number)
-            return call_names[i].name;
-    return "(unknown)";
-}
 
 static void add_branch(struct compiler *c, int number, const struct seccomp_condition *conditions,
                        size_t count, uint32_t result)
@@ -161,8 +133,8 @@ static void fill_calls(struct compiler *c, const struct seccomp_profile *p,
         c->calls[i] = (struct call){.result = result_of(p->otherwise)};
     for (const struct seccomp_rule *rule = p->rules; rule < p->rules + p->rule_count; rule++)
         for (const char *const *name = rule->names; *name; name++) {
-            int number = number_of(*name, architecture);
-            if (number > newest && number < X32_OWN_FIRST)
+            int number = syscall_index(str_of(*name), architecture);
+            if (number > newest && number < SYSCALL_OWN_FIRST)
                 newest = number;
             if (result_of(rule->verdict) == result_of(p->otherwise))
                 continue;
@@ -177,7 +149,8 @@ static void fill_calls(struct compiler *c, const struct seccomp_profile *p,
     if (permits(p->otherwise) || newest < 0 || p->no_enosys)
         return;
     /* Newer than the profile: programs fall back when told that the kernel lacks it. */
-    for (int i = newest + 1; i < (architecture == SECCOMP_X32 ? X32_OWN_FIRST : CALLS); i++)
+    const bool has_own = architecture == SECCOMP_X32 || architecture == SECCOMP_ARM;
+    for (int i = newest + 1; i < (has_own ? SYSCALL_OWN_FIRST : CALLS); i++)
         if (!c->calls[i].first)
             c->calls[i].result = SECCOMP_RET_ERRNO | ENOSYS;
 }
@@ -270,17 +243,18 @@ static void land(struct compiler *c, size_t from)
     c->n++;
 }
 
-static void put_search(struct compiler *c, const unsigned *runs, size_t count, uint32_t base)
+static void put_search(struct compiler *c, const unsigned *runs, size_t count,
+                       enum seccomp_architecture architecture)
 {
     size_t half = count / 2;
     if (count == 1) {
         put_call(c, &c->calls[runs[0]]);
         return;
     }
-    size_t upper = leap(c, BPF_JGE, base + runs[half]);
-    put_search(c, runs, half, base);
+    size_t upper = leap(c, BPF_JGE, syscall_number(runs[half], architecture));
+    put_search(c, runs, half, architecture);
     land(c, upper);
-    put_search(c, runs + half, count - half, base);
+    put_search(c, runs + half, count - half, architecture);
 }
 
 /* With the call's number loaded. */
@@ -293,11 +267,11 @@ static void put_architecture(struct compiler *c, const struct seccomp_profile *p
         return;
     }
     fill_calls(c, p, architecture);
-    c->wide = architecture == SECCOMP_X86_64;
+    c->wide = architecture == SECCOMP_NATIVE;
     for (const struct call *call = c->calls; call < c->calls + CALLS; call++)
         if (call == c->calls || call->first || call[-1].first || call->result != call[-1].result)
             c->runs[count++] = (unsigned)(call - c->calls);
-    put_search(c, c->runs, count, architecture == SECCOMP_X32 ? X32_BIT : 0);
+    put_search(c, c->runs, count, architecture);
 }
 
 int seccomp_profile_filter(const struct seccomp_profile *p, struct buf *out, struct err *err)
@@ -310,17 +284,21 @@ int seccomp_profile_filter(const struct seccomp_profile *p, struct buf *out, str
     c->a = &a;
     c->n = 0;
     load(c, offsetof(struct seccomp_data, arch));
-    size_t x86 = leap(c, BPF_JEQ, AUDIT_ARCH_I386);
+    size_t compat = leap(c, BPF_JEQ, syscall_audit_architecture(SECCOMP_COMPAT));
     load(c, offsetof(struct seccomp_data, nr));
-    size_t x32 = leap(c, BPF_JGE, X32_BIT);
-    put_architecture(c, p, SECCOMP_X86_64);
+    size_t x32 = leap(c, BPF_JGE, SYSCALL_X32_BIT);
+    put_architecture(c, p, SECCOMP_NATIVE);
     land(c, x32);
-    put(c, BPF_JMP | BPF_JEQ, UINT32_MAX, 0, 1); /* a tracer skips the call */
-    put(c, BPF_RET, result_of(p->otherwise), 0, 0);
-    put_architecture(c, p, SECCOMP_X32);
-    land(c, x86);
+    if (ARCH_IS_ARM64) {
+        put(c, BPF_RET, result_of(p->otherwise), 0, 0);
+    } else {
+        put(c, BPF_JMP | BPF_JEQ, UINT32_MAX, 0, 1); /* a tracer skips the call */
+        put(c, BPF_RET, result_of(p->otherwise), 0, 0);
+        put_architecture(c, p, SECCOMP_X32);
+    }
+    land(c, compat);
     load(c, offsetof(struct seccomp_data, nr));
-    put_architecture(c, p, SECCOMP_X86);
+    put_architecture(c, p, SECCOMP_COMPAT);
     if (c->n == BPF_MAXINSNS || a.failed)
         return err_set(err, E_LIMIT,
                        "the seccomp profile exceeds the kernel's limit of %d instructions",

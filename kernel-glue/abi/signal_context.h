@@ -4,10 +4,7 @@
 
 #include <ucontext.h>
 
-#ifndef __x86_64__
-#error "the registers of this architecture are missing"
-#endif
-
+#if defined(__x86_64__)
 /* index: 0 to 2. */
 static inline unsigned long signal_context_argument(const ucontext_t *context, unsigned index)
 {
@@ -19,5 +16,16 @@ static inline void signal_context_set_result(ucontext_t *context, long result)
 {
     context->uc_mcontext.gregs[REG_RAX] = result;
 }
+#else
+static inline unsigned long signal_context_argument(const ucontext_t *context, unsigned index)
+{
+    return context->uc_mcontext.regs[index];
+}
+
+static inline void signal_context_set_result(ucontext_t *context, long result)
+{
+    context->uc_mcontext.regs[0] = (unsigned long)result;
+}
+#endif
 
 #endif

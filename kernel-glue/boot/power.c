@@ -94,8 +94,9 @@ bool power_run_step(void (*step)(void), int patience_ms, struct power_watchdog w
 
 void power_off(bool restart)
 {
-    bool acpi = access("/sys/firmware/acpi", F_OK) == 0;
-    reboot(!restart && acpi ? RB_POWER_OFF : RB_AUTOBOOT);
+    bool has_firmware =
+        access("/sys/firmware/acpi", F_OK) == 0 || access("/sys/firmware/fdt", F_OK) == 0;
+    reboot(!restart && has_firmware ? RB_POWER_OFF : RB_AUTOBOOT);
     reboot(RB_AUTOBOOT);
     log_err("the machine can neither power off nor restart: %s", strerror(errno));
     for (;;)

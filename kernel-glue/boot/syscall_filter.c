@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/signal_context.h"
+#include "kernel-glue/abi/syscall_table.h"
 #include "port/confinement.h"
 
 /* The runtime of the sanitizers and the host's libc need more than what ships. */
@@ -119,7 +120,7 @@ static void on_denied(int signal, siginfo_t *info, void *context)
     if (!atomic_exchange(&logged[(unsigned)info->si_syscall % SYSCALL_NUMBERS], true))
         log_err("system call %s is not allowed (number %d, arguments %#lx, %#lx, %#lx): this is a "
                 "bug in Keelson or an attack on this process",
-                seccomp_call_name(info->si_syscall), info->si_syscall,
+                syscall_name(info->si_syscall), info->si_syscall,
                 signal_context_argument(context, 0), signal_context_argument(context, 1),
                 signal_context_argument(context, 2));
     signal_context_set_result(context, -EPERM);

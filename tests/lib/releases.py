@@ -13,6 +13,8 @@ import tarfile
 from pathlib import Path
 from typing import Any, Callable
 
+import arm64
+
 TOP = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("BUILD", TOP / "build")).resolve()
 KERNEL = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")) / ("kernel-" + os.environ.get("KERNEL", "debian"))
@@ -65,7 +67,9 @@ def upload(kubeconfig: object, node: str, archive: Path) -> "subprocess.Complete
 
 
 class Releases:
-    def __init__(self, directory: "str | Path") -> None:
+    def __init__(self, directory: "str | Path", arch: str = "amd64") -> None:
+        self.build, self.kernel = (BUILD, KERNEL) if arch == "amd64" else (arm64.BUILD, arm64.DEPS / "kernel-debian")
+        self.env = {**os.environ, "ARCH": arch}
         self.directory = Path(directory).resolve()
         self.directory.mkdir(parents=True, exist_ok=True)
         self.key = self.directory / "key.pem"
@@ -82,7 +86,7 @@ class Releases:
         work = self.directory / "work"
         shutil.rmtree(work, ignore_errors=True)
         root = work / "root"
-        shutil.copytree(BUILD / "initramfs", root, symlinks=True)
+        shutil.copytree(self.build / "initramfs", root, symlinks=True)
         self._set_version(root / "init", version)
         self._make_system(work / "system", version)
         shutil.copy(work / "system.verity", root / "lib/system.verity")
@@ -93,13 +97,13 @@ class Releases:
             (root / "fault/init").write_text(INIT % COMMANDS[fault])
             (root / "fault/init").chmod(0o755)
         packed = run("zstd", "-q", "-3", input=run(TOP / "image/mkcpio", root))
-        (work / "initrd").write_bytes((BUILD / "boot.cpio.zst").read_bytes() + packed)
+        (work / "initrd").write_bytes((self.build / "boot.cpio.zst").read_bytes() + packed)
         (work / "empty").mkdir()
         (work / "empty.cpio").write_bytes(run(TOP / "image/mkcpio", work / "empty"))
-        run(TOP / "image/mkuki", KERNEL, work / "initrd", BUILD / "microcode.cpio" if microcode else work / "empty.cpio",
-            version, work / "kernel.efi", env={**os.environ, "CMDLINE": ARGUMENTS[fault] if fault else ""})
+        run(TOP / "image/mkuki", self.kernel, work / "initrd", self.build / "microcode.cpio" if microcode else work / "empty.cpio",
+            version, work / "kernel.efi", env={**self.env, "CMDLINE": ARGUMENTS[fault] if fault else ""})
         archive = self.directory / f"keelson-{version}.tar"
-        run(TOP / "image/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive)
+        run(TOP / "image/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive, env=self.env)
         shutil.rmtree(work)
         return archive
 
@@ -113,7 +117,7 @@ class Releases:
         (work / "system.img").write_bytes(os.urandom(8192))
         (work / "system.verity").write_text(os.urandom(32).hex() + " 1\n")
         archive, files = self.directory / f"keelson-{version}.tar", work / "files"
-        run(TOP / "image/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive)
+        run(TOP / "image/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive, env=self.env)
         files.mkdir()
         with tarfile.open(archive) as outer:
             layer = outer.extractfile(max(outer.getmembers(), key=lambda m: m.size))
@@ -127,23 +131,22 @@ class Releases:
         if signed:
             run("openssl", "pkeyutl", "-sign", "-rawin", "-inkey", key or self.key, "-in", files / "release.json",
                 "-out", files / "release.sig")
-        run(TOP / "image/mkoci", files, f"localhost/keelson-release:{version}", archive)
+        run(TOP / "image/mkoci", files, f"localhost/keelson-release:{version}", archive, env=self.env)
         shutil.rmtree(work)
         return archive
 
-    @staticmethod
-    def _set_version(binary: Path, version: str) -> None:
-        old, new = (v.encode().ljust(VERSION_BYTES, b"\0") for v in (current(), version))
+    def _set_version(self, binary: Path, version: str) -> None:
+        built = run(TOP / "image/run-target", binary, "version", env=self.env).decode().split()[1]
+        old, new = (v.encode().ljust(VERSION_BYTES, b"\0") for v in (built, version))
         content = binary.read_bytes()
         assert content.count(old) == 1 and len(new) == VERSION_BYTES, "the binary must hold its version once"
         binary.write_bytes(content.replace(old, new))
 
-    @staticmethod
-    def _make_system(out: Path, version: str) -> None:
+    def _make_system(self, out: Path, version: str) -> None:
         """The current file system and one more block, which gives it another root hash."""
-        blocks = int((BUILD / "system.verity").read_text().split()[1]) + 1
+        blocks = int((self.build / "system.verity").read_text().split()[1]) + 1
         image = out.with_suffix(".img")
-        image.write_bytes((BUILD / "system.img").read_bytes()[:(blocks - 1) * 4096] + version.encode().ljust(4096, b"\0"))
+        image.write_bytes((self.build / "system.img").read_bytes()[:(blocks - 1) * 4096] + version.encode().ljust(4096, b"\0"))
         report = run("veritysetup", "format", "--no-superblock", "--salt=-", "--hash=sha256", f"--data-blocks={blocks}",
                      f"--hash-offset={blocks * 4096}", image, image,
                      env={**os.environ, "PATH": os.environ["PATH"] + ":/usr/sbin:/sbin"}).decode()

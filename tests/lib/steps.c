@@ -3,11 +3,13 @@
 
 #include <stdio.h>
 
-/* The compiler's and the sanitizer's own, for which gcc has no header. */
+/* The compiler's and the sanitizer's own, for which gcc has no header. Without them nothing is
+ * counted, and steps_alike fails. */
 void on_block(void) __asm__("__sanitizer_cov_trace_pc");
 int install_hooks(
     void (*on_malloc)(const volatile void *, size_t),
-    void (*on_free)(const volatile void *)) __asm__("__sanitizer_install_malloc_and_free_hooks");
+    void (*on_free)(const volatile void *)) __asm__("__sanitizer_install_malloc_and_free_hooks")
+    __attribute__((weak));
 
 static struct steps taken;
 
@@ -29,7 +31,7 @@ static void on_free(const volatile void *p)
 void steps_begin(void)
 {
     static bool installed;
-    installed = installed || install_hooks(on_malloc, on_free);
+    installed = installed || (install_hooks && install_hooks(on_malloc, on_free));
     taken = (struct steps){0};
 }
 

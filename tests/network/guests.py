@@ -51,7 +51,7 @@ class Guests(Testbed):
         h = self.host(name)
         self.keelson("config", "put", "--image", f"{h.dir}/disk.img", h.config)
         card = f"mac=52:54:00:4b:00:0{name[-1]},host_mtu={FAR_MTU if name == 'node3' else 1500}"
-        boot = f"""top=$1; . "$top/qemu/lib.sh"; exec qemu-system-x86_64 $(guest_like tcg) -m 768 -serial stdio \
+        boot = f"""top=$1; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m 768 -serial stdio \
             -drive "file=$2,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
             -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
             -kernel "$deps/kernel-$KERNEL/vmlinuz" -initrd "$build/initramfs.cpio.zst" -append "$(cat "$build/cmdline") sysctl.kernel.printk=7" """

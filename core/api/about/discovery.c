@@ -10,6 +10,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "base/arch.h"
 #include "base/kubernetes.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
@@ -302,7 +303,7 @@ static void reply_version(struct api_request *r, struct buf *out)
         "  \"gitVersion\": \"" KUBERNETES_VERSION "+keelson\",\n"
         "  \"gitCommit\": \"%s\",\n  \"gitTreeState\": \"clean\",\n"
         "  \"buildDate\": \"1970-01-01T00:00:00Z\",\n  \"goVersion\": \"none\",\n"
-        "  \"compiler\": \"gcc\",\n  \"platform\": \"linux/amd64\"\n}",
+        "  \"compiler\": \"gcc\",\n  \"platform\": \"linux/" ARCH_NAME "\"\n}",
         keelson_version);
     reply_bytes(r, 200, "application/json", buf_str(out));
 }

@@ -1,6 +1,7 @@
 /* What the Node object says: labels, addresses, capacity, conditions, versions, images. */
 #include <stdio.h>
 
+#include "base/arch.h"
 #include "base/kubernetes.h"
 #include "codec/quantity.h"
 #include "codec/time.h"
@@ -24,9 +25,9 @@ struct json *node_object(struct node *n, struct arena *a)
     struct json *labels = json_object_at(a, meta, "labels");
     json_set_cstr(a, labels, "kubernetes.io/hostname", n->o.node_name);
     json_set_cstr(a, labels, "kubernetes.io/os", "linux");
-    json_set_cstr(a, labels, "kubernetes.io/arch", "amd64");
+    json_set_cstr(a, labels, "kubernetes.io/arch", ARCH_NAME);
     json_set_cstr(a, labels, "beta.kubernetes.io/os", "linux");
-    json_set_cstr(a, labels, "beta.kubernetes.io/arch", "amd64");
+    json_set_cstr(a, labels, "beta.kubernetes.io/arch", ARCH_NAME);
     json_set_cstr(a, json_object_at(a, meta, "annotations"), ATTACHMENT_MANAGED_NODE, "true");
     if (n->o.volumes_dir[0])
         json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_LOCAL_PATH, n->o.volumes_dir);
@@ -119,7 +120,7 @@ static void put_condition(struct node *n, struct arena *a, struct json *list, co
 static void put_info(struct node *n, struct arena *a, struct json *status)
 {
     struct json *info = json_object_at(a, status, "nodeInfo");
-    json_set_cstr(a, info, "architecture", "amd64");
+    json_set_cstr(a, info, "architecture", ARCH_NAME);
     json_set_cstr(a, info, "bootID", n->o.boot_id);
     json_set_cstr(a, info, "containerRuntimeVersion", arena_printf(a, "keelson://%s", n->o.version));
     json_set_cstr(a, info, "kernelVersion", n->o.kernel_version);

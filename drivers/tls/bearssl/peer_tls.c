@@ -203,8 +203,11 @@ static void set_trust(struct peer_tls *t, int64_t now_s)
 
 static void set_algorithms(struct peer_tls *t)
 {
-    static const uint16_t suites[] = {BR_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-                                      BR_TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256};
+    enum { AES = BR_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, CHACHA = BR_TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256 };
+    /* BearSSL uses AES instructions only on x86, and its ChaCha20 is faster than its constant-time AES. An end
+     * without them gets its choice: a server insists, and otherwise the client's order counts. */
+    const bool fast_aes = br_aes_x86ni_ctr_get_vtable() != NULL;
+    const uint16_t suites[] = {fast_aes ? AES : CHACHA, fast_aes ? CHACHA : AES};
     unsigned char seed[32];
     br_ssl_engine_context *e = t->engine;
     br_ssl_engine_set_versions(e, BR_TLS12, BR_TLS12);
@@ -215,7 +218,7 @@ static void set_algorithms(struct peer_tls *t)
     br_ssl_engine_set_default_chapol(e);
     br_ssl_engine_set_hash(e, br_sha256_ID, &br_sha256_vtable);
     br_ssl_engine_set_prf_sha256(e, &br_tls12_sha256_prf);
-    br_ssl_engine_add_flags(e, BR_OPT_NO_RENEGOTIATION);
+    br_ssl_engine_add_flags(e, BR_OPT_NO_RENEGOTIATION | (fast_aes ? 0 : BR_OPT_ENFORCE_SERVER_PREFERENCES));
     br_ssl_engine_set_buffer(e, t->buffer, sizeof t->buffer, 1);
     crypto_random(seed, sizeof seed);
     br_ssl_engine_inject_entropy(e, seed, sizeof seed);

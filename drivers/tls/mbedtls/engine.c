@@ -5,6 +5,7 @@
  */
 #include <mbedtls/ssl.h>
 
+#include "base/arch.h"
 #include "base/identities.h"
 #include "codec/time.h"
 #include "drivers/crypto/crypto_int.h"
@@ -77,10 +78,16 @@ static int load_pem(struct shared *c, const struct tls_config *o, struct err *er
 
 static int configure(struct shared *c, const struct tls_config *o)
 {
-    /* The library would put ChaCha20 first, and our servers honour that although AES is faster. */
-    static const int suites[] = {MBEDTLS_TLS1_3_AES_128_GCM_SHA256,
+    /* Our servers honour ChaCha20 in first place, so it is offered only without AES instructions.
+     * The library's AES is then slow, and not constant-time. */
+    enum { CHACHA_SUITES = 3 };
+    static const int suites[] = {MBEDTLS_TLS1_3_CHACHA20_POLY1305_SHA256,
+                                 MBEDTLS_TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+                                 MBEDTLS_TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+                                 MBEDTLS_TLS1_3_AES_128_GCM_SHA256,
                                  MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-                                 MBEDTLS_TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, 0};
+                                 MBEDTLS_TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+                                 0};
     const int rc =
         mbedtls_ssl_config_defaults(&c->config, MBEDTLS_SSL_IS_CLIENT, MBEDTLS_SSL_TRANSPORT_STREAM,
                                     MBEDTLS_SSL_PRESET_DEFAULT);
@@ -89,7 +96,7 @@ static int configure(struct shared *c, const struct tls_config *o)
     mbedtls_ssl_conf_rng(&c->config, crypto_rng, NULL);
     mbedtls_ssl_conf_authmode(&c->config,
                               c->verifies ? MBEDTLS_SSL_VERIFY_REQUIRED : MBEDTLS_SSL_VERIFY_NONE);
-    mbedtls_ssl_conf_ciphersuites(&c->config, suites);
+    mbedtls_ssl_conf_ciphersuites(&c->config, arch_has_aes() ? suites + CHACHA_SUITES : suites);
     mbedtls_ssl_conf_min_tls_version(&c->config, MBEDTLS_SSL_VERSION_TLS1_2);
     if (c->resume)
         mbedtls_ssl_conf_max_tls_version(&c->config, MBEDTLS_SSL_VERSION_TLS1_2);

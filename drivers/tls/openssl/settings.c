@@ -4,10 +4,14 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/arch.h"
 #include "drivers/tls/openssl/session.h"
 #include "drivers/tls/openssl/verify.h"
 
 #define TLS13_CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+/* For a CPU without AES instructions. */
+#define TLS13_CHACHA_FIRST \
+    "TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384"
 #define TLS12_CIPHERS                                                                          \
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:" \
     "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"
@@ -111,7 +115,7 @@ static bool configure(SSL_CTX *ctx, bool server)
     }
     return (!server || SSL_CTX_set_session_ticket_cb(ctx, mark_ticket, judge_ticket, NULL)) &&
            SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION) &&
-           SSL_CTX_set_ciphersuites(ctx, TLS13_CIPHERS) &&
+           SSL_CTX_set_ciphersuites(ctx, arch_has_aes() ? TLS13_CIPHERS : TLS13_CHACHA_FIRST) &&
            SSL_CTX_set_cipher_list(ctx, server ? TLS12_CIPHERS : TLS12_CLIENT_CIPHERS) &&
            SSL_CTX_set1_groups_list(ctx, GROUPS) && SSL_CTX_set1_sigalgs_list(ctx, SIGNATURES);
 }

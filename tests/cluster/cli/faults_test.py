@@ -21,9 +21,9 @@ HOSTILE = "\x1b]0;title\x07\x9b2J\u202e\nProblem: forged"
 ESCAPED = "\\x1b]0;title\\x07\\u009b2J\\u202e\\nProblem: forged"
 
 
-def node(name: str, ready: str = "True", boot: str = "old", message: str = "") -> Any:
+def node(name: str, ready: str = "True", boot: str = "old", message: str = "", arch: str = "amd64") -> Any:
     return {"metadata": {"name": name, "uid": f"uid-{name}"},
-            "status": {"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": ready, "message": message}]}}
+            "status": {"nodeInfo": {"bootID": boot, "architecture": arch}, "conditions": [{"type": "Ready", "status": ready, "message": message}]}}
 
 
 def machine(name: str, version: str = "1.2.0", other: str = "", **status: Any) -> Any:
@@ -178,10 +178,11 @@ def a_reboot_is_followed_through_an_outage(api: MockAPI) -> None:
     assert api.changes()[0].json["force"] and api.changes()[0].json["keepConfiguration"]
 
 
-def make_release(path: Path, name: str = "localhost/keelson-release:1.3.0") -> Path:
+def make_release(path: Path, name: str = "localhost/keelson-release:1.3.0", arch: str = "amd64") -> Path:
+    config = json.dumps({"architecture": arch, "rootfs": {}}).encode()
     index = json.dumps({"manifests": [{"annotations": {"org.opencontainers.image.ref.name": name}}]}).encode()
     with tarfile.open(path, "w") as archive:
-        for member_name, content in ("./index.json", index), ("./blobs/layer", os.urandom(3 << 20)):
+        for member_name, content in ("./index.json", index), ("./blobs/layer", os.urandom(3 << 20)), ("./blobs/config", config):
             info = tarfile.TarInfo(member_name)
             info.size = len(content)
             archive.addfile(info, io.BytesIO(content))
@@ -202,6 +203,18 @@ def a_release_file_is_uploaded_and_followed(api: MockAPI) -> None:
     upload, create, again = api.changes()
     assert upload.target == "/api/v1/nodes/a/proxy/releases" and upload.body == release.read_bytes()
     assert create.json["spec"] == {"version": "1.3.0"} and again.body == create.body
+    check_files_of_two_architectures(api, release)
+
+
+def check_files_of_two_architectures(api: MockAPI, amd64: Path) -> None:
+    arm64 = make_release(api.dir / "arm64.tar", arch="arm64")
+    newer = make_release(api.dir / "newer.tar", "localhost/keelson-release:1.3.1", "arm64")
+    api.script(upgrade_routes(nodes=items(node("a"), node("b", arch="arm64"))))
+    for files, expected in (([amd64], "b needs the release for the architecture 'arm64'"), ([amd64, arm64, amd64], "are both for amd64"),
+                            ([amd64, newer], "is release 1.3.1, not 1.3.0")):
+        assert expected in (output := api.run("upgrade", "start", *files, "--yes", status=1)) and not api.changes(), output
+    api.run("upgrade", "start", arm64, amd64, "--yes", "--no-wait")
+    assert {r.target.split("/")[4]: r.body for r in api.changes()[:-1]} == {"a": amd64.read_bytes(), "b": arm64.read_bytes()}
 
 
 def a_registry_release_takes_the_flags(api: MockAPI) -> None:

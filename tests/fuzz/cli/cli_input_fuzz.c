@@ -50,14 +50,14 @@ static void assess(struct str text)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct str text = str_make(data, size);
-    char version[VERSION_TEXT_BYTES];
+    struct release_claims file;
     struct err err = {0};
     int fd;
     escape(text);
     assess(text);
     ASSERT(file_memory("release", text, &fd, &err) == 0);
-    if (release_file_version(fd, version, &err) == 0)
-        ASSERT(version[0]);
+    if (release_file_read(fd, &file, &err) == 0)
+        ASSERT(file.version[0] && file.architecture_count <= RELEASE_FILES_MAX);
     close(fd);
     return 0;
 }

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
+#include "base/arch.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "pull/digest.h"
@@ -47,7 +48,7 @@ static int setup(void **state)
     liar_open(&w->liar);
     digest(STR("these are the bytes of a layer; what they unpack to is another's business"), w->layer);
     snprintf(w->config_text, sizeof w->config_text,
-             "{\"os\":\"linux\",\"architecture\":\"amd64\",\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"%s\"]}}", w->layer);
+             "{\"os\":\"linux\",\"architecture\":\"" ARCH_NAME "\",\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"%s\"]}}", w->layer);
     digest(str_of(w->config_text), w->config);
     snprintf(w->manifest_text, sizeof w->manifest_text,
              "{\"schemaVersion\":2,\"config\":{\"digest\":\"%s\",\"size\":%zu},"
@@ -235,10 +236,10 @@ static void an_index_without_this_machine_is_refused(void **state)
     char text[512];
     snprintf(text, sizeof text,
              "{\"schemaVersion\":2,\"manifests\":[{\"digest\":\"%s\",\"size\":5,\"platform\":{\"os\":\"linux\","
-             "\"architecture\":\"arm64\"}}]}", w->manifest);
+             "\"architecture\":\"s390x\"}}]}", w->manifest);
     liar_says(&w->liar, "/v2/x/manifests/v1", "200 OK", "", str_of(text));
     assert_int_equal(find(w, NULL), -E_NOT_FOUND);
-    says(w, "no matching manifest for linux/amd64");
+    says(w, "no matching manifest for linux/" ARCH_NAME);
 }
 
 static void a_redirect_loop_ends(void **state)

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/arch.h"
 #include "codec/little_endian.h"
 #include "install/migration.h"
 #include "install/volume.h"
@@ -34,7 +35,8 @@ static void make_program(uint8_t *p, const char *version)
     memset(p, 0, 600);
     memcpy(p, "MZ", 2);
     p[0x3c] = 64;
-    memcpy(p + 64, "PE\0\0\x64\x86", 6);
+    memcpy(p + 64, "PE\0\0", 4);
+    le_put(p + 68, 2, ARCH_PE_MACHINE);
     p[70] = version ? 2 : 0;
     p[84] = 240;
     memcpy(p + 328, ".osrel", 6);
@@ -100,7 +102,7 @@ static void setup(struct world *w, uint64_t state_mib, uint64_t fs_mib)
     make_program(w->old, "0.1.0");
     make_program(w->kernel, "0.2.0");
     make_program(w->loader, NULL);
-    put(w, PARTITION_ESP, "EFI/BOOT/BOOTX64.EFI", str_make(w->old, PROGRAM_BYTES));
+    put(w, PARTITION_ESP, "EFI/BOOT/" ARCH_EFI_LOADER, str_make(w->old, PROGRAM_BYTES));
     put(w, PARTITION_ESP, "keelson.yaml", STR("name: old\n"));
     w->files.content[MIGRATION_LOADER] = str_make(w->loader, PROGRAM_BYTES);
     w->files.content[MIGRATION_KERNEL] = str_make(w->kernel, PROGRAM_BYTES);
@@ -119,13 +121,14 @@ static int migrate(struct world *w)
 
 static bool boots_old(struct world *w)
 {
-    return holds(w, PARTITION_ESP, "EFI/BOOT/BOOTX64.EFI", str_make(w->old, PROGRAM_BYTES)) &&
+    return holds(w, PARTITION_ESP, "EFI/BOOT/" ARCH_EFI_LOADER, str_make(w->old, PROGRAM_BYTES)) &&
            holds(w, PARTITION_ESP, "keelson.yaml", STR("name: old\n"));
 }
 
 static bool has_fallback(struct world *w)
 {
-    return holds(w, PARTITION_ESP, "EFI/BOOT/BOOTX64.EFI", w->files.content[MIGRATION_LOADER]) &&
+    return holds(w, PARTITION_ESP, "EFI/BOOT/" ARCH_EFI_LOADER,
+                 w->files.content[MIGRATION_LOADER]) &&
            holds(w, PARTITION_ESP, "loader/loader.conf", STR("timeout 0\nauto-entries no\n")) &&
            holds(w, PARTITION_ESP, "keelson.yaml", STR("name: old\n")) &&
            holds(w, PARTITION_ESP, "EFI/Linux/keelson-0.1.0.efi", str_make(w->old, PROGRAM_BYTES));
@@ -226,13 +229,13 @@ static void what_cannot_work_is_refused_before_any_write(void **state)
     assert_refused(&w, "keelson.yaml: line 1");
     setup(&w, 200, 200);
     w.old[CERTIFICATES_AT] = 8;
-    put(&w, PARTITION_ESP, "EFI/BOOT/BOOTX64.EFI", str_make(w.old, PROGRAM_BYTES));
+    put(&w, PARTITION_ESP, "EFI/BOOT/" ARCH_EFI_LOADER, str_make(w.old, PROGRAM_BYTES));
     assert_refused(&w, "Secure Boot");
     setup(&w, 200, 200);
-    put(&w, PARTITION_ESP, "EFI/BOOT/BOOTX64.EFI", w.files.content[MIGRATION_KERNEL]);
+    put(&w, PARTITION_ESP, "EFI/BOOT/" ARCH_EFI_LOADER, w.files.content[MIGRATION_KERNEL]);
     assert_refused(&w, "not version 0.1.0");
     setup(&w, 200, 200);
-    put(&w, PARTITION_ESP, "EFI/BOOT/BOOTX64.EFI", w.files.content[MIGRATION_LOADER]);
+    put(&w, PARTITION_ESP, "EFI/BOOT/" ARCH_EFI_LOADER, w.files.content[MIGRATION_LOADER]);
     assert_refused(&w, "neither Keelson's kernel image");
     setup(&w, 200, 200);
     put(&w, PARTITION_ESP, "backup", str_make(large, fat_capacity_bytes(34 * MIB, 512) - 9000));

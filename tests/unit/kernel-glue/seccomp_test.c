@@ -12,6 +12,8 @@
 
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/seccomp.h"
+#include "kernel-glue/abi/seccomp_calls.h"
+#include "kernel-glue/abi/syscall_table.h"
 
 enum { MOST_STEPS = 4096 };
 
@@ -67,7 +69,24 @@ static void each_architecture_has_its_own_numbers(void **state)
         {"clone3", AUDIT_ARCH_I386, MISSING, ALLOW, 435, 0},
         {"socket of a virtual machine", AUDIT_ARCH_I386, DENY, DENY, 359, 40},
         {"personality of 32 bits", AUDIT_ARCH_I386, ALLOW, ALLOW, 136, 8},
-        {"write", AUDIT_ARCH_ARM, MISSING, MISSING, 4, 0},
+        {"write", AUDIT_ARCH_AARCH64, ALLOW, ALLOW, 64, 0},
+        {"newfstatat", AUDIT_ARCH_AARCH64, ALLOW, ALLOW, 79, 0},
+        {"mount", AUDIT_ARCH_AARCH64, DENY, ALLOW, 40, 0},
+        {"keyctl", AUDIT_ARCH_AARCH64, DENY, DENY, 219, 0},
+        {"clone of a thread", AUDIT_ARCH_AARCH64, ALLOW, ALLOW, 220, 0x3d0f00},
+        {"clone into a user namespace", AUDIT_ARCH_AARCH64, DENY, ALLOW, 220, 0x10000000},
+        {"clone3", AUDIT_ARCH_AARCH64, MISSING, ALLOW, 435, 0},
+        {"socket of a virtual machine", AUDIT_ARCH_AARCH64, DENY, DENY, 198, 40},
+        {"a call from tomorrow", AUDIT_ARCH_AARCH64, MISSING, MISSING, 600, 0},
+        {"write", AUDIT_ARCH_ARM, ALLOW, ALLOW, 4, 0},
+        {"send", AUDIT_ARCH_ARM, ALLOW, ALLOW, 289, 0},
+        {"arm_sync_file_range", AUDIT_ARCH_ARM, ALLOW, ALLOW, 341, 0},
+        {"unshare", AUDIT_ARCH_ARM, DENY, ALLOW, 337, 0},
+        {"clone into a user namespace", AUDIT_ARCH_ARM, DENY, ALLOW, 120, 0x10000000},
+        {"cacheflush", AUDIT_ARCH_ARM, ALLOW, ALLOW, 0xf0002, 0},
+        {"usr26", AUDIT_ARCH_ARM, MISSING, MISSING, 0xf0003, 0},
+        {"set_tls", AUDIT_ARCH_ARM, ALLOW, ALLOW, 0xf0005, 0},
+        {"a call from tomorrow", AUDIT_ARCH_ARM, MISSING, MISSING, 517, 0},
     };
     struct buf plain CLEANUP_BUF, admin CLEANUP_BUF;
     (void)state;
@@ -79,13 +98,59 @@ static void each_architecture_has_its_own_numbers(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint32_t a = run(&plain, cases[i].architecture, cases[i].number, cases[i].first);
         uint32_t b = run(&admin, cases[i].architecture, cases[i].number, cases[i].first);
-        if (a != cases[i].plain || b != cases[i].admin)
+        bool arm = cases[i].architecture == AUDIT_ARCH_AARCH64 || cases[i].architecture == AUDIT_ARCH_ARM;
+        if (arm == ARCH_IS_ARM64 ? a != cases[i].plain || b != cases[i].admin : a != MISSING || b != MISSING)
             fail_msg("%s on %x: %x and %x", cases[i].what, cases[i].architecture, a, b);
     }
 }
 
+static void a_profile_names_the_calls_of_both_word_sizes(void **state)
+{
+    static const char *const names[] = {"write", "set_tls", "set_thread_area", "openat2", NULL};
+    const struct seccomp_rule rule = {.names = names};
+    struct seccomp_profile p = {.otherwise = {SECCOMP_ERRNO, EPERM}, .architectures = ~0u, .rules = &rule, .rule_count = 1};
+    const uint32_t native = ARCH_IS_ARM64 ? AUDIT_ARCH_AARCH64 : AUDIT_ARCH_X86_64;
+    const uint32_t compat = ARCH_IS_ARM64 ? AUDIT_ARCH_ARM : AUDIT_ARCH_I386;
+    const int write_call = ARCH_IS_ARM64 ? 64 : 1, tls_call = ARCH_IS_ARM64 ? 0xf0005 : 243;
+    struct buf program CLEANUP_BUF;
+    (void)state;
+    buf_init(&program, 1 << 16);
+    assert_int_equal(seccomp_profile_filter(&p, &program, NULL), 0);
+    assert_int_equal(run(&program, native, write_call, 0), SECCOMP_RET_ALLOW);
+    assert_int_equal(run(&program, native, 4, 0), SECCOMP_RET_ERRNO | EPERM);
+    assert_int_equal(run(&program, compat, 4, 0), SECCOMP_RET_ALLOW);
+    assert_int_equal(run(&program, compat, tls_call, 0), SECCOMP_RET_ALLOW);
+    assert_int_equal(run(&program, compat, tls_call - 1, 0), SECCOMP_RET_ERRNO | EPERM);
+    assert_int_equal(run(&program, compat, 517, 0), SECCOMP_RET_ERRNO | ENOSYS);
+    p.architectures = 1u << SECCOMP_NATIVE;
+    buf_clear(&program);
+    assert_int_equal(seccomp_profile_filter(&p, &program, NULL), 0);
+    assert_int_equal(run(&program, compat, 4, 0), SECCOMP_RET_KILL_THREAD);
+}
+
+static void assert_known(const char *names)
+{
+    for (struct str rest = str_of(names), name; str_split(&rest, ' ', &name);) {
+        bool known = !name.n;
+        for (enum seccomp_architecture a = 0; a < SECCOMP_ARCHITECTURES; a++)
+            known |= syscall_index(name, a) >= 0;
+        if (!known)
+            fail_msg("no architecture has " STR_FMT, STR_ARG(name));
+    }
+}
+
+static void the_default_filter_names_only_real_calls(void **state)
+{
+    (void)state;
+    assert_known(seccomp_always);
+    for (size_t i = 0; i < sizeof seccomp_with_capability / sizeof seccomp_with_capability[0]; i++)
+        assert_known(seccomp_with_capability[i].names);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(each_architecture_has_its_own_numbers)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(each_architecture_has_its_own_numbers),
+                                       cmocka_unit_test(a_profile_names_the_calls_of_both_word_sizes),
+                                       cmocka_unit_test(the_default_filter_names_only_real_calls)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

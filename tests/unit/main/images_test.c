@@ -14,6 +14,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include "base/arch.h"
 #include "drivers/image/tree.h"
 #include "drivers/loop/epoll.h"
 #include "image/images.h"
@@ -62,7 +63,7 @@ static void make_image(struct world *w)
     tar_make_end(&w->layers[1].bytes);
     seal(&w->layers[0]);
     seal(&w->layers[1]);
-    buf_printf(&w->config.bytes, "{\"os\":\"linux\",\"architecture\":\"amd64\",\"rootfs\":{\"diff_ids\":[\"%s\",\"%s\"]}}",
+    buf_printf(&w->config.bytes, "{\"os\":\"linux\",\"architecture\":\"" ARCH_NAME "\",\"rootfs\":{\"diff_ids\":[\"%s\",\"%s\"]}}",
                w->layers[0].digest, w->layers[1].digest);
     seal(&w->config);
     buf_printf(&w->manifest.bytes,

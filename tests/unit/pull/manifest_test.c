@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "base/arch.h"
 #include "base/buf.h"
 #include "pull/manifest.h"
 
@@ -44,11 +45,18 @@ static void an_index_gives_the_manifest_for_this_machine(void **state)
                            "{\"digest\":\"" A "\",\"size\":2,\"platform\":{\"os\":\"linux\",\"architecture\":\"amd64\"}}]}",
                            "", &m, &err), 0);
     assert_true(m.is_index);
-    assert_string_equal(m.digest, A);
+    assert_string_equal(m.digest, ARCH_IS_ARM64 ? B : A);
     assert_int_equal(parse("{\"schemaVersion\":2,\"manifests\":["
                            "{\"digest\":\"" B "\",\"size\":1,\"platform\":{\"os\":\"linux\",\"architecture\":\"aarch64\"}},"
                            "{\"digest\":\"" A "\",\"size\":2,\"platform\":{\"os\":\"Linux\",\"architecture\":\"x86_64\"}}]}",
                            "", &m, &err), 0);
+    assert_string_equal(m.digest, ARCH_IS_ARM64 ? B : A);
+#define ENTRY(digest, architecture, variant) \
+    "{\"digest\":\"" digest "\",\"size\":1,\"platform\":{\"os\":\"linux\",\"architecture\":\"" architecture "\",\"variant\":\"" variant "\"}}"
+#define NOT_FOR_EVERY_CPU ENTRY(B, "arm", "v7") "," ENTRY(B, "arm64", "v9") "," ENTRY(B, "amd64", "v3")
+    assert_int_equal(parse("{\"schemaVersion\":2,\"manifests\":[" NOT_FOR_EVERY_CPU "]}", "", &m, &err), -E_NOT_FOUND);
+    assert_int_equal(parse("{\"schemaVersion\":2,\"manifests\":[" NOT_FOR_EVERY_CPU "," ENTRY(A, "arm64", "v8") ","
+                           ENTRY(A, "amd64", "v1") "]}", "", &m, &err), 0);
     assert_string_equal(m.digest, A);
 }
 
@@ -99,7 +107,8 @@ static void a_configuration_must_fit_the_manifest_and_the_machine(void **state)
     (void)state;
     assert_int_equal(pull_config_parse(STR("{\"rootfs\":{\"diff_ids\":[]}}"), &m, &err), -E_SYNTAX);
     assert_int_equal(pull_config_parse(STR("{\"rootfs\":{\"diff_ids\":[\"../x\"]}}"), &m, &err), -E_SYNTAX);
-    assert_int_equal(pull_config_parse(STR("{\"os\":\"linux\",\"architecture\":\"x86_64\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), &m, &err), 0);
+    assert_int_equal(pull_config_parse(STR("{\"os\":\"linux\",\"architecture\":\"x86_64\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), &m, &err),
+                     ARCH_IS_ARM64 ? -E_UNSUPPORTED : 0);
     assert_int_equal(pull_config_parse(STR("{\"os\":\"windows\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), &m, &err),
                      -E_UNSUPPORTED);
 }

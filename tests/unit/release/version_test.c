@@ -88,7 +88,7 @@ static void a_node_moves_by_one_minor_version(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct release_manifest m = {.architecture = "amd64", .reads_min = 2, .reads_max = 3};
+        struct release_manifest m = {.architecture = ARCH_NAME, .reads_min = 2, .reads_max = 3};
         str_copy(m.version, sizeof m.version, str_of(cases[i].version));
         str_copy(m.upgrades_from, sizeof m.upgrades_from, str_of(cases[i].upgrades_from));
         for (int format = 1; format <= 4; format++)

@@ -242,7 +242,7 @@ void test_release_init(struct test_release *r, const char *version)
     char file[SLOT_FILE_BYTES];
     *r = (struct test_release){.sim = sim_disk_new(1),
                                .manifest = {.upgrades_from = "0.1.0",
-                                            .architecture = RELEASE_ARCHITECTURE,
+                                            .architecture = ARCH_NAME,
                                             .reads_min = 1,
                                             .reads_max = RELEASE_FORMAT_WRITES,
                                             .writes = RELEASE_FORMAT_WRITES,

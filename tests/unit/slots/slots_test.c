@@ -200,9 +200,9 @@ static void unsuitable_releases_are_refused_before_any_write(void **state)
     machine_init(&m, 1);
     change(&m, &history[0], 0, 0);
     test_release_init(&r, "0.2.2");
-    str_copy(r.manifest.architecture, sizeof r.manifest.architecture, STR("arm64"));
+    str_copy(r.manifest.architecture, sizeof r.manifest.architecture, STR("s390x"));
     test_release_sign(&r);
-    assert_refused(&m, &r, "architecture arm64");
+    assert_refused(&m, &r, "architecture s390x");
     r.manifest.kernel.size_bytes = 400 << 10;
     test_release_sign(&r);
     assert_refused(&m, &r, "has room for");

@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+# guests: 2
+"""The unit tests on arm64 under qemu-user, linked with the objects and the libc that are shipped.
+
+    tests/unit/arm64_long.py [WORD...]      only the programs whose path contains a word
+"""
+
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import arm64  # noqa: E402
+import steps  # noqa: E402
+
+UNIT = arm64.TOP / "tests/unit"
+COUNTED = "it counts steps with the sanitizers, which the shipped objects lack"
+# By program, the cases that cannot run here and why. "*" is the whole program.
+SKIPPED: dict[str, dict[str, str]] = {
+    "api/kinds/api_work": {"*": COUNTED},
+    "ctl/work": {"*": COUNTED},
+    "sched/work": {"*": COUNTED},
+}
+
+
+def run(name: str) -> bool:
+    skipped = SKIPPED.get(name, {})
+    lines = [f"ok {name}: {case} # SKIP {why}" for case, why in skipped.items()]
+    good = True
+    if "*" not in skipped:
+        result = subprocess.run(["timeout", "-sKILL", "1200", "qemu-aarch64", "-cpu", "cortex-a72", arm64.BUILD / f"tests/unit/{name}_test"],
+                                env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "stdout", "SKIP": f" {' '.join(skipped)} "}, cwd=arm64.TOP,
+                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+        passed = re.findall(r"\[ +OK \] (.*)", result.stdout)
+        left_out = set(re.findall(r"\[ +SKIPPED \] (\w+)$", result.stdout, re.MULTILINE))
+        lines += [f"ok {name}: {case}" for case in passed]
+        lines += [f"ok {name}: {case} # SKIP by the test itself" for case in sorted(left_out - set(skipped))]
+        good = result.returncode == 0 and bool(passed or left_out) and set(skipped) <= left_out
+        if not good:
+            lines.append(f"not ok {name}: exit status {result.returncode}; unknown in SKIPPED: {sorted(set(skipped) - left_out)}")
+            lines += [f"# {line}" for line in result.stdout.splitlines()[-150:]]
+    print("".join(f"{line}\n" for line in lines), end="", flush=True)
+    return good
+
+
+def main() -> int:
+    names = sorted(str(path.relative_to(UNIT)).removesuffix("_test.c") for path in UNIT.rglob("*_test.c"))
+    names = [name for name in names if any(word in name for word in sys.argv[1:] or [""])]
+    assert names, "no such test"
+    programs = [arm64.BUILD / f"tests/unit/{name}_test" for name in names if "*" not in SKIPPED.get(name, {})]
+    if not steps.attempt("the unit tests build for arm64", arm64.make, *programs):
+        return 1
+    with ThreadPoolExecutor(2) as pool:
+        return int(not all(list(pool.map(run, names))))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
