@@ -23,6 +23,7 @@ RESCUE_BOOT = "tests/boot/rescue_test.py"
 RUN_BY = {
     "README.md": TOUR,
     "docs/install/air-gap.md": GUIDES,
+    "docs/install/arm64.md": "tests/boot/mixed_architectures_long.py",
     "docs/install/high-availability.md": GUIDES,
     "docs/install/installer.md": "tests/boot/installer_test.py",
     "docs/install/nocloud.md": "tests/boot/nocloud_test.py",
