@@ -346,9 +346,9 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
     ASSERT(!r->in_store);
     r->on_stored = on_stored;
     r->in_store = true;
+    typeof(store_txn) *txn = r->needs_leader ? store_txn_as_leader : store_txn;
     /* Parts of a tree that could not be read looked empty to whatever decided on this command. */
-    int rc = r->work.failed ? -E_NOMEM
-                            : store_txn(r->api->store, compares, compare_count, ops, op_count, on_store_done, r);
+    int rc = r->work.failed ? -E_NOMEM : txn(r->api->store, compares, compare_count, ops, op_count, on_store_done, r);
     if (rc == 0)
         return 0;
     r->in_store = false;
@@ -763,6 +763,7 @@ int api_handle(struct api *api, const struct api_call *call, const struct api_re
     r->api = api;
     r->ops = ops;
     r->ctx = ctx;
+    r->needs_leader = call->needs_leader;
     r->began_us = api_now_us(api);
     loop_timer_init(&r->deadline, on_deadline, r);
     arena_init(&r->arena, LIMIT_REQUEST_ARENA);

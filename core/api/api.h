@@ -45,6 +45,7 @@ struct api_call {
     size_t header_count;
     struct api_peer peer;
     struct str body; /* whole (bounded by LIMIT_BODY_BYTES) */
+    bool needs_leader; /* writes use store_txn_as_leader */
 };
 
 /* Where an exec, attach, portforward, log or proxy request must go. */

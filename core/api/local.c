@@ -27,6 +27,7 @@ struct local {
     struct list calls;
     struct list waiting; /* client_call.turn */
     unsigned under_way, room; /* watches are not counted */
+    bool needs_leader;
     struct loop_timer again;
 };
 
@@ -313,7 +314,8 @@ static int begin(struct client_call *c)
         .headers = headers,
         .header_count = 2,
         .peer = {.local_user = l->user, .cert_groups = l->groups, .address = "local"},
-        .body = c->what.body};
+        .body = c->what.body,
+        .needs_leader = l->needs_leader};
     struct api_request *request = NULL;
     c->counted = c->what.timeout_ms >= 0;
     l->under_way += c->counted;
@@ -431,4 +433,10 @@ void api_local_request_bookmarks(struct client *client)
 bool api_local_sent(const struct api_request *r)
 {
     return r->ops && r->ops->head == on_head;
+}
+
+void api_local_require_leader(struct client *client)
+{
+    struct local *l = client->self;
+    l->needs_leader = true;
 }

@@ -16,6 +16,10 @@ void api_local_request_bookmarks(struct client *client);
 /* Whether one of these clients sent the request. */
 bool api_local_sent(const struct api_request *r);
 
+/* For clients that run only on the leader: none of their writes is applied after the next leader has
+ * started, whose controllers may have made the same decision again. */
+void api_local_require_leader(struct client *client);
+
 /* Acts as service account kube-system/ACCOUNT, which need not be there. */
 int api_account_client(struct api *api, const char *account, struct client *ret_client) MUST_CHECK;
 

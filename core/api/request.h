@@ -97,7 +97,7 @@ struct api_request {
     const struct api_reply_ops *ops;
     void *ctx;
     unsigned entered;
-    bool ended, in_store, head_sent;
+    bool ended, in_store, head_sent, needs_leader;
     struct arena arena; /* for the request's life */
     struct arena work;  /* of one attempt */
     const char *method;

@@ -378,17 +378,15 @@ static int order_txn(struct store *s, const struct command *c, size_t size, stor
     return rc;
 }
 
-int store_txn(struct store *s, const struct store_compare *compares, size_t compare_count,
-              const struct store_op *ops, size_t op_count, store_done_fn *done, void *ctx)
+static int submit(struct store *s, struct command c, bool as_leader, store_done_fn *done, void *ctx)
 {
-    struct command c = {compares, compare_count, ops, op_count};
     int rc = 0;
     if (s->failed || s->closing)
         return -E_CLOSED;
-    if (s->removed)
+    if (s->removed || (as_leader && !s->leading))
         return -E_UNAVAILABLE;
     size_t size = command_size(&c, &rc);
-    if (!rc && op_count > 0)
+    if (!rc && c.op_count > 0)
         rc = store_admit(s, &c);
     if (!rc && s->o.order.ops)
         return order_txn(s, &c, size, done, ctx);
@@ -400,13 +398,26 @@ int store_txn(struct store *s, const struct store_compare *compares, size_t comp
     rc = pending_new(s, &c, size, &p);
     if (rc)
         return rc;
-    for (size_t i = 0; i < op_count; i++)
+    for (size_t i = 0; i < c.op_count; i++)
         if (p->values[i])
-            p->values[i]->attached = ops[i].attached;
+            p->values[i]->attached = c.ops[i].attached;
+    p->only_term = as_leader ? s->applied_term : 0;
     p->done = done;
     p->ctx = ctx;
     forward_add(s, p);
     return 0;
+}
+
+int store_txn(struct store *s, const struct store_compare *compares, size_t compare_count,
+              const struct store_op *ops, size_t op_count, store_done_fn *done, void *ctx)
+{
+    return submit(s, (struct command){compares, compare_count, ops, op_count}, false, done, ctx);
+}
+
+int store_txn_as_leader(struct store *s, const struct store_compare *compares, size_t compare_count,
+                        const struct store_op *ops, size_t op_count, store_done_fn *done, void *ctx)
+{
+    return submit(s, (struct command){compares, compare_count, ops, op_count}, true, done, ctx);
 }
 
 /* ---- watching ---- */

@@ -269,6 +269,11 @@ typedef void store_done_fn(void *ctx, const struct store_result *r);
  * empty key), -E_CLOSED (after a fatal error), -E_UNAVAILABLE (removed), -E_NOMEM. */
 int store_txn(struct store *s, const struct store_compare *compares, size_t compare_count,
               const struct store_op *ops, size_t op_count, store_done_fn *done, void *ctx) MUST_CHECK;
+/* The same for a decision that only the leader may take. The command is applied before the next leader
+ * starts, or never (-E_UNAVAILABLE, which is also returned on a replica that does not lead). With an
+ * external order, leadership is checked only in this call. */
+int store_txn_as_leader(struct store *s, const struct store_compare *compares, size_t compare_count,
+                        const struct store_op *ops, size_t op_count, store_done_fn *done, void *ctx) MUST_CHECK;
 
 /* ---- watching ---- */
 struct store_event {

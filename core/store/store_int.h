@@ -32,6 +32,7 @@ struct pending {
     /* Proposed here, or sent to the leader, in this term: it can become part of the log in this
      * term only. 0: waits for a leader. */
     uint64_t sent_term;
+    uint64_t only_term; /* nonzero: proposed in no other term (store_txn_as_leader) */
     bool was_sent;
     int64_t deadline_ms;
     struct raft_entry *entry;

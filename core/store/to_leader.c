@@ -5,6 +5,7 @@
  * that term only: once an entry of a later term is applied here and the command was not, it never
  * will be, and it is sent again to whom leads now. So a change of leaders costs time, and neither
  * loses a command nor does one twice. What cannot be told in time is answered as -E_TIMEOUT.
+ * A leader's own decision (store_txn_as_leader) is not sent again: the next leader decides for itself.
  *
  * Reads: the index that a read must wait for is asked of the leader, one question at a time for all
  * that wait; asking twice does no harm.
@@ -103,6 +104,11 @@ void forward_propose(struct store *s)
 static void command_send(struct store *s, struct pending *p)
 {
     struct peer_msg m = {.kind = PEER_MSG_FORWARD, .term = s->raft.hard.term};
+    if (p->only_term && (!leads(s) || p->only_term != s->raft.hard.term)) {
+        p->was_sent = false; /* an earlier attempt is known to be lost */
+        p->deadline_ms = 0;  /* fails at the next tick */
+        return;
+    }
     if (leads(s)) {
         if (entry_fresh(p) || propose(s, p->entry)) {
             s->unsent = true;

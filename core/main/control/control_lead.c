@@ -34,7 +34,10 @@ struct control_lead {
 static int client_as(void *ctx, const char *account, struct client *ret_client)
 {
     struct control_lead *l = ctx;
-    return api_account_client(l->o.api, account, ret_client);
+    int rc = api_account_client(l->o.api, account, ret_client);
+    if (rc == 0)
+        api_local_require_leader(ret_client);
+    return rc;
 }
 
 /* The enumerations have the same values on both sides. */
@@ -162,7 +165,7 @@ static int start_ca_rotation(struct control_lead *l, struct err *err)
 {
     const struct ca_controller_options o = {
         .member = l->o.ca_member, .client = &l->ca_client, .caches = l->caches, .connected = replicas_connected, .ctx = l};
-    int rc = api_account_client(l->o.api, "ca-rotation-controller", &l->ca_client);
+    int rc = client_as(l, "ca-rotation-controller", &l->ca_client);
     if (rc == 0)
         rc = ca_controller_new(&o, &l->ca);
     return rc < 0 ? err_set(err, -rc, "CA rotation: %s", err_text(rc)) : 0;
@@ -192,6 +195,8 @@ static int start_clients(struct control_lead *l, struct err *err)
     if (rc < 0)
         return err_set(err, -rc, "in-process client: %s", err_text(rc));
     l->has_sched_client = true;
+    api_local_require_leader(&l->client);
+    api_local_require_leader(&l->sched_client);
     if ((rc = cache_set_new(&l->client, &l->caches)) < 0)
         return err_set(err, -rc, "caches: %s", err_text(rc));
     o.caches = l->caches;

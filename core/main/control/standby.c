@@ -55,6 +55,7 @@ static int start(struct standby *s, struct err *err)
         rc = cache_set_new(&s->reader, &s->caches);
     if (rc < 0)
         return err_set(err, -rc, "%s", err_text(rc));
+    api_local_require_leader(&s->writer);
     o.caches = s->caches;
     rc = role_env_url_client(s->o.env, &o.http, err);
     return rc < 0 ? rc : sched_new(&o, &s->sched, err);

@@ -273,6 +273,26 @@ static void who_was_removed_while_away_is_told(void **state)
     put(c, 1, "on", "1", true);
 }
 
+static void only_a_deposed_leaders_own_decisions_are_dropped(void **state)
+{
+    struct cluster *c = *state;
+    struct sim_node *old = &c->at[0].node;
+    struct store_op own = {.key = STR("own"), .value = STR("1")}, user = {.key = STR("user"), .value = STR("1")};
+    int own_rc = 1, user_rc = 1;
+    assert_int_equal(store_txn_as_leader(c->at[1].node.store, NULL, 0, &own, 1, on_done, &own_rc), -E_UNAVAILABLE);
+    UNTIL(c, store_applied(c->at[2].node.store) == store_last_index(old->store));
+    c->at[0].cut = true;
+    assert_int_equal(store_txn_as_leader(old->store, NULL, 0, &own, 1, on_done, &own_rc), 0);
+    assert_int_equal(store_txn(old->store, NULL, 0, &user, 1, on_done, &user_rc), 0);
+    UNTIL(c, store_leading(c->at[1].node.store) || store_leading(c->at[2].node.store));
+    c->at[0].cut = false;
+    UNTIL(c, own_rc <= 0 && user_rc <= 0);
+    assert_int_equal(user_rc, 0);
+    assert_int_equal(own_rc, -E_UNAVAILABLE);
+    assert_string_equal(node_get(old, "user"), "1");
+    assert_null(node_get(old, "own"));
+}
+
 /* It begins with nothing, and the members come with the state that it is sent. */
 static void who_is_sent_the_state_knows_the_members(void **state)
 {
@@ -328,6 +348,7 @@ int main(void)
         T(a_survivor_has_all_that_its_log_holds),
         T(who_comes_back_neither_leads_it_nor_follows_it),
         T(who_was_removed_while_away_is_told),
+        T(only_a_deposed_leaders_own_decisions_are_dropped),
         T(who_is_sent_the_state_knows_the_members),
         T(interrupted_it_is_either_or),
     };
