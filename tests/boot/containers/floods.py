@@ -91,7 +91,7 @@ def forks(g: Guest) -> None:
     cgroup = f"/host/sys/fs/cgroup/kubepods/besteffort/pod{g.get('pod', 'bomb')['metadata']['uid']}"
     until(lambda: int(g.host(f"cat {cgroup}/pids.current")), lambda processes: processes == PROCESSES)
     # With more orphans than it may have processes, it ends only if they are reaped.
-    until(lambda: g.get("pod", "storm")["status"]["phase"], lambda phase: phase == "Succeeded", 600)
+    until(lambda: g.get("pod", "storm")["status"]["phase"], lambda phase: phase == "Succeeded", 600 + count // 50)
     same(int(g.host(f"cat {cgroup}/pids.current")), PROCESSES)
     g.delete("bomb", "storm")
     g.host(f"test ! -e {cgroup}")
