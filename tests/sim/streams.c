@@ -290,7 +290,9 @@ static void net_close(void *ctx, int fd)
     struct host *h = ctx;
     struct streams *s = h->streams;
     struct end *e = end_of(h, fd), *o = e->other, *w, *next;
-    if (o) {
+    if (o && o->state == WAITS && o->ready_ns == NEVER) {
+        end_free(s, o); /* the SYN was lost, and is not sent again */
+    } else if (o) {
         o->other = NULL;
         if (e->first && e->first->size) /* unread: a reset says that it is lost */
             reset(s, o, arrival(s, h->number, o->host));
