@@ -54,7 +54,7 @@ M := $(DEPS)/musl
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 -g -fPIE -fstack-protector-strong
 CC_asan := gcc -isystem $(DEPS)/glibc/include
-CFLAGS_asan := -O1 -g -fPIC -fno-omit-frame-pointer -fsanitize=address,undefined \
+CFLAGS_asan := -O1 -g1 -fPIC -fno-omit-frame-pointer -fsanitize=address,undefined \
     -fno-sanitize-recover=undefined
 CC_fuzz := clang -isystem $(DEPS)/glibc/include
 CFLAGS_fuzz := $(CFLAGS_asan) -fsanitize=fuzzer-no-link -Wno-unknown-warning-option
