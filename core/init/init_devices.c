@@ -1,6 +1,7 @@
 /* See init_devices.h. */
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/install/install_source.h"
 #include "init/init_int.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
@@ -102,6 +103,19 @@ static void system_mounted(void *ctx, int rc, const char *message, struct imsg_i
     struct init *i = ctx;
     char text[CONSOLE_MESSAGE_BYTES];
     (void)result;
+    if (rc < 0 && i->storage.secure_boot) {
+        str_shorten_format(text, sizeof text,
+                           "Secure Boot is on, so the node does not start: %s. Choose the other "
+                           "release in the boot menu, or install the node again",
+                           message);
+        log_err("%s", text);
+        console_notice(&i->console, NOTICE_DISK, text);
+        return;
+    }
+    if (i->storage.secure_boot) {
+        console_line(&i->console, "Keelson: Secure Boot is on");
+        init_storage_ready(i);
+    }
     if (rc < 0) {
         str_shorten_format(text, sizeof text,
                            "no system image, so only basic drivers are available: %s", message);
@@ -125,12 +139,13 @@ void init_devices_node_reached(struct init *i)
 
 static void count_down(struct init *i)
 {
+    const char *dir = i->storage.without_disk ? NULL : INIT_STATE_DIR;
     if (--i->devices.waiting == 0)
-        init_step(i, (struct setup_step){
-                         .argv = {"system", i->storage.without_disk ? NULL : INIT_STATE_DIR},
-                         .fd = -1,
-                         .gives_way = true,
-                         .done = system_mounted});
+        init_step(
+            i, (struct setup_step){.argv = {"system", i->install.in_memory ? INSTALLER_DIR : dir},
+                                   .fd = -1,
+                                   .gives_way = true,
+                                   .done = system_mounted});
 }
 
 void init_devices_state_mounted(struct init *i)

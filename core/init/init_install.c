@@ -3,10 +3,12 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/install/install_source.h"
 #include "init/init_int.h"
 #include "init/setup/setup_install.h"
+#include "kernel-glue/boot/early.h"
 
-enum { DRIVERS_POLL_MS = 250, SELECT_AGAIN_MS = 5000 };
+enum { DRIVERS_POLL_MS = 250, SELECT_AGAIN_MS = 5000, FETCHES_PER_LEASE = 4 };
 
 static PRINTF_LIKE(2, 3) void notice(struct init *i, const char *fmt, ...)
 {
@@ -31,8 +33,10 @@ static void boot_selected(void *ctx, int rc, const char *message, struct imsg_in
                i->install.device, message, i->install.device);
         return;
     }
-    console_line(&i->console, "Keelson: installed on %s; the installer's disk can be removed",
-                 i->install.device);
+    console_line(&i->console, "Keelson: installed on %s%s", i->install.device,
+                 i->install.in_memory && !install_source_is_iso()
+                     ? ""
+                     : "; the installer's disk can be removed");
     init_shut_down(i, true);
 }
 
@@ -89,7 +93,8 @@ static void select_disk(void *ctx)
     if (!i->times.ms[BOOT_DEVICES])
         loop_timer_set(i->loop, &i->install.timer, DRIVERS_POLL_MS);
     else
-        init_step(i, (struct setup_step){.argv = {"install-select", i->install.settings},
+        init_step(i, (struct setup_step){.argv = {"install-select", i->install.settings,
+                                                  i->install.keep ? "keep" : NULL},
                                          .fd = -1,
                                          .done = selected});
 }
@@ -109,4 +114,106 @@ bool init_install_start(struct init *i, const char *settings)
     init_timer(i, &i->install.timer, select_disk);
     select_disk(i);
     return true;
+}
+
+static void try_again(struct init *i, const char *message)
+{
+    notice(i, "not installing: %s", message);
+    loop_timer_set(i->loop, &i->install.timer, SELECT_AGAIN_MS);
+}
+
+static void config_saved(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    (void)result;
+    if (rc < 0)
+        try_again(ctx, message);
+    else
+        select_disk(ctx);
+}
+
+/* The timer stays that of the file's source: if no disk is selected, the file is read again. */
+static bool take_config(struct init *i, struct imsg_in *result)
+{
+    struct str settings;
+    if (!imsg_get(result, TAG_INSTALL_SETTINGS, &settings) ||
+        !str_copy(i->install.settings, sizeof i->install.settings, settings))
+        return false;
+    init_step(i, (struct setup_step){.argv = {"deliver", INSTALLER_CONFIG},
+                                     .fd = imsg_take_fd(result),
+                                     .done = config_saved});
+    return true;
+}
+
+static void fetched(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct init *i = ctx;
+    if (rc == 0 && take_config(i, result))
+        return;
+    /* A new lease brings a URL that has been corrected. */
+    if (++i->install.failed_fetches % FETCHES_PER_LEASE == 0)
+        supervisor_restart(&i->sup, 1U << ROLE_LEASE);
+    try_again(i, rc < 0 ? message : "malformed result");
+}
+
+static void fetch_config(void *ctx)
+{
+    struct init *i = ctx;
+    if (!i->sup.start.net.addr_count)
+        loop_timer_set(i->loop, &i->install.timer, DRIVERS_POLL_MS);
+    else
+        init_step(i, (struct setup_step){.argv = {"install-fetch"}, .fd = -1, .done = fetched});
+}
+
+static void start_fetching(struct init *i)
+{
+    struct config defaults;
+    config_default(&defaults);
+    config_apply(&defaults, &i->sup.start);
+    init_meet(i, NEED_CONFIG);
+    notice(i, "%swaiting for DHCP, to download keelson.yaml",
+           install_source_is_iso() ? "the ISO has no configuration: " : "");
+    init_timer(i, &i->install.timer, fetch_config);
+    fetch_config(i);
+}
+
+/* A file on a server changes, if only by a new token, so it cannot identify an installation. */
+static bool keeps_nodes(void)
+{
+    char no_value[1];
+    return !early_cmdline("keelson.reinstall", no_value, sizeof no_value);
+}
+
+static void found(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct init *i = ctx;
+    struct init_install *in = &i->install;
+    struct str device;
+    if (rc < 0) {
+        try_again(i, message);
+    } else if (imsg_get(result, TAG_INSTALL_DEVICE, &device)) {
+        STR_MUST_COPY(in->device, sizeof in->device, device);
+        select_boot(i);
+    } else if (!take_config(i, result)) {
+        in->keep = keeps_nodes();
+        start_fetching(i);
+    }
+}
+
+static void find_config(void *ctx)
+{
+    struct init *i = ctx;
+    init_rescue_dismiss(i);
+    if (!i->times.ms[BOOT_DEVICES])
+        loop_timer_set(i->loop, &i->install.timer, DRIVERS_POLL_MS);
+    else
+        init_step(i, (struct setup_step){.argv = {"install-find", keeps_nodes() ? "keep" : NULL},
+                                         .fd = -1,
+                                         .done = found});
+}
+
+void init_install_start_in_memory(struct init *i)
+{
+    notice(i, "the installer is looking at the disks");
+    init_timer(i, &i->install.timer, find_config);
+    loop_timer_set(i->loop, &i->install.timer, DRIVERS_POLL_MS);
 }

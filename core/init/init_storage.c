@@ -4,6 +4,8 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/boot/efi_boot.h"
+#include "drivers/install/install_source.h"
 #include "init/init_int.h"
 #include "kernel-glue/boot/disks.h"
 #include "kernel-glue/boot/early.h"
@@ -50,6 +52,12 @@ static void watch_errors(struct init *i)
                  err.text);
 }
 
+void init_storage_ready(struct init *i)
+{
+    init_meet(i, NEED_STATE);
+    init_network_state_mounted(i);
+}
+
 /* Tried again: the partition may be full, and its directories are all that is missing. */
 static void start_on_state(void *ctx)
 {
@@ -65,7 +73,7 @@ static void start_on_state(void *ctx)
         retry(i, MOUNT_AGAIN_MS, "cannot use the state partition: ", err.text);
         return;
     }
-    if (i->storage.without_disk)
+    if (i->storage.without_disk && !i->install.in_memory)
         notice(
             i,
             "NO STATE DISK (keelson.disk=none): all data is in memory and is lost at the next boot",
@@ -78,8 +86,9 @@ static void start_on_state(void *ctx)
                "");
     else
         console_notice(&i->console, NOTICE_DISK, "");
-    init_meet(i, NEED_STATE);
-    init_network_state_mounted(i);
+    loop_timer_cancel(i->loop, &i->storage.slow);
+    if (!i->storage.secure_boot)
+        init_storage_ready(i);
     init_devices_state_mounted(i);
 }
 
@@ -189,6 +198,7 @@ static void disk_found(void *ctx, int rc, const char *message, struct imsg_in *r
     i->storage.was_in_use = i->storage.marked = attributes & STATE_ATTRIBUTE_IN_USE;
     i->storage.reset = attributes & STATE_ATTRIBUTE_RESET;
     i->storage.keep_configuration = attributes & STATE_ATTRIBUTE_KEEP_CONFIGURATION;
+    i->storage.secure_boot = efi_boot_is_secure();
     i->storage.checked = false;
     if (!i->storage.found)
         console_notice(&i->console, NOTICE_DISK, "");
@@ -243,8 +253,10 @@ void init_storage_start(struct init *i)
     init_timer(i, &s->retry, find_disk);
     init_timer(i, &s->slow, is_slow);
     loop_timer_set(i->loop, &s->slow, SLOW_MS);
+    i->install.in_memory = install_source_is_memory();
     s->without_disk =
-        early_cmdline("keelson.disk", s->named, sizeof s->named) && cstr_eq(s->named, "none");
+        i->install.in_memory ||
+        (early_cmdline("keelson.disk", s->named, sizeof s->named) && cstr_eq(s->named, "none"));
     if (!s->without_disk) {
         find_disk(i);
         return;
@@ -252,8 +264,11 @@ void init_storage_start(struct init *i)
     init_trial_boot_known(i);
     if (disks_mount_memory(INIT_STATE_DIR, &err) < 0) {
         notice(i, "", err.text);
-    } else {
-        start_on_state(i);
-        init_config_start(i);
+        return;
     }
+    start_on_state(i);
+    if (i->install.in_memory)
+        init_install_start_in_memory(i);
+    else
+        init_config_start(i);
 }

@@ -21,7 +21,8 @@ struct init;
 struct init_storage {
     char named[256]; /* keelson.disk */
     bool without_disk;
-    bool found; /* once: the configuration is being read from it */
+    bool secure_boot; /* NEED_STATE waits until all of the system image is verified */
+    bool found;       /* once: the configuration is being read from it */
     bool checked, repaired;
     bool was_in_use; /* STATE_ATTRIBUTE_IN_USE at boot */
     bool marked;
@@ -32,6 +33,8 @@ struct init_storage {
 
 /* Starts init_config when the disk is found. */
 void init_storage_start(struct init *i);
+/* Meets NEED_STATE. With secure_boot, init_devices calls this. */
+void init_storage_ready(struct init *i);
 /* The node serves the API or is Ready: from now on, empty state means lost state. */
 void init_storage_mark_in_use(struct init *i);
 

@@ -10,6 +10,8 @@ enum { /* offsets from the PE signature */
        SECTION_COUNT_AT = 6,
        OPTIONAL_SIZE_AT = 20,
        OPTIONAL_AT = 24,
+       CHECKSUM_AT = OPTIONAL_AT + 64,
+       CERTIFICATES_AT = OPTIONAL_AT + 144,
        CERTIFICATES_SIZE_AT = OPTIONAL_AT + 148,
        HEADER_MIN_BYTES = CERTIFICATES_SIZE_AT + 4,
 };
@@ -56,5 +58,27 @@ int efi_image_parse(struct str file, struct efi_image *ret_image, struct err *er
         .is_keelson = has_kernel && str_is(field_of(os_release, STR("ID=")), "keelson"),
         .version = field_of(os_release, STR("VERSION_ID=")),
     };
+    return 0;
+}
+
+int efi_image_digest(struct str file, uint8_t ret_sha256[SHA256_BYTES], struct str *ret_signatures,
+                     struct err *err)
+{
+    const uint8_t *p = (const uint8_t *)file.p;
+    struct efi_image image;
+    struct sha256 h;
+    int rc = efi_image_parse(file, &image, err);
+    if (rc < 0)
+        return rc;
+    uint64_t header = le_get(p + HEADER_OFFSET_AT, 4), body = header + HEADER_MIN_BYTES;
+    uint64_t table_bytes = le_get(p + header + CERTIFICATES_SIZE_AT, 4);
+    if (!has(file, body, table_bytes))
+        return err_set(err, E_SYNTAX, "it is truncated");
+    sha256_init(&h);
+    sha256_update(&h, p, header + CHECKSUM_AT);
+    sha256_update(&h, p + header + CHECKSUM_AT + 4, CERTIFICATES_AT - CHECKSUM_AT - 4);
+    sha256_update(&h, p + body, file.n - table_bytes - body);
+    sha256_final(&h, ret_sha256);
+    *ret_signatures = str_make(p + file.n - table_bytes, table_bytes);
     return 0;
 }

@@ -55,7 +55,7 @@ const struct install_candidate *selection_choose(const struct install_candidate 
     else
         err_set(err, E_NOT_FOUND,
                 "install.disk matches no disk (the boot disk does not count). "
-                "Correct it, or remove install: to run from this disk");
+                "Correct it, or to run from a flashed disk, remove install:");
     return NULL;
 }
 

@@ -78,6 +78,10 @@ const struct confine setup_reader_rights = {
 const struct confine setup_probe_rights = {.uid = UID_FIRST + 97,
                                            .syscalls = SYSCALLS_MEMFD | SYSCALLS_SOCKET_IO |
                                                        SYSCALLS_CONNECT | SYSCALLS_UDP};
+const struct confine setup_download_rights = {.uid = UID_FIRST + 96,
+                                              .syscalls = SYSCALLS_MEMFD | SYSCALLS_SOCKET_IO |
+                                                          SYSCALLS_CONNECT | SYSCALLS_UDP,
+                                              .secret = true};
 
 struct confine setup_restore_rights(enum role_id id)
 {

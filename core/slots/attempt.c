@@ -82,6 +82,8 @@ int slots_activate(struct slots *s, const struct slots_activation *a, struct err
     struct slot *other = s->other;
     if (other->state == SLOT_EMPTY || !cstr_eq(other->version, a->version))
         return err_set(err, E_NOT_FOUND, "it is not in the other slot");
+    if ((rc = slots_check_other_kernel(s, err)) < 0)
+        return rc;
     uint32_t generation =
         (other->generation > s->booted->generation ? other->generation : s->booted->generation) + 1;
     struct json *j = s->attempt = json_new(s->arena, JSON_OBJECT);

@@ -53,6 +53,8 @@ struct slots {
     /* Appends why the previous boot ended, if the kernel or a watchdog recorded that after since_s.
      * Called once for each rollback. */
     void (*find_crash)(int64_t since_s, struct buf *out);
+    /* Fails if the firmware would not start this kernel image. NULL: it starts any. */
+    int (*check_kernel)(struct str kernel, struct err *err);
     /* Set by slots_read. */
     struct slot *booted, *other; /* NULL: this release is in neither slot */
     /* {request, version, generation, trialSeconds, nodeUID, bootID, time, started, check, phase,

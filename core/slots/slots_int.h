@@ -19,6 +19,9 @@ int slot_capacity(const struct slot *slot, uint64_t *ret_bytes, struct err *err)
 /* Fails unless the node runs a good slot and has a second one. */
 int slots_check_changeable(const struct slots *s, struct err *err) MUST_CHECK;
 
+/* stage.c: applies check_kernel to the other slot. */
+int slots_check_other_kernel(const struct slots *s, struct err *err) MUST_CHECK;
+
 /* files.c: whole files of a directory. */
 /* -E_NOT_FOUND; -E_TOO_LARGE: out cannot hold it. */
 int slots_file_read(const struct disk *dir, const char *name, struct buf *out,

@@ -86,6 +86,16 @@ static int record_running(const struct slots *s, struct err *err)
                        : slots_file_write(s->system, record.text, buf_str(&text), err);
 }
 
+int slots_check_other_kernel(const struct slots *s, struct err *err)
+{
+    CLEANUP_BUF struct buf kernel;
+    buf_init(&kernel, RELEASE_KERNEL_MAX_BYTES + 1);
+    if (!s->check_kernel)
+        return 0;
+    int rc = slot_read_kernel(s->other, &kernel, err);
+    return rc < 0 ? rc : s->check_kernel(buf_str(&kernel), err);
+}
+
 static int verify_other_slot(const struct slots *s, const struct slots_release *r, struct err *err)
 {
     struct release_manifest m = {0};
@@ -105,7 +115,7 @@ static int verify_other_slot(const struct slots *s, const struct slots_release *
         (rc = slots_file_compare(s->other->file, &kernel, &m.kernel, err)) < 0 ||
         (rc = check_file(s->system, image.text, &m.system, err)) < 0)
         return err_wrap(err, rc, "the copy in the other slot is unusable, so upload it again");
-    return 0;
+    return slots_check_other_kernel(s, err);
 }
 
 /* The manifest is not parsed before its signature is verified. */
@@ -199,7 +209,8 @@ static int install(struct slots *s, const struct slots_release *r, const struct 
         (rc = slots_file_read(r->files, RELEASE_KERNEL_FILE, &kernel, err)) < 0)
         return rc;
     struct release_file found = measure(buf_str(&kernel));
-    if ((rc = slots_file_compare(RELEASE_KERNEL_FILE, &found, &m->kernel, err)) < 0)
+    if ((rc = slots_file_compare(RELEASE_KERNEL_FILE, &found, &m->kernel, err)) < 0 ||
+        (s->check_kernel && (rc = s->check_kernel(buf_str(&kernel), err)) < 0))
         return rc;
     log_info("writing release %s to %s", m->version, s->other->partition);
     if ((rc = slot_clear(s->other, err)) < 0 || (rc = remove_obsolete(s, m->system_name, err)) < 0)

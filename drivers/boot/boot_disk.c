@@ -189,8 +189,12 @@ int boot_disk_find(const char *named, bool trial_known, char ret_path[BLOCK_PATH
     else if (named[0])
         return err_set(err, E_INVALID,
                        "keelson.disk=%s is not valid: use PARTUUID=GUID, /dev/NAME or none", named);
-    else if ((rc = efi_boot_read(&boot, err)) < 0)
+    if ((rc = efi_boot_read(&boot, err)) < 0 && !named[0])
         return rc;
+    if (rc < 0) /* naming the disk is the remedy for firmware whose variables do not work */
+        log_warn("%s", err->text);
+    if (named[0])
+        boot = (struct efi_boot){0};
     if (boot.counted && !trial_known)
         return err_set(err, E_AGAIN, "this boot is a trial");
     if (!trial_known)

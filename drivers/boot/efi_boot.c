@@ -13,9 +13,10 @@
 
 #define VARIABLES "/sys/firmware/efi/efivars"
 #define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"
+#define SECURITY  "-d719b2cb-3d3a-4596-a3bc-dad00e67656f"
 #define LOADER    "-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 
-enum { ARENA_BYTES = 1 << 20, ATTRIBUTE_BYTES = 4, NODE_HEADER = 4 };
+enum { ARENA_BYTES = 4 << 20, ATTRIBUTE_BYTES = 4, NODE_HEADER = 4 };
 enum node { /* type << 8 | subtype */
             NODE_PCI = 0x0101,
             NODE_ACPI = 0x0201,
@@ -97,6 +98,32 @@ static struct str variable(struct arena *a, const char *name)
     return s.n > ATTRIBUTE_BYTES ? str_make(s.p + ATTRIBUTE_BYTES, s.n - ATTRIBUTE_BYTES) : STR("");
 }
 
+static int copy_list(struct arena *a, const char *from, const char *to, struct err *err)
+{
+    char *p = arena_alloc(a, EFI_DB_MAX_BYTES);
+    size_t n = 0;
+    if (!p)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read(FILE_HERE, from, p, EFI_DB_MAX_BYTES, &n, err);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        return rc;
+    n = n > ATTRIBUTE_BYTES ? n - ATTRIBUTE_BYTES : 0;
+    return file_write_atomic(FILE_HERE, to, str_make(p + ATTRIBUTE_BYTES, n), 0600, err);
+}
+
+static int record_secure_boot(struct arena *a, struct err *err)
+{
+    if (!str_is(variable(a, "SecureBoot" GLOBAL), "\1"))
+        return 0;
+    int rc = copy_list(a, VARIABLES "/dbx" SECURITY, EFI_DBX_FILE, err);
+    return rc < 0 ? rc : copy_list(a, VARIABLES "/db" SECURITY, EFI_DB_FILE, err);
+}
+
+bool efi_boot_is_secure(void)
+{
+    return file_exists(FILE_HERE, EFI_DB_FILE);
+}
+
 int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
@@ -117,6 +144,8 @@ int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
                             (unsigned)le_get((const uint8_t *)current.p, 2));
             boot.place = efi_boot_parse_option(variable(&a, name), boot.partition_guid);
         }
+        if ((rc = record_secure_boot(&a, err)) < 0)
+            return rc;
         if ((rc = disks_detach(VARIABLES)) < 0)
             return err_set(err, -rc, "cannot unmount " VARIABLES ": %s", err_text(rc));
     }

@@ -39,6 +39,13 @@ struct efi_boot {
     bool counted; /* the entry has a boot counter: it is on trial */
 };
 
+/* With Secure Boot on, efi_boot_read copies the firmware's lists of what may and may not boot. */
+#define EFI_DB_FILE  "/run/secure-boot.db"
+#define EFI_DBX_FILE "/run/secure-boot.dbx"
+enum { EFI_DB_MAX_BYTES = 256 << 10 };
+
+/* Whether any process has found that Secure Boot is on. */
+bool efi_boot_is_secure(void);
 /* Mounts efivarfs for a moment. Succeeds with an empty result on a machine without UEFI. */
 int efi_boot_read(struct efi_boot *ret_boot, struct err *err) MUST_CHECK;
 /* From an EFI_LOAD_OPTION. Unknown if it is malformed or names another partition. */

@@ -29,3 +29,13 @@ void disk_search_resolve(struct arena *a, char *path, size_t size)
     if (path[0] && resolved[0] && !resolved[1] && !str_copy(path, size, str_of(resolved[0])))
         path[0] = 0;
 }
+
+const char *const *disk_search_list(struct arena *a)
+{
+    const struct json *disks = inventory_disks(a, "", 0);
+    const char **paths = arena_zalloc(a, (json_count(disks) + 1) * sizeof *paths);
+    size_t count = 0;
+    for (const struct json *d = json_first(disks); d && paths; d = d->next)
+        paths[count++] = arena_printf(a, "/dev/%s", json_path_cstr(d, "name"));
+    return a->failed ? NULL : paths;
+}

@@ -9,5 +9,7 @@
 void disk_search_settle(struct arena *a);
 /* Replaces a link, such as one in /dev/disk, with the device that it names. */
 void disk_search_resolve(struct arena *a, char *path, size_t size);
+/* The paths of all disks and CDs; ends with NULL. NULL: out of memory. */
+const char *const *disk_search_list(struct arena *a);
 
 #endif

@@ -7,10 +7,11 @@
 
 #include "base/str_buffer.h"
 #include "base/version.h"
-#include "drivers/boot/disk_layout.h"
+#include "drivers/boot/block_device.h"
 #include "drivers/boot/state_fs.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
+#include "drivers/install/install_source.h"
 #include "drivers/install/tree_copy.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/file.h"
@@ -27,7 +28,7 @@ int target_files_check_source(struct err *err)
     arena_init(&a, ARENA_BYTES);
     STR_MUST_FORMAT(pattern, sizeof pattern, SOURCE "/EFI/Linux/keelson-*%s.efi", keelson_version);
     int rc = system_image_verify(err);
-    if (rc < 0 || (rc = tree_mount(DEVICE_ESP, "vfat", SOURCE, true, err)) < 0)
+    if (rc < 0 || (rc = install_source_mount_esp(SOURCE, err)) < 0)
         return rc;
     if (!*sysfs_list(&a, pattern))
         rc = err_set(err, E_NOT_FOUND, "the kernel image of this release is missing");
@@ -69,7 +70,7 @@ static int copy_verified(const char *from, const char *device, const char *type,
 
 static int write_esp(const char *device, struct str config, struct err *err)
 {
-    int rc = tree_mount(DEVICE_ESP, "vfat", SOURCE, true, err);
+    int rc = install_source_mount_esp(SOURCE, err);
     if (rc < 0)
         return rc;
     if ((rc = copy_verified(SOURCE, device, "vfat", TARGET, err)) == 0) {

@@ -4,9 +4,9 @@
 
 #include "drivers/install/raw_disk.h"
 
-/* Checks that the boot disk holds the running release, whole. */
+/* Checks that the source (install_source.h) holds the running release, whole. */
 int target_files_check_source(struct err *err) MUST_CHECK;
-/* Copies the boot disk's ESP to partition 1, which is formatted, with this keelson.yaml. Formats
+/* Copies the source's ESP to partition 1, which is formatted, with this keelson.yaml. Formats
  * partition 2, and copies the directory `system` of state_dir. Reads both back. */
 int target_files_write(struct raw_disk *disk, const char *path, const struct gpt *table,
                        const char *state_dir, struct str config, struct err *err) MUST_CHECK;

@@ -28,6 +28,7 @@ ENTRY_POINTS = {
     "setup, a configuration": "setup_config_file setup_config_revert operation_configuration_status operation_configuration_try "
                               "nocloud_convert installed_config operation_write_json",
     "setup, a log or certificate": "setup_config_salvage log_query_parse log_query_run log_query_list bundle_finish pki_issue pki_ca_parse",
+    "setup, a configuration from a URL": "config_parse file_memory loop_run url_request_start outbound_client_free",
     "setup, a backup's keys": "setup_restore_keys", "setup, a backup's store": "setup_restore_store",
 }
 
@@ -37,7 +38,7 @@ NOT_FOLLOWED = """confine_apply image_confine_network image_confine_files relay_
 # (process, function, call): why it cannot happen.
 UNUSED = {
     ("*", "file_make_dir", "fchown"): "only when it is given an owner",
-    **{(process, "mbedtls_platform_entropy_poll", "open"): "its TLS is OpenSSL's" for process in ("front", "rescue", "pull")},
+    **{(process, "mbedtls_platform_entropy_poll", "open"): "its TLS is OpenSSL's" for process in ("front", "rescue", "pull", "setup, a configuration from a URL")},
 }
 
 # What musl 1.2.5 may call on x86-64 and arm64. A function that is named like its only call needs no entry.

@@ -6,10 +6,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "base/str_buffer.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
+#include "install/secure_boot.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 
@@ -115,6 +118,19 @@ static int open_system(struct boot_slots *b, const char *state_dir, struct err *
     return 0;
 }
 
+static int check_signature(struct str kernel, struct err *err)
+{
+    CLEANUP_FREE char *db = mem_alloc(EFI_DB_MAX_BYTES), *dbx = mem_alloc(EFI_DB_MAX_BYTES);
+    size_t db_bytes, dbx_bytes;
+    if (!db || !dbx)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read(FILE_HERE, EFI_DB_FILE, db, EFI_DB_MAX_BYTES, &db_bytes, err);
+    if (rc < 0 ||
+        (rc = file_read(FILE_HERE, EFI_DBX_FILE, dbx, EFI_DB_MAX_BYTES, &dbx_bytes, err)) < 0)
+        return rc;
+    return secure_boot_check(kernel, str_make(db, db_bytes), str_make(dbx, dbx_bytes), err);
+}
+
 int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir, bool write,
                     struct err *err)
 {
@@ -126,7 +142,8 @@ int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir
                   .running_system_name = b->system_name,
                   .boot_id = b->boot_id,
                   .now_s = time(NULL),
-                  .find_crash = crash_record_find},
+                  .find_crash = crash_record_find,
+                  .check_kernel = efi_boot_is_secure() ? check_signature : NULL},
         .lock_fd = -1,
         .partition_fds = {-1, -1}};
     if (!file_exists(FILE_HERE, DEVICE_DISK))

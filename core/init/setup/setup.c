@@ -10,6 +10,7 @@
 #include "init/operations/operations.h"
 #include "init/setup/setup_host.h"
 #include "init/setup/setup_install.h"
+#include "init/setup/setup_install_config.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/setup/setup_nocloud.h"
@@ -40,6 +41,8 @@ static const struct step {
     {"reset", setup_reset, false},
     {"mark-in-use", setup_mark_in_use, false},
     {"boot-partition", setup_boot_partition, false},
+    {"install-find", setup_install_find, false},
+    {"install-fetch", setup_install_fetch, false},
     {"install-select", setup_install_select, false},
     {"install-write", setup_install_write, true},
     {"install-boot", setup_install_boot, false},

@@ -20,7 +20,7 @@
  *   reset DIRECTORY [keep-configuration]   erases the state partition and the ESP
  *   mark-in-use              records in the partition table that this node is part of a cluster
  *   boot-partition           creates the second boot partition
- *   install-*, nocloud-*     see setup_install.h and setup_nocloud.h
+ *   install-*, nocloud-*     see setup_install.h, setup_install_config.h and setup_nocloud.h
  *   nics, pod-modules        load the drivers of PCI NICs, and the modules that every pod needs
  *   system [DIRECTORY]       mounts the system image from there, and makes the root read-only
  *   modules                  loads the drivers of all devices; STEP: those that are left without

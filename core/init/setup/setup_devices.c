@@ -1,6 +1,7 @@
 /* The setup steps that load kernel modules and name devices. See setup.h. */
 #include "base/log.h"
 #include "drivers/boot/device_links.h"
+#include "drivers/boot/efi_boot.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
@@ -43,6 +44,8 @@ int setup_system(struct setup *s, struct err *err)
     if (modules_load(button, &why) < 0) /* now, since a press before its driver is there is lost */
         log_info("no ACPI power button");
     int rc = s->argc > 1 ? system_image_mount(s->argv[1], err) : 0;
+    if (rc == 0 && efi_boot_is_secure())
+        rc = system_image_verify(err);
     if (modules_create_static_nodes(&why) < 0)
         log_warn("%s", why.text);
     if (system_image_protect_root(&why) < 0)

@@ -1,6 +1,7 @@
 /* See setup_install.h. */
 #include "init/setup/setup_install.h"
 
+#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -10,6 +11,7 @@
 #include "drivers/host/inventory.h"
 #include "drivers/install/boot_entry.h"
 #include "drivers/install/disk_search.h"
+#include "drivers/install/install_source.h"
 #include "drivers/install/target_files.h"
 #include "init/init_int.h"
 #include "init/setup/setup_int.h"
@@ -20,14 +22,15 @@
 #include "port/file.h"
 
 #define BOOT_RECORD INIT_STATE_DIR "/install-boot"
+#define ESP_RECORD  "loader/install-boot" /* on the target, for an installer without a disk */
 
-enum { ARENA_BYTES = 16 << 20, BOOT_ATTEMPTS = 2 };
+enum { ARENA_BYTES = 16 << 20, BOOT_ATTEMPTS = 2, RECORD_BYTES = 512 };
 
 struct installer {
     struct arena arena;
     struct disk_selector selector;
-    bool wipe;
-    struct buf config; /* of the boot disk */
+    bool wipe, keep;
+    struct buf config;
     struct installer_id id;
     const char *source;
     uint64_t esp_bytes;
@@ -62,6 +65,22 @@ static int read_source(struct installer *in, struct err *err)
     return 0;
 }
 
+static int read_memory_source(struct installer *in, struct err *err)
+{
+    static const uint8_t no_disk[GPT_GUID];
+    char *text = arena_alloc(&in->arena, CONFIG_TEXT_MOST);
+    size_t n;
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = file_read(FILE_HERE, INSTALLER_CONFIG, text, CONFIG_TEXT_MOST, &n, err);
+    if (rc < 0)
+        return rc;
+    buf_append(&in->config, text, n);
+    in->id = installer_id_of(no_disk, buf_str(&in->config));
+    return in->config.failed ? err_set(err, E_NOMEM, "out of memory")
+                             : install_source_esp_bytes(&in->esp_bytes, err);
+}
+
 static int installer_init(struct installer *in, const struct setup *s, struct err *err)
 {
     struct json *settings;
@@ -75,15 +94,33 @@ static int installer_init(struct installer *in, const struct setup *s, struct er
     if (expected)
         return err_set(err, E_INVALID, "install.disk: expected %s", expected);
     in->wipe = json_path_bool(settings, "wipe", false);
+    if (install_source_is_memory())
+        return read_memory_source(in, err);
     rc = read_source(in, err);
     return rc < 0 ? err_wrap(err, rc, "the boot disk") : 0;
+}
+
+static bool is_source(const struct installer *in, const char *path)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct gpt_partition esp;
+    return in->source ? cstr_eq(path, in->source)
+                      : install_source_is_iso() && install_source_open_iso(&disk, path, &esp);
+}
+
+static enum target_content content_of(const struct installer *in, const char *path)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    if (raw_disk_open(&disk, path, RAW_DISK_READ, NULL) < 0)
+        return TARGET_UNREADABLE;
+    enum target_content content = target_inspect(&disk.io, &in->id);
+    return content == TARGET_KEELSON && in->keep ? TARGET_INSTALLED : content;
 }
 
 static int find_disks(struct installer *in, struct err *err)
 {
     disk_search_resolve(&in->arena, in->selector.path, sizeof in->selector.path);
     for (const struct json *d = json_first(inventory_disks(&in->arena, "", 0)); d; d = d->next) {
-        CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
         const char *path = arena_printf(&in->arena, "/dev/%s", json_path_cstr(d, "name"));
         if (!path || str_starts(str_of(path), STR("/dev/sr")))
             continue;
@@ -92,11 +129,9 @@ static int find_disks(struct installer *in, struct err *err)
             .model = json_path_cstr(d, "model"),
             .serial = json_path_cstr(d, "serial"),
             .size_bytes = (uint64_t)json_path_i64(d, "sizeBytes", 0),
-            .is_source = cstr_eq(path, in->source),
+            .is_source = is_source(in, path),
             .read_only = json_path_bool(d, "readOnly", false),
-            .content = raw_disk_open(&disk, path, RAW_DISK_READ, NULL) < 0
-                           ? TARGET_UNREADABLE
-                           : target_inspect(&disk.io, &in->id),
+            .content = content_of(in, path),
         };
     }
     return in->arena.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
@@ -126,7 +161,7 @@ static int put_installed_config(struct installer *in, struct setup *s, struct er
 
 int setup_install_select(struct setup *s, struct err *err)
 {
-    CLEANUP_INSTALLER struct installer in = {0};
+    CLEANUP_INSTALLER struct installer in = {.keep = s->argc > 2};
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     CLEANUP_BUF struct buf table;
     struct target_layout layout;
@@ -167,8 +202,9 @@ int setup_install_write(struct setup *s, struct err *err)
     if (rc < 0 || (rc = file_read_fd(s->fd, config, CONFIG_TEXT_MOST, &config_bytes, err)) < 0)
         return rc;
     if ((rc = target_files_check_source(err)) < 0)
-        return err_wrap(err, rc,
-                        "nothing was written, because the boot disk must be flashed again");
+        return err_wrap(err, rc, "nothing was written, because %s",
+                        in.source ? "the boot disk must be flashed again"
+                                  : "the installer is damaged, or did not fit into memory");
     /* Opened first, so that the name means the same disk while it is checked once more. */
     if ((rc = open_target(&in, path, RAW_DISK_WRITE, &disk, &layout, err)) < 0 ||
         (rc = find_disks(&in, err)) < 0)
@@ -180,29 +216,51 @@ int setup_install_write(struct setup *s, struct err *err)
     if (chosen->content == TARGET_INSTALLED)
         return 0;
     if ((rc = target_begin(&disk.io, &layout, err)) < 0 ||
-        (rc = target_files_write(&disk, path, &layout.table, INIT_STATE_DIR,
+        (rc = target_files_write(&disk, path, &layout.table,
+                                 in.source ? INIT_STATE_DIR : INSTALLER_DIR,
                                  str_make(config, config_bytes), err)) < 0)
         return rc;
     return target_finish(&disk.io, &layout, err);
 }
 
+/* A missing record is an empty one. */
+static void read_record(const struct fat_place *esp, struct buf *out)
+{
+    char text[RECORD_BYTES];
+    size_t n;
+    if (install_source_is_memory()) {
+        if (fat_get(esp, ESP_RECORD, out, NULL) < 0)
+            buf_clear(out);
+    } else if (file_read(FILE_HERE, BOOT_RECORD, text, sizeof text, &n, NULL) == 0) {
+        buf_append(out, text, n);
+    }
+}
+
+static int write_record(const struct fat_place *esp, struct str text, struct err *err)
+{
+    if (!install_source_is_memory())
+        return file_write_atomic(FILE_HERE, BOOT_RECORD, text, 0600, err);
+    if (fat_put(esp, ESP_RECORD, text, time(NULL), err) < 0) /* a node with a full ESP must boot */
+        log_warn("this attempt to boot the disk is not counted: %s", err->text);
+    return 0;
+}
+
 /* The record has a line for each attempt since the disk's state partition was last mounted. Giving
  * up clears it, so that the machine tries again when someone restarts it. */
-static int count_attempt(const struct gpt *table, uint64_t mounts, struct err *err)
+static int count_attempt(const struct gpt *table, const struct fat_place *esp, uint64_t mounts,
+                         struct err *err)
 {
-    char guid[GPT_GUID_TEXT], line[GPT_GUID_TEXT + 24], old[BOOT_ATTEMPTS * sizeof line];
+    char guid[GPT_GUID_TEXT], line[GPT_GUID_TEXT + 24];
     CLEANUP_BUF struct buf record;
-    size_t n;
-    buf_init(&record, 2 * sizeof old);
+    buf_init(&record, RECORD_BYTES);
     STR_MUST_FORMAT(line, sizeof line, "%s %llx\n", gpt_guid_format(table->disk_guid, guid),
                     (unsigned long long)mounts);
-    if (file_read(FILE_HERE, BOOT_RECORD, old, sizeof old, &n, NULL) < 0 ||
-        !str_starts(str_make(old, n), str_of(line)))
-        n = 0;
-    bool exhausted = n >= BOOT_ATTEMPTS * strlen(line);
-    if (!exhausted)
-        buf_printf(&record, "%.*s%s", (int)n, old, line);
-    int rc = file_write_atomic(FILE_HERE, BOOT_RECORD, buf_str(&record), 0600, err);
+    read_record(esp, &record);
+    if (!str_starts(buf_str(&record), str_of(line)))
+        buf_clear(&record);
+    bool exhausted = buf_len(&record) >= BOOT_ATTEMPTS * strlen(line);
+    buf_puts(&record, line);
+    int rc = write_record(esp, exhausted || record.failed ? STR("\n") : buf_str(&record), err);
     return rc == 0 && exhausted ? err_set(err, E_UNAVAILABLE, "the firmware does not boot it") : rc;
 }
 
@@ -213,7 +271,8 @@ int setup_install_boot(struct setup *s, struct err *err)
     struct gpt_partition esp, state;
     struct volume_ext4 fs = {0};
     struct err why = {0};
-    int rc = raw_disk_open(&disk, s->argc > 1 ? s->argv[1] : "", RAW_DISK_READ, err);
+    int rc = raw_disk_open(&disk, s->argc > 1 ? s->argv[1] : "",
+                           install_source_is_memory() ? RAW_DISK_WRITE : RAW_DISK_READ, err);
     if (rc < 0 || (rc = gpt_read(&disk.io, &table, err)) < 0)
         return rc;
     unsigned number = gpt_find(&table, PARTITION_ESP, &esp);
@@ -221,7 +280,8 @@ int setup_install_boot(struct setup *s, struct err *err)
         return err_set(err, E_NOT_FOUND, "its partitions are missing");
     if (volume_read_ext4(&disk.io, &state, &fs, &why) < 0) /* the node repairs it */
         log_warn("%s", why.text);
-    if ((rc = count_attempt(&table, fs.mounts, err)) < 0)
+    struct fat_place volume = volume_of(&disk.io, &esp);
+    if ((rc = count_attempt(&table, &volume, fs.mounts, err)) < 0)
         return rc;
     if (boot_entry_select(number, &esp, &why) < 0)
         log_warn("no boot entry for %s, so the firmware's own order applies: %s", s->argv[1],

@@ -67,6 +67,9 @@ void lease_port_save(struct lease_port *p)
     if (file_write_atomic(p->role->dir_fd, file_name(p, name), str_make(bytes, n + p->ack_bytes),
                           0600, &err) < 0)
         log_warn("%s: cannot save the DHCP lease: %s", p->link.name, err.text);
+    struct str url = str_of(p->lease.config_url);
+    if (url.n && file_write_atomic(p->role->dir_fd, DHCP_CONFIG_URL_FILE, url, 0600, &err) < 0)
+        log_warn("%s: cannot save DHCP option 234: %s", p->link.name, err.text);
 }
 
 /* An expired lease still tells which address to request. */

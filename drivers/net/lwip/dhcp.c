@@ -24,6 +24,7 @@ enum {
     OPTION_REQUEST_LIST = 55,
     OPTION_SEARCH = 119,
     OPTION_ROUTES = 121,
+    OPTION_CONFIG_URL = 234,
     OPTION_END = 255,
 };
 
@@ -281,6 +282,10 @@ int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease)
     read_routes(&o, &l);
     read_search(&o, &l);
     read_host_name(&o, &l);
+    if (!str_copy(l.config_url, sizeof l.config_url, text_option(&o, OPTION_CONFIG_URL))) {
+        l.config_url[0] = 0;
+        l.ignored = "a URL of more than 255 characters (option 234)";
+    }
     *ret_lease = l;
     return 0;
 }
@@ -288,8 +293,9 @@ int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease)
 size_t dhcp_request_options(unsigned char *message, size_t n)
 {
     /* In front, since RFC 3442 wants option 121 listed before option 3. */
-    static const uint8_t extra[DHCP_EXTRA_OPTIONS] = {OPTION_ROUTES, OPTION_MTU, OPTION_HOST_NAME,
-                                                      OPTION_DOMAIN, OPTION_SEARCH};
+    static const uint8_t extra[DHCP_EXTRA_OPTIONS] = {OPTION_ROUTES,    OPTION_MTU,
+                                                      OPTION_HOST_NAME, OPTION_DOMAIN,
+                                                      OPTION_SEARCH,    OPTION_CONFIG_URL};
     if (!has_options(str_make(message, n)))
         return 0;
     struct str field = str_make(message + OPTIONS, n - OPTIONS), value;

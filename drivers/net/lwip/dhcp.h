@@ -9,13 +9,17 @@
 #include "base/err.h"
 #include "port/net_prefix.h"
 
+/* In the directory of `lease`: the last config_url that a server sent, for the installer. */
+#define DHCP_CONFIG_URL_FILE "config-url"
+
 enum {
     DHCP_MAX_MESSAGE = 1500,
     DHCP_MAX_ROUTES = 32,
     DHCP_MAX_SERVERS = 4,
     DHCP_SEARCH = 256,
     DHCP_HOST_NAME = 64,
-    DHCP_EXTRA_OPTIONS = 5, /* see dhcp_request_options */
+    DHCP_URL = 256,
+    DHCP_EXTRA_OPTIONS = 6, /* see dhcp_request_options */
 };
 
 struct dhcp_route {
@@ -35,6 +39,7 @@ struct dhcp_lease {
     size_t dns_count, ntp_count;
     char search[DHCP_SEARCH];       /* option 119, or else 15: lower case, space-separated */
     char host_name[DHCP_HOST_NAME]; /* first label of option 12, in lower case; or "" */
+    char config_url[DHCP_URL];      /* of keelson.yaml: the site-specific option 234; or "" */
     const char *ignored;            /* static: an option that is invalid or too long; or NULL */
 };
 

@@ -125,13 +125,20 @@ static void the_host_name_is_one_valid_label(void **state)
     assert_string_equal(parse(REPLY(ACK "\014\003a\0b")).host_name, "");
 }
 
+static void the_configuration_url_is_option_234(void **state)
+{
+    (void)state;
+    assert_string_equal(parse(REPLY(ACK)).config_url, "");
+    assert_string_equal(parse(REPLY(ACK "\352\013http://a/B\0")).config_url, "http://a/B");
+}
+
 static void a_request_lists_the_extra_options_first(void **state)
 {
     struct str m = REPLY("\x35\x01\x03\x37\x02\x01\x03\x0c\x01x");
     (void)state;
     assert_int_equal(dhcp_request_options(message, m.n), DHCP_EXTRA_OPTIONS);
     assert_memory_equal(message + 240,
-                        "\x35\x01\x03\x37\x07\x79\x1a\x0c\x0f\x77\x01\x03\x0c\x01x\xff", 16);
+                        "\x35\x01\x03\x37\x08\x79\x1a\x0c\x0f\x77\xea\x01\x03\x0c\x01x\xff", 17);
     m = REPLY("\x35\x01\x07");
     assert_int_equal(dhcp_request_options(message, m.n), 0);
 }
@@ -144,6 +151,7 @@ int main(void)
         cmocka_unit_test(overloaded_fields_continue_the_options),
         cmocka_unit_test(search_domains_are_decoded_and_validated),
         cmocka_unit_test(the_host_name_is_one_valid_label),
+        cmocka_unit_test(the_configuration_url_is_option_234),
         cmocka_unit_test(a_request_lists_the_extra_options_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -290,6 +290,32 @@ static void a_slot_that_the_machine_skips_is_disarmed(void **state)
     machine_done(&m);
 }
 
+static int refuse_kernel(struct str kernel, struct err *err)
+{
+    assert_true(kernel.n > 0);
+    return err_set(err, E_FORBIDDEN, "not signed");
+}
+
+static void a_kernel_that_the_firmware_would_refuse_is_never_armed(void **state)
+{
+    const struct slots_activation a = {"request", "0.2.1", "uid", 45};
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    test_release_init(&r, a.version);
+    assert_int_equal(stage(&m, &r, NULL), 0); /* before Secure Boot was turned on */
+    m.slots.check_kernel = refuse_kernel;
+    assert_int_equal(slots_stage(&m.slots, &r.request, NULL), -E_FORBIDDEN);
+    r.request.files = NULL;
+    assert_int_equal(slots_stage(&m.slots, &r.request, NULL), -E_FORBIDDEN);
+    assert_int_equal(slots_activate(&m.slots, &a, NULL), -E_FORBIDDEN);
+    assert_int_equal(machine_open(&m, NULL), 0);
+    assert_int_equal(m.slots.other->state, SLOT_STAGED);
+    test_release_done(&r);
+    machine_done(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -297,6 +323,7 @@ int main(void)
         cmocka_unit_test(the_node_counts_the_boot_if_the_firmware_cannot),
         cmocka_unit_test(altered_releases_are_refused_before_any_write),
         cmocka_unit_test(unsuitable_releases_are_refused_before_any_write),
+        cmocka_unit_test(a_kernel_that_the_firmware_would_refuse_is_never_armed),
         cmocka_unit_test(a_rollback_says_why),
         cmocka_unit_test(a_slot_that_the_machine_skips_is_disarmed),
     };

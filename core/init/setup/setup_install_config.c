@@ -1,0 +1,169 @@
+/* See setup_install_config.h. */
+#include "init/setup/setup_install_config.h"
+
+#include "drivers/host/host_paths.h"
+#include "drivers/install/disk_search.h"
+#include "drivers/install/install_source.h"
+#include "drivers/loop/epoll.h"
+#include "drivers/net/lwip/dhcp.h"
+#include "drivers/net/socket/socket.h"
+#include "init/init_int.h"
+#include "init/setup/setup_install.h"
+#include "init/setup/setup_int.h"
+#include "init/setup/setup_layers.h"
+#include "install/target.h"
+#include "install/volume.h"
+#include "kernel-glue/boot/confine.h"
+#include "kernel-glue/boot/disks.h"
+#include "kernel-glue/boot/early.h"
+#include "link/outbound_client.h"
+#include "link/role_rights.h"
+#include "port/file.h"
+
+#define URL_SOURCES "DHCP option 234, or keelson.config= on the kernel's command line"
+
+enum { ARENA_BYTES = 16 << 20, DOWNLOAD_MS = 30000 };
+
+static int put_config(struct setup *s, struct str text, struct err *err)
+{
+    CLEANUP_FREE struct config *c = mem_alloc(sizeof *c);
+    if (!c)
+        return err_set(err, E_NOMEM, "out of memory");
+    int fd, rc = config_parse("keelson.yaml", text, c, err);
+    if (rc < 0)
+        return rc;
+    if (!c->install[0])
+        return err_set(err, E_INVALID, "keelson.yaml has no install.disk");
+    if ((rc = file_memory("keelson.yaml", text, &fd, err)) < 0)
+        return rc;
+    imsg_put_cstr(s->result, TAG_INSTALL_SETTINGS, c->install);
+    imsg_put_fd(s->result, fd);
+    return 0;
+}
+
+/* -E_NOT_FOUND: the ISO is there, but has no keelson.yaml. */
+static int read_iso(const char *const *device, struct buf *out, struct err *err)
+{
+    const char *found = NULL;
+    int rc = 0;
+    for (; *device; device++) {
+        CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+        struct gpt_partition esp;
+        if (!install_source_open_iso(&disk, *device, &esp))
+            continue;
+        if (found)
+            return err_set(err, E_CONFLICT, "both %s and %s hold an installer ISO: remove one",
+                           found, *device);
+        found = *device;
+        struct fat_place place = volume_of(&disk.io, &esp);
+        rc = fat_get(&place, "keelson.yaml", out, err);
+    }
+    if (!found)
+        return err_set(err, E_UNAVAILABLE,
+                       "no drive holds the ISO: attach it as a CD, or write it to a stick with dd");
+    return rc < 0 ? err_wrap(err, rc, "%s", found) : 0;
+}
+
+static bool holds_keelson(const char *device)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    return raw_disk_open(&disk, device, RAW_DISK_READ, NULL) == 0 &&
+           target_inspect(&disk.io, &(struct installer_id){0}) == TARGET_KEELSON;
+}
+
+int setup_install_find(struct setup *s, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    CLEANUP_BUF struct buf text;
+    arena_init(&a, ARENA_BYTES);
+    buf_init(&text, CONFIG_TEXT_MOST);
+    disk_search_settle(&a);
+    const char *const *device = disk_search_list(&a);
+    if (!device)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = install_source_is_iso() ? read_iso(device, &text, err) : -E_NOT_FOUND;
+    if (rc == -E_NOT_FOUND) {
+        while (*device && !holds_keelson(*device))
+            device++;
+        if (*device && s->argc > 1)
+            imsg_put_cstr(s->result, TAG_INSTALL_DEVICE, *device);
+        return 0;
+    }
+    if (rc < 0 || (rc = setup_confine_parser(err)) < 0)
+        return rc;
+    rc = put_config(s, buf_str(&text), err);
+    return rc < 0 ? err_wrap(err, rc, "correct the ISO with keelson config put --image") : 0;
+}
+
+struct download {
+    struct setup *setup;
+    struct loop *loop;
+    char url[HTTP_URL_BYTES];
+    int rc;
+    struct err *err;
+};
+
+static void downloaded(void *ctx, const struct url_result *result)
+{
+    struct download *d = ctx;
+    int shown = (int)strcspn(d->url, "?"); /* the query may be a credential */
+    if (result->rc < 0 || result->status != 200)
+        d->rc = err_set(d->err, E_UNAVAILABLE, "check the server and the URL %.*s: %s", shown,
+                        d->url, result->message);
+    else if ((d->rc = put_config(d->setup, result->body, d->err)) < 0)
+        d->rc = err_wrap(d->err, d->rc, "correct the file %.*s", shown, d->url);
+    loop_stop(d->loop);
+}
+
+static int download(struct download *d, struct url_client *client)
+{
+    struct url_request *request;
+    const struct url_request_options o = {.url = str_of(d->url),
+                                          .redirects = URL_REDIRECTS_ANY_ORIGIN,
+                                          .deadline_ms = DOWNLOAD_MS,
+                                          .max_body_bytes = CONFIG_TEXT_MOST - 1,
+                                          .end = downloaded,
+                                          .ctx = d};
+    int rc = url_request_start(client, &o, &request, d->err);
+    if (rc < 0)
+        return err_wrap(d->err, rc, "correct the URL in " URL_SOURCES);
+    if ((rc = loop_run(d->loop)) == 0)
+        return d->rc;
+    url_request_cancel(request);
+    return err_set(d->err, -rc, "event loop: %s", err_text(rc));
+}
+
+/* On a node, this is one of the host's paths. */
+static int mount_resolv_conf(struct err *err)
+{
+    while (disks_detach("/etc/resolv.conf") == 0)
+        continue;
+    return disks_bind(HOST_RUN_DIR "/resolv.conf", "/etc/resolv.conf", err);
+}
+
+int setup_install_fetch(struct setup *s, struct err *err)
+{
+    struct download d = {.setup = s, .err = err};
+    struct outbound_client *client = NULL;
+    struct poll poll;
+    size_t n;
+    if (!early_cmdline("keelson.config", d.url, sizeof d.url) &&
+        file_read(FILE_HERE, INIT_STATE_DIR "/lease/" DHCP_CONFIG_URL_FILE, d.url, sizeof d.url, &n,
+                  NULL) < 0)
+        return err_set(err, E_NOT_FOUND, "there is no keelson.yaml: %sset its URL in " URL_SOURCES,
+                       install_source_is_iso()
+                           ? "add it to the ISO with keelson config put --image, or "
+                           : "");
+    int rc = mount_resolv_conf(err);
+    if (rc < 0)
+        return rc;
+    if ((rc = poll_epoll_open(&poll)) < 0 || (rc = loop_new(poll, &d.loop)) < 0)
+        return err_set(err, -rc, "cannot create an event loop: %s", err_text(rc));
+    rc =
+        outbound_client_of_child(d.loop, net_socket(), STR("{\"resolv_conf\":true}"), &client, err);
+    if (rc == 0 && (rc = confine_apply(&setup_download_rights, -1, err)) == 0)
+        rc = download(&d, outbound_client_urls(client));
+    outbound_client_free(client);
+    loop_free(d.loop);
+    return rc;
+}
