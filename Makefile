@@ -229,15 +229,6 @@ $(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode
 	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
 $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
 	@image/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
-ifeq ($(wildcard image/release.mk),)
-# A node identifies a release by its version, so two different trees must never share one.
-release:
-	@test -n "$(RELEASE_KEY)" || { echo "make release RELEASE_KEY=key.pem; see docs/operate/releases.md" >&2; exit 2; }
-	@test "$(origin VERSION)" != file || image/version --distinct >/dev/null
-	@image/prerequisites run
-	+@$(call build,all,$(BUILD)/keelson.efi)
-	@image/mkrelease $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) "$(RELEASE_KEY)" $(BUILD)/keelson-$(VERSION).tar
-endif
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
@@ -245,7 +236,7 @@ build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) -o $(MUSL_LIBRARIES
     $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) \
     $(if $(2),kernel $(BUILD)/boot.cpio.zst) $(1) $(2)
 
--include image/boot-media.mk image/release.mk
+include image/boot-media.mk image/release.mk
 
 # ---- on an ordinary Linux ----
 PREFIX ?= /usr/local

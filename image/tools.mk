@@ -29,7 +29,7 @@ $(OUT)/e2fsck:
 # Without decompressors: the kernel decompresses modules.
 KMOD := $(SRC)/kmod
 KMOD_FLAGS := -std=gnu11 -D_GNU_SOURCE -I. -Ilibkmod -DPACKAGE='"kmod"' -DKMOD_FEATURES='""' \
-    -DVERSION='"$(shell awk '$$1 == "kmod" { print $$2 }' image/tools.lock)"' \
+    -DVERSION='"$(shell awk '$$1 == "kmod" { sub(/-.*/, "", $$2); print $$2; exit }' image/tools.lock)"' \
     -DSYSCONFDIR='"/etc"' -DDISTCONFDIR='"/usr/lib"' -DMODULE_DIRECTORY='"/lib/modules"' -DENABLE_LOGGING=1 \
     $(patsubst %,-DENABLE_%=0,DEBUG ELFDBG OPENSSL XZ ZLIB ZSTD) -DHAVE_DECL_BASENAME=0 \
     $(patsubst %,-DHAVE_%=1,NORETURN SECURE_GETENV STATIC_ASSERT STRUCT_STAT_ST_MTIM) \
