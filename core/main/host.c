@@ -12,6 +12,7 @@
 #include "config/config_sources.h"
 #include "drivers/loop/epoll.h"
 #include "init/host_addresses.h"
+#include "init/host_requirements.h"
 #include "init/machine.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
@@ -179,6 +180,7 @@ static void start_roles(struct host *h)
 {
     if (secret_file_remove(h->data_fd, RESTORE_PENDING_FILE, NULL) < 0)
         log_warn("cannot remove %s/" RESTORE_PENDING_FILE, h->start.data_dir);
+    host_requirements_report(h->start.with_control, h->start.with_node);
     supervisor_start(&h->sup, NEED_ALL);
     host_addresses_start(&h->addresses, &h->sup);
 }

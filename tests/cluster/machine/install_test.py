@@ -79,7 +79,7 @@ def the_package_installs_and_runs(tmp):
     complaints = subprocess.run(["lintian", "--allow-root", "--fail-on", "error,warning", deb], capture_output=True, text=True)
     expect(complaints.returncode == 0, complaints.stdout + complaints.stderr)
     os.mkdir(root)
-    fresh_root.make(root, "systemd")
+    fresh_root.make(root, "systemd", *command("dpkg-deb", "-f", deb, "Depends").replace(",", " ").split())
     shutil.copy(deb, root)
     command("chroot", root, "dpkg", "-i", "/keelson.deb")
     runs_its_main_job(BootedRoot(root), "dpkg", "-i", "/keelson.deb")  # an upgrade

@@ -1,0 +1,163 @@
+"""Steps of release_long.py: each file of a release is used as its guide says, in a directory outside the checkout, and
+runs a Deployment. The ISO and the network boot image have tests of their own."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import arm64
+import cluster
+import minimal_host
+import pages
+import releases
+from pc import Pc, run
+
+PAGE = "docs/install/download.md"
+PATIENCE_S = 1200
+FIRMWARE = {"amd64": "/usr/share/OVMF/OVMF_%s_4M.fd", "arm64": "/usr/share/AAVMF/AAVMF_%s.fd"}
+QEMU = {"amd64": f"qemu-system-x86_64 -M q35 -cpu {os.environ['TCG_CPU']}", "arm64": "qemu-system-aarch64 -M virt -cpu cortex-a72"}
+# What dpkg and systemd need of Debian's essential packages.
+BASE = "dpkg dash coreutils diffutils libc-bin base-files systemd".split()
+INSTALL = """echo root:x:0:0::/root:/bin/sh >/etc/passwd; echo root:x:0: >/etc/group; echo 0123456789abcdef0123456789abcdef >/etc/machine-id
+/usr/bin/dpkg -i /keelson.deb
+cp /keelson.yaml /etc/keelson/
+echo 'KEELSON_FLAGS=--listen 0.0.0.0:6443' >/etc/default/keelson
+systemctl enable keelson
+exec /lib/systemd/systemd
+"""
+
+
+class Download:
+    """One architecture's files, and what the steps need from the network."""
+
+    def __init__(self, files: Path, version: str, arch: str, directory: Path) -> None:
+        self.files, self.version, self.arch, self.dir = files, version, arch, directory
+        self.build, self.deps = (arm64.BUILD, arm64.DEPS) if arch == "arm64" else (releases.BUILD, releases.KERNEL.parent)
+        if arch == "arm64":
+            arm64.make("image")
+        depends = run("dpkg-deb", "-f", self.file(".deb"), "Depends").replace(",", " ").split()
+        minimal_host.make_root(directory / "debian", arch, self.deps, *BASE, *depends)
+        minimal_host.make_root(directory / "bare", arch, self.deps, "kmod")
+        run("install", "-D", "-t", directory / "web", directory / "bare/bin/busybox")
+        (directory / "web/index.html").write_text("served")
+        run(releases.TOP / "image/mkoci", directory / "web", "localhost/web:1", directory / "web.tar", env={**os.environ, "ARCH": arch})
+
+    def file(self, suffix: str) -> Path:
+        return self.files / f"keelson-{self.version}-{self.arch}{suffix}"
+
+
+class Machine(Pc):
+    """A guest, and the terminal of its owner, who has downloaded and verified the release."""
+
+    def __init__(self, download: Download) -> None:
+        super().__init__(download.dir / "machine", download.build)
+        self.download, self.kubeconfig = download, self.dir / "admin.kubeconfig"
+        self.shell = pages.Shell(str(self.dir))
+        shutil.rmtree(self.shell.dir)
+        self.shell.dir = self.dir
+        self.shell.env.update(VERSION=download.version, ARCH=download.arch, ENDPOINT=f"127.0.0.1:{self.port}")
+        for path in download.files.iterdir():
+            if download.arch in path.name or not path.name.startswith("keelson-") or path.name.endswith("-amd64"):
+                shutil.copyfile(path, self.dir / path.name)
+        self.shell.run(PAGE, "Verify the files")
+        if not (program := self.dir / f"keelson-{download.version}-amd64").exists():  # a release for arm64 only
+            shutil.copyfile(releases.BUILD / "keelson", program)
+        self.shell.run(PAGE, "Get the program")
+
+    def boot(self, disk: Path, *options: str) -> None:
+        arch = self.download.arch
+        if "-kernel" not in options:
+            shutil.copy(FIRMWARE[arch] % "VARS", self.dir / "vars.fd")
+            options += ("-drive", f"if=pflash,format=raw,readonly=on,file={FIRMWARE[arch] % 'CODE'}", "-drive", "if=pflash,format=raw,file=vars.fd")
+        argv = (f"{QEMU[arch]} -accel tcg -m 1024 -nodefaults -display none -serial file:console.log -device virtio-rng-pci "
+                f"-drive id=disk,file={disk},format={'qcow2' if disk.suffix == '.qcow2' else 'raw'},if=none,cache=unsafe "
+                f"-device virtio-blk-pci,drive=disk,bootindex=1 -netdev user,id=net,hostfwd=tcp:127.0.0.1:{self.port}-:6443 "
+                "-device virtio-net-pci,netdev=net,romfile=")
+        self.process = subprocess.Popen([*argv.split(), *options], cwd=self.dir, stdin=subprocess.DEVNULL)
+
+    def boot_host(self, root: Path, script: str) -> None:
+        self.shell.script('keelson config new --name host --endpoint "$ENDPOINT" --out .')
+        shutil.copy(self.dir / "keelson.yaml", root)
+        kernel = self.download.deps / "kernel-debian"
+        disk, initramfs = minimal_host.make_bootable(root, kernel, script)
+        console = "ttyS0" if self.download.arch == "amd64" else "ttyAMA0"
+        self.boot(disk, "-no-reboot", "-kernel", str(kernel / "vmlinuz"), "-initrd", str(initramfs), "-append",
+                  f"console={console} quiet panic=-1 no_timer_check cryptomgr.notests systemd.journald.forward_to_console=1 "
+                  "systemd.getty_auto=0 systemd.firstboot=0")
+
+    def wait_node(self) -> None:
+        self.wait(r"the runtime is up|boot ms: .*Ready \d", PATIENCE_S)
+        cluster.retry(lambda: self.kubectl("wait", "--for=condition=Ready", "node", "--all"), 600, 3)
+
+    def runs_a_deployment(self) -> None:
+        self.wait_node()
+        run(self.dir / "keelson", "image", "load", "--kubeconfig", self.kubeconfig, self.download.dir / "web.tar")
+        self.kubectl("create", "deployment", "web", "--image=localhost/web:1", "--", "/busybox", "httpd", "-f", "-p", "8080")
+        self.kubectl("expose", "deployment/web", "--port=80", "--target-port=8080")
+        self.kubectl("rollout", "status", "deployment/web", "--timeout=280s")
+        assert cluster.retry(lambda: self.kubectl("exec", "deployment/web", "--", "/busybox", "timeout", "20", "/busybox", "wget", "-qO-", "web"), 120, 2) == "served"
+        found = (self.kubectl("get", "nodemachines", "-o=jsonpath={.items[0].status.version}"),
+                 self.kubectl("get", "nodes", "-o=jsonpath={.items[0].status.nodeInfo.architecture}"))
+        assert found == (self.download.version, self.download.arch), found
+
+    def missing_packages(self) -> list[str]:
+        return re.findall(r"this host has no .*: install ([\w-]+)", self.console())
+
+
+def image(m: Machine) -> None:
+    """the disk image gets GUIDs of its own and boots"""
+    m.shell.run(PAGE, "Flash a disk")
+    m.shell.script('xz -dc "keelson-$VERSION-$ARCH.img.xz" >released.img')
+    own, released = (set(re.findall(r"(?:uuid=|label-id: )([\w-]+)", run("sfdisk", "-d", m.dir / name))) for name in ("keelson.img", "released.img"))
+    assert len(own | released) == 6, (own, released)
+    os.truncate(m.dir / "keelson.img", 4 << 30)
+    m.boot(m.dir / "keelson.img")
+    m.runs_a_deployment()
+
+
+def qcow2(m: Machine) -> None:
+    """the qcow2 boots with a NoCloud volume"""
+    m.shell.run(PAGE, "Start a virtual machine")
+    m.kubeconfig = m.dir / "node1/admin.kubeconfig"
+    m.boot(m.dir / "node1.qcow2", *"-device virtio-scsi-pci -drive id=seed,file=seed.iso,media=cdrom,if=none -device scsi-cd,drive=seed".split())
+    m.runs_a_deployment()
+
+
+def upgrade(m: Machine) -> None:
+    """the upgrade archive upgrades an older node"""
+    shutil.copy(m.build / "keelson.img", m.dir)
+    (m.dir / "trust.yaml").write_text(f"releases: {json.dumps({'keys': [(m.dir / 'release-key.pub').read_text()]})}\n")
+    m.shell.script('keelson config new --image keelson.img --endpoint "$ENDPOINT"; keelson config put --image keelson.img trust.yaml;'
+                   "truncate -s 4G keelson.img; KUBECONFIG=$PWD/admin.kubeconfig")
+    m.boot(m.dir / "keelson.img")
+    m.wait_node()
+    block, = (b for b in pages.commands(PAGE) if b.heading == "Upgrade a cluster")
+    m.shell.script(block.text, str(block), PATIENCE_S)
+    m.shell.done.add(block)
+    m.runs_a_deployment()
+
+
+def package(m: Machine) -> None:
+    """the package needs only what it depends on"""
+    root = m.download.dir / "debian"
+    shutil.copy(m.download.file(".deb"), root / "keelson.deb")
+    m.boot_host(root, INSTALL)
+    m.runs_a_deployment()
+    m.kubectl("create", "cronjob", "yearly", "--image=localhost/web:1", "--schedule=0 0 1 1 *")
+    m.kubectl("patch", "cronjob/yearly", "-p", '{"spec": {"timeZone": "Europe/Berlin"}}')
+    assert not m.missing_packages(), m.missing_packages()
+
+
+def binary(m: Machine) -> None:
+    """the static binary runs with modprobe alone, and names what else is missing"""
+    root = m.download.dir / "bare"
+    shutil.copy(m.download.file(""), root / "keelson")
+    m.boot_host(root, "/keelson run --data /var/lib/keelson --config /keelson.yaml --listen 0.0.0.0:6443\nexit\n")
+    m.runs_a_deployment()
+    assert m.missing_packages() == ["ca-certificates", "tzdata"], m.missing_packages()
+
+
+STEPS = (image, qcow2, upgrade, package, binary)

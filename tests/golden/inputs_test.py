@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""image/fetch and image/update-lock, with a signed Debian mirror and a snapshot archive on loopback."""
+
+import email.utils
+import functools
+import hashlib
+import http.server
+import io
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+import threading
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TOP / "tests/lib"))
+import isolation  # noqa: E402
+import steps  # noqa: E402
+
+POOL = "pool/main/d/demo"
+
+
+class QuietHandler(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, format: str, *args: object) -> None:
+        pass
+
+
+def write(path: Path, data: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(data)
+
+
+def tarball(files: dict[str, str]) -> bytes:
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w:xz") as archive:
+        for name, text in files.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(text)
+            archive.addfile(member, io.BytesIO(text.encode()))
+    return out.getvalue()
+
+
+def checksums(files: dict[str, bytes]) -> str:
+    return "".join(f" {hashlib.sha256(data).hexdigest()} {len(data)} {name}\n" for name, data in files.items())
+
+
+class World:
+    def __init__(self, directory: Path) -> None:
+        self.dir, self.mirror, self.lock = directory, directory / "www/debian", directory / "image/deps.lock"
+        shutil.copytree(TOP / "image", directory / "image")
+        self.lock.write_text("# a comment\n")
+        (directory / "image/tools.lock").write_text("")
+        (directory / "apt.conf").write_text('Dir::Etc::parts "/dev/null";\nDir::Etc::main "/dev/null";\n')
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(QuietHandler, directory=str(directory / "www")))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.url = f"http://127.0.0.1:{server.server_port}"
+        self.gpg("--passphrase=", "--quick-generate-key", "mirror", "ed25519")
+        (directory / "keyring.gpg").write_bytes(self.gpg("--export"))
+        for suite in "trixie-security", "trixie-updates", "bookworm", "sid":
+            self.write_suite(suite, "", "")
+
+    def gpg(self, *words: str, data: bytes = b"") -> bytes:
+        return subprocess.run(["gpg", "--homedir", self.dir, "--batch", *words], input=data, check=True, capture_output=True).stdout
+
+    def write_suite(self, suite: str, sources: str, packages: str) -> None:
+        files = {"main/source/Sources": sources.encode(), "main/binary-amd64/Packages": packages.encode(),
+                 "non-free-firmware/binary-amd64/Packages": b""}
+        release = f"Suite: {suite}\nDate: {email.utils.formatdate(usegmt=True)}\nArchitectures: amd64\nSHA256:\n{checksums(files)}"
+        for name, data in {**files, "InRelease": self.gpg("--clearsign", data=release.encode())}.items():
+            write(self.mirror / "dists" / suite / name, data)
+
+    def publish(self, version: str) -> None:
+        """The pool drops the previous version; the snapshot archive and the directory `kept` do not."""
+        upstream, deb = version.partition("-")[0], f"demo_{version}_all.deb"
+        patch = f"--- a/version\n+++ b/version\n@@ -1 +1 @@\n-{upstream}\n+{version}\n"
+        files = {f"demo_{upstream}.orig.tar.xz": tarball({"demo/version": upstream + "\n"}),
+                 f"demo_{version}.debian.tar.xz": tarball({"debian/patches/series": "# fixes\nfix\n", "debian/patches/fix": patch})}
+        control = f"Package: demo\nVersion: {version}\nArchitecture: all\nMaintainer: a <a@example.net>\nDescription: demo\n"
+        write(self.dir / "package/DEBIAN/control", control.encode())
+        subprocess.run(["dpkg-deb", "-Znone", "-b", self.dir / "package", self.dir / deb], check=True, capture_output=True)
+        built = (self.dir / deb).read_bytes()
+        self.write_suite("trixie", f"{control}Binary: demo\nDirectory: {POOL}\nChecksums-Sha256:\n{checksums(files)}",
+                         f"{control}Filename: {POOL}/{deb}\nSize: {len(built)}\nSHA256: {hashlib.sha256(built).hexdigest()}\n")
+        for stale in self.mirror / POOL, self.dir / "build":
+            shutil.rmtree(stale, ignore_errors=True)
+        for name, data in {**files, deb: built}.items():
+            for path in self.mirror / POOL / name, self.dir / "kept" / name, self.dir / "www/file" / hashlib.sha1(data).hexdigest():
+                write(path, data)
+
+    def run(self, command: str, fails: bool = False, **variables: str) -> str:
+        """With nothing downloaded, as in a fresh clone."""
+        shutil.rmtree(self.dir / "build/deps/downloads", ignore_errors=True)
+        variables.update(MIRROR=f"{self.url}/debian", SECURITY_MIRROR=f"{self.url}/debian", KEYRING=f"{self.dir}/keyring.gpg")
+        env = {"PATH": os.environ["PATH"], "APT_CONFIG": f"{self.dir}/apt.conf", **{f"KEELSON_{k}": v for k, v in variables.items()}}
+        result = subprocess.run(f"image/{command}".split(), cwd=self.dir, env=env, capture_output=True, text=True)
+        assert bool(result.returncode) == fails and "Traceback" not in result.stderr, f"{command}: {result.stderr}"
+        return result.stdout + result.stderr
+
+    def fetches(self, version: str, **variables: str) -> str:
+        said = self.run("fetch demo", False, **variables)
+        assert (self.dir / "build/deps/src/demo/version").read_text() == version + "\n", said
+        return said
+
+
+def a_source_is_pinned_patched_and_recorded(w: World) -> None:
+    w.publish("1+dfsg-1")
+    w.run("update-lock demo")
+    assert not w.fetches("1+dfsg-1", RECORD="release.lock")
+    assert "# a comment\n" + (w.dir / "release.lock").read_text() == w.lock.read_text()
+    assert w.run("apt version demo", RECORD="release.lock") == "1+dfsg-1\n"
+
+
+def later_patches_replace_dropped_ones_except_in_a_rebuild(w: World) -> None:
+    w.publish("1+dfsg-2")
+    assert "using demo_1+dfsg-2.debian.tar.xz instead" in w.fetches("1+dfsg-2")
+    assert "cannot get demo_1+dfsg-1.debian" in w.run("fetch demo", fails=True, LOCK="release.lock")
+
+
+def a_dropped_version_comes_from_a_directory_or_the_snapshot_archive(w: World) -> None:
+    w.publish("2-1")
+    assert "KEELSON_SNAPSHOT" in w.run("fetch demo", fails=True)
+    w.fetches("1+dfsg-1", SOURCES="kept")
+    assert w.run("apt version demo", LOCK="release.lock", SNAPSHOT=w.url) == "1+dfsg-1\n"
+
+
+def an_altered_file_is_never_used(w: World) -> None:
+    write(w.dir / "kept/demo_1+dfsg-1.debian.tar.xz", tarball({"debian/patches/series": ""}))
+    assert "warning: ignoring kept/" in w.fetches("1+dfsg-1", SOURCES="kept", SNAPSHOT=w.url)
+    for path in (w.dir / "www/file").iterdir():
+        path.write_bytes(tarball({"demo/version": "altered"}))
+    assert "wrong checksum" in w.run("fetch demo", fails=True, SNAPSHOT=w.url)
+
+
+def one_command_updates_the_lock(w: World) -> None:
+    assert "demo: 1+dfsg-1 -> 2-1" in w.run("update-lock")
+    assert not w.fetches("2-1")
+
+
+if __name__ == "__main__":
+    isolation.leave_network()
+    with tempfile.TemporaryDirectory() as tmp:  # gpg's agent exits when this is removed
+        sys.exit(steps.run([a_source_is_pinned_patched_and_recorded, later_patches_replace_dropped_ones_except_in_a_rebuild,
+                            a_dropped_version_comes_from_a_directory_or_the_snapshot_archive, an_altered_file_is_never_used,
+                            one_command_updates_the_lock], World(Path(tmp))))
