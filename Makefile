@@ -256,6 +256,9 @@ run:
 	@qemu/run
 
 # ---- tests ----
+ifneq ($(and $(ARCH_DIR),$(filter test% check% soak% unit asan fuzz bench,$(MAKECMDGOALS))),)
+$(error tests start from the amd64 build: leave out ARCH, and run make test-long ONLY="arm64 mixed_arch")
+endif
 # A unit test sees only the archives of core that its folder may use, so a broken neighbour does not break it.
 # Cryptography has no fake: all get the real driver. The folders of WITH_DRIVERS are tested on real files and sockets.
 WITH_DRIVERS := backup bgp cli config front image ingress install keys logs machine main rescue

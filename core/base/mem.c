@@ -191,7 +191,7 @@ static void *large_resize(void *p, size_t size)
     const unsigned class = class_of(size);
     if (class < CLASSES && class == head_of(p)->class)
         return p;
-    if (class == CLASSES || !kept.count[class])
+    if (class >= CLASSES || !kept.count[class])
         return from_malloc(head_of(p), size, class, false);
     void *q = memcpy(take(class), p, head_of(p)->size < size ? head_of(p)->size : size);
     large_free(p);

@@ -29,6 +29,8 @@ WORK = arm64.BUILD.parent / "test-mixed"
 NODES = {"node1": "amd64", "node2": "arm64"}
 NODE_S = 900
 EPERM, EDOM = 1, 33
+# Like a Raspberry Pi 4, the amd64 node has no AES instructions and so chooses ChaCha20. That is also faster to emulate.
+os.environ["TCG_CPU"] += ",aes=off"
 
 
 def make_image() -> None:
@@ -105,8 +107,8 @@ class Mixed:
         self.cluster.tool("up", "--timeout", str(NODE_S), *self.cluster.options, timeout=3 * NODE_S)
 
         def both_vote() -> None:
-            roles = sorted(m["status"]["role"].lower() for m in self.items("members").values())
-            assert len(roles) == 2 and "learner" not in roles, roles
+            roles = sorted(m["status"]["role"] for m in self.items("members").values())
+            assert roles == ["Leader", "Voter"], roles
         cluster.retry(both_vote, NODE_S // 2, pause=5)
 
     def deploy(self) -> None:

@@ -9,6 +9,7 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -16,13 +17,24 @@ import arm64  # noqa: E402
 import steps  # noqa: E402
 
 UNIT = arm64.TOP / "tests/unit"
+QEMU = arm64.TOP / "build/tools/qemu-user/qemu-aarch64"
 COUNTED = "it counts steps with the sanitizers, which the shipped objects lack"
 # By program, the cases that cannot run here and why. "*" is the whole program.
 SKIPPED: dict[str, dict[str, str]] = {
     "api/kinds/api_work": {"*": COUNTED},
+    "base/bytes": {"*": "it tests the string functions for x86-64; arm64 has musl's"},
     "ctl/work": {"*": COUNTED},
     "sched/work": {"*": COUNTED},
 }
+
+
+def fetch_qemu() -> None:
+    """Debian 13's, which is static. That of Debian 12 lacks openat2."""
+    if not QEMU.exists():
+        QEMU.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=QEMU.parent) as package:
+            subprocess.run([arm64.TOP / "image/apt", "deb", "qemu-user", package], check=True)
+            os.rename(f"{package}/usr/bin/{QEMU.name}", QEMU)
 
 
 def run(name: str) -> bool:
@@ -30,7 +42,7 @@ def run(name: str) -> bool:
     lines = [f"ok {name}: {case} # SKIP {why}" for case, why in skipped.items()]
     good = True
     if "*" not in skipped:
-        result = subprocess.run(["timeout", "-sKILL", "1200", "qemu-aarch64", "-cpu", "cortex-a72", arm64.BUILD / f"tests/unit/{name}_test"],
+        result = subprocess.run(["timeout", "-sKILL", "1200", QEMU, "-cpu", "cortex-a72", arm64.BUILD / f"tests/unit/{name}_test"],
                                 env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "stdout", "SKIP": f" {' '.join(skipped)} "}, cwd=arm64.TOP,
                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
         passed = re.findall(r"\[ +OK \] (.*)", result.stdout)
@@ -52,6 +64,7 @@ def main() -> int:
     programs = [arm64.BUILD / f"tests/unit/{name}_test" for name in names if "*" not in SKIPPED.get(name, {})]
     if not steps.attempt("the unit tests build for arm64", arm64.make, *programs):
         return 1
+    fetch_qemu()
     with ThreadPoolExecutor(2) as pool:
         return int(not all(list(pool.map(run, names))))
 
