@@ -86,7 +86,7 @@ class Machine(Pc):
         console = "ttyS0" if self.download.arch == "amd64" else "ttyAMA0"
         self.boot(disk, "-no-reboot", "-kernel", str(kernel / "vmlinuz"), "-initrd", str(initramfs), "-append",
                   f"console={console} quiet panic=-1 no_timer_check cryptomgr.notests systemd.journald.forward_to_console=1 "
-                  "systemd.getty_auto=0 systemd.firstboot=0")
+                  "systemd.mask=getty.target systemd.mask=ldconfig.service systemd.firstboot=0 systemd.log_level=warning")
 
     def wait_node(self) -> None:
         self.wait(r"the runtime is up|boot ms: .*Ready \d", PATIENCE_S)
