@@ -18,6 +18,7 @@ from typing import Callable
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TOP / "tests/lib"), str(TOP / "tests/docs")]
+import arm64  # noqa: E402
 import cluster  # noqa: E402
 import isolation  # noqa: E402
 import pages  # noqa: E402
@@ -169,6 +170,8 @@ def main() -> bool:
         return False
     results = list(map(attempt, first))
     if uses := [step for step in release_use.STEPS if is_chosen(step)]:
+        if "arm64" in ARCHS:
+            arm64.make("image" if release_use.upgrade in uses else "kernel")
         with tempfile.TemporaryDirectory() as tmp:
             downloads = [release_use.Download(FILES, VERSION, arch, Path(tmp, arch)) for arch in ARCHS]
             results += [steps.attempt(f"{d.arch}: {step.__doc__}", use, step, d) for d in downloads for step in uses]

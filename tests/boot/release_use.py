@@ -36,8 +36,6 @@ class Download:
     def __init__(self, files: Path, version: str, arch: str, directory: Path) -> None:
         self.files, self.version, self.arch, self.dir = files, version, arch, directory
         self.build, self.deps = (arm64.BUILD, arm64.DEPS) if arch == "arm64" else (releases.BUILD, releases.KERNEL.parent)
-        if arch == "arm64":
-            arm64.make("image")
         depends = run("dpkg-deb", "-f", self.file(".deb"), "Depends").replace(",", " ").split()
         minimal_host.make_root(directory / "debian", arch, self.deps, *BASE, *depends)
         minimal_host.make_root(directory / "bare", arch, self.deps, "kmod")
