@@ -144,7 +144,7 @@ static void count_down(struct init *i)
         init_step(
             i, (struct setup_step){.argv = {"system", i->install.in_memory ? INSTALLER_DIR : dir},
                                    .fd = -1,
-                                   .gives_way = true,
+                                   .gives_way = !i->storage.secure_boot,
                                    .done = system_mounted});
 }
 

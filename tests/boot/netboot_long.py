@@ -21,8 +21,8 @@ SERVER, MAC = f"{hosts.NETWORK}.1", "52:54:00:00:00:02"
 URL = f"http://{SERVER}/keelson.yaml"
 
 
-def example(heading: str, language: str = "ini") -> str:
-    return next(b.text for b in pages.blocks(PAGE) if (b.heading, b.language) == (heading, language))
+def example(heading: str, index: int = 0) -> str:
+    return next(b.text for b in pages.blocks(PAGE) if (b.heading, b.index) == (heading, index))
 
 
 class Machine(UefiMachine):
@@ -123,7 +123,7 @@ def again(m: Machine) -> None:
 def reinstall(m: Machine) -> None:
     """iPXE with keelson.reinstall installs once, and gives up if the firmware cannot boot the disk"""
     m.allow_wiping()
-    (m.root / "keelson.ipxe").write_text(example("iPXE", "text").rstrip() + " keelson.reinstall\n")
+    (m.root / "keelson.ipxe").write_text(example("iPXE", 1).rstrip() + " keelson.reinstall\n")
     m.serve_http()
     m.serve_dhcp("iPXE", "http://boot.test/overridden")
     m.boot_from_network(disk="megasas-gen2,id=raid -device scsi-hd,bus=raid.0")  # OVMF has no driver for it
