@@ -1,7 +1,7 @@
 /*
  * memcpy, memmove, memcmp, memchr and strlen of the shipped program. musl's are short: a string instruction with a slow
  * start, and byte after byte. Keys are compared and small pieces are copied all day here, and that was a
- * seventh of the time of a put. Where another libc is used, its own are.
+ * seventh of the time of a put. Where another libc is used, its own are. On arm64, musl's memcpy, memchr and strlen stay.
  *
  * Every size above 16 is whole blocks from one end, and one block at the other end that may overlap
  * them; that one is read before anything is written, so that the areas may overlap.
@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#if !defined(__GLIBC__) && defined(__x86_64__)
+#ifndef __GLIBC__
 
 enum { BLOCK = 32, LONG = 2048 }; /* from LONG on the string instruction is as good */
 
@@ -77,6 +77,7 @@ ITSELF static void move_down(char *to, const char *from, size_t n)
     store(to, first);
 }
 
+#ifdef __x86_64__
 void *memcpy(void *restrict to, const void *restrict from, size_t n)
 {
     void *d = to;
@@ -88,6 +89,7 @@ void *memcpy(void *restrict to, const void *restrict from, size_t n)
         __asm__ volatile("rep movsb" : "+D"(d), "+S"(from), "+c"(n) : : "memory");
     return to;
 }
+#endif
 
 void *memmove(void *to, const void *from, size_t n)
 {
@@ -124,6 +126,7 @@ int memcmp(const void *a, const void *b, size_t n)
     return 0;
 }
 
+#ifdef __x86_64__
 typedef char lane __attribute__((vector_size(16), may_alias));
 
 /* Offset of the first c; n or more when the first n bytes (at least one) have none. Reads whole aligned
@@ -144,7 +147,6 @@ enum { PAGE = 4096 };
  * on the alignment and is often mispredicted. */
 static inline size_t find(const char *p, char c, size_t n)
 {
-#ifdef __x86_64__
     if ((uintptr_t)p % PAGE <= PAGE - BLOCK) {
         const struct two v = load(p);
         const unsigned hits = (unsigned)__builtin_ia32_pmovmskb128((lane)((lane)v.low == c)) |
@@ -153,7 +155,6 @@ static inline size_t find(const char *p, char c, size_t n)
             return (size_t)__builtin_ctz(hits);
         return n <= BLOCK ? n : BLOCK + offset_of(p + BLOCK, c, n - BLOCK);
     }
-#endif
     return offset_of(p, c, n);
 }
 
@@ -167,5 +168,6 @@ size_t strlen(const char *s)
 {
     return find(s, 0, SIZE_MAX);
 }
+#endif
 
 #endif

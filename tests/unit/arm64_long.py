@@ -22,8 +22,20 @@ COUNTED = "it counts steps with the sanitizers, which the shipped objects lack"
 # By program, the cases that cannot run here and why. "*" is the whole program.
 SKIPPED: dict[str, dict[str, str]] = {
     "api/kinds/api_work": {"*": COUNTED},
-    "base/bytes": {"*": "it tests the string functions for x86-64; arm64 has musl's"},
     "ctl/work": {"*": COUNTED},
+    **{f"drivers/{name}": {"*": "qemu-user has no NETLINK_NETFILTER"}
+       for name in ("changes", "dns_port", "engine", "engine_root", "network_watch", "policy", "ports", "routes", "rules")},
+    "drivers/lwip": {"*": "qemu-user has no PACKET_IGNORE_OUTGOING"},
+    "drivers/volume_dir": {"*": "qemu-user has no clone3"},
+    "drivers/worker": {"*": "qemu-user has no clone3"},
+    "kernel-glue/confine": dict.fromkeys(
+        ("a_denied_call_fails_and_is_logged_once_by_name", "a_thread_has_the_same_filter", "root_is_given_up_for_good"),
+        "qemu-user has no seccomp"),
+    "main/images": {"*": "qemu-user has no clone3"},
+    "main/operation": dict.fromkeys(
+        ("arguments_results_and_files_arrive_and_no_descriptor_leaks", "a_child_that_dies_fails_the_operation",
+         "a_child_that_hangs_keeps_its_place_until_it_is_gone", "a_restarted_caller_gets_no_response_to_an_earlier_request"),
+        "it executes itself, and qemu-user does not follow execve"),
     "sched/work": {"*": COUNTED},
 }
 

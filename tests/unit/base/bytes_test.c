@@ -28,6 +28,11 @@ int own_compare(const void *a, const void *b, size_t n);
 #undef memcmp
 #undef memchr
 #undef strlen
+#ifndef __x86_64__
+#define own_copy memcpy
+#define own_find memchr
+#define own_length strlen
+#endif
 
 enum { AREA = 5000, ROUNDS = 60 * 1000 };
 

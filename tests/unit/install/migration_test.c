@@ -275,7 +275,7 @@ static void damaged_and_foreign_files_are_refused(void **state)
     setup(&w, 200, 200);
     w.files.content[MIGRATION_SYSTEM].n--;
     assert_int_equal(migration_files_verify(&w.files, &w.err), -E_CORRUPT);
-    w.kernel[MACHINE_AT + 1] = 0xaa;
+    w.kernel[MACHINE_AT + 1] = 0x50; /* RISC-V */
     assert_int_equal(verify(&w), -E_UNSUPPORTED);
     make_program(w.kernel, "0.2/0");
     assert_int_equal(verify(&w), -E_INVALID);
