@@ -29,7 +29,7 @@ WORK = arm64.BUILD.parent / "test-mixed"
 NODES = {"node1": "amd64", "node2": "arm64"}
 NODE_S = 900
 EPERM, EDOM = 1, 33
-# Like a Raspberry Pi 4, the amd64 node has no AES instructions and so chooses ChaCha20. That is also faster to emulate.
+# Like a Raspberry Pi 4, the amd64 node has no AES instructions and so chooses ChaCha20.
 os.environ["TCG_CPU"] += ",aes=off"
 
 
