@@ -331,6 +331,23 @@ static void inode_crash(struct sim_disk *d, struct inode *f)
     image_copy(&f->now, &f->durable);
 }
 
+/* Those that have neither a name nor are open. */
+static void inodes_forget(struct sim_disk *d)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < d->inode_count; i++) {
+        struct inode *f = d->inodes[i];
+        bool named = f->open_count > 0;
+        for (size_t k = 0; k < d->now.count && !named; k++)
+            named = d->now.names[k].inode == f;
+        if (named)
+            d->inodes[kept++] = f;
+        else
+            inode_free(f);
+    }
+    d->inode_count = kept;
+}
+
 void sim_disk_crash(struct sim_disk *d)
 {
     uint64_t keep = prng_below(&d->prng, d->name_op_count + 1);
@@ -343,6 +360,7 @@ void sim_disk_crash(struct sim_disk *d)
     d->dead = false;
     d->interrupted = NULL;
     d->die_at = d->fail_write = d->fail_sync = d->misplace = d->lose = 0;
+    inodes_forget(d);
 }
 
 /* ---- the port ---- */
@@ -509,23 +527,6 @@ static int sim_unlink(void *ctx, const char *name)
         return -E_NOT_FOUND;
     name_op_do(d, name, "", NULL);
     return 0;
-}
-
-/* Those that have neither a name nor are open. */
-static void inodes_forget(struct sim_disk *d)
-{
-    size_t kept = 0;
-    for (size_t i = 0; i < d->inode_count; i++) {
-        struct inode *f = d->inodes[i];
-        bool named = f->open_count > 0;
-        for (size_t k = 0; k < d->now.count && !named; k++)
-            named = d->now.names[k].inode == f;
-        if (named)
-            d->inodes[kept++] = f;
-        else
-            inode_free(f);
-    }
-    d->inode_count = kept;
 }
 
 static int sim_sync_dir(void *ctx)
