@@ -2,6 +2,7 @@
  * before the node has ever run. keelson.yaml becomes a file, or part of a disk image. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -63,8 +64,9 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
         rc = err_set(err, E_LIMIT, "the endpoint is too long");
     else
         rc = pki_admin_kubeconfig(&ca, name, server, now_s, &kubeconfig, err);
-    if (rc == 0) /* what the node will read must be right here and now */
-        rc = config_parse("keelson.yaml", buf_str(&yaml), check, err);
+    /* What the node will read must be right here and now. The name has been checked. */
+    if (rc == 0 && (rc = config_parse("keelson.yaml", buf_str(&yaml), check, err)) < 0 && endpoint)
+        rc = err_wrap(err, rc, "--endpoint %s", endpoint);
     if (rc == 0)
         rc = image ? config_image_put(image, buf_str(&yaml), err)
                    : file_write_atomic(dir_fd, "keelson.yaml", buf_str(&yaml), 0600, err);
@@ -105,6 +107,18 @@ static int save_former(const char *out, const char *image, struct err *err)
     if (rc == 0 && image)
         rc = save(image, buf_str(&former), err);
     return rc < 0 ? rc : save_file(out, "admin.kubeconfig", err);
+}
+
+/* Its mode is not changed, because a hypervisor or a web server may have to read it. */
+static void warn_if_public(const char *image)
+{
+    struct stat st;
+    int fd;
+    if (file_open_nonblocking(FILE_HERE, image, &fd, NULL) < 0)
+        return;
+    if (fstat(fd, &st) == 0 && (st.st_mode & S_IROTH))
+        printf("Warning: other users can read %s. Restrict it with chmod 600.\n", image);
+    close(fd);
 }
 
 static void tell(const char *out, const char *image)
@@ -158,6 +172,10 @@ int config_new_main(int argc, char **argv)
         return 1;
     }
     tell(out, image);
+    if (image)
+        warn_if_public(image);
+    if (image && str_ends(str_of(image), STR(".iso")))
+        printf("An ISO also needs install.disk: add it with keelson config put --image.\n");
     if (!endpoint)
         printf("The kubeconfig points to 127.0.0.1:6443, because no --endpoint was given.\n");
     return 0;

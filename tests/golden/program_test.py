@@ -53,7 +53,11 @@ def in_image(c, name="keelson.yaml"):
 
 def new_goes_into_an_image(c):
     out = os.path.join(c.dir, "out")
-    keelson("config", "new", "--image", c.image, "--name", "node1", "--endpoint", "192.0.2.10:6443", "--out", out)
+    said = keelson("config", "new", "--image", c.image, "--endpoint", "192.0.2.10", "--out", out, status=1)
+    expect("--endpoint 192.0.2.10" in said, said)
+    os.chmod(c.image, 0o644)
+    said = keelson("config", "new", "--image", c.image, "--name", "node1", "--endpoint", "192.0.2.10:6443", "--out", out)
+    expect("other users can read" in said, said)
     expect(re.match(r"#.*\nname: node1\nendpoint: 192.0.2.10:6443\nca:\n", in_image(c)), in_image(c))
     expect(os.listdir(out) == ["admin.kubeconfig"], f"{os.listdir(out)}")
     expect(in_image(c, "EFI/BOOT/BOOTX64.EFI") == "a kernel\n", "the image has lost its kernel")

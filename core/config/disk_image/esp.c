@@ -36,7 +36,11 @@ static int read_table(struct fat_place *place, struct gpt_disk *disk, struct gpt
         return err_set(err, -rc, "%s", err_text(rc));
     *disk = (struct gpt_disk){read_at, write_at, flush, place, size / SECTOR, SECTOR};
     rc = gpt_read(disk, table, err);
-    return rc == -E_NOT_FOUND ? err_set(err, E_NOT_FOUND, "is not a disk image with a GPT") : rc;
+    if (rc != -E_NOT_FOUND)
+        return rc;
+    return err_set(err, E_NOT_FOUND,
+                   "is not a disk image with a GPT: name an unpacked .img or an .iso. A qcow2 "
+                   "takes its configuration from a NoCloud volume");
 }
 
 int esp_find(struct fat_place *place, struct err *err)
