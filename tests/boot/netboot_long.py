@@ -91,7 +91,8 @@ def mistakes(m: Machine) -> None:
     m.wait("check the server and the URL .*HTTP 404")
     for text, message in (("name: [\n", "correct the file http://boot.test/keelson.yaml: .*line"),
                           ("name: a\n", "correct the file .*has no install.disk"),
-                          ("install: {disk: {size: 9T}}\n", "install.disk matches no disk")):
+                          ("install: {disk: {size: 2G}}\n", "correct the file .*has neither join nor ca"),
+                          ("install: {disk: {size: 9T}}\njoin: {token: abcdef.0123456789abcdef}\n", "install.disk matches no disk")):
         m.file.write_text(text)
         m.wait(message)
     assert "?secret" not in m.console() and "port 10270" not in m.console()

@@ -24,7 +24,7 @@
 
 enum { ARENA_BYTES = 16 << 20, DOWNLOAD_MS = 30000 };
 
-static int put_config(struct setup *s, struct str text, struct err *err)
+static int put_config(struct setup *s, struct str text, bool downloaded, struct err *err)
 {
     CLEANUP_FREE struct config *c = mem_alloc(sizeof *c);
     if (!c)
@@ -34,6 +34,10 @@ static int put_config(struct setup *s, struct str text, struct err *err)
         return rc;
     if (!c->install[0])
         return err_set(err, E_INVALID, "keelson.yaml has no install.disk");
+    if (downloaded && !c->join_token[0] && !c->ca_pem[0])
+        return err_set(err, E_INVALID,
+                       "keelson.yaml has neither join nor ca, so nobody could use the node: create "
+                       "it with keelson token create or keelson config new");
     if ((rc = file_memory("keelson.yaml", text, &fd, err)) < 0)
         return rc;
     imsg_put_cstr(s->result, TAG_INSTALL_SETTINGS, c->install);
@@ -91,7 +95,7 @@ int setup_install_find(struct setup *s, struct err *err)
     }
     if (rc < 0 || (rc = setup_confine_parser(err)) < 0)
         return rc;
-    rc = put_config(s, buf_str(&text), err);
+    rc = put_config(s, buf_str(&text), false, err);
     return rc < 0 ? err_wrap(err, rc, "correct the ISO with keelson config put --image") : 0;
 }
 
@@ -110,7 +114,7 @@ static void downloaded(void *ctx, const struct url_result *result)
     if (result->rc < 0 || result->status != 200)
         d->rc = err_set(d->err, E_UNAVAILABLE, "check the server and the URL %.*s: %s", shown,
                         d->url, result->message);
-    else if ((d->rc = put_config(d->setup, result->body, d->err)) < 0)
+    else if ((d->rc = put_config(d->setup, result->body, true, d->err)) < 0)
         d->rc = err_wrap(d->err, d->rc, "correct the file %.*s", shown, d->url);
     loop_stop(d->loop);
 }
