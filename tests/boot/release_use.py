@@ -1,5 +1,5 @@
 """Steps of release_long.py: each file of a release is used as its guide says, in a directory outside the checkout, and
-runs a Deployment. The ISO and the network boot image have tests of their own."""
+runs a Deployment. The network boot image has a test of its own."""
 
 import json
 import os
@@ -124,6 +124,15 @@ def qcow2(m: Machine) -> None:
     m.runs_a_deployment()
 
 
+def iso(m: Machine) -> None:
+    """the ISO installs a node"""
+    (m.dir / "install.yaml").write_text("install: {disk: {size: '>= 2G'}}\n")
+    m.shell.script('cp "keelson-$VERSION-$ARCH.iso" node.iso; keelson config new --image node.iso --endpoint "$ENDPOINT";'
+                   "keelson config put --image node.iso install.yaml; truncate -s 4G disk.img")
+    m.boot(m.dir / "disk.img", *"-device virtio-scsi-pci -drive id=cd,file=node.iso,media=cdrom,if=none -device scsi-cd,drive=cd,bootindex=2".split())
+    m.runs_a_deployment()
+
+
 def upgrade(m: Machine) -> None:
     """the upgrade archive upgrades an older node"""
     shutil.copy(m.build / "keelson.img", m.dir)
@@ -158,4 +167,4 @@ def binary(m: Machine) -> None:
     assert m.missing_packages() == ["ca-certificates", "tzdata"], m.missing_packages()
 
 
-STEPS = (image, qcow2, upgrade, package, binary)
+STEPS = (image, qcow2, iso, upgrade, package, binary)
