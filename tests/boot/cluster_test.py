@@ -2,7 +2,7 @@
 # timeout: 1500
 """Three nodes in QEMU form a cluster by token. Their power is cut in turn while clients write through each API, and
 nothing acknowledged is missing on any of them, nor in a database that runs there. The leader dies for good and is replaced; a backup becomes a cluster.
-`make soak-power` cuts longer; SEED draws what the disks lose."""
+Without CUTS, only a sample runs. `make soak-power` cuts longer; SEED draws what the disks lose."""
 
 import http.client
 import json
@@ -20,7 +20,7 @@ import cluster  # noqa: E402
 from control import certificates, expect  # noqa: E402
 from database import Database  # noqa: E402
 
-CUTS = int(os.environ.get("CUTS", "6"))
+CUTS = int(os.environ.get("CUTS", "1"))
 SEED = int(os.environ.get("SEED") or random.SystemRandom().randrange(1 << 31))
 # A node is cut while the one before is still booting: two of three are off, and nobody can write until they are back.
 BOTH_EVERY = 5
@@ -297,6 +297,8 @@ def main():
                          ("nothing acknowledged is lost when the power is cut in turn", t.cut_in_turn),
                          ("the leader is replaced", t.replace_the_leader),
                          ("a backup becomes a cluster again", t.restore)):
+            if "CUTS" not in os.environ and fn not in (t.form, t.deploy, t.cut_in_turn):
+                continue
             began = time.time()
             try:
                 expect(not failed, "not run, an earlier step failed")

@@ -10,6 +10,6 @@ sys.path[:0] = [os.path.join(TESTS, "network"), os.path.join(TESTS, "lib")]
 import checks  # noqa: E402
 from guests import Guests  # noqa: E402
 
-IN_LONG_TEST = ("host_changes", "node_balancers")  # see network_long.sh
+SAMPLE = ["links"]  # its tunnels need a guest's kernel; network_long.sh runs all
 
-sys.exit(checks.main(Guests, [name for name in checks.MODULES if name not in IN_LONG_TEST]))
+sys.exit(checks.main(Guests, checks.MODULES if os.environ.get("EXHAUSTIVE") else SAMPLE))
