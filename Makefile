@@ -128,6 +128,9 @@ $(BUILD)/schema_gen: $(SCHEMA_GEN) $(wildcard core/schema/gen/*.h)
 	@echo "  HOSTCC  $@" && gcc -std=gnu17 $(WARN) -O1 -g $(CPPFLAGS) -o $@ $(SCHEMA_GEN)
 $(BUILD)/gen/schema_tables.c: $(BUILD)/schema_gen $(wildcard core/schema/*-api.tsv) core/schema/go-fields.tsv core/schema/descriptions.tsv
 	@echo "  GEN     $@" && $< $(filter %.tsv,$^) $@
+# With the directories, so that a deleted file counts.
+$(BUILD)/gen/ui_files.c: image/ui image/npm.py $(wildcard core/ui/*.json) $(shell find core/ui/src -not -name '.*')
+	@echo "  GEN     $@" && image/ui table $@
 
 # ---- objects and one archive a folder, for each flavour ----
 # archive FLAVOUR NAME SOURCES [EXTRA OBJECTS]
@@ -139,10 +142,11 @@ define flavour
 $(DIR_$(1))/obj/%.o: %.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
-$(DIR_$(1))/obj/schema_tables.o: $(BUILD)/gen/schema_tables.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
+$(DIR_$(1))/obj/schema_tables.o $(DIR_$(1))/obj/ui_files.o: $(DIR_$(1))/obj/%.o: $(BUILD)/gen/%.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
 $(foreach f,$(FOLDERS),$(eval $(call archive,$(1),core_$(f),$(filter core/$(f)/%,$(CORE)),\
+    $(if $(filter front,$(f)),$(DIR_$(1))/obj/ui_files.o) \
     $(if $(filter schema,$(f)),$(SCHEMA_TABLES:%=$(DIR_$(1))/obj/schema_tables.o)))))
 $(eval $(call archive,$(1),drivers,$(DRIVERS),$(if $(DRIVERS),$(BUILD)/obj/shim_elf.o)))
 $(eval $(call archive,$(1),glue,$(GLUE)))
@@ -386,6 +390,7 @@ bench: image $(BENCH_PROGS)
 # ---- odds and ends ----
 format:
 	@git ls-files -co --exclude-standard '*.c' '*.h' | grep -vxFf tests/lint/unlinted | xargs clang-format-19 -i
+	@image/ui format
 size: all
 	@size $(BUILD)/keelson.debug $(wildcard $(BUILD)/shim.elf)
 	@ls -l $(wildcard $(BUILD)/keelson $(BUILD)/keelson.efi $(BUILD)/keelson.img) | awk '{ printf "%10d %s\n", $$5, $$NF }'

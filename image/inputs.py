@@ -30,7 +30,7 @@ class Unavailable(Error):
 
 class Input(NamedTuple):
     """One line of a lock."""
-    name: str  # of a source package, or PACKAGE:ARCH of a binary package
+    name: str  # of a source package, PACKAGE:ARCH of a binary package, or npm/PACKAGE
     version: str
     path: str  # below the pool
     sha256: str

@@ -28,6 +28,7 @@ update-lock:
 ARTIFACT := build/release/keelson-$(VERSION)-$(ARCH)
 ARTIFACTS := $(ARTIFACT) $(addprefix $(ARTIFACT),.img.xz .qcow2 .iso -netboot.efi .tar .deb)
 release-architecture:
+	@image/fetch --npm
 	+@$(call build,all,$(ARTIFACTS))
 	@image/mksbom "$$KEELSON_RECORD" $(VERSION) $(LIBGCC) $(ARTIFACT) $(ARTIFACTS)
 

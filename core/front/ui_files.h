@@ -1,5 +1,6 @@
-/* The web console's files. image/mkui generates the table from core/ui/src. */
-#pragma once
+/* The web console's files. image/ui generates the table from core/ui/src. */
+#ifndef FRONT_UI_FILES_H
+#define FRONT_UI_FILES_H
 
 #include <stddef.h>
 
@@ -13,3 +14,5 @@ struct ui_file {
 
 extern const struct ui_file ui_files[];
 extern const size_t ui_file_count;
+
+#endif

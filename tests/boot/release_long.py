@@ -78,14 +78,14 @@ def signature(tmp: Path) -> None:
 def sbom(tmp: Path) -> None:
     """the SBOM and the licences cover every input in the source bundle"""
     with tarfile.open(FILES / f"{NAME}-source.tar") as bundle:
-        bundled = {m.name: hashlib.sha256(f.read()).hexdigest() for m in bundle if "/inputs/debian/" in m.name and (f := bundle.extractfile(m))}
+        bundled = {m.name: hashlib.sha256(f.read()).hexdigest() for m in bundle if "/inputs/downloads/" in m.name and (f := bundle.extractfile(m))}
     texts = {arch: (FILES / f"{NAME}-{arch}.spdx.json").read_text() for arch in ARCHS}
     missing = [name for name, digest in bundled.items() if not any(digest in text for text in texts.values())]
     assert bundled and not missing, missing
     for arch, text in texts.items():
         packages = {p["name"]: p for p in json.loads(text)["packages"]}
         assert {"musl", "openssl", "llhttp", "libgcc", "e2fsprogs", "kmod", f"linux-image-{arch}", "firmware-realtek", "systemd-boot-efi",
-                "tzdata", "ca-certificates"} < set(packages), list(packages)
+                "tzdata", "ca-certificates", "preact", "@xterm/xterm", "@esbuild/linux-arm64"} < set(packages), list(packages)
         licenses = (FILES / f"{NAME}-{arch}-licenses.txt").read_text()
         assert "GNU GENERAL PUBLIC LICENSE" in licenses
         for name, p in packages.items():
@@ -106,12 +106,12 @@ def spdx(tmp: Path) -> None:
 
 
 def rebuild(tmp: Path) -> None:
-    """the source bundle rebuilds the same bytes offline, with another directory, user, umask and time zone"""
+    """the source bundle rebuilds the same bytes offline and without a compiler cache, with another directory, user, umask and time zone"""
     block, = (b for b in pages.commands("docs/operate/releases.md") if b.heading == "Reproduce a release")
     for name in f"{NAME}-source.tar", "SHA256SUMS.unsigned":
         (tmp / name).symlink_to(FILES / name)
     status = subprocess.run(["unshare", "--net", "--map-user=1234", "--map-group=1234", "sh", "-ec", block.text], cwd=tmp, umask=0o077,
-                            env={**ENV, "VERSION": VERSION, "TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8"}).returncode
+                            env={**ENV, "VERSION": VERSION, "TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8", "CCACHE_DISABLE": "1"}).returncode
     if status:
         shutil.rmtree(BUILD / "rebuilt", ignore_errors=True)
         raise AssertionError(f"see {shutil.move(tmp / NAME / 'build', BUILD / 'rebuilt')}")

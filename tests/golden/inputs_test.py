@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""image/fetch and image/update-lock, with a signed Debian mirror and a snapshot archive on loopback."""
+"""image/fetch and image/update-lock, with a signed Debian mirror, a snapshot archive and an npm registry on loopback."""
 
+import base64
 import email.utils
 import functools
 import hashlib
 import http.server
 import io
+import json
 import os
 import shutil
 import subprocess
@@ -33,9 +35,9 @@ def write(path: Path, data: bytes) -> None:
     path.write_bytes(data)
 
 
-def tarball(files: dict[str, str]) -> bytes:
+def tarball(files: dict[str, str], compression: str = "xz") -> bytes:
     out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w:xz") as archive:
+    with tarfile.open(fileobj=out, mode=f"w:{compression}") as archive:
         for name, text in files.items():
             member = tarfile.TarInfo(name)
             member.size = len(text)
@@ -90,11 +92,21 @@ class World:
             for path in self.mirror / POOL / name, self.dir / "kept" / name, self.dir / "www/file" / hashlib.sha1(data).hexdigest():
                 write(path, data)
 
+    def publish_npm(self, version: str, text: str) -> None:
+        manifest: dict[str, object] = {"name": "widget", "version": version, "scripts": dict.fromkeys(("install", "prepare", "prepack"), "false")}
+        data = tarball({"package/package.json": json.dumps(manifest), "package/LICENSE": text}, "gz")
+        dist = {"tarball": f"{self.url}/widget-{version}.tgz", "integrity": "sha512-" + base64.b64encode(hashlib.sha512(data).digest()).decode()}
+        listing = {"name": "widget", "dist-tags": {"latest": version}, "versions": {version: {**manifest, "dist": dist}}}
+        write(self.dir / f"www/widget-{version}.tgz", data)
+        write(self.dir / "www/widget", json.dumps(listing).encode())
+        shutil.rmtree(self.dir / "npm-cache", ignore_errors=True)
+
     def run(self, command: str, fails: bool = False, **variables: str) -> str:
         """With nothing downloaded, as in a fresh clone."""
         shutil.rmtree(self.dir / "build/deps/downloads", ignore_errors=True)
         variables.update(MIRROR=f"{self.url}/debian", SECURITY_MIRROR=f"{self.url}/debian", KEYRING=f"{self.dir}/keyring.gpg")
         env = {"PATH": os.environ["PATH"], "APT_CONFIG": f"{self.dir}/apt.conf", **{f"KEELSON_{k}": v for k, v in variables.items()}}
+        env.update(HOME=str(self.dir), npm_config_registry=self.url, npm_config_cache=f"{self.dir}/npm-cache", npm_config_noproxy="127.0.0.1")
         result = subprocess.run(f"image/{command}".split(), cwd=self.dir, env=env, capture_output=True, text=True)
         assert bool(result.returncode) == fails and "Traceback" not in result.stderr, f"{command}: {result.stderr}"
         return result.stdout + result.stderr
@@ -135,8 +147,19 @@ def an_altered_file_is_never_used(w: World) -> None:
 
 
 def one_command_updates_the_lock(w: World) -> None:
-    assert "demo: 1+dfsg-1 -> 2-1" in w.run("update-lock")
+    write(w.dir / "core/ui/package.json", b'{"name": "ui", "dependencies": {"widget": "^1.0.0"}}')
+    w.publish_npm("1.1.0", "original")
+    assert "demo: 1+dfsg-1 -> 2-1\nwidget: none -> 1.1.0" in w.run("update-lock")
+    assert w.url not in (w.dir / "core/ui/package-lock.json").read_text()
     assert not w.fetches("2-1")
+
+
+def an_altered_npm_package_is_never_used(w: World) -> None:
+    shutil.copy(w.dir / "www/widget-1.1.0.tgz", w.dir / "kept")
+    w.publish_npm("1.1.0", "altered")
+    assert "wrong checksum" in w.run("ui licenses", fails=True, SOURCES="www")
+    assert "has changed the content" in w.run("update-lock npm", fails=True)
+    assert "original" in w.run("ui licenses", SOURCES="kept")
 
 
 if __name__ == "__main__":
@@ -144,4 +167,4 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as tmp:  # gpg's agent exits when this is removed
         sys.exit(steps.run([a_source_is_pinned_patched_and_recorded, later_patches_replace_dropped_ones_except_in_a_rebuild,
                             a_dropped_version_comes_from_a_directory_or_the_snapshot_archive, an_altered_file_is_never_used,
-                            one_command_updates_the_lock], World(Path(tmp))))
+                            one_command_updates_the_lock, an_altered_npm_package_is_never_used], World(Path(tmp))))
