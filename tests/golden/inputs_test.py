@@ -16,6 +16,7 @@ import tarfile
 import tempfile
 import threading
 from pathlib import Path
+from typing import Any
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/lib"))
@@ -93,7 +94,7 @@ class World:
                 write(path, data)
 
     def publish_npm(self, version: str, text: str) -> None:
-        manifest: dict[str, object] = {"name": "widget", "version": version, "scripts": dict.fromkeys(("install", "prepare", "prepack"), "false")}
+        manifest: dict[str, Any] = {"name": "widget", "version": version, "scripts": dict.fromkeys(("install", "prepare", "prepack"), "false")}
         data = tarball({"package/package.json": json.dumps(manifest), "package/LICENSE": text}, "gz")
         dist = {"tarball": f"{self.url}/widget-{version}.tgz", "integrity": "sha512-" + base64.b64encode(hashlib.sha512(data).digest()).decode()}
         listing = {"name": "widget", "dist-tags": {"latest": version}, "versions": {version: {**manifest, "dist": dist}}}
