@@ -131,11 +131,26 @@ static void announce(struct control *c)
     control_reach_serving(c->reach, buf_str(&c->ca_pem), c->peers ? store_id(c->store) : 0);
 }
 
+static int url_client_of(void *env, struct url_client **ret_client, struct err *err)
+{
+    return role_env_url_client(env, ret_client, err);
+}
+
+/* Not with the API: in a new cluster, its account has no rights until the leader has created the default roles. */
+static void start_backups(struct control *c)
+{
+    struct backups_options backups = {
+        .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name,
+        .url_client = url_client_of, .ctx = c->env};
+    backups_start(c->backups, &backups);
+}
+
 static void ready(struct control *c)
 {
     if (!c->ready) {
         role_env_ready(c->env);
         standby_enable(c->standby);
+        start_backups(c);
         announce(c);
     }
     c->ready = true;
@@ -297,11 +312,6 @@ static int start_peers(struct control *c, struct err *err)
 }
 
 /* ---- the API ---- */
-
-static int url_client_of(void *env, struct url_client **ret_client, struct err *err)
-{
-    return role_env_url_client(env, ret_client, err);
-}
 
 /* The API answers from here on; what the cluster starts with is written meanwhile. */
 static void identified(void *ctx, const struct keys_identity *id)
@@ -496,12 +506,8 @@ static void start_api(struct control *c)
         return;
     }
     offer_recovery(c);
-    struct backups_options backups = {
-        .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name,
-        .url_client = url_client_of, .ctx = c->env};
     c->env->format_hook = (struct role_env_hook){format_raised, c};
     backups_encrypt(c->backups);
-    backups_start(c->backups, &backups);
     member_addresses_set_api(c->addresses, c->api);
     report_format(c);
     if (c->store_keys)

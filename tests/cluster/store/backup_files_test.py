@@ -64,6 +64,12 @@ def one_is_written_at_once_and_restored_by_a_fresh_node(c):
         shutil.rmtree(d.data, ignore_errors=True)
 
 
+def no_component_was_forbidden_anything_at_the_first_start(c):
+    counts = [line for line in c.k("get", "--raw", "/metrics").splitlines() if line.startswith("apiserver_request_total{")]
+    expect(any('resource="backups"' in line for line in counts), counts)
+    expect(not (forbidden := [line for line in counts if 'code="403"' in line]), forbidden)
+
+
 def on_schedule_the_newest_are_kept(c):
     create(c, "often", schedule="@every 1s", keep=2)
     seen = {}
@@ -147,6 +153,7 @@ if __name__ == "__main__":
     c = Control()
     c.start()
     run(c, [(f.__name__.replace("_", " "), f) for f in (
-        one_is_written_at_once_and_restored_by_a_fresh_node, on_schedule_the_newest_are_kept, a_restart_neither_loses_nor_repeats,
+        one_is_written_at_once_and_restored_by_a_fresh_node, no_component_was_forbidden_anything_at_the_first_start,
+        on_schedule_the_newest_are_kept, a_restart_neither_loses_nor_repeats,
         a_file_with_a_future_date_does_not_stop_the_schedule,
         without_a_passphrase_it_says_what_to_do, the_files_go_with_their_object, every_control_plane_node_has_a_copy)])
