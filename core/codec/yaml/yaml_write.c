@@ -40,13 +40,29 @@ static unsigned must_escape(const char *s, size_t n)
     return n == 3 && a == 0xef && b == 0xbf && c >= 0xbe ? 0xff00u | (c | 0x40) : 0;
 }
 
+/* The character, if the text starts with an escape that JSON has only for the sake of HTML. */
+static char html_escape(struct str text)
+{
+    if (str_starts(text, STR("\\u003c")))
+        return '<';
+    if (str_starts(text, STR("\\u003e")))
+        return '>';
+    return str_starts(text, STR("\\u0026")) ? '&' : 0;
+}
+
 static void write_quoted(struct buf *out, struct str s)
 {
     CLEANUP_BUF struct buf plain;
     buf_init(&plain, out->max_bytes);
     json_write_string(&plain, s); /* what stands in it is ASCII or whole UTF-8 characters */
     struct str text = buf_str(&plain);
-    for (size_t at = 0, n; at < text.n; at += n) {
+    for (size_t at = 0, n; at < text.n && !plain.failed; at += n) {
+        if (text.p[at] == '\\') {
+            const char c = html_escape(str_make(text.p + at, text.n - at));
+            n = c ? 6 : 2;
+            buf_append_str(out, c ? str_make(&c, 1) : str_make(text.p + at, n));
+            continue;
+        }
         n = utf8_length(text.p + at, text.n - at);
         n = n ? n : 1;
         unsigned point = n > 1 ? must_escape(text.p + at, n) : text.p[at] == 0x7f ? 0x7f : 0;

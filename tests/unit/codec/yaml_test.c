@@ -218,6 +218,18 @@ static void what_is_written_reads_back(void **state)
         fail_msg("changed:\n%s", buf_cstr(&b));
 }
 
+static void html_characters_are_written_as_they_are(void **state)
+{
+    (void)state;
+    static const char text[] = "\"<<\": \">= 2G & \\\\u003e \\\\> \\u0001\"\n";
+    struct json *j;
+    CLEANUP_BUF struct buf b;
+    buf_init(&b, 10000);
+    assert_int_equal(yaml_parse(&arena, str_of(text), NULL, &j, NULL, &err), 0);
+    yaml_write(&b, j);
+    assert_string_equal(buf_cstr(&b), text);
+}
+
 static void empty_input_is_null(void **state)
 {
     (void)state;
@@ -230,6 +242,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(scalars_are_those_of_yaml_1_1),
+        T(html_characters_are_written_as_they_are),
         T(keys_become_strings),
         T(anchors_and_merges_are_expanded),
         T(every_merge_key_counts),
