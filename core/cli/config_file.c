@@ -7,6 +7,7 @@
 #include "cli/terminal.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
+#include "config/config_check.h"
 
 int config_file_read(struct arena *a, const char *path, struct str *ret_text, struct err *err)
 {
@@ -18,16 +19,45 @@ int config_file_read(struct arena *a, const char *path, struct str *ret_text, st
     return 0;
 }
 
+static int check_endpoint(const struct json *value, struct err *err)
+{
+    struct str rest = json_str(value), host = {0};
+    struct net_addr addr;
+    if (!rest.n || net_addr_parse(rest, true, &addr) == 0 || !str_split(&rest, ':', &host) ||
+        config_host_name_ok(host))
+        return 0;
+    return err_set(err, E_INVALID, "'" STR_FMT "' is neither an IP address nor a host name",
+                   STR_ARG(host));
+}
+
+/* Nodes do not check this: one that runs with such a mistake must still start after an upgrade. */
+static int check_endpoints(const char *name, const struct json *keys, struct err *err)
+{
+    static const char *const paths[] = {"endpoint", "join.endpoints", "store.peers", NULL};
+    for (const char *const *path = paths; *path; path++) {
+        const struct json *value = json_path(keys, *path);
+        int rc = check_endpoint(value, err);
+        for (const struct json *e = json_first(value); e && rc == 0; e = e->next)
+            rc = check_endpoint(e, err);
+        if (rc < 0)
+            return err_wrap(err, rc, "%s: %s", name, *path);
+    }
+    return 0;
+}
+
 int config_file_check(const char *name, struct str text, struct err *err)
 {
     CLEANUP_FREE struct config *config = mem_alloc(sizeof *config);
+    CLEANUP_ARENA struct arena a = {0};
+    struct json *keys = NULL;
+    arena_init(&a, (size_t)32 * CONFIG_FILE_MOST); /* as config_parse */
     if (!config)
         return err_set(err, E_NOMEM, "out of memory");
-    const int rc = config_parse(name, text, config, err);
+    const int rc = config_read_text(&a, name, text, config, &keys, err);
     mem_wipe(config, sizeof *config);
     if (rc < 0)
         input_explain_yaml(text, err);
-    return rc;
+    return rc < 0 ? rc : check_endpoints(name, keys, err);
 }
 
 int config_file_parse(struct arena *a, const char *name, struct str text, struct json **ret_keys,

@@ -11,7 +11,7 @@ enum { CONFIG_FILE_ARENA_BYTES = 32 * 1024 * 1024 };
 /* An empty file is refused. */
 int config_file_read(struct arena *a, const char *path, struct str *ret_text,
                      struct err *err) MUST_CHECK;
-/* Validates it as a node does. name: for messages. */
+/* Validates it as a node does, and also refuses mistyped addresses. name: for messages. */
 int config_file_check(const char *name, struct str text, struct err *err) MUST_CHECK;
 /* Validates it, and returns all of its keys as an object. */
 int config_file_parse(struct arena *a, const char *name, struct str text, struct json **ret_keys,

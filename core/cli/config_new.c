@@ -43,14 +43,13 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
                 struct err *err)
 {
     CLEANUP_BUF struct buf yaml, kubeconfig;
-    CLEANUP_FREE struct config *check = mem_alloc(sizeof *check);
     char server[START_ENDPOINT + 16];
     const char *name = node_name ? node_name : "keelson"; /* of the cluster */
     struct pki_ca ca = {0};
     int64_t now_s = (int64_t)time(NULL);
     buf_init(&yaml, CONFIG_FILE_MOST);
     buf_init(&kubeconfig, CONFIG_FILE_MOST);
-    int rc = check ? pki_ca_make(name, now_s, &ca, err) : err_set(err, E_NOMEM, "out of memory");
+    int rc = pki_ca_make(name, now_s, &ca, err);
     if (rc < 0)
         return rc;
     buf_puts(&yaml, "# For the boot partition of a Keelson node. Contains the cluster's CA key: "
@@ -65,7 +64,7 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
     else
         rc = pki_admin_kubeconfig(&ca, name, server, now_s, &kubeconfig, err);
     /* What the node will read must be right here and now. The name has been checked. */
-    if (rc == 0 && (rc = config_parse("keelson.yaml", buf_str(&yaml), check, err)) < 0 && endpoint)
+    if (rc == 0 && (rc = config_file_check("keelson.yaml", buf_str(&yaml), err)) < 0 && endpoint)
         rc = err_wrap(err, rc, "--endpoint %s", endpoint);
     if (rc == 0)
         rc = image ? config_image_put(image, buf_str(&yaml), err)

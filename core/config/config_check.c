@@ -43,6 +43,14 @@ bool config_name_ok(struct str name)
     return name.n > 0 && name.n < START_NAME && !names_dns1123_label(name);
 }
 
+bool config_host_name_ok(struct str text)
+{
+    size_t digits = 0; /* of the last label */
+    while (digits < text.n && strchr("0123456789", text.p[text.n - 1 - digits]))
+        digits++;
+    return !names_dns1123_subdomain(text) && digits < text.n && text.p[text.n - 1 - digits] != '.';
+}
+
 bool config_endpoint_ok(struct str s)
 {
     static const uint8_t any[16];

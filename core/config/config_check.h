@@ -22,7 +22,8 @@ bool config_forwarded_domain_ok(struct str text);
 bool config_name_pattern_ok(struct str text);
 bool config_cni_path_ok(struct str text);
 bool config_interface_ok(struct str text);
-bool config_link_ok(struct str text); /* an interface name or a MAC address */
+bool config_link_ok(struct str text);      /* an interface name or a MAC address */
+bool config_host_name_ok(struct str text); /* a DNS name, and not a mistyped IPv4 address */
 bool config_ntp_server_ok(struct str text);
 bool config_registry_ok(struct str text);
 bool config_mirror_ok(struct str text);

@@ -49,10 +49,7 @@ bool config_ntp_server_ok(struct str text)
     if (net_addr_parse(text, false, &a) == 0)
         return true;
     text.n -= str_ends(text, STR("."));
-    size_t digits = 0; /* of the last label: a mistyped address is not a name */
-    while (digits < text.n && strchr("0123456789", text.p[text.n - 1 - digits]))
-        digits++;
-    return !names_dns1123_subdomain(text) && digits < text.n && text.p[text.n - 1 - digits] != '.';
+    return config_host_name_ok(text);
 }
 
 const char *config_check_address(struct config_value *v)

@@ -55,6 +55,12 @@ def new_goes_into_an_image(c):
     out = os.path.join(c.dir, "out")
     said = keelson("config", "new", "--image", c.image, "--endpoint", "192.0.2.10", "--out", out, status=1)
     expect("--endpoint 192.0.2.10" in said, said)
+    said = keelson("config", "new", "--name", "a", "--endpoint", "192.0.2.300:6443", "--out", out, status=1)
+    expect("--endpoint" in said and "'192.0.2.300' is neither" in said, said)
+    with open(mistyped := os.path.join(c.dir, "mistyped.yaml"), "w") as f:
+        f.write("join: {endpoints: ['1.node2:6443', '[2001:db8::1]:6443', '192.0.2:6443']}")
+    said = keelson("config", "validate", mistyped, status=1)
+    expect("join.endpoints: '192.0.2' is neither" in said, said)
     os.chmod(c.image, 0o644)
     said = keelson("config", "new", "--image", c.image, "--name", "node1", "--endpoint", "192.0.2.10:6443", "--out", out)
     expect("other users can read" in said, said)
