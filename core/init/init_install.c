@@ -168,6 +168,8 @@ static void start_fetching(struct init *i)
 {
     struct config defaults;
     config_default(&defaults);
+    /* Only the NTP servers of DHCP: keelson.yaml may forbid the public default. */
+    STR_MUST_COPY(defaults.settings, sizeof defaults.settings, STR("{\"network\":{\"ntp\":[]}}"));
     config_apply(&defaults, &i->sup.start);
     init_meet(i, NEED_CONFIG);
     notice(i, "%swaiting for DHCP, to download keelson.yaml",

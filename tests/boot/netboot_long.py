@@ -61,7 +61,7 @@ class Machine(UefiMachine):
         (self.dir / "dnsmasq.conf").write_text(text)
         self.serve("dhcp", "dnsmasq", "--no-daemon", f"--conf-file={self.dir}/dnsmasq.conf", "--no-resolv", "--no-hosts",
                    f"--interface={hosts.BRIDGE}", "--bind-interfaces", "--leasefile-ro", "--no-ping", "--local=/#/",
-                   "--dhcp-authoritative", f"--dhcp-host={MAC},node2", f"--host-record=boot.test,{SERVER}")
+                   "--log-queries", "--dhcp-authoritative", f"--dhcp-host={MAC},node2", f"--host-record=boot.test,{SERVER}")
 
     def boot_from_network(self, pxe: bool = True, disk: str = "virtio-blk-pci,bootindex=1") -> None:
         self.reset_firmware()
@@ -96,6 +96,7 @@ def mistakes(m: Machine) -> None:
         m.file.write_text(text)
         m.wait(message)
     assert "?secret" not in m.console() and "port 10270" not in m.console()
+    same(set(re.findall(r"query\[\w+\] (\S+)", (m.dir / "dhcp.log").read_text())), {"boot.test"})  # no public NTP server
     same(m.disk.path.stat().st_mtime_ns, before)
     print("".join(f"# {line}\n" for line in dict.fromkeys(re.findall("not installing.*", m.console()))), end="")
 
