@@ -1,6 +1,7 @@
 """Steps of release_long.py: each file of a release is used as its guide says, in a directory outside the checkout, and
-runs a Deployment. The network boot image has a test of its own."""
+runs a Deployment."""
 
+import contextlib
 import json
 import os
 import re
@@ -17,6 +18,7 @@ from pc import Pc, run
 
 PAGE = "docs/install/download.md"
 PATIENCE_S = 1200
+MAC = "52:54:00:00:00:02"
 FIRMWARE = {"amd64": "/usr/share/OVMF/OVMF_%s_4M.fd", "arm64": "/usr/share/AAVMF/AAVMF_%s.fd"}
 QEMU = {"amd64": f"qemu-system-x86_64 -M q35 -cpu {os.environ['TCG_CPU']}", "arm64": "qemu-system-aarch64 -M virt -cpu cortex-a72"}
 # What dpkg and systemd need of Debian's essential packages.
@@ -65,15 +67,16 @@ class Machine(Pc):
             shutil.copyfile(releases.BUILD / "keelson", program)
         self.shell.run(PAGE, "Get the program")
 
-    def boot(self, disk: Path, *options: str) -> None:
+    def boot(self, disk: Path, *options: str, tap: str = "") -> None:
         arch = self.download.arch
         if "-kernel" not in options:
             shutil.copy(FIRMWARE[arch] % "VARS", self.dir / "vars.fd")
             options += ("-drive", f"if=pflash,format=raw,readonly=on,file={FIRMWARE[arch] % 'CODE'}", "-drive", "if=pflash,format=raw,file=vars.fd")
+        network = f"tap,ifname={tap},script=no,downscript=no" if tap else f"user,hostfwd=tcp:127.0.0.1:{self.port}-:6443"
         argv = (f"{QEMU[arch]} -accel tcg -m 1024 -nodefaults -display none -serial file:console.log -device virtio-rng-pci "
                 f"-drive id=disk,file={disk},format={'qcow2' if disk.suffix == '.qcow2' else 'raw'},if=none,cache=unsafe "
-                f"-device virtio-blk-pci,drive=disk,bootindex=1 -netdev user,id=net,hostfwd=tcp:127.0.0.1:{self.port}-:6443 "
-                "-device virtio-net-pci,netdev=net,romfile=")
+                f"-device virtio-blk-pci,drive=disk,bootindex=1 -netdev {network},id=net "
+                f"-device virtio-net-pci,netdev=net,mac={MAC},romfile=,bootindex={2 if tap else -1}")
         self.process = subprocess.Popen([*argv.split(), *options], cwd=self.dir, stdin=subprocess.DEVNULL)
 
     def boot_host(self, root: Path, script: str) -> None:
@@ -133,6 +136,26 @@ def iso(m: Machine) -> None:
     m.runs_a_deployment()
 
 
+def netboot(m: Machine) -> None:
+    """the network boot image installs a node by PXE"""
+    server, node = "10.92.0.1", "10.92.0.100"
+    m.shell.script(f'cp "keelson-$VERSION-$ARCH-netboot.efi" keelson-netboot.efi; keelson config new --name node1 --endpoint {node}:6443 --out .;'
+                   """echo "install: {disk: {size: '>= 2G'}}" >>keelson.yaml; truncate -s 4G disk.img""")
+    guide = "".join(b.text for b in pages.blocks("docs/install/network-boot.md") if b.heading in ("2. Configure DHCP", "PXE"))
+    (m.dir / "dnsmasq.conf").write_text(guide.replace("/srv/netboot", str(m.dir)))
+    with contextlib.ExitStack() as stack:
+        run(*"ip tuntap add lan mode tap".split())
+        stack.callback(run, *"ip link del lan".split())
+        run(*f"ip address add {server}/24 dev lan".split())
+        run(*"ip link set lan up".split())
+        for command in (f"busybox httpd -f -p {server}:80", "dnsmasq --no-daemon --conf-file=dnsmasq.conf --no-resolv --no-hosts --local=/#/ "
+                        f"--interface=lan --leasefile-ro --no-ping --quiet-dhcp --dhcp-authoritative --dhcp-host={MAC},id:*,{node}"):
+            stack.callback(stack.enter_context(subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command.split()], cwd=m.dir)).kill)
+        m.boot(m.dir / "disk.img", tap="lan")
+        m.wait("Keelson: installed on /dev/vda", PATIENCE_S)
+        m.runs_a_deployment()
+
+
 def upgrade(m: Machine) -> None:
     """the upgrade archive upgrades an older node"""
     shutil.copy(m.build / "keelson.img", m.dir)
@@ -167,4 +190,4 @@ def binary(m: Machine) -> None:
     assert m.missing_packages() == ["ca-certificates", "tzdata"], m.missing_packages()
 
 
-STEPS = (image, qcow2, iso, upgrade, package, binary)
+STEPS = (image, qcow2, iso, netboot, upgrade, package, binary)
