@@ -218,6 +218,13 @@ blank_disk() {
     keelson config put --image "$1/$2/disk.img" "$1/$2/keelson.yaml" >/dev/null
 }
 
+# Names the web console, unless the first node's keelson.yaml turns it off.
+show_web_console() {
+    ! grep -qsiE '^[^#]*web_console"?: *false' "$dir/node1/keelson.yaml" || return 0
+    echo "Web console:            $(sed -n 's/^ *server: *//p' "$dir/kubeconfig" | tr -d '"')/ui/"
+    echo "Get a login link with:  $build/keelson ui --kubeconfig $dir/kubeconfig"
+}
+
 kube() { kubectl --kubeconfig "$dir/kubeconfig" --request-timeout=5s "$@"; }
 
 # wait_until DIR SECONDS CONDITION WORDS…: until the condition holds, or says why not

@@ -11,6 +11,7 @@
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
+#include "api/auth/console_login.h"
 #include "api/auth/signing/key_registry.h"
 #include "api/auth/recovery.h"
 #include "api/auth/revocations.h"
@@ -62,6 +63,7 @@ static void on_tick(void *ctx)
     crd_cleanup_tick(api);
     revocations_tick(api);
     access_recovery_tick(api);
+    console_login_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
 
@@ -112,6 +114,8 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->replicas = o->replicas;
     api->zones = o->zones;
     api->dual_stack = o->dual_stack;
+    api->web_console = o->web_console;
+    api->console_swept_ms = loop_now_ms(o->loop);
     api->prices = o->prices;
     api->configuration_rules = o->configuration_rules;
     api->pod_security_minor = o->pod_security_minor;
@@ -366,6 +370,7 @@ static struct str *header_field(struct api_request *r, struct str name)
            : str_is(name, "if-none-match") ? &r->if_none_match
            : str_is(name, "user-agent")    ? &r->user_agent
            : str_is(name, "audit-id")      ? &r->audit_header
+           : str_is(name, "origin")        ? &r->origin
                                            : NULL;
 }
 
@@ -580,9 +585,9 @@ static void dispatch_current(struct api_request *r)
         access_recovery_serve(r);
         return;
     }
-    if (revocations_check(r) != 0) /* again: this replica may have been behind */
+    if (revocations_check(r) != 0 || console_login_check(r) != 0) /* again: this replica may have been behind */
         return;
-    if (refuse_old_node(r) != 0)
+    if (refuse_old_node(r) != 0 || console_login_handle(r))
         return;
     if (str_is(r->url.path, CLUSTER_NET_PATH)) {
         serve_cluster_net(r);

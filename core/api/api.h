@@ -32,6 +32,7 @@ struct api_peer {
     const char *authorization;      /* header value or NULL */
     const char *local_user;         /* in-process caller: user name; groups in cert_groups */
     const char *address;            /* text, for audit */
+    int64_t cert_not_after_s;
 };
 
 struct api_header {
@@ -64,6 +65,8 @@ struct api_proxy_target {
 #define API_HEADER_WATCH ":watch"
 /* Likewise for the caller alone: the answer is large enough for gzip to pay. */
 #define API_HEADER_LARGE "x-keelson-large"
+/* Likewise: the response is that of an aggregated API server. */
+#define API_HEADER_AGGREGATED "x-keelson-aggregated"
 
 /* The answer; each returns false when the caller went away (the api then forgets the request). */
 struct api_reply_ops {
@@ -139,6 +142,7 @@ struct api_options {
     struct api_backups backups;
     struct api_replicas replicas;
     bool dual_stack;           /* Services may have IPv6 addresses, too */
+    bool web_console;          /* auth/console_login.h */
     unsigned pod_security_minor; /* for namespaces that name no version; 0: latest */
     const struct configuration_rules *configuration_rules; /* kept; NULL: only nodes validate */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */

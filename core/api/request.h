@@ -104,9 +104,10 @@ struct api_request {
     struct url url;
     struct user user;
     struct request_certificate certificate;
+    struct console_login *console_login; /* auth/console_login.h; or NULL */
     struct accept accept;
     struct str body, content_type;
-    struct str if_none_match, accept_header, user_agent, audit_header;
+    struct str if_none_match, accept_header, user_agent, audit_header, origin;
     struct user *as; /* whom the Impersonate- headers name; NULL: there are none */
     const struct schema_resource *resource; /* of the path; NULL for non-resource requests */
     struct crd *crd;                        /* that made the resource, or NULL */

@@ -72,6 +72,8 @@ struct api {
     struct cluster_net cluster;
     struct net_prefix last_service_cidr[2]; /* kinds/network/service_ranges.c; by family */
     bool dual_stack;
+    bool web_console;
+    int64_t console_swept_ms;
     unsigned pod_security_minor;
     const struct json *prices;
     const struct configuration_rules *configuration_rules;

@@ -34,6 +34,9 @@ const struct cli_command cli_commands[] = {
      "Exit status: 0 healthy, 1 problems, 3 unknown because the API cannot be read.\n"
      "  --wait                    wait until the cluster is healthy\n"
      "  --timeout DURATION        how long to wait (default 10m; 0: no limit)"},
+    {"ui", "", ui_main, "[FLAG...]",
+     "Prints a single-use link that logs you in to the web console.\n"
+     "  --export-ca FILE          also write the cluster's CA, for the browser to trust"},
     {"token", "create", token_create_main, "[TOKEN] [FLAG...]",
      "Creates a bootstrap token, random unless given, and prints a keelson.yaml that joins.\n"
      "  --role ROLE               worker (default) or control-plane\n"

@@ -12,7 +12,7 @@
 
 void config_default(struct config *c)
 {
-    *c = (struct config){.cluster = cluster_net_default, .settings = "{}"};
+    *c = (struct config){.cluster = cluster_net_default, .web_console = true, .settings = "{}"};
 }
 
 void config_virtual_endpoint(struct role_start *s)
@@ -49,6 +49,7 @@ void config_apply(const struct config *c, struct role_start *start)
     STR_MUST_COPY(start->endpoint, sizeof start->endpoint, str_of(c->endpoint));
     STR_MUST_COPY(start->settings, sizeof start->settings, str_of(c->settings));
     start->fronts = config_fronts(c);
+    start->web_console = c->web_console;
     start->store_quota_bytes = config_quota(c);
     start->network = c->network;
     start->join = c->join;

@@ -447,6 +447,9 @@ const struct config_key config_keys[] = {
      KEEP(fronts), .min = 1, .max = ROLE_FRONTS, .default_text = "one per two CPUs",
      .description =
          "number of API frontend processes, which accept connections and terminate TLS: 1 to 4"},
+    {"api.web_console", .type = CONFIG_BOOL, .restarts = RESTART_FRONTS | RESTART(CONTROL),
+     KEEP(web_console), .default_text = "`true`",
+     .description = "serve the web console at `/ui/`, and accept its login links and sessions"},
     {"api.pod_security_minor_version", .type = CONFIG_INTEGER, .restarts = RESTART(CONTROL),
      .former = "pod_security_minor", .min = 1, .max = 999, .default_text = "latest",
      .expected = "a minor version of Kubernetes, like 28 for v1.28",

@@ -32,6 +32,8 @@ struct front {
     uint32_t next_id;
     int64_t gzip_paid_us; /* when the budget has made up for all that was compressed */
     size_t gzip_streams;
+    bool web_console;
+    size_t ui_unmeasured_bytes; /* of its files, sent since unread responses were last added up */
     unsigned char *buffer;
     struct err failure; /* the role ends for it */
     size_t last_size;
@@ -57,6 +59,9 @@ struct front_call {
     enum reverse_tunnel_request way; /* a node asks for one: control has no part in that */
     bool has_body;
     bool takes_gzip;
+    bool delegated; /* see front_isolation_is_delegated */
+    int ui_status;  /* not 0: it is for the web console's files, and control has no part in it */
+    const struct ui_file *ui_file;
     struct deflate *gzip; /* NULL: the answer goes as it is */
     int64_t body_length; /* -1: not said */
     size_t owed; /* bytes of the answer that the client has not taken yet, for the window */
@@ -93,6 +98,18 @@ void front_pay(struct front_call *c); /* gives control room back for what the cl
 void front_revocations_receive(struct front *f, const struct imsg_in *m);
 void front_revocations_discard_parts(struct front *f);
 bool front_revocations_match(struct front *f, struct http_request *r);
+
+/* front_ui.c */
+bool front_ui_requested(const struct http_head *head);
+void front_ui_begin(struct front_call *c, const struct http_head *head); /* c may be gone after */
+void front_ui_complete(struct front_call *c);                            /* c is gone after */
+
+/* front_isolation.c */
+/* Whether a program, such as kubectl proxy, supplied the credentials: a browser's navigation cannot have. */
+bool front_isolation_is_delegated(struct http_request *r, const struct http_head *head);
+/* http_reply for content that others control. Header names are in lower case. */
+void front_isolation_reply(struct front_call *c, int status, const struct http_header *headers,
+                           size_t count, int64_t length);
 
 /* front_gzip.c */
 bool front_gzip_accepted(const struct http_head *head);

@@ -222,7 +222,7 @@ static void fetch_head(void *ctx, const struct http_head *head)
     c->answered = true;
     if (c->upgrade)
         http_request_close_after(c->request);
-    http_reply(c->request, head->status, headers, n, c->page ? -1 : head->content_length);
+    front_isolation_reply(c, head->status, headers, n, c->page ? -1 : head->content_length);
 }
 
 /* -E_NOMEM: c is gone, and its client knows that this was not all. */

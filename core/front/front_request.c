@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "codec/json.h"
 #include "front/front_int.h"
+#include "front/socket_token.h"
 #include "link/imsg_tail.h"
 
 static struct str id_key(const uint32_t *id)
@@ -196,27 +197,9 @@ static void keep_head(struct front_call *c, const struct http_head *head)
     c->body_length = head->content_length;
 }
 
-static void on_begin(void *server_ctx, struct http_request *r, const struct http_head *head)
+static void pass_to_control(struct front_call *c, const struct http_head *head)
 {
-    struct front *f = server_ctx;
-    struct front_call *c = mem_zalloc(sizeof *c);
-    if (!c) {
-        http_reply_whole(r, 503, "text/plain", STR("out of memory\n"));
-        return;
-    }
-    c->front = f;
-    c->request = r;
-    do /* after 2^32 requests, an old watch may still have the ID */
-        c->id = ++f->next_id;
-    while (!c->id || map_has(&f->streams, id_key(&c->id)));
-    c->held = api_target_connects(head->target);
-    c->takes_gzip = front_gzip_accepted(head);
-    buf_init(&c->head, 0);
-    buf_init(&c->early, CONN_HIGH);
-    list_push_back(&f->calls, &c->link);
-    http_request_set_ctx(r, c);
-    if (f->reverse_tunnels && (c->way = reverse_tunnel_requested(r, head)))
-        return;
+    struct front *f = c->front;
     if (!f->control) {
         put_off(c, 503, "ServiceUnavailable", "the control plane is starting");
         return;
@@ -244,8 +227,48 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     }
     if (c->held) {
         send_simple(c, FRONT_BODY_END);
-        http_request_pause(r, true);
+        http_request_pause(c->request, true);
     }
+}
+
+static void begin_api_request(struct front_call *c, const struct http_head *head)
+{
+    struct arena a CLEANUP_ARENA;
+    struct err err = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    int rc = socket_token_extract(&a, head, &head, &err);
+    if (rc < 0)
+        front_refuse(c, err_http_status(rc), err_reason(rc), err.text);
+    else
+        pass_to_control(c, head);
+}
+
+static void on_begin(void *server_ctx, struct http_request *r, const struct http_head *head)
+{
+    struct front *f = server_ctx;
+    struct front_call *c = mem_zalloc(sizeof *c);
+    if (!c) {
+        http_reply_whole(r, 503, "text/plain", STR("out of memory\n"));
+        return;
+    }
+    c->front = f;
+    c->request = r;
+    do /* after 2^32 requests, an old watch may still have the ID */
+        c->id = ++f->next_id;
+    while (!c->id || map_has(&f->streams, id_key(&c->id)));
+    c->held = api_target_connects(head->target);
+    c->takes_gzip = front_gzip_accepted(head);
+    c->delegated = front_isolation_is_delegated(r, head);
+    buf_init(&c->head, 0);
+    buf_init(&c->early, CONN_HIGH);
+    list_push_back(&f->calls, &c->link);
+    http_request_set_ctx(r, c);
+    if (f->reverse_tunnels && (c->way = reverse_tunnel_requested(r, head)))
+        return;
+    if (front_ui_requested(head))
+        front_ui_begin(c, head);
+    else
+        begin_api_request(c, head);
 }
 
 static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
@@ -279,6 +302,10 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
 static void on_complete(void *request_ctx, struct http_request *r)
 {
     struct front_call *c = request_ctx;
+    if (c->ui_status) {
+        front_ui_complete(c);
+        return;
+    }
     if (c->way && front_revocations_match(c->front, r)) {
         front_refuse(c, 401, "Unauthorized", "Unauthorized: " REVOKED_MESSAGE);
         return;
@@ -371,6 +398,7 @@ static void on_head(struct front_call *c, struct imsg_in *m)
     (void)imsg_get_u64(m, FRONT_TAG_VALUE, &status);
     struct str size = take_header(headers, &count, "content-length");
     struct str framing = take_header(headers, &count, API_HEADER_WATCH);
+    bool aggregated = take_header(headers, &count, API_HEADER_AGGREGATED).n;
     if (!size.n || str_to_i64(size, &length) < 0)
         length = -1;
     if (take_header(headers, &count, API_HEADER_LARGE).n && !framing.n && front_gzip_begin(c)) {
@@ -381,6 +409,8 @@ static void on_head(struct front_call *c, struct imsg_in *m)
     c->answered = true;
     if (framing.n && c->socket_accept[0])
         front_socket_open(c, framing);
+    else if (aggregated)
+        front_isolation_reply(c, (int)status, headers, count, length);
     else
         http_reply(c->request, (int)status, headers, count, length);
 }

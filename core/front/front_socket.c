@@ -26,10 +26,8 @@ int front_socket_ask(struct front_call *c, const struct http_head *head)
     if (!head->upgrade || !http_header_has(head, "upgrade", "websocket") || !key.n)
         return 0;
     websocket_accept(key, c->socket_accept);
-    while (str_split(&offered, ',', &one)) { /* a token may travel as a protocol, which nobody repeats */
+    if (str_split(&offered, ',', &one)) {
         one = str_trim(one);
-        if (str_starts(one, STR("base64url.bearer.")))
-            continue;
         c->socket_protocol = mem_strndup(one.p, one.n);
         return c->socket_protocol ? 0 : -E_NOMEM;
     }

@@ -52,6 +52,16 @@ static void put_addresses(struct console *c, const struct role_start *start)
     put(c, "%s\r\n", start->net.addr_count ? "" : " none yet");
 }
 
+static void put_web_console(struct console *c, const struct role_start *start)
+{
+    char text[NET_ADDR_TEXT];
+    struct net_addr own = start->net.addrs[0];
+    own.port = start->listen.port;
+    if (start->with_control && start->web_console && (start->endpoint[0] || start->net.addr_count))
+        put(c, "  web         https://%s/ui/\r\n",
+            start->endpoint[0] ? start->endpoint : net_addr_format(&own, true, text));
+}
+
 static void put_processes(struct console *c)
 {
     for (int i = 1; i < ROLE__COUNT; i++) {
@@ -87,6 +97,7 @@ static void render(struct console *c)
         put(c, "  API         https://%s\r\n", start->endpoint);
     else if (start->with_control)
         put(c, "  API         port %u of these addresses\r\n", start->listen.port);
+    put_web_console(c, start);
     if (c->fingerprint[0] || start->with_control)
         put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
     put_processes(c);

@@ -1,7 +1,7 @@
 /* See start_msg.h. An address is family, port (2, little endian), scope (4), 4 or 16 bytes. */
 #include "link/start_msg.h"
 
-enum { FLAG_APPLIANCE = 1, FLAG_ROOT = 2, FLAG_NODE = 4, FLAG_CONTROL = 8, FLAG_CLUSTER_KNOWN = 16 };
+enum { FLAG_APPLIANCE = 1, FLAG_ROOT = 2, FLAG_NODE = 4, FLAG_CONTROL = 8, FLAG_CLUSTER_KNOWN = 16, FLAG_WEB_CONSOLE = 32 };
 
 void start_msg_put_addr(struct imsg_out *m, uint8_t tag, const struct net_addr *a)
 {
@@ -126,6 +126,7 @@ void start_msg_put(struct imsg_out *m, const struct role_start *s)
     imsg_put_u64(m, TAG_FLAGS,
                  (s->appliance ? FLAG_APPLIANCE : 0u) | (s->root ? FLAG_ROOT : 0u) |
                      (s->with_node ? FLAG_NODE : 0u) | (s->with_control ? FLAG_CONTROL : 0u) |
+                     (s->web_console ? FLAG_WEB_CONSOLE : 0u) |
                      (s->cluster_known ? FLAG_CLUSTER_KNOWN : 0u));
     imsg_put_u64(m, TAG_RESTARTS, s->restarts);
     imsg_put_cstr(m, TAG_SETTINGS, s->settings);
@@ -185,6 +186,7 @@ int start_msg_get(const struct imsg_in *m, struct role_start *s)
     s->fronts = 1;
     (void)imsg_get_u64(m, TAG_FRONTS, &s->fronts);
     s->appliance = flags & FLAG_APPLIANCE;
+    s->web_console = flags & FLAG_WEB_CONSOLE;
     s->root = flags & FLAG_ROOT;
     s->with_node = flags & FLAG_NODE;
     s->with_control = flags & FLAG_CONTROL;

@@ -93,6 +93,7 @@ struct role_start {
     bool appliance;                /* PID 1 of its own machine, or a process among others */
     bool root;                     /* started with all rights (the role may have dropped them) */
     bool with_node, with_control;  /* which roles run here */
+    bool web_console;              /* api.web_console */
     uint64_t restarts;             /* of this role, since the supervisor started */
     struct machine_net net;
     struct config_network network;

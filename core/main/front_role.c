@@ -101,6 +101,7 @@ int front_run(struct role_env *env, struct err *err)
     role->env = env;
     f->loop = env->loop;
     f->net = env->net;
+    f->web_console = env->start.web_console;
     list_init(&f->calls);
     conn_group_init(&f->connections);
     f->buffer = mem_alloc(LIMIT_IMSG_BYTES);

@@ -28,6 +28,7 @@ static void on_head(void *ctx, const struct http_head *head, const struct url_re
     struct api_header headers[LIMIT_HEADER_COUNT];
     size_t n = 0;
     (void)result;
+    headers[n++] = (struct api_header){STR(API_HEADER_AGGREGATED), STR("1")};
     for (size_t i = 0; i < head->header_count && n < LIMIT_HEADER_COUNT; i++)
         for (size_t k = 0; k < sizeof kept / sizeof kept[0]; k++)
             if (str_is(head->headers[i].name, kept[k]))

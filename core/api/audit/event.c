@@ -113,7 +113,7 @@ bool audit_event(const struct api_request *r, const struct audit_request *q,
         put_status(&a, e, r, q);
     if (level >= AUDIT_REQUEST && stage != AUDIT_REQUEST_RECEIVED && r->url.is_resource)
         put_object(&a, e, "requestObject", read_body(&a, r->body), q);
-    if (level >= AUDIT_REQUEST_RESPONSE && stage == AUDIT_RESPONSE_COMPLETE && q->response)
+    if (level >= AUDIT_REQUEST_RESPONSE && stage == AUDIT_RESPONSE_COMPLETE && q->response && r->url.is_resource)
         put_object(&a, e, "responseObject", json_clone(&a, q->response), q);
     time_format_micro(r->began_us, time);
     json_set_cstr(&a, e, "requestReceivedTimestamp", time);

@@ -4,6 +4,7 @@
  * roles (system:public-info-viewer, keelson:cluster-info), as for everybody.
  */
 #include "api/auth/auth.h"
+#include "api/auth/console_login.h"
 #include "api/auth/recovery.h"
 #include "api/auth/revocations.h"
 #include "api/auth/tokens.h"
@@ -98,7 +99,8 @@ static int take_certificate(struct api_request *r, const struct api_peer *peer)
     r->certificate = (struct request_certificate){.user = r->user.name, .issued_s = peer->cert_issued_s};
     if (peer->cert_public_hash)
         memcpy(r->certificate.public_hash, peer->cert_public_hash, SHA256_BYTES);
-    return revocations_check(r);
+    rc = revocations_check(r);
+    return rc == 0 ? console_login_keep_certificate(r, peer->cert_not_after_s) : rc;
 }
 
 /* A node whose certificate has expired, and has not been revoked, may only request a new one. */
@@ -115,15 +117,16 @@ static int take_expired_node(struct api_request *r)
     return take_peer(r, arena_printf(&r->arena, EXPIRED_NODE_PREFIX "%s", r->user.name + strlen(node)), groups);
 }
 
-static int authenticate_token(struct api_request *r, struct str header,
+static int authenticate_token(struct api_request *r, struct str token,
                               void (*resume)(struct api_request *r))
 {
     struct err err = {0};
-    struct str token = str_trim(str_make(header.p + 7, header.n - 7));
     const struct token_query q = {.token = token, .arena = &r->arena, .resume = resume};
     int rc = tokens_verify(r, &q, &r->user, &err);
     if (rc == -E_NOMEM)
         return fail_memory(r);
+    if (rc == 0)
+        return console_login_keep_token(r, token);
     return rc < 0 ? fail_unauthorized(r) : rc;
 }
 
@@ -133,17 +136,20 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer,
     struct user *u = &r->user;
     struct str header = str_of(peer->authorization ? peer->authorization : "");
     bool bearer = header.n > 7 && str_eq_nocase(str_make(header.p, 7), STR("Bearer "));
+    struct str token = bearer ? str_trim(str_make(header.p + 7, header.n - 7)) : STR("");
     if (peer->local_user)
         return take_peer(r, peer->local_user, peer->cert_groups);
     if (peer->has_cert && peer->cert_user && identity_is_api_server(peer->cert_user))
         return fail_unauthorized(r);
+    if (console_login_owns(token)) /* before a certificate, which a browser sends by itself */
+        return console_login_authenticate(r, token, resume);
     if (!peer->cert_problem && peer->has_cert && peer->cert_user && peer->cert_user[0]) {
         int rc = take_certificate(r, peer);
         return rc == 0 && user_in(&r->user, EXPIRED_NODES_GROUP) ? take_expired_node(r) : rc;
     }
     /* A certificate that says nothing here leaves the word to the token. */
     if (bearer)
-        return authenticate_token(r, header, resume);
+        return authenticate_token(r, token, resume);
     bool open = auth_path_open(r) || asks_cluster_info(r) || str_is(r->url.path, TRUST_BUNDLE_PATH) ||
                 access_recovery_requested(r);
     if (peer->cert_problem)

@@ -456,6 +456,7 @@ static void start_api(struct control *c)
         .sign = keys_client_sign,
         .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
         .zones = zone_dir,
+        .web_console = c->env->start.web_console,
         .dual_stack = cluster_net_pods6(&c->env->start.cluster, c->env->settings).addr.family != 0,
         .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor_version", 0),
         .configuration_rules = &config_rules,

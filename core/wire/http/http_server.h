@@ -58,7 +58,8 @@ struct http_weighing {
     size_t allowance_bytes;             /* of each connection, which do not count */
     size_t close_bytes, close_from_bytes; /* so much is to go, in connections at least so heavy; counts down */
 };
-/* The bytes that the connections which stay hold for their requests and answers. Not from a handler. */
+/* The bytes that the connections which stay hold for their requests and answers. From a handler
+ * only with close_bytes 0. */
 size_t http_server_weigh(struct http_server *s, struct http_weighing *w);
 
 void http_request_set_ctx(struct http_request *r, void *ctx);

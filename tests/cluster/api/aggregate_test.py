@@ -278,6 +278,11 @@ def redirects(c):
     wardle.refuses = None
 
 
+def sandboxed(c: Control) -> None:
+    headers = c.request("GET", FLUNDERS)[1]
+    expect(headers["content-security-policy"].startswith("sandbox ") and "x-keelson" not in str(headers), headers)
+
+
 def metrics(c: Control) -> None:
     def theirs(path: str) -> bool:
         return b"wardle" in c.request("GET", METRICS + path)[2]
@@ -330,6 +335,7 @@ run(Control(), (
     ("watches stream", watched),
     ("its objects own others, and go with their owners and namespaces", collected),
     ("who may is decided here", allowed),
+    ("its responses are sandboxed for browsers", sandboxed),
     ("redirects are not passed on", redirects),
     ("a metrics-server answers in our place while it is available", metrics),
     ("a server that is gone says so and blocks nothing else", gone),

@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""The web console's files over HTTP, the switch that turns them off, and what backends on the same origin get and set."""
+
+import base64
+import gzip
+import http.client
+import http.server
+import json
+import os
+import ssl
+import sys
+import tempfile
+import threading
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster
+import host_node
+from control import Control, expect, run
+from pods import same, thing
+
+PROXY = "/api/v1/namespaces/default/services/echo:80/proxy/"
+
+
+def anonymous(c: Control, path: str, method: str = "GET", **headers: str) -> tuple[int, Any, bytes]:
+    connection = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=30)
+    connection.request(method, path, headers={name.replace("_", "-"): value for name, value in headers.items()})
+    response = connection.getresponse()
+    return response.status, response.headers, response.read()
+
+
+def files(c: Control) -> None:
+    status, headers, page = anonymous(c, "/ui/?a=b")
+    expect(status == 200 and b"main.js" in page and headers["content-type"].startswith("text/html"), (status, page))
+    for part in ("default-src 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "nosniff",
+                 "cross-origin-opener-policy: same-origin", "no-referrer"):
+        expect(part in str(headers), f"no {part}: {headers}")
+    expect("unsafe" not in str(headers) and not headers["connection"], headers)
+    _, headers, packed = anonymous(c, "/ui/main.js", accept_encoding="br, gzip")
+    same((headers["content-encoding"], gzip.decompress(packed)), ("gzip", anonymous(c, "/ui/main.js")[2]))
+    same(anonymous(c, "/ui/main.js", if_none_match=headers["etag"])[0], 304)
+    same(anonymous(c, "/ui/", if_none_match=headers["etag"])[0], 200)
+    same(anonymous(c, "/ui/", "HEAD")[1]["content-length"], str(len(page)))
+    same(anonymous(c, "/ui")[1]["location"], "/ui/")
+    same([anonymous(c, path)[0] for path in ("/ui/none", "/ui/../version", "/ui/..%2fversion", "/uix")], [404, 404, 404, 401])
+    same(anonymous(c, "/ui/", "POST")[0], 405)
+    same(anonymous(c, "/ui/", x_forwarded_for="192.0.2.1")[0], 200)  # a load balancer
+
+
+class Echo(http.server.BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response_only(200)
+        self.send_header("Clear-Site-Data", '"*"')
+        self.send_header("Service-Worker-Allowed", "/")
+        self.end_headers()
+        self.wfile.write(str(self.headers).encode())
+
+
+def backend(c: Control) -> None:
+    server = http.server.ThreadingHTTPServer((host_node.LINK, 0), Echo)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    for item in (thing("Service", "echo", spec={"ports": [{"port": 80}]}),
+                 thing("Endpoints", "echo", subsets=[{"addresses": [{"ip": host_node.LINK}], "ports": [{"port": server.server_port}]}])):
+        c.k("create", "-f", "-", input=json.dumps(item))
+    cluster.retry(lambda: c.k("get", "--raw", PROXY), 60)
+    headers = c.request("GET", PROXY)[1]
+    same([headers[name] for name in ("x-content-type-options", "clear-site-data", "service-worker-allowed")], ["nosniff", None, None])
+
+
+def subprotocol(c: Control) -> None:
+    def upgrade(path: str, offer: str) -> tuple[int, Any, bytes]:
+        return anonymous(c, path, connection="Upgrade", upgrade="websocket", sec_websocket_version="13",
+                         sec_websocket_key="AAAAAAAAAAAAAAAAAAAAAA==", sec_websocket_protocol=offer)
+    c.k("create", "rolebinding", "admin", "--clusterrole=cluster-admin", "--serviceaccount=default:default")
+    token = c.k("create", "token", "default").strip()
+    offer = "base64url.bearer.authorization.k8s.io." + base64.urlsafe_b64encode(token.encode()).decode().rstrip("=")
+    status, headers, _ = upgrade("/api/v1/namespaces/default/pods?watch=1", offer + ", plain")
+    same((status, headers["sec-websocket-protocol"]), (101, "plain"))
+    seen = upgrade(PROXY, f"a,{offer}, b")[2].lower()
+    expect(b"sec-websocket-protocol: a, b\n" in seen and b"bearer" not in seen, seen)
+    same([upgrade(PROXY, bad)[0] for bad in (offer, f"{offer}, {offer}, a", offer + "!, a", "a")], [401] * 4)
+    same(anonymous(c, PROXY, sec_websocket_protocol=offer + ", a")[0], 401)
+
+
+def disabled(c: Control) -> None:
+    code = json.loads(c.request("POST", "/console/code")[2])["code"]
+    c.stop()
+    with tempfile.NamedTemporaryFile("w", dir=c.data, delete=False) as config:
+        config.write("api: {web_console: false}\n")
+    os.chmod(config.name, 0o644)
+    c.options = ("--config", config.name)
+    c.start()
+    for status, _, body in (anonymous(c, "/ui/"), c.request("POST", "/console/code"),
+                            anonymous(c, "/console/session", "POST", authorization="Bearer " + code)):
+        expect(status in (403, 404) and b"api.web_console" in body, (status, body))
+
+
+host_node.enter_namespace()
+host_node.make_link()
+run(Control(), (
+    ("the control plane starts", Control.start),
+    ("the files are served without credentials", files),
+    ("a backend cannot set headers that affect the whole origin", backend),
+    ("a token in a WebSocket subprotocol authenticates, and is neither echoed nor forwarded", subprotocol),
+    ("api.web_console turns files and logins off", disabled)))

@@ -1,0 +1,145 @@
+/* Login codes and sessions of the web console: when they end, and how many there can be. */
+#include "../api_fixture.h"
+
+#include "api/auth/console_login.h"
+#include "api/auth/console_record.h"
+#include "api/server.h"
+
+#define ACCOUNT "/api/v1/namespaces/default/serviceaccounts/default"
+#define NEW_CA  "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+
+enum { NOW_S = 1800000000, HOUR_S = 3600 };
+
+static struct api_peer certificate(const char *user)
+{
+    return (struct api_peer){
+        .has_cert = true, .cert_user = user, .cert_not_after_s = NOW_S + 100 * HOUR_S};
+}
+
+static struct answer *call(struct fixture *f, struct api_peer peer, const char *method,
+                           const char *path)
+{
+    return ask_with(f, &peer, method, path, NULL, NULL, NULL);
+}
+
+static struct api_peer bearer(struct fixture *f, const struct answer *a, const char *field)
+{
+    expect(a, 201);
+    return (struct api_peer){.authorization = arena_printf(&f->arena, "Bearer %s", at(a, field))};
+}
+
+static struct api_peer code(struct fixture *f, struct api_peer user)
+{
+    return bearer(f, call(f, user, "POST", CONSOLE_CODE_PATH), "code");
+}
+
+static struct api_peer login(struct fixture *f, struct api_peer user)
+{
+    return bearer(f, call(f, code(f, user), "POST", CONSOLE_SESSION_PATH), "token");
+}
+
+static struct api_peer account(struct fixture *f)
+{
+    return bearer(f, ask(f, "POST", ACCOUNT "/token", "{\"spec\":{\"expirationSeconds\":3600}}"),
+                  "status.token");
+}
+
+static int status_after(struct fixture *f, struct api_peer session, int seconds)
+{
+    fixture_freeze(NOW_S + seconds);
+    return call(f, session, "GET", "/api")->status;
+}
+
+static uint64_t stored(struct fixture *f)
+{
+    struct store_snapshot *snapshot;
+    assert_int_equal(store_snapshot_take(f->node.store, &snapshot), 0);
+    const uint64_t count = store_snapshot_count(snapshot, STR("!console/"), STR("!console0"));
+    store_snapshot_release(snapshot);
+    return count;
+}
+
+static void codes_and_sessions_expire_and_are_deleted(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer unused = code(f, certificate("jane")),
+                          session = login(f, certificate("jane"));
+    fixture_freeze(NOW_S + 300);
+    expect(call(f, unused, "POST", CONSOLE_SESSION_PATH), 401);
+    fixture_pass(f, 61000);
+    assert_int_equal(stored(f), 1);
+    assert_int_equal(status_after(f, session, -24 * HOUR_S), 401); /* the clock was ahead */
+    assert_int_equal(status_after(f, session, 8 * HOUR_S - 1), 200);
+    assert_int_equal(status_after(f, session, 8 * HOUR_S), 401);
+    fixture_pass(f, 61000);
+    assert_int_equal(stored(f), 0);
+}
+
+static void a_session_does_not_outlive_its_credential(void **state)
+{
+    struct fixture *f = *state;
+    struct api_peer jane = certificate("jane");
+    jane.cert_not_after_s = NOW_S + HOUR_S;
+    const struct api_peer sessions[] = {login(f, jane), login(f, account(f))};
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(status_after(f, sessions[i], HOUR_S - 1), 200);
+        assert_int_equal(status_after(f, sessions[i], HOUR_S), 401);
+    }
+}
+
+static void a_session_ends_with_its_service_account(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer session = login(f, account(f)), unused = code(f, account(f));
+    assert_int_equal(status_after(f, session, 0), 200);
+    expect(ask(f, "DELETE", ACCOUNT, NULL), 200);
+    assert_int_equal(status_after(f, session, 0), 401);
+    expect(call(f, unused, "POST", CONSOLE_SESSION_PATH), 401);
+}
+
+static void a_session_survives_a_new_ca_but_not_a_revoked_one(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer session = login(f, certificate("jane"));
+    const char *both = arena_printf(&f->arena, NEW_CA "%s", f->api->ca_pem);
+    assert_int_equal(api_set_trust(f->api, str_of(both)), 0);
+    assert_int_equal(status_after(f, session, 0), 200);
+    assert_int_equal(api_set_trust(f->api, STR(NEW_CA)), 0);
+    assert_int_equal(status_after(f, session, 0), 401);
+}
+
+static void records_are_bounded_and_evict_only_their_own_user(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer joe = login(f, certificate("joe")), first = login(f, certificate("jane"));
+    for (int i = 0; i < CONSOLE_RECORDS_PER_USER; i++)
+        login(f, certificate("jane"));
+    assert_int_equal(stored(f), CONSOLE_RECORDS_PER_USER + 1);
+    assert_int_equal(status_after(f, first, 0), 401);
+    for (int i = CONSOLE_RECORDS_PER_USER + 1; i < CONSOLE_RECORDS_PER_POOL; i++)
+        code(f, certificate(arena_printf(&f->arena, "user%d", i)));
+    expect(call(f, certificate("late"), "POST", CONSOLE_CODE_PATH), 429);
+    assert_int_equal(status_after(f, joe, 0), 200);
+    assert_int_equal(status_after(f, login(f, account(f)), 0), 200); /* the other pool */
+}
+
+static int setup(void **state)
+{
+    fixture_freeze(NOW_S);
+    const int rc = fixture_setup_boot(state);
+    ((struct fixture *)*state)->api->web_console = true;
+    return rc;
+}
+
+int main(void)
+{
+#define T(x) cmocka_unit_test_setup_teardown(x, setup, fixture_teardown)
+    const struct CMUnitTest tests[] = {
+        T(codes_and_sessions_expire_and_are_deleted),
+        T(a_session_does_not_outlive_its_credential),
+        T(a_session_ends_with_its_service_account),
+        T(a_session_survives_a_new_ca_but_not_a_revoked_one),
+        T(records_are_bounded_and_evict_only_their_own_user),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
