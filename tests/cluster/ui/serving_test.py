@@ -2,11 +2,13 @@
 """The web console's files over HTTP, the switch that turns them off, and what backends on the same origin get and set."""
 
 import base64
+import contextlib
 import gzip
 import http.client
 import http.server
 import json
 import os
+import socket
 import ssl
 import sys
 import tempfile
@@ -17,7 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster
 import host_node
 from control import Control, expect, run
-from pods import same, thing
+from pods import same, thing, until
 
 PROXY = "/api/v1/namespaces/default/services/echo:80/proxy/"
 
@@ -27,6 +29,14 @@ def anonymous(c: Control, path: str, method: str = "GET", **headers: str) -> tup
     connection.request(method, path, headers={name.replace("_", "-"): value for name, value in headers.items()})
     response = connection.getresponse()
     return response.status, response.headers, response.read()
+
+
+def start(c: Control, api: str = "frontends: 1") -> None:
+    with tempfile.NamedTemporaryFile("w", dir=c.data, delete=False) as config:
+        config.write(f"api: {{{api}}}\n")
+    os.chmod(config.name, 0o644)
+    c.options = ("--config", config.name)
+    c.start()
 
 
 def files(c: Control) -> None:
@@ -82,14 +92,27 @@ def subprotocol(c: Control) -> None:
     same(anonymous(c, PROXY, sec_websocket_protocol=offer + ", a")[0], 401)
 
 
+def unread(c: Control) -> None:
+    """HTTP/2 streams with a window of zero."""
+    def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
+        return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
+    context = ssl.create_default_context(cafile=c.certificates()[2])
+    context.set_alpn_protocols(["h2"])
+    get = b"\x82\x87\x01\x01a\x04\x0b/ui/main.js"
+    requests = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"\0\4\0\0\0\0") + b"".join(frame(1, 5, 2 * i + 1, get) for i in range(100))
+    size = len(anonymous(c, "/ui/main.js")[2])
+    with contextlib.ExitStack() as clients:
+        for _ in range((40 << 20) // (100 * size) + 1):
+            clients.enter_context(context.wrap_socket(socket.create_connection(("127.0.0.1", c.port)), server_hostname="127.0.0.1")).sendall(requests)
+        until(lambda: anonymous(c, "/ui/")[0], lambda status: status == 503)
+        c.k("get", "namespaces")
+    until(lambda: anonymous(c, "/ui/")[0], lambda status: status == 200)
+
+
 def disabled(c: Control) -> None:
     code = json.loads(c.request("POST", "/console/code")[2])["code"]
     c.stop()
-    with tempfile.NamedTemporaryFile("w", dir=c.data, delete=False) as config:
-        config.write("api: {web_console: false}\n")
-    os.chmod(config.name, 0o644)
-    c.options = ("--config", config.name)
-    c.start()
+    start(c, "web_console: false")
     for status, _, body in (anonymous(c, "/ui/"), c.request("POST", "/console/code"),
                             anonymous(c, "/console/session", "POST", authorization="Bearer " + code)):
         expect(status in (403, 404) and b"api.web_console" in body, (status, body))
@@ -98,8 +121,9 @@ def disabled(c: Control) -> None:
 host_node.enter_namespace()
 host_node.make_link()
 run(Control(), (
-    ("the control plane starts", Control.start),
+    ("the control plane starts", start),
     ("the files are served without credentials", files),
     ("a backend cannot set headers that affect the whole origin", backend),
     ("a token in a WebSocket subprotocol authenticates, and is neither echoed nor forwarded", subprotocol),
+    ("files that clients do not read take bounded memory", unread),
     ("api.web_console turns files and logins off", disabled)))
