@@ -11,8 +11,10 @@ from typing import Any, Callable
 import grpc
 
 
-def spawn(work: Callable[..., Any], *arguments: Any) -> None:
-    threading.Thread(target=work, args=arguments, daemon=True).start()
+def spawn(work: Callable[..., Any], *arguments: Any) -> threading.Thread:
+    thread = threading.Thread(target=work, args=arguments, daemon=True)
+    thread.start()
+    return thread
 
 
 class DaemonThreads(ThreadPoolExecutor):
@@ -34,6 +36,7 @@ class Endpoint:
     def __init__(self, path: str, handlers: list[Any]) -> None:
         self.path, self.backend = path, uuid.uuid4().hex
         self.sockets: set[socket.socket] = set()
+        self.listening: tuple[socket.socket, threading.Thread] | None = None
         self.server = grpc.server(DaemonThreads(), handlers)
         self.server.add_insecure_port("unix-abstract:" + self.backend)
         self.server.start()
@@ -47,8 +50,7 @@ class Endpoint:
         listener.bind(f"/proc/self/fd/{directory}/{os.path.basename(self.path)}")
         listener.listen(128)
         os.close(directory)
-        self.sockets.add(listener)
-        spawn(self.accept, listener)
+        self.listening = listener, spawn(self.accept, listener)
 
     def accept(self, listener: socket.socket) -> None:
         with listener, contextlib.suppress(OSError):
@@ -56,13 +58,11 @@ class Endpoint:
                 client = listener.accept()[0]
                 self.sockets.add(client)
                 spawn(self.relay, client)
-        self.sockets.discard(listener)
 
     def relay(self, client: socket.socket) -> None:
         with client, socket.socket(socket.AF_UNIX) as backend:
             backend.connect("\0" + self.backend)
-            responses = threading.Thread(target=self.copy, args=(backend, client), daemon=True)
-            responses.start()
+            responses = spawn(self.copy, backend, client)
             self.copy(client, backend)
             responses.join()
             self.sockets.discard(client)
@@ -76,6 +76,10 @@ class Endpoint:
 
     def disconnect(self) -> None:
         """Breaks all connections. The file stays and refuses new ones."""
+        if self.listening:  # first, or a client that sees its connection break could still open another
+            listener, acceptor = self.listening
+            shut_down(listener)
+            acceptor.join()
         shut_down(*self.sockets)
 
     def unlink(self) -> None:
