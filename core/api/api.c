@@ -25,6 +25,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/usage/usage.h"
 #include "api/verbs/list_items.h"
 #include "api/verbs/node_pods.h"
 #include "api/verbs/write_release.h"
@@ -162,6 +163,7 @@ void api_free(struct api *api)
     crd_cleanup_free(api);
     LIST_EACH_SAFE(r, next, &api->requests, link)
     request_gone(r);
+    usage_free(api);
     loop_timer_cancel(api->loop, &api->watch_timer);
     snapshots_expire(api, true);
     list_items_expire(api, true);
@@ -220,6 +222,19 @@ int64_t api_now_us(struct api *api)
 
 /* ---- life of a request ---- */
 
+static bool refuse_head(void *ctx, int status, const struct api_header *headers, size_t count)
+{
+    (void)ctx, (void)status, (void)headers, (void)count;
+    return false;
+}
+
+static void ignore_end(void *ctx)
+{
+    (void)ctx;
+}
+
+static const struct api_reply_ops no_client = {.head = refuse_head, .end = ignore_end};
+
 static void request_free(struct api_request *r)
 {
     crd_unref(r->crd);
@@ -236,7 +251,8 @@ static void request_release(struct api_request *r)
     r->ended = true;
     loop_timer_cancel(r->api->loop, &r->deadline);
     flow_end(r);
-    api_metrics_request(r);
+    if (r->ops != &no_client)
+        api_metrics_request(r);
     audit_end(r);
     list_remove(&r->link);
     if (r->on_cancel) {
@@ -758,23 +774,39 @@ static bool copy_body(struct api_request *r, const struct api_call *call)
     return r->body.p != NULL;
 }
 
-int api_handle(struct api *api, const struct api_call *call, const struct api_reply_ops *ops,
-               void *ctx, struct api_request **ret_request)
+static struct api_request *request_new(struct api *api, const struct api_reply_ops *ops, void *ctx)
 {
     struct api_request *r = mem_zalloc(sizeof *r);
-    struct err err = {0};
     if (!r)
-        return -E_NOMEM;
+        return NULL;
     r->api = api;
     r->ops = ops;
     r->ctx = ctx;
-    r->needs_leader = call->needs_leader;
     r->began_us = api_now_us(api);
     loop_timer_init(&r->deadline, on_deadline, r);
     arena_init(&r->arena, LIMIT_REQUEST_ARENA);
     arena_init(&r->work, LIMIT_REQUEST_ARENA);
     list_push_back(&api->requests, &r->link);
     request_enter(r);
+    return r;
+}
+
+struct api_request *request_new_internal(struct api *api)
+{
+    struct api_request *r = request_new(api, &no_client, NULL);
+    if (r)
+        r->method = "GET";
+    return r;
+}
+
+int api_handle(struct api *api, const struct api_call *call, const struct api_reply_ops *ops,
+               void *ctx, struct api_request **ret_request)
+{
+    struct api_request *r = request_new(api, ops, ctx);
+    struct err err = {0};
+    if (!r)
+        return -E_NOMEM;
+    r->needs_leader = call->needs_leader;
     r->method = arena_strdup(&r->arena, call->method);
     read_headers(r, call);
     if (!r->method || call->body.n > LIMIT_BODY_BYTES || !copy_body(r, call)) {

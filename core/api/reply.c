@@ -427,8 +427,8 @@ static void put_list_meta(struct buf *out, int64_t revision, const char *next, i
     buf_puts(out, "},");
 }
 
-int form_list_head(struct api_request *r, struct buf *out, const struct schema_resource *res,
-                   int64_t revision, const char *next, int64_t remaining)
+static int put_list_head(struct api_request *r, struct buf *out, const struct schema_resource *res,
+                         const struct list_meta *meta, const struct json *columns)
 {
     if (r->accept.form == FORM_OBJECT) {
         buf_printf(out, "{\"kind\":\"%s\",\"apiVersion\":\"", schema_resource_list_kind(res));
@@ -439,11 +439,8 @@ int form_list_head(struct api_request *r, struct buf *out, const struct schema_r
                    r->accept.form == FORM_TABLE ? "Table" : "PartialObjectMetadataList",
                    STR_ARG(r->accept.version));
     }
-    put_list_meta(out, revision, next, remaining);
+    put_list_meta(out, meta->revision, meta->next, meta->remaining);
     if (r->accept.form == FORM_TABLE) {
-        struct arena a CLEANUP_ARENA;
-        arena_init(&a, LIMIT_REQUEST_ARENA);
-        struct json *columns = printers_columns(&a, res);
         if (!columns)
             return -E_NOMEM;
         buf_puts(out, "\"columnDefinitions\":");
@@ -453,6 +450,20 @@ int form_list_head(struct api_request *r, struct buf *out, const struct schema_r
         buf_puts(out, "\"items\":[");
     }
     return out->failed ? -E_NOMEM : 0;
+}
+
+int form_list_head(struct api_request *r, struct buf *out, const struct schema_resource *res,
+                   int64_t revision, const char *next, int64_t remaining)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return put_list_head(r, out, res, &(struct list_meta){revision, next, remaining},
+                         r->accept.form == FORM_TABLE ? printers_columns(&a, res) : NULL);
+}
+
+int form_table_head(struct api_request *r, struct buf *out, const struct json *columns)
+{
+    return put_list_head(r, out, r->resource, &(struct list_meta){0, NULL, -1}, columns);
 }
 
 int form_list_item(struct api_request *r, struct buf *out, const struct schema_resource *res,

@@ -31,6 +31,8 @@ const char *reply_content_type(const struct api_request *r);
 /* The head of a list in the form asked for, up to and with the bracket that opens its items. */
 int form_list_head(struct api_request *r, struct buf *out, const struct schema_resource *res,
                    int64_t revision, const char *next, int64_t remaining);
+/* The same for a Table whose columns depend on the query. columns NULL: -E_NOMEM. */
+int form_table_head(struct api_request *r, struct buf *out, const struct json *columns);
 /* One item of it (without a comma). */
 int form_list_item(struct api_request *r, struct buf *out, const struct schema_resource *res,
                    struct str stored, int64_t revision);

@@ -139,6 +139,9 @@ struct api_request {
     void (*on_caught_up)(struct api_request *r);
 };
 
+/* A GET for the server's own background work: it has no client, and is neither authorized nor counted.
+ * It is returned entered. NULL: out of memory. */
+struct api_request *request_new_internal(struct api *api);
 void request_enter(struct api_request *r);
 void request_leave(struct api_request *r); /* may free it */
 /* Ends the answer (unless the caller is gone) and lets go of what the verb held. */

@@ -8,7 +8,8 @@
  *   verbs/         what a request does to objects: write, patch, delete, list, watch; subresources,
  *                  evictions, tokens, reviews; connect.c: what ends at a kubelet
  *   about/         what the server says of itself: discovery, OpenAPI, health
- *   figures/       metrics of objects, and costs
+ *   metrics/       metrics of objects, and costs
+ *   usage/         usage history
  *   kinds/         the rules of each kind
  *   admission/     what changes or refuses writes from outside the kind
  *   auth/          who asks, and may they
@@ -80,6 +81,7 @@ struct api {
     int64_t remote_requests; /* machine/node_configuration.h */
     struct client *front;  /* of api_front */
     struct list measuring; /* requests for costs that wait for it */
+    struct usage *usage;   /* NULL: history is off */
     struct list requests;
     struct list snapshots; /* kept for the next chunks of lists; newest last */
     size_t snapshot_count;

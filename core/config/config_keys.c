@@ -478,6 +478,10 @@ const struct config_key config_keys[] = {
      .description = "an `audit.k8s.io/v1` Policy, without `apiVersion` and `kind`. Read the log "
                     "with `kubectl get --raw /logs/audit.log`"},
 
+    {"monitoring", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL), .cluster_wide = true},
+    {"monitoring.history", .type = CONFIG_BOOL, .default_text = "`true`",
+     .description = "record the usage and costs of nodes and namespaces for 31 days"},
+
     {"costs", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL), .cluster_wide = true},
     {"costs.cpu", .type = CONFIG_NUMBER, .max = 1000000000, .preset = "0.031611",
      .description = "price per CPU core and hour"},

@@ -11,7 +11,7 @@
     "create|authentication.k8s.io|tokenreviews\n"                                                  \
     "create|authorization.k8s.io|subjectaccessreviews\n"
 #define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status\n" READ "|core|nodes\n" \
-    READ "|coordination.k8s.io|leases\n"
+    READ "|coordination.k8s.io|leases\nget list|machine.keelson.dev|nodeusages\n"
 
 static const char admin_rules[] =
     "create|authorization.k8s.io|localsubjectaccessreviews\n" ALL
@@ -111,7 +111,9 @@ const struct default_role default_roles_plain[] = {
     {NULL, "keelson:edit-routes", WRITE "|gateway.networking.k8s.io|backendtlspolicies grpcroutes httproutes tcproutes tlsroutes udproutes\n", "edit", NULL},
     {NULL, "keelson:view-routes",
      READ "|gateway.networking.k8s.io|backendtlspolicies gateways grpcroutes httproutes referencegrants tcproutes tlsroutes udproutes\n", "view", NULL},
-    {NULL, "keelson:figures", "get|/metrics/costs /metrics/state\nlist|machine.keelson.dev|costs\n", NULL, NULL},
+    {NULL, "keelson:figures", "get|/metrics/costs /metrics/state\nlist|machine.keelson.dev|costs\n"
+     "get list|machine.keelson.dev|namespaceusages nodeusages\n", NULL, NULL},
+    {NULL, "keelson:view-usage", "get list|machine.keelson.dev|namespaceusages\n", "view", NULL},
     {NULL, "keelson:view-scalers", READ "|machine.keelson.dev|scheduledscalers scheduledscalers/status\n", "view", NULL},
     {NULL, "keelson:machine-viewer", VIEW_MACHINES, NULL, NULL},
     {NULL, "keelson:machine-operator",

@@ -5,6 +5,7 @@
 #include "api/machine/power.h"
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
+#include "api/usage/usage.h"
 
 static const struct {
     const char *resource, *subresource;
@@ -13,6 +14,8 @@ static const struct {
     {"backups", "content", backup_content},
     {"costs", "", serve_costs},
     {"members", "recover", quorum_recover},
+    {"namespaceusages", "", serve_usage},
+    {"nodeusages", "", serve_usage},
     {"nodemachines", "reboot", power_handle},
     {"nodemachines", "reset", power_handle},
     {"nodemachines", "shutdown", power_handle},

@@ -20,7 +20,7 @@ struct cost_volume {
     struct cost_user {
         struct cost_user *next;
         struct cost_row *row;
-    } *users; /* those of them that the request selects */
+    } *users; /* those of them that the request selects, once for each view */
 };
 
 void *costs_add(struct costs *c, struct map *m, struct str key, size_t size_bytes)
@@ -48,21 +48,20 @@ static void sample(struct costs *c, size_t family, double value)
         object_scan_sample(&c->object_scan, family, value);
 }
 
-/* Never NULL: a scan that has failed counts into a row that nobody will see. */
-static struct cost_row *row_named(struct costs *c, struct str name)
+struct cost_row *costs_row(struct costs *c, struct cost_view *view, struct str name)
 {
-    struct cost_row *row = map_get(&c->rows, name);
-    if (!row && (row = costs_add(c, &c->rows, name, sizeof *row)))
+    struct cost_row *row = map_get(&view->rows, name);
+    if (!row && (row = costs_add(c, &view->rows, name, sizeof *row)))
         row->name = arena_str(&c->object_scan.request->arena, name);
-    return row ? row : &c->shared;
+    return row ? row : &view->shared;
 }
 
-static bool is_shared(const struct costs *c, struct str ns)
+static bool is_shared(const struct costs *c, const struct cost_view *view, struct str ns)
 {
     for (const struct json *n = json_first(json_get(c->prices, "shared_namespaces")); n;
          n = n->next)
         if (str_eq(json_str(n), ns))
-            return c->by != COST_BY_NODE && !c->pods.term_count;
+            return view->by != COST_BY_NODE && !c->pods.term_count;
     return false;
 }
 
@@ -95,6 +94,14 @@ static bool annotated(struct object_scan *s, const struct json *object, size_t p
     return false;
 }
 
+bool costs_node_ready(const struct json *node)
+{
+    for (const struct json *k = json_first(json_path(node, "status.conditions")); k; k = k->next)
+        if (str_is(json_path_str(k, "type"), "Ready") && str_is(json_path_str(k, "status"), "True"))
+            return true;
+    return false;
+}
+
 static void take_node(struct object_scan *s, const struct json *node)
 {
     struct costs *c = (struct costs *)s;
@@ -106,9 +113,7 @@ static void take_node(struct object_scan *s, const struct json *node)
         return;
     *n = (struct cost_node){.next = c->first_node, .costs = c, .name = name};
     c->first_node = n;
-    for (const struct json *k = json_first(json_path(node, "status.conditions")); k; k = k->next)
-        n->ready |=
-            str_is(json_path_str(k, "type"), "Ready") && str_is(json_path_str(k, "status"), "True");
+    n->ready = c->observer ? c->observer->should_query(node) : costs_node_ready(node);
     costs_amounts(json_path(node, "status.capacity"), n->unused);
     for (size_t i = 0; i < COST_OF_NODES; i++) {
         if (!annotated(s, node, i, &n->price[i]))
@@ -200,19 +205,20 @@ static struct str label_of(struct costs *c, const struct json *pod, struct str n
     return json_str(value).n ? json_str(value) : STR("__unallocated__");
 }
 
-static struct cost_row *row_of(struct costs *c, const struct json *pod, struct str ns)
+static struct cost_row *row_of(struct costs *c, struct cost_view *view, const struct json *pod,
+                               struct str ns)
 {
-    if (is_shared(c, ns))
-        return &c->shared;
-    switch (c->by) {
+    if (is_shared(c, view, ns))
+        return &view->shared;
+    switch (view->by) {
     case COST_BY_WORKLOAD:
-        return row_named(c, workload_of(&c->object_scan, pod, ns));
+        return costs_row(c, view, workload_of(&c->object_scan, pod, ns));
     case COST_BY_NODE:
-        return row_named(c, json_path_str(pod, "spec.nodeName"));
+        return costs_row(c, view, json_path_str(pod, "spec.nodeName"));
     case COST_BY_LABEL:
-        return row_named(c, label_of(c, pod, ns));
+        return costs_row(c, view, label_of(c, pod, ns));
     default:
-        return row_named(c, ns);
+        return costs_row(c, view, ns);
     }
 }
 
@@ -233,9 +239,8 @@ static void add_container(struct costs *c, const struct json *pod, const struct 
     buf_truncate(&c->object_scan.labels, before);
 }
 
-/* row NULL: the pod has its part of them, but is not asked about. */
-static void use_volumes(struct costs *c, const struct json *pod, struct str ns,
-                        struct cost_row *row)
+/* A pod that is not selected still has its part of them. */
+static void use_volumes(struct costs *c, const struct json *pod, struct str ns, bool selected)
 {
     struct object_scan *s = &c->object_scan;
     size_t before = buf_len(&s->labels);
@@ -245,11 +250,15 @@ static void use_volumes(struct costs *c, const struct json *pod, struct str ns,
         if (!v)
             continue;
         v->user_count++;
-        struct cost_user *user = row ? arena_alloc(&s->request->arena, sizeof *user) : NULL;
-        if (!user)
+        if (!selected)
             continue;
-        *user = (struct cost_user){v->users, row};
-        v->users = user;
+        for (const struct cost_view *view = &c->view; view; view = view->next) {
+            struct cost_user *user = arena_alloc(&s->request->arena, sizeof *user);
+            if (!user)
+                return;
+            *user = (struct cost_user){v->users, view->pod_row};
+            v->users = user;
+        }
         object_scan_label(s, STR("persistentvolumeclaim"), claim);
         object_scan_label(s, STR("persistentvolume"), v->name);
         sample(c, COST_VOLUME_ALLOCATION, v->bytes);
@@ -266,12 +275,15 @@ static void take_pod(struct object_scan *s, const struct json *pod)
     double sum[COST_OF_NODES] = {0}, whole[COST_OF_NODES];
     if (!n || str_is(phase, "Succeeded") || str_is(phase, "Failed"))
         return;
-    struct cost_row *row =
-        selector_matches(&c->pods, json_path(pod, "metadata.labels")) ? row_of(c, pod, ns) : NULL;
+    const bool selected = selector_matches(&c->pods, json_path(pod, "metadata.labels"));
+    for (struct cost_view *view = &c->view; selected && view; view = view->next) {
+        view->pod_row = row_of(c, view, pod, ns);
+        view->pod_row->pods++;
+    }
     object_scan_label(s, STR("namespace"), ns);
     object_scan_label(s, STR("pod"), json_path_str(pod, "metadata.name"));
-    use_volumes(c, pod, ns, row);
-    if (!row)
+    use_volumes(c, pod, ns, selected);
+    if (!selected)
         return;
     object_scan_label(s, STR("instance"), n->name);
     object_scan_label(s, STR("node"), n->name);
@@ -283,10 +295,12 @@ static void take_pod(struct object_scan *s, const struct json *pod)
     costs_amounts(json_path(pod, "spec.resources.requests"), whole);
     for (size_t i = 0; i < COST_OF_NODES; i++) {
         double amount = whole[i] > sum[i] ? whole[i] : sum[i];
-        row->of[i] += amount * n->price[i];
+        for (struct cost_view *view = &c->view; view; view = view->next)
+            view->pod_row->of[i] += amount * n->price[i];
         n->unused[i] -= amount;
     }
-    row->pods++;
+    if (c->observer)
+        c->observer->pod(c, n, pod);
 }
 
 /* ---- what is nobody's ---- */
@@ -297,14 +311,16 @@ static void charge_volume(struct costs *c, const struct cost_volume *v)
         u->row->of[COST_STORAGE] += v->cost / v->user_count;
     if (v->user_count || c->pods.term_count)
         return;
-    struct str name = c->by == COST_BY_NAMESPACE && v->ns.n ? v->ns : STR("__unmounted__");
-    struct cost_row *row = is_shared(c, v->ns) ? &c->shared : row_named(c, name);
-    row->of[COST_STORAGE] += v->cost;
+    for (struct cost_view *view = &c->view; view; view = view->next) {
+        struct str name = view->by == COST_BY_NAMESPACE && v->ns.n ? v->ns : STR("__unmounted__");
+        struct cost_row *row = is_shared(c, view, v->ns) ? &view->shared : costs_row(c, view, name);
+        row->of[COST_STORAGE] += v->cost;
+    }
 }
 
-static void charge_idle(struct costs *c, const struct cost_node *n)
+static void charge_idle(struct costs *c, struct cost_view *view, const struct cost_node *n)
 {
-    struct cost_row *row = row_named(c, c->by == COST_BY_NODE ? n->name : STR("__idle__"));
+    struct cost_row *row = costs_row(c, view, view->by == COST_BY_NODE ? n->name : STR("__idle__"));
     for (size_t i = 0; i < COST_OF_NODES; i++)
         if (n->unused[i] > 0)
             row->of[COST_IDLE] += n->unused[i] * n->price[i];
@@ -316,17 +332,17 @@ static double own_cost(const struct cost_row *row)
 }
 
 /* In proportion to the rows' own costs; then their totals are known. */
-static void charge_shared(struct costs *c, double shared)
+static void charge_shared(struct costs *c, struct cost_view *view, double shared)
 {
     struct map_iter it;
     struct str name;
     void *value;
     double all = 0;
-    for (map_iter_init(&c->rows, &it); map_iter_next(&c->rows, &it, &name, &value);)
+    for (map_iter_init(&view->rows, &it); map_iter_next(&view->rows, &it, &name, &value);)
         all += own_cost(value);
     if (all <= 0 && shared > 0)
-        row_named(c, STR("__shared__"))->of[COST_SHARED] = shared;
-    for (map_iter_init(&c->rows, &it); map_iter_next(&c->rows, &it, &name, &value);) {
+        costs_row(c, view, STR("__shared__"))->of[COST_SHARED] = shared;
+    for (map_iter_init(&view->rows, &it); map_iter_next(&view->rows, &it, &name, &value);) {
         struct cost_row *row = value;
         if (all > 0)
             row->of[COST_SHARED] = shared * own_cost(row) / all;
@@ -341,10 +357,13 @@ static void settle(struct object_scan *s)
     struct costs *c = (struct costs *)s;
     for (const struct cost_volume *v = c->first_volume; v; v = v->next)
         charge_volume(c, v);
-    for (const struct cost_node *n = c->first_node; n && !c->pods.term_count; n = n->next)
-        charge_idle(c, n);
-    charge_shared(c, c->pods.term_count ? 0 : own_cost(&c->shared) + configured(c, "overhead"));
-    object_scan_then(s, costs_reply);
+    for (struct cost_view *view = &c->view; view; view = view->next) {
+        for (const struct cost_node *n = c->first_node; n && !c->pods.term_count; n = n->next)
+            charge_idle(c, view, n);
+        charge_shared(c, view,
+                      c->pods.term_count ? 0 : own_cost(&view->shared) + configured(c, "overhead"));
+    }
+    object_scan_then(s, c->allocated);
 }
 
 static void count_pods(struct object_scan *s)
@@ -352,17 +371,23 @@ static void count_pods(struct object_scan *s)
     object_scan_walk(s, "/core/pods", take_pod, settle);
 }
 
-static void count_volumes(struct object_scan *s)
+void costs_allocate(struct object_scan *s)
 {
     object_scan_walk(s, "/core/persistentvolumes", take_volume, count_pods);
 }
 
-static void measure(struct object_scan *s)
+void costs_measure(struct costs *c, object_scan_step_fn *then)
 {
-    costs_usage_measure((struct costs *)s, count_volumes);
+    c->measured = then;
+    object_scan_walk(&c->object_scan, "/core/nodes", take_node, costs_usage_measure);
 }
 
-void costs_count(struct object_scan *s)
+void costs_done(struct costs *c)
 {
-    object_scan_walk(s, "/core/nodes", take_node, measure);
+    costs_usage_cancel(c);
+    map_done(&c->nodes, NULL);
+    map_done(&c->claims, NULL);
+    map_done(&c->use, NULL);
+    for (struct cost_view *view = &c->view; view; view = view->next)
+        map_done(&view->rows, NULL);
 }

@@ -4,6 +4,8 @@
 #include "api/server.h"
 
 enum { AT_ONCE = 16, NODE_MS = 2000, ALL_MS = 5000 };
+/* Longer than a kubelet waits for a volume that hangs. */
+enum { SAMPLE_NODE_MS = 15 * 1000, SAMPLE_ALL_MS = 45 * 1000 };
 
 static struct str key_of(struct arena *a, const struct json *pod, const struct json *container)
 {
@@ -21,14 +23,14 @@ const double *costs_usage_of(struct costs *c, const struct json *pod, const stru
 void costs_usage_cancel(struct costs *c)
 {
     struct api *api = c->object_scan.request->api;
-    if (!c->measured)
+    if (!c->measuring)
         return;
     for (struct cost_node *n = c->first_node; n; n = n->next)
         if (n->call)
             client_cancel(api->front, n->call);
     loop_timer_cancel(api->loop, &c->patience);
     list_remove(&c->link);
-    c->measured = NULL;
+    c->measuring = false;
 }
 
 static void finish(void *ctx)
@@ -55,6 +57,9 @@ static void on_response(void *ctx, const struct client_reply *r)
             if (use)
                 costs_amounts(json_get(k, "usage"), use);
         }
+    if (c->observer && n->measured)
+        c->observer->report(c, n, list);
+    c->object_scan.failed |= a->failed;
     arena_clear(a);
     request_more(c);
 }
@@ -64,11 +69,12 @@ static void request_more(struct costs *c)
     struct client *front = c->object_scan.request->api->front;
     for (; front && c->unasked && c->asking < AT_ONCE; c->unasked = c->unasked->next) {
         struct cost_node *n = c->unasked;
-        struct client_request q = {.method = "GET", .timeout_ms = NODE_MS};
+        struct client_request q = {.method = "GET",
+                                   .timeout_ms = c->observer ? SAMPLE_NODE_MS : NODE_MS};
         q.path = arena_printf(
             &c->object_scan.scratch,
-            "/apis/metrics.k8s.io/v1beta1/pods?fieldSelector=spec.nodeName%%3D" STR_FMT,
-            STR_ARG(n->name));
+            "/apis/metrics.k8s.io/v1beta1/pods?fieldSelector=spec.nodeName%%3D" STR_FMT "%s",
+            STR_ARG(n->name), c->observer ? "&machine=true" : "");
         if (n->ready && q.path && client_do(front, &q, on_response, n, &n->call) == 0)
             c->asking++;
     }
@@ -76,14 +82,15 @@ static void request_more(struct costs *c)
         finish(c);
 }
 
-void costs_usage_measure(struct costs *c, object_scan_step_fn *then)
+void costs_usage_measure(struct object_scan *s)
 {
+    struct costs *c = (struct costs *)s;
     struct api *api = c->object_scan.request->api;
-    c->measured = then;
+    c->measuring = true;
     c->unasked = c->first_node;
     list_push_back(&api->measuring, &c->link);
     loop_timer_init(&c->patience, finish, c);
-    loop_timer_set(api->loop, &c->patience, ALL_MS);
+    loop_timer_set(api->loop, &c->patience, c->observer ? SAMPLE_ALL_MS : ALL_MS);
     request_more(c);
 }
 

@@ -8,6 +8,9 @@
 #include "api/write.h"
 #include "codec/selector.h"
 
+/* The client of api_front. Others who may read pod metrics must not see machines and volumes. */
+#define SAMPLER "system:serviceaccount:kube-system:horizontal-pod-autoscaler"
+
 enum { TARGET_BYTES = 16 * 1024 };
 
 struct choice {
@@ -146,6 +149,7 @@ static const char *target_of(struct api_request *r, bool of_nodes)
         {STR("name"), r->url.name},
         {STR("labelSelector"), url_param(&r->url, "labelSelector")},
         {STR("fieldSelector"), url_param(&r->url, "fieldSelector")},
+        {STR("machine"), cstr_eq(r->user.name, SAMPLER) ? url_param(&r->url, "machine") : STR("")},
     };
     struct buf target CLEANUP_BUF;
     buf_init(&target, TARGET_BYTES);

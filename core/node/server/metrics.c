@@ -40,6 +40,35 @@ static struct str param(struct request *q, const char *name)
     return url_query_get(&q->query, name);
 }
 
+/* More members of a list, for the API server's usage history (api/usage/sample.h). */
+static void write_machine(struct snapshot *s, struct buf *out)
+{
+    const struct machine_usage *u = &s->machine.usage;
+    struct arena *a = &s->a;
+    struct json *machine = json_new(a, JSON_OBJECT), *volumes = json_new(a, JSON_ARRAY);
+    json_set_i64(a, machine, "cpuNanocores", s->machine.cpu_nano_cores);
+    json_set_i64(a, machine, "cpuNanoseconds", u->cpu_ns);
+    json_set_i64(a, machine, "uptimeNanoseconds", u->up_ns);
+    json_set_i64(a, machine, "memoryBytes", s->machine.working_set_bytes);
+    json_set_i64(a, machine, "diskBytes", u->disk_bytes - u->disk_available_bytes);
+    json_set_i64(a, machine, "diskCapacityBytes", u->disk_bytes);
+    for (const struct snapshot_claim *c = s->claims; c && !a->failed; c = c->next) {
+        if (!c->known || !c->name[0])
+            continue;
+        struct json *v = json_append(a, volumes, json_new(a, JSON_OBJECT));
+        json_set_cstr(a, v, "namespace", c->namespace);
+        json_set_cstr(a, v, "name", c->name);
+        json_set_i64(a, v, "usedBytes", c->room.size_bytes - c->room.free_bytes);
+        json_set_i64(a, v, "capacityBytes", c->room.size_bytes);
+    }
+    if (a->failed || !u->up_ns)
+        return;
+    buf_puts(out, ",\"machine\":");
+    json_write(out, machine);
+    buf_puts(out, ",\"volumes\":");
+    json_write(out, volumes);
+}
+
 static void response(struct request *q, struct snapshot *s, const char *kind,
                      const struct json *items)
 {
@@ -51,6 +80,8 @@ static void response(struct request *q, struct snapshot *s, const char *kind,
                    "v1beta1\",\"metadata\":{},\"items\":",
                    kind);
         json_write(&out, items);
+        if (url_query_flag(&q->query, "machine"))
+            write_machine(s, &out);
         buf_puts(&out, "}");
     } else if (json_count(items) || s->failure.code) {
         json_write(&out, json_first(items));
@@ -120,5 +151,6 @@ static void report_pods(void *ctx, struct snapshot *s)
 
 void metrics_read(struct request *q, bool nodes)
 {
-    stats_collect(q, nodes ? 0 : SNAPSHOT_GROUPS, nodes ? report_node : report_pods);
+    const unsigned claims = url_query_flag(&q->query, "machine") ? SNAPSHOT_CLAIMS : 0;
+    stats_collect(q, nodes ? 0 : SNAPSHOT_GROUPS | claims, nodes ? report_node : report_pods);
 }

@@ -94,7 +94,7 @@ void node_logs_respond(struct request *q);
 void review_begin(struct request *q);
 void review_forget(struct request *q);
 
-/* metrics.c: /usage/nodes, /usage/pods[?namespace=&name=&labelSelector=] */
+/* metrics.c: /usage/nodes, /usage/pods[?namespace=&name=&labelSelector=&machine=] */
 void metrics_read(struct request *q, bool nodes);
 
 #endif

@@ -197,7 +197,7 @@ static const struct printers_kind *find_in(const struct printers_kind *list, con
 static const struct printers_kind *kind_of(const struct schema_resource *r)
 {
     const struct printers_kind *const lists[] = {printers_workloads, printers_basics,
-                                                 printers_others, printers_policies};
+                                                 printers_others, printers_policies, printers_usage};
     const char *group = schema_resource_group(r), *plural = schema_resource_plural(r);
     if (cstr_eq(schema_resource_kind(r), "Scale")) {
         group = "autoscaling";
@@ -231,8 +231,13 @@ struct json *printers_columns(struct arena *a, const struct schema_resource *r)
 {
     if (schema_runtime_owner(r) && !schema_resource_type(r))
         return printers_custom_columns(a, r);
+    return printers_columns_of(a, kind_of(r)->columns);
+}
+
+struct json *printers_columns_of(struct arena *a, const char *text)
+{
     struct json *columns = json_new(a, JSON_ARRAY);
-    struct str rest = str_of(kind_of(r)->columns), part;
+    struct str rest = str_of(text), part;
     while (str_split(&rest, '|', &part))
         json_append(a, columns, column(a, part));
     return a->failed ? NULL : columns;

@@ -17,6 +17,7 @@ struct printers_options {
 /* columnDefinitions; for a resource without columns of its own: Name and Age. NULL: out of memory.
  */
 struct json *printers_columns(struct arena *a, const struct schema_resource *r);
+struct json *printers_cost_window_columns(struct arena *a); /* for Costs that have a window */
 /* One element of rows: {cells, object}. The object is not changed; parts of it are copied. */
 struct json *printers_row(struct arena *a, const struct schema_resource *r,
                           const struct json *object, const struct printers_options *options);

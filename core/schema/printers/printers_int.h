@@ -21,7 +21,9 @@ struct printers_kind {
 };
 
 extern const struct printers_kind printers_workloads[], printers_basics[],
-    printers_others[], printers_policies[]; /* end: NULL plural */
+    printers_others[], printers_policies[], printers_usage[]; /* end: NULL plural */
+
+struct json *printers_columns_of(struct arena *a, const char *text); /* as in printers_kind */
 
 void printers_node_machine_cells(struct printers_row *row, const struct json *machine);
 

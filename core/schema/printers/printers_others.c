@@ -479,16 +479,6 @@ static void member_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, "status.message");
 }
 
-static void cost_cells(struct printers_row *row, const struct json *o)
-{
-    static const char *const parts[] = {"cpu", "memory", "gpu", "storage", "shared", "idle", "total"};
-    printers_put_name(row, o);
-    printers_put_int(row, json_path_i64(o, "pods", 0));
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-        printers_put(row, json_path_cstr(json_get(o, "hourly"), parts[i]));
-    printers_put(row, json_path_cstr(o, "monthly"));
-}
-
 static void address_pool_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
@@ -670,7 +660,6 @@ const struct printers_kind printers_others[] = {
     {"machine.keelson.dev", "keyrotations", "Name|Keys|Revoke|CA|Age|Message", key_rotation_cells},
     {"machine.keelson.dev", "scheduledscalers",
      "Name|Target|Time Zone|Replicas|Window|Next|Next Replicas|Age|Message+", scheduled_scaler_cells},
-    {"machine.keelson.dev", "costs", "Name|#Pods|CPU|Memory|GPU|Storage|Shared|Idle|Hourly|Monthly", cost_cells},
     {"machine.keelson.dev", "members", "Name|ID|Address|Role|Connected|Age|Message+", member_cells},
     {"machine.keelson.dev", "nodemachines",
      "Name|Version|Platform|#CPUs|Memory|Clock|Temp|#Restarts|Request|Booted|Product+|Serial+|Firmware+|Disks+|Interfaces+|Last Error+",

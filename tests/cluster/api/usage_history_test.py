@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""Usage history and costs over time, on three real control plane nodes. Needs root."""
+
+import json
+import os
+import re
+import sys
+from datetime import datetime
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import hosts  # noqa: E402
+import pods  # noqa: E402
+from control import expect  # noqa: E402
+
+API = "/apis/machine.keelson.dev/v1alpha1"
+NODES = ("node1", "node2", "node3")
+
+
+def raw(h: hosts.Hosts, server: str, path: str) -> pods.Object:
+    return dict(json.loads(h.kubectl(server, "get", "--raw", path)))
+
+
+def memory(h: hosts.Hosts, server: str) -> dict[int, int]:
+    """The measured points of node1, by time."""
+    history = raw(h, server, API + "/nodeusages/node1?window=1h")["history"]
+    start = int(datetime.fromisoformat(history["start"]).timestamp())
+    pods.same((len(history["memoryBytes"]), history["memoryBytes"][0]), (60, -1))
+    return {start + i * history["stepSeconds"]: value for i, value in enumerate(history["memoryBytes"]) if value > 0}
+
+
+def every_server(h: hosts.Hosts) -> None:
+    pods.boot(h)
+    for server in NODES:
+        pods.until(lambda: h.kubectl(server, "get", "nodeusages"),
+                   lambda table: len(re.findall(r"node\d +0 +\d+m +[1-9]\d*Mi +[1-9]\d*Mi +[\d.]+% ", table)) == 3)
+        expect(memory(h, server), f"{server} has no history")
+    expect("-1 where nothing was measured" in " ".join(pods.kubectl(h, "explain", "nodeusage.history").split()), "explain")
+
+
+def restart(h: hosts.Hosts) -> None:
+    claim = pods.thing("PersistentVolumeClaim", "data", spec={
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}})
+    pods.apply(h, claim, pods.pod("web", "while :; do ls -R /bin >/dev/null; sleep 0.05; done",
+                                  {"persistentVolumeClaim": {"claimName": "data"}},
+                                  nodeName=None, nodeSelector={"kubernetes.io/hostname": "node2"}))
+    pods.wait_ready(h, "web")
+    before = memory(h, "node1")
+    h.stop("node1")
+    expect(os.listdir(h.host("node1").data + "/store/usage"), "no file")
+    pods.until(lambda: memory(h, "node3"), bool)
+    h.start("node1")
+    after = memory(h, "node1")
+    expect(before.keys() <= after.keys(), f"{before} became {after}")
+
+
+def namespace(h: hosts.Hosts) -> None:
+    usage = pods.until(lambda: pods.get(h, "namespaceusage", "default"),
+                       lambda usage: "volumes" in usage and usage["current"]["cpuMillicores"] > 0)
+    (volume,) = usage["volumes"]
+    expect(volume["name"] == "data" and 0 < volume["usedBytes"] <= volume["capacityBytes"], volume)
+    pods.kubectl(h, "create", "rolebinding", "view", "--clusterrole=view", "--user=viewer")
+    table = pods.kubectl(h, "--as=viewer", "get", "namespaceusages")
+    expect(re.search(r"default +1 +\d+m +\d+Mi +1 ", table), table)
+    for words, refusal in ((["nodeusages"], "Forbidden"), (["namespaceusages", "-A"], "Forbidden"),
+                           (["namespaceusage", "kube-system"], "NotFound")):
+        said = pods.kubectl(h, "--as=viewer", "get", *words, check=False)
+        expect(refusal in said, said)
+    metrics = raw(h, "node1", "/apis/metrics.k8s.io/v1beta1/namespaces/default/pods?fieldSelector=spec.nodeName=node2&machine=true")
+    expect(metrics["items"] and "volumes" not in metrics, metrics)
+
+
+def costs(h: hosts.Hosts) -> None:
+    table = pods.kubectl(h, "get", "costs", "--field-selector", "by=node,window=1h")
+    expect(re.search(r"TOTAL +MEASURED", table) and re.search(r"node1 .* [1-9]\d*\.\d%", table), table)
+    row = pods.get(h, "costs", "--field-selector", "window=7d")["items"][0]
+    expect(float(row["accumulated"]["total"]) > 0 and row["window"]["measuredSeconds"] >= 60, row)
+
+
+def turned_off(h: hosts.Hosts) -> None:
+    h.stop("node3")
+    h.write_config("node3", h.join_text("node3") + "monitoring: {history: false}\n")
+    h.start("node3")
+    said = h.kubectl("node3", "get", "costs", "--field-selector", "window=1h", check=False)
+    expect("turned off on node3" in said, said)
+    expect("__idle__" in h.kubectl("node3", "get", "costs"), "no current costs")
+
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    hosts.run(hosts.Hosts(3, control=3), [
+        ("every API server has the usage of every node", every_server),
+        ("history survives a restart and a leader change", restart),
+        ("a viewer sees the usage and volumes of their namespace, and no other", namespace),
+        ("costs accumulate over a window", costs),
+        ("monitoring.history turns it off", turned_off),
+    ])
