@@ -1,0 +1,59 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { createJoinConfig } from "../api/join";
+import { Notice, Select } from "../components/basics";
+import { Confirm } from "../components/dialog";
+import { download } from "../components/download";
+
+export default function AddNode(): VNode {
+  const [role, setRole] = useState("worker");
+  const [name, setName] = useState("");
+  const [config, setConfig] = useState("");
+  return (
+    <Confirm verb="Create token" staysOpen run={async () => setConfig(await createJoinConfig(role, name))}>
+      {config ? (
+        <>
+          <pre class="code">{config}</pre>
+          <button type="button" onClick={() => download("keelson.yaml", config)}>
+            Download keelson.yaml
+          </button>
+          <p>
+            For an appliance, flash the disk image and copy this file to its boot partition. On a Linux host,
+            save it as <code>/etc/keelson/keelson.yaml</code> and start the service.
+          </p>
+        </>
+      ) : (
+        <>
+          <p>
+            This creates a bootstrap token that is valid for a day, and the file with which a machine joins.
+          </p>
+          <Select
+            label="Role"
+            value={role}
+            options={[
+              ["worker", "Worker"],
+              ["control-plane", "Control plane"],
+            ]}
+            onChange={setRole}
+          />
+          <label class="field">
+            Name (optional)
+            <input
+              pattern="[a-z0-9]([a-z0-9.\-]{0,61}[a-z0-9])?"
+              title="A host name in lower case"
+              autocapitalize="off"
+              value={name}
+              onInput={(event) => setName(event.currentTarget.value)}
+            />
+          </label>
+        </>
+      )}
+      {role !== "worker" && (
+        <Notice severity="warning">
+          Whoever has this token can get the CA key. Add the cluster-wide settings of the other control plane
+          nodes to the file.
+        </Notice>
+      )}
+    </Confirm>
+  );
+}

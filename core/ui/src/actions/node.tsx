@@ -1,0 +1,100 @@
+// Cordon, drain and reboot.
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { request, warningsOf } from "../api/client";
+import { drain, podsToEvict, setCordoned } from "../api/drain";
+import { useLoad } from "../api/hooks";
+import { keyOf } from "../api/informer";
+import { machines, pathOf } from "../api/resources";
+import type { KubeNode, Pod } from "../api/types";
+import { Failure, Notice, Warnings } from "../components/basics";
+import { Action, Confirm } from "../components/dialog";
+import { count } from "../model/format";
+import { controllerOf, isFinished } from "../model/state";
+
+export function Cordon({ object: { metadata, spec } }: { object: KubeNode }): VNode {
+  const cordon = !spec?.unschedulable;
+  const verb = cordon ? "Cordon" : "Uncordon";
+  return (
+    <Action label={verb} title={`${verb} ${metadata.name}?`}>
+      <Confirm verb={verb} run={() => setCordoned(metadata.name, cordon)}>
+        <p>
+          {cordon
+            ? "The node gets no new pods. Its current pods keep running."
+            : "The node gets new pods again."}
+        </p>
+      </Confirm>
+    </Action>
+  );
+}
+
+function losses(pods: Pod[]): string[] {
+  const running = pods.filter((pod) => !isFinished(pod));
+  const line = (text: string, some: Pod[]): string[] =>
+    some.length ? [`${text}: ${some.map(keyOf).join(", ")}`] : [];
+  return [
+    ...line(
+      "No controller will replace",
+      running.filter((pod) => !controllerOf(pod)),
+    ),
+    ...line(
+      "Data in emptyDir volumes is lost",
+      running.filter(({ spec }) => spec.volumes?.some(({ emptyDir }) => emptyDir)),
+    ),
+  ];
+}
+
+function DrainForm({ name }: { name: string }): VNode {
+  const { data: pods, error } = useLoad(name, (signal) => podsToEvict(name, signal));
+  const [waiting, setWaiting] = useState<string[]>();
+  return (
+    <Confirm
+      verb="Drain"
+      destructive
+      staysOpen
+      disabled={!pods}
+      run={(signal) => drain(name, signal, setWaiting)}
+    >
+      <p>
+        This cordons the node and evicts {pods ? count(pods.length, "pod") : "its pods"}, as
+        PodDisruptionBudgets allow. Pods of DaemonSets stay. Closing this dialog stops the drain.
+      </p>
+      <Failure error={error} />
+      {!waiting && <Warnings texts={losses(pods ?? [])} />}
+      {waiting && (
+        <Notice severity={waiting.length ? "neutral" : "ok"}>
+          {waiting.join("\n") || "The node is drained. Uncordon it when it should run pods again."}
+        </Notice>
+      )}
+    </Confirm>
+  );
+}
+
+export function Drain({ object: { metadata } }: { object: KubeNode }): VNode {
+  return (
+    <Action label="Drain" title={`Drain ${metadata.name}?`}>
+      <DrainForm name={metadata.name} />
+    </Action>
+  );
+}
+
+function RebootForm({ name }: { name: string }): VNode {
+  const reboot = (dryRun?: string): Promise<Response> =>
+    request(`${pathOf(machines, { name })}/reboot`, { method: "POST", query: { dryRun }, body: {} });
+  const check = useLoad(name, async () => warningsOf(await reboot("All")));
+  return (
+    <Confirm verb="Reboot" destructive disabled={!check.data} run={() => reboot()}>
+      <p>The node terminates its pods and reboots. Drain it first if you rely on PodDisruptionBudgets.</p>
+      <Warnings texts={check.data} />
+      <Failure error={check.error} />
+    </Confirm>
+  );
+}
+
+export function Reboot({ object: { metadata } }: { object: KubeNode }): VNode {
+  return (
+    <Action label="Reboot" title={`Reboot ${metadata.name}?`}>
+      <RebootForm name={metadata.name} />
+    </Action>
+  );
+}

@@ -1,0 +1,86 @@
+// The fields of Keelson's own kinds that the console reads.
+import type { KubeObject } from "./types";
+
+interface Progress {
+  phase?: string;
+  message?: string;
+}
+
+export interface MachineStatus {
+  version: string;
+  appliance: boolean;
+  bootTime: string;
+  clock: { synchronized?: boolean; source?: string };
+  hardware: {
+    manufacturer?: string;
+    product?: string;
+    serial?: string;
+    memoryBytes?: number;
+    cpu?: { model?: string; cores?: number; threads?: number };
+    firmware?: { type?: string; vendor?: string; version?: string };
+  };
+  disks: { name: string; model?: string; serial?: string; sizeBytes?: number; transport?: string }[];
+  interfaces: { name: string; mac?: string; driver?: string; carrier?: boolean; speedMbps?: number }[];
+  temperatures: { chip?: string; label?: string; celsius?: number; criticalCelsius?: number }[];
+  processes: {
+    name: string;
+    state?: string;
+    restarts?: number;
+    lastError?: string;
+    lastErrorTime?: string;
+  }[];
+  power: Progress & { request?: string };
+}
+
+export interface NodeMachine extends KubeObject<MachineStatus> {
+  spec?: { power?: { action?: string; request?: string; user?: string } };
+}
+
+export interface Member extends KubeObject<{ role: string; connected: boolean; message: string }> {
+  spec: { address: string };
+}
+
+interface BackupStatus extends Progress {
+  time: string;
+  nextTime: string;
+  files: { time?: string }[];
+  s3: Progress & { time?: string };
+}
+
+export interface Backup extends KubeObject<BackupStatus> {
+  spec?: { schedule?: string; suspend?: boolean };
+}
+
+interface UpgradeStatus extends Progress {
+  completionTime: string;
+  totalNodes: number;
+  upgradedNodes: number;
+  nodes: (Progress & { name: string; previousVersion?: string })[];
+}
+
+export interface Upgrade extends KubeObject<UpgradeStatus> {
+  spec: { version: string };
+}
+
+export interface ClientCertificate extends KubeObject {
+  spec: { user: string; issueTime: string; expirationTime: string };
+}
+
+export type Metric = "cpuMillicores" | "memoryBytes" | "diskBytes";
+
+/** A NodeUsage or a NamespaceUsage. */
+export interface Usage extends KubeObject {
+  timestamp?: string;
+  current?: Partial<Record<Metric | "diskCapacityBytes", number>>;
+  volumes?: { name: string; usedBytes?: number; capacityBytes?: number }[];
+  /** A value of -1 was not measured. */
+  history?: { start: string; stepSeconds: number } & Partial<Record<Metric, number[]>>;
+}
+
+export interface Cost extends KubeObject {
+  hourly?: Record<string, string>;
+  monthly?: string;
+  /** With a window. */
+  accumulated?: Record<string, string>;
+  window?: { seconds: number; measuredSeconds: number };
+}

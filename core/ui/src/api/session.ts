@@ -1,0 +1,71 @@
+// Logging in and out, and who the user is.
+import { selectedNamespace } from "../router";
+import { loginMessage, request, requestJson, toApiError, token } from "./client";
+
+const SESSION_PATH = "/console/session";
+const SESSION_PREFIX = "keelson-session.";
+
+export async function userName(bearer = token.value): Promise<string> {
+  const review = await requestJson<{ status: { userInfo: { username: string } } }>(
+    "/apis/authentication.k8s.io/v1/selfsubjectreviews",
+    { method: "POST", bearer, body: {} },
+  );
+  return review.status.userInfo.username;
+}
+
+/** All namespaces, unless the user may not see them. Then the best guess at their own. */
+async function firstNamespace(bearer: string, user: string, hint: string | null): Promise<string> {
+  const review = await requestJson<{ status: { allowed: boolean } }>(
+    "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+    {
+      method: "POST",
+      bearer,
+      body: { spec: { resourceAttributes: { verb: "list", resource: "pods" } } },
+    },
+  );
+  if (review.status.allowed) return "";
+  return hint?.match(/^[a-z0-9-]+$/)?.[0] ?? /^system:serviceaccount:([^:]+):/.exec(user)?.[1] ?? "default";
+}
+
+export async function logIn(bearer: string, namespaceHint: string | null = null): Promise<void> {
+  if (!/^[!-~]+$/.test(bearer)) throw new Error("That is not a token: it has spaces or unusual characters.");
+  try {
+    selectedNamespace.set(await firstNamespace(bearer, await userName(bearer), namespaceHint));
+  } catch (thrown) {
+    const { code } = toApiError(thrown);
+    if (code === 401) throw new Error("The cluster does not accept this token.");
+    // Without quorum, the console can still show why.
+    if (code !== 503) throw thrown;
+  }
+  loginMessage.set("");
+  token.set(bearer);
+}
+
+/** Uses the link of `keelson ui`, if that is the page's address. */
+export async function logInByLink(): Promise<void> {
+  const link = new URLSearchParams(location.hash.slice(1));
+  const code = link.get("code");
+  if (!code) return;
+  history.replaceState(null, "", "#/");
+  try {
+    const session = await requestJson<{ token: string }>(SESSION_PATH, { method: "POST", bearer: code });
+    await logIn(session.token, link.get("namespace"));
+  } catch (thrown) {
+    const error = toApiError(thrown);
+    loginMessage.set(
+      error.code === 401 ? "This link has expired or was already used. Run keelson ui again." : error.message,
+    );
+    token.set("");
+  }
+}
+
+export async function logOut(): Promise<void> {
+  const bearer = token.value;
+  token.set("");
+  if (!bearer.startsWith(SESSION_PREFIX)) return;
+  await request(SESSION_PATH, { method: "DELETE", bearer }).catch((thrown) =>
+    loginMessage.set(
+      `This tab has forgotten the session, but could not revoke it: ${toApiError(thrown).message}`,
+    ),
+  );
+}

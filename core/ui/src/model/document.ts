@@ -1,0 +1,95 @@
+// An object as the editor holds it. Maps and bigints keep every key and every 64-bit integer intact.
+import { parse, stringify, type Tags } from "yaml";
+
+export type Value = null | boolean | number | bigint | string | Value[] | Mapping;
+export type Mapping = Map<string, Value>;
+
+/** kubectl reads YAML 1.1, but leaves dates and times such as 12:30 as strings. */
+function kubectlTags(tags: Tags): Tags {
+  return tags.filter(
+    (tag) => typeof tag === "string" || (tag.format !== "TIME" && !tag.tag.endsWith(":timestamp")),
+  );
+}
+
+/** Reads YAML or JSON. The message of a syntax error has its position. */
+export function parseDocument(text: string): Mapping {
+  const value: unknown = parse(text, {
+    version: "1.1",
+    customTags: kubectlTags,
+    intAsBigInt: true,
+    mapAsMap: true,
+  });
+  if (!(value instanceof Map)) throw new Error("The text is not a YAML mapping.");
+  return value;
+}
+
+export function mappingAt(mapping: Mapping, key: string): Mapping {
+  const value = mapping.get(key);
+  return value instanceof Map ? value : new Map();
+}
+
+/** Without managedFields, which the server keeps when an update leaves them out. */
+export function parseObject(json: string): Mapping {
+  const object: Mapping = parse(json, {
+    schema: "json",
+    intAsBigInt: true,
+    mapAsMap: true,
+    uniqueKeys: false,
+  });
+  mappingAt(object, "metadata").delete("managedFields");
+  return object;
+}
+
+export function toYaml(value: Value): string {
+  return stringify(value, {
+    version: "1.1",
+    compat: "core",
+    lineWidth: 0,
+    indentSeq: false,
+    blockQuote: "literal",
+    aliasDuplicateObjects: false,
+    sortMapEntries: true,
+  });
+}
+
+/** With sorted keys, so that equal values have equal text. */
+export function toJson(value: Value): string {
+  if (value instanceof Map)
+    return `{${[...value]
+      .map(([key, member]) => `${JSON.stringify(String(key))}:${toJson(member)}`)
+      .sort()
+      .join(",")}}`;
+  if (Array.isArray(value)) return `[${value.map(toJson).join(",")}]`;
+  if (typeof value === "number" && !Number.isFinite(value))
+    throw new Error(`${value} is not a valid number. Put strings in quotes.`);
+  return typeof value === "bigint" ? String(value) : JSON.stringify(value);
+}
+
+function equal(a?: Value, b?: Value): boolean {
+  return a === undefined || b === undefined ? a === b : toJson(a) === toJson(b);
+}
+
+/**
+ * Applies the changes from `base` to `edited` onto `current`. A list is one value. Where both changed a value
+ * differently, `edited` wins and its path is in `conflicts`.
+ */
+export function merge(
+  base: Mapping,
+  edited: Mapping,
+  current: Mapping,
+): { merged: Mapping; conflicts: string[] } {
+  const merged: Mapping = new Map();
+  const conflicts: string[] = [];
+  for (const key of new Set([...current.keys(), ...edited.keys()])) {
+    const [old, mine, theirs] = [base.get(key), edited.get(key), current.get(key)];
+    let value = mine;
+    if (equal(old, mine)) value = theirs;
+    else if (mine instanceof Map && theirs instanceof Map) {
+      const inner = merge(mappingAt(base, key), mine, theirs);
+      value = inner.merged;
+      conflicts.push(...inner.conflicts.map((path) => `${key}.${path}`));
+    } else if (!equal(old, theirs) && !equal(mine, theirs)) conflicts.push(key);
+    if (value !== undefined) merged.set(key, value);
+  }
+  return { merged, conflicts };
+}

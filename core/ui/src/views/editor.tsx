@@ -1,0 +1,147 @@
+// Any object as YAML: view, edit, review the diff of a dry run, save.
+import type { VNode } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { token } from "../api/client";
+import { type Review, readObject, submit } from "../api/edit";
+import { useLoad, useTask } from "../api/hooks";
+import { pathOf, type Subject } from "../api/resources";
+import { Failure, LoadErrors, Notice, Placeholder, Warnings } from "../components/basics";
+import { Action, Confirm } from "../components/dialog";
+import { Diff } from "../components/diff";
+import { type Mapping, parseDocument, toYaml } from "../model/document";
+
+interface Draft {
+  /** The object when editing began. */
+  base: Mapping;
+  text: string;
+}
+
+/** Unsaved edits by path, so that they survive a look at another page. */
+const drafts = new Map<string, Draft>();
+token.subscribe(() => drafts.clear());
+addEventListener("beforeunload", (event) => drafts.size && event.preventDefault());
+
+function ReviewResult({ current, result, conflicts, warnings }: Review): VNode {
+  return (
+    <>
+      {conflicts.length ? (
+        <Notice severity="error">
+          Conflict: someone else has changed {conflicts.join(", ")} since you began. Nothing was saved. The
+          diff shows what you would overwrite.
+        </Notice>
+      ) : (
+        <Notice severity="ok">The dry run passed. Saving makes these changes:</Notice>
+      )}
+      <Warnings texts={warnings} />
+      <Diff before={toYaml(current)} after={toYaml(result)} />
+    </>
+  );
+}
+
+function DraftEditor({
+  path,
+  draft,
+  finish,
+}: {
+  path: string;
+  draft: Draft;
+  finish(saved: boolean): void;
+}): VNode {
+  const [review, setReview] = useState<Review>();
+  const area = useRef<HTMLTextAreaElement>(null);
+  const back = useRef<HTMLButtonElement>(null);
+  const task = useTask();
+  // After a review the focus is on Back, so that pressing Enter twice saves nothing.
+  useLayoutEffect(() => (review ? back : area).current?.focus(), [review]);
+  const check = async (signal: AbortSignal): Promise<void> =>
+    setReview(await submit(path, draft.base, parseDocument(draft.text), true, signal));
+  const save = async ({ current, merged }: Review, signal: AbortSignal): Promise<void> => {
+    const outcome = await submit(path, current, merged, false, signal);
+    if (outcome.conflicts.length) setReview(outcome);
+    else finish(true);
+  };
+  return (
+    <>
+      <textarea
+        ref={area}
+        class="code pane"
+        aria-label="YAML"
+        hidden={Boolean(review)}
+        readOnly={task.busy}
+        wrap="off"
+        spellcheck={false}
+        autocapitalize="off"
+        autocomplete="off"
+        defaultValue={draft.text}
+        onInput={(event) => drafts.set(path, Object.assign(draft, { text: event.currentTarget.value }))}
+      />
+      {review && <ReviewResult {...review} />}
+      <Failure error={task.error} />
+      {review ? (
+        <div key="review" class="controls">
+          <button ref={back} type="button" onClick={() => setReview(undefined)}>
+            Back to editing
+          </button>
+          <button
+            type="button"
+            class={review.conflicts.length ? "danger" : "primary"}
+            aria-disabled={task.busy}
+            onClick={() => task.run((signal) => save(review, signal))}
+          >
+            {review.conflicts.length ? "Overwrite" : "Save"}
+          </button>
+        </div>
+      ) : (
+        <div key="edit" class="controls">
+          <button type="button" class="primary" aria-disabled={task.busy} onClick={() => task.run(check)}>
+            Review changes
+          </button>
+          <Action label="Discard" title="Discard your changes?">
+            <Confirm verb="Discard" destructive run={async () => finish(false)} />
+          </Action>
+        </div>
+      )}
+    </>
+  );
+}
+
+/** Reads the object itself, because the watched copy has lost the digits of large integers. */
+function Viewer({ resource, object, edit }: Subject & { edit(draft: Draft): void }): VNode {
+  const loaded = useLoad(object.metadata.resourceVersion ?? "", (signal) =>
+    readObject(pathOf(resource, object.metadata), signal),
+  );
+  const last = useRef<Mapping>();
+  last.current = loaded.data ?? last.current;
+  const base = last.current;
+  const text = useMemo(() => (base ? toYaml(base) : ""), [base]);
+  if (!base) return <Placeholder source={loaded} />;
+  return (
+    <>
+      <LoadErrors sources={[loaded]} />
+      <textarea class="code pane" aria-label="YAML" readOnly wrap="off" spellcheck={false} value={text} />
+      {resource.verbs?.includes("update") && (
+        <div class="controls">
+          <button type="button" class="primary" onClick={() => edit({ base, text })}>
+            Edit
+          </button>
+        </div>
+      )}
+    </>
+  );
+}
+
+export default function Editor(subject: Subject): VNode {
+  const path = pathOf(subject.resource, subject.object.metadata);
+  const [state, setState] = useState<{ draft?: Draft; saved?: boolean }>({ draft: drafts.get(path) });
+  const finish = (saved: boolean): void => {
+    drafts.delete(path);
+    setState({ saved });
+  };
+  if (state.draft) return <DraftEditor path={path} draft={state.draft} finish={finish} />;
+  return (
+    <>
+      {state.saved && <Notice severity="ok">Saved.</Notice>}
+      <Viewer {...subject} edit={(draft) => setState({ draft })} />
+    </>
+  );
+}

@@ -1,0 +1,205 @@
+// The page of one object of any kind. Some kinds add a summary, tabs and actions.
+import type { FunctionComponent, VNode } from "preact";
+import { useRef } from "preact/hooks";
+import { Delete } from "../actions/delete";
+import { Cordon, Drain, Reboot } from "../actions/node";
+import { Restart, Scale } from "../actions/workload";
+import { useWatch } from "../api/hooks";
+import { namespaceUsages, type Resource, type Subject } from "../api/resources";
+import type { Condition, KubeObject } from "../api/types";
+import { Age, chips, Facts, Notice, ObjectLink, Page, Placeholder, Section } from "../components/basics";
+import { lazy } from "../components/lazy";
+import { Table, timeColumn } from "../components/table";
+import { join, labelPairs } from "../model/format";
+import { groupOf, objectHref, referenceTo } from "../router";
+import { ObjectEvents } from "./events";
+import { NodeLog, PodLog } from "./logs";
+import { IngressSummary, ServiceSummary } from "./network";
+import { NodeHardware, NodeSummary } from "./nodes";
+import { PodSummary } from "./pods";
+import { UsageGraphs } from "./usage";
+import { ClaimSummary } from "./volumes";
+import { CronJobSummary, WorkloadSummary } from "./workloads";
+
+const Editor = lazy(() => import("./editor"));
+const Terminal = lazy(() => import("./terminal"));
+/** Long, and for a Secret it has the data. */
+const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
+
+interface KindView<T = KubeObject> {
+  Summary?: FunctionComponent<Subject<T>>;
+  tabs?: Record<string, FunctionComponent<Subject<T>>>;
+  actions?: FunctionComponent<Subject<T>>[];
+}
+
+/** The key in KINDS guarantees the type of the object. */
+function view<T>(parts: KindView<T>): KindView {
+  return parts as unknown as KindView;
+}
+
+const KINDS: Record<string, KindView> = {
+  "/Node": view({
+    Summary: NodeSummary,
+    tabs: { Hardware: NodeHardware, Logs: NodeLog },
+    actions: [Cordon, Drain, Reboot],
+  }),
+  "/Pod": view({ Summary: PodSummary, tabs: { Logs: PodLog, Terminal } }),
+  "/Namespace": {
+    Summary: ({ object }) => <UsageGraphs resource={namespaceUsages} name={object.metadata.name} />,
+  },
+  "/PersistentVolumeClaim": view({ Summary: ClaimSummary }),
+  "/Service": view({ Summary: ServiceSummary }),
+  "apps/DaemonSet": view({ Summary: WorkloadSummary, actions: [Restart] }),
+  "apps/Deployment": view({ Summary: WorkloadSummary, actions: [Scale, Restart] }),
+  "apps/ReplicaSet": view({ Summary: WorkloadSummary }),
+  "apps/StatefulSet": view({ Summary: WorkloadSummary, actions: [Scale, Restart] }),
+  "batch/CronJob": view({ Summary: CronJobSummary }),
+  "batch/Job": view({ Summary: WorkloadSummary }),
+  "networking.k8s.io/Ingress": view({ Summary: IngressSummary }),
+};
+
+function viewOf({ apiVersion, kind }: Resource): KindView {
+  return KINDS[`${groupOf(apiVersion)}/${kind}`] ?? {};
+}
+
+/** A custom resource's status can have any form. */
+function scalar(value: unknown): string {
+  return typeof value === "object" || value === undefined ? "" : String(value);
+}
+
+function Conditions({ object: { status } }: Subject): VNode | null {
+  if (!Array.isArray(status?.conditions) || !status.conditions.length) return null;
+  return (
+    <Section title="Conditions">
+      <Table<Condition>
+        noun="conditions"
+        rows={status.conditions.filter(Boolean)}
+        columns={[
+          { title: "Type", value: (one) => scalar(one.type) },
+          { title: "Status", value: (one) => scalar(one.status) },
+          {
+            title: "Cause",
+            style: "text",
+            value: (one) => join(": ", scalar(one.reason), scalar(one.message)),
+          },
+          timeColumn("Since", (one) => scalar(one.lastTransitionTime)),
+        ]}
+      />
+    </Section>
+  );
+}
+
+function StatusFields({ object: { status } }: Subject): VNode | null {
+  const fields = Object.entries(typeof status === "object" ? (status ?? {}) : { status }).filter(
+    ([, value]) => scalar(value),
+  );
+  if (!fields.length) return null;
+  return (
+    <Section title="Status">
+      <Facts facts={Object.fromEntries(fields.map(([name, value]) => [name, scalar(value)]))} />
+    </Section>
+  );
+}
+
+function Details(subject: Subject): VNode {
+  const { Summary = StatusFields } = viewOf(subject.resource);
+  const {
+    namespace,
+    creationTimestamp,
+    ownerReferences,
+    labels,
+    annotations,
+    finalizers = [],
+  } = subject.object.metadata;
+  return (
+    <>
+      <Summary {...subject} />
+      <ObjectEvents {...subject} />
+      <Conditions {...subject} />
+      <Section title="Metadata">
+        <Facts
+          facts={{
+            "API version": subject.resource.apiVersion,
+            Created: creationTimestamp && <Age time={creationTimestamp} suffix=" ago" />,
+            Owners: ownerReferences?.map((owner) => (
+              <ObjectLink key={owner.uid} to={{ ...owner, namespace }}>
+                {owner.kind} {owner.name}
+              </ObjectLink>
+            )),
+            Labels: chips(labelPairs(labels)),
+            Annotations: chips(
+              labelPairs(annotations).map((pair) =>
+                pair.startsWith(LAST_APPLIED) ? `${LAST_APPLIED} (see YAML)` : pair,
+              ),
+            ),
+            Finalizers: chips(finalizers),
+          }}
+        />
+      </Section>
+    </>
+  );
+}
+
+export function ObjectPage({
+  resource,
+  namespace,
+  name,
+  tab,
+}: {
+  resource: Resource;
+  namespace?: string;
+  name: string;
+  tab?: string;
+}): VNode {
+  const watched = useWatch(resource, { namespace, name });
+  // A deleted object stays, so that its log and unsaved edits can still be read.
+  const last = useRef<KubeObject>();
+  const [current] = watched.items;
+  last.current = current ?? last.current;
+  const object = last.current;
+  const context = (
+    <>
+      <ObjectLink to={{ ...resource, name: "" }}>{resource.kind}</ObjectLink>
+      {resource.namespaced && ` in ${namespace}`}
+    </>
+  );
+  if (!object)
+    return (
+      <Page title={name} context={context}>
+        <Placeholder source={watched} />
+      </Page>
+    );
+
+  const { tabs: extraTabs, actions = [] } = viewOf(resource);
+  const tabs = Object.entries<FunctionComponent<Subject>>({ Details, ...extraTabs, YAML: Editor });
+  const Tab = tabs.find(([title]) => title.toLowerCase() === tab)?.[1] ?? Details;
+  const deleted = !current && (!watched.error || watched.error.code === 404);
+  // With the UID in its key, an open dialog never applies to a successor of the same name.
+  const buttons = [...actions, Delete].map((Button) => (
+    <Button key={Button.name + object.metadata.uid} resource={resource} object={object} />
+  ));
+  return (
+    <Page title={name} context={context} actions={current && buttons}>
+      {deleted ? (
+        <Notice severity="warning">This {resource.kind} was deleted.</Notice>
+      ) : (
+        <Placeholder source={watched} />
+      )}
+      {current?.metadata.deletionTimestamp && (
+        <Notice severity="warning">This {resource.kind} is being deleted.</Notice>
+      )}
+      <nav class="tabs" aria-label="Tabs">
+        {tabs.map(([title, one]) => (
+          <a
+            key={title}
+            href={objectHref(referenceTo(object), title.toLowerCase())}
+            aria-current={one === Tab ? "page" : undefined}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      <Tab resource={resource} object={object} />
+    </Page>
+  );
+}

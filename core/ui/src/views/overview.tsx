@@ -1,0 +1,224 @@
+// What is wrong, since when and why.
+import type { ComponentChildren, VNode } from "preact";
+import { requestJson, requestText } from "../api/client";
+import { outage } from "../api/health";
+import { useLoad, useNow, usePoll, useWatch } from "../api/hooks";
+import type { Metric, Usage } from "../api/machine-types";
+import * as api from "../api/resources";
+import type { KubeNode } from "../api/types";
+import { LoadErrors, Meter, Notice, ObjectLink, Page, Section, type Source } from "../components/basics";
+import { stateColumn, Table, timeColumn } from "../components/table";
+import { readCertificate } from "../model/certificate";
+import { formatCpu, HOUR_MS, join, parseQuantity } from "../model/format";
+import * as find from "../model/problems";
+import { isFinished, isReady } from "../model/state";
+import { useStore } from "../store";
+import { EventTable } from "./events";
+import { UpgradeProgress } from "./upgrade";
+import { UsageGraphs } from "./usage";
+import { useWorkloads } from "./workloads";
+
+function Tile({
+  title,
+  page,
+  children,
+}: {
+  title: string;
+  page: string;
+  children: ComponentChildren;
+}): VNode {
+  return (
+    <a class="card tile" href={`#/${page}`}>
+      <span class="muted">{title}</span>
+      <span>{children}</span>
+    </a>
+  );
+}
+
+function share<T>(items: T[], good: (item: T) => unknown, adjective: string): VNode {
+  return (
+    <>
+      <strong>{items.filter(good).length}</strong> of {items.length} {adjective}
+    </>
+  );
+}
+
+function CapacityTiles({ nodes, usages }: { nodes: KubeNode[]; usages: Usage[] }): VNode {
+  const current = new Map(usages.map((usage) => [usage.metadata.name, usage.current]));
+  const measured = nodes.filter(({ metadata }) => current.get(metadata.name));
+  const used = (metric: Metric): number =>
+    measured.reduce((sum, { metadata }) => sum + (current.get(metadata.name)?.[metric] ?? 0), 0);
+  const capacity = (name: string): number =>
+    measured.reduce((sum, { status }) => sum + parseQuantity(status?.capacity?.[name]), 0);
+  return (
+    <>
+      <Tile title="CPU" page="nodes">
+        <Meter used={used("cpuMillicores")} capacity={1000 * capacity("cpu")} format={formatCpu} />
+      </Tile>
+      <Tile title="Memory" page="nodes">
+        <Meter used={used("memoryBytes")} capacity={capacity("memory")} />
+      </Tile>
+    </>
+  );
+}
+
+function objectText({ object }: find.Problem): string {
+  return object.name ? `${object.kind} ${join("/", object.namespace, object.name)}` : `${object.kind}s`;
+}
+
+/** checks: the sources of the problems, by what they cover. */
+function Problems({
+  problems,
+  checks,
+}: {
+  problems: find.Problem[];
+  checks: Record<string, Source[]>;
+}): VNode {
+  const down = useStore(outage);
+  const forbidden = Object.entries(checks)
+    .filter(([, some]) => some.some(({ error }) => error?.code === 403))
+    .map(([name]) => name);
+  const sources = Object.values(checks)
+    .flat()
+    .filter(({ error }) => error?.code !== 403);
+  const complete = !down && !forbidden.includes("pods") && !sources.some(({ error }) => error);
+  return (
+    <Section title="Problems">
+      {problems.length || sources.some(({ loading }) => loading) ? (
+        <Table<find.Problem>
+          noun="problems"
+          sources={sources}
+          rows={problems.toSorted((a, b) => Number(b.severity === "error") - Number(a.severity === "error"))}
+          columns={[
+            stateColumn((problem) => problem, "Problem"),
+            {
+              title: "Object",
+              style: "text",
+              value: objectText,
+              render: (problem) => <ObjectLink to={problem.object}>{objectText(problem)}</ObjectLink>,
+            },
+            { title: "Cause", style: "text", value: ({ detail }) => detail },
+            timeColumn("Since", ({ since }) => since),
+          ]}
+        />
+      ) : (
+        <>
+          <LoadErrors sources={sources} />
+          {complete && <Notice severity="ok">No problems found.</Notice>}
+        </>
+      )}
+      {forbidden.includes("pods") && (
+        <Notice>You may not list pods here. Choose your namespace at the top.</Notice>
+      )}
+      {forbidden.length > 0 && (
+        <p class="muted">Not checked, because you may not list them: {forbidden.join(", ")}.</p>
+      )}
+    </Section>
+  );
+}
+
+/** By node name. The last day is known by the minute, and earlier ones by the hour. */
+function useFillingSince(usages: Usage[]): Map<string, string | undefined> | undefined {
+  const names = usages.filter(find.isDiskFilling).map(({ metadata }) => metadata.name);
+  return useLoad(names.join(), async (signal) => {
+    const found = new Map<string, string | undefined>();
+    for (const name of names) {
+      const within = async (window: string): Promise<ReturnType<typeof find.fillingSince>> =>
+        find.fillingSince(
+          await requestJson(api.pathOf(api.nodeUsages, { name }), { query: { window }, signal }),
+        );
+      const day = await within("24h");
+      const month = day.exact ? day : await within("30d");
+      const earlier = Date.parse(day.since ?? "") - Date.parse(month.since ?? "") > HOUR_MS;
+      found.set(name, earlier ? month.since : day.since);
+    }
+    return found;
+  }).data;
+}
+
+export function Overview({ namespace }: { namespace: string }): VNode {
+  const now = useNow();
+  const nodes = useWatch(api.nodes);
+  const pods = useWatch(api.pods, { namespace });
+  const warnings = useWatch(api.events, { namespace, fieldSelector: "type=Warning" });
+  const workloads = useWorkloads(namespace);
+  const machines = useWatch(api.machines);
+  const members = useWatch(api.members);
+  const backups = useWatch(api.backups);
+  const upgrades = useWatch(api.upgrades);
+  const certificates = useWatch(api.clientCertificates);
+  const disks = usePoll<{ items: Usage[] }>(api.pathOf(api.nodeUsages));
+  const volumes = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
+  const ca = useLoad(
+    "",
+    async (signal) => readCertificate(await requestText("/trust-bundle", { signal })),
+    HOUR_MS,
+  );
+
+  const usages = disks.data?.items ?? [];
+  const fillingSince = useFillingSince(usages);
+  const problems = [
+    ...find.memberProblems(members.items, nodes.items),
+    ...find.nodeProblems(now, nodes.items, machines.items),
+    ...find.diskProblems(usages, volumes.data?.items ?? [], fillingSince),
+    ...find.certificateProblems(now, ca.data?.notAfter, certificates.items),
+    ...find.upgradeProblems(upgrades.items),
+    ...find.workloadProblems(
+      workloads.flatMap(({ items }) => items),
+      warnings.items,
+    ),
+    ...find.podProblems(now, pods.items, warnings.items),
+    ...(backups.loading || backups.error ? [] : find.backupProblems(now, backups.items)),
+  ];
+  const checks = {
+    nodes: [nodes],
+    machines: [machines],
+    members: [members],
+    disks: [disks],
+    certificates: [ca, certificates],
+    backups: [backups],
+    upgrades: [upgrades],
+    workloads,
+    pods: [pods],
+    volumes: [volumes],
+  };
+  return (
+    <Page title="Overview">
+      <div class="tiles">
+        {nodes.items.length > 0 && (
+          <Tile title="Nodes" page="nodes">
+            {share(nodes.items, isReady, "ready")}
+          </Tile>
+        )}
+        {members.items.length > 0 && (
+          <Tile title="Control plane" page="nodes">
+            {share(members.items.filter(find.isVoter), ({ status }) => status?.connected, "connected")}
+          </Tile>
+        )}
+        {(!pods.error || pods.items.length > 0) && (
+          <Tile title="Pods" page="pods">
+            {pods.loading ? (
+              <strong>…</strong>
+            ) : (
+              share(
+                pods.items.filter((pod) => !isFinished(pod)),
+                isReady,
+                "ready",
+              )
+            )}
+          </Tile>
+        )}
+        {nodes.items.length > 0 && disks.data && <CapacityTiles nodes={nodes.items} usages={usages} />}
+      </div>
+      <Problems problems={problems} checks={checks} />
+      {usages.length > 0 && !usages.some(({ current }) => current) && (
+        <p class="muted">Disks and volumes were not checked: usage history is off, or has no sample yet.</p>
+      )}
+      <UpgradeProgress />
+      {namespace && <UsageGraphs resource={api.namespaceUsages} name={namespace} />}
+      <Section title="Recent warnings">
+        <EventTable events={warnings} showObject />
+      </Section>
+    </Page>
+  );
+}

@@ -1,0 +1,97 @@
+// Every kind that the API serves, and the list of any of them with the columns of `kubectl get`.
+import type { VNode } from "preact";
+import { useLoad, useWatch } from "../api/hooks";
+import { discover, type Resource } from "../api/resources";
+import type { KubeObject } from "../api/types";
+import { Notice, ObjectLink, Page, Placeholder, Warnings } from "../components/basics";
+import { type Column, ObjectTable, Table } from "../components/table";
+import { NONE } from "../router";
+import { ObjectPage } from "./object";
+
+export function Resources(): VNode {
+  const discovery = useLoad("", discover);
+  return (
+    <Page title="Resources">
+      <Warnings
+        texts={discovery.data?.unavailable.map((name) => `The API server of ${name} is unavailable.`)}
+      />
+      <Table
+        noun="kinds"
+        sources={[discovery]}
+        rows={[...(discovery.data?.resources.values() ?? [])].sort((a, b) => a.kind.localeCompare(b.kind))}
+        columns={[
+          {
+            title: "Kind",
+            value: ({ kind }) => kind,
+            render: ({ apiVersion, kind }) => (
+              <ObjectLink to={{ apiVersion, kind, name: "" }}>{kind}</ObjectLink>
+            ),
+          },
+          { title: "API version", value: ({ apiVersion }) => apiVersion },
+          { title: "Names", value: ({ plural, shortNames = [] }) => [plural, ...shortNames].join(", ") },
+          { title: "Scope", value: ({ namespaced }) => (namespaced ? "Namespace" : "Cluster") },
+        ]}
+      />
+    </Page>
+  );
+}
+
+function cellValue(cell: unknown): string | number {
+  return typeof cell === "string" || typeof cell === "number"
+    ? cell
+    : (JSON.stringify(cell ?? undefined) ?? "");
+}
+
+function ResourceList({ resource, namespace }: { resource: Resource; namespace: string }): VNode {
+  const list = useWatch(resource, { namespace, table: true });
+  const columns = (list.columns ?? []).map(
+    ({ name, priority }, index): Column<KubeObject> | false =>
+      !priority &&
+      !/^(name|age|created at)$/i.test(name) && {
+        title: name,
+        style: "text",
+        value: ({ cells }) => cellValue(cells?.[index]),
+      },
+  );
+  return (
+    <Page
+      title={resource.kind}
+      context={
+        <>
+          <a href="#/resources">Resources</a> / {resource.apiVersion}
+        </>
+      }
+    >
+      <ObjectTable
+        noun={resource.plural}
+        rows={list.items}
+        sources={[list]}
+        columns={columns}
+        showNamespace={resource.namespaced && !namespace}
+      />
+    </Page>
+  );
+}
+
+/** segments: those of objectHref. */
+export function ResourcePage({ segments, namespace }: { segments: string[]; namespace: string }): VNode {
+  const [group = "", kind = "", objectNamespace, name, tab] = segments.map((segment) =>
+    segment === NONE ? "" : segment,
+  );
+  const discovery = useLoad("", discover);
+  if (!discovery.data) return <Placeholder source={discovery} />;
+  const resource = discovery.data.resources.get(`${group}/${kind}`);
+  if (!resource)
+    return (
+      <Page title="No such kind">
+        <Notice>
+          The cluster does not serve {kind} in the group "{group}".
+        </Notice>
+      </Page>
+    );
+  return name ? (
+    <ObjectPage resource={resource} namespace={objectNamespace} name={name} tab={tab} />
+  ) : (
+    <ResourceList resource={resource} namespace={namespace} />
+  );
+}

@@ -1,0 +1,139 @@
+// What surrounds every page: navigation, the namespace, the user, and the state of the connection.
+import type { FunctionComponent, VNode } from "preact";
+import { useErrorBoundary, useLayoutEffect, useRef } from "preact/hooks";
+import { outage, useHealthChecks } from "../api/health";
+import { useLoad, useWatch } from "../api/hooks";
+import { namespaces } from "../api/resources";
+import { logOut, userName } from "../api/session";
+import { Age, Notice, Page, Select } from "../components/basics";
+import { route, selectedNamespace } from "../router";
+import { useStore } from "../store";
+import { Costs } from "./costs";
+import { Events } from "./events";
+import { Network } from "./network";
+import { Nodes } from "./nodes";
+import { Overview } from "./overview";
+import { Pods } from "./pods";
+import { ResourcePage, Resources } from "./resources";
+import { Volumes } from "./volumes";
+import { Workloads } from "./workloads";
+
+const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: string }>][] = [
+  ["", "Overview", Overview],
+  ["nodes", "Nodes", Nodes],
+  ["workloads", "Workloads", Workloads],
+  ["pods", "Pods", Pods],
+  ["network", "Network", Network],
+  ["volumes", "Volumes", Volumes],
+  ["events", "Events", Events],
+  ["costs", "Costs", Costs],
+  ["resources", "Resources", Resources],
+];
+
+function NamespacePicker(): VNode {
+  const selected = useStore(selectedNamespace);
+  const list = useWatch(namespaces);
+  if (list.error?.code === 403)
+    return (
+      <label>
+        Namespace
+        <input
+          defaultValue={selected}
+          placeholder="All namespaces"
+          pattern="[a-z0-9\-]*"
+          title="Lower-case letters, digits and hyphens"
+          autocapitalize="off"
+          onChange={({ currentTarget: input }) =>
+            input.reportValidity() && selectedNamespace.set(input.value)
+          }
+        />
+      </label>
+    );
+  const names = [...new Set([selected, ...list.items.map(({ metadata }) => metadata.name)])]
+    .filter(Boolean)
+    .sort();
+  return (
+    <Select
+      label="Namespace"
+      value={selected}
+      options={[["", "All namespaces"], ...names]}
+      onChange={(name) => selectedNamespace.set(name)}
+    />
+  );
+}
+
+function OutageBanner(): VNode | null {
+  useHealthChecks();
+  const current = useStore(outage);
+  if (!current) return null;
+  return (
+    <div class="banner">
+      <Notice severity="error">
+        <strong>{current.title}</strong>{" "}
+        <span aria-live="off">
+          (seen for <Age time={current.since} />)
+        </span>
+        . What this page shows may be out of date.
+        <p>{current.detail}</p>
+      </Notice>
+    </div>
+  );
+}
+
+function Content({ segments }: { segments: string[] }): VNode {
+  const namespace = useStore(selectedNamespace);
+  const [error] = useErrorBoundary(reportError);
+  if (error)
+    return (
+      <Page title="This page failed">
+        <Notice severity="error">{String(error)}</Notice>
+      </Page>
+    );
+  if (segments[0] === "object") return <ResourcePage segments={segments.slice(1)} namespace={namespace} />;
+  const View = PAGES.find(([path]) => path === segments[0])?.[2];
+  return View ? <View namespace={namespace} /> : <Page title="No such page" />;
+}
+
+export function Shell(): VNode {
+  const segments = useStore(route);
+  const user = useLoad("", () => userName());
+  const main = useRef<HTMLElement>(null);
+  const page = segments.slice(0, 5).join("/"); // without an object's tab
+  const shown = useRef(page);
+  useLayoutEffect(() => {
+    if (shown.current === page) return;
+    shown.current = page;
+    main.current?.focus();
+    scrollTo(0, 0);
+  }, [page]);
+  return (
+    <div class="shell">
+      <button type="button" class="skip" onClick={() => main.current?.focus()}>
+        Skip to content
+      </button>
+      <span class="brand">
+        <img src="icon.svg" alt="" /> Keelson
+      </span>
+      <nav aria-label="Pages" class="pages">
+        {PAGES.map(([path, title]) => (
+          <a key={path} href={`#/${path}`} aria-current={path === segments[0] ? "page" : undefined}>
+            {title}
+          </a>
+        ))}
+      </nav>
+      <div class="scope">
+        <NamespacePicker />
+      </div>
+      <div class="user">
+        <span title={user.data}>{user.data}</span>
+        <button type="button" onClick={logOut}>
+          Log out
+        </button>
+      </div>
+      <main ref={main} tabIndex={-1}>
+        <OutageBanner />
+        <Content key={page} segments={segments} />
+      </main>
+    </div>
+  );
+}

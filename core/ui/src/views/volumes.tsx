@@ -1,0 +1,102 @@
+// PersistentVolumeClaims with their use.
+import type { VNode } from "preact";
+import { usePoll, useWatch } from "../api/hooks";
+import { keyOf } from "../api/informer";
+import type { Usage } from "../api/machine-types";
+import * as api from "../api/resources";
+import type { Claim, Pod } from "../api/types";
+import { Meter, ObjectLink, Page, type Source } from "../components/basics";
+import { ObjectTable, stateColumn } from "../components/table";
+import { formatBytes, parseQuantity } from "../model/format";
+import { isFinished, type State } from "../model/state";
+import { referenceTo } from "../router";
+import { claimsOf } from "./pods";
+
+function claimState({ metadata, status }: Claim): State {
+  const label = metadata.deletionTimestamp ? "Terminating" : (status?.phase ?? "Pending");
+  return { label, severity: label === "Bound" ? "ok" : label === "Lost" ? "error" : "warning" };
+}
+
+function sizeOf({ spec, status }: Claim): number {
+  return parseQuantity(status?.capacity?.storage ?? spec.resources?.requests?.storage);
+}
+
+function userLinks([first, ...others]: Pod[]): VNode | undefined {
+  return (
+    first && (
+      <span>
+        <ObjectLink to={referenceTo(first)} />
+        {others.length > 0 && ` and ${others.length} more`}
+      </span>
+    )
+  );
+}
+
+function ClaimTable({
+  namespace,
+  claims,
+}: {
+  namespace?: string;
+  claims: Source & { items: Claim[] };
+}): VNode {
+  const pods = useWatch(api.pods, { namespace });
+  const usages = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
+  const measured = new Map(
+    usages.data?.items.flatMap(({ metadata, volumes = [] }) =>
+      volumes.map((one) => [`${metadata.name}/${one.name}`, one]),
+    ),
+  );
+  const mounts = pods.items
+    .filter((pod) => !isFinished(pod))
+    .flatMap((pod) => claimsOf(pod).map((name) => ({ pod, name })));
+  const mountsByClaim = Map.groupBy(mounts, ({ pod, name }) => `${pod.metadata.namespace}/${name}`);
+  const usersOf = (claim: Claim): Pod[] => (mountsByClaim.get(keyOf(claim)) ?? []).map(({ pod }) => pod);
+  const meter = (claim: Claim): VNode => {
+    const { usedBytes, capacityBytes = 0 } = measured.get(keyOf(claim)) ?? {};
+    // A directory on a larger file system, as with a local volume or NFS, reports that of the whole.
+    return (
+      <span>
+        <Meter used={usedBytes} capacity={capacityBytes} />
+        {capacityBytes > 1.1 * sizeOf(claim) && <small class="muted">whole file system</small>}
+      </span>
+    );
+  };
+  return (
+    <ObjectTable
+      noun="PersistentVolumeClaims"
+      rows={claims.items}
+      sources={claims.error ? [claims] : [claims, pods, usages]}
+      showNamespace={!namespace}
+      columns={[
+        stateColumn(claimState),
+        { title: "Size", value: sizeOf, render: (claim) => formatBytes(sizeOf(claim)) },
+        { title: "Used", value: (claim) => measured.get(keyOf(claim))?.usedBytes ?? -1, render: meter },
+        { title: "Class", value: ({ spec }) => spec.storageClassName },
+        {
+          title: "Pods",
+          style: "text",
+          value: (claim) =>
+            usersOf(claim)
+              .map(({ metadata }) => metadata.name)
+              .join(" "),
+          render: (claim) => userLinks(usersOf(claim)),
+        },
+      ]}
+    />
+  );
+}
+
+export function Volumes({ namespace }: { namespace: string }): VNode {
+  return (
+    <Page
+      title="Volumes"
+      actions={<ObjectLink to={{ kind: "PersistentVolume", name: "" }}>PersistentVolumes</ObjectLink>}
+    >
+      <ClaimTable namespace={namespace} claims={useWatch(api.claims, { namespace })} />
+    </Page>
+  );
+}
+
+export function ClaimSummary({ object }: { object: Claim }): VNode {
+  return <ClaimTable namespace={object.metadata.namespace} claims={{ items: [object], loading: false }} />;
+}

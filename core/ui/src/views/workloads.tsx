@@ -1,0 +1,103 @@
+// The list of workloads, and one workload's rollout.
+import type { VNode } from "preact";
+import { useWatch } from "../api/hooks";
+import type { Snapshot } from "../api/informer";
+import * as api from "../api/resources";
+import type { Workload } from "../api/types";
+import { Age, chips, Facts, Page, Section, type Source, StateText } from "../components/basics";
+import { ObjectTable, stateColumn } from "../components/table";
+import { formatSelector } from "../model/format";
+import { controllerOf, replicaCounts, workloadState } from "../model/state";
+import { PodTable } from "./pods";
+
+export function useWorkloads(namespace: string): Snapshot<Workload>[] {
+  return [
+    useWatch(api.deployments, { namespace }),
+    useWatch(api.statefulSets, { namespace }),
+    useWatch(api.daemonSets, { namespace }),
+    useWatch(api.jobs, { namespace }),
+  ];
+}
+
+function imagesOf({ spec }: Workload): string[] {
+  return ((spec.jobTemplate?.spec ?? spec).template?.spec.containers ?? []).map(({ image = "" }) => image);
+}
+
+function WorkloadTable(props: {
+  noun: string;
+  rows: Workload[];
+  sources: Source[];
+  showNamespace?: boolean;
+}): VNode {
+  return (
+    <ObjectTable
+      {...props}
+      columns={[
+        { title: "Kind", value: ({ kind }) => kind },
+        stateColumn(workloadState),
+        {
+          title: "Pods",
+          value: (row) =>
+            row.kind === "CronJob" ? undefined : `${replicaCounts(row).ready}/${replicaCounts(row).desired}`,
+        },
+        { title: "Images", style: "text", value: (row) => imagesOf(row).join(", ") },
+      ]}
+    />
+  );
+}
+
+export function Workloads({ namespace }: { namespace: string }): VNode {
+  const lists = [...useWorkloads(namespace), useWatch(api.cronJobs, { namespace })];
+  const rows = lists.flatMap(({ items }) => items).filter((one) => controllerOf(one)?.kind !== "CronJob");
+  return (
+    <Page title="Workloads">
+      <WorkloadTable noun="workloads" rows={rows} sources={lists} showNamespace={!namespace} />
+    </Page>
+  );
+}
+
+export function CronJobSummary({ object: cronJob }: { object: Workload }): VNode {
+  const { metadata, spec, status } = cronJob;
+  const jobs = useWatch(api.jobs, { namespace: metadata.namespace });
+  return (
+    <>
+      <Facts
+        facts={{
+          Status: <StateText {...workloadState(cronJob)} />,
+          Schedule: <code>{spec.schedule}</code>,
+          "Last run": status?.lastScheduleTime && <Age time={status.lastScheduleTime} suffix=" ago" />,
+          Images: chips(imagesOf(cronJob)),
+        }}
+      />
+      <Section title="Jobs">
+        <WorkloadTable
+          noun="Jobs"
+          rows={jobs.items.filter((job) => controllerOf(job)?.uid === metadata.uid)}
+          sources={[jobs]}
+        />
+      </Section>
+    </>
+  );
+}
+
+export function WorkloadSummary({ object: workload }: { object: Workload }): VNode {
+  const { kind, metadata, spec } = workload;
+  const { ready, updated, desired } = replicaCounts(workload);
+  return (
+    <>
+      <Facts
+        facts={{
+          Status: <StateText {...workloadState(workload)} />,
+          Pods: `${ready} of ${desired} ${kind === "Job" ? "succeeded" : `ready, ${updated} up to date`}`,
+          Revision: metadata.annotations?.["deployment.kubernetes.io/revision"],
+          Images: chips(imagesOf(workload)),
+        }}
+      />
+      <Section title="Pods">
+        <PodTable
+          selection={{ namespace: metadata.namespace, labelSelector: formatSelector(spec.selector ?? {}) }}
+        />
+      </Section>
+    </>
+  );
+}
