@@ -31,7 +31,7 @@ struct config {
     char bgp_peers[CONFIG_BGP_PEERS];   /* likewise */
     char outbound[CONFIG_OUTBOUND];     /* likewise */
     uint64_t fronts;                    /* 0: by the number of CPUs */
-    bool web_console;
+    bool web_console;                   /* api.web_console */
     struct net_addr etcd_listen;        /* family 0: none */
     char datastore[CONFIG_DATASTORE];   /* store.etcd as compact JSON, or "" */
     uint64_t quota_bytes;               /* 0: by this machine's memory */

@@ -146,6 +146,16 @@ class FirstLight:
     def boot(self):
         self.node.up()
 
+    def web_console(self):
+        url = f"https://127.0.0.1:{self.node.api_port('node1')}/ui/"
+        said = self.node.tool("up")
+        assert url in said, said
+        command = re.findall(r"login link with: +(.*)", said)[0]
+        link = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=60)
+        assert link.stdout.startswith(url + "#code="), link
+        assert "main.js" in self.k("get", "--raw", "/ui/")
+        cluster.retry(lambda: self.expect(url in self.node.console(), "the screen names the web console"), 60)
+
     def nothing_is_wrong_with_the_node(self):
         out = self.k("get", "nodes")
         assert re.search(r"\bReady\b", out), out
@@ -360,6 +370,7 @@ def main():
         for name, fn in (
             ("the node boots and becomes Ready", t.boot),
             ("the cluster has what clients take for granted", t.nothing_is_wrong_with_the_node),
+            ("the screen and qemu/cluster name the web console, and the login command works", t.web_console),
             ("a Secret is created", t.a_secret),
             ("a Deployment with probes, limits and a ConfigMap rolls out", t.apply),
             ("a NodePort is reached from outside", t.curl_from_outside),

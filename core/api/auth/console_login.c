@@ -11,7 +11,6 @@
 #include "api/auth/console_record.h"
 #include "api/auth/revocations.h"
 #include "api/auth/tokens.h"
-#include "api/machine/quorum.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -221,7 +220,9 @@ static void respond(struct api_request *r, const struct store_result *result)
 {
     const struct json *response = r->console_login->response;
     if (result->rc == -E_UNAVAILABLE)
-        quorum_fail(r);
+        fail_status(r, 503, "ServiceUnavailable", NULL,
+                    "login links and logout need quorum, and the datastore has no leader: see "
+                    "`keelson health`");
     else if (result->rc < 0)
         fail_store(r, result->rc);
     else if (response)

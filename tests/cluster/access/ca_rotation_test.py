@@ -192,6 +192,15 @@ def keelson(h: hosts.Hosts, *words: str) -> str:
     return r.stdout
 
 
+def with_token(h: hosts.Hosts, token: str, *words: str) -> str:
+    return kubectl(h, "--kubeconfig", os.devnull, "--insecure-skip-tls-verify", "--token", token, *words, check=False)
+
+
+def console_session(h: hosts.Hosts) -> str:
+    code = keelson(h, "ui").strip().partition("#code=")[2]
+    return str(json.loads(with_token(h, code, "create", "--raw", "/console/session", "-f", os.devnull))["token"])
+
+
 def revoked_users_are_no_dependents(h: hosts.Hosts, revoke_first_key: list[str]) -> None:
     def users() -> list[str]:
         kubectl(h, "annotate", "keyrotation/new-ca", "--overwrite", f"checked={time.time()}")  # else it takes a minute
@@ -209,10 +218,12 @@ def rotation(h: hosts.Hosts) -> None:
     for user in ("ann", "ben"):
         keelson(h, "access", "issue", user, "--admin")
     revoke_first_key = keelson(h, "access", "renew", "--kubeconfig", "ann.kubeconfig").splitlines()[-1].split()[1:]
+    session = console_session(h)
     with Clients(h, FIRST[0]):
         guide(h, "Rotate the CA")
     revoked_users_are_no_dependents(h, revoke_first_key)
     published(h, 2)
+    expect("APIVersions" in with_token(h, session, "get", "--raw", "/api"), "a web console session has ended")
     first_admin_gets(h, 200)
     worker_serves(h)
     expect("keelson 1-" in openssl(h, "x509", "-noout", "-issuer", "-in", data(h, WORKER, "node/client.pem")), "the issuer")
@@ -245,6 +256,7 @@ def off_meanwhile(h: hosts.Hosts) -> None:
 
 
 def revocation(h: hosts.Hosts) -> None:
+    session = console_session(h)
     opened = witness.Connection(h.host("node2").api, FIRST[0], 30)
     expect(opened.ask("GET", "/api/v1/nodes")[0] == 200, "before the revocation")
     with Clients(h, witness.tls(h)).add_writers(h, witness.tls(h)):
@@ -253,6 +265,7 @@ def revocation(h: hosts.Hosts) -> None:
         replaced_at = time.time() + 6  # the links between members
         until(time.time, lambda now: now > replaced_at)
     cluster.retry(lambda: first_admin_gets(h, 401), 60)  # the rescue port looks at its files now and then
+    expect("session has ended" in with_token(h, session, "get", "--raw", "/api"), "a web console session goes on")
     try:
         got = opened.ask("GET", "/api/v1/nodes")[0]
     except (OSError, http.client.HTTPException):

@@ -76,11 +76,14 @@ def no_more(h: hosts.Hosts) -> None:
 
 
 def ends(h: hosts.Hosts) -> None:
-    for end in (lambda: same(request(h, token, SESSION, "DELETE", "node1").status, 200), lambda: keelson(h, "access", "revoke", "bob", "--yes")):
+    for logout in (True, False):
         token = login(h, "bob")
         watch = request(h, token, MAPS + "?watch=1")
         same(watch.status, 200)
-        end()
+        if logout:
+            same(request(h, token, SESSION, "DELETE", "node1").status, 200)
+        else:
+            keelson(h, "access", "revoke", "bob", "--yes")
         same(request(h, token, MAPS).status, 401)
         watch.read()
 
