@@ -36,6 +36,7 @@ const struct cli_command cli_commands[] = {
      "  --timeout DURATION        how long to wait (default 10m; 0: no limit)"},
     {"ui", "", ui_main, "[FLAG...]",
      "Prints a single-use link that logs you in to the web console.\n"
+     "  --namespace NAME          the namespace to show (default: the context's); also -n\n"
      "  --export-ca FILE          also write the cluster's CA, for the browser to trust"},
     {"token", "create", token_create_main, "[TOKEN] [FLAG...]",
      "Creates a bootstrap token, random unless given, and prints a keelson.yaml that joins.\n"

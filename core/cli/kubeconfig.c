@@ -151,6 +151,7 @@ int kubeconfig_select(struct arena *a, const struct json *merged,
         (rc = take_user(user, flags, &c, paths, err)) < 0 ||
         (rc = take_server(a, server, &c, err)) < 0)
         return c.context[0] ? err_wrap(err, rc, "context %s", c.context) : rc;
+    c.ns = json_path_cstr(context, "namespace");
     c.cluster = origin_of(cluster);
     c.user = origin_of(user);
     memcpy(ret_pem_paths, paths, sizeof paths);

@@ -29,6 +29,7 @@ struct kubeconfig_origin { /* of an entry of `clusters` or `users` */
 
 struct kubeconfig {      /* in the arena; a string that is not set is "" */
     const char *context; /* its name */
+    const char *ns;      /* its namespace */
     struct kubeconfig_origin cluster, user;
     const char *server; /* a URL without a final slash */
     const char *tls_server_name, *proxy_url;

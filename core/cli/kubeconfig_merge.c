@@ -44,7 +44,8 @@ static const struct field_rule exec_fields[] = {{"command", COMMAND},
                                                 {"provideClusterInfo", BOOLEAN},
                                                 {0}};
 static const struct field_rule variable_fields[] = {{"name", TEXT}, {"value", TEXT}, {0}};
-static const struct field_rule context_fields[] = {{"cluster", TEXT}, {"user", TEXT}, {0}};
+static const struct field_rule context_fields[] = {
+    {"cluster", TEXT}, {"user", TEXT}, {"namespace", TEXT}, {0}};
 static const struct field_rule entry_fields[] = {{"name", TEXT}, {0}};
 static const struct field_rule file_fields[] = {{"kind", TEXT}, {"current-context", TEXT}, {0}};
 

@@ -26,10 +26,13 @@ static int export_ca(struct session *s, const char *path, struct err *err)
     return 0;
 }
 
-static int print_link(struct session *s, struct err *err)
+static int print_link(struct session *s, const char *ns, struct err *err)
 {
     const struct session_request request = {.method = "POST", .path = CONSOLE_CODE_PATH};
     struct json *response;
+    const char *suffix = str_of(ns).n ? session_path(s, "&namespace=", ns, "") : "";
+    if (!suffix)
+        return err_set(err, E_NOMEM, "out of memory");
     const int rc = session_request(s, &request, &response, err);
     if (rc == -E_NOT_FOUND)
         return err_set(err, E_NOT_FOUND, "%s has no web console: upgrade the cluster",
@@ -40,14 +43,16 @@ static int print_link(struct session *s, struct err *err)
         return err_set(err, E_INVALID, "the response of %s has no login code", s->config.server);
     terminal_line(stderr, "This link logs in as %s. It works once, within %d minutes.",
                   json_path_cstr(response, "user"), CONSOLE_CODE_MINUTES);
-    terminal_line(stdout, "%s/ui/#code=%s", s->config.server, json_path_cstr(response, "code"));
+    terminal_line(stdout, "%s/ui/#code=%s%s", s->config.server, json_path_cstr(response, "code"),
+                  suffix);
     return 0;
 }
 
 int ui_main(int argc, char **argv)
 {
-    const char *ca_path = NULL;
-    const struct args_option options[] = {{"--export-ca", &ca_path}, {0}};
+    const char *ca_path = NULL, *ns = NULL;
+    const struct args_option options[] = {
+        {"--export-ca", &ca_path}, {"--namespace", &ns}, {"-n", &ns}, {0}};
     struct session s;
     struct err err = {0};
     if (!session_parse(&s, argc, argv, &(struct args){.options = options}))
@@ -56,7 +61,7 @@ int ui_main(int argc, char **argv)
     if (rc == 0 && ca_path)
         rc = export_ca(&s, ca_path, &err);
     if (rc == 0)
-        rc = print_link(&s, &err);
+        rc = print_link(&s, ns ? ns : s.config.ns, &err);
     if (rc == 0 && !ca_path)
         terminal_line(stderr, "If the browser warns about the certificate, import the cluster's "
                               "CA: keelson ui --export-ca ca.crt");

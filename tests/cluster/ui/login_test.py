@@ -34,7 +34,7 @@ def request(h: hosts.Hosts, token: str, path: str, method: str = "GET", node: st
 
 
 def code(h: hosts.Hosts, user: str = "") -> str:
-    return keelson(h, "ui", user=user).strip().partition("#code=")[2]
+    return keelson(h, "ui", user=user).strip().partition("#code=")[2].partition("&")[0]
 
 
 def login(h: hosts.Hosts, user: str = "") -> str:
@@ -48,6 +48,9 @@ def start(h: hosts.Hosts) -> None:
     expect(link.startswith(f"https://{h.host('node1').api}/ui/#code=") and link.count("\n") == 1, link)
     keelson(h, "access", "issue", "bob", "--group", "readers")
     kubectl(h, "create", "rolebinding", "readers", "--clusterrole=view", "--group=readers")
+    kubectl(h, "--kubeconfig", h.dir + "/bob.kubeconfig", "config", "set-context", "--current", "--namespace=shop")
+    same(keelson(h, "ui", user="bob").partition("&")[2], "namespace=shop\n")
+    same(keelson(h, "ui", "-n", "a", user="bob").partition("&")[2], "namespace=a\n")
 
 
 def single_use(h: hosts.Hosts) -> None:
