@@ -56,6 +56,7 @@ RUN_BY = {
     "docs/operate/migrate.md#Migrate a running node": "tests/boot/migrate_long.py",
     "docs/operate/monitoring.md": GUIDES,
     "docs/operate/upgrade.md": "tests/boot/upgrade_guide.py",
+    "docs/operate/web-console.md": "tests/cluster/ui/console_test.py",
     "docs/operate/releases.md": "tests/boot/slots.py",
     "docs/operate/releases.md#Reproduce a release": "tests/boot/release_long.py",
     "docs/operate/rescue.md": RESCUE,

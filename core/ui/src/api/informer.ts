@@ -79,13 +79,18 @@ export class Informer extends Store<Snapshot<KubeObject>> {
     while (!this.stopper.signal.aborted) {
       let watching = false;
       try {
-        if (!watchable || !this.resourceVersion || this.selection.name) await this.list();
+        if (!watchable || !this.resourceVersion || this.selection.name) {
+          await this.list();
+          this.publish({ loading: false, error: undefined });
+        }
         watching = watchable;
         if (watchable) await this.watch();
         failures = 0;
         await sleep(watchable ? PUBLISH_MS : POLL_MS);
       } catch (thrown) {
         const error = toApiError(thrown);
+        // Without quorum, a server still has its last state. The error stays, as that may be out of date.
+        if (error.code === 503 && this.state.loading) await this.list("0").catch(() => undefined);
         // After a restore from a backup, the version may never come again.
         this.resourceVersion = "";
         if (watching && (error.code === 403 || error.code === 405)) {
@@ -116,14 +121,17 @@ export class Informer extends Store<Snapshot<KubeObject>> {
   }
 
   /** The first list shows page by page. A later one replaces the items when it is complete. */
-  private async list(): Promise<void> {
+  private async list(resourceVersion?: "0"): Promise<void> {
     const { name, labelSelector, fieldSelector, table } = this.selection;
     const objects = new Map<string, KubeObject>();
     if (this.state.loading) this.objects = objects;
     let next: string | undefined;
     do {
       const body = await requestJson<Body>(pathOf(this.resource, this.selection), {
-        query: name ? {} : { labelSelector, fieldSelector, limit: PAGE_SIZE, continue: next },
+        query:
+          name || resourceVersion
+            ? { labelSelector, fieldSelector, resourceVersion }
+            : { labelSelector, fieldSelector, limit: PAGE_SIZE, continue: next },
         accept: table ? TABLE : undefined,
         signal: this.stopper.signal,
       });
@@ -134,7 +142,6 @@ export class Informer extends Store<Snapshot<KubeObject>> {
       if (this.state.loading) this.publishSoon();
     } while (next);
     this.objects = objects;
-    this.publish({ loading: false, error: undefined });
   }
 
   private async watch(): Promise<void> {

@@ -72,7 +72,7 @@ export type Metric = "cpuMillicores" | "memoryBytes" | "diskBytes";
 export interface Usage extends KubeObject {
   timestamp?: string;
   current?: Partial<Record<Metric | "diskCapacityBytes", number>>;
-  volumes?: { name: string; usedBytes?: number; capacityBytes?: number }[];
+  volumes?: { name: string; usedBytes?: number; capacityBytes?: number; directoryBytes?: number }[];
   /** A value of -1 was not measured. */
   history?: { start: string; stepSeconds: number } & Partial<Record<Metric, number[]>>;
 }

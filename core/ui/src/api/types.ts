@@ -100,6 +100,7 @@ interface WorkloadStatus {
   desiredNumberScheduled: number;
   updatedNumberScheduled: number;
   numberReady: number;
+  ready: number;
   succeeded: number;
   lastScheduleTime: string;
 }

@@ -1,21 +1,33 @@
 // An object as the editor holds it. Maps and bigints keep every key and every 64-bit integer intact.
-import { parse, stringify, type Tags } from "yaml";
+import { parse, type ScalarTag, type SchemaOptions, stringify } from "yaml";
 
 export type Value = null | boolean | number | bigint | string | Value[] | Mapping;
 export type Mapping = Map<string, Value>;
 
-/** kubectl reads YAML 1.1, but leaves dates and times such as 12:30 as strings. */
-function kubectlTags(tags: Tags): Tags {
-  return tags.filter(
-    (tag) => typeof tag === "string" || (tag.format !== "TIME" && !tag.tag.endsWith(":timestamp")),
-  );
+function plainScalar(type: string, test: RegExp, resolve: (text: string) => Value): ScalarTag {
+  return { tag: `tag:yaml.org,2002:${type}`, default: true, test, resolve };
 }
+
+function integer(text: string): bigint {
+  const digits = text.replace(/[-+_]/g, "").replace(/^0(?=[0-7]+$)/, "0o");
+  return text.startsWith("-") ? -BigInt(digits) : BigInt(digits);
+}
+
+/** kubectl reads the booleans, integers and merge keys of YAML 1.1, but not its dates and times. */
+const KUBECTL_SCHEMA: SchemaOptions = {
+  merge: true,
+  customTags: (core) => [
+    plainScalar("bool", /^([Yy](es)?|YES|[Oo]n|ON)$/, () => true),
+    plainScalar("bool", /^([Nn]o?|NO|[Oo]ff|OFF)$/, () => false),
+    plainScalar("int", /^[-+]?(\d[\d_]*|0b[01][01_]*|0x[\da-f][\da-f_]*)$/i, integer),
+    ...core,
+  ],
+};
 
 /** Reads YAML or JSON. The message of a syntax error has its position. */
 export function parseDocument(text: string): Mapping {
   const value: unknown = parse(text, {
-    version: "1.1",
-    customTags: kubectlTags,
+    ...KUBECTL_SCHEMA,
     intAsBigInt: true,
     mapAsMap: true,
   });
@@ -42,8 +54,8 @@ export function parseObject(json: string): Mapping {
 
 export function toYaml(value: Value): string {
   return stringify(value, {
-    version: "1.1",
-    compat: "core",
+    ...KUBECTL_SCHEMA,
+    compat: "yaml-1.1",
     lineWidth: 0,
     indentSeq: false,
     blockQuote: "literal",

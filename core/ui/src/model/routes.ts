@@ -21,13 +21,20 @@ export interface Route {
   pods?: Hop;
 }
 
+/** Keelson's own processes serve these, without pods. */
+const BUILT_IN = ["kube-system/kube-dns", "keelson-ingress/ingress"];
+
 function addressesOf({ status }: Ingress | Service): string {
-  return (status?.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip ?? hostname).join(", ");
+  const [first, ...others] = status?.loadBalancer?.ingress ?? [];
+  return join(" ", first?.ip ?? first?.hostname, others.length && `and ${others.length} more`);
 }
 
-function podsHop({ spec }: Service, port: ServicePort | undefined, slices: EndpointSlice[]): Hop {
+function podsHop(service: Service, port: ServicePort | undefined, slices: EndpointSlice[]): Hop {
+  const { spec } = service;
   if (spec.externalName) return { title: spec.externalName, detail: "External name" };
   if (!slices.some(({ endpoints }) => endpoints?.length)) {
+    if (!spec.selector && BUILT_IN.includes(keyOf(service)))
+      return { title: "Built in", detail: "Served by the nodes" };
     const selector = labelPairs(spec.selector).join(", ");
     return {
       title: "No pods",

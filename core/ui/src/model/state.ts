@@ -148,7 +148,10 @@ function jobState(job: Workload): State {
   if (failed?.status === "True") return fromCondition("Failed", "error", failed);
   if (condition(job, "Complete")?.status === "True") return { label: "Complete", severity: "neutral" };
   if (job.spec.suspend) return { label: "Suspended", severity: "neutral" };
-  return { label: job.kind === "Job" ? "Running" : "Scheduled", severity: "ok" };
+  if (job.kind === "CronJob") return { label: "Scheduled", severity: "ok" };
+  return job.status?.ready
+    ? { label: "Running", severity: "ok" }
+    : { label: "Waiting", severity: "warning", detail: "No pod is ready." };
 }
 
 export function workloadState(workload: Workload): State {

@@ -81,7 +81,7 @@ export function Nodes(): VNode {
             used: usage(node)?.current?.diskBytes,
             capacity: usage(node)?.current?.diskCapacityBytes,
           })),
-          { title: "Version", style: "text", value: (node) => machine(node)?.status?.version },
+          { title: "Version", value: (node) => machine(node)?.status?.version?.replace(/(-dev)\..*/, "$1") },
         ]}
       />
       <UpgradeProgress />

@@ -52,8 +52,9 @@ function ClaimTable({
   const mountsByClaim = Map.groupBy(mounts, ({ pod, name }) => `${pod.metadata.namespace}/${name}`);
   const usersOf = (claim: Claim): Pod[] => (mountsByClaim.get(keyOf(claim)) ?? []).map(({ pod }) => pod);
   const meter = (claim: Claim): VNode => {
-    const { usedBytes, capacityBytes = 0 } = measured.get(keyOf(claim)) ?? {};
-    // A directory on a larger file system, as with a local volume or NFS, reports that of the whole.
+    const { usedBytes, capacityBytes = 0, directoryBytes } = measured.get(keyOf(claim)) ?? {};
+    if (directoryBytes !== undefined) return <Meter used={directoryBytes} capacity={sizeOf(claim)} />;
+    // A directory on a larger file system, as with NFS, reports that of the whole.
     return (
       <span>
         <Meter used={usedBytes} capacity={capacityBytes} />
@@ -70,7 +71,12 @@ function ClaimTable({
       columns={[
         stateColumn(claimState),
         { title: "Size", value: sizeOf, render: (claim) => formatBytes(sizeOf(claim)) },
-        { title: "Used", value: (claim) => measured.get(keyOf(claim))?.usedBytes ?? -1, render: meter },
+        {
+          title: "Used",
+          value: (claim) =>
+            measured.get(keyOf(claim))?.directoryBytes ?? measured.get(keyOf(claim))?.usedBytes ?? -1,
+          render: meter,
+        },
         { title: "Class", value: ({ spec }) => spec.storageClassName },
         {
           title: "Pods",

@@ -1,0 +1,90 @@
+"""Logging in and out, RBAC, and text that must stay text."""
+
+from selenium.webdriver import Keys
+
+from control import expect
+from page import Page, until
+from pods import same
+from shop import DATABASE, GUIDE, WEB, Shop
+
+MARKUP = "<img src=x onerror=alert(1)><b>bold"
+
+
+def a_link_logs_in_once_and_logout_ends_the_session(shop: Shop, page: Page) -> None:
+    link = shop.log_in()
+    page.shows(shop.k("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"), at=".user")
+    same(page.run("return [location.hash, document.cookie, localStorage.length]"), ["#/", "", 0])
+    page.driver.refresh()
+    page.shows("Overview", at="h1")
+    token = page.run("return sessionStorage['keelson.token']")
+    status = "return fetch('/api', {headers: {Authorization: 'Bearer ' + arguments[0]}}).then(r => r.status)"
+    same(page.run(status, token), 200)
+    page.click("Log out")
+    until(lambda: same(page.run(status, token), 401))
+    page.driver.get(link)
+    page.shows("already used")
+    page.fill("Or paste a token", "wrong")
+    page.click("Log in")
+    page.shows("does not accept this token")
+    shop.log_in()
+
+
+def a_viewer_of_one_namespace_sees_it_and_may_not_act(shop: Shop, page: Page) -> None:
+    page.click("Log out")
+    page.fill("Or paste a token", shop.shell.run(GUIDE, "Give someone access").split()[-1])
+    page.click("Log in")
+    page.shows("Pod shop/report-", at="[aria-label=problems]")
+    page.shows("Not checked, because you may not list them: nodes")
+    page.shows("Memory", at=".chart")
+    for path, text in (("workloads", "checkout"), ("network", "shop.example/home"), ("volumes", "data-db-0"), (DATABASE + "/logs", "listening")):
+        page.go(path)
+        page.shows(text, at="main")
+        page.settle()
+        same(page.texts(".notice"), [])
+    page.click("Terminal")
+    page.click("Connect")
+    page.shows("forbidden", "pods/exec", at="output")
+    page.go(WEB)
+    page.click("Scale")
+    page.fill("Replicas", "7")
+    page.click("Scale")
+    page.shows("forbidden", "deployments/scale", at="dialog [role=alert]")
+    same(shop.get("deployment/web")["spec"]["replicas"], 2)
+    page.go("")
+    page.fill("Namespace", "kube-system")
+    page.press(Keys.ENTER)
+    page.shows("You may not list pods here")
+    expect("No problems" not in page.shows(), "what was not checked is reported as healthy")
+    shop.k("delete", "serviceaccount", "viewer")
+    page.shows("expired or was revoked")
+    shop.log_in()
+    shop.shell.run(GUIDE, "Log in", 1)
+    shop.shell.check_all_run("tests/cluster/ui/console_test.py")
+
+
+def names_annotations_events_and_logs_stay_text(shop: Shop, page: Page) -> None:
+    def is_text(*parts: str, at: str) -> None:
+        page.shows(MARKUP, *parts, at=at)
+        same(page.texts("main img, main b"), [])
+
+    name = MARKUP + ",#?"
+    shop.create("rbac.authorization.k8s.io/v1", "Role", name, {"annotations": {"note": MARKUP}})
+    shop.create("v1", "Event", "markup", reason="Markup", message=MARKUP, involvedObject={"kind": "Role", "namespace": "shop", "name": name})
+    page.go("object/rbac.authorization.k8s.io/Role")
+    page.click(name)
+    is_text(at="h1")
+    is_text("note=", at=".chip")
+    is_text("Markup", at="tbody tr")
+    shop.k("exec", "db-0", "--", "sh", "-c", f"echo '{MARKUP}' >>/proc/1/fd/1")
+    page.go(DATABASE + "/logs")
+    is_text(at="pre")
+
+
+def a_link_cannot_name_another_api_path(_: Shop, page: Page) -> None:
+    for name in ("..", "db-0%2Fproxy", "%"):
+        page.go("object/-/Pod/shop/" + name)
+        same(page.texts("h1"), ["No such page"])
+
+
+STEPS = [a_link_logs_in_once_and_logout_ends_the_session, a_viewer_of_one_namespace_sees_it_and_may_not_act,
+         names_annotations_events_and_logs_stay_text, a_link_cannot_name_another_api_path]

@@ -1,0 +1,45 @@
+#!/usr/bin/python3
+# timeout: 1200
+"""console_test.py [WORD...]: the web console in Chromium, against a real cluster. With words, only the steps whose
+module or name has one. Needs root."""
+
+import functools
+import sys
+from pathlib import Path
+from typing import Callable
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
+import access_steps
+import editor_steps
+import hosts
+import model_steps
+import node_steps
+import view_steps
+import workload_steps
+from page import Page
+from pods import same
+from shop import Shop
+
+STEPS = [*access_steps.STEPS, *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *node_steps.STEPS]
+
+
+def start(shop: Shop) -> None:
+    shop.open()
+    shop.log_in()
+
+
+def without_errors(step: Callable[[Shop, Page], None], shop: Shop) -> None:
+    """No exception in the page, and no violation of the Content-Security-Policy, which any outside request would be."""
+    step(shop, shop.page)
+    same(shop.page.problems(), [])
+
+
+def main() -> int:
+    hosts.enter_namespace()
+    chosen = [s for s in STEPS if any(word in f"{s.__module__}.{s.__name__}" for word in sys.argv[1:] or [""])]
+    steps = [(s.__name__.replace("_", " "), functools.partial(without_errors, s)) for s in chosen]
+    return int(hosts.run(Shop(), [("the cluster starts and serves the console", start), *steps]))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

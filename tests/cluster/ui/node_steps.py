@@ -1,0 +1,114 @@
+"""Adding, draining, rebooting and upgrading nodes, and losing them."""
+
+import os
+import uuid
+from pathlib import Path
+
+from page import Page, until
+from pods import same
+from shop import MACHINE, VIRTUAL_IP, Shop
+from view_steps import PROBLEM
+
+
+def a_machine_joins_with_the_file_from_add_a_node(shop: Shop, page: Page) -> None:
+    machine = shop.host("node4")
+    page.go("nodes")
+    page.click("Add a node")
+    page.fill("Name (optional)", "node4")
+    page.click("Create token")
+    Path(machine.config).write_text(shop.downloaded("Download keelson.yaml", "keelson.yaml"))
+    page.confirm("Close")
+    os.makedirs(machine.data)
+    shop.small_disk("node4", 200)
+    Path(machine.data, "filler").write_bytes(bytes(162 << 20))
+    shop.start("node4")
+    page.row("node4", " Ready", "Worker")
+    page.go("")
+    page.shows("Disk filling up", "Node node4", "of 200 MiB used", at=PROBLEM + ":has(time)")
+
+
+def a_drain_waits_for_a_disruption_budget(shop: Shop, page: Page) -> None:
+    shop.k("create", "poddisruptionbudget", "database", "--selector=app=db", "--min-available=1")
+    uid = shop.get("pod/db-0")["metadata"]["uid"]
+    page.go("object/-/Node/-/node2")
+    page.click("Drain")
+    page.shows("Drain node2?", at="dialog[open]")
+    page.click("Drain")
+    page.shows("shop/db-0: Cannot evict", "database", at="dialog")
+    same(shop.get("pod/db-0")["metadata"]["uid"], uid)
+    shop.k("delete", "poddisruptionbudget", "database")
+    page.shows("The node is drained", at="dialog")
+    same(shop.get("pods", "--field-selector=spec.nodeName=node2")["items"], [])
+    page.confirm("Close")
+    page.click("Uncordon")
+    page.confirm("Uncordon")
+    page.row("db-0", "Running")
+
+
+def a_reboot_and_an_upgrade_show_their_progress(shop: Shop, page: Page) -> None:
+    """Linux hosts do neither, so the test plays an appliance."""
+    page.go("object/-/Node/-/node1")
+    page.click("Reboot")
+    page.shows("host", at="dialog [role=alert]")
+    boot, as_node = str(uuid.uuid4()), ("--as=system:node:edge", "--as-group=system:nodes")
+    shop.create("v1", "Node", "edge", status={"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": "True"}]})
+    shop.create(MACHINE, "NodeMachine", "edge")
+    shop.patch("nodemachine/edge", "--subresource=status", *as_node, status={"appliance": True, "bootID": boot, "version": "0.1.0"})
+    page.go("object/-/Node/-/edge")
+    page.click("Reboot")
+    page.shows("Reboot", at="dialog button[aria-disabled=false]")
+    same(shop.get("nodemachine/edge").get("spec", {}).get("power"), None)
+    page.confirm("Reboot")
+    page.shows("Reboot by", "Pending", at=".facts")
+    page.go("nodes")
+    shop.create(MACHINE, "Upgrade", "next", spec={"version": "0.2.0", "image": "keelson.example/release:0.2.0", "backup": "None"})
+
+    def shown() -> None:
+        status = shop.get("upgrade/next")["status"]
+        text = page.texts("[aria-label='Upgrade to 0.2.0']")[0]
+        same([part for part in (status["phase"], status["message"], *(f"{n['name']} {n['phase']}" for n in status["nodes"])) if part not in text], [])
+    until(shown)
+    shop.k("delete", "upgrade", "next")
+    shop.patch("node/edge", "--subresource=status", status={"conditions": [{"type": "Ready", "status": "False", "message": "the runtime is down"}]})
+    page.go("")
+    page.shows("NotReady", "Node edge", at=PROBLEM)
+
+
+def the_page_reconnects_after_a_leader_change_and_reports_lost_quorum(shop: Shop, page: Page) -> None:
+    def leader() -> str:
+        return [name for name, role in shop.member_roles().items() if role == "Leader" and shop.host(name).running][0]
+
+    def create_pending(name: str) -> None:
+        manifest = f"{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {{nodeSelector: {{a: b}}, containers: [{{name: c, image: i}}]}}}}"
+        until(lambda: shop.k("apply", "-f", "-", input="---\n" + manifest))
+        page.shows("Pending", f"Pod shop/{name}", at=PROBLEM)
+
+    shop.log_in(VIRTUAL_IP)
+    page.settle()
+    page.run("window.sameDocument = true")
+    first = until(leader)  # it has the virtual IP, and so the page's connection
+    shop.kill(first)
+    create_pending("after-failover")
+    page.shows("Disconnected", f"Member {first}", "One more failure loses quorum", at=PROBLEM)
+    page.loses("", at=".banner")
+    same(page.run("return window.sameDocument"), True)
+
+    second = until(leader)
+    survivor = next(name for name in shop.controls if name not in (first, second))
+    shop.log_in(shop.host(survivor).address)
+    page.settle()
+    shop.kill(second)
+    page.shows("No quorum", first, second, at=".banner")
+    page.driver.refresh()
+    page.shows("No quorum", at=".banner")
+    page.row("Pod shop/after-failover")
+    shop.kill(survivor)
+    page.shows("Reconnecting", at=".banner")
+    for name in shop.controls:
+        shop.start(name, wait=False)
+    page.loses("", at=".banner")
+    create_pending("after-recovery")
+
+
+STEPS = [a_machine_joins_with_the_file_from_add_a_node, a_drain_waits_for_a_disruption_budget, a_reboot_and_an_upgrade_show_their_progress,
+         the_page_reconnects_after_a_leader_change_and_reports_lost_quorum]

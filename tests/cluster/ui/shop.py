@@ -1,0 +1,79 @@
+"""Three control plane nodes behind a virtual IP that run shop.yaml, a fourth machine that is off, and a browser."""
+
+import json
+import os
+import re
+from pathlib import Path
+from typing import Any
+
+import hosts
+import pages
+from control import expect
+from page import Page, until
+
+GUIDE = "docs/operate/web-console.md"
+VIRTUAL_IP = f"{hosts.NETWORK}.100"
+MACHINE = "machine.keelson.dev/v1alpha1"
+DATABASE, WEB = "object/-/Pod/shop/db-0", "object/apps/Deployment/shop/web"
+VIEWS = {"overview": "", **{name: name for name in ("nodes", "workloads", "pods", "network", "volumes", "events", "costs", "resources")},
+         "node": "object/-/Node/-/node1", "hardware": "object/-/Node/-/node1/hardware", "node-logs": "object/-/Node/-/node1/logs",
+         "deployment": WEB, "yaml": WEB + "/yaml", "pod": DATABASE, "logs": DATABASE + "/logs", "terminal": DATABASE + "/terminal",
+         "list": "object/-/Service", "namespace": "object/-/Namespace/-/shop"}
+
+
+class Shop(hosts.Hosts):
+    page: Page
+
+    def __init__(self) -> None:
+        super().__init__(4, control=3, config=f"network: {{virtual_ip: {VIRTUAL_IP}}}\n")
+        self.shell = pages.Shell(self.dir)
+
+    def start(self, name: str, wait: bool = True) -> None:
+        if wait or name in self.controls:  # up() leaves the fourth machine off
+            super().start(name, wait)
+
+    def k(self, *words: str, **options: Any) -> str:
+        return str(self.kubectl(self.some_control(), "-n", "shop", *words, **options))
+
+    def get(self, *words: str) -> Any:
+        return json.loads(self.k("get", *words, "-o", "json"))
+
+    def create(self, api_version: str, kind: str, name: str, metadata: dict[str, Any] | None = None, **fields: Any) -> None:
+        self.k("create", "-f", "-", input=json.dumps({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, **(metadata or {})}, **fields}))
+
+    def patch(self, what: str, *words: str, **fields: Any) -> None:
+        self.k("patch", what, "--type=merge", "-p", json.dumps(fields), *words)
+
+    def member_roles(self) -> dict[str, str]:
+        return {m["metadata"]["name"]: m["status"].get("role") for m in self.get("members")["items"]}
+
+    def open(self) -> None:
+        self.up(wait=False)
+        self.page = Page()
+        self.page.emulate(1280, 800)
+        until(lambda: expect(list(self.member_roles().values()).count("Voter") == 2, "the members do not vote"))
+        until(lambda: self.k("wait", "--for=condition=Ready", "node", *self.controls, "--timeout=10s"))
+        self.shell.env["KUBECONFIG"] = self.kubeconfig("node1")
+        self.shell.script("image/demo web web.tar; keelson image load web.tar")
+        self.k("apply", "-f", str(Path(__file__).with_name("shop.yaml")))
+        until(lambda: self.k("wait", "--for=condition=Ready", "pod/db-0", "--timeout=10s"))
+
+    def log_in(self, address: str = "") -> str:
+        """As the administrator. At node1 by default, because a busy machine can move the virtual IP. Returns the link."""
+        code = re.findall(r"/ui/#code=\S+", self.shell.run(GUIDE, "Log in", 0))[0]
+        link = f"https://{address or self.host('node1').address}:{hosts.API_PORT}{code}"
+        self.page.driver.get("about:blank")
+        self.page.driver.get(link)
+        self.page.shows("Overview", at="h1")
+        return link
+
+    def downloaded(self, button: str, name: str) -> str:
+        self.page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": self.dir})
+        self.page.click(button)
+        until(lambda: expect(os.path.getsize(Path(self.dir, name)), f"{name} is empty"))
+        return Path(self.dir, name).read_text()
+
+    def down(self) -> None:
+        if hasattr(self, "page"):
+            self.page.close()
+        super().down()

@@ -1,0 +1,104 @@
+"""What each view shows about shop.yaml."""
+
+import re
+
+from control import expect
+from page import Page, until
+from pods import same
+from shop import MACHINE, VIEWS, Shop
+
+PROBLEM = "[aria-label=problems] tr"
+
+
+def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -> None:
+    page.go("")
+    page.shows("Nodes 3 of 3 ready", "Control plane 3 of 3 connected", at=".tiles")
+    pending = page.shows("Pending", "Pod shop/report-", "Insufficient memory", at=PROBLEM)
+    expect(re.search(r" \d+[sm]$", pending), pending)
+    page.shows("CrashLoopBackOff", "exited with code 3", at=PROBLEM)
+    page.shows("No backup", at=PROBLEM)
+    shop.create(MACHINE, "Backup", "first", spec={"plain": True})
+    page.loses("No backup", at=PROBLEM)
+    page.click("Pod shop/checkout-*")
+    page.click("Logs")
+    page.choose("Run", "Previous")
+    page.shows("cannot reach the payment service", at="pre")
+
+
+def the_broken_link_of_each_route_is_marked(shop: Shop, page: Page) -> None:
+    page.go("network")
+    for column, route, cause in (("Service", "shop.example/api", "no TCP port 9000"), ("Service", "shop.example/cart", "does not exist"),
+                                 ("Pods", "shop.example/pay", "No pod is ready"), ("Pods", "search:80", "labels app=serach"),
+                                 ("Pods", "web:81", "port named admin")):
+        page.shows(route, cause, at=f"tr:has([data-title={column}] .broken)")
+    page.shows("shop.example/home", "web:80", "2 of 2 ready", at="tr:not(:has(.broken))")
+    page.shows("kube-dns", "Built in", at="tr:not(:has(.broken))")
+    shop.patch("service/search", spec={"selector": {"app": "db"}})
+    page.shows("search:80", "db-0", at="tr:not(:has(.broken))")
+
+
+def a_long_list_is_paged_filtered_sorted_and_live(shop: Shop, page: Page) -> None:
+    shop.create("v1", "Namespace", "many")
+    shop.k("-n", "many", "create", "--validate=false", "-f", "-", timeout=120, input="".join(
+        f"---\n{{apiVersion: v1, kind: Secret, metadata: {{name: s{n}}}}}\n" for n in range(520)))
+    page.go("object/-/Secret")
+    page.choose("Namespace", "many")
+    page.shows("1–50 of 520")
+    page.click("Name")
+    page.click("Next")
+    page.shows("s50 ", at="tbody tr:first-child")
+    page.fill("Filter secrets", "s519")
+    page.shows("1 of 520")
+    shop.k("-n", "many", "delete", "secret", "s519")
+    page.shows("0 of 519", "No matching secrets")
+    page.choose("Namespace", "All namespaces")
+
+
+def every_view_loads_and_fits_a_phone(_: Shop, page: Page) -> None:
+    page.emulate(360, 740, "dark")
+    for name, path in VIEWS.items():
+        page.go(path)
+        page.settle()
+        same((name, page.texts("[role=alert]")), (name, []))
+        expect(page.run("const e = document.documentElement; return e.scrollWidth <= e.clientWidth"), f"{name} scrolls sideways")
+    page.emulate(1280, 800)
+
+
+def a_node_shows_graphs_hardware_and_its_log(shop: Shop, page: Page) -> None:
+    page.go("nodes")
+    page.row("node2", "Ready", shop.host("node2").address, "iB of")
+    page.click("node2")
+    page.row("db-0", "Running")
+    for period in ("Last hour", "Last 30 days"):
+        page.choose("Period", period)
+        for title in ("CPU", "Memory", "Disk"):
+            page.shows(title, "peak", at=".chart:has(canvas)")
+    page.click("Hardware")
+    page.shows(f"{shop.get('nodemachine/node2')['status']['hardware']['cpu']['threads']} thread", at=".facts")
+    page.row("control", "Running")
+    page.click("Logs")
+    page.shows("control: ", at="pre")
+
+
+def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
+    page.go("pods")
+    page.row("db-0", "shop", "Running", "1/1", "node2")
+    page.go("events")
+    page.fill("Filter events", "report")
+    page.row("FailedScheduling", "Pod shop/report-")
+    page.go("volumes")
+    page.row("data-db-0", "Bound", "1 GiB", "B of", " db-0")
+    page.go("costs")
+    total = sum(float(cost["monthly"]) for cost in shop.get("costs")["items"])
+    shown = float(page.shows(at="main p strong"))
+    expect(abs(shown - total) < 0.05, f"{shown} in place of {total}")
+    page.row("shop")
+    until(lambda: expect("shop" in shop.k("get", "costs", "--field-selector=window=7d"), "no history yet"))
+    page.choose("Period", "Last 7 days")
+    page.shows("of this period was measured")
+    page.click("shop")
+    page.shows("Memory", "peak", at=".chart")
+
+
+STEPS = [the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
+         every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown]

@@ -1,0 +1,81 @@
+"""Rollouts, logs and the terminal."""
+
+import re
+
+from selenium.webdriver import ActionChains, Keys
+
+from control import expect
+from page import Page, until
+from pods import same
+from shop import DATABASE, WEB, Shop
+
+
+def a_workload_is_scaled_by_keyboard_alone(shop: Shop, page: Page) -> None:
+    page.go("")
+    page.driver.refresh()
+    for link, title in (("Workloads", "Workloads"), ("web", "web")):
+        page.settle()
+        page.tab_to(link)
+        page.press(Keys.ENTER)
+        page.shows(title, at="h1")
+    page.tab_to("Scale")
+    page.press(Keys.ENTER)
+    page.shows("Scale web", at="dialog[open]")
+    page.press("3", Keys.ENTER)
+    page.loses("", at="dialog")
+    page.shows("Available", "3 of 3 ready", at=".facts")
+    page.row("ScalingReplicaSet", "to 3")
+    same(page.focused(), "Scale")
+    page.tab_to("Delete")
+    page.press(Keys.ENTER)
+    page.shows("Delete Deployment web?", at="dialog[open]")
+    same(page.focused(), "Cancel")
+    page.press(Keys.ESCAPE)
+    page.loses("", at="dialog")
+    shop.k("scale", "deployment/web", "--replicas=2")
+    page.shows("2 of 2 ready", at=".facts")
+
+
+def a_restart_replaces_the_pods(_: Shop, page: Page) -> None:
+    page.go(WEB)
+    replica_set = re.findall(r"web-\w+-", page.shows("web-", "Running", at="[aria-label=pods] tr"))[0]
+    page.click("Restart")
+    page.confirm("Restart")
+    page.loses(replica_set, at="[aria-label=pods]")
+    page.shows("Available", "2 of 2 ready, 2 up to date", "Revision 2", at=".facts")
+
+
+def a_log_is_followed_and_downloaded(shop: Shop, page: Page) -> None:
+    page.go(DATABASE + "/logs")
+    page.shows("listening on port 8080", at="pre")
+    shop.k("exec", "db-0", "--", "sh", "-c", r"{ seq 50000; printf '\033[31mlast\033[0m line\n'; } >>/proc/1/fd/1")
+    expect("listening" not in page.shows("50000 last line", at="pre"), "the page keeps the whole log")
+    page.shows("Download it for earlier lines")
+    page.until("const e = document.querySelector('pre'); return e.scrollTop + e.clientHeight > e.scrollHeight - 5")
+    page.fill("Filter lines", "LAST")
+    until(lambda: same(page.texts("pre"), ["last line"]))
+    same(shop.downloaded("Download", "db-0-db.log"), shop.k("logs", "db-0"))
+
+
+def the_terminal_runs_a_shell(_: Shop, page: Page) -> None:
+    page.go(DATABASE + "/terminal")
+    page.shows("Not connected", at="output")
+    page.click("Connect")
+    page.shows("#", at=".xterm-rows")
+    rows = len(page.texts(".xterm-rows > div"))
+    page.press(r"printf '\033[38;2;1;200;3m%s\033[0m\n' $(hostname)=$((6*7)); stty size", Keys.ENTER)
+    page.shows(f"db-0=42 {rows} ", at=".xterm-rows")
+    # Both kinds of xterm.js's styles work under the Content-Security-Policy.
+    same(page.run("""const {color, display} = getComputedStyle(document.querySelector('.xterm-rows span[style*=color]'));
+                     return [color, display]"""), ["rgb(1, 200, 3)", "inline-block"])
+    ActionChains(page.driver).key_down(Keys.SHIFT).send_keys(Keys.TAB).key_up(Keys.SHIFT).perform()
+    same(page.focused(), "Connect")
+    page.tab_to("Terminal input")
+    page.press("exit 5", Keys.ENTER)
+    page.shows("exit code", "5", at="output")
+    page.fill("Program", "missing")
+    page.click("Connect")
+    page.shows("missing", at="output")
+
+
+STEPS = [a_workload_is_scaled_by_keyboard_alone, a_restart_replaces_the_pods, a_log_is_followed_and_downloaded, the_terminal_runs_a_shell]
