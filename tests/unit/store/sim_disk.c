@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FILES_MAX = 256, NAME_MAX_BYTES = 64, SECTOR = 512 };
+enum { FILES_MAX = 768, NAME_MAX_BYTES = 64, SECTOR = 512 };
 
 /* Behind `filled` are zeros up to `size`: most of what is allocated is never written. */
 struct image {
