@@ -139,8 +139,9 @@ struct api_request {
     void (*on_caught_up)(struct api_request *r);
 };
 
-/* A GET for the server's own background work: it has no client, and is neither authorized nor counted.
- * It is returned entered. NULL: out of memory. */
+/* It is returned entered. NULL: out of memory. */
+struct api_request *request_new(struct api *api, const struct api_reply_ops *ops, void *ctx);
+/* The same for a GET of the server's own, which has no client and is neither authorized nor counted. */
 struct api_request *request_new_internal(struct api *api);
 void request_enter(struct api_request *r);
 void request_leave(struct api_request *r); /* may free it */

@@ -1,6 +1,6 @@
 /*
  * The API server itself, and where its parts stand:
- *   api.c          creation, dispatch, life of a request; request.h, request_info.c: what a request is
+ *   api.c          creation and dispatch; request.h, request_info.c: what a request is
  *   object.h       the stored form and back, companions, kinds; selection.c: what selectors choose
  *   reply.h        objects in the form asked for; status.h: errors; field.h: what validation finds
  *   write.h        one write while it is decided; metrics.h: what is counted
@@ -8,8 +8,8 @@
  *   verbs/         what a request does to objects: write, patch, delete, list, watch; subresources,
  *                  evictions, tokens, reviews; connect.c: what ends at a kubelet
  *   about/         what the server says of itself: discovery, OpenAPI, health
- *   metrics/       metrics of objects, and costs
- *   usage/         usage history
+ *   metrics/       metrics of objects, costs and usage samples
+ *   usage/         the files of usage history
  *   kinds/         the rules of each kind
  *   admission/     what changes or refuses writes from outside the kind
  *   auth/          who asks, and may they

@@ -51,9 +51,9 @@ LIBC = {
     "newfstatat": "fstatat", "fstatfs": "fstatvfs", "statfs": "statvfs", "getdents64": "readdir", "fstat": "fdopendir",
     "utimensat": "futimens", "sendto": "send", "recvfrom": "recv", "epoll_pwait": "epoll_wait", "exit_group": "_exit",
     "sched_getaffinity": "sysconf", "clone(thread)": "pthread_create", "socket(NETLINK_ROUTE)": "getifaddrs",
-    "socket(Unix-datagram)": "if_nametoindex if_indextoname",
+    "socket(Unix-datagram)": "if_nametoindex if_indextoname", "futex": "sem_post sem_wait",
 }
-NO_CALLS = re.compile(r"(mem|str|is)[a-z_]+$|pthread_(?!create)")
+NO_CALLS = re.compile(r"(mem|str|is)[a-z_]+$|pthread_(?!create)|sem_(init|destroy|trywait)$")
 # The callers of functions whose arguments decide.
 BY_CALLER = {
     "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "path_exchange": "renameat2"},

@@ -5,7 +5,7 @@
 #include "api/machine/power.h"
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
-#include "api/usage/usage.h"
+#include "api/metrics/usage.h"
 
 static const struct {
     const char *resource, *subresource;

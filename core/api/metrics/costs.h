@@ -6,7 +6,7 @@
  *   nodes -> usage (costs_usage.c) -> volumes -> pods -> idle and shared -> response
  * (costs_reply.c)
  *
- * With a time window, the rows come from usage history instead (usage/usage.h).
+ * With a time window, the rows come from usage history instead (usage.h).
  *
  * Source: the OpenCost Specification.
  */
@@ -14,7 +14,7 @@
 #define API_METRICS_COSTS_H
 
 #include "api/metrics/object_scan.h"
-#include "api/usage/usage.h"
+#include "api/metrics/usage.h"
 #include "base/map.h"
 #include "client/client.h"
 #include "codec/selector.h"

@@ -1,6 +1,9 @@
 /*
  * Runs files.h on a thread, one job at a time, so that the event loop never waits for the disk.
  * The thread starts, and the directory is opened, with the first job.
+ *
+ *   table.h   rows and their keys    record.h  the stored format    files.h  retention, durability
+ *   window.h  time windows           query.h   series and totals
  */
 #ifndef API_USAGE_HISTORY_H
 #define API_USAGE_HISTORY_H

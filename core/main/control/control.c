@@ -14,7 +14,7 @@
 #include "api/auth/revocations.h"
 #include "api/local.h"
 #include "api/metrics.h"
-#include "api/usage/usage.h"
+#include "api/metrics/usage.h"
 #include "backup/backups.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -35,6 +35,7 @@
 #include "main/control/own_address.h"
 #include "main/control/own_front.h"
 #include "main/control/recovery.h"
+#include "main/control/usage_directory.h"
 #include "main/process_metrics.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
@@ -122,18 +123,6 @@ static int open_audit(struct control *c, int dir, struct err *err)
     rc = audit_log_new(disk, &c->audit, err);
     if (rc < 0)
         disk.ops->done(disk.ctx);
-    return rc;
-}
-
-static int open_usage_history(void *ctx, struct disk *ret_disk, struct err *err)
-{
-    const struct control *c = ctx;
-    int fd;
-    int rc = file_make_dir(c->dir_fd, "usage", 0700, (uid_t)-1, &fd, err);
-    if (rc < 0)
-        return rc;
-    rc = disk_dir_open(fd, ret_disk);
-    close(fd);
     return rc;
 }
 
@@ -505,7 +494,7 @@ static void start_api(struct control *c)
     if (rc == 0)
         rc = standby_new(&(struct standby_options){c->env, c->api, c->store, c->large.standby_pods}, &c->standby, &err);
     if (rc == 0 && json_path_bool(c->env->settings, "monitoring.history", true) &&
-        (rc = usage_start(c->api, (struct usage_directory){open_usage_history, c})) < 0)
+        (rc = usage_start(c->api, (struct usage_directory){usage_directory_open, &c->dir_fd})) < 0)
         err_set(&err, -rc, "usage history: %s", err_text(rc));
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));

@@ -1,5 +1,5 @@
 /* Sampling and the API of usage history, with a simulated clock and kubelets. */
-#include "api/usage/usage.h"
+#include "api/metrics/usage.h"
 
 #include "../api_fixture.h"
 #include "api/server.h"
@@ -135,7 +135,9 @@ static int setup(void **state)
     fixture_freeze(1800000000);
     fixture_setup_boot(state);
     f = *state;
-    fixture_turn(f, 1000); /* the last default objects are written after the bootstrap */
+    fixture_turn(f, 1000);
+    fixture_pass(f, 2000); /* the default FlowSchemas and their conditions are written late */
+    fixture_turn(f, 1000);
     disk = sim_disk_new(1);
     front = (struct client){.ops = &ops, .loop = f->node.loop};
     api_front(f->api, &front);

@@ -3,14 +3,13 @@
  * local files, so nothing is replicated and no leader is involved. Only the last samples are in
  * memory.
  *
- *   usage.c      when to sample             sample.h   one measurement
- *   history.h    the disk thread            files.h    retention and durability
- *   record.h     the stored format          table.h    rows and their keys
- *   window.h     time windows               query.h    series and totals
- *   resources.c  NodeUsage and NamespaceUsage
+ *   usage.c              when to sample
+ *   usage_sample.h       one measurement
+ *   usage_resources.c    NodeUsage and NamespaceUsage
+ *   api/usage/history.h  storage and queries
  */
-#ifndef API_USAGE_USAGE_H
-#define API_USAGE_USAGE_H
+#ifndef API_METRICS_USAGE_H
+#define API_METRICS_USAGE_H
 
 #include "api/metrics/object_scan.h"
 #include "api/usage/history.h"

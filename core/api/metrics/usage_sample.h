@@ -2,8 +2,8 @@
  * One measurement of all nodes and namespaces. It is a cost allocation (metrics/costs.h) in an
  * internal request, so it works in bounded steps and sends one request to each kubelet.
  */
-#ifndef API_USAGE_SAMPLE_H
-#define API_USAGE_SAMPLE_H
+#ifndef API_METRICS_USAGE_SAMPLE_H
+#define API_METRICS_USAGE_SAMPLE_H
 
 #include "api/request.h"
 #include "api/usage/table.h"

@@ -1,9 +1,9 @@
 /* NodeUsage and NamespaceUsage: one for each Node and Namespace that exists. See usage.h. */
+#include "api/metrics/usage.h"
+#include "api/metrics/usage_sample.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/status.h"
-#include "api/usage/sample.h"
-#include "api/usage/usage.h"
 #include "codec/selector.h"
 #include "codec/time.h"
 

@@ -1,5 +1,6 @@
-/* See sample.h. Steps: namespaces -> the cost allocation, which calls the observer -> rows. */
-#include "api/usage/sample.h"
+/* See usage_sample.h. Steps: namespaces -> the cost allocation, which calls the observer -> rows.
+ */
+#include "api/metrics/usage_sample.h"
 
 #include "api/metrics/costs.h"
 #include "api/server.h"

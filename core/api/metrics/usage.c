@@ -1,10 +1,10 @@
 /* See usage.h. A sample is taken early in each minute, and soon after a node becomes Ready. */
-#include "api/usage/usage.h"
+#include "api/metrics/usage.h"
 
 #include "api/metrics.h"
+#include "api/metrics/usage_sample.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "api/usage/sample.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "codec/json_lazy.h"
