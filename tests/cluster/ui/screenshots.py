@@ -44,18 +44,17 @@ def capture_all(page: Page, directory: Path) -> None:
     capture(page, directory / "login")
 
 
-def main(directory: str, minutes: str = "0") -> None:
-    hosts.enter_namespace()
-    Path(directory).mkdir(parents=True, exist_ok=True)
-    shop = Shop()
-    try:
+def main(directory: str, minutes: str = "0") -> int:
+    def take(shop: Shop) -> None:
         shop.open()
         time.sleep(60 * float(minutes))
         shop.log_in()
         capture_all(shop.page, Path(directory))
-    finally:
-        shop.down()
+
+    hosts.enter_namespace()
+    Path(directory).mkdir(parents=True, exist_ok=True)
+    return int(hosts.run(Shop(), [("screenshots", take)]))
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    sys.exit(main(*sys.argv[1:]))

@@ -3,12 +3,14 @@
 import json
 import os
 import re
+import shutil
+import subprocess
 from pathlib import Path
 from typing import Any
 
 import hosts
 import pages
-from control import expect
+from control import KEELSON, expect
 from page import Page, until
 
 GUIDE = "docs/operate/web-console.md"
@@ -26,6 +28,9 @@ class Shop(hosts.Hosts):
 
     def __init__(self) -> None:
         super().__init__(4, control=3, config=f"network: {{virtual_ip: {VIRTUAL_IP}}}\n")
+        # The host's disk may be nearly full, or so busy that the leader changes in the middle of a step.
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4g,mode=0700", "tmpfs", self.dir], check=True)
+        shutil.copy(KEELSON, self.binary)
         self.shell = pages.Shell(self.dir)
 
     def start(self, name: str, wait: bool = True) -> None:
@@ -77,3 +82,5 @@ class Shop(hosts.Hosts):
         if hasattr(self, "page"):
             self.page.close()
         super().down()
+        subprocess.run(["umount", "-l", self.dir], check=True)
+        shutil.rmtree(self.dir)

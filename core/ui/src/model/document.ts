@@ -13,9 +13,8 @@ function integer(text: string): bigint {
   return text.startsWith("-") ? -BigInt(digits) : BigInt(digits);
 }
 
-/** kubectl reads the booleans, integers and merge keys of YAML 1.1, but not its dates and times. */
+/** kubectl reads the booleans and integers of YAML 1.1, but not its dates and times. */
 const KUBECTL_SCHEMA: SchemaOptions = {
-  merge: true,
   customTags: (core) => [
     plainScalar("bool", /^([Yy](es)?|YES|[Oo]n|ON)$/, () => true),
     plainScalar("bool", /^([Nn]o?|NO|[Oo]ff|OFF)$/, () => false),
@@ -26,11 +25,7 @@ const KUBECTL_SCHEMA: SchemaOptions = {
 
 /** Reads YAML or JSON. The message of a syntax error has its position. */
 export function parseDocument(text: string): Mapping {
-  const value: unknown = parse(text, {
-    ...KUBECTL_SCHEMA,
-    intAsBigInt: true,
-    mapAsMap: true,
-  });
+  const value: unknown = parse(text, { ...KUBECTL_SCHEMA, merge: true, intAsBigInt: true, mapAsMap: true });
   if (!(value instanceof Map)) throw new Error("The text is not a YAML mapping.");
   return value;
 }
