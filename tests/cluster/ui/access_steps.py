@@ -19,8 +19,15 @@ def a_link_logs_in_once_and_logout_ends_the_session(shop: Shop, page: Page) -> N
     token = page.run("return sessionStorage['keelson.token']")
     status = "return fetch('/api', {headers: {Authorization: 'Bearer ' + arguments[0]}}).then(r => r.status)"
     same(page.run(status, token), 200)
+    first = page.driver.current_window_handle
+    page.driver.switch_to.new_window("tab")
+    page.driver.get(link.partition("#")[0] + "#/nodes")
+    page.row("node1")
     page.click("Log out")
     until(lambda: same(page.run(status, token), 401))
+    page.driver.close()
+    page.driver.switch_to.window(first)
+    page.shows("Log in", at="h1")
     page.driver.get(link)
     page.shows("already used")
     page.fill("Or paste a token", "wrong")

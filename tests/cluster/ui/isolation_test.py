@@ -100,6 +100,28 @@ def sandbox(h: Site) -> None:
         same(visit(h, origin)["storage"], "token")
 
 
+def other_tabs(h: Site) -> None:
+    request = """return new Promise(done => {
+        const tabs = new BroadcastChannel('keelson.login');
+        tabs.onmessage = ({data}) => done(data.bearer);
+        tabs.postMessage({type: 'request'});
+        setTimeout(done, arguments[0]) })"""
+    driver, sandboxed = h.browser.driver, b"content-security-policy: sandbox"
+    for header, wait_ms, received in ((sandboxed, 2000, None), (b"removed:", 50000, h.bearer)):
+        with relay(h, True, (sandboxed, header)) as origin:
+            open_console(h, origin)
+            h.browser.run("sessionStorage['keelson.token'] = arguments[0]; location.hash = '#/none'", h.bearer)
+            driver.refresh()
+            h.browser.until("return document.querySelector('nav')")
+            first = driver.current_window_handle
+            driver.switch_to.new_window("tab")
+            expect(visit(h, origin), "the pod's page did not load")
+            same(h.browser.run(request, wait_ms), received)
+            driver.close()
+            driver.switch_to.window(first)
+            driver.get("about:blank")
+
+
 def cache(h: Site) -> None:
     for header, stolen in ((b"cache-control: no-store", None), (b"cache-control: max-age=600", "token")):
         with relay(h, False, (b"cache-control: no-store", header)) as origin:
@@ -151,6 +173,7 @@ with contextlib.ExitStack() as cleanup:
     sys.exit(hosts.run(Site(1), (
         ("a pod serves a page", start),
         ("with a client certificate, only the sandbox keeps that page from the console's storage", sandbox),
+        ("only the sandbox keeps it from asking another tab for its login", other_tabs),
         ("only no-store keeps a navigation from finding what the console fetched", cache),
         ("only the policy's path keeps the console from running a pod's script", scripts),
         ("kubectl proxy serves that page with cookies and storage, and no console or login link", kubectl_proxy),

@@ -101,7 +101,7 @@ def random_objects_survive_the_editor(_: Shop, page: Page) -> None:
             return {text(): value(depth - 1) for _ in range(rng.randrange(5))} if rng.random() < 0.7 else [value(depth - 1), value(depth - 1)]
         return rng.choice((text(), text(), text(), text(), rng.randrange(-2 ** 63, 2 ** 63), rng.random() * 10 ** rng.randrange(-9, 9), True, None))
 
-    objects = [{"spec": value(3)} for _ in range(3000)]
+    objects = [{"spec": value(3)} for _ in range(3000)] + [{"spec": [" \n", "word " * 9 + "\r\n \n"]}]
     edited = evaluate(page, """texts => texts.map(text => {
         const {value} = Object.assign(document.createElement('textarea'), {value: model.toYaml(model.parseObject(text))});
         try { return model.toJson(model.parseDocument(value)) } catch (e) { return JSON.stringify(e.message) }

@@ -59,9 +59,37 @@ export async function logInByLink(): Promise<void> {
   }
 }
 
+const tabs = new BroadcastChannel("keelson.login");
+
+type TabMessage = { type: "request" } | { type: "offer" | "logout"; bearer: string; namespace?: string };
+
+function tellTabs(message: TabMessage): void {
+  tabs.postMessage(message);
+}
+
+/** A tab that opens without a login takes that of another open tab, so that none has to be stored on disk. */
+export function shareLoginWithTabs(): void {
+  let waiting = !token.value && !loginMessage.value;
+  tabs.onmessage = ({ data }: MessageEvent<TabMessage>) => {
+    if (data.type === "request") {
+      if (token.value) tellTabs({ type: "offer", bearer: token.value, namespace: selectedNamespace.value });
+    } else if (data.type === "logout") {
+      if (data.bearer === token.value) token.set("");
+    } else if (waiting) {
+      selectedNamespace.set(data.namespace ?? "");
+      token.set(data.bearer);
+    }
+  };
+  token.subscribe(() => {
+    waiting = false;
+  });
+  if (waiting) tellTabs({ type: "request" });
+}
+
 export async function logOut(): Promise<void> {
   const bearer = token.value;
   token.set("");
+  tellTabs({ type: "logout", bearer });
   if (!bearer.startsWith(SESSION_PREFIX)) return;
   await request(SESSION_PATH, { method: "DELETE", bearer }).catch((thrown) =>
     loginMessage.set(

@@ -1,5 +1,5 @@
 // An object as the editor holds it. Maps and bigints keep every key and every 64-bit integer intact.
-import { parse, type ScalarTag, type SchemaOptions, stringify } from "yaml";
+import { Document, parse, type ScalarTag, type SchemaOptions, visit } from "yaml";
 
 export type Value = null | boolean | number | bigint | string | Value[] | Mapping;
 export type Mapping = Map<string, Value>;
@@ -48,14 +48,23 @@ export function parseObject(json: string): Mapping {
 }
 
 export function toYaml(value: Value): string {
-  return stringify(value, {
+  const document = new Document(value, {
     ...KUBECTL_SCHEMA,
     compat: "yaml-1.1",
-    lineWidth: 0,
-    indentSeq: false,
-    blockQuote: "literal",
     aliasDuplicateObjects: false,
     sortMapEntries: true,
+  });
+  // The library loses spaces in a block of only white space, and in quoted strings that it spreads over lines.
+  visit(document, {
+    Scalar(_, node) {
+      if (typeof node.value === "string" && !node.value.trim()) node.type = "QUOTE_DOUBLE";
+    },
+  });
+  return document.toString({
+    doubleQuotedAsJSON: true,
+    blockQuote: "literal",
+    lineWidth: 0,
+    indentSeq: false,
   });
 }
 
