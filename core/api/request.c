@@ -40,10 +40,8 @@ static void request_free(struct api_request *r)
 }
 
 /* Lets go of all that the verb holds; the request itself lives on while it is entered. */
-static void request_release(struct api_request *r)
+static void release_held(struct api_request *r)
 {
-    ASSERT(!r->ended);
-    r->ended = true;
     loop_timer_cancel(r->api->loop, &r->deadline);
     flow_end(r);
     if (r->ops != &no_client)
@@ -62,6 +60,13 @@ static void request_release(struct api_request *r)
         quota_flight_end(r->write, false);
     if (!r->in_store)
         write_done(r);
+}
+
+static void request_release(struct api_request *r)
+{
+    ASSERT(!r->ended);
+    r->ended = true;
+    release_held(r);
 }
 
 void request_enter(struct api_request *r)
@@ -95,6 +100,13 @@ void request_abort(struct api_request *r)
         r->ops->abort(r->ctx);
     else
         r->ops->end(r->ctx);
+}
+
+void request_proxy(struct api_request *r, const struct api_proxy_target *to)
+{
+    r->ended = true;
+    r->ops->proxy(r->ctx, to); /* first, because `to` may point into what is released */
+    release_held(r);
 }
 
 void request_gone(struct api_request *r)

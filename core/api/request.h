@@ -148,6 +148,7 @@ void request_leave(struct api_request *r); /* may free it */
 /* Ends the answer (unless the caller is gone) and lets go of what the verb held. */
 void request_end(struct api_request *r);
 void request_abort(struct api_request *r); /* after the head: the body ends before it is whole */
+void request_proxy(struct api_request *r, const struct api_proxy_target *to); /* ends it likewise */
 void request_gone(struct api_request *r); /* the caller went away */
 void request_warn(struct api_request *r, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* A step: waits until this replica has what was acknowledged anywhere, or until that has failed.

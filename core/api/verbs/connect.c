@@ -52,9 +52,7 @@ void connect_hand_over(struct api_request *r, const struct api_proxy_target *to)
         return;
     }
     request_enter(r);
-    r->ended = true;
-    list_remove(&r->link);
-    r->ops->proxy(r->ctx, to);
+    request_proxy(r, to);
     request_leave(r);
 }
 

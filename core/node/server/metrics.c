@@ -58,7 +58,7 @@ static void write_machine(struct snapshot *s, struct buf *out)
         struct json *v = json_append(a, volumes, json_new(a, JSON_OBJECT));
         json_set_cstr(a, v, "namespace", c->namespace);
         json_set_cstr(a, v, "name", c->name);
-        json_set_i64(a, v, "usedBytes", c->room.size_bytes - c->room.free_bytes);
+        json_set_i64(a, v, "usedBytes", c->room.size_bytes - c->room.available_bytes);
         json_set_i64(a, v, "capacityBytes", c->room.size_bytes);
     }
     if (a->failed || !u->up_ns)

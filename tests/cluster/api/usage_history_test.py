@@ -76,6 +76,14 @@ def costs(h: hosts.Hosts) -> None:
     expect(float(row["accumulated"]["total"]) > 0 and row["window"]["measuredSeconds"] >= 60, row)
 
 
+def seats(h: hosts.Hosts) -> None:
+    """With several members, a request waits for the store before it is passed to the kubelet."""
+    for server in NODES:
+        h.kubectl(server, "get", "costs")
+        pods.until(lambda: re.findall(r'current_executing_\w+{.*"workload-high".*} (\d+)',
+                                      h.kubectl(server, "get", "--raw", "/metrics")), lambda counts: set(counts) == {"0"}, 20)
+
+
 def turned_off(h: hosts.Hosts) -> None:
     h.stop("node3")
     h.write_config("node3", h.join_text("node3") + "monitoring: {history: false}\n")
@@ -92,5 +100,6 @@ if __name__ == "__main__":
         ("history survives a restart and a leader change", restart),
         ("a viewer sees the usage and volumes of their namespace, and no other", namespace),
         ("costs accumulate over a window", costs),
+        ("requests for kubelets give back their seats and deadlines", seats),
         ("monitoring.history turns it off", turned_off),
     ])
