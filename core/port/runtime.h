@@ -302,7 +302,7 @@ struct runtime_ops {
                         runtime_streams_fn *done, void *ctx);
 
     /* of: a container's id, a pod's uid, "<uid>/<volume>" (the disk alone) or "<uid>" RUNTIME_USAGE_NO_DISK.
-     * The last waits for no walk of directories. */
+     * The last waits for no walk of directories. Or the path of a volume in DATA/volumes (the disk alone). */
     void (*usage)(void *self, const char *of, runtime_usage_fn *done, void *ctx);
     /* `out` is a file of JSON: {"groups": [the machine, all pods, each class of them], "pods": {UID: {…,
      * "containers": {ID: {…}}}}}. Each has its cgroup's path as "id" and its files by the parts of their names

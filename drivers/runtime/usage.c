@@ -12,6 +12,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
+#include "drivers/volume/local.h"
 #include "kernel-glue/abi/path.h"
 
 enum { DEADLINE_MS = 20000, WALK_DEPTH = 2048, WALKERS = 2, LOG_PATH_BYTES = 512 };
@@ -125,7 +126,9 @@ static int count_in_child(void *ctx, struct worker_output *out)
     int64_t *values = out->values;
     const struct usage_call *u = ctx;
     struct task *c;
-    if (u->disk)
+    if (!u->pod)
+        usage_of_tree(u->e->volumes_dir, u->volume, values);
+    else if (u->disk)
         count_pod_files(u, values);
     if (u->volume)
         return 0;
@@ -183,6 +186,13 @@ static void read_cgroup(struct usage_call *u)
     close(fd);
 }
 
+static bool is_local_volume(const struct engine *e, const char *path)
+{
+    char own[PATH_MAX];
+    STR_MUST_FORMAT(own, sizeof own, "%s/volumes", e->o.data_dir);
+    return local_volume_is_own(&(struct local_volumes){e->volumes_dir, own}, path);
+}
+
 static void begin(struct usage_call *u)
 {
     struct engine *e = u->e;
@@ -190,7 +200,9 @@ static void begin(struct usage_call *u)
     u->task = engine_container(e, u->of);
     u->pod = u->task ? u->task->pod : map_get(&e->pods, str_make(u->of, strcspn(u->of, "/:")));
     u->volume = slash ? slash + 1 : NULL;
-    if (!u->pod || (slash && !record_name_ok(u->volume, ENGINE_UID_BYTES))) {
+    if (is_local_volume(e, u->of)) {
+        u->volume = strrchr(u->of, '/') + 1;
+    } else if (!u->pod || (slash && !record_name_ok(u->volume, ENGINE_UID_BYTES))) {
         response(u, false);
         return;
     }

@@ -58,6 +58,8 @@ static void set_current(struct response *p, struct arena *a, struct json *o,
         json_set_str(a, item, "name", v->name);
         json_set_i64(a, item, "usedBytes", v->used_bytes);
         json_set_i64(a, item, "capacityBytes", v->capacity_bytes);
+        if (v->directory_bytes >= 0)
+            json_set_i64(a, item, "directoryBytes", v->directory_bytes);
     }
 }
 

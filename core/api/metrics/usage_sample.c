@@ -98,7 +98,8 @@ static void on_report(struct costs *c, const struct cost_node *n, const struct j
         struct usage_volume *v = costs_add(c, &s->reported, key, sizeof *v);
         if (v)
             *v = (struct usage_volume){.used_bytes = amount(j, "usedBytes"),
-                                       .capacity_bytes = amount(j, "capacityBytes")};
+                                       .capacity_bytes = amount(j, "capacityBytes"),
+                                       .directory_bytes = json_path_i64(j, "directoryBytes", -1)};
     }
 }
 

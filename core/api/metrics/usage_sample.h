@@ -12,6 +12,7 @@ struct usage_volume {
     struct usage_volume *next;
     struct str name; /* of the PersistentVolumeClaim */
     int64_t used_bytes, capacity_bytes;
+    int64_t directory_bytes; /* negative: unknown */
 };
 
 struct usage_current {

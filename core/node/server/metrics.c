@@ -6,7 +6,9 @@
 #include "node/context.h"
 #include "node/metrics/snapshot.h"
 #include "node/pod.h"
+#include "node/pods.h"
 #include "node/server/server_int.h"
+#include "node/volumes/directory_size.h"
 
 #define SECOND_NS 1000000000LL
 
@@ -60,6 +62,9 @@ static void write_machine(struct snapshot *s, struct buf *out)
         json_set_cstr(a, v, "name", c->name);
         json_set_i64(a, v, "usedBytes", c->room.size_bytes - c->room.available_bytes);
         json_set_i64(a, v, "capacityBytes", c->room.size_bytes);
+        if (c->room.size_bytes == u->disk_bytes) /* it has no quota */
+            json_set_i64(a, v, "directoryBytes",
+                         volume_directory_size(pods_get(s->node, c->pod_uid), c->volume));
     }
     if (a->failed || !u->up_ns)
         return;

@@ -37,6 +37,10 @@ struct volume {
     bool block;            /* path is a device, for volumeDevices */
     bool image_absent;     /* of an image (image_volume.c): it was looked for */
     int64_t pull_at_ms, pull_delay_ms;
+    struct {
+        bool known;
+        int64_t bytes, began_ms, due_ms;
+    } size; /* directory_size.h */
 };
 
 struct pod_volumes {

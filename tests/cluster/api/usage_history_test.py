@@ -40,10 +40,11 @@ def every_server(h: hosts.Hosts) -> None:
 def restart(h: hosts.Hosts) -> None:
     claim = pods.thing("PersistentVolumeClaim", "data", spec={
         "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}})
-    pods.apply(h, claim, pods.pod("web", "while :; do ls -R /bin >/dev/null; sleep 0.05; done",
+    pods.apply(h, claim, pods.pod("web", "head -c 1048576 /dev/urandom >/v/f; touch /v/done; while :; do ls -R /bin >/dev/null; sleep 0.05; done",
                                   {"persistentVolumeClaim": {"claimName": "data"}},
                                   nodeName=None, nodeSelector={"kubernetes.io/hostname": "node2"}))
     pods.wait_ready(h, "web")
+    pods.until(lambda: pods.inside(h, "web", "ls /v"), lambda names: "done" in names)
     before = memory(h, "node1")
     h.stop("node1")
     expect(os.listdir(h.host("node1").data + "/store/usage"), "no file")
@@ -67,6 +68,16 @@ def namespace(h: hosts.Hosts) -> None:
         expect(refusal in said, said)
     metrics = raw(h, "node1", "/apis/metrics.k8s.io/v1beta1/namespaces/default/pods?fieldSelector=spec.nodeName=node2&machine=true")
     expect(metrics["items"] and "volumes" not in metrics, metrics)
+
+
+def directory(h: hosts.Hosts) -> None:
+    h.stop("node2")  # its kubelet may have measured before the file was written
+    h.start("node2")
+    for server in ("node3", "node1"):  # a start takes a sample; the first one begins the walk
+        h.stop(server)
+        h.start(server)
+    usage = pods.until(lambda: pods.get(h, "namespaceusage", "default"), lambda usage: "directoryBytes" in str(usage), 150)
+    expect(1 << 20 <= usage["volumes"][0]["directoryBytes"] < 2 << 20, usage)
 
 
 def costs(h: hosts.Hosts) -> None:
@@ -99,6 +110,7 @@ if __name__ == "__main__":
         ("every API server has the usage of every node", every_server),
         ("history survives a restart and a leader change", restart),
         ("a viewer sees the usage and volumes of their namespace, and no other", namespace),
+        ("a local volume without a quota has the size of its directory", directory),
         ("costs accumulate over a window", costs),
         ("requests for kubelets give back their seats and deadlines", seats),
         ("monitoring.history turns it off", turned_off),

@@ -22,6 +22,8 @@ static struct client front;
 static int64_t minute;
 static int requests;
 static const char *unreachable; /* a part of a path */
+static const char *odd_body;    /* what that path gets instead of an error */
+static int64_t odd_delay_ms;
 static bool earlier_release;
 
 static void cancel_call(void *self, struct client_call *call)
@@ -49,8 +51,8 @@ static void respond(void *ctx)
         "{\"items\":[{\"metadata\":{\"namespace\":\"shop\",\"name\":\"web\"},\"containers\":"
         "[{\"name\":\"c\",\"usage\":{\"cpu\":\"500m\",\"memory\":\"1Ki\"}}]}]%s}",
         earlier_release ? "" : machine);
-    call->handlers.head(call->ctx, call->fails ? 503 : 200);
-    call->handlers.data(call->ctx, str_of(body));
+    call->handlers.head(call->ctx, call->fails && !odd_body ? 503 : 200);
+    call->handlers.data(call->ctx, str_of(call->fails && odd_body ? odd_body : body));
     call->handlers.end(call->ctx, 0, "");
     mem_free(call);
 }
@@ -65,7 +67,7 @@ static int send_call(void *self, const struct client_request *r, const struct cl
     *call = (struct client_call){
         .handlers = *h, .ctx = ctx, .fails = unreachable && strstr(r->path, unreachable)};
     loop_timer_init(&call->timer, respond, call);
-    loop_timer_set(f->node.loop, &call->timer, 0);
+    loop_timer_set(f->node.loop, &call->timer, call->fails ? odd_delay_ms : 0);
     requests++;
     *ret_call = call;
     return 0;
@@ -130,7 +132,8 @@ static int setup(void **state)
 {
     static const struct client_transport_ops ops = {.send = send_call, .cancel = cancel_call};
     minute = requests = 0;
-    unreachable = NULL;
+    unreachable = odd_body = NULL;
+    odd_delay_ms = 0;
     earlier_release = false;
     fixture_freeze(1800000000);
     fixture_setup_boot(state);
@@ -204,6 +207,31 @@ static void what_was_not_measured_is_a_gap(void **state)
         json_get(get(API "/costs?fieldSelector=window=1h", 200)->json, "items");
     assert_int_equal(json_path_i64(json_first(rows), "window.measuredSeconds", 0), 4 * 60);
     assert_int_equal(store_revision(f->node.store), revision);
+}
+
+static void an_odd_or_silent_kubelet_does_not_affect_the_others(void **state)
+{
+    static const char *const bodies[] = {
+        "", "[1]", "{\"items\":[{\"containers\":[3]}],\"machine\":4,\"volumes\":[null]}",
+        "{\"machine\":{\"memoryBytes\":9223372036854775807,\"cpuNanoseconds\":-1}}"};
+    (void)state;
+    unreachable = "n2";
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        odd_body = bodies[i];
+        pass_minutes(1);
+        get(API "/nodeusages/n2?window=7d", 200);
+    }
+    odd_delay_ms = 3600 * 1000;
+    requests = 0;
+    fixture_freeze(1800000000 + ++minute * 60);
+    fixture_pass(f, 61 * 1000);
+    while (requests < 2)
+        fixture_pass(f, 1);
+    fixture_pass(f, 1);
+    fixture_pass(f, 45 * 1000);
+    settle();
+    expect_json(SHOP "?window=5m", "history.cpuMillicores", "[500,500,500,500,500]");
+    expect_json(API "/nodeusages/n2?window=1m", "history.memoryBytes", "[-1]");
 }
 
 static void costs_keep_the_prices_and_nodes_of_their_time(void **state)
@@ -314,6 +342,8 @@ static void sampling_recovers_from_a_lack_of_memory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_odd_or_silent_kubelet_does_not_affect_the_others, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(what_was_not_measured_is_a_gap, setup, teardown),
         cmocka_unit_test_setup_teardown(costs_keep_the_prices_and_nodes_of_their_time, setup,
                                         teardown),
