@@ -186,7 +186,7 @@ const struct usage_sample *usage_latest(struct api_request *r)
                      "%zu Ready node(s) did not report usage to %s: check that it can reach their "
                      "kubelet port",
                      u->latest->queried_nodes - u->latest->measured_nodes, r->api->node_name);
-    return u->latest && u->latest->measured_nodes ? u->latest : NULL;
+    return u->latest;
 }
 
 static void on_read(void *ctx, const struct usage_result *result, const struct err *err)

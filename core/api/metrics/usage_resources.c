@@ -78,7 +78,7 @@ static struct json *usage_of(struct response *p, struct arena *a, const struct j
         json_set_str(a, json_get(o, "metadata"), "namespace",
                      json_path_str(subject, "metadata.name"));
     if (current && current->of[USAGE_MEASURED] > 0) {
-        set_time(a, o, "timestamp", sample->time_s);
+        set_time(a, o, "timestamp", current->time_s);
         set_current(p, a, o, current);
     }
     return o;

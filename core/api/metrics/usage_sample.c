@@ -9,6 +9,8 @@
 
 _Static_assert((int)COST_PARTS == (int)USAGE_COST_PARTS, "the parts are in the stored format");
 
+enum { KEEP_S = 5 * 60 };
+
 struct sampling {
     struct costs costs; /* its first view is by namespace */
     struct cost_view by_node;
@@ -40,6 +42,7 @@ static struct usage_current *current_new(struct sampling *s, struct str key)
         s->costs.object_scan.failed = true;
         return NULL;
     }
+    current->time_s = s->sample->time_s;
     current->of[USAGE_MEASURED] = 1;
     return current;
 }
@@ -97,10 +100,26 @@ static void on_report(struct costs *c, const struct cost_node *n, const struct j
             volume_key(s, n->name, json_path_str(j, "namespace"), json_path_str(j, "name"));
         struct usage_volume *v = costs_add(c, &s->reported, key, sizeof *v);
         if (v)
-            *v = (struct usage_volume){.used_bytes = amount(j, "usedBytes"),
+            *v = (struct usage_volume){.time_s = s->sample->time_s,
+                                       .used_bytes = amount(j, "usedBytes"),
                                        .capacity_bytes = amount(j, "capacityBytes"),
                                        .directory_bytes = json_path_i64(j, "directoryBytes", -1)};
     }
+}
+
+static void list_volume(struct sampling *s, struct str ns, struct str claim,
+                        const struct usage_volume *values, struct usage_current *current)
+{
+    const struct str key = volume_key(s, STR(""), ns, claim);
+    if (map_has(&s->listed, key))
+        return;
+    struct usage_volume *v = arena_alloc(&s->sample->arena, sizeof *v);
+    if (!v || !costs_add(&s->costs, &s->listed, key, 1))
+        return;
+    *v = *values;
+    v->name = arena_str(&s->sample->arena, claim);
+    v->next = current->volumes;
+    current->volumes = v;
 }
 
 /* A node is believed only about the claims of its own pods. */
@@ -112,18 +131,8 @@ static void list_volumes(struct sampling *s, struct str node, const struct json 
         const struct str claim = storage_claim_name(&s->costs.object_scan.scratch, pod, j);
         const struct usage_volume *reported =
             claim.n ? map_get(&s->reported, volume_key(s, node, ns, claim)) : NULL;
-        if (!reported)
-            continue;
-        const struct str key = volume_key(s, STR(""), ns, claim);
-        if (map_has(&s->listed, key))
-            continue;
-        struct usage_volume *v = arena_alloc(&s->sample->arena, sizeof *v);
-        if (!v || !costs_add(&s->costs, &s->listed, key, 1))
-            return;
-        *v = *reported;
-        v->name = arena_str(&s->sample->arena, claim);
-        v->next = current->volumes;
-        current->volumes = v;
+        if (reported)
+            list_volume(s, ns, claim, reported, current);
     }
 }
 
@@ -149,10 +158,44 @@ static void on_pod(struct costs *c, const struct cost_node *n, const struct json
     list_volumes(s, n->name, pod, ns->current);
 }
 
+static bool is_recent(const struct sampling *s, int64_t time_s)
+{
+    return time_s <= s->sample->time_s && s->sample->time_s - time_s <= KEEP_S;
+}
+
+/* One missed response must not make current values disappear. History still gets the gap. */
+static void keep_previous(struct sampling *s, struct str key, const struct usage_current *before)
+{
+    const struct str name = usage_key_name(key);
+    const struct cost_node *node = map_get(&s->costs.nodes, name);
+    struct usage_current *now = map_get(&s->sample->current, key);
+    if ((now && !now->unmeasured_pods) || !is_recent(s, before->time_s) ||
+        (key.p[0] == USAGE_NODE && !(node && node->ready)))
+        return;
+    if (!now || now->of[USAGE_MEASURED] < 1) {
+        if (!(now = current_new(s, key)))
+            return;
+        *now = *before;
+        now->volumes = NULL;
+    }
+    for (const struct usage_volume *v = before->volumes; v; v = v->next)
+        if (is_recent(s, v->time_s))
+            list_volume(s, name, v->name, v, now);
+}
+
 static void end(struct object_scan *scan)
 {
-    ((struct sampling *)scan)->complete = true;
-    object_scan_end(scan);
+    struct sampling *s = (struct sampling *)scan;
+    const struct map none = {0}, *before = s->previous ? &s->previous->current : &none;
+    struct map_iter it;
+    struct str key;
+    void *value;
+    for (map_iter_init(before, &it); map_iter_next(before, &it, &key, &value);)
+        keep_previous(s, key, value);
+    scan->failed |= s->sample->rows.failed || s->sample->arena.failed;
+    s->complete = !scan->failed;
+    if (s->complete)
+        object_scan_end(scan);
 }
 
 /* Without any response this node is cut off, and its copy of the store may be out of date. */
@@ -163,6 +206,10 @@ static void on_measured(struct object_scan *scan)
         s->sample->nodes++;
         s->sample->queried_nodes += n->ready;
         s->sample->measured_nodes += n->measured;
+    }
+    if (!s->sample->measured_nodes) {
+        map_done(&s->sample->current, NULL);
+        map_init(&s->sample->current);
     }
     object_scan_then(scan, s->sample->measured_nodes ? costs_allocate : end);
 }
@@ -206,7 +253,6 @@ static void write_rows(struct object_scan *scan)
     }
     s->sample->excess_rows = usage_rows_write(&s->sample->rows, &table);
     usage_table_done(&table);
-    scan->failed |= s->sample->rows.failed || s->sample->arena.failed;
     object_scan_then(scan, end);
 }
 

@@ -11,12 +11,14 @@
 struct usage_volume {
     struct usage_volume *next;
     struct str name; /* of the PersistentVolumeClaim */
+    int64_t time_s;
     int64_t used_bytes, capacity_bytes;
     int64_t directory_bytes; /* negative: unknown */
 };
 
 struct usage_current {
-    double of[USAGE_VALUES];                    /* without costs */
+    int64_t time_s;          /* up to 5 minutes before the sample's, if that could not measure it */
+    double of[USAGE_VALUES]; /* without costs */
     int64_t disk_capacity_bytes, cpu_ns, up_ns; /* of a node */
     int64_t unmeasured_pods;                    /* of a namespace */
     struct usage_volume *volumes;

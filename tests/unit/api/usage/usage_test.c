@@ -194,7 +194,6 @@ static void what_was_not_measured_is_a_gap(void **state)
     const int64_t revision = store_revision(f->node.store);
     unreachable = "n1";
     pass_minutes(1);
-    assert_null(json_get(get(SHOP, 200)->json, "current"));
     assert_non_null(strstr(get(SHOP, 200)->warning, "1 Ready node(s) did not report"));
     unreachable = "/";
     pass_minutes(1);
@@ -232,6 +231,21 @@ static void an_odd_or_silent_kubelet_does_not_affect_the_others(void **state)
     settle();
     expect_json(SHOP "?window=5m", "history.cpuMillicores", "[500,500,500,500,500]");
     expect_json(API "/nodeusages/n2?window=1m", "history.memoryBytes", "[-1]");
+}
+
+static void current_values_outlast_missed_samples_for_five_minutes(void **state)
+{
+    (void)state;
+    unreachable = "/";
+    pass_minutes(2);
+    unreachable = "n1";
+    pass_minutes(3);
+    assert_string_equal(at(get(API "/nodeusages/n1", 200), "timestamp"), "2027-01-15T08:00:00Z");
+    expect_json(SHOP, "current.cpuMillicores", "500");
+    assert_int_equal(json_count(json_get(get(SHOP, 200)->json, "volumes")), 1);
+    pass_minutes(1);
+    assert_null(json_get(get(SHOP, 200)->json, "current"));
+    assert_null(json_get(get(API "/nodeusages/n1", 200)->json, "current"));
 }
 
 static void costs_keep_the_prices_and_nodes_of_their_time(void **state)
@@ -342,6 +356,8 @@ static void sampling_recovers_from_a_lack_of_memory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(current_values_outlast_missed_samples_for_five_minutes,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(an_odd_or_silent_kubelet_does_not_affect_the_others, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(what_was_not_measured_is_a_gap, setup, teardown),
