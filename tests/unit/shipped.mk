@@ -9,7 +9,7 @@ $(CMOCKA)/cmocka.o: | $(MUSL_LIBRARIES)
 	@$(CC_ship) -O1 -w -D_GNU_SOURCE $(CMOCKA_HAS:%=-DHAVE_%) $(CMOCKA_FLAGS) -c $(@D)/src/cmocka.c -o $@
 
 shipped_obj = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
-SHIPPED_SUPPORT := $(call shipped_obj,tests/lib/cmocka_skip.c tests/lib/steps.c)
+SHIPPED_SUPPORT := $(call shipped_obj,tests/lib/cmocka_skip.c tests/lib/hwcap_mask.c tests/lib/steps.c)
 SHIPPED_OBJECTS := $(call shipped_obj,$(UNIT) $(UNIT_LIB)) $(SHIPPED_SUPPORT)
 $(SHIPPED_OBJECTS): CFLAGS_ship := -O0 $(CMOCKA_FLAGS)
 $(SHIPPED_OBJECTS): | $(CMOCKA)/cmocka.o
@@ -22,6 +22,6 @@ shipped_archives = $(patsubst $(BUILD)/asan/%,$(BUILD)/%,\
 define shipped_program
 $(BUILD)/$(1:.c=): $(call shipped_obj,$(1) $(filter tests/unit/$(call folder_of,$(1))/%,$(UNIT_LIB))) \
     $(SHIPPED_SUPPORT) $(CMOCKA)/cmocka.o $(call shipped_archives,$(1))
-	@mkdir -p $$(@D) && $$(call LINK_ship,$$^) -Wl,-S,-z,muldefs,--wrap=_cmocka_run_group_tests
+	@mkdir -p $$(@D) && $$(call LINK_ship,$$^) -Wl,-S,-z,muldefs,--wrap=_cmocka_run_group_tests,--wrap=getauxval
 endef
 $(foreach t,$(UNIT),$(eval $(call shipped_program,$(t))))
