@@ -35,7 +35,12 @@ VERSION = releases.newer(900)
 NAME = f"keelson-{VERSION}"
 SUFFIXES = ("", ".img.xz", ".qcow2", ".iso", "-netboot.efi", ".tar", ".deb", ".spdx.json", "-licenses.txt")
 ENV = {k: v for k, v in os.environ.items() if k not in ("BUILD", "DEPS", "ARCH", "MAKEFLAGS", "SOURCE_DATE_EPOCH")}
-BLOCKS_RUN: set[pages.Block] = set()
+BLOCKS_RUN = BUILD / "blocks-run"  # with this release, also by earlier runs of single steps
+
+
+def record_blocks(*blocks: pages.Block) -> None:
+    with BLOCKS_RUN.open("a") as f:
+        f.writelines(f"{block.text!r}\n" for block in blocks)
 
 
 def sums(path: Path) -> dict[str, str]:
@@ -45,6 +50,7 @@ def sums(path: Path) -> dict[str, str]:
 def build(tmp: Path) -> None:
     """make release writes and lists every file, and the amd64 image is under 80 MB"""
     BUILD.mkdir(exist_ok=True)
+    BLOCKS_RUN.write_text("")
     run("openssl", "genpkey", "-algorithm", "ed25519", "-out", KEY)
     subprocess.run(["make", "release", f"BUILD={BUILD}", f"VERSION={VERSION}", f"RELEASE_KEY={KEY}",
                     *([f"ARCHS={ARCHS[0]}"] if len(ARCHS) == 1 else [])], cwd=TOP, env=ENV, check=True)
@@ -117,7 +123,7 @@ def rebuild(tmp: Path) -> None:
         raise AssertionError(f"see {shutil.move(tmp / NAME / 'build', BUILD / 'rebuilt')}")
     run(tmp / NAME / "image/sign-release", KEY, tmp / NAME / "build/release")
     run("diff", "-r", FILES, tmp / NAME / "build/release")  # Ed25519 signatures are deterministic
-    BLOCKS_RUN.add(block)
+    record_blocks(block)
 
 
 def registry(tmp: Path) -> None:
@@ -139,7 +145,8 @@ def registry(tmp: Path) -> None:
 def guides(tmp: Path) -> None:
     """every command of the guides has run"""
     shell = pages.Shell(str(tmp))
-    shell.done = BLOCKS_RUN
+    texts = BLOCKS_RUN.read_text().splitlines()
+    shell.done = {block for page in pages.all_pages() for block in pages.commands(page) if repr(block.text) in texts}
     shell.check_all_run("tests/boot/release_long.py")
 
 
@@ -147,7 +154,7 @@ def use(step: Callable[[release_use.Machine], None], download: release_use.Downl
     machine = release_use.Machine(download)
     try:
         step(machine)
-        BLOCKS_RUN.update(machine.shell.done)
+        record_blocks(*machine.shell.done)
     finally:
         (BUILD / f"{download.arch}-{step.__name__}.log").write_text(machine.console())
         machine.close()
