@@ -71,10 +71,12 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
         crashed = {"restartCount": 2, "lastState": {"terminated": {"exitCode": 1, "finishedAt": days(-minutes * MINUTE)}}}
         found(label, "pod", now, [thing("Pod", None, on_node, conditions=ready, containerStatuses=[crashed])], [])
     found("Rollout stalled", "workload", [thing("Deployment", conditions=[{"type": "Progressing", "status": "False"}])], [])
-    for failed_day, jobs, upgrades in ((-3, "", ""), (-1, "Failed", "Upgrade failed")):
+    found("Cannot create pods", "workload", [thing("StatefulSet")], [{**thing("Event"), "reason": "FailedCreate", "involvedObject": {"uid": "x"}}])
+    found("Init:Error", "pod", now, [thing("Pod", None, on_node, initContainerStatuses=[{"state": {"terminated": {"exitCode": 1, "reason": "Error"}}}])], [])
+    for failed_day, jobs, upgrades in ((-3, "", ""), (-1, "Last Job failed", "Upgrade failed")):
         both = [thing("Job", {"creationTimestamp": days(day), "ownerReferences": [{"kind": "CronJob", "uid": "c", "controller": True}]},
                       phase=phase, conditions=[{"type": phase, "status": "True"}]) for day, phase in ((failed_day, "Failed"), (-2, "Succeeded"))]
-        found(jobs, "workload", both, [])
+        found(jobs, "workload", [*both, thing("CronJob", {"uid": "c"})], [])
         found(upgrades, "upgrade", both)
     usage = {"current": {"diskCapacityBytes": 100}, "history": {"start": days(0), "stepSeconds": 60, "diskBytes": [90, 50, -1, 85, -1, 95]}}
     same(evaluate(page, "model.fillingSince", usage), {"since": "2030-06-15T00:03:00.000Z", "exact": True})

@@ -37,7 +37,7 @@ def capture_all(page: Page, directory: Path) -> None:
     capture(page, directory / "add-node")
     page.go(WEB + "/yaml")
     page.click("Edit")
-    page.fill("YAML", page.field("YAML").get_property("value").replace("100m", "0.25"))
+    page.fill("YAML", page.field("YAML").get_property("value").replace("cpu: 100m", "cpu: 0.25"))
     page.click("Review changes")
     capture(page, directory / "diff")
     page.click("Log out")

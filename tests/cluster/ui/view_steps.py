@@ -35,6 +35,12 @@ def the_broken_link_of_each_route_is_marked(shop: Shop, page: Page) -> None:
     page.shows("kube-dns", "Built in", at="tr:not(:has(.broken))")
     shop.patch("service/search", spec={"selector": {"app": "db"}})
     page.shows("search:80", "db-0", at="tr:not(:has(.broken))")
+    shop.patch("ingress/shop", spec={"tls": [{"hosts": ["shop.example"], "secretName": "absent"}]})
+    page.shows("shop.example/home", "Secret absent does not exist", at=".broken")
+    shop.patch("service/search", spec={"type": "LoadBalancer", "loadBalancerClass": "shop.example/none"})
+    page.shows("search:80", "node port", "No external address", at=".broken")
+    shop.patch("service/search", spec={"externalIPs": ["192.0.2.7"]})
+    page.shows("search:80", "192.0.2.7", at="tr:not(:has(.broken))")
 
 
 def a_long_list_is_paged_filtered_sorted_and_live(shop: Shop, page: Page) -> None:

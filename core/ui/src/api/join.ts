@@ -3,7 +3,7 @@ import { parse, stringify } from "yaml";
 import { readCertificate } from "../model/certificate";
 import { DAY_MS } from "../model/format";
 import { now, request, requestJson } from "./client";
-import { endpointSlices, pathOf } from "./resources";
+import { endpointSlices, pathOf, secrets } from "./resources";
 import type { EndpointSlice } from "./types";
 
 const ALPHABET = "0123456789abcdefghijklmnopqrstuvwxyz";
@@ -43,7 +43,7 @@ async function describeCluster(): Promise<{ endpoints?: string[]; ca_hash: strin
 export async function createJoinConfig(role: string, name: string): Promise<string> {
   const cluster = await describeCluster();
   const [id, secret] = [randomText(6), randomText(16)];
-  await request("/api/v1/namespaces/kube-system/secrets", {
+  await request(pathOf(secrets, { namespace: "kube-system" }), {
     method: "POST",
     body: {
       metadata: { name: `bootstrap-token-${id}` },

@@ -33,6 +33,7 @@ function clusterScoped<T>(apiVersion: string, kind: string): Resource<T> {
 
 export const pods = namespaced<k8s.Pod>("v1", "Pod");
 export const events = namespaced<k8s.KubeEvent>("v1", "Event");
+export const secrets = namespaced<k8s.KubeObject>("v1", "Secret");
 export const services = namespaced<k8s.Service>("v1", "Service");
 export const claims = namespaced<k8s.Claim>("v1", "PersistentVolumeClaim");
 export const deployments = namespaced<k8s.Workload>("apps/v1", "Deployment");

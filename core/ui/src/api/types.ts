@@ -154,11 +154,19 @@ export interface ServicePort {
   name?: string;
   port: number;
   protocol: string;
+  nodePort?: number;
   targetPort?: number | string;
 }
 
 export interface Service extends KubeObject<LoadBalanced> {
-  spec: { type: string; clusterIP?: string; externalName?: string; selector?: Labels; ports?: ServicePort[] };
+  spec: {
+    type: string;
+    clusterIP?: string;
+    externalName?: string;
+    externalIPs?: string[];
+    selector?: Labels;
+    ports?: ServicePort[];
+  };
 }
 
 export interface IngressBackend {
@@ -169,6 +177,7 @@ export interface IngressBackend {
 export interface Ingress extends KubeObject<LoadBalanced> {
   spec: {
     ingressClassName?: string;
+    tls?: { hosts?: string[]; secretName?: string }[];
     defaultBackend?: IngressBackend;
     rules?: { host?: string; http?: { paths: { path?: string; backend: IngressBackend }[] } }[];
   };

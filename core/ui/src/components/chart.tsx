@@ -10,6 +10,8 @@ const POWERS_OF_TWO = Array.from({ length: 52 }, (_, power) => 2 ** power);
 export interface ChartProps {
   title: string;
   unit: "bytes" | "millicores";
+  /** The top of the scale, if there is one. */
+  capacity?: number;
   /** Unix time in seconds. */
   times: number[];
   /** null was not measured. */
@@ -40,7 +42,7 @@ function isolatedSamples({ data: [, values = []] }: uPlot): number[] {
   );
 }
 
-export default function Chart({ title, unit, times, values }: ChartProps): VNode {
+export default function Chart({ title, unit, capacity, times, values }: ChartProps): VNode {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
   const [pointed, setPointed] = useState(-1);
@@ -61,7 +63,12 @@ export default function Chart({ title, unit, times, values }: ChartProps): VNode
         legend: { show: false },
         cursor: { y: false, drag: { x: false }, points: { show: false } },
         scales: {
-          y: { range: (_, _min, max) => [0, Math.max(unit === "bytes" ? 1 << 20 : 10, max * 1.15)] },
+          y: {
+            range: (_, _min, max) => [
+              0,
+              capacity ? Math.max(capacity, max) : Math.max(unit === "bytes" ? 1 << 20 : 10, max * 1.15),
+            ],
+          },
         },
         axes: [
           { ...axis, size: 24, space: 60, values: timeLabels },
@@ -96,8 +103,8 @@ export default function Chart({ title, unit, times, values }: ChartProps): VNode
       resizes.disconnect();
       chart.destroy();
     };
-  }, [unit, format]);
-  useLayoutEffect(() => plot.current?.setData([times, values]), [times, values]);
+  }, [unit, format, capacity]);
+  useLayoutEffect(() => plot.current?.setData([times, values]), [times, values, capacity]);
 
   const measured = values.filter((value) => value !== null);
   const last = measured.at(-1);
@@ -109,7 +116,9 @@ export default function Chart({ title, unit, times, values }: ChartProps): VNode
   return (
     <figure class="card chart">
       <figcaption>
-        <strong>{title}</strong>
+        <span>
+          <strong>{title}</strong> {capacity ? format(capacity) : ""}
+        </span>
         <span class="muted">{typeof value === "number" ? `${moment}: ${format(value)}` : summary}</span>
       </figcaption>
       <div ref={box} aria-hidden="true" />

@@ -193,7 +193,11 @@ export function ObjectTable<T extends KubeObject>({
           value: (row) => row.metadata.name,
           render: (row) => <ObjectLink to={referenceTo(row)} />,
         },
-        showNamespace && { title: "Namespace", value: (row) => row.metadata.namespace },
+        showNamespace && {
+          title: "Namespace",
+          value: (row) => row.metadata.namespace,
+          render: ({ metadata }) => <span title={metadata.namespace}>{metadata.namespace}</span>,
+        },
         ...columns,
         timeColumn("Age", (row) => row.metadata.creationTimestamp),
       ]}

@@ -320,26 +320,30 @@ export function* podProblems(now: number, pods: Pod[], warnings: KubeEvent[]): I
     };
 }
 
-export function* workloadProblems(workloads: Workload[], warnings: KubeEvent[]): Iterable<Problem> {
+/** Returns workloadState, improved by what only events and a CronJob's newest Job tell. */
+export function explainWorkloads(jobs: Workload[], warnings: KubeEvent[]): (workload: Workload) => State {
   const warningOf = lastWarnings(warnings.filter(({ reason }) => reason === "FailedCreate"));
-  // Of a CronJob's Jobs, only the newest matters.
-  const groups = Map.groupBy(
-    workloads,
-    (one) => (controllerOf(one)?.kind === "CronJob" ? controllerOf(one) : one.metadata)?.uid,
-  );
-  for (const group of groups.values()) {
-    const workload = newest(group, ({ metadata }) => metadata.creationTimestamp);
-    if (!workload) continue;
+  const jobsOf = Map.groupBy(jobs, (job) => controllerOf(job)?.uid);
+  return function explain(workload): State {
     const state = workloadState(workload);
+    const job = newest(jobsOf.get(workload.metadata.uid) ?? [], ({ metadata }) => metadata.creationTimestamp);
+    if (workload.kind === "CronJob" && job && explain(job).severity === "error")
+      return { ...explain(job), label: "Last Job failed" };
     const warning = warningOf.get(workload.metadata.uid);
     const { ready, desired } = replicaCounts(workload);
-    if (state.severity === "error") yield about(workload, state);
-    else if (warning && state.severity === "warning" && ready < desired)
-      yield about(workload, {
-        label: "Cannot create pods",
-        severity: "error",
-        detail: warning.message,
-        since: warning.metadata.creationTimestamp,
-      });
-  }
+    if (!warning || state.severity !== "warning" || ready >= desired) return state;
+    return {
+      label: "Cannot create pods",
+      severity: "error",
+      detail: warning.message,
+      since: warning.metadata.creationTimestamp,
+    };
+  };
+}
+
+export function* workloadProblems(workloads: Workload[], warnings: KubeEvent[]): Iterable<Problem> {
+  const explain = explainWorkloads(workloads, warnings);
+  for (const workload of workloads)
+    if (controllerOf(workload)?.kind !== "CronJob" && explain(workload).severity === "error")
+      yield about(workload, explain(workload));
 }

@@ -90,7 +90,8 @@ export class RouteTracer {
           " · ",
           spec.clusterIP === "None"
             ? "Headless"
-            : join(" ", spec.type, addressesOf(service) || spec.clusterIP),
+            : join(" ", spec.type, addressesOf(service) || spec.externalIPs?.[0] || spec.clusterIP),
+          port?.nodePort && `node port ${port.nodePort}`,
           port && `to ${port.targetPort}/${port.protocol}`,
         ),
       },
@@ -118,27 +119,41 @@ export class RouteTracer {
     const { namespace = "" } = service.metadata;
     return (service.spec.ports ?? [undefined]).map((port, index) => {
       const hops = this.fromPort(service, port);
-      if (service.spec.type === "LoadBalancer" && !addressesOf(service))
-        hops.service.broken = "No external address is assigned. Check the AddressPools.";
+      if (service.spec.type === "LoadBalancer" && !addressesOf(service) && !service.spec.externalIPs?.length)
+        hops.service.broken = "No external address is assigned. See its events.";
       return { key: `${keyOf(service)}/${index}`, namespace, ...hops };
     });
   }
 
-  fromIngress(ingress: Ingress): Route[] {
+  /** missingSecrets: as "NAMESPACE/NAME". */
+  fromIngress(ingress: Ingress, missingSecrets: string[]): Route[] {
     const { name, namespace = "" } = ingress.metadata;
-    const { rules = [], defaultBackend, ingressClassName } = ingress.spec;
+    const { rules = [], tls = [], defaultBackend, ingressClassName } = ingress.spec;
     const paths = rules.flatMap(({ host = "*", http }) =>
-      (http?.paths ?? []).map(({ path = "/", backend }) => ({ title: host + path, backend })),
+      (http?.paths ?? []).map(({ path = "/", backend }) => ({ host, title: host + path, backend })),
     );
-    if (defaultBackend) paths.push({ title: "Default backend", backend: defaultBackend });
+    if (defaultBackend) paths.push({ host: "*", title: "Default backend", backend: defaultBackend });
     const address = addressesOf(ingress);
     const broken = address
       ? undefined
       : `No controller has given it an address. Check its class (${ingressClassName ?? "none"}).`;
-    return paths.map(({ title, backend }, index) => ({
+    const tlsFault = (host: string): string | undefined => {
+      const entry = tls.find(
+        ({ hosts = [host] }) => hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, "*")),
+      );
+      return missingSecrets.includes(`${namespace}/${entry?.secretName}`)
+        ? `The TLS Secret ${entry?.secretName} does not exist.`
+        : undefined;
+    };
+    return paths.map(({ host, title, backend }, index) => ({
       key: `${keyOf(ingress)}/${index}`,
       namespace,
-      ingress: { title, object: referenceTo(ingress), detail: join(" · ", name, address), broken },
+      ingress: {
+        title,
+        object: referenceTo(ingress),
+        detail: join(" · ", name, address),
+        broken: broken ?? tlsFault(host),
+      },
       ...this.fromBackend(namespace, backend),
     }));
   }

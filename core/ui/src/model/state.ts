@@ -120,7 +120,10 @@ export function podState(pod: Pod): State {
     return { ...fromCondition("Pending", "warning", condition(pod, "PodScheduled")), since };
   const containers = statusesOf(pod).map(containerState);
   const failed = containers.find((one) => one.severity === "error");
-  if (failed) return { ...failed, since };
+  if (failed) {
+    const init = containers.indexOf(failed) < (status.initContainerStatuses?.length ?? 0);
+    return { ...failed, label: join(":", init && "Init", failed.label), since };
+  }
   if (status.phase === "Failed") return { label: "Failed", severity: "error", detail: status.message, since };
   if (status.phase === "Running") return fromCondition("NotReady", "warning", ready);
   const waiting = containers.find((one) => one.severity === "warning" && one.label !== "Running");

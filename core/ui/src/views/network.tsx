@@ -1,6 +1,7 @@
 // From Ingress to Service to pod, with the broken link marked.
 import type { VNode } from "preact";
-import { useWatch } from "../api/hooks";
+import { requestJson, toApiError } from "../api/client";
+import { useLoad, useWatch } from "../api/hooks";
 import * as api from "../api/resources";
 import type { Ingress, Service } from "../api/types";
 import { ObjectLink, Page, Section, type Source } from "../components/basics";
@@ -72,8 +73,36 @@ function RouteTable({ noun, namespace, source, trace }: RouteTableProps): VNode 
   );
 }
 
+/** Of those that the user may read. Only their metadata is requested. */
+function useMissingSecrets(ingresses: Ingress[]): string[] {
+  const accept = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io";
+  const keys = [
+    ...new Set(
+      ingresses.flatMap(({ metadata, spec }) =>
+        (spec.tls ?? []).flatMap(({ secretName = "" }) =>
+          /^\w[\w.-]*$/.test(secretName) ? `${metadata.namespace}/${secretName}` : [],
+        ),
+      ),
+    ),
+  ];
+  const load = async (signal: AbortSignal): Promise<string[]> => {
+    const missing = [];
+    for (const key of keys) {
+      const [namespace, name] = key.split("/");
+      const error = await requestJson(api.pathOf(api.secrets, { namespace, name }), { accept, signal }).then(
+        () => undefined,
+        toApiError,
+      );
+      if (error?.code === 404) missing.push(key);
+    }
+    return missing;
+  };
+  return useLoad(keys.join(), load, 30_000).data ?? [];
+}
+
 export function Network({ namespace }: { namespace: string }): VNode {
   const ingresses = useWatch(api.ingresses, { namespace });
+  const missing = useMissingSecrets(ingresses.items);
   const services = useWatch(api.services, { namespace });
   return (
     <Page title="Network">
@@ -82,7 +111,7 @@ export function Network({ namespace }: { namespace: string }): VNode {
           noun="Ingresses"
           namespace={namespace}
           source={ingresses}
-          trace={(tracer) => ingresses.items.flatMap((one) => tracer.fromIngress(one))}
+          trace={(tracer) => ingresses.items.flatMap((one) => tracer.fromIngress(one, missing))}
         />
       </Section>
       <Section title="Services">
@@ -97,11 +126,12 @@ export function Network({ namespace }: { namespace: string }): VNode {
 }
 
 export function IngressSummary({ object }: { object: Ingress }): VNode {
+  const missing = useMissingSecrets([object]);
   return (
     <RouteTable
       noun="paths"
       namespace={object.metadata.namespace}
-      trace={(tracer) => tracer.fromIngress(object)}
+      trace={(tracer) => tracer.fromIngress(object, missing)}
     />
   );
 }

@@ -126,7 +126,7 @@ export function NodeSummary({ object: node }: { object: KubeNode }): VNode {
           "Last request": machine && lastRequest(machine),
         }}
       />
-      <UsageGraphs resource={api.nodeUsages} name={name} />
+      <UsageGraphs resource={api.nodeUsages} name={name} capacity={node.status?.capacity} />
       <Section title="Pods">
         <PodTable selection={{ fieldSelector: `spec.nodeName=${name}` }} />
       </Section>

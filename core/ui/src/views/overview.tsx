@@ -212,7 +212,9 @@ export function Overview({ namespace }: { namespace: string }): VNode {
       </div>
       <Problems problems={problems} checks={checks} />
       {usages.length > 0 && !usages.some(({ current }) => current) && (
-        <p class="muted">Disks and volumes were not checked: usage history is off, or has no sample yet.</p>
+        <p class="muted">
+          Disks and volumes were not checked: {disks.warnings?.join("; ") || "there is no current sample"}.
+        </p>
       )}
       <UpgradeProgress />
       {namespace && <UsageGraphs resource={api.namespaceUsages} name={namespace} />}

@@ -18,17 +18,18 @@ import { ResourcePage, Resources } from "./resources";
 import { Volumes } from "./volumes";
 import { Workloads } from "./workloads";
 
-const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: string }>][] = [
-  ["", "Overview", Overview],
-  ["nodes", "Nodes", Nodes],
-  ["workloads", "Workloads", Workloads],
-  ["pods", "Pods", Pods],
-  ["network", "Network", Network],
-  ["volumes", "Volumes", Volumes],
-  ["events", "Events", Events],
-  ["costs", "Costs", Costs],
-  ["resources", "Resources", Resources],
-];
+const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: string }>, kinds?: RegExp][] =
+  [
+    ["", "Overview", Overview],
+    ["nodes", "Nodes", Nodes, /^Node$/],
+    ["workloads", "Workloads", Workloads, /^(Deployment|(Stateful|Daemon|Replica)Set|(Cron)?Job)$/],
+    ["pods", "Pods", Pods, /^Pod$/],
+    ["network", "Network", Network, /^(Ingress|Service)$/],
+    ["volumes", "Volumes", Volumes, /^PersistentVolume(Claim)?$/],
+    ["events", "Events", Events],
+    ["costs", "Costs", Costs],
+    ["resources", "Resources", Resources, /./],
+  ];
 
 function NamespacePicker(): VNode {
   const selected = useStore(selectedNamespace);
@@ -99,6 +100,7 @@ export function Shell(): VNode {
   const user = useLoad("", () => userName());
   const main = useRef<HTMLElement>(null);
   const page = segments.slice(0, 5).join("/"); // without an object's tab
+  const current = PAGES.find(([, , , kinds]) => kinds?.test(segments[2] ?? ""))?.[0] ?? segments[0];
   const shown = useRef(page);
   useLayoutEffect(() => {
     if (shown.current === page) return;
@@ -116,7 +118,7 @@ export function Shell(): VNode {
       </span>
       <nav aria-label="Pages" class="pages">
         {PAGES.map(([path, title]) => (
-          <a key={path} href={`#/${path}`} aria-current={path === segments[0] ? "page" : undefined}>
+          <a key={path} href={`#/${path}`} aria-current={path === current ? "page" : undefined}>
             {title}
           </a>
         ))}

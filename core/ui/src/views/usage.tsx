@@ -5,8 +5,10 @@ import { withQuery } from "../api/client";
 import { usePoll } from "../api/hooks";
 import type { Metric, Usage } from "../api/machine-types";
 import { pathOf, type Resource } from "../api/resources";
+import type { Labels } from "../api/types";
 import { Placeholder, Section, Select, Warnings } from "../components/basics";
 import { lazy } from "../components/lazy";
+import { parseQuantity } from "../model/format";
 
 const Chart = lazy(() => import("../components/chart"));
 const METRICS: [Metric, string][] = [
@@ -22,9 +24,22 @@ export const PERIODS: [string, string][] = [
   ["30d", "Last 30 days"],
 ];
 
-export function UsageGraphs({ resource, name }: { resource: Resource<Usage>; name: string }): VNode {
+export function UsageGraphs({
+  resource,
+  name,
+  capacity,
+}: {
+  resource: Resource<Usage>;
+  name: string;
+  capacity?: Labels;
+}): VNode {
   const [period, setPeriod] = useState("1h");
   const usage = usePoll<Usage>(withQuery(pathOf(resource, { namespace: name, name }), { window: period }));
+  const capacities = {
+    cpuMillicores: 1000 * parseQuantity(capacity?.cpu),
+    memoryBytes: parseQuantity(capacity?.memory),
+    diskBytes: usage.data?.current?.diskCapacityBytes,
+  };
   const history = usage.data?.history;
   return (
     <Section
@@ -42,6 +57,7 @@ export function UsageGraphs({ resource, name }: { resource: Resource<Usage>; nam
             <Chart
               key={metric}
               title={title}
+              capacity={capacities[metric]}
               unit={metric === "cpuMillicores" ? "millicores" : "bytes"}
               times={samples.map((_, index) => start + index * history.stepSeconds)}
               values={samples.map((value) => (value < 0 ? null : value))}

@@ -7,7 +7,8 @@ import type { Workload } from "../api/types";
 import { Age, chips, Facts, Page, Section, type Source, StateText } from "../components/basics";
 import { ObjectTable, stateColumn } from "../components/table";
 import { formatSelector } from "../model/format";
-import { controllerOf, replicaCounts, workloadState } from "../model/state";
+import { explainWorkloads } from "../model/problems";
+import { controllerOf, replicaCounts, type State } from "../model/state";
 import { PodTable } from "./pods";
 
 export function useWorkloads(namespace: string): Snapshot<Workload>[] {
@@ -16,7 +17,19 @@ export function useWorkloads(namespace: string): Snapshot<Workload>[] {
     useWatch(api.statefulSets, { namespace }),
     useWatch(api.daemonSets, { namespace }),
     useWatch(api.jobs, { namespace }),
+    useWatch(api.cronJobs, { namespace }),
   ];
+}
+
+function useStateOf(namespace?: string): (workload: Workload) => State {
+  return explainWorkloads(
+    useWatch(api.jobs, { namespace }).items,
+    useWatch(api.events, { namespace, fieldSelector: "type=Warning" }).items,
+  );
+}
+
+function WorkloadStatus({ workload }: { workload: Workload }): VNode {
+  return <StateText {...useStateOf(workload.metadata.namespace)(workload)} />;
 }
 
 function imagesOf({ spec }: Workload): string[] {
@@ -27,14 +40,15 @@ function WorkloadTable(props: {
   noun: string;
   rows: Workload[];
   sources: Source[];
-  showNamespace?: boolean;
+  namespace?: string;
 }): VNode {
   return (
     <ObjectTable
       {...props}
+      showNamespace={!props.namespace}
       columns={[
         { title: "Kind", value: ({ kind }) => kind },
-        stateColumn(workloadState),
+        stateColumn(useStateOf(props.namespace)),
         {
           title: "Pods",
           value: (row) =>
@@ -47,11 +61,11 @@ function WorkloadTable(props: {
 }
 
 export function Workloads({ namespace }: { namespace: string }): VNode {
-  const lists = [...useWorkloads(namespace), useWatch(api.cronJobs, { namespace })];
+  const lists = useWorkloads(namespace);
   const rows = lists.flatMap(({ items }) => items).filter((one) => controllerOf(one)?.kind !== "CronJob");
   return (
     <Page title="Workloads">
-      <WorkloadTable noun="workloads" rows={rows} sources={lists} showNamespace={!namespace} />
+      <WorkloadTable noun="workloads" rows={rows} sources={lists} namespace={namespace} />
     </Page>
   );
 }
@@ -63,7 +77,7 @@ export function CronJobSummary({ object: cronJob }: { object: Workload }): VNode
     <>
       <Facts
         facts={{
-          Status: <StateText {...workloadState(cronJob)} />,
+          Status: <WorkloadStatus workload={cronJob} />,
           Schedule: <code>{spec.schedule}</code>,
           "Last run": status?.lastScheduleTime && <Age time={status.lastScheduleTime} suffix=" ago" />,
           Images: chips(imagesOf(cronJob)),
@@ -74,6 +88,7 @@ export function CronJobSummary({ object: cronJob }: { object: Workload }): VNode
           noun="Jobs"
           rows={jobs.items.filter((job) => controllerOf(job)?.uid === metadata.uid)}
           sources={[jobs]}
+          namespace={metadata.namespace}
         />
       </Section>
     </>
@@ -87,7 +102,7 @@ export function WorkloadSummary({ object: workload }: { object: Workload }): VNo
     <>
       <Facts
         facts={{
-          Status: <StateText {...workloadState(workload)} />,
+          Status: <WorkloadStatus workload={workload} />,
           Pods: `${ready} of ${desired} ${kind === "Job" ? "succeeded" : `ready, ${updated} up to date`}`,
           Revision: metadata.annotations?.["deployment.kubernetes.io/revision"],
           Images: chips(imagesOf(workload)),
