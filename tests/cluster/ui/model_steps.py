@@ -59,6 +59,7 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
     found("DiskPressure,Process failed,Overheating", "node", now, [thing("Node", conditions=[*ready, {"type": "DiskPressure", "status": "True"}])],
           [thing("NodeMachine", processes=[{"lastError": "e", "lastErrorTime": days(-n * MINUTE)} for n in (0.5, 2)],
                  temperatures=[{"celsius": 100, "criticalCelsius": 100}, {"celsius": 100}])])
+    status: Any
     for age, status, label in ((6, {}, ""), (8, {}, "Old backup"), (1, {"phase": "Failed"}, "Backup failed"),
                                (1, {"nextTime": days(-0.1)}, "Backup overdue"), (1, {"s3": {"phase": "Failed"}}, "Upload failed")):
         found(label, "backup", now, [thing("Backup", None, {"schedule": "@daily"}, files=[{"time": days(-20)}, {"time": days(-age)}], **status)])

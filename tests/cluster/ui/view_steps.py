@@ -19,6 +19,8 @@ def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -
     page.shows("No backup", at=PROBLEM)
     shop.create(MACHINE, "Backup", "first", spec={"plain": True})
     page.loses("No backup", at=PROBLEM)
+    shop.create("v1", "PersistentVolumeClaim", "typo", spec={"storageClassName": "absent", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}})
+    page.shows("PersistentVolumeClaim shop/typo", "absent", at=PROBLEM)
     page.click("Pod shop/checkout-*")
     page.click("Logs")
     page.choose("Run", "Previous")
@@ -60,6 +62,25 @@ def a_long_list_is_paged_filtered_sorted_and_live(shop: Shop, page: Page) -> Non
     page.choose("Namespace", "All namespaces")
 
 
+def details_show_secret_values_on_request_and_only_own_events(shop: Shop, page: Page) -> None:
+    shop.create("v1", "Secret", "login", stringData={"password": "pässword"})
+    for reason, uid in (("Predecessor", "0"), ("Own", shop.get("secret/login")["metadata"]["uid"])):
+        shop.create("v1", "Event", reason.lower(), reason=reason, involvedObject={"kind": "Secret", "namespace": "shop", "name": "login", "uid": uid})
+    page.go("object/-/Secret/shop/login")
+    page.row("Own")
+    same(re.findall("Predecessor|pässword", page.shows()), [])
+    page.click("Show")
+    page.row("password", "pässword")
+
+
+def the_log_of_a_pod_that_is_initializing_is_that_of_its_init_container(shop: Shop, page: Page) -> None:
+    shop.create("v1", "Pod", "stuck", spec={key: [{"name": name, "image": "demo/web:1"}] for key, name in (("initContainers", "setup"), ("containers", "main"))})
+    page.go("object/-/Pod/shop/stuck")
+    page.row("setup (init)", "Running")
+    page.click("Logs")
+    page.shows("listening", at="pre")
+
+
 def every_view_loads_and_fits_a_phone(_: Shop, page: Page) -> None:
     page.emulate(360, 740, "dark")
     for name, path in VIEWS.items():
@@ -89,6 +110,8 @@ def a_node_shows_graphs_hardware_and_its_log(shop: Shop, page: Page) -> None:
 def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
     page.go("pods")
     page.row("db-0", "shop", "Running", "1/1", "node2")
+    page.click("db-0")
+    page.shows("m CPU", "B memory", at=".facts")
     page.go("events")
     page.fill("Filter events", "report")
     page.row("FailedScheduling", "Pod shop/report-")
@@ -107,4 +130,5 @@ def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
 
 
 STEPS = [the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
+         details_show_secret_values_on_request_and_only_own_events, the_log_of_a_pod_that_is_initializing_is_that_of_its_init_container,
          every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown]

@@ -50,7 +50,7 @@ def a_log_is_followed_and_downloaded(shop: Shop, page: Page) -> None:
     page.shows("listening on port 8080", at="pre")
     shop.k("exec", "db-0", "--", "sh", "-c", r"{ seq 50000; printf '\033[31mlast\033[0m line\n'; } >>/proc/1/fd/1")
     expect("listening" not in page.shows("50000 last line", at="pre"), "the page keeps the whole log")
-    page.shows("Download it for earlier lines")
+    page.shows("Only the last lines are shown")
     page.until("const e = document.querySelector('pre'); return e.scrollTop + e.clientHeight > e.scrollHeight - 5")
     page.fill("Filter lines", "LAST")
     until(lambda: same(page.texts("pre"), ["last line"]))
@@ -69,12 +69,12 @@ def the_terminal_runs_a_shell(_: Shop, page: Page) -> None:
     same(page.run("""const {color, display} = getComputedStyle(document.querySelector('.xterm-rows span[style*=color]'));
                      return [color, display]"""), ["rgb(1, 200, 3)", "inline-block"])
     ActionChains(page.driver).key_down(Keys.SHIFT).send_keys(Keys.TAB).key_up(Keys.SHIFT).perform()
-    same(page.focused(), "Connect")
+    same(page.focused(), "Reconnect")
     page.tab_to("Terminal input")
     page.press("exit 5", Keys.ENTER)
     page.shows("exit code", "5", at="output")
     page.fill("Program", "missing")
-    page.click("Connect")
+    page.click("Reconnect")
     page.shows("missing", at="output")
 
 

@@ -32,6 +32,7 @@ function clusterScoped<T>(apiVersion: string, kind: string): Resource<T> {
 }
 
 export const pods = namespaced<k8s.Pod>("v1", "Pod");
+export const podMetrics = namespaced<k8s.KubeObject>("metrics.k8s.io/v1beta1", "PodMetrics", "pods");
 export const events = namespaced<k8s.KubeEvent>("v1", "Event");
 export const secrets = namespaced<k8s.KubeObject>("v1", "Secret");
 export const services = namespaced<k8s.Service>("v1", "Service");
@@ -99,7 +100,12 @@ export async function discover(signal: AbortSignal): Promise<Discovery> {
       if (freshness === "Stale") found.unavailable.push(apiVersion);
       for (const { resource: plural, responseKind, scope, verbs, shortNames } of resources) {
         const kind = responseKind?.kind;
-        if (kind && verbs.includes("list") && !found.resources.has(`${group}/${kind}`))
+        if (
+          kind &&
+          verbs.includes("list") &&
+          verbs.includes("get") &&
+          !found.resources.has(`${group}/${kind}`)
+        )
           found.resources.set(`${group}/${kind}`, {
             apiVersion,
             kind,

@@ -1,7 +1,7 @@
 // What the overview counts as a problem. docs/operate/web-console.md lists the rules.
 import type { Backup, ClientCertificate, Member, NodeMachine, Upgrade, Usage } from "../api/machine-types";
 import { MACHINE } from "../api/resources";
-import type { KubeEvent, KubeNode, KubeObject, Pod, Reference, Workload } from "../api/types";
+import type { Claim, KubeEvent, KubeNode, KubeObject, Pod, Reference, Workload } from "../api/types";
 import { referenceTo } from "../router";
 import { count, DAY_MS, formatBytes, HOUR_MS, join, MINUTE_MS } from "./format";
 import {
@@ -241,7 +241,7 @@ export function* backupProblems(now: number, backups: Backup[]): Iterable<Proble
       object: { apiVersion: MACHINE, kind: "Backup", name: "" },
       label: "No backup",
       severity: "warning",
-      detail: "The cluster keeps no backup. Create a Backup with a schedule.",
+      detail: 'The cluster keeps no backup. The manual\'s "Backup and restore" shows how to schedule one.',
     };
   else if (age(now, last.time) > MAX_BACKUP_AGE_MS)
     yield about(last.backup, {
@@ -304,10 +304,14 @@ function podProblem(now: number, pod: Pod, warning?: KubeEvent): State | undefin
 /** Pods of one controller that are in the same state count as one problem. */
 export function* podProblems(now: number, pods: Pod[], warnings: KubeEvent[]): Iterable<Problem> {
   const warningOf = lastWarnings(warnings);
+  // A pod without a readiness probe is Ready for a moment after each restart, so only this tells when its loop began.
+  const backOffOf = lastWarnings(warnings.filter(({ reason }) => reason === "BackOff"));
   const groups = new Map<string, { problem: Problem; others: number }>();
   for (const pod of pods) {
     const state = podProblem(now, pod, warningOf.get(pod.metadata.uid));
     if (!state) continue;
+    const began = backOffOf.get(pod.metadata.uid)?.firstTimestamp;
+    if (state.severity === "error" && age(now, began) > age(now, state.since)) state.since = began;
     const key = `${controllerOf(pod)?.uid ?? pod.metadata.uid} ${state.label}`;
     const group = groups.get(key);
     if (group) group.others++;
@@ -318,6 +322,22 @@ export function* podProblems(now: number, pods: Pod[], warnings: KubeEvent[]): I
       ...problem,
       detail: join(" ", problem.detail, others && `(Also ${count(others, "other pod")}.)`),
     };
+}
+
+/** One that only waits for its first pod has no warning. */
+export function* claimProblems(claims: Claim[], warnings: KubeEvent[]): Iterable<Problem> {
+  const warningOf = lastWarnings(warnings);
+  for (const claim of claims) {
+    const label = claim.status?.phase ?? "Pending";
+    const warning = warningOf.get(claim.metadata.uid);
+    if (label === "Lost" || (label === "Pending" && warning))
+      yield about(claim, {
+        label,
+        severity: "warning",
+        detail: warning?.message,
+        since: warning?.metadata.creationTimestamp,
+      });
+  }
 }
 
 /** Returns workloadState, improved by what only events and a CronJob's newest Job tell. */

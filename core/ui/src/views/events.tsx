@@ -53,9 +53,15 @@ export function EventTable({
 
 export function ObjectEvents({ object: { kind, metadata } }: { object: KubeObject }): VNode {
   const fieldSelector = `${fieldEquals("involvedObject.kind", kind)},${fieldEquals("involvedObject.name", metadata.name)}`;
+  const events = useWatch(api.events, { namespace: metadata.namespace, fieldSelector });
+  // Not those of a predecessor. A kubelet puts a node's name, or a static pod's hash, in place of the UID.
+  const own = [undefined, metadata.uid, metadata.name, metadata.annotations?.["kubernetes.io/config.mirror"]];
   return (
     <Section title="Events">
-      <EventTable events={useWatch(api.events, { namespace: metadata.namespace, fieldSelector })} />
+      {" "}
+      <EventTable
+        events={{ ...events, items: events.items.filter((event) => own.includes(event.involvedObject.uid)) }}
+      />
     </Section>
   );
 }

@@ -75,7 +75,7 @@ function LogView({
   const paused = held?.path === path;
   const task = useTask();
   const text = (paused ? held.text : log.data) ?? "";
-  const lines = text.replace(COLOR_CODES, "").split("\n");
+  const lines = text.replace(COLOR_CODES, "").split(/\r?\n|\r/);
   const shown = lines.filter((line) => line.toLowerCase().includes(filter.toLowerCase())).join("\n");
   useLayoutEffect(() => {
     if (!paused) box.current?.scrollTo(0, box.current.scrollHeight);
@@ -111,7 +111,7 @@ function LogView({
       <p class="muted">
         {paused && "Paused. Scroll to the end to follow. "}
         {(lines.length > TAIL_LINES || text.length >= MAX_CHARACTERS) &&
-          "This is the end of the log. Download it for earlier lines."}
+          "Only the last lines are shown. Download has all of them."}
       </p>
     </>
   );

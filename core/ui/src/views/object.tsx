@@ -12,6 +12,7 @@ import { lazy } from "../components/lazy";
 import { Table, timeColumn } from "../components/table";
 import { join, labelPairs } from "../model/format";
 import { groupOf, objectHref, referenceTo } from "../router";
+import { DataSummary } from "./data";
 import { ObjectEvents } from "./events";
 import { NodeLog, PodLog } from "./logs";
 import { IngressSummary, ServiceSummary } from "./network";
@@ -48,6 +49,8 @@ const KINDS: Record<string, KindView> = {
     Summary: ({ object }) => <UsageGraphs resource={namespaceUsages} name={object.metadata.name} />,
   },
   "/PersistentVolumeClaim": view({ Summary: ClaimSummary }),
+  "/ConfigMap": view({ Summary: DataSummary }),
+  "/Secret": view({ Summary: DataSummary }),
   "/Service": view({ Summary: ServiceSummary }),
   "apps/DaemonSet": view({ Summary: WorkloadSummary, actions: [Restart] }),
   "apps/Deployment": view({ Summary: WorkloadSummary, actions: [Scale, Restart] }),
@@ -67,13 +70,22 @@ function scalar(value: unknown): string {
   return typeof value === "object" || value === undefined ? "" : String(value);
 }
 
+/** With those of list items, such as the parents of a route and the listeners of a Gateway. */
+function conditionsOf(status: KubeObject["status"]): Condition[] {
+  const holders = [status, ...Object.values(status ?? {}).flat()] as KubeObject["status"][];
+  return holders.flatMap((holder) =>
+    Array.isArray(holder?.conditions) ? holder.conditions.filter(Boolean) : [],
+  );
+}
+
 function Conditions({ object: { status } }: Subject): VNode | null {
-  if (!Array.isArray(status?.conditions) || !status.conditions.length) return null;
+  const conditions = conditionsOf(status);
+  if (!conditions.length) return null;
   return (
     <Section title="Conditions">
       <Table<Condition>
         noun="conditions"
-        rows={status.conditions.filter(Boolean)}
+        rows={conditions}
         columns={[
           { title: "Type", value: (one) => scalar(one.type) },
           { title: "Status", value: (one) => scalar(one.status) },

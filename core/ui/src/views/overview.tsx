@@ -142,6 +142,7 @@ export function Overview({ namespace }: { namespace: string }): VNode {
   const pods = useWatch(api.pods, { namespace });
   const warnings = useWatch(api.events, { namespace, fieldSelector: "type=Warning" });
   const workloads = useWorkloads(namespace);
+  const claims = useWatch(api.claims, { namespace });
   const machines = useWatch(api.machines);
   const members = useWatch(api.members);
   const backups = useWatch(api.backups);
@@ -167,6 +168,7 @@ export function Overview({ namespace }: { namespace: string }): VNode {
       workloads.flatMap(({ items }) => items),
       warnings.items,
     ),
+    ...find.claimProblems(claims.items, warnings.items),
     ...find.podProblems(now, pods.items, warnings.items),
     ...(backups.loading || backups.error ? [] : find.backupProblems(now, backups.items)),
   ];
@@ -180,7 +182,7 @@ export function Overview({ namespace }: { namespace: string }): VNode {
     upgrades: [upgrades],
     workloads,
     pods: [pods],
-    volumes: [volumes],
+    volumes: [claims, volumes],
   };
   return (
     <Page title="Overview">

@@ -1,14 +1,15 @@
 // Lists of pods, and one pod's details.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { useWatch } from "../api/hooks";
+import { usePoll, useWatch } from "../api/hooks";
 import type { Selection } from "../api/informer";
 import * as api from "../api/resources";
-import type { Container, Pod } from "../api/types";
+import type { Container, ContainerStatus, Labels, Pod } from "../api/types";
 import { Facts, ObjectLink, Page, Section, Select, StateText } from "../components/basics";
 import { ObjectTable, stateColumn, Table } from "../components/table";
-import { labelPairs } from "../model/format";
+import { formatBytes, formatCpu, join, labelPairs, parseQuantity } from "../model/format";
 import {
+  condition,
   containerState,
   containerStatus,
   containersOf,
@@ -67,6 +68,27 @@ export function Pods({ namespace }: { namespace: string }): VNode {
   );
 }
 
+function containerType({ spec }: Pod, container: Container): string | undefined {
+  if (spec.initContainers?.includes(container))
+    return container.restartPolicy === "Always" ? "(sidecar)" : "(init)";
+  return spec.containers.includes(container) ? undefined : "(ephemeral)";
+}
+
+function PodUsage({ pod }: { pod: Pod }): VNode {
+  const { data, error } = usePoll<{ containers?: { usage: Labels }[] }>(
+    api.pathOf(api.podMetrics, pod.metadata),
+  );
+  const total = (name: string): number =>
+    (data?.containers ?? []).reduce((sum, { usage }) => sum + parseQuantity(usage[name]), 0);
+  if (!data || error)
+    return <span class="muted">{error?.code === 404 ? "Not measured yet" : error?.message}</span>;
+  return (
+    <span>
+      {formatCpu(1000 * total("cpu"))} CPU, {formatBytes(total("memory"))} memory
+    </span>
+  );
+}
+
 export function PodSummary({ object: pod }: { object: Pod }): VNode {
   const { namespace } = pod.metadata;
   const stateOf = ({ name }: Container): State => containerState(containerStatus(pod, name));
@@ -75,6 +97,7 @@ export function PodSummary({ object: pod }: { object: Pod }): VNode {
       <Facts
         facts={{
           Status: <StateText {...podState(pod)} />,
+          Usage: pod.status?.phase === "Running" && <PodUsage pod={pod} />,
           Node: nodeLink(pod),
           "IP address": pod.status?.podIP,
           "Service account": pod.spec.serviceAccountName,
@@ -88,7 +111,7 @@ export function PodSummary({ object: pod }: { object: Pod }): VNode {
           noun="containers"
           rows={containersOf(pod)}
           columns={[
-            { title: "Name", value: ({ name }) => name },
+            { title: "Name", value: (container) => join(" ", container.name, containerType(pod, container)) },
             {
               title: "Status",
               style: "text",
@@ -113,12 +136,17 @@ export function PodSummary({ object: pod }: { object: Pod }): VNode {
   );
 }
 
-/** The chosen container, at first the one that kubectl would take, and the control that chooses. */
+/** The chosen container, at first an unfinished init container or else kubectl's default, and the control that chooses. */
 export function useContainer(pod: Pod): [string, VNode] {
   const names = containersOf(pod).map(({ name }) => name);
   const preferred = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];
+  const started = ({ containerID, ready }: ContainerStatus): unknown => containerID && !ready;
+  const blocking =
+    condition(pod, "Initialized")?.status === "False"
+      ? pod.status?.initContainerStatuses?.findLast(started)
+      : undefined;
   const [name, setName] = useState(
-    names.find((one) => one === preferred) ?? pod.spec.containers[0]?.name ?? "",
+    blocking?.name ?? names.find((one) => one === preferred) ?? pod.spec.containers[0]?.name ?? "",
   );
   const picker = <Select label="Container" value={name} options={names} onChange={setName} />;
   return [name, picker];

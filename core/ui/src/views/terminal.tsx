@@ -41,7 +41,7 @@ function start(
   report("Connecting…");
   const exec = new Exec(podPath, container, command, {
     opened() {
-      report(`Connected to ${container}. Shift+Tab leaves the terminal.`);
+      report(`Connected to ${container}. Shift+Tab moves the focus out. Leaving this page ends the session.`);
       fit.fit();
       exec.resize(terminal.cols, terminal.rows);
       terminal.focus();
@@ -96,7 +96,7 @@ export default function Terminal({ object: pod }: { object: Pod }): VNode {
           />
         </label>
         <button type="submit" class="primary">
-          Connect
+          {session ? "Reconnect" : "Connect"}
         </button>
         <output class="muted">{status}</output>
       </form>
