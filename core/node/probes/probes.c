@@ -126,7 +126,8 @@ static bool lives(const struct container *c)
 static void update_ready(struct container *c)
 {
     const struct probe *r = &c->probes->workers[PROBE_READINESS];
-    c->probes->status.ready = c->probes->status.started && (!r->active || r->result);
+    c->probes->status.ready =
+        c->kind != CONTAINER_INIT && c->probes->status.started && (!r->active || r->result);
     pod_wake(c->pod);
 }
 
