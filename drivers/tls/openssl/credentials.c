@@ -1,6 +1,7 @@
 /* See credentials.h. */
 #include "drivers/tls/openssl/credentials.h"
 
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <time.h>
 
@@ -179,6 +180,17 @@ void openssl_anchors_done(struct openssl_anchors *a)
         X509_free(a->all[i].cert);
     }
     mem_free(a->all);
+}
+
+bool openssl_anchors_announce(struct openssl_anchors *a, SSL *ssl)
+{
+    enum { MAX_ANCHORS = 16 };
+    for (size_t i = 0; a->count <= MAX_ANCHORS && i < a->count; i++) {
+        X509 *cert = anchor_cert(&a->all[i]);
+        if (cert && !SSL_add_client_CA(ssl, cert))
+            return false;
+    }
+    return true;
 }
 
 /* Parses only the subject of a Certificate (RFC 5280, section 4.1). */

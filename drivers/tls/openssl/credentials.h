@@ -31,6 +31,9 @@ struct openssl_anchors {
 /* Fails if there is text but no readable certificate. Call _done in any case. */
 int openssl_anchors_init(struct openssl_anchors *a, struct str pem, struct err *err) MUST_CHECK;
 void openssl_anchors_done(struct openssl_anchors *a);
+/* Names the CAs in a server's certificate request, so that a browser does not offer its user
+ * unrelated certificates. With a large bundle it names none, which allows all. */
+bool openssl_anchors_announce(struct openssl_anchors *a, SSL *ssl) MUST_CHECK;
 /* The next anchor with this subject, owned by `a`, or NULL. Start with *cursor at 0. */
 X509 *openssl_anchors_next(struct openssl_anchors *a, const X509_NAME *subject, size_t *cursor);
 

@@ -113,6 +113,9 @@ static bool prepare_server(struct openssl_session *s)
     };
     SSL_set_accept_state(s->ssl);
     SSL_set_verify(s->ssl, modes[s->shared->peer], NULL);
+    if (s->shared->peer == TLS_PEER_OPTIONAL &&
+        !openssl_anchors_announce(&s->shared->anchors, s->ssl))
+        return false;
     return SSL_set_num_tickets(s->ssl, s->shared->resume && s->shared->peer == TLS_PEER_NONE);
 }
 

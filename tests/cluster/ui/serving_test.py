@@ -10,6 +10,7 @@ import json
 import os
 import socket
 import ssl
+import subprocess
 import sys
 import tempfile
 import threading
@@ -37,6 +38,12 @@ def start(c: Control, api: str = "frontends: 1") -> None:
     os.chmod(config.name, 0o644)
     c.options = ("--config", config.name)
     c.start()
+
+
+def certificate_request(c: Control) -> None:
+    subject = subprocess.check_output(["openssl", "x509", "-noout", "-subject", "-in", c.certificates()[2]], text=True)
+    said = subprocess.run(["openssl", "s_client", "-connect", f"127.0.0.1:{c.port}"], input="", capture_output=True, text=True).stdout
+    expect(subject.removeprefix("subject=") in said.partition("Acceptable client certificate CA names")[2], said)
 
 
 def files(c: Control) -> None:
@@ -123,6 +130,7 @@ host_node.make_link()
 run(Control(), (
     ("the control plane starts", start),
     ("the files are served without credentials", files),
+    ("a browser is asked only for certificates of the cluster's CA", certificate_request),
     ("a backend cannot set headers that affect the whole origin", backend),
     ("a token in a WebSocket subprotocol authenticates, and is neither echoed nor forwarded", subprotocol),
     ("files that clients do not read take bounded memory", unread),
