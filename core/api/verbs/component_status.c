@@ -85,6 +85,10 @@ void component_status_handle(struct api_request *r)
         list(r);
         return;
     }
+    if (cstr_eq(r->url.verb, "watch")) {
+        fail_method(r);
+        return;
+    }
     for (size_t i = 0; i < COMPONENTS; i++)
         if (str_is(r->url.name, components[i].name)) {
             struct str stored = describe(r, &components[i]);

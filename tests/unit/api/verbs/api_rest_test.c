@@ -466,6 +466,7 @@ static void components_tell_their_health(void **state)
     const struct json *one = json_first(json_get(a->json, "conditions"));
     assert_string_equal(json_path_cstr(one, "status"), "True");
     expect(ask(f, "GET", "/api/v1/componentstatuses/none", NULL), 404);
+    expect(ask(f, "GET", "/api/v1/componentstatuses?watch=true", NULL), 405);
     a = ask_with(f, NULL, "GET", "/api/v1/componentstatuses", NULL,
                  "application/json;as=Table;v=v1;g=meta.k8s.io", NULL);
     expect(a, 200);
