@@ -1,4 +1,5 @@
 // The current page, from the URL fragment, and links to pages.
+import { useState } from "preact/hooks";
 import type { KubeObject, Reference } from "./api/types";
 import { Store, tabStore } from "./store";
 
@@ -36,4 +37,18 @@ export function referenceTo({ apiVersion, kind, metadata }: KubeObject): Referen
 
 export function objectHref(to: Reference, ...tab: string[]): string {
   return href("object", groupOf(to.apiVersion), to.kind, to.namespace ?? "", to.name, ...tab);
+}
+
+const pageStates = new Map<string, unknown>();
+
+/** Like useState, but the value is restored when the user comes back to this entry of the browser's history. */
+export function usePageState<T>(name: string, initial: T): [T, (value: T) => void] {
+  const key = (): string => `${history.state} ${name}`;
+  const [value, setValue] = useState(() => (pageStates.get(key()) as T | undefined) ?? initial);
+  const set = (next: T): void => {
+    if (!history.state) history.replaceState(crypto.randomUUID(), "");
+    pageStates.set(key(), next);
+    setValue(next);
+  };
+  return [value, set];
 }

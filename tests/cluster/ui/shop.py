@@ -58,13 +58,14 @@ class Shop(hosts.Hosts):
         self.page.emulate(1280, 800)
         until(lambda: expect(list(self.member_roles().values()).count("Voter") == 2, "the members do not vote"))
         until(lambda: self.k("wait", "--for=condition=Ready", "node", *self.controls, "--timeout=10s"))
-        self.shell.env["KUBECONFIG"] = self.kubeconfig("node1")
+        self.shell.env["KUBECONFIG"] = shutil.copy(self.kubeconfig("node1"), self.dir)
         self.shell.script("image/demo web web.tar; keelson image load web.tar")
         self.k("apply", "-f", str(Path(__file__).with_name("shop.yaml")))
         until(lambda: self.k("wait", "--for=condition=Ready", "pod/db-0", "--timeout=10s"))
 
     def log_in(self, address: str = "") -> str:
         """As the administrator. At node1 by default, because a busy machine can move the virtual IP. Returns the link."""
+        self.shell.script(f"kubectl config set-cluster $(kubectl config get-clusters | tail -n 1) --server=https://{self.host(self.some_control()).api}")
         code = re.findall(r"/ui/#code=\S+", self.shell.run(GUIDE, "Log in", 0))[0]
         link = f"https://{address or self.host('node1').address}:{hosts.API_PORT}{code}"
         self.page.driver.get("about:blank")

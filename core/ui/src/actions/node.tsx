@@ -3,14 +3,14 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
 import { drain, podsToEvict, setCordoned } from "../api/drain";
-import { useLoad } from "../api/hooks";
+import { useLoad, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
-import { machines, pathOf } from "../api/resources";
+import { machines, nodes, pathOf } from "../api/resources";
 import type { KubeNode, Pod } from "../api/types";
 import { Failure, Notice, Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { count } from "../model/format";
-import { controllerOf, isFinished } from "../model/state";
+import { controllerOf, isFinished, nodeState } from "../model/state";
 
 export function Cordon({ object: { metadata, spec } }: { object: KubeNode }): VNode {
   const cordon = !spec?.unschedulable;
@@ -46,6 +46,10 @@ function losses(pods: Pod[]): string[] {
 
 function DrainForm({ name }: { name: string }): VNode {
   const { data: pods, error } = useLoad(name, (signal) => podsToEvict(name, signal));
+  const { items } = useWatch(nodes);
+  const last =
+    items.length > 0 &&
+    !items.some((node) => node.metadata.name !== name && nodeState(node).severity === "ok");
   const [waiting, setWaiting] = useState<string[]>();
   return (
     <Confirm
@@ -60,6 +64,7 @@ function DrainForm({ name }: { name: string }): VNode {
         PodDisruptionBudgets allow. Pods of DaemonSets stay. Closing this dialog stops the drain.
       </p>
       <Failure error={error} />
+      {last && <Notice severity="warning">No other node can take its pods.</Notice>}
       {!waiting && <Warnings texts={losses(pods ?? [])} />}
       {waiting && (
         <Notice severity={waiting.length ? "neutral" : "ok"}>

@@ -47,7 +47,7 @@ export function Restart({ resource, object: { metadata, spec } }: Subject<Worklo
     });
   };
   const obstacle = spec.paused
-    ? "Its rollout is paused. Resume it first."
+    ? "Its rollout is paused. Remove spec.paused from its YAML first."
     : spec.updateStrategy?.type === "OnDelete" && "Its update strategy is OnDelete. Delete its pods instead.";
   return (
     <Action label="Restart" title={`Restart ${metadata.name}?`}>

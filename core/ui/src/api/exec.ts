@@ -17,6 +17,17 @@ async function explainRefusal(path: string): Promise<string> {
   return error && !/upgrade/i.test(error.message) ? error.message : "The WebSocket connection failed.";
 }
 
+function describeStatus({
+  message,
+  details,
+}: {
+  message?: string;
+  details?: { causes?: { reason: string; message: string }[] };
+}): string {
+  const code = details?.causes?.find(({ reason }) => reason === "ExitCode")?.message;
+  return code ? `The command exited with code ${code}.` : (message ?? "The command has exited.");
+}
+
 export class Exec {
   private readonly socket: WebSocket;
 
@@ -41,7 +52,7 @@ export class Exec {
       const payload = message.subarray(1);
       if (message[0] === STDOUT) handlers.output(payload);
       if (message[0] === STATUS && payload.length)
-        outcome = JSON.parse(new TextDecoder().decode(payload)).message ?? "The command has exited.";
+        outcome = describeStatus(JSON.parse(new TextDecoder().decode(payload)));
     };
     this.socket.onclose = async () => handlers.ended(outcome ?? (await explainRefusal(path)));
   }

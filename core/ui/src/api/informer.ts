@@ -93,7 +93,7 @@ export class Informer extends Store<Snapshot<KubeObject>> {
         if (error.code === 503 && this.state.loading) await this.list("0").catch(() => undefined);
         // After a restore from a backup, the version may never come again.
         this.resourceVersion = "";
-        if (watching && [403, 404, 405].includes(error.code)) {
+        if (watching && [403, 405].includes(error.code)) {
           watchable = false;
           continue;
         }

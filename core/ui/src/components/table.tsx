@@ -1,9 +1,8 @@
 // A table that filters and sorts all rows, and renders one page of them.
 import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
 import type { KubeObject } from "../api/types";
 import type { State } from "../model/state";
-import { referenceTo } from "../router";
+import { referenceTo, usePageState } from "../router";
 import { Age, Badge, LoadErrors, ObjectLink, type Source } from "./basics";
 
 const PAGE_ROWS = 50;
@@ -56,9 +55,9 @@ function filtered<T>(rows: T[], columns: Column<T>[], filter: string): T[] {
 }
 
 export function Table<T>({ noun, rows, columns: optional, rowKey, sources = [] }: TableProps<T>): VNode {
-  const [filter, setFilter] = useState("");
-  const [order, setOrder] = useState({ title: "", direction: 1 });
-  const [wantedPage, setPage] = useState(0);
+  const [filter, setFilter] = usePageState(`${noun} filter`, "");
+  const [order, setOrder] = usePageState(`${noun} order`, { title: "", direction: 1 });
+  const [wantedPage, setPage] = usePageState(`${noun} page`, 0);
   const columns = optional.filter((column) => column !== false);
   const sortColumn = columns.find(({ title }) => title === order.title);
   const matching = filtered(rows, columns, filter);

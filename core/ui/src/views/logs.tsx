@@ -70,7 +70,7 @@ function LogView({
 }): VNode {
   const box = useRef<HTMLPreElement>(null);
   const [filter, setFilter] = useState("");
-  // While the user has scrolled up, the text stands still.
+  // While the user has scrolled up or selected something, the text stands still.
   const [held, setHeld] = useState<{ path: string; text?: string }>();
   const paused = held?.path === path;
   const task = useTask();
@@ -80,11 +80,17 @@ function LogView({
   useLayoutEffect(() => {
     if (!paused) box.current?.scrollTo(0, box.current.scrollHeight);
   });
-  const scrolled = (): void => {
+  const pauseOrFollow = (): void => {
     const { scrollTop, clientHeight, scrollHeight } = box.current as HTMLElement;
-    if (scrollTop + clientHeight >= scrollHeight - 2) setHeld(undefined);
+    const selection = getSelection();
+    const selecting = selection?.type === "Range" && box.current?.contains(selection.anchorNode);
+    if (!selecting && scrollTop + clientHeight >= scrollHeight - 2) setHeld(undefined);
     else if (!paused) setHeld({ path, text });
   };
+  useLayoutEffect(() => {
+    document.addEventListener("selectionchange", pauseOrFollow);
+    return () => document.removeEventListener("selectionchange", pauseOrFollow);
+  });
   const save = async (signal: AbortSignal): Promise<void> =>
     download(`${name}.log`, await (await request(path, { signal })).blob());
   return (
@@ -105,11 +111,11 @@ function LogView({
       <LoadErrors sources={[log]} />
       <Failure error={task.error} />
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls by keyboard */}
-      <pre ref={box} tabIndex={0} class="code pane" aria-busy={log.loading} onScroll={scrolled}>
+      <pre ref={box} tabIndex={0} class="code pane" aria-busy={log.loading} onScroll={pauseOrFollow}>
         {shown || <span class="muted">{log.loading ? "Loading…" : "No lines."}</span>}
       </pre>
       <p class="muted">
-        {paused && "Paused. Scroll to the end to follow. "}
+        {paused && "Paused while you scroll back or select text. "}
         {(lines.length > TAIL_LINES || text.length >= MAX_CHARACTERS) &&
           "Only the last lines are shown. Download has all of them."}
       </p>

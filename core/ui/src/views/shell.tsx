@@ -110,28 +110,30 @@ export function Shell(): VNode {
   }, [page]);
   return (
     <div class="shell">
-      <button type="button" class="skip" onClick={() => main.current?.focus()}>
-        Skip to content
-      </button>
-      <span class="brand">
-        <img src="icon.svg" alt="" /> Keelson
-      </span>
-      <nav aria-label="Pages" class="pages">
-        {PAGES.map(([path, title]) => (
-          <a key={path} href={`#/${path}`} aria-current={path === current ? "page" : undefined}>
-            {title}
-          </a>
-        ))}
-      </nav>
-      <div class="scope">
-        <NamespacePicker />
-      </div>
-      <div class="user">
-        <span title={user.data}>{user.data}</span>
-        <button type="button" onClick={logOut}>
-          Log out
+      <header>
+        <button type="button" class="skip" onClick={() => main.current?.focus()}>
+          Skip to content
         </button>
-      </div>
+        <span class="brand">
+          <img src="icon.svg" alt="" /> Keelson
+        </span>
+        <nav aria-label="Pages" class="pages">
+          {PAGES.map(([path, title]) => (
+            <a key={path} href={`#/${path}`} aria-current={path === current ? "page" : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+        <div class="scope">
+          <NamespacePicker />
+        </div>
+        <div class="user">
+          <span title={user.data}>{user.data}</span>
+          <button type="button" onClick={logOut}>
+            Log out
+          </button>
+        </div>
+      </header>
       <main ref={main} tabIndex={-1}>
         <OutageBanner />
         <Content key={page} segments={segments} />

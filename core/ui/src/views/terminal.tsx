@@ -37,7 +37,10 @@ function start(
   let backlog = 0;
   terminal.loadAddon(fit);
   terminal.open(element);
-  terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
+  // The browser keeps Shift+Tab and Ctrl+V.
+  terminal.attachCustomKeyEventHandler(
+    ({ key, shiftKey, ctrlKey }) => !(key === "Tab" && shiftKey) && !(key === "v" && ctrlKey),
+  );
   report("Connecting…");
   const exec = new Exec(podPath, container, command, {
     opened() {
@@ -79,7 +82,7 @@ export default function Terminal({ object: pod }: { object: Pod }): VNode {
     setSession({
       podPath: pathOf(pods, pod.metadata),
       container,
-      command: program.trim() ? [program.trim()] : SHELL,
+      command: program.trim() ? program.trim().split(/\s+/) : SHELL,
     });
   };
   return (
@@ -87,7 +90,7 @@ export default function Terminal({ object: pod }: { object: Pod }): VNode {
       <form class="controls" onSubmit={connect}>
         {picker}
         <label>
-          Program
+          Command
           <input
             placeholder="bash or sh"
             autocapitalize="off"
