@@ -59,6 +59,7 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
     found("DiskPressure,Process failed,Overheating", "node", now, [thing("Node", conditions=[*ready, {"type": "DiskPressure", "status": "True"}])],
           [thing("NodeMachine", processes=[{"lastError": "e", "lastErrorTime": days(-n * MINUTE)} for n in (0.5, 2)],
                  temperatures=[{"celsius": 100, "criticalCelsius": 100}, {"celsius": 100}])])
+    found("Cordoned", "node", now, [thing("Node", None, {"unschedulable": True}, conditions=ready)], [])
     status: Any
     for age, status, label in ((6, {}, ""), (8, {}, "Old backup"), (1, {"phase": "Failed"}, "Backup failed"),
                                (1, {"nextTime": days(-0.1)}, "Backup overdue"), (1, {"s3": {"phase": "Failed"}}, "Upload failed")):
@@ -76,8 +77,8 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
     found("Init:Error", "pod", now, [thing("Pod", None, on_node, initContainerStatuses=[{"state": {"terminated": {"exitCode": 1, "reason": "Error"}}}])], [])
     for failed_day, jobs, upgrades in ((-3, "", ""), (-1, "Last Job failed", "Upgrade failed")):
         both = [thing("Job", {"creationTimestamp": days(day), "ownerReferences": [{"kind": "CronJob", "uid": "c", "controller": True}]},
-                      phase=phase, conditions=[{"type": phase, "status": "True"}]) for day, phase in ((failed_day, "Failed"), (-2, "Succeeded"))]
-        found(jobs, "workload", [*both, thing("CronJob", {"uid": "c"})], [])
+                      phase=phase, conditions=[{"type": phase.replace("Succeeded", "Complete"), "status": "True"}]) for day, phase in ((failed_day, "Failed"), (-2, "Succeeded"))]
+        found(jobs, "workload", [*both, thing("Job", {**both[0]["metadata"], "creationTimestamp": days(0)}), thing("CronJob", {"uid": "c"})], [])
         found(upgrades, "upgrade", both)
     usage = {"current": {"diskCapacityBytes": 100}, "history": {"start": days(0), "stepSeconds": 60, "diskBytes": [90, 50, -1, 85, -1, 95]}}
     same(evaluate(page, "model.fillingSince", usage), {"since": "2030-06-15T00:03:00.000Z", "exact": True})

@@ -127,7 +127,10 @@ interface NodeStatus {
 }
 
 export interface KubeNode extends KubeObject<NodeStatus> {
-  spec?: { unschedulable?: boolean; taints?: { key: string; value?: string; effect: string }[] };
+  spec?: {
+    unschedulable?: boolean;
+    taints?: { key: string; value?: string; effect: string; timeAdded?: string }[];
+  };
 }
 
 export interface KubeEvent extends KubeObject {

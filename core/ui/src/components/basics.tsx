@@ -102,8 +102,9 @@ export function LoadErrors({ sources }: { sources: Source[] }): VNode {
   );
   return (
     <>
-      {[...errors.values()].map(({ message, transient }) => (
+      {[...errors.values()].map(({ code, message, transient }) => (
         <Notice key={message} severity={transient ? "warning" : "neutral"}>
+          {code === 403 && <strong>You do not have access to this. </strong>}
           {message}
         </Notice>
       ))}

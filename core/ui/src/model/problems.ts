@@ -108,6 +108,12 @@ export function* nodeProblems(now: number, nodes: KubeNode[], machines: NodeMach
       yield about(node, nodeState(node));
       continue; // All else that it reported is out of date.
     }
+    if (node.spec?.unschedulable) {
+      const since = node.spec.taints?.find(
+        ({ key }) => key === "node.kubernetes.io/unschedulable",
+      )?.timeAdded;
+      yield about(node, { label: "Cordoned", severity: "warning", detail: "It gets no new pods.", since });
+    }
     for (const one of node.status?.conditions ?? [])
       if (one.status === "True" && /Pressure$|^NetworkUnavailable$/.test(one.type))
         yield about(node, fromCondition(one.type, "error", one));
@@ -340,15 +346,18 @@ export function* claimProblems(claims: Claim[], warnings: KubeEvent[]): Iterable
   }
 }
 
-/** Returns workloadState, improved by what only events and a CronJob's newest Job tell. */
+/** Returns workloadState, improved by what only events and a CronJob's last finished Job tell. */
 export function explainWorkloads(jobs: Workload[], warnings: KubeEvent[]): (workload: Workload) => State {
   const warningOf = lastWarnings(warnings.filter(({ reason }) => reason === "FailedCreate"));
   const jobsOf = Map.groupBy(jobs, (job) => controllerOf(job)?.uid);
   return function explain(workload): State {
     const state = workloadState(workload);
-    const job = newest(jobsOf.get(workload.metadata.uid) ?? [], ({ metadata }) => metadata.creationTimestamp);
-    if (workload.kind === "CronJob" && job && explain(job).severity === "error")
-      return { ...explain(job), label: "Last Job failed" };
+    const own = workload.kind === "CronJob" ? jobsOf.get(workload.metadata.uid) : undefined;
+    const decided = (own ?? []).filter(
+      (one) => one.kind === "Job" && ["error", "neutral"].includes(explain(one).severity),
+    );
+    const job = newest(decided, ({ metadata }) => metadata.creationTimestamp);
+    if (job && explain(job).severity === "error") return { ...explain(job), label: "Last Job failed" };
     const warning = warningOf.get(workload.metadata.uid);
     const { ready, desired } = replicaCounts(workload);
     if (!warning || state.severity !== "warning" || ready >= desired) return state;

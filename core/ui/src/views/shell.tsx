@@ -72,7 +72,7 @@ function OutageBanner(): VNode | null {
       <Notice severity="error">
         <strong>{current.title}</strong>{" "}
         <span aria-live="off">
-          (seen for <Age time={current.since} />)
+          for at least <Age time={current.since} />
         </span>
         . What this page shows may be out of date.
         <p>{current.detail}</p>
