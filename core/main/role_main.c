@@ -86,22 +86,22 @@ static int open_confined(struct role_env *env, enum role_id id, struct err *err)
     return rc < 0 || !rights ? rc : confine_restrict(rights, env->sockets[ROLE_SOCKET_DIR], err);
 }
 
-/* Starting uses blocks of many sizes that an idle process never needs again. How long it takes
- * depends on the machine, so they are released a few times, at growing intervals. */
-struct startup_memory {
+/* Starting, and each burst of work, uses blocks of many sizes that an idle process does not need.
+ * They are released at growing intervals, and then regularly. */
+struct cached_memory {
     struct loop *loop;
     struct loop_timer timer;
     int wait_ms;
 };
 
-static void release_startup_memory(void *ctx)
+static void release_cached_memory(void *ctx)
 {
-    enum { FIRST_MS = 1000, LAST_MS = 32 * 1000 };
-    struct startup_memory *m = ctx;
+    enum { FIRST_MS = 1000, MAX_MS = 16 * 1000 };
+    struct cached_memory *m = ctx;
     mem_cache_release();
-    m->wait_ms = m->wait_ms ? 2 * m->wait_ms : FIRST_MS;
-    if (m->wait_ms <= LAST_MS)
-        loop_timer_set(m->loop, &m->timer, m->wait_ms);
+    if (m->wait_ms < MAX_MS)
+        m->wait_ms = m->wait_ms ? 2 * m->wait_ms : FIRST_MS;
+    loop_timer_set(m->loop, &m->timer, m->wait_ms);
 }
 
 static int run(enum role_id id)
@@ -112,16 +112,16 @@ static int run(enum role_id id)
     struct err err = {0};
     log_init(r->name, 2, LOG_INFO);
     signal(SIGPIPE, SIG_IGN); /* a pipe without a reader is an error of the write */
-    if (role_is_front(id) || id == ROLE_INGRESS)
+    if (role_is_front(id) || id == ROLE_INGRESS || id == ROLE_NODE)
         openssl_set_allocator();
     confine_set_limits(r->name, MAX_FILES);
     if (id == ROLE_CONTROL || id == ROLE_NODE)
         process_metrics_open();
     int rc = open_confined(&env, id, &err);
     if (rc == 0) {
-        struct startup_memory memory = {.loop = env.loop};
-        loop_timer_init(&memory.timer, release_startup_memory, &memory);
-        release_startup_memory(&memory);
+        struct cached_memory memory = {.loop = env.loop};
+        loop_timer_init(&memory.timer, release_cached_memory, &memory);
+        release_cached_memory(&memory);
         if ((rc = role_secrets_init(&secrets, &env, &err)) == 0)
             rc = entry_points[id].run(&env, &err);
         loop_timer_cancel(env.loop, &memory.timer);

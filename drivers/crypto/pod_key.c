@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "base/mem.h"
+#include "base/mem_cache.h"
 #include "base/thread.h"
 #include "drivers/crypto/openssl_util.h"
 
@@ -87,6 +88,8 @@ static void make(struct pod_key *k)
 static void *thread_main(void *k)
 {
     make(k);
+    OPENSSL_thread_stop(); /* before the cache goes, into which it frees */
+    mem_cache_release();
     thread_running = false;
     return NULL;
 }

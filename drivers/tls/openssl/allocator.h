@@ -1,5 +1,6 @@
-/* For a process with one thread and many handshakes: OpenSSL's memory comes from base/mem.h. A
- * handshake makes thousands of small allocations, and musl's malloc would take much of its time. */
+/* For a process that serves TLS: OpenSSL's memory comes from base/mem.h. A handshake makes
+ * thousands of small allocations, for which musl's malloc takes more time and space. Another thread
+ * that uses OpenSSL must call mem_cache_release before it exits. */
 #ifndef DRIVERS_TLS_OPENSSL_ALLOCATOR_H
 #define DRIVERS_TLS_OPENSSL_ALLOCATOR_H
 
