@@ -99,7 +99,7 @@ def reboot() -> None:
     same(get("pod", "writer")["status"]["reason"], "Terminated")
     start_pod("reader", "trap exit TERM; cat /v/log; sleep 10000 & wait")
     until(lambda: pc.kubectl("logs", "reader"), lambda log: log == "hook\nsignal\n")
-    until(lambda: pc.kubectl("get", "events"), lambda events: "RebootRequested" in events and "PowerRequestCompleted" in events)
+    until(lambda: pc.kubectl("get", "events"), lambda events: all(r in events for r in ("RebootRequested", "Rebooted", "PowerRequestCompleted")))
     same(pc.console().count("Keelson: restarting"), 1)
 
 

@@ -98,8 +98,11 @@ static void remember_uid(struct registration *r, struct str body)
     if (json_parse(&a, body, NULL, &tree, NULL) < 0)
         return;
     node_text_set(&r->uid, json_path_cstr(tree, "metadata.uid"));
-    r->reported_ready = status_says(json_get(tree, "status"), "Ready") &&
-                        cstr_eq(json_path_cstr(tree, "status.nodeInfo.bootID"), r->node->o.boot_id);
+    const char *boot_id = json_path_cstr(tree, "status.nodeInfo.bootID");
+    const bool same_boot = cstr_eq(boot_id, r->node->o.boot_id);
+    r->reported_ready = status_says(json_get(tree, "status"), "Ready") && same_boot;
+    if (!r->created && boot_id[0] && !same_boot)
+        node_event(r->node, true, "Rebooted", "The node has been rebooted");
 }
 
 static void reported(void *ctx, const struct client_reply *reply)
