@@ -83,6 +83,8 @@ export class Informer extends Store<Snapshot<KubeObject>> {
           await this.list();
           this.publish({ loading: false, error: undefined });
         }
+        // A page paints its lists before it opens their watches.
+        if (!this.selection.name) await sleep(PUBLISH_MS);
         watching = watchable;
         if (watchable) await this.watch();
         failures = 0;

@@ -7,7 +7,6 @@ import { Age, Badge, LoadErrors, ObjectLink, type Source } from "./basics";
 
 const PAGE_ROWS = 50;
 const MIN_ROWS_FOR_FILTER = 8;
-const collator = new Intl.Collator("en", { numeric: true });
 
 export interface Column<T> {
   title: string;
@@ -31,6 +30,7 @@ interface TableProps<T> {
 }
 
 function sorted<T>(rows: T[], column: Column<T>, direction: number): T[] {
+  const collator = new Intl.Collator("en", { numeric: true });
   return rows
     .map((row) => ({ row, value: column.value(row) ?? "" }))
     .sort(
