@@ -108,5 +108,6 @@ int release_file_read(int fd, struct release_claims *ret_file, struct err *err)
         *ret_file = r.file;
     buf_done(&r.blob);
     buf_done(&r.index);
-    return rc < 0 ? err_wrap(err, rc, "not a complete Keelson release") : 0;
+    return rc < 0 ? err_wrap(err, rc, "not a complete Keelson release (keelson-VERSION-ARCH.tar)")
+                  : 0;
 }

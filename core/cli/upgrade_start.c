@@ -196,8 +196,12 @@ static const char *architecture_of(const struct upgrade *u, const struct json *m
 
 static int check_files(struct upgrade *u, struct err *err)
 {
+    bool fits_any = false;
+    for (const struct json *m = json_first(u->machines); m; m = m->next)
+        fits_any |= file_for(u, architecture_of(u, m)) != NULL;
     for (const struct json *m = json_first(u->machines); m && u->file_count; m = m->next)
-        if (!cstr_eq(running_version(m), u->version) && !file_for(u, architecture_of(u, m)))
+        if ((!fits_any || !cstr_eq(running_version(m), u->version)) &&
+            !file_for(u, architecture_of(u, m)))
             return err_set(err, E_INVALID,
                            "%s needs the release for the architecture '%s': add that file, or "
                            "leave the node out with --selector",

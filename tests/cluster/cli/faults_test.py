@@ -215,6 +215,8 @@ def check_files_of_two_architectures(api: MockAPI, amd64: Path) -> None:
         assert expected in (output := api.run("upgrade", "start", *files, "--yes", status=1)) and not api.changes(), output
     api.run("upgrade", "start", arm64, amd64, "--yes", "--no-wait")
     assert {r.target.split("/")[4]: r.body for r in api.changes()[:-1]} == {"a": amd64.read_bytes(), "b": arm64.read_bytes()}
+    api.script(upgrade_routes(nodemachines=items(machine("a", "1.3.0"))))
+    assert "a needs the release for the architecture 'amd64'" in api.run("upgrade", "start", arm64, "--yes", status=1)
 
 
 def a_registry_release_takes_the_flags(api: MockAPI) -> None:
