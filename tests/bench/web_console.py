@@ -117,9 +117,14 @@ def memory_rows() -> Iterator[Row]:
             h.start(name)
             until(lambda: h.kubectl(name, "wait", "--for=condition=Ready", "node", name, "--timeout=10s"))
         time.sleep(IDLE_SECONDS)
-        pss_kb = [sum(host.pss_kb(pid) for pid, title in h.processes(name).items() if not title.startswith("unshare")) for name in names]
-        before = statistics.median(pss_kb[3:])
-        yield f"more idle memory of a node (PSS) than {before:,.0f} KB without it", statistics.median(pss_kb[:3]) - before, "KB", 1000
+        pss_kb: list[list[int]] = [[], []]
+        for _ in range(12):  # over one period of usage samples
+            time.sleep(5)
+            for name in names:
+                pids = [pid for pid, title in h.processes(name).items() if "--kill-child" not in title and "setup" not in title]
+                pss_kb[name in names[3:]].append(sum(map(host.pss_kb, pids)))
+        after, before = map(statistics.median, pss_kb)
+        yield f"more idle memory of a node (PSS) than {before:,.0f} KB without it", after - before, "KB", 1000
     finally:
         h.down()
 

@@ -47,7 +47,7 @@ def a_viewer_of_one_namespace_sees_it_and_may_not_act(shop: Shop, page: Page) ->
         page.go(path)
         page.shows(text, at="main")
         page.settle()
-        same(page.texts(".notice"), [])
+        page.loses("", at=".notice")
     page.click("Terminal")
     page.click("Connect")
     page.shows("forbidden", "pods/exec", at="output")

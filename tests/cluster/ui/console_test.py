@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # timeout: 1200
+# guests: 2
 """console_test.py [WORD...]: the web console in Chromium, against a real cluster. With words, only the steps whose
 module or name has one. Needs root."""
 

@@ -11,7 +11,7 @@ spec:
     metadata: {labels: {app: web}}
     spec:
       containers:
-        - {name: web, image: "demo/web:1", resources: {requests: {cpu: 100m, memory: 64Mi}}}
+        - {name: web, image: "demo/web:1", imagePullPolicy: Never, resources: {requests: {cpu: 100m, memory: 64Mi}}}
 ---
 apiVersion: apps/v1
 kind: Deployment

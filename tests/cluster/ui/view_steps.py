@@ -90,7 +90,7 @@ def every_view_loads_and_fits_a_phone(_: Shop, page: Page) -> None:
     for name, path in VIEWS.items():
         page.go(path)
         page.settle()
-        same((name, page.texts("[role=alert]")), (name, []))
+        page.loses("", at="[role=alert]")
         expect(page.run("const e = document.documentElement; return e.scrollWidth <= e.clientWidth"), f"{name} scrolls sideways")
     page.emulate(1280, 800)
 

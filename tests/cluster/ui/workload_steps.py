@@ -64,6 +64,7 @@ def the_terminal_runs_a_shell(_: Shop, page: Page) -> None:
     page.shows("Not connected", at="output")
     page.click("Connect")
     page.shows("#", at=".xterm-rows")
+    page.run("return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")  # for its final size
     rows = len(page.texts(".xterm-rows > div"))
     page.press(r"printf '\033[38;2;1;200;3m%s\033[0m\n' $(hostname)=$((6*7)); stty size", Keys.ENTER)
     page.shows(f"db-0=42 {rows} ", at=".xterm-rows")

@@ -9,7 +9,7 @@ import type { KubeNode } from "../api/types";
 import { LoadErrors, Meter, Notice, ObjectLink, Page, Section, type Source } from "../components/basics";
 import { stateColumn, Table, timeColumn } from "../components/table";
 import { readCertificate } from "../model/certificate";
-import { formatCpu, HOUR_MS, join, parseQuantity } from "../model/format";
+import { formatCpu, HOUR_MS, join, MINUTE_MS, parseQuantity } from "../model/format";
 import * as find from "../model/problems";
 import { isFinished, isReady } from "../model/state";
 import { useStore } from "../store";
@@ -120,20 +120,24 @@ function Problems({
 /** By node name. The last day is known by the minute, and earlier ones by the hour. */
 function useFillingSince(usages: Usage[]): Map<string, string | undefined> | undefined {
   const names = usages.filter(find.isDiskFilling).map(({ metadata }) => metadata.name);
-  return useLoad(names.join(), async (signal) => {
-    const found = new Map<string, string | undefined>();
-    for (const name of names) {
-      const within = async (window: string): Promise<ReturnType<typeof find.fillingSince>> =>
-        find.fillingSince(
-          await requestJson(api.pathOf(api.nodeUsages, { name }), { query: { window }, signal }),
-        );
-      const day = await within("24h");
-      const month = day.exact ? day : await within("30d");
-      const earlier = Date.parse(day.since ?? "") - Date.parse(month.since ?? "") > HOUR_MS;
-      found.set(name, earlier ? month.since : day.since);
-    }
-    return found;
-  }).data;
+  return useLoad(
+    names.join(),
+    async (signal) => {
+      const found = new Map<string, string | undefined>();
+      for (const name of names) {
+        const within = async (window: string): Promise<ReturnType<typeof find.fillingSince>> =>
+          find.fillingSince(
+            await requestJson(api.pathOf(api.nodeUsages, { name }), { query: { window }, signal }),
+          );
+        const day = await within("24h");
+        const month = day.exact ? day : await within("30d");
+        const earlier = Date.parse(day.since ?? "") - Date.parse(month.since ?? "") > HOUR_MS;
+        found.set(name, earlier ? month.since : day.since);
+      }
+      return found;
+    },
+    MINUTE_MS,
+  ).data;
 }
 
 export function Overview({ namespace }: { namespace: string }): VNode {
