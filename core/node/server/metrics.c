@@ -42,7 +42,7 @@ static struct str param(struct request *q, const char *name)
     return url_query_get(&q->query, name);
 }
 
-/* More members of a list, for the API server's usage history (api/usage/sample.h). */
+/* More members of a list, for the API server's usage history (api/metrics/usage_sample.h). */
 static void write_machine(struct snapshot *s, struct buf *out)
 {
     const struct machine_usage *u = &s->machine.usage;

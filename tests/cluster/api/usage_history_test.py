@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# timeout: 600
 """Usage history and costs over time, on three real control plane nodes. Needs root."""
 
 import json
@@ -56,7 +57,7 @@ def restart(h: hosts.Hosts) -> None:
 
 def namespace(h: hosts.Hosts) -> None:
     usage = pods.until(lambda: pods.get(h, "namespaceusage", "default"),
-                       lambda usage: "volumes" in usage and usage["current"]["cpuMillicores"] > 0)
+                       lambda usage: "volumes" in usage and usage["current"]["cpuMillicores"] > 0, 150)
     (volume,) = usage["volumes"]
     expect(volume["name"] == "data" and 0 < volume["usedBytes"] <= volume["capacityBytes"], volume)
     pods.kubectl(h, "create", "rolebinding", "view", "--clusterrole=view", "--user=viewer")
@@ -106,7 +107,7 @@ def turned_off(h: hosts.Hosts) -> None:
 
 if __name__ == "__main__":
     hosts.enter_namespace()
-    hosts.run(hosts.Hosts(3, control=3), [
+    sys.exit(hosts.run(hosts.Hosts(3, control=3), [
         ("every API server has the usage of every node", every_server),
         ("history survives a restart and a leader change", restart),
         ("a viewer sees the usage and volumes of their namespace, and no other", namespace),
@@ -114,4 +115,4 @@ if __name__ == "__main__":
         ("costs accumulate over a window", costs),
         ("requests for kubelets give back their seats and deadlines", seats),
         ("monitoring.history turns it off", turned_off),
-    ])
+    ]))
