@@ -8,6 +8,7 @@
 
 #include "base/field.h"
 #include "link/imsg_tail.h"
+#include "link/imsg_lossy.h"
 
 enum { VERSION = 1, HEADER = 8 };
 
@@ -169,7 +170,7 @@ static void take_fds(struct msghdr *h, struct imsg_in *m)
     }
 }
 
-int imsg_recv(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
+static int receive(int sock, void *buffer, size_t size, bool lossy, struct imsg_in *ret_m)
 {
     union control control;
     struct iovec iov = {buffer, size};
@@ -188,6 +189,11 @@ int imsg_recv(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
     if (n == 0)
         return -E_CLOSED;
     take_fds(&h, &m);
+    if (lossy && h.msg_flags & MSG_CTRUNC) {
+        imsg_close_fds(&m);
+        m.fd_count = 0;
+        h.msg_flags &= ~MSG_CTRUNC;
+    }
     int rc =
         h.msg_flags & (MSG_TRUNC | MSG_CTRUNC) ? -E_TOO_LARGE : imsg_parse(&m, buffer, (size_t)n);
     if (rc < 0) {
@@ -196,4 +202,14 @@ int imsg_recv(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
     }
     *ret_m = m;
     return 0;
+}
+
+int imsg_recv(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
+{
+    return receive(sock, buffer, size, false, ret_m);
+}
+
+int imsg_recv_lossy(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
+{
+    return receive(sock, buffer, size, true, ret_m);
 }

@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/field.h"
 #include "link/imsg_tail.h"
+#include "link/imsg_lossy.h"
 
 enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64, SMALL_BATCH = 4096 };
 /* After this much the turn ends, so that what the handlers have written leaves before more piles up. */
@@ -147,7 +148,7 @@ static void receive(struct role_link *k)
     size_t bytes = 0;
     for (int i = 0; i < MESSAGES_A_TURN && bytes < BYTES_A_TURN && !k->freed && !k->dead; i++) {
         struct imsg_in m;
-        int rc = imsg_recv(k->fd.fd, k->buffer, LIMIT_IMSG_BYTES, &m);
+        int rc = imsg_recv_lossy(k->fd.fd, k->buffer, LIMIT_IMSG_BYTES, &m);
         if (rc == -E_AGAIN)
             return;
         if (rc < 0) {

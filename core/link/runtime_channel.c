@@ -53,19 +53,6 @@ static int load_bulk(struct runtime_channel *c, struct imsg_in *m, uint64_t size
     return rc;
 }
 
-static void on_message(void *ctx, struct imsg_in *m)
-{
-    struct runtime_channel *c = ctx;
-    uint64_t size;
-    if (!imsg_get_u64(m, RT_BULK, &size)) {
-        c->message(c->ctx, m);
-        return;
-    }
-    if (load_bulk(c, m, size) == 0 && field_all_whole(m->fields))
-        c->message(c->ctx, m);
-    buf_done(&c->bulk); /* large ones are rare: do not keep the memory */
-}
-
 static void drop(struct runtime_channel *c)
 {
     struct parked *p;
@@ -81,6 +68,23 @@ static void on_closed(void *ctx, int rc)
     (void)rc;
     drop(c);
     c->closed(c->ctx);
+}
+
+static void on_message(void *ctx, struct imsg_in *m)
+{
+    struct runtime_channel *c = ctx;
+    uint64_t size;
+    if (!imsg_get_u64(m, RT_BULK, &size)) {
+        c->message(c->ctx, m);
+        return;
+    }
+    if (!m->fd_count) { /* its whole content is lost */
+        on_closed(c, -E_LIMIT);
+        return;
+    }
+    if (load_bulk(c, m, size) == 0 && field_all_whole(m->fields))
+        c->message(c->ctx, m);
+    buf_done(&c->bulk); /* large ones are rare: do not keep the memory */
 }
 
 /* ---- sending ---- */

@@ -82,6 +82,10 @@ static void answer(struct call *c, const struct runtime_result *r, const struct 
         c->done.plain(c->ctx, r);
         break;
     case CALL_STREAMS:
+        if (ok && runtime_get_u64(m, RT_STREAMS, 0) && !m->fd_count) {
+            c->done.streams(c->ctx, &(struct runtime_result){-E_LIMIT, "the kubelet has too many open files"}, NULL);
+            break;
+        }
         if (ok)
             take_streams(m, &s);
         c->done.streams(c->ctx, r, ok ? &s : NULL);

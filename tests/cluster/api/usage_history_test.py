@@ -2,16 +2,20 @@
 # timeout: 600
 """Usage history and costs over time, on three real control plane nodes. Needs root."""
 
+import http.client
 import json
 import os
 import re
+import ssl
+import subprocess
 import sys
 from datetime import datetime
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 import pods  # noqa: E402
-from control import expect  # noqa: E402
+from control import certificates, expect  # noqa: E402
 
 API = "/apis/machine.keelson.dev/v1alpha1"
 NODES = ("node1", "node2", "node3")
@@ -31,6 +35,7 @@ def memory(h: hosts.Hosts, server: str) -> dict[int, int]:
 
 def every_server(h: hosts.Hosts) -> None:
     pods.boot(h)
+    pods.until(lambda: pods.kubectl(h, "get", "--raw", "/readyz?verbose"), lambda text: "3 of 3 voting" in text)
     for server in NODES:
         pods.until(lambda: h.kubectl(server, "get", "nodeusages"),
                    lambda table: len(re.findall(r"node\d +0 +\d+m +[1-9]\d*Mi +[1-9]\d*Mi +[\d.]+% ", table)) == 3)
@@ -96,6 +101,30 @@ def seats(h: hosts.Hosts) -> None:
                                       h.kubectl(server, "get", "--raw", "/metrics")), lambda counts: set(counts) == {"0"}, 20)
 
 
+def descriptors(h: hosts.Hosts) -> None:
+    """The runtime's counters reach the kubelet as a file descriptor."""
+    crt, key, ca = certificates(h.kubeconfig("node1"), h.dir)
+    context = ssl.create_default_context(cafile=ca)
+    context.load_cert_chain(crt, key)
+    kubelet = http.client.HTTPSConnection(h.host("node2").address, 10250, context=context, timeout=60)
+
+    def metrics() -> str:
+        kubelet.request("GET", "/metrics/resource")
+        return kubelet.getresponse().read().decode()
+
+    def set_limit(files: str) -> None:  # as its user, because root may lack CAP_SYS_RESOURCE
+        subprocess.run(["prlimit", f"--pid={pid}", f"--nofile={files}:"], user=int(status["Uid"]), group=int(status["Gid"]), check=True)
+
+    pid = h.roles("node2")["node"]
+    status = dict(re.findall(r"(\w+):\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))
+    pods.until(metrics, lambda text: 'pod="web"' in text)
+    set_limit("0")
+    starved = metrics()
+    set_limit("1024")
+    expect("too many open files" in starved, starved)
+    expect('pod="web"' in metrics(), "the kubelet has lost the runtime")
+
+
 def turned_off(h: hosts.Hosts) -> None:
     h.stop("node3")
     h.write_config("node3", h.join_text("node3") + "monitoring: {history: false}\n")
@@ -114,5 +143,6 @@ if __name__ == "__main__":
         ("a local volume without a quota has the size of its directory", directory),
         ("costs accumulate over a window", costs),
         ("requests for kubelets give back their seats and deadlines", seats),
+        ("a kubelet that is out of file descriptors keeps its link to the runtime", descriptors),
         ("monitoring.history turns it off", turned_off),
     ]))

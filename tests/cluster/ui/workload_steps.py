@@ -18,6 +18,7 @@ def a_workload_is_scaled_by_keyboard_alone(shop: Shop, page: Page) -> None:
         page.tab_to(link)
         page.press(Keys.ENTER)
         page.shows(title, at="h1")
+    page.settle()
     page.tab_to("Scale")
     page.press(Keys.ENTER)
     page.shows("Scale web", at="dialog[open]")
