@@ -123,7 +123,7 @@ def memory_rows() -> Iterator[Row]:
             for name in names:
                 pids = [pid for pid, title in h.processes(name).items() if "--kill-child" not in title and "setup" not in title]
                 pss_kb[name in names[3:]].append(sum(map(host.pss_kb, pids)))
-        after, before = map(statistics.median, pss_kb)
+        after, before = (statistics.median(samples) for samples in pss_kb)
         yield f"more idle memory of a node (PSS) than {before:,.0f} KB without it", after - before, "KB", 1000
     finally:
         h.down()

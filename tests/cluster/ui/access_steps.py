@@ -65,8 +65,6 @@ def a_viewer_of_one_namespace_sees_it_and_may_not_act(shop: Shop, page: Page) ->
     shop.k("delete", "serviceaccount", "viewer")
     page.shows("expired or was revoked")
     shop.log_in()
-    shop.shell.run(GUIDE, "Log in", 1)
-    shop.shell.check_all_run("tests/cluster/ui/console_test.py")
 
 
 def names_annotations_events_and_logs_stay_text(shop: Shop, page: Page) -> None:

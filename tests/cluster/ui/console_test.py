@@ -19,9 +19,18 @@ import view_steps
 import workload_steps
 from page import Page
 from pods import same
-from shop import Shop
+from shop import GUIDE, Shop
 
-STEPS = [*access_steps.STEPS, *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *node_steps.STEPS]
+
+def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
+    shop.shell.run(GUIDE, "Log in", 1)
+    shop.shell.script(f"curl -fsS --cacert ca.crt https://{shop.host('node1').api}/ui/")
+    shop.shell.check_all_run("tests/cluster/ui/console_test.py")
+
+
+STEPS: list[Callable[[Shop, Page], None]] = [
+    *access_steps.STEPS, all_commands_of_the_guide_have_run,
+    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *node_steps.STEPS]
 
 
 def start(shop: Shop) -> None:
