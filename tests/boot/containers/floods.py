@@ -85,7 +85,7 @@ def bad_layers(g: Guest) -> None:
 
 
 def forks(g: Guest) -> None:
-    count = 100000 if mischief.EXHAUSTIVE else 10 * PROCESSES
+    count = 10 * PROCESSES
     g.apply(g.pod("bomb", "exec /v/mischief bomb", mischief.VOLUME),
             g.pod("storm", f"/v/mischief zombies {count}", mischief.VOLUME, shareProcessNamespace=True, restartPolicy="Never"))
     cgroup = f"/host/sys/fs/cgroup/kubepods/besteffort/pod{g.get('pod', 'bomb')['metadata']['uid']}"
@@ -95,6 +95,10 @@ def forks(g: Guest) -> None:
     same(int(g.host(f"cat {cgroup}/pids.current")), PROCESSES)
     g.delete("bomb", "storm")
     g.host(f"test ! -e {cgroup}")
+    if mischief.EXHAUSTIVE:  # alone and with a watch: the bomb's failing forks and polling use up an emulated CPU
+        g.apply(g.pod("orphans", "/v/mischief zombies 100000", mischief.VOLUME, shareProcessNamespace=True, restartPolicy="Never"))
+        g.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/orphans", "--timeout=2600s", timeout=2700)
+        g.delete("orphans")
 
 
 def descriptors(g: Guest) -> None:
