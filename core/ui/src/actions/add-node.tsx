@@ -1,3 +1,4 @@
+import "../views/shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { createJoinConfig } from "../api/join";

@@ -43,6 +43,13 @@ export function keyOf({ metadata }: KubeObject): string {
   return `${metadata.namespace ?? ""}/${metadata.name}`;
 }
 
+const unpublished = new Map<Informer, Snapshot<KubeObject>>();
+
+function publishAll(): void {
+  for (const [informer, snapshot] of unpublished) informer.set(snapshot);
+  unpublished.clear();
+}
+
 export class Informer extends Store<Snapshot<KubeObject>> {
   private objects = new Map<string, KubeObject>();
   private state: Omit<Snapshot<KubeObject>, "items"> = { loading: true };
@@ -66,7 +73,9 @@ export class Informer extends Store<Snapshot<KubeObject>> {
     clearTimeout(this.publishTimer);
     this.publishTimer = 0;
     Object.assign(this.state, change);
-    this.set({ ...this.state, items: [...this.objects.values()] });
+    // Responses that arrive together cause one rendering.
+    if (!unpublished.size) setTimeout(publishAll);
+    unpublished.set(this, { ...this.state, items: [...this.objects.values()] });
   }
 
   private publishSoon(): void {

@@ -1,4 +1,5 @@
 // One metric over time, drawn by uPlot.
+import "../views/shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";

@@ -1,4 +1,5 @@
-// Components whose libraries are downloaded on first use.
+// Components whose libraries are downloaded on first use. Each imports the shell, so that the bundler
+// puts all shared code into one file instead of one for each combination of users.
 import type { FunctionComponent } from "preact";
 import { useLoad } from "../api/hooks";
 import { Notice, Placeholder } from "./basics";
