@@ -4,6 +4,7 @@ the run. BASELINE names a binary without the console to compare the memory with;
 itself, with the console and the history turned off. Needs root."""
 
 import gzip
+import http.client
 import json
 import os
 import shutil
@@ -13,7 +14,6 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from pathlib import Path
 from typing import Iterator
 
@@ -21,10 +21,10 @@ import host
 
 sys.path[:0] = [os.path.join(host.TOP, "tests", name) for name in ("lib", "cluster/ui")]
 import hosts  # noqa: E402
-from control import certificates  # noqa: E402
+from control import certificates, expect  # noqa: E402
 from page import Page, until  # noqa: E402
 
-RUNS, PODS, IDLE_SECONDS = 7, 10_000, 130
+RUNS, PODS, IDLE_SECONDS = 15, 10_000, 130
 Row = tuple[str, float, str, float | None]  # what, value, unit, limit
 
 # Resolves with the time since the navigation began, when the page has all its data and is painted.
@@ -69,16 +69,17 @@ def load_ms(page: Page, url: str, runs: int) -> float:
 
 
 def create_pods(server: host.ControlPlane) -> None:
-    """Each has about 3 KB, as a running pod does. No scheduler takes them, so they cause no events."""
+    """No scheduler takes them, so they cause no events."""
     crt, key, ca = certificates(server.kubeconfig, server.dir)
     context = ssl.create_default_context(cafile=ca)
     context.load_cert_chain(crt, key)
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+    api = http.client.HTTPSConnection("127.0.0.1", server.port, context=context)
     container = {"name": "web", "image": "demo/web:1", "env": [{"name": f"SETTING_{n}", "value": "x" * 20} for n in range(10)]}
     for n in range(PODS):
         pod = {"metadata": {"name": f"web-{n}"}, "spec": {"schedulerName": "none", "containers": [container]}}
-        opener.open(urllib.request.Request(f"https://127.0.0.1:{server.port}/api/v1/namespaces/default/pods", json.dumps(pod).encode(),
-                                           {"Content-Type": "application/json"})).close()
+        api.request("POST", "/api/v1/namespaces/default/pods", json.dumps(pod), {"Content-Type": "application/json"})
+        response = api.getresponse()
+        expect(response.status == 201, response.read())
 
 
 def browser_rows() -> Iterator[Row]:
