@@ -56,15 +56,14 @@ int record_read(int dir, const char *name, struct buf *out, struct err *err)
     int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC), rc = 0;
     if (fd < 0)
         return err_set_errno(err, "%s", name);
-    for (;;) {
-        char *p = buf_reserve(out, 8192);
-        ssize_t n = p ? read(fd, p, 8192) : 0;
-        if (!p || n < 0)
-            rc = p ? err_set_errno(err, "%s", name) : err_set(err, E_TOO_LARGE, "%s: too large", name);
-        if (n <= 0)
-            break;
-        buf_commit(out, (size_t)n);
-    }
+    char chunk[8192];
+    ssize_t n = 0;
+    while (!out->failed && (n = read(fd, chunk, sizeof chunk)) > 0)
+        buf_append(out, chunk, (size_t)n);
+    if (out->failed)
+        rc = err_set(err, E_TOO_LARGE, "%s: too large", name);
+    else if (n < 0)
+        rc = err_set_errno(err, "%s", name);
     close(fd);
     return rc;
 }
@@ -214,22 +213,23 @@ int record_container_read(struct task *c, struct err *err)
 }
 
 /* "code signal started finished" as the shim writes it. */
-bool record_exit_read(const struct task *c, struct runtime_exit *ret_exit)
+int record_exit_read(const struct task *c, struct runtime_exit *ret_exit, struct err *err)
 {
     struct buf in CLEANUP_BUF;
     struct str rest, part;
     int64_t v[4];
     int n = 0;
     buf_init(&in, 4096);
-    if (record_read(c->dir, "exit", &in, NULL) < 0)
-        return false;
+    int rc = record_read(c->dir, "exit", &in, err);
+    if (rc < 0)
+        return rc;
     rest = str_trim(buf_str(&in));
     while (n < 4 && str_split(&rest, ' ', &part) && str_to_i64(part, &v[n]) == 0)
         n++;
     if (n != 4)
-        return false;
+        return err_set(err, E_SYNTAX, "exit: incomplete record");
     *ret_exit = (struct runtime_exit){.code = (int)v[0], .signal = (int)v[1], .started_ns = v[2], .finished_ns = v[3]};
-    return true;
+    return 0;
 }
 
 #define EARLIER_SANDBOX_FILE "earlier-sandbox"

@@ -67,8 +67,12 @@ static int take_container(void *ctx, const char *id)
     }
     close(all);
     const bool earlier = record_is_earlier_sandbox(c);
-    if (record_exit_read(c, &c->exit))
-        c->state = RUNTIME_EXITED;
+    struct runtime_exit recorded;
+    rc = record_exit_read(c, &recorded, &err);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        log_warn("container %s of pod %s: its exit code could not be read: %s", id, p->uid, err.text);
+    if (rc == 0)
+        container_exited(c, &recorded);
     else if (fstatat(c->dir, "started", &st, 0) == 0 && (!p->alive || earlier)) {
         c->state = RUNTIME_EXITED; /* with the machine or its shim; nobody saw how */
         c->exit = (struct runtime_exit){.code = 137, .signal = SIGKILL,

@@ -142,7 +142,8 @@ static void started(struct shim *s, struct proc *p)
     int fds[3], n = 0;
     unsigned streams = 0;
     p->state = PROC_RUNNING;
-    p->started_ns = shim_now_ns();
+    if (!p->finished_ns) /* otherwise it would start after its end */
+        p->started_ns = shim_now_ns();
     if (p->is_exec && p->terminal >= 0) {
         fds[n++] = p->terminal;
         streams = 8;

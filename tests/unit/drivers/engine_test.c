@@ -181,12 +181,9 @@ static void a_new_engine_goes_on_with_running_containers(void **state)
     assert_int_equal(f->container_state, RUNTIME_EXITED);
 }
 
-static void with_the_shim_its_containers_end(void **state)
+static void kill_shim(struct fixture *f)
 {
-    struct fixture *f = *state;
-    char path[200], text[16];
-    assert_int_equal(fixture_create(f, 'c', "\"args\":[\"sleep\",\"100\"],\"cwd\":\"/\"", "", "", false), 0);
-    assert_int_equal(fixture_start(f, 'c'), 0);
+    char path[200];
     snprintf(path, sizeof path, "%s/pods/" TEST_UID "/pod.json", f->data);
     FILE *file = fopen(path, "r");
     char json[1024] = "";
@@ -194,10 +191,31 @@ static void with_the_shim_its_containers_end(void **state)
     fclose(file);
     int pid = 0;
     assert_int_equal(sscanf(strstr(json, "shimPid"), "shimPid\":%d", &pid), 1);
-    (void)text;
     f->died = false;
     assert_int_equal(kill(pid, SIGKILL), 0);
     fixture_wait(f, &f->died);
+}
+
+static void an_exit_is_known_without_the_shim(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(fixture_run(f, 'a', "exit 7", NULL, 0), 7);
+    const struct runtime_exit reported = f->exit;
+    kill_shim(f);
+    fixture_restart(f);
+    ask_state(f);
+    assert_int_equal(f->state_exit.code, 7);
+    assert_int_equal(f->state_exit.signal, 0);
+    assert_int_equal(f->state_exit.started_ns, reported.started_ns);
+    assert_int_equal(f->state_exit.finished_ns, reported.finished_ns);
+}
+
+static void with_the_shim_its_containers_end(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(fixture_create(f, 'c', "\"args\":[\"sleep\",\"100\"],\"cwd\":\"/\"", "", "", false), 0);
+    assert_int_equal(fixture_start(f, 'c'), 0);
+    kill_shim(f);
     ask_state(f);
     assert_false(f->pod_alive);
     assert_int_equal(f->container_state, RUNTIME_EXITED);
@@ -496,6 +514,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_working_directory_outside_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(users_are_found_by_name_in_the_image, setup, teardown),
         cmocka_unit_test_setup_teardown(a_new_engine_goes_on_with_running_containers, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
         cmocka_unit_test_setup_teardown(with_the_shim_its_containers_end, setup, teardown),
         cmocka_unit_test_setup_teardown(a_dead_pod_can_be_made_again_at_once, setup, teardown),
         cmocka_unit_test_setup_teardown(exec_joins_the_container_with_its_own_streams, setup, teardown),
