@@ -403,7 +403,7 @@ void container_adopt(struct container *c, const char *id, uint32_t attempt, cons
     c->now.earlier_sandbox = e && e->earlier_sandbox;
     if (c->kind == CONTAINER_MAIN && !c->now.earlier_sandbox)
         c->pod->initialized = true;
-    if (e && e->started_ns)
+    if (e && !c->now.started_ns) /* a time that has been reported stays */
         c->now.started_ns = e->started_ns;
     if (state == RUNTIME_EXITED) {
         const struct runtime_exit unknown = {.code = EXIT_LOST, .signal = SIGKILL};

@@ -179,12 +179,13 @@ static void recall_one(struct container *c, const struct json *o)
         probes_set_ready(c, ready);
     } else if (json_path(o, "state.waiting") && (t = json_path(o, "lastState.terminated"))) {
         take_terminated(&c->now, t);
+        return;
     } else {
         c->now.started_ns = time_ns(json_path(o, "state.running"), "startedAt");
-        if ((t = json_path(o, "lastState.terminated"))) {
-            take_terminated(&c->last, t);
-            c->last.attempt = c->now.attempt ? c->now.attempt - 1 : 0;
-        }
+    }
+    if ((t = json_path(o, "lastState.terminated"))) {
+        take_terminated(&c->last, t);
+        c->last.attempt = c->now.attempt ? c->now.attempt - 1 : 0;
     }
 }
 

@@ -112,7 +112,7 @@ static void state(void *self, const struct runtime_state_fns *fns, runtime_done_
         if (!c->removed)
             fns->container(ctx, c->pod_uid, c->id, c->name, c->attempt, c->image_id,
                            c->running ? RUNTIME_RUNNING : c->exited ? RUNTIME_EXITED : RUNTIME_CREATED,
-                           c->exited ? &e : NULL);
+                           c->running || c->exited ? &e : NULL);
     }
     done_later(rt, done, ctx, NULL);
 }

@@ -60,6 +60,24 @@ static void a_restart_of_the_role_is_not_noticed_by_pods(void **state)
     assert_string_equal(STATUS("p2", "podIP"), "10.244.0.3");
 }
 
+static void a_restart_keeps_both_runs_of_a_completed_container(void **state)
+{
+    (void)state;
+    api_put_pod(
+        &w, "p1",
+        "\"restartPolicy\":\"OnFailure\",\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]");
+    world_run(&w, 1000);
+    rt_exit(&w, "app", 3);
+    world_run(&w, 1000);
+    rt_exit(&w, "app", 0);
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("p1", "containerStatuses.0.lastState.terminated.exitCode"), "3");
+    const char *before = STATUS("p1", "containerStatuses");
+    world_restart_node(&w);
+    world_run(&w, 3000);
+    assert_string_equal(STATUS("p1", "containerStatuses"), before);
+}
+
 static void an_exit_while_the_role_was_away_is_seen(void **state)
 {
     (void)state;
@@ -226,6 +244,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_restart_of_the_role_is_not_noticed_by_pods),
+        T(a_restart_keeps_both_runs_of_a_completed_container),
         T(an_exit_while_the_role_was_away_is_seen),
         T(after_a_reboot_pods_run_again),
         T(a_shutdown_is_reported_only_of_pods_that_have_ended),
