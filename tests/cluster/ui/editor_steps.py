@@ -48,7 +48,8 @@ def an_edit_keeps_other_changes_and_stops_at_a_conflict(shop: Shop, page: Page) 
     page.shows("The dry run passed")
     page.click("Details")
     page.shows("Metadata")
-    page.click("YAML")  # the draft is still there
+    page.click("Unsaved changes to ConfigMap settings")
+    page.loses("Unsaved changes")
     page.click("Review changes")
     page.shows("mode: mine", at="ins")
     shop.patch("configmap/settings", data={"mode": "theirs"})
@@ -63,7 +64,11 @@ def an_edit_keeps_other_changes_and_stops_at_a_conflict(shop: Shop, page: Page) 
 
 def deleting_asks_first(shop: Shop, page: Page) -> None:
     shop.create("v1", "Namespace", "old")
-    page.go("object/-/Namespace/-/old")
+    page.go("object/-/Namespace/-/old/yaml")
+    page.click("Edit")
+    page.fill("YAML", "unsaved")
+    page.click("Details")
+    page.shows("Unsaved changes to Namespace old")
     page.click("Delete")
     page.fill("Type its name to confirm", "other")
     page.press("\n")
@@ -73,6 +78,9 @@ def deleting_asks_first(shop: Shop, page: Page) -> None:
     page.fill("Type its name to confirm", "old")
     page.confirm("Delete")
     page.shows("This Namespace was deleted")
+    page.click("Discard")
+    page.confirm("Discard")
+    page.loses("Unsaved changes")
 
 
 STEPS = [a_custom_resource_is_listed_live_and_edited_after_a_dry_run, an_edit_keeps_other_changes_and_stops_at_a_conflict, deleting_asks_first]

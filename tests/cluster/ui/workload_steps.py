@@ -46,6 +46,14 @@ def a_restart_replaces_the_pods(_: Shop, page: Page) -> None:
     page.shows("Available", "2 of 2 ready, 2 up to date", "Revision 2", at=".facts")
 
 
+def a_rollout_is_paused_and_resumed(shop: Shop, page: Page) -> None:
+    page.go(WEB)
+    for verb, paused in (("Pause", True), ("Resume", False)):
+        page.click(verb)
+        page.confirm(verb)
+        same(shop.get("deployment/web")["spec"].get("paused", False), paused)
+
+
 def a_log_is_followed_and_downloaded(shop: Shop, page: Page) -> None:
     page.go(DATABASE + "/logs")
     page.shows("listening on port 8080", at="pre")
@@ -82,4 +90,25 @@ def the_terminal_runs_a_shell(_: Shop, page: Page) -> None:
     page.shows("missing", at="output")
 
 
-STEPS = [a_workload_is_scaled_by_keyboard_alone, a_restart_replaces_the_pods, a_log_is_followed_and_downloaded, the_terminal_runs_a_shell]
+def a_revoked_login_closes_its_terminal(shop: Shop, page: Page) -> None:
+    def runs() -> bool:
+        return "sleep 54321" in shop.k("exec", "db-0", "--", "ps")
+
+    shop.k("create", "rolebinding", "operator", "--clusterrole=edit", "--serviceaccount=shop:operator")
+    shop.k("create", "serviceaccount", "operator")
+    page.click("Log out")
+    page.fill("Or paste a token", shop.k("create", "token", "operator").strip())
+    page.click("Log in")
+    page.shows("operator", at=".user")
+    page.go(DATABASE + "/terminal")
+    page.fill("Command", "sleep 54321")
+    page.click("Connect")
+    until(lambda: same(runs(), True))
+    shop.k("delete", "serviceaccount", "operator")
+    page.shows("expired or was revoked")
+    until(lambda: same(runs(), False))
+    shop.log_in()
+
+
+STEPS = [a_workload_is_scaled_by_keyboard_alone, a_restart_replaces_the_pods, a_rollout_is_paused_and_resumed,
+         a_log_is_followed_and_downloaded, the_terminal_runs_a_shell, a_revoked_login_closes_its_terminal]

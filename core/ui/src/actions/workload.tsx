@@ -1,4 +1,4 @@
-// The counterparts of `kubectl scale` and `kubectl rollout restart`.
+// The counterparts of `kubectl scale` and `kubectl rollout`.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { now, request } from "../api/client";
@@ -38,6 +38,25 @@ export function Scale(subject: Subject<Workload>): VNode {
   );
 }
 
+export function Pause({ resource, object: { metadata, spec } }: Subject<Workload>): VNode {
+  const paused = !spec.paused;
+  const verb = paused ? "Pause" : "Resume";
+  return (
+    <Action label={verb} title={`${verb} the rollout of ${metadata.name}?`}>
+      <Confirm
+        verb={verb}
+        run={() => request(pathOf(resource, metadata), { method: "PATCH", body: { spec: { paused } } })}
+      >
+        <p>
+          {paused
+            ? "Its pods keep running. Changes to its template wait until you resume."
+            : "Changes to its template are rolled out."}
+        </p>
+      </Confirm>
+    </Action>
+  );
+}
+
 export function Restart({ resource, object: { metadata, spec } }: Subject<Workload>): VNode {
   const restart = (): Promise<Response> => {
     const annotations = { "kubectl.kubernetes.io/restartedAt": new Date(now()).toISOString() };
@@ -47,7 +66,7 @@ export function Restart({ resource, object: { metadata, spec } }: Subject<Worklo
     });
   };
   const obstacle = spec.paused
-    ? "Its rollout is paused. Remove spec.paused from its YAML first."
+    ? "Its rollout is paused. Resume it first."
     : spec.updateStrategy?.type === "OnDelete" && "Its update strategy is OnDelete. Delete its pods instead.";
   return (
     <Action label="Restart" title={`Restart ${metadata.name}?`}>

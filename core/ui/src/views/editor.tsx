@@ -2,7 +2,6 @@
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { token } from "../api/client";
 import { type Review, readObject, submit } from "../api/edit";
 import { useLoad, useTask } from "../api/hooks";
 import { pathOf, type Subject } from "../api/resources";
@@ -10,17 +9,8 @@ import { Failure, LoadErrors, Notice, Placeholder, Warnings } from "../component
 import { Action, Confirm } from "../components/dialog";
 import { Diff } from "../components/diff";
 import { type Mapping, parseDocument, toYaml } from "../model/document";
-
-interface Draft {
-  /** The object when editing began. */
-  base: Mapping;
-  text: string;
-}
-
-/** Unsaved edits by path, so that they survive a look at another page. */
-const drafts = new Map<string, Draft>();
-token.subscribe(() => drafts.clear());
-addEventListener("beforeunload", (event) => drafts.size && event.preventDefault());
+import { type Draft, drafts, dropDraft, keepDraft } from "../model/drafts";
+import { referenceTo } from "../router";
 
 function ReviewResult({ current, result, conflicts, warnings }: Review): VNode {
   return (
@@ -74,7 +64,7 @@ function DraftEditor({
         autocapitalize="off"
         autocomplete="off"
         defaultValue={draft.text}
-        onInput={(event) => drafts.set(path, Object.assign(draft, { text: event.currentTarget.value }))}
+        onInput={(event) => keepDraft(path, Object.assign(draft, { text: event.currentTarget.value }))}
       />
       {review && <ReviewResult {...review} />}
       <Failure error={task.error} />
@@ -122,7 +112,11 @@ function Viewer({ resource, object, edit }: Subject & { edit(draft: Draft): void
       <textarea class="code pane" aria-label="YAML" readOnly wrap="off" spellcheck={false} value={text} />
       {resource.verbs?.includes("update") && (
         <div class="controls">
-          <button type="button" class="primary" onClick={() => edit({ base, text })}>
+          <button
+            type="button"
+            class="primary"
+            onClick={() => edit({ object: referenceTo(object), base, text })}
+          >
             Edit
           </button>
         </div>
@@ -133,9 +127,9 @@ function Viewer({ resource, object, edit }: Subject & { edit(draft: Draft): void
 
 export default function Editor(subject: Subject): VNode {
   const path = pathOf(subject.resource, subject.object.metadata);
-  const [state, setState] = useState<{ draft?: Draft; saved?: boolean }>({ draft: drafts.get(path) });
+  const [state, setState] = useState<{ draft?: Draft; saved?: boolean }>({ draft: drafts.value.get(path) });
   const finish = (saved: boolean): void => {
-    drafts.delete(path);
+    dropDraft(path);
     setState({ saved });
   };
   if (state.draft) return <DraftEditor path={path} draft={state.draft} finish={finish} />;

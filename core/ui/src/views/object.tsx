@@ -3,7 +3,7 @@ import type { FunctionComponent, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { Delete } from "../actions/delete";
 import { Cordon, Drain, Reboot } from "../actions/node";
-import { Restart, Scale } from "../actions/workload";
+import { Pause, Restart, Scale } from "../actions/workload";
 import { useWatch } from "../api/hooks";
 import { namespaceUsages, type Resource, type Subject } from "../api/resources";
 import type { Condition, KubeObject } from "../api/types";
@@ -53,7 +53,7 @@ const KINDS: Record<string, KindView> = {
   "/Secret": view({ Summary: DataSummary }),
   "/Service": view({ Summary: ServiceSummary }),
   "apps/DaemonSet": view({ Summary: WorkloadSummary, actions: [Restart] }),
-  "apps/Deployment": view({ Summary: WorkloadSummary, actions: [Scale, Restart] }),
+  "apps/Deployment": view({ Summary: WorkloadSummary, actions: [Scale, Restart, Pause] }),
   "apps/ReplicaSet": view({ Summary: WorkloadSummary }),
   "apps/StatefulSet": view({ Summary: WorkloadSummary, actions: [Scale, Restart] }),
   "batch/CronJob": view({ Summary: CronJobSummary }),

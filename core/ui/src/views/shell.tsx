@@ -6,7 +6,9 @@ import { useLoad, useWatch } from "../api/hooks";
 import { namespaces } from "../api/resources";
 import { logOut, userName } from "../api/session";
 import { Age, Notice, Page, Select } from "../components/basics";
-import { route, selectedNamespace } from "../router";
+import { Action, Confirm } from "../components/dialog";
+import { drafts, dropDraft } from "../model/drafts";
+import { href, objectHref, route, selectedNamespace } from "../router";
 import { useStore } from "../store";
 import { Costs } from "./costs";
 import { Events } from "./events";
@@ -81,6 +83,25 @@ function OutageBanner(): VNode | null {
   );
 }
 
+/** A draft can be discarded here, because its object may no longer exist. */
+function OtherDrafts({ segments }: { segments: string[] }): VNode {
+  const others = [...useStore(drafts)].filter(
+    ([, { object }]) => objectHref(object, "yaml") !== href(...segments),
+  );
+  return (
+    <>
+      {others.map(([path, { object }]) => (
+        <div key={path} class="controls">
+          <a href={objectHref(object, "yaml")}>{`Unsaved changes to ${object.kind} ${object.name}`}</a>
+          <Action label="Discard" title={`Discard your changes to ${object.name}?`}>
+            <Confirm verb="Discard" destructive run={async () => dropDraft(path)} />
+          </Action>
+        </div>
+      ))}
+    </>
+  );
+}
+
 function Content({ segments }: { segments: string[] }): VNode {
   const namespace = useStore(selectedNamespace);
   const [error] = useErrorBoundary(reportError);
@@ -136,6 +157,7 @@ export function Shell(): VNode {
       </header>
       <main ref={main} tabIndex={-1}>
         <OutageBanner />
+        <OtherDrafts segments={segments} />
         <Content key={page} segments={segments} />
       </main>
     </div>
