@@ -52,7 +52,8 @@ static int load_into_all(struct session *s, const char *archive, struct err *err
     }
     if (failed)
         return err_set(err, E_UNAVAILABLE,
-                       "the image was not loaded into %u of %u nodes; use --node NAME to retry one",
+                       "the image was not loaded into %u of %u nodes; fix the errors above, then "
+                       "load it again (--node NAME selects one node)",
                        failed, json_count(nodes));
     return 0;
 }
