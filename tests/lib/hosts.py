@@ -365,9 +365,17 @@ class Hosts:
         raise RuntimeError(f"{name} is not running")
 
     def roles(self, name):
-        """Process ids by role name."""
+        """Process ids by role name. A child with its parent's title, such as a worker of the runtime, is no role."""
         titles = ((re.match(r"keelson: (\w+)", t), pid) for pid, t in self.processes(name).items())
-        return {m.group(1): pid for m, pid in titles if m}
+        names, found = {pid: m.group(1) for m, pid in titles if m}, {}
+        for pid, role in names.items():
+            try:
+                parent = int(host_files.read(f"/proc/{pid}/stat").rsplit(")", 1)[1].split()[1])
+            except OSError:
+                continue  # it just ended
+            if parent and names.get(parent) != role:
+                found[role] = pid
+        return found
 
     def log(self, name, lines=40):
         with open(self.host(name).log, errors="replace") as f:
