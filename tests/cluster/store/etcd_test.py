@@ -105,7 +105,6 @@ class Watch:
             self.process.stdin.flush()
         os.set_blocking(self.process.stdout.fileno(), False)
         self.text = ""
-        time.sleep(0.3)
 
     def lines(self, count, seconds=5):
         end = time.monotonic() + seconds
@@ -121,8 +120,18 @@ class Watch:
         self.process.wait()
 
 
+def live_watch(words):
+    """Returns once the server has the watch: it responds to the requests of a stream in order."""
+    w = Watch("-i", input=f"watch {words}\nprogress\n")
+    if "progress notify" not in "".join(w.lines(1, 20)):
+        w.stop()
+        raise AssertionError(f"the watch does not start: {w.text}")
+    w.text = w.text.split("\n", 1)[1]
+    return w
+
+
 def watches(c):
-    w = Watch("w/", "--prefix", "--prev-kv")
+    w = live_watch("w/ --prefix --prev-kv")
     try:
         e("put", "w/1", "a")
         e("put", "w", "not in the range")
@@ -151,6 +160,7 @@ def watches_of_the_past(c):
         w.stop()
     w = Watch("-i", input="watch --progress-notify m/\nwatch n/ --prefix\nwatch m/\nprogress\n")
     try:
+        w.lines(1, 20)  # the progress notification: the server has all three
         e("put", "m/", "1")
         e("put", "n/1", "2")
         w.lines(10)
@@ -162,7 +172,7 @@ def watches_of_the_past(c):
 
 def many_events_to_a_slow_reader(c):
     """A client that does not read holds up neither the server nor others, and misses nothing."""
-    w = Watch("s/", "--prefix")
+    w = live_watch("s/ --prefix")
     try:
         os.kill(w.process.pid, 19)
         value = "x" * 40000  # more than connections buffer, less than is kept of the past
@@ -194,7 +204,7 @@ def compaction(c):
 
 
 def leases(c):
-    lease = e("lease", "grant", "2").split()[1]
+    lease = e("lease", "grant", "5").split()[1]
     keep = subprocess.Popen(argv("lease", "keep-alive", lease), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     e("put", "l/1", "v", f"--lease={lease}")
     e("put", "l/2", "v", f"--lease={lease}")
@@ -202,14 +212,14 @@ def leases(c):
     e("put", "l/3", "without")
     expect(lease in e("lease", "list"), "listed")
     text = e("lease", "timetolive", lease, "--keys")
-    expect("granted with TTL(2s)" in text and "l/1" in text and "l/3" not in text, f"its keys: {text}")
-    time.sleep(4)
+    expect("granted with TTL(5s)" in text and "l/1" in text and "l/3" not in text, f"its keys: {text}")
+    time.sleep(7)
     same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/1", "l/2", "l/3"], "kept alive")
+    w = live_watch("l/ --prefix")
     keep.kill()
     keep.wait()
-    w = Watch("l/", "--prefix")
     try:
-        same([x for x in w.lines(6, 8) if x], ["DELETE", "l/1", "DELETE", "l/2"], "expired")
+        same([x for x in w.lines(6, 11) if x], ["DELETE", "l/1", "DELETE", "l/2"], "expired")
     finally:
         w.stop()
     same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/3"], "what does not hang on it stays")
