@@ -54,7 +54,7 @@ def twins(h: hosts.Hosts) -> None:
     one_holds(h, WORKERS, "worker")
     one_holds(h, PLANES, "plane")
     h.kill(PLANES[1])
-    owners = get(h, *LEASE)["metadata"]["ownerReferences"]
+    owners = until(lambda: get(h, *LEASE)["metadata"].get("ownerReferences"), bool)  # the first renewal adds them
     expect(owners[0]["uid"] == get(h, "node", "worker")["metadata"]["uid"], f"the Lease would outlive its Node: {owners}")
 
 

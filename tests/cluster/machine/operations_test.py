@@ -151,6 +151,7 @@ def majority(h):
         h.start(name, wait=False)
     for name in ("node1", "node3"):
         wait(f"{name} votes", lambda: role(h, name) == "Voter")  # noqa: B023
+        h.wait_ready(name)
         expect(has(h, "after", name), f"{name} lacks what was written since")
 
 

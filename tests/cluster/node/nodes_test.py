@@ -130,6 +130,7 @@ def names_and_ports(c):
     for where in (f"{LINK}:8088", "127.0.0.1:8088", "127.0.0.1:8089"):
         cluster.retry(lambda: reached(where), 5, 0.1)
     expect(not fetch(f"{LINK}:8089"), "a port of 127.0.0.1 is open at another address")
+    cluster.retry(lambda: c.k("exec", "client", "--", "wget", "-q", "-O", "-", "http://web/"), 20, 0.1)  # until the proxy has the endpoint
     answer = c.k("exec", "client", "--", "wget", "-q", "-O", "-", "http://alias/")
     expect("v1" in answer, f"by the external name: {answer}")
     c.k("delete", "pod", "web", "--grace-period=1")

@@ -3,6 +3,7 @@
 only a token, somebody who announces what is not his. Needs root."""
 
 import os
+import re
 import signal
 import socket
 import struct
@@ -85,8 +86,15 @@ def six(h):
     """kubectl through the virtual address of IPv6; it goes with the role control, and comes back."""
     expect(f"server: https://[{SIX}::100]:6443" in open(h.kubeconfig("node1")).read(), "kubeconfig")
     cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
-    incidents.kill(h.roles("node1")["control"])
-    cluster.retry(lambda: expect(f"{SIX}::100/" not in h.inside("node1", "ip", "-o", "addr").stdout, "not given up"), 5, 0.01)
+    # It is away too briefly for polling. A renewal of its lifetime shows that the monitor listens.
+    path, network = os.path.join(h.dir, "addresses"), f"--net=/proc/{h.host('node1').anchor.pid}/ns/net"
+    with open(path, "w") as f, subprocess.Popen(["nsenter", network, "ip", "-o", "monitor", "address"], stdout=f) as monitor:
+        try:
+            cluster.retry(lambda: expect(f"{SIX}::100/" in open(path).read(), "not renewed"), 10, 0.1)
+            incidents.kill(h.roles("node1")["control"])
+            cluster.retry(lambda: expect(re.search(f"Deleted .* {SIX}::100/", open(path).read()), "not given up"), 5, 0.1)
+        finally:
+            monitor.kill()
     cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
 
 

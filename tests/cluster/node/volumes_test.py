@@ -212,6 +212,8 @@ spec:
     c.k("rollout", "status", "statefulset/db", "--timeout=25s")
     old = directory(c, "db-1-scratch")
     c.k("delete", "pod", "db-1")
+    cluster.retry(lambda: c.k("get", "pod", "db-1"), 25, 0.2)  # the set's status may still count the old one
+    c.k("wait", "--for=condition=Ready", "pod/db-1", "--timeout=25s")
     c.k("rollout", "status", "statefulset/db", "--timeout=25s")
     log = c.k("exec", "db-1", "--", "cat", "/data/log")
     expect(log == "db-1\ndb-1\n", f"the new db-1 finds {log!r}")

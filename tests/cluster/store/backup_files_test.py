@@ -81,7 +81,8 @@ def on_schedule_the_newest_are_kept(c):
     names = sorted(seen)
     expect([seen[n] for n in names] == sorted(seen.values()), f"later files hold older states: {seen}")
     c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": true}}')
-    wait("two are kept", lambda: len(files(c, "often")) == 2 and len(status(c, "often")["files"]) == 2 and "nextTime" not in status(c, "often"))
+    wait("two are kept", lambda: "nextTime" not in (s := status(c, "often")) and s["phase"] == "Ready"  # not still Writing
+         and len(s["files"]) == len(files(c, "often")) == 2)
     kept = files(c, "often")
     older = Backup(fetch(c, f"{PATH}/often/content?file={kept[0]}"))
     expect(older.revision < Backup(fetch(c, f"{PATH}/often/content")).revision, "the newest is not what is given without a name")

@@ -189,6 +189,7 @@ def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
     tpm = stolen_disk.Tpm(c.data + "/tpm")
     c.options = (*c.options, "--tpm", tpm.socket)
     c.start()
+    cluster.retry(lambda: c.k("logs", "kept"), 60)  # until the kubelet has the pod: the Node is still Ready from before
     has_the_marks(c)
     expect(not found(), found())
     expect(c.k("exec", "kept", "--", "/busybox", "cat", "/word") == "word\n", "after a restart of all processes")

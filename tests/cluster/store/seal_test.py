@@ -37,7 +37,8 @@ def files(c, below=""):
 def expect_unseen(c, when):
     import base64
     words = [CANARY.encode(), base64.b64encode(CANARY.encode())]
-    found = [path for path, text in files(c) if any(w in text for w in words)]
+    # A running store renames and removes files: then the search starts over, so that it skips none.
+    found = cluster.retry(lambda: [path for path, text in files(c) if any(w in text for w in words)], 20, 0.1, errors=FileNotFoundError)
     expect(not found, f"{when}: readable in {found}")
 
 
