@@ -115,9 +115,9 @@ static int read_cgroup(int data_fd, const char *uid, struct buf *out, struct err
     return 0;
 }
 
-/* Signals the processes of a pod's containers, and returns how many there are. Signal 0 only
- * counts. The shim stays, since the containers would die with it. */
-static unsigned signal_containers(int root_fd, const char *pod, int signal)
+/* Signals a pod's shim or the processes of its containers, and returns how many there are. Signal 0
+ * only counts. */
+static unsigned signal_processes(int root_fd, const char *pod, bool shim, int signal)
 {
     CLEANUP_BUF struct buf names = {0};
     unsigned count = 0;
@@ -127,7 +127,7 @@ static unsigned signal_containers(int root_fd, const char *pod, int signal)
         char path[PATH_MAX];
         int64_t pid;
         buf_init(&text, RECORD_MAX_BYTES);
-        if (str_starts(str_of(name), STR("shim")) ||
+        if (str_starts(str_of(name), STR("shim")) != shim ||
             !str_format(path, sizeof path, "%s/%s/cgroup.procs", pod, name) ||
             cleanup_read(root_fd, path, &text) < 0)
             continue;
@@ -141,8 +141,11 @@ static unsigned signal_containers(int root_fd, const char *pod, int signal)
 static unsigned signal_pods(int root_fd, struct str pods, int signal)
 {
     unsigned count = 0;
-    for (const char *pod; (pod = cleanup_next_name(&pods));)
-        count += signal_containers(root_fd, pod, signal);
+    for (const char *pod; (pod = cleanup_next_name(&pods));) {
+        /* It survives SIGTERM, and records the exits that follow as interrupted. */
+        signal_processes(root_fd, pod, true, signal);
+        count += signal_processes(root_fd, pod, false, signal);
+    }
     return count;
 }
 

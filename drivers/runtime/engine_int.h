@@ -114,8 +114,8 @@ int record_pod_write(const struct sandbox *p, struct err *err) MUST_CHECK;
 int record_pod_read(struct sandbox *p, struct err *err) MUST_CHECK;
 int record_container_write(const struct task *c, struct err *err) MUST_CHECK;
 int record_container_read(struct task *c, struct err *err) MUST_CHECK;
-/* -E_NOT_FOUND: the shim has recorded no exit. */
-int record_exit_read(const struct task *c, struct runtime_exit *ret_exit, struct err *err) MUST_CHECK;
+/* -E_NOT_FOUND: the shim has recorded no exit. Interrupted: it may have ended because it was told to stop. */
+int record_exit_read(const struct task *c, struct runtime_exit *ret_exit, bool *ret_interrupted, struct err *err) MUST_CHECK;
 /* Before a pod is created again: marks its containers as those of an earlier sandbox. */
 void record_earlier_sandbox(struct sandbox *p);
 bool record_is_earlier_sandbox(const struct task *c);

@@ -212,23 +212,24 @@ int record_container_read(struct task *c, struct err *err)
     return c->name && c->image_id && c->log_path ? 0 : -E_NOMEM;
 }
 
-/* "code signal started finished" as the shim writes it. */
-int record_exit_read(const struct task *c, struct runtime_exit *ret_exit, struct err *err)
+/* "code signal started finished interrupted" as the shim writes it. That of release 0.1.0 omits the last. */
+int record_exit_read(const struct task *c, struct runtime_exit *ret_exit, bool *ret_interrupted, struct err *err)
 {
     struct buf in CLEANUP_BUF;
     struct str rest, part;
-    int64_t v[4];
+    int64_t v[5];
     int n = 0;
     buf_init(&in, 4096);
     int rc = record_read(c->dir, "exit", &in, err);
     if (rc < 0)
         return rc;
     rest = str_trim(buf_str(&in));
-    while (n < 4 && str_split(&rest, ' ', &part) && str_to_i64(part, &v[n]) == 0)
+    while (n < 5 && str_split(&rest, ' ', &part) && str_to_i64(part, &v[n]) == 0)
         n++;
-    if (n != 4)
+    if (n < 4)
         return err_set(err, E_SYNTAX, "exit: incomplete record");
     *ret_exit = (struct runtime_exit){.code = (int)v[0], .signal = (int)v[1], .started_ns = v[2], .finished_ns = v[3]};
+    *ret_interrupted = n == 4 || v[4];
     return 0;
 }
 

@@ -41,11 +41,34 @@ static int each_name(int dir, int (*fn)(void *ctx, const char *name), void *ctx)
 
 /* ---- containers ---- */
 
+/* A shim that still runs tells the state of its containers afterwards. */
+static void recover_exit(struct task *c)
+{
+    struct runtime_exit x;
+    struct err err = {0};
+    struct stat st;
+    const bool earlier = record_is_earlier_sandbox(c), shim_gone = !c->pod->alive || earlier;
+    bool interrupted;
+    int rc = record_exit_read(c, &x, &interrupted, &err);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        log_warn("container %s of pod %s: its exit code could not be read: %s", c->id, c->pod->uid, err.text);
+    if (rc == 0) {
+        if (shim_gone && interrupted && x.code == 0) /* a clean exit at a shutdown must not complete a Job */
+            x.code = 137;
+        container_exited(c, &x);
+    } else if (shim_gone && fstatat(c->dir, "started", &st, 0) == 0) {
+        c->state = RUNTIME_EXITED; /* with the machine or its shim; nobody saw how */
+        c->exit = (struct runtime_exit){.code = 137, .signal = SIGKILL,
+                                        .started_ns = (int64_t)st.st_mtime * 1000000000,
+                                        .finished_ns = loop_realtime_ns(c->pod->e->loop)};
+    }
+    c->exit.earlier_sandbox = earlier;
+}
+
 static int take_container(void *ctx, const char *id)
 {
     struct sandbox *p = ctx;
     struct err err = {0};
-    struct stat st;
     int all, rc;
     if (!record_name_ok(id, ENGINE_UID_BYTES))
         return 0;
@@ -66,20 +89,7 @@ static int take_container(void *ctx, const char *id)
         return 0;
     }
     close(all);
-    const bool earlier = record_is_earlier_sandbox(c);
-    struct runtime_exit recorded;
-    rc = record_exit_read(c, &recorded, &err);
-    if (rc < 0 && rc != -E_NOT_FOUND)
-        log_warn("container %s of pod %s: its exit code could not be read: %s", id, p->uid, err.text);
-    if (rc == 0)
-        container_exited(c, &recorded);
-    else if (fstatat(c->dir, "started", &st, 0) == 0 && (!p->alive || earlier)) {
-        c->state = RUNTIME_EXITED; /* with the machine or its shim; nobody saw how */
-        c->exit = (struct runtime_exit){.code = 137, .signal = SIGKILL,
-                                        .started_ns = (int64_t)st.st_mtime * 1000000000,
-                                        .finished_ns = loop_realtime_ns(p->e->loop)};
-    }
-    c->exit.earlier_sandbox = earlier;
+    recover_exit(c);
     return 0;
 }
 

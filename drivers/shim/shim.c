@@ -77,12 +77,19 @@ static void tell_exit(struct shim *s, const struct proc *p)
     send_out(s, NULL, 0);
 }
 
-/* "code signal started finished", whole or not at all. */
+/* A shutdown sends SIGTERM to every process. Here it is blocked, and stays pending. */
+static bool is_shutting_down(void)
+{
+    sigset_t pending;
+    return sigpending(&pending) == 0 && sigismember(&pending, SIGTERM) == 1;
+}
+
+/* "code signal started finished interrupted", whole or not at all. */
 static void write_exit(const struct proc *p)
 {
     char text[128];
-    int n = snprintf(text, sizeof text, "%d %d %lld %lld\n", p->code, p->signal, (long long)p->started_ns,
-                     (long long)p->finished_ns);
+    int n = snprintf(text, sizeof text, "%d %d %lld %lld %d\n", p->code, p->signal, (long long)p->started_ns,
+                     (long long)p->finished_ns, p->signalled || is_shutting_down());
     int fd = openat(p->dir_fd, "exit.new", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
@@ -255,6 +262,7 @@ static int kill_one(struct shim *s, struct shim_msg *m, struct err *err)
                          : proc_find_session(s, field_get_u64(m->fields, SHIM_F_SESSION, 0));
     if (!p || p->state != PROC_RUNNING)
         return err_set(err, E_NOT_FOUND, "not running");
+    p->signalled = true;
     int rc = process_signal(p->pidfd, (int)field_get_u64(m->fields, SHIM_F_SIGNAL, SIGKILL));
     return rc < 0 ? err_set_errno(err, "signal") : 0;
 }
@@ -411,8 +419,9 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     sigemptyset(&set);
     sigaddset(&set, SIGCHLD);
-    sigprocmask(SIG_BLOCK, &set, NULL);
     s.signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+    sigaddset(&set, SIGTERM);
+    sigprocmask(SIG_BLOCK, &set, NULL);
     if (!fds || !s.io || s.signals < 0 || process_become_reaper() < 0 ||
         process_namespace_open(0, "pid", &s.own_pid_ns) < 0 ||
         process_close_from(SHIM_FD_FIRST_FREE, true) < 0)

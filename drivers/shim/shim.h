@@ -21,6 +21,7 @@ struct proc {
     struct list link;
     enum proc_state state;
     bool is_exec, stdin_once, failed, forgotten;
+    bool signalled; /* at the runtime's request */
     char id[SHIM_ID_BYTES]; /* of the container */
     uint64_t session;       /* of an exec */
     int pid, pidfd;

@@ -22,7 +22,7 @@ def teller(h: hosts.Hosts, name: str, script: str, **spec: object) -> Object:
 
 
 def configure(h: hosts.Hosts, word: str) -> None:
-    agent = teller(h, "agent", f"trap exit TERM; echo {word} | tee -a /v/runs", hostNetwork=True)
+    agent = teller(h, "agent", f"trap 'exit 0' TERM; echo {word} | tee -a /v/runs", hostNetwork=True, restartPolicy="OnFailure")
     stages = [{"priority": 1000, "seconds": 1}, {"priority": 100, "seconds": 100}, {"priority": 0, "seconds": 100}]
     h.write_config("node2", h.join_text("node2") + f"pods: {json.dumps({'static': [agent] if word else [], 'shutdown': stages})}\n")
 

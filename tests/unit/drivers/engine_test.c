@@ -181,7 +181,7 @@ static void a_new_engine_goes_on_with_running_containers(void **state)
     assert_int_equal(f->container_state, RUNTIME_EXITED);
 }
 
-static void kill_shim(struct fixture *f)
+static int shim_pid(const struct fixture *f)
 {
     char path[200];
     snprintf(path, sizeof path, "%s/pods/" TEST_UID "/pod.json", f->data);
@@ -191,8 +191,13 @@ static void kill_shim(struct fixture *f)
     fclose(file);
     int pid = 0;
     assert_int_equal(sscanf(strstr(json, "shimPid"), "shimPid\":%d", &pid), 1);
+    return pid;
+}
+
+static void kill_shim(struct fixture *f)
+{
     f->died = false;
-    assert_int_equal(kill(pid, SIGKILL), 0);
+    assert_int_equal(kill(shim_pid(f), SIGKILL), 0);
     fixture_wait(f, &f->died);
 }
 
@@ -208,6 +213,49 @@ static void an_exit_is_known_without_the_shim(void **state)
     assert_int_equal(f->state_exit.signal, 0);
     assert_int_equal(f->state_exit.started_ns, reported.started_ns);
     assert_int_equal(f->state_exit.finished_ns, reported.finished_ns);
+}
+
+/* Of the only container, once its sandbox has been replaced. */
+static int recovered_exit_code(struct fixture *f, char digit)
+{
+    kill_shim(f);
+    assert_int_equal(fixture_pod(f), 0);
+    fixture_restart(f);
+    ask_state(f);
+    assert_int_equal(fixture_remove(f, digit), 0);
+    return f->state_exit.code;
+}
+
+static void only_an_exit_that_nobody_asked_for_is_recovered_as_success(void **state)
+{
+    struct fixture *f = *state;
+    char path[256], log[64] = "";
+    assert_int_equal(fixture_run(f, 'a', "true", NULL, 0), 0);
+    assert_int_equal(recovered_exit_code(f, 'a'), 0);
+
+    assert_int_equal(kill(shim_pid(f), SIGTERM), 0); /* as a shutdown does */
+    assert_int_equal(fixture_run(f, 'b', "true", NULL, 0), 0);
+    assert_int_equal(recovered_exit_code(f, 'b'), 137);
+
+    const char *process = "\"args\":[\"sh\",\"-c\",\"trap 'exit 0' TERM; echo ready; while :; do sleep 0.1; done\"],\"cwd\":\"/\"";
+    assert_int_equal(fixture_create(f, 'c', process, "", "", false), 0);
+    assert_int_equal(fixture_start(f, 'c'), 0);
+    for (int i = 0; i < 3000 && !log[0]; i++, usleep(10000))
+        fixture_log(f, 'c', log, sizeof log);
+    f->answered = f->exited = false;
+    f->rt.ops->container_kill(f->rt.self, fixture_id('c'), SIGTERM, fixture_done, f);
+    fixture_wait(f, &f->answered);
+    fixture_wait(f, &f->exited);
+    assert_int_equal(f->exit.code, 0);
+    assert_int_equal(recovered_exit_code(f, 'c'), 137);
+
+    assert_int_equal(fixture_run(f, 'd', "true", NULL, 0), 0);
+    snprintf(path, sizeof path, "%s/pods/" TEST_UID "/containers/%s/exit", f->data, fixture_id('d'));
+    FILE *released = fopen(path, "w"); /* as release 0.1.0 wrote it */
+    fputs("0 0 1000 2000\n", released);
+    fclose(released);
+    assert_int_equal(recovered_exit_code(f, 'd'), 137);
+    assert_int_equal(f->state_exit.finished_ns, 2000);
 }
 
 static void with_the_shim_its_containers_end(void **state)
@@ -515,6 +563,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(users_are_found_by_name_in_the_image, setup, teardown),
         cmocka_unit_test_setup_teardown(a_new_engine_goes_on_with_running_containers, setup, teardown),
         cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
+        cmocka_unit_test_setup_teardown(only_an_exit_that_nobody_asked_for_is_recovered_as_success, setup, teardown),
         cmocka_unit_test_setup_teardown(with_the_shim_its_containers_end, setup, teardown),
         cmocka_unit_test_setup_teardown(a_dead_pod_can_be_made_again_at_once, setup, teardown),
         cmocka_unit_test_setup_teardown(exec_joins_the_container_with_its_own_streams, setup, teardown),
