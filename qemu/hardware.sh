@@ -20,7 +20,7 @@ load_profile() {
     mini-pc)
         # QEMU's NVMe controller ignores FUA, with which ext4 commits: a completed write must be durable.
         has_serial=0 unplugged=nocable drive=cache=writethrough
-        devices="-device nvme,drive=disk0,serial=keelson -device VGA
+        devices="-device nvme,drive=disk0,serial=keelson -device VGA -uuid 6b65656c-736f-4e00-8000-$(echo "$2" | tr -d :)
             -netdev hubport,id=nocable,hubid=1 -netdev hubport,id=nowhere,hubid=1
             -device e1000e,netdev=nocable,mac=56${2#52},romfile= -device e1000e,$nic,romfile=" ;;
     server)

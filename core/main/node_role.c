@@ -47,7 +47,7 @@ enum { ID_BYTES = 64 };
 
 struct facts { /* of the machine, for the Node object */
     struct utsname system;
-    char boot_id[ID_BYTES], machine_id[ID_BYTES], system_uuid[ID_BYTES];
+    char boot_id[ID_BYTES], machine_id[ID_BYTES];
     int64_t cpu_milli, memory_bytes, storage_bytes;
     int data_fd; /* the path to it may be closed to this role's user */
     bool no_cgroup_limits;
@@ -102,6 +102,13 @@ static void read_id(const char *path, char *id)
         str_shorten(id, ID_BYTES, str_trim(str_make(text, n)));
 }
 
+static char system_uuid[ID_BYTES]; /* empty if the firmware has none */
+
+void node_role_read_system_uuid(void)
+{
+    read_id("/sys/class/dmi/id/product_uuid", system_uuid);
+}
+
 static bool has_controllers(void)
 {
     char text[512];
@@ -115,7 +122,7 @@ static void derive_machine_id(struct facts *f, const char *node_name)
 {
     char text[512];
     uint8_t digest[SHA256_BYTES];
-    STR_MUST_FORMAT(text, sizeof text, "%s/%s", f->system_uuid, node_name);
+    STR_MUST_FORMAT(text, sizeof text, "/%s", node_name);
     sha256_of(str_of(text), digest);
     hex_encode(f->machine_id, digest, 16);
 }
@@ -128,7 +135,6 @@ static void learn(struct node_role *r)
     uname(&f->system);
     read_id("/proc/sys/kernel/random/boot_id", f->boot_id);
     read_id("/etc/machine-id", f->machine_id);
-    read_id("/sys/class/dmi/id/product_uuid", f->system_uuid);
     if (!f->machine_id[0])
         derive_machine_id(f, r->env->start.node_name);
     f->cpu_milli = sysconf(_SC_NPROCESSORS_ONLN) * 1000;
@@ -394,7 +400,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .os_image = r->os_image,
         .boot_id = f->boot_id,
         .machine_id = f->machine_id,
-        .system_uuid = f->system_uuid,
+        .system_uuid = system_uuid,
         .version = KUBERNETES_VERSION "+keelson",
         .settings = r->env->settings,
         .data_fd = f->data_fd,

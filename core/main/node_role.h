@@ -8,6 +8,8 @@
 
 #include "link/role_env.h"
 
+/* Before the process drops its privileges, since only root may read it. */
+void node_role_read_system_uuid(void);
 int node_role_run(struct role_env *env, struct err *err);
 
 #endif

@@ -117,6 +117,8 @@ static int run(enum role_id id)
     confine_set_limits(r->name, MAX_FILES);
     if (id == ROLE_CONTROL || id == ROLE_NODE)
         process_metrics_open();
+    if (id == ROLE_NODE)
+        node_role_read_system_uuid();
     int rc = open_confined(&env, id, &err);
     if (rc == 0) {
         struct cached_memory memory = {.loop = env.loop};

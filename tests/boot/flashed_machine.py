@@ -84,6 +84,8 @@ class FlashedMachine:
         node = self.node()
         self.name, self.machine_id = node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]
         expect(re.fullmatch(self.dhcp_name or "keelson-[0-9a-f]{8}", self.name), f"its name is {self.name}")
+        if self.profile == "mini-pc":  # the only one with a UUID
+            expect(node["status"]["nodeInfo"]["systemUUID"].startswith("6b65656c-736f-4e00-8000-"), node["status"]["nodeInfo"])
 
     def serve(self) -> None:
         images = os.path.join(cluster.BUILD, "test-images")
