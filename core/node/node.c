@@ -176,7 +176,10 @@ static void state_pod(void *ctx, const char *uid, const char *ns, const char *na
     if (!p)
         return;
     p->recovered = true;
-    sandbox_adopt(p, alive);
+    if (!alive && sandbox_is_running(p))
+        sandbox_set_reported(p, false); /* it died unseen: pods_state_read treats it as lost */
+    else
+        sandbox_adopt(p, alive);
     network_adopt(p, addrs, addr_count);
 }
 

@@ -220,12 +220,15 @@ static void work_admitting(struct step *s)
 static void work_preparing(struct step *s)
 {
     struct pod *p = s->pod;
+    for (size_t i = 0; !sandbox_is_running(p) && i < p->container_count; i++)
+        if (p->containers[i]->state == CONTAINER_REAPING)
+            return; /* its exit decides whether the pod needs another sandbox */
     if (sandbox_ever_existed(p) && !sandbox_is_running(p) && !containers_any_to_run(s)) {
         pod_event(p, POD_EV_STOP);
         return;
     }
-    if (!sandbox_is_running(p) && !containers_reset_init(p))
-        return;
+    if (!sandbox_is_running(p))
+        containers_reset_init(p);
     if (plugins_prepare(s) && sandbox_work(s) && volumes_work(s))
         pod_event(p, POD_EV_PREPARED);
 }

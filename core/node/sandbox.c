@@ -180,14 +180,18 @@ static void cleared(void *ctx, const struct runtime_result *r)
     pod_unref(p);
 }
 
-/* A sandbox that failed half-way is taken away before the next try. */
+/* A sandbox that failed half-way is taken away before the next try. The emptyDir volumes and logs of an
+ * earlier one stay. */
 static void create_done(void *ctx, const struct runtime_result *r)
 {
     struct pod *p = ctx;
     struct runtime *rt = p->node->runtime;
     if (r->rc < 0) {
         events_pod(p, NULL, "Warning", "FailedCreatePodSandBox", "Failed to create pod sandbox: %s", r->message);
-        rt->ops->pod_remove(rt->self, p->uid, cleared, p);
+        if (sandbox_ever_existed(p))
+            rt->ops->pod_stop(rt->self, p->uid, cleared, p);
+        else
+            rt->ops->pod_remove(rt->self, p->uid, cleared, p);
         return;
     }
     p->sandbox->busy = false;

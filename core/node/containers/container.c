@@ -377,6 +377,7 @@ static void take_instance(struct container *c, const char *id, uint32_t attempt)
         container_instance_clear(&c->last);
         c->last = c->now;
         c->now = (struct instance){0};
+        probes_reset(c); /* what was recalled is of the previous run */
     }
     STR_MUST_COPY(c->now.id, sizeof c->now.id, str_of(id));
     c->now.attempt = attempt;

@@ -120,17 +120,14 @@ static enum init initialize(struct step *s)
     return INIT_COMPLETE;
 }
 
-bool containers_reset_init(struct pod *p)
+void containers_reset_init(struct pod *p)
 {
-    bool done = true;
     p->initialized = false;
     for (size_t i = 0; i < p->init_count; i++) {
         struct container *c = p->containers[i];
-        done &= c->state != CONTAINER_REAPING;
         if (init_succeeded(c)) /* one that has failed follows its restart policy */
             run_again(c);
     }
-    return done;
 }
 
 /* Once each, whatever the others do; they keep no pod alive. */

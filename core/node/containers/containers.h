@@ -10,8 +10,8 @@ bool containers_work(struct step *s);
 bool containers_stop(struct step *s, int64_t grace_ms);
 /* Is there anything for which a new sandbox would be needed? */
 bool containers_any_to_run(struct step *s);
-/* Before a new sandbox is created: the init containers are to run in it again. False: not yet, the pod is woken. */
-bool containers_reset_init(struct pod *p);
+/* Before a new sandbox is created: the init containers are to run in it again. */
+void containers_reset_init(struct pod *p);
 bool containers_all_succeeded(struct step *s);
 
 #endif

@@ -354,6 +354,7 @@ static void termination_open(void *self, const char *id, runtime_streams_fn *don
     (void)id;
     a->streams = done;
     a->fd = text_fd(rt->termination ? rt->termination : "");
+    loop_timer_set(rt->loop, &a->timer, 1 + rt->termination_delay_ms);
 }
 
 /* ---- volumes and images ---- */

@@ -81,6 +81,7 @@ struct fake_runtime {
     bool ignore_kill; /* nor by that: they hang in the kernel */
     const char *image_config;
     const char *termination; /* message of the next container that ends */
+    int termination_delay_ms; /* until it is opened */
     char *files;       /* "path=content;" of the last FILES volume */
     int session_in, session_out, session_error; /* the test's ends of an exec that goes on; -1 */
     bool keep_execs;   /* an exec goes on until rt_exec_exit */

@@ -182,11 +182,87 @@ static void a_pod_that_runs_again_loses_what_an_earlier_release_reported(void **
     assert_true(says("theirs", "EvictionByEvictionAPI"));
 }
 
-/* The runtime still knows the dead sandbox and its containers. */
+/* Without an event. The runtime still knows the dead sandbox and its containers. */
+static void end_sandbox(int exit_code)
+{
+    struct fake_pod *p;
+    struct fake_container *c = rt_container(&w, "app");
+    c->running = false;
+    c->exited = true;
+    c->code = exit_code;
+    LIST_EACH(p, &w.rt.pods, link)
+    p->stopped = true;
+}
+
+static void a_pod_that_completed_before_a_reboot_does_not_run_again(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p1",
+                "\"restartPolicy\":\"Never\",\"hostNetwork\":true,"
+                "\"initContainers\":[{\"name\":\"i1\",\"image\":\"i\"}],"
+                "\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]");
+    world_run(&w, 1000);
+    rt_exit(&w, "i1", 0);
+    world_run(&w, 1000);
+    end_sandbox(0);
+    w.rt.termination_delay_ms = 1000;
+    world_restart_node(&w);
+    world_run(&w, 3000);
+    assert_int_equal(rt_count(&w, "pod_create"), 1);
+    assert_string_equal(STATUS("p1", "phase"), "Succeeded");
+    assert_string_equal(STATUS("p1", "initContainerStatuses.0.state.terminated.exitCode"), "0");
+}
+
+static void a_sandbox_that_died_while_the_runtime_was_down_is_replaced(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p1", one);
+    world_run(&w, 1000);
+    end_sandbox(137);
+    w.rt.events->connected(w.rt.events_ctx);
+    world_run(&w, 3000);
+    assert_int_equal(rt_count(&w, "pod_create"), 2);
+    assert_int_equal(rt_count(&w, "container_start app"), 2);
+}
+
+static void a_failure_to_replace_a_sandbox_keeps_the_pods_files(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p1", one);
+    world_run(&w, 1000);
+    end_sandbox(137);
+    w.rt.pod_error = "the CNI plugin is not ready";
+    world_restart_node(&w);
+    world_run(&w, 3000);
+    assert_true(api_has_event(&w, "FailedCreatePodSandBox", w.rt.pod_error));
+    w.rt.pod_error = NULL;
+    world_run(&w, 30000);
+    assert_int_equal(rt_count(&w, "pod_remove"), 0);
+    assert_int_equal(rt_count(&w, "container_start app"), 2);
+}
+
+static void a_run_that_the_api_has_not_seen_is_probed_before_it_is_ready(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p1",
+                "\"containers\":[{\"name\":\"app\",\"image\":\"i\","
+                "\"startupProbe\":{\"exec\":{\"command\":[\"check\"]}}}]");
+    world_run(&w, 3000);
+    assert_string_equal(STATUS("p1", "containerStatuses.0.ready"), "true");
+    w.api.down = true;
+    w.rt.exec_code = 1;
+    rt_exit(&w, "app", 1);
+    world_run(&w, 1000);
+    world_restart_node(&w);
+    w.api.down = false;
+    world_run(&w, 5000);
+    assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
+    assert_string_equal(STATUS("p1", "containerStatuses.0.ready"), "false");
+}
+
 static void after_a_reboot_init_containers_run_again_first(void **state)
 {
     (void)state;
-    struct fake_pod *p;
     api_put_pod(&w, "p1",
                 "\"initContainers\":[{\"name\":\"i1\",\"image\":\"i\"},"
                 "{\"name\":\"i2\",\"image\":\"i\"}],"
@@ -196,12 +272,7 @@ static void after_a_reboot_init_containers_run_again_first(void **state)
     world_run(&w, 1000);
     rt_exit(&w, "i2", 0);
     world_run(&w, 1000);
-    struct fake_container *c = rt_container(&w, "app");
-    c->running = false;
-    c->exited = true;
-    c->code = 137;
-    LIST_EACH(p, &w.rt.pods, link)
-    p->stopped = true;
+    end_sandbox(137);
     for (int i = 0; i < 2; i++) { /* the second time, only the kubelet restarts */
         world_restart_node(&w);
         world_run(&w, 3000);
@@ -209,7 +280,7 @@ static void after_a_reboot_init_containers_run_again_first(void **state)
         assert_int_equal(rt_count(&w, "container_start app"), 1);
         assert_string_equal(STATUS("p1", "conditions.1.reason"), "ContainersNotInitialized");
     }
-    c = rt_container(&w, "i1");
+    struct fake_container *c = rt_container(&w, "i1");
     c->running = false;
     c->exited = true;
     world_restart_node(&w); /* now no container runs, and the last run of i2 has succeeded */
@@ -249,6 +320,10 @@ int main(void)
         T(after_a_reboot_pods_run_again),
         T(a_shutdown_is_reported_only_of_pods_that_have_ended),
         T(a_pod_that_runs_again_loses_what_an_earlier_release_reported),
+        T(a_pod_that_completed_before_a_reboot_does_not_run_again),
+        T(a_sandbox_that_died_while_the_runtime_was_down_is_replaced),
+        T(a_failure_to_replace_a_sandbox_keeps_the_pods_files),
+        T(a_run_that_the_api_has_not_seen_is_probed_before_it_is_ready),
         T(after_a_reboot_init_containers_run_again_first),
         T(orphans_of_the_runtime_are_removed),
     };
