@@ -119,10 +119,10 @@ def only_tokens_for_it_sign(c):
 def it_ends_with_the_token(c):
     c.k("delete", "secret", "-n", "kube-system", "bootstrap-token-second")
     cluster.retry(lambda: unsigned(c, "second."), 10)
-    soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 3))
+    soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 10))
     make(c, "sooner.0123456789abcdef", "usage-bootstrap-signing=true", f"expiration={soon}")
-    cluster.retry(lambda: signed(c, "sooner.0123456789abcdef"), 3)
-    cluster.retry(lambda: unsigned(c, "sooner."), 15)
+    cluster.retry(lambda: signed(c, "sooner.0123456789abcdef"), 10)
+    cluster.retry(lambda: unsigned(c, "sooner."), 22)
     signed(c, "abcdef.0123456789abcdef")
 
 

@@ -200,6 +200,7 @@ def adoption(c: Plane) -> None:
     for plural, count in (("replicasets", 1), ("daemonsets", 3)):
         workload(c, plural, plural)
         until(lambda: len(c.pods(plural)), count)
+        until(lambda: c.told(plural, "SuccessfulCreate").count("Created"), count)
         before = c.pods(plural)
         c.ask("DELETE", f"{APPS}{plural}/{plural}", {"propagationPolicy": "Orphan"})
         until(lambda: c.get(f"{APPS}{plural}/{plural}"), None)

@@ -122,6 +122,7 @@ def preempts(c):
     expect(placed(c, "urgent") == victim_on, "in the place of the only one that no budget protects")
     left = [p["metadata"]["name"] for p in c.json("pods")["items"]]
     expect("low1" not in left and {"low0", "low2", "polite"} <= set(left), left)
+    cluster.retry(lambda: expect(c.json("events", "--field-selector", "reason=Preempted")["items"], "the event is written"), 10)
     events = c.json("events", "--field-selector", "reason=Preempted")["items"]
     uid = c.json("pod", "urgent")["metadata"]["uid"]
     expect([e["message"] for e in events] == [f"Preempted by pod {uid} on node {victim_on}"], events)

@@ -96,6 +96,8 @@ def canary(c):
     c.k("delete", "pod", "many-3", "--wait=false")  # kubectl may take its successor for it
     eventually(lambda: names(c, "many")[0] == "many-3", "it comes back")
     expect(images(c, "many")[0] == "v1", "as it was")
+    eventually(lambda: pods(c, "many")[0]["status"]["phase"] == "Running", "it runs")
+    eventually(lambda: c.json("statefulset/many")["status"].get("currentReplicas") == 4, "the status counts it")
     status = c.json("statefulset/many")["status"]
     expect(status["currentReplicas"] == 4 and status["updatedReplicas"] == 2 and status["currentRevision"] != status["updateRevision"], status)
     c.k("delete", "statefulset/many")
@@ -137,15 +139,17 @@ def daemons(c):
 def deployments(c):
     """A broken update keeps what is available; a change of size is spread in proportion; nothing runs beside Recreate."""
     rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 3, "maxUnavailable": 2}}
-    apply(c, workload("Deployment", "web", replicas=10, strategy=rolling, progressDeadlineSeconds=2))
+    apply(c, workload("Deployment", "web", replicas=10, strategy=rolling))
     rolled(c, "deployment/web")
     sizes = lambda: sorted(r["spec"]["replicas"] for r in c.json("rs", "-l", "app=web")["items"])
     c.k("set", "image", "deployment/web", "c=registry/c:broken")
     eventually(lambda: sizes() == [5, 8], "as far as it may go")
     c.k("scale", "deployment/web", "--replicas=30")
     eventually(lambda: sizes() == [13, 20], "in proportion")
+    c.k("patch", "deployment/web", "-p", '{"spec":{"progressDeadlineSeconds":2}}')  # too short for the healthy rollouts
     out = c.k("rollout", "status", "deployment/web", "--timeout=20s", check=False, timeout=30)
     expect("exceeded its progress deadline" in out, out)
+    c.k("patch", "deployment/web", "-p", '{"spec":{"progressDeadlineSeconds":600}}')
     c.k("rollout", "pause", "deployment/web")
     c.k("rollout", "resume", "deployment/web")
     c.k("rollout", "undo", "deployment/web")
@@ -178,6 +182,7 @@ def jobs(c):
     of_job = lambda name: c.json("pods", "-l", f"job-name={name}")["items"]
     expect(sorted(p["spec"]["hostname"] for p in of_job("many")) == [f"many-{i}" for i in range(8)], "host names")
     expect(not any("finalizers" in p["metadata"] for p in of_job("many")), "counted pods are let go")
+    eventually(lambda: c.json("events", "--field-selector=involvedObject.name=many,reason=Completed")["items"], "the event is written")
     expect("Job completed" in (told := c.k("describe", "job", "many")) and "Completed Indexes:  0-7" in told, told)
     c.k("wait", "--for=condition=Suspended", "job/held", "--timeout=20s")
     expect(not of_job("held"), "a suspended job has no pods")

@@ -62,9 +62,11 @@ def goes_on(c):
     c.k("delete", "validatingwebhookconfiguration", "silent")
 
     def there():
-        status, _, text = create(c, "late", "?timeout=1s")
+        status, _, text = create(c, "late", "?timeout=1s&dryRun=All")  # a real write may time out and still be stored
         expect(status == 201, text)
     cluster.retry(there, 10)
+    status, _, text = create(c, "late")
+    expect(status == 201, text)
 
 
 def watches_have_their_own(c):
