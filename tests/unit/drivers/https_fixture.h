@@ -20,8 +20,8 @@
 #include <cmocka.h>
 
 #include "client/https.h"
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
+#include "steady_poll.h"
 #include "wire/http/http_client.h"
 #include "wire/http/http_server.h"
 
@@ -172,7 +172,7 @@ static int64_t skewed(void *ctx)
 static struct poll skewed_poll(void)
 {
     static struct poll_ops ops;
-    assert_int_equal(poll_epoll_open(&real_poll), 0);
+    assert_int_equal(steady_poll_open(&real_poll), 0);
     ops = *real_poll.ops;
     ops.monotonic_ns = skewed;
     return (struct poll){&ops, real_poll.ctx};

@@ -27,9 +27,9 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "drivers/loop/epoll.h"
 #include "drivers/net/lwip/lwip.h"
 #include "kernel-glue/boot/packet.h"
+#include "steady_poll.h"
 
 enum { FASTER = 30, PORT_SERVER = 67, PORT_CLIENT = 68 };
 enum { DISCOVER = 1, OFFER, REQUEST, DECLINE, ACK, NAK, RELEASE };
@@ -37,6 +37,19 @@ enum { DISCOVER = 1, OFFER, REQUEST, DECLINE, ACK, NAK, RELEASE };
 /* ---- a clock that hurries ---- */
 
 static struct poll real;
+static pid_t servers[4];
+static size_t server_count;
+
+static bool is_busy(pid_t pid)
+{
+    char path[32], state = 0;
+    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    FILE *file = fopen(path, "r");
+    assert_non_null(file);
+    assert_int_equal(fscanf(file, "%*d (%*[^)]) %c", &state), 1);
+    fclose(file);
+    return state == 'R' || state == 'D';
+}
 
 static int64_t fast_now(void *ctx)
 {
@@ -46,6 +59,9 @@ static int64_t fast_now(void *ctx)
 static int fast_wait(void *ctx, int timeout_ms, struct poll_event *events, int max)
 {
     int ms = timeout_ms > 0 ? (timeout_ms + FASTER - 1) / FASTER : timeout_ms;
+    for (size_t i = 0; i < server_count; i++) /* no timeout runs while a server waits for a processor */
+        while (is_busy(servers[i]))
+            usleep(1000);
     return real.ops->wait(ctx, ms, events, max);
 }
 
@@ -53,7 +69,7 @@ static struct loop *fast_loop(void)
 {
     static struct poll_ops ops;
     struct loop *l;
-    assert_int_equal(poll_epoll_open(&real), 0);
+    assert_int_equal(steady_poll_open(&real), 0);
     ops = *real.ops;
     ops.monotonic_ns = fast_now;
     ops.wait = fast_wait;
@@ -64,8 +80,6 @@ static struct loop *fast_loop(void)
 /* ---- the far side ---- */
 
 static int home, far; /* namespaces */
-static pid_t servers[4];
-static size_t server_count;
 
 static void run(const char *command)
 {

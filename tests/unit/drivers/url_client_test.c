@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
+#include "steady_poll.h"
 #include "wire/conn.h"
 #include "wire/http/url_client.h"
 
@@ -206,7 +206,7 @@ static int setup(void **state)
     struct poll poll;
     (void)state;
     memset(&w, 0, sizeof w);
-    assert_int_equal(poll_epoll_open(&poll), 0);
+    assert_int_equal(steady_poll_open(&poll), 0);
     assert_int_equal(loop_new(poll, &w.loop), 0);
     assert_int_equal(tls_context_new(&tls, &w.secure.tls, NULL), 0);
     server_open(&w.plain);
