@@ -16,9 +16,11 @@ static int setup(void **state)
     if (fixture_pod(&f) < 0)
         fail_msg("pod_create: %s", f.message);
     *state = &f;
-    const char *process = "\"args\":[\"sh\",\"-c\",\"while true; do echo served | nc -l -p 8080 -w 2; done\"],\"cwd\":\"/\"";
+    const char *process = "\"args\":[\"sh\",\"-c\",\"nc -ll -p 8080 -e echo served\"],\"cwd\":\"/\"";
     assert_int_equal(fixture_create(&f, 'a', process, "", "", false), 0);
     assert_int_equal(fixture_start(&f, 'a'), 0);
+    assert_int_equal(fixture_run(&f, '9', "until nc 127.0.0.1 8080 </dev/null; do sleep 0.1; done", NULL, 0), 0);
+    assert_int_equal(fixture_remove(&f, '9'), 0);
     return 0;
 }
 
@@ -60,7 +62,7 @@ static void apply(struct fixture *f, const struct rules_service *services, size_
 static int ask(struct fixture *f, char digit, const char *where, char *out, size_t size)
 {
     char script[128];
-    snprintf(script, sizeof script, "sleep 0.2; nc -w 2 %s </dev/null", where);
+    snprintf(script, sizeof script, "nc -w 2 %s </dev/null", where);
     int code = fixture_run(f, digit, script, out, size);
     assert_int_equal(fixture_remove(f, digit), 0);
     return code;
@@ -122,7 +124,7 @@ static void a_service_without_backends_refuses_at_once(void **state)
     assert_non_null(strstr(out, "refused"));
 }
 
-/* The servers stop listening for a moment after each answer. */
+/* The second server stops listening for a moment after each answer. */
 static void must_answer(const char *ip, char out[64])
 {
     for (int i = 0; i < 20; i++)
@@ -209,7 +211,6 @@ static void port_forward_reaches_loopback_of_the_pod(void **state)
 {
     struct fixture *f = *state;
     char out[64] = "";
-    usleep(200000);
     f->answered = false;
     f->rt.ops->dial(f->rt.self, TEST_UID, 8080, fixture_streams, f);
     fixture_wait(f, &f->answered);
