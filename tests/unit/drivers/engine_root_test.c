@@ -197,7 +197,8 @@ static void groups_are_those_of_the_image_and_the_pod(void **state)
 static void everybody_may_open_the_own_output(void **state)
 {
     struct fixture *f = *state;
-    expect(f, 'a', "\"uid\":1001,\"gid\":1001", "", "", "echo a >/dev/stdout; echo b >/proc/self/fd/2", "a\nb\n");
+    expect(f, 'a', "\"uid\":1001,\"gid\":1001", "", "", "echo a >/dev/stdout", "a\n");
+    expect(f, 'b', "\"uid\":1001,\"gid\":1001", "", "", "echo b >/proc/self/fd/2", "b\n");
 }
 
 static void everybody_may_serve_port_80_and_ping(void **state)
