@@ -42,6 +42,7 @@ KILL_ROLES = r"""
 now() { read up rest </proc/uptime; echo "${up%.*}${up#*.}"; }
 find_role() { for p in /proc/[0-9]*; do
     line=; read -r line <$p/cmdline 2>/dev/null; case $line in "keelson: $1"*) echo ${p#/proc/}; return;; esac; done 2>/dev/null; }
+until [ -e /tmp/go ]; do usleep 100000; done
 for role in $ROLES; do
     old=$(find_role $role); began=$(now); kill -9 $old; new=$old; tries=0
     while [ -z "$new" -o "$new" = "$old" ] && [ $tries -lt 200 ]; do new=$(find_role $role); tries=$((tries + 1)); done
@@ -91,13 +92,16 @@ class Faults:
     def roles_return(self):
         self.pod("sink", "sleep 100000 | nc -l -p 9000 >/tmp/got; sleep 1000")
         self.until(lambda: self.get("sink")["status"].get("podIP"), 40, "sink has an address")
+        self.until(lambda: ":2328 " in self.inside("cat /proc/net/tcp*", "sink"), 40, "sink listens on port 9000")
         ip = self.get("sink")["status"]["podIP"]
         self.pod("talker", f"sleep 1; (while true; do echo tick; usleep 200000; done) | nc {ip} 9000; sleep 1000")
         self.until(lambda: int(self.inside("wc -l </tmp/got", "sink")) > 3, 30, "the talker is heard")
+        self.k("wait", "--for=condition=Ready", "pod/sink", "pod/talker", "--timeout=60s", timeout=130)
         before = {n: self.container(n) for n in ("sink", "talker", "inspector")}
         roles = "front dns lease journal keys node runtime control"
         incidents.expect_kill(*roles.split())
         self.inside(f"ROLES='{roles}'; rm -f /tmp/killed; ({KILL_ROLES}) >/dev/null 2>&1 </dev/null &")
+        self.k("exec", "inspector", "--", "touch", "/tmp/go", check=False)  # front may be killed before it has responded
         out = self.until(lambda: "done" in (o := self.k("exec", "inspector", "--", "cat", "/tmp/killed", check=False)) and o, 90, "all were killed")
         times = {}
         for line in out.splitlines():
@@ -272,7 +276,13 @@ class Faults:
         for round_ in range(2):
             stop.clear()
             writer = threading.Thread(target=write, args=(round_,))
+            earlier = len(acknowledged)
             writer.start()
+            try:
+                self.until(lambda: len(acknowledged) > earlier + 5, 60, "the client writes")
+            except AssertionError:
+                stop.set()
+                raise
             time.sleep(1 + random.random() * 2)
             self.node.kill()
             stop.set()
@@ -343,7 +353,7 @@ class Faults:
         else:
             raise AssertionError("it became Ready with a damaged log")
         # An emulated boot may take long, or begin anew after a panic (see docs/internals/hacking.md).
-        line = self.until(lambda: re.search(rf"[^\r\n]*{log}[^\r\n]*", self.node.console()[before:]), 90,
+        line = self.until(lambda: re.search(rf"[^\r\n]*{log}[^\r\n]*(?=[\r\n])", self.node.console()[before:]), 90,
                           "the console names the file")
         print("# " + line.group(0)[:300])
         expect(re.search(r"offset|at byte", line.group(0)), "and where in it")
