@@ -92,7 +92,7 @@ def forks(g: Guest) -> None:
     until(lambda: int(g.host(f"cat {cgroup}/pids.current")), lambda processes: processes == PROCESSES)
     # With more orphans than it may have processes, it ends only if they are reaped.
     until(lambda: g.get("pod", "storm")["status"]["phase"], lambda phase: phase == "Succeeded", 600 + count // 50)
-    same(int(g.host(f"cat {cgroup}/pids.current")), PROCESSES)
+    until(lambda: int(g.host(f"cat {cgroup}/pids.current")), lambda processes: processes == PROCESSES)  # a failing fork counts briefly
     g.delete("bomb", "storm")
     g.host(f"test ! -e {cgroup}")
     if mischief.EXHAUSTIVE:  # alone and with a watch: the bomb's failing forks and polling use up an emulated CPU

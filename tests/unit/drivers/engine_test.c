@@ -34,7 +34,10 @@ static void a_container_runs_and_its_output_and_code_come_back(void **state)
     if (code < 0)
         fail_msg("%s", f->message);
     assert_int_equal(code, 7);
-    assert_string_equal(out, "hello green\nweb-1\noops\n");
+    char *error = strstr(out, "oops\n"); /* the two streams have no order between them */
+    assert_non_null(error);
+    memmove(error, error + 5, strlen(error + 5) + 1);
+    assert_string_equal(out, "hello green\nweb-1\n");
     assert_true(f->exit.finished_ns >= f->exit.started_ns && f->exit.started_ns > 0);
 }
 
@@ -80,7 +83,7 @@ static void nothing_of_the_host_is_open_or_writable_inside(void **state)
     struct fixture *f = *state;
     char out[8192];
     int code = fixture_run(f, 'd',
-        "ls /proc/self/fd | wc -l; echo x > /proc/sys/kernel/hostname && echo BAD; head -c 1 /proc/kcore | grep -q . && echo BAD;"
+        "exec 2>&1; ls /proc/self/fd | wc -l; echo x > /proc/sys/kernel/hostname && echo BAD; head -c 1 /proc/kcore | grep -q . && echo BAD;"
         "grep -E 'Cap(Inh|Amb)' /proc/self/status; mount -t tmpfs x /tmp && echo BAD; unshare -m true && echo BAD;"
         "ls -A /sys/firmware | wc -l; echo $$; cat /dev/null; head -c 4 /dev/zero | wc -c; ls /dev | wc -l;"
         "grep -c '^Seccomp:.2' /proc/self/status; echo end", out, sizeof out);
@@ -170,12 +173,16 @@ static void a_new_engine_goes_on_with_running_containers(void **state)
     assert_int_equal(f->containers, 1);
     assert_int_equal(f->container_state, RUNTIME_RUNNING);
     f->exited = false;
-    assert_int_equal(fixture_run(f, 'a', "touch /dev/shm/go", NULL, 0) <= 5, 1);
-    while (f->exited_id[0] != 'f' || !f->exited) {
-        f->exited = false;
-        fixture_wait(f, &f->exited);
-    }
+    process = "\"args\":[\"sh\",\"-c\",\"touch /dev/shm/go; sleep 1000\"],\"cwd\":\"/\"";
+    assert_int_equal(fixture_create(f, 'a', process, "", "", false), 0);
+    assert_int_equal(fixture_start(f, 'a'), 0);
+    fixture_wait(f, &f->exited);
+    assert_string_equal(f->exited_id, fixture_id('f'));
     assert_int_equal(f->exit.code, 5);
+    f->answered = f->exited = false;
+    f->rt.ops->container_kill(f->rt.self, fixture_id('a'), SIGKILL, fixture_done, f);
+    fixture_wait(f, &f->answered);
+    fixture_wait(f, &f->exited);
     fixture_restart(f);
     ask_state(f);
     assert_int_equal(f->container_state, RUNTIME_EXITED);
@@ -478,7 +485,7 @@ static void volumes_change_at_once_and_follow_no_link_out(void **state)
     set_volume(f, "one", "two");
     assert_int_equal(empty_dir(f, "e", RUNTIME_VOLUME_EMPTY_DIR), 0);
     assert_int_equal(empty_dir(f, "m", RUNTIME_VOLUME_EMPTY_DIR_MEMORY), 0);
-    const char *script = "\"args\":[\"sh\",\"-c\",\"cat /cm/a.txt /cm/sub/b.txt; touch /cm/x && echo BAD; "
+    const char *script = "\"args\":[\"sh\",\"-c\",\"exec 2>&1; cat /cm/a.txt /cm/sub/b.txt; touch /cm/x && echo BAD; "
                          "ln -s /etc /e/out; ln -s ../../../../../../../etc /e/up; dd if=/dev/zero of=/m/f bs=64k count=64; "
                          "stat -c %g:%a /e; sleep 100\"],\"cwd\":\"/\"";
     assert_int_equal(fixture_create(f, 'a', script, "", BIND("/cm", "volume:cm", "ro") "," BIND("/e", "volume:e", "rw") ","
