@@ -64,6 +64,10 @@ class Wardle(Backend):
         self.context = context
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
 
+    def last_proxied(self):
+        """Skips the availability checks, which arrive at any time."""
+        return [asked for asked in self.asked if asked[2]["name"] != "system:kube-aggregator"][-1]
+
     def handle(self, h):
         body = h.rfile.read(int(h.headers.get("Content-Length") or 0))
         subject = dict(x[0] for x in h.connection.getpeercert()["subject"])
@@ -210,12 +214,12 @@ def used(c):
     expect(c.json("flunders", "one")["spec"] == {"reference": "x"}, "read back")
     expect([o["metadata"]["name"] for o in c.json("fl")["items"]] == ["one"], "listed by its short name")
     expect(f'flunders.{GROUP} "none" not found' in c.k("get", "flunders", "none", check=False), "its own errors")
-    command, path, user, authorization = wardle.asked[-1]
+    command, path, user, authorization = wardle.last_proxied()
     expect(user["cn"] == "front-proxy-client" and authorization is None, f"our certificate, not the client's credentials: {user}")
     expect(user["name"] == "kubernetes-admin" and "system:masters" in user["groups"] and "system:authenticated" in user["groups"], user)
     expect(any("credential-id" in k for k in user["extra"]), user)
     selected = FLUNDERS + "?labelSelector=a+in+(" + "%2C".join(f"value{i}" for i in range(1000)) + ")"
-    expect(c.request("GET", selected)[0] == 200 and wardle.asked[-1][1] == selected, "a long query, byte for byte")
+    expect(c.request("GET", selected)[0] == 200 and wardle.last_proxied()[1] == selected, "a long query, byte for byte")
     c.k("delete", "flunder", "one", "--wait=false")
     expect(not wardle.flunders, "deleted")
 
@@ -263,11 +267,11 @@ def allowed(c):
     c.k("create", "role", "fl", "--verb=get,list", f"--resource=flunders.{GROUP}")
     c.k("create", "rolebinding", "fl", "--role=fl", "--user=jane")
     c.k("get", "flunders", "--as=jane", "--as-group=team")
-    user = wardle.asked[-1][2]
+    user = wardle.last_proxied()[2]
     expect(user["name"] == "jane" and user["groups"] == ["team", "system:authenticated"], user)
     teams = [f"team{i}" for i in range(80)]
     c.k("get", "flunders", "--as=jane", *(f"--as-group={team}" for team in teams))
-    expect(wardle.asked[-1][2]["groups"] == teams + ["system:authenticated"], wardle.asked[-1][2])
+    expect(wardle.last_proxied()[2]["groups"] == teams + ["system:authenticated"], wardle.last_proxied()[2])
 
 
 def redirects(c):

@@ -100,7 +100,14 @@ def removal(c):
 
 def difference(c):
     c.k(*SSA, input=web(env={"B": "2"}))
-    out = c.k("diff", "--server-side", "-f", "-", input=web(env={"B": "2"}), check=False)
+
+    def undisturbed():
+        """kubectl compares two responses, so a status write between them shows in the diff."""
+        before = c.json("deployment/web")["metadata"]["resourceVersion"]
+        out = c.k("diff", "--server-side", "-f", "-", input=web(env={"B": "2"}), check=False)
+        expect(c.json("deployment/web")["metadata"]["resourceVersion"] == before, "the Deployment keeps changing")
+        return out
+    out = cluster.retry(undisturbed, 20)
     expect("image:" not in out and "replicas" not in out, out)
     out = c.k("diff", "--server-side", "-f", "-", input=web(image="registry/web:v9", env={"B": "2"}), check=False)
     expect("-        image: registry/web:v1" in out.replace("- image", "  image") or "registry/web:v9" in out, out)

@@ -205,7 +205,7 @@ def watches(c):
     events = []
 
     def follow():
-        _, _, body = c.request("GET", path("v1") + "?watch=1&timeoutSeconds=3")
+        _, _, body = c.request("GET", path("v1") + "?watch=1&timeoutSeconds=8")
         events.extend(json.loads(line) for line in body.splitlines())
 
     t = threading.Thread(target=follow)

@@ -46,7 +46,7 @@ class Space:
 
     def quota(self, name="test-quota", hard=HARD, **spec):
         self.create("resourcequotas", {"metadata": {"name": name}, "spec": {"hard": hard, **spec}})
-        cluster.retry(lambda: self.used(name).keys() == hard.keys() or 1 // 0, 10)
+        cluster.retry(lambda: expect(self.used(name).keys() == hard.keys(), f"{name} is not counted"), 10)
 
     def used(self, name="test-quota"):
         return self.send("GET", f"resourcequotas/{name}")[1]["status"].get("used", {})

@@ -50,7 +50,9 @@ class Reviewer(Backend):
         elif path == "/bad-patch":
             patch({"op": "remove", "path": "/no/such/place"})
         elif path == "/slow":
-            time.sleep(2.5)
+            time.sleep(5)
+        elif path == "/held":
+            released.wait(20)
         elif path == "/redirect":
             status = 302
         elif path == "/busy" and len(self.seen) == 1:
@@ -67,6 +69,7 @@ class Reviewer(Backend):
 
 
 backend = Reviewer()
+released = threading.Event()
 
 
 def hook(name, path, operations, resources, **more):
@@ -160,7 +163,7 @@ def fails(c):
                       ("/garbage", "received invalid webhook response: "),
                       ("/huge", "failed to call webhook: "),
                       ("/slow", f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=1s": context deadline exceeded')):
-        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=1)):
+        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=1 if path == "/slow" else 10)):
             refused(c, says + why, "create", "configmap", "f")
             expect([p for p, _ in backend.seen] == [path], f"{path}: asked {backend.seen}")
     sums = {line.split("{")[0]: float(line.split()[-1]) for line in c.k("get", "--raw", "/metrics").splitlines()
@@ -303,13 +306,13 @@ def selects(c):
 def restarts(c):
     """Other requests go on while one waits, and a change meanwhile starts it again."""
     c.k("create", "configmap", "r", "--from-literal=a=1")
-    with Hooks(c, hook("x.example.com", "/slow", ["UPDATE"], ["configmaps"], objectSelector={"matchLabels": {"slow": "yes"}})):
+    with Hooks(c, hook("x.example.com", "/held", ["UPDATE"], ["configmaps"], timeoutSeconds=30, objectSelector={"matchLabels": {"slow": "yes"}})):
         waiting = threading.Thread(target=lambda: c.k("label", "configmap", "r", "slow=yes"))
         waiting.start()
         cluster.retry(lambda: expect(backend.seen, "not asked"), 5)
-        at = time.time()
         c.k("annotate", "configmap", "r", "meanwhile=1")
-        expect(time.time() - at < 1.5, "a waiting write holds up others")
+        expect(waiting.is_alive() and len(backend.seen) == 1, "a waiting write holds up others")
+        released.set()
         waiting.join(20)
         expect(len(backend.seen) == 2, f"asked {len(backend.seen)} times")
     o = c.json("configmap", "r")["metadata"]

@@ -120,8 +120,8 @@ def backups_are_restored_in_place(h: Host) -> None:
         h.keelson("restore", "/root/cut", "--data", DATA, "--yes", status=1)
         expect("add --yes" in h.keelson("restore", "/root/backup", "--data", DATA, status=1), "no confirmation")
         h.kubectl("get", "configmap", "later")
+        h.path("/srv/marks/start").unlink()  # before the restore, which starts the pod again
         expect("Removed 1 pod" in h.keelson("restore", "/root/backup", "--data", DATA, "--yes"), "the pod was not stopped")
-        h.path("/srv/marks/start").unlink()
         h.keelson("health", "--wait", "--timeout=50s")
         expect("later" not in h.kubectl("get", "configmaps"), "not the state of the backup")
         expect("serviceaccount" in h.keelson("token", "list", "--user=", "--server=https://127.0.0.1:6443", "--kubeconfig=/dev/null",

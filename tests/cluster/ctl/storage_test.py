@@ -82,7 +82,8 @@ def default_class(c):
     make(c, claim("before"))
     expect(chosen() == {"before": None}, chosen())
     make(c, storage_class("older", True))
-    time.sleep(1.1)
+    cluster.retry(lambda: expect(chosen() == {"before": "older"}, chosen()), 10)
+    time.sleep(1.1)  # creation times have whole seconds
     make(c, storage_class("newer", True), storage_class("other"))
     make(c, claim("after"), claim("chosen", storageClassName="other"), claim("none", storageClassName=""))
     # A claim that was there before gets the class that is the default when one appears.

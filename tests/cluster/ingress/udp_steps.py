@@ -72,7 +72,12 @@ def udp_routes_keep_a_flow_with_its_backend(c: Bed) -> None:
     c.put("TCPRoute", "beside", spec={"parentRefs": [{"name": "datagrams"}], "rules": [{"backendRefs": [{"name": "a", "port": 80}]}]})
     route(c, "first", u1=3, u2=1, u3=0)
     route(c, "second", u3=1)
-    becomes(lambda: (backend_of(client()) in ("u1", "u2"), who("any", at=ADDRESS, port=53)), (True, "a"))
+    probes: list[socket.socket] = []  # kept open, or a later client could get the port and flow of one
+
+    def probe() -> str:
+        probes.append(client())
+        return backend_of(probes[-1])
+    becomes(lambda: (probe() in ("u1", "u2"), who("any", at=ADDRESS, port=53)), (True, "a"))
     flows = [client() for _ in range(8)]
     seen = [exchange(s)[:2] for s in flows]
     same(sorted(name for name, _ in seen), ["u1"] * 6 + ["u2"] * 2)
