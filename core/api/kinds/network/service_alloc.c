@@ -239,6 +239,14 @@ static bool node_port_free(struct write *w, const struct own_ports *own, const s
     return (!holder || holder == self) && !is_nodes_port(protocol, number) && is_free(w, str_of(key));
 }
 
+/* How many of the lowest ports are allocated last, so that manifests can name them (KEP-3668). */
+static int64_t static_port_count(int64_t count)
+{
+    enum { MIN_PORTS = 16, MAX_PORTS = 128, DIVISOR = 32 };
+    const int64_t share = count / DIVISOR;
+    return count <= MIN_PORTS ? 0 : share < MIN_PORTS ? MIN_PORTS : share < MAX_PORTS ? share : MAX_PORTS;
+}
+
 /* One port of a service has the same under each protocol, if it can. 0: there is none left.
  * The search starts behind `previous`, so that it does not try a Service's own ports again and
  * again; with 0, anywhere. */
@@ -252,9 +260,10 @@ static int64_t free_node_port(struct write *w, const struct own_ports *own, cons
             return number;
     }
     const int64_t first = w->api->cluster.node_port_first, count = w->api->cluster.node_port_last - first + 1;
-    int64_t start = previous >= first ? previous + 1 - first : (int64_t)prng_below(&w->api->prng, (uint64_t)count);
+    const int64_t dynamic = count - static_port_count(count), base = first + count - dynamic;
+    int64_t start = previous >= base ? previous + 1 - base : (int64_t)prng_below(&w->api->prng, (uint64_t)dynamic);
     for (int64_t i = 0; i < count; i++) {
-        int64_t number = first + (start + i) % count;
+        int64_t number = i < dynamic ? base + (start + i) % dynamic : first + i - dynamic;
         if (node_port_free(w, own, self, protocol, number))
             return number;
     }

@@ -208,6 +208,16 @@ static void a_balancer_keeps_the_node_ports_that_it_has(void **state)
     assert_int_equal(json_path_i64(json_at(json_path(a->json, "spec.ports"), 1), "nodePort", 0), 30053);
 }
 
+static void the_lowest_node_ports_are_allocated_last(void **state)
+{
+    for (int i = 0; i < 2768; i++) {
+        struct answer *a = ask(*state, "POST", SERVICES, J({"metadata":{"generateName":"s"},"spec":{"type":"NodePort","ports":[{"port":80}]}}));
+        expect(a, 201);
+        const int64_t port = json_path_i64(json_first(json_path(a->json, "spec.ports")), "nodePort", 0);
+        assert_in_range(port, i < 2682 ? 30086 : 30000, i < 2682 ? 32767 : 30085);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -218,6 +228,7 @@ int main(void)
                                         fixture_teardown),
         cmocka_unit_test_setup_teardown(a_second_family_is_taken_kept_and_given_back, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(a_balancer_keeps_the_node_ports_that_it_has, fixture_setup_boot, fixture_teardown),
+        cmocka_unit_test_setup_teardown(the_lowest_node_ports_are_allocated_last, fixture_setup_boot, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
