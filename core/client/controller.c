@@ -168,8 +168,9 @@ static void run_finish(struct run *r)
     struct controller *c = r->controller;
     if (r->rc == 0)
         mem_free(map_remove(&c->failures, str_of(r->key)));
-    for (const struct plan_event *e = r->plan.first_event; e && r->rc == 0; e = e->next)
-        event_record(c->events, &e->event);
+    for (const struct plan_event *e = r->plan.first_event; e; e = e->next)
+        if (r->rc == 0 || (e->always && !r->arena.failed))
+            event_record(c->events, &e->event);
     if (r->rc == 0 && r->plan.requeue_ms > 0)
         queue_add_after(c->queue, r->key, r->plan.requeue_ms);
     queue_done(c->queue, r->key, r->rc);

@@ -68,6 +68,9 @@ void plan_barrier(struct plan *p);
  * "Warning". Recorded (event_recorder.h) after all writes of the plan have succeeded. */
 void plan_event(struct plan *p, const struct json *about, const char *type, const char *reason,
                 const char *component, const char *message);
+/* The same, but also if the plan fails: for what the next reconcile would not report again. */
+void plan_event_always(struct plan *p, const struct json *about, const char *type, const char *reason,
+                       const char *component, const char *message);
 
 /* Events about the write that was added last alone, whatever becomes of the others: one when it has
  * succeeded, one when it failed, with "PREFIX: " and the API's words as its message. */

@@ -24,6 +24,7 @@ struct plan_write { /* in the reconcile's arena */
 struct plan_event { /* in the reconcile's arena */
     struct plan_event *next;
     struct api_event event;
+    bool always; /* see plan_event_always */
 };
 
 struct plan {

@@ -157,14 +157,25 @@ static struct plan_event *make_event(struct plan *p, const struct json *about, c
     return e;
 }
 
+static void add_event(struct plan *p, struct plan_event *e, bool always)
+{
+    if (!e)
+        return;
+    e->always = always;
+    *(p->last_event ? &p->last_event->next : &p->first_event) = e;
+    p->last_event = e;
+}
+
 void plan_event(struct plan *p, const struct json *about, const char *type, const char *reason,
                 const char *component, const char *message)
 {
-    struct plan_event *e = make_event(p, about, type, reason, component, message);
-    if (!e)
-        return;
-    *(p->last_event ? &p->last_event->next : &p->first_event) = e;
-    p->last_event = e;
+    add_event(p, make_event(p, about, type, reason, component, message), false);
+}
+
+void plan_event_always(struct plan *p, const struct json *about, const char *type, const char *reason,
+                       const char *component, const char *message)
+{
+    add_event(p, make_event(p, about, type, reason, component, message), true);
 }
 
 void plan_event_done(struct plan *p, const struct json *about, const char *reason, const char *component,

@@ -109,7 +109,7 @@ char *ctl_object_path(struct arena *a, const char *group, const char *version, c
 /* int-or-percent of total, rounded up or down. */
 int64_t ctl_int_or_percent(const struct json *v, int64_t total, bool round_up, int64_t otherwise);
 
-/* plan_event, but not again while it would say the same about that object. told: kept by the caller, who
+/* plan_event_always, but not again while it would say the same about that object. told: kept by the caller, who
  * drops what is gone by its uid. */
 void ctl_tell_once(struct map *told, struct plan *p, const struct json *about, const char *type,
                    const char *reason, const char *component, const char *message);

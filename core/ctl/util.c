@@ -186,7 +186,7 @@ void ctl_tell_once(struct map *told, struct plan *p, const struct json *about, c
     struct str uid = json_path_str(about, "metadata.uid");
     void *hash = (void *)(uintptr_t)(str_hash(str_of(message)) | 1); /* a number, never followed */
     if (map_get(told, uid) != hash && map_set(told, uid, hash, NULL) == 0)
-        plan_event(p, about, type, reason, component, message);
+        plan_event_always(p, about, type, reason, component, message);
 }
 
 void ctl_pod_disrupt(struct plan *p, const struct cache *pods, const struct object *o, const struct json *pod,

@@ -133,6 +133,15 @@ bool upgrade_cordons(const struct upgrade_pass *pass)
     return cache_count(pass->controller->nodes) > 1;
 }
 
+static void warn_once(struct upgrade_pass *pass, bool *reported, const char *reason,
+                      const struct upgrade_node *n, const char *message)
+{
+    if (!*reported)
+        plan_event_always(pass->plan, pass->upgrade, "Warning", reason, UPGRADE_COMPONENT,
+                          upgrade_text(pass, "%s: %s", n->name, message));
+    *reported = true;
+}
+
 static const char *describe(struct drain *d, const struct upgrade_node *n)
 {
     struct upgrade_pass *pass = d->pass;
@@ -142,9 +151,7 @@ static const char *describe(struct drain *d, const struct upgrade_node *n)
                             pod->namespace, pod->name, d->remaining);
     const char *message = upgrade_text(pass, "cannot evict pod %s/%s yet (pods left: %zu): %s",
                                        pod->namespace, pod->name, d->remaining, d->refusal);
-    if (!d->timer->blocked_reported)
-        upgrade_event(pass, true, "DrainBlocked", upgrade_text(pass, "%s: %s", n->name, message));
-    d->timer->blocked_reported = true;
+    warn_once(pass, &d->timer->blocked_reported, "DrainBlocked", n, message);
     return message;
 }
 
@@ -174,8 +181,6 @@ const char *upgrade_drain(struct upgrade_pass *pass, const struct upgrade_node *
     const char *message = describe(&d, n);
     if (timeout_s < 0 || d.now_ms - d.timer->since_ms < timeout_s * 1000)
         return message;
-    if (!d.timer->timeout_reported)
-        upgrade_event(pass, true, "DrainTimedOut", upgrade_text(pass, "%s: %s", n->name, message));
-    d.timer->timeout_reported = true;
+    warn_once(pass, &d.timer->timeout_reported, "DrainTimedOut", n, message);
     return NULL;
 }

@@ -218,6 +218,7 @@ static void grow(struct disk *d, struct json *volume, struct json *claim)
     struct json *object = more > 0 ? volume : claim;
     char *path = ctl_object_path(d->a, NULL, "v1", resource, object, more > 0 ? NULL : "status");
     struct pool *pool = pool_of(d, storage_disk_id_of_volume(volume));
+    const char *expanded = NULL;
     if (more > 0 && (!pool || more > left_in(pool))) {
         tell(d, claim, "Warning", "VolumeResizeFailed",
              pool ? lacks_room(d, pool, str_of(amount(d, more)), " more")
@@ -230,14 +231,15 @@ static void grow(struct disk *d, struct json *volume, struct json *claim)
     } else if (quantity_text_value(json_path_str(claim, "status.capacity.storage")) < storage_volume_size(volume) &&
                str_is(json_path_str(claim, "status.phase"), "Bound")) {
         json_set_path(d->a, claim, "status.capacity", json_clone(d->a, json_path(volume, "spec.capacity")));
-        tell(d, claim, "Normal", "VolumeResizeSuccessful",
-             arena_printf(d->a, "ExpandVolume succeeded for volume %s/%s", json_path_cstr(claim, "metadata.namespace"),
-                          json_path_cstr(claim, "metadata.name")));
+        expanded = arena_printf(d->a, "ExpandVolume succeeded for volume %s/%s", json_path_cstr(claim, "metadata.namespace"),
+                                json_path_cstr(claim, "metadata.name"));
     } else {
         return;
     }
     if (path)
         plan_update(d->p, path, object, more > 0 ? d->u->volumes : d->u->claims);
+    if (path && expanded)
+        plan_event_done(d->p, claim, "VolumeResizeSuccessful", STORAGE_LOCAL, expanded);
 }
 
 /* Its node is gone for good, and the disk with it: nobody is left to remove the directory. */

@@ -165,6 +165,7 @@ static void a_late_listener_is_told_what_is_there(void **state)
 struct wish {
     struct cache *cache;
     int reconciles;
+    bool warns;
 };
 
 /* Wants one pod "made" to exist. */
@@ -180,6 +181,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     json_set_path(a, pod, "metadata.name", json_new_cstr(a, "made"));
     plan_create(p, "/api/v1/namespaces/ns/pods", pod, w->cache, PLAN_TOLERATE_NOTHING);
     plan_event(p, pod, "Normal", "Made", "test", "made one");
+    if (w->warns && w->reconciles == 1)
+        plan_event_always(p, pod, "Warning", "Once", "test", "only the first reconcile says so");
     return 0;
 }
 
@@ -257,7 +260,7 @@ static void many_keys_neither_poll_for_the_caches_nor_fill_a_turn(void **state)
 static void a_refused_write_brings_the_key_back(void **state)
 {
     struct script s;
-    struct wish w = {0};
+    struct wish w = {.warns = true};
     struct controller *c;
     (void)state;
     script_init(&s);
@@ -270,7 +273,11 @@ static void a_refused_write_brings_the_key_back(void **state)
     script_turn(&s, 10);
     script_answer(script_find(&s, "POST", "/api/v1/namespaces/ns/pods"), 409,
                   "{\"kind\":\"Status\",\"reason\":\"Conflict\",\"message\":\"no\"}");
+    struct script_call *warning = script_find(&s, "POST", "/api/v1/namespaces/default/events");
+    assert_non_null(warning);
+    script_answer(warning, 201, "{}");
     script_turn(&s, 100);
+    assert_null(script_find(&s, "POST", "/api/v1/namespaces/default/events")); /* nothing was made */
     assert_int_equal(w.reconciles, 2);
     assert_non_null(script_find(&s, "POST", "/api/v1/namespaces/ns/pods"));
     controller_free(c); /* with a write under way */
