@@ -1,14 +1,13 @@
 """A QEMU cluster under test: qemu/cluster, kubectl, and a registry on loopback that the guest sees."""
 
-import http.client
 import json
 import os
 import socket
 import subprocess
-import time
 
 import incidents
 import isolation
+from waiting import NOT_YET, retry  # noqa: F401  (tests call them)
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
@@ -39,22 +38,6 @@ def own_address():
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.connect(("192.0.2.1", 9))  # sends nothing; says which address would
         return s.getsockname()[0]
-
-
-# What "not yet" looks like: a failed expectation, a failed command, no connection or file, a missing field or item.
-NOT_YET = (AssertionError, RuntimeError, subprocess.SubprocessError, OSError, http.client.HTTPException, LookupError)
-
-
-def retry(fn, seconds, pause=0.5, errors=NOT_YET):
-    """Calls fn until it does not raise one of the errors; the last one when the time is over. Any other is raised at once."""
-    end = time.time() + seconds
-    while True:
-        try:
-            return fn()
-        except errors:
-            if time.time() > end:
-                raise
-            time.sleep(pause)
 
 
 class Cluster:
