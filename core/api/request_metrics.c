@@ -297,8 +297,7 @@ static void write_in_progress(const struct list *requests, struct buf *out)
         return;
     }
     struct metric *open_watches = metrics_add(registry, &watches);
-    LIST_EACH(r, requests, link)
-    {
+    LIST_EACH (r, requests, link) {
         struct str values[LABELS];
         if (r->watching && r->resource) {
             read_labels(r, values);

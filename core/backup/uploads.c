@@ -46,9 +46,9 @@ static void target_free(struct target *t)
 static struct target *target_find(struct uploads *all, const char *backup)
 {
     struct target *t;
-    LIST_EACH(t, &all->targets, link)
-    if (cstr_eq(t->backup, backup))
-        return t;
+    LIST_EACH (t, &all->targets, link)
+        if (cstr_eq(t->backup, backup))
+            return t;
     return NULL;
 }
 
@@ -274,7 +274,7 @@ void uploads_free(struct uploads *all)
     struct target *t, *next;
     if (!all)
         return;
-    LIST_EACH_SAFE(t, next, &all->targets, link)
-    target_free(t);
+    LIST_EACH_SAFE (t, next, &all->targets, link)
+        target_free(t);
     mem_free(all);
 }

@@ -277,17 +277,14 @@ void metrics_write(const struct metrics *m, struct buf *out)
     const struct metric *one;
     const struct series *s;
     const struct metrics_collector *collector;
-    LIST_EACH(one, &m->all, link)
-    {
+    LIST_EACH (one, &m->all, link) {
         if (!list_empty(&one->series))
             metrics_write_head(out, one->spec);
-        LIST_EACH(s, &one->series, link)
-        {
+        LIST_EACH (s, &one->series, link) {
             write_series(out, one->spec, s);
         }
     }
-    LIST_EACH(collector, &m->collectors, link)
-    {
+    LIST_EACH (collector, &m->collectors, link) {
         collector->write(collector->ctx, out);
     }
 }

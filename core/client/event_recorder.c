@@ -91,8 +91,8 @@ static void subject_free(void *subject)
 {
     struct subject *s = subject;
     struct record *c, *next;
-    LIST_EACH_SAFE(c, next, &s->records, link)
-    record_free(c);
+    LIST_EACH_SAFE (c, next, &s->records, link)
+        record_free(c);
     list_remove(&s->link);
     mem_free(s);
 }
@@ -276,17 +276,16 @@ static void on_delay_timer(void *ctx)
 static bool has_unsent(const struct subject *s)
 {
     const struct record *c;
-    LIST_EACH(c, &s->records, link)
-    if (is_unsent(c))
-        return true;
+    LIST_EACH (c, &s->records, link)
+        if (is_unsent(c))
+            return true;
     return false;
 }
 
 static void forget_old_subjects(struct event_recorder *r)
 {
     struct subject *s, *next;
-    LIST_EACH_SAFE(s, next, &r->by_age, link)
-    {
+    LIST_EACH_SAFE (s, next, &r->by_age, link) {
         const bool full = r->record_count >= EVENT_RECORDS_MAX, unsent = has_unsent(s);
         if (!full && (unsent || now_ms(r) - s->last_ms < FORGET_MS))
             return;
@@ -340,16 +339,15 @@ static void age_records(struct subject *s, const char *reason)
     const int64_t now = now_ms(s->recorder);
     struct record *c, *next;
     bool recent = false;
-    LIST_EACH_SAFE(c, next, &s->records, link)
-    {
+    LIST_EACH_SAFE (c, next, &s->records, link) {
         if (now - c->last_ms >= FORGET_MS && !is_unsent(c))
             record_free(c);
         else if (cstr_eq(c->reason, reason))
             recent |= now - c->last_ms <= SIMILAR_WINDOW_MS;
     }
-    LIST_EACH(c, &s->records, link)
-    if (!recent && cstr_eq(c->reason, reason))
-        c->distinct = false;
+    LIST_EACH (c, &s->records, link)
+        if (!recent && cstr_eq(c->reason, reason))
+            c->distinct = false;
 }
 
 static struct record *record_new(struct subject *s, const struct api_event *e)
@@ -383,8 +381,7 @@ static struct record *correlate(struct subject *s, const struct api_event *e)
     struct record *c, *same = NULL, *combined = NULL;
     unsigned distinct = 0;
     bool known = false;
-    LIST_EACH(c, &s->records, link)
-    {
+    LIST_EACH (c, &s->records, link) {
         if (!cstr_eq(c->reason, e->reason))
             continue;
         const bool same_message = !c->combined && cstr_eq(c->message, e->message);

@@ -76,8 +76,7 @@ void selector_index_each(const struct selector_index *s, const char *name, selec
     const struct selector_index_entry *place;
     if (!bucket)
         return;
-    LIST_EACH(place, &bucket->items, link)
-    {
+    LIST_EACH (place, &bucket->items, link) {
         fn(ctx, place->item);
     }
 }

@@ -128,8 +128,7 @@ static void selection_free(void *selection)
         return;
     if (s->state && s->unit->state_done)
         s->unit->state_done(s->state);
-    LIST_EACH_SAFE(m, next, &s->members, link)
-    {
+    LIST_EACH_SAFE (m, next, &s->members, link) {
         member_free(m);
     }
     selector_index_remove(&s->unit->selector_index, &s->places);

@@ -106,8 +106,7 @@ static void expire(void *ctx)
     struct resolver *r = ctx;
     const int64_t now_ms = loop_now_ms(r->o.loop);
     struct waiting *w, *next;
-    LIST_EACH_SAFE(w, next, &r->waiting, link)
-    {
+    LIST_EACH_SAFE (w, next, &r->waiting, link) {
         if (w->until_ms > now_ms) {
             loop_timer_set(r->o.loop, &r->expiry, w->until_ms - now_ms);
             return;
@@ -244,9 +243,9 @@ void resolver_ask(struct resolver *r, const struct resolver_client *from, struct
 void resolver_forget(struct resolver *r, const void *stream)
 {
     struct waiting *w, *next;
-    LIST_EACH_SAFE(w, next, &r->waiting, link)
-    if (w->question.client.stream == stream)
-        waiting_free(w);
+    LIST_EACH_SAFE (w, next, &r->waiting, link)
+        if (w->question.client.stream == stream)
+            waiting_free(w);
 }
 
 void resolver_zone_changed(struct resolver *r)

@@ -233,8 +233,7 @@ static void disconnect(struct connection *c)
 {
     struct server *s = c->server;
     struct exchange *e;
-    LIST_EACH(e, &s->upstream->exchanges, link)
-    {
+    LIST_EACH (e, &s->upstream->exchanges, link) {
         if (!e->stream || e->sent_to != s || c != &s->connections[s->current])
             continue;
         if (c->proven)
@@ -267,9 +266,9 @@ static void stream_opened(void *ctx)
 static struct exchange *exchange_of(struct server *s, struct str answer)
 {
     struct exchange *e;
-    LIST_EACH(e, &s->upstream->exchanges, link)
-    if (e->stream && e->asked & bit_of(s) && dns_answers(answer, buf_str(&e->query)))
-        return e;
+    LIST_EACH (e, &s->upstream->exchanges, link)
+        if (e->stream && e->asked & bit_of(s) && dns_answers(answer, buf_str(&e->query)))
+            return e;
     return NULL;
 }
 
@@ -432,8 +431,7 @@ void upstream_set_servers(struct upstream *u, const struct net_addr *servers, si
         connection_close(&u->servers[i].connections[0]);
         connection_close(&u->servers[i].connections[1]);
     }
-    LIST_EACH(e, &u->exchanges, link)
-    {
+    LIST_EACH (e, &u->exchanges, link) {
         e->asked = e->failed = 0;
         try_again(e);
     }

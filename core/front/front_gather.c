@@ -56,10 +56,10 @@ static void leave_out(struct kubelet *k)
 static void leave_out_the_rest(struct front_gather *g)
 {
     struct kubelet *k, *next;
-    LIST_EACH_SAFE(k, next, &g->asked, link)
-    leave_out(k);
-    LIST_EACH_SAFE(k, next, &g->waiting, link)
-    leave_out(k);
+    LIST_EACH_SAFE (k, next, &g->asked, link)
+        leave_out(k);
+    LIST_EACH_SAFE (k, next, &g->waiting, link)
+        leave_out(k);
 }
 
 void front_gather_free(struct front_gather *g)
@@ -214,8 +214,7 @@ static int ask(struct kubelet *k)
 static void request_more(struct front_gather *g)
 {
     struct kubelet *k, *next;
-    LIST_EACH_SAFE(k, next, &g->waiting, link)
-    {
+    LIST_EACH_SAFE (k, next, &g->waiting, link) {
         if (g->under_way == AT_ONCE)
             break;
         list_remove(&k->link);

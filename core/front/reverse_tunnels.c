@@ -80,11 +80,11 @@ void reverse_tunnels_resolve(const struct reverse_tunnels *all, const char *node
     if (!reverse_tunnels)
         return;
     *at = loopback;
-    LIST_EACH(w, reverse_tunnels, of_node)
-    if (w->since_ns >= newest_ns) {
-        newest_ns = w->since_ns;
-        at->port = w->port;
-    }
+    LIST_EACH (w, reverse_tunnels, of_node)
+        if (w->since_ns >= newest_ns) {
+            newest_ns = w->since_ns;
+            at->port = w->port;
+        }
 }
 
 /* ---- the other fronts ---- */
@@ -119,11 +119,11 @@ static void receive(void *ctx, struct imsg_in *m)
         w->port = (uint16_t)m->id;
         w->since_ns = since_ns;
     } else if (m->type == TUNNEL_CLOSED && reverse_tunnels) {
-        LIST_EACH(w, reverse_tunnels, of_node)
-        if (w->holder == h && w->port == m->id) {
-            tunnel_free(w);
-            return;
-        }
+        LIST_EACH (w, reverse_tunnels, of_node)
+            if (w->holder == h && w->port == m->id) {
+                tunnel_free(w);
+                return;
+            }
     }
 }
 
@@ -146,8 +146,8 @@ static void front_linked(void *ctx, int fd)
     front_gone(h, 0);
     if (role_link_new(env->loop, fd, &handlers, h, &h->link) < 0)
         env->net.ops->close(env->net.ctx, fd);
-    LIST_EACH(w, &h->all->self->reverse_tunnels, of_holder)
-    notify(h, TUNNEL_OPEN, w);
+    LIST_EACH (w, &h->all->self->reverse_tunnels, of_holder)
+        notify(h, TUNNEL_OPEN, w);
 }
 
 int reverse_tunnels_new(struct role_env *env, struct reverse_tunnels **ret_reverse_tunnels)

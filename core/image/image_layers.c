@@ -26,11 +26,11 @@ bool image_layer_needless(const struct image_job *j, size_t i)
 bool image_layer_wanted(struct images *im, const char *diff_id, bool claimed)
 {
     struct image_job *j;
-    LIST_EACH(j, &im->active, link)
-    for (size_t i = 0; j->plan && i < (claimed ? j->plan->claimed : j->plan->layer_count); i++)
-        if ((!claimed || j->plan->states[i] != LAYER_KEPT) &&
-            cstr_eq(j->plan->diff_ids[i], diff_id))
-            return true;
+    LIST_EACH (j, &im->active, link)
+        for (size_t i = 0; j->plan && i < (claimed ? j->plan->claimed : j->plan->layer_count); i++)
+            if ((!claimed || j->plan->states[i] != LAYER_KEPT) &&
+                cstr_eq(j->plan->diff_ids[i], diff_id))
+                return true;
     return false;
 }
 
@@ -147,9 +147,9 @@ static int start_unpack(struct image_job *j, size_t i, struct err *err)
 static void wake_held_up(struct images *im)
 {
     struct image_job *j;
-    LIST_EACH(j, &im->active, link)
-    if (j->plan && j->plan->held_up)
-        loop_defer(im->o.loop, &im->next);
+    LIST_EACH (j, &im->active, link)
+        if (j->plan && j->plan->held_up)
+            loop_defer(im->o.loop, &im->next);
 }
 
 static int keep(struct image_job *j, size_t i, struct err *err)

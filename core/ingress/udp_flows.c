@@ -61,8 +61,7 @@ static void expire(void *ingress)
     const int64_t now_ms = loop_now_ms(g->loop);
     struct flow *f, *next;
     for (int i = 0; i < 2; i++)
-        LIST_EACH_SAFE(f, next, &g->udp.by_age[i], by_age)
-        {
+        LIST_EACH_SAFE (f, next, &g->udp.by_age[i], by_age) {
             if (f->expires_ms > now_ms)
                 break;
             flow_free(f);
@@ -246,9 +245,9 @@ void udp_flows_close(const struct listener *l)
 {
     struct flow *f, *next;
     for (int i = 0; l->udp && i < 2; i++)
-        LIST_EACH_SAFE(f, next, &l->ingress->udp.by_age[i], by_age)
-    if (f->socket->listener == l)
-        flow_free(f);
+        LIST_EACH_SAFE (f, next, &l->ingress->udp.by_age[i], by_age)
+            if (f->socket->listener == l)
+                flow_free(f);
 }
 
 void udp_flows_init(struct ingress *g)

@@ -59,8 +59,8 @@ static void stop(struct api_search *s)
     loop_timer_cancel(s->o.env->loop, &s->start);
     candidates_free(s->candidates);
     s->candidates = NULL;
-    LIST_EACH_SAFE(p, next, &s->probes, link)
-    probe_free(p);
+    LIST_EACH_SAFE (p, next, &s->probes, link)
+        probe_free(p);
 }
 
 static void finish(void *ctx)
@@ -91,9 +91,9 @@ static void probed(void *ctx, const struct client_reply *reply)
 static bool is_probed(const struct api_search *s, const struct net_addr *at)
 {
     const struct probe *p;
-    LIST_EACH(p, &s->probes, link)
-    if (net_addr_same_ip(&p->server.addr, at) && p->server.addr.port == at->port)
-        return true;
+    LIST_EACH (p, &s->probes, link)
+        if (net_addr_same_ip(&p->server.addr, at) && p->server.addr.port == at->port)
+            return true;
     return false;
 }
 

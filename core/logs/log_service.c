@@ -102,17 +102,17 @@ static unsigned count_in(struct log_service *s, enum response_state state)
 {
     struct log_response *r;
     unsigned count = 0;
-    LIST_EACH(r, &s->responses, link)
-    count += r->state == state;
+    LIST_EACH (r, &s->responses, link)
+        count += r->state == state;
     return count;
 }
 
 static struct log_response *first_waiting(struct log_service *s)
 {
     struct log_response *r;
-    LIST_EACH(r, &s->responses, link)
-    if (r->state == WAITING)
-        return r;
+    LIST_EACH (r, &s->responses, link)
+        if (r->state == WAITING)
+            return r;
     return NULL;
 }
 
@@ -213,8 +213,7 @@ void log_service_done(struct log_service *s)
 {
     struct log_response *r, *next;
     loop_task_cancel(&s->dispatch);
-    LIST_EACH_SAFE(r, next, &s->responses, link)
-    {
+    LIST_EACH_SAFE (r, next, &s->responses, link) {
         s->operations.cancel(s->operations.self, r);
         response_free(r);
     }

@@ -75,9 +75,9 @@ void status_writer_done(struct status_writer *w)
 static struct member *find_or_add(struct status_writer *w, const char *name)
 {
     struct member *m;
-    LIST_EACH(m, &w->members, link)
-    if (cstr_eq(m->name, name))
-        return m;
+    LIST_EACH (m, &w->members, link)
+        if (cstr_eq(m->name, name))
+            return m;
     size_t size = strlen(name) + 1;
     if (!(m = mem_zalloc(sizeof *m + size)))
         return NULL;
@@ -125,8 +125,7 @@ static void accept_response(struct status_writer *w, struct str body)
     struct member *m;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     bool parsed = json_parse(&a, body, NULL, &machine, NULL) == 0;
-    LIST_EACH(m, &w->members, link)
-    {
+    LIST_EACH (m, &w->members, link) {
         if (!m->in_flight || !parsed)
             continue;
         mem_free(m->accepted);
@@ -139,8 +138,7 @@ static void accept_response(struct status_writer *w, struct str body)
 static void reject(struct status_writer *w, const char *why)
 {
     struct member *m;
-    LIST_EACH(m, &w->members, link)
-    {
+    LIST_EACH (m, &w->members, link) {
         if (!m->in_flight || !w->one_at_a_time)
             continue;
         m->rejected = true;
@@ -200,8 +198,7 @@ static struct json *update(struct status_writer *w, struct arena *a, const struc
     if (json_get(stored, "status"))
         json_set(a, machine, "status", json_clone(a, json_get(stored, "status")));
     struct json *status = json_object_at(a, machine, "status");
-    LIST_EACH(m, &w->members, link)
-    {
+    LIST_EACH (m, &w->members, link) {
         const struct json *now = json_get(status, m->name);
         m->in_flight = !m->rejected && !(w->one_at_a_time && count) &&
                        !is_text_of(a, m->wanted, now) && !is_text_of(a, m->accepted, now);

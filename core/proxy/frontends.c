@@ -207,9 +207,9 @@ static bool outranks(const struct candidate *a, const struct candidate *b)
 static const struct candidate *winner(struct target *t)
 {
     struct candidate *candidate, *best = NULL;
-    LIST_EACH(candidate, &t->frontends, link)
-    if (!best || outranks(candidate, best))
-        best = candidate;
+    LIST_EACH (candidate, &t->frontends, link)
+        if (!best || outranks(candidate, best))
+            best = candidate;
     return best;
 }
 
@@ -235,16 +235,15 @@ int frontends_take(struct frontends *c, struct arena *a, struct rules_table *t)
     buf_init(&c->taken, TAKEN_BYTES);
     if (!t->partial)
         forget_given(c);
-    LIST_EACH(target, &c->changed, changed)
-    max++;
+    LIST_EACH (target, &c->changed, changed)
+        max++;
     struct rules_service *come = arena_alloc(a, 2 * max * sizeof *come);
     if (!come)
         return -E_NOMEM;
     struct rules_service *go = come + max;
     t->services = come;
     t->former = go;
-    LIST_EACH_SAFE(target, next, &c->changed, changed)
-    {
+    LIST_EACH_SAFE (target, next, &c->changed, changed) {
         const struct candidate *best = winner(target);
         const struct rules_service *now = best ? best->rule : NULL, *before = target->given;
         list_remove(&target->changed);

@@ -174,8 +174,7 @@ void sched_filter_caches_trim(struct sched_state *s, size_t kept)
 {
     struct sched_filter_cache *v, *next;
     size_t count = 0;
-    LIST_EACH_SAFE(v, next, &s->filter_caches, link)
-    {
+    LIST_EACH_SAFE (v, next, &s->filter_caches, link) {
         if (++count > kept)
             filter_cache_free(v);
     }
@@ -213,8 +212,7 @@ static struct sched_filter_cache *refresh(struct sched_filter_cache *v, struct s
 struct sched_filter_cache *sched_filter_cache_find(struct sched_cycle *c)
 {
     struct sched_filter_cache *v, *next, *best = NULL;
-    LIST_EACH_SAFE(v, next, &c->state->filter_caches, link)
-    {
+    LIST_EACH_SAFE (v, next, &c->state->filter_caches, link) {
         make_key(c);
         if (v->parts > c->keyed || !str_eq(key_of(c, v->parts), str_make(v->key, v->key_bytes)))
             continue;

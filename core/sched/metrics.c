@@ -141,8 +141,7 @@ static void write_queue(const struct sched_metrics *m, struct buf *out)
     const struct sched_queue *q = m->queue;
     const struct sched_item *it;
     size_t gated = 0;
-    LIST_EACH(it, &q->aside, link)
-    {
+    LIST_EACH (it, &q->aside, link) {
         gated += it->wait == SCHED_GATED;
     }
     metrics_write_head(out, &pending_pods);

@@ -184,9 +184,9 @@ static void add_pod(struct count *c, struct json *pods, const struct sandbox *p)
         add_links(c, group, p->shim_pid);
     if (c->disks)
         add_volumes(c, group, p);
-    LIST_EACH(t, &p->containers, link)
-    if (t->state == RUNTIME_RUNNING)
-        add_container(c, group, t);
+    LIST_EACH (t, &p->containers, link)
+        if (t->state == RUNTIME_RUNNING)
+            add_container(c, group, t);
 }
 
 static int count_in_child(void *ctx, struct worker_output *result)

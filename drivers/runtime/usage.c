@@ -132,8 +132,7 @@ static int count_in_child(void *ctx, struct worker_output *out)
         count_pod_files(u, values);
     if (u->volume)
         return 0;
-    LIST_EACH(c, &u->pod->containers, link)
-    {
+    LIST_EACH (c, &u->pod->containers, link) {
         if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
             continue;
         if (u->disk)

@@ -50,8 +50,7 @@ static int check_path(const struct workers *all, const char *path, struct err *e
 {
     const struct worker *w;
     unsigned count = 0;
-    LIST_EACH(w, &all->stuck, link)
-    {
+    LIST_EACH (w, &all->stuck, link) {
         if (cstr_eq(w->out->path, path))
             return not_responding(err, path);
         count++;
@@ -193,8 +192,7 @@ static bool has_time_left(struct worker *w)
     const struct worker *other;
     uint64_t progress = w->out->progress;
     if (w->out->lock && !w->out->holds_lock) {
-        LIST_EACH(other, &w->all->running, link)
-        {
+        LIST_EACH (other, &w->all->running, link) {
             if (other->out->lock == w->out->lock && other->out->holds_lock)
                 progress += other->out->progress;
         }

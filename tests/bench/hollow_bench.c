@@ -112,9 +112,9 @@ static void watch(struct hollow *n, struct discarded_watch *w, const char *path,
 static void watch_peers(struct fleet *f, int64_t count)
 {
     struct hollow *n;
-    LIST_EACH(n, &f->nodes, link)
-    if (count-- > 0)
-        watch(n, &n->peers, "/api/v1/nodes", NULL);
+    LIST_EACH (n, &f->nodes, link)
+        if (count-- > 0)
+            watch(n, &n->peers, "/api/v1/nodes", NULL);
 }
 
 static void obeyed(void)

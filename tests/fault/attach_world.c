@@ -131,8 +131,7 @@ static void pump(void)
 {
     static const struct client_handlers handlers = {on_head, on_data, on_end, NULL};
     struct call *c, *next;
-    LIST_EACH_SAFE(c, next, &world.calls, link)
-    {
+    LIST_EACH_SAFE (c, next, &world.calls, link) {
         if (!c->sent && world.ticks >= c->send_at) {
             assert_int_equal(
                 c->inner->ops->send(c->inner->self, &c->request, &handlers, c, &c->inner_call), 0);

@@ -327,8 +327,7 @@ bool console_login_handle(struct api_request *r)
 static struct api_request *find_ended_watch(struct api *api)
 {
     struct api_request *r;
-    LIST_EACH(r, &api->requests, link)
-    {
+    LIST_EACH (r, &api->requests, link) {
         if (r->watching && r->head_sent && has_ended(r))
             return r;
     }

@@ -68,8 +68,8 @@ static void notify(void *ctx)
     if (!revocations_current(all->api))
         return;
     all->unannounced = false;
-    LIST_EACH(listener, &all->listeners, link)
-    listener->changed(listener->ctx, buf_str(&all->text));
+    LIST_EACH (listener, &all->listeners, link)
+        listener->changed(listener->ctx, buf_str(&all->text));
 }
 
 void revocations_tick(struct api *api)

@@ -52,8 +52,7 @@ struct dependents {
 static size_t each_dependent(struct dependents d, bool (*visit)(void *dependents, struct object *o))
 {
     const struct graph_resource *r;
-    LIST_EACH(r, &d.garbage->listener.graph->resources, link)
-    {
+    LIST_EACH (r, &d.garbage->listener.graph->resources, link) {
         d.resource = r;
         if (r->cache)
             cache_index_each(r->cache, "owner", d.owner_uid, visit, &d);
@@ -64,8 +63,7 @@ static size_t each_dependent(struct dependents d, bool (*visit)(void *dependents
 bool garbage_has_dependents(const struct garbage *g, const char *uid)
 {
     const struct graph_resource *r;
-    LIST_EACH(r, &g->listener.graph->resources, link)
-    {
+    LIST_EACH (r, &g->listener.graph->resources, link) {
         if (r->cache && cache_index_count(r->cache, "owner", uid))
             return true;
     }

@@ -19,8 +19,7 @@ static void on_changed(void *resource, struct object *old, struct object *new)
 {
     struct graph_resource *r = resource;
     struct graph_listener *l;
-    LIST_EACH(l, &r->graph->listeners, link)
-    {
+    LIST_EACH (l, &r->graph->listeners, link) {
         l->changed(l->ctx, r, old, new);
     }
 }
@@ -90,8 +89,7 @@ static void resource_free(struct graph_resource *r)
 static void announce(struct graph_resource *r)
 {
     struct graph_listener *l;
-    LIST_EACH(l, &r->graph->listeners, link)
-    {
+    LIST_EACH (l, &r->graph->listeners, link) {
         if (l->added)
             l->added(l->ctx, r);
     }
@@ -127,8 +125,7 @@ static int resource_add(struct graph *g, const char *id, const struct graph_type
 void graph_remove(struct graph_resource *r, bool deleted)
 {
     struct graph_listener *l;
-    LIST_EACH(l, &r->graph->listeners, link)
-    {
+    LIST_EACH (l, &r->graph->listeners, link) {
         if (l->removing)
             l->removing(l->ctx, r, deleted);
     }
@@ -252,8 +249,7 @@ static bool all_listed(const struct graph *g, bool aggregated_too)
 {
     const int64_t now_ms = loop_now_ms(g->ctl->client->loop);
     const struct graph_resource *r;
-    LIST_EACH(r, &g->resources, link)
-    {
+    LIST_EACH (r, &g->resources, link) {
         bool awaited = r->type.origin != GRAPH_AGGREGATED ||
                        (aggregated_too && now_ms - r->added_ms < GRAPH_PATIENCE_MS);
         if (awaited && r->cache && !cache_synced(r->cache))
@@ -313,8 +309,7 @@ struct graph_resource *graph_find(const struct graph *g, const struct json *refe
         r = r->same_kind;
     if (r || !is_lower_case(kind))
         return r;
-    LIST_EACH(r, &g->resources, link)
-    { /* upstream accepts a kind in lower case */
+    LIST_EACH (r, &g->resources, link) { /* upstream accepts a kind in lower case */
         if (str_is(group, r->type.group) && str_eq_nocase(kind, str_of(r->type.kind)))
             return r;
     }

@@ -79,8 +79,7 @@ static int put_group(struct graph *g, const char *group)
     }
     if (a.failed)
         return -E_NOMEM;
-    LIST_EACH_SAFE(r, next, &g->resources, link)
-    {
+    LIST_EACH_SAFE (r, next, &g->resources, link) {
         if (r->type.origin == GRAPH_AGGREGATED && cstr_eq(r->type.group, group) &&
             !json_get(wanted, r->type.plural))
             graph_remove(r, false);

@@ -56,8 +56,7 @@ static void each_object(struct pass *s, bool (*visit)(void *pass, struct object 
     const struct graph_resource *r, *pods = graph_get(g, STR("pods."));
     const bool only_pods = cache_index_count(pods->cache, "namespace", s->ns);
     s->visited = 0;
-    LIST_EACH(r, &g->resources, link)
-    {
+    LIST_EACH (r, &g->resources, link) {
         s->resource = r;
         s->deleted_of_resource = 0;
         if (r->type.namespaced && r->type.origin != GRAPH_AGGREGATED && (!only_pods || r == pods))
@@ -115,8 +114,7 @@ static void delete_collections(struct pass *s)
     const char *path = client_path(s->arena, NULL, "v1", s->ns, "events", NULL, NULL);
     if (path)
         plan_delete_collection(s->plan, path);
-    LIST_EACH(r, &s->unit->listener.graph->resources, link)
-    {
+    LIST_EACH (r, &s->unit->listener.graph->resources, link) {
         if (r->type.namespaced &&
             (r->type.verbs & (SCHEMA_LIST | SCHEMA_DELETECOLLECTION)) == SCHEMA_DELETECOLLECTION &&
             (path = graph_path(s->arena, r, s->ns, NULL)))

@@ -95,8 +95,7 @@ int remote_objects_new(struct ctl_unit *u, const char *key, const char *ns, cons
     l->key = arena_strdup(&l->arena, key);
     l->namespace = arena_strdup(&l->arena, ns);
     struct json *ids = json_new(&l->arena, JSON_ARRAY);
-    LIST_EACH(r, &u->ctl->graph->resources, link)
-    {
+    LIST_EACH (r, &u->ctl->graph->resources, link) {
         if (r->type.origin == GRAPH_AGGREGATED && r->type.namespaced && r->type.verbs & SCHEMA_LIST)
             json_append(&l->arena, ids, json_new_cstr(&l->arena, r->id));
     }

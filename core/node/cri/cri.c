@@ -178,9 +178,9 @@ void cri_exec_exited(struct cri *cri, uint64_t session, const struct runtime_exi
     struct cri_call *c, *next;
     if (!cri)
         return;
-    LIST_EACH_SAFE(c, next, &cri->calls, link)
-    if (c->session && session_exec_exited(c->session, session, e))
-        return;
+    LIST_EACH_SAFE (c, next, &cri->calls, link)
+        if (c->session && session_exec_exited(c->session, session, e))
+            return;
 }
 
 /* ---- about the runtime ---- */

@@ -63,9 +63,9 @@ void cri_advance(const struct cri_object *o, enum cri_stage to)
         *stage = never_ran ? to : *stage + 1;
         if (!cri)
             continue;
-        LIST_EACH_SAFE(c, next, &cri->calls, link)
-        if (c->subscribed)
-            report(c, o, *stage);
+        LIST_EACH_SAFE (c, next, &cri->calls, link)
+            if (c->subscribed)
+                report(c, o, *stage);
     }
 }
 
@@ -117,7 +117,7 @@ void cri_sync(struct pod *p)
         advance_sandbox(p, i, sandbox_is_removed(p) ? CRI_DELETED : CRI_STOPPED);
     if (!p->node->cri)
         return;
-    LIST_EACH(c, &p->node->cri->calls, link)
-    if (c->resume && c->pod == p)
-        loop_timer_set(p->node->loop, &c->timer, 0);
+    LIST_EACH (c, &p->node->cri->calls, link)
+        if (c->resume && c->pod == p)
+            loop_timer_set(p->node->loop, &c->timer, 0);
 }

@@ -55,8 +55,7 @@ void csi_driver_changed(struct csi *c, const char *name)
             continue;
         csi_in_use_classify(v);
         csi_volume_retry_now(v);
-        LIST_EACH(m, &v->mounts, volume_link)
-        {
+        LIST_EACH (m, &v->mounts, volume_link) {
             struct pod *p = pods_get(c->node, m->pod_uid);
             if (p)
                 volumes_changed(p);
@@ -67,8 +66,7 @@ void csi_driver_changed(struct csi *c, const char *name)
 static void driver_objects_changed(struct csi *c, const char *name)
 {
     struct csi_driver *d;
-    LIST_EACH(d, &c->drivers, link)
-    {
+    LIST_EACH (d, &c->drivers, link) {
         if (!name || cstr_eq(d->name, name))
             csi_driver_schedule_info(d);
     }
@@ -110,8 +108,7 @@ static void on_node(void *ctx, struct object *old, struct object *new)
     struct csi_driver *d;
     csi_in_use_update(c);
     if (new && (!old || !cstr_eq(old->uid, new->uid)))
-        LIST_EACH(d, &c->drivers, link)
-        {
+        LIST_EACH (d, &c->drivers, link) {
             if (d->info)
                 csi_node_info_update(c, d->name);
         }

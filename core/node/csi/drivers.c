@@ -13,8 +13,7 @@
 struct csi_driver *csi_driver_find(const struct csi *c, const char *name)
 {
     struct csi_driver *d;
-    LIST_EACH(d, &c->drivers, link)
-    {
+    LIST_EACH (d, &c->drivers, link) {
         if (d->info && cstr_eq(d->name, name))
             return d;
     }
@@ -215,8 +214,7 @@ void csi_driver_deregister(struct node *n, const char *path)
     struct csi_driver *d;
     if (!c)
         return;
-    LIST_EACH(d, &c->drivers, link)
-    {
+    LIST_EACH (d, &c->drivers, link) {
         if (!cstr_eq(d->path, path))
             continue;
         if (d->info) {

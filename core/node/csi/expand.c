@@ -51,8 +51,7 @@ static void finish(struct csi_operation *op)
 {
     struct csi_volume *v = op->volume;
     struct csi_mount *m;
-    LIST_EACH(m, &v->mounts, volume_link)
-    {
+    LIST_EACH (m, &v->mounts, volume_link) {
         m->awaits_expansion &= !m->complete;
     }
     v->expand_backoff = (struct csi_backoff){.due_ms = csi_now_ms(v->csi) + CSI_PERIOD_MS};

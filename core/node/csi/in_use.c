@@ -54,8 +54,7 @@ static void write_status(struct csi_in_use *u, struct arena *a)
 {
     struct json *patch = json_new(a, JSON_OBJECT), *names = json_new(a, JSON_ARRAY);
     struct csi_volume *v;
-    LIST_EACH(v, &u->volumes, in_use_link)
-    {
+    LIST_EACH (v, &u->volumes, in_use_link) {
         json_append(a, names, json_new_cstr(a, v->key));
     }
     json_set_path(a, patch, "status.volumesInUse",
@@ -82,8 +81,7 @@ static bool compare(struct csi_in_use *u, const struct map *in_use, const struct
 {
     size_t count = 0, listed = 0;
     struct csi_volume *v;
-    LIST_EACH(v, &u->volumes, in_use_link)
-    {
+    LIST_EACH (v, &u->volumes, in_use_link) {
         bool is_listed = map_has(in_use, str_of(v->key));
         bool is_attached = is_listed && map_has(attached, str_of(v->key));
         count++;

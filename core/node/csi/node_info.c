@@ -34,8 +34,7 @@ struct csi_node_info {
 static struct update *take_queued(struct csi_node_info *ni, const char *driver)
 {
     struct update *u;
-    LIST_EACH(u, &ni->queue, link)
-    {
+    LIST_EACH (u, &ni->queue, link) {
         if (cstr_eq(u->driver, driver)) {
             list_remove(&u->link);
             return u;
@@ -291,8 +290,7 @@ void csi_node_info_free(struct csi *c)
     if (ni->call)
         client_cancel(c->node->client, ni->call);
     loop_timer_cancel(c->node->loop, &ni->timer);
-    LIST_EACH_SAFE(u, next, &ni->queue, link)
-    {
+    LIST_EACH_SAFE (u, next, &ni->queue, link) {
         mem_free(u);
     }
     mem_free(ni->current);

@@ -40,8 +40,7 @@ static void report(const struct csi_operation *op, const char *reason, const cha
     log_warn("%s %s for volume %s: %s", op->phase->title, verb, op->volume->key, text);
     if (!op->mount || !op->mount->released || op->backoff == &op->mount->backoff)
         report_to_pod(op, op->mount, reason, verb, text);
-    LIST_EACH(m, &op->volume->mounts, volume_link)
-    {
+    LIST_EACH (m, &op->volume->mounts, volume_link) {
         if (m != op->mount && !m->released && !m->usable && op->phase->whole_volume)
             report_to_pod(op, m, reason, verb, text);
     }
@@ -57,8 +56,7 @@ void csi_operation_report_slow(struct csi_operation *op)
     err_set(&text, E_TIMEOUT, "%s (CSI driver %s) has taken more than %d seconds", op->waits_for,
             op->volume->driver, CSI_SLOW_MS / 1000);
     report_to_pod(op, op->mount, "SlowVolumeOperation", "is still running", text.text);
-    LIST_EACH(m, &op->volume->mounts, volume_link)
-    {
+    LIST_EACH (m, &op->volume->mounts, volume_link) {
         if (m != op->mount && !m->usable)
             report_to_pod(op, m, "SlowVolumeOperation", "is still running", text.text);
     }

@@ -61,8 +61,7 @@ static struct choice choose(struct csi_volume *v, bool with_stats)
     struct csi_mount *m;
     if (list_empty(&v->mounts))
         return (struct choice){.due_ms = v->unstage_backoff.due_ms};
-    LIST_EACH(m, &v->mounts, volume_link)
-    {
+    LIST_EACH (m, &v->mounts, volume_link) {
         if (m->released) {
             consider(&best, (struct choice){m->backoff.due_ms, csi_unpublish, m});
             continue;
@@ -82,8 +81,7 @@ static struct choice choose(struct csi_volume *v, bool with_stats)
 static void settle_mounts(struct csi_volume *v)
 {
     struct csi_mount *m, *next;
-    LIST_EACH_SAFE(m, next, &v->mounts, volume_link)
-    {
+    LIST_EACH_SAFE (m, next, &v->mounts, volume_link) {
         bool gone = m->released && m->published == CSI_ABSENT && !m->recorded &&
                     !(v->operation && v->operation->mount == m);
         bool ready = !m->released && !m->usable && m->complete && !m->awaits_expansion;

@@ -108,8 +108,7 @@ static void on_volume_removal(struct csi_operation *op, const struct runtime_res
 static void stop_if_published(struct csi_operation *op)
 {
     struct csi_mount *m;
-    LIST_EACH(m, &op->volume->mounts, volume_link)
-    {
+    LIST_EACH (m, &op->volume->mounts, volume_link) {
         if (m->recorded) {
             csi_operation_end(op);
             return;

@@ -14,8 +14,7 @@ void csi_volume_retry_now(struct csi_volume *v)
     v->stage_backoff = v->unstage_backoff = (struct csi_backoff){0};
     if (v->expand_backoff.delay_ms)
         v->expand_backoff = (struct csi_backoff){0};
-    LIST_EACH(m, &v->mounts, volume_link)
-    {
+    LIST_EACH (m, &v->mounts, volume_link) {
         if (m->backoff.delay_ms)
             m->backoff = (struct csi_backoff){0};
     }
@@ -25,8 +24,7 @@ void csi_volume_retry_now(struct csi_volume *v)
 bool csi_volume_is_wanted(const struct csi_volume *v)
 {
     struct csi_mount *m;
-    LIST_EACH(m, &v->mounts, volume_link)
-    {
+    LIST_EACH (m, &v->mounts, volume_link) {
         if (!m->released)
             return true;
     }
@@ -132,8 +130,7 @@ struct csi_mount *csi_mount_find(const struct csi *c, const char *pod_uid, const
     struct list *mounts = map_get(&c->pods, str_of(pod_uid));
     struct csi_mount *m;
     if (mounts)
-        LIST_EACH(m, mounts, pod_link)
-        {
+        LIST_EACH (m, mounts, pod_link) {
             if (cstr_eq(m->name, name))
                 return m;
         }
@@ -172,8 +169,7 @@ bool csi_mounts_release(struct csi *c, const char *pod_uid)
     struct csi_mount *m;
     if (!mounts)
         return true;
-    LIST_EACH(m, mounts, pod_link)
-    {
+    LIST_EACH (m, mounts, pod_link) {
         if (m->released)
             continue;
         m->released = true;

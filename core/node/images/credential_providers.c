@@ -80,10 +80,10 @@ static const struct cached *find(struct providers *all, const struct json *provi
     const size_t compared[PROVIDER_SCOPES] = {[PROVIDER_IMAGE] = strlen(repository) + 1,
                                               [PROVIDER_REGISTRY] = strcspn(repository, "/") + 1};
     struct cached *c;
-    LIST_EACH(c, &all->cache, link)
-    if (c->provider == provider &&
-        strncmp(c->repository, repository, compared[c->response.scope]) == 0)
-        return c;
+    LIST_EACH (c, &all->cache, link)
+        if (c->provider == provider &&
+            strncmp(c->repository, repository, compared[c->response.scope]) == 0)
+            return c;
     return NULL;
 }
 
@@ -114,9 +114,9 @@ static bool query(struct providers *all, const struct json *provider, const char
     struct runtime *rt = all->node->runtime;
     struct cached *c;
     char request[2 * PULL_REFERENCE_BYTES]; /* a parsed name needs no escaping */
-    LIST_EACH(c, &all->requesting, link)
-    if (c->provider == provider)
-        return true;
+    LIST_EACH (c, &all->requesting, link)
+        if (c->provider == provider)
+            return true;
     if (!(c = mem_zalloc(sizeof *c)))
         return false;
     c->all = all;
@@ -137,9 +137,9 @@ bool providers_ready(struct providers *all, const char *repository, int64_t sinc
 {
     struct cached *c, *next;
     unsigned count = 0;
-    LIST_EACH_SAFE(c, next, &all->cache, link)
-    if (c->until_ms < since_ms || ++count > CACHED_MAX)
-        cached_free(c);
+    LIST_EACH_SAFE (c, next, &all->cache, link)
+        if (c->until_ms < since_ms || ++count > CACHED_MAX)
+            cached_free(c);
     for (const struct json *p = json_first(all->settings); p; p = p->next)
         if (serves(p, repository) && !find(all, p, repository) && query(all, p, repository))
             return false;

@@ -75,8 +75,7 @@ static void work(void *ctx)
     struct pulls *all = ctx;
     struct runtime *rt = all->node->runtime;
     struct pending *u, *next;
-    LIST_EACH_SAFE(u, next, &all->waiting, link)
-    {
+    LIST_EACH_SAFE (u, next, &all->waiting, link) {
         if (!u->provided) {
             if (!providers_ready(all->providers, u->repository, u->since_ms))
                 continue;

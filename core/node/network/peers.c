@@ -122,11 +122,11 @@ static void give_up(struct peers *p, const struct peer *one)
 static void try_refused(struct peers *p)
 {
     struct peer *one, *next;
-    LIST_EACH_SAFE(one, next, &p->refused, link)
-    if (!(one->refusal = judge(p, one))) {
-        list_remove(&one->link);
-        take(p, one, (struct tunnel_key){0});
-    }
+    LIST_EACH_SAFE (one, next, &p->refused, link)
+        if (!(one->refusal = judge(p, one))) {
+            list_remove(&one->link);
+            take(p, one, (struct tunnel_key){0});
+        }
 }
 
 static struct peer *peer_new(struct peers *p, const char *name)
@@ -182,8 +182,7 @@ bool peers_set(struct peers *p, const char *name, const struct json *node)
 void peers_renew(struct peers *p, bool renew)
 {
     struct peer *one, *next;
-    LIST_EACH_SAFE(one, next, &p->rekeyed, link)
-    {
+    LIST_EACH_SAFE (one, next, &p->rekeyed, link) {
         const unsigned nth = ++one->renewals;
         if (!renew || nth == LAST_RENEWAL)
             list_remove(&one->link);
@@ -197,8 +196,7 @@ void peers_report_refused(const struct peers *p, struct buf *out)
 {
     const struct peer *one;
     unsigned reported = 0;
-    LIST_EACH(one, &p->refused, link)
-    {
+    LIST_EACH (one, &p->refused, link) {
         if (reported == REPORTED_MAX) {
             buf_puts(out, "; and more");
             return;

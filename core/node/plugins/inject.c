@@ -43,8 +43,7 @@ static void pre_started(struct plugins *pl, const char *key, const char *failure
 {
     struct start *t;
     (void)reply;
-    LIST_EACH(t, &pl->starts, link)
-    {
+    LIST_EACH (t, &pl->starts, link) {
         if (!cstr_eq(t->key, key))
             continue;
         if (failure)

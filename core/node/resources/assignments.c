@@ -95,8 +95,7 @@ int assignments_save(struct list *assignments, int dir_fd, struct err *err)
     struct assignment *g;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *all = json_new(&a, JSON_ARRAY);
-    LIST_EACH(g, assignments, link)
-    {
+    LIST_EACH (g, assignments, link) {
         json_append(&a, all, encode_assignment(&a, g));
     }
     struct str text = str_of(node_json_text(&a, all));

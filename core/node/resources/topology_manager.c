@@ -120,8 +120,7 @@ const struct assignment *topology_assignment(const struct container *c)
     struct assignment *g;
     if (!m)
         return NULL;
-    LIST_EACH(g, &m->assignments, link)
-    {
+    LIST_EACH (g, &m->assignments, link) {
         if (cstr_eq(g->pod_uid, c->pod->uid) && cstr_eq(g->container, c->name))
             return g;
     }
@@ -152,8 +151,7 @@ static struct machine_room shared_room(struct topology *m)
 {
     struct machine_room room = m->layout.all;
     struct assignment *g;
-    LIST_EACH(g, &m->assignments, link)
-    {
+    LIST_EACH (g, &m->assignments, link) {
         room_remove(&room, &g->taken);
     }
     return room;
@@ -177,8 +175,7 @@ static void drop_assignments(struct topology *m, const struct pod *of)
 {
     struct assignment *g, *next;
     bool cpus = false;
-    LIST_EACH_SAFE(g, next, &m->assignments, link)
-    {
+    LIST_EACH_SAFE (g, next, &m->assignments, link) {
         const struct pod *p = pods_get(m->node, g->pod_uid);
         if (of ? p != of : p && !p->api_gone && p->state < POD_ENDED)
             continue;

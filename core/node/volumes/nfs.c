@@ -59,8 +59,8 @@ void nfs_dirs_free(struct nfs_dirs *dirs)
     struct nfs_dir *d, *next;
     if (!dirs)
         return;
-    LIST_EACH_SAFE(d, next, &dirs->all, link)
-    free_dir(d);
+    LIST_EACH_SAFE (d, next, &dirs->all, link)
+        free_dir(d);
     mem_free(dirs);
 }
 
@@ -78,9 +78,9 @@ static struct nfs_dir *find_or_add(struct node *n, struct str path)
 {
     struct nfs_dir *d;
     struct str rest = path, top, uid;
-    LIST_EACH(d, &n->volumes->nfs->all, link)
-    if (str_is(path, d->path))
-        return d;
+    LIST_EACH (d, &n->volumes->nfs->all, link)
+        if (str_is(path, d->path))
+            return d;
     if (!(d = mem_zalloc(sizeof *d + path.n + 1)))
         return NULL;
     d->node = n;
@@ -181,9 +181,9 @@ static void sweep_orphans(struct node *n)
     if (dirs->list != LIST_READ || !node_recovered(n) || node_is_offline(n))
         return;
     dirs->list = LIST_SWEPT;
-    LIST_EACH(d, &dirs->all, link)
-    if (!pods_get(n, d->uid))
-        release(d);
+    LIST_EACH (d, &dirs->all, link)
+        if (!pods_get(n, d->uid))
+            release(d);
 }
 
 static int take_list(struct node *n, struct str fields, struct err *err)
@@ -324,8 +324,7 @@ static bool tear_down(struct step *s)
         pod_retry_later(s->pod); /* in case the list fails */
         return false;
     }
-    LIST_EACH(d, &n->volumes->nfs->all, link)
-    {
+    LIST_EACH (d, &n->volumes->nfs->all, link) {
         if (!cstr_eq(d->uid, s->pod->uid))
             continue;
         release(d);

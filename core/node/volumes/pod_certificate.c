@@ -48,8 +48,7 @@ struct certificate {
 void certificates_free(struct volume *v)
 {
     struct certificate *c, *next;
-    LIST_EACH_SAFE(c, next, &v->certificates, link)
-    {
+    LIST_EACH_SAFE (c, next, &v->certificates, link) {
         loop_timer_cancel(v->pod->node->loop, &c->timer);
         if (c->call)
             client_cancel(v->pod->node->client, c->call);
@@ -267,9 +266,9 @@ static void look_at_request(struct step *s, struct certificate *c)
 static struct certificate *certificate_at(struct volume *v, size_t place)
 {
     struct certificate *c;
-    LIST_EACH(c, &v->certificates, link)
-    if (c->place == place)
-        return c;
+    LIST_EACH (c, &v->certificates, link)
+        if (c->place == place)
+            return c;
     c = mem_zalloc(sizeof *c);
     if (!c)
         return NULL;

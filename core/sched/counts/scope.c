@@ -25,8 +25,7 @@ static void count(struct sched_scope *scope, const struct sched_node *node, int 
 void sched_scopes_node(struct sched_state *s, const struct sched_node *node, int by)
 {
     struct sched_scope *scope;
-    LIST_EACH(scope, &s->scopes, link)
-    {
+    LIST_EACH (scope, &s->scopes, link) {
         count(scope, node, by);
     }
 }
@@ -35,8 +34,7 @@ void sched_scopes_trim(struct sched_state *s, size_t kept)
 {
     struct sched_scope *scope, *next;
     size_t unused = 0;
-    LIST_EACH_SAFE(scope, next, &s->scopes, link)
-    {
+    LIST_EACH_SAFE (scope, next, &s->scopes, link) {
         if (scope->refs || ++unused <= kept)
             continue;
         list_remove(&scope->link);
@@ -57,8 +55,7 @@ static struct sched_scope *find_or_make(struct sched_state *s, const struct json
                                         uint32_t topology)
 {
     struct sched_scope *scope;
-    LIST_EACH(scope, &s->scopes, link)
-    {
+    LIST_EACH (scope, &s->scopes, link) {
         if (scope->topology == topology && !scope->nodes.failed && json_equal(scope->rule, rule))
             return scope;
     }

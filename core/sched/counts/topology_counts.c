@@ -36,12 +36,10 @@ static void count_share(const struct sched_tie *tie, const struct sched_node *no
 void sched_topology_counts_update(const struct sched_share *share, int count, int ending)
 {
     const struct sched_tie *tie;
-    LIST_EACH(tie, &share->class->selected_by, class_link)
-    {
+    LIST_EACH (tie, &share->class->selected_by, class_link) {
         count_share(tie, share->node, count, ending);
     }
-    LIST_EACH(tie, &share->class->asks, class_link)
-    {
+    LIST_EACH (tie, &share->class->asks, class_link) {
         count_share(tie, share->node, count, ending);
     }
 }
@@ -49,8 +47,7 @@ void sched_topology_counts_update(const struct sched_share *share, int count, in
 static void count_class(const struct sched_tie *tie, int sign)
 {
     const struct sched_share *share;
-    LIST_EACH(share, &tie->class->shares, class_link)
-    {
+    LIST_EACH (share, &tie->class->shares, class_link) {
         count_share(tie, share->node, sign * (int)share->count, sign * (int)share->ending);
     }
 }
@@ -83,8 +80,7 @@ static bool match(struct sched_topology_counts *c, struct sched_class *class)
     for (size_t i = 0; i < c->query.term_count; i++)
         if (!sched_term_matches(&c->query.terms[i], c->namespace, class))
             return true;
-    LIST_EACH(tie, &class->selected_by, class_link)
-    {
+    LIST_EACH (tie, &class->selected_by, class_link) {
         if (tie->topology_counts == c)
             return true;
     }
@@ -152,12 +148,10 @@ bool sched_topology_counts_repair(struct sched_state *s, struct sched_topology_c
         return true;
     c->id = ++s->last_id; /* invalidates results derived from it */
     forget_counts(s, c);
-    LIST_EACH(tie, &c->members, counts_link)
-    {
+    LIST_EACH (tie, &c->members, counts_link) {
         count_class(tie, 1);
     }
-    LIST_EACH(tie, &c->askers, counts_link)
-    {
+    LIST_EACH (tie, &c->askers, counts_link) {
         count_class(tie, 1);
     }
     search(s, c);
@@ -271,8 +265,7 @@ struct sched_topology_counts *sched_topology_counts_get(struct sched_state *s,
     if (key.failed)
         return NULL;
     struct sched_topology_counts *c = map_get(&s->counts_by_query, buf_str(&key));
-    LIST_EACH(tie, &class->asks, class_link)
-    {
+    LIST_EACH (tie, &class->asks, class_link) {
         if (tie->purpose != purpose)
             continue;
         if (tie->topology_counts == c)

@@ -25,8 +25,7 @@ static bool write_nodes(const struct extender_chain *c, struct arena *a, struct 
     struct json *list = knows_nodes(c)
                             ? json_array_at(a, body, "NodeNames")
                             : json_array_at(a, json_object_at(a, body, "Nodes"), "items");
-    LIST_EACH(o, &c->advice.opinions, link)
-    {
+    LIST_EACH (o, &c->advice.opinions, link) {
         const struct object *node = o->fits ? cache_get(c->nodes, "", o->node) : NULL;
         if (node)
             json_append(a, list, knows_nodes(c) ? json_new_cstr(a, o->node) : object_json(node, a));
@@ -60,8 +59,8 @@ static void read_filter(struct extender_chain *c, const struct json *answer)
         keep(c, json_path_str(n, "metadata.name"));
     read_reasons(c, extender_member(answer, "FailedNodes"));
     read_reasons(c, extender_member(answer, "FailedAndUnresolvableNodes"));
-    LIST_EACH(o, &c->advice.opinions, link)
-    o->fits = o->fits && o->kept_by == c->asked;
+    LIST_EACH (o, &c->advice.opinions, link)
+        o->fits = o->fits && o->kept_by == c->asked;
 }
 
 static void read_scores(struct extender_chain *c, const struct json *answer)
@@ -94,8 +93,7 @@ static bool write_victims(const struct extender_chain *c, struct arena *a, struc
     const struct sched_opinion *o;
     struct json *nodes =
         json_object_at(a, body, knows_nodes(c) ? "NodeNameToMetaVictims" : "NodeNameToVictims");
-    LIST_EACH(o, &c->advice.opinions, link)
-    {
+    LIST_EACH (o, &c->advice.opinions, link) {
         if (!o->victims)
             continue;
         struct json *node = json_object_at(a, nodes, o->node),
@@ -112,8 +110,7 @@ static void read_victims(struct extender_chain *c, const struct json *answer)
     const struct json *nodes = extender_member(answer, "NodeNameToMetaVictims");
     struct arena *a = &c->advice.arena;
     struct sched_opinion *o;
-    LIST_EACH(o, &c->advice.opinions, link)
-    {
+    LIST_EACH (o, &c->advice.opinions, link) {
         const struct json *pods =
             o->victims ? extender_member(json_get(nodes, o->node), "Pods") : NULL;
         o->victims = json_count(pods) ? json_new(a, JSON_ARRAY) : NULL;

@@ -82,8 +82,7 @@ static void count_share(struct attached *t, const struct sched_share *share)
 {
     const struct sched_placed *p;
     uint32_t left = share->count;
-    LIST_EACH(p, &share->node->pods, link)
-    {
+    LIST_EACH (p, &share->node->pods, link) {
         if (left && p->class == share->class) {
             count_pod(t, p->class, p->name);
             left--;
@@ -109,9 +108,9 @@ static bool exceeds(struct sched_part *p, struct arena *a, const struct sched_no
 {
     struct attached t = {.limits = p->self, .arena = a, .driver = driver};
     const struct sched_share *share;
-    LIST_EACH(share, &node->shares, node_link)
-    if (first_volume(share->class))
-        count_share(&t, share);
+    LIST_EACH (share, &node->shares, node_link)
+        if (first_volume(share->class))
+            count_share(&t, share);
     cache_index_each(t.limits->attachments, "node", node->name, count_attachment, &t);
     int64_t before = t.count;
     count_pod(&t, p->cycle->pod.class, p->cycle->pod.name);
@@ -125,8 +124,8 @@ static int64_t volumes_at_most(const struct sched_part *p, const struct sched_no
     const struct limits *l = p->self;
     const struct sched_share *share;
     int64_t count = json_count(json_path(p->cycle->pod.class->tree, "spec.volumes"));
-    LIST_EACH(share, &node->shares, node_link)
-    count += (int64_t)share->count * json_count(json_path(share->class->tree, "spec.volumes"));
+    LIST_EACH (share, &node->shares, node_link)
+        count += (int64_t)share->count * json_count(json_path(share->class->tree, "spec.volumes"));
     return count + (int64_t)cache_index_count(l->attachments, "node", node->name);
 }
 

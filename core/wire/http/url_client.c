@@ -60,8 +60,8 @@ void url_pool_put(struct url_client *c, const struct url_route *route, struct co
     static const struct conn_handlers handlers = {.data = on_idle_data, .closed = on_idle_closed};
     struct idle *i;
     size_t same = 0;
-    LIST_EACH(i, &c->idle, link)
-    same += same_route(&i->route, route);
+    LIST_EACH (i, &c->idle, link)
+        same += same_route(&i->route, route);
     const bool wanted = same < URL_MAX_IDLE_PER_KEY && !(route->tls && route->tls->retired);
     i = wanted ? mem_alloc(sizeof *i) : NULL;
     if (!i) {
@@ -80,11 +80,11 @@ void url_pool_put(struct url_client *c, const struct url_route *route, struct co
 struct conn *url_pool_take(struct url_client *c, const struct url_route *route, bool *ret_local)
 {
     struct idle *i;
-    LIST_EACH(i, &c->idle, link)
-    if (same_route(&i->route, route)) {
-        *ret_local = i->local;
-        return unlink_idle(i);
-    }
+    LIST_EACH (i, &c->idle, link)
+        if (same_route(&i->route, route)) {
+            *ret_local = i->local;
+            return unlink_idle(i);
+        }
     return NULL;
 }
 
@@ -99,9 +99,9 @@ void url_pool_clear(struct url_client *c, const struct url_route *route)
 static void close_idle(struct url_client *c, const struct url_tls *t)
 {
     struct idle *i, *next;
-    LIST_EACH_SAFE(i, next, &c->idle, link)
-    if (i->route.tls == t)
-        conn_free(unlink_idle(i));
+    LIST_EACH_SAFE (i, next, &c->idle, link)
+        if (i->route.tls == t)
+            conn_free(unlink_idle(i));
 }
 
 /* ---- TLS settings ---- */

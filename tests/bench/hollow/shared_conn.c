@@ -80,8 +80,8 @@ static void on_closed(void *ctx, int rc, const char *message)
     nghttp2_session_del(t->session);
     t->conn = NULL;
     t->session = NULL;
-    LIST_EACH(c, &t->calls, link)
-    c->stream = 0; /* those that their handlers add are of the next connection */
+    LIST_EACH (c, &t->calls, link)
+        c->stream = 0; /* those that their handlers add are of the next connection */
     while ((c = LIST_FIRST(&t->calls, struct client_call, link)) && !c->stream)
         call_end(c, -E_CLOSED);
 }

@@ -57,8 +57,7 @@ static void tell(const char *resource, const char *type, const char *object)
     json_write(&text, tree);
     const char *line = arena_printf(&a, "{\"type\":\"%s\",\"object\":%s}\n", type, buf_cstr(&text)),
                *part = arena_printf(&a, "/%s?", resource);
-    LIST_EACH(c, &echo.watches, link)
-    {
+    LIST_EACH (c, &echo.watches, link) {
         if (strstr(c->path, part))
             c->handlers.data(c->ctx, str_of(line));
     }

@@ -237,8 +237,7 @@ static void create_container(void *self, const struct runtime_container *c, runt
 static void stop_pod(void *self, const char *uid, runtime_done_fn *done, void *ctx)
 {
     struct fake_container *c;
-    LIST_EACH(c, &f->world->rt.containers, link)
-    {
+    LIST_EACH (c, &f->world->rt.containers, link) {
         if (cstr_eq(c->pod_uid, uid)) {
             c->running = false;
             c->exited = true;
@@ -296,12 +295,10 @@ void fake_csi_reboot(void)
     map_init(&f->mounted);
     for (size_t i = 0; i < FAKE_CSI_VOLUMES; i++)
         f->volumes[i].staged = false;
-    LIST_EACH(p, &f->world->rt.pods, link)
-    {
+    LIST_EACH (p, &f->world->rt.pods, link) {
         p->stopped = true;
     }
-    LIST_EACH(c, &f->world->rt.containers, link)
-    {
+    LIST_EACH (c, &f->world->rt.containers, link) {
         c->code = c->running ? 137 : c->code;
         c->running = false;
         c->exited = true;

@@ -92,8 +92,7 @@ bool fake_csi_is_published(const char *pod, int volume)
 static void find_wanted(bool wanted[FAKE_CSI_VOLUMES])
 {
     struct fake_object *o;
-    LIST_EACH(o, &f->world->api.objects, link)
-    {
+    LIST_EACH (o, &f->world->api.objects, link) {
         const char *claim = cstr_eq(o->resource, "pods") ? strstr(o->json, "\"claim-") : NULL;
         if (claim)
             wanted[strtoul(claim + strlen("\"claim-"), NULL, 10)] = true;

@@ -60,8 +60,7 @@ static bool has_record(const char *below)
 static bool is_in_use(const char *target)
 {
     struct fake_container *c;
-    LIST_EACH(c, &f->world->rt.containers, link)
-    {
+    LIST_EACH (c, &f->world->rt.containers, link) {
         if (c->running && !c->removed && strstr(c->spec, target))
             return true;
     }
@@ -211,8 +210,7 @@ static void on_volume_call(void *server, struct grpc_call *caller, struct str re
     if (f->trace)
         fprintf(stderr, "%lld %s %s %s fault %d\n", (long long)loop_now_ms(f->world->clock.loop),
                 csi_method_name(parsed.method), parsed.handle, parsed.target, parsed.fault);
-    LIST_EACH(c, &f->running, link)
-    {
+    LIST_EACH (c, &f->running, link) {
         if (!cstr_eq(c->handle, parsed.handle))
             continue;
         require(!c->caller, &parsed, "another call for the volume is pending");

@@ -98,10 +98,10 @@ static void reboot(void)
 {
     struct fake_pod *p;
     struct fake_container *c;
-    LIST_EACH(p, &w.rt.pods, link)
-    p->removed = true;
-    LIST_EACH(c, &w.rt.containers, link)
-    c->removed = true;
+    LIST_EACH (p, &w.rt.pods, link)
+        p->removed = true;
+    LIST_EACH (c, &w.rt.containers, link)
+        c->removed = true;
     world_restart_node(&w);
     world_run(&w, 3000);
 }
@@ -190,8 +190,8 @@ static void end_sandbox(int exit_code)
     c->running = false;
     c->exited = true;
     c->code = exit_code;
-    LIST_EACH(p, &w.rt.pods, link)
-    p->stopped = true;
+    LIST_EACH (p, &w.rt.pods, link)
+        p->stopped = true;
 }
 
 static void a_pod_that_completed_before_a_reboot_does_not_run_again(void **state)

@@ -85,8 +85,7 @@ void key_registry_wait(struct key_registry *k, struct key_wait *w)
 static void end_waits(struct key_registry *k)
 {
     struct key_wait *w, *next;
-    LIST_EACH_SAFE(w, next, &k->waits, link)
-    {
+    LIST_EACH_SAFE (w, next, &k->waits, link) {
         const bool ready = key_registry_may_sign(k, w->expires_s);
         if (!ready && loop_now_ms(k->api->loop) < w->deadline_ms)
             continue;
@@ -174,8 +173,7 @@ static int apply_rules(struct key_registry *k, struct key_set *set)
         .ctx = k->api,
     };
     k->elapsed_s = 0;
-    LIST_EACH(w, &k->waits, link)
-    {
+    LIST_EACH (w, &k->waits, link) {
         if (w->expires_s > f.wanted_expiry_s)
             f.wanted_expiry_s = w->expires_s;
     }

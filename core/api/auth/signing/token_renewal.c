@@ -45,8 +45,7 @@ static void successor_free(struct successor *s)
 static struct successor *successor_find(struct token_renewal *t, const char *key)
 {
     struct successor *s;
-    LIST_EACH(s, &t->successors, link)
-    {
+    LIST_EACH (s, &t->successors, link) {
         if (cstr_eq(s->key, key))
             return s;
     }
