@@ -146,6 +146,7 @@ def main() -> None:
     release = release_build() / "keelson"
     enter_namespace()
     c, released = Bed(), Bed()
+    os.unlink(released.binary)
     shutil.copy(release, released.binary)
     # Both nodes listen on the same ports, so the release has a network namespace of its own.
     spaces = dict.fromkeys(PORTS, Space(os.getpid())) | {RELEASE: Space()}

@@ -1,10 +1,12 @@
 """The control plane alone on the host, as tests drive it, and the loop over a test's steps."""
 
 import base64
-import http.client
+import contextlib
+import functools
 import json
 import os
 import re
+import select
 import shutil
 import signal
 import ssl
@@ -13,7 +15,9 @@ import sys
 import tempfile
 
 import cluster
+from api_client import Api
 from steps import attempt
+from waiting import DEADLINE, GiveUp, retry
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 KEELSON = os.path.abspath(os.environ.get("KEELSON", os.path.join(TOP, "build", "keelson")))
@@ -33,6 +37,14 @@ def certificates(kubeconfig, directory):
     return paths
 
 
+def link_binary(path):
+    """A hard link, where possible. To replace it, remove it first: a write would change the build."""
+    try:
+        os.link(os.path.realpath(KEELSON), path)
+    except OSError:
+        shutil.copy(KEELSON, path)
+
+
 class Control:
     def __init__(self, *options):
         self.options = options
@@ -42,28 +54,69 @@ class Control:
         self.process = None
         # As nobody in particular, where we may choose: the control plane needs no rights.
         self.binary = os.path.join(self.data, "keelson")
-        shutil.copy(KEELSON, self.binary)
+        link_binary(self.binary)
         self.become = []
         if os.geteuid() == 0:
             os.chown(self.data, 65534, 65534)
             self.become = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 
-    def start(self, seconds=20):
+    @functools.cached_property
+    def api(self):
+        """The administrator's client."""
+        return Api(os.path.join(self.data, "admin.kubeconfig"), f"127.0.0.1:{self.port}")
+
+    def launch(self):
+        """Starts it without waiting."""
         self.process = subprocess.Popen(
             [*self.become, self.binary, "run", "--data", self.data, "--role", "control", "--listen", f"127.0.0.1:{self.port}", *self.options],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        cluster.retry(lambda: self.k("get", "--raw", "/readyz"), seconds)
+
+    def wait_serving(self, seconds=DEADLINE):
+        """Until it is ready, and admits pods to the default namespace."""
+        def check():
+            if self.process.poll() is not None:
+                raise GiveUp(f"keelson exited with status {self.process.returncode}")
+            self.api.text("/readyz")
+            self.api.text("/api/v1/namespaces/default/serviceaccounts/default")
+        retry(check, seconds)
+
+    def start(self, seconds=DEADLINE):
+        self.launch()
+        self.wait_serving(seconds)
 
     def stop(self, how=signal.SIGTERM):
         if self.process:
+            self.api.close()
             self.process.send_signal(how)
-            self.process.wait(20)
+            self.process.wait(DEADLINE)
             self.process = None
 
-    def k(self, *words, input=None, check=True, timeout=30):
+    def kill_all(self):
+        """SIGKILL to the supervisor and its roles: a power cut, except for the page cache."""
+        roles = [os.pidfd_open(pid) for pid in self.roles().values()]
+        Control.stop(self, signal.SIGKILL)
+        for role in roles:
+            with contextlib.suppress(ProcessLookupError):
+                signal.pidfd_send_signal(role, signal.SIGKILL)
+        for role in roles:
+            select.select([role], [], [], DEADLINE)  # until its ports and locks are free
+            os.close(role)
+
+    def discard(self):
+        """Stops it and removes its directory."""
+        self.stop()
+        self.log.close()
+        shutil.rmtree(self.data, ignore_errors=True)
+
+    def kubectl_environment(self):
+        """kubectl caches discovery by address, which another test's server may have had. It exits too soon to need
+        its garbage collector."""
+        return dict(os.environ, KUBECACHEDIR=os.path.join(self.data, "cache"), GOGC="off", GOMEMLIMIT="512MiB")
+
+    def k(self, *words, input=None, check=True, timeout=DEADLINE + 10):
         argv = ["kubectl", "--kubeconfig", os.path.join(self.data, "admin.kubeconfig"), *words]
         stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
-        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, **stdin)
+        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, env=self.kubectl_environment(), **stdin)
         if check and r.returncode:
             raise RuntimeError(f"{' '.join(words)}: {r.stdout}{r.stderr}")
         return r.stdout if check else r.stdout + r.stderr
@@ -81,15 +134,18 @@ class Control:
 
     def request(self, method, path, body=None, **headers):
         """An HTTP/1.1 request as the administrator: status, headers, body. Header names with _ for -."""
-        h = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls(), timeout=30)
-        h.request(method, path, body, {k.replace("_", "-"): v for k, v in headers.items()})
-        r = h.getresponse()
-        out = r.status, r.headers, r.read()
-        h.close()
-        return out
+        return self.api.request(method, path, body, **headers)
 
     def json(self, *words):
-        return json.loads(self.k("get", *words, "-o", "json"))
+        """What `kubectl get -o json` prints. Only more than RESOURCE [NAME] starts kubectl."""
+        plain = re.fullmatch(r"(\w+)(?:[ /](\w[\w.:-]*))?", " ".join(words))
+        if not plain:
+            return json.loads(self.k("get", *words, "-o", "json"))
+        resource, name = plain.groups()
+        items = [self.api.get(resource, name)] if name else self.api.list(resource)
+        for item in items:
+            item["metadata"].pop("managedFields", None)
+        return items[0] if name else {"items": items}
 
     def roles(self):
         """Process ids by role name."""
