@@ -6,6 +6,8 @@
 
 /* With its head the first one is the largest small block of mem.c: for most small requests it is enough. */
 enum { FIRST_CHUNK = 1024 - 16, MIDDLE_CHUNK = 4096, LARGEST_CHUNK = 256 * 1024 };
+/* Before a chunk's first block. It also keeps blocks from being aligned to more than 8 bytes. */
+enum { FRONT_RED_ZONE = SANITIZED ? 8 : 0 };
 
 struct arena_chunk {
     struct arena_chunk *next;
@@ -31,7 +33,8 @@ void arena_done(struct arena *a)
 void arena_clear(struct arena *a)
 {
     struct arena_chunk *keep = a->chunks;
-    if (!keep || keep->next || keep->size > MIDDLE_CHUNK * 4) {
+    /* In a chunk that is used again, a stale pointer would look valid to the sanitizer. */
+    if (SANITIZED || !keep || keep->next || keep->size > MIDDLE_CHUNK * 4) {
         arena_done(a);
         return;
     }
@@ -54,28 +57,38 @@ static bool grow(struct arena *a, size_t need)
         size = need;
     if (need > a->cap_bytes || a->used_bytes > a->cap_bytes - need)
         return false;
-    struct arena_chunk *c = mem_alloc(sizeof *c + size);
+    const size_t data_bytes = FRONT_RED_ZONE + ARENA_STRIDE * size;
+    struct arena_chunk *c = size < SIZE_MAX / 4 ? mem_alloc(sizeof *c + data_bytes) : NULL;
     if (!c)
         return false;
+    sanitizer_poison(c->data, data_bytes);
     c->size = size;
     c->next = a->chunks;
     a->chunks = c;
     a->used_bytes += size;
-    a->at = c->data;
-    a->end = c->data + size;
+    a->at = c->data + FRONT_RED_ZONE;
+    a->end = c->data + data_bytes;
     return true;
+}
+
+static bool make_room(struct arena *a, size_t size_bytes)
+{
+    size_t need = (size_bytes + 7) & ~(size_t)7;
+    if (need < size_bytes || (arena_room(a) < need && !grow(a, need))) {
+        a->failed = true;
+        return false;
+    }
+    return true;
+}
+
+void arena_reserve(struct arena *a, size_t size_bytes)
+{
+    make_room(a, size_bytes);
 }
 
 void *arena_alloc(struct arena *a, size_t size_bytes)
 {
-    size_t need = (size_bytes + 7) & ~(size_t)7;
-    if (need < size_bytes || ((size_t)(a->end - a->at) < need && !grow(a, need))) {
-        a->failed = true;
-        return NULL;
-    }
-    void *p = a->at;
-    a->at += need;
-    return p;
+    return make_room(a, size_bytes) && a->at ? arena_take(a, size_bytes) : NULL;
 }
 
 void *arena_zalloc(struct arena *a, size_t size_bytes)
@@ -129,11 +142,13 @@ struct str arena_join(struct arena *a, const struct str *parts, size_t count)
 char *arena_printf(struct arena *a, const char *fmt, ...)
 {
     va_list ap, again;
-    size_t left = (size_t)(a->end - a->at);
+    size_t left = arena_room(a) < MIDDLE_CHUNK ? arena_room(a) : MIDDLE_CHUNK;
     char *p = a->at;
     va_start(ap, fmt);
     va_copy(again, ap);
+    sanitizer_unpoison(p, left);
     int n = vsnprintf(p, left, fmt, ap);
+    sanitizer_poison(p, left);
     va_end(ap);
     if (n < 0) {
         a->failed = true;

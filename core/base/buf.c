@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/sanitizer.h"
 
 void buf_init(struct buf *b, size_t max_bytes)
 {
@@ -19,6 +20,7 @@ void buf_done(struct buf *b)
 
 void buf_clear(struct buf *b)
 {
+    sanitizer_poison(b->data, b->len);
     b->head = b->len = 0;
     b->failed = false;
 }
@@ -32,20 +34,29 @@ static void slide(struct buf *b)
     }
 }
 
+/* The next n bytes of the capacity. */
+static char *tail(struct buf *b, size_t n)
+{
+    if (!b->data)
+        return NULL;
+    sanitizer_unpoison(b->data + b->len, n);
+    return b->data + b->len;
+}
+
 char *buf_reserve(struct buf *b, size_t n)
 {
     size_t live = b->len - b->head;
     if (b->failed)
         return NULL;
     if (n <= b->cap - b->len)
-        return b->data + b->len;
+        return tail(b, n);
     if (n > b->max_bytes || live > b->max_bytes - n) {
         b->failed = true;
         return NULL;
     }
     slide(b);
     if (n <= b->cap - b->len)
-        return b->data + b->len;
+        return tail(b, n);
     size_t cap = b->cap ? b->cap : 128;
     while (cap < live + n)
         cap *= 2;
@@ -58,7 +69,8 @@ char *buf_reserve(struct buf *b, size_t n)
     }
     b->data = p;
     b->cap = cap;
-    return b->data + b->len;
+    sanitizer_poison(p + b->len, cap - b->len);
+    return tail(b, n);
 }
 
 void buf_commit(struct buf *b, size_t n)
@@ -71,7 +83,7 @@ void buf_append(struct buf *b, const void *p, size_t n)
 {
     if (n == 0)
         return;
-    char *to = n <= b->cap - b->len && !b->failed ? b->data + b->len : buf_reserve(b, n);
+    char *to = n <= b->cap - b->len && !b->failed ? tail(b, n) : buf_reserve(b, n);
     if (to) {
         b->len += n;
         memcpy(to, p, n);
@@ -90,7 +102,7 @@ void buf_puts(struct buf *b, const char *cstr)
 
 void buf_putc(struct buf *b, char c)
 {
-    if (b->len < b->cap && !b->failed)
+    if (!SANITIZED && b->len < b->cap && !b->failed)
         b->data[b->len++] = c;
     else
         buf_append(b, &c, 1);

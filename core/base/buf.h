@@ -3,6 +3,7 @@
  * call: a failure (cap reached, out of memory) is remembered in `failed`, later appends do
  * nothing, and the caller looks once at the end.
  * Also a queue: bytes are taken from the front with buf_consume.
+ * In a sanitized build, capacity is poisoned until it is reserved, and again by buf_clear.
  */
 #ifndef BASE_BUF_H
 #define BASE_BUF_H

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/mem_cache.h"
+#include "base/sanitizer.h"
 #include "base/slab.h"
 
 enum { CLASSES = 31, KEPT_BYTES = 2048 * 1024 /* a thread, all classes */ };
@@ -42,7 +43,7 @@ static int must_fail(void)
     return --fail_in == 0;
 }
 
-#if defined(__SANITIZE_ADDRESS__)
+#if SANITIZED
 static void *small(size_t size)
 {
     (void)size;

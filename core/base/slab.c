@@ -14,6 +14,7 @@
 #include <sys/mman.h>
 
 #include "base/assert.h"
+#include "base/sanitizer.h"
 
 #define RANGE_BYTES ((size_t)16 << 30)
 
@@ -114,6 +115,7 @@ static uint32_t slab_new(uint32_t size)
         }
         at = pool.open++;
     }
+    sanitizer_poison(bytes_of(at), SLAB_BYTES);
     pool.heads[at] = (struct slab){.size = size};
     push(&pool.partial[size / STEP - 1], at);
     return at;
@@ -134,6 +136,7 @@ static void give(void *p)
         push(partial, at);
     *(void **)p = s->given;
     s->given = p;
+    sanitizer_poison(p, s->size);
     if (--s->in_use > 0 || (*partial == at && !s->next)) /* the last one with room stays */
         return;
     drop(partial, at);
@@ -178,10 +181,12 @@ void *slab_take(size_t size)
     struct slab *s = &pool.heads[at];
     void *p = s->given;
     if (p) {
+        sanitizer_unpoison(p, rounded);
         s->given = *(void **)p;
         __builtin_prefetch(s->given, 1);
     } else {
         p = bytes_of(at) + s->fresh;
+        sanitizer_unpoison(p, rounded);
         s->fresh += rounded;
     }
     s->in_use++;

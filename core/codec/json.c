@@ -261,7 +261,7 @@ static inline struct str copy_text(struct arena *a, struct str s)
 {
     if (!s.n)
         return STR("");
-    char *copy = json_alloc(a, (s.n + 8) & ~(size_t)7);
+    char *copy = json_alloc(a, s.n + 1);
     if (!copy)
         return str_make(NULL, 0);
     memcpy(copy, s.p, s.n);

@@ -36,14 +36,12 @@ static inline struct str json_span_text(const struct json *unread)
 /* Reads the members of an unread container. False: it stays unread, and its arena has failed. */
 bool json_read_members(const struct json *unread);
 
-/* arena_alloc for a multiple of 8 bytes, without a call where the chunk has room. */
+/* arena_alloc for at least one byte, without a call where the chunk has room. */
 static inline void *json_alloc(struct arena *a, size_t size_bytes)
 {
-    if (__builtin_expect((size_t)(a->end - a->at) < size_bytes, 0))
+    if (__builtin_expect(arena_room(a) < size_bytes, 0))
         return arena_alloc(a, size_bytes);
-    void *p = a->at;
-    a->at += size_bytes;
-    return p;
+    return arena_take(a, size_bytes);
 }
 
 /* Sixteen bytes that are compared at once. They are signed: those beyond ASCII are below ' '. */

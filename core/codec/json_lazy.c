@@ -161,12 +161,10 @@ static void read_all(const struct json *j)
  * for all texts the allocator hands out the same block each time. */
 bool json_lazy_reserve(struct arena *a, const struct json *root, size_t text_bytes)
 {
-    if (text_bytes > RESERVED_TEXT_MAX) {
+    if (text_bytes > RESERVED_TEXT_MAX)
         read_all(root);
-    } else {
-        char *room = arena_alloc(a, (RESERVED_TEXT_MAX / 2 + 1) * sizeof *root);
-        a->at = room ? room : a->at;
-    }
+    else
+        arena_reserve(a, (RESERVED_TEXT_MAX / 2 + 1) * sizeof *root);
     return !a->failed;
 }
 

@@ -226,18 +226,20 @@ static inline int read_string(struct reader *r, struct str *ret)
 {
     const char *from = r->at;
     char *to = r->arena->at;
-    const size_t left = (size_t)(r->end - from), room = (size_t)(r->arena->end - to);
+    const size_t left = (size_t)(r->end - from), room = arena_room(r->arena);
     for (size_t n = 0; n + sizeof(json_lane) <= (left < room ? left : room); n += sizeof(json_lane)) {
         const json_lane v = json_lane_load(from + n);
         const unsigned special = special_bits(v);
+        sanitizer_unpoison(to + n, sizeof v);
         memcpy(to + n, &v, sizeof v);
+        sanitizer_poison(to + n, sizeof v);
         if (!special)
             continue;
         n += (size_t)__builtin_ctz(special);
         if (from[n] != '"')
             break;
+        to = arena_take(r->arena, n + 1);
         to[n] = 0;
-        r->arena->at = to + ((n + 8) & ~(size_t)7);
         r->at = from + n + 1;
         *ret = str_make(to, n);
         return 0;

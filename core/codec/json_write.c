@@ -6,6 +6,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "base/sanitizer.h"
 #include "base/str_buffer.h"
 #include "codec/json_int.h"
 #include "codec/utf8.h"
@@ -82,6 +83,7 @@ static inline bool write_plain(struct buf *out, struct str s)
     if (out->failed || (out->cap - out->len < s.n + 2 && !buf_reserve(out, s.n + 2)))
         return true; /* nor would it fit with escapes */
     char *to = out->data + out->len;
+    sanitizer_unpoison(to, s.n + 2);
     if (!copy_plain(to + 1, s))
         return false;
     to[0] = to[s.n + 1] = '"';
@@ -91,7 +93,7 @@ static inline bool write_plain(struct buf *out, struct str s)
 
 static inline void put(struct buf *out, char c)
 {
-    if (out->len < out->cap && !out->failed)
+    if (!SANITIZED && out->len < out->cap && !out->failed)
         out->data[out->len++] = c;
     else
         buf_putc(out, c);

@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/sanitizer.h"
 #include "port/confinement.h"
 #include "port/file.h"
 
@@ -29,7 +30,7 @@ enum {
 
 /* To print a report, the sanitizers read the program and its libraries. */
 enum { SANITIZERS = 1 << 30 };
-#ifdef __SANITIZE_ADDRESS__
+#if SANITIZED
 enum { IMPLIED = SANITIZERS };
 #else
 enum { IMPLIED = 0 };

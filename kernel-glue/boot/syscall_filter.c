@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/sanitizer.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/signal_context.h"
 #include "kernel-glue/abi/syscall_table.h"
@@ -23,7 +24,7 @@
 
 /* The runtime of the sanitizers and the host's libc need more than what ships. */
 enum { EVERY_PROCESS = 1 << 29, SANITIZERS = 1 << 30 };
-#ifdef __SANITIZE_ADDRESS__
+#if SANITIZED
 enum { IMPLIED = EVERY_PROCESS | SANITIZERS };
 #else
 enum { IMPLIED = EVERY_PROCESS };

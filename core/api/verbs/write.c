@@ -47,8 +47,7 @@ struct write *write_new(struct api_request *r, const struct schema_resource *mai
                         struct str ns, struct str name)
 {
     write_done(r);
-    char *room = arena_alloc(&r->work, USUAL_ARENA_BYTES); /* one chunk instead of many */
-    r->work.at = room ? room : r->work.at;
+    arena_reserve(&r->work, USUAL_ARENA_BYTES); /* one chunk instead of many */
     struct write *w = arena_alloc(&r->work, sizeof *w);
     if (r->work.failed) {
         fail_memory(r);

@@ -6,7 +6,10 @@
 
 #include <cmocka.h>
 
-#undef __SANITIZE_ADDRESS__
+#include "base/sanitizer.h"
+
+#undef SANITIZED
+#define SANITIZED 0
 #include "base/mem.c" // NOLINT(bugprone-suspicious-include)
 
 enum { BLOCK_BYTES = 30000, BURST = 1000, STEADY = 150 };
