@@ -495,9 +495,7 @@ static void on_caught_up(void *ctx, int rc)
     if (!r->on_caught_up)
         return;
     request_enter(r);
-    if (r->ended)
-        write_done(r);
-    else
+    if (!r->ended)
         r->on_caught_up(r);
     request_leave(r);
 }

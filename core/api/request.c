@@ -32,6 +32,7 @@ static const struct api_reply_ops no_client = {.head = refuse_head, .end = ignor
 
 static void request_free(struct api_request *r)
 {
+    write_done(r);
     crd_unref(r->crd);
     list_remove(&r->link);
     arena_done(&r->work);
@@ -39,34 +40,37 @@ static void request_free(struct api_request *r)
     mem_free(r);
 }
 
-/* Lets go of all that the verb holds; the request itself lives on while it is entered. */
-static void release_held(struct api_request *r)
+/* Takes an ended request out of the server. Frees nothing that a caller may still be using. */
+static void detach(struct api_request *r)
 {
+    ASSERT(r->entered > 0);
     loop_timer_cancel(r->api->loop, &r->deadline);
     flow_end(r);
     if (r->ops != &no_client)
         api_metrics_request(r);
     audit_end(r);
     list_remove(&r->link);
-    if (r->on_cancel) {
-        void (*release)(struct api_request *) = r->on_cancel;
-        r->on_cancel = NULL;
-        release(r);
-    }
-    conversion_release(r);
     oidc_auth_release(r);
     /* Nobody waits for its charges, and the store may answer after the api has gone. */
     if (r->write)
         quota_flight_end(r->write, false);
-    if (!r->in_store)
-        write_done(r);
+}
+
+/* Does not wait for the store, which may respond after the api has gone. */
+static void free_verb_state(struct api_request *r)
+{
+    void (*release)(struct api_request *) = r->on_cancel;
+    r->on_cancel = NULL;
+    if (release)
+        release(r);
+    conversion_release(r);
 }
 
 static void request_release(struct api_request *r)
 {
     ASSERT(!r->ended);
     r->ended = true;
-    release_held(r);
+    detach(r);
 }
 
 void request_enter(struct api_request *r)
@@ -77,6 +81,8 @@ void request_enter(struct api_request *r)
 void request_leave(struct api_request *r)
 {
     ASSERT(r->entered > 0);
+    if (r->entered == 1 && r->ended)
+        free_verb_state(r);
     if (--r->entered == 0 && r->ended && !r->in_store)
         request_free(r);
     else if (r->entered == 0 && r->in_store)
@@ -105,8 +111,8 @@ void request_abort(struct api_request *r)
 void request_proxy(struct api_request *r, const struct api_proxy_target *to)
 {
     r->ended = true;
-    r->ops->proxy(r->ctx, to); /* first, because `to` may point into what is released */
-    release_held(r);
+    r->ops->proxy(r->ctx, to);
+    detach(r);
 }
 
 void request_gone(struct api_request *r)
@@ -159,9 +165,7 @@ static void on_store_done(void *ctx, const struct store_result *result)
     ASSERT(r->in_store);
     request_enter(r);
     r->in_store = false;
-    if (r->ended)
-        write_done(r);
-    else
+    if (!r->ended)
         r->on_stored(r, result);
     request_leave(r);
 }

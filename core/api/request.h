@@ -3,8 +3,9 @@
  *
  * Life of a request: api_handle counts as an entry, and so does each callback (store, timer,
  * client). request_leave frees a request that has ended once the last entry is left, so no function
- * on the stack ever sees a freed one. A request that waits for the store holds in_store and is
- * freed by the store's answer.
+ * on the stack ever sees a freed one. The same holds for its arenas, its write and its verb's state:
+ * a response frees none of them. A request that waits for the store holds in_store and is freed by
+ * the store's answer.
  *
  * A step of a request (authentication, flow control, admission, conversion) returns one of:
  *   0              it goes on
@@ -145,7 +146,7 @@ struct api_request *request_new(struct api *api, const struct api_reply_ops *ops
 struct api_request *request_new_internal(struct api *api);
 void request_enter(struct api_request *r);
 void request_leave(struct api_request *r); /* may free it */
-/* Ends the answer (unless the caller is gone) and lets go of what the verb held. */
+/* Ends the answer (unless the caller is gone). The request must be entered. */
 void request_end(struct api_request *r);
 void request_abort(struct api_request *r); /* after the head: the body ends before it is whole */
 void request_proxy(struct api_request *r, const struct api_proxy_target *to); /* ends it likewise */

@@ -302,8 +302,7 @@ static void send_queued(struct api_request *r)
             return;
         if (v)
             send_frame(r, frame_get(r, type_of(q->sides[BEFORE], q->sides[AFTER]), v, q->revision));
-        if (!r->ended)
-            queued_free(w, q);
+        queued_free(w, q);
     }
 }
 
@@ -331,7 +330,7 @@ static void on_event(void *ctx, const struct store_event *e)
     struct api_request *r = ctx;
     struct watch_state *w = r->state;
     int is = matches(w, e->value), was = matches(w, e->previous);
-    if (is == 0 && was == 0)
+    if (r->ended || (is == 0 && was == 0))
         return;
     request_enter(r);
     if (is < 0 || was < 0)
@@ -402,7 +401,7 @@ static bool may_bookmark(const struct watch_state *w)
 void watch_send_bookmark(struct api_request *r)
 {
     const struct watch_state *w = r->watching ? r->state : NULL;
-    if (!w || !w->watch || !may_bookmark(w))
+    if (r->ended || !w || !w->watch || !may_bookmark(w))
         return;
     request_enter(r);
     send_bookmark(r, store_revision(r->api->store), false);
