@@ -1,7 +1,7 @@
 /*
  * A hash map from byte strings to pointers. Keys are copied; values are the caller's. Order of
- * iteration is unspecified; entries may be removed (also the current one) while iterating, but
- * none added.
+ * iteration differs between processes; entries may be removed (also the current one) while
+ * iterating, but none added.
  */
 #ifndef BASE_MAP_H
 #define BASE_MAP_H

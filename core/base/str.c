@@ -287,37 +287,3 @@ int base64url_decode(void *dst, size_t *ret_n, struct str s)
 {
     return decode64(dst, ret_n, s, true);
 }
-
-static uint64_t hash_seed = 0x9e3779b97f4a7c15u;
-
-void str_hash_seed(uint64_t seed)
-{
-    hash_seed = seed | 1;
-}
-
-static uint64_t mix(uint64_t a, uint64_t b)
-{
-    __uint128_t m = (__uint128_t)a * b;
-    return (uint64_t)m ^ (uint64_t)(m >> 64);
-}
-
-uint64_t str_hash(struct str s)
-{
-    uint64_t h = hash_seed ^ s.n;
-    const char *p = s.p;
-    size_t n = s.n;
-    for (; n >= 8; p += 8, n -= 8) {
-        uint64_t w;
-        memcpy(&w, p, 8);
-        h = mix(h ^ w, 0xa0761d6478bd642fu);
-    }
-    uint64_t tail = 0;
-    if (n && s.n >= 8) { /* the last word, without the bytes that were hashed already */
-        memcpy(&tail, p + n - 8, 8);
-        tail >>= 8 * (8 - n);
-    } else {
-        for (size_t i = 0; i < n; i++)
-            tail |= (uint64_t)(unsigned char)p[i] << 8 * i;
-    }
-    return mix(h ^ tail, 0xe7037ed1a0b428dbu);
-}

@@ -80,7 +80,12 @@ size_t base64url_encode(char *dst, const void *src, size_t n); /* URL alphabet, 
 int base64_decode(void *dst, size_t *ret_n, struct str s) MUST_CHECK;
 int base64url_decode(void *dst, size_t *ret_n, struct str s) MUST_CHECK;
 
-uint64_t str_hash(struct str s); /* 64-bit, seeded per process; not for disk or wire */
-void str_hash_seed(uint64_t seed);
+/* SipHash-1-3 with this process's key, so that clients cannot choose texts that collide. The value
+ * must not leave the process. */
+uint64_t str_hash(struct str s);
+/* Sets the key, before the first str_hash. Tests and simulators keep the initial key of zeros. */
+void str_hash_seed(const uint8_t key[16]);
+/* The same in every process and release, and faster. Collisions are easy to construct. */
+uint64_t str_hash_stable(struct str s);
 
 #endif

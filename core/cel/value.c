@@ -146,7 +146,7 @@ static uint64_t key_hash(const struct cel_value *key)
         bits = (uint64_t)(int64_t)key->number;
     else if (key->kind == CEL_DOUBLE && key->number >= 0 && key->number < 0x1p64)
         bits = (uint64_t)key->number;
-    return bits * 0x9e3779b97f4a7c15u >> 7;
+    return str_hash(str_make(&bits, sizeof bits));
 }
 
 static bool key_equal(const struct cel_value *a, const struct cel_value *b)

@@ -361,7 +361,7 @@ static struct record *record_new(struct subject *s, const struct api_event *e)
     r->record_count++;
     r->stamp = stamp > r->stamp ? stamp : r->stamp + SUBJECT_BITS + 1;
     c->subject = s;
-    c->suffix = r->stamp | (str_hash(str_make(s->key, s->key_bytes)) & SUBJECT_BITS);
+    c->suffix = r->stamp | (str_hash_stable(str_make(s->key, s->key_bytes)) & SUBJECT_BITS);
     c->first_us = now_ns / 1000;
     c->reason = mem_strdup(e->reason);
     c->field_path = mem_strdup(e->field_path);

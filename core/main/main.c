@@ -1,8 +1,10 @@
 /* The program: a role when init started it, init when it is process 1, else its command line. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <unistd.h>
 
+#include "base/sanitizer.h"
 #include "base/str.h"
 #include "base/version.h"
 #include "cli/args.h"
@@ -13,7 +15,7 @@
 #include "main/role_main.h"
 #include "oci/cli.h"
 
-#ifdef __SANITIZE_ADDRESS__
+#if SANITIZED
 /* Looking for leaks needs ptrace, which roles have given up. */
 const char *__asan_default_options(void);
 const char *__asan_default_options(void)
@@ -65,6 +67,8 @@ static const struct cli_command commands[] = {
 
 int main(int argc, char **argv)
 {
+    /* The kernel provides these at each exec, so no system call can block or be filtered. */
+    str_hash_seed((const uint8_t *)getauxval(AT_RANDOM));
     int status = role_main(argc, argv);
     if (status >= 0)
         return status;

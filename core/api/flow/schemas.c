@@ -224,11 +224,11 @@ bool flow_class_matches(const struct flow_class *c, const struct api_request *r)
 
 uint64_t flow_class_flow(const struct flow_class *c, const struct api_request *r)
 {
-    uint64_t h = str_hash(c->name);
+    uint64_t h = str_hash_stable(c->name);
     struct str by = c->by == FLOW_BY_USER        ? str_of(r->user.name)
                     : c->by == FLOW_BY_NAMESPACE ? space_of(&r->url)
                                                  : STR("");
-    return h * 0x9e3779b97f4a7c15u + str_hash(by);
+    return h * 0x9e3779b97f4a7c15u + str_hash_stable(by);
 }
 
 /* ---- seats ---- */

@@ -232,7 +232,7 @@ struct workload_standing workload_standing_of(const struct json *pod, const char
         .restarts = -restarts(pod, false),
         .sidecar_restarts = -restarts(pod, true),
         .created = ctl_time(json_path(pod, "metadata.creationTimestamp")),
-        .chance = str_hash(str_of(uid)),
+        .chance = str_hash_stable(str_of(uid)),
     };
 }
 

@@ -108,7 +108,7 @@ static struct owned_pod_facts judge(void *ctx, struct arena *a, struct owned_pod
     const struct pass *s = ctx;
     const struct json *pod = item->tree;
     const char *node = json_path_cstr(pod, "spec.nodeName");
-    struct owned_pod_facts v = {.open = true, .ordinal = (int64_t)(str_hash(str_of(node)) >> 2)};
+    struct owned_pod_facts v = {.open = true, .ordinal = (int64_t)(str_hash_stable(str_of(node)) >> 2)};
     (void)a;
     if (!ctl_pod_active(pod))
         return (struct owned_pod_facts){.facts = 1u << (ctl_pod_finished(pod) ? ENDED : TERMINATING)};

@@ -338,7 +338,7 @@ struct rejection {
 static bool warn_if_rejected(void *ctx, struct object *policy)
 {
     const struct rejection *r = ctx;
-    if (str_hash(str_of(policy->uid)) == r->number)
+    if (str_hash_stable(str_of(policy->uid)) == r->number)
         warn_closed(r->w, policy, r->reason);
     return true;
 }

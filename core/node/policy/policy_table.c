@@ -215,7 +215,7 @@ static bool add_direction(const struct context *c, const struct json *policy)
     const struct direction *d = &directions[c->direction];
     const char *name = json_path_cstr(policy, "metadata.name");
     const char *rules = explain_rules(c->in->arena, json_path(policy, d->rules), d->peers);
-    const uint64_t number = str_hash(json_path_str(policy, "metadata.uid"));
+    const uint64_t number = str_hash_stable(json_path_str(policy, "metadata.uid"));
     put(&c->in->entries, (struct policy_entry){.kind = c->direction, .number = number});
     add_selected(c, (struct policy_entry){.kind = POLICY_POD}, NULL);
     const size_t without_rules = buf_len(&c->in->entries);

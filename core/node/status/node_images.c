@@ -56,16 +56,24 @@ static bool put_name(struct buf *b, const char *name)
     return true;
 }
 
+static int by_size(const void *a, const void *b)
+{
+    const struct seen *x = a, *y = b;
+    if (x->size_bytes != y->size_bytes)
+        return x->size_bytes < y->size_bytes ? 1 : -1;
+    return strcmp(x->names, y->names);
+}
+
 /* Where it goes among the largest so far; NULL: it is too small for the list. */
-static struct seen *slot_for(struct node_images *i, int64_t size_bytes)
+static struct seen *slot_for(struct node_images *i, const struct seen *image)
 {
     struct seen *least = &i->listing[0];
     if (i->count < MOST_IMAGES)
         return &i->listing[i->count++];
     for (size_t k = 1; k < i->count; k++)
-        if (i->listing[k].size_bytes < least->size_bytes)
+        if (by_size(&i->listing[k], least) > 0)
             least = &i->listing[k];
-    return least->size_bytes < size_bytes ? least : NULL;
+    return by_size(image, least) < 0 ? least : NULL;
 }
 
 static void on_image(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
@@ -74,25 +82,17 @@ static void on_image(void *ctx, const struct runtime_result *r, const struct run
     struct buf names CLEANUP_BUF = {0};
     if (r->rc < 0 || !image)
         return;
-    struct seen *s = slot_for(i, image->size_bytes);
-    if (!s)
-        return;
     buf_init(&names, NAMES_BYTES);
     if (image->repo_digest && image->repo_digest[0])
         (void)put_name(&names, image->repo_digest);
     for (size_t k = 0; image->names && image->names[k] && k < MOST_NAMES; k++)
         if (!put_name(&names, image->names[k]))
             break;
-    s->size_bytes = image->size_bytes;
-    STR_MUST_COPY(s->names, sizeof s->names, buf_str(&names));
-}
-
-static int by_size(const void *a, const void *b)
-{
-    const struct seen *x = a, *y = b;
-    if (x->size_bytes != y->size_bytes)
-        return x->size_bytes < y->size_bytes ? 1 : -1;
-    return strcmp(x->names, y->names);
+    struct seen seen = {.size_bytes = image->size_bytes};
+    STR_MUST_COPY(seen.names, sizeof seen.names, buf_str(&names));
+    struct seen *slot = slot_for(i, &seen);
+    if (slot)
+        *slot = seen;
 }
 
 static void on_listed(void *ctx, const struct runtime_result *r)

@@ -15,7 +15,7 @@ struct sched_cell {
 uint64_t sched_digest(uint64_t digest, uint64_t more)
 {
     const uint64_t both[] = {digest, more};
-    return str_hash(str_make((const char *)both, sizeof both));
+    return str_hash_stable(str_make((const char *)both, sizeof both));
 }
 
 void sched_domain_counts_clear(struct sched_domain_counts *t)

@@ -18,7 +18,7 @@ void managed_memo_clear(struct managed_memo *m)
 
 struct str managed_memo_get(struct managed_memo *m, struct str key)
 {
-    const struct managed_memo_item *item = m->slots ? m->slots[str_hash(key) % SLOTS] : NULL;
+    const struct managed_memo_item *item = m->slots ? m->slots[str_hash_stable(key) % SLOTS] : NULL;
     if (!item || !str_eq(str_make(item->bytes, item->key_bytes), key))
         return str_make(NULL, 0);
     m->hits++;
@@ -38,7 +38,7 @@ void managed_memo_put(struct managed_memo *m, struct str key, struct str result)
     item->result_bytes = (uint32_t)result.n;
     memcpy(item->bytes, key.p, key.n);
     memcpy(item->bytes + key.n, result.p, result.n);
-    struct managed_memo_item **slot = &m->slots[str_hash(key) % SLOTS];
+    struct managed_memo_item **slot = &m->slots[str_hash_stable(key) % SLOTS];
     mem_free(*slot);
     *slot = item;
 }

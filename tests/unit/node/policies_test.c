@@ -8,6 +8,7 @@
 
 #include "client/address_group.h"
 #include "fake_world.h"
+#include "node/policy/policy_table.h"
 
 static struct world w;
 static const char one[] = "\"containers\":[{\"name\":\"app\",\"image\":\"reg/img:1\"}]";
@@ -172,6 +173,26 @@ static void a_pod_is_told_what_its_policies_allow(void **state)
                               "or 10.0.0.0/8 except 10.0.0.0/9 on TCP 80-90); egress is open"));
 }
 
+/* The number names a chain in the kernel, which outlives the process and the release. */
+static void a_policy_has_the_same_number_in_every_process(void **state)
+{
+    struct arena a CLEANUP_ARENA = {.cap_bytes = 1 << 20};
+    struct json *policy;
+    const struct str text = STR("{\"metadata\":{\"namespace\":\"default\",\"uid\":\"0123456789\"},"
+                                "\"spec\":{\"podSelector\":{},\"policyTypes\":[\"Egress\"]}}");
+    struct policy_pod pod = {.namespace = "default",
+                             .tree = json_new(&a, JSON_OBJECT),
+                             .addrs = &(struct net_addr){.family = 4, .ip = {10, 0, 0, 1}},
+                             .addr_count = 1};
+    struct policy_input in = {.arena = &a, .pods = &pod, .pod_count = 1, .entries.max_bytes = 4096};
+    (void)state;
+    assert_int_equal(json_parse(&a, text, NULL, &policy, NULL), 0);
+    assert_true(policy_table_add(&in, policy));
+    assert_int_equal(policy_table_of(&in.entries, NULL).at[0].number,
+                     str_hash_stable(STR("0123456789")));
+    buf_done(&in.entries);
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
@@ -184,6 +205,7 @@ int main(void)
         T(where_the_kernel_cannot_only_selected_pods_wait_and_say_why),
         T(a_change_does_not_give_two_thousand_peers_again),
         T(a_pod_is_told_what_its_policies_allow),
+        cmocka_unit_test(a_policy_has_the_same_number_in_every_process),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,77 @@
+/* Hashes of byte strings. See str.h. Words are read as little-endian. */
+#include "base/str.h"
+
+static uint64_t process_key[2];
+
+void str_hash_seed(const uint8_t key[16])
+{
+    memcpy(process_key, key, sizeof process_key);
+}
+
+static inline uint64_t word_at(const char *p)
+{
+    uint64_t word;
+    memcpy(&word, p, sizeof word);
+    return word;
+}
+
+/* The 0 to 7 bytes that follow the last whole word. */
+static inline uint64_t partial_word(struct str s)
+{
+    const size_t n = s.n % 8;
+    if (n && s.n > 8)
+        return word_at(s.p + s.n - 8) >> 8 * (8 - n);
+    uint64_t word = 0;
+    for (size_t i = 0; i < n; i++)
+        word |= (uint64_t)(unsigned char)s.p[i] << 8 * i;
+    return word;
+}
+
+static inline uint64_t rotate(uint64_t x, unsigned bits)
+{
+    return x << bits | x >> (64 - bits);
+}
+
+/* Aumasson and Bernstein, "SipHash: a fast short-input PRF", section 2. Each word has one round,
+ * and the three final rounds have no word. */
+uint64_t str_hash(struct str s)
+{
+    uint64_t v0 = process_key[0] ^ 0x736f6d6570736575u, v1 = process_key[1] ^ 0x646f72616e646f6du;
+    uint64_t v2 = process_key[0] ^ 0x6c7967656e657261u, v3 = process_key[1] ^ 0x7465646279746573u;
+    const size_t words = s.n / 8;
+    for (size_t i = 0; i < words + 4; i++) {
+        uint64_t word = 0;
+        if (i < words)
+            word = word_at(s.p + 8 * i);
+        else if (i == words)
+            word = partial_word(s) | (uint64_t)s.n << 56;
+        else if (i == words + 1)
+            v2 ^= 0xff;
+        v3 ^= word;
+        v0 += v1;
+        v2 += v3;
+        v1 = rotate(v1, 13) ^ v0;
+        v3 = rotate(v3, 16) ^ v2;
+        v0 = rotate(v0, 32) + v3;
+        v2 += v1;
+        v1 = rotate(v1, 17) ^ v2;
+        v3 = rotate(v3, 21) ^ v0;
+        v2 = rotate(v2, 32);
+        v0 ^= word;
+    }
+    return v0 ^ v1 ^ v2 ^ v3;
+}
+
+static uint64_t mix(uint64_t a, uint64_t b)
+{
+    const __uint128_t product = (__uint128_t)a * b;
+    return (uint64_t)product ^ (uint64_t)(product >> 64);
+}
+
+uint64_t str_hash_stable(struct str s)
+{
+    uint64_t h = 0x9e3779b97f4a7c15u ^ s.n;
+    for (size_t at = 0; at + 8 <= s.n; at += 8)
+        h = mix(h ^ word_at(s.p + at), 0xa0761d6478bd642fu);
+    return mix(h ^ partial_word(s), 0xe7037ed1a0b428dbu);
+}
