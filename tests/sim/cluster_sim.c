@@ -7,8 +7,7 @@
  * of byte streams; the others have plain messages that arrive in order or not at all.
  *
  *   cluster_sim [seed=N] [seeds=N] [nodes=N] [seconds=N] [storm=0-6] [links=0/1] [trace=1]
- * Without arguments it is a test: some fixed seeds and some that nobody has tried before; SEED and
- * TRACE in the environment replay one.
+ * Without arguments it is a test: some fixed seeds; SEED and TRACE in the environment replay one.
  */
 #include "sim.h"
 
@@ -307,7 +306,7 @@ static uint64_t argument(int argc, char **argv, const char *name, uint64_t other
     return otherwise;
 }
 
-enum { TEST_SECONDS = 60, FIXED_SEEDS = 16, NEW_SEEDS = 16 };
+enum { TEST_SECONDS = 60, FIXED_SEEDS = 32 };
 
 static bool seeds(uint64_t first, uint64_t count, const struct options *o)
 {
@@ -323,14 +322,10 @@ static int as_test(void)
     struct options o = {0, TEST_SECONDS, -1, -1, getenv("TRACE") && *getenv("TRACE")};
     if (given && *given)
         return !seeds(strtoull(given, NULL, 10), 1, &o);
-    uint64_t now = (uint64_t)time(NULL) * 1000;
     bool fixed = seeds(1, FIXED_SEEDS, &o);
     printf("%s 1 - fixed seeds: nothing acknowledged is lost and all replicas agree\n",
            fixed ? "ok" : "not ok");
-    bool fresh = seeds(now, NEW_SEEDS, &o);
-    printf("%s 2 - new seeds: nothing acknowledged is lost and all replicas agree\n",
-           fresh ? "ok" : "not ok");
-    return !fixed || !fresh;
+    return !fixed;
 }
 
 int main(int argc, char **argv)

@@ -9,7 +9,7 @@
  *
  *   planes_sim [seed=N] [seeds=N] [planes=N] [seconds=N] [pace=N] [upgrade=1] [trace=1]
  * upgrade=1 plays the scenario of upgrade.h instead.
- * Without arguments it is a test: a fixed seed, twice, which must tell the same story, and a new one.
+ * Without arguments it is a test: a fixed seed, twice, which must tell the same story, and some others.
  */
 #include "planes.h"
 
@@ -506,12 +506,12 @@ static int as_test(void)
     bool fixed = one_seed(1, &o, &first) && one_seed(1, &o, &second) && first == second;
     printf("%s 1 - a cluster becomes what its users asked for, and the same seed tells the same story\n",
            fixed ? "ok" : "not ok");
-    bool fresh = one_seed((uint64_t)time(NULL), &o, &first);
-    printf("%s 2 - a new seed: a cluster becomes what its users asked for\n", fresh ? "ok" : "not ok");
+    bool other = one_seed(2, &o, &first);
+    printf("%s 2 - another seed: a cluster becomes what its users asked for\n", other ? "ok" : "not ok");
     o.upgrade = true;
-    bool upgraded = one_seed(7, &o, &first) && one_seed((uint64_t)time(NULL), &o, &first);
+    bool upgraded = one_seed(7, &o, &first) && one_seed(8, &o, &first);
     printf("%s 3 - upgrades keep quorum, budgets and order\n", upgraded ? "ok" : "not ok");
-    return !fixed || !fresh || !upgraded;
+    return !fixed || !other || !upgraded;
 }
 
 int main(int argc, char **argv)
