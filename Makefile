@@ -53,21 +53,24 @@ M := $(DEPS)/musl
 # Three flavours of the same tree: what ships, what the tests run, what libFuzzer drives.
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 -g -fPIE -fstack-protector-strong
+# Not position-independent: relocating the sanitizers' tables would slow the start of every process.
+SANITIZED := -O1 -g1 -fno-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
+CLANG := clang-19 -Wno-unknown-warning-option
 CC_asan := gcc -isystem $(DEPS)/glibc/include
-CFLAGS_asan := -O1 -g1 -fPIC -fno-omit-frame-pointer -fsanitize=address,undefined \
-    -fno-sanitize-recover=undefined
-CC_fuzz := clang -isystem $(DEPS)/glibc/include
-CFLAGS_fuzz := $(CFLAGS_asan) -fsanitize=fuzzer-no-link -Wno-unknown-warning-option
+CFLAGS_asan := $(SANITIZED)
+CC_fuzz := $(CLANG) -isystem $(DEPS)/glibc/include
+CFLAGS_fuzz := $(SANITIZED) -fsanitize=fuzzer-no-link
 DIR_ship := $(BUILD)
 DIR_asan := $(BUILD)/asan
 DIR_fuzz := $(BUILD)/libfuzzer
-# A fourth for the simulator alone, whose speed is its reach.
-CC_sim := $(CC_asan)
-CFLAGS_sim := -O2 -g
-DIR_sim := $(BUILD)/sim
+# For `make coverage`. The counters live in a mapped file, so confined and killed processes count too.
+ifdef COVERAGE
+CC_asan := $(CC_fuzz)
+CFLAGS_asan := -fno-pie -fsanitize=address -fprofile-instr-generate=$(COVERAGE)/%m%c.profraw -fcoverage-mapping \
+    -mllvm -runtime-counter-relocation -Wno-unused-command-line-argument
+endif
 
-THIRD := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 ssl crypto
-third = $(THIRD:%=$(DEPS)/$(1)/lib/lib%.a)
+THIRD := $(patsubst %,$(M)/lib/lib%.a,bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 ssl crypto)
 # Objects first: a fake among them takes the place of what an archive has.
 group = $(filter %.o,$(1)) -Wl,--start-group $(filter-out %.o,$(1)) -Wl,--end-group
 LIBGCC := $(shell $(CROSS)gcc -print-libgcc-file-name 2>/dev/null)
@@ -76,32 +79,27 @@ crt = $(shell $(CROSS)gcc -print-file-name=$(1) 2>/dev/null)
 # information, which names the build directory.
 LINK_ship = $(CROSS)gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-sections,--build-id=none \
     $(LDFLAGS_$(ARCH)) -o $@ $(M)/lib/rcrt1.o \
-    $(M)/lib/crti.o $(call crt,crtbeginS.o) $(call group,$(1) $(call third,musl) $(M)/lib/libc.a \
+    $(M)/lib/crti.o $(call crt,crtbeginS.o) $(call group,$(1) $(THIRD) $(M)/lib/libc.a \
     $(LIBGCC) $(call crt,libgcc_eh.a)) $(call crt,crtendS.o) $(M)/lib/crtn.o
-LINK_asan = gcc -fsanitize=address,undefined -Wl,--gc-sections -o $@ \
-    $(call group,$(1) $(call third,glibc)) -lcmocka -lcrypt -lpthread -lm
-LINK_sim = gcc -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lpthread -lm
-LINK_fuzz = clang -fsanitize=fuzzer,address,undefined -Wl,--gc-sections -o $@ $(call group,$(1) $(call third,glibc)) -lcrypt -lm
+# lld, because there are hundreds of test programs.
+HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--threads=1,--build-id=none,-O0 -o $@ \
+    $(call group,$(1) $(THIRD)) -lcmocka -lcrypt -lpthread -lm
+LINK_asan = $(CC_asan) $(CFLAGS_asan) $(call HOST_LINK,$(1))
+LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
 .PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
-    format size help clean deps kernel FORCE
+    test-tools coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
 # ---- third-party libraries ----
 # Stamps are named by content, so that checkouts can share $(DEPS).
 sum = $(shell cat $(1) | sha256sum | cut -c1-12)
 LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/config/*.h image/config/arch/*)
-# What ships needs only the musl half, so `make run` does not build the other.
-MUSL_LIBRARIES := $(LIBRARIES)-musl
-LIBRARIES_ship := $(MUSL_LIBRARIES)
 make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS)
 deps: $(LIBRARIES)
-$(MUSL_LIBRARIES):
+$(LIBRARIES):
 	@mkdir -p $(DEPS)
-	+@test -e $(LIBRARIES) || { $(make_deps) fetch && $(make_deps) $(addprefix -o ,$(call third,glibc)) build; }
-	@touch $(addprefix -r ,$(wildcard $(LIBRARIES))) $@
-$(LIBRARIES): | $(MUSL_LIBRARIES)
-	+@$(make_deps) build
+	+@$(make_deps) fetch && $(make_deps) build
 	@touch $@
 
 # ---- generated sources; the version header is rewritten only when it changes ----
@@ -116,9 +114,9 @@ endif
 $(BUILD)/gen/layers.mk: core/LAYERS tests/lint/layers.awk
 	@mkdir -p $(@D) && awk -v out=make -f tests/lint/layers.awk core/LAYERS >$@
 
-$(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(MUSL_LIBRARIES)
+$(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(LIBRARIES)
 	@$< $(DEPS)/src/uapi/usr/include >$@
-lint $(foreach f,ship asan fuzz sim,$(DIR_$(f))/obj/kernel-glue/abi/syscall_table.o): $(BUILD)/gen/syscall_names.h
+lint $(foreach f,ship asan fuzz,$(DIR_$(f))/obj/kernel-glue/abi/syscall_table.o): $(BUILD)/gen/syscall_names.h
 
 SCHEMA_GEN := $(call find_c,core/schema/gen)
 ifneq ($(SCHEMA_GEN),)
@@ -139,10 +137,10 @@ $(DIR_$(1))/$(2).a: $(patsubst %.c,$(DIR_$(1))/obj/%.o,$(3)) $(4)
 	@rm -f $$@ && $(CROSS)ar rcs $$@ $$^
 endef
 define flavour
-$(DIR_$(1))/obj/%.o: %.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
+$(DIR_$(1))/obj/%.o: %.c $(LIBRARIES)
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
-$(DIR_$(1))/obj/schema_tables.o $(DIR_$(1))/obj/ui_files.o: $(DIR_$(1))/obj/%.o: $(BUILD)/gen/%.c $(or $(LIBRARIES_$(1)),$(LIBRARIES))
+$(DIR_$(1))/obj/schema_tables.o $(DIR_$(1))/obj/ui_files.o: $(DIR_$(1))/obj/%.o: $(BUILD)/gen/%.c $(LIBRARIES)
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
 $(foreach f,$(FOLDERS),$(eval $(call archive,$(1),core_$(f),$(filter core/$(f)/%,$(CORE)),\
@@ -153,12 +151,14 @@ $(eval $(call archive,$(1),glue,$(GLUE)))
 below_$(1) := $(patsubst %,$(DIR_$(1))/core_%.a,$(filter-out main,$(FOLDERS))) \
     $(DIR_$(1))/drivers.a $(DIR_$(1))/glue.a
 endef
-$(foreach f,ship asan fuzz sim,$(eval $(call flavour,$(f))))
+$(foreach f,ship asan fuzz,$(eval $(call flavour,$(f))))
+# Optimizing a unit test takes longer than running it.
+$(BUILD)/asan/obj/tests/unit/%.o: CFLAGS_asan += -O0
 # Folders whose steps tests can count (tests/lib/steps.h).
 COUNTED := client ctl sched
 $(foreach f,$(COUNTED),$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += -fsanitize-coverage=trace-pc
 $(BUILD)/asan/core_client.a: $(BUILD)/asan/obj/tests/lib/steps.o
--include $(shell find $(wildcard $(BUILD)/obj $(BUILD)/shim $(BUILD)/asan/obj $(BUILD)/libfuzzer/obj $(BUILD)/sim/obj) /dev/null -name '*.d')
+-include $(shell find $(wildcard $(BUILD)/obj $(BUILD)/shim $(BUILD)/asan/obj $(BUILD)/libfuzzer/obj) /dev/null -name '*.d')
 
 # ---- the pods' shim: a second, tiny program carried inside the binary ----
 $(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(BUILD)/core_base.a
@@ -166,7 +166,7 @@ $(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(B
 	@test -z "$(SHIM)" || { $(CROSS)gcc -nostdlib -static -no-pie -Wl,--gc-sections,--build-id=none,-z,noseparate-code -s -o $@ \
 	    $(M)/lib/crt1.o $(M)/lib/crti.o $(filter %.o,$^) \
 	    $(call group,$(filter %.a,$^) $(M)/lib/libc.a $(LIBGCC)) $(M)/lib/crtn.o; }
-$(BUILD)/shim/%.o: %.c $(MUSL_LIBRARIES)
+$(BUILD)/shim/%.o: %.c $(LIBRARIES)
 	@echo "  CC      $(@:$(BUILD)/%=%)" && mkdir -p $(@D)
 	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) -Os -fno-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
 	    -MMD -MP -c $< -o $@
@@ -196,7 +196,7 @@ ZONES := $(DEPS)/zoneinfo-$(call sum,image/zones)
 $(ZONES):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/zones $@-new && mv $@-new $@; }'
 TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk)
-$(TOOLS): | $(MUSL_LIBRARIES)
+$(TOOLS): | $(LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
     firmware-intel-misc firmware-intel-graphics intel-microcode amd64-microcode
@@ -236,9 +236,11 @@ $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
-build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) -o $(MUSL_LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
+build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
     $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) \
     $(if $(2),kernel $(BUILD)/boot.cpio.zst) $(1) $(2)
+goals:
+	+@$(call build,$(GOALS))
 
 include image/boot-media.mk image/release.mk
 
@@ -291,13 +293,16 @@ $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call 
 $(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_nodes) $(below_ship)
 	@$(call LINK_ship,-s $^)
 # Parsers of core/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
-fakes_of = $(if $(filter %/cri_fuzz.c,$(1)),$(filter tests/unit/node/%,$(UNIT_LIB))) \
-    $(if $(filter %/bgp_session_fuzz.c,$(1)),tests/unit/bgp/router.c)
+include tests/fuzz/fixtures.mk
+fakes_of = $(fixtures_$(basename $(notdir $(1))))
 $(foreach t,$(FUZZ),$(eval $(call program,$(t),$(call obj,tests/lib/fuzz_replay.c $(call fakes_of,$(t))) \
     $(BUILD)/asan/core_main.a $(below_asan))))
 $(foreach t,$(FUZZ),$(eval $(BUILD)/libfuzzer/$(t:.c=): $(patsubst %.c,$(BUILD)/libfuzzer/obj/%.o,$(call fakes_of,$(t)))))
+# The planted errors once more, compiled as for libFuzzer.
+$(BUILD)/libfuzzer/sanitizers_test: $(BUILD)/libfuzzer/obj/tests/fault/sanitizers_test.o $(BUILD)/libfuzzer/core_base.a
+	@$(CLANG) $(CFLAGS_fuzz) $(call HOST_LINK,$^)
 
-RUN := BUILD=$(BUILD) KEELSON=$(BUILD)/keelson ACCEL=tcg tests/lib/run
+RUN := BUILD=$(BUILD) tests/lib/run
 UNIT_PROGS := $(call prog,$(UNIT))
 # The longest first.
 CHECK_PROGS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/cluster_sim.c tests/sim/exhaustive.c $(WHOLE)) \
@@ -310,56 +315,66 @@ check-asan: $(CHECK_PROGS)
 	@$(RUN) -j $(JOBS) $^
 check: all $(CHECK_PROGS)
 	@$(RUN) -j $(JOBS) $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden)
+# Guests start as soon as there is an image. The rest is built beside them.
+after = --build '$(MAKE) --no-print-directory -s goals GOALS=$(1)'
+GUEST_TESTS = $(call SCRIPTS,boot) tests/docs/tour_test.py
+HOST_TESTS = $(filter-out $(GUEST_TESTS),$(call SCRIPTS,cluster oci docs))
 test:
+	@image/prerequisites test-packages
+	+@$(call build,test-tools all $(BUILD)/deaths_test,image)
+	@$(RUN) --cgroups /sys/fs/cgroup -j $(JOBS) $(GUEST_TESTS) $(call after,asan) -j $$((3 * $(JOBS))) $(HOST_TESTS) \
+	    $(call after,test-programs) --background -j $(JOBS) -t 1800 $(LINTS) $(call SCRIPTS,sim golden) $(CHECK_PROGS) \
+	    $(BUILD)/libfuzzer/sanitizers_test
+test-tools:
 	@image/prerequisites test
-	+@$(call build,test-programs,image)
-	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot docs) -j $$((2 * $(JOBS))) $(call SCRIPTS,cluster oci) \
-	    -j $(JOBS) $(LINTS) $(call SCRIPTS,sim golden) $(CHECK_PROGS)
-test-programs: all asan $(BUILD)/deaths_test $(CHECK_PROGS) $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
+test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
-LONG = $(foreach p,$(call executables,tests,long),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
+only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
+LONG = $(call only,$(call executables,tests,long))
+HISTORY ?= $(BUILD)/test-long.jsonl
 SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim exhaustive) $(BUILD)/aging_sim
 test-long:
 	@image/prerequisites test
 	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
-	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(BUILD)/deaths_test,image))
-	@$(RUN) -j $(JOBS) -t 7200 $(LONG)
+	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan) $(BUILD)/deaths_test,image))
+	@$(RUN) --cgroups /sys/fs/cgroup --history $(HISTORY) $(if $(AGAIN),--again) $(MINUTES:%=--budget %) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^
 # Whole replicas in one process; optimised for many seeds, with the sanitizers among the tests.
 $(eval $(call program,tests/sim/cluster_sim.c,$(call obj,$(filter-out tests/sim/cluster_sim.c,$(SIM))) \
     $(below_asan)))
-$(eval $(call archive,sim,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
-SIM_BELOW := $(patsubst %,$(BUILD)/sim/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base crypto)
-$(BUILD)/sim/cluster_sim: $(SIM:%.c=$(BUILD)/sim/obj/%.o) $(SIM_BELOW)
-	@echo $^ >$@.objects && $(call LINK_sim,$^)
+# Simulators share the objects of the binary. tests/sim/mutants repeats their commands.
+link_simulator = mkdir -p $(@D) && echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLAGS_ship)' >$@.compile && \
+    echo '$(call LINK_ship,$^)' >$@.link && $(call LINK_ship,$^)
+$(eval $(call archive,ship,obj/crypto,$(filter drivers/crypto/%,$(DRIVERS))))
+$(eval $(call archive,ship,obj/tls,$(TLS_DRIVERS)))
+SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base obj/crypto)
+$(BUILD)/sim/cluster_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
+	@$(link_simulator)
 check-sim: $(BUILD)/sim/cluster_sim
 	@SEED=$(SEED) TRACE=$(TRACE) $<
 # Whole control planes, with what the role control asks of others answered by the simulation.
 PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c \
     kernel-glue/abi/process_usage.c
-$(eval $(call archive,sim,tls,$(TLS_DRIVERS)))
-PLANES_BELOW := $(patsubst %,$(BUILD)/sim/core_%.a,$(filter-out ingress node proxy dns lease oci,$(FOLDERS))) \
-    $(BUILD)/sim/crypto.a $(BUILD)/sim/tls.a
-$(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/sim/obj/%.o) $(PLANES_BELOW)
-	@echo $^ >$@.objects && $(call LINK_sim,$^)
+PLANES_CORE := $(patsubst %,core_%,$(filter-out ingress node proxy dns lease oci,$(FOLDERS)))
+$(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/obj/%.o) $(patsubst %,$(BUILD)/%.a,$(PLANES_CORE) obj/crypto obj/tls)
+	@$(link_simulator)
 $(eval $(call program,tests/sim/planes/planes_sim.c,$(call obj,$(filter-out tests/sim/planes/planes_sim.c,$(PLANES))) \
-    $(PLANES_BELOW:$(BUILD)/sim/%=$(BUILD)/asan/%)))
+    $(patsubst %,$(BUILD)/asan/%.a,$(PLANES_CORE) crypto tls)))
 $(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
 $(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 check-planes: $(BUILD)/sim/planes_sim
 	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) UPGRADE=$(UPGRADE) TRACE=$(TRACE) $<
-# Whole nodes for 25 years. Built like the binary, so it shares its objects; tests/sim/mutants repeats the commands.
+# Whole nodes for 25 years.
 AGING := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/aging/*.c) tests/sim/streams.c)
 $(BUILD)/aging_sim: $(AGING) $(BUILD)/core_main.a $(below_ship)
-	@echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLAGS_ship)' >$@.compile && echo '$(call LINK_ship,$^)' >$@.link
-	@$(call LINK_ship,$^)
+	@$(link_simulator)
 check-aging: $(BUILD)/aging_sim
 	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
 $(eval $(call program,tests/sim/exhaustive.c,$(below_asan)))
-$(BUILD)/sim/exhaustive: $(BUILD)/sim/obj/tests/sim/exhaustive.o $(SIM_BELOW)
-	@$(call LINK_sim,$^)
+$(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
+	@$(link_simulator)
 check-exhaustive: $(BUILD)/sim/exhaustive
 	@BUILD=$(BUILD) tests/sim/exhaustive_long.sh
 soak: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim
@@ -373,10 +388,21 @@ check-qemu: image $(BUILD)/deaths_test
 lint: all
 	@$(RUN) -j $(JOBS) $(LINTS)
 
-fuzz: $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %/$(TARGET)_fuzz.c,$(FUZZ)))
-	@test -n "$<" || { echo "make fuzz TARGET=NAME [TIME=60]; targets:" $(notdir $(FUZZ:_fuzz.c=)) >&2; exit 2; }
-	@mkdir -p $(BUILD)/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
-	$< -max_total_time=$(TIME) -print_final_stats=1 $(BUILD)/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
+# The C programs and the host tests that take the sanitized binary. Every user must reach the profiles.
+PROFILES = /var/tmp/keelson-coverage-$(shell echo $(abspath $(BUILD)) | sha256sum | cut -c1-12)
+COVERED = $(patsubst $(BUILD)/%,$(BUILD)/coverage/%,$(call only,$(filter-out %/sanitizers_test,$(CHECK_PROGS))))
+coverage:
+	@image/prerequisites test
+	+@$(MAKE) --no-print-directory goals BUILD=$(BUILD)/coverage DEPS=$(DEPS) COVERAGE=$(PROFILES) GOALS="asan $(COVERED)"
+	@tests/lib/coverage $(BUILD)/coverage $(PROFILES) env $(RUN) -j $$((2 * $(JOBS))) \
+	    $(call only,$(shell grep -Lx '. binary: shipped' $(call SCRIPTS,cluster oci))) --background -j $(JOBS) -t 3600 $(COVERED)
+
+FUZZERS := $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %$(TARGET:%=/%)_fuzz.c,$(FUZZ)))
+fuzz:
+	@test -n "$(FUZZERS)" || { echo "make fuzz [TARGET=NAME] [TIME=60]; targets:" $(notdir $(FUZZ:_fuzz.c=)) >&2; exit 2; }
+	@image/prerequisites sanitizers
+	+@$(call build,$(FUZZERS))
+	@BUILD=$(BUILD) JOBS=$(JOBS) tests/fuzz/live $(TIME) $(FUZZERS)
 $(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/libfuzzer/core_main.a $(below_fuzz)
 	@mkdir -p $(@D) && $(call LINK_fuzz,$(filter %.o,$^) $(filter-out %.o,$^))
 
@@ -396,6 +422,6 @@ size: all
 	@ls -l $(wildcard $(BUILD)/keelson $(BUILD)/keelson.efi $(BUILD)/keelson.img) | awk '{ printf "%10d %s\n", $$5, $$NF }'
 	@for a in $(filter %.a,$(wildcard $(BUILD)/*.a)); do size -t $$a | awk -v a=$$a 'END { printf "%10d %s\n", $$4, a }'; done | sort -rn
 clean:
-	rm -rf $(filter-out $(DEPS),$(wildcard $(BUILD)/*))
+	rm -rf $(filter-out $(DEPS) $(HISTORY),$(wildcard $(BUILD)/*))
 help:
-	@sed -n 's/^    \(make.*\)/\1/p' docs/internals/hacking.md
+	@sed -n '/^make /p' docs/internals/hacking.md

@@ -1,7 +1,7 @@
-# Builds the libraries of image/deps.lock twice: static with musl (what ships) and with the host's
-# libc (for the sanitizer builds of the tests). Called by the Makefile:
+# Builds the libraries of image/deps.lock, static and with musl. Called by the Makefile:
 #   make -f image/deps.mk -j2 fetch && make -f image/deps.mk -j2 build
-# The result is $(DEPS)/{musl,glibc}/{include,lib}.
+# The result is $(DEPS)/musl/{include,lib}. The sanitized builds link the same archives with the host's
+# libc; $(DEPS)/glibc/include has the headers for them, without musl's.
 include image/arch.mk
 DEPS ?= build/deps
 SRC := $(DEPS)/src
@@ -65,25 +65,24 @@ flags_nghttp2 := -I$(SRC)/nghttp2/lib -DHAVE_ARPA_INET_H -DHAVE_NETINET_IN_H -DN
 
 ARCHIVES := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2
 
-# ---- two flavours ----
+# ---- archives ----
 cc_musl = $(CROSS)gcc -nostdinc -isystem $(DEPS)/musl/include -isystem $(GCC_INCLUDE) -O2 -g0
-cc_glibc = $(CROSS)gcc -isystem $(DEPS)/glibc/include -g -O1
 common := -fPIC -ffunction-sections -fdata-sections -fno-strict-aliasing -w
 
-# $(1) flavour, $(2) archive. Assertions name their file without the build directory.
+# $(1) archive. Assertions name their file without the build directory.
 define archive
-objs_$(1)_$(2) := $$(patsubst $(SRC)/%.c,$(DEPS)/obj/$(1)/%.o,$$(files_$(2)))
-$$(objs_$(1)_$(2)): $(DEPS)/obj/$(1)/%.o: $(SRC)/%.c $(DEPS)/$(1)/include/.headers
+objs_$(1) := $$(patsubst $(SRC)/%.c,$(DEPS)/obj/musl/%.o,$$(files_$(1)))
+$$(objs_$(1)): $(DEPS)/obj/musl/%.o: $(SRC)/%.c $(DEPS)/musl/include/.headers
 	@mkdir -p $$(@D)
-	@$$(cc_$(1)) $$(common) $$(flags_$(2)) -fmacro-prefix-map=$(SRC)/= -c $$< -o $$@
-$(DEPS)/$(1)/lib/lib$(2).a: $$(objs_$(1)_$(2))
-	@echo "  LIB     $(1) $(2)"
+	@$$(cc_musl) $$(common) $$(flags_$(1)) -fmacro-prefix-map=$(SRC)/= -c $$< -o $$@
+$(DEPS)/musl/lib/lib$(1).a: $$(objs_$(1))
+	@echo "  LIB     $(1)"
 	@mkdir -p $$(@D) && rm -f $$@ && $(CROSS)ar rcs $$@ $$(sort $$^)
-build: $(DEPS)/$(1)/lib/lib$(2).a
+build: $(DEPS)/musl/lib/lib$(1).a
 endef
-# musl comes first: it takes longest, and everything else waits only for its headers.
-build: $(DEPS)/musl/lib/libc.a
-$(foreach f,musl glibc,$(foreach a,$(ARCHIVES),$(eval $(call archive,$(f),$(a)))))
+# OpenSSL and musl come first: they take longest, and everything else waits only for musl's headers.
+build: $(DEPS)/musl/lib/libssl.a $(DEPS)/musl/lib/libc.a $(DEPS)/glibc/include/.headers
+$(foreach a,$(ARCHIVES),$(eval $(call archive,$(a))))
 
 CONFS := $(wildcard $(CONF)/*.h $(CONF)/arch/*)
 FETCHED := $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
@@ -102,8 +101,8 @@ $(DEPS)/musl/include/.headers: $(SRC)/musl/config.mak $(FETCHED) $(CONFS)
 	@$(MAKE) $(musl_options) install-headers
 	@$(call install_headers,musl) && touch $@
 
-$(DEPS)/glibc/include/.headers: $(FETCHED) $(CONFS)
-	@mkdir -p $(@D) && $(call install_headers,glibc) && touch $@
+$(DEPS)/glibc/include/.headers: $(FETCHED) $(CONFS) $(DEPS)/musl/lib/libssl.a
+	@mkdir -p $(@D) && cp -r $(DEPS)/musl/include/openssl $(@D)/ && $(call install_headers,glibc) && touch $@
 
 # ---- OpenSSL, by its own build system ----
 # It reads no file, opens no socket and loads no module. Protocols and algorithms that Go's crypto/tls
@@ -116,20 +115,15 @@ OPENSSL_WITHOUT := shared module dso engine legacy apps tests docs makedepend au
     dh dsa ec2m gost sm2 sm3 sm4 ml-dsa slh-dsa aria bf camellia cast des idea rc2 rc4 seed ocb siv \
     md4 mdc2 rmd160 whirlpool blake2 argon2 scrypt cmac siphash
 
-# $(1) flavour
-define openssl
-$(DEPS)/$(1)/lib/libssl.a: B := $(DEPS)/obj/$(1)/openssl
-$(DEPS)/$(1)/lib/libssl.a: $(SRC)/openssl/.fetched image/deps.mk | $(DEPS)/$(1)/include/.headers
-	@rm -rf $$B $(DEPS)/$(1)/include/openssl && mkdir -p $$B $$(@D)
-	@cd $$B && CC='$(subst $(DEPS),../../..,$(cc_$(1)))' CFLAGS='$(common)' AR=$(CROSS)ar RANLIB=$(CROSS)ranlib \
+B := $(DEPS)/obj/musl/openssl
+$(DEPS)/musl/lib/libssl.a: $(SRC)/openssl/.fetched image/deps.mk | $(DEPS)/musl/include/.headers
+	@rm -rf $B $(DEPS)/*/include/openssl && mkdir -p $B $(@D)
+	@cd $B && CC='$(subst $(DEPS),../../..,$(cc_musl))' CFLAGS='$(common)' AR=$(CROSS)ar RANLIB=$(CROSS)ranlib \
 	    perl ../../../src/openssl/Configure \
 	    linux-$(MACHINE) --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%) >configure.log
-	@+SOURCE_DATE_EPOCH=0 $$(MAKE) -s -C $$B build_libs >$$B/build.log 2>&1 || { tail -n 20 $$B/build.log; exit 1; }
-	@cp -r $(SRC)/openssl/include/openssl $$B/include/openssl $(DEPS)/$(1)/include/
-	@echo "  LIB     $(1) openssl" && cp $$B/libcrypto.a $$B/libssl.a $$(@D)
-build: $(DEPS)/$(1)/lib/libssl.a
-endef
-$(foreach f,musl glibc,$(eval $(call openssl,$(f))))
+	@+SOURCE_DATE_EPOCH=0 $(MAKE) -s -C $B build_libs >$B/build.log 2>&1 || { tail -n 20 $B/build.log; exit 1; }
+	@cp -r $(SRC)/openssl/include/openssl $B/include/openssl $(DEPS)/musl/include/
+	@echo "  LIB     openssl" && cp $B/libcrypto.a $B/libssl.a $(@D)
 
 # mbedTLS's configuration is installed with ours appended: users need no -D to see the right one.
 define install_headers

@@ -41,7 +41,7 @@ def make_image() -> None:
         run(TOP / "image/apt", "deb", "busybox-static", root, env=env)
         (root / "www").mkdir()
         (root / "www/index.html").write_text(arch)
-        run("clang", "--target=armv7-linux-gnueabi", "-c", TOP / "tests/boot/arm32_calls.s", "-o", WORK / "arm32.o")
+        run("clang-19", "--target=armv7-linux-gnueabi", "-c", TOP / "tests/boot/arm32_calls.s", "-o", WORK / "arm32.o")
         run("aarch64-linux-gnu-ld", "-m", "armelf_linux_eabi", WORK / "arm32.o", "-o", root / "arm32")
         run(TOP / "image/mkoci", root, "web:1", WORK / f"{arch}.tar", env=env)
     run(TOP / "image/mkindex", "web:1", WORK / "web.tar", WORK / "amd64.tar", WORK / "arm64.tar")

@@ -4,7 +4,7 @@ CMOCKA := $(DEPS)/cmocka
 # Without these, its header guesses the size of a pointer from glibc.
 CMOCKA_FLAGS := -fPIE -isystem $(CMOCKA)/include -D_UINTPTR_T -include stdint.h
 CMOCKA_HAS := SIGNAL_H STRINGS_H INTTYPES_H SIGLONGJMP STRSIGNAL GCC_THREAD_LOCAL_STORAGE
-$(CMOCKA)/cmocka.o: | $(MUSL_LIBRARIES)
+$(CMOCKA)/cmocka.o: | $(LIBRARIES)
 	@tests/lib/debian_source cmocka $(@D)
 	@$(CC_ship) -O1 -w -D_GNU_SOURCE $(CMOCKA_HAS:%=-DHAVE_%) $(CMOCKA_FLAGS) -c $(@D)/src/cmocka.c -o $@
 
@@ -13,8 +13,6 @@ SHIPPED_SUPPORT := $(call shipped_obj,tests/lib/cmocka_skip.c tests/lib/hwcap_ma
 SHIPPED_OBJECTS := $(call shipped_obj,$(UNIT) $(UNIT_LIB)) $(SHIPPED_SUPPORT)
 $(SHIPPED_OBJECTS): CFLAGS_ship := -O0 $(CMOCKA_FLAGS)
 $(SHIPPED_OBJECTS): | $(CMOCKA)/cmocka.o
-$(eval $(call archive,ship,obj/crypto,$(filter drivers/crypto/%,$(DRIVERS))))
-$(eval $(call archive,ship,obj/tls,$(TLS_DRIVERS)))
 shipped_archives = $(patsubst $(BUILD)/asan/%,$(BUILD)/%,\
     $(subst /crypto.a,/obj/crypto.a,$(subst /tls.a,/obj/tls.a,$(call archives_of,$(1)))))
 

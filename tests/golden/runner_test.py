@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""tests/lib/run, on small programs in a repository of their own, and `make help`."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TOP / "tests/lib"))
+import steps  # noqa: E402
+from waiting import until  # noqa: E402
+
+RUN = [sys.executable, str(TOP / "tests/lib/run")]
+HISTORY = ("--history", "build/history")
+
+
+def commit() -> None:
+    subprocess.run("git add -A && git -c user.name=test -c user.email=test@example.com commit -qm test --allow-empty", shell=True, check=True)
+
+
+def program(name: str, script: str = "echo ok it") -> str:
+    Path(name).parent.mkdir(parents=True, exist_ok=True)
+    Path(name).write_text(f"#!/bin/sh\necho {name} >>build/started\n{script}\n")
+    Path(name).chmod(0o755)
+    return name
+
+
+def run(*words: str, counts: tuple[int, int, int], says: str = "", **env: str) -> list[str]:
+    """The programs that started, in order."""
+    Path("build/started").write_text("")
+    result = subprocess.run([*RUN, *words], capture_output=True, text=True, env=dict(os.environ, **env))
+    assert result.stdout.endswith("%d passed, %d failed, %d skipped\n" % counts) and says in result.stdout, repr(result)
+    assert result.returncode == (counts[1] > 0), repr(result)
+    return Path("build/started").read_text().split()
+
+
+def exists(pid_file: str) -> bool:
+    return Path("/proc", Path(pid_file).read_text().strip()).exists()
+
+
+def each_kind_of_failure_counts_and_is_not_retried() -> None:
+    failing = [program("a", "echo not ok it"), program("b", "echo ok it; exit 3"), program("c", ":"), program("d", "kill -9 $$")]
+    assert run(*failing, "missing", counts=(1, 5, 0), says="b: ended with status 3") == failing
+    run("-t", "1", program("e", "exec sleep 1000"), counts=(0, 1, 0), says="its limit is 1 s")
+    run(counts=(0, 1, 0), says="no test matches")
+
+
+def a_process_that_is_left_behind_fails_and_is_killed() -> None:
+    run(program("a", "setsid sleep 1000 & echo $! >pid; echo ok it"), counts=(1, 1, 0), says="left processes behind: sleep 1000")
+    assert not exists("pid")
+
+
+def a_killed_runner_leaves_no_process() -> None:
+    with subprocess.Popen([*RUN, program("a", "setsid sleep 1000 & echo $! >pid; wait")]) as runner:
+        until(Path("pid").read_text)
+        runner.kill()
+    until(lambda: not exists("pid"))
+
+
+def a_cgroup_that_is_left_behind_fails() -> None:
+    for name, pids in ("", "1"), ("old", ""), ("host", "2"):
+        Path("cgroup", name).mkdir()
+        Path("cgroup", name, "cgroup.procs").write_text(pids)
+    maker = program("a", "mkdir cgroup/$NEW; : >cgroup/$NEW/cgroup.procs; echo ok it")
+    run("--cgroups", "cgroup", maker, counts=(1, 0, 0), NEW="host/new")
+    run("--cgroups", "cgroup", maker, counts=(1, 1, 0), says="left behind: cgroup/old/new\n", NEW="old/new")
+
+
+def only_listed_skips_pass_in_ci() -> None:
+    skippers = [program(f"tests/{name}", "echo 'ok x # SKIP no TPM'; echo 'ok y # SKIP no GPU'") for name in "ab"]
+    Path("tests/allowed-skips").write_text("# A reason.\ntests/a no TPM\n")
+    run(*skippers, counts=(0, 0, 4))
+    run(*skippers, counts=(0, 3, 1), says="does not list: ok y # SKIP no GPU", CI="true")
+
+
+def host_tests_get_the_sanitized_binary() -> None:
+    run(program("tests/cluster/a", "test $KEELSON = build/asan/keelson && echo ok it"),
+        program("tests/cluster/b", "# binary: shipped\ntest $KEELSON = build/keelson && echo ok it"),
+        program("tests/boot/c", "test $KEELSON = build/keelson && echo ok it"), counts=(3, 0, 0))
+
+
+def programs_run_during_a_build_or_wait_for_it() -> None:
+    os.mkfifo("meet")
+    run("-j", "2", program("a", "cat meet"), "--build", "echo ok it >meet; sleep 0.2; echo ok built >built",
+        program("b", "cat built"), counts=(2, 0, 0))
+    assert run("--build", "false", "b", counts=(0, 1, 0), says="the build failed") == []
+
+
+def guests_reserve_cores() -> None:
+    alone = "mkdir busy && sleep 0.2 && rmdir busy && echo ok it"
+    assert run("-j", "2", program("a", alone), program("b", f"# guests: 3\n{alone}"), counts=(2, 0, 0)) == ["b", "a"]
+
+
+def a_long_run_resumes_and_starts_with_the_oldest() -> None:
+    names = program("a"), program("b", "echo not ok it"), program("c"), program("d")
+    commit()
+    run(*HISTORY, "c", "b", counts=(1, 1, 0))
+    assert run(*HISTORY, *names[:3], counts=(2, 1, 0), says="b: not ok it") == ["a"]
+    commit()
+    assert run(*HISTORY, *names, counts=(3, 1, 0)) == ["d", "c", "b", "a"]
+    assert run(*HISTORY, "--again", "a", counts=(1, 0, 0)) == ["a"]
+    assert run(*HISTORY, program("b"), counts=(1, 0, 0)) == ["b"], "an uncommitted change needs a new verdict"
+
+
+def a_budget_leaves_out_what_would_not_fit() -> None:
+    Path("build/history").write_text(json.dumps({"program": "a", "commit": "older", "seconds": 7200}) + "\n")
+    assert run(*HISTORY, "--budget", "60", program("a"), program("b"), counts=(1, 0, 1), says="lack of time: a") == ["b"]
+    assert run(*HISTORY, "a", "b", counts=(2, 0, 0)) == ["a"]
+
+
+def make_help_lists_targets_that_exist() -> None:
+    text = subprocess.check_output(["make", "-s", "-C", TOP, f"BUILD={Path('build').resolve()}", "help"], text=True)
+    listed = set(re.findall(r"^make (\S+)", text, re.MULTILINE))
+    rules = "".join(path.read_text() for path in (TOP / "Makefile", *TOP.glob("image/*.mk")))
+    defined = set(" ".join(re.findall(r"^([a-z -]+):", rules, re.MULTILINE)).split())
+    assert {"test", "image", "coverage"} <= listed <= defined, f"{listed}; without a rule: {listed - defined}"
+
+
+def main() -> int:
+    for name in ("BUILD", "CI", "KEELSON", "V", "MAKEFLAGS"):
+        os.environ.pop(name, None)
+    status = 0
+    for step in (each_kind_of_failure_counts_and_is_not_retried, a_process_that_is_left_behind_fails_and_is_killed,
+                 a_killed_runner_leaves_no_process, a_cgroup_that_is_left_behind_fails, only_listed_skips_pass_in_ci,
+                 host_tests_get_the_sanitized_binary, programs_run_during_a_build_or_wait_for_it, guests_reserve_cores,
+                 a_long_run_resumes_and_starts_with_the_oldest, a_budget_leaves_out_what_would_not_fit,
+                 make_help_lists_targets_that_exist):
+        with tempfile.TemporaryDirectory() as directory:
+            os.chdir(directory)
+            subprocess.run("git init -q && mkdir build && echo build >.gitignore", shell=True, check=True)
+            commit()
+            status |= steps.run([step])
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,83 @@
+"""One test program: what it needs, and its verdict."""
+
+import collections
+import fnmatch
+import os
+import re
+from fractions import Fraction
+from pathlib import Path
+
+from runner.process import Exit, supervise
+
+BUILD = Path(os.environ.get("BUILD", "build"))
+OUTPUT = BUILD / "test-output"
+ALLOWED_SKIPS = Path("tests/allowed-skips")
+SANITIZED = ("tests/cluster/", "tests/oci/")
+# cmocka 1.1.5 reports a skipped test as `not ok N # SKIP`.
+SKIPPED = re.compile(r"((not )?ok |1\.\.0 ).*# SKIP", re.IGNORECASE)
+
+
+def _may_skip(path: str, line: str) -> bool:
+    if not os.environ.get("CI"):
+        return True
+    rules = (rule.split(maxsplit=1) for rule in ALLOWED_SKIPS.read_text().splitlines() if rule and not rule.startswith("#"))
+    return any(fnmatch.fnmatch(path, "*" + program) and text in line for program, text in rules)
+
+
+class Program:
+    def __init__(self, path: str, jobs: int, timeout: int, background: bool, builds: int) -> None:
+        """builds: how many of the run's builds must have ended before it starts."""
+        self.path, self.background, self.builds = os.path.normpath(path), background, builds
+        head = b""
+        if os.path.isfile(path):  # a C program may not be built yet
+            with open(path, "rb") as f:
+                head = f.read(4096)
+        lines = "\n".join(head.decode(errors="replace").splitlines()[:20]) if head.startswith(b"#!") else ""
+        self.header = dict(re.findall(r"^# (timeout|binary|guests): *(\S+)$", lines, re.MULTILINE))
+        self.expected_seconds = int(self.header.get("timeout", 0))
+        self.timeout = max(timeout, self.expected_seconds)
+        self.share = min(Fraction(1), Fraction(int(self.header.get("guests", 1)), jobs))
+        self.output = OUTPUT / self.path.replace("/", "_")
+        self.counts: collections.Counter[str] = collections.Counter()
+        self.failures: list[str] = []
+        self.seconds = self.cpu_seconds = 0.0
+
+    @property
+    def verdict(self) -> str:
+        return "FAIL" if self.counts["failed"] else "pass" if self.counts["passed"] else "skip"
+
+    def environment(self) -> dict[str, str]:
+        env = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}  # nodes would use it
+        sanitized = os.path.relpath(self.path).startswith(SANITIZED) and self.header.get("binary") != "shipped"
+        env.setdefault("KEELSON", str(BUILD / ("asan/keelson" if sanitized else "keelson")))
+        env["ASAN_OPTIONS"] = "detect_stack_use_after_return=1:strict_string_checks=1:" + env.get("ASAN_OPTIONS", "")
+        env["PATH"] = os.path.abspath("build/tools") + ":" + env["PATH"]  # what image/prerequisites fetches
+        # GOGC: collecting garbage is a third of a start of kubectl.
+        return dict(env, CMOCKA_MESSAGE_OUTPUT="TAP", UBSAN_OPTIONS="print_stacktrace=1", ACCEL="tcg", GOGC="800", PYTHONHASHSEED="0")
+
+    def run(self) -> Exit:
+        return supervise([self.path], self.environment(), self.output, self.timeout)
+
+    def lines(self) -> list[str]:
+        return self.output.read_text(errors="replace").splitlines()
+
+    def judge(self, result: Exit) -> None:
+        self.seconds, self.cpu_seconds = result.seconds, result.cpu_seconds
+        for line in self.lines():
+            if SKIPPED.match(line) and _may_skip(self.path, line):
+                self.counts["skipped"] += 1
+            elif SKIPPED.match(line):
+                self.failures.append(f"a skip that {ALLOWED_SKIPS} does not list: {line}")
+            elif line.startswith("ok "):
+                self.counts["passed"] += 1
+            elif line.startswith("not ok "):
+                self.failures.append(line)
+        if result.status is None:
+            self.failures.append(f"was stopped after {result.seconds:.0f} s; its limit is {self.timeout} s")
+        elif result.status and not self.failures:
+            self.failures.append(f"ended with status {result.status}")
+        elif result.leftovers:
+            self.failures.append("left processes behind: " + "; ".join(result.leftovers))
+        elif not self.counts and not self.failures:
+            self.failures.append("reported no test")
+        self.counts["failed"] = len(self.failures)
