@@ -45,7 +45,7 @@ class BootedRoot:
         self.log = open(self.root + ".log", "w")
         self.process = subprocess.Popen(["sh", "-c", inside, "sh", self.root], env={**os.environ, "START": START},
                                         stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        cluster.retry(self.find, 20, 0.1)
+        cluster.retry(self.find, pause=0.1)
 
     def find(self):
         with open(f"/proc/{self.process.pid}/task/{self.process.pid}/children") as f:
@@ -63,7 +63,7 @@ class BootedRoot:
             self.process.send_signal(signal.SIGKILL)  # its child, process 1 of the root, goes with it, and all with that
             self.process.wait(20)
             self.log.close()
-            cluster.retry(self.remove_group, 10, 0.1)
+            cluster.retry(self.remove_group, pause=0.1)
             self.process = None
 
     def remove_group(self):

@@ -7,7 +7,9 @@ import subprocess
 
 import incidents
 import isolation
-from waiting import NOT_YET, retry  # noqa: F401  (tests call them)
+import pod_exec
+from api_client import Api
+from waiting import DEADLINE, NOT_YET, retry  # noqa: F401  (tests call them)
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
@@ -15,12 +17,24 @@ IMAGES = os.path.join(TOP, "tests", "lib", "images")
 HOST = "10.0.2.2"  # the host, as QEMU's user network shows it to the guest
 os.environ.setdefault("SMP", "1")  # emulated guests with two processors panic now and then (docs/internals/hacking.md)
 os.environ.setdefault("TCG_CPU", "max,cx16=off")  # QEMU 7.2 emulates CMPXCHG16B wrongly (the same page)
+os.environ.setdefault("POWER_LOSS_SEED", "9")  # qemu/disk then keeps half of the unflushed sectors
+_port_claims = []
 
 
 def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
+    """Below the ephemeral range. An abstract socket reserves it among tests until this process exits."""
+    for port in range(27000, 30000):
+        claim = socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind(f"\0keelson-test-port-{port}")
+            with socket.socket() as s:
+                s.bind(("127.0.0.1", port))
+        except OSError:
+            claim.close()
+            continue
+        _port_claims.append(claim)
+        return port
+    raise RuntimeError("no free port between 27000 and 30000")
 
 
 def claim_ports():
@@ -53,6 +67,7 @@ class Cluster:
         self.registry_process = None
         self.registry_port = None
         self.booted = False
+        self.clients = {node: Api(os.path.join(directory, node, "kubeconfig")) for node in self.nodes}
         self.config = ""  # more text for keelson.yaml
         incidents.watch(os.path.join(directory, "*", "console.log"))
 
@@ -67,7 +82,7 @@ class Cluster:
         self.registry_process = subprocess.Popen(
             [os.path.join(IMAGES, "registry"), self.dir + "-registry", str(self.registry_port)],
             stdin=subprocess.DEVNULL, stdout=self.registry_log, stderr=self.registry_log)
-        retry(lambda: socket.create_connection(("127.0.0.1", self.registry_port), 2).close(), 15)
+        retry(lambda: socket.create_connection(("127.0.0.1", self.registry_port), 2).close())
         self.push_images()
 
     def push_images(self, verb="push"):
@@ -107,7 +122,7 @@ class Cluster:
         finally:
             if self.registry_process:
                 self.registry_process.terminate()
-                self.registry_process.wait(20)
+                self.registry_process.wait(DEADLINE)
                 self.registry_log.close()
 
     def kill(self, node="node1"):
@@ -121,7 +136,7 @@ class Cluster:
         subprocess.run([os.path.join(TOP, "qemu", "monitor"), os.path.join(self.dir, node, "qmp"), "system_powerdown"], check=True, capture_output=True)
 
         def is_off():
-            assert self.status()[0][node] != "running", f"{node} has not powered off"
+            assert not os.path.exists(os.path.join(self.dir, node, "pid")), f"{node} has not powered off"
         retry(is_off, seconds)
 
     def status(self):
@@ -161,7 +176,7 @@ class Cluster:
                 if not piece:
                     break
                 left -= len(piece)
-                if piece.strip(b"\0"):
+                if piece != bytes(len(piece)):
                     part.write(piece)
                 else:
                     part.seek(len(piece), 1)
@@ -191,13 +206,16 @@ class Cluster:
                 return int(host)
         raise RuntimeError(f"no forwarded port for {guest}")
 
+    def api(self, node="node1"):
+        return self.clients[node]
+
     # ---- kubectl ----
     def kubectl_argv(self, *words, node=None):
         """At the API of a node, by default node1: a leader change does not break its connections."""
         tool = os.path.join(BUILD, "tools", "kubectl")
         return [tool if os.path.exists(tool) else "kubectl", "--kubeconfig", os.path.join(self.dir, node or "node1", "kubeconfig"), *words]
 
-    def kubectl(self, *words, input=None, timeout=60, check=True, node=None):
+    def kubectl(self, *words, input=None, timeout=DEADLINE, check=True, node=None):
         stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
         r = subprocess.run(self.kubectl_argv(*words, node=node), capture_output=True, text=True, timeout=timeout, **stdin)
         if r.returncode and check:
@@ -223,17 +241,24 @@ spec:
     hostPath: {path: /}
 """
 
-    def inspect(self, image, node=None):
+    def apply_pod(self, name, yaml, node="node1"):
+        self.api(node).text(f"/api/v1/namespaces/default/pods/{name}?fieldManager=test&fieldValidation=Strict", "PATCH", yaml,
+                            Content_Type="application/apply-patch+yaml")
+
+    def inside(self, script, pod="inspector", node="node1"):
+        return pod_exec.run(self.api(node), pod, "sh", "-c", script)
+
+    def inspect(self, image, node="node1"):
         """A privileged pod that sees the node's processes, mounts, cgroups and links."""
-        self.kubectl("apply", "-f", "-", input=self.INSPECTOR.replace("IMAGE", image), node=node)
-        self.kubectl("wait", "--for=condition=Ready", "pod/inspector", "--timeout=60s", timeout=70, node=node)
+        self.apply_pod("inspector", self.INSPECTOR.replace("IMAGE", image), node)
+        self.api(node).wait_condition("pod", "inspector")
 
     def leftovers(self, uids):
         """Lines of the node's tables that still speak of these pods, and pod links without a pod."""
         look = ("cat /proc/1/mountinfo; cat /proc/[0-9]*/cgroup 2>/dev/null; "
                 "find /host/sys/fs/cgroup/kubepods -type d; ls -d /host/var/*/pods/* /host/state/*/pods/* 2>/dev/null; "
                 "ls /sys/class/net")
-        lines = self.kubectl("exec", "inspector", "--", "sh", "-c", look).splitlines()
+        lines = self.inside(look).splitlines()
         links = [line for line in lines if line.startswith("veth")]
         return [line for line in lines if any(uid in line for uid in uids)] + links
 

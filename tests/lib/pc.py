@@ -5,13 +5,14 @@ import os
 import re
 import shutil
 import subprocess
-import time
 from pathlib import Path
 from typing import Any
 
 import cluster
 import incidents
 import isolation
+from api_client import Api
+from waiting import GiveUp, retry
 
 os.environ["PATH"] += ":/usr/sbin:/sbin"
 MIB = 1 << 20
@@ -66,6 +67,7 @@ class Pc:
         self.dir, self.build = directory.absolute(), build.absolute()
         self.port = cluster.free_port()
         self.process: subprocess.Popen[bytes] | None = None
+        self._clients: dict[Path, Api] = {}
         shutil.rmtree(self.dir, ignore_errors=True)
         self.dir.mkdir(parents=True)
         incidents.watch(str(self.dir / "console.log"))
@@ -109,12 +111,13 @@ class Pc:
 
     def wait(self, pattern: str, seconds: int = 300, after: int = 0) -> re.Match[str]:
         """For the console to show this, from a position on."""
-        end = time.time() + seconds
-        while not (found := re.search(pattern, self.console()[after:])):
-            if time.time() > end or not self.process or self.process.poll() is not None:
-                raise AssertionError(f"the console does not show {pattern!r}: {self.console()[-1500:]}")
-            time.sleep(0.05)
-        return found
+        def shown() -> re.Match[str]:
+            running = self.process and self.process.poll() is None
+            console = self.console()
+            if found := re.search(pattern, console[after:]):
+                return found
+            raise (AssertionError if running else GiveUp)(f"the console does not show {pattern!r}: {console[-1500:]}")
+        return retry(shown, seconds, pause=0.1)
 
     def wait_ready(self, after: int = 0) -> None:
         self.wait(r"boot ms: .*Ready \d+[,\s]", after=after)
@@ -124,12 +127,16 @@ class Pc:
         if "Error" in said:
             raise RuntimeError(f"{line}: {said}")
 
+    @property
+    def api(self) -> Api:
+        return self._clients.setdefault(self.kubeconfig, Api(self.kubeconfig))
+
     def kubectl(self, *words: str, text: str = "") -> str:
         return run("kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", self.dir / "cache", *words, input=text)
 
     def load_busybox(self) -> None:
-        run(Path(cluster.IMAGES, "make"), self.dir / "images")
-        run("tar", "-C", self.dir / "images/busybox", "-cf", self.dir / "busybox.tar", ".")
+        run(Path(cluster.IMAGES, "make"), Path(cluster.BUILD, "test-images"))
+        run("tar", "-C", Path(cluster.BUILD, "test-images/busybox"), "-cf", self.dir / "busybox.tar", ".")
         run(self.build / "keelson", "image", "load", "--kubeconfig", self.kubeconfig, self.dir / "busybox.tar")
 
     def power_off(self) -> None:
