@@ -14,6 +14,7 @@ import host
 
 sys.path[:0] = [os.path.join(host.TOP, "tests", "lib"), os.path.join(host.TOP, "tests", "cluster", "store")]
 import replicas_test as replicas  # noqa: E402
+from waiting import until  # noqa: E402
 
 REPEATS = int(os.environ.get("REPEATS", "3"))
 KEYS = int(os.environ.get("KEYS", "1000000"))
@@ -86,10 +87,10 @@ class Ours:
         tempfile.tempdir = directory
         self.clients, self.nodes = [place(i) for i in range(3)], replicas.Nodes()
         first = self.add(0)
-        first.k("create", "-f", "-", input=replicas.json.dumps(replicas.SECRET))
+        first.api.create(replicas.SECRET)
         for i in (1, 2):
             self.add(i, "--join", f"127.0.0.1:{first.port}", "--token", replicas.TOKEN, "--join-role", "control-plane")
-            replicas.wait("it votes", lambda: replicas.role(first, NAMES[i]) == "Voter")
+            until(lambda: replicas.role(first, NAMES[i]) == "Voter", what="it votes")
 
     def add(self, i, *more):
         n = self.nodes.add(NAMES[i], "--etcd-listen", self.clients[i], *more)

@@ -22,7 +22,8 @@ import host
 sys.path[:0] = [os.path.join(host.TOP, "tests", name) for name in ("lib", "cluster/ui")]
 import hosts  # noqa: E402
 from control import certificates, expect  # noqa: E402
-from page import Page, until  # noqa: E402
+from page import Page  # noqa: E402
+from waiting import retry  # noqa: E402
 
 RUNS, PODS, IDLE_SECONDS = 15, 10_000, 130
 Row = tuple[str, float, str, float | None]  # what, value, unit, limit
@@ -116,7 +117,7 @@ def memory_rows() -> Iterator[Row]:
             h.binary = shutil.copy(baseline if without and baseline else host.KEELSON, os.path.join(h.dir, "keelson-" + name))
             h.write_config(name, "api: {web_console: false}\nmonitoring: {history: false}\n" if without and not baseline else "")
             h.start(name)
-            until(lambda: h.kubectl(name, "wait", "--for=condition=Ready", "node", name, "--timeout=10s"))
+            retry(lambda: h.kubectl(name, "wait", "--for=condition=Ready", "node", name, "--timeout=10s"))
         time.sleep(IDLE_SECONDS)
         pss_kb: list[list[int]] = [[], []]
         for _ in range(12):  # over one period of usage samples

@@ -26,6 +26,7 @@ Objects = list[Object]
 ALL_NAMESPACES = ""
 PATCH_TYPES = {"merge": "merge-patch+json", "strategic": "strategic-merge-patch+json", "json": "json-patch+json"}
 DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+TABLE = "application/json;g=meta.k8s.io;v=v1;as=Table"
 # A server that lost power does not close its connections, but it takes longer than this to come back.
 MAX_IDLE_SECONDS = 2
 
@@ -195,6 +196,14 @@ class Api:
         until(lambda: self.get(resource, name, namespace)["status"],
               lambda seen: any((c["type"], c["status"]) == (condition, status) for c in seen.get("conditions") or []),
               seconds, what=f"{condition}={status} of {resource} {name}")
+
+    def table(self, resource: str, name: str = "", namespace: str = "default") -> str:
+        """The rows that the server prints for kubectl, with one space between cells."""
+        table = json.loads(self.text(self.resource(resource).path(namespace, name), Accept=TABLE))
+        return "".join(" ".join(map(str, row["cells"])) + "\n" for row in table["rows"] or [])
+
+    def token(self, account: str, namespace: str = "default") -> str:
+        return str(self.call("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token", {"spec": {}})["status"]["token"])
 
     def logs(self, pod: str, namespace: str = "default", **query: object) -> str:
         return self.text(f"/api/v1/namespaces/{namespace}/pods/{pod}/log?{urllib.parse.urlencode(query)}")

@@ -16,9 +16,8 @@ from typing import Any
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 
-import cluster
-from control import expect
 from hosts import NETWORK
+from waiting import DEADLINE, until
 
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--disable-dev-shm-usage", "--no-first-run", "--no-proxy-server",
          "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",
@@ -46,8 +45,8 @@ class Browser:
             options.add_argument("--no-sandbox")
         service = Service(find("chromedriver", "chromium-driver"), env={**os.environ, "HOME": self.profile.name})
         self.driver: Any = webdriver.Chrome(service=service, options=options)
-        self.driver.set_page_load_timeout(60)
-        self.driver.set_script_timeout(60)
+        self.driver.set_page_load_timeout(DEADLINE)
+        self.driver.set_script_timeout(DEADLINE)
 
     def __enter__(self) -> "Browser":
         return self
@@ -63,13 +62,9 @@ class Browser:
         """The result of a function body in the page. A promise is awaited."""
         return self.driver.execute_script(script, *arguments)
 
-    def until(self, script: str, *arguments: Any, seconds: int = 60) -> Any:
+    def until(self, script: str, *arguments: Any, seconds: int = DEADLINE) -> Any:
         """Its first true result."""
-        def look() -> Any:
-            result = self.run(script, *arguments)
-            expect(result, f"still {result!r}: {script} {arguments or ''}")
-            return result
-        return cluster.retry(look, seconds, pause=0.1)
+        return until(lambda: self.run(script, *arguments), seconds=seconds, what=f"{script} {arguments or ''}")
 
     def problems(self, network: bool = False) -> list[str]:
         """Exceptions, console errors and CSP violations since the last call. network: failed requests too."""

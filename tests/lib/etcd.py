@@ -4,11 +4,14 @@ import os
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import tempfile
+import urllib.request
 
 import cluster
 import steps
+from waiting import DEADLINE
 
 TOP = cluster.TOP
 
@@ -92,20 +95,21 @@ class Etcd:
                      "--initial-cluster-state", "new", "--unsafe-no-fsync", "--client-cert-auth",
                      "--trusted-ca-file", c.ca, "--cert-file", c.crt, "--key-file", c.key, *self.options],
                     stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        cluster.retry(lambda: self.ctl(*probe), 30)
+        cluster.retry(lambda: self.ctl(*probe))
 
     def kill(self, *which):
         for i in which or range(len(self.ports)):
             if self.processes[i]:
                 self.processes[i].send_signal(signal.SIGKILL)
-                self.processes[i].wait(20)
+                self.processes[i].wait(DEADLINE)
                 self.processes[i] = None
 
     def ctl(self, *words):
         c = self.certs
         living = ",".join(u for u, p in zip(self.urls, self.processes) if p)
-        r = subprocess.run([self.etcdctl, "--endpoints", living, "--cacert", c.ca, "--cert", c.crt, "--key", c.key, *words],
-                           capture_output=True, text=True, timeout=30, stdin=subprocess.DEVNULL,
+        r = subprocess.run([self.etcdctl, "--endpoints", living, "--cacert", c.ca, "--cert", c.crt, "--key", c.key,
+                            f"--dial-timeout={DEADLINE / 2}s", f"--command-timeout={DEADLINE / 2}s", *words],
+                           capture_output=True, text=True, timeout=DEADLINE, stdin=subprocess.DEVNULL,
                            env=dict(os.environ, ETCDCTL_API="3"))
         if r.returncode:
             raise RuntimeError(f"etcdctl {' '.join(words)}: {r.stdout}{r.stderr}")
@@ -118,6 +122,13 @@ class Etcd:
             if leads == "true":
                 return self.urls.index(url)
         raise RuntimeError("etcd has no leader")
+
+    def expired_leases(self):
+        context = ssl.create_default_context(cafile=self.certs.ca)
+        context.load_cert_chain(self.certs.crt, self.certs.key)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+        metrics = (opener.open(f"{url}/metrics", timeout=DEADLINE).read() for url in self.urls)
+        return sum(int(re.search(rb"^etcd_debugging_server_lease_expired_total (\d+)", text, re.M)[1]) for text in metrics)
 
     def remove(self):
         self.kill()

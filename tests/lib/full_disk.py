@@ -8,8 +8,10 @@ import subprocess
 from typing import Any
 
 import hosts
+from api_client import ApiError
 from control import expect
 from pods import Object, apply, get, kubectl, pod, thing, until, wait_event, wait_ready
+from waiting import DEADLINE, GiveUp
 
 # Critical, so that it is not evicted. It waits for /v/go, so that the test decides when.
 GREEDY = """until [ -e /v/go ]; do sleep 0.2; done
@@ -28,7 +30,11 @@ def with_claim(name: str, script: str) -> Object:
 
 
 def create(h: hosts.Hosts) -> str:
-    return kubectl(h, "create", "configmap", f"c{os.urandom(4).hex()}", check=False)
+    try:
+        h.api().create(thing("ConfigMap", f"c{os.urandom(4).hex()}"))
+    except ApiError as e:
+        return e.message
+    return "created"
 
 
 def store_files(h: hosts.Hosts, prefix: str) -> set[str]:
@@ -37,7 +43,7 @@ def store_files(h: hosts.Hosts, prefix: str) -> set[str]:
 
 def fill(h: hosts.Hosts, inodes: bool = True) -> None:
     large = thing("ConfigMap", "large", data={"a": "0" * 900_000})
-    kubectl(h, "create", "-f", "-", input=json.dumps(large))
+    h.api().create(large)
     apply(h, claim("greedy"), with_claim("greedy", GREEDY.replace('"$1"', "1" if inodes else '""')), claim("idle"), with_claim("idle", "sleep 10000"),
           pod("ends", "until [ -e /v/end ]; do sleep 0.2; done", {"hostPath": {"path": h.dir}}, nodeName="node1", restartPolicy="Never",
               priorityClassName="system-node-critical"))
@@ -49,21 +55,20 @@ def fill(h: hosts.Hosts, inodes: bool = True) -> None:
 def is_reported(h: hosts.Hosts) -> None:
     ready = subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True)
     expect(ready.returncode and "[-]store-space failed" in ready.stdout and FULL in ready.stdout, ready)
-    kubectl(h, "get", "--raw", "/livez")
-    kubectl(h, "get", "--raw", "/readyz?exclude=store-space")
-    expect(FULL in kubectl(h, "get", "componentstatuses"), "the ComponentStatus")
+    h.api().text("/livez")
+    h.api().text("/readyz?exclude=store-space")
+    expect(FULL in h.api().table("componentstatuses"), "the ComponentStatus")
     expect(FULL in h.log("node1", 1000), "the log")
     wait_event(h, "node1", "StoreDiskFull")
-    kubectl(h, "wait", "--for=condition=DiskPressure", "node/node1", "--timeout=80s", timeout=90)
+    h.api().wait_condition("node", "node1", "DiskPressure")
 
 
 def churn(h: hosts.Hosts, segments: int = 4) -> None:
     """More log than the reserve holds at once."""
     before = store_files(h, "snap-")
     for i in range(segments * SEGMENT_BYTES // 900_000):
-        kubectl(h, "replace", "--raw", "/api/v1/namespaces/default/configmaps/large", "-f", "-",
-                input=json.dumps(thing("ConfigMap", "large", data={"a": str(i % 10) * 900_000})))
-    expect(store_files(h, "snap-") - before, "no snapshot was written")
+        h.api().update(thing("ConfigMap", "large", data={"a": str(i % 10) * 900_000}))
+    until(lambda: store_files(h, "snap-") - before, what="a snapshot")
     expect(FULL in create(h), "the disk did not stay full")
 
 
@@ -81,8 +86,8 @@ def ends(h: hosts.Hosts) -> None:
 
 
 def delete(h: hosts.Hosts, name: str) -> None:
-    kubectl(h, "delete", f"pod/{name}", f"pvc/{name}", "--timeout=80s", timeout=90)
-    until(lambda: kubectl(h, "get", "pv"), lambda volumes: f"default/{name}" not in volumes)
+    kubectl(h, "delete", f"pod/{name}", f"pvc/{name}", f"--timeout={DEADLINE}s", timeout=DEADLINE)
+    until(lambda: h.api().table("pv"), lambda volumes: f"default/{name}" not in volumes)
 
 
 def reboot(h: hosts.Hosts) -> None:
@@ -90,20 +95,19 @@ def reboot(h: hosts.Hosts) -> None:
     h.kill("node1")
     volume = next(pathlib.Path(h.host("node1").data).glob("volumes/*/go")).parent
     subprocess.run(["dd", "if=/dev/zero", f"of={volume}/more", "bs=4k"], capture_output=True)
-    renewed = ["get", "lease", "node1", "-n", "kube-node-lease", "-o", "jsonpath={.spec.renewTime}"]
     h.start("node1", wait=False)
 
     def read() -> str:
         if not h.host("node1").running:
-            raise SystemError("the node has ended")
-        return kubectl(h, *renewed)
+            raise GiveUp("the node has ended")
+        return str(get(h, "lease", "node1", "kube-node-lease")["spec"]["renewTime"])
     before = until(read, bool)
-    until(lambda: kubectl(h, *renewed), lambda now: now != before)
+    until(read, lambda now: now != before)
     expect(FULL in create(h), "the disk did not stay full")
 
 
 def recovers(h: hosts.Hosts) -> None:
     delete(h, "greedy")
     until(lambda: create(h), lambda said: "created" in said)
-    kubectl(h, "get", "--raw", "/readyz")
+    until(lambda: h.api().text("/readyz"))
     until(lambda: store_files(h, "spare-"), lambda names: len(names) == 6)

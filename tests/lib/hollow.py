@@ -8,6 +8,8 @@ import json
 import threading
 import time
 
+from waiting import DEADLINE
+
 STRATEGIC = "application/strategic-merge-patch+json"
 
 
@@ -19,7 +21,6 @@ class Hollow:
     def __init__(self, control, nodes=3):
         self.control = control
         self.ended = threading.Event()
-        self.connection = None
         self.slow = set()  # names of pods that take their time to go
         self.nodes, self.beat = [], 0
         for i in range(nodes):
@@ -29,14 +30,10 @@ class Hollow:
 
     def stop(self):
         self.ended.set()
-        self.thread.join(20)
+        self.thread.join(DEADLINE)
 
-    def send(self, method, path, body=None, kind="application/json"):
-        if not self.connection:
-            self.connection = http.client.HTTPSConnection("127.0.0.1", self.control.port, context=self.control.tls(), timeout=10)
-        self.connection.request(method, path, json.dumps(body) if body is not None else None, {"Content-Type": kind})
-        reply = self.connection.getresponse()
-        return reply.status, json.loads(reply.read())
+    def send(self, method, path, body, kind="application/json"):
+        self.control.request(method, path, json.dumps(body), content_type=kind)
 
     def add_node(self, name, labels=None, taints=None):
         room = {"cpu": "64", "memory": "256Gi", "pods": "500", "ephemeral-storage": "1Ti"}
@@ -45,7 +42,7 @@ class Hollow:
                 "spec": {"taints": taints or []},
                 "status": {"capacity": room, "allocatable": room,
                            "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady", "lastHeartbeatTime": now(), "lastTransitionTime": now()}]}}
-        self.control.k("create", "-f", "-", input=json.dumps(body))
+        self.control.api.create(body)
         self.nodes.append(name)
 
     def heartbeat(self):
@@ -55,9 +52,12 @@ class Hollow:
         for name in list(self.nodes):
             self.send("PATCH", f"/api/v1/nodes/{name}/status", {"status": {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTime": now()}]}}, STRATEGIC)
 
-    def step(self):
+    def step(self, connection):
+        """Each watch begins with all pods, and so with those that are no longer slow."""
         self.heartbeat()
-        for pod in self.send("GET", "/api/v1/pods")[1]["items"]:
+        connection.request("GET", "/api/v1/pods?watch=1&timeoutSeconds=1")
+        for line in connection.getresponse():
+            pod = json.loads(line)["object"]
             meta, status = pod["metadata"], pod.get("status", {})
             path = f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}"
             if not pod["spec"].get("nodeName"):
@@ -72,11 +72,12 @@ class Hollow:
                 conditions = [{"type": t, "status": ready, "lastTransitionTime": now()} for t in ("Ready", "ContainersReady")]
                 containers = [{"name": c["name"], "image": c["image"], "imageID": "", "restartCount": 0, "ready": ready == "True", "state": {"running": {"startedAt": now()}}} for c in pod["spec"]["containers"]]
                 status = {"phase": phase, "startTime": now(), "conditions": conditions, "containerStatuses": containers}
-                self.send("PATCH", path + "/status", {"metadata": {"uid": meta["uid"]}, "status": status}, STRATEGIC)
+                self.send("PATCH", path + "/status", {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status}, STRATEGIC)
 
     def run(self):
+        connection = http.client.HTTPSConnection("127.0.0.1", self.control.port, context=self.control.tls(), timeout=DEADLINE)
         while not self.ended.wait(0.05):
             try:
-                self.step()
+                self.step(connection)
             except (OSError, http.client.HTTPException, KeyError, ValueError):
-                self.connection = None  # the control plane restarts
+                connection.close()  # the control plane restarts

@@ -17,6 +17,7 @@ from typing import Any
 import cluster
 import hosts
 from steps import Skip
+from waiting import retry
 
 KEY_ID, SECRET_KEY = "test-key-id", "test/secret+key"
 DOMAIN = "s3.example.test"
@@ -84,7 +85,7 @@ class Seaweed:
                  f"-s3.port={self.PORT}", f"-s3.port.https={self.TLS_PORT}", "-s3.config=/tmp/s3.json", f"-s3.domainName={DOMAIN}",
                  "-s3.cert.file=/tmp/s3.crt", "-s3.key.file=/tmp/s3.key"],
                 cwd=directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
-        cluster.retry(lambda: self.request("/backups", "-X", "PUT"), 60)
+        retry(lambda: self.request("/backups", "-X", "PUT"))
 
     def request(self, path: str, *options: str) -> bytes:
         done = subprocess.run(["curl", "-sS", "--fail-with-body", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{KEY_ID}:{SECRET_KEY}",

@@ -17,6 +17,7 @@ import threading
 import time
 
 from control import expect
+from waiting import DEADLINE, retry, until
 
 PATH = "/api/v1/namespaces/default/configmaps"
 PATIENCE = 1.0  # seconds that the writer waits for an answer before it asks another node
@@ -72,7 +73,7 @@ class Witness:
     def stop(self):
         self.over.set()
         for t in self.threads:
-            t.join(20)
+            t.join(DEADLINE)
 
     def connect(self, name, timeout=PATIENCE):
         return Connection(self.h.host(name).api, self.context, timeout)
@@ -111,12 +112,10 @@ class Witness:
         gaps = [b - max(a, since) for a, b in zip(times, times[1:]) if b > since]
         return max(gaps, default=time.time() - since)
 
-    def settle(self, seconds=20):
+    def settle(self, seconds=DEADLINE):
         """Until ten more writes are acknowledged."""
-        end, wanted = time.time() + seconds, len(self.acknowledged) + 10
-        while len(self.acknowledged) < wanted:
-            expect(time.time() < end, f"no writes for {seconds} s: {self.h.status()}")
-            time.sleep(0.02)
+        wanted = len(self.acknowledged) + 10
+        until(lambda: len(self.acknowledged) >= wanted, seconds=seconds, what=f"writes with {self.h.status()}")
 
     # ---- watching ----
     def watch(self):
@@ -166,30 +165,17 @@ class Witness:
             self.seen[number] = int(item["metadata"]["resourceVersion"])
 
     # ---- the verdict ----
-    def check(self, seconds=20):
+    def check(self, seconds=DEADLINE):
         """On every node that runs."""
         wanted = set(self.acknowledged)
         for name, state in self.h.status().items():
             if name in self.h.controls and state == "running":
                 self.check_node(name, wanted, seconds)
-        end = time.time() + seconds
-        while not wanted <= set(self.seen):
-            expect(time.time() < end, f"never watched: {sorted(wanted - set(self.seen))[:5]}")
-            time.sleep(0.05)
+        retry(lambda: expect(wanted <= set(self.seen), f"never watched: {sorted(wanted - set(self.seen))[:5]}"), seconds)
         expect(not self.wrong, "; ".join(self.wrong[:5]))
 
     def check_node(self, name, wanted, seconds):
-        end, last = time.time() + seconds, None
-        while time.time() < end:
-            try:
-                status, answer = self.connect(name, 10).ask("GET", PATH)
-                if status == 200:
-                    values = {x["metadata"]["name"]: x["data"].get("v") for x in answer["items"]}
-                    missing = [n for n in wanted if values.get(f"n-{n}") != str(n)]
-                    expect(not missing, f"{name} lacks what was acknowledged: {missing[:5]}")
-                    return
-                last = answer
-            except (OSError, http.client.HTTPException) as e:
-                last = e
-            time.sleep(0.1)
-        raise AssertionError(f"{name} does not answer: {last}")
+        _, answer = until(lambda: self.connect(name, DEADLINE / 2).ask("GET", PATH), lambda got: got[0] == 200, seconds, what=name)
+        values = {x["metadata"]["name"]: x["data"].get("v") for x in answer["items"]}
+        missing = [n for n in wanted if values.get(f"n-{n}") != str(n)]
+        expect(not missing, f"{name} lacks what was acknowledged: {missing[:5]}")

@@ -8,6 +8,8 @@ import threading
 import time
 from typing import Callable
 
+from waiting import DEADLINE, until
+
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 RETRY_S = 0.02
 
@@ -60,11 +62,9 @@ class Writer(threading.Thread):
         self.stopping.set()
         self.join(2 * self.timeout_s)
 
-    def wait_for_progress(self, seconds: float) -> None:
-        wanted, end = len(self.writes) + 2, time.monotonic() + seconds
-        while len(self.writes) < wanted:
-            assert time.monotonic() < end, f"{self.name} cannot write for {seconds} s: {self.last_error}"
-            time.sleep(0.05)
+    def wait_for_progress(self, seconds: float = DEADLINE) -> None:
+        wanted = len(self.writes) + 2
+        until(lambda: self.last_error, lambda _: len(self.writes) >= wanted, seconds, what=f"{self.name} to write")
 
 
 class ApiWriter(Writer):

@@ -9,6 +9,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 from control import KEELSON, Control, expect, run  # noqa: E402
 import subprocess  # noqa: E402
+from pods import thing  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 POLICY = """\
 api:
@@ -42,11 +44,11 @@ def events(c, count=1, **want):
         return e
 
     def look():
-        lines = c.k("get", "--raw", "/logs/audit.log").splitlines()
+        lines = c.api.text("/logs/audit.log").splitlines()
         found = [e for e in map(json.loads, lines) if all(get(e, k.replace("__", ".")) == v for k, v in want.items())]
         expect(len(found) >= count, f"{len(found)} events of {want}; the last: {lines[-1:]}")
         return found
-    return cluster.retry(look, 10)
+    return cluster.retry(look)
 
 
 def whole_objects(c):
@@ -67,11 +69,11 @@ def secrets_stay_secret(c):
     c.k("create", "secret", "generic", "s", "--from-literal=password=hunter2")
     e = events(c, verb="create", objectRef__resource="secrets")[-1]
     expect(e["level"] == "Metadata" and "requestObject" not in e and "responseObject" not in e, e)
-    expect("aHVudGVyMg" not in c.k("get", "--raw", "/logs/audit.log"), "no trace of it")
+    expect("aHVudGVyMg" not in c.api.text("/logs/audit.log"), "no trace of it")
 
 
 def one_namespace(c):
-    c.k("create", "namespace", "audited")
+    c.api.create(thing("Namespace", "audited"))
     c.k("-n", "audited", "create", "serviceaccount", "a")
     e = events(c, level="Request", verb="create", objectRef__resource="serviceaccounts")[-1]
     expect(e["requestObject"]["kind"] == "ServiceAccount" and "responseObject" not in e, e)
@@ -97,7 +99,7 @@ def pod_security(c):
     """A pod that a namespace's audit mode does not like is let in, and told of."""
     c.k("label", "namespace", "audited", "pod-security.kubernetes.io/audit=baseline")
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"hostNetwork": True, "containers": [{"name": "c", "image": "i"}]}}
-    c.k("-n", "audited", "wait", "--for=create", "serviceaccount/default", "--timeout=20s")
+    until(lambda: c.api.find("serviceaccount", "default", "audited"))
     c.k("-n", "audited", "create", "-f", "-", input=json.dumps(pod))
     notes = events(c, verb="create", objectRef__resource="pods", responseStatus__code=201)[-1]["annotations"]
     expect(notes["pod-security.kubernetes.io/enforce-policy"] == "privileged:latest", notes)
@@ -109,7 +111,7 @@ def silence(c):
     expect(not any(u.startswith("system:serviceaccount:kube-system:") for u in users), users)
     expect(not any(e["requestURI"].startswith("/readyz") for e in events(c)), "left out")
     told = len(events(c))
-    counted = [line for line in c.k("get", "--raw", "/metrics").splitlines() if line.startswith("apiserver_audit_")]
+    counted = [line for line in c.api.text("/metrics").splitlines() if line.startswith("apiserver_audit_")]
     expect(float(counted[0].split()[1]) >= told and counted[1] == "apiserver_audit_error_total 0", counted)
 
 
@@ -118,10 +120,10 @@ def outlives(c):
     c.stop()
     c.start()
     expect(len(events(c, before)) >= before, "what was told stays")
-    c.k("create", "serviceaccount", "reader")
-    token = c.k("create", "token", "reader").strip()
+    c.api.create(thing("ServiceAccount", "reader"))
+    token = c.api.token("reader")
     out = subprocess.run(["kubectl", "--kubeconfig=/dev/null", f"--server=https://127.0.0.1:{c.port}", "--insecure-skip-tls-verify",
-                          f"--token={token}", "get", "--raw", "/logs/audit.log"], capture_output=True, text=True, timeout=20)
+                          f"--token={token}", "get", "--raw", "/logs/audit.log"], capture_output=True, text=True, timeout=DEADLINE)
     expect("forbidden" in out.stderr.lower(), f"not everybody's to read: {out}")
 
 
@@ -141,9 +143,9 @@ def rotates(c):
             found.update({n: os.path.getsize(os.path.join(root, n)) for n in names if n.startswith("audit.log")})
         expect(set(found) == {"audit.log", "audit.log.1"}, found)
         return found
-    found = cluster.retry(sizes, 10)
+    found = cluster.retry(sizes)
     expect(all(n < 24 << 20 for n in found.values()) and found["audit.log.1"] >= 16 << 20, found)
-    for line in c.k("get", "--raw", "/logs/audit.log").splitlines():
+    for line in c.api.text("/logs/audit.log").splitlines():
         json.loads(line)
 
 
@@ -155,7 +157,7 @@ def wrong_policies(c):
         with open(config, "w") as f:
             f.write("api:\n  audit:\n    " + text + "\n")
         out = subprocess.run([KEELSON, "run", "--data", os.path.join(c.data, "none"), "--role", "control", "--config", config],
-                             capture_output=True, text=True, timeout=20)
+                             capture_output=True, text=True, timeout=DEADLINE)
         expect(out.returncode != 0 and why in out.stderr + out.stdout and "line 2" in out.stderr + out.stdout, f"{text}: {out}")
 
 

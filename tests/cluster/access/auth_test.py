@@ -16,10 +16,14 @@ sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 import incidents  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from pods import thing  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
+
+REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 
 
 def openssl(*words):
-    r = subprocess.run(["openssl", *words], capture_output=True, text=True, timeout=30)
+    r = subprocess.run(["openssl", *words], capture_output=True, text=True, timeout=DEADLINE)
     if r.returncode:
         raise RuntimeError(f"openssl {' '.join(words)}: {r.stderr}")
     return r.stdout
@@ -45,7 +49,7 @@ def certificate(c, name):
         status = c.json("csr", name).get("status", {})
         expect(status.get("certificate"), f"a certificate: {status}")
         return base64.b64decode(status["certificate"])
-    pem = cluster.retry(there, 15)
+    pem = cluster.retry(there)
     with open(path(c, name + ".crt"), "wb") as f:
         f.write(pem)
     return openssl("x509", "-in", path(c, name + ".crt"), "-noout", "-text")
@@ -56,7 +60,8 @@ def kubectl(c, credentials, *words, input=None, check=True):
     ca = c.certificates()[2]
     argv = ["kubectl", "--kubeconfig=/dev/null", f"--server=https://127.0.0.1:{c.port}", f"--certificate-authority={ca}",
             *credentials, *words]
-    r = subprocess.run(argv, capture_output=True, text=True, timeout=30, **({"input": input} if input is not None else {"stdin": subprocess.DEVNULL}))
+    r = subprocess.run(argv, capture_output=True, text=True, timeout=DEADLINE, env=c.kubectl_environment(),
+                       **({"input": input} if input is not None else {"stdin": subprocess.DEVNULL}))
     if check and r.returncode:
         raise RuntimeError(f"{' '.join(words)}: {r.stdout}{r.stderr}")
     return r.stdout if check else r.stdout + r.stderr
@@ -67,13 +72,13 @@ def user(c, name):
 
 
 def certificates_for_users(c):
-    c.k("create", "-f", "-", input=request_yaml(c, "jane", "/O=developers/O=testers/CN=jane", key="rsa"))
-    expect("Pending" in c.k("get", "csr", "jane"), "pending")
+    c.api.text(REQUESTS, "POST", request_yaml(c, "jane", "/O=developers/O=testers/CN=jane", key="rsa"), content_type="application/yaml")
+    expect("Pending" in c.api.table("csr", "jane"), "pending")
     c.k("certificate", "approve", "jane")
     text = certificate(c, "jane")
     for word in ("O = developers, O = testers, CN = jane", "TLS Web Client Authentication"):
         expect(word in text or word.replace(" = ", "=") in text, f"{word} in {text}")
-    expect("Approved,Issued" in c.k("get", "csr", "jane"), "issued")
+    expect("Approved,Issued" in c.api.table("csr", "jane"), "issued")
     out = kubectl(c, user(c, "jane"), "auth", "whoami")
     der = openssl("x509", "-in", path(c, "jane.crt"), "-noout", "-fingerprint", "-sha256").split("=")[1].strip().replace(":", "").lower()
     for word in ("jane", "developers", "testers", "system:authenticated", "X509SHA256=" + der):
@@ -83,21 +88,19 @@ def certificates_for_users(c):
 
 
 def denied_and_refused_requests(c):
-    c.k("create", "-f", "-", input=request_yaml(c, "denied", "/CN=denied"))
+    c.api.text(REQUESTS, "POST", request_yaml(c, "denied", "/CN=denied"), content_type="application/yaml")
     c.k("certificate", "deny", "denied")
-    time.sleep(1)
-    expect("certificate" not in c.json("csr", "denied").get("status", {}), "none for who was denied")
-    c.k("patch", "csr", "denied", "--subresource=approval", "--type=merge", "-p",
-        '{"metadata":{"annotations":{"seen":"yes"}},"spec":{"username":"root"}}')
+    c.api.patch("csr", "denied/approval", {"metadata": {"annotations": {"seen": "yes"}}, "spec": {"username": "root"}})
     csr = c.json("csr", "denied")
     expect(csr["metadata"]["annotations"] == {"seen": "yes"} and csr["spec"]["username"] == "kubernetes-admin", csr)
     out = c.k("patch", "csr", "denied", "--subresource=approval", "--type=merge", "-p", '{"status":{"conditions":[]}}', check=False)
     expect('updates may not remove a condition of type "Denied"' in out, out)
     out = c.k("create", "-f", "-", input=request_yaml(c, "root", "/O=system:masters/CN=root"), check=False)
     expect("use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed" in out, out)
-    c.k("create", "-f", "-", input=request_yaml(c, "server", "/CN=server", usages=("server auth",)))
+    c.api.text(REQUESTS, "POST", request_yaml(c, "server", "/CN=server", usages=("server auth",)), content_type="application/yaml")
     c.k("certificate", "approve", "server")
-    cluster.retry(lambda: expect("Failed" in c.k("get", "csr", "server"), "failed"), 10)
+    cluster.retry(lambda: expect("Failed" in c.api.table("csr", "server"), "failed"))
+    expect("certificate" not in c.json("csr", "denied").get("status", {}), "none for who was denied")  # it was queued first
     out = c.k("create", "-f", "-", check=False, input=request_yaml(c, "short", "/CN=short", extra="  expirationSeconds: 5\n"))
     expect("may not specify a duration less than 600 seconds" in out, out)
     broken = request_yaml(c, "broken", "/CN=broken").splitlines()
@@ -128,7 +131,7 @@ def bootstrap_token_to_node(c):
     token = ["--token=abcdef.0123456789abcdef"]
     expect("Unauthorized" in kubectl(c, token, "get", "csr", check=False) or
            "must be logged in" in kubectl(c, token, "get", "csr", check=False), "no such token yet")
-    c.k("create", "-f", "-", input=json.dumps(secret))
+    c.api.create(secret)
     out = kubectl(c, token, "auth", "whoami")
     for word in ("system:bootstrap:abcdef", "system:bootstrappers:kubeadm:default-node-token"):
         expect(word in out, out)
@@ -138,9 +141,9 @@ def bootstrap_token_to_node(c):
         c, "node9", "/O=system:nodes/CN=system:node:node9", "kubernetes.io/kube-apiserver-client-kubelet", ("digital signature", "client auth")))
     certificate(c, "node9")
     expect("Auto approving kubelet client certificate" in c.k("get", "csr", "node9", "-o", "yaml"), "by itself")
-    expect("Pending" in c.k("get", "csr", "bare9"), "approved without the usage digital signature")
+    expect("Pending" in c.api.table("csr", "bare9"), "approved without the usage digital signature")
     c.k("certificate", "approve", "bare9")
-    c.k("wait", "--for=condition=Failed", "csr/bare9", "--timeout=60s")
+    c.api.wait_condition("csr", "bare9", "Failed")
     out = kubectl(c, user(c, "node9"), "get", "secrets", "-A", check=False)
     expect("forbidden" in out, out)
     kubectl(c, user(c, "node9"), "create", "-f", "-", input="apiVersion: v1\nkind: Node\nmetadata: {name: node9}\n")
@@ -156,64 +159,64 @@ def bootstrap_token_to_node(c):
     out = kubectl(c, user(c, "serving9"), "get", "nodes", "node9", check=False)
     expect("node9" in kubectl(c, user(c, "node9"), "get", "nodes", "node9") and ("Unauthorized" in out or "logged in" in out), out)
     soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 3))
-    c.k("patch", "secret", "-n", "kube-system", "bootstrap-token-abcdef", "-p", json.dumps({"stringData": {"expiration": soon}}))
-    cluster.retry(lambda: expect("NotFound" in c.k("get", "secret", "-n", "kube-system", "bootstrap-token-abcdef", check=False), "cleaned up"), 15)
+    c.api.patch("secret", "bootstrap-token-abcdef", {"stringData": {"expiration": soon}}, "kube-system", type="strategic")
+    cluster.retry(lambda: expect(not c.api.find("secret", "bootstrap-token-abcdef", "kube-system"), "cleaned up"))
     out = kubectl(c, token, "auth", "whoami", check=False)
     expect("Unauthorized" in out or "logged in" in out or "provide credentials" in out, out)
 
 
 def service_accounts(c):
-    c.k("create", "serviceaccount", "robot")
+    c.api.create(thing("ServiceAccount", "robot"))
     token = c.k("create", "token", "robot", "--duration=10m").strip()
     robot = [f"--token={token}"]
     out = kubectl(c, robot, "get", "configmaps", check=False)
     expect('User "system:serviceaccount:default:robot" cannot list resource "configmaps"' in out, out)
     c.k("create", "rolebinding", "robot", "--clusterrole=view", "--serviceaccount=default:robot")
-    cluster.retry(lambda: kubectl(c, robot, "get", "configmaps"), 5)
+    cluster.retry(lambda: kubectl(c, robot, "get", "configmaps"))
     expect("forbidden" in kubectl(c, robot, "get", "secrets", check=False), "view shows no secrets")
     expect("forbidden" in kubectl(c, robot, "get", "configmaps", "-n", "kube-system", check=False), "only its namespace")
-    review = json.loads(c.k("create", "-f", "-", "-o", "json", input=json.dumps(
-        {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}})))
+    review = c.api.create(
+        {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}})
     expect(review["status"]["user"]["username"] == "system:serviceaccount:default:robot", review)
     other = c.k("create", "token", "robot", "--audience=vault").strip()
     out = kubectl(c, [f"--token={other}"], "get", "configmaps", check=False)
     expect("Unauthorized" in out or "logged in" in out, out)
-    review = json.loads(c.k("create", "-f", "-", "-o", "json", input=json.dumps(
-        {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": other, "audiences": ["x", "vault"]}})))
+    review = c.api.create(
+        {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": other, "audiences": ["x", "vault"]}})
     expect(review["status"].get("authenticated") and review["status"]["audiences"] == ["vault"], review)
     c.k("create", "secret", "generic", "bound")
     bound = c.k("create", "token", "robot", "--bound-object-kind=Secret", "--bound-object-name=bound").strip()
     kubectl(c, [f"--token={bound}"], "get", "configmaps")
-    c.k("delete", "secret", "bound")
+    c.api.delete("secret", "bound")
     out = kubectl(c, [f"--token={bound}"], "get", "configmaps", check=False)
     expect("Unauthorized" in out or "logged in" in out, out)
-    c.k("delete", "serviceaccount", "robot")
+    c.api.delete("serviceaccount", "robot")
     out = kubectl(c, robot, "get", "configmaps", check=False)
     expect("Unauthorized" in out or "logged in" in out, out)
 
 
 def tokens_in_secrets(c):
-    c.k("create", "serviceaccount", "ci")
+    c.api.create(thing("ServiceAccount", "ci"))
     secret = {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
               "metadata": {"name": "ci-token", "annotations": {"kubernetes.io/service-account.name": "ci"}}}
-    c.k("create", "-f", "-", input=json.dumps(secret))
+    c.api.create(secret)
     def filled():
         data = c.json("secret", "ci-token").get("data", {})
         expect("token" in data, "a token")
         return {k: base64.b64decode(v).decode() for k, v in data.items()}
-    data = cluster.retry(filled, 10)
+    data = cluster.retry(filled)
     expect(data["namespace"] == "default" and "BEGIN CERTIFICATE" in data["ca.crt"], data)
     ci = [f"--token={data['token']}"]
     expect("system:serviceaccount:default:ci" in kubectl(c, ci, "auth", "whoami"), "ci")
-    c.k("delete", "serviceaccount", "ci")
+    c.api.delete("serviceaccount", "ci")
     out = kubectl(c, ci, "auth", "whoami", check=False)
     expect("Unauthorized" in out or "logged in" in out, out)
-    cluster.retry(lambda: expect("NotFound" in c.k("get", "secret", "ci-token", check=False), "its secret goes too"), 10)
+    cluster.retry(lambda: expect(not c.api.find("secret", "ci-token"), "its secret goes too"))
 
 
 def issuer_documents(c):
-    c.k("create", "serviceaccount", "reader")
-    token = c.k("create", "token", "reader").strip()
+    c.api.create(thing("ServiceAccount", "reader"))
+    token = c.api.token("reader")
     document = json.loads(kubectl(c, [f"--token={token}"], "get", "--raw", "/.well-known/openid-configuration"))
     keys = json.loads(kubectl(c, [f"--token={token}"], "get", "--raw", "/openid/v1/jwks"))["keys"]
     head, claims = (json.loads(base64.urlsafe_b64decode(p + "==")) for p in token.split(".")[:2])
@@ -225,19 +228,19 @@ def issuer_documents(c):
 def rotated_key(c):
     def kid(token):
         return json.loads(base64.urlsafe_b64decode(token.split(".")[0] + "=="))["kid"]
-    c.k("create", "serviceaccount", "old")
-    before = c.k("create", "token", "old").strip()
+    c.api.create(thing("ServiceAccount", "old"))
+    before = c.api.token("old")
     with open(os.path.join(c.data, "keys", "sa.rotate"), "w"):
         pass
     incidents.kill(c.roles()["keys"])
     def another():
-        token = c.k("create", "token", "old").strip()
+        token = c.api.token("old")
         expect(kid(token) != kid(before), "another key")
         return token
-    after = cluster.retry(another, 20)
+    after = cluster.retry(another)
     for token in (before, after):
         expect("system:serviceaccount:default:old" in kubectl(c, [f"--token={token}"], "auth", "whoami"), kid(token))
-    keys = [k["kid"] for k in json.loads(c.k("get", "--raw", "/openid/v1/jwks"))["keys"]]
+    keys = [k["kid"] for k in json.loads(c.api.text("/openid/v1/jwks"))["keys"]]
     expect(keys == [kid(after), kid(before)], keys)
 
 
@@ -259,7 +262,7 @@ def impersonation(c):
 
 def can_i(c):
     c.k("create", "rolebinding", "alice", "--clusterrole=edit", "--user=alice")
-    cluster.retry(lambda: expect(c.k("auth", "can-i", "create", "deployments", "--as=alice").strip() == "yes", "edit"), 10)
+    cluster.retry(lambda: expect(c.k("auth", "can-i", "create", "deployments", "--as=alice").strip() == "yes", "edit"))
     for words, answer in ((("delete", "pods/p"), "yes"), (("get", "nodes"), "no"), (("create", "roles"), "no"),
                           (("get", "/healthz"), "yes"), (("get", "/metrics"), "no"), (("list", "pods", "-n", "kube-system"), "no")):
         out = c.k("auth", "can-i", *words, "--as=alice", check=False)
@@ -276,12 +279,12 @@ def aggregation(c):
             "rules": [{"apiGroups": ["stable.example.com"], "resources": ["crontabs"], "verbs": ["get"]}]}
     def resources(name):
         return [r for rule in c.json("clusterrole", name).get("rules") or [] for r in rule["resources"]]
-    cluster.retry(lambda: expect("pods" in resources("view") and "roles" in resources("admin"), "gathered"), 10)
-    c.k("create", "-f", "-", input=json.dumps(role))
+    cluster.retry(lambda: expect("pods" in resources("view") and "roles" in resources("admin"), "gathered"))
+    c.api.create(role)
     for name in ("view", "edit", "admin"):
-        cluster.retry(lambda: expect("crontabs" in resources(name), name), 10)
-    c.k("delete", "clusterrole", "crontabs")
-    cluster.retry(lambda: expect("crontabs" not in resources("admin"), "and gone"), 10)
+        cluster.retry(lambda: expect("crontabs" in resources(name), name))
+    c.api.delete("clusterrole", "crontabs")
+    cluster.retry(lambda: expect("crontabs" not in resources("admin"), "and gone"))
 
 
 def reconcile(c):
@@ -296,7 +299,7 @@ def reconcile(c):
 def escalation(c):
     c.k("create", "role", "granter", "--verb=create", "--resource=roles,rolebindings")
     c.k("create", "rolebinding", "granter", "--role=granter", "--user=jane")
-    out = cluster.retry(lambda: kubectl(c, user(c, "jane"), "create", "role", "r", "--verb=get", "--resource=secrets", check=False), 5)
+    out = cluster.retry(lambda: kubectl(c, user(c, "jane"), "create", "role", "r", "--verb=get", "--resource=secrets", check=False))
     expect("is attempting to grant RBAC permissions not currently held" in out and 'Resources:["secrets"]' in out, out)
     out = kubectl(c, user(c, "jane"), "create", "rolebinding", "r", "--clusterrole=cluster-admin", "--user=jane", check=False)
     expect("is attempting to grant RBAC permissions not currently held" in out, out)
@@ -304,7 +307,7 @@ def escalation(c):
 
 def strangers(c):
     def ask(target):
-        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=10)
+        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=DEADLINE)
         h.request("GET", target)
         status = h.getresponse().status
         h.close()
@@ -312,8 +315,8 @@ def strangers(c):
     for target, status in (("/livez", 200), ("/readyz", 200), ("/version", 200), ("/api", 401), ("/apis", 401),
                            ("/metrics", 401), ("/openid/v1/jwks", 401), ("/api/v1/pods", 401)):
         expect(ask(target) == status, f"{target}: {ask(target)}")
-    c.k("delete", "clusterrolebinding", "system:public-info-viewer")
-    cluster.retry(lambda: expect(ask("/version") == 403, "a role decides even that"), 5)
+    c.api.delete("clusterrolebinding", "system:public-info-viewer")
+    cluster.retry(lambda: expect(ask("/version") == 403, "a role decides even that"))
 
 
 run(Control(), (

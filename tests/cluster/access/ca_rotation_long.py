@@ -13,6 +13,7 @@ import hosts  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, get, kubectl, thing, until  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 FIRST: dict[str, str] = {}
 OPENSSL_CONFIG = """[ca]
@@ -39,14 +40,14 @@ def expiring_ca(h: hosts.Hosts) -> str:
         openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=own -keyout own.key -out own.csr
         openssl ca -config /dev/stdin -batch -notext -selfsign -keyfile own.key -in own.csr -out own.crt \\
             -startdate 20200101000000Z -days 10"""
-    subprocess.run(["sh", "-ec", script], input=OPENSSL_CONFIG, text=True, cwd=h.dir, check=True, capture_output=True, timeout=60)
+    subprocess.run(["sh", "-ec", script], input=OPENSSL_CONFIG, text=True, cwd=h.dir, check=True, capture_output=True, timeout=DEADLINE)
     with open(f"{h.dir}/own.crt") as cert, open(f"{h.dir}/own.key") as key:
         return f"ca: {json.dumps({'cert': cert.read(), 'key': key.read()})}\n"
 
 
 def signs_with(h: hosts.Hosts, name: str, generation: int) -> None:
     wanted = f'{{ca="peer",state="signing",generation="{generation}"}}'
-    until(lambda: [line for line in h.kubectl(name, "get", "--raw", "/metrics").splitlines() if "keelson_ca_" in line],
+    until(lambda: [line for line in h.api(name).text("/metrics").splitlines() if "keelson_ca_" in line],
           lambda lines: any(wanted in line for line in lines), 180)
 
 

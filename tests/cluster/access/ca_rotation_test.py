@@ -15,12 +15,12 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", "..", "lib"), os.path.join(HERE, "..", "..", "docs")]
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, boot, get, kubectl, pod, thing, until  # noqa: E402
+from pods import annotate, apply, boot, get, kubectl, pod, thing, until  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 PAGE = "docs/operate/certificates.md"
 WORKER = "node4"
@@ -30,7 +30,7 @@ FIRST: list[ssl.SSLContext] = []  # the administrator, with the first CA and a c
 
 
 def openssl(h: hosts.Hosts, *words: str) -> str:
-    r = subprocess.run(["openssl", *words], capture_output=True, text=True, cwd=h.dir, timeout=60)
+    r = subprocess.run(["openssl", *words], capture_output=True, text=True, cwd=h.dir, timeout=DEADLINE)
     expect(r.returncode == 0, f"openssl {words}: {r.stderr}")
     return r.stdout
 
@@ -45,7 +45,7 @@ def read(path: str) -> str:
 
 
 def status_of(context: ssl.SSLContext, address: str, path: str) -> int:
-    connection = http.client.HTTPSConnection(address, context=context, timeout=30)
+    connection = http.client.HTTPSConnection(address, context=context, timeout=DEADLINE)
     try:
         connection.request("GET", path)
         return connection.getresponse().status
@@ -72,7 +72,7 @@ class Clients:
 
     def run(self, address: str, context: ssl.SSLContext) -> None:
         while not self.over.wait(0.1):
-            to = witness.Connection(address, context, 60)
+            to = witness.Connection(address, context, DEADLINE)
             try:
                 got = (to.ask("POST", witness.PATH, {"metadata": {"generateName": "w-"}}), to.ask("GET", "/api/v1/namespaces/default"))
                 if [status for status, _ in got] != [201, 200]:
@@ -88,7 +88,7 @@ class Clients:
         return self
 
     def write(self, address: str, context: ssl.SSLContext) -> None:
-        to = witness.Connection(address, context, 60)
+        to = witness.Connection(address, context, DEADLINE)
         try:
             while not self.over.is_set():
                 status, body = to.ask("POST", witness.PATH, {"metadata": {"generateName": "w-"}})
@@ -104,7 +104,7 @@ class Clients:
     def __exit__(self, kind: object, *_: object) -> None:
         self.over.set()
         for t in self.threads:
-            t.join(70)
+            t.join(DEADLINE)
         expect(kind or (self.count and not self.failures), f"of {self.count} clients, these failed: {self.failures[:5]}")
 
 
@@ -141,7 +141,7 @@ def expire_worker(h: hosts.Hosts) -> None:
 
 
 def worker_serves(h: hosts.Hosts) -> None:
-    until(lambda: kubectl(h, "get", "--raw", f"/api/v1/nodes/{WORKER}/proxy/metrics"),
+    until(lambda: h.api().text(f"/api/v1/nodes/{WORKER}/proxy/metrics"),
           lambda text: text.count("_ttl_seconds 31") == 2)
 
 
@@ -169,19 +169,19 @@ def expired_worker(h: hosts.Hosts) -> None:
 def old_release(h: hosts.Hosts) -> None:
     apply(h, thing("Node", "old", status={"nodeInfo": {"osImage": "Keelson 0.1.0"}}),
           thing("KeyRotation", "early", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"]}))
-    until(lambda: kubectl(h, "get", "keyrotations"), lambda text: "(0.1.0 cannot): old\n" in text)
-    kubectl(h, "delete", "keyrotation/early")
-    kubectl(h, "delete", "node/old")
+    until(lambda: h.api().table("keyrotations"), lambda text: "(0.1.0 cannot): old\n" in text)
+    h.api().delete("keyrotation", "early")
+    h.api().delete("node", "old")
     apply(h, thing("KeyRotation", "tokens", "machine.keelson.dev/v1alpha1", spec={"keys": ["ServiceAccount"]}))
-    until(lambda: kubectl(h, "get", "keyrotations"), lambda text: "Existing tokens stay valid" in text)
+    until(lambda: h.api().table("keyrotations"), lambda text: "Existing tokens stay valid" in text)
 
 
 def published(h: hosts.Hosts, count: int) -> None:
-    bundle = kubectl(h, "get", "--raw", "/trust-bundle")
+    bundle = h.api().text("/trust-bundle")
     expect(bundle.count("BEGIN CERTIFICATE") == count, bundle)
     for namespace, name, key in (("default", "kube-root-ca.crt", "ca.crt"),
                                  ("kube-system", "extension-apiserver-authentication", "client-ca-file")):
-        until(lambda: get(h, "configmap", "-n", namespace, name)["data"][key], lambda text: text == bundle)
+        until(lambda: get(h, "configmap", name, namespace)["data"][key], lambda text: text == bundle)
     until(lambda: read(data(h, WORKER, "node/ca.crt")), lambda text: text == bundle)
 
 
@@ -203,7 +203,7 @@ def console_session(h: hosts.Hosts) -> str:
 
 def revoked_users_are_no_dependents(h: hosts.Hosts, revoke_first_key: list[str]) -> None:
     def users() -> list[str]:
-        kubectl(h, "annotate", "keyrotation/new-ca", "--overwrite", f"checked={time.time()}")  # else it takes a minute
+        annotate(h, "keyrotation", "new-ca", {"checked": str(time.time())})  # else it takes a minute
         return [d for d in get(h, "keyrotation", "new-ca")["status"]["ca"].get("dependents", []) if d in ("user ann", "user ben")]
     until(users, lambda found: found == ["user ann", "user ben"])
     keelson(h, *revoke_first_key, "--yes")
@@ -230,22 +230,23 @@ def rotation(h: hosts.Hosts) -> None:
     expect(before == {name: h.roles(name)["node"] for name in h.hosts}, "a kubelet has restarted")
     expect(not any(os.path.exists(data(h, name, "keys/ca.key")) for name in h.controls), "the previous key is still there")
     expect('state="previous"' in guide(h, "Check expiry"), "the metric")
-    health = subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True, timeout=60)
+    health = subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True, timeout=DEADLINE)
     expect("Expiry: the cluster CA 20" in health.stdout and f"certificate of {WORKER}" in health.stdout, health.stdout)
 
 
 def off_meanwhile(h: hosts.Hosts) -> None:
     def message() -> str:
-        return kubectl(h, "get", "keyrotation", "third")
+        return h.api().table("keyrotation", "third")
     h.kill("node3")
     h.kill(WORKER)
+    unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     for name in ("node3", WORKER):  # spares the wait until they are found to be off
-        kubectl(h, "patch", "node", name, "--subresource=status", "-p", '{"status":{"conditions":[{"type":"Ready","status":"Unknown"}]}}')
+        retry(lambda: h.api().patch("node", f"{name}/status", unknown, type="strategic"))  # node3 may have led
     apply(h, thing("KeyRotation", "second", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"]}))
-    kubectl(h, "wait", "keyrotation/second", "--for=condition=CARotated", "--timeout=120s", timeout=130)
+    h.api().wait_condition("keyrotation", "second", "CARotated")
     apply(h, thing("KeyRotation", "third", "machine.keelson.dev/v1alpha1", spec={"keys": ["CA"], "revokePrevious": True}))
     until(message, lambda text: f"lock out: member node3, node node3, node {WORKER}" in text)
-    kubectl(h, "delete", "keyrotation/third")
+    h.api().delete("keyrotation", "third")
     for name in ("node3", WORKER):
         h.start(name, wait=False)
     published(h, 4)
@@ -257,14 +258,14 @@ def off_meanwhile(h: hosts.Hosts) -> None:
 
 def revocation(h: hosts.Hosts) -> None:
     session = console_session(h)
-    opened = witness.Connection(h.host("node2").api, FIRST[0], 30)
+    opened = witness.Connection(h.host("node2").api, FIRST[0], DEADLINE)
     expect(opened.ask("GET", "/api/v1/nodes")[0] == 200, "before the revocation")
     with Clients(h, witness.tls(h)).add_writers(h, witness.tls(h)):
         guide(h, "Revoke the previous CA")
         published(h, 1)
         replaced_at = time.time() + 6  # the links between members
         until(time.time, lambda now: now > replaced_at)
-    cluster.retry(lambda: first_admin_gets(h, 401), 60)  # the rescue port looks at its files now and then
+    retry(lambda: first_admin_gets(h, 401))  # the rescue port looks at its files now and then
     expect("session has ended" in with_token(h, session, "get", "--raw", "/api"), "a web console session goes on")
     try:
         got = opened.ask("GET", "/api/v1/nodes")[0]

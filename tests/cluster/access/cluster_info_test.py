@@ -15,6 +15,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 from control import Control, expect, run
+from pods import thing
+from waiting import DEADLINE, until
 
 PATH = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 
@@ -34,7 +36,7 @@ def signature(token, text):
 def ask(c, path, method="GET", **headers):
     """Without the administrator's certificate."""
     context = ssl.create_default_context(cafile=c.certificates()[2])
-    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=30)
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=DEADLINE)
     h.request(method, path, headers=headers)
     r = h.getresponse()
     out = r.status, r.read()
@@ -43,18 +45,20 @@ def ask(c, path, method="GET", **headers):
 
 
 def data(c):
-    return c.json("configmap", "-n", "kube-public", "cluster-info")["data"]
+    return c.api.get("configmap", "cluster-info", "kube-public")["data"]
 
 
 def address(c):
     """Where default/kubernetes says that the API is."""
-    return c.k("get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[0].addresses[0]}:{.ports[0].port}")
+    found = until(lambda: c.api.find("endpointslice", "kubernetes"))
+    return f"{found['endpoints'][0]['addresses'][0]}:{found['ports'][0]['port']}"
 
 
 def make(c, token, *more):
     name, secret = token.split(".")
-    c.k("create", "secret", "generic", f"bootstrap-token-{name}", "-n", "kube-system", "--type=bootstrap.kubernetes.io/token",
-        f"--from-literal=token-id={name}", f"--from-literal=token-secret={secret}", *(f"--from-literal={m}" for m in more))
+    c.api.call("POST", "/api/v1/namespaces/kube-system/secrets", thing(
+        "Secret", f"bootstrap-token-{name}", type="bootstrap.kubernetes.io/token",
+        stringData={"token-id": name, "token-secret": secret, **dict(m.split("=") for m in more)}))
 
 
 def signed(c, token):
@@ -67,7 +71,7 @@ def unsigned(c, token):
 
 
 def it_says_where_and_who(c):
-    text = data(c)["kubeconfig"]
+    text = until(lambda: data(c)["kubeconfig"])
     with open(c.certificates()[2], "rb") as f:
         expect("certificate-authority-data: " + base64.b64encode(f.read()).decode() in text, text)
     expect(f"server: https://{address(c)}\n" in text, text)
@@ -81,7 +85,7 @@ def it_says_where_and_who(c):
 def a_token_reads_it_and_nothing_else(c):
     make(c, "reader.0123456789abcdef", "usage-bootstrap-authentication=true")
     token = {"Authorization": "Bearer reader.0123456789abcdef"}
-    status, body = cluster.retry(lambda: ask(c, PATH, **token), 5)
+    status, body = cluster.retry(lambda: ask(c, PATH, **token))
     expect(status == 200 and json.loads(body)["data"] == data(c), body)
     for path in (os.path.dirname(PATH), PATH.replace("cluster-info", "kube-root-ca.crt"), PATH.replace("kube-public", "default")):
         status, body = ask(c, path, **token)
@@ -104,40 +108,41 @@ def each_token_signs(c):
     make(c, "abcdef.0123456789abcdef", "usage-bootstrap-signing=true")
     make(c, "second.fedcba9876543210", "usage-bootstrap-signing=true")
     for token in ("abcdef.0123456789abcdef", "second.fedcba9876543210"):
-        cluster.retry(lambda: signed(c, token), 10)
+        cluster.retry(lambda: signed(c, token))
 
 
 def only_tokens_for_it_sign(c):
     make(c, "logins.0123456789abcdef", "usage-bootstrap-authentication=true")
     make(c, "passed.0123456789abcdef", "usage-bootstrap-signing=true", "expiration=2001-01-01T00:00:00Z")
     make(c, "behind.0123456789abcdef", "usage-bootstrap-signing=true")
-    cluster.retry(lambda: signed(c, "behind.0123456789abcdef"), 10)  # the others were seen before it
+    cluster.retry(lambda: signed(c, "behind.0123456789abcdef"))  # the others were seen before it
     unsigned(c, "logins.")
     unsigned(c, "passed.")
 
 
 def it_ends_with_the_token(c):
-    c.k("delete", "secret", "-n", "kube-system", "bootstrap-token-second")
-    cluster.retry(lambda: unsigned(c, "second."), 10)
-    soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 10))
-    make(c, "sooner.0123456789abcdef", "usage-bootstrap-signing=true", f"expiration={soon}")
-    cluster.retry(lambda: signed(c, "sooner.0123456789abcdef"), 10)
-    cluster.retry(lambda: unsigned(c, "sooner."), 22)
+    c.api.delete("secret", "bootstrap-token-second", namespace="kube-system")
+    cluster.retry(lambda: unsigned(c, "second."))
+    make(c, "sooner.0123456789abcdef", "usage-bootstrap-signing=true")
+    cluster.retry(lambda: signed(c, "sooner.0123456789abcdef"))
+    soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 2))
+    c.api.patch("secret", "bootstrap-token-sooner", {"stringData": {"expiration": soon}}, "kube-system")
+    cluster.retry(lambda: unsigned(c, "sooner."))
     signed(c, "abcdef.0123456789abcdef")
 
 
 def what_is_written_is_what_is_signed(c):
     text = data(c)["kubeconfig"].replace(address(c), "keelson.example:6443")
     expect("keelson.example" in text, text)
-    c.k("patch", "configmap", "-n", "kube-public", "cluster-info", "-p", json.dumps({"data": {"kubeconfig": text}}))
-    cluster.retry(lambda: expect(data(c)["jws-kubeconfig-abcdef"] == signature("abcdef.0123456789abcdef", text), "signed anew"), 10)
+    c.api.patch("configmap", "cluster-info", {"data": {"kubeconfig": text}}, "kube-public", type="strategic")
+    cluster.retry(lambda: expect(data(c)["jws-kubeconfig-abcdef"] == signature("abcdef.0123456789abcdef", text), "signed anew"))
 
 
 def after_a_restart(c):
     c.stop()
     c.start()
-    cluster.retry(lambda: signed(c, "abcdef.0123456789abcdef"), 10)
-    expect(f"server: https://{address(c)}\n" in data(c)["kubeconfig"], "this machine's address")
+    cluster.retry(lambda: signed(c, "abcdef.0123456789abcdef"))
+    cluster.retry(lambda: expect(f"server: https://{address(c)}\n" in data(c)["kubeconfig"], "this machine's address"))
 
 
 c = Control()

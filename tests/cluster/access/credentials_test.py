@@ -14,14 +14,13 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from typing import Callable
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
-import cluster  # noqa: E402
 import control  # noqa: E402
 import host_node  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 PAGE, CONTROL, WORKER = "docs/operate/access.md", "node1", "node2"
 API, KUBELET, RESCUE = 6443, 10250, 10270
@@ -30,10 +29,6 @@ P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 UPGRADE = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": "A" * 22 + "==",
            "Sec-WebSocket-Protocol": "v4.channel.k8s.io"}
-
-
-def wait(what: str, condition: Callable[[], object]) -> None:
-    cluster.retry(lambda: control.expect(condition(), what), 60, 0.1)
 
 
 class Cluster(hosts.Hosts):
@@ -67,7 +62,7 @@ class Cluster(hosts.Hosts):
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         if pem:
             context.load_cert_chain(self.file(pem))
-        return http.client.HTTPSConnection(self.host(node).address, port, context=context, timeout=60)
+        return http.client.HTTPSConnection(self.host(node).address, port, context=context, timeout=DEADLINE)
 
     def code(self, pem: str, node: str = CONTROL, port: int = API, path: str = "/api", headers: dict[str, str] | None = None) -> int:
         """The status of a GET; 0 if the port is not open yet, or a revocation has just closed the connection."""
@@ -103,7 +98,7 @@ class Cluster(hosts.Hosts):
             "request": base64.b64encode(self.file(f"{name}.csr").read_bytes()).decode()}) + f" --kubeconfig {kubeconfig}")
 
     def expect_withheld(self, name: str) -> None:
-        self.sh(f"kubectl certificate approve {name}; kubectl wait csr/{name} --for=condition=Failed")
+        self.sh(f"kubectl certificate approve {name}; kubectl wait csr/{name} --for=condition=Failed --timeout={DEADLINE}s")
         status = json.loads(self.sh(f"kubectl get csr {name} -o json"))["status"]
         assert "certificate" not in status and status["conditions"][-1]["reason"] == "Revoked", status
 
@@ -214,7 +209,7 @@ def a_key_is_revoked_whatever_its_signature(c: Cluster) -> None:
     c.file("altered.pem").write_text(with_other_signature(c.file("carol.pem").read_text()))
     assert c.code("altered.pem") == 200
     c.sh("$REVOKE_OLD --yes")
-    wait("the old key is refused", lambda: c.codes("carol.pem") == c.codes("altered.pem") == [401] * 4)
+    until(lambda: c.codes("carol.pem") == c.codes("altered.pem") == [401] * 4, what="the old key is refused")
     assert c.codes("carol-2.pem") == [200] * 4
     assert c.listed("carol") == ["revoked", "valid"] and "bob" in c.shell.run(PAGE, "List credentials")
     c.request_certificate("first.kubeconfig", "same-key", "/CN=mallory", "-key carol.pem")
@@ -237,7 +232,7 @@ def a_user_is_revoked_with_pending_requests(c: Cluster) -> None:
 def the_first_administrator_is_revoked_on_open_connections(c: Cluster) -> None:
     host_node.load_images(c.binary, str(c.file("first.kubeconfig")), c.dir)
     c.sh(f"""kubectl run p --image=busybox --image-pull-policy=Never --overrides='{{"spec": {{"nodeName": "{WORKER}"}}}}' -- sleep 9999
-             kubectl wait pod/p --for=condition=Ready --timeout=90s""")
+             kubectl wait pod/p --for=condition=Ready --timeout={DEADLINE}s""")
     old, pod = c.sign("/O=system:masters/CN=kubernetes-admin", "released.pem"), "/api/v1/namespaces/default/pods/p"
     assert "would revoke the kubeconfig in use" in c.refused("keelson access revoke kubernetes-admin --yes")
     watch = subprocess.Popen(["kubectl", "--kubeconfig", c.file("first.kubeconfig"), "get", "--raw", "/api/v1/pods?watch=1"],
@@ -255,12 +250,12 @@ def the_first_administrator_is_revoked_on_open_connections(c: Cluster) -> None:
         c.sh("keelson access revoke kubernetes-admin --yes; kubectl create configmap afterwards")
         for name, connection in held.items():
             expect_closed(name, connection)
-        watch.communicate(timeout=30)  # over HTTP/2
+        watch.communicate(timeout=DEADLINE)  # over HTTP/2
     finally:
         watch.kill()
     while b"afterwards" not in (data := innocent.recv(65536)):
         assert data, "another user's watch was closed"
-    wait("all ports refuse it", lambda: c.codes(old) == c.codes(c.pem("first.kubeconfig", "first.pem")) == [401] * 4)
+    until(lambda: c.codes(old) == c.codes(c.pem("first.kubeconfig", "first.pem")) == [401] * 4, what="all ports refuse it")
 
 
 def revocations_hold_without_the_api_and_after_a_restart(c: Cluster) -> None:
@@ -268,10 +263,10 @@ def revocations_hold_without_the_api_and_after_a_restart(c: Cluster) -> None:
     for node in c.hosts:
         c.kill(node)
     c.start(WORKER, wait=False)
-    wait("the rescue port responds", lambda: c.code("carol-2.pem", *PORTS[2]) == 200)
+    until(lambda: c.code("carol-2.pem", *PORTS[2]) == 200, what="the rescue port responds")
     assert c.code("released.pem", *PORTS[2]) == 401
     c.start(CONTROL)  # waits with the admin.kubeconfig that this start writes
-    wait("all ports respond", lambda: c.codes("carol-2.pem") == [200] * 4)
+    until(lambda: c.codes("carol-2.pem") == [200] * 4, what="all ports respond")
     assert c.codes("released.pem") == c.codes("carol.pem") == [401] * 4
 
 
@@ -293,9 +288,9 @@ def a_revoked_worker_joins_with_a_new_token(c: Cluster) -> None:
     c.sh(f"kubectl delete node {WORKER}")
     c.write_config(WORKER, c.sh("keelson token create 2>/dev/null"))
     c.start(WORKER, wait=False)
-    c.wait_ready(WORKER, 120)
-    cluster.retry(lambda: c.sh(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz"), 60)
-    wait("dns has a new certificate", lambda: c.listed(f"keelson:dns:{WORKER}") == ["revoked", "valid"])
+    c.wait_ready(WORKER)
+    retry(lambda: c.sh(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz"))
+    until(lambda: c.listed(f"keelson:dns:{WORKER}") == ["revoked", "valid"], what="dns has a new certificate")
     assert c.code("worker.pem") == 401
     c.kill(WORKER)
 
@@ -312,8 +307,8 @@ def access_is_recovered_through_the_disk(c: Cluster) -> None:
         shutil.copy(c.file(name), data / "recovery.pub")
         c.start(CONTROL)
         if name == "recovery.key":
-            wait("a private key is refused", lambda: "recovery.pub is refused: it is a private key" in c.log(CONTROL, 200))
-    wait("the certificate is served", lambda: c.code("", path="/recovery-certificate") == 200 and not (data / "recovery.pub").exists())
+            until(lambda: "recovery.pub is refused: it is a private key" in c.log(CONTROL, 200), what="a private key is refused")
+    until(lambda: c.code("", path="/recovery-certificate") == 200 and not (data / "recovery.pub").exists(), what="the certificate is served")
     assert "not the node" in c.refused(f"{recover} --ca-fingerprint 00:00")
     assert "not verified" in c.refused(recover)
     c.sh(f"openssl req -new {NEW_KEY} -keyout other.key -subj /CN=x -out /dev/null")
@@ -323,7 +318,7 @@ def access_is_recovered_through_the_disk(c: Cluster) -> None:
     c.shell.run(PAGE, "Recover with physical access", 2)
     c.shell.env["KUBECONFIG"] = str(c.file("dave.kubeconfig"))
     assert c.days_left("recovery.kubeconfig") == 30 and c.code("carol-2.pem") == 401
-    wait("it is recorded", lambda: c.listed("keelson:recovery:") == ["valid"])
+    until(lambda: c.listed("keelson:recovery:") == ["valid"], what="it is recorded")
     assert re.search(r"Warning +AccessRecovered +node/node1 .*keelson:recovery:", c.sh("kubectl get events"))
     c.shell.check_all_run("tests/cluster/access/credentials_test.py")
 

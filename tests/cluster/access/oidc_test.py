@@ -21,22 +21,23 @@ sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 import incidents  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
-HOME = tempfile.mkdtemp(prefix="keelson-oidc-")
+HOME = tempfile.TemporaryDirectory(prefix="keelson-oidc-")
 PORT = cluster.free_port()
 ISSUER = f"https://localhost:{PORT}/realm/"
 ELSEWHERE = f"https://127.0.0.1:{PORT}"
 
 
 def openssl(*words, data=None):
-    r = subprocess.run(["openssl", *words], capture_output=True, input=data, timeout=30)
+    r = subprocess.run(["openssl", *words], capture_output=True, input=data, timeout=DEADLINE)
     if r.returncode:
         raise RuntimeError(f"openssl {' '.join(words)}: {r.stderr.decode()}")
     return r.stdout
 
 
 def home(name):
-    return os.path.join(HOME, name)
+    return os.path.join(HOME.name, name)
 
 
 def b64(data):
@@ -117,19 +118,20 @@ def start(c):
 def ask(c, bearer, *words, check=True):
     ca = c.certificates()[2]
     r = subprocess.run(["kubectl", "--kubeconfig=/dev/null", f"--server=https://127.0.0.1:{c.port}", f"--certificate-authority={ca}",
-                        f"--token={bearer}", *words], capture_output=True, text=True, timeout=30, stdin=subprocess.DEVNULL)
+                        f"--token={bearer}", *words], capture_output=True, text=True, timeout=DEADLINE, stdin=subprocess.DEVNULL,
+                       env=c.kubectl_environment())
     if check and r.returncode:
         raise RuntimeError(f"{' '.join(words)}: {r.stdout}{r.stderr}")
     return r.stdout + r.stderr
 
 
 def users(c):
-    out = cluster.retry(lambda: ask(c, token(), "auth", "whoami"), 20)
+    out = cluster.retry(lambda: ask(c, token(), "auth", "whoami"))
     for word in ("ann@example.org", "oidc:dev", "oidc:system:masters", "system:authenticated"):
         expect(word in out, out)
     expect("forbidden" in ask(c, token(), "get", "pods", check=False), "no role yet")
     c.k("create", "rolebinding", "dev", "--clusterrole=view", "--group=oidc:dev")
-    cluster.retry(lambda: ask(c, token(), "get", "pods"), 10)
+    cluster.retry(lambda: ask(c, token(), "get", "pods"))
     expect("forbidden" in ask(c, token(groups=["other"]), "get", "pods", check=False), "another group")
 
 
@@ -146,7 +148,7 @@ def strangers(c):
 
 def groups_of(c, bearer):
     """Over HTTP/1.1, while kubectl uses HTTP/2. The status if it is a failure."""
-    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=60)
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=DEADLINE)
     h.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", "{}", {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json"})
     r = h.getresponse()
     return json.load(r)["status"]["userInfo"]["groups"][:-1] if r.status < 300 else r.status
@@ -223,7 +225,7 @@ def issuer_fails(c):
     BUSY.clear()
     KEYS[:] = [jwk("a.key", "d")]
     incidents.kill(c.roles()["control"])
-    cluster.retry(lambda: ask(c, token(kid="d"), "auth", "whoami"), 30)
+    cluster.retry(lambda: ask(c, token(kid="d"), "auth", "whoami"))
 
 
 run(Control(), (

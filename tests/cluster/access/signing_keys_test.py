@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, get, inside, kubectl, pod, thing, until, wait_ready  # noqa: E402
+from pods import apply, get, inside, kubectl, pod, thing, until, wait_event, wait_ready  # noqa: E402
 from site_lan import Site, run  # noqa: E402
 
 PAGE = "docs/operate/service-account-tokens.md"
@@ -30,8 +30,7 @@ def key_id(token: str) -> str:
 
 def accepted(h: Node, token: str) -> bool:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-    said = kubectl(h, "create", "--validate=false", "-o", "json", "-f", "-", input=json.dumps(review))
-    return bool(json.loads(said)["status"].get("authenticated"))
+    return bool(h.api().create(review)["status"].get("authenticated"))
 
 
 def of_pod(h: Node) -> str:
@@ -77,9 +76,8 @@ def revoked(h: Node) -> None:
     h.shell.run(PAGE, "Revoke all tokens", 1)
     expect(all(accepted(h, token) for token in renewed), "a new token is refused")
     expect(not any(accepted(h, token) for token in before.values()), "a previous token is accepted")
-    expect(key_id(before["user"]) not in kubectl(h, "get", "--raw", "/openid/v1/jwks"), "the key is in the JWKS")
-    until(lambda: kubectl(h, "get", "events", "--field-selector=involvedObject.name=frozen"),
-          lambda text: "TokenNotReplaced" in text)
+    expect(key_id(before["user"]) not in h.api().text("/openid/v1/jwks"), "the key is in the JWKS")
+    wait_event(h, "frozen", "TokenNotReplaced")
     h.shell.check_all_run("tests/cluster/access/signing_keys_test.py")
 
 

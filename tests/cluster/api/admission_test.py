@@ -10,6 +10,8 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 from control import Control, expect, run
+from pods import thing
+from waiting import until
 
 CM = "/api/v1/namespaces/default/configmaps"
 
@@ -25,9 +27,10 @@ def send(c, method, path, body=None, user=None, **headers):
 
 def allow(c, user, *rules):
     """rules: (verbs, group, resources)"""
-    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": user},
-        "rules": [{"verbs": v.split(","), "apiGroups": [g], "resources": r.split(",")} for v, g, r in rules]}))
-    c.k("create", "clusterrolebinding", user, f"--clusterrole={user}", f"--user={user}", check=False)
+    c.api.apply({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": user},
+        "rules": [{"verbs": v.split(","), "apiGroups": [g], "resources": r.split(",")} for v, g, r in rules]})
+    c.api.apply(thing("ClusterRoleBinding", user, "rbac.authorization.k8s.io/v1", subjects=[{"kind": "User", "name": user}],
+                      roleRef={"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": user}))
 
 
 def refused(answer, message):
@@ -44,7 +47,7 @@ def owners(c):
     ref = owner("boss", boss["metadata"]["uid"])
     child = lambda name, *refs: {"metadata": {"name": name, "ownerReferences": list(refs)}}
     allow(c, "writer", ("create,update,patch,get", "", "configmaps"))
-    cluster.retry(lambda: expect(send(c, "POST", CM, child("free"), "writer")[0] == 201, "may create"), 10)
+    cluster.retry(lambda: expect(send(c, "POST", CM, child("free"), "writer")[0] == 201, "may create"))
     expect(send(c, "POST", CM, child("new", ref), "writer")[0] == 201, "who makes it may name its owner")
     patch = {"Content_Type": "application/merge-patch+json"}
     refused(send(c, "PATCH", CM + "/free", {"metadata": {"ownerReferences": [ref]}}, "writer", **patch),
@@ -58,7 +61,7 @@ def owners(c):
     refused(apply(ref), 'configmaps "applied" is forbidden: cannot set an ownerRef on a resource you can\'t delete: , <nil>')
 
     allow(c, "writer", ("create,update,patch,get,delete", "", "configmaps"))
-    cluster.retry(lambda: expect(send(c, "POST", CM, child("a", ref), "writer")[0] == 201, "may delete"), 10)
+    cluster.retry(lambda: expect(send(c, "POST", CM, child("a", ref), "writer")[0] == 201, "may delete"))
     blocking = {**ref, "blockOwnerDeletion": True}
     refused(send(c, "POST", CM, child("b", blocking), "writer"),
             'configmaps "b" is forbidden: cannot set blockOwnerDeletion if an ownerReference refers to a resource you can\'t set finalizers on: , <nil>')
@@ -70,20 +73,20 @@ def owners(c):
     send(c, "PATCH", CM + "/owned", {"metadata": {"ownerReferences": [blocking]}}, **patch)
     expect(send(c, "PATCH", CM + "/owned", {"metadata": {"ownerReferences": [{**blocking, "controller": True}]}}, "writer", **patch)[0] == 200, "it blocked before")
     allow(c, "writer", ("create,update,patch,get,delete", "", "configmaps"), ("update", "", "configmaps/finalizers"))
-    cluster.retry(lambda: expect(send(c, "POST", CM, child("b", blocking), "writer")[0] == 201, "may set finalizers"), 10)
+    cluster.retry(lambda: expect(send(c, "POST", CM, child("b", blocking), "writer")[0] == 201, "may set finalizers"))
 
 
 def custom_owners(c):
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "apps.example.com"}, "spec": {
+    c.api.create({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "apps.example.com"}, "spec": {
         "group": "example.com", "scope": "Cluster", "names": {"plural": "apps", "kind": "App"},
-        "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}]}}))
-    c.k("wait", "--for=condition=Established", "crd/apps.example.com")
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}]}})
+    c.api.wait_condition("crd", "apps.example.com", "Established")
     ref = owner("x", "1", "App", "example.com/v1", blockOwnerDeletion=True)
     body = {"metadata": {"name": "c", "ownerReferences": [ref]}}
     refused(send(c, "POST", CM, body, "writer"),
             'configmaps "c" is forbidden: cannot set blockOwnerDeletion if an ownerReference refers to a resource you can\'t set finalizers on: , <nil>')
     allow(c, "writer", ("create,delete", "", "configmaps"), ("update", "example.com", "apps/finalizers"))
-    cluster.retry(lambda: expect(send(c, "POST", CM, body, "writer")[0] == 201, "of its definition's resource"), 10)
+    cluster.retry(lambda: expect(send(c, "POST", CM, body, "writer")[0] == 201, "of its definition's resource"))
 
 
 def new_nodes(c):
@@ -93,7 +96,7 @@ def new_nodes(c):
     status, node = send(c, "POST", "/api/v1/nodes?dryRun=All", {"metadata": {"name": "n1"}, "spec": {"taints": own}})
     expect(status == 201 and node["spec"]["taints"] == own, f"once: {node}")
     send(c, "POST", "/api/v1/nodes", {"metadata": {"name": "n1"}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
-    cluster.retry(lambda: expect(not c.json("node", "n1")["spec"].get("taints"), "a node that is ready"), 10)
+    cluster.retry(lambda: expect(not c.json("node", "n1")["spec"].get("taints"), "a node that is ready"))
 
 
 def signing(c):
@@ -107,11 +110,11 @@ def signing(c):
     patch = {"Content_Type": "application/merge-patch+json"}
     failed = {"status": {"conditions": [{"type": "Failed", "status": "True", "reason": "r", "message": "m"}]}}
     cluster.retry(lambda: refused(send(c, "PATCH", csr + "/s/status", failed, "signer", **patch),
-            'certificatesigningrequests.certificates.k8s.io "s" is forbidden: user not permitted to sign requests with signerName "example.com/own"'), 10)
+            'certificatesigningrequests.certificates.k8s.io "s" is forbidden: user not permitted to sign requests with signerName "example.com/own"'))
     refused(send(c, "PATCH", csr + "/s/approval", {"metadata": {"labels": {"a": "b"}}}, "signer", **patch),
             'certificatesigningrequests.certificates.k8s.io "s" is forbidden: user not permitted to approve requests with signerName "example.com/own"')
     allow(c, "signer", ("update,patch", "certificates.k8s.io", "certificatesigningrequests/status,certificatesigningrequests/approval"), ("sign", "certificates.k8s.io", "signers"))
-    cluster.retry(lambda: expect(send(c, "PATCH", csr + "/s/status", failed, "signer", **patch)[0] == 200, "may sign"), 10)
+    cluster.retry(lambda: expect(send(c, "PATCH", csr + "/s/status", failed, "signer", **patch)[0] == 200, "may sign"))
 
 
 def topology(c):
@@ -152,9 +155,9 @@ PLAIN = ('allowPrivilegeEscalation != false (container "x" must set securityCont
 
 
 def pod_security(c):
-    c.k("create", "namespace", "guarded")
+    c.api.create(thing("Namespace", "guarded"))
     pods, patch = "/api/v1/namespaces/guarded/pods", {"Content_Type": "application/strategic-merge-patch+json"}
-    cluster.retry(lambda: expect(send(c, "POST", pods, pod_of("before", hostPID=True))[0] == 201, "pods"), 10)
+    cluster.retry(lambda: expect(send(c, "POST", pods, pod_of("before", hostPID=True))[0] == 201, "pods"))
     for name in ("b2", "b1"):
         send(c, "POST", pods, pod_of(name, hostNetwork=True))
     status, out, warnings = level(c, "guarded", enforce="odd", warn_version="v1.x")
@@ -180,7 +183,8 @@ def pod_security(c):
 
 
 def pod_makers(c):
-    c.k("create", "namespace", "makers")
+    c.api.create(thing("Namespace", "makers"))
+    until(lambda: c.api.find("serviceaccount", "default", "makers"))
     level(c, "makers", enforce="baseline")
     template = {"metadata": {"labels": {"a": "b"}}, "spec": {"hostPID": True, "containers": [{"name": "x", "image": "x"}]}}
     selector = {"matchLabels": {"a": "b"}}

@@ -9,13 +9,16 @@ import re
 import ssl
 import sys
 import threading
-import time
+from queue import SimpleQueue
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
+import host_node
 from backend import Backend
 from control import Control, expect, run
+from pods import thing
+from waiting import DEADLINE
 
 GROUP = "wardle.example.com"
 APIS = f"/apis/{GROUP}/v1"
@@ -90,7 +93,7 @@ class Wardle(Backend):
         elif path.startswith(METRICS):
             self.answer(h, 200, {"kind": "APIResourceList", "resources": [], "by": "wardle"})
         elif objects and "watch=" in query:
-            self.watch(h, self.watchers if objects[1] else self.collectors, 100 if objects[1] else 10000)
+            self.watch(h, self.watchers if objects[1] else self.collectors, 2 if objects[1] else 10000)
         elif objects:
             self.serve_objects(h, objects[1], objects[2], body)
         else:
@@ -104,12 +107,12 @@ class Wardle(Backend):
             o["metadata"].update(uid=f"u{self.revision}", resourceVersion=str(self.revision), namespace=namespace, creationTimestamp="2026-11-01T00:00:00Z")
             self.flunders[o["metadata"]["name"]] = o
             for w in self.watchers + self.collectors:
-                w.append({"type": "ADDED", "object": o})
+                w.put({"type": "ADDED", "object": o})
             self.answer(h, 201, o, **reply)
         elif h.command == "DELETE":
             o = self.flunders.pop(name)
             for w in self.collectors:
-                w.append({"type": "DELETED", "object": o})
+                w.put({"type": "DELETED", "object": o})
             self.answer(h, 200, o, **reply)
         elif name:
             o = self.flunders.get(name)
@@ -119,25 +122,26 @@ class Wardle(Backend):
             self.answer(h, 200, {"kind": "FlunderList", "apiVersion": f"{GROUP}/v1", "metadata": {"resourceVersion": str(self.revision)},
                                  "items": [o for o in list(self.flunders.values()) if namespace in (None, o["metadata"]["namespace"])]}, **reply)
 
-    def watch(self, h, watchers, turns):
-        queue = []
+    def watch(self, h, watchers, count):
+        """Ends after that many events."""
+        queue = SimpleQueue()
         watchers.append(queue)
         h.send_response(200)
         h.send_header("Content-Type", "application/json")
         h.send_header("Transfer-Encoding", "chunked")
         h.end_headers()
         try:
-            for _ in range(turns):
-                while queue:
-                    line = json.dumps(queue.pop(0)).encode() + b"\n"
-                    h.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
-                    h.wfile.flush()
-                time.sleep(0.05)
+            for _ in range(count):
+                line = json.dumps(queue.get()).encode() + b"\n"
+                h.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
+                h.wfile.flush()
             h.wfile.write(b"0\r\n\r\n")
         except OSError:
             pass
 
 
+host_node.enter_namespace()
+host_node.make_link()
 wardle = Wardle()
 
 
@@ -147,7 +151,7 @@ def condition(c, status, reason):
         a = found.get("Available", {})
         expect((a.get("status"), a.get("reason")) == (status, reason), a)
         return a
-    return cluster.retry(look, 15)
+    return cluster.retry(look)
 
 
 def own(c):
@@ -157,20 +161,20 @@ def own(c):
         expect({"v1.", "v1.apps", "v2.autoscaling", "v1.rbac.authorization.k8s.io"} <= set(found), set(found))
         expect(all(o.get("status", {}).get("conditions", [{}])[0].get("reason") == "Local" for o in found.values()), found)
         return found
-    found = cluster.retry(look, 10)
+    found = cluster.retry(look)
     expect(found["v1."]["spec"] == {"version": "v1", "groupPriorityMinimum": 18000, "versionPriority": 1}, found["v1."])
-    c.k("create", "-f", "-", input=json.dumps({
+    c.api.create({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "cups.tea.example.com"},
         "spec": {"group": "tea.example.com", "scope": "Cluster", "names": {"plural": "cups", "kind": "Cup"},
-                 "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}]}}))
-    o = cluster.retry(lambda: c.json("apiservice", "v1.tea.example.com"), 10)
+                 "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}]}})
+    o = cluster.retry(lambda: c.json("apiservice", "v1.tea.example.com"))
     expect(o["metadata"]["labels"]["kube-aggregator.kubernetes.io/automanaged"] == "true", o)
-    c.k("delete", "crd", "cups.tea.example.com")
-    cluster.retry(lambda: expect("NotFound" in c.k("get", "apiservice", "v1.tea.example.com", check=False), "still there"), 10)
+    c.api.delete("crd", "cups.tea.example.com")
+    cluster.retry(lambda: expect(not c.api.find("apiservice", "v1.tea.example.com"), "still there"))
 
 
 def registered(c):
-    m = c.json("configmap", "extension-apiserver-authentication", "-n", "kube-system")["data"]
+    m = c.api.get("configmap", "extension-apiserver-authentication", "kube-system")["data"]
     expect(json.loads(m["requestheader-allowed-names"]) == ["front-proxy-client"] and json.loads(m["requestheader-group-headers"]) == ["X-Remote-Group"], m)
     wardle.secure(m["requestheader-client-ca-file"])
     bad = {"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": "wrong"},
@@ -182,15 +186,15 @@ def registered(c):
     service = {"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": f"v1.{GROUP}"},
                "spec": {"group": GROUP, "version": "v1", "groupPriorityMinimum": 2000, "versionPriority": 200, "caBundle": wardle.bundle(),
                         "service": {"namespace": "default", "name": "hook", "port": 443}}}
-    c.k("create", "-f", "-", input=json.dumps(service))
+    c.api.create(service)
     a = condition(c, "False", "ServiceNotFound")
     expect(a["message"] == 'service/hook in "default" is not present', a)
     expect("ServiceUnavailable" in c.k("get", "--raw", APIS, check=False), "not available")
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"ports": [{"port": 443}]}}))
+    c.api.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"ports": [{"port": 443}]}})
     condition(c, "False", "EndpointsNotFound")
-    c.k("create", "-f", "-", input=json.dumps({
+    c.api.create({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": {"name": "hook-1", "labels": {"kubernetes.io/service-name": "hook"}},
-        "addressType": "IPv4", "endpoints": [{"addresses": [cluster.own_address()]}], "ports": [{"name": "", "port": wardle.port, "protocol": "TCP"}]}))
+        "addressType": "IPv4", "endpoints": [{"addresses": [host_node.LINK]}], "ports": [{"name": "", "port": wardle.port, "protocol": "TCP"}]})
     a = condition(c, "True", "Passed")
     expect(a["message"] == "all checks passed", a)
 
@@ -199,20 +203,20 @@ def discovered(c):
     out = c.k("api-resources", "--api-group", GROUP)
     expect("flunders" in out and "fl " in out and "Flunder" in out, out)
     expect(f"{GROUP}/v1\n" in c.k("api-versions"), "its version")
-    groups = json.loads(c.k("get", "--raw", "/apis"))["groups"]
+    groups = json.loads(c.api.text("/apis"))["groups"]
     expect(any(g["name"] == GROUP for g in groups), "in the old form too")
     out = json.loads(c.request("GET", "/apis", accept="application/json;as=APIGroupDiscoveryList;v=v2;g=apidiscovery.k8s.io")[2])
     found = [g for g in out["items"] if g["metadata"]["name"] == GROUP][0]["versions"][0]["resources"][0]
     expect(found["resource"] == "flunders" and found["verbs"] == ["create", "delete", "get", "list", "update", "watch"], found)
     expect(found["subresources"][0]["subresource"] == "status", found)
-    expect(json.loads(c.k("get", "--raw", f"/apis/{GROUP}"))["preferredVersion"]["version"] == "v1", "its group")
+    expect(json.loads(c.api.text(f"/apis/{GROUP}"))["preferredVersion"]["version"] == "v1", "its group")
 
 
 def used(c):
     flunder = {"apiVersion": f"{GROUP}/v1", "kind": "Flunder", "metadata": {"name": "one"}, "spec": {"reference": "x"}}
     c.k("create", "--validate=false", "-f", "-", input=json.dumps(flunder))
     expect(c.json("flunders", "one")["spec"] == {"reference": "x"}, "read back")
-    expect([o["metadata"]["name"] for o in c.json("fl")["items"]] == ["one"], "listed by its short name")
+    expect(c.k("get", "fl", "-o=jsonpath={..metadata.name}") == "one", "listed by its short name")
     expect(f'flunders.{GROUP} "none" not found' in c.k("get", "flunders", "none", check=False), "its own errors")
     command, path, user, authorization = wardle.last_proxied()
     expect(user["cn"] == "front-proxy-client" and authorization is None, f"our certificate, not the client's credentials: {user}")
@@ -233,11 +237,11 @@ def watched(c):
 
     t = threading.Thread(target=follow)
     t.start()
-    cluster.retry(lambda: expect(wardle.watchers, "not yet"), 10)
+    cluster.retry(lambda: expect(wardle.watchers, "not yet"))
     for name in ("a", "b"):
         ask = {"apiVersion": f"{GROUP}/v1", "kind": "Flunder", "metadata": {"name": name}}
         c.request("POST", FLUNDERS, json.dumps(ask), content_type="application/json")
-    t.join(20)
+    t.join(DEADLINE)
     expect([e["object"]["metadata"]["name"] for e in lines] == ["a", "b"], lines)
 
 
@@ -245,16 +249,16 @@ def collected(c: Control) -> None:
     def create(version: str, kind: str, name: str, owner: Any = None, namespace: str = "default") -> Any:
         references = [{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"],
                        "uid": owner["metadata"]["uid"]}] if owner else []
-        o = {"apiVersion": version, "kind": kind, "metadata": {"name": name, "ownerReferences": references}}
-        return json.loads(c.k("create", "--validate=false", "-n", namespace, "-o", "json", "-f", "-", input=json.dumps(o)))
+        o = {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": namespace, "ownerReferences": references}}
+        return c.api.create(o)
 
-    cluster.retry(lambda: expect(wardle.collectors, "not watched yet"), 20)
-    c.k("create", "namespace", "leaving")
+    cluster.retry(lambda: expect(wardle.collectors, "not watched yet"))
+    c.api.create(thing("Namespace", "leaving"))
     create(f"{GROUP}/v1", "Flunder", "inside", namespace="leaving")
-    c.k("delete", "namespace", "leaving", "--wait=false")
+    c.api.delete("namespace", "leaving", wait=False)
     create("v1", "ConfigMap", "bottom", create(f"{GROUP}/v1", "Flunder", "middle", create("v1", "ConfigMap", "top")))
-    c.k("delete", "configmap", "top")
-    c.k("wait", "--for=delete", "configmap/bottom", "namespace/leaving", "--timeout=25s")
+    c.api.delete("configmap", "top")
+    c.k("wait", "--for=delete", "configmap/bottom", "namespace/leaving", f"--timeout={DEADLINE}s")
     expect(set(wardle.flunders) == {"a", "b"}, wardle.flunders)
 
 
@@ -293,27 +297,27 @@ def metrics(c: Control) -> None:
 
     for service, taken_over in (("hook", True), ("absent", False)):
         spec = {"caBundle": wardle.bundle(), "service": {"namespace": "default", "name": service, "port": 443}}
-        c.k("patch", "apiservice", "v1beta1.metrics.k8s.io", "--type=merge", "-p", json.dumps({"spec": spec}))
-        cluster.retry(lambda: expect(theirs("/pods") == taken_over, service), 60)
+        c.api.patch("apiservice", "v1beta1.metrics.k8s.io", {"spec": spec})
+        cluster.retry(lambda: expect(theirs("/pods") == taken_over, service))
         expect(not theirs("/pods?fieldSelector=spec.nodeName%3Da"), "by node")
         expect(c.k("api-versions").split().count("metrics.k8s.io/v1beta1") == 1, "once in discovery")
-    expect("PodMetrics" in c.k("get", "--raw", METRICS), "ours again")
+    expect("PodMetrics" in c.api.text(METRICS), "ours again")
 
 
 def gone(c):
     wardle.refuses = 503
     condition(c, "False", "FailedDiscoveryCheck")
     expect("ServiceUnavailable" in c.k("get", "--raw", FLUNDERS, check=False), "said so")
-    text = c.k("get", "--raw", "/metrics")
+    text = c.api.text("/metrics")
     for line in (f'aggregator_unavailable_apiservice{{name="v1.{GROUP}"}} 1', 'aggregator_unavailable_apiservice{name="v1.apps"} 0',
                  f'aggregator_unavailable_apiservice_total{{name="v1.{GROUP}",reason="FailedDiscoveryCheck"}} '):
         expect(line in text, line)
     c.k("get", "configmaps")
-    c.k("create", "namespace", "elsewhere")
+    c.api.create(thing("Namespace", "elsewhere"))
     wardle.refuses = None
     condition(c, "True", "Passed")
     c.k("get", "flunders")
-    c.k("delete", "apiservice", f"v1.{GROUP}")
+    c.api.delete("apiservice", f"v1.{GROUP}")
     expect("NotFound" in c.k("get", "--raw", APIS, check=False), "nobody's any more")
     expect(GROUP not in c.k("api-versions"), "gone from discovery")
 
@@ -324,7 +328,7 @@ def not_trusted(c):
     service = {"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": f"v1.{GROUP}"},
                "spec": {"group": GROUP, "version": "v1", "groupPriorityMinimum": 2000, "versionPriority": 200, "caBundle": wardle.bundle("other"),
                         "service": {"namespace": "default", "name": "hook"}}}
-    c.k("create", "-f", "-", input=json.dumps(service))
+    c.api.create(service)
     a = condition(c, "False", "FailedDiscoveryCheck")
     expect(f"https://hook.default.svc:443/apis/{GROUP}/v1" in a["message"] and "certificate" in a["message"], a)
     expect(len(wardle.asked) == before, "no request reached it")

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 """Server-side apply with the real kubectl against the control plane on the host: creation, ownership, conflicts, force,
 diff, dry run, subresources, and the way from client-side apply to server-side apply."""
 
@@ -42,7 +41,7 @@ def entries(o):
 
 
 def managed(c, what):
-    return json.loads(c.k("get", what, "-o", "json", "--show-managed-fields"))
+    return c.api.get(*what.split("/"))
 
 
 def creates(c):
@@ -58,9 +57,9 @@ def creates(c):
 
 
 def again(c):
-    cluster.retry(lambda: expect(c.json("deployment/web")["status"].get("replicas") == 2, "the controller has seen it"), 20)
+    cluster.retry(lambda: expect(c.json("deployment/web")["status"].get("replicas") == 2, "the controller has seen it"))
     cluster.retry(lambda: expect(("deployment-controller" in str(entries(managed(c, "deployment/web")))) or
-                                 any(k[2] == "status" for k in entries(managed(c, "deployment/web"))), "who writes status"), 10)
+                                 any(k[2] == "status" for k in entries(managed(c, "deployment/web"))), "who writes status"))
 
     def steady():
         before = c.json("deployment/web")["metadata"]["resourceVersion"]
@@ -68,7 +67,7 @@ def again(c):
         expect("serverside-applied" in out, out)
         after = c.json("deployment/web")["metadata"]["resourceVersion"]
         expect(before == after, f"{before} {after}")
-    cluster.retry(steady, 20)
+    cluster.retry(steady)
 
 
 def conflicts(c):
@@ -107,7 +106,7 @@ def difference(c):
         out = c.k("diff", "--server-side", "-f", "-", input=web(env={"B": "2"}), check=False)
         expect(c.json("deployment/web")["metadata"]["resourceVersion"] == before, "the Deployment keeps changing")
         return out
-    out = cluster.retry(undisturbed, 20)
+    out = cluster.retry(undisturbed)
     expect("image:" not in out and "replicas" not in out, out)
     out = c.k("diff", "--server-side", "-f", "-", input=web(image="registry/web:v9", env={"B": "2"}), check=False)
     expect("-        image: registry/web:v1" in out.replace("- image", "  image") or "registry/web:v9" in out, out)
@@ -162,15 +161,15 @@ def names(c):
                                Content_Type="application/merge-patch+json", User_Agent="my-operator/v1.2")
     expect(entries(json.loads(out))[("other", "Update", "")] == {"f:data": {"f:c": {}}}, out)
     c.k("create", "deployment", "owned", "--image=registry/x:v1")
-    cluster.retry(lambda: expect(("kube-controller-manager", "Update", "status") in entries(managed(c, "deployment/owned")), "the controller's name"), 20)
-    c.k("delete", "deployment/owned")
+    cluster.retry(lambda: expect(("kube-controller-manager", "Update", "status") in entries(managed(c, "deployment/owned")), "the controller's name"))
+    c.api.delete("deployment", "owned")
 
 
 def patch_types(c):
-    v2 = json.loads(c.k("get", "--raw", "/openapi/v2"))
+    v2 = json.loads(c.api.text("/openapi/v2"))
     consumes = v2["paths"]["/api/v1/namespaces/{namespace}/configmaps/{name}"]["patch"]["consumes"]
     expect("application/apply-patch+yaml" in consumes, consumes)
-    v3 = json.loads(c.k("get", "--raw", "/openapi/v3/api/v1"))
+    v3 = json.loads(c.api.text("/openapi/v3/api/v1"))
     content = v3["paths"]["/api/v1/namespaces/{namespace}/configmaps/{name}"]["patch"]["requestBody"]["content"]
     expect("application/apply-patch+yaml" in content, content)
 
@@ -186,8 +185,8 @@ CRD = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinitio
 
 
 def custom(c):
-    c.k("create", "-f", "-", input=json.dumps(CRD))
-    cluster.retry(lambda: c.k("get", "tabs"), 10)
+    c.api.create(CRD)
+    c.api.wait_condition("crd", "tabs.example.com", "Established")
 
     def tab(spec, version="v1", manager="one", query="", top=""):
         status, _, body = c.request("PATCH", f"/apis/example.com/{version}/tabs/t?fieldManager={manager}{query}",
@@ -198,7 +197,7 @@ def custom(c):
     expect(tab(full)[0] == 201, "created")
     status, o = tab(full, version="v1beta1")
     expect(status == 200 and len(entries(o)) == 1 and o["metadata"]["managedFields"][0]["apiVersion"] == "example.com/v1beta1", o)
-    c.k("patch", "tab/t", "--type=merge", "-p", '{"metadata":{"finalizers":["x/a","x/b"]},"spec":{"replicas":5}}')
+    c.api.patch("tab", "t", {"metadata": {"finalizers": ["x/a", "x/b"]}, "spec": {"replicas": 5}})
     status, o = tab(full)
     expect(status == 409 and [x["field"] for x in o["details"]["causes"]] == [".spec.replicas"], o)
     status, o = tab(full, query="&force=true")
@@ -211,8 +210,8 @@ def custom(c):
     expect(".unknown: field not declared in schema" in o["message"], o)
     status, o = tab(full + "  cron: b\n", query="&fieldValidation=Strict")
     expect(status == 400 and 'key "cron" already set in map' in o["message"], o)
-    c.k("patch", "tab/t", "--type=merge", "-p", '{"metadata":{"finalizers":null}}')
-    c.k("delete", "tab/t")
+    c.api.patch("tab", "t", {"metadata": {"finalizers": None}})
+    c.api.delete("tab", "t")
 
 
 def refusals(c):

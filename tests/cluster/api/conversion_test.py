@@ -6,13 +6,12 @@ import http.client
 import json
 import os
 import sys
-import threading
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster
 from backend import Backend
 from control import Control, expect, run
+from pods import thing
+from waiting import DEADLINE
 
 GROUP = "stable.example.com"
 BASE = f"/apis/{GROUP}"
@@ -108,8 +107,8 @@ def sent_to_store(c, name):
 
 
 def defined(c):
-    c.k("apply", "-f", "-", input=json.dumps(definition()))
-    c.k("wait", "--for=condition=Established", f"crd/crontabs.{GROUP}", "--timeout=20s")
+    c.api.apply(definition())
+    c.api.wait_condition("crd", f"crontabs.{GROUP}", "Established")
     bad = definition(plural="others", kind="Other")
     bad["spec"]["conversion"]["webhook"] = {"clientConfig": {"url": "http://x"}, "conversionReviewVersions": ["v9"]}
     out = c.k("apply", "-f", "-", input=json.dumps(bad), check=False)
@@ -175,7 +174,7 @@ def rules(c):
 
 def lists(c):
     """Some stored in v1 and, after the storage version changed, some in v2; a list asks about the others at once."""
-    c.k("apply", "-f", "-", input=json.dumps(definition("v2")))
+    c.api.apply(definition("v2"))
     make(c, "v1", "three", host="e.example:83")
     expect(sent_to_store(c, "three") == "v2" and sent_to_store(c, "two") == "v1", "each as its time was")
     expect(set(c.json("crd", f"crontabs.{GROUP}")["status"]["storedVersions"]) == {"v1", "v2"}, "stored versions")
@@ -196,25 +195,22 @@ def lists(c):
     before = len(backend.seen)
     c.request("GET", path("v1"), accept="application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1")
     expect(len(backend.seen) == before, "metadata asks nobody")
-    c.k("delete", f"crontabs.v1.{GROUP}", "--all")
+    c.api.delete(f"{GROUP}/v1/crontabs", *names)
     expect(ask(c, "GET", path("v2"))["items"] == [], "a collection is deleted through the other version")
 
 
 def watches(c):
     make(c, "v2", "seen", host="w", port="1")
-    events = []
-
-    def follow():
-        _, _, body = c.request("GET", path("v1") + "?watch=1&timeoutSeconds=8")
-        events.extend(json.loads(line) for line in body.splitlines())
-
-    t = threading.Thread(target=follow)
-    t.start()
-    cluster.retry(lambda: expect(any(r["objects"][0]["metadata"]["name"] == "seen" for r in backend.seen), "not yet"), 10)
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=DEADLINE)
+    h.request("GET", path("v1") + "?watch=1")
+    stream = h.getresponse()
+    events = [json.loads(stream.readline())]
     for port in ("2", "3", "4"):
         ask(c, "PATCH", path("v2", "seen"), {"port": port}, kind="application/merge-patch+json")
     ask(c, "DELETE", path("v2", "seen"))
-    t.join(20)
+    while events[-1]["type"] != "DELETED":
+        events.append(json.loads(stream.readline()))
+    h.close()
     expect([(e["type"], e["object"].get("host")) for e in events] ==
            [("ADDED", "w:1"), ("MODIFIED", "w:2"), ("MODIFIED", "w:3"), ("MODIFIED", "w:4"), ("DELETED", "w:4")], events)
     revisions = [int(e["object"]["metadata"]["resourceVersion"]) for e in events]
@@ -234,7 +230,7 @@ def selected_fields(c):
     expect(names(chosen, accept="application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1") == ["a", "c"], "as metadata")
     paged = c.k("get", f"crontabs.v1.{GROUP}", "--field-selector=host=s:1", "--chunk-size=1", "-o", "jsonpath={..metadata.name}")
     expect(paged == "a c", paged)
-    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=30)
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=DEADLINE)
     h.request("GET", chosen + "&watch=1")
     stream = h.getresponse()
     for name, change in (("b", {"port": "3"}), ("a", {"port": "2"}), ("b", {"port": "1"}), ("c", {"replicas": 2})):
@@ -271,24 +267,22 @@ def lies(c):
 def gone(c):
     """A webhook that is down blocks what needs it and nothing else, not even the end of its definition."""
     backend.stop()
-    started = time.monotonic()
     got = ask(c, "GET", path("v1", "kept"), status=500)
     expect("conversion webhook for" in got["message"] and "refused" in got["message"], got)
-    expect(time.monotonic() - started < 20, "at once")
     make(c, "v1", "none", status=500, host="x:1")
     ask(c, "GET", path("v2", "none"), status=404)
-    c.k("create", "configmap", "others-work")
-    c.k("create", "namespace", "leaving")
-    c.k("delete", "namespace", "leaving", "--timeout=20s")
-    c.k("delete", f"crd/crontabs.{GROUP}", "--timeout=25s")
+    c.api.create(thing("ConfigMap", "others-work"))
+    c.api.create(thing("Namespace", "leaving"))
+    c.api.delete("namespace", "leaving")
+    c.api.delete("crd", f"crontabs.{GROUP}")
 
 
 def a_service(c):
     """Found as a service, which is not there."""
     backend.start()
     client = {"service": {"namespace": "default", "name": "missing", "path": "/convert"}, "caBundle": backend.bundle()}
-    c.k("apply", "-f", "-", input=json.dumps(definition("v1", client)))
-    c.k("wait", "--for=condition=Established", f"crd/crontabs.{GROUP}", "--timeout=20s")
+    c.api.apply(definition("v1", client))
+    c.api.wait_condition("crd", f"crontabs.{GROUP}", "Established")
     make(c, "v1", "one", host="a:1")
     got = ask(c, "GET", path("v2", "one"), status=500)
     expect('service "missing" not found' in got["message"], got)

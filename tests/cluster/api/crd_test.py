@@ -1,17 +1,20 @@
 #!/usr/bin/env python3
-# binary: asan
 """Custom resources with the real kubectl against the control plane on the host: definitions, every verb, schemas,
 subresources, columns, selectors, versions, discovery, explain, and what deleting a definition does."""
 
 import http.client
 import json
 import os
+import re
 import sys
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+from api_client import ApiError  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from pods import thing  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 CRONTABS = """
 apiVersion: apiextensions.k8s.io/v1
@@ -95,18 +98,22 @@ def tab(spec, name="a"):
     return f"apiVersion: stable.example.com/v1\nkind: CronTab\nmetadata: {{name: {name}}}\nspec: {spec}\n"
 
 
-def create(c, text, check=True):
-    return c.k("create", "-f", "-", input=text, check=check)
-
-
-def get(c, *what):
-    return json.loads(c.k("get", *what, "-o", "json"))
+def create(c, text, check=True, namespace="default"):
+    """Without check, returns the message of the refusal."""
+    resource = "/".join(re.search(r"apiVersion: (.*)\nkind: (.*)", text).groups())
+    try:
+        c.api.text(c.api.resource(resource).path(namespace) + "?fieldValidation=Strict", "POST", text, content_type="application/yaml")
+    except ApiError as e:
+        if check:
+            raise
+        return e.message
+    return "created"
 
 
 def established(c):
     create(c, CRONTABS)
-    c.k("wait", "--for=condition=Established", "--timeout=5s", "crd/crontabs.stable.example.com")
-    d = get(c, "crd", "crontabs.stable.example.com")
+    c.api.wait_condition("crd", "crontabs.stable.example.com", "Established")
+    d = c.json("crd", "crontabs.stable.example.com")
     expect(d["spec"]["names"]["listKind"] == "CronTabList" and d["spec"]["names"]["singular"] == "crontab", d["spec"])
     expect(d["spec"]["conversion"] == {"strategy": "None"}, d["spec"])
     expect(d["status"]["storedVersions"] == ["v1"] and d["status"]["acceptedNames"] == d["spec"]["names"], d["status"])
@@ -117,7 +124,7 @@ def discovered(c):
     out = c.k("api-resources", "--api-group=stable.example.com", "--no-headers").split()
     expect(out == ["crontabs", "ct", "stable.example.com/v1", "true", "CronTab"], out)
     expect("stable.example.com/v1" in c.k("api-versions").split(), "group version")
-    old = json.loads(c.k("get", "--raw", "/apis/stable.example.com/v1"))
+    old = json.loads(c.api.text("/apis/stable.example.com/v1"))
     expect([r["name"] for r in old["resources"]] == ["crontabs", "crontabs/status", "crontabs/scale"], old)
     expect(old["resources"][2]["group"] == "autoscaling" and old["resources"][2]["kind"] == "Scale", old)
     expect(old["resources"][0]["categories"] == ["all"], old)
@@ -125,21 +132,21 @@ def discovered(c):
 
 def verbs(c):
     create(c, tab('{cronSpec: "* * * * */5", image: x}'))
-    o = get(c, "ct", "a")
+    o = c.json("ct", "a")
     expect(o["spec"] == {"cronSpec": "* * * * */5", "image": "x", "replicas": 1} and o["metadata"]["generation"] == 1, o)
     expect("status" not in o, o)
     c.k("patch", "ct", "a", "--type=merge", "-p", '{"spec":{"mode":"a"}}')
     c.k("patch", "ct", "a", "--type=json", "-p", '[{"op":"add","path":"/spec/raw","value":{"k":[1,{"z":2}]}}]')
     out = c.k("patch", "ct", "a", "--type=strategic", "-p", "{}", check=False)
     expect("application/strategic-merge-patch+json is not supported by stable.example.com/v1, Kind=CronTab" in out, out)
-    o = get(c, "ct", "a")
+    o = c.json("ct", "a")
     expect(o["spec"]["raw"] == {"k": [1, {"z": 2}]} and o["metadata"]["generation"] == 3, o)
     c.k("label", "ct", "a", "app=x")
-    expect(get(c, "ct", "a")["metadata"]["generation"] == 3, "metadata is no new generation")
+    expect(c.json("ct", "a")["metadata"]["generation"] == 3, "metadata is no new generation")
     expect(c.k("get", "ct", "-l", "app=x", "-o", "name").strip() == "crontab.stable.example.com/a", "by label")
     expect("crontab.stable.example.com/a" in c.k("get", "all"), "by category")
     create(c, tab('{cronSpec: "* * * * *"}', "b"))
-    expect(len(get(c, "ct")["items"]) == 2, "list")
+    expect(len(c.json("ct")["items"]) == 2, "list")
     c.k("delete", "ct", "b")
 
 
@@ -147,13 +154,13 @@ def applied(c):
     text = tab('{cronSpec: "1 1 1 1 1", ports: [{name: x, v: 1}]}', "s")
     expect(c.k("apply", "--server-side", "-f", "-", input=text).strip() == "crontab.stable.example.com/s serverside-applied", "apply")
     c.k("apply", "--server-side", "--field-manager=other", "-f", "-", input=tab("{ports: [{name: other}]}", "s"))
-    ports = get(c, "ct", "s")["spec"]["ports"]
+    ports = c.json("ct", "s")["spec"]["ports"]
     expect(ports == [{"name": "x", "v": 1}, {"name": "other", "v": 7}], ports)
     out = c.k("apply", "--server-side", "--field-manager=other", "-f", "-", input=tab("{ports: [{name: x, v: 2}]}", "s"), check=False)
     expect('conflict with "kubectl": .spec.ports[name="x"].v' in out, out)
     c.k("apply", "-f", "-", input=tab('{cronSpec: "2 2 2 2 2"}', "t"))
     c.k("apply", "-f", "-", input=tab('{cronSpec: "2 2 2 2 3"}', "t"))
-    expect(get(c, "ct", "t")["spec"]["cronSpec"] == "2 2 2 2 3", "client-side apply")
+    expect(c.json("ct", "t")["spec"]["cronSpec"] == "2 2 2 2 3", "client-side apply")
     c.k("delete", "ct", "s", "t")
 
 
@@ -176,16 +183,18 @@ WRONG = [
 def validated(c):
     for spec, message in WRONG:
         out = create(c, tab(spec, "w"), check=False)
-        expect('The CronTab "w" is invalid: ' in out and message in out, out)
+        expect('CronTab.stable.example.com "w" is invalid: ' in out and message in out, out)
+    out = c.k("create", "-f", "-", input=tab(WRONG[0][0], "w"), check=False)
+    expect('The CronTab "w" is invalid: ' in out and WRONG[0][1] in out, out)
     for spec in ('{cronSpec: "* * * * *", port: 1, mode: null}', '{cronSpec: "* * * * *", port: http, one: {a: x}, labels: {a: b}}'):
         create(c, tab(spec, "w"))
-        c.k("delete", "ct", "w")
+        c.api.delete("ct", "w")
     out = create(c, tab('{cronSpec: "* * * * *", foo: 1}', "w"), check=False)
     expect('unknown field "spec.foo"' in out, out)
     out = c.k("create", "--validate=warn", "-f", "-", input=tab('{cronSpec: "* * * * *", foo: 1}', "w"), check=False)
     expect('Warning: unknown field "spec.foo"' in out, out)
-    expect("foo" not in get(c, "ct", "w")["spec"], "pruned")
-    c.k("delete", "ct", "w")
+    expect("foo" not in c.json("ct", "w")["spec"], "pruned")
+    c.api.delete("ct", "w")
 
 
 def shown(c):
@@ -202,7 +211,7 @@ def shown(c):
     for path in ("/apis", "/apis/apps/v1", "/api/v1/namespaces/default"):
         expect(c.request("GET", path, User_Agent="curl/8.0")[2].startswith(b'{\n  "kind": '), "people get it indented: " + path)
         expect(c.request("GET", path)[2].startswith(b'{"kind":'), "programs do not: " + path)
-    v2 = json.loads(c.k("get", "--raw", "/openapi/v2"))
+    v2 = json.loads(c.api.text("/openapi/v2"))
     expect("com.example.stable.v1.CronTab" in v2["definitions"] and "/apis/stable.example.com/v1/namespaces/{namespace}/crontabs/{name}/scale" in v2["paths"], "v2")
 
 
@@ -214,17 +223,17 @@ def selected(c):
 
 
 def subresources(c):
-    c.k("patch", "ct", "a", "--type=merge", "-p", '{"status":{"replicas":9}}')
-    expect("status" not in get(c, "ct", "a"), "the main resource leaves status alone")
-    before = get(c, "ct", "a")["metadata"]["generation"]
-    c.k("patch", "ct", "a", "--subresource=status", "--type=merge", "-p", '{"spec":{"mode":"b"},"status":{"replicas":2,"labelSelector":"app=x","conditions":[{"type":"Ready","status":"True"}]}}')
-    o = get(c, "ct", "a")
+    c.api.patch("ct", "a", {"status": {"replicas": 9}})
+    expect("status" not in c.json("ct", "a"), "the main resource leaves status alone")
+    before = c.json("ct", "a")["metadata"]["generation"]
+    c.api.patch("ct", "a/status", {"spec": {"mode": "b"}, "status": {"replicas": 2, "labelSelector": "app=x", "conditions": [{"type": "Ready", "status": "True"}]}})
+    o = c.json("ct", "a")
     expect(o["status"]["replicas"] == 2 and o["spec"]["mode"] == "a" and o["metadata"]["generation"] == before, o)
     out = c.k("patch", "ct", "a", "--subresource=status", "--type=merge", "-p", '{"status":{"replicas":"x"}}', check=False)
     expect("status.replicas in body must be of type integer" in out, out)
     expect("True" in c.k("get", "ct", "a", "-o", "wide"), "filter in a column")
     c.k("scale", "ct", "a", "--replicas=3")
-    s = json.loads(c.k("get", "--raw", "/apis/stable.example.com/v1/namespaces/default/crontabs/a/scale"))
+    s = json.loads(c.api.text("/apis/stable.example.com/v1/namespaces/default/crontabs/a/scale"))
     expect(s["kind"] == "Scale" and s["spec"]["replicas"] == 3 and s["status"] == {"replicas": 2, "selector": "app=x"}, s)
     out = c.k("scale", "ct", "a", "--replicas=30", check=False)
     expect("spec.replicas in body should be less than or equal to 10" in out, out)
@@ -254,60 +263,60 @@ def refused(c):
 def conflicting(c):
     create(c, definition("firsts", "First", one_version()))
     create(c, definition("seconds", "First", one_version()).replace("kind: First}", "kind: First, listKind: SecondList}"))
-    d = get(c, "crd", "seconds.example.com")
+    d = c.json("crd", "seconds.example.com")
     conditions = {x["type"]: (x["status"], x["reason"], x["message"]) for x in d["status"]["conditions"]}
     expect(conditions["NamesAccepted"] == ("False", "KindConflict", '"First" is already in use'), conditions)
     expect(conditions["Established"] == ("False", "NotAccepted", "not all names are accepted"), conditions)
     expect("NotFound" in c.k("get", "--raw", "/apis/example.com/v1/seconds", check=False), "not served")
-    c.k("delete", "crd", "firsts.example.com")
-    c.k("wait", "--for=condition=Established", "--timeout=10s", "crd/seconds.example.com")
-    c.k("delete", "crd", "seconds.example.com")
+    c.api.delete("crd", "firsts.example.com")
+    c.api.wait_condition("crd", "seconds.example.com", "Established")
+    c.api.delete("crd", "seconds.example.com")
 
 
 def scoped(c):
     """CVE-2019-11247: a cluster resource is not reached through a namespace, nor the other way round."""
     create(c, definition("planets", "Planet", one_version(), scope="Cluster"))
     create(c, "apiVersion: example.com/v1\nkind: Planet\nmetadata: {name: mars}\n")
-    c.k("get", "--raw", "/apis/example.com/v1/planets/mars")
+    c.api.text("/apis/example.com/v1/planets/mars")
     for path in ("/apis/example.com/v1/namespaces/default/planets/mars", "/apis/example.com/v1/namespaces/default/planets", "/apis/stable.example.com/v1/crontabs/a"):
         status, _, body = c.request("GET", path)
         expect(status == 404, (path, status, body))
-    c.k("delete", "crd", "planets.example.com")
+    c.api.delete("crd", "planets.example.com")
 
 
 def versions(c):
     both = f"[{{name: v1, served: true, storage: true, schema: {LOOSE}}}, {{name: v2beta1, served: true, storage: false, deprecated: true, schema: {LOOSE}}}]"
     create(c, definition("things", "Thing", both))
     create(c, "apiVersion: example.com/v1\nkind: Thing\nmetadata: {name: t}\nspec: {a: 1}\n")
-    o = json.loads(c.k("get", "--raw", "/apis/example.com/v2beta1/namespaces/default/things/t"))
+    o = json.loads(c.api.text("/apis/example.com/v2beta1/namespaces/default/things/t"))
     expect(o["apiVersion"] == "example.com/v2beta1" and o["spec"] == {"a": 1}, o)
     expect("Warning: example.com/v2beta1 Thing is deprecated; use example.com/v1 Thing" in c.k("get", "things.v2beta1.example.com", check=False), "warning")
-    group = json.loads(c.k("get", "--raw", "/apis/example.com"))
+    group = json.loads(c.api.text("/apis/example.com"))
     expect([v["version"] for v in group["versions"]] == ["v1", "v2beta1"] and group["preferredVersion"]["version"] == "v1", group)
-    c.k("patch", "crd", "things.example.com", "--type=json", "-p", '[{"op":"replace","path":"/spec/versions/0/storage","value":false},{"op":"replace","path":"/spec/versions/1/storage","value":true}]')
-    expect(get(c, "crd", "things.example.com")["status"]["storedVersions"] == ["v1", "v2beta1"], "stored versions")
+    c.api.patch("crd", "things.example.com", [{"op": "replace", "path": "/spec/versions/0/storage", "value": False}, {"op": "replace", "path": "/spec/versions/1/storage", "value": True}], type="json")
+    expect(c.json("crd", "things.example.com")["status"]["storedVersions"] == ["v1", "v2beta1"], "stored versions")
     out = c.k("patch", "crd", "things.example.com", "--type=json", "-p", '[{"op":"remove","path":"/spec/versions/0"}]', check=False)
     expect('status.storedVersions[0]: Invalid value: "v1": missing from spec.versions' in out, out)
-    c.k("delete", "crd", "things.example.com")
+    c.api.delete("crd", "things.example.com")
 
 
 def watched(c):
     """A watch sees what happens, and ends with its definition; the definition waits for its objects."""
     create(c, definition("sights", "Sight", one_version()))
-    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=20)
+    h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=DEADLINE)
     h.request("GET", "/apis/example.com/v1/sights?watch=1&allowWatchBookmarks=true")
     r = h.getresponse()
     create(c, "apiVersion: example.com/v1\nkind: Sight\nmetadata: {name: s, finalizers: [example.com/hold]}\n")
     e = json.loads(r.readline())
     expect(e["type"] == "ADDED" and e["object"]["kind"] == "Sight" and e["object"]["apiVersion"] == "example.com/v1", e)
-    c.k("delete", "crd", "sights.example.com", "--wait=false")
-    terminating = [x for x in get(c, "crd", "sights.example.com")["status"]["conditions"] if x["type"] == "Terminating"]
+    c.api.delete("crd", "sights.example.com", wait=False)
+    terminating = [x for x in c.json("crd", "sights.example.com")["status"]["conditions"] if x["type"] == "Terminating"]
     expect(terminating and terminating[0]["status"] == "True", terminating)
-    cluster.retry(lambda: get(c, "sights", "s")["metadata"]["deletionTimestamp"], 10)
+    cluster.retry(lambda: c.json("sights", "s")["metadata"]["deletionTimestamp"])
     out = create(c, "apiVersion: example.com/v1\nkind: Sight\nmetadata: {name: late}\n", check=False)
     expect("create not allowed while custom resource definition is terminating" in out, out)
-    c.k("patch", "sights", "s", "--type=merge", "-p", '{"metadata":{"finalizers":null}}')
-    c.k("wait", "--for=delete", "--timeout=10s", "crd/sights.example.com")
+    c.api.patch("sights", "s", {"metadata": {"finalizers": None}})
+    until(lambda: not c.api.find("crd", "sights.example.com"))
     rest = r.read()
     h.close()
     expect(b"DELETED" in rest or b"MODIFIED" in rest or rest == b"", rest)
@@ -316,18 +325,18 @@ def watched(c):
 def deleted(c):
     last = tab('{cronSpec: "* * * * *"}', "last")
     create(c, last)
-    c.k("delete", "--timeout=10s", "-f", "-", input=CRONTABS + "\n---\n" + last)  # the definition first: its object is still found
+    c.k("delete", f"--timeout={DEADLINE}s", "-f", "-", input=CRONTABS + "\n---\n" + last)  # the definition first: its object is still found
     status, _, _ = c.request("GET", "/apis/stable.example.com/v1/namespaces/default/crontabs")
     expect(status == 404, status)
     create(c, CRONTABS)
-    expect(get(c, "ct")["items"] == [], "objects went with their definition")
+    expect(c.json("ct")["items"] == [], "objects went with their definition")
 
 
 def kept(c):
     create(c, tab('{cronSpec: "* * * * *"}', "k"))
     c.stop()
     c.start()
-    expect(get(c, "ct", "k")["spec"]["replicas"] == 1, "there after a restart")
+    expect(c.json("ct", "k")["spec"]["replicas"] == 1, "there after a restart")
 
 
 RULES = """{openAPIV3Schema: {type: object, properties: {spec: {type: object, x-kubernetes-validations: [
@@ -353,7 +362,7 @@ def rules(c):
             ("{min: 3, max: 4, items: [abcdef]}", 'spec: Invalid value: "object": failed rule: self.items.all(i, i.size() < 5)'),
             ("{min: x, max: 2, items: []}", "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation")):
         out = create(c, rule(spec), check=False)
-        expect('The Rule "r" is invalid: ' in out and message in out, out)
+        expect('Rule.example.com "r" is invalid: ' in out and message in out, out)
     create(c, rule("{min: 1, max: 2, items: [], once: a, keyed: [{k: x, v: 3}]}"))
     for change, message in (
             ('{"once":"b"}', 'spec.once: Invalid value: "string": once is set once'),
@@ -361,14 +370,14 @@ def rules(c):
             ('{"keyed":[{"k":"y","v":1},{"k":"x","v":2}]}', 'spec.keyed[1].v: Invalid value: "integer": v only grows')):
         out = c.k("patch", "rules", "r", "--type=merge", "-p", '{"spec":' + change + "}", check=False)
         expect(message in out, out)
-    c.k("patch", "rules", "r", "--type=merge", "-p", '{"spec":{"keyed":[{"k":"y","v":1},{"k":"x","v":4}]}}')
+    c.api.patch("rules", "r", {"spec": {"keyed": [{"k": "y", "v": 1}, {"k": "x", "v": 4}]}})
 
 
 def ratcheted(c):
     """What does not change may stay, even if the schema would not have it any more."""
     add = '[{"op":"add","path":"/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/once/pattern","value":"^z"}]'
     c.k("patch", "crd", "rules.example.com", "--type=json", "-p", add)
-    c.k("patch", "rules", "r", "--type=merge", "-p", '{"spec":{"max":9}}')
+    c.api.patch("rules", "r", {"spec": {"max": 9}})
     out = create(c, rule("{min: 1, max: 2, items: [], once: a}", "new"), check=False)
     expect("spec.once in body should match '^z'" in out, out)
 
@@ -391,7 +400,7 @@ def embedded(c):
     inner = "{type: object, x-kubernetes-embedded-resource: true, x-kubernetes-preserve-unknown-fields: true}"
     schema = "{openAPIV3Schema: {type: object, properties: {spec: {type: object, properties: {template: " + inner + "}}}}}"
     create(c, definition("wraps", "Wrap", one_version(schema)))
-    c.k("wait", "--for=condition=Established", "--timeout=5s", "crd/wraps.example.com")
+    c.api.wait_condition("crd", "wraps.example.com", "Established")
 
     def wrap(more):
         return ("apiVersion: example.com/v1\nkind: Wrap\nmetadata: {name: w}\n"
@@ -399,30 +408,30 @@ def embedded(c):
     out = create(c, wrap(", odd: 1"), check=False)
     expect('unknown field "spec.template.metadata.odd"' in out and '"spec.template.metadata.namespace"' not in out, out)
     c.k("create", "--validate=false", "-f", "-", input=wrap(", odd: 1"))
-    expect(get(c, "wraps", "w")["spec"]["template"]["metadata"] == {"name": "inner", "namespace": "x"}, "pruned")
-    c.k("delete", "crd", "wraps.example.com")
+    expect(c.json("wraps", "w")["spec"]["template"]["metadata"] == {"name": "inner", "namespace": "x"}, "pruned")
+    c.api.delete("crd", "wraps.example.com")
 
 
 def collected(c):
     """Garbage collection through custom resources, and namespaces that hold some."""
     create(c, definition("trees", "Tree", one_version()))
     create(c, "apiVersion: example.com/v1\nkind: Tree\nmetadata: {name: root}\n")
-    uid = get(c, "tree", "root")["metadata"]["uid"]
+    uid = c.json("tree", "root")["metadata"]["uid"]
     create(c, f"apiVersion: example.com/v1\nkind: Tree\nmetadata: {{name: leaf, {owned('Tree', 'root', uid)}}}\n")
-    leaf = get(c, "tree", "leaf")["metadata"]["uid"]
+    leaf = c.json("tree", "leaf")["metadata"]["uid"]
     create(c, f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: fruit, {owned('Tree', 'leaf', leaf)}}}\n")
     create(c, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: stone}\n")
-    c.k("delete", "tree", "root")
-    c.k("wait", "--for=delete", "--timeout=20s", "tree/leaf", "cm/fruit")
-    c.k("get", "cm", "stone")
-    c.k("create", "namespace", "wood")
-    create(c, "apiVersion: example.com/v1\nkind: Tree\nmetadata: {name: oak, namespace: wood, finalizers: [example.com/hold]}\n")
-    c.k("delete", "namespace", "wood", "--wait=false")
-    cluster.retry(lambda: get(c, "-n", "wood", "tree", "oak")["metadata"]["deletionTimestamp"], 20)
-    expect(get(c, "ns", "wood")["status"]["phase"] == "Terminating", "waits for its objects")
-    c.k("patch", "-n", "wood", "tree", "oak", "--type=merge", "-p", '{"metadata":{"finalizers":null}}')
-    c.k("wait", "--for=delete", "--timeout=20s", "ns/wood")
-    c.k("delete", "crd", "trees.example.com", "--timeout=10s")
+    c.api.delete("tree", "root")
+    c.k("wait", "--for=delete", f"--timeout={DEADLINE}s", "tree/leaf", "cm/fruit")
+    c.api.get("cm", "stone")
+    c.api.create(thing("Namespace", "wood"))
+    create(c, "apiVersion: example.com/v1\nkind: Tree\nmetadata: {name: oak, namespace: wood, finalizers: [example.com/hold]}\n", namespace="wood")
+    c.api.delete("namespace", "wood", wait=False)
+    cluster.retry(lambda: c.api.get("tree", "oak", "wood")["metadata"]["deletionTimestamp"])
+    expect(c.json("ns", "wood")["status"]["phase"] == "Terminating", "waits for its objects")
+    c.api.patch("tree", "oak", {"metadata": {"finalizers": None}}, "wood")
+    until(lambda: not c.api.find("ns", "wood"))
+    c.api.delete("crd", "trees.example.com")
 
 
 run(Control(), (

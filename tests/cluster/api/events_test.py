@@ -86,7 +86,7 @@ def deleted(c):
     out = send(c, "DELETE", NEW + "?labelSelector=testevent-constant%3Dtrue")
     expect(out[0] == 200 and send(c, "GET", OLD + "?labelSelector=testevent-constant%3Dtrue")[1]["items"] == [], "both are gone")
     c.k("create", "deployment", "d", "--image=x")
-    cluster.retry(lambda: expect("ScalingReplicaSet" in c.k("events", "--for", "deployment/d"), "controllers tell"), 15)
+    cluster.retry(lambda: expect("ScalingReplicaSet" in c.k("events", "--for", "deployment/d"), "controllers tell"))
 
 
 run(Control(), (

@@ -12,7 +12,9 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import isolation
 from control import Control, expect, run
+from waiting import DEADLINE
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 with open(os.path.join(HERE, "kinds.json")) as f:
@@ -30,7 +32,7 @@ ELSEWHERE = {"v1/bindings", "v1/componentstatuses", "authentication.k8s.io/v1/se
 def request_pem():
     with tempfile.TemporaryDirectory() as d:
         subprocess.run(["openssl", "req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=it",
-                        "-keyout", d + "/k", "-out", d + "/r"], check=True, capture_output=True, timeout=60)
+                        "-keyout", d + "/k", "-out", d + "/r"], check=True, capture_output=True, timeout=DEADLINE)
         with open(d + "/r", "rb") as f:
             return base64.b64encode(f.read()).decode()
 
@@ -39,10 +41,10 @@ def discovered(c):
     """(group version, resource as discovery describes it, names of its subresources)."""
     found = []
     versions = [("v1", "/api/v1")] + [(v["groupVersion"], "/apis/" + v["groupVersion"])
-                                      for g in json.loads(c.k("get", "--raw", "/apis"))["groups"] for v in g["versions"]
+                                      for g in json.loads(c.api.text("/apis"))["groups"] for v in g["versions"]
                                       if g["name"] != "gateway.networking.k8s.io"]  # custom resources: ingress/gateway_test.py
     for version, path in versions:
-        resources = json.loads(c.k("get", "--raw", path))["resources"]
+        resources = json.loads(c.api.text(path))["resources"]
         for r in resources:
             if "/" not in r["name"]:
                 subs = {s["name"].split("/")[1]: s for s in resources if s["name"].startswith(r["name"] + "/")}
@@ -104,7 +106,7 @@ class Kind:
         self.ask("GET", self.here + "?fieldSelector=no.such%3Dx", status=400)
 
     def watch(self):
-        h = http.client.HTTPSConnection("127.0.0.1", self.c.port, context=self.c.tls(), timeout=20)
+        h = http.client.HTTPSConnection("127.0.0.1", self.c.port, context=self.c.tls(), timeout=DEADLINE)
         h.request("GET", self.all + "?watch=1&labelSelector=every%3Dkind")
         first = json.loads(h.getresponse().readline())
         h.close()
@@ -198,5 +200,6 @@ def find(name):
 
 
 if __name__ == "__main__":
+    isolation.leave_network()  # the samples name addresses
     run(Control(), [("the control plane starts", Control.start), ("each resource has a sample", every_kind)]
         + [(name, through(find(name))) for name in SAMPLES if not sys.argv[1:] or name in sys.argv[1:]])

@@ -10,6 +10,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
+from pods import thing  # noqa: E402
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -56,7 +57,7 @@ def opened(body):
 
 
 def objects(c):
-    c.k("create", "configmap", "m", "--from-literal=a=b")
+    c.api.create(thing("ConfigMap", "m", data={"a": "b"}))
     status, headers, body = c.request("GET", MAPS + "/m", accept=PROTOBUF + ", */*")
     expect(status == 200 and headers["content-type"] == PROTOBUF, f"{status} {headers}")
     version, kind, message = opened(body)
@@ -72,11 +73,11 @@ def objects(c):
 def every_kind(c):
     """Every kind that can be listed is, in protobuf, under the envelope of its list."""
     groups = [("v1", "/api/v1")] + [(v["groupVersion"], "/apis/" + v["groupVersion"])
-                                    for g in json.loads(c.k("get", "--raw", "/apis"))["groups"] for v in g["versions"]
+                                    for g in json.loads(c.api.text("/apis"))["groups"] for v in g["versions"]
                                     if g["name"] not in ("metrics.k8s.io", "gateway.networking.k8s.io")]  # of the nodes; custom
     seen = 0
     for version, path in groups:
-        for r in json.loads(c.k("get", "--raw", path))["resources"]:
+        for r in json.loads(c.api.text(path))["resources"]:
             if "list" not in r["verbs"]:
                 continue
             status, headers, body = c.request("GET", f"{path}/{r['name']}", accept=PROTOBUF)
@@ -122,12 +123,12 @@ def metadata_only(c):
     version, kind, message = opened(body)
     expect((version, kind) == ("meta.k8s.io/v1", "PartialObjectMetadata"), f"{version} {kind}")
     expect([n for n, _ in fields(message)] == [1] and one(one(message, 1), 1) == b"m", "metadata and nothing else")
-    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "cups.example.com"},
+    c.api.apply({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "cups.example.com"},
              "spec": {"group": "example.com", "scope": "Namespaced", "names": {"plural": "cups", "kind": "Cup"},
                       "versions": [{"name": "v1", "served": True, "storage": True,
-                                    "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}))
-    c.k("wait", "--for=condition=Established", "crd/cups.example.com", "--timeout=20s")
-    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "example.com/v1", "kind": "Cup", "metadata": {"name": "tea", "namespace": "default"}, "size": 3}))
+                                    "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    c.api.wait_condition("crd", "cups.example.com", "Established")
+    c.api.apply({"apiVersion": "example.com/v1", "kind": "Cup", "metadata": {"name": "tea", "namespace": "default"}, "size": 3})
     cups = "/apis/example.com/v1/namespaces/default/cups"
     status, headers, body = c.request("GET", cups, accept=asked.format("PartialObjectMetadataList"))
     version, kind, message = opened(body)
@@ -138,7 +139,7 @@ def metadata_only(c):
     expect(event[1] == "PartialObjectMetadata" and one(one(event[2], 1), 1) == b"tea", event)
     status, headers, body = c.request("GET", cups, accept=PROTOBUF)
     expect(status == 406, "custom resources themselves have no protobuf")
-    c.k("delete", "crd", "cups.example.com")
+    c.api.delete("crd", "cups.example.com")
 
 
 def errors(c):

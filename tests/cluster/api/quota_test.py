@@ -11,6 +11,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 from control import Control, expect, run
+from pods import thing
+from waiting import DEADLINE, until
 
 HARD = {"pods": "5", "services": "10", "services.nodeports": "1", "services.loadbalancers": "1", "replicationcontrollers": "10",
         "resourcequotas": "1", "cpu": "1", "memory": "500Mi", "configmaps": "10", "secrets": "10", "persistentvolumeclaims": "10",
@@ -23,8 +25,8 @@ class Space:
 
     def __init__(self, c, name):
         self.c, self.name = c, name
-        c.k("create", "namespace", name)
-        cluster.retry(lambda: c.k("get", "-n", name, "cm", "kube-root-ca.crt"), 20)
+        c.api.create(thing("Namespace", name))
+        until(lambda: c.api.find("cm", "kube-root-ca.crt", name) and c.api.find("sa", "default", name))
 
     def send(self, method, path, body=None, group="api/v1", **headers):
         headers.setdefault("Content_Type", "application/json")
@@ -46,18 +48,18 @@ class Space:
 
     def quota(self, name="test-quota", hard=HARD, **spec):
         self.create("resourcequotas", {"metadata": {"name": name}, "spec": {"hard": hard, **spec}})
-        cluster.retry(lambda: expect(self.used(name).keys() == hard.keys(), f"{name} is not counted"), 10)
+        cluster.retry(lambda: expect(self.used(name).keys() == hard.keys(), f"{name} is not counted"))
 
     def used(self, name="test-quota"):
         return self.send("GET", f"resourcequotas/{name}")[1]["status"].get("used", {})
 
-    def wait(self, name="test-quota", within=10, **used):
+    def wait(self, name="test-quota", **used):
         """used: names with _ for . and __ for /."""
         want = {k.replace("__", "/").replace("_", "."): v for k, v in used.items()}
         def same():
             now = self.used(name)
             expect(all(now.get(k) == v for k, v in want.items()), f"{name} uses {({k: now.get(k) for k in want})}, not {want}")
-        cluster.retry(same, within)
+        cluster.retry(same)
 
 
 def pod(name, requests=None, limits=None, **spec):
@@ -177,10 +179,10 @@ def life_of_claim(c):
 
 def life_of_custom_resource(c):
     s = Space(c, "custom")
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "noxus.example.com"}, "spec": {
+    c.api.create({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "noxus.example.com"}, "spec": {
         "group": "example.com", "scope": "Namespaced", "names": {"plural": "noxus", "kind": "Noxu"},
-        "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}))
-    c.k("wait", "--for=condition=Established", "crd/noxus.example.com")
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    c.api.wait_condition("crd", "noxus.example.com", "Established")
     s.quota(hard={"count/noxus.example.com": "1"})
     noxu = lambda name: {"apiVersion": "example.com/v1", "kind": "Noxu", "metadata": {"name": name}}
     s.create("noxus", noxu("test-cr-1"), "apis/example.com/v1")
@@ -191,7 +193,7 @@ def life_of_custom_resource(c):
     expect(status == 403, "what is applied is charged too")
     s.delete("noxus/test-cr-1", "apis/example.com/v1")
     s.wait(count__noxus_example_com="0")
-    c.k("delete", "crd", "noxus.example.com", "--timeout=20s")
+    c.api.delete("crd", "noxus.example.com")
 
 
 COMPUTE = {"pods": "5", "requests.cpu": "1", "requests.memory": "500Mi", "limits.cpu": "2", "limits.memory": "1Gi"}
@@ -256,10 +258,10 @@ def status_applies(c):
     patch = {"Content_Type": "application/strategic-merge-patch+json"}
     status, o = s.send("PATCH", "resourcequotas/q", {"spec": {"hard": {"cpu": "1", "memory": "1Gi"}}}, **patch)
     expect(status == 200 and o["spec"]["hard"] == {"cpu": "1", "memory": "1Gi"}, f"{o}")
-    cluster.retry(lambda: expect(s.send("GET", "resourcequotas/q/status")[1]["status"]["hard"] == {"cpu": "1", "memory": "1Gi"}, "status follows"), 10)
+    cluster.retry(lambda: expect(s.send("GET", "resourcequotas/q/status")[1]["status"]["hard"] == {"cpu": "1", "memory": "1Gi"}, "status follows"))
     status, o = s.send("PATCH", "resourcequotas/q/status", {"metadata": {"labels": {"a": "b"}}, "spec": {"hard": {"cpu": "9"}}, "status": {"hard": {"cpu": "2", "memory": "2Gi"}}}, **patch)
     expect(status == 200 and o["status"]["hard"] == {"cpu": "2", "memory": "2Gi"} and o["spec"]["hard"]["cpu"] == "1" and o["metadata"]["labels"] == {"a": "b"}, f"{o}")
-    cluster.retry(lambda: expect(s.send("GET", "resourcequotas/q")[1]["status"]["hard"] == {"cpu": "1", "memory": "1Gi"}, "status is reset"), 10)
+    cluster.retry(lambda: expect(s.send("GET", "resourcequotas/q")[1]["status"]["hard"] == {"cpu": "1", "memory": "1Gi"}, "status is reset"))
     status, o = s.send("PATCH", "resourcequotas/q/status", {"status": {"used": {"foo": "1"}}}, **patch)
     expect(status == 422 and o["message"] == 'ResourceQuota "q" is invalid: [status.used[foo]: Invalid value: "foo": must be a standard resource type or fully qualified, '
            'status.used[foo]: Invalid value: "foo": must be a standard resource for quota]', f"{o}")
@@ -268,7 +270,7 @@ def status_applies(c):
 def lifecycle(c):
     s = Space(c, "lifecycle")
     o = s.create("resourcequotas", {"metadata": {"name": "e2e", "labels": {"e2e": "x"}}, "spec": {"hard": {"cpu": "1", "memory": "500Mi"}}})
-    cluster.retry(lambda: s.used("e2e")["cpu"], 10)
+    cluster.retry(lambda: s.used("e2e")["cpu"])
     _, o = s.send("GET", "resourcequotas/e2e")
     o["spec"]["hard"]["memory"] = "750Mi"
     del o["metadata"]["resourceVersion"]  # its controller may write at any time
@@ -295,7 +297,7 @@ def contended(c, connections=64, limit=40):
     s.quota(hard={"count/configmaps": str(limit), "configmaps": "1000"})
     have = int(s.used()["count/configmaps"])
     context = c.tls()
-    clients = [http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=60) for _ in range(connections)]
+    clients = [http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=DEADLINE) for _ in range(connections)]
     results, gate, lock = [], threading.Barrier(connections), threading.Lock()
 
     def create(h, i):
@@ -321,7 +323,7 @@ def contended(c, connections=64, limit=40):
     expect(made == limit - have and not other, f"{made} made of {limit - have}, {other} {[b for st, b in results if st in other][:1]}")
     used = s.used()
     expect(used == {"count/configmaps": str(limit), "configmaps": str(limit)}, f"used {used}")
-    expect(len(c.json("-n", s.name, "cm")["items"]) == limit, "and so many are there")
+    expect(len(c.api.list("cm", s.name)) == limit, "and so many are there")
     print(f"# {connections} clients, {len(results)} creates, {made} of them made, in {took:.2f} s", flush=True)
     s.send("DELETE", "configmaps")
     s.wait(configmaps="1", count__configmaps="1")
@@ -330,7 +332,7 @@ def contended(c, connections=64, limit=40):
 def long_lists(c, count=520):
     s = Space(c, "long")
     s.quota(hard={"pods": "1000", "cpu": "100"})
-    clients = [http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=60) for _ in range(8)]
+    clients = [http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=DEADLINE) for _ in range(8)]
 
     def create(h, i):
         for k in range(i, count, len(clients)):
@@ -346,7 +348,7 @@ def long_lists(c, count=520):
     s.send("PATCH", "resourcequotas/test-quota/status", {"status": {"used": {"pods": "3"}, "hard": {"pods": "1"}}}, Content_Type="application/merge-patch+json")
     s.wait(pods=str(count), cpu=f"{count * 10}m")
     s.send("DELETE", "pods?gracePeriodSeconds=0")
-    s.wait(pods="0", cpu="0", within=20)
+    s.wait(pods="0", cpu="0")
 
 
 def surfaced(c):
@@ -355,23 +357,23 @@ def surfaced(c):
     template = {"metadata": {"labels": {"name": "x"}}, "spec": {"containers": [{"name": "x", "image": "x"}]}}
     s.create("deployments", {"metadata": {"name": "d"}, "spec": {"replicas": 3, "selector": {"matchLabels": {"name": "d"}}, "template": {**template, "metadata": {"labels": {"name": "d"}}}}}, "apis/apps/v1")
     failures = lambda: [x for x in s.send("GET", "deployments/d", group="apis/apps/v1")[1]["status"].get("conditions", []) if x["type"] == "ReplicaFailure"]
-    cluster.retry(lambda: expect("exceeded quota" in failures()[0]["message"] and failures()[0]["lastUpdateTime"], "the deployment too"), 10)
+    cluster.retry(lambda: expect("exceeded quota" in failures()[0]["message"] and failures()[0]["lastUpdateTime"], "the deployment too"))
     s.send("PATCH", "deployments/d", {"spec": {"replicas": 2}}, "apis/apps/v1", Content_Type="application/merge-patch+json")
-    cluster.retry(lambda: expect(not failures(), "and no longer"), 10)
+    cluster.retry(lambda: expect(not failures(), "and no longer"))
     s.delete("deployments/d", "apis/apps/v1")
-    cluster.retry(lambda: (s.send("DELETE", "pods?gracePeriodSeconds=0"), expect(s.used("condition-test") == {"pods": "0"}, "all are gone")), 20)
+    cluster.retry(lambda: (s.send("DELETE", "pods?gracePeriodSeconds=0"), expect(s.used("condition-test") == {"pods": "0"}, "all are gone")))
     for path, group, selector in (("replicationcontrollers", "api/v1", {"name": "x"}), ("replicasets", "apis/apps/v1", {"matchLabels": {"name": "x"}})):
         s.create(path, {"metadata": {"name": "condition-test"}, "spec": {"replicas": 3, "selector": selector, "template": template}}, group)
         status = lambda: s.send("GET", f"{path}/condition-test", group=group)[1]["status"]
-        cluster.retry(lambda: expect(len(status()["conditions"]) == 1, f"{status()}"), 10)
+        cluster.retry(lambda: expect(len(status()["conditions"]) == 1, f"{status()}"))
         condition = status()["conditions"][0]
         expect(condition["type"] == "ReplicaFailure" and condition["status"] == "True" and condition["reason"] == "FailedCreate"
                and "is forbidden: exceeded quota: condition-test, requested: pods=1, used: pods=2, limited: pods=2" in condition["message"], f"{condition}")
-        cluster.retry(lambda: expect("Error creating: pods" in c.k("events", "-n", s.name, "--types=Warning"), "an event"), 10)
+        cluster.retry(lambda: expect("Error creating: pods" in c.k("events", "-n", s.name, "--types=Warning"), "an event"))
         s.send("PATCH", f"{path}/condition-test", {"spec": {"replicas": 2}}, group, Content_Type="application/merge-patch+json")
-        cluster.retry(lambda: expect(not status().get("conditions") and status()["replicas"] == 2, f"{status()}"), 10)
+        cluster.retry(lambda: expect(not status().get("conditions") and status()["replicas"] == 2, f"{status()}"))
         s.delete(f"{path}/condition-test", group)
-        cluster.retry(lambda: (s.send("DELETE", "pods?gracePeriodSeconds=0"), expect(s.used("condition-test") == {"pods": "0"}, "all are gone")), 20)
+        cluster.retry(lambda: (s.send("DELETE", "pods?gracePeriodSeconds=0"), expect(s.used("condition-test") == {"pods": "0"}, "all are gone")))
 
 
 run(Control(), (

@@ -10,8 +10,8 @@ from typing import Any
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 PRICES = "costs: {cpu: 1, memory: 0.5, storage: 0.1, overhead: 3, shared_namespaces: [kube-system]}\n"
 OBJECTS = r"""
@@ -67,8 +67,8 @@ def state(c: Control) -> None:
         f.write(PRICES)
     c.start()
     c.k("create", "--validate=false", "-f", "-", input=OBJECTS)
-    cluster.retry(lambda: expect(len(c.json("pods", "-A")["items"]) == 4, "four pods"), 30)
-    c.k("wait", "--for=jsonpath={.status.phase}=Bound", "pv/disk")
+    retry(lambda: expect(len(c.api.list("pods", namespace="")) == 4, "four pods"))
+    c.k("wait", "--for=jsonpath={.status.phase}=Bound", "pv/disk", f"--timeout={DEADLINE}s")
     crashing = {"name": "c", "image": "none", "imageID": "", "ready": False, "restartCount": 7,
                 "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
     c.k("patch", c.k("get", "pods", "-n", "shop", "-o", "name").split()[0], "-n", "shop", "--subresource=status", "-p",
@@ -131,7 +131,7 @@ def refusals(c: Control) -> None:
         return {c.request("GET", path, impersonate_user="reader")[0] for path in ("/metrics/state", "/metrics/costs", listed)}
     expect(statuses() == {403}, "without the role")
     c.k("create", "clusterrolebinding", "metrics", "--clusterrole=keelson:figures", "--user=reader")
-    cluster.retry(lambda: expect(statuses() == {200}, "with the role"), 10)
+    retry(lambda: expect(statuses() == {200}, "with the role"))
 
 
 def large(c: Control) -> None:

@@ -11,6 +11,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -37,10 +38,9 @@ def parse(text):
 
 def check(c, command, given, expected):
     argv = ["sh", "-c", f'kubectl() {{ command kubectl --kubeconfig "$KUBECONFIG" "$@"; }}; kubectl {command}']
-    env = dict(os.environ, KUBECONFIG=os.path.join(c.data, "admin.kubeconfig"), KUBECACHEDIR=os.path.join(c.data, "cache"),
-               KUBE_EDITOR="true")
+    env = dict(c.kubectl_environment(), KUBECONFIG=os.path.join(c.data, "admin.kubeconfig"), KUBE_EDITOR="true")
     stdin = {"input": given} if given is not None else {"stdin": subprocess.DEVNULL}
-    r = subprocess.run(argv, capture_output=True, text=True, timeout=60, env=env, **stdin)
+    r = subprocess.run(argv, capture_output=True, text=True, timeout=DEADLINE, env=env, **stdin)
     out = (r.stdout + r.stderr).rstrip("\n")
     fails = any(how == "!" for how, _ in expected)
     expect((r.returncode != 0) == fails, f"status {r.returncode}: {out}")
@@ -61,7 +61,7 @@ def step(command, given, expected):
             # Controllers take a moment: what only reads is asked again.
             if command.split()[0] not in ("get", "describe", "rollout", "wait"):
                 raise
-            cluster.retry(lambda: check(c, command, given, expected), 8)
+            cluster.retry(lambda: check(c, command, given, expected))
     return ("kubectl " + command.replace("\n", " ")[:110], fn)
 
 

@@ -16,13 +16,14 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 import pods  # noqa: E402
 from control import certificates, expect  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 API = "/apis/machine.keelson.dev/v1alpha1"
 NODES = ("node1", "node2", "node3")
 
 
 def raw(h: hosts.Hosts, server: str, path: str) -> pods.Object:
-    return dict(json.loads(h.kubectl(server, "get", "--raw", path)))
+    return dict(json.loads(h.api(server).text(path)))
 
 
 def memory(h: hosts.Hosts, server: str) -> dict[int, int]:
@@ -35,9 +36,9 @@ def memory(h: hosts.Hosts, server: str) -> dict[int, int]:
 
 def every_server(h: hosts.Hosts) -> None:
     pods.boot(h)
-    pods.until(lambda: pods.kubectl(h, "get", "--raw", "/readyz?verbose"), lambda text: "3 of 3 voting" in text)
+    pods.until(lambda: h.api().text("/readyz?verbose"), lambda text: "3 of 3 voting" in text)
     for server in NODES:
-        pods.until(lambda: h.kubectl(server, "get", "nodeusages"),
+        pods.until(lambda: h.api(server).table("nodeusages"),
                    lambda table: len(re.findall(r"node\d +0 +\d+m +[1-9]\d*Mi +[1-9]\d*Mi +[\d.]+% ", table)) == 3)
         expect(memory(h, server), f"{server} has no history")
     expect("-1 where nothing was measured" in " ".join(pods.kubectl(h, "explain", "nodeusage.history").split()), "explain")
@@ -89,16 +90,16 @@ def directory(h: hosts.Hosts) -> None:
 def costs(h: hosts.Hosts) -> None:
     table = pods.kubectl(h, "get", "costs", "--field-selector", "by=node,window=1h")
     expect(re.search(r"TOTAL +MEASURED", table) and re.search(r"node1 .* [1-9]\d*\.\d%", table), table)
-    row = pods.get(h, "costs", "--field-selector", "window=7d")["items"][0]
+    row = pods.get(h, "costs", fieldSelector="window=7d")["items"][0]
     expect(float(row["accumulated"]["total"]) > 0 and row["window"]["measuredSeconds"] >= 60, row)
 
 
 def seats(h: hosts.Hosts) -> None:
     """With several members, a request waits for the store before it is passed to the kubelet."""
     for server in NODES:
-        h.kubectl(server, "get", "costs")
+        h.api(server).list("costs")
         pods.until(lambda: re.findall(r'current_executing_\w+{.*"workload-high".*} (\d+)',
-                                      h.kubectl(server, "get", "--raw", "/metrics")), lambda counts: set(counts) == {"0"}, 20)
+                                      h.api(server).text("/metrics")), lambda counts: set(counts) == {"0"})
 
 
 def descriptors(h: hosts.Hosts) -> None:
@@ -106,7 +107,7 @@ def descriptors(h: hosts.Hosts) -> None:
     crt, key, ca = certificates(h.kubeconfig("node1"), h.dir)
     context = ssl.create_default_context(cafile=ca)
     context.load_cert_chain(crt, key)
-    kubelet = http.client.HTTPSConnection(h.host("node2").address, 10250, context=context, timeout=60)
+    kubelet = http.client.HTTPSConnection(h.host("node2").address, 10250, context=context, timeout=DEADLINE)
 
     def metrics() -> str:
         kubelet.request("GET", "/metrics/resource")

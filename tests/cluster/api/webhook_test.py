@@ -10,8 +10,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
+import host_node
 from backend import Backend
 from control import Control, expect, run
+from pods import thing
+from waiting import DEADLINE
 
 
 class Reviewer(Backend):
@@ -19,7 +22,10 @@ class Reviewer(Backend):
 
     def serve(self, h, path, review):
         request = review["request"]
-        self.seen.append((path, request))
+        if request["userInfo"]["username"] == "kubernetes-admin":
+            self.seen.append((path, request))
+        else:  # controllers write at any time
+            path = "/allow"
         response = {"uid": request["uid"], "allowed": True}
         status, raw = 200, None
 
@@ -50,9 +56,9 @@ class Reviewer(Backend):
         elif path == "/bad-patch":
             patch({"op": "remove", "path": "/no/such/place"})
         elif path == "/slow":
-            time.sleep(5)
+            time.sleep(DEADLINE)
         elif path == "/held":
-            released.wait(20)
+            released.wait(DEADLINE)
         elif path == "/redirect":
             status = 302
         elif path == "/busy" and len(self.seen) == 1:
@@ -68,6 +74,8 @@ class Reviewer(Backend):
         self.answer(h, status, review if raw is None else raw, **to)
 
 
+host_node.enter_namespace()
+host_node.make_link()
 backend = Reviewer()
 released = threading.Event()
 
@@ -77,7 +85,7 @@ def hook(name, path, operations, resources, **more):
     ca = more.pop("ca", "ca")
     return {"name": name, "clientConfig": more.pop("clientConfig", None) or {"url": f"https://127.0.0.1:{backend.port}{path}", "caBundle": backend.bundle(ca)},
             "rules": [{"apiGroups": [group], "apiVersions": more.pop("versions", ["*"]), "operations": operations, "resources": resources}],
-            "sideEffects": more.pop("sideEffects", "None"), "admissionReviewVersions": ["v1"], "timeoutSeconds": more.pop("timeoutSeconds", 5), **more}
+            "sideEffects": more.pop("sideEffects", "None"), "admissionReviewVersions": ["v1"], "timeoutSeconds": more.pop("timeoutSeconds", 30), **more}
 
 
 class Hooks:
@@ -89,12 +97,12 @@ class Hooks:
                        "metadata": {"name": name}, "webhooks": list(hooks)}
 
     def __enter__(self):
-        self.c.k("create", "-f", "-", input=json.dumps(self.object))
+        self.c.api.create(self.object)
         del backend.seen[:]
         return self
 
     def __exit__(self, *why):
-        self.c.k("delete", self.what, self.name)
+        self.c.api.delete(self.what, self.name)
 
 
 def refused(c, wanted, *words, input=None):
@@ -102,9 +110,13 @@ def refused(c, wanted, *words, input=None):
     expect(wanted in out, f"{words}: wanted {wanted!r}, got {out!r}")
 
 
+def not_created(c, wanted, name):
+    status, _, body = c.request("POST", "/api/v1/namespaces/default/configmaps", json.dumps(thing("ConfigMap", name)), Content_Type="application/json")
+    expect(status >= 400 and wanted in json.loads(body)["message"], f"{name}: wanted {wanted!r}, got {body!r}")
+
+
 def cleaned(c, *names):
-    for n in names:
-        c.k("delete", "configmap", n, "--ignore-not-found")
+    c.api.delete("configmap", *(n for n in names if c.api.find("configmap", n)))
 
 
 def denies(c):
@@ -119,8 +131,8 @@ def denies(c):
         status, _, body = c.request("POST", "/api/v1/namespaces/default/configmaps", json.dumps({"metadata": {"name": "a"}}), Content_Type="application/json")
         expect(status == 403 and json.loads(body)["reason"] == "Forbidden", body)
     with Hooks(c, hook("deny.example.com", "/deny-silently", ["CREATE"], ["configmaps"])):
-        refused(c, 'admission webhook "deny.example.com" denied the request without explanation', "create", "configmap", "a")
-    c.k("create", "configmap", "a")
+        not_created(c, 'admission webhook "deny.example.com" denied the request without explanation', "a")
+    c.api.create(thing("ConfigMap", "a"))
     cleaned(c, "a")
 
 
@@ -132,25 +144,25 @@ def warns(c):
 
 def mutates(c):
     with Hooks(c, hook("label.example.com", "/label", ["CREATE"], ["pods", "configmaps"]), kind="Mutating"):
-        c.k("create", "configmap", "m")
+        c.api.create(thing("ConfigMap", "m"))
         expect(c.json("configmap", "m")["metadata"]["labels"] == {"hooked": "yes"}, "the label is missing")
         c.k("run", "m", "--image=x", "--dry-run=server")
     cleaned(c, "m")
     with Hooks(c, hook("bad.example.com", "/bad-patch", ["CREATE"], ["configmaps"]), kind="Mutating"):
-        refused(c, "Internal error occurred", "create", "configmap", "m")
+        not_created(c, "Internal error occurred", "m")
 
 
 def reinvokes(c):
     for policy, count in (("Never", "1"), ("IfNeeded", "2")):
         with Hooks(c, hook("count.example.com", "/count", ["CREATE"], ["configmaps"], reinvocationPolicy=policy),
                    hook("after.example.com", "/after", ["CREATE"], ["configmaps"]), kind="Mutating"):
-            c.k("create", "configmap", "n", "--from-literal=x=y")
+            c.api.create(thing("ConfigMap", "n", data={"x": "y"}))
             data = c.json("configmap", "n")["data"]
             expect(data == {"x": "y", "count": count, "after": "yes"}, f"{policy}: {data}")
             cleaned(c, "n")
     with Hooks(c, hook("label.example.com", "/label", ["CREATE"], ["configmaps"]), kind="Mutating", name="b"):
         with Hooks(c, hook("count.example.com", "/count", ["CREATE"], ["configmaps"]), kind="Mutating", name="a"):
-            c.k("create", "configmap", "n", "--from-literal=x=y")
+            c.api.create(thing("ConfigMap", "n", data={"x": "y"}))
             expect([p for p, _ in backend.seen] == ["/count", "/label"], "configurations are not called in the order of their names")
     cleaned(c, "n")
 
@@ -163,29 +175,29 @@ def fails(c):
                       ("/garbage", "received invalid webhook response: "),
                       ("/huge", "failed to call webhook: "),
                       ("/slow", f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=1s": context deadline exceeded')):
-        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=1 if path == "/slow" else 10)):
-            refused(c, says + why, "create", "configmap", "f")
+        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=1 if path == "/slow" else 30)):
+            not_created(c, says + why, "f")
             expect([p for p, _ in backend.seen] == [path], f"{path}: asked {backend.seen}")
-    sums = {line.split("{")[0]: float(line.split()[-1]) for line in c.k("get", "--raw", "/metrics").splitlines()
+    sums = {line.split("{")[0]: float(line.split()[-1]) for line in c.api.text("/metrics").splitlines()
             if "_sum{" in line and 'resource="configmaps"' in line and 'verb="POST"' in line and '"All"' not in line}
     expect(sums["apiserver_request_duration_seconds_sum"] - sums["apiserver_request_sli_duration_seconds_sum"] > 0.9, f"the SLI has no webhook time: {sums}")
     with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["configmaps"], ca="other")):
-        refused(c, says + "failed to call webhook: ", "create", "configmap", "f")
+        not_created(c, says + "failed to call webhook: ", "f")
         expect(not backend.seen, "a server that is not trusted was asked")
     with Hooks(c, hook("x.example.com", "/broken", ["CREATE"], ["configmaps"], failurePolicy="Ignore")):
-        c.k("create", "configmap", "f")
+        c.api.create(thing("ConfigMap", "f"))
     cleaned(c, "f")
 
 
 def by_url(c):
     """By name, after Retry-After, and against the default roots."""
     url = f"https://localhost:{backend.port}/busy"
-    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], timeoutSeconds=30, clientConfig={"url": url, "caBundle": backend.bundle()})):
-        c.k("create", "configmap", "f")
+    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], clientConfig={"url": url, "caBundle": backend.bundle()})):
+        c.api.create(thing("ConfigMap", "f"))
         expect([p for p, _ in backend.seen] == ["/busy"] * 2, backend.seen)
     cleaned(c, "f")
-    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], timeoutSeconds=30, clientConfig={"url": url})):
-        refused(c, "certificate", "create", "configmap", "f")
+    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], clientConfig={"url": url})):
+        not_created(c, "certificate", "f")
         expect(not backend.seen, "a server that is not trusted was asked")
 
 
@@ -193,7 +205,7 @@ def dry_run(c):
     with Hooks(c, hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], sideEffects="NoneOnDryRun")):
         c.k("create", "configmap", "d", "--dry-run=server")
         expect(backend.seen[0][1]["dryRun"] is True, "dryRun is not said")
-    expect("NotFound" in c.k("get", "configmap", "d", check=False), "a dry run left something behind")
+    expect(not c.api.find("configmap", "d"), "a dry run left something behind")
 
 
 POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "x"}]}}
@@ -204,10 +216,10 @@ DEPLOYMENT = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name"
 
 def every_verb(c):
     """Each way to change something is refused, and seen as the right operation."""
-    c.k("create", "-f", "-", input=json.dumps(POD))
-    c.k("create", "-f", "-", input=json.dumps(DEPLOYMENT))
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n9"}}))
-    c.k("create", "configmap", "v")
+    c.api.create(POD)
+    c.api.create(DEPLOYMENT)
+    c.api.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n9"}})
+    c.api.create(thing("ConfigMap", "v"))
 
     def api(method, path, body, kind="application/json"):
         status, _, out = c.request(method, path, json.dumps(body), Content_Type=kind)
@@ -259,15 +271,15 @@ def every_verb(c):
         c.k("scale", "deployment", "d", "--replicas=1")
     expect(c.json("deployment", "d")["spec"]["replicas"] == 3, "the changed scale was not taken")
     c.k("delete", "configmap/v", "deployment/d", "node/n9")
-    c.k("delete", "pod", "p", "--force", "--grace-period=0")
+    c.api.delete("pod", "p", gracePeriodSeconds=0)
 
 
 def selects(c):
-    c.k("create", "namespace", "gated")
+    c.api.create(thing("Namespace", "gated"))
     c.k("label", "namespace", "gated", "gate=on")
     chosen = {"namespaceSelector": {"matchLabels": {"gate": "on"}}}
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["configmaps"], **chosen)):
-        c.k("create", "configmap", "s")
+        c.api.create(thing("ConfigMap", "s"))
         refused(c, "denied the request", "-n", "gated", "create", "configmap", "s")
     labelled = {"objectSelector": {"matchLabels": {"look": "here"}}}
     with Hooks(c, hook("x.example.com", "/deny", ["UPDATE"], ["configmaps"], **labelled)):
@@ -279,11 +291,11 @@ def selects(c):
     conditions = {"matchConditions": [{"name": "not-named-t", "expression": "object.metadata.name != 't'"},
                                       {"name": "by-admin", "expression": "request.userInfo.username != '' && authorizer.requestResource.check('create').allowed()"}]}
     with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["configmaps"], **conditions)):
-        c.k("create", "configmap", "t")
-        refused(c, "denied the request", "create", "configmap", "u")
+        c.api.create(thing("ConfigMap", "t"))
+        not_created(c, "denied the request", "u")
     wrong = {"matchConditions": [{"name": "wrong", "expression": "object.nothing == 1"}]}
     with Hooks(c, hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], **wrong)):
-        refused(c, 'configmaps "u" is forbidden: ', "create", "configmap", "u")
+        not_created(c, 'configmaps "u" is forbidden: ', "u")
     refused(c, "undeclared reference to 'nothing'", "create", "-f", "-", input=json.dumps(
         {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "w"},
          "webhooks": [hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], matchConditions=[{"name": "a", "expression": "nothing"}])]}))
@@ -297,7 +309,7 @@ def selects(c):
                 q = backend.seen[-1][1]
                 expect(q["kind"]["version"] == "v1" and q["requestKind"]["version"] == "v2" and q["object"]["apiVersion"] == "autoscaling/v1", q)
             else:
-                c.k("delete", "hpa", "h")
+                c.api.delete("hpa", "h")
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["*/*"], group="*")):
         pass  # its own removal is not asked about
     cleaned(c, "s", "t")
@@ -305,15 +317,15 @@ def selects(c):
 
 def restarts(c):
     """Other requests go on while one waits, and a change meanwhile starts it again."""
-    c.k("create", "configmap", "r", "--from-literal=a=1")
-    with Hooks(c, hook("x.example.com", "/held", ["UPDATE"], ["configmaps"], timeoutSeconds=30, objectSelector={"matchLabels": {"slow": "yes"}})):
+    c.api.create(thing("ConfigMap", "r", data={"a": "1"}))
+    with Hooks(c, hook("x.example.com", "/held", ["UPDATE"], ["configmaps"], objectSelector={"matchLabels": {"slow": "yes"}})):
         waiting = threading.Thread(target=lambda: c.k("label", "configmap", "r", "slow=yes"))
         waiting.start()
-        cluster.retry(lambda: expect(backend.seen, "not asked"), 5)
+        cluster.retry(lambda: expect(backend.seen, "not asked"))
         c.k("annotate", "configmap", "r", "meanwhile=1")
         expect(waiting.is_alive() and len(backend.seen) == 1, "a waiting write holds up others")
         released.set()
-        waiting.join(20)
+        waiting.join(DEADLINE)
         expect(len(backend.seen) == 2, f"asked {len(backend.seen)} times")
     o = c.json("configmap", "r")["metadata"]
     expect(o["labels"] == {"slow": "yes"} and o["annotations"] == {"meanwhile": "1"}, o)
@@ -322,18 +334,17 @@ def restarts(c):
 
 def through_a_service(c):
     """clientConfig.service: the API server finds an endpoint itself."""
-    address = cluster.own_address()
     client = {"service": {"namespace": "default", "name": "hook", "path": "/deny", "port": 8443}, "caBundle": backend.bundle()}
     with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], clientConfig=client)):
         says = 'failed calling webhook "x.example.com": failed to call webhook: '
-        refused(c, says + 'service "hook" not found', "create", "configmap", "s")
-        c.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"ports": [{"port": 8443}]}}))
-        refused(c, says + 'no endpoints available for service "hook"', "create", "configmap", "s")
-        c.k("create", "-f", "-", input=json.dumps(
+        not_created(c, says + 'service "hook" not found', "s")
+        c.api.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"ports": [{"port": 8443}]}})
+        not_created(c, says + 'no endpoints available for service "hook"', "s")
+        c.api.create(
             {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": {"name": "hook", "labels": {"kubernetes.io/service-name": "hook"}},
-             "addressType": "IPv4", "ports": [{"name": "", "port": backend.port}], "endpoints": [{"addresses": [address]}]}))
-        refused(c, 'admission webhook "x.example.com" denied the request: not like this', "create", "configmap", "s")
-    c.k("delete", "service", "hook")
+             "addressType": "IPv4", "ports": [{"name": "", "port": backend.port}], "endpoints": [{"addresses": [host_node.LINK]}]})
+        not_created(c, 'admission webhook "x.example.com" denied the request: not like this', "s")
+    c.api.delete("service", "hook")
 
 
 def policy(name, **spec):
@@ -352,69 +363,69 @@ class Policies:
 
     def __enter__(self):
         for o in self.objects:
-            self.c.k("create", "-f", "-", input=json.dumps(o))
+            self.c.api.create(o)
 
     def __exit__(self, *why):
         for o in reversed(self.objects):
-            self.c.k("delete", "-f", "-", input=json.dumps(o))
+            self.c.api.delete(o["kind"], o["metadata"]["name"])
 
 
 def policies(c):
     short = policy("short", validations=[{"expression": "size(object.metadata.name) < 4", "reason": "Forbidden"}])
-    c.k("create", "-f", "-", input=json.dumps(short))
-    c.k("create", "configmap", "unbound")
-    c.k("delete", "-f", "-", input=json.dumps(short))
+    c.api.create(short)
+    c.api.create(thing("ConfigMap", "unbound"))
+    c.api.delete(short["kind"], "short")
     with Policies(c, short, binding("everywhere", "short")):
         refused(c, "configmaps \"quite-long\" is forbidden: ValidatingAdmissionPolicy 'short' with binding 'everywhere' denied request: failed expression: size(object.metadata.name) < 4",
                 "create", "configmap", "quite-long")
         refused(c, "denied request", "create", "configmap", "quite-long", "--dry-run=server")
         refused(c, "denied request", "label", "configmap", "unbound", "a=b")
-        c.k("create", "configmap", "abc")
+        c.api.create(thing("ConfigMap", "abc"))
         status, _, body = c.request("POST", "/api/v1/namespaces/default/configmaps", json.dumps({"metadata": {"name": "quite-long"}}), Content_Type="application/json")
         answer = json.loads(body)
         expect(status == 403 and answer["reason"] == "Forbidden" and answer["details"]["causes"][0]["message"].startswith("ValidatingAdmissionPolicy 'short'"), body)
     with Policies(c, short, binding("warns", "short", "Warn")):
         refused(c, "Warning: Validation failed for ValidatingAdmissionPolicy 'short' with binding 'warns': failed expression", "create", "configmap", "warned")
     with Policies(c, short, binding("elsewhere", "short", matchResources={"namespaceSelector": {"matchLabels": {"no": "such"}}})):
-        c.k("create", "configmap", "elsewhere")
+        c.api.create(thing("ConfigMap", "elsewhere"))
     said = policy("said", variables=[{"name": "count", "expression": "size(object.data)"}, {"name": "odd", "expression": "variables.count % 2 == 1"}],
                   validations=[{"expression": "!variables.odd", "messageExpression": "'there are ' + string(variables.count) + ' in ' + namespaceObject.metadata.name"}],
                   matchConditions=[{"name": "has-data", "expression": "has(object.data)"}])
     with Policies(c, said, binding("b", "said")):
         refused(c, "denied request: there are 1 in default", "create", "configmap", "x", "--from-literal=a=b")
-        c.k("create", "configmap", "x", "--from-literal=a=b", "--from-literal=c=d")
-        c.k("create", "configmap", "y")
+        c.api.create(thing("ConfigMap", "x", data={"a": "b", "c": "d"}))
+        c.api.create(thing("ConfigMap", "y"))
     broken = policy("broken", validations=[{"expression": "object.data.nothing == 'x'"}])
     with Policies(c, broken, binding("b", "broken")):
-        refused(c, "denied request: expression 'object.data.nothing == 'x'' resulted in error: no such key: data", "create", "configmap", "z")
+        not_created(c, "denied request: expression 'object.data.nothing == 'x'' resulted in error: no such key: data", "z")
     broken["spec"]["failurePolicy"] = "Ignore"
     with Policies(c, broken, binding("b", "broken")):
-        c.k("create", "configmap", "z")
+        c.api.create(thing("ConfigMap", "z"))
     refused(c, "undeclared reference to 'nothing'", "create", "-f", "-", input=json.dumps(policy("w", validations=[{"expression": "nothing"}])))
     refused(c, "must not contain both Deny and Warn", "create", "-f", "-", input=json.dumps(binding("w", "w", "Deny", "Warn")))
     cleaned(c, "unbound", "abc", "warned", "elsewhere", "x", "y", "z")
 
 
 def parameters(c):
-    c.k("create", "-f", "-", input=json.dumps(
+    c.api.create(
         {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "limits.example.com"},
          "spec": {"group": "example.com", "scope": "Namespaced", "names": {"plural": "limits", "kind": "Limit"},
-                  "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object", "properties": {"most": {"type": "integer"}}}}}]}}))
-    cluster.retry(lambda: c.k("create", "-f", "-", input=json.dumps({"apiVersion": "example.com/v1", "kind": "Limit", "metadata": {"name": "l", "labels": {"a": "b"}}, "most": 5})), 10)
-    c.k("create", "configmap", "how", "--from-literal=most=4")
+                  "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object", "properties": {"most": {"type": "integer"}}}}}]}})
+    cluster.retry(lambda: c.api.create({"apiVersion": "example.com/v1", "kind": "Limit", "metadata": {"name": "l", "labels": {"a": "b"}}, "most": 5}))
+    c.api.create(thing("ConfigMap", "how", data={"most": "4"}))
     cases = (("v1", "ConfigMap", "how", "int(params.data.most)"), ("example.com/v1", "Limit", "l", "params.most"))
     for version, kind, name, most in cases:
         limit = policy("limit", paramKind={"apiVersion": version, "kind": kind}, validations=[{"expression": f"size(object.metadata.name) <= {most}"}])
         with Policies(c, limit, binding("b", "limit", paramRef={"name": name, "parameterNotFoundAction": "Deny"})):
-            refused(c, "denied request: failed expression", "create", "configmap", "abcdef")
-            c.k("create", "configmap", "abc")
+            not_created(c, "denied request: failed expression", "abcdef")
+            c.api.create(thing("ConfigMap", "abc"))
         for action, denied in (("Deny", True), ("Allow", False)):
             with Policies(c, limit, binding("b", "limit", paramRef={"name": "missing", "parameterNotFoundAction": action})):
                 out = c.k("create", "configmap", "abcdef", check=False)
                 expect(("no params found for policy binding with `Deny` parameterNotFoundAction" in out) == denied, out)
         cleaned(c, "abc", "abcdef")
     with Policies(c, limit, binding("b", "limit", paramRef={"selector": {"matchLabels": {"a": "b"}}, "parameterNotFoundAction": "Deny"})):
-        refused(c, "denied request: failed expression", "create", "configmap", "abcdef")
+        not_created(c, "denied request: failed expression", "abcdef")
 
 
 control = Control()

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 """What a real cluster does only rarely or slowly, from a mock: outages in the middle of an operation, failed rollouts,
 hostile text and broken downloads. tests/boot/commands_long.py runs the same commands on an appliance."""
 

@@ -7,11 +7,11 @@ import tarfile
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
-import cluster  # noqa: E402
 import empty_image  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import retry  # noqa: E402
 
 PAGE = "docs/operate/commands.md"
 
@@ -58,19 +58,19 @@ def files_join_in_their_roles(s: Site) -> None:
     expect((s.shell.dir / "node2.yaml").stat().st_mode & 0o777 == 0o600, "others can read the token")
     expect(sorted(t[1] for t in s.tokens()) == ["control-plane", "worker"], f"{s.tokens()}")
     s.boot("node3", "mtype -i node3.img@@1M ::keelson.yaml")
-    cluster.retry(lambda: s.kubectl("node1", "get", "node/node3", "member/node3"), 60)
+    retry(lambda: [s.api().get(kind, "node3") for kind in ("node", "member")])
     expect("2 of 2 voting members" in s.keelson("health --wait"), "node3 does not vote")
-    cluster.retry(lambda: expect(s.host("node3").api in s.keelson("token create"), "node3 is not an endpoint"), 60)
+    retry(lambda: expect(s.host("node3").api in s.keelson("token create"), "node3 is not an endpoint"))
     expect("Warning" not in output, output)
 
 
 def a_node_with_a_wrong_token_is_rescued(s: Site) -> None:
     node, address = s.host("node2"), s.host("node2").address
     s.boot("node2", "sed 's/token: .*/token: wrong0.0123456789abcdef/' node2.yaml")
-    cluster.retry(lambda: expect("--pin" in s.keelson(f"logs --rescue {address}", 1), "a self-signed certificate is accepted"), 60)
-    pin = cluster.retry(lambda: re.findall(r"sha256//[\w+/=]+", Path(node.log).read_text())[-1], 60, errors=(IndexError,))
+    retry(lambda: expect("--pin" in s.keelson(f"logs --rescue {address}", 1), "a self-signed certificate is accepted"))
+    pin = retry(lambda: re.findall(r"sha256//[\w+/=]+", Path(node.log).read_text())[-1], errors=(IndexError,))
     s.keelson(f"logs --rescue {address} --pin sha256//{'A' * 43}=", 1)
-    cluster.retry(lambda: expect("wrong0" in s.keelson(f"logs --rescue {address} --pin {pin}"), "the log lacks the reason"), 60)
+    retry(lambda: expect("wrong0" in s.keelson(f"logs --rescue {address} --pin {pin}"), "the log lacks the reason"))
     s.shell.script("echo 'nmae: x' >bad.yaml")
     expect("line 1" in s.keelson(f"rescue config {address} bad.yaml --pin {pin} --yes", 1), "an invalid file")
     expect("add --yes" in s.keelson(f"rescue config {address} node2.yaml --pin {pin}", 1), "no confirmation")
@@ -122,14 +122,14 @@ def a_host_refuses_by_name(s: Site) -> None:
 
 def health_follows_failures(s: Site) -> None:
     s.kill("node3")
-    cluster.retry(lambda: expect("has lost quorum" in s.keelson("health", 3), "no explanation"), 60)
+    retry(lambda: expect("has lost quorum" in s.keelson("health", 3), "no explanation"))
     s.start("node3", wait=False)
     s.keelson("health --wait")
     for name in s.hosts:  # a power cut, after which the worker stays off
         s.kill(name)
     for name in "node1", "node3":
         s.start(name, wait=False)
-    cluster.retry(lambda: s.shell.script("kubectl get --raw /readyz"), 60)
+    retry(lambda: s.shell.script("kubectl get --raw /readyz"))
     expect("Problem: node2 has not reported since" in (said := s.keelson("health --wait --timeout=1ms", 1)), said)
 
 

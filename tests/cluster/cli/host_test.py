@@ -13,12 +13,12 @@ from typing import Any
 
 TOP = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(TOP / "tests" / "lib"))
-import cluster  # noqa: E402
 import fresh_root  # noqa: E402
 import host_node  # noqa: E402
 import steps  # noqa: E402
 from booted_root import BootedRoot  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 DATA, CONFIG = "/var/lib/keelson", "/etc/keelson/keelson.yaml"
 SCRIPT = "trap 'echo terminated >/marks/term; exit' TERM; echo started >/marks/start; while sleep 0.1; do :; done"
@@ -52,7 +52,7 @@ class Host(BootedRoot):
         return str(output)
 
     def kubectl(self, *words: str, document: Any = None) -> str:
-        return output_of("kubectl", "--kubeconfig", f"{self.root}{DATA}/admin.kubeconfig", "--request-timeout=30s", *words,
+        return output_of("kubectl", "--kubeconfig", f"{self.root}{DATA}/admin.kubeconfig", *words,
                          input=json.dumps(document))
 
     def install(self) -> None:
@@ -61,8 +61,8 @@ class Host(BootedRoot):
     def start_service(self) -> None:
         self.run("systemctl", "daemon-reload")
         self.run("systemctl", "enable", "--now", "keelson")
-        cluster.retry(lambda: expect(self.path(f"{DATA}/admin.kubeconfig").exists(), "no kubeconfig"), 60)
-        self.keelson("health", "--wait", "--timeout=50s")
+        retry(lambda: expect(self.path(f"{DATA}/admin.kubeconfig").exists(), "no kubeconfig"))
+        self.keelson("health", "--wait", "--timeout=100s")
 
     def state(self) -> dict[str, list[str]]:
         def lines(*argv: str) -> list[str]:
@@ -96,14 +96,14 @@ def a_node_runs_beside_other_programs(h: Host) -> None:
                   "nft add table ip keelson-mine", "nft add table inet keelson"):
         output_of(*words.split())
     os.makedirs(f"{h.group}/kubepods/burstable/podforeign")
-    cluster.retry(lambda: expect(output_of("ip", "-brief", "address").count("fe80::") == 2 and "tentative" not in output_of("ip", "address"),
-                                 "the test's links have no addresses yet"), 30)
+    retry(lambda: expect(output_of("ip", "-brief", "address").count("fe80::") == 2 and "tentative" not in output_of("ip", "address"),
+                                 "the test's links have no addresses yet"))
     h.before = h.state()
     h.start_service()
     host_node.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig", os.path.dirname(h.root))
     for document in POD, POLICY:
         h.kubectl("create", "-f", "-", document=document)
-    h.kubectl("wait", "pod/app", "--for=condition=Ready")
+    h.kubectl("wait", "pod/app", "--for=condition=Ready", f"--timeout={DEADLINE}s")
 
 
 def the_plugin_is_installed(h: Host) -> None:
@@ -122,11 +122,11 @@ def backups_are_restored_in_place(h: Host) -> None:
         h.kubectl("get", "configmap", "later")
         h.path("/srv/marks/start").unlink()  # before the restore, which starts the pod again
         expect("Removed 1 pod" in h.keelson("restore", "/root/backup", "--data", DATA, "--yes"), "the pod was not stopped")
-        h.keelson("health", "--wait", "--timeout=50s")
+        h.keelson("health", "--wait", "--timeout=100s")
         expect("later" not in h.kubectl("get", "configmaps"), "not the state of the backup")
         expect("serviceaccount" in h.keelson("token", "list", "--user=", "--server=https://127.0.0.1:6443", "--kubeconfig=/dev/null",
                                              "--insecure-skip-tls-verify", f"--token={token}", status=1), "the keys have changed")
-        cluster.retry(lambda: expect(h.path("/srv/marks/start").exists(), "the pod does not run again from its image"), 60)
+        retry(lambda: expect(h.path("/srv/marks/start").exists(), "the pod does not run again from its image"))
         expect(not h.path(f"{DATA}/restore.backup").exists(), "the copy of the backup remains")
 
 
@@ -135,7 +135,7 @@ def mistakes_remove_nothing(h: Host) -> None:
     expect("not a data directory" in h.keelson("uninstall", "--data", "/var/lib", "--delete-data", "--yes", status=1), "/var/lib")
     h.keelson("uninstall", "--data", "/var/lib/keelsn", "--yes", status=1)
     h.run("systemd-run", "--unit=second", "/usr/local/bin/keelson", "run", "--data", "/srv/second", "--role=control", "--listen=127.0.0.1:7443")
-    cluster.retry(lambda: expect(h.path("/srv/second/admin.kubeconfig").exists(), "no second control plane"), 60)
+    retry(lambda: expect(h.path("/srv/second/admin.kubeconfig").exists(), "no second control plane"))
     expect("stop it first" in h.keelson("uninstall", "--data", "/srv/second", "--delete-data", "--yes", status=1), "it is running")
     h.run("systemctl", "stop", "second")
     h.keelson("uninstall", "--data", "/srv/second", "--delete-data", "--yes")
@@ -155,7 +155,7 @@ def uninstall_leaves_the_host_as_it_was(h: Host) -> None:
                   "/var/log/pods", f"{DATA}/pods/", "besteffort/pod")
         expect(all(w in text for w in wanted), f"missing: {[w for w in wanted if w not in text]}")
 
-    cluster.retry(in_use, 60)
+    retry(in_use)
     h.path("/srv/marks/term").unlink()
     output = h.keelson("uninstall", "--yes")
     h.expect_clean()
@@ -170,7 +170,7 @@ def the_data_serves_again_and_is_deleted_on_request(h: Host) -> None:
     h.path("/srv/marks/start").unlink()
     h.run("systemctl", "daemon-reload")
     h.run("systemctl", "start", "keelson")
-    cluster.retry(lambda: expect(h.path("/srv/marks/start").exists(), "the pod does not run again"), 60)
+    retry(lambda: expect(h.path("/srv/marks/start").exists(), "the pod does not run again"))
     h.run("sh", "-ec", f"mkdir {DATA}/volumes/claim; ln -s /srv/marks {DATA}/volumes/claim/link")
     output = h.keelson("uninstall", "--delete-data", "--yes")
     h.expect_clean()

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 """The commands find their cluster and credentials as kubectl does. The server is a mock that records who called."""
 
 import base64

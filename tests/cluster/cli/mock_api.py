@@ -16,6 +16,7 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 from control import KEELSON  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 MACHINE = "/apis/machine.keelson.dev/v1alpha1"
 DROP = object()  # as a response: the connection is closed instead
@@ -170,5 +171,5 @@ class MockAPI(http.server.ThreadingHTTPServer):
         except OSError:
             pass  # how a terminal reports that its other side is closed
         os.close(ours)
-        assert process.wait(60) == status, f"{words}: status {process.returncode}: {output!r}"
+        assert process.wait(DEADLINE) == status, f"{words}: status {process.returncode}: {output!r}"
         return output.decode()

@@ -8,9 +8,10 @@ import sys
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
+import waiting  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 from hollow import Hollow  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 CORE = "/api/v1/namespaces/default/"
 APPS = "/apis/apps/v1/namespaces/default/"
@@ -53,10 +54,7 @@ class Plane(Control):
 
 
 def until(look: Callable[[], Any], wanted: Any = True) -> None:
-    def once() -> None:
-        seen = look()
-        expect(seen == wanted, f"line {look.__code__.co_firstlineno}: {seen}, not {wanted}")
-    cluster.retry(once, 25, pause=0.05)
+    waiting.until(look, lambda seen: seen == wanted, what=f"{wanted} in line {look.__code__.co_firstlineno}")
 
 
 def template(app: str, image: str = "v1", **spec: Any) -> dict[str, Any]:
@@ -74,7 +72,6 @@ def up(c: Plane) -> None:
     c.options = ("--config", config)
     c.start()
     c.make(MIGRATIONS, "unknown", spec={"resource": {"group": "apps", "resource": "nothings"}})
-    until(lambda: bool(c.get(CORE + "serviceaccounts/default")))
     c.hollow = Hollow(c)
 
 
@@ -125,7 +122,7 @@ def migration(c: Plane) -> None:
 
     def migrate(name: str, group: str, resource: str) -> None:
         c.make(MIGRATIONS, name, spec={"resource": {"group": group, "resource": resource}})
-        c.k("wait", "--for=condition=Succeeded", f"storageversionmigration/{name}", "--timeout=25s")
+        c.api.wait_condition("storageversionmigration", f"{name}", "Succeeded")
 
     c.make(DEFINITIONS, "things.example.com", spec={"group": "example.com", "scope": "Cluster", "versions": versions("v1"),
                                                     "names": {"kind": "Thing", "plural": "things"}})
@@ -228,7 +225,7 @@ def job_policies(c: Plane) -> None:
     c.make(JOBS, "long", spec={"completions": 40, "parallelism": 10, "template": template("long", "done", restartPolicy="Never")})
     c.make(JOBS, "enough", spec={"completionMode": "Indexed", "completions": 5, "template": done,
                                  "successPolicy": {"rules": [{"succeededIndexes": "0-1"}]}})
-    c.k("wait", "--for=condition=Complete", "job/enough", "job/long", "--timeout=25s")
+    c.k("wait", "--for=condition=Complete", "job/enough", "job/long", f"--timeout={DEADLINE}s")
     expect(c.get(JOBS + "/long")["status"]["succeeded"] == len(c.pods("long", "Succeeded")) == 40, "each pod once")
     status = c.get(JOBS + "/enough")["status"]
     expect(status["succeeded"] == 2 and status["conditions"][-1]["reason"] == "SuccessPolicy", status)

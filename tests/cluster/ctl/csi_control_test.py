@@ -9,10 +9,10 @@ import time
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster
 import csi
 from control import Control, expect, run
 from csi.api import Object
+from waiting import retry
 
 ZONE = "test.csi.example.com/zone"
 ZONES = {"a": "east", "b": "east", "c": "west", "d": "north"}
@@ -52,14 +52,14 @@ def wait(kind: str, name: str, field: str, value: object = None) -> Any:
             found = (found or {}).get(key)
         expect(found and value in (None, found), f"{field} of {kind} {name} is {found}")
         return found
-    return cluster.retry(check, 120)
+    return retry(check)
 
 
 def wait_for_event(name: str, text: str) -> None:
     def check() -> None:
         messages = [event["message"] for event in get("Event")["items"] if event["involvedObject"]["name"] == name]
         expect(any(text in message for message in messages), f"{text!r} is not in {messages}")
-    cluster.retry(check, 120)
+    retry(check)
 
 
 def send_heartbeats() -> None:
@@ -93,7 +93,6 @@ def provisions_where_topology_and_capacity_allow(_: Control) -> None:
     create(*map(driver.csi_node, ZONES), driver.csi_driver(storageCapacity=True),
            driver.storage_class("disks", volumeBindingMode="WaitForFirstConsumer", allowedTopologies=allowed),
            capacity("east", "1Mi"), capacity("west", "1Mi"), capacity("north", "1Ti"), csi.claim("data", "disks", "2Mi"))
-    cluster.retry(lambda: control.k("get", "serviceaccount", "default"), 120)
     create(pod("first", "data"))
     wait_for_event("first", "3 node(s) did not have enough free storage")
     patch("CSIStorageCapacity", "east", capacity="1Gi")
@@ -115,7 +114,7 @@ def moves_off_a_node_that_is_out_of_service(_: Control) -> None:
     wait_for_event("second", "Volume is already used by pod(s) first")
     control.k("taint", "node", dead, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
     wait("Node", other, "status.volumesAttached")
-    cluster.retry(lambda: expect(len(get("Pod")["items"]) == 1, "the old pod remains"), 120)
+    retry(lambda: expect(len(get("Pod")["items"]) == 1, "the old pod remains"))
     calls = [call.method for call in driver.calls("ControllerPublishVolume", "ControllerUnpublishVolume")]
     expect(calls[-2:] == ["ControllerUnpublishVolume", "ControllerPublishVolume"], calls)
     driver.check()
@@ -137,7 +136,7 @@ def deletes_the_data_of_a_volume_that_was_deleted_before_its_claim(_: Control) -
     api.request("DELETE", path_of("Pod", "second") + "?gracePeriodSeconds=0")
     wait(VOLUME, name, "status.phase", "Released")
     wait(VOLUME, name, "metadata.finalizers", [DELETION_FINALIZER])
-    cluster.retry(lambda: expect(not driver.volumes and not get("VolumeAttachment")["items"], "the volume remains"), 120)
+    retry(lambda: expect(not driver.volumes and not get("VolumeAttachment")["items"], "the volume remains"))
     driver.check()
 
 

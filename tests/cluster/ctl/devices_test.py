@@ -8,9 +8,9 @@ from typing import Any
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 from scheduler_test import node, pod  # noqa: E402
+from waiting import retry  # noqa: E402
 
 Object = dict[str, Any]
 DRIVER = "gpu.example.com"
@@ -19,7 +19,8 @@ CLAIMS = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims"
 
 
 def create(c: Control, *objects: Object) -> None:
-    c.k("create", "--validate=false", "-f", "-", input="\n".join(map(json.dumps, objects)))
+    for item in objects:
+        c.api.create(item)
 
 
 def get(c: Control, path: str) -> Any:
@@ -61,7 +62,7 @@ def says(c: Control, path: str, words: str) -> None:
     def said() -> None:
         text = str(get(c, path))
         expect(words in text, f"no {words} in {path}: {text[-600:]}")
-    cluster.retry(said, 20, 0.1)
+    retry(said)
 
 
 def devices_of(claim: Object) -> list[str]:
@@ -100,9 +101,9 @@ def templates(c: Control) -> None:
         taken = [devices_of(claim) for claim in get(c, CLAIMS)["items"]]
         expect((len(names), len(taken), sorted(sum(taken, []))) == (bound, claims, ["a", "b", "big", "c"]), (names, taken))
         return names[0]
-    first = cluster.retry(lambda: settled(4, 5), 20, 0.1)
-    c.k("patch", "pod", first, "--subresource=status", "-p", '{"status": {"phase": "Succeeded"}}')
-    cluster.retry(lambda: settled(5, 4), 20, 0.1)
+    first = retry(lambda: settled(4, 5))
+    c.api.patch("pod", f"{first}/status", {"status": {"phase": "Succeeded"}}, type="strategic")
+    retry(lambda: settled(5, 4))
     clear(c)
 
 
@@ -116,9 +117,9 @@ def choices(c: Control) -> None:
     says(c, CLAIMS + "/second", "'requests': ['r/large']")
     create(c, *claimed("all", ask("a.firmware.isLessThan(semver('1.2.0'))", allocationMode="All")))
     says(c, PODS + "/all", "2 cannot allocate all claims")
-    c.k("delete", "pod", "pair", "guest")
+    c.api.delete("pod", "pair", "guest")
     given(c, "all", "n1", "a", "b", "c")
-    cluster.retry(lambda: expect(not get(c, CLAIMS + "/pair")["metadata"].get("finalizers"), "its finalizer stays"), 20, 0.1)
+    retry(lambda: expect(not get(c, CLAIMS + "/pair")["metadata"].get("finalizers"), "its finalizer stays"))
     clear(c)
 
 
@@ -131,8 +132,8 @@ def reserved_elsewhere(c: Control) -> None:
     status = {"reservedFor": [{"resource": "pods", "name": "moved", "uid": get(c, PODS + "/moved")["metadata"]["uid"]}],
               "allocation": {"nodeSelector": gone,
                              "devices": {"results": [{"request": "r", "driver": DRIVER, "pool": "gone", "device": "x"}]}}}
-    c.k("patch", "resourceclaim", "moved", "--subresource=status", "--type=merge", "-p", json.dumps({"status": status}))
-    c.k("patch", "pod", "moved", "--type=merge", "-p", '{"spec": {"schedulingGates": null}}')
+    c.api.patch("resourceclaim", "moved/status", {"status": status})
+    c.api.patch("pod", "moved", {"spec": {"schedulingGates": None}})
     says(c, PODS + "/moved", "'nodeName': 'n")
     expect(devices_of(get(c, CLAIMS + "/moved")) in (["a"], ["big"]), get(c, CLAIMS + "/moved"))
     clear(c)
@@ -166,7 +167,7 @@ def taints(c: Control) -> None:
     given(c, "tough", "n2", "hot")
     given(c, "brief", "n2", "big")
     says(c, rule, "1 pod(s) would be evicted")
-    c.k("patch", "devicetaintrule", "repair", "--type=merge", "-p", '{"spec": {"taint": {"effect": "NoExecute"}}}')
+    c.api.patch("devicetaintrule", "repair", {"spec": {"taint": {"effect": "NoExecute"}}})
     says(c, PODS + "/brief", "NotFound")
     says(c, rule, "Completed")
     given(c, "apart", "n1", "a")

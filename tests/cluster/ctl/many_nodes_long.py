@@ -12,8 +12,8 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(TOP / "tests/lib"))
-import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import retry  # noqa: E402
 
 NODES, PODS, CLIENTS = 5000, 110, 10
 UNUSABLE = 3  # the network, the bridge and broadcast
@@ -42,7 +42,7 @@ def pod_cidrs(c: Control) -> list[list[str]]:
 
 def every_node_has_its_own_cidrs(c: Control) -> None:
     register(c)
-    found = cluster.retry(lambda: pod_cidrs(c), 600, pause=3)
+    found = retry(lambda: pod_cidrs(c), 600, pause=3)
     values = json.loads(c.k("get", "--raw", "/cluster-network"))
     for family, key in enumerate(("pod_cidr", "pod_cidr_ipv6")):
         whole = ipaddress.ip_network(values[key])

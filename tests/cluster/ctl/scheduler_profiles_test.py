@@ -11,9 +11,9 @@ import threading
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 from scheduler_test import apply, empty, node, placed, pod  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 Object = dict[str, Any]
 CONTROL = Control()
@@ -88,7 +88,7 @@ def says(c: Control, name: str, *words: str) -> None:
     def said() -> None:
         status = str(c.json("pod", name)["status"])
         expect(all(w in status for w in words), status)
-    cluster.retry(said, 30, 0.05)
+    retry(said)
 
 
 def mistakes(c: Control) -> None:
@@ -104,7 +104,7 @@ def mistakes(c: Control) -> None:
         ({"extenders": [{"urlPrefix": "http://127.0.0.1", "bindVerb": "b"}] * 2}, "at most one"),
     ]:
         r = subprocess.run([*c.become, c.binary, "run", "--role", "control", "--data", c.data, "--listen", f"127.0.0.1:{c.port}",
-                            "--config", configure(c, scheduler)], capture_output=True, text=True, timeout=30)
+                            "--config", configure(c, scheduler)], capture_output=True, text=True, timeout=DEADLINE)
         expect(r.returncode and words in r.stderr, f"{words}: {r.stderr}")
 
 
@@ -116,13 +116,11 @@ def profiles(c: Control) -> None:
     c.start()
     for name in ("n1", "n2", "n3"):
         node(c, name)
-    c.k("wait", "--for=create", "serviceaccount/default")
-    cluster.retry(lambda: expect("taints" not in c.k("get", "nodes", "-o", "jsonpath={..spec}"), "taints"), 30)
     apply(c, pod("first", nodeName="n2"), pod("foreign", schedulerName="another"), pod("packed", schedulerName="packer"),
           pod("usual"), pod("huge", cpu="9", schedulerName="careless"))
     expect(placed(c, "packed") == "n2" and placed(c, "usual") != "n2" and placed(c, "huge"), "each by its profile")
     expect("nodeName" not in c.json("pod", "foreign")["spec"], "another scheduler's pod is left alone")
-    cluster.retry(lambda: expect(" packer " in c.k("describe", "pod", "packed"), "the event names the profile"), 30)
+    retry(lambda: expect(" packer " in c.k("describe", "pod", "packed"), "the event names the profile"))
 
 
 def default_constraints(c: Control) -> None:
@@ -145,7 +143,7 @@ def extenders_decide(c: Control) -> None:
     says(c, "licensed", "Unschedulable", "1 node(s) were rejected by an extender, 2 no licence")
     nodes = ASKED["/whole/filter"]["Nodes"]["items"]
     ANSWERS["/whole/filter"] = {"Nodes": {"items": [n for n in nodes if n["metadata"]["name"] == "n3"]}}
-    c.k("wait", "--for=jsonpath={.spec.nodeName}=n3", "pod/licensed")
+    c.k("wait", "--for=jsonpath={.spec.nodeName}=n3", "pod/licensed", f"--timeout={DEADLINE}s")
 
 
 def extenders_fail(c: Control) -> None:
@@ -187,7 +185,7 @@ def volume_limits(c: Control) -> None:
         placed(c, name)
     apply(c, user("two", "b"))
     says(c, "two", "1 node(s) exceed max volume count")
-    c.k("delete", "pod", "one", "same", "--force")
+    c.api.delete("pod", "one", "same", gracePeriodSeconds=0)
     placed(c, "two")
 
 

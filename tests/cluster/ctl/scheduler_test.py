@@ -3,7 +3,6 @@
 whom. The nodes are only objects."""
 
 import contextlib
-import json
 import os
 import sys
 import threading
@@ -13,6 +12,7 @@ TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 
 def renew(c, name):
@@ -21,7 +21,7 @@ def renew(c, name):
         time.sleep(10)
         spec = {"renewTime": time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime())}
         with contextlib.suppress(Exception):
-            c.k("-n", "kube-node-lease", "patch", "lease", name, "-p", json.dumps({"spec": spec}))
+            c.api.patch("lease", name, {"spec": spec}, "kube-node-lease", type="strategic")
 
 
 def node(c, name, cpu="2", zone="a", **spec):
@@ -34,9 +34,9 @@ def node(c, name, cpu="2", zone="a", **spec):
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
              "metadata": {"name": name, "namespace": "kube-node-lease"},
              "spec": {"holderIdentity": name, "leaseDurationSeconds": 600, "renewTime": now}}
-    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": [lease, o]}))
-    c.k("patch", "node", name, "--subresource=status", "--type=merge", "-p",
-        json.dumps({"status": {"allocatable": room, "capacity": room, "conditions": [ready]}}))
+    apply(c, lease, o)
+    c.api.patch("node", f"{name}/status", {"status": {"allocatable": room, "capacity": room, "conditions": [ready]}})
+    until(lambda: c.api.get("node", name)["spec"], lambda now: "not-ready" not in str(now))
     threading.Thread(target=renew, args=(c, name), daemon=True).start()
 
 
@@ -47,7 +47,8 @@ def pod(name, cpu="100m", labels=None, **spec):
 
 
 def apply(c, *objects):
-    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)}))
+    for o in objects:
+        c.api.create(o)
 
 
 def placed(c, name):
@@ -55,18 +56,18 @@ def placed(c, name):
         on = c.json("pod", name)["spec"].get("nodeName")
         expect(on, f"{name} waits: {c.json('pod', name)['status']}")
         return on
-    return cluster.retry(there, 10, 0.05)
+    return cluster.retry(there)
 
 
 def refused(c, name, message):
     def said():
         found = [x for x in c.json("pod", name)["status"].get("conditions", []) if x["type"] == "PodScheduled"]
         expect(found and found[0]["reason"] == "Unschedulable" and found[0]["message"] == message, f"{name}: {found}")
-    cluster.retry(said, 10, 0.05)
+    cluster.retry(said)
 
 
 def empty(c):
-    c.k("delete", "pods", "--all", "--force", "--grace-period=0", timeout=60)
+    c.api.call("DELETE", "/api/v1/namespaces/default/pods", gracePeriodSeconds=0)
 
 
 def spreads(c):
@@ -74,7 +75,6 @@ def spreads(c):
     node(c, "n1", zone="a")
     node(c, "n2", zone="b")
     node(c, "n3", zone="b", taints=[{"key": "gpu", "value": "yes", "effect": "NoSchedule"}])
-    c.k("wait", "--for=create", "serviceaccount/default")
     rule = {"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule",
             "labelSelector": {"matchLabels": {"app": "web"}}}
     apply(c, *[pod(f"web{i}", labels={"app": "web"}, topologySpreadConstraints=[rule]) for i in range(4)])
@@ -86,8 +86,8 @@ def keeps_apart(c):
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "db"}}}
     apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     apply(c, *[pod(f"db{i}", labels={"app": "db"}, affinity=apart) for i in range(3)])
-    cluster.retry(lambda: expect(len([p for p in c.json("pods", "-l", "app=db")["items"] if p["spec"].get("nodeName")]) == 2, "two"), 10)
-    waiting = [p["metadata"]["name"] for p in c.json("pods", "-l", "app=db")["items"] if not p["spec"].get("nodeName")][0]
+    cluster.retry(lambda: expect(len([p for p in c.api.list("pods", labelSelector="app=db") if p["spec"].get("nodeName")]) == 2, "two"))
+    waiting = [p["metadata"]["name"] for p in c.api.list("pods", labelSelector="app=db") if not p["spec"].get("nodeName")][0]
     refused(c, waiting, "0/3 nodes are available: 1 node(s) had untolerated taint(s), "
                         "2 node(s) didn't match pod anti-affinity rules. preemption: 0/3 nodes are available: "
                         "1 Preemption is not helpful for scheduling, 2 No preemption victims found for incoming pod.")
@@ -98,9 +98,8 @@ def keeps_apart(c):
 
 def gates(c):
     apply(c, pod("gated", schedulingGates=[{"name": "example.com/wait"}]))
-    c.k("get", "pod", "gated")
-    expect("SchedulingGated" in c.k("get", "pod", "gated"), c.k("get", "pod", "gated"))
-    c.k("patch", "pod", "gated", "--type=json", "-p", '[{"op":"remove","path":"/spec/schedulingGates"}]')
+    expect("SchedulingGated" in (table := c.k("get", "pod", "gated")), table)
+    c.api.patch("pod", "gated", [{"op": "remove", "path": "/spec/schedulingGates"}], type="json")
     placed(c, "gated")
     empty(c)
 
@@ -114,7 +113,7 @@ def preempts(c):
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "keep"},
               "spec": {"maxUnavailable": 0, "selector": {"matchExpressions": [{"key": "app", "operator": "In", "values": ["low0", "low2"]}]}}}
     apply(c, budget)
-    cluster.retry(lambda: expect(c.json("pdb", "keep")["status"].get("observedGeneration"), "a status"), 10)
+    cluster.retry(lambda: expect(c.json("pdb", "keep")["status"].get("observedGeneration"), "a status"))
     apply(c, pod("polite", cpu="1", priorityClassName="polite"))
     refused(c, "polite", "0/3 nodes are available: 3 Insufficient cpu. preemption: not eligible due to preemptionPolicy=Never.")
     victim_on = c.json("pod", "low1")["spec"]["nodeName"]
@@ -122,8 +121,8 @@ def preempts(c):
     expect(placed(c, "urgent") == victim_on, "in the place of the only one that no budget protects")
     left = [p["metadata"]["name"] for p in c.json("pods")["items"]]
     expect("low1" not in left and {"low0", "low2", "polite"} <= set(left), left)
-    cluster.retry(lambda: expect(c.json("events", "--field-selector", "reason=Preempted")["items"], "the event is written"), 10)
-    events = c.json("events", "--field-selector", "reason=Preempted")["items"]
+    cluster.retry(lambda: expect(c.api.list("events", fieldSelector="reason=Preempted"), "the event is written"))
+    events = c.api.list("events", fieldSelector="reason=Preempted")
     uid = c.json("pod", "urgent")["metadata"]["uid"]
     expect([e["message"] for e in events] == [f"Preempted by pod {uid} on node {victim_on}"], events)
 
@@ -132,7 +131,7 @@ def all_placed(c, count):
     def settled():
         nodes = [p["spec"].get("nodeName") for p in c.json("pods")["items"]]
         expect(len(nodes) == count and all(nodes), nodes)
-    cluster.retry(settled, 60)
+    cluster.retry(settled)
 
 
 def preempt_together(c):
@@ -142,7 +141,7 @@ def preempt_together(c):
     apply(c, {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {"name": "urgent"},
               "spec": {"replicas": 40, "selector": {"matchLabels": {"app": "urgent"}},
                        "template": {k: pod("urgent", priorityClassName="high")[k] for k in ("metadata", "spec")}}})
-    cluster.retry(lambda: expect(c.json("rs", "urgent")["status"]["replicas"] == 40, "all are made"), 60)
+    cluster.retry(lambda: expect(c.json("rs", "urgent")["status"]["replicas"] == 40, "all are made"))
     all_placed(c, 60)
 
 
@@ -153,16 +152,16 @@ def victim_protected(c):
               "spec": {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]}},
           {**head, "kind": "ValidatingAdmissionPolicyBinding", "spec": {"policyName": "keep", "validationActions": ["Deny"]}})
     cluster.retry(lambda: expect("denied" in c.k("delete", "pod", c.json("pods")["items"][0]["metadata"]["name"],
-                                                 "--dry-run=server", check=False), "the policy holds"), 60)
+                                                 "--dry-run=server", check=False), "the policy holds"))
     apply(c, pod("late", priorityClassName="high"))
-    cluster.retry(lambda: expect("PreemptionByScheduler" in str(c.json("pods")), "a victim is chosen"), 60)
-    c.k("delete", "validatingadmissionpolicybinding", "keep")
+    cluster.retry(lambda: expect("PreemptionByScheduler" in str(c.json("pods")), "a victim is chosen"))
+    c.api.delete("validatingadmissionpolicybinding", "keep")
     all_placed(c, 60)
     c.k("delete", "rs", "urgent", "--cascade=orphan")
 
 
 def waits(c, name):
-    cluster.retry(lambda: expect("Unschedulable" in str(c.json("pod", name)["status"]), f"{name} is rejected"), 30, 0.05)
+    cluster.retry(lambda: expect("Unschedulable" in str(c.json("pod", name)["status"]), f"{name} is rejected"))
 
 
 def label_keys(c):
@@ -184,7 +183,7 @@ def preemption_becomes_possible(c):
     here = {"nodeSelector": {"kubernetes.io/hostname": "n1"}, "priorityClassName": "high"}
     apply(c, pod("low", cpu="1", nodeName="n1"), pod("peer", cpu="1", nodeName="n1", priorityClassName="high"), pod("whole", cpu="2", **here))
     waits(c, "whole")
-    c.k("delete", "pod", "peer", "--force")
+    c.api.delete("pod", "peer", gracePeriodSeconds=0)
     placed(c, "whole")
 
 
@@ -192,10 +191,10 @@ def nominated_pod_is_deleted(c):
     empty(c)
     here = {"nodeSelector": {"kubernetes.io/hostname": "n1"}}
     apply(c, pod("slow", cpu="1", nodeName="n1", terminationGracePeriodSeconds=600), pod("whole", cpu="2", priorityClassName="high", **here))
-    c.k("wait", "--for=jsonpath={.status.nominatedNodeName}=n1", "pod/whole")
+    c.k("wait", "--for=jsonpath={.status.nominatedNodeName}=n1", "pod/whole", f"--timeout={DEADLINE}s")
     apply(c, pod("half", cpu="1", **here))
     waits(c, "half")
-    c.k("delete", "pod", "whole", "--force")
+    c.api.delete("pod", "whole", gracePeriodSeconds=0)
     placed(c, "half")
 
 
@@ -205,7 +204,7 @@ def node_is_deleted(c):
     rule = {"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {"matchLabels": {"app": "web"}}}
     apply(c, *[pod(on, labels={"app": "web"}, nodeName=on) for on in ("n1", "n2")], pod("third", labels={"app": "web"}, topologySpreadConstraints=[rule]))
     waits(c, "third")
-    c.k("delete", "node", "n4")
+    c.api.delete("node", "n4")
     placed(c, "third")
 
 
@@ -215,7 +214,7 @@ def long_reasons(c):
     apply(c, wide)
     waits(c, "wide")
     expect(c.json("pod", "wide")["status"]["conditions"][0]["message"].count("3 Insufficient") == 25, "the condition has all")
-    cluster.retry(lambda: expect(c.json("events", "--field-selector=involvedObject.name=wide")["items"], "and the event is accepted"), 30)
+    cluster.retry(lambda: expect(c.api.list("events", fieldSelector="involvedObject.name=wide"), "and the event is accepted"))
 
 
 def lists_by_node(c):
@@ -228,7 +227,7 @@ def lists_by_node(c):
     empty(c)
     apply(c, pod("a", nodeName="n1"), pod("b", nodeName="n1"))
     same()
-    c.k("delete", "pod", "a", "--force")
+    c.api.delete("pod", "a", gracePeriodSeconds=0)
     apply(c, pod("a", nodeName="n2"), pod("c", nodeSelector={"kubernetes.io/hostname": "n1"}))
     placed(c, "c")
     same()

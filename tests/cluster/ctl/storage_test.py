@@ -9,11 +9,13 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 from control import Control, expect, run
+from pods import thing
+from waiting import until
 
 
 def make(c, *objects):
     for o in objects:
-        c.k("create", "-f", "-", input=json.dumps(o))
+        c.api.create(o)
 
 
 def refused(c, message, o):
@@ -36,7 +38,13 @@ def volume(name, class_name="", **spec):
 
 
 def bound(c, name):
-    c.k("wait", "--for=jsonpath={.status.phase}=Bound", f"pvc/{name}", "--timeout=20s")
+    until(lambda: c.json("pvc", name)["status"]["phase"], lambda phase: phase == "Bound")
+
+
+def release_unused(c, o):
+    """When its finalizer is gone, the controller has seen the earlier deletions of that kind."""
+    make(c, o)
+    c.api.delete(o["kind"], o["metadata"]["name"])
 
 
 def claim(name, size="1Gi", **spec):
@@ -62,71 +70,71 @@ def default_flow_schemas(c):
         row = c.k("get", "flowschemas", name, "--no-headers").split()
         expect(row[-1] == missing, row)
 
-    cluster.retry(lambda: told("global-default", "False"), 10)
+    cluster.retry(lambda: told("global-default", "False"))
     make(c, {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": "FlowSchema", "metadata": {"name": "lost"}, "spec": {"priorityLevelConfiguration": {"name": "nowhere"}}})
-    cluster.retry(lambda: told("lost", "True"), 10)
+    cluster.retry(lambda: told("lost", "True"))
     out = patched(c, ("prioritylevelconfiguration", "catch-all"), {"spec": {"limited": {"nominalConcurrencyShares": 6}}})
     expect("spec of 'catch-all' must equal the fixed value" in out, out)
-    c.k("delete", "flowschema", "lost")
+    c.api.delete("flowschema", "lost")
 
 
 def default_class(c):
     def chosen():
         return {o["metadata"]["name"]: o["spec"].get("storageClassName") for o in c.json("pvc")["items"]}
 
-    expect("local (default)" in c.k("get", "sc"), "a new cluster has no default class")
+    until(lambda: "local (default)" in c.api.table("sc"), what="the default class of a new cluster")
     make(c, claim("first"))
     expect(chosen() == {"first": "local"}, chosen())
-    c.k("delete", "pvc", "first")
-    c.k("delete", "sc", "local")
+    c.api.delete("pvc", "first")
+    c.api.delete("sc", "local")
     make(c, claim("before"))
     expect(chosen() == {"before": None}, chosen())
     make(c, storage_class("older", True))
-    cluster.retry(lambda: expect(chosen() == {"before": "older"}, chosen()), 10)
+    cluster.retry(lambda: expect(chosen() == {"before": "older"}, chosen()))
     time.sleep(1.1)  # creation times have whole seconds
     make(c, storage_class("newer", True), storage_class("other"))
     make(c, claim("after"), claim("chosen", storageClassName="other"), claim("none", storageClassName=""))
     # A claim that was there before gets the class that is the default when one appears.
-    cluster.retry(lambda: expect(chosen() == {"before": "older", "after": "newer", "chosen": "other", "none": ""}, chosen()), 10)
+    cluster.retry(lambda: expect(chosen() == {"before": "older", "after": "newer", "chosen": "other", "none": ""}, chosen()))
     c.k("delete", "pvc", "--all")
-    expect("(default)" in c.k("get", "sc"), "no default in kubectl get sc")
+    expect("(default)" in c.api.table("sc"), "no default in kubectl get sc")
 
 
 def in_use(c):
     make(c, claim("used"), pod("user", "used", "node1"), pod("waiting", "used"))
     expect(c.json("pvc", "used")["metadata"]["finalizers"] == ["kubernetes.io/pvc-protection"], "finalizers")
-    c.k("delete", "pvc", "used", "--wait=false")
-    time.sleep(1)
+    c.api.delete("pvc", "used", wait=False)
+    release_unused(c, claim("unused"))
     expect(c.json("pvc", "used")["metadata"].get("deletionTimestamp"), "it is not being deleted")
-    c.k("delete", "pod", "user", "--force", "--grace-period=0")
-    cluster.retry(lambda: expect("not found" in c.k("get", "pvc", "used", check=False), "the claim stays"), 10)
-    c.k("delete", "pod", "waiting", "--force", "--grace-period=0")
+    c.api.delete("pod", "user", gracePeriodSeconds=0)
+    cluster.retry(lambda: expect(not c.api.find("pvc", "used"), "the claim stays"))
+    c.api.delete("pod", "waiting", gracePeriodSeconds=0)
 
 
 def bound_volumes_stay(c):
     make(c, volume("v"), claim("v", storageClassName=""))
     bound(c, "v")
-    c.k("delete", "pv", "v", "--wait=false")
-    time.sleep(0.5)
-    expect("Terminating" in c.k("get", "pv", "v"), "it does not say that it is bound and going")
-    c.k("delete", "pvc", "v")
-    cluster.retry(lambda: expect("not found" in c.k("get", "pv", "v", check=False), "the volume stays"), 10)
+    c.api.delete("pv", "v", wait=False)
+    release_unused(c, volume("unused"))
+    expect("Terminating" in c.api.table("pv", "v"), "it does not say that it is bound and going")
+    c.api.delete("pvc", "v")
+    cluster.retry(lambda: expect(not c.api.find("pv", "v"), "the volume stays"))
 
 
 def used_attribute_classes_stay(c):
     make(c, {"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttributesClass", "metadata": {"name": "fast"}, "driverName": "d.example.com", "parameters": {"a": "b"}},
          claim("fast", volumeAttributesClassName="fast"))
     expect(c.json("vac", "fast")["metadata"]["finalizers"] == ["kubernetes.io/vac-protection"], "finalizers")
-    c.k("delete", "vac", "fast", "--wait=false")
-    time.sleep(1)
+    c.api.delete("vac", "fast", wait=False)
+    release_unused(c, thing("VolumeAttributesClass", "unused", "storage.k8s.io/v1", driverName="d.example.com", parameters={"a": "b"}))
     expect(c.json("vac", "fast")["metadata"].get("deletionTimestamp"), "it is not being deleted")
-    c.k("delete", "pvc", "fast")
-    cluster.retry(lambda: expect("not found" in c.k("get", "vac", "fast", check=False), "the class stays"), 10)
+    c.api.delete("pvc", "fast")
+    cluster.retry(lambda: expect(not c.api.find("vac", "fast"), "the class stays"))
 
 
 def resize(c):
     make(c, storage_class("grows", allowVolumeExpansion=True), claim("g", storageClassName="grows"), claim("f", storageClassName="other"))
-    cluster.retry(lambda: expect(all("storage-provisioner" in c.k("get", "pvc", name, "-o", "yaml") for name in "fg"), "nobody is asked to provision"), 10)
+    cluster.retry(lambda: expect(all("storage-provisioner" in str(c.json("pvc", name)) for name in "fg"), "nobody is asked to provision"))
     bigger = {"spec": {"resources": {"requests": {"storage": "2Gi"}}}}
     out = patched(c, ("pvc", "g"), bigger)
     expect("spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims" in out and
@@ -138,7 +146,7 @@ def resize(c):
     expect('persistentvolumeclaims "f" is forbidden: only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize' in out, out)
     out = patched(c, ("pvc", "g"), bigger)
     expect("patched" in out, out)
-    cluster.retry(lambda: expect("waiting for an external controller to expand this PVC" in c.k("get", "events"), "nobody is asked to expand"), 10)
+    cluster.retry(lambda: expect("waiting for an external controller to expand this PVC" in c.api.table("events"), "nobody is asked to expand"))
     out = patched(c, ("pvc", "g"), {"spec": {"resources": {"requests": {"storage": "1Gi"}}}})
     expect("spec.resources.requests.storage: Forbidden: field can not be less than status.capacity" in out, out)
     c.k("delete", "pvc", "--all")
@@ -169,15 +177,15 @@ def service_cidrs(c):
     def settled(name, status):
         expect(ready(name) == (["networking.k8s.io/service-cidr-finalizer"], [("Ready", status)]), ready(name))
 
-    expect("10.96.0.0/12" in c.k("get", "servicecidrs", "kubernetes"), "no default range")
-    cluster.retry(lambda: settled("kubernetes", "True"), 10)
+    expect("10.96.0.0/12" in c.api.table("servicecidrs", "kubernetes"), "no default range")
+    cluster.retry(lambda: settled("kubernetes", "True"))
     make(c, {"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR", "metadata": {"name": "more"}, "spec": {"cidrs": ["10.1.0.0/16", "fd00::/112"]}},
          {"apiVersion": "networking.k8s.io/v1", "kind": "IPAddress", "metadata": {"name": "10.1.2.3"}, "spec": {"parentRef": {"resource": "services", "namespace": "a", "name": "b"}}})
-    cluster.retry(lambda: settled("more", "True"), 10)
-    c.k("delete", "servicecidr", "more", "--wait=false")
-    cluster.retry(lambda: settled("more", "False"), 10)
-    c.k("delete", "ipaddress", "10.1.2.3")
-    cluster.retry(lambda: expect("not found" in c.k("get", "servicecidr", "more", check=False), "it stays"), 10)
+    cluster.retry(lambda: settled("more", "True"))
+    c.api.delete("servicecidr", "more", wait=False)
+    cluster.retry(lambda: settled("more", "False"))
+    c.api.delete("ipaddress", "10.1.2.3")
+    cluster.retry(lambda: expect(not c.api.find("servicecidr", "more"), "it stays"))
 
 
 def runtime_class(c):
@@ -189,7 +197,7 @@ def runtime_class(c):
     spec = c.json("pod", "r")["spec"]
     expect(spec["overhead"] == {"cpu": "50m"} and spec["nodeSelector"] == {"kind": "small"}, spec)
     expect({"key": "small", "operator": "Exists"} in spec["tolerations"], spec)
-    c.k("delete", "pod", "r", "--force", "--grace-period=0")
+    c.api.delete("pod", "r", gracePeriodSeconds=0)
     o["spec"]["runtimeClassName"] = "none"
     refused(c, 'pods "r" is forbidden: pod rejected: RuntimeClass "none" not found', o)
 

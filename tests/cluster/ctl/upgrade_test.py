@@ -4,13 +4,12 @@ Quorum and leader changes are in tests/sim/planes, and real reboots in tests/boo
 
 import json
 import os
-import shutil
 import sys
-from typing import Any, Callable
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import retry, until  # noqa: E402
 
 API = "/apis/machine.keelson.dev/v1alpha1"
 PODS = "/api/v1/namespaces/default/pods"
@@ -23,10 +22,6 @@ def call(c: Control, method: str, path: str, body: Any = None, allowed: tuple[in
     status, _, out = c.request(method, path, None if body is None else json.dumps(body), content_type=kind)
     expect(status in allowed, f"{method} {path}: {status} {out[:600]!r}")
     return json.loads(out)
-
-
-def until(check: Callable[[], Any]) -> Any:
-    return cluster.retry(check, 60, pause=0.05)
 
 
 def set_ready(c: Control, name: str, ready: bool) -> None:
@@ -47,7 +42,7 @@ def start_over(c: Control, *workers: str, control_plane: str = "") -> None:
     call(c, "DELETE", f"{API}/upgrades")
     for path in (BUDGETS, PODS + "?gracePeriodSeconds=0", "/api/v1/nodes", f"{API}/nodemachines"):
         call(c, "DELETE", path)
-    until(lambda: expect(not call(c, "GET", f"{API}/upgrades")["items"], "Upgrades remain"))
+    retry(lambda: expect(not call(c, "GET", f"{API}/upgrades")["items"], "Upgrades remain"))
     for name in workers:
         add_node(c, name)
     if control_plane:
@@ -71,7 +66,7 @@ def wait_status(c: Control, /, phase: str, *words: str, name: str = "it", **node
         expect(status.get("phase") == phase and all(w in status["message"] for w in words) and nodes.items() <= phases.items()
                and status["observedGeneration"] == upgrade["metadata"]["generation"], f"{status}")
         return status
-    return until(check)
+    return retry(check)
 
 
 def request_of(c: Control, node: str) -> Any:
@@ -88,7 +83,7 @@ def report(c: Control, node: str, phase: str, message: str = "", name: str = "it
         expect(request.get("request") == uid and request.get("activate", False) == (booted or phase == "RolledBack"),
                f"{node} has the request {request}")
         return request
-    version = until(requested)["version"]
+    version = retry(requested)["version"]
     call(c, "PATCH", f"{API}/nodemachines/{node}/status", {"status": {
         "release": {"request": uid, "phase": phase, "message": message}, **({"version": version} if booted else {}),
         **({"version": OLD} if phase == "RolledBack" else {})}})
@@ -104,7 +99,7 @@ def cordoned(c: Control) -> set[str]:
 
 
 def wait_event(c: Control, reason: str, *words: str) -> None:
-    until(lambda: expect(any(e["reason"] == reason and all(w in e["message"] for w in words)
+    retry(lambda: expect(any(e["reason"] == reason and all(w in e["message"] for w in words)
                              for e in call(c, "GET", "/api/v1/events")["items"]), f"no event {reason} with {words}"))
 
 
@@ -113,13 +108,13 @@ def add_pod(c: Control, name: str, node: str, owner: str = "") -> None:
     meta: dict[str, Any] = {"name": name, "labels": {"app": name}}
     if owner:
         meta["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": owner, "name": "it", "uid": "1", "controller": True}]
-    until(lambda: call(c, "POST", PODS, {"metadata": meta, "spec": {"nodeName": node, "containers": [{"name": "a", "image": "a"}]}}))
+    retry(lambda: call(c, "POST", PODS, {"metadata": meta, "spec": {"nodeName": node, "containers": [{"name": "a", "image": "a"}]}}))
     call(c, "PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
 
 
 def protect(c: Control, pod: str) -> None:
     call(c, "POST", BUDGETS, {"metadata": {"name": f"keep-{pod}"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": pod}}}})
-    until(lambda: expect(call(c, "GET", f"{BUDGETS}/keep-{pod}")["status"].get("currentHealthy") == 1, "the budget is not counted"))
+    retry(lambda: expect(call(c, "GET", f"{BUDGETS}/keep-{pod}")["status"].get("currentHealthy") == 1, "the budget is not counted"))
 
 
 def evicted(c: Control) -> set[str]:
@@ -168,8 +163,8 @@ def staging_then_backup_then_control_plane_then_workers(c: Control) -> None:
     status = wait_status(c, "Succeeded", NEW)
     expect(cordoned(c) == {"d"}, f"the administrator's cordon stays, and no other: {cordoned(c)}")
     expect({n["previousVersion"] for n in status["nodes"]} == {OLD} and "5/5" in c.k("get", "upgrades"), status)
-    c.k("wait", "upgrade/it", "--for=condition=Complete")
-    until(lambda: expect(not any(request_of(c, node) for node in "abcdz"), "a request remains"))
+    c.api.wait_condition("upgrade", "it", "Complete")
+    retry(lambda: expect(not any(request_of(c, node) for node in "abcdz"), "a request remains"))
 
 
 def a_refusal_stops_it_before_any_drain(c: Control) -> None:
@@ -180,7 +175,7 @@ def a_refusal_stops_it_before_any_drain(c: Control) -> None:
     status = wait_status(c, "Failed", "b: refused the release: bad signature", a="Pending", b="Refused")
     expect(not cordoned(c) and status["message"].isprintable(), status)
     wait_event(c, "NodeRefused", "bad signature")
-    until(lambda: expect(not request_of(c, "a"), "the request remains"))
+    retry(lambda: expect(not request_of(c, "a"), "the request remains"))
 
 
 def a_rollback_stops_it_and_the_old_version_undoes_it(c: Control) -> None:
@@ -263,11 +258,11 @@ def upgrades_take_turns_and_deletion_uncordons(c: Control) -> None:
     call(c, "DELETE", f"{API}/upgrades/it")
     wait_status(c, "Progressing", a="Trial")
     report(c, "a", "Confirmed")
-    until(lambda: call(c, "GET", f"{API}/upgrades/it", allowed=(404,)))
+    retry(lambda: call(c, "GET", f"{API}/upgrades/it", allowed=(404,)))
     expect(not cordoned(c), cordoned(c))
     stage(c, "b", name="another")
     wait_status(c, "Progressing", "keep-db", name="another", a="Upgraded", b="Draining")
-    c.k("delete", "upgrade", "another")
+    c.api.delete("upgrade", "another")
     expect(not cordoned(c), cordoned(c))
     create(c)
     stage(c, "b")
@@ -276,7 +271,7 @@ def upgrades_take_turns_and_deletion_uncordons(c: Control) -> None:
     c.start()
     call(c, "PATCH", f"{API}/upgrades/it", {"metadata": {"finalizers": None}})
     call(c, "DELETE", f"{API}/upgrades/it")
-    until(lambda: expect(not cordoned(c) and not request_of(c, "b"), "the cordon or the request remains"))
+    retry(lambda: expect(not cordoned(c) and not request_of(c, "b"), "the cordon or the request remains"))
 
 
 def unusual_nodes_are_named(c: Control) -> None:
@@ -345,7 +340,7 @@ def three_backups_are_kept_and_a_restored_upgrade_stops(c: Control) -> None:
         create(c, backup="Auto")
         stage(c, "a")
         backup = wait_status(c, "Progressing", a="Rebooting")["backup"]
-    until(lambda: expect(len(call(c, "GET", f"{API}/backups")["items"]) == 3, c.k("get", "backups")))
+    until(lambda: c.api.list("backups"), lambda backups: len(backups) == 3)
     restored = Control()
     with open(os.path.join(restored.data, "cluster.backup"), "wb") as f:
         f.write(c.request("GET", f"{API}/backups/{backup}/content")[2])
@@ -354,8 +349,7 @@ def three_backups_are_kept_and_a_restored_upgrade_stops(c: Control) -> None:
         restored.start()
         wait_status(restored, "Failed", "was restored")
     finally:
-        restored.stop()
-        shutil.rmtree(restored.data)
+        restored.discard()
 
 
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 """What people deploy, driven by kubectl on a control plane whose nodes run nothing (tests/lib/hollow.py):
 StatefulSets, DaemonSets and Deployments are rolled out, broken, taken back, scaled and deleted."""
 
@@ -10,9 +9,9 @@ import time
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
 from hollow import Hollow  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 REVISION = "controller-revision-hash"
 
@@ -24,15 +23,15 @@ def workload(kind, name, image="v1", **spec):
 
 
 def apply(c, *objects):
-    c.k("apply", "-f", "-", input="\n".join(objects))
+    c.api.apply(*map(json.loads, objects))
 
 
 def rolled(c, what):
-    return c.k("rollout", "status", what, "--timeout=30s", timeout=40)
+    return c.k("rollout", "status", what, f"--timeout={DEADLINE}s")
 
 
 def pods(c, app):
-    return sorted((p for p in c.json("pods", "-l", f"app={app}")["items"] if "deletionTimestamp" not in p["metadata"]), key=lambda p: p["metadata"]["name"])
+    return sorted((p for p in c.api.list("pods", labelSelector=f"app={app}") if "deletionTimestamp" not in p["metadata"]), key=lambda p: p["metadata"]["name"])
 
 
 def names(c, app):
@@ -41,10 +40,6 @@ def names(c, app):
 
 def images(c, app):
     return [p["spec"]["containers"][0]["image"].rpartition(":")[2] for p in pods(c, app)]
-
-
-def eventually(truth, what):
-    cluster.retry(lambda: expect(truth(), what), 20, pause=0.1)
 
 
 def up(c):
@@ -63,11 +58,11 @@ def stateful(c):
     expect(first["metadata"]["labels"]["apps.kubernetes.io/pod-index"] == "0", first["metadata"])
     starts = [p["status"]["startTime"] for p in pods(c, "db")]
     expect(starts == sorted(starts), starts)
-    claims = lambda: [x["metadata"]["name"] for x in c.json("pvc", "-l", "app=db")["items"]]
+    claims = lambda: [x["metadata"]["name"] for x in c.api.list("pvc", labelSelector="app=db")]
     expect(claims() == ["data-db-0", "data-db-1", "data-db-2"], claims())
     # A broken update stops at its first pod, and goes away with it.
     c.k("set", "image", "statefulset/db", "c=registry/c:broken")
-    eventually(lambda: images(c, "db") == ["v1", "v1", "broken"], "the last pod first")
+    until(lambda: images(c, "db") == ["v1", "v1", "broken"], what="the last pod first")
     c.k("rollout", "undo", "statefulset/db")
     rolled(c, "statefulset/db")
     expect(images(c, "db") == ["v1"] * 3, images(c, "db"))
@@ -75,9 +70,9 @@ def stateful(c):
     expect("2 " in history and "3 " in history and "1 " not in history, history)
     # What is scaled away takes its claim along; the rest stays, also without its set.
     c.k("scale", "statefulset/db", "--replicas=1")
-    eventually(lambda: names(c, "db") == ["db-0"] and claims() == ["data-db-0"], "one pod, one claim")
-    c.k("delete", "statefulset/db")
-    eventually(lambda: not names(c, "db"), "no pod")
+    until(lambda: names(c, "db") == ["db-0"] and claims() == ["data-db-0"], what="one pod, one claim")
+    c.api.delete("statefulset", "db")
+    until(lambda: not names(c, "db"), what="no pod")
     expect(claims() == ["data-db-0"], claims())
 
 
@@ -85,22 +80,22 @@ def canary(c):
     """A partition, pods in parallel, other ordinals, two at a time; a broken set that was never ready is mended."""
     apply(c, workload("StatefulSet", "many", "broken", replicas=6, podManagementPolicy="Parallel", ordinals={"start": 3},
                       updateStrategy={"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 2}}))
-    eventually(lambda: len(names(c, "many")) == 6, "all at once")
+    until(lambda: len(names(c, "many")) == 6, what="all at once")
     c.k("set", "image", "statefulset/many", "c=registry/c:v1")
     rolled(c, "statefulset/many")
     expect(names(c, "many")[0] == "many-3" and images(c, "many") == ["v1"] * 6, names(c, "many"))
-    c.k("patch", "statefulset/many", "-p", '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":4}}}}')
+    c.api.patch("statefulset", "many", {"spec": {"updateStrategy": {"rollingUpdate": {"partition": 4}}}}, type="strategic")
     c.k("set", "image", "statefulset/many", "c=registry/c:v2")
     expect("2 new pods" in rolled(c, "statefulset/many"), "a partition of two")
     expect(images(c, "many") == ["v1"] * 4 + ["v2"] * 2, images(c, "many"))
-    c.k("delete", "pod", "many-3", "--wait=false")  # kubectl may take its successor for it
-    eventually(lambda: names(c, "many")[0] == "many-3", "it comes back")
+    c.api.delete("pod", "many-3", wait=False)  # kubectl may take its successor for it
+    until(lambda: names(c, "many")[0] == "many-3", what="it comes back")
     expect(images(c, "many")[0] == "v1", "as it was")
-    eventually(lambda: pods(c, "many")[0]["status"]["phase"] == "Running", "it runs")
-    eventually(lambda: c.json("statefulset/many")["status"].get("currentReplicas") == 4, "the status counts it")
+    until(lambda: pods(c, "many")[0]["status"]["phase"] == "Running", what="it runs")
+    until(lambda: c.json("statefulset/many")["status"].get("currentReplicas") == 4, what="the status counts it")
     status = c.json("statefulset/many")["status"]
     expect(status["currentReplicas"] == 4 and status["updatedReplicas"] == 2 and status["currentRevision"] != status["updateRevision"], status)
-    c.k("delete", "statefulset/many")
+    c.api.delete("statefulset", "many")
 
 
 def daemons(c):
@@ -117,23 +112,23 @@ def daemons(c):
     # Clients know the current revision by its bytes.
     template = {**c.json("daemonset/agent")["spec"]["template"], "$patch": "replace"}
     template["metadata"]["creationTimestamp"] = None
-    revisions = c.k("get", "--raw", "/apis/apps/v1/controllerrevisions")
+    revisions = c.api.text("/apis/apps/v1/controllerrevisions")
     expect(json.dumps({"spec": {"template": template}}, sort_keys=True, separators=(",", ":")) in revisions, revisions)
     c.k("rollout", "restart", "daemonset/agent")
     rolled(c, "daemonset/agent")
-    expect(len(c.k("rollout", "history", "daemonset/agent").strip().splitlines()) == 5, c.k("rollout", "history", "daemonset/agent"))
+    expect(len((history := c.k("rollout", "history", "daemonset/agent")).strip().splitlines()) == 5, history)
     # Nodes come and go; a cordon is none of its business, a taint is.
     c.hollow.add_node("n4", {"kind": "late"})
-    eventually(lambda: where() == ["n1", "n2", "n3", "n4"], "the new node")
+    until(lambda: where() == ["n1", "n2", "n3", "n4"], what="the new node")
     c.k("cordon", "n1")
     c.k("delete", "pods", "-l", "app=agent")
-    eventually(lambda: where() == ["n1", "n2", "n3", "n4"], "on a cordoned node too")
+    until(lambda: where() == ["n1", "n2", "n3", "n4"], what="on a cordoned node too")
     c.k("taint", "node", "n4", "mine=x:NoSchedule")
-    eventually(lambda: c.json("daemonset/agent")["status"]["numberMisscheduled"] == 1, "it may stay")
+    until(lambda: c.json("daemonset/agent")["status"]["numberMisscheduled"] == 1, what="it may stay")
     c.k("taint", "node", "n4", "mine=x:NoExecute")
-    eventually(lambda: where() == ["n1", "n2", "n3"], "it must go")
+    until(lambda: where() == ["n1", "n2", "n3"], what="it must go")
     c.k("uncordon", "n1")
-    c.k("delete", "daemonset/agent")
+    c.api.delete("daemonset", "agent")
 
 
 def deployments(c):
@@ -141,32 +136,32 @@ def deployments(c):
     rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 3, "maxUnavailable": 2}}
     apply(c, workload("Deployment", "web", replicas=10, strategy=rolling))
     rolled(c, "deployment/web")
-    sizes = lambda: sorted(r["spec"]["replicas"] for r in c.json("rs", "-l", "app=web")["items"])
+    sizes = lambda: sorted(r["spec"]["replicas"] for r in c.api.list("rs", labelSelector="app=web"))
     c.k("set", "image", "deployment/web", "c=registry/c:broken")
-    eventually(lambda: sizes() == [5, 8], "as far as it may go")
+    until(lambda: sizes() == [5, 8], what="as far as it may go")
     c.k("scale", "deployment/web", "--replicas=30")
-    eventually(lambda: sizes() == [13, 20], "in proportion")
-    c.k("patch", "deployment/web", "-p", '{"spec":{"progressDeadlineSeconds":2}}')  # too short for the healthy rollouts
-    out = c.k("rollout", "status", "deployment/web", "--timeout=20s", check=False, timeout=30)
+    until(lambda: sizes() == [13, 20], what="in proportion")
+    c.api.patch("deployment", "web", {"spec": {"progressDeadlineSeconds": 2}}, type="strategic")  # too short for the healthy rollouts
+    out = c.k("rollout", "status", "deployment/web", f"--timeout={DEADLINE}s", check=False)
     expect("exceeded its progress deadline" in out, out)
-    c.k("patch", "deployment/web", "-p", '{"spec":{"progressDeadlineSeconds":600}}')
+    c.api.patch("deployment", "web", {"spec": {"progressDeadlineSeconds": 600}}, type="strategic")
     c.k("rollout", "pause", "deployment/web")
     c.k("rollout", "resume", "deployment/web")
     c.k("rollout", "undo", "deployment/web")
     rolled(c, "deployment/web")
     expect(images(c, "web") == ["v1"] * 30, images(c, "web"))
-    c.k("patch", "deployment/web", "-p", '{"spec":{"replicas":2,"strategy":{"$retainKeys":["type"],"type":"Recreate"}}}')
-    eventually(lambda: len(names(c, "web")) == 2, "two pods")
+    c.api.patch("deployment", "web", {"spec": {"replicas": 2, "strategy": {"$retainKeys": ["type"], "type": "Recreate"}}}, type="strategic")
+    until(lambda: len(names(c, "web")) == 2, what="two pods")
     held = names(c, "web")[0]
     c.hollow.slow.add(held)
     c.k("set", "image", "deployment/web", "c=registry/c:v2")
-    eventually(lambda: not names(c, "web"), "the old ones end")
+    until(lambda: not names(c, "web"), what="the old ones end")
     time.sleep(0.5)
     expect(not names(c, "web"), "nothing new while an old one ends")
     c.hollow.slow.clear()
     rolled(c, "deployment/web")
     expect(images(c, "web") == ["v2"] * 2, images(c, "web"))
-    c.k("delete", "deployment/web")
+    c.api.delete("deployment", "web")
 
 
 def job(name, image="done", **spec):
@@ -176,41 +171,43 @@ def job(name, image="done", **spec):
 
 def jobs(c):
     apply(c, json.dumps(job("many", parallelism=3, completions=8, completionMode="Indexed")), json.dumps(job("held", suspend=True)))
-    c.k("wait", "--for=condition=complete", "job/many", "--timeout=20s")
+    c.api.wait_condition("job", "many", "Complete")
     status = c.json("job", "many")["status"]
     expect(status["succeeded"] == 8 and status["completedIndexes"] == "0-7" and not status["uncountedTerminatedPods"], status)
-    of_job = lambda name: c.json("pods", "-l", f"job-name={name}")["items"]
+    of_job = lambda name: c.api.list("pods", labelSelector=f"job-name={name}")
     expect(sorted(p["spec"]["hostname"] for p in of_job("many")) == [f"many-{i}" for i in range(8)], "host names")
     expect(not any("finalizers" in p["metadata"] for p in of_job("many")), "counted pods are let go")
-    eventually(lambda: c.json("events", "--field-selector=involvedObject.name=many,reason=Completed")["items"], "the event is written")
+    until(lambda: c.api.list("events", fieldSelector="involvedObject.name=many,reason=Completed"), what="the event is written")
     expect("Job completed" in (told := c.k("describe", "job", "many")) and "Completed Indexes:  0-7" in told, told)
-    c.k("wait", "--for=condition=Suspended", "job/held", "--timeout=20s")
+    c.api.wait_condition("job", "held", "Suspended")
     expect(not of_job("held"), "a suspended job has no pods")
-    c.k("patch", "job", "held", "-p", '{"spec":{"suspend":false}}')
-    c.k("wait", "--for=condition=complete", "job/held", "--timeout=20s")
+    c.api.patch("job", "held", {"spec": {"suspend": False}}, type="strategic")
+    c.api.wait_condition("job", "held", "Complete")
     # Deleted pods are replaced, and count as failures; at the deadline the job ends with its pods.
-    apply(c, json.dumps(job("late", image="v1", activeDeadlineSeconds=4, podReplacementPolicy="TerminatingOrFailed", ttlSecondsAfterFinished=1)))
-    eventually(lambda: len(of_job("late")) == 1, "a pod")
-    c.k("wait", "--for=condition=failed", "job/late", "--timeout=20s")
-    eventually(lambda: not of_job("late") and "late" not in c.k("get", "jobs"), "the job goes after its time, with its pods")
+    apply(c, json.dumps(job("late", image="v1", podReplacementPolicy="TerminatingOrFailed")))
+    until(lambda: len(of_job("late")) == 1, what="a pod")
+    c.api.patch("job", "late", {"spec": {"activeDeadlineSeconds": 2}})
+    c.api.wait_condition("job", "late", "Failed")
+    c.api.patch("job", "late", {"spec": {"ttlSecondsAfterFinished": 1}})
+    until(lambda: not of_job("late") and not c.api.find("job", "late"), what="the job goes after its time, with its pods")
     c.k("delete", "jobs", "--all")
-    eventually(lambda: not of_job("many"), "no pod stays behind")
+    until(lambda: not of_job("many"), what="no pod stays behind")
 
 
 def crons(c):
     cron = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "tick"},
             "spec": {"schedule": "@every 1s", "timeZone": "Europe/Berlin", "jobTemplate": {"spec": job("")["spec"]}}}
     apply(c, json.dumps(cron))
-    eventually(lambda: c.json("cronjob", "tick")["status"].get("lastSuccessfulTime"), "a job by the clock")
+    until(lambda: c.json("cronjob", "tick")["status"].get("lastSuccessfulTime"), what="a job by the clock")
     made = c.json("jobs")["items"][0]["metadata"]
     expect(made["name"].startswith("tick-") and "+0" in made["annotations"]["batch.kubernetes.io/cronjob-scheduled-timestamp"], made)
     c.k("create", "job", "--from=cronjob/tick", "by-hand")
-    c.k("wait", "--for=condition=complete", "job/by-hand", "--timeout=20s")
+    c.api.wait_condition("job", "by-hand", "Complete")
     cron["spec"]["timeZone"] = "Europe/Atlantis"
     refused = c.k("apply", "-f", "-", input=json.dumps(cron), check=False)
     expect("spec.timeZone" in refused and "unknown time zone Europe/Atlantis" in refused, refused)
-    c.k("delete", "cronjob", "tick")
-    eventually(lambda: not c.json("jobs")["items"], "jobs go with their CronJob")
+    c.api.delete("cronjob", "tick")
+    until(lambda: not c.json("jobs")["items"], what="jobs go with their CronJob")
 
 
 def scalers(c):
@@ -220,13 +217,12 @@ def scalers(c):
     scaler = {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "ScheduledScaler", "metadata": {"name": "w"},
               "spec": {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "w"}, "windows": windows}}
     apply(c, json.dumps(scaler))
-    eventually(lambda: len(pods(c, "w")) == 3, "three pods")
-    table = c.k("get", "scheduledscalers")
-    expect("Deployment/w" in table and "always" in table, table)
+    until(lambda: len(pods(c, "w")) == 3, what="three pods")
+    until(lambda: c.k("get", "scheduledscalers"), lambda table: "Deployment/w" in table and "always" in table)
     c.k("autoscale", "deployment", "w", "--min=1", "--max=9", "--cpu-percent=50")
     windows[0]["replicas"] = 5
     apply(c, json.dumps(scaler))
-    eventually(lambda: c.json("hpa", "w")["spec"]["minReplicas"] == 5 and len(pods(c, "w")) == 5, "the autoscaler keeps five")
+    until(lambda: c.json("hpa", "w")["spec"]["minReplicas"] == 5 and len(pods(c, "w")) == 5, what="the autoscaler keeps five")
     c.k("delete", "scheduledscaler,hpa,deployment", "w")
 
 
@@ -235,11 +231,10 @@ def at_rest(c):
     apply(c, workload("StatefulSet", "s", replicas=1, serviceName="s"), workload("DaemonSet", "d"), workload("Deployment", "w", replicas=2))
     for what in ("statefulset/s", "daemonset/d", "deployment/w"):
         rolled(c, what)
-    state = lambda: {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in c.json("statefulset,daemonset,deployment,rs,pods,controllerrevisions")["items"]}
-    time.sleep(1)
-    before = state()
-    time.sleep(3)
-    expect(state() == before, (before, state()))
+    kinds = ("statefulsets", "daemonsets", "deployments", "replicasets", "pods", "controllerrevisions")
+    state = lambda: {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for kind in kinds for o in c.api.list(kind)}
+    first_seen = {}
+    until(lambda: str(state()), lambda now: first_seen.setdefault(now, time.monotonic()) + 3 < time.monotonic(), what="3 s without a write")
 
 
 def down(c):

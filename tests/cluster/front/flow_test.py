@@ -11,6 +11,8 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from pods import thing  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 FLOW = "flowcontrol.apiserver.k8s.io/v1"
 CLIENTS = 24
@@ -66,7 +68,7 @@ class Client(threading.Thread):
         self.refusal = None
 
     def run(self):
-        h = http.client.HTTPSConnection("127.0.0.1", self.c.port, context=self.context, timeout=30)
+        h = http.client.HTTPSConnection("127.0.0.1", self.c.port, context=self.context, timeout=DEADLINE)
         while not self.stop.is_set():
             body = json.dumps({"metadata": {"generateName": "flood-"}})
             h.request("POST", "/api/v1/namespaces/default/configmaps", body, {"authorization": "Bearer " + self.token, "content-type": "application/json"})
@@ -80,26 +82,27 @@ class Client(threading.Thread):
 
 def a_flood(c, during):
     """The answers of many clients while during() runs."""
-    token = c.k("create", "token", "flood").strip()
+    token = c.api.token("flood")
     stop = threading.Event()
     clients = [Client(c, token, stop) for _ in range(CLIENTS)]
     for one in clients:
         one.start()
     try:
-        cluster.retry(lambda: expect(any(429 in one.seen for one in clients), [one.seen for one in clients]), 20)
+        cluster.retry(lambda: expect(any(429 in one.seen for one in clients), [one.seen for one in clients]))
         during()
     finally:
         stop.set()
         for one in clients:
-            one.join(60)
+            one.join(DEADLINE)
     return clients
 
 
 def leases_survive_a_flood(c):
-    c.k("create", "serviceaccount", "flood")
+    c.api.create(thing("ServiceAccount", "flood"))
     c.k("create", "clusterrolebinding", "flood", "--clusterrole=edit", "--serviceaccount=default:flood")
+    until(lambda: "'create'" in str(c.json("clusterrole", "edit")["rules"]), what="the role to be aggregated")
     for o in LEVEL, SCHEMA:
-        c.k("create", "-f", "-", input=json.dumps(o))
+        c.api.create(o)
     node = {"Impersonate_User": "system:node:n1", "Impersonate_Group": "system:nodes"}
     leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "n1"}, "spec": {"holderIdentity": "n1"}}
@@ -130,7 +133,7 @@ def leases_survive_a_flood(c):
 
 
 def counted(c):
-    text = c.k("get", "--raw", "/metrics")
+    text = c.api.text("/metrics")
     at = {line.rsplit(" ", 1)[0]: float(line.rsplit(" ", 1)[1]) for line in text.splitlines() if line.startswith("apiserver_flowcontrol_")}
     full = at['apiserver_flowcontrol_rejected_requests_total{flow_schema="flood",priority_level="narrow",reason="queue-full"}']
     expect(full == c.refused, (full, c.refused))
@@ -138,27 +141,27 @@ def counted(c):
     expect(at['apiserver_flowcontrol_current_inqueue_requests{priority_level="narrow"}'] == 0, "nothing is left behind")
 
     def idle():
-        text = c.k("get", "--raw", "/metrics")
+        text = c.api.text("/metrics")
         expect('apiserver_flowcontrol_current_executing_seats{priority_level="narrow"} 0\n' in text, "all seats came back")
-    cluster.retry(idle, 10)
+    cluster.retry(idle)
 
 
 def a_level_without_seats_refuses(c):
-    c.k("patch", "prioritylevelconfiguration", "narrow", "--type=merge", "-p", json.dumps(
-        {"spec": {"limited": {"nominalConcurrencyShares": 0, "limitResponse": {"type": "Reject", "queuing": None}}}}))
+    c.api.patch("prioritylevelconfiguration", "narrow", 
+        {"spec": {"limited": {"nominalConcurrencyShares": 0, "limitResponse": {"type": "Reject", "queuing": None}}}})
     account = "system:serviceaccount:default:flood"
     groups = "system:serviceaccounts"
 
     def refused():
         status, _, _ = c.request("GET", "/api/v1/namespaces/default/pods", Impersonate_User=account, Impersonate_Group=groups)
         expect(status == 429, status)
-    cluster.retry(refused, 10)
-    c.k("delete", "flowschema", "flood")
+    cluster.retry(refused)
+    c.api.delete("flowschema", "flood")
 
     def served():
         status, _, _ = c.request("GET", "/api/v1/namespaces/default/pods", Impersonate_User=account, Impersonate_Group=groups)
         expect(status == 200, status)
-    cluster.retry(served, 10)
+    cluster.retry(served)
 
 
 def restarts(c):

@@ -9,6 +9,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 import incidents  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 FRONTS = ("front", "front2", "front3")
 held = []
@@ -20,7 +21,7 @@ def start(c):
         f.write("api:\n  fronts: 3\n")
     c.options = ("--config", config)
     c.start()
-    cluster.retry(lambda: expect(set(FRONTS) <= set(c.roles()), c.roles()), 10)
+    cluster.retry(lambda: expect(set(FRONTS) <= set(c.roles()), c.roles()))
 
 
 def serves(h):
@@ -45,8 +46,9 @@ def sockets(pid):
 
 def spread(c):
     before = {name: sockets(c.roles()[name]) for name in FRONTS}
+    context = c.tls()
     for _ in range(200):
-        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=10)
+        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=DEADLINE)
         expect(serves(h), "answered")
         h.sock_kept = h.sock
         h.auto_open = 0  # what is lost stays lost
@@ -64,8 +66,9 @@ def killed(c):
     alive = sum(serves(h) for h in held)
     expect(0 < alive < 200, f"{alive} of 200 connections live on")
     for _ in range(20):
-        expect(c.k("get", "--raw", "/readyz") == "ok", "new connections are taken")
-    cluster.retry(lambda: expect(c.roles().get(victim) not in (None, pids[victim]), "it is back"), 10)
+        c.api.close()
+        expect(c.api.text("/readyz") == "ok", "new connections are taken")
+    cluster.retry(lambda: expect(c.roles().get(victim) not in (None, pids[victim]), "it is back"))
     expect(all(c.roles()[n] == pids[n] for n in FRONTS + ("control", "keys") if n != victim), "nobody else was touched")
     expect(sum(serves(h) for h in held) == alive, "and the others still have theirs")
 
@@ -74,6 +77,7 @@ def watches(c):
     """Fronts know nothing of each other: what is written through one is seen through all."""
     for i in range(12):
         c.request("POST", "/api/v1/namespaces/default/configmaps", '{"metadata":{"name":"m%d"}}' % i, content_type="application/json")
+        c.api.close()
         status, _, _ = c.request("GET", f"/api/v1/namespaces/default/configmaps/m{i}")
         expect(status == 200, "written and read")
 

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: shipped
 """Clients that mean harm, or behave as if: watchers that never read, bodies that grow when they are understood, lists
 of everything. Others go on being served, memory stays bounded, the answer says what was wrong."""
 
@@ -36,7 +37,7 @@ def refused(c, body, statuses, kind="application/json", path=MAPS):
     expect(json.loads(out)["message"], "it says why")
     grown = resident(c) - before
     expect(grown < 100 * MB, f"{grown // MB} MB for a body of {len(body) // 1024} KB")
-    expect(c.k("get", "--raw", "/readyz") == "ok", "still there")
+    expect(c.api.text("/readyz") == "ok", "still there")
 
 
 def deep(c):
@@ -83,7 +84,7 @@ def deaf_watchers(c):
     expect(json.loads(body)["data"]["i"] == "59", "written all the same")
     for t in deaf:
         t.close()
-    cluster.retry(lambda: expect(resident(c) - before < 200 * MB, f"{(resident(c) - before) // MB} MB kept"), 20)
+    cluster.retry(lambda: expect(resident(c) - before < 200 * MB, f"{(resident(c) - before) // MB} MB kept"))
 
 
 run(Control(), (

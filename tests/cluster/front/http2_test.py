@@ -13,6 +13,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 DATA, HEADERS, RST, SETTINGS, PING, GOAWAY, WINDOW, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
 END_STREAM, END_HEADERS, ACK = 1, 4, 1
@@ -34,9 +35,9 @@ class Client:
     def __init__(self, c, window=65535):
         context = c.tls()
         context.set_alpn_protocols(["h2"])
-        self.s = context.wrap_socket(socket.create_connection(("127.0.0.1", c.port), 10), server_hostname="localhost")
+        self.s = context.wrap_socket(socket.create_connection(("127.0.0.1", c.port), DEADLINE), server_hostname="localhost")
         expect(self.s.selected_alpn_protocol() == "h2", "HTTP/2 is offered")
-        self.s.settimeout(10)
+        self.s.settimeout(DEADLINE)  # less than the server's idle timeout
         self.buffer = b""
         self.s.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)))
 
@@ -98,9 +99,9 @@ def start(c):
 
 def curl(c, path, *words, input=None):
     d = c.data
-    out = subprocess.run(["curl", "-sS", "-m", "20", "--http2", "--cacert", f"{d}/ca.crt", "--cert", f"{d}/c.crt", "--key", f"{d}/c.key",
+    out = subprocess.run(["curl", "-sS", "--http2", "--cacert", f"{d}/ca.crt", "--cert", f"{d}/c.crt", "--key", f"{d}/c.key",
                           "-w", "\n%{http_version} %{http_code}", *words, f"https://127.0.0.1:{c.port}{path}"],
-                         capture_output=True, text=True, input=input, timeout=30)
+                         capture_output=True, text=True, input=input, timeout=DEADLINE)
     body, _, tail = out.stdout.rpartition("\n")
     return body, tail
 

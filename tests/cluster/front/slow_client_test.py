@@ -9,17 +9,16 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
-
-MOST = 60  # seconds until the server must have let go
+from waiting import DEADLINE  # noqa: E402
 
 
 def connect(c):
-    return socket.create_connection(("127.0.0.1", c.port), timeout=MOST)
+    return socket.create_connection(("127.0.0.1", c.port), timeout=DEADLINE)
 
 
 def trickle(s, text, seen):
     """Byte by byte for as long as it is taken; then what came back."""
-    end = time.monotonic() + MOST
+    end = time.monotonic() + DEADLINE
     try:
         for byte in text:
             s.sendall(bytes([byte]))
@@ -35,7 +34,7 @@ def trickle(s, text, seen):
 
 
 def let_go(c):
-    head = b"GET /api HTTP/1.1\r\nHost: x\r\n" + b"X-Slow: " + b"a" * 400
+    head = b"GET /api HTTP/1.1\r\nHost: x\r\n" + b"X-Slow: " + b"a" * 900
     body = b"POST /api/v1/namespaces/default/configmaps HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 1000\r\n\r\n"
     context = c.tls()
     seen, threads = [], []
@@ -45,7 +44,7 @@ def let_go(c):
             s = context.wrap_socket(s, server_hostname="127.0.0.1")
         if kind == "body":
             s.sendall(body)
-        text = {"silent": b"", "head": head, "body": b" " * 400}[kind]
+        text = {"silent": b"", "head": head, "body": b" " * 900}[kind]
         threads.append(threading.Thread(target=trickle, args=(s, text, seen)))
         threads[-1].start()
     for _ in range(20):

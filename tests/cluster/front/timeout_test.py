@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 from backend import Backend  # noqa: E402
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 
@@ -21,7 +22,7 @@ class Silent(Backend):
 
     def serve(self, h, path, body):
         self.seen.append(path)
-        self.over.wait(30)
+        self.over.wait(DEADLINE)
 
 
 backend = Silent()
@@ -44,27 +45,27 @@ def late(c):
         "name": "silent.example.com", "clientConfig": {"url": f"https://127.0.0.1:{backend.port}/silent", "caBundle": backend.bundle()},
         "rules": [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}],
         "failurePolicy": "Fail", "sideEffects": "None", "admissionReviewVersions": ["v1"], "timeoutSeconds": 20}]}
-    c.k("create", "-f", "-", input=json.dumps(hook))
+    c.api.create(hook)
 
     def asked():
         status, _, text = create(c, "late", "?timeout=1s")
         expect(backend.seen, "the webhook is not known yet")
         return status, json.loads(text)
-    status, answer = cluster.retry(asked, 10)
+    status, answer = cluster.retry(asked)
     expect(status == 504, answer)
     expect(answer == {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "reason": "Timeout", "details": {}, "code": 504,
                       "message": "Timeout: request did not complete within requested timeout - context deadline exceeded"}, answer)
-    expect("NotFound" in c.k("get", "configmap", "late", check=False), "nothing was stored")
+    expect(not c.api.find("configmap", "late"), "nothing was stored")
 
 
 def goes_on(c):
     """Nothing is left of what timed out: the same name can be had."""
-    c.k("delete", "validatingwebhookconfiguration", "silent")
+    c.api.delete("validatingwebhookconfiguration", "silent")
 
     def there():
         status, _, text = create(c, "late", "?timeout=1s&dryRun=All")  # a real write may time out and still be stored
         expect(status == 201, text)
-    cluster.retry(there, 10)
+    cluster.retry(there)
     status, _, text = create(c, "late")
     expect(status == 201, text)
 

@@ -3,7 +3,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import time
@@ -13,14 +12,14 @@ import replicas_test
 from backup import Backup
 from backup_test import fetch, same_state, save
 from control import Control, expect, run
-from replicas_test import wait
+from waiting import DEADLINE, until
 
 PATH = "/apis/machine.keelson.dev/v1alpha1/backups"
 
 
 def create(c, name, **spec):
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "Backup",
-                                               "metadata": {"name": name}, "spec": {"plain": True, **spec}}))
+    c.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "Backup",
+                  "metadata": {"name": name}, "spec": {"plain": True, **spec}})
 
 
 def status(c, name):
@@ -28,7 +27,7 @@ def status(c, name):
 
 
 def ready(c, name):
-    return wait(f"{name} is ready", lambda: (s := status(c, name)).get("phase") == "Ready" and s)
+    return until(lambda: (s := status(c, name)).get("phase") == "Ready" and s, what=f"{name} is ready")
 
 
 def files(c, name=""):
@@ -45,7 +44,7 @@ def one_is_written_at_once_and_restored_by_a_fresh_node(c):
     path = os.path.join(c.data, "fetched")
     with open(path, "w") as f:
         subprocess.run(["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), "get", "--raw", f"{PATH}/once/content"],
-                       stdout=f, check=True, timeout=60)
+                       stdout=f, check=True, timeout=DEADLINE)
     with open(path, "rb") as f:
         data = f.read()
     b = Backup(data)
@@ -59,13 +58,11 @@ def one_is_written_at_once_and_restored_by_a_fresh_node(c):
         # The Backup is restored, its file is not: the status says what is there on the new machine.
         ready(d, "once")
     finally:
-        d.stop()
-        d.log.close()
-        shutil.rmtree(d.data, ignore_errors=True)
+        d.discard()
 
 
 def no_component_was_forbidden_anything_at_the_first_start(c):
-    counts = [line for line in c.k("get", "--raw", "/metrics").splitlines() if line.startswith("apiserver_request_total{")]
+    counts = [line for line in c.api.text("/metrics").splitlines() if line.startswith("apiserver_request_total{")]
     expect(any('resource="backups"' in line for line in counts), counts)
     expect(not (forbidden := [line for line in counts if 'code="403"' in line]), forbidden)
 
@@ -77,12 +74,12 @@ def on_schedule_the_newest_are_kept(c):
     def five():
         seen.update({f["name"]: f["revision"] for f in status(c, "often").get("files", [])})
         return len(seen) >= 5
-    wait("five files in turn", five)
+    until(five, what="five files in turn")
     names = sorted(seen)
     expect([seen[n] for n in names] == sorted(seen.values()), f"later files hold older states: {seen}")
-    c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": true}}')
-    wait("two are kept", lambda: "nextTime" not in (s := status(c, "often")) and s["phase"] == "Ready"  # not still Writing
-         and len(s["files"]) == len(files(c, "often")) == 2)
+    c.api.patch("backup", "often", {"spec": {"suspend": True}})
+    until(lambda: "nextTime" not in (s := status(c, "often")) and s["phase"] == "Ready"  # not still Writing
+         and len(s["files"]) == len(files(c, "often")) == 2, what="two are kept")
     kept = files(c, "often")
     older = Backup(fetch(c, f"{PATH}/often/content?file={kept[0]}"))
     expect(older.revision < Backup(fetch(c, f"{PATH}/often/content")).revision, "the newest is not what is given without a name")
@@ -110,21 +107,21 @@ def a_file_with_a_future_date_does_not_stop_the_schedule(c):
     before = files(c, "often")
     os.rename(os.path.join(directory, before[-1]), os.path.join(directory, ahead))
     c.start()
-    c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": false}}')
-    wait("new files replace it", lambda: not {ahead, *before} & set(files(c, "often")))
-    c.k("patch", "backup", "often", "--type=merge", "-p", '{"spec": {"suspend": true}}')
+    c.api.patch("backup", "often", {"spec": {"suspend": False}})
+    until(lambda: not {ahead, *before} & set(files(c, "often")), what="new files replace it")
+    c.api.patch("backup", "often", {"spec": {"suspend": True}})
 
 
 def without_a_passphrase_it_says_what_to_do(c):
     create(c, "sealed", plain=False)
-    wait("it failed", lambda: status(c, "sealed").get("phase") == "Failed")
+    until(lambda: status(c, "sealed").get("phase") == "Failed", what="it failed")
     expect("backup.passphrase" in status(c, "sealed")["message"] and not files(c, "sealed"), status(c, "sealed"))
-    wait("an event tells", lambda: "BackupFailed" in c.k("get", "events"))
+    until(lambda: "BackupFailed" in c.api.table("events"), what="an event tells")
 
 
 def the_files_go_with_their_object(c):
-    c.k("delete", "backup", "often", "sealed")
-    wait("its files are gone", lambda: not files(c, "often"))
+    c.api.delete("backup", "often", "sealed")
+    until(lambda: not files(c, "often"), what="its files are gone")
     expect(files(c, "once") and files(c, "later"), "others' files are gone too")
 
 
@@ -133,12 +130,12 @@ def every_control_plane_node_has_a_copy(c):
     try:
         a = nodes.add("a")
         a.start()
-        a.k("create", "-f", "-", input=json.dumps(replicas_test.SECRET))
+        a.api.create(replicas_test.SECRET)
         b = nodes.join("b")
-        wait("b votes", lambda: replicas_test.role(a, "b") == "Voter")
+        until(lambda: replicas_test.role(a, "b") == "Voter", what="b votes")
         create(b, "both")
         name = ready(a, "both")["files"][0]["name"]
-        wait("both have it", lambda: files(a) == files(b) == [name])
+        until(lambda: files(a) == files(b) == [name], what="both have it")
         for n in (a, b):
             expect(b"/core/secrets/kube-system/bootstrap-token-abcdef" in Backup(fetch(n, f"{PATH}/both/content")).values, f"{n.name}'s copy")
         leader = replicas_test.leader(a)
@@ -146,8 +143,7 @@ def every_control_plane_node_has_a_copy(c):
     finally:
         nodes.stop()
         for n in nodes.all.values():
-            n.log.close()
-            shutil.rmtree(n.data, ignore_errors=True)
+            n.discard()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: shipped
 # timeout: 600
 """Backups in a bucket: with a mock, then with SeaweedFS, and docs/operate/backup-s3.md."""
 
@@ -47,7 +48,7 @@ def reaches(h: hosts.Hosts, name: str, phase: str, message: str = "") -> Object:
         o = get(h, BACKUPS, name)
         found = o.get("status", {}).get("s3", {})
         return dict(found) if found.get("observedGeneration") == o["metadata"]["generation"] else {}
-    return dict(until(status, lambda s: s.get("phase") == phase and message in s.get("message", ""), 45))
+    return dict(until(status, lambda s: s.get("phase") == phase and message in s.get("message", "")))
 
 
 def key_of(status: Object) -> str:
@@ -88,7 +89,7 @@ def failures_are_reported_and_retried(h: hosts.Hosts) -> None:
     reaches(h, "one", "Failed", "403 Forbidden: AccessDenied")
     wait_event(h, "one", "AccessDenied")
     expect("Problem: the upload of the Backup one has failed" in health(h), health(h))
-    expect('keelson_backup_failed{backup="one",location="s3"} 1' in kubectl(h, "get", "--raw", "/metrics"), "the metric")
+    expect('keelson_backup_failed{backup="one",location="s3"} 1' in h.api().text("/metrics"), "the metric")
     shown = kubectl(h, "get", f"{BACKUPS},events", "-A", "-o", "json") + h.log("node1", 10000)
     expect(not any(secret in shown for secret in (s3.KEY_ID, s3.SECRET_KEY, "expired-token")), "credentials are shown")
     put_secret(h, "mock", AWS_SESSION_TOKEN=Mock.TOKEN)
@@ -165,8 +166,8 @@ def a_large_upload_is_streamed_and_survives_a_cut(h: hosts.Hosts) -> None:
     def memory_kib(name: str) -> int:
         return int(next(line for line in (process / "status").read_text().splitlines() if line.startswith(name)).split()[1])
     server, process = seaweed(), pathlib.Path(f"/proc/{h.roles('node1')['control']}")
-    kubectl(h, "create", "--validate=false", "-f", "-", timeout=120,
-            input="\n".join(json.dumps(thing("ConfigMap", f"large{i}", data={"a": "x" * 1_000_000})) for i in range(24)))
+    for i in range(24):
+        h.api().create(thing("ConfigMap", f"large{i}", data={"a": "x" * 1_000_000}))
     apply(h, thing("Backup", "large", VERSION, spec={}))
     until(lambda: get(h, BACKUPS, "large").get("status", {}).get("phase"), lambda phase: phase == "Ready")
     (process / "clear_refs").write_text("5")

@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
-# binary: asan
 """Backups of a working cluster through its API: one moment of it, read back by other means and by a fresh node."""
 
 import base64
 import http.client
 import json
 import os
-import shutil
 import subprocess
 import sys
 import threading
@@ -14,6 +12,8 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from backup import Backup
 from control import Control, expect, run
+from pods import thing
+from waiting import DEADLINE, until
 
 NOW = "/apis/machine.keelson.dev/v1alpha1/backups/now/content"
 
@@ -24,7 +24,7 @@ class Writer(threading.Thread):
     def __init__(self, c):
         super().__init__(daemon=True)
         self.ending, self.count = False, 0
-        self.http = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=30)
+        self.http = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=DEADLINE)
 
     def run(self):
         while not self.ending:
@@ -41,7 +41,7 @@ class Writer(threading.Thread):
 
     def end(self):
         self.ending = True
-        self.join(20)
+        self.join(DEADLINE)
 
 
 def fetch(c, path=NOW + "?plain=true"):
@@ -65,20 +65,22 @@ def it_is_one_moment_of_a_cluster_at_work(c):
     for n in range(60):
         c.request("POST", "/api/v1/namespaces/default/configmaps",
                   json.dumps({"metadata": {"name": f"fill-{n}"}, "data": {"fill": str(n) * 30000}}), Content_Type="application/json")
-    w = Writer(c)
+    w, taken = Writer(c), []
     w.start()
     try:
         for _ in range(8):
-            b = Backup(fetch(c))
-            pair = []
-            for name in (b"first", b"second"):
-                value = b.values.get(b"/core/configmaps/default/" + name)
-                pair.append(int(json.loads(value[0])["data"]["count"]) if value else 0)
-            expect(pair[0] - pair[1] in (0, 1), f"the pair {pair} was never there")
-            expect(max(v[2] for v in b.values.values()) <= b.revision, "a value is newer than the backup")
+            written = w.count
+            until(lambda: w.count > written, what="the writer")
+            taken.append(fetch(c))
     finally:
         w.end()
-    expect(w.count > 5, f"the writer came to {w.count} only")
+    for b in map(Backup, taken):
+        pair = []
+        for name in (b"first", b"second"):
+            value = b.values.get(b"/core/configmaps/default/" + name)
+            pair.append(int(json.loads(value[0])["data"]["count"]) if value else 0)
+        expect(pair[0] - pair[1] in (0, 1), f"the pair {pair} was never there")
+        expect(max(v[2] for v in b.values.values()) <= b.revision, "a value is newer than the backup")
 
 
 def all_that_is_there_is_in_it(c):
@@ -86,7 +88,7 @@ def all_that_is_there_is_in_it(c):
     path = os.path.join(c.data, "plain.backup")
     with open(path, "w") as f:
         subprocess.run(["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), "get", "--raw", NOW + "?plain=true"],
-                       stdout=f, check=True, timeout=60)
+                       stdout=f, check=True, timeout=DEADLINE)
     with open(path, "rb") as f:
         b = Backup(f.read())
     uids = {json.loads(v[0]).get("metadata", {}).get("uid") for k, v in b.values.items() if v[0].startswith(b"{")}
@@ -96,13 +98,13 @@ def all_that_is_there_is_in_it(c):
 
 
 def only_masters_get_one(c):
-    c.k("create", "serviceaccount", "reader")
+    c.api.create(thing("ServiceAccount", "reader"))
     c.k("create", "clusterrolebinding", "reader-admin", "--clusterrole=admin", "--serviceaccount=default:reader")
-    token = c.k("create", "token", "reader").strip()
+    token = c.api.token("reader")
     status, _, body = c.request("GET", NOW + "?plain=true")
     expect(status == 200, "the administrator gets none")
     out = subprocess.run(["kubectl", "--server", f"https://127.0.0.1:{c.port}", "--insecure-skip-tls-verify", "--token", token,
-                          "--kubeconfig", "/dev/null", "get", "--raw", NOW + "?plain=true"], capture_output=True, text=True, timeout=30)
+                          "--kubeconfig", "/dev/null", "get", "--raw", NOW + "?plain=true"], capture_output=True, text=True, timeout=DEADLINE)
     expect("forbidden" in out.stderr.lower(), out.stdout[:100] + out.stderr)
 
 
@@ -139,11 +141,10 @@ def refused_start(*options, data=None):
     d = Control(*options)
     try:
         r = subprocess.run([*d.become, d.binary if not data else os.path.join(data, "keelson"), "run", "--data", data or d.data, "--role", "control",
-                            "--listen", f"127.0.0.1:{d.port}", *d.options], capture_output=True, text=True, timeout=60)
+                            "--listen", f"127.0.0.1:{d.port}", *d.options], capture_output=True, text=True, timeout=DEADLINE)
         return r.returncode, r.stdout + r.stderr
     finally:
-        d.log.close()
-        shutil.rmtree(d.data, ignore_errors=True)
+        d.discard()
 
 
 def same_state(before, after):
@@ -176,7 +177,7 @@ def restored_it_is_the_cluster_of_that_moment(c):
         path = "/api/v1/namespaces/default/configmaps"
         status, _, body = d.request("GET", f"{path}?watch=1&timeoutSeconds=5&resourceVersion={before.revision + 1}")
         expect(status == 410 or b'"code":410' in body, f"a watch from before: {status} {body[:200]}")
-        d.k("patch", "configmap", "first", "-p", '{"data": {"restored": "yes"}}')
+        d.api.patch("configmap", "first", {"data": {"restored": "yes"}}, type="strategic")
         expect(int(d.json("configmap", "first")["metadata"]["resourceVersion"]) > before.revision + 10 ** 9, "revisions did not leap")
         d.stop()
         code, out = refused_start("--restore", os.path.join(c.data, "to-restore"), data=d.data)
@@ -185,9 +186,7 @@ def restored_it_is_the_cluster_of_that_moment(c):
         d.start()
         expect(d.json("configmap", "first")["data"]["restored"] == "yes", "what was written after the restore is gone")
     finally:
-        d.stop()
-        d.log.close()
-        shutil.rmtree(d.data, ignore_errors=True)
+        d.discard()
 
 
 def a_sealed_one_brings_the_keys(c):
@@ -197,9 +196,10 @@ def a_sealed_one_brings_the_keys(c):
     try:
         s.start()
         s.k("create", "secret", "generic", "canary", "--from-literal=word=canary-in-the-secret")
-        s.k("create", "serviceaccount", "robot")
+        s.api.create(thing("ServiceAccount", "robot"))
         s.k("create", "clusterrolebinding", "robot", "--clusterrole=view", "--serviceaccount=default:robot")
-        token = s.k("create", "token", "robot").strip()
+        token = s.api.token("robot")
+        until(lambda: "serviceaccounts" in str(s.json("clusterrole", "view")["rules"]), what="the role to be aggregated")
         sealed = fetch(s, NOW)
         b = Backup(sealed)
         expect(b.sealed and any(kind == 3 for kind, _, _ in b.sections), "it is not sealed, or has no keys")
@@ -213,26 +213,24 @@ def a_sealed_one_brings_the_keys(c):
         expect(code != 0 and "different passphrase" in out, f"with another passphrase: {code} {out}")
         s.stop()
         with open(os.path.join(s.data, "admin.kubeconfig")) as f:
-            kubeconfig = f.read().replace(str(s.port), str(d.port))
+            kubeconfig = f.read().replace(f":{s.port}", f":{d.port}")
         # As on a machine that is told once and starts many times.
         d.options = configured(d, f"backup:\n  passphrase: {PASSPHRASE}\nrestore: {path}\n")
         d.start()
         old = save(d, "old.kubeconfig", kubeconfig.encode())
         out = subprocess.run(["kubectl", "--kubeconfig", old, "get", "secret", "canary", "-o", "jsonpath={.data.word}"],
-                             capture_output=True, text=True, timeout=30)
+                             capture_output=True, text=True, timeout=DEADLINE, env=d.kubectl_environment())
         expect(base64.b64decode(out.stdout) == b"canary-in-the-secret", f"the former administrator: {out.stdout}{out.stderr}")
         out = subprocess.run(["kubectl", "--server", f"https://127.0.0.1:{d.port}", "--insecure-skip-tls-verify", "--token", token,
-                              "--kubeconfig", "/dev/null", "get", "serviceaccounts"], capture_output=True, text=True, timeout=30)
+                              "--kubeconfig", "/dev/null", "get", "serviceaccounts"], capture_output=True, text=True, timeout=DEADLINE, env=d.kubectl_environment())
         expect("robot" in out.stdout, f"a token from before: {out.stdout}{out.stderr}")
         d.stop()
         os.unlink(path)
         d.start()
-        d.k("get", "secret", "canary")
+        d.api.get("secret", "canary")
     finally:
         for x in (s, d):
-            x.stop()
-            x.log.close()
-            shutil.rmtree(x.data, ignore_errors=True)
+            x.discard()
 
 
 def a_damaged_one_leaves_nothing_behind(c):
@@ -245,12 +243,11 @@ def a_damaged_one_leaves_nothing_behind(c):
         d = Control("--restore", path)
         try:
             r = subprocess.run([*d.become, d.binary, "run", "--data", d.data, "--role", "control", "--listen", f"127.0.0.1:{d.port}", *d.options],
-                               capture_output=True, text=True, timeout=60)
+                               capture_output=True, text=True, timeout=DEADLINE)
             expect(r.returncode != 0 and words in r.stderr, f"{name}: {r.returncode} {r.stderr}")
             expect({*os.listdir(os.path.join(d.data, "store")), *os.listdir(os.path.join(d.data, "keys"))} <= {".spare"}, f"{name}: something was left behind")
         finally:
-            d.log.close()
-            shutil.rmtree(d.data, ignore_errors=True)
+            d.discard()
 
 
 if __name__ == "__main__":

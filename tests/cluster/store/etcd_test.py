@@ -12,18 +12,19 @@ sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 from control import KEELSON, Control, expect, run  # noqa: E402
 from etcd import find_tool  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 PORT = cluster.free_port()
 ETCDCTL = find_tool("etcdctl", "etcd-client")
 
 
 def argv(*words):
-    return [ETCDCTL, "--endpoints", f"127.0.0.1:{PORT}", *words]
+    return [ETCDCTL, "--endpoints", f"127.0.0.1:{PORT}", f"--dial-timeout={DEADLINE}s", f"--command-timeout={DEADLINE}s", *words]
 
 
 def e(*words, input=None, check=True):
     """etcdctl's output; without check with its errors."""
-    r = subprocess.run(argv(*words), input=input, capture_output=True, text=True, timeout=30,
+    r = subprocess.run(argv(*words), input=input, capture_output=True, text=True, timeout=DEADLINE,
                        env={**os.environ, "ETCDCTL_API": "3"})
     if check and r.returncode:
         raise AssertionError(f"{words}: {r.stdout}{r.stderr}")
@@ -56,8 +57,8 @@ def put_and_get(c):
 
 
 def ranges(c):
-    for i in range(50):
-        e("put", f"r/{i:03}", f"v{i % 7}")
+    e("put", "r/000", "v0")
+    e("txn", input="\n" + "".join(f"put r/{i:03} v{i % 7}\n" for i in range(1, 50)) + "\n\n")
     same(e("get", "r/010", "r/013", "--print-value-only").split(), ["v3", "v4", "v5"], "a range")
     same(len(j("get", "r/", "--prefix")["kvs"]), 50, "a prefix")
     r = j("get", "r/", "--prefix", "--limit", "5")
@@ -106,13 +107,11 @@ class Watch:
         os.set_blocking(self.process.stdout.fileno(), False)
         self.text = ""
 
-    def lines(self, count, seconds=5):
-        end = time.monotonic() + seconds
-        while self.text.count("\n") < count and time.monotonic() < end:
-            try:
-                self.text += os.read(self.process.stdout.fileno(), 1 << 20).decode()
-            except BlockingIOError:
-                time.sleep(0.02)
+    def lines(self, count):
+        def read():
+            while self.text.count("\n") < count and (more := os.read(self.process.stdout.fileno(), 1 << 20)):
+                self.text += more.decode()
+        retry(read, errors=(BlockingIOError,))
         return self.text.split("\n")[:-1]
 
     def stop(self):
@@ -123,7 +122,7 @@ class Watch:
 def live_watch(words):
     """Returns once the server has the watch: it responds to the requests of a stream in order."""
     w = Watch("-i", input=f"watch {words}\nprogress\n")
-    if "progress notify" not in "".join(w.lines(1, 20)):
+    if "progress notify" not in "".join(w.lines(1)):
         w.stop()
         raise AssertionError(f"the watch does not start: {w.text}")
     w.text = w.text.split("\n", 1)[1]
@@ -160,7 +159,7 @@ def watches_of_the_past(c):
         w.stop()
     w = Watch("-i", input="watch --progress-notify m/\nwatch n/ --prefix\nwatch m/\nprogress\n")
     try:
-        w.lines(1, 20)  # the progress notification: the server has all three
+        w.lines(1)  # the progress notification: the server has all three
         e("put", "m/", "1")
         e("put", "n/1", "2")
         w.lines(10)
@@ -179,7 +178,7 @@ def many_events_to_a_slow_reader(c):
         for i in range(60):
             e("put", f"s/{i:02}", input=value)
         os.kill(w.process.pid, 18)
-        lines = w.lines(3 * 60, 20)
+        lines = w.lines(3 * 60)
         same(lines[1::3], [f"s/{i:02}" for i in range(60)], "all events")
     finally:
         w.stop()
@@ -219,7 +218,7 @@ def leases(c):
     keep.kill()
     keep.wait()
     try:
-        same([x for x in w.lines(6, 11) if x], ["DELETE", "l/1", "DELETE", "l/2"], "expired")
+        same([x for x in w.lines(6) if x], ["DELETE", "l/1", "DELETE", "l/2"], "expired")
     finally:
         w.stop()
     same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/3"], "what does not hang on it stays")
@@ -274,7 +273,7 @@ def restart(c):
 def refused(c):
     for bad in ("0.0.0.0:2379", "192.0.2.1:2379", "127.0.0.1", "127.0.0.1:0"):
         r = subprocess.run([KEELSON, "run", "--data", os.path.join(c.data, "none"), "--role", "control",
-                            "--etcd-listen", bad], capture_output=True, text=True, timeout=10)
+                            "--etcd-listen", bad], capture_output=True, text=True, timeout=DEADLINE)
         same((r.returncode, "--etcd-listen" in r.stderr), (2, True), f"--etcd-listen {bad}")
 
 

@@ -16,9 +16,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import etcd  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
-from external_etcd_test import Node, World, wait  # noqa: E402
+from external_etcd_test import Node, World  # noqa: E402
+from waiting import until  # noqa: E402
 
-PATIENCE = 60
 FULL = "etcd has reached its space quota"
 
 
@@ -34,7 +34,7 @@ def world(**options: Any) -> Iterator[World]:
 
 
 def metric(node: Node, name: str) -> float:
-    return float(re.findall(rf"^keelson_store_etcd_{name} (\S+)", node.k("get", "--raw", "/metrics"), re.M)[0])
+    return float(re.findall(rf"^keelson_store_etcd_{name} (\S+)", node.api.text("/metrics"), re.M)[0])
 
 
 def store_error(node: Node) -> str:
@@ -62,13 +62,13 @@ def a_refused_compaction_is_reported_until_it_is_permitted() -> None:
             w.etcd.ctl(*command.split())
         node = w.node("a", settings="compaction_interval_seconds: 1")
         node.start()
-        wait("the component status", lambda: "permission denied" in store_error(node), PATIENCE)
+        until(lambda: "permission denied" in store_error(node), what="the component status")
         expect("root role" in node.text(), "the log names no remedy")
         expect(metric(node, "compaction_failures_total") >= 1, "it is not counted")
-        wait("an event", lambda: "EtcdCompactionFailed" in node.k("get", "events", "-A"), PATIENCE)
+        until(lambda: "EtcdCompactionFailed" in node.api.text("/api/v1/events"), what="an event")
         node.put("still-works")
         w.etcd.ctl("--user", "root:secret", "user", "grant-role", "etcd", "root")
-        wait("compaction", lambda: is_compacted(w, 2) and not store_error(node), PATIENCE)
+        until(lambda: is_compacted(w, 2) and not store_error(node), what="compaction")
 
 
 def fill(w: World, node: Node) -> str:
@@ -114,8 +114,8 @@ def a_member_with_nothing_to_report_stays_in_use() -> None:
             time.sleep(9)
             return connections() == before
 
-        wait("a new connection", lambda: connections() > 1, PATIENCE)
-        wait("a connection that lasts", keeps_its_connection, 30)
+        until(lambda: connections() > 1, what="a new connection")
+        until(keeps_its_connection, what="a connection that lasts")
 
 
 def a_frozen_first_endpoint_does_not_block_the_start() -> None:
@@ -124,7 +124,7 @@ def a_frozen_first_endpoint_does_not_block_the_start() -> None:
         frozen = (w.etcd.leader() + 1) % 3
         w.etcd.processes[frozen].send_signal(signal.SIGSTOP)
         node = w.node("a", endpoints=w.etcd.urls[frozen:] + w.etcd.urls[:frozen])
-        node.start(PATIENCE)
+        node.start()
         node.put_when_possible("started")
         expect(f"{w.etcd.urls[frozen].split('//')[1]}: it does not respond" in node.text(), "the log does not name it")
 
@@ -139,7 +139,7 @@ def an_endpoint_is_found_in_etc_hosts() -> None:
             f.write("127.0.0.1 etcd.test\n")
         os.chmod(hosts, 0o644)
         node.become = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts, *node.become]
-        node.start(PATIENCE)
+        node.start()
         node.put_when_possible("started")
 
 

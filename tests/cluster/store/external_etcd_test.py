@@ -3,7 +3,6 @@
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -17,22 +16,11 @@ import etcd
 import incidents
 import steps
 from control import KEELSON, Control, expect
+from pods import thing
+from waiting import retry, until
 
 DEPLOYMENT = {"apiVersion": "apps/v1", "kind": "Deployment",
               "spec": {"replicas": 2, "template": {"spec": {"containers": [{"name": "c", "image": "i"}]}}}}
-
-
-def wait(what, fn, seconds=20):
-    end, seen = time.time() + seconds, None
-    while time.time() < end:
-        try:
-            seen = fn()
-            if seen:
-                return seen
-        except cluster.NOT_YET as e:  # a server that is going down or coming up
-            seen = e
-        time.sleep(0.1)
-    raise AssertionError(f"{what}: not within {seconds} s, last {seen}")
 
 
 def indented(text, by):
@@ -58,12 +46,11 @@ class Node(Control):
             return f.read()
 
     def put(self, name, value="1"):
-        self.k("create", "configmap", name, f"--from-literal=v={value}")
+        self.api.create(thing("ConfigMap", name, data={"v": str(value)}))
 
     def put_when_possible(self, name):
         """A create that was answered with a timeout may have been done."""
-        create = ("create", "configmap", name, "--from-literal=v=1")
-        wait(f"writing {name}", lambda: any(t in self.k(*create, check=False) for t in (" created", "already exists")))
+        retry(lambda: self.api.apply(thing("ConfigMap", name, data={"v": "1"})))
 
     def get(self, name):
         return self.json("configmap", name)["data"]["v"]
@@ -73,22 +60,10 @@ class Node(Control):
         d["metadata"] = {"name": name}
         d["spec"]["selector"] = {"matchLabels": {"a": name}}
         d["spec"]["template"]["metadata"] = {"labels": {"a": name}}
-        self.k("create", "-f", "-", input=json.dumps(d))
+        self.api.create(d)
 
     def pods(self, name):
-        return len(self.json("pods", "-l", f"a={name}")["items"])
-
-    def kill(self):
-        """SIGKILL to the supervisor and its roles."""
-        pids = list(self.roles().values())
-        self.process.kill()
-        for pid in pids:
-            try:
-                os.kill(pid, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
-        self.process.wait(20)
-        self.process = None
+        return len(self.api.list("pods", labelSelector=f"a={name}"))
 
 
 class World:
@@ -113,8 +88,7 @@ class World:
             n.stop()
             for line in n.text().splitlines()[-30:] if failed else []:
                 print(f"# {n.name}: {line}")
-            n.log.close()
-            shutil.rmtree(n.data, ignore_errors=True)
+            n.discard()
         self.etcd.remove()
 
 
@@ -134,7 +108,7 @@ def kubectl_works_and_etcdctl_shows_it(w):
     expect(not w.etcd.ctl("get", "/keelson/core/configmaps/default/applied"), "in etcd too")
     expect("already exists" in a.k("create", "configmap", "first", check=False), "a second one of the name is refused")
     a.deploy("one")
-    wait("controllers run", lambda: a.pods("one") == 2)
+    until(lambda: a.pods("one") == 2, what="controllers run")
 
 
 def a_second_control_plane_sees_the_same(w):
@@ -147,13 +121,12 @@ def a_second_control_plane_sees_the_same(w):
         b.put(f"b{i}", i)
         expect(w.a.get(f"b{i}") == str(i), "and the other way round")
     watch = subprocess.Popen(["kubectl", "--kubeconfig", os.path.join(b.data, "admin.kubeconfig"), "get", "configmap",
-                              "--watch-only", "-o", "name"], stdout=subprocess.PIPE, text=True, stdin=subprocess.DEVNULL)
+                              "--watch-only", "-o", "name"], stdout=subprocess.PIPE, text=True, stdin=subprocess.DEVNULL, env=b.kubectl_environment())
     seen = []
     reader = threading.Thread(target=lambda: seen.extend(iter(watch.stdout.readline, "")), daemon=True)
     reader.start()
     try:
-        wait("a watch there tells of writes here",
-             lambda: w.a.k("create", "configmap", f"w{time.time_ns()}") and any("/w" in line for line in seen))
+        until(lambda: w.a.api.create(thing("ConfigMap", f"w{time.time_ns()}")) and any("/w" in line for line in seen), what="a watch there tells of writes here")
     finally:
         watch.kill()
         watch.wait()
@@ -161,21 +134,20 @@ def a_second_control_plane_sees_the_same(w):
 
 
 def another_leads_when_the_leader_dies(w):
-    w.a.kill()
+    w.a.kill_all()
     began = time.time()
-    wait("b leads", lambda: w.leader() == "b")
+    until(lambda: w.leader() == "b", what="b leads")
     print(f"# another led {time.time() - began:.1f} s after the leader was killed", flush=True)
     w.b.deploy("two")
-    wait("its controllers run", lambda: w.b.pods("two") == 2)
-    wait("default/kubernetes leads to it",
-         lambda: w.b.json("endpoints", "kubernetes")["subsets"][0]["ports"][0]["port"] == w.b.port)
+    until(lambda: w.b.pods("two") == 2, what="its controllers run")
+    until(lambda: w.b.json("endpoints", "kubernetes")["subsets"][0]["ports"][0]["port"] == w.b.port, what="default/kubernetes leads to it")
     w.a.start()
     expect(w.a.pods("two") == 2, "the old one serves again")
     expect(w.leader() == "b", "and does not lead")
+    expired = w.etcd.expired_leases()
     w.b.stop()
-    began = time.time()
-    wait("a leads", lambda: w.leader() == "a")
-    expect(time.time() - began < 3, "one that stops in order gives its lease back")
+    until(lambda: w.leader() == "a", what="a leads")
+    expect(w.etcd.expired_leases() == expired > 0, "one that stops in order gives its lease back")
     w.b.start()
 
 
@@ -185,7 +157,7 @@ def writes_go_on_without_one_member(w):
 
     def write():
         i = 0
-        while not stop.is_set():
+        while not stop.wait(0.01):
             try:
                 w.a.request("POST", "/api/v1/namespaces/default/configmaps",
                             json.dumps({"metadata": {"name": f"during-{i}"}}), Content_Type="application/json")[0] == 201 \
@@ -194,12 +166,12 @@ def writes_go_on_without_one_member(w):
                 failed.append(e)
             i += 1
 
-    writer = threading.Thread(target=write)
+    writer = threading.Thread(target=write, daemon=True)
     writer.start()
-    wait("writes", lambda: len(done) > 5)
+    until(lambda: len(done) > 5, what="writes")
     w.etcd.kill(dead)
     before = len(done)
-    wait("writes go on", lambda: len(done) > before + 10)
+    until(lambda: len(done) > before + 10, what="writes go on")
     stop.set()
     writer.join()
     names = {o["metadata"]["name"] for o in w.b.json("configmaps")["items"]}
@@ -210,12 +182,12 @@ def writes_go_on_without_one_member(w):
 
 def all_of_etcd_stops_and_comes_back(w):
     w.etcd.kill()
-    wait("it says so", lambda: "connection refused" in w.a.text())
-    wait("so does /readyz", lambda: b"datastore does not respond" in w.b.request("GET", "/readyz?verbose")[2])
-    expect(w.a.k("get", "--raw", "/api/v1/namespaces/default/configmaps/first?resourceVersion=0"), "what is known is still served")
+    until(lambda: "connection refused" in w.a.text(), what="it says so")
+    until(lambda: b"datastore does not respond" in w.b.request("GET", "/readyz?verbose")[2], what="so does /readyz")
+    expect(w.a.api.text("/api/v1/namespaces/default/configmaps/first?resourceVersion=0"), "what is known is still served")
     w.etcd.start()
     w.a.put_when_possible("after")
-    wait("everywhere", lambda: w.b.get("after") == "1")
+    until(lambda: w.b.get("after") == "1", what="everywhere")
 
 
 def a_state_lost_to_compaction_is_read_anew(w):
@@ -231,19 +203,17 @@ def a_state_lost_to_compaction_is_read_anew(w):
         w.etcd.ctl("compact", str(revision))
     finally:
         os.kill(pid, signal.SIGCONT)
-    wait("it says so", lambda: "has compacted" in w.b.text())
-    wait("and has it", lambda: w.b.get("missed") == "1")
+    until(lambda: "has compacted" in w.b.text(), what="it says so")
+    until(lambda: w.b.get("missed") == "1", what="and has it")
 
 
 def what_is_wrong_is_said(w):
     def says(n, text):
-        p = subprocess.Popen([*n.become, n.binary, "run", "--data", n.data, "--role", "control", "--listen", f"127.0.0.1:{n.port}", *n.options],
-                             stdin=subprocess.DEVNULL, stdout=n.log, stderr=n.log)
+        n.launch()
         try:
-            wait(f"it says {text!r}", lambda: text in n.text())
+            until(lambda: text in n.text(), what=f"it says {text!r}")
         finally:
-            p.send_signal(signal.SIGTERM)
-            p.wait(20)
+            n.stop()
 
     nobody = f"127.0.0.1:{cluster.free_port()}"
     says(w.node("x1", [f"https://{nobody}"]), f"{nobody}: connection refused")

@@ -2,18 +2,16 @@
 """A control plane of three replicas, joined by token, as kubectl sees it: every one serves, the leader
 dies and another takes over, one leaves and another replaces it."""
 
-import json
 import os
-import signal
-import subprocess
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 import steps
 from control import Control, expect
+from pods import thing
+from waiting import retry, until
 
 TOKEN = "abcdef.0123456789abcdef"
 SECRET = {"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
@@ -73,21 +71,9 @@ def leader(n):
     return next((k for k, m in members(n).items() if m.get("status", {}).get("role") == "Leader"), None)
 
 
-def wait(what, fn, seconds=20):
-    end, seen = time.time() + seconds, None
-    while time.time() < end:
-        try:
-            seen = fn()
-            if seen:
-                return seen
-        except cluster.NOT_YET as e:  # an API server that is going down or coming up
-            seen = e
-        time.sleep(0.2)
-    raise AssertionError(f"{what}: not within {seconds} s, last {seen}")
-
-
 def put(n, name, value):
-    n.k("create", "configmap", name, f"--from-literal=v={value}")
+    """Repeatable: a write that timed out may have been done."""
+    n.api.apply(thing("ConfigMap", name, data={"v": str(value)}))
 
 
 def get(n, name):
@@ -97,10 +83,10 @@ def get(n, name):
 def two_join_by_token(c):
     a = c.add("a")
     a.start()
-    a.k("create", "-f", "-", input=json.dumps(SECRET))
+    a.api.create(SECRET)
     for name, host in (("b", "127.0.0.1"), ("c", "localhost")):
         c.join(name, host=host)
-        wait(f"{name} votes", lambda: role(a, name) == "Voter")
+        until(lambda: role(a, name) == "Voter", what=f"{name} votes")
     expect(leader(a) == "a", f"leader {leader(a)}")
 
 
@@ -119,25 +105,22 @@ def every_one_serves_what_any_has_acknowledged(c):
 
 def tokens_of_one_are_known_to_all(c):
     for n in c.living():
-        token = n.k("create", "token", "default").strip()
+        token = n.api.token("default")
         for m in c.living():
             body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-            review = json.loads(m.k("create", "-o", "json", "-f", "-", input=json.dumps(body)))
+            review = m.api.create(body)
             expect(review["status"].get("authenticated"), f"{m.name} knows the token of {n.name}: {review['status']}")
 
 
 def a_wrong_token_joins_nothing(c):
     x = c.join("x", token="abcdef.fedcba9876543210", wait=False)
-    x.process = None
-    p = subprocess.Popen([*x.become, x.binary, "run", "--data", x.data, "--role", "control", "--listen", f"127.0.0.1:{x.port}", *x.options],
-                         stdin=subprocess.DEVNULL, stdout=x.log, stderr=x.log)
+    x.launch()
     try:
-        wait("it says why", lambda: "not signed with the token" in x.text())
+        until(lambda: "not signed with the token" in x.text(), what="it says why")
     finally:
-        p.send_signal(signal.SIGTERM)
-        p.wait(20)
+        x.stop()
     expect("x" not in members(c.all["a"]), "it is no member")
-    del c.all["x"]
+    c.all.pop("x").discard()
 
 
 def the_leader_dies_and_another_takes_over(c):
@@ -148,42 +131,29 @@ def the_leader_dies_and_another_takes_over(c):
               "spec": {"replicas": 2, "selector": {"matchLabels": {"a": "d"}},
                        "template": {"metadata": {"labels": {"a": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}}}
     began = time.time()
-    kill_all(dead)
-    wait("a write goes through", lambda: others[0].k("create", "configmap", "after", "--from-literal=v=1") or True)
+    dead.kill_all()
+    retry(lambda: put(others[0], "after", 1))
     took = time.time() - began
     print(f"# next write {took:.2f} s after the leader was killed", flush=True)
-    others[1].k("create", "-f", "-", input=json.dumps(deploy))
-    wait("controllers run at the new leader", lambda: len(others[0].json("pods", "-l", "a=d")["items"]) == 2)
+    others[1].api.create(deploy)
+    until(lambda: len(others[0].api.list("pods", labelSelector="a=d")) == 2, what="controllers run at the new leader")
     for n in others:
         expect(get(n, "by-a-4") == "4", "nothing is lost")
     dead.start()
-    wait("the old one follows", lambda: role(others[0], name) == "Voter" and members(others[0])[name]["status"]["connected"])
+    until(lambda: role(others[0], name) == "Voter" and members(others[0])[name]["status"]["connected"], what="the old one follows")
     expect(get(dead, "after") == "1", "and knows what it missed")
-
-
-def kill_all(n):
-    """SIGKILL to the supervisor and its roles: as if the plug were pulled, but for the disk's cache."""
-    pids = list(n.roles().values())
-    n.process.kill()
-    for pid in pids:
-        try:
-            os.kill(pid, signal.SIGKILL)
-        except ProcessLookupError:
-            pass
-    n.process.wait(20)
-    n.process = None
 
 
 def one_leaves_and_another_replaces_it(c):
     here = next(n for n in c.living() if n.name != leader(n))
     gone = next(n for n in c.living() if n.name not in (here.name, leader(here)))
-    kill_all(gone)
-    here.k("delete", "member", gone.name)
-    wait("it is out", lambda: gone.name not in members(here))
+    gone.kill_all()
+    here.api.delete("member", gone.name)
+    until(lambda: gone.name not in members(here), what="it is out")
     new = c.join("d", via=here.name)
-    wait("the new one votes", lambda: role(here, "d") == "Voter")
+    until(lambda: role(here, "d") == "Voter", what="the new one votes")
     expect(get(new, "by-a-4") == "4", "it has the state")
-    del c.all[gone.name]
+    c.all.pop(gone.name).discard()
 
 
 def a_member_moves_to_another_address(c):
@@ -192,9 +162,9 @@ def a_member_moves_to_another_address(c):
     n.stop()
     n.peer = cluster.free_port()
     n.options = ("--peer-listen", f"127.0.0.1:{n.peer}", *n.options[2:])
-    other.k("patch", "member", n.name, "--type=merge", "-p", json.dumps({"spec": {"address": f"127.0.0.1:{n.peer}"}}))
+    other.api.patch("member", n.name, {"spec": {"address": f"127.0.0.1:{n.peer}"}})
     n.start()
-    wait("it is reached there", lambda: members(other)[n.name]["status"]["connected"] and role(other, n.name) == "Voter")
+    until(lambda: members(other)[n.name]["status"]["connected"] and role(other, n.name) == "Voter", what="it is reached there")
     put(other, "moved", "1")
     expect(get(n, "moved") == "1", "it serves")
 
@@ -203,13 +173,11 @@ def all_stop_and_all_come_back(c):
     nodes = c.living()
     for n in nodes:
         n.stop()
-    started = [threading.Thread(target=n.start) for n in nodes]
-    for t in started:
-        t.start()
-    for t in started:
-        t.join()
     for n in nodes:
-        expect(wait("state", lambda: get(n, "by-a-4")) == "4", "the state is there")
+        n.launch()
+    for n in nodes:
+        n.wait_serving()
+        expect(until(lambda: get(n, "by-a-4"), what="state") == "4", "the state is there")
 
 
 STEPS = [
@@ -237,6 +205,8 @@ def main():
         for n in c.all.values() if failed else []:
             for line in n.text().splitlines()[-25:]:
                 print(f"# {n.name}: {line}")
+        for n in c.all.values():
+            n.discard()
     sys.exit(failed != 0)
 
 

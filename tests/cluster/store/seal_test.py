@@ -9,7 +9,6 @@ import json
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import threading
@@ -21,6 +20,8 @@ import control
 import incidents
 import replicas_test
 from control import Control, expect
+from pods import thing
+from waiting import DEADLINE, retry, until
 
 CANARY = "canary-2f9d61c07b"
 
@@ -38,7 +39,7 @@ def expect_unseen(c, when):
     import base64
     words = [CANARY.encode(), base64.b64encode(CANARY.encode())]
     # A running store renames and removes files: then the search starts over, so that it skips none.
-    found = cluster.retry(lambda: [path for path, text in files(c) if any(w in text for w in words)], 20, 0.1, errors=FileNotFoundError)
+    found = cluster.retry(lambda: [path for path, text in files(c) if any(w in text for w in words)], errors=FileNotFoundError)
     expect(not found, f"{when}: readable in {found}")
 
 
@@ -49,7 +50,7 @@ def canary(c):
 
 def seal(c, name):
     """A figure of /metrics."""
-    return float(re.search(rf"^keelson_store_seal_{name} (\S+)", c.k("get", "--raw", "/metrics"), re.M).group(1))
+    return float(re.search(rf"^keelson_store_seal_{name} (\S+)", c.api.text("/metrics"), re.M).group(1))
 
 
 def log(c):
@@ -59,7 +60,7 @@ def log(c):
 
 def no_file_holds_a_secret(c):
     c.start()
-    c.k("create", "secret", "generic", "canary", f"--from-literal=v={CANARY}")
+    c.api.create(thing("Secret", "canary", stringData={"v": CANARY}))
     expect_unseen(c, "working")
     expect(seal(c, "key") == 1 and seal(c, "generation") == 1, "metrics tell of the key")
     c.stop()
@@ -68,45 +69,28 @@ def no_file_holds_a_secret(c):
     expect(canary(c) == CANARY, "it is read after a restart")
 
 
-def killed(c):
-    """As if the plug were pulled, but for the disk's cache."""
-    pids = list(c.roles().values())
-    c.process.kill()
-    for pid in pids:
-        try:
-            os.kill(pid, signal.SIGKILL)
-        except ProcessLookupError:
-            pass
-    c.process.wait(20)
-    c.process = None
-
-
 def nor_after_a_kill_and_a_snapshot(c):
     big = "x" * 900_000
     for i in range(22):  # more than the log between two snapshots
-        c.k("create", "configmap", f"big-{i}", "--from-file=v=/dev/stdin", input=big)
-    cluster.retry(lambda: expect(any(n.startswith("snap-") for n in os.listdir(os.path.join(c.data, "store"))), "a snapshot"), 20)
+        c.api.create(thing("ConfigMap", f"big-{i}", data={"v": big}))
+    cluster.retry(lambda: expect(any(n.startswith("snap-") for n in os.listdir(os.path.join(c.data, "store"))), "a snapshot"))
     expect_unseen(c, "after a snapshot")
-    killed(c)
+    c.kill_all()
     expect_unseen(c, "killed")
     c.start()
     expect(canary(c) == CANARY, "it is read after a kill")
 
 
 def rotate(c):
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "KeyRotation",
-                                               "metadata": {"generateName": "now-"}}))
-
-
-def until(what, fn):
-    cluster.retry(lambda: expect(fn(), what), 20, 0.1)
+    c.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "KeyRotation",
+                  "metadata": {"generateName": "now-"}})
 
 
 def keys_turn_under_load_and_nothing_is_lost(c):
     done, stop, failures = [[], []], threading.Event(), []
 
     def write(n):
-        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=30)
+        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls(), timeout=DEADLINE)
         while not stop.is_set():
             name = f"load-{n}-{len(done[n])}"
             h.request("POST", "/api/v1/namespaces/default/configmaps", json.dumps({"metadata": {"name": name}}), {"Content-Type": "application/json"})
@@ -120,17 +104,18 @@ def keys_turn_under_load_and_nothing_is_lost(c):
     for t in writers:
         t.start()
     try:
+        until(lambda: failures or min(map(len, done)) > 10, what="the writers")
         for _ in range(3):
             key, generation, made = seal(c, "key"), seal(c, "generation"), seal(c, "made_seconds")
-            until("a second goes by", lambda: time.time() > made + 1.1)
+            until(lambda: time.time() > made + 1.1, what="a second goes by")
             rotate(c)
-            until("new keys", lambda: (seal(c, "key"), seal(c, "generation")) == (key + 1, generation + 1))
+            until(lambda: (seal(c, "key"), seal(c, "generation")) == (key + 1, generation + 1), what="new keys")
     finally:
         stop.set()
         for t in writers:
             t.join()
     expect(not failures and min(map(len, done)) > 10, f"{failures} {[len(d) for d in done]}")
-    killed(c)
+    c.kill_all()
     expect_unseen(c, "after new keys")
     c.start()
     names = {o["metadata"]["name"] for o in json.loads(c.request("GET", "/api/v1/namespaces/default/configmaps")[2])["items"]}
@@ -145,13 +130,11 @@ def refuses(c, words):
     def state():
         return {path: hashlib.sha256(text).digest() for path, text in files(c, "store")}
     before, at = state(), len(log(c))
-    p = subprocess.Popen([*c.become, c.binary, "run", "--data", c.data, "--role", "control", "--listen", f"127.0.0.1:{c.port}", *c.options],
-                         stdin=subprocess.DEVNULL, stdout=c.log, stderr=c.log)
+    c.launch()
     try:
-        cluster.retry(lambda: expect(all(w in log(c)[at:] for w in words), f"{words}: {log(c)[at:]}"), 20)
+        cluster.retry(lambda: expect(all(w in log(c)[at:] for w in words), f"{words}: {log(c)[at:]}"))
     finally:
-        p.send_signal(signal.SIGTERM)
-        p.wait(20)
+        c.stop()
     expect(state() == before, "the store is as it was")
 
 
@@ -182,7 +165,7 @@ class Chip:
             ["swtpm", "socket", "--tpm2", "--tpmstate", f"dir={self.state}", "--server", f"type=unixio,path={self.socket},mode=0666",
              "--ctrl", f"type=unixio,path={self.state}/ctrl", "--flags", "not-need-init,startup-clear"], stdin=subprocess.DEVNULL)
         os.chmod(self.state, 0o755)
-        cluster.retry(lambda: expect(os.path.exists(self.socket), "swtpm listens"), 10)
+        cluster.retry(lambda: expect(os.path.exists(self.socket), "swtpm listens"))
 
     def scrap(self):
         self.process.kill()
@@ -224,16 +207,16 @@ def three_replicas_have_keys_of_their_own(_):
     try:
         replicas_test.two_join_by_token(nodes)
         a, b, _ = every = nodes.living()
-        b.k("create", "secret", "generic", "canary", f"--from-literal=v={CANARY}")
+        b.api.create(thing("Secret", "canary", stringData={"v": CANARY}))
         made = max(seal(n, "made_seconds") for n in every)
-        until("a second goes by", lambda: time.time() > made + 1.1)
+        until(lambda: time.time() > made + 1.1, what="a second goes by")
         rotate(b)
         for n in every:
-            until(f"{n.name} has new keys", lambda: seal(n, "made_seconds") > made)
+            until(lambda: seal(n, "made_seconds") > made, what=f"{n.name} has new keys")
         texts = {text for n in every for path, text in files(n, "keys") if path.endswith("store.key")}
         expect(len(texts) == 3, "no two have the same")
-        replicas_test.kill_all(a)
-        until("another leads", lambda: b.k("create", "configmap", "after") or True)
+        a.kill_all()
+        retry(lambda: replicas_test.put(b, "after", 1))
         a.start()
         for n in every:
             expect(canary(n) == CANARY, f"{n.name} reads it")
@@ -241,8 +224,7 @@ def three_replicas_have_keys_of_their_own(_):
     finally:
         nodes.stop()
         for n in nodes.all.values():
-            n.log.close()
-            shutil.rmtree(n.data, ignore_errors=True)
+            n.discard()
 
 
 STEPS = [

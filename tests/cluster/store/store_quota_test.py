@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster
 from control import Control, expect, run
 from etcd import find_tool
+from waiting import DEADLINE
 
 MIB = 1024 * 1024
 QUOTA = 8 * MIB
@@ -19,8 +20,8 @@ LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 
 def etcdctl(*words):
-    r = subprocess.run([ETCDCTL, "--endpoints", f"127.0.0.1:{PORT}", *words], capture_output=True, text=True, timeout=30,
-                       env={**os.environ, "ETCDCTL_API": "3"})
+    r = subprocess.run([ETCDCTL, "--endpoints", f"127.0.0.1:{PORT}", f"--dial-timeout={DEADLINE}s", f"--command-timeout={DEADLINE}s", *words],
+                       capture_output=True, text=True, timeout=DEADLINE, env={**os.environ, "ETCDCTL_API": "3"})
     return r.stdout + r.stderr
 
 
@@ -49,9 +50,9 @@ def before_the_quota_an_event_warns(c):
         c.filled += 1
 
     def warned():
-        events = c.k("get", "events")
+        events = str(c.api.list("events"))
         expect("StoreNearQuota" in events and "8.0 MiB" in events, events)
-    cluster.retry(warned, 20)
+    cluster.retry(warned)
 
 
 def at_the_quota_what_adds_is_refused_with_a_remedy(c):
@@ -68,7 +69,7 @@ def at_the_quota_what_adds_is_refused_with_a_remedy(c):
 
 
 def it_is_seen_everywhere(c):
-    expect("Unhealthy" in store_status(c) and "quota" in store_status(c), store_status(c))
+    expect("Unhealthy" in (table := store_status(c)) and "quota" in table, table)
     expect("NOSPACE" in etcdctl("alarm", "list"), "etcdctl alarm list")
     expect("NOSPACE" in etcdctl("endpoint", "status"), "etcdctl endpoint status")
     expect("database space exceeded" in etcdctl("put", "a", "1"), "etcdctl put")
@@ -83,14 +84,14 @@ def reading_and_leases_go_on(c):
 
 
 def deleting_frees_also_by_way_of_an_update(c):
-    c.k("delete", "configmap", "fill-0", "--wait=false")
+    c.api.delete("configmap", "fill-0", wait=False)
     expect(c.json("configmap", "fill-0")["metadata"]["deletionTimestamp"], "it does not wait for its finalizer")
-    c.k("patch", "configmap", "fill-0", "--type=json", "-p", '[{"op": "remove", "path": "/metadata/finalizers"}]')
-    c.k("delete", "configmap", *[f"fill-{i}" for i in range(1, c.filled)])
+    c.api.patch("configmap", "fill-0", [{"op": "remove", "path": "/metadata/finalizers"}], type="json")
+    c.api.delete("configmap", *[f"fill-{i}" for i in range(1, c.filled)])
     status, body = create(c, "again")
     expect(status == 201, f"there is room again, and yet: {body}")
     expect(etcdctl("alarm", "list") == "" and etcdctl("put", "a", "1") == "OK\n", "etcd's API is still at its quota")
-    expect("Healthy" in store_status(c) and "Unhealthy" not in store_status(c), store_status(c))
+    expect("Healthy" in (table := store_status(c)) and "Unhealthy" not in table, table)
 
 
 if __name__ == "__main__":

@@ -3,9 +3,10 @@
 from selenium.webdriver import Keys
 
 from control import expect
-from page import Page, until
+from page import Page
 from pods import same
 from shop import DATABASE, GUIDE, WEB, Shop
+from waiting import retry
 
 MARKUP = "<img src=x onerror=alert(1)><b>bold"
 
@@ -24,7 +25,7 @@ def a_link_logs_in_once_and_logout_ends_the_session(shop: Shop, page: Page) -> N
     page.driver.get(link.partition("#")[0] + "#/nodes")
     page.row("node1")
     page.click("Log out")
-    until(lambda: same(page.run(status, token), 401))
+    retry(lambda: same(page.run(status, token), 401))
     page.driver.close()
     page.driver.switch_to.window(first)
     page.shows("Log in", at="h1")

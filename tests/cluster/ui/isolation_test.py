@@ -75,7 +75,7 @@ def start(h: Site) -> None:
     pods.apply(h, pods.pod("site", SITE, nodeName="node1"))
     pods.kubectl(h, "create", "rolebinding", "edit", "--clusterrole=edit", "--serviceaccount=default:default")
     h.browser = cleanup.enter_context(Browser())
-    pods.until(lambda: pods.kubectl(h, "get", "--raw", PAGE), bool)
+    pods.until(lambda: h.api().text(PAGE), bool)
     h.bearer = pods.kubectl(h, "create", "token", "default").strip()
 
 

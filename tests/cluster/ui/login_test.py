@@ -15,6 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts
 from control import expect
 from pods import kubectl, same, until
+from waiting import DEADLINE
 
 SESSION, MAPS = "/console/session", "/api/v1/namespaces/default/configmaps"
 AUDIT = "api: {audit_policy: {rules: [{level: RequestResponse, users: [bob]}]}}\n"
@@ -22,13 +23,13 @@ AUDIT = "api: {audit_policy: {rules: [{level: RequestResponse, users: [bob]}]}}\
 
 def keelson(h: hosts.Hosts, *words: str, user: str = "", status: int = 0) -> str:
     done = subprocess.run([h.binary, *words, "--kubeconfig", f"{user}.kubeconfig" if user else h.kubeconfig("node1")],
-                          cwd=h.dir, capture_output=True, text=True, timeout=90)
+                          cwd=h.dir, capture_output=True, text=True, timeout=DEADLINE)
     expect(done.returncode == status, done.stderr)
     return done.stderr if status else done.stdout
 
 
 def request(h: hosts.Hosts, token: str, path: str, method: str = "GET", node: str = "node2", body: Any = None) -> http.client.HTTPResponse:
-    connection = http.client.HTTPSConnection(h.host(node).api, context=ssl.create_default_context(cafile=h.dir + "/exported.crt"), timeout=60)
+    connection = http.client.HTTPSConnection(h.host(node).api, context=ssl.create_default_context(cafile=h.dir + "/exported.crt"), timeout=DEADLINE)
     connection.request(method, path, body, {"Authorization": "Bearer " + token, "Content-Type": "application/json"} if token else {})
     return connection.getresponse()
 
@@ -43,7 +44,7 @@ def login(h: hosts.Hosts, user: str = "") -> str:
 
 def start(h: hosts.Hosts) -> None:
     h.up()
-    until(lambda: kubectl(h, "get", "--raw", "/readyz?verbose"), lambda text: "3 of 3 voting" in text)
+    until(lambda: h.api().text("/readyz?verbose"), lambda text: "3 of 3 voting" in text)
     link = keelson(h, "ui", "--export-ca", "exported.crt")
     expect(link.startswith(f"https://{h.host('node1').api}/ui/#code=") and link.count("\n") == 1, link)
     keelson(h, "access", "issue", "bob", "--group", "readers")
@@ -66,7 +67,7 @@ def identity(h: hosts.Hosts) -> None:
     same(review["status"], json.loads(kubectl(h, "--kubeconfig", h.dir + "/bob.kubeconfig", "auth", "whoami", "-o", "json"))["status"])
     same([request(h, token, MAPS).status, request(h, token, "/api/v1/secrets").status], [200, 403])
     for node, path in (("node1", "/console/code"), ("node3", SESSION), ("node2", MAPS)):
-        log = until(lambda: h.kubectl(node, "get", "--raw", "/logs/audit.log"),
+        log = until(lambda: h.api(node).text("/logs/audit.log"),
                     lambda text: any(path in line and "ResponseComplete" in line for line in text.splitlines()))
         expect("keelson-code." not in log and "keelson-session." not in log, log)
 
@@ -93,12 +94,12 @@ def ends(h: hosts.Hosts) -> None:
 
 def outage(h: hosts.Hosts) -> None:
     token = login(h)
-    leader = until(lambda: re.findall(r"(node\d) at \S+ is the leader", kubectl(h, "get", "--raw", "/readyz?verbose")), bool)[0]
+    leader = until(lambda: re.findall(r"(node\d) at \S+ is the leader", h.api().text("/readyz?verbose")), bool)[0]
     last, other = (name for name in h.hosts if name != leader)
     h.kill(leader)
     until(lambda: request(h, token, MAPS, node=last).status, lambda status: status == 200)
     h.kill(other)
-    until(lambda: h.kubectl(last, "get", "--raw", "/readyz?verbose", check=False), lambda text: "lost quorum" in text)
+    until(lambda: h.api(last).request("GET", "/readyz?verbose")[2], lambda text: b"lost quorum" in text)
     same([request(h, token, MAPS + "?resourceVersion=0", node=last).status, request(h, "", "/ui/", node=last).status], [200, 200])
 
 

@@ -4,10 +4,11 @@ import os
 import uuid
 from pathlib import Path
 
-from page import Page, until
+from page import Page
 from pods import same
 from shop import MACHINE, VIRTUAL_IP, Shop
 from view_steps import PROBLEM
+from waiting import retry
 
 
 def a_machine_joins_with_the_file_from_add_a_node(shop: Shop, page: Page) -> None:
@@ -38,7 +39,7 @@ def a_drain_waits_for_a_disruption_budget(shop: Shop, page: Page) -> None:
     same(shop.get("pod/db-0")["metadata"]["uid"], uid)
     shop.k("delete", "poddisruptionbudget", "database")
     page.shows("The node is drained", at="dialog")
-    same(shop.get("pods", "--field-selector=spec.nodeName=node2")["items"], [])
+    same(shop.get("pods", fieldSelector="spec.nodeName=node2")["items"], [])
     page.confirm("Close")
     page.click("Uncordon")
     page.confirm("Uncordon")
@@ -67,7 +68,7 @@ def a_reboot_and_an_upgrade_show_their_progress(shop: Shop, page: Page) -> None:
         status = shop.get("upgrade/next")["status"]
         text = page.texts("[aria-label='Upgrade to 0.2.0']")[0]
         same([part for part in (status["phase"], status["message"], *(f"{n['name']} {n['phase']}" for n in status["nodes"])) if part not in text], [])
-    until(shown)
+    retry(shown)
     shop.k("delete", "upgrade", "next")
     shop.patch("node/edge", "--subresource=status", status={"conditions": [{"type": "Ready", "status": "False", "message": "the runtime is down"}]})
     page.go("")
@@ -80,20 +81,20 @@ def the_page_reconnects_after_a_leader_change_and_reports_lost_quorum(shop: Shop
 
     def create_pending(name: str) -> None:
         manifest = f"{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {{nodeSelector: {{a: b}}, containers: [{{name: c, image: i}}]}}}}"
-        until(lambda: shop.k("apply", "-f", "-", input="---\n" + manifest))
+        retry(lambda: shop.k("apply", "-f", "-", input="---\n" + manifest))
         page.shows("Pending", f"Pod shop/{name}", at=PROBLEM)
 
     shop.log_in(VIRTUAL_IP)
     page.settle()
     page.run("window.sameDocument = true")
-    first = until(leader)  # it has the virtual IP, and so the page's connection
+    first = retry(leader)  # it has the virtual IP, and so the page's connection
     shop.kill(first)
     create_pending("after-failover")
     page.shows("Disconnected", f"Member {first}", "One more failure loses quorum", at=PROBLEM)
     page.loses("", at=".banner")
     same(page.run("return window.sameDocument"), True)
 
-    second = until(leader)
+    second = retry(leader)
     survivor = next(name for name in shop.controls if name not in (first, second))
     shop.log_in(shop.host(survivor).address)
     page.settle()

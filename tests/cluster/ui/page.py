@@ -1,22 +1,17 @@
 """The web console in Chromium, used as a person would: by the text of links, buttons and labels."""
 
-from typing import Any, Callable
+from typing import Any
 
 from selenium.common import exceptions
 from selenium.webdriver import ActionChains, Keys
 
-import cluster
 from browser import Browser
 from control import expect
+from waiting import retry
 
-SECONDS = 120
 # The page changes between finding an element and using it.
 MOVED = (exceptions.StaleElementReferenceException, exceptions.ElementClickInterceptedException)
 SCOPE = "(document.querySelector('dialog[open]') ?? document)"
-
-
-def until(check: Callable[[], Any]) -> Any:
-    return cluster.retry(check, SECONDS, pause=0.1)
 
 
 class Page(Browser):
@@ -36,13 +31,13 @@ class Page(Browser):
             if not found:
                 raise AssertionError(f"no {at} has {parts}: {self.texts(at) or self.texts('main')}")
             return found[0]
-        return str(until(look))
+        return str(retry(look))
 
     def row(self, *parts: str) -> str:
         return self.shows(*parts, at="tbody tr")
 
     def loses(self, part: str, at: str = "body") -> None:
-        until(lambda: expect(not (left := [text for text in self.texts(at) if part in text]), f"{at} still has {part!r}: {left}"))
+        retry(lambda: expect(not (left := [text for text in self.texts(at) if part in text]), f"{at} still has {part!r}: {left}"))
 
     def settle(self) -> None:
         self.until("return document.querySelector('h1') && !document.querySelector('[aria-busy=true]')")
@@ -56,7 +51,7 @@ class Page(Browser):
             element = self.until(script, text)
             # By key, because a live update can move the element away from under the pointer.
             element.send_keys(Keys.ENTER)
-        cluster.retry(press, SECONDS, 0.1, MOVED)
+        retry(press, errors=MOVED)
 
     def field(self, label: str, tags: str = "input, textarea") -> Any:
         return self.until(f"""return [...{SCOPE}.querySelectorAll(arguments[1])].find(

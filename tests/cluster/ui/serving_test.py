@@ -17,16 +17,16 @@ import threading
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster
 import host_node
 from control import Control, expect, run
 from pods import same, thing, until
+from waiting import DEADLINE, retry
 
 PROXY = "/api/v1/namespaces/default/services/echo:80/proxy/"
 
 
 def anonymous(c: Control, path: str, method: str = "GET", **headers: str) -> tuple[int, Any, bytes]:
-    connection = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=30)
+    connection = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=DEADLINE)
     connection.request(method, path, headers={name.replace("_", "-"): value for name, value in headers.items()})
     response = connection.getresponse()
     return response.status, response.headers, response.read()
@@ -78,8 +78,8 @@ def backend(c: Control) -> None:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     for item in (thing("Service", "echo", spec={"ports": [{"port": 80}]}),
                  thing("Endpoints", "echo", subsets=[{"addresses": [{"ip": host_node.LINK}], "ports": [{"port": server.server_port}]}])):
-        c.k("create", "-f", "-", input=json.dumps(item))
-    cluster.retry(lambda: c.k("get", "--raw", PROXY), 60)
+        c.api.create(item)
+    retry(lambda: c.api.text(PROXY))
     headers = c.request("GET", PROXY)[1]
     same([headers[name] for name in ("x-content-type-options", "clear-site-data", "service-worker-allowed")], ["nosniff", None, None])
 
@@ -89,7 +89,7 @@ def subprotocol(c: Control) -> None:
         return anonymous(c, path, connection="Upgrade", upgrade="websocket", sec_websocket_version="13",
                          sec_websocket_key="AAAAAAAAAAAAAAAAAAAAAA==", sec_websocket_protocol=offer)
     c.k("create", "rolebinding", "admin", "--clusterrole=cluster-admin", "--serviceaccount=default:default")
-    token = c.k("create", "token", "default").strip()
+    token = c.api.token("default")
     offer = "base64url.bearer.authorization.k8s.io." + base64.urlsafe_b64encode(token.encode()).decode().rstrip("=")
     status, headers, _ = upgrade("/api/v1/namespaces/default/pods?watch=1", offer + ", plain")
     same((status, headers["sec-websocket-protocol"]), (101, "plain"))

@@ -11,7 +11,9 @@ from typing import Any
 import hosts
 import pages
 from control import KEELSON, expect
-from page import Page, until
+from host_node import wait_kubelets
+from page import Page
+from waiting import retry
 
 GUIDE = "docs/operate/web-console.md"
 VIRTUAL_IP = f"{hosts.NETWORK}.100"
@@ -30,7 +32,7 @@ class Shop(hosts.Hosts):
         super().__init__(4, control=3, config=f"network: {{virtual_ip: {VIRTUAL_IP}}}\n")
         # The host's disk may be nearly full, or so busy that the leader changes in the middle of a step.
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4g,mode=0700", "tmpfs", self.dir], check=True)
-        shutil.copy(KEELSON, self.binary)
+        self.install(KEELSON)
         self.shell = pages.Shell(self.dir)
 
     def start(self, name: str, wait: bool = True) -> None:
@@ -40,11 +42,14 @@ class Shop(hosts.Hosts):
     def k(self, *words: str, **options: Any) -> str:
         return str(self.kubectl(self.some_control(), "-n", "shop", *words, **options))
 
-    def get(self, *words: str) -> Any:
-        return json.loads(self.k("get", *words, "-o", "json"))
+    def get(self, what: str, **query: Any) -> Any:
+        resource, _, name = what.partition("/")
+        return self.api(self.some_control()).get(resource, name, "shop", **query)
 
     def create(self, api_version: str, kind: str, name: str, metadata: dict[str, Any] | None = None, **fields: Any) -> None:
-        self.k("create", "-f", "-", input=json.dumps({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, **(metadata or {})}, **fields}))
+        api = self.api(self.some_control())
+        api.call("POST", api.resource(f"{api_version}/{kind}").path("shop"),
+                 {"apiVersion": api_version, "kind": kind, "metadata": {"name": name, **(metadata or {})}, **fields})
 
     def patch(self, what: str, *words: str, **fields: Any) -> None:
         self.k("patch", what, "--type=merge", "-p", json.dumps(fields), *words)
@@ -56,12 +61,14 @@ class Shop(hosts.Hosts):
         self.up(wait=False)
         self.page = Page()
         self.page.emulate(1280, 800)
-        until(lambda: expect(list(self.member_roles().values()).count("Voter") == 2, "the members do not vote"))
-        until(lambda: self.k("wait", "--for=condition=Ready", "node", *self.controls, "--timeout=10s"))
+        retry(lambda: expect(list(self.member_roles().values()).count("Voter") == 2, "the members do not vote"))
+        for name in self.controls:
+            self.api().wait_condition("node", name)
+        wait_kubelets(self.api())
         self.shell.env["KUBECONFIG"] = shutil.copy(self.kubeconfig("node1"), self.dir)
         self.shell.script("image/demo web web.tar; keelson image load web.tar")
         self.k("apply", "-f", str(Path(__file__).with_name("shop.yaml")))
-        until(lambda: self.k("wait", "--for=condition=Ready", "pod/db-0", "--timeout=10s"))
+        self.api().wait_condition("pod", "db-0", namespace="shop")
 
     def log_in(self, address: str = "") -> str:
         """As the administrator. At node1 by default, because a busy machine can move the virtual IP. Returns the link."""
@@ -76,7 +83,7 @@ class Shop(hosts.Hosts):
     def downloaded(self, button: str, name: str) -> str:
         self.page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": self.dir})
         self.page.click(button)
-        until(lambda: expect(os.path.getsize(Path(self.dir, name)), f"{name} is empty"))
+        retry(lambda: expect(os.path.getsize(Path(self.dir, name)), f"{name} is empty"))
         return Path(self.dir, name).read_text()
 
     def down(self) -> None:

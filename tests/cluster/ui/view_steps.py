@@ -3,9 +3,10 @@
 import re
 
 from control import expect
-from page import Page, until
+from page import Page
 from pods import same
 from shop import MACHINE, VIEWS, Shop
+from waiting import retry
 
 PROBLEM = "[aria-label=problems] tr"
 
@@ -126,7 +127,7 @@ def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
     shown = float(page.shows(at="main p strong"))
     expect(abs(shown - total) < 0.05, f"{shown} in place of {total}")
     page.row("shop")
-    until(lambda: expect("shop" in shop.k("get", "costs", "--field-selector=window=7d"), "no history yet"))
+    retry(lambda: expect("shop" in str(shop.get("costs", fieldSelector="window=7d")["items"]), "no history yet"))
     page.choose("Period", "Last 7 days")
     page.shows("of this period was measured")
     page.click("shop")

@@ -5,9 +5,10 @@ import re
 from selenium.webdriver import ActionChains, Keys
 
 from control import expect
-from page import Page, until
+from page import Page
 from pods import same
 from shop import DATABASE, WEB, Shop
+from waiting import retry
 
 
 def a_workload_is_scaled_by_keyboard_alone(shop: Shop, page: Page) -> None:
@@ -64,7 +65,7 @@ def a_log_is_followed_and_downloaded(shop: Shop, page: Page) -> None:
     page.run("getSelection().selectAllChildren(document.querySelector('pre'))")
     page.shows("Paused")
     page.fill("Filter lines", "LAST")
-    until(lambda: same(page.texts("pre"), ["last line"]))
+    retry(lambda: same(page.texts("pre"), ["last line"]))
     same(shop.downloaded("Download", "db-0-db.log"), shop.k("logs", "db-0"))
 
 
@@ -103,10 +104,10 @@ def a_revoked_login_closes_its_terminal(shop: Shop, page: Page) -> None:
     page.go(DATABASE + "/terminal")
     page.fill("Command", "sleep 54321")
     page.click("Connect")
-    until(lambda: same(runs(), True))
+    retry(lambda: same(runs(), True))
     shop.k("delete", "serviceaccount", "operator")
     page.shows("expired or was revoked")
-    until(lambda: same(runs(), False))
+    retry(lambda: same(runs(), False))
     shop.log_in()
 
 
