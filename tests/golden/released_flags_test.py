@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The command-line flags of released versions still work, enumerated values are case-insensitive, and
-the source reads no configuration key by a former name. For the keys, see
-tests/unit/config/released_keys_test.c."""
+the source reads no configuration key by a former name. For the effect of former keys, see
+tests/unit/config/released_keys_test.c. released_flags/ lists the commands, flags and configuration keys of each release
+from 0.2.0 on. To add one:  KEELSON=ITS_PROGRAM released_flags_test.py --write VERSION"""
 
 import os
 import re
@@ -9,18 +10,21 @@ import socket
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
+RELEASES = Path(TOP, "tests/golden/released_flags")
 TOKEN = "abcdef.0123456789abcdef"
 
 
 def keelson(*args: str) -> str:
-    p = subprocess.run([KEELSON, *args], capture_output=True, text=True, timeout=60)
+    p = subprocess.run([KEELSON, *args], capture_output=True, text=True, timeout=DEADLINE)
     return p.stdout + p.stderr
 
 
@@ -34,10 +38,10 @@ def expect_output(args: list[str], message: str, log_path: str) -> None:
     with open(log_path, "w") as log:
         process = subprocess.Popen([KEELSON, *args], stdout=log, stderr=log)
     try:
-        cluster.retry(check, 30)
+        retry(check)
     finally:
         process.terminate()
-        process.wait(60)
+        process.wait(DEADLINE)
 
 
 def run_flags_configure_a_control_plane(tmp: str) -> None:
@@ -48,13 +52,13 @@ def run_flags_configure_a_control_plane(tmp: str) -> None:
     args += [f"{flag}=127.0.0.1:{port}" for flag, port in ports.items()]
     process = subprocess.Popen(args, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        kubeconfig = cluster.retry(lambda: open(f"{tmp}/data/admin.kubeconfig").read(), 60)
+        kubeconfig = retry(lambda: open(f"{tmp}/data/admin.kubeconfig").read())
         expect("from-config.example:6443" in kubeconfig, "the kubeconfig lacks the endpoint of --config")
         for port in ports.values():
-            socket.create_connection(("127.0.0.1", port), 10).close()
+            socket.create_connection(("127.0.0.1", port), DEADLINE).close()
     finally:
         process.terminate()
-        process.wait(60)
+        process.wait(DEADLINE)
 
 
 def the_other_flags_reach_their_readers(tmp: str) -> None:
@@ -97,8 +101,27 @@ def former_keys_are_listed_and_never_read(_: str) -> None:
     expect(found.returncode == 1, found.stdout + found.stderr)
 
 
+def interface() -> set[str]:
+    """Each command, each command with each of its flags, and each configuration key by all its names."""
+    found = {f"key {name or former}" for name, former in re.findall(r"^(\S+)$|^    formerly: `(.*)`$", keelson("config", "keys"), re.M)}
+    for section in keelson("help").split("\n\n"):
+        command = match[0] if (match := re.match(r"keelson( [a-z][a-z-]*)+", section)) else "keelson"
+        found |= {command, *(f"{command} {flag}" for flag in re.findall(r"(?:^ +|; also )(-[a-z-]+)", section, re.M))}
+    return found
+
+
+def no_command_flag_or_key_is_removed(_: str) -> None:
+    released = {line for path in RELEASES.iterdir() for line in path.read_text().splitlines()}
+    expect({"keelson logs -p", "keelson run --data", "key pods.max_pods"} <= released, "the lists are incomplete")
+    expect(not (removed := released - interface()), sorted(removed))
+
+
 if __name__ == "__main__":
+    if sys.argv[1:2] == ["--write"]:
+        (RELEASES / f"{sys.argv[2]}.txt").write_text("".join(f"{line}\n" for line in sorted(interface())))
+        sys.exit(0)
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o755)
         sys.exit(steps.run([run_flags_configure_a_control_plane, the_other_flags_reach_their_readers,
-                            config_new_flags_shape_its_files, former_keys_are_listed_and_never_read], directory))
+                            config_new_flags_shape_its_files, former_keys_are_listed_and_never_read,
+                            no_command_flag_or_key_is_removed], directory))

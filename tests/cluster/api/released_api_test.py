@@ -16,10 +16,10 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 TOP = HERE.parents[2]
 sys.path[:0] = [str(TOP / "tests/lib"), str(TOP / "core/schema/gen")]
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import retired  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import retry  # noqa: E402
 
 # A release is taken to serve those of these that its sources name.
 API_ROUTES = ["/.well-known/openid-configuration", "/api", "/apis", "/healthz", "/livez", "/logs/audit.log", "/metrics", "/metrics/costs",
@@ -52,12 +52,12 @@ def pack(commit: str) -> None:
 
 def releases() -> dict[str, Any]:
     found = {p.name.split(".")[0]: json.loads(lzma.decompress(p.read_bytes())) for p in HERE.glob("released/*.json.xz")}
-    expect({"157a2ff", "a5e3c93"} <= found.keys(), f"only {list(found)}")
+    expect({"157a2ff", "a5e3c93", "fffe9a7"} <= found.keys(), f"only {list(found)}")
     return found
 
 
 def raw(h: hosts.Hosts, path: str) -> Any:
-    return json.loads(h.kubectl("node1", "get", "--raw", path))
+    return json.loads(h.api().text(path))
 
 
 def every_resource_is_served(h: hosts.Hosts) -> None:
@@ -106,9 +106,9 @@ def every_field_is_served(h: hosts.Hosts) -> None:
 
 
 def every_route_is_served(h: hosts.Hosts) -> None:
-    cluster.retry(lambda: h.kubectl("node1", "get", "--raw", "/api/v1/nodes/node1/proxy/healthz"), 120)
+    retry(lambda: h.api().text("/api/v1/nodes/node1/proxy/healthz"))
     for route in sorted({route for release in releases().values() for route in release["routes"]}):
-        cluster.retry(lambda: h.kubectl("node1", "get", "--raw", route), 30)
+        retry(lambda: h.api().text(route))
 
 
 def a_retired_field_is_kept_with_a_warning(h: hosts.Hosts) -> None:
@@ -116,7 +116,7 @@ def a_retired_field_is_kept_with_a_warning(h: hosts.Hosts) -> None:
     spec = {"workloadRef": WORKLOAD, "nodeSelector": {"no": "node"}, "containers": [{"name": "a", "image": "a"}]}
     pod = json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "old"}, "spec": spec})
     template = json.dumps({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "old"}, "template": {"spec": spec}})
-    cluster.retry(lambda: h.kubectl("node1", "get", "serviceaccount", "default"), 60)
+    retry(lambda: h.api().get("serviceaccount", "default"))
     for words, text, path in [(["create", "--validate=strict", "-f-"], pod, "spec"), (["label", "pod", "old", "a=b"], None, "spec"),
                               (["apply", "--server-side", "-f-"], template, "template.spec")]:
         output = h.kubectl("node1", *words, input=text, check=False)

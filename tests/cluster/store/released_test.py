@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
-"""What a released version wrote is opened by this one. released-0.1.0.tar.xz is the data directory of a whole node
+"""What a released version wrote is opened by this one. released-*.tar.xz is the data directory of a whole node
 (on the appliance, the content of its state partition) as a power cut leaves it: keys, a store with snapshot and log, an
-image, a running pod with its volume and log, a stored backup. Beside it lie a sealed and a plain backup. Its keys open
-nothing else. To pack another release:  KEELSON=ITS_PROGRAM released_test.py --write FILE.tar.xz"""
+image, a running pod with its volume and log, a stored backup. Beside it lie a sealed and a plain backup. From 0.2.0
+on, the node has a NodeConfiguration, usage history, and secret files that its TPM (swtpm, also packed) seals. Its keys
+open nothing else. To pack another release:  KEELSON=ITS_PROGRAM released_test.py --write FILE.tar.xz"""
 
+import base64
+import contextlib
 import glob
 import hashlib
 import io
@@ -13,20 +16,23 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import time
 import uuid
 from pathlib import Path
+from typing import Callable
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-import cluster
 import host_node
 import stolen_disk
 from control import Control, expect, run
 from host_node import HostNode
+from waiting import DEADLINE, retry, until
 
 BACKUPS = "/apis/machine.keelson.dev/v1alpha1/backups"
 CONFIG = "name: released\nbackup: {passphrase: a passphrase for tests}\n"
 MARKS = ("in-snapshot", "in-log")
+MAX_PODS = 77
 # The image holds one text; the program is the host's.
 POD = """
 apiVersion: v1
@@ -42,6 +48,11 @@ spec:
     volumeMounts: [{name: program, mountPath: /busybox, readOnly: true}, {name: data, mountPath: /data}]
   volumes: [{name: program, hostPath: {path: /bin/busybox}}, {name: data, emptyDir: {}}]
 """
+cleanup = contextlib.ExitStack()
+
+
+class Node(HostNode):
+    release = ""
 
 
 def tar_of(files: dict[str, bytes]) -> bytes:
@@ -65,8 +76,8 @@ def load_image(c: HostNode) -> None:
     subprocess.run([c.binary, "image", "load", "--kubeconfig", c.data + "/admin.kubeconfig", archive], check=True)
 
 
-def create(c: Control, kind: str, name: str) -> None:
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": kind, "metadata": {"name": name}}))
+def create(c: Control, kind: str, name: str, **fields: object) -> None:
+    c.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, **fields})
 
 
 def fetch(c: Control, path: str) -> bytes:
@@ -75,47 +86,76 @@ def fetch(c: Control, path: str) -> bytes:
     return body
 
 
-def says(c: Control, text: str, *options: str) -> None:
-    cluster.retry(lambda: expect((said := c.k("logs", "kept", *options)) == text, f"the pod says {said!r}"), 60)
+def says(c: Control, text: str, **query: str) -> None:
+    until(lambda: c.api.logs("kept", **query), lambda said: said == text)
+
+
+def configure(c: HostNode, tpm: bool) -> None:
+    """The TPM is the packed one, if there is one."""
+    c.options = ("--config", c.data + "/keelson.yaml")
+    if tpm:
+        chip = stolen_disk.Tpm(c.data + "/tpm")
+        cleanup.callback(chip.stop)
+        if os.path.exists(c.data + "/tpm-state"):
+            chip.stop()
+            shutil.copytree(c.data + "/tpm-state", chip.state, dirs_exist_ok=True)
+            chip.start()
+        c.options += ("--tpm", chip.socket)
+
+
+def memory_history(c: Control, window: str) -> list[int]:
+    return [value for value in c.api.get("nodeusage", "released", window=window)["history"]["memoryBytes"] if value > 0]
 
 
 def write(c: HostNode) -> None:
+    configure(c, tpm=True)
     c.start()
     c.k("create", "secret", "generic", MARKS[0], "--from-literal=word=" + MARKS[0])
     # A restored store begins with a snapshot; otherwise that takes 16 MiB of log.
     Path(c.data, "first.backup").write_bytes(fetch(c, "now/content"))
     c.stop()
-    shutil.rmtree(c.data + "/node")
+    host_node.remove_data(c.data + "/node")
     Path(c.data, "keelson.yaml").write_text(f"{CONFIG}restore: {c.data}/first.backup\n")
     c.start()
     create(c, "KeyRotation", "once")
     load_image(c)
+    create(c, "NodeConfiguration", "stored", spec={"config": {"pods": {"max_pods": MAX_PODS}}})
+    until(lambda: c.api.get("nodeconfiguration", "stored")["status"], lambda status: status["phase"] == "Applied")
     c.k("create", "-f", "-", input=POD)
     says(c, "word\n")
     c.k("create", "secret", "generic", MARKS[1], "--from-literal=word=" + MARKS[1])
     create(c, "Backup", "stored")
-    c.k("wait", "backups/stored", "--for=jsonpath={.status.phase}=Ready")
+    c.k("wait", "backups/stored", "--for=jsonpath={.status.phase}=Ready", f"--timeout={DEADLINE}s")
     Path(c.data, "plain.backup").write_bytes(fetch(c, "now/content?plain=true"))
     Path(c.data, "sealed.backup").write_bytes(fetch(c, "stored/content"))
+    until(lambda: memory_history(c, "1h"))
+    window = f"{int(time.time()) - 3600}/{int(time.time())}"
+    Path(c.data, "usage.json").write_text(json.dumps([window, memory_history(c, window)]))
     Control.stop(c)  # the pod runs on
-    subprocess.run(["tar", "-C", c.data, "--numeric-owner", "--one-file-system", "--exclude=node/run", "-cJf",
-                    os.path.abspath(sys.argv[2]), "node", "plain.backup", "sealed.backup"], check=True)
+    shutil.copytree(c.data + "/tpm", c.data + "/tpm-state", ignore=shutil.ignore_patterns("socket", ".lock"))
+    subprocess.run(["tar", "-C", c.data, "--numeric-owner", "--one-file-system", "--exclude=node/run", "--exclude=*spare*", "-cJf",
+                    os.path.abspath(sys.argv[2]), "node", "plain.backup", "sealed.backup", "usage.json", "tpm-state"], check=True)
     c.start()
     the_pod_is_removed(c)
 
 
 def has_the_marks(c: Control) -> None:
     for name in MARKS:
-        expect(c.k("get", "secret", name, "-o=go-template={{base64decode .data.word}}") == name, f"{name} is another")
+        expect(base64.b64decode(c.api.get("secret", name)["data"]["word"]).decode() == name, f"{name} is another")
 
 
-def keys_snapshot_and_log_open(c: HostNode) -> None:
-    subprocess.run(["tar", "-C", c.data, "--numeric-owner", "-xpJf", os.path.join(HERE, "released-0.1.0.tar.xz")], check=True)
+def keys_snapshot_and_log_open(c: Node) -> None:
+    c.stop()
+    cleanup.close()
+    for name in ("node", "tpm"):
+        host_node.remove_data(f"{c.data}/{name}")
+    subprocess.run(["tar", "-C", c.data, "--numeric-owner", "-xpJf", os.path.join(HERE, f"released-{c.release}.tar.xz")], check=True)
     expect(glob.glob(c.data + "/node/store/snap*"), "the data set has no snapshot")
     # After a power cut the boot is another, also on the machine that packed it: its process ids mean nothing.
     for record in Path(c.data).glob("node/pods/*/pod.json"):
         record.write_text(json.dumps({**json.loads(record.read_text()), "boot": str(uuid.uuid4())}))
     ca = Path(c.data, "node/keys/ca.crt").read_text()
+    configure(c, tpm=c.release != "0.1.0")
     c.start()
     has_the_marks(c)
     expect(Path(c.certificates()[2]).read_text() == ca, "the CA is another")
@@ -125,88 +165,116 @@ def exposes_nothing_new(c: Control) -> None:
     c.k("create", "service", "loadbalancer", "door", "--tcp=8080")
     c.k("create", "ingress", "door", "--rule=door.test/*=door:8080")
     for switch in ("node-load-balancers", "classless-ingress"):
-        cluster.retry(lambda: expect(f"keelson.dev/{switch}=auto" in c.k("get", "events"), f"no event names {switch}"), 30)
+        retry(lambda: expect(f"keelson.dev/{switch}=auto" in c.api.table("events"), f"no event names {switch}"))
     expect([c.json(f"{kind}/door")["status"] for kind in ("service", "ingress")] == [{"loadBalancer": {}}] * 2, "they have a status")
-    expect("keelson-ingress" not in c.k("get", "namespaces"), "the Ingress has routes")
+    expect("keelson-ingress" not in c.api.table("namespaces"), "the Ingress has routes")
 
 
 def load_balancers_and_classless_ingresses_wait_for_their_switches(c: HostNode) -> None:
     exposes_nothing_new(c)
     c.k("annotate", "namespace", "kube-system", "keelson.dev/node-load-balancers=auto", "keelson.dev/classless-ingress=auto")
-    c.k("wait", "service/door", "ingress/door", "--for=jsonpath={.status.loadBalancer.ingress[0].ip}=" + host_node.LINK)
+    c.k("wait", "service/door", "ingress/door", "--for=jsonpath={.status.loadBalancer.ingress[0].ip}=" + host_node.LINK, f"--timeout={DEADLINE}s")
     c.k("delete", "service/door", "ingress/door")
 
 
 def metallb_annotations_move_no_address_of_that_release(c: HostNode) -> None:
     def seen() -> str:
         return str(c.k("get", "service/pinned", "-o=jsonpath={.status.loadBalancer.ingress[*].ip} {.status.conditions[*].message}"))
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "AddressPool",
-                                               "metadata": {"name": "lan"}, "spec": {"addresses": ["10.91.0.200/30"]}}))
+    c.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "AddressPool",
+                  "metadata": {"name": "lan"}, "spec": {"addresses": ["10.91.0.200/30"]}})
     c.k("create", "service", "loadbalancer", "pinned", "--tcp=8080")
-    cluster.retry(lambda: expect(seen().startswith("10.91.0.200 "), seen()), 30)
+    retry(lambda: expect(seen().startswith("10.91.0.200 "), seen()))
     # In one write, the Service as 0.1.0 left it.
-    c.k("patch", "service/pinned", "--subresource=status", "-p", json.dumps({
+    c.api.patch("service", "pinned/status", {
         "metadata": {"annotations": {"metallb.io/loadBalancerIPs": "10.91.0.203"}},
-        "status": {"conditions": [{"type": "machine.keelson.dev/AddressAssigned", "reason": "AddressAssigned"}]}}))
-    cluster.retry(lambda: expect(seen().startswith("10.91.0.200 ") and "metallb-annotations=true" in seen(), seen()), 30)
+        "status": {"conditions": [{"type": "machine.keelson.dev/AddressAssigned", "reason": "AddressAssigned"}]}}, type="strategic")
+    retry(lambda: expect(seen().startswith("10.91.0.200 ") and "metallb-annotations=true" in seen(), seen()))
     c.k("annotate", "service/pinned", "machine.keelson.dev/metallb-annotations=true")
-    cluster.retry(lambda: expect(seen().startswith("10.91.0.203 "), seen()), 30)
+    retry(lambda: expect(seen().startswith("10.91.0.203 "), seen()))
     c.k("delete", "service/pinned", "addresspool/lan")
 
 
 def the_pod_starts_again_with_its_image_volume_and_log(c: HostNode) -> None:
     says(c, "word\nword\n")
-    says(c, "word\n", "--previous")
+    says(c, "word\n", previous="true")
 
 
 def the_stored_backup_is_given_out(c: HostNode) -> None:
     expect(fetch(c, "stored/content") == Path(c.data, "sealed.backup").read_bytes(), "it has other bytes")
 
 
-def both_backups_are_restored(c: HostNode) -> None:
+def both_backups_are_restored(c: Node) -> None:
     for name in ("plain.backup", "sealed.backup"):
-        restored = Control(*c.options, "--restore", os.path.join(c.data, name))
+        restored = Control(*c.options[:2], "--restore", os.path.join(c.data, name))
         try:
             restored.start()
             has_the_marks(restored)
-            exposes_nothing_new(restored)
+            if c.release == "0.1.0":
+                exposes_nothing_new(restored)
             same_ca = Path(restored.certificates()[2]).read_text() == Path(c.certificates()[2]).read_text()
             expect(same_ca == (name == "sealed.backup"), f"{name}: only a sealed one brings the CA")
         finally:
-            restored.stop()
-            restored.log.close()
-            shutil.rmtree(restored.data)
+            restored.discard()
 
 
 def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
     def found() -> list[str]:
         marks = [mark.encode() for mark in MARKS]
         return sorted(set(stolen_disk.search_files(c.data + "/node", marks)) - {"admin.kubeconfig"})
-    cluster.retry(lambda: expect(not glob.glob(c.data + "/node/pods/*/containers/*/config.json"), "config.json is on the disk"), 90)
+    retry(lambda: expect(not glob.glob(c.data + "/node/pods/*/containers/*/config.json"), "config.json is on the disk"))
     expect(c.k("exec", "kept", "--", "/busybox", "cat", "/word") == "word\n", "a running container has lost its config.json")
     expect({"keys/ca.key", "keys/sa.key"} <= set(found()), found())
     Control.stop(c)  # the pod runs on
-    tpm = stolen_disk.Tpm(c.data + "/tpm")
-    c.options = (*c.options, "--tpm", tpm.socket)
+    configure(c, tpm=True)
     c.start()
-    cluster.retry(lambda: c.k("logs", "kept"), 60)  # until the kubelet has the pod: the Node is still Ready from before
+    retry(lambda: c.api.logs("kept"))  # until the kubelet has the pod
     has_the_marks(c)
     expect(not found(), found())
     expect(c.k("exec", "kept", "--", "/busybox", "cat", "/word") == "word\n", "after a restart of all processes")
 
 
+def the_secret_files_stay_sealed(c: HostNode) -> None:
+    found = stolen_disk.search_files(c.data + "/node", [mark.encode() for mark in MARKS])
+    expect(set(found) <= {"admin.kubeconfig"}, found)
+
+
+def the_stored_configuration_applies_without_a_trial(c: HostNode) -> None:
+    config = c.api.call("GET", "/api/v1/nodes/released/proxy/configz")["kubeletconfig"]
+    expect(config["maxPods"] == MAX_PODS and "on trial" not in Path(c.log.name).read_text(), config)
+
+
+def the_usage_history_is_read(c: HostNode) -> None:
+    """After a day, the minutes are served as their mean."""
+    window, packed = json.loads(Path(c.data, "usage.json").read_text())
+    served = until(lambda: memory_history(c, window))
+    expect(min(packed) <= min(served) and max(served) <= max(packed), f"{packed} became {served}")
+
+
 def the_pod_is_removed(c: HostNode) -> None:
-    c.k("delete", "pod", "kept")
-    cluster.retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"), 30)
+    c.api.delete("pod", "kept")
+    retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"))
+
+
+Step = Callable[[Node], None]
+COMMON: list[Step] = [keys_snapshot_and_log_open, the_pod_starts_again_with_its_image_volume_and_log, the_stored_backup_is_given_out,
+                      both_backups_are_restored]
+RELEASES: dict[str, list[Step]] = {
+    "0.1.0": [load_balancers_and_classless_ingresses_wait_for_their_switches, metallb_annotations_move_no_address_of_that_release,
+              a_tpm_protects_the_data_once_the_format_has_risen],
+    "0.2.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read]}
+
+
+def named(release: str, step: Step) -> tuple[str, Step]:
+    def on_release(c: Node) -> None:
+        c.release = release
+        step(c)
+    return f"{release}: {step.__name__.replace('_', ' ')}", on_release
 
 
 if __name__ == "__main__":
     host_node.enter_namespace()
-    node = HostNode()
+    node = Node()
     Path(node.data, "keelson.yaml").write_text(CONFIG)
-    node.options = ("--config", node.data + "/keelson.yaml")
-    steps = [write] if sys.argv[1:2] == ["--write"] else [
-        keys_snapshot_and_log_open, the_pod_starts_again_with_its_image_volume_and_log, the_stored_backup_is_given_out,
-        load_balancers_and_classless_ingresses_wait_for_their_switches, metallb_annotations_move_no_address_of_that_release,
-        both_backups_are_restored, a_tpm_protects_the_data_once_the_format_has_risen, the_pod_is_removed]
-    run(node, [(step.__name__.replace("_", " "), step) for step in steps])
+    with cleanup:
+        run(node, [("write", write)] if sys.argv[1:2] == ["--write"] else [
+            named(release, step) for release, own in RELEASES.items() for step in (*COMMON, *own, the_pod_is_removed)])

@@ -1,30 +1,69 @@
 #!/usr/bin/env python3
-"""A store of an earlier version opens unchanged. stored-1.35.tar.xz is the data directory of a control plane that
-served 1.35, with an object of each kind (those of kinds.json), a CustomResourceDefinition, one of its objects and a
-policy; answers.json in it is what that version answered to GET for each. Its keys open nothing else."""
+"""A store of an earlier version opens unchanged. Each stored-*.tar.xz is the data directory of a control plane (one that
+served Kubernetes 1.35, and release 0.2.0), with an object of each kind (those of kinds.json), a CustomResourceDefinition,
+one of its objects and a policy; answers.json in it is what that version answered to GET for each. Its keys open nothing
+else. To pack another release:  KEELSON=ITS_PROGRAM stored_before_test.py --write VERSION"""
 
+import functools
 import json
 import os
+import shutil
 import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
+sys.path[:0] = [os.path.join(HERE, "..", "..", "lib"), os.path.join(HERE, "..", "api")]
+import every_kind_test
+import isolation
 from control import Control, expect, run
+from waiting import DEADLINE, retry
+from pods import thing
 
 # Counted, signed or written by controllers while it runs.
 OURS = {"resourceVersion", "managedFields", "status", "generation"}
 ANSWERS = {}
+VERSIONS = ("1.35", "0.2.0")
+# Their controllers remove them after a time.
+EXPIRING = ("/certificatesigningrequests/", "/podcertificaterequests/")
 
 
-def unpack_and_start(c):
-    subprocess.run(["tar", "-C", c.data, "-xJf", os.path.join(HERE, "stored-1.35.tar.xz")], check=True, timeout=30)
+def archive(version):
+    return os.path.join(HERE, f"stored-{version}.tar.xz")
+
+
+def write(c):
+    first = json.loads(subprocess.check_output(["tar", "-xOf", archive(VERSIONS[0]), "answers.json"]))
+    paths = [path for path in first if path.endswith(("/boats.example.org", "/argo", "/rich"))]
+    c.start()
+    for o in map(first.get, paths):
+        c.api.create(thing(o["kind"], o["metadata"]["name"], o["apiVersion"], spec=o["spec"]))
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}
+    validation = {"expression": "object.metadata.name != 'refused'", "message": "refused by what was stored"}
+    for kind, spec in (("Policy", {"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]}),
+                       ("PolicyBinding", {"policyName": "stored", "validationActions": ["Deny"]})):
+        c.api.create(thing("ValidatingAdmission" + kind, "stored", "admissionregistration.k8s.io/v1", spec=spec))
+    for kind in (every_kind_test.find(name)(c) for name in every_kind_test.SAMPLES):
+        if c.request("GET", kind.one())[0] == 404:  # some resources share their objects
+            retry(lambda: c.api.create(kind.object))
+        paths.append(kind.one())
+    c.stop()
+    c.start()
+    with open(os.path.join(c.data, "answers.json"), "w") as f:
+        json.dump({path: c.api.call("GET", path) for path in paths}, f)
+    c.stop()
+    subprocess.run(["tar", "-C", c.data, "--exclude=*spare*", "-cJf", archive(sys.argv[2]), "answers.json", "keys", "store"], check=True)
+
+
+def unpack_and_start(version, c):
+    c.stop()
+    ANSWERS.clear()
+    for name in ("keys", "store"):
+        shutil.rmtree(os.path.join(c.data, name), ignore_errors=True)
+    subprocess.run(["tar", "-C", c.data, "-xJf", archive(version)], check=True, timeout=DEADLINE)
     if os.geteuid() == 0:
-        subprocess.run(["chown", "-R", "65534:65534", c.data + "/keys", c.data + "/store"], check=True, timeout=30)
+        subprocess.run(["chown", "-R", "65534:65534", c.data + "/keys", c.data + "/store"], check=True, timeout=DEADLINE)
     with open(os.path.join(c.data, "answers.json")) as f:
-        ANSWERS.update(json.load(f))
-    # Its controller removes a request that nobody has answered for a day.
-    del ANSWERS["/apis/certificates.k8s.io/v1/certificatesigningrequests/it"]
+        ANSWERS.update({path: o for path, o in json.load(f).items() if not any(part in path for part in EXPIRING)})
     c.start()
 
 
@@ -59,6 +98,8 @@ def definitions_and_policies_act(c):
 
 
 if __name__ == "__main__":
-    run(Control(), [("the store of 1.35 opens", unpack_and_start), ("every object is as it was", every_object_is_as_it_was),
-                    ("every object can be written", every_object_can_be_written),
-                    ("definitions and policies act", definitions_and_policies_act)])
+    isolation.leave_network()  # the objects name addresses
+    run(Control(), [("write", write)] if sys.argv[1:2] == ["--write"] else [
+        (f"{version}: {name}", step) for version in VERSIONS for name, step in (
+            ("the store opens", functools.partial(unpack_and_start, version)), ("every object is as it was", every_object_is_as_it_was),
+            ("every object can be written", every_object_can_be_written), ("definitions and policies act", definitions_and_policies_act))])
