@@ -3,7 +3,6 @@
 `storage.py [latency] [claims] [mounts] [idle]` prints the rows. docs/internals/benchmarks.md lists the variables."""
 import contextlib
 import os
-import shutil
 import statistics
 import subprocess
 import sys
@@ -33,7 +32,7 @@ def new_node(binary: str = "") -> Iterator[hosts.Hosts]:
     h = hosts.Hosts(1, config="" if binary else "pods: {max_pods: 250}\n")
     try:
         if binary:
-            shutil.copy(binary, h.binary)
+            h.install(binary)
         pods.boot(h)
         yield h
     finally:

@@ -58,7 +58,7 @@ def the_api_fails_over(site: Site) -> None:
     site.shell.script("kubectl create configmap written-without-the-old-leader")
     site.start(leader)
     site.kubectl(leader, "get", "configmap", "written-without-the-old-leader")
-    site.shell.script("kubectl wait nodes --all --for=condition=Ready --timeout=1m\n"
+    site.shell.script("kubectl wait nodes --all --for=condition=Ready --timeout=120s\n"
                       f"until kubectl get --raw /api/v1/nodes/{leader}/proxy/healthz; do sleep 0.2; done")
 
 

@@ -1,15 +1,18 @@
 """A TLS server of a test's own, for what the API server calls: webhooks, other API servers."""
 
+import atexit
 import base64
 import http.server
 import json
 import os
+import shutil
 import ssl
 import subprocess
 import tempfile
 import threading
 
 import cluster
+from waiting import DEADLINE
 
 
 class Backend:
@@ -18,6 +21,7 @@ class Backend:
 
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="keelson-webhook-")
+        atexit.register(shutil.rmtree, self.dir, ignore_errors=True)
         self.port = cluster.free_port()
         self.seen = []
         self.start()
@@ -30,6 +34,7 @@ class Backend:
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True
 
             def log_message(self, *words):
                 pass
@@ -55,7 +60,7 @@ class Backend:
 
     def make_certificates(self):
         def openssl(*words):
-            subprocess.run(["openssl", *words], check=True, capture_output=True, timeout=60)
+            subprocess.run(["openssl", *words], check=True, capture_output=True, timeout=DEADLINE)
 
         for ca in ("ca", "other"):
             openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",

@@ -8,7 +8,8 @@ import re
 import shutil
 import signal
 import tempfile
-import time
+
+from waiting import until
 
 PREFIX = "keelson-hosts-"
 CGROUP2 = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified")
@@ -56,15 +57,10 @@ def populated(place):
     return os.path.exists(events) and "populated 1" in read(events)
 
 
-def kill_all(place, seconds=30):
+def kill_all(place):
     """Ends every process of a cgroup and of those in it."""
-    end = time.time() + seconds
-    while True:
+    def kill():
         left = pids_below(place)
-        if not left and not populated(place):
-            return
-        if time.time() > end:
-            raise RuntimeError(f"{place}: processes {left} do not end")
         if os.path.exists(os.path.join(place, "cgroup.kill")):
             write(os.path.join(place, "cgroup.kill"), "1")
         else:
@@ -73,7 +69,8 @@ def kill_all(place, seconds=30):
                     os.kill(pid, signal.SIGKILL)
                 except ProcessLookupError:
                     pass
-        time.sleep(0.02)
+        return not left and not populated(place)
+    until(kill, what=f"the processes of {place} to exit")
 
 
 def remove(place):
@@ -123,14 +120,10 @@ class Cgroups:
                 os.makedirs(p, exist_ok=True)
         return places
 
-    def freeze(self, name, on, seconds=10):
+    def freeze(self, name, on):
         place = os.path.join(self.base, name)
         write(os.path.join(place, "cgroup.freeze"), "1" if on else "0")
-        end = time.time() + seconds
-        while f"frozen {int(on)}" not in read(os.path.join(place, "cgroup.events")):
-            if time.time() > end:
-                raise RuntimeError(f"{place}: {'not frozen' if on else 'still frozen'} after {seconds} s")
-            time.sleep(0.01)
+        until(lambda: read(os.path.join(place, "cgroup.events")), lambda events: f"frozen {int(on)}" in events)
 
     def kill(self, name):
         kill_all(os.path.join(self.base, name))

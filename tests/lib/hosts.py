@@ -5,7 +5,8 @@ namespace, all on one bridge, with the verbs of qemu/cluster. Needs root.
     hosts.enter_namespace()                     # first of all: the test itself lives where the bridge is
     h = hosts.Hosts(3, options=["--role", "control"])
     h.up()                                      # three clusters; control=2: one, of two control planes and a worker
-    h.kubectl("node2", "get", "ns")             # as that node's administrator, at that node's API
+    h.api("node2").list("namespaces")           # as that node's administrator, at that node's API
+    h.kubectl("node2", "get", "ns")             # the same, where kubectl is the subject
     h.cut("node1"); h.heal()                    # away from the other nodes; the test still reaches it
     h.cut("node1", "node2", oneway=True)        # what node1 sends to node2 is lost
     h.cut("node1", hosts.OUTSIDE)               # the test no longer reaches it, the other nodes do
@@ -20,7 +21,6 @@ their names; what a killed test left of them is removed by the next."""
 import base64
 import ctypes
 import hashlib
-import json
 import os
 import re
 import shutil
@@ -28,12 +28,13 @@ import signal
 import subprocess
 import tempfile
 
-import cluster
 import host_files
 import incidents
-from control import KEELSON
+from api_client import Api
+from control import link_binary
 from host_node import enter_namespace  # noqa: F401  (tests call it)
 from steps import Skip, attempt
+from waiting import DEADLINE, NOT_YET, GiveUp, retry
 
 OUTSIDE = "outside"
 PRCTL = ctypes.CDLL(None).prctl
@@ -111,7 +112,8 @@ class Hosts:
         self.dir = tempfile.mkdtemp(prefix=f"{host_files.PREFIX}{os.getpid()}-")
         os.environ["KUBECACHEDIR"] = os.path.join(self.dir, "cache")  # another test's API may be remembered
         self.binary = os.path.join(self.dir, "keelson")
-        shutil.copy(KEELSON, self.binary)
+        link_binary(self.binary)
+        self._clients = {}
         self.config = config
         self.hosts = {h.name: h for h in (Host(i + 1, self.dir) for i in range(count))}
         self.controls = list(self.hosts)[:control]
@@ -188,6 +190,11 @@ class Hosts:
             raise KeyError(f"no node {name}; there are: {' '.join(self.hosts)}")
         return self.hosts[name]
 
+    def install(self, binary):
+        """For the nodes that start from now on. self.binary may be a hard link: never write to it."""
+        os.unlink(self.binary)
+        shutil.copy(binary, self.binary)
+
     def up(self, wait=True):
         self.lay_network()
         for h in self.hosts.values():
@@ -227,13 +234,13 @@ class Hosts:
     def admit(self, token, name="node1"):
         """Makes it a bootstrap token, at the API of a node."""
         head, secret = token.split(".")
-        self.kubectl(name, "apply", "-f", "-", input=json.dumps({
+        self.api(name).apply({
             "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
             "metadata": {"name": f"bootstrap-token-{head}", "namespace": "kube-system"},
             "stringData": {"token-id": head, "token-secret": secret, "usage-bootstrap-authentication": "true",
                            "usage-bootstrap-signing": "true",
                            "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token,"
-                                                "system:bootstrappers:keelson:control-plane"}}))
+                                                "system:bootstrappers:keelson:control-plane"}})
 
     def start(self, name, wait=True):
         """Boots a node that is off, from its disk."""
@@ -251,16 +258,19 @@ class Hosts:
         if wait:
             self.wait_ready(name)
 
-    def wait_ready(self, name, seconds=40):
+    def wait_ready(self, name, seconds=DEADLINE):
         """Until the API at this node says so; of a worker, until a control plane says so."""
         def ask():
             if not self.host(name).running:
-                raise RuntimeError(f"{name} has ended: {self.log(name)}")
+                raise GiveUp("it has ended")
             if name in self.controls:
-                self.kubectl(name, "get", "--raw", "/readyz", timeout=10)
-            elif not re.search(r"^\S+ +Ready", self.kubectl(self.some_control(), "get", "node", name, "--no-headers", timeout=10)):
-                raise RuntimeError(f"{name} is not Ready: {self.log(name)}")
-        cluster.retry(ask, seconds)
+                self.api(name).text("/readyz", timeout=10)
+            else:
+                self.api(self.some_control()).wait_condition("node", name, seconds=0)
+        try:
+            retry(ask, seconds)
+        except (GiveUp, *NOT_YET) as e:
+            raise RuntimeError(f"{name} is not ready: {e}: {self.log(name)}") from e
 
     def some_control(self):
         for name in self.controls:
@@ -268,7 +278,7 @@ class Hosts:
                 return name
         raise RuntimeError("no control plane is running")
 
-    def stop(self, name, seconds=20):
+    def stop(self, name, seconds=DEADLINE):
         """In good order, by SIGTERM."""
         os.kill(self.first_process(name), signal.SIGTERM)
         self.host(name).process.wait(seconds)
@@ -280,7 +290,7 @@ class Hosts:
             raise RuntimeError(f"{name} is not running")
         incidents.expect_lagging_replica()
         self.cgroups.kill(name)
-        h.process.wait(20)
+        h.process.wait(DEADLINE)
         if h.paused:
             self.cgroups.freeze(name, False)
             h.paused = False
@@ -335,7 +345,7 @@ class Hosts:
                 subprocess.run(["ip", "link", "del", h.link], check=False, stderr=subprocess.DEVNULL, stdin=subprocess.DEVNULL)
                 h.anchor.stdin.close()
                 h.anchor.stdout.close()
-                h.anchor.wait(10)
+                h.anchor.wait(DEADLINE)
         subprocess.run(["ip", "link", "del", BRIDGE], check=False, stderr=subprocess.DEVNULL, stdin=subprocess.DEVNULL)
         subprocess.run(["nft", "delete", "table", "bridge", "cuts"], check=False, stderr=subprocess.DEVNULL,
                        stdin=subprocess.DEVNULL)
@@ -381,7 +391,7 @@ class Hosts:
         with open(self.host(name).log, errors="replace") as f:
             return "".join(f.readlines()[-lines:])
 
-    def inside(self, name, *argv, timeout=30, check=True, **options):
+    def inside(self, name, *argv, timeout=DEADLINE, check=True, **options):
         """A program of this machine, in the network of that node."""
         return subprocess.run(["nsenter", f"--net=/proc/{self.host(name).anchor.pid}/ns/net", *argv], capture_output=True,
                               text=True, timeout=timeout, check=check, stdin=subprocess.DEVNULL, **options)
@@ -392,11 +402,17 @@ class Hosts:
         paths = [os.path.join(self.host(n).data, "admin.kubeconfig") for n in (name, *self.controls)]
         return next((p for p in paths if os.path.exists(p)), paths[0])
 
-    def kubectl(self, name, *words, input=None, timeout=30, check=True):
+    def api(self, name="node1") -> Api:
+        """A client for the address and the kubeconfig that the node has now."""
+        key = self.kubeconfig(name), self.host(name).api
+        return self._clients.setdefault(key, Api(*key))
+
+    def kubectl(self, name, *words, input=None, timeout=DEADLINE, check=True):
         argv = ["kubectl", "--kubeconfig", self.kubeconfig(name), "--server", f"https://{self.host(name).api}",
                 f"--request-timeout={timeout}s", *words]
         stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
-        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout + 5, **stdin)
+        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout + 5,
+                           env=dict(os.environ, GOGC="off", GOMEMLIMIT="512MiB"), **stdin)
         if check and r.returncode:
             raise RuntimeError(f"{name}: {' '.join(words)}: {r.stdout}{r.stderr}")
         return r.stdout if check else r.stdout + r.stderr

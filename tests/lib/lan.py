@@ -11,8 +11,8 @@ import tempfile
 import threading
 import time
 
-import cluster
 from control import expect
+from waiting import retry
 
 
 def sh(command: str) -> str:
@@ -33,7 +33,7 @@ class Dnsmasq:
             f"--dhcp-range={first},{last or first},1h", *(["--dhcp-authoritative"] if authoritative else []),
             *(f"--host-record={name},{address}" for name, address in (dns or {}).items()),
             *(f"--dhcp-option={option}" for option in options)], stderr=open(self.file.name, "a"))
-        cluster.retry(lambda: expect("IP range" in self.log(), f"dnsmasq: {self.log()}"), 30, 0.1)
+        retry(lambda: expect("IP range" in self.log(), f"dnsmasq: {self.log()}"))
 
     def log(self) -> str:
         self.file.seek(0)

@@ -1,5 +1,4 @@
 """The program of mischief.c, and with it a runtime that is killed in the middle of a pod's life."""
-import json
 import os
 import pathlib
 import subprocess
@@ -7,7 +6,8 @@ import tempfile
 from typing import Callable
 
 import incidents
-from pods import Object, same, until
+from api_client import Api
+from pods import Object, inside, same, until, wait_ready
 
 EXHAUSTIVE = bool(os.environ.get("EXHAUSTIVE"))  # every step and every fork: minutes
 INSTALL = "mkdir /host/state/tools; cat >/host/state/tools/mischief; chmod +x /host/state/tools/mischief"
@@ -25,11 +25,11 @@ def program() -> bytes:
 class Crashes:
     """The node has pods.INSPECTOR and no other pod with a network. tool, data: paths on the node."""
 
-    def __init__(self, kubectl: Callable[..., str], pod: Object, tool: str, data: str) -> None:
-        self.kubectl, self.pod, self.tool, self.data = kubectl, pod, tool, data
+    def __init__(self, api: Api, pod: Object, tool: str, data: str) -> None:
+        self.api, self.pod, self.tool, self.data = api, pod, tool, data
 
     def on_node(self, script: str) -> str:
-        return self.kubectl("exec", "inspector", "--", "sh", "-c", FIND_ROLE + script)
+        return inside(self.api, "inspector", FIND_ROLE + script)
 
     def life(self, fatal_step: int) -> list[str]:
         """The pod runs, is deleted and leaves nothing. The runtime's steps, up to "killed"; with 0 it lives."""
@@ -37,12 +37,12 @@ class Crashes:
             incidents.expect_kill("runtime")
         until(lambda: self.on_node(f"rm -f /tmp/steps; /host{self.tool} kill-at $(role runtime) {fatal_step} >/tmp/steps 2>&1 </dev/null &"
                                    "echo $! >/tmp/tracer; until [ -s /tmp/steps ]; do kill -0 $! || exit; usleep 5000; done; echo on"), bool)
-        made = json.loads(self.kubectl("create", "--validate=false", "-f", "-", "-o", "json", input=json.dumps(self.pod)))["metadata"]
-        self.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "pod", made["name"], timeout=100)
+        made = self.api.create(self.pod)["metadata"]
+        wait_ready(self.api, made["name"])
         whole = "hostname; ip -4 route | grep -c ^default; grep -c localhost$ /etc/hosts; ls /var/run/secrets/*/*/token | wc -l"
-        same((fatal_step, until(lambda: self.kubectl("exec", made["name"], "--", "sh", "-c", whole), bool).split()),
+        same((fatal_step, until(lambda: inside(self.api, made["name"], whole), bool).split()),
              (fatal_step, [made["name"], "1", "1", "1"]))
-        self.kubectl("delete", "pod", "--grace-period=1", made["name"], timeout=100)
+        self.api.delete("pod", made["name"], gracePeriodSeconds=1)
         steps, left = until(lambda: self.on_node(
             "grep -q killed /tmp/steps || kill $(cat /tmp/tracer); cat /tmp/steps; echo =; ls /sys/class/net | grep veth;"
             f"(cat /proc/1/mountinfo /proc/[0-9]*/cgroup; cd /host; find sys/fs/cgroup/kubepods run/keelson/pods .{self.data}/pods "

@@ -9,6 +9,7 @@ from typing import Callable
 
 import cluster
 import hosts
+from waiting import retry
 
 A, SOA, AAAA, SRV, OPT = 1, 6, 28, 33, 41
 NXDOMAIN = 3
@@ -30,7 +31,7 @@ def unbound(directory: str, address: str, text: str) -> subprocess.Popen[bytes]:
         f.write(f'server:\ninterface: {address}\nusername: ""\nchroot: ""\npidfile: ""\ndirectory: "{directory}"\nlogfile: unbound.log\n'
                 f'verbosity: 0\nmodule-config: "iterator"\naccess-control: 0.0.0.0/0 allow\n{text}\n')
     server = subprocess.Popen(["unbound", "-d", "-c", f.name], preexec_fn=hosts.die_with_parent)
-    cluster.retry(lambda: socket.create_connection((address, 53)).close(), 30, 0.05)
+    retry(lambda: socket.create_connection((address, 53)).close())
     return server
 
 

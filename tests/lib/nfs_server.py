@@ -14,6 +14,7 @@ import subprocess
 
 import cluster
 import steps
+from waiting import retry
 
 TOOLS = pathlib.Path(cluster.BUILD, "tools").absolute()
 PLUGINS = TOOLS / "unpacked/nfs-ganesha-vfs/usr/lib/x86_64-linux-gnu/ganesha"
@@ -50,7 +51,7 @@ class NfsServer:
         if not self.rpcbind:
             self.configure()
             self.rpcbind = subprocess.Popen(["unshare", "-m", "sh", "-ec", RPCBIND, TOOLS / "rpcbind"], stdin=subprocess.DEVNULL)
-            cluster.retry(lambda: socket.create_connection(("127.0.0.1", 111), 5).close(), 60, 0.05)
+            retry(lambda: socket.create_connection(("127.0.0.1", 111), 5).close())
         log = self.dir / "ganesha.log"
         log.write_text("")
         self.ganesha = subprocess.Popen(["nsenter", "-m", "-t", str(self.rpcbind.pid), TOOLS / "ganesha.nfsd", "-F", "-f", self.dir / "ganesha.conf",
@@ -58,7 +59,7 @@ class NfsServer:
 
         def is_serving() -> None:
             assert "NFS SERVER INITIALIZED" in log.read_text(), log.read_text()[-1000:]
-        cluster.retry(is_serving, 60, 0.05)
+        retry(is_serving)
 
     def kill(self) -> None:
         """Its clients are left hanging."""

@@ -10,7 +10,8 @@ import signal
 import hosts
 import incidents
 from control import expect
-from pods import Object, apply, get, inside, kubectl, pod, thing, until, wait_ready
+from pods import Object, apply, get, inside, label, pod, thing, until, wait_ready
+from waiting import retry
 
 VOLUMES: list[Object] = [
     {"name": "claim", "persistentVolumeClaim": {"claimName": "data"}},
@@ -64,7 +65,7 @@ def settle(h: hosts.Hosts) -> None:
     """Until the kubelet has twice carried a change to another pod, so it has been through all pods."""
     for _ in range(2):
         value = os.urandom(4).hex()
-        until(lambda: kubectl(h, "label", "--overwrite", "pod", "marker", f"n={value}"), bool)
+        retry(lambda: label(h, "pod", "marker", {"n": value}))
         until(lambda: inside(h, "marker", "cat /v/n"), lambda seen: seen == value)
 
 

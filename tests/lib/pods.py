@@ -1,14 +1,17 @@
-"""Pods of busybox on nodes of hosts.py, for tests of the kubelet."""
+"""Pods of busybox on nodes of hosts.py or host_node.py, for tests of the kubelet."""
 
 import json
-from typing import Any, Callable
+from typing import Any
 
-import cluster
 import host_node
 import hosts
-from control import expect
+import pod_exec
+from api_client import ALL_NAMESPACES, Api
+from control import Control, expect
+from waiting import until
 
 Object = dict[str, Any]
+Cluster = hosts.Hosts | Control | Api
 # For pod(): it sees the node's processes and links, and its files below /host.
 INSPECTOR: Object = {
     "volume": {"hostPath": {"path": "/"}}, "hostNetwork": True, "hostPID": True, "priorityClassName": "system-node-critical",
@@ -16,8 +19,15 @@ INSPECTOR: Object = {
                   "volumeMounts": [{"name": "v", "mountPath": "/host", "mountPropagation": "HostToContainer"}]}}
 
 
+def client(h: Cluster) -> Api:
+    return h if isinstance(h, Api) else h.api() if isinstance(h, hosts.Hosts) else h.api
+
+
 def boot(h: hosts.Hosts) -> None:
     h.up()
+    for name in h.hosts if h.joined else ["node1"]:
+        if "--role" not in h.host(name).options:
+            h.api().wait_condition("node", name)
     host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
 
 
@@ -25,12 +35,22 @@ def kubectl(h: hosts.Hosts, *words: str, **options: Any) -> str:
     return str(h.kubectl("node1", *words, **options))
 
 
-def get(h: hosts.Hosts, *words: str) -> Object:
-    return dict(json.loads(kubectl(h, "get", *words, "-o", "json")))
+def get(h: Cluster, resource: str, name: str = "", namespace: str = "default", **query: Any) -> Object:
+    """Without a name, the list."""
+    return client(h).get(resource, name, namespace, **query)
 
 
-def apply(h: hosts.Hosts, *objects: Object) -> None:
-    kubectl(h, "apply", "--validate=false", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+def apply(h: Cluster, *objects: Object) -> None:
+    client(h).apply(*objects)
+
+
+def label(h: Cluster, resource: str, name: str, labels: Object) -> None:
+    """None removes one."""
+    client(h).patch(resource, name, {"metadata": {"labels": labels}})
+
+
+def annotate(h: Cluster, resource: str, name: str, annotations: Object) -> None:
+    client(h).patch(resource, name, {"metadata": {"annotations": annotations}})
 
 
 def pod(name: str, script: str = "sleep 10000", volume: Object | None = None,
@@ -43,29 +63,27 @@ def pod(name: str, script: str = "sleep 10000", volume: Object | None = None,
                      "volumes": [{"name": "v", **volume}] if volume else [], **spec}}
 
 
-def wait_ready(h: hosts.Hosts, *names: str) -> None:
-    kubectl(h, "wait", "--for=condition=Ready", "--timeout=90s", "pod", *names, timeout=100)
+def wait_ready(h: Cluster, *names: str) -> None:
+    for name in names:
+        client(h).wait_condition("pod", name)
 
 
-def inside(h: hosts.Hosts, name: str, script: str) -> str:
-    return kubectl(h, "exec", name, "--", "sh", "-c", script)
+def inside(h: Cluster, name: str, script: str, container: str = "") -> str:
+    return pod_exec.run(client(h), name, "sh", "-c", script, container=container)
 
 
-def until(read: Callable[[], Any], good: Callable[[Any], Any], seconds: int = 90,
-          also: tuple[type[Exception], ...] = ()) -> Any:
-    """What was read, once it is good. also: more errors that mean "not yet"."""
-    def look() -> Any:
-        seen = read()
-        expect(good(seen), f"still {seen}")
-        return seen
-    return cluster.retry(look, seconds, errors=cluster.NOT_YET + also)
+def events(h: Cluster, name: str = "", **fields: str) -> str:
+    """Of the objects with that name, or of all: a line "TYPE REASON kind/NAME MESSAGE" for each."""
+    selector = ",".join(f"{key}={value}" for key, value in {"involvedObject.name": name, **fields}.items() if value)
+    return "".join(f"{e['type']} {e['reason']} {e['involvedObject']['kind'].lower()}/{e['involvedObject']['name']} {e['message']}\n"
+                   for e in client(h).list("events", ALL_NAMESPACES, fieldSelector=selector))
 
 
-def wait_event(h: hosts.Hosts, name: str, text: str) -> None:
-    until(lambda: kubectl(h, "get", "events", f"--field-selector=involvedObject.name={name}"), lambda said: text in said)
+def wait_event(h: Cluster, name: str, text: str) -> None:
+    until(lambda: events(h, name), lambda said: text in said, what=f"{text!r} about {name}")
 
 
-def wait_status(h: hosts.Hosts, name: str, text: str) -> Object:
+def wait_status(h: Cluster, name: str, text: str) -> Object:
     """The pod's status, once its JSON has the text."""
     return dict(until(lambda: get(h, "pod", name)["status"], lambda status: text in json.dumps(status)))
 

@@ -14,17 +14,14 @@ import subprocess
 import threading
 import time
 
+from cluster import free_port
+from waiting import DEADLINE, retry
+
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
-
-
 def openssl(*args, stdin=None):
-    return subprocess.run(("openssl",) + args, input=stdin, check=True, capture_output=True, timeout=30).stdout
+    return subprocess.run(("openssl",) + args, input=stdin, check=True, capture_output=True, timeout=DEADLINE).stdout
 
 
 def make_certificates(folder):
@@ -52,19 +49,14 @@ def start_registry(folder, name, data, tls=False, auth=""):
         f.write(auth)
     with open(os.path.join(folder, name + ".log"), "wb") as log:
         process = subprocess.Popen(["docker-registry", "serve", config], stdout=log, stderr=log)
-    for _ in range(100):
-        try:
-            socket.create_connection(("127.0.0.1", port), 1).close()
-            return process, port
-        except OSError:
-            time.sleep(0.1)
-    raise RuntimeError(f"{name} does not answer")
+    retry(lambda: socket.create_connection(("127.0.0.1", port), 1).close())
+    return process, port
 
 
 def password_file(path, user, password):
     salt = "$2b$05$" + "abcdefghijklmnopqrstuu"
     line = subprocess.run(["perl", "-e", "print crypt($ARGV[0], $ARGV[1])", password, salt], check=True,
-                          capture_output=True, text=True, timeout=30).stdout
+                          capture_output=True, text=True, timeout=DEADLINE).stdout
     assert line.startswith("$2b$"), "this machine's crypt has no bcrypt"
     with open(path, "w", encoding="ascii") as f:
         f.write(f"{user}:{line}\n")
@@ -93,6 +85,7 @@ class Server:
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True
 
             def do_GET(self):
                 outer.seen.append((self.path, self.headers.get("Authorization")))
@@ -125,7 +118,7 @@ class Server:
             self.http.socket = context.wrap_socket(self.http.socket, server_side=True,
                                                    do_handshake_on_connect=False)
         self.port = self.http.server_address[1]
-        threading.Thread(target=self.http.serve_forever, daemon=True).start()
+        threading.Thread(target=self.http.serve_forever, args=(0.1,), daemon=True).start()
 
     def close(self):
         self.http.shutdown()
@@ -133,7 +126,7 @@ class Server:
 
 
 def forward(port, path, headers):
-    c = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+    c = http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)
     c.request("GET", path, headers={k: headers[k] for k in ("Accept", "Range") if headers.get(k)})
     r = c.getresponse()
     keep = ("Content-Type", "Docker-Content-Digest", "Content-Range")

@@ -9,8 +9,7 @@ from typing import Any, Callable
 import host_node
 import hosts
 import incidents
-from control import expect
-from pods import apply, get, inside, kubectl, pod, thing, until, wait_ready
+from pods import apply, get, inside, pod, thing, until, wait_ready
 from steps import attempt
 
 RESTARTS = "(control|node) exited and is restarted"
@@ -22,9 +21,6 @@ CLAIM = thing("PersistentVolumeClaim", "data",
 class Site(hosts.Hosts):
     shell: Any  # a pages.Shell, for tests that follow the manual
     ips: dict[str, str]  # of pods, for tests that compare them later
-
-    def wait_ready(self, name: str, seconds: int = 120) -> None:
-        super().wait_ready(name, seconds)
 
     def configure(self, name: str, more: str = "") -> None:
         """`more` may continue the section `join`."""
@@ -41,9 +37,10 @@ class Site(hosts.Hosts):
             self.start(name, wait=False)
         for name in names:
             self.wait_ready(name)
-        until(lambda: kubectl(self, "get", "members"), lambda text: text.count("Voter") == len(self.controls) - 1)
+        until(lambda: [m["status"]["role"] for m in self.api().list("members")], lambda roles: roles.count("Voter") == len(self.controls) - 1)
         if images:
-            until(lambda: kubectl(self, "get", "nodes"), lambda text: text.count(" Ready") == 1 + len(names))
+            for name in ("node1", *names):
+                self.api().wait_condition("node", name)
             host_node.load_images(self.binary, self.current_kubeconfig(), self.dir)
 
     def current_kubeconfig(self) -> str:
@@ -77,14 +74,14 @@ class Site(hosts.Hosts):
                 {name: (f"{self.host(name).address}:{hosts.PEER_PORT}", True) for name in self.controls})
         becomes(lambda: sorted(e["addresses"][0] for e in get(self, "endpointslice", "kubernetes")["endpoints"]), wanted)
         becomes(lambda: sorted(a["ip"] for a in get(self, "endpoints", "kubernetes")["subsets"][0]["addresses"]), wanted)
-        until(lambda: get(self, "-n", "kube-public", "configmap", "cluster-info")["data"]["kubeconfig"],
+        until(lambda: get(self, "configmap", "cluster-info", "kube-public")["data"]["kubeconfig"],
               lambda text: any(f"https://{address}:" in text for address in wanted))
 
     def check_node(self, name: str, *more: str) -> None:
         """Its Node has its address, and its kubelet a certificate for that."""
         becomes(lambda: [a["address"] for a in get(self, "node", name)["status"]["addresses"] if a["type"] == "InternalIP"],
                 [self.host(name).address, *more])
-        becomes(lambda: kubectl(self, "get", "--raw", f"/api/v1/nodes/{name}/proxy/healthz").strip(), "ok")
+        becomes(lambda: self.api().text(f"/api/v1/nodes/{name}/proxy/healthz").strip(), "ok")
 
     def check_pods(self, server: str, *more: str) -> None:
         """After deploy(): status, routes, Services and DNS, including a Service that is new."""
@@ -100,10 +97,7 @@ class Site(hosts.Hosts):
 
 
 def becomes(read: Callable[[], Any], wanted: Any, seconds: int = 150) -> None:
-    def matches(seen: Any) -> bool:
-        expect(seen == wanted, f"{json.dumps(seen)} in place of {json.dumps(wanted)}")
-        return True
-    until(read, matches, seconds)
+    until(read, lambda seen: seen == wanted, seconds, what=json.dumps(wanted))
 
 
 def run(*scenarios: tuple[Callable[[], Site], list[Callable[[Any], None]]]) -> int:

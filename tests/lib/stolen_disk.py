@@ -8,8 +8,8 @@ import subprocess
 from pathlib import Path
 from typing import Callable, Iterable, Iterator
 
-import cluster
 from control import expect
+from waiting import retry
 
 PEM_KEY = re.compile(rb"PRIVATE KEY-----(?:\\n|\s)+[A-Za-z0-9+/]{40}")
 # An ECPrivateKey (RFC 5915) of P-256, by itself or within PKCS #8.
@@ -77,7 +77,7 @@ def wait_protected(kubectl: Callable[..., str], node: str) -> None:
     def check() -> None:
         status = json.loads(kubectl("get", "nodemachine", node, "-o", "json")).get("status", {}).get("encryption", {})
         expect(status.get("tpm") and "clear" not in status and "message" not in status, status)
-    cluster.retry(check, 300, 2)
+    retry(check, 300, 2)
 
 
 class Tpm:
@@ -94,7 +94,7 @@ class Tpm:
         self.process = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", "swtpm", "socket", "--tpm2", "--tpmstate", f"dir={self.state}", "--server",
              f"type=unixio,path={self.socket},mode=0666", "--flags", "not-need-init,startup-clear"], stdin=subprocess.DEVNULL)
-        cluster.retry(lambda: expect(os.path.exists(self.socket), "swtpm listens"), 30, 0.05)
+        retry(lambda: expect(os.path.exists(self.socket), "swtpm listens"))
 
     def stop(self) -> None:
         self.process.kill()

@@ -6,10 +6,11 @@ import socket
 import subprocess
 import time
 
-import cluster
 import hosts
 from control import expect
+from pods import annotate, events, label
 from testbed import Object, Testbed, becomes, from_outside, ipv6_of, lan, says, service
+from waiting import retry
 
 EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
 LOCAL, LOCAL6 = lan(210), ipv6_of(lan(210))
@@ -25,30 +26,31 @@ def balancer(name: str, app: str, address: str, **spec: object) -> Object:
 
 
 def pools(h: Testbed) -> None:
-    def given(what: str) -> list[str]:
-        return sorted(h.field(what, "..ingress[0].ip").split())
+    def given(*names: str) -> list[str]:
+        return sorted(ip for name in names or [s["metadata"]["name"] for s in h.api().list("services")]
+                      for ip in h.balancer_ips("service", name)[:1])
 
     said = h.kubectl("node1", "apply", "-f", "-", check=False,
                      input=json.dumps(pool("bad", "10.0.0.9-10.0.0.1", "10.0.0.5/24", "fe80::/64", "127.0.0.1")))
     expect(all(f"spec.addresses[{i}]" in said for i in range(4)), said)
-    h.k("annotate", "--overwrite", "namespace", "kube-system", "keelson.dev/node-load-balancers=never")
+    annotate(h, "namespace", "kube-system", {"keelson.dev/node-load-balancers": "never"})
     h.apply(*(service(f"lb{i}", "a", type="LoadBalancer") for i in range(3)),
             service("foreign", "a", type="LoadBalancer", loadBalancerClass="example.com/other"),
             pool("kept", f"{lan(208)}/30", onRequest=True), pool("lan", f"{lan(200)}-{lan(202)}"))
-    becomes(lambda: given("services"), [lan(200), lan(201), lan(202)])
+    becomes(lambda: given(), [lan(200), lan(201), lan(202)])
     expect([row.split()[2] for row in h.k("get", "addresspools", "kept", "lan", "--no-headers").splitlines()] == ["true", "false"],
            h.k("get", "addresspools"))
-    for ip in given("services"):
+    for ip in given():
         becomes(lambda: from_outside(ip, 8080)[:1], "a")
     h.apply(service("late", "b", type="LoadBalancer"))
-    becomes(lambda: "has a free IPv4 address" in h.k("describe", "service", "late"), True)
-    freed = given("service/lb0")
+    becomes(lambda: "has a free IPv4 address" in events(h, "late"), True)
+    freed = given("lb0")
     h.apply(service("lb0", "a", type="ClusterIP"))
-    becomes(lambda: given("service/late"), freed)
+    becomes(lambda: given("late"), freed)
     becomes(lambda: from_outside(freed[0], 8080)[:1], "b")
-    h.k("annotate", "service", "late", "machine.keelson.dev/address-pool=kept")
-    h.k("delete", "addresspool", "lan")
-    becomes(lambda: given("services"), [lan(208)])
+    annotate(h, "service", "late", {"machine.keelson.dev/address-pool": "kept"})
+    h.api().delete("addresspool", "lan")
+    becomes(lambda: given(), [lan(208)])
 
 
 def annotated(one: Object, **annotations: str) -> Object:
@@ -64,7 +66,7 @@ def sharing(h: Testbed) -> None:
         return balancer(name, app, address, ports=[{"port": port, "targetPort": 8080}], **spec)
 
     def state(name: str) -> str:
-        return h.field(f"service/{name}", ".status.loadBalancer.ingress[*].ip") or h.field(f"service/{name}", ".status.conditions[*].message")
+        return " ".join(h.balancer_ips("service", name)) or h.conditions("service", name)
 
     h.apply(pool("shared", f"{lan(220)}-{lan(223)}", onRequest=True),
             annotated(one("first", "a", 81), allow_shared_ip="k"),
@@ -82,12 +84,12 @@ def sharing(h: Testbed) -> None:
     for words, o in refused.items():
         says(lambda: state(o["metadata"]["name"]), words)
     becomes(lambda: state("joins"), lan(221))
-    h.k("delete", "service", "first")
+    h.api().delete("service", "first")
     becomes(lambda: [from_outside(lan(221), port)[:1] for port in (81, 82)], ["c", "b"])
-    h.k("annotate", "service", "second", f"metallb.io/loadBalancerIPs={lan(223)}")
+    annotate(h, "service", "second", {"metallb.io/loadBalancerIPs": lan(223)})
     becomes(lambda: state("second"), lan(223))
-    h.k("delete", "service", "second", "joins", *(o["metadata"]["name"] for o in refused.values()))
-    h.k("delete", "addresspool", "shared")
+    h.api().delete("service", "second", "joins", *(o["metadata"]["name"] for o in refused.values()))
+    h.api().delete("addresspool", "shared")
 
 
 def local_balancer(h: Testbed) -> None:
@@ -97,17 +99,17 @@ def local_balancer(h: Testbed) -> None:
 
     for backend, node, other in (("b", "node2", "node1"), ("a", "node1", "node2")):
         h.apply(balancer("local", backend, LOCAL, externalTrafficPolicy="Local", ipFamilyPolicy="RequireDualStack"))
-        port = int(h.field("service/local", ".spec.healthCheckNodePort"))
+        port = int(h.get("service", "local")["spec"]["healthCheckNodePort"])
         becomes(lambda: from_outside(LOCAL, 8080), f"{backend} {lan(1)}")
         becomes(lambda: (health(node), health(other)), (("200", 1), ("503", 0)))
-    h.k("label", "pod", "b", "app=a", "--overwrite")
+    label(h, "pod", "b", {"app": "a"})
     becomes(lambda: health("node2"), ("200", 1))
 
 
 def second_family(h: Testbed) -> None:
-    becomes(lambda: "a free IPv6 address" in h.field("service/local", ".status.conditions"), True)
+    becomes(lambda: "a free IPv6 address" in h.conditions("service", "local"), True)
     h.apply(pool("six", f"{LOCAL6}/124"))
-    becomes(lambda: h.field("service/local", "..ingress[*].ip").split(), [LOCAL, LOCAL6])
+    becomes(lambda: h.balancer_ips("service", "local"), [LOCAL, LOCAL6])
     becomes(lambda: from_outside(LOCAL6, 8080)[2:], ipv6_of(lan(1)))
     expect("ff0200000000000000000001ff000210" in h.on("node2", "cat /proc/net/igmp6"), "its group is not joined")
 
@@ -142,9 +144,9 @@ def firewall(h: Testbed) -> None:
 
 def excluded(h: Testbed) -> None:
     for node, heir in (("node1", "b"), ("node2", "a")):
-        h.k("label", "node", node, f"{EXCLUDED}=")
+        label(h, "node", node, {EXCLUDED: ""})
         becomes(lambda: [from_outside(ip, 8080)[:1] for ip in (LOCAL, LOCAL6)], [heir] * 2)
-        h.k("label", "node", node, f"{EXCLUDED}-")
+        label(h, "node", node, {EXCLUDED: None})
     becomes(lambda: "ff000210" in h.on("node2", "cat /proc/net/igmp6"), True)  # it stands by again
 
 
@@ -153,7 +155,7 @@ def holder_dies(h: Testbed) -> None:
     hosts.ip("link", "set", h.host("node1").link, "down")
     began = time.monotonic()
     for ip in (LOCAL, LOCAL6):
-        cluster.retry(lambda: socket.create_connection((ip, 8080), 0.05).close(), 40, 0.01)
+        retry(lambda: socket.create_connection((ip, 8080), 0.05).close())
     print(f"# both answered again after {time.monotonic() - began:.2f} s")
     h.kill("node1")
     becomes(lambda: [from_outside(ip, 8080)[:1] for ip in (LOCAL, LOCAL6)], ["b"] * 2)

@@ -13,6 +13,7 @@ import hosts
 from balancers import EXCLUDED, balancer, pool
 from control import expect
 from echo import call, connect
+from pods import label
 from testbed import FAR, Object, Testbed, becomes, from_outside, ipv6_of, lan, restart_roles, says
 
 ROUTER_AS, NODE_AS = 65000, {"node1": 4200000001, "node2": 4200000002, "node3": 65003}
@@ -105,7 +106,7 @@ def pod_ranges(h: Testbed) -> None:
         h.kill_role(node, "bgp")  # by now it tries seldom
     says(lambda: bird(h, "enable node2"), "enabled")
     leads(RANGE, 1, 2)
-    for prefix in h.field("node/node1", ".spec.podCIDRs[*]").split():
+    for prefix in h.get("node", "node1")["spec"]["podCIDRs"]:
         leads(prefix, 1)
     for name in ("a", "b", "a6", "b6"):
         becomes(lambda: from_outside(h.ips[name], 8080)[:1], name[0])
@@ -130,13 +131,13 @@ def many_owners(h: Testbed) -> None:
         becomes(lambda: from_outside(address, 8080)[:1], "b")
     h.apply(balancer("local", "a", LOCAL, externalTrafficPolicy="Local"))
     leads(LOCAL, 1)
-    h.k("label", "node", "node2", f"{EXCLUDED}=")
+    label(h, "node", "node2", {EXCLUDED: ""})
     leads(SHARED6, 1)
-    h.k("label", "node", "node2", f"{EXCLUDED}-")
+    label(h, "node", "node2", {EXCLUDED: None})
     leads(SHARED6, 1, 2)
     h.apply(balancer("brief", "a", BRIEF))
     leads(BRIEF, 1, 2)
-    h.k("delete", "service", "brief")
+    h.api().delete("service", "brief")
     leads(BRIEF)
     expect(0 < before == sessions(), "a session was recreated")
 
@@ -178,7 +179,7 @@ def failures(h: Testbed) -> None:
             router.wait()
         for family in ("-4", "-6"):
             hosts.ip(family, "route", "flush", "proto", "bird")
-        h.k("delete", "addresspool", "routed")
+        h.api().delete("addresspool", "routed")
 
 
 STEPS = [

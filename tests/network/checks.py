@@ -8,7 +8,6 @@ and no Service or policy; it leaves those pods running. A step that raises hosts
 host and fails on an appliance."""
 
 import importlib
-import json
 import sys
 import time
 from typing import Callable
@@ -42,18 +41,18 @@ PODS = {"a": "node1", "b": "node2", "c": "node3"}
 def start(h: Testbed, programs: set[str]) -> None:
     peers.write(f"{h.dir}/image.tar", programs)
     h.up()
-    h.k("wait", "--for=condition=PodRoutesReady", "node", "--all")
+    for node in h.hosts:
+        h.api().wait_condition("node", node, "PodRoutesReady")
     h.load(f"{h.dir}/image.tar")
     h.run(*(pod(name, node) for name, node in PODS.items()))
 
 
 def tidy(h: Testbed) -> None:
     others = ",".join(f"metadata.name!={name}" for name in ("kubernetes", *PODS, *h.hosts))
-    h.k("delete", "pods,services,networkpolicies", "--field-selector", others, "--wait=false")
-    for one in json.loads(h.k("get", "pods", *PODS, "-o", "json"))["items"]:
-        name = one["metadata"]["name"]
-        if one["metadata"].get("labels") != {"app": name}:
-            h.k("patch", "pod", name, "-p", json.dumps({"metadata": {"labels": {"$patch": "replace", "app": name}}}))
+    for resource in ("pods", "services", "networkpolicies"):
+        h.api().call("DELETE", h.api().resource(resource).path("default"), fieldSelector=others)
+    for name in PODS:
+        h.api().patch("pod", name, {"metadata": {"labels": {"$patch": "replace", "app": name}}}, type="strategic")
 
 
 def passes(h: Testbed, name: str, step: Callable[[Testbed], None]) -> bool:

@@ -30,7 +30,8 @@ def make(h: Testbed, name: str, app: str = "", annotations: Object | None = None
     """The spec of a Service for one server, or all. Its addresses go into h.ips."""
     one: Object = {"metadata": {"name": name, "annotations": annotations or {}}, "apiVersion": "v1", "kind": "Service",
            "spec": {"selector": {"app": app} if app else {"echo": "yes"}, "ports": [{"port": 80, "targetPort": "echo"}], **spec}}
-    made: Object = h.apply(one)["spec"]
+    h.apply(one)
+    made: Object = h.get("service", name)["spec"]
     h.ips.update((name + "6" * (":" in ip), ip) for ip in made.get("clusterIPs", ()))
     return made
 

@@ -7,6 +7,7 @@ import echo
 import hosts
 import steps
 from control import expect
+from pods import events
 from policies import policy
 from testbed import Testbed, becomes, from_outside, ipv6_of, lan, says, service
 
@@ -28,7 +29,7 @@ def all_works(h: Testbed) -> None:
 
 def rules_return(h: Testbed) -> None:
     h.apply(service("web", "c"), policy("only-c", "a", ingress=[{"from": [{"podSelector": {"matchLabels": {"app": "c"}}}]}]))
-    h.ips["web"] = h.field("service/web", ".spec.clusterIP")
+    h.ips["web"] = h.get("service", "web")["spec"]["clusterIP"]
     all_works(h)
 
     def rules() -> str:
@@ -36,7 +37,7 @@ def rules_return(h: Testbed) -> None:
 
     h.on("node1", "nft flush ruleset")
     all_works(h)
-    says(lambda: h.k("get", "events", "--field-selector", "reason=PodNetworkChanged"), "node/node1")
+    says(lambda: events(h, reason="PodNetworkChanged"), "node/node1")
     before = rules()
     for harm in ("delete table ip6 keelson", "flush chain ip keelson dispatch", "flush map ip keelson backends",
                  "insert rule ip keelson postrouting accept", "add table ip keelson '{ flags dormant; }'",
@@ -54,16 +55,16 @@ def own_and_unrelated_changes_rewrite_nothing(h: Testbed) -> None:
     before = handle()
     h.on("node1", "nft add table ip keelson-mine; nft add table inet keelson; nft delete table ip keelson-mine; nft delete table inet keelson")
     h.apply(service("wide", "c", ports=[{"name": f"p{n}", "port": 1000 + n, "targetPort": 8080} for n in range(600)]))
-    h.ips["wide"] = h.field("service/wide", ".spec.clusterIP")
+    h.ips["wide"] = h.get("service", "wide")["spec"]["clusterIP"]
     becomes(lambda: h.ask("a", "wide", 1599)[:1], "c")
-    h.k("delete", "service", "wide")
+    h.api().delete("service", "wide")
     becomes(lambda: h.ask("a", "wide", 1599), "")
     expect(handle() == before, "the table was rewritten")
 
 
 def links_return(h: Testbed) -> None:
     veth = f"$({PORTS} | head -n 1)"
-    cidr, far = (h.field(f"node/{node}", ".spec.podCIDR") for node in ("node1", "node3"))
+    cidr, far = (h.get("node", node)["spec"]["podCIDR"] for node in ("node1", "node3"))
     before = h.on("node1", LINKS)
     for harm in ("ip link del keelson0", "ip link set keelson0 down", "ip addr flush dev keelson0",
                  "ip link set keelson0 address 02:00:00:00:00:01", f"ip link set {veth} nomaster", f"ip link del {veth}",
@@ -82,7 +83,7 @@ def replaced_entries_return(h: Testbed) -> None:
         return h.on("node1", "(ip route | sed '/keelson0/s/ proto.*//'; ip -6 route | grep fd00:244; ip link show keelson-vxlan | grep ether;"
                              "/usr/bin/ip neigh show dev keelson-vxlan nud permanent; bridge fdb show dev keelson-vxlan) | sort")
 
-    own, near, far, far6 = (h.field(f"node/node{node}", f".spec.podCIDRs[{family}]") for node, family in ((1, 0), (2, 0), (3, 0), (3, 1)))
+    own, near, far, far6 = (h.get("node", f"node{node}")["spec"]["podCIDRs"][family] for node, family in ((1, 0), (2, 0), (3, 0), (3, 1)))
     peer = far.split("/")[0]
     mac = "0a:6b:" + ":".join(f"{int(byte):02x}" for byte in peer.split("."))
     before = entries()
@@ -117,7 +118,7 @@ def ipvs_returns(h: Testbed) -> None:
 
 
 def condition(h: Testbed) -> str:
-    conditions = json.loads(h.field("node/node1", ".status.conditions"))
+    conditions = h.get("node", "node1")["status"]["conditions"]
     return "".join(f"{c['status']} {c['message']}" for c in conditions if c["type"] == "PodForwardingReady")
 
 

@@ -7,6 +7,7 @@ import subprocess
 import echo
 import hosts
 from control import expect
+from pods import label
 from policies import policy
 from testbed import Object, Testbed, becomes, from_outside, ipv6_of, pod, service
 
@@ -28,7 +29,7 @@ def every_node_serves(h: Testbed) -> None:
     h.k("create", "ingress", "web", "--class=keelson", "--rule=web.test/*=web:8080", "--rule=safe.test/*=web:8080,tls=web")
     addresses = [host.address for host in h.hosts.values()]
     becomes(lambda: [backend_by(address) for address in (*addresses, ipv6_of(addresses[1]))], ["c"] * 4)
-    becomes(lambda: h.field("ingress/web", ".status.loadBalancer.ingress[*].ip").split(), addresses)
+    becomes(lambda: h.balancer_ips("ingress", "web"), addresses)
     said = subprocess.check_output(["curl", "-sS", "--noproxy", "*", "--cacert", pem, "--connect-to", f"::{addresses[1]}:",
                                     "-w", "%{http_version}", "https://safe.test/cgi-bin/who"], text=True).split()
     expect((said[0], said[-1]) == ("c", "2"), said)
@@ -62,7 +63,7 @@ def policies_admit_the_proxy(h: Testbed) -> None:
     finally:
         hosts.ip("route", "del", h.ips["b"])
         subprocess.run(["nft", "delete table ip tag"], check=True)
-    h.k("delete", "networkpolicy", "web")
+    h.api().delete("networkpolicy", "web")
     h.apply(service("web", "c"))
 
 
@@ -74,13 +75,13 @@ def egress_covers_the_proxy(h: Testbed) -> None:
         becomes(lambda: h.shell("a", f"{script} wait; cat /tmp/reached-?"), wanted)
 
     request = r"printf 'GET /cgi-bin/who HTTP/1.0\r\nHost: web.test\r\n\r\n'"  # the proxy drops a client that closes its side
-    own, gateway = h.host("node1").address, h.field("node/node1", ".spec.podCIDR").split("/")[0][:-1] + "1"
+    own, gateway = h.host("node1").address, h.get("node", "node1")["spec"]["podCIDR"].split("/")[0][:-1] + "1"
     reaches([{"ports": [{"port": 80}]}], "yyyy")
     reaches([], "nnnn")
     expect("healthy" in h.shell("a", f"(printf 'GET /livez HTTP/1.0\\r\\n\\r\\n'; sleep 1) | nc -w 5 {own} 10256"), "other ports of the node are closed")
     reaches([{"to": [{"namespaceSelector": {}}]}], "yyyn")
     reaches([{"to": [{"ipBlock": {"cidr": f"{own}/32"}}]}], "ynnn")
-    h.k("delete", "networkpolicy", "jail")
+    h.api().delete("networkpolicy", "jail")
 
 
 def datagram_returns(ip: str, port: int = 53) -> bool:
@@ -119,13 +120,14 @@ def udp_routes_are_served(h: Testbed) -> None:
 
 
 def only_labelled_nodes_serve(h: Testbed) -> None:
-    h.k("label", "node", "node2", f"{LABEL}=")
+    label(h, "node", "node2", {LABEL: ""})
     becomes(lambda: [backend_by(host.address) for host in h.hosts.values()], ["", "c", ""])
     said = h.kubectl("node1", "get", "secrets", "-n", "keelson-ingress", "--as=system:node:node3", "--as-group=system:nodes", check=False)
     expect("Forbidden" in said, said)
-    h.k("delete", "ingress/web", "secret/web")
+    h.api().delete("ingress", "web")
+    h.api().delete("secret", "web")
     becomes(lambda: backend_by(h.host("node2").address), "")
-    h.k("label", "node", "node2", f"{LABEL}-")
+    label(h, "node", "node2", {LABEL: None})
 
 
 STEPS = [("every node serves an Ingress, in both families and with TLS", every_node_serves),

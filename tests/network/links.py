@@ -10,6 +10,7 @@ from typing import Callable
 
 import hosts
 from control import expect
+from pods import annotate, events
 from testbed import BIG_BYTES, FAR_MTU, Testbed, becomes, get, pod, restart_roles, service
 
 PROGRAMS = ["socat", "wg"]
@@ -39,15 +40,15 @@ def pods_meet(h: Testbed) -> None:
     meet(h, "a", "b", "c")
     meet(h, "c", "b")
     becomes(lambda: links_of(h, "node1"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
-    becomes(lambda: len(h.k("get", "--raw", "/api/v1/namespaces/default/pods/c:8080/proxy/big")), BIG_BYTES)
-    becomes(lambda: h.field("pod/c", ".status.hostIPs[*].ip"), "10.93.0.13 fd00:93::13")
+    becomes(lambda: len(h.api().text("/api/v1/namespaces/default/pods/c:8080/proxy/big")), BIG_BYTES)
+    becomes(lambda: h.get("pod", "c")["status"]["hostIPs"], [{"ip": "10.93.0.13"}, {"ip": "fd00:93::13"}])
     expect(h.on("node1", "cat /proc/sys/net/ipv6/conf/eth0/accept_ra") != "1", "forwarding has made it deaf to routers")
     for name, mtu in (("a", 1500), ("c", FAR_MTU)):
         becomes(lambda: h.shell(name, "cat /sys/class/net/eth0/mtu"), str(mtu - 50))
 
 
 def nothing_is_restored(h: Testbed) -> None:
-    reported = h.k("get", "events", "-A", "--field-selector", "reason=PodNetworkChanged", "-o", "name")
+    reported = events(h, reason="PodNetworkChanged")
     expect(not reported.strip(), f"a node has taken its own change for another program's: {reported}")
 
 
@@ -128,7 +129,8 @@ def router_passes(only: str) -> None:
 
 
 def choose(h: Testbed, kind: str, *nodes: str) -> None:
-    h.k("annotate", "--overwrite", "nodes", *(nodes or ["--all"]), f"{NOTE}tunnel={kind}")
+    for node in nodes or h.hosts:
+        annotate(h, "node", node, {f"{NOTE}tunnel": kind})
 
 
 def settle(h: Testbed, kind: str) -> None:
@@ -140,7 +142,7 @@ def settle(h: Testbed, kind: str) -> None:
 def change_to(kind: str, h: Testbed) -> None:
     def change() -> None:
         choose(h, kind, "node2")
-        becomes(lambda: f'tunnels-open":"{kind}' in h.field("node/node2", ".metadata.annotations"), True)
+        becomes(lambda: h.get("node", "node2")["metadata"]["annotations"][f"{NOTE}tunnels-open"].startswith(kind), True)
         settle(h, kind)
         try:
             router_passes(packets)
@@ -160,17 +162,17 @@ def change_to(kind: str, h: Testbed) -> None:
 
 
 def roles_die(h: Testbed) -> None:
-    before = h.field("endpointslices", ".items[*].metadata.resourceVersion")
+    before = h.api().list("endpointslices")
     with Conversation(h):
         restart_roles(h, "node2")
         h.kill_role("node2", "dns")
         h.kill_role("node3", "tunnel")
         meet(h, "b", "c")
-    expect(h.field("endpointslices", ".items[*].metadata.resourceVersion") == before, "pods have left their Service meanwhile")
+    expect(h.api().list("endpointslices") == before, "pods have left their Service meanwhile")
 
 
 def keys(h: Testbed) -> set[str]:
-    return set(h.field("nodes", r".items[*].metadata.annotations.machine\.keelson\.dev/wireguard-key").split())
+    return {key for node in h.api().list("nodes") if (key := node["metadata"]["annotations"].get(f"{NOTE}wireguard-key"))}
 
 
 def keys_turn(h: Testbed) -> None:
@@ -200,7 +202,7 @@ def peers_return(h: Testbed) -> None:
 def back_to_auto(h: Testbed) -> None:
     def change() -> None:
         choose(h, "carrier-pigeon", "node2")
-        becomes(lambda: "must be auto, vxlan" in h.field("node/node2", ".status.conditions"), True)
+        becomes(lambda: "must be auto, vxlan" in h.conditions("node", "node2"), True)
         h.k("annotate", "nodes", "--all", f"{NOTE}tunnel-")
         for node in h.hosts:
             becomes(lambda: h.on(node, "ip -o link | grep -o 'keelson-[a-z]*'"), "keelson-vxlan")
@@ -212,7 +214,7 @@ def back_to_auto(h: Testbed) -> None:
 
 def others_remove(h: Testbed) -> None:
     """flannel-io/flannel#869 and #1070: a restart of the host's network takes the tunnel and direct routes with it."""
-    for harm in ("ip link del keelson-vxlan", f"ip route del {h.field('node/node1', '.spec.podCIDR')}",
+    for harm in ("ip link del keelson-vxlan", f"ip route del {h.get('node', 'node1')['spec']['podCIDR']}",
                  "ip link set eth0 down; ip link set eth0 up; ip route replace default via 10.92.0.1;"
                  "ip addr add fd00:92::12/64 dev eth0; ip -6 route replace default via fd00:92::1"):
         h.on("node2", harm)

@@ -42,14 +42,14 @@ def of_the_cluster(h: Testbed) -> None:
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv6", "ports": [{"port": 8080}],
         "metadata": {"name": "six", "labels": {"kubernetes.io/service-name": "alone"}},
         "endpoints": [{"addresses": ["2001:db8::6"], "hostname": "six"}]})
-    ip = h.ips["named"] = h.field("service/named", ".spec.clusterIP")
+    ip = h.ips["named"] = h.get("service", "named")["spec"]["clusterIP"]
     for client in "abc":
         becomes(lambda: found(h, client, "named", "alone.default", "named.apps.example."), [ip, h.ips["c"], ip])
     becomes(lambda: h.shell("c", f"getent hosts {ip} 2001:db8::6 six.alone").split(),
             [ip, "named.default.svc.cluster.local", *["2001:db8::6", "six.alone.default.svc.cluster.local"] * 2])
     h.apply(service("alone", "a", clusterIP="None"))
     becomes(lambda: found(h, "b", "alone"), [h.ips["a"]])
-    h.k("delete", "endpointslice", "six")
+    h.api().delete("endpointslice", "six")
 
 
 def outside(h: Testbed) -> None:
@@ -71,8 +71,8 @@ def outside(h: Testbed) -> None:
 
 
 def beside_a_host_port(h: Testbed) -> None:
-    api = h.field("service/kubernetes", ".spec.clusterIP")
-    dns = h.k("get", "-n", "kube-system", "service/kube-dns", "-o", "jsonpath={.spec.clusterIP}")
+    api = h.get("service", "kubernetes")["spec"]["clusterIP"]
+    dns = h.api().get("service", "kube-dns", namespace="kube-system")["spec"]["clusterIP"]
     ports = [{"containerPort": 8080, "hostPort": 53}, {"containerPort": 8080, "hostPort": 53, "protocol": "UDP"},
              {"containerPort": 8081, "hostPort": 53, "protocol": "UDP", "hostIP": dns}]
     h.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "only-dns"}, "spec": {

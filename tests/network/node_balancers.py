@@ -1,8 +1,8 @@
 """Services of the type LoadBalancer without a pool, and Ingresses without a class, on a new cluster."""
 
-import json
 
 from control import expect
+from pods import annotate, events
 from testbed import Object, Testbed, becomes, from_outside, ipv6_of, lan, pod, says, service
 
 METALLB = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "ipaddresspools.metallb.io"},
@@ -23,15 +23,11 @@ def answers(h: Testbed, port: int, *more: str) -> list[str]:
 
 
 def listed(h: Testbed, name: str) -> list[str]:
-    return h.field(f"service/{name}", ".status.loadBalancer.ingress[*].ip").split()
-
-
-def events(h: Testbed, name: str) -> str:
-    return h.k("get", "events", "--field-selector", f"involvedObject.name={name}", "-o", "jsonpath={.items[*].message}")
+    return h.balancer_ips("service", name)
 
 
 def switch(h: Testbed, value: str) -> None:
-    h.k("annotate", "--overwrite", "namespace", "kube-system", f"keelson.dev/node-load-balancers={value}")
+    annotate(h, "namespace", "kube-system", {"keelson.dev/node-load-balancers": value})
 
 
 def every_node_serves(h: Testbed) -> None:
@@ -48,15 +44,15 @@ def fields_apply(h: Testbed) -> None:
     becomes(lambda: (listed(h, "near"), from_outside(lan(12), 82)), ([lan(12)], f"b {lan(1)}"))
     becomes(lambda: answers(h, 83), ["", "a", ""])
     says(lambda: events(h, "private"), "no node's address")
-    h.k("annotate", "service", "one", "service.beta.kubernetes.io/load-balancer-source-ranges=192.0.2.0/24")
+    annotate(h, "service", "one", {"service.beta.kubernetes.io/load-balancer-source-ranges": "192.0.2.0/24"})
     becomes(lambda: from_outside(lan(12), 83), "")
     h.apply(balancer("near", "b", 82, loadBalancerSourceRanges=[f"{lan(1)}/32"]))
     becomes(lambda: answers(h, 82), ["b", "b", ""])  # node3 sees the router's other address
-    h.k("delete", "service", "near", "one", "private")
+    h.api().delete("service", "near", "one", "private")
 
 
 def ports_of_others_are_not_captured(h: Testbed) -> None:
-    node_port = int(h.field("service/door", ".spec.ports[0].nodePort"))
+    node_port = int(h.get("service", "door")["spec"]["ports"][0]["nodePort"])
     h.apply(balancer("greedy", "a", 6443, 10250, 2380, 81, node_port, 85), balancer("ssh", "a", 22))
     becomes(lambda: answers(h, 85), ["a"] * 3)
     for words in ("6443 is reserved for the API server", "the kubelet", "store replication", "TCP/81 is in use by Service default/door",
@@ -64,9 +60,9 @@ def ports_of_others_are_not_captured(h: Testbed) -> None:
         says(lambda: events(h, "greedy"), words)
     expect(answers(h, 81) == answers(h, node_port) == ["c"] * 3 and h.shell("b", "echo here") == "here", "a port was captured")
     becomes(lambda: (answers(h, 22), len(listed(h, "ssh"))), (["a"] * 3, 3) if h.appliance else ([""] * 3, 0))
-    h.k("delete", "service", "door", "ssh")
+    h.api().delete("service", "door", "ssh")
     becomes(lambda: answers(h, 81), ["a"] * 3)
-    h.k("delete", "service", "greedy")
+    h.api().delete("service", "greedy")
 
 
 def later_listeners_get_their_port(h: Testbed) -> None:
@@ -76,7 +72,7 @@ def later_listeners_get_their_port(h: Testbed) -> None:
           pod("mapped", "node3", container={"ports": [{"containerPort": 8080, "hostPort": 8081}]}))
     becomes(lambda: (answers(h, 8081), listed(h, "door")), (["a", "<", "m"], [lan(11)]))  # httpd's page for 404
     says(lambda: events(h, "door"), "TCP/8081 is in use on node node2")
-    h.k("delete", "pod", "daemon", "mapped")
+    h.api().delete("pod", "daemon", "mapped")
     becomes(lambda: (answers(h, 8081), listed(h, "door")), (["a"] * 3, addresses(h)))
 
 
@@ -87,7 +83,9 @@ def another_ingress_controller_takes_over(h: Testbed) -> None:
     h.apply({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "other"},
              "spec": {"controller": "example.com/other"}})
     becomes(lambda: answers(h, 80, "-H", "Host: site.test"), ["b"] * 3)
-    h.k("delete", "ingress/site", "ingressclass/other", "service/controller")
+    h.api().delete("ingress", "site")
+    h.api().delete("ingressclass", "other")
+    h.api().delete("service", "controller")
 
 
 def other_load_balancers_take_over(h: Testbed) -> None:
@@ -96,15 +94,15 @@ def other_load_balancers_take_over(h: Testbed) -> None:
     says(lambda: events(h, "door"), "Left to MetalLB")
     switch(h, "always")
     becomes(lambda: listed(h, "door"), addresses(h))
-    h.k("delete", "crd", "ipaddresspools.metallb.io")
+    h.api().delete("crd", "ipaddresspools.metallb.io")
     switch(h, "auto")
     for claim, release in (({"annotations": {"kube-vip.io/loadbalancerIPs": "192.0.2.8"}}, {"annotations": None}),
                            ({"finalizers": ["service.kubernetes.io/load-balancer-cleanup"]}, {"finalizers": None})):
         for metadata, wanted in ((claim, []), (release, addresses(h))):
-            h.k("patch", "service", "door", "--type=merge", "-p", json.dumps({"metadata": metadata}))
+            h.api().patch("service", "door", {"metadata": metadata})
             becomes(lambda: listed(h, "door"), wanted)
-    h.k("patch", "service", "door", "--subresource=status", "-p", '{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.8"}]}}}')
-    becomes(lambda: (answers(h, 8081), listed(h, "door"), h.field("service/door", ".status.conditions")), ([""] * 3, ["192.0.2.8"], ""))
+    h.api().patch("service", "door/status", {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.8"}]}}}, type="strategic")
+    becomes(lambda: (answers(h, 8081), listed(h, "door"), h.get("service", "door")["status"].get("conditions")), ([""] * 3, ["192.0.2.8"], None))
 
 
 STEPS = [

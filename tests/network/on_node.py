@@ -6,6 +6,7 @@ from functools import partial
 
 import hosts
 from control import expect
+from pods import events
 from testbed import BIG_BYTES, Object, Testbed, becomes, from_outside, ipv6_of, lan, pod, router_of, says, service
 
 NETWORKS = "machine.keelson.dev/networks"
@@ -21,13 +22,13 @@ def settings(node: str) -> Object:
 
 
 def refused(h: Testbed, name: str, why: str) -> None:
-    says(lambda: h.k("get", "events", f"--field-selector=involvedObject.name={name}"), why)
+    says(lambda: events(h, name), why)
 
 
 def hairpin(h: Testbed) -> None:
     h.apply(service("self", "self"))
     h.run(pod("self", "node2", container={"ports": [{"containerPort": 8080, "hostPort": 8090}]}))
-    address = h.field("service/self", ".spec.clusterIP")
+    address = h.get("service", "self")["spec"]["clusterIP"]
     becomes(lambda: h.ask("self", address)[:4], "self")
     for node in (lan(12), ipv6_of(lan(12))):
         becomes(lambda: h.ask("self", node, 8090)[:4], "self")
@@ -45,7 +46,7 @@ def forgotten(h: Testbed) -> None:
         raise hosts.Unsupported("this kernel does not list them")
     for name in ("self", "self6", "b"):
         becomes(lambda: bool(h.ask("a", name) and flows(name)), True)
-    h.k("delete", "pod", "self", "--grace-period=1")
+    h.api().delete("pod", "self", gracePeriodSeconds=1)
     becomes(lambda: (flows("self"), flows("self6"), flows("b") > 0), (0, 0, True))
 
 
@@ -61,7 +62,7 @@ def bandwidth(h: Testbed) -> None:
         print(f"# {server} to {client}: {rate / 1e6:.2f} Mbit/s")
         expect(size == str(BIG_BYTES) and rate <= 1e6, f"{size} bytes at {rate:.0f} bit/s")
     refused(h, "absurd", "ingress-bandwidth must be in bits per second")
-    h.k("delete", "pod", "egress")
+    h.api().delete("pod", "egress")
     becomes(lambda: " kq" in h.on("node2", "ip link"), False)
 
 
@@ -80,7 +81,7 @@ def joins(node: str, h: Testbed) -> None:
     expect(shared == (kind == "ipvlan"), "the wrong hardware address")
     refused(h, f"{kind}3", "there is no free address")
     refused(h, f"{kind}4", "does not open it to the pod's namespace")
-    h.k("delete", "pod", f"{kind}1", f"{kind}3")
+    h.api().delete("pod", f"{kind}1", f"{kind}3")
     h.run(pod(f"{kind}5", node, annotations={NETWORKS: "lan"}))
     becomes(lambda: from_outside(first, 8080), f"{kind}5 {router}")
 

@@ -1,6 +1,7 @@
 """NetworkPolicy."""
 
 from control import expect
+from pods import label
 from testbed import Object, Testbed, becomes, get, pod, restart_roles, service
 
 
@@ -13,30 +14,30 @@ def ingress(h: Testbed) -> None:
     friends = {"matchLabels": {"friend": "yes"}}
     h.apply(policy("friends", "c", ingress=[{"from": [{"podSelector": friends}, {"namespaceSelector": friends}],
                                              "ports": [{"port": "web"}]}]))
-    h.k("label", "pod", "a", "friend=yes")
+    label(h, "pod", "a", {"friend": "yes"})
     becomes(lambda: h.ask("b", "c"), "")
     becomes(lambda: h.ask("a", "c")[:1], "c")
     expect(h.ask("a", "c", 8081) == "", "another port is open")
     becomes(lambda: h.ask("c", "b")[:1], "b")  # answers pass
     becomes(lambda: "Ingress is limited by friends (from pods friend=yes of this namespace or" in h.k("describe", "pod", "c"), True)
-    h.k("label", "pod", "a", "friend-")
+    label(h, "pod", "a", {"friend": None})
     becomes(lambda: h.ask("a", "c"), "")
     restart_roles(h, "node3")
     expect(h.ask("b", "c") == "", "open after a restart")
-    h.k("label", "namespace", "default", "friend=yes")
+    label(h, "namespace", "default", {"friend": "yes"})
     becomes(lambda: h.ask("b", "c")[:1], "c")
-    h.k("label", "pod", "c", "app=free", "--overwrite")
+    label(h, "pod", "c", {"app": "free"})
     becomes(lambda: h.ask("a", "c", 8081)[:1], "c")
 
 
 def egress(h: Testbed) -> None:
     h.apply(service("web", "a", type="NodePort"))
-    h.ips["web"] = h.field("service/web", ".spec.clusterIP")
+    h.ips["web"] = h.get("service", "web")["spec"]["clusterIP"]
     to_a = {"to": [{"podSelector": {"matchLabels": {"app": "a"}}}], "ports": [{"port": "web"}]}
     h.apply(policy("only-a", "d", egress=[to_a]))
-    becomes(lambda: f"{h.ips['a']}:8080" in h.field("addressgroups", "..addresses"), True)
+    becomes(lambda: f"{h.ips['a']}:8080" in str(h.api().list("addressgroups")), True)
     h.apply(pod("d", "node2", f"echo first:$({get(h.ips['b'], 8080, '/')} 2>&1); exec sleep 1000"))
-    becomes(lambda: h.k("logs", "d"), "first:nc: timed out\n")
+    becomes(lambda: h.api().logs("d"), "first:nc: timed out\n")
     becomes(lambda: h.ask("d", "web")[:1], "a")  # the backend counts, not the service's address
     becomes(lambda: h.ips["web"] in h.shell("d", "nslookup -type=a web.default.svc.cluster.local"), True)
     # As Docker does on a host: now what a service leads to a neighbour is bridged.
@@ -45,7 +46,7 @@ def egress(h: Testbed) -> None:
     becomes(lambda: h.ask("d", "web"), "")
     h.k("delete", "networkpolicies", "--all")
     becomes(lambda: h.ask("d", "web")[:1], "b")
-    becomes(lambda: h.field("addressgroups", ".items"), "[]")
+    becomes(lambda: h.api().list("addressgroups"), [])
 
 
 STEPS = [

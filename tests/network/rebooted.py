@@ -8,6 +8,7 @@ import subprocess
 import hosts
 import links
 from control import expect
+from pods import events
 from testbed import Object, Testbed, becomes, merge, pod, says, service
 
 PLUGINS = ("ptp", "host-local", "bandwidth")
@@ -46,11 +47,11 @@ def calls(h: Testbed, verb: str) -> str:
 
 
 def not_ready(h: Testbed, why: str) -> None:
-    says(lambda: h.field("node/node2", ".status.conditions[*].message"), why)
+    says(lambda: h.conditions("node", "node2"), why)
 
 
 def reboot(h: Testbed) -> None:
-    h.k("delete", "pod", "b")
+    h.api().delete("pod", "b")
     h.kill("node2")
     data = "/state" if h.appliance else h.host("node2").data
     agent, sockets = f"{data}/cni/agent", f"{data}/kubelet/pod-resources"
@@ -71,7 +72,7 @@ def status_and_gc(h: Testbed) -> None:
     becomes(lambda: h.shell("installer", "cat /cni/state/allowed"), "touch /tmp/x")
     lost = {"cniVersion": "1.1.0", "name": "lost", "type": "witness"}
     h.shell("installer", f"cd /cni/state; mkdir -p attachments; echo '{json.dumps(lost)}' >attachments/gone; touch ready")
-    uid = h.field("pod/installer", ".metadata.uid")
+    uid = h.get("pod", "installer")["metadata"]["uid"]
     says(lambda: calls(h, "GC"), f'{{"containerID":"{uid}","ifname":"eth0"}}')
     expect('"name":"lost"' in calls(h, "DEL"), "an attachment without a pod is left")
 
@@ -98,7 +99,7 @@ def bridge_netfilter(h: Testbed) -> None:
     on_host(f"echo 0 >{sysctls}/bridge-nf-call-iptables; mount -t tmpfs none {sysctls}; printf '#!/bin/sh\\nexit 1' >{script};"
             f"chmod +x {script}; mount --bind {script} /sbin/modprobe")
     h.kill_role("node2", "runtime")
-    says(lambda: h.k("get", "events", "-A", "--field-selector=involvedObject.name=node2,type=Warning"), "run `modprobe br_netfilter`")
+    says(lambda: events(h, "node2", type="Warning"), "run `modprobe br_netfilter`")
     on_host(f"""printf '#!/bin/sh\\n[ "$*" = "-b br_netfilter" ] && /bin/umount {sysctls}' >{script}""")
     h.kill_role("node2", "runtime")
     becomes(lambda: h.on("node2", f"cat {sysctls}/bridge-nf-call-iptables"), "1")
@@ -134,7 +135,7 @@ def served(h: Testbed) -> None:
     links.meet(h, "b", "a", "c")
     h.apply(service("own", "b"), {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "own"},
                                   "spec": {"podSelector": {"matchLabels": {"app": "b"}}, "ingress": [{"ports": [{"port": 8080}]}]}})
-    address = h.field("service/own", ".spec.clusterIP")
+    address = h.get("service", "own")["spec"]["clusterIP"]
     becomes(lambda: h.ask("a", "b", 8081), "")
     becomes(lambda: h.ask("a", address), f"b {h.ips['a']}")
     says(lambda: h.shell("b", "nslookup -type=a own.default.svc.cluster.local. || true"), address)
@@ -158,14 +159,14 @@ def check_and_delete(h: Testbed) -> None:
     h.kill_role("node2", "runtime")
     says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plugin ptp")
     says(lambda: calls(h, "CHECK"), "K8S_POD_NAME=brief;")
-    h.k("delete", "pod", "brief")
+    h.api().delete("pod", "brief")
     expect("addresses changed" not in h.log("node2", 1000).split("no CNI configuration")[-1], "a gateway of pods counts as the machine's address")
     becomes(lambda: h.ips["brief"] in h.shell("installer", "ls /cni/state/networks/own").split(), False)
     h.apply(pod("failing", "node2"))
-    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "ADD of the plugin host-local: ")
-    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=failing"), "/absent of network.cni_host_paths does not exist")
+    says(lambda: events(h, "failing"), "ADD of the plugin host-local: ")
+    says(lambda: events(h, "failing"), "/absent of network.cni_host_paths does not exist")
     configure(h, CHAIN)
-    says(lambda: h.k("get", "events", "--field-selector=involvedObject.name=b,reason=FailedNetworkCheck"), "CHECK of the plugin ptp")
+    says(lambda: events(h, "b", reason="FailedNetworkCheck"), "CHECK of the plugin ptp")
 
 
 STEPS = [

@@ -3,6 +3,7 @@
 import echo
 import hosts
 from echo import BOTH, by, call, make, server, slice_of
+from pods import events
 from testbed import Testbed, becomes, ipv6_of, says
 
 PROGRAMS = ["socat", "nft"]
@@ -14,8 +15,7 @@ LOCK = """f=/tmp/locked-$$; touch $f; echo $f
 
 
 def warnings(h: Testbed, name: str, reason: str) -> str:
-    return h.k("get", "events", "--field-selector", f"involvedObject.name={name},type=Warning,reason={reason}",
-               "-o", "jsonpath={.items[*].involvedObject.kind} {.items[*].message}")
+    return events(h, name, type="Warning", reason=reason)
 
 
 def nftables(h: Testbed) -> None:

@@ -9,6 +9,7 @@ import echo
 import hosts
 from control import expect
 from echo import BOTH, PROXIES, answerers, by, call, connect, from_pod, make, say, server, slice_of
+from pods import label
 from testbed import Testbed, becomes, from_outside, ipv6_of, lan
 
 PROGRAMS = ["socat"]
@@ -49,14 +50,14 @@ def modes(h: Testbed) -> None:
     ip = by(h, "node2", "all")
     turns = [call(ip, seconds=10)[0] for _ in range(9)]
     expect(turns == turns[:3] * 3 and len(set(turns)) == 3, f"not in turn: {turns}")
-    h.k("delete", "service", "all")
+    h.api().delete("service", "all")
     becomes(lambda: target in h.on("node2", "cat /proc/net/ip_vs"), False)
 
 
 def node_as_backend(h: Testbed) -> None:
     """As the API server is."""
     h.run(server("hosted", "node2", 7400, hostNetwork=True))
-    h.k("label", "pod", "hosted", "echo-")
+    label(h, "pod", "hosted", {"echo": None})
     make(h, "hosted", "hosted")
     becomes(lambda: from_pod(h, "b", "hosted"), "hosted")
     becomes(lambda: from_pod(h, "hosted", "hosted"), "hosted")
@@ -87,7 +88,7 @@ def source_ranges(h: Testbed) -> None:
     echo.own_range("198.18.0.0/16")
     make(h, "gate", "e3", type="LoadBalancer", loadBalancerClass="example.com/other",
          allocateLoadBalancerNodePorts=False, loadBalancerSourceRanges=["198.18.0.8/30"])
-    h.k("patch", "service", "gate", "--subresource=status", "-p", '{"status":{"loadBalancer":{"ingress":[{"ip":"198.51.100.2"}]}}}')
+    h.api().patch("service", "gate/status", {"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.2"}]}}}, type="strategic")
     for node in PROXIES:
         becomes(lambda: [call(by(h, node, "198.51.100.2"), source=f"198.18.0.{n}")[0] for n in (11, 12)], ["e3", "silence"])
 
@@ -137,11 +138,12 @@ def topology(h: Testbed) -> None:
     make(h, "close", trafficDistribution="PreferSameNode")
     becomes(chosen, ["e1", "e2"])
     make(h, "close", trafficDistribution="PreferSameZone")
-    h.k("label", "node", "node1", "node3", f"{ZONE}=east")
-    h.k("label", "node", "node2", f"{ZONE}=west")
+    label(h, "node", "node1", {ZONE: "east"})
+    label(h, "node", "node3", {ZONE: "east"})
+    label(h, "node", "node2", {ZONE: "west"})
     becomes(chosen, ["e1 e3", "e2"])
     make(h, "close", annotations={"service.kubernetes.io/topology-mode": "Auto"})
-    h.k("label", "pod", "e2", "echo-")  # the east has both endpoints, and gives one away
+    label(h, "pod", "e2", {"echo": None})  # the east has both endpoints, and gives one away
     becomes(lambda: sorted(chosen()), ["e1", "e3"])
     h.k("label", "node", "--all", f"{ZONE}-")
     becomes(chosen, ["e1 e3", "e1 e3"])
@@ -157,18 +159,18 @@ def readiness(h: Testbed) -> None:
     becomes(chosen, ["unready"] * 2)
     make(h, "drain", "unready")
     becomes(chosen, ["refused"] * 2)
-    h.k("delete", "pod", "leaving", "--wait=false")
+    h.api().delete("pod", "leaving", wait=False)
     port = make(h, "drain", "leaving", type="NodePort")["ports"][0]["nodePort"]
     becomes(chosen, ["leaving"] * 2)
     held = [connect(h.host(node).address, port) for node in PROXIES]
-    h.k("label", "pod", "e3", "app=leaving", "--overwrite")
+    label(h, "pod", "e3", {"app": "leaving"})
     becomes(chosen, ["e3"] * 2)
     make(h, "drain", "nobody", type="NodePort")
     becomes(chosen, ["refused"] * 2)
     for s in held:
         with s:
             expect(say(s)[0] == "leaving", "a connection did not outlive its endpoint")
-    h.k("delete", "pod", "leaving", "--now", "--wait=false")
+    h.api().delete("pod", "leaving", wait=False, gracePeriodSeconds=1)
 
 
 def sctp_init(source_port: int, port: int) -> bytes:

@@ -9,6 +9,7 @@ from control import expect
 from echo import BOTH, PROXIES, by, call, connect, from_pod, make, say, server, slice_of
 from policies import policy
 from testbed import Object, Testbed, becomes, lan, restart_roles, service
+from waiting import retry
 
 PROGRAMS = ["socat"]
 settings = echo.settings
@@ -49,7 +50,7 @@ def no_stale_flow(h: Testbed) -> None:
     for ip in (BACKENDS[0], BACKENDS[1], "", BACKENDS[2]):
         flows.offer([ip] if ip else [])
         becomes(flows.ends, [ip, ip])
-    h.k("delete", "service", "flow")
+    h.api().delete("service", "flow")
     becomes(flows.ends, ["", ""])
 
 
@@ -67,7 +68,7 @@ def flows_outlive_restarts(h: Testbed) -> None:
         flows.ends()
         becomes(lambda: call(by(h, node, "later"))[0], "refused")  # the whole table has been given
     becomes(flows.ends, BACKENDS[:1] * 2)
-    h.k("delete", "endpointslice", "flow-0")
+    h.api().delete("endpointslice", "flow-0")
 
 
 def node_stays_hidden(h: Testbed) -> None:
@@ -90,12 +91,12 @@ def hairpin_under_policy(h: Testbed) -> None:
 
 
 def terminating_under_policy(h: Testbed) -> None:
-    h.k("delete", "pod", "shut", "--wait=false")
+    h.api().delete("pod", "shut", wait=False)
     h.apply(policy("only-shut", "a", ingress=[{"from": [{"podSelector": {"matchLabels": {"app": "shut"}}}]}]))
     becomes(lambda: h.ask("b", "a6"), "")
     becomes(lambda: h.ask("shut", "a6")[:1], "a")
     expect(h.ask("shut", "b") == "", "a terminating pod is no longer isolated")
-    h.k("delete", "pod", "shut", "--now", "--wait=false")
+    h.api().delete("pod", "shut", wait=False, gracePeriodSeconds=1)
 
 
 def namespace_goes(h: Testbed) -> None:
@@ -103,13 +104,13 @@ def namespace_goes(h: Testbed) -> None:
     closed["spec"]["ingress"] = [{"from": [{"ipBlock": {"cidr": "198.18.0.0/16"}}]}]
     last["metadata"]["namespace"] = closed["metadata"]["namespace"] = "going"
     h.k("create", "namespace", "going")
-    becomes(lambda: bool(h.apply(closed, last)), True)
+    retry(lambda: h.apply(closed, last))
     becomes(lambda: call(lan(11), 7300, BACKENDS[0])[0], "last")
-    h.k("delete", "namespace", "going", "--wait=false")
-    becomes(lambda: "pods. has 1" in h.field("namespace/going", ".status.conditions"), True)
+    h.api().delete("namespace", "going", wait=False)
+    becomes(lambda: "pods. has 1" in h.conditions("namespace", "going"), True)
     becomes(lambda: [call(lan(11), 7300, source)[0] for source in (BACKENDS[0], lan(1))], ["last", "silence"])
     h.k("get", "networkpolicy", "closed", "-n", "going")
-    h.k("delete", "pod", "last", "-n", "going", "--now", "--wait=false")
+    h.api().delete("pod", "last", namespace="going", wait=False, gracePeriodSeconds=1)
 
 
 def no_theft(h: Testbed) -> None:

@@ -6,8 +6,8 @@ from testbed import BIG_BYTES, Testbed, becomes, from_outside, restart_roles, se
 
 def services(h: Testbed) -> None:
     h.apply(service("web", "c", type="NodePort"))
-    h.ips["web"] = h.field("service/web", ".spec.clusterIP")
-    port = h.field("service/web", ".spec.ports[0].nodePort")
+    h.ips["web"] = h.get("service", "web")["spec"]["clusterIP"]
+    port = h.get("service", "web")["spec"]["ports"][0]["nodePort"]
     for backend in "bc":
         h.apply(service("web", backend, type="NodePort"))
         becomes(lambda: h.ask("a", "web"), f"{backend} {h.ips['a']}")

@@ -10,10 +10,11 @@ import json
 import subprocess
 from typing import Any, Callable
 
-import cluster
+import host_node
 import hosts
 import incidents
-from control import expect
+from pods import inside
+from waiting import until
 
 FAR = "10.93.0"
 FAR_MTU = 1400
@@ -87,6 +88,7 @@ class Testbed(hosts.Hosts):
         super().write_config(name, text + "".join(f"{k}: {json.dumps(v)}\n" for k, v in self.settings[name].items()))
 
     def load(self, archive: str) -> None:
+        host_node.wait_kubelets(self.api())
         subprocess.run([self.binary, "image", "load", "--kubeconfig", self.kubeconfig("node1"), archive],
                        check=True, stdout=subprocess.DEVNULL)
 
@@ -99,12 +101,20 @@ class Testbed(hosts.Hosts):
         incidents.kill(process_of(role, table))
 
     def k(self, *words: str) -> str:
-        return str(self.kubectl("node1", *words, timeout=90))
+        return str(self.kubectl("node1", *words))
 
-    def apply(self, *objects: Object) -> Any:
-        """Returns the object as it is now; of several, a list."""
-        return json.loads(self.kubectl("node1", "apply", "--validate=false", "--server-side", "--force-conflicts", "-f", "-",
-                                       "-o", "json", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})))
+    def apply(self, *objects: Object) -> None:
+        self.api().apply(*objects)
+
+    def get(self, resource: str, name: str) -> Object:
+        return self.api().get(resource, name)
+
+    def conditions(self, resource: str, name: str) -> str:
+        """Their messages."""
+        return " ".join(c.get("message", "") for c in self.get(resource, name)["status"].get("conditions") or [])
+
+    def balancer_ips(self, resource: str, name: str) -> list[str]:
+        return [entry["ip"] for entry in self.get(resource, name)["status"]["loadBalancer"].get("ingress") or []]
 
     def field(self, what: str, path: str) -> str:
         return self.k("get", what, "-o", f"jsonpath={{{path}}}")
@@ -112,13 +122,13 @@ class Testbed(hosts.Hosts):
     def run(self, *pods: Object) -> None:
         """Until they are ready, and `ips` has their addresses."""
         self.apply(*pods)
-        said = self.k("wait", "--for=condition=Ready", "--timeout=80s", "pod", *(p["metadata"]["name"] for p in pods),
-                      "-o", 'jsonpath={.metadata.name} {.status.podIPs[*].ip}{"\\n"}')
-        for name, *ips in map(str.split, said.splitlines()):
+        for name in (p["metadata"]["name"] for p in pods):
+            self.api().wait_condition("pod", name)
+            ips = [entry["ip"] for entry in self.get("pod", name)["status"]["podIPs"]]
             self.ips.update(zip((name, name + "6"), ips))
 
     def shell(self, name: str, script: str) -> str:
-        return self.k("exec", name, "--", "sh", "-c", script).strip()
+        return inside(self, name, script).strip()
 
     def ask(self, client: str, server: str, port: int = 8080) -> str:
         """"SERVER CLIENT-ADDRESS", or "" where no connection is made. server: a name of `ips`, or an address."""
@@ -136,14 +146,11 @@ def from_outside(ip: str, port: int | str, path: str = "/cgi-bin/who", *more: st
 
 
 def becomes(look: Callable[[], object], wanted: object) -> None:
-    def check() -> None:
-        seen = look()
-        expect(seen == wanted, f"line {look.__code__.co_firstlineno}: {seen!r}, not {wanted!r}")
-    cluster.retry(check, 40, 0.1)
+    until(look, lambda seen: seen == wanted, what=f"{wanted!r} in line {look.__code__.co_firstlineno}")
 
 
 def says(look: Callable[[], str], part: str) -> None:
-    becomes(lambda: part if part in (seen := look()) else seen[-1000:], part)
+    until(look, lambda seen: part in seen, what=repr(part))
 
 
 def pod(name: str, node: str, script: str = SERVER, container: Object | None = None,

@@ -14,9 +14,9 @@ from typing import Any, Callable
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 import booted_root  # noqa: E402
-import cluster  # noqa: E402
 import host_node  # noqa: E402
 import steps  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 Config = dict[str, Any]
 KEELSON = os.path.abspath(os.environ.get("KEELSON", "build/keelson"))
@@ -34,7 +34,7 @@ def has(text: str, *parts: str) -> None:
 
 
 def soon(read: Callable[[], object], wanted: object) -> None:
-    cluster.retry(lambda: same(read(), wanted), 30, 0.02)
+    retry(lambda: same(read(), wanted))
 
 
 def shell(script: str) -> str:
@@ -91,7 +91,7 @@ class Runtime:
         """Output goes to a file, which a container may keep open."""
         options.setdefault("input", "")
         with tempfile.TemporaryFile("w+") as out:
-            code = subprocess.run([*self.argv, *words], stdout=out, stderr=out, text=True, timeout=60, **options).returncode
+            code = subprocess.run([*self.argv, *words], stdout=out, stderr=out, text=True, timeout=DEADLINE, **options).returncode
             out.seek(0)
             return code, out.read()
 
@@ -141,7 +141,7 @@ class Runtime:
 
     def listen(self, name: str) -> socket.socket:
         listener = socket.socket(socket.AF_UNIX)
-        listener.settimeout(60)
+        listener.settimeout(DEADLINE)
         listener.bind(name)
         listener.listen()
         return listener
@@ -155,7 +155,7 @@ class Runtime:
         shell(f"umount -l {self.dir}; rmdir {self.dir}")
         for top in {self.group, *pathlib.Path("/sys/fs/cgroup").glob(f"*/{self.dir.name}")}:  # others use cgroup v1 where it is
             for directory, _, _ in os.walk(top, topdown=False):
-                cluster.retry(lambda: os.rmdir(directory), 30, 0.05)
+                retry(lambda: os.rmdir(directory))
 
 
 def main(*tests: Callable[[Runtime], None]) -> None:

@@ -12,6 +12,7 @@ import termios
 
 import bundles
 from bundles import Config, Runtime, bind, has, same, shell, soon
+from waiting import DEADLINE
 
 
 def a_container_goes_through_its_life(r: Runtime) -> None:
@@ -51,7 +52,7 @@ def run_passes_streams_signals_and_the_exit_code_on(r: Runtime) -> None:
             assert p.stdout
             p.stdout.readline()
             shell(end.format(p.pid))
-            same((p.wait(60), r.ok("list", "-q")), (code, ""))
+            same((p.wait(DEADLINE), r.ok("list", "-q")), (code, ""))
 
 
 def descriptors_are_passed_only_when_asked(r: Runtime) -> None:
@@ -138,7 +139,7 @@ def events_tell_usage_until_the_end(r: Runtime) -> None:
         assert p.stdout
         same([json.loads(p.stdout.readline())["type"] for _ in range(2)], ["stats"] * 2)
         r.ok("kill", "c", "KILL")
-        p.communicate(timeout=60)
+        p.communicate(timeout=DEADLINE)
     same(p.returncode, 0)
 
 
@@ -182,7 +183,7 @@ def of_many_starts_one_wins(r: Runtime) -> None:
     r.configure()
     for command in ("create", "start"):
         racers = [subprocess.Popen([*r.argv, command, "c"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(6)]
-        same(sorted(p.wait(60) for p in racers), [0] + [1] * 5)
+        same(sorted(p.wait(DEADLINE) for p in racers), [0] + [1] * 5)
     r.refuses("cgroup is not empty", "create", "other")
     same(r.state()["status"], "running")
 
@@ -236,7 +237,7 @@ def readiness_is_passed_on_to_the_supervisor(r: Runtime) -> None:
         env = {"NOTIFY_SOCKET": name}
         r.configure(f"{say} STATUS=early; {say} --ready MAINPID=1; exec sleep 1000", mounts=machine, process={"user": {"uid": 7}})
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as supervisor:
-            supervisor.settimeout(60)
+            supervisor.settimeout(DEADLINE)
             supervisor.bind(name.replace("@", "\0"))
             for command in commands[:-1]:
                 r.ok(command, "c", env=env)
@@ -244,9 +245,9 @@ def readiness_is_passed_on_to_the_supervisor(r: Runtime) -> None:
             said = supervisor.recv(100).decode()
             same(said, f"MAINPID={last.pid if commands == ['run'] else r.state()['pid']}\nREADY=1\n")
             if commands != ["run"]:
-                same((supervisor.recv(100), last.wait(60)), (b"BARRIER=1", 0))
+                same((supervisor.recv(100), last.wait(DEADLINE)), (b"BARRIER=1", 0))
         r.ok("delete", "-f", "c")
-        last.wait(60)
+        last.wait(DEADLINE)
     r.configure("exit 1")
     r.ok("run", "-d", "c", env=env)  # does not wait for one that has ended
 

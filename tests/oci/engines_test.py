@@ -8,10 +8,11 @@ import subprocess
 
 import bundles
 from bundles import Runtime, has, same, shell, soon
+from waiting import DEADLINE
 
 
 def engine(command: str, status: int = 0) -> str:
-    p = subprocess.run(shlex.split(command), input="", capture_output=True, text=True, timeout=90)
+    p = subprocess.run(shlex.split(command), input="", capture_output=True, text=True, timeout=DEADLINE)
     if p.returncode != status:
         raise AssertionError(f"{command}: status {p.returncode}: {p.stdout}{p.stderr}")
     return " ".join((p.stderr if status else p.stdout).split())
@@ -71,7 +72,7 @@ def containerd_runs_execs_pauses_and_removes(r: Runtime) -> None:
     finally:
         subprocess.run(f"{ctr} task rm -f c; {ctr} container rm c", shell=True, capture_output=True)
         daemon.terminate()
-        daemon.wait(60)
+        daemon.wait(DEADLINE)
     same((shell(f"{ours} list -q"), (r.group / "c").exists()), ("", False))
 
 

@@ -13,6 +13,7 @@ import subprocess
 
 import bundles
 from bundles import Config, Runtime, has, same, shell
+from waiting import DEADLINE
 
 Call = tuple[int, ...]
 X32 = 0x40000000
@@ -35,7 +36,7 @@ def configure(r: Runtime, *rules: Config, **more: object) -> None:
 
 def errnos(runtime: list[str], calls: list[Call]) -> list[int]:
     lines = "".join(" ".join(map(str, (*call, 0, 0, 0)[:5])) + "\n" for call in calls)
-    said = subprocess.run([*runtime, "run", "c"], input=lines, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
+    said = subprocess.run([*runtime, "run", "c"], input=lines, stdout=subprocess.PIPE, text=True, check=True, timeout=DEADLINE).stdout
     return [max(0, -int(word)) for word in said.split()]
 
 
@@ -96,7 +97,7 @@ def an_agent_answers_for_the_kernel(r: Runtime) -> None:
     with r.listen("agent") as agent, subprocess.Popen("echo 64 111 0 0 0 | ./runc --root state run c", shell=True, stdout=subprocess.PIPE) as p:
         text, (listener,), _, _ = socket.recv_fds(agent.accept()[0], 10000, 1)
         fcntl.ioctl(listener, send, fcntl.ioctl(listener, receive, bytes(80))[:8] + struct.pack("qiI", 4242, 0, 0))
-        same((p.communicate(timeout=60)[0], json.loads(text)["metadata"], json.loads(text)["state"]["id"]), (b"4242\n", "hello", "c"))
+        same((p.communicate(timeout=DEADLINE)[0], json.loads(text)["metadata"], json.loads(text)["state"]["id"]), (b"4242\n", "hello", "c"))
 
 
 def a_profile_that_cannot_hold_is_refused(r: Runtime) -> None:

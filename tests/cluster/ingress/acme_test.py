@@ -15,9 +15,9 @@ import urllib.request
 
 from acme_server import Authority, problem
 from bed import NODE, OURS, Bed, Object, becomes, is_open, main, same, who
-import cluster
 import incidents
 from hosts import die_with_parent
+from waiting import retry
 
 ASKS = {"kubernetes.io/tls-acme": "true"}
 
@@ -155,7 +155,7 @@ def orders_and_back_off_survive_a_restart(c: Bed) -> None:
         ca.faults["resumed.test", "certificate"] = []
         ca.faults["expired.test", "order"] = []
         ca.forgotten.extend(ca.orders_of("expired.test"))
-    cluster.retry(lambda: same(chain(c, "resumed.test"), ca.orders_of("resumed.test")[0].chain), 90)
+    retry(lambda: same(chain(c, "resumed.test"), ca.orders_of("resumed.test")[0].chain))
     becomes(lambda: chain(c, "expired.test") == ca.orders_of("expired.test")[-1].chain)
     same([len(ca.orders_of(host)) for host in ("resumed.test", "expired.test")], [1, 2])
     same((len(ca.times["resumed.test", "finalize"]), len(ca.times["limited.test", "newOrder"])), (1, 1))

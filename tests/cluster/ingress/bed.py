@@ -18,9 +18,9 @@ from typing import Any, Callable, Iterator
 import grpc
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 import control  # noqa: E402
 import host_node  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 Object = dict[str, Any]
 NODE = host_node.LINK
@@ -39,7 +39,7 @@ def same(seen: object, wanted: object) -> None:
 
 def becomes(look: Callable[[], object], wanted: object = True) -> None:
     try:
-        cluster.retry(lambda: same(look(), wanted), 40, 0.05)
+        retry(lambda: same(look(), wanted))
     except Exception as e:
         raise AssertionError(f"line {look.__code__.co_firstlineno}: {e!r}") from e
 
@@ -160,7 +160,7 @@ class Bed(host_node.HostNode):
         self.backends: dict[str, Backend] = {}
         self.annotations_used: set[str] = set()
 
-    def start(self, seconds: int = 40) -> None:
+    def start(self, seconds: int = DEADLINE) -> None:
         super().start(seconds)
         for address in ("192.0.2.9", *(f"10.91.0.{n}" for n in range(5, 10))):  # for clients
             subprocess.run(["ip", "route", "add", "local", address, "dev", "lo"], check=True)

@@ -11,7 +11,9 @@ from typing import Any
 import grpc
 
 from bed import GATEWAY, MEGABYTE, NODE, OURS, Bed, Object, ask, becomes, connect, grpc_backend, is_open, main, same, who
+from pods import annotate
 from udp_steps import udp_routes_keep_a_flow_with_its_backend
+from waiting import DEADLINE
 
 WEB = {"name": "web", "port": 80, "protocol": "HTTP"}
 GOOD = {"Accepted": "True", "ResolvedRefs": "True"}
@@ -48,7 +50,7 @@ def a_new_cluster_has_the_kinds_and_leaves_others_objects_alone(c: Bed) -> None:
     c.put("GatewayClass", "other", spec={"controllerName": "example.com/other"})
     gateway(c, "foreign", {**WEB, "port": 81}, gatewayClassName="other")
     gateway(c, "main", WEB)
-    c.k("wait", "--for=condition=Programmed", "gateway/main")
+    c.api.wait_condition("gateway", "main", "Programmed")
     same(c.k("get", "gtw", "main", "--no-headers").split()[:4], ["main", "keelson", NODE, "True"])
     becomes(lambda: (who("any"), said(c.call("GET", "GatewayClass", "keelson")["status"])), (404, {"Accepted": "True"}))
     same((is_open(81), "status" in c.call("GET", "Gateway", "foreign")), (False, False))
@@ -293,6 +295,10 @@ def condition(c: Bed, name: str, kind: str = OURS + "SharedAddress") -> str:
     return said(c.call("GET", "Gateway", name)["status"])[kind]
 
 
+def service_names(c: Bed) -> str:
+    return " ".join(s["metadata"]["name"] for s in c.api.list("services"))
+
+
 def service_of(c: Bed, name: str) -> Object:
     return dict(c.call("GET", "Service", f"?labelSelector={GATEWAY}%2Fgateway-name={name}")["items"][0])
 
@@ -301,18 +307,18 @@ def a_requested_address_must_be_nobody_elses(c: Bed) -> None:
     gateway(c, "fixed", WEB, addresses=[{"value": "10.91.0.50"}])
     route(c, "fixed", to("b"), at="fixed")
     becomes(lambda: (addresses(c, "fixed"), who("fixed", at="10.91.0.50"), who("match", at="10.91.0.50"), who("fixed")), (["10.91.0.50"], "b", 404, 404))
-    pods = json.loads(c.k("get", "nodes", "-o", "json"))["items"][0]["spec"]["podCIDR"].replace("0/24", "9")
+    pods = c.api.list("nodes")[0]["spec"]["podCIDR"].replace("0/24", "9")
     for taken in (NODE, "10.91.0.50", c.call("GET", "Service", "a")["spec"]["clusterIP"], pods, "127.0.0.1"):
         gateway(c, "thief", WEB, addresses=[{"value": taken}])
         becomes(lambda: any(one["message"].startswith(taken) for one in c.call("GET", "Gateway", "thief")["status"]["conditions"]))
-        same((condition(c, "thief", "Programmed"), addresses(c, "thief"), "thief" in c.k("get", "services")), ("AddressNotUsable", [], False))
+        same((condition(c, "thief", "Programmed"), addresses(c, "thief"), "thief" in service_names(c)), ("AddressNotUsable", [], False))
     c.k("create", "role", "gateways", "--verb=get,patch", "--resource=gateways")
     c.k("create", "rolebinding", "gateways", "--role=gateways", "--user=tenant")
     forged = {"metadata": {"annotations": {OURS + "permitted-addresses": "10.91.0.51"}}, "spec": {"addresses": [{"value": "10.91.0.51"}]}}
     becomes(lambda: "patched" in c.k("patch", "gateway", "thief", "--as=tenant", "--type=merge", "-p", json.dumps(forged), check=False))
     becomes(lambda: [service_of(c, "thief")["spec"].get(field) for field in ("loadBalancerIP", "externalIPs")], ["10.91.0.51", None])
     c.call("DELETE", "Gateway", "thief")
-    becomes(lambda: "thief" in c.k("get", "services"), False)
+    becomes(lambda: "thief" in service_names(c), False)
 
 
 def settings_for_a_load_balancer_ask_for_a_dedicated_address(c: Bed) -> None:
@@ -354,18 +360,18 @@ def new_gateways_get_addresses_from_a_pool_and_others_stay(c: Bed) -> None:
 
     c.told("main", "shares the nodes' addresses with")
     earlier = [one for one in c.call("GET", "Gateway", "main")["status"]["conditions"] if not one["type"].startswith(OURS)]
-    c.k("patch", "gateway", "main", "--subresource=status", "--type=merge", "-p", json.dumps({"status": {"conditions": earlier}}))  # as 0.1.0 wrote it
+    c.api.patch("gateway", "main/status", {"status": {"conditions": earlier}})  # as 0.1.0 wrote it
     becomes(lambda: (condition(c, "main"), addresses(c, "main"), addresses(c, "fixed"), who("match")), ("True", [NODE], ["10.91.0.50"], "a"))
-    c.k("annotate", "gateway", "main", OURS + "address=dedicated")
+    annotate(c, "gateway", "main", {f"{OURS}address": "dedicated"})
     becomes(lambda: (condition(c, "main"), who("match", at=addresses(c, "main")[0]), addresses(c, "main") == [NODE]), ("DedicatedAddress", "a", False))
-    c.k("annotate", "gateway", "main", OURS + "address=nodes", "--overwrite")
+    annotate(c, "gateway", "main", {f"{OURS}address": "nodes"})
     c.call("DELETE", "Gateway", "external")
-    becomes(lambda: (who("match"), [name in c.k("get", "services") for name in ("gateway-main", "gateway-external", "gateway-internal")]), ("a", [False, False, True]))
+    becomes(lambda: (who("match"), [name in service_names(c) for name in ("gateway-main", "gateway-external", "gateway-internal")]), ("a", [False, False, True]))
 
 
 def tcp_routes_need_a_dedicated_address(c: Bed) -> None:
     with socket.create_server((NODE, 0)) as server:
-        server.settimeout(30)
+        server.settimeout(DEADLINE)
         c.service("greeter", server.getsockname()[1])
         listener = {"name": "raw", "port": 25, "protocol": "TCP"}
         gateway(c, "raw", listener, {**listener, "name": "web", "port": 26})
@@ -377,13 +383,13 @@ def tcp_routes_need_a_dedicated_address(c: Bed) -> None:
             same(client.recv(1), b"!")
         for client_first in (True, False):
             with connect("", 25, at=addresses(c, "raw")[0]) as client, server.accept()[0] as backend:
-                backend.settimeout(30)
+                backend.settimeout(DEADLINE)
                 for sender, receiver in ((client, backend), (backend, client))[::1 if client_first else -1]:
                     received = ThreadPoolExecutor().submit(receiver.makefile("rb").read)
                     sender.sendall(MEGABYTE * 8)
                     sender.shutdown(socket.SHUT_WR)
                     same(received.result() == MEGABYTE * 8, True)
-    c.k("annotate", "gateway", "raw", OURS + "address=nodes")
+    annotate(c, "gateway", "raw", {f"{OURS}address": "nodes"})
     becomes(lambda: (said(listeners(c, "raw")[0])["Accepted"], is_open(25)), ("UnsupportedProtocol", False))
 
 
@@ -404,13 +410,13 @@ def another_load_balancer_can_provide_the_address(c: Bed) -> None:
     becomes(lambda: (condition(c, "clouded", "Programmed"), who("clouded", port=service_of(c, "clouded")["spec"]["ports"][0]["nodePort"])), ("AddressNotAssigned", "c"))
     metadata = service_of(c, "clouded")["metadata"]
     same((metadata["labels"]["team"], metadata["annotations"]["example.com/scheme"]), ("x", "internal"))
-    c.k("patch", "service", metadata["name"], "--subresource=status", "--type=merge", "-p", '{"status": {"loadBalancer": {"ingress": [{"hostname": "lb.test"}]}}}')
+    c.api.patch("service", metadata["name"] + "/status", {"status": {"loadBalancer": {"ingress": [{"hostname": "lb.test"}]}}})
     becomes(lambda: (condition(c, "clouded", "Programmed"), addresses(c, "clouded")), ("True", ["lb.test"]))
 
 
 def what_another_controller_says_stays(c: Bed) -> None:
     theirs = {"parentRef": {"name": "foreign"}, "controllerName": "example.com/other"}
-    c.k("patch", "httproute", "split", "--subresource=status", "--type=merge", "-p", json.dumps({"status": {"parents": [theirs]}}))
+    c.api.patch("httproute", "split/status", {"status": {"parents": [theirs]}})
     becomes(lambda: of_route(c, "split")["Accepted"], "True")
     route(c, "split", to("a"), at="foreign")
     becomes(lambda: (who("split"), [p["controllerName"] for p in c.call("GET", "HTTPRoute", "split")["status"]["parents"]]), (404, ["example.com/other"]))
@@ -425,16 +431,16 @@ def an_applied_definition_takes_the_place_of_ours(c: Bed) -> None:
     name = f"httproutes.{GATEWAY}"
     version = {"name": "v1beta1", "served": True, "storage": True, "subresources": {"status": {}},
                "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}
-    c.k("create", "-f", "-", input=json.dumps({
+    c.api.create({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {"name": name, "annotations": {"api-approved.kubernetes.io": "unapproved"}},
-        "spec": {"group": GATEWAY, "scope": "Namespaced", "names": {"plural": "httproutes", "kind": "HTTPRoute"}, "versions": [version]}}))
+        "spec": {"group": GATEWAY, "scope": "Namespaced", "names": {"plural": "httproutes", "kind": "HTTPRoute"}, "versions": [version]}})
     same((c.request("GET", f"/apis/{GATEWAY}/v1/httproutes")[0], who("match")), (404, "a"))
     patched = c.request("PATCH", f"/apis/{GATEWAY}/v1beta1/namespaces/default/httproutes/match",
                         json.dumps({"spec": {"hostnames": ["renamed"], "new": 1}}), content_type="application/merge-patch+json")[2]
     same(json.loads(patched)["spec"]["new"], 1)
     becomes(lambda: who("renamed"), "a")
-    c.k("delete", "crd", name)
+    c.api.delete("crd", name)
     route(c, "fresh", to("b"))
     becomes(lambda: (who("renamed"), who("fresh")), (404, "b"))
 

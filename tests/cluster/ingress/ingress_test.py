@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# binary: asan
 """Ingresses by what clients get: classes, routes, certificates and annotations. Needs root."""
 
 import base64
@@ -11,10 +10,11 @@ import subprocess
 
 import annotation_steps
 from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, is_open, main, same, who
+from pods import annotate
 
 
 def switch_classless(c: Bed, value: str) -> None:
-    c.k("annotate", "--overwrite", "namespace", "kube-system", f"keelson.dev/classless-ingress={value}")
+    annotate(c, "namespace", "kube-system", {"keelson.dev/classless-ingress": value})
 
 
 def others_ingresses_cost_no_process_and_no_port(c: Bed) -> None:

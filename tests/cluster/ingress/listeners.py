@@ -7,6 +7,7 @@ import ssl
 import subprocess
 
 from bed import NODE, Bed, becomes, connect
+from waiting import DEADLINE
 
 KEYS = {"p256": "ec -pkeyopt ec_paramgen_curve:P-256", "p384": "ec -pkeyopt ec_paramgen_curve:P-384",
         "rsa": "rsa:2048", "ed25519": "ed25519"}
@@ -53,5 +54,5 @@ def the_ingress_serves_each_key_type(c: Bed) -> None:
 
 def s_client(port: int, host: str, *words: str, request: str = "") -> str:
     done = subprocess.run(["openssl", "s_client", "-connect", f"{NODE}:{port}", "-servername", host, *words],
-                          input=request, text=True, errors="replace", capture_output=True, timeout=60)
+                          input=request, text=True, errors="replace", capture_output=True, timeout=DEADLINE)
     return done.stdout + done.stderr

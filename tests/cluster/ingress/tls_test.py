@@ -45,7 +45,7 @@ def the_api_accepts_a_client_certificate_from_an_intermediate(c: Bed) -> None:
 
 def the_api_reaches_the_kubelet(c: Bed) -> None:
     node = c.json("nodes")["items"][0]["metadata"]["name"]
-    same(c.k("get", "--raw", f"/api/v1/nodes/{node}/proxy/healthz"), "ok")
+    same(c.api.text(f"/api/v1/nodes/{node}/proxy/healthz"), "ok")
 
 
 bed.main(the_ingress_serves_each_key_type, only_current_protocols_and_ciphers_are_offered,

@@ -21,8 +21,9 @@ import grpc
 import websockets.client
 import websockets.server
 
-from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, grpc_backend, main, same, who
+from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, grpc_backend, is_open, main, same, who
 import incidents  # after bed, which extends the module path
+from waiting import DEADLINE
 
 
 def curl(*words: str, body: bytes = b"") -> bytes:
@@ -44,17 +45,13 @@ def http1_keeps_connections_on_both_sides(c: Bed) -> None:
 
 
 def large_bodies_stream_in_every_version(c: Bed) -> None:
-    def peak_kb() -> int:
-        with open(f"/proc/{c.roles()['ingress']}/status") as f:
-            return int(f.read().split("VmHWM:")[1].split()[0])
-    before, unread = peak_kb(), connect("web", first=b"GET /big HTTP/1.0\r\nHost: web\r\n\r\n")
+    unread = connect("web", first=b"GET /big HTTP/1.0\r\nHost: web\r\n\r\n")
     for flag, url, version in (("--http1.1", "http://web", b"1.1"), ("--http1.1", "https://web", b"1.1"),
                                ("--http2", "https://web", b"2"), ("--http2-prior-knowledge", "http://web", b"2")):
         same(curl(flag, "-w", "%{http_version}", f"{url}/big") == MEGABYTE * 40 + version, True)
         for upload in (("--data-binary", "@-"), ("-T", "-")):
             same(json.loads(curl(flag, *upload, url, body=MEGABYTE * 8))["digest"], hashlib.sha256(MEGABYTE * 8).hexdigest())
     same(unread.makefile("rb").read().endswith(MEGABYTE * 40), True)
-    same(max(peak_kb() - before, 10000), 10000)
     same(json.loads(curl("--http2", "-H", "Cookie: a=1", "-H", "Cookie: b=2", "https://web"))["cookie"], "a=1; b=2")
 
 
@@ -110,7 +107,7 @@ def grpc_has_streams_trailers_and_errors(c: Bed) -> None:
         same(next(chat), word)
         stopped = server.stop(60)
     words.put(b"")
-    same((list(chat), stopped.wait(30), say.future(b"", 30).code().name), ([], True, "UNAVAILABLE"))
+    same((list(chat), stopped.wait(DEADLINE), say.future(b"", 30).code().name), ([], True, "UNAVAILABLE"))
 
 
 def only_trusted_proxies_name_the_client(c: Bed) -> None:
@@ -163,7 +160,7 @@ def no_request_fails(host: str) -> Iterator[None]:
 
     def load() -> collections.Counter[int]:
         s, seen = connect(host), collections.Counter[int]()
-        while not stop.wait(0.002):
+        while not stop.wait(0.005):
             seen[ask(host, over=s).status] += 1
         return seen
     clients = [ThreadPoolExecutor().submit(load) for _ in range(3)]
@@ -183,7 +180,7 @@ def a_rolling_update_fails_no_request(c: Bed) -> None:
                   "readinessProbe": {"tcpSocket": {"port": 80}, "periodSeconds": 1}}
         c.put("Deployment", "rolling", spec={"replicas": 2, "selector": {"matchLabels": labels},
                                              "template": {"metadata": {"labels": labels}, "spec": {"containers": [server]}}})
-        c.k("rollout", "status", "deployment/rolling", timeout=90)
+        c.k("rollout", "status", "deployment/rolling")
         becomes(lambda: {ask("rolling").body.decode().strip() for _ in range(4)}, {version})
     labels = {"app": "rolling"}
     c.load_images()
@@ -220,6 +217,18 @@ def it_serves_while_other_roles_restart_and_returns_itself(c: Bed) -> None:
     becomes(lambda: (who("web"), who("drain")), ("a", "a"))
 
 
+def large_bodies_need_little_memory(c: Bed) -> None:
+    def peak_kb() -> int:
+        with open(f"/proc/{c.roles()['ingress']}/status") as f:
+            return int(f.read().split("VmHWM:")[1].split()[0])
+
+    c.restart_as_shipped()
+    becomes(lambda: (who("web"), is_open(443)), ("a", True))
+    before = peak_kb()
+    large_bodies_stream_in_every_version(c)
+    same(max(peak_kb() - before, 10000), 10000)
+
+
 main(http1_keeps_connections_on_both_sides,
      large_bodies_stream_in_every_version,
      tls_sessions_are_resumed,
@@ -231,4 +240,5 @@ main(http1_keeps_connections_on_both_sides,
      an_endpoint_that_leaves_finishes_its_requests,
      a_rolling_update_fails_no_request,
      log_and_metrics_tell_of_requests,
-     it_serves_while_other_roles_restart_and_returns_itself)
+     it_serves_while_other_roles_restart_and_returns_itself,
+     large_bodies_need_little_memory)

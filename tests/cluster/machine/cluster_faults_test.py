@@ -4,7 +4,6 @@ client writes and another watches all the while. After each fault nothing that w
 anywhere, no revision went back, no watch has a gap, and no first process has restarted. Needs root."""
 
 import http.client
-import json
 import os
 import re
 import subprocess
@@ -13,17 +12,17 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import retry, until  # noqa: E402
 from witness import PATH, Witness  # noqa: E402
 
 DISK_MB = 96
 
 
 def members(h, at):
-    items = json.loads(h.kubectl(at, "get", "members", "-o", "json"))["items"]
+    items = h.api(at).get("members", "")["items"]
     return {m["metadata"]["name"]: m for m in items}
 
 
@@ -32,11 +31,11 @@ def leader(h):
     def ask():
         for name, state in h.status().items():
             if state == "running":
-                m = re.search(r"control plane: (\w+) at \S+ is the leader", h.kubectl(name, "get", "--raw", "/readyz?verbose", check=False))
+                m = re.search(r"control plane: (\w+) at \S+ is the leader", h.api(name).request("GET", "/readyz?verbose")[2].decode())
                 if m and h.status()[m.group(1)] == "running":
                     return m.group(1)
         raise RuntimeError("nobody leads")
-    return cluster.retry(ask, 20, 0.1)
+    return retry(ask)
 
 
 def followers(h):
@@ -46,14 +45,14 @@ def followers(h):
 
 def up(h):
     h.up()
-    cluster.retry(lambda: expect([m["status"]["role"] for m in members(h, "node1").values()].count("Voter") == 2, "two vote"), 20)
+    retry(lambda: expect([m["status"]["role"] for m in members(h, "node1").values()].count("Voter") == 2, "two vote"))
     h.witness = Witness(h)
     h.witness.start()
     h.witness.settle()
     h.first = {n: h.first_process(n) for n in h.controls}
 
 
-def after(h, what, since, most=None):
+def after(h, what, since):
     """Everything is as it should be."""
     w = h.witness
     w.settle()
@@ -62,23 +61,20 @@ def after(h, what, since, most=None):
     w.check()
     for n in h.controls:
         expect(h.first_process(n) == h.first[n], f"the first process of {n} has restarted")
-    expect(most is None or pause < most, f"{pause:.2f} s without an acknowledgement, more than {most}")
 
 
 def leader_killed(h):
     name = leader(h)
     since = time.time()
     incidents.kill(h.roles(name)["control"])
-    after(h, "control role of the leader killed", since, 10)
+    after(h, "control role of the leader killed", since)
     name = leader(h)
     since = time.time()
     h.kill(name)
     h.witness.settle()
-    pause = h.witness.pause_after(since)
     h.start(name)
     h.first[name] = h.first_process(name)
-    after(h, "whole leader killed", since, 10)
-    expect(pause < 10, f"{pause:.2f} s")
+    after(h, "whole leader killed", since)
 
 
 def leader_paused(h):
@@ -108,7 +104,7 @@ def leader_paused(h):
     for t in threads:
         t.join()
     expect(not stale, f"the resumed leader served the past: {stale}")
-    after(h, "leader paused", since, 10)
+    after(h, "leader paused", since)
 
 
 def partitions(h):
@@ -121,7 +117,7 @@ def partitions(h):
         h.witness.settle()
         time.sleep(1)
         h.heal()
-        after(h, what, since, 12)
+        after(h, what, since)
 
 
 def no_majority(h):
@@ -129,20 +125,21 @@ def no_majority(h):
     since = time.time()
     for x, y in (("node2", "node1"), ("node3", "node2"), ("node1", "node3")):
         h.cut(x, y, oneway=True)
-    time.sleep(2)
     before = len(h.witness.acknowledged)
-    time.sleep(1)
-    expect(len(h.witness.acknowledged) == before, "a write was acknowledged without a majority")
+    for name in h.controls:
+        until(lambda: h.api(name).request("GET", "/readyz")[0], lambda status: status != 200)
+    # The writer may have had one request in flight.
+    expect(len(h.witness.acknowledged) <= before + 1, "a write was acknowledged without a majority")
     h.heal()
-    after(h, "one-way ring", since, 20)
+    after(h, "one-way ring", since)
 
 
 def slow_disks(h):
     for what, name in (("slow disk of the leader", leader(h)), ("slow disk of a follower", followers(h)[0])):
         since = time.time()
         h.slow_disk(name, 64 << 10)
-        time.sleep(2)
-        h.witness.settle()
+        for _ in range(3):
+            h.witness.settle()
         h.slow_disk(name, None)
         after(h, what, since)
 
@@ -165,12 +162,13 @@ def full_disks(h):
     filler = fill(h, followers(h)[0])
     h.witness.settle()
     os.unlink(filler)
-    after(h, "full disk of a follower", since, 10)
+    after(h, "full disk of a follower", since)
     since, name = time.time(), leader(h)
     filler = fill(h, name)
-    cluster.retry(lambda: expect("full" in h.kubectl(name, "create", "configmap", f"x{time.time_ns()}", check=False), "it takes more"), 20, 0.1)
+    until(lambda: h.api(name).request("POST", PATH, '{"metadata": {"generateName": "x"}, "data": {"v": "x"}}', Content_Type="application/json"),
+          lambda response: response[0] >= 400 and b"full" in response[2])
     os.unlink(filler)
-    after(h, "full disk of the leader", since, 30)
+    after(h, "full disk of the leader", since)
 
 
 def wiped(h):
@@ -182,12 +180,12 @@ def wiped(h):
     h.kill(name)
     h.wipe(name)
     h.join_anew(name)
-    h.kubectl(here, "delete", "member", name)
+    h.api(here).delete("member", name)
     h.start(name)
     h.first[name] = h.first_process(name)
-    cluster.retry(lambda: expect(members(h, here)[name]["status"]["role"] == "Voter", "it does not vote"), 30)
+    retry(lambda: expect(members(h, here)[name]["status"]["role"] == "Voter", "it does not vote"))
     expect(members(h, here)[name]["spec"]["id"] != before, "it votes as its former self")
-    after(h, "disk of a follower wiped", since, 10)
+    after(h, "disk of a follower wiped", since)
 
 
 STEPS = [

@@ -6,7 +6,6 @@ Usage: configuration_test.py [STEP...]"""
 import json
 import os
 import re
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -14,13 +13,13 @@ from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
-from pods import same  # noqa: E402
+from pods import boot, pod, same, wait_ready  # noqa: E402
+from waiting import retry  # noqa: E402
 
 GUIDE = "docs/operate/configuration.md"
 GROUP = "/apis/machine.keelson.dev/v1alpha1"
@@ -39,15 +38,12 @@ def kubectl(*words: str, text: str | None = None, check: bool = True) -> str:
 
 
 def get(path: str) -> Json:
-    found: Json = json.loads(cluster.retry(lambda: kubectl("get", "--raw", path), 60))
+    found: Json = retry(lambda: h.api().call("GET", path))
     return found
 
 
-def wait(what: Callable[[], object], done: Callable[[], object], seconds: int = 180, pause: float = 0.5) -> None:
-    end = time.time() + seconds
-    while not done():
-        expect(time.time() < end, f"still after {seconds} s: {what()}")
-        time.sleep(pause)
+def wait(what: Callable[[], object], done: Callable[[], object], pause: float = 0.5) -> None:
+    retry(lambda: done() or expect(False, f"still {what()}"), 180, pause)
 
 
 def manifest(name: str, config: Json, **spec: Any) -> str:
@@ -56,7 +52,7 @@ def manifest(name: str, config: Json, **spec: Any) -> str:
 
 
 def apply(name: str, config: Json, **spec: Any) -> None:
-    kubectl("apply", "-f", "-", text=manifest(name, config, **spec))
+    h.api().apply(json.loads(manifest(name, config, **spec)))
 
 
 def reaches(name: str, phase: str, message: str = "") -> Json:
@@ -68,9 +64,7 @@ def reaches(name: str, phase: str, message: str = "") -> Json:
 
 
 def delete(name: str) -> None:
-    kubectl("delete", "nodeconfiguration", name, "--wait=false")
-    listed = lambda: [o for o in get(f"{GROUP}/nodeconfigurations")["items"] if o["metadata"]["name"] == name]  # noqa: E731
-    wait(listed, lambda: not listed())
+    h.api().delete("nodeconfiguration", name)
 
 
 def reported(node: str) -> Json:
@@ -112,7 +106,7 @@ def sleepers() -> set[int]:
 
 def up() -> None:
     """a node reports each value with its source: default, file or flag"""
-    h.up()
+    boot(h)
     shell.env["KUBECONFIG"] = h.kubeconfig("node1")
     for node in h.hosts:
         wait(lambda: f"{node} reports no configuration", lambda: reported(node))
@@ -123,14 +117,9 @@ def up() -> None:
     etcd = h.inside("node3", "curl", "-s", "--noproxy", "*", "--http2-prior-knowledge", "-XPOST", "-w", "%{http_version}",
                     "-H", "content-type: application/grpc", "http://127.0.0.1:2379/etcdserverpb.Maintenance/Status", check=False)
     expect(etcd.stdout.endswith("2"), f"node3 does not serve the etcd API: {etcd}")
-    subprocess.run([Path(cluster.IMAGES, "make"), f"{h.dir}/images"], check=True, capture_output=True)
-    subprocess.run(["tar", "-C", f"{h.dir}/images/busybox", "-cf", f"{h.dir}/busybox.tar", "."], check=True)
-    subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig("node1"), f"{h.dir}/busybox.tar"],
-                   check=True, capture_output=True)
     for name, node in (("a", "node1"), ("b", "node4"), ("c", "node4")):
-        kubectl("run", name, "--image=busybox", "--image-pull-policy=Never",
-                "--overrides", json.dumps({"spec": {"nodeName": node}}), "--command", "--", "sleep", "99999")
-    kubectl("wait", "--for=condition=Ready", "pod", "--all", "--timeout=25s")
+        h.api().create(pod(name, nodeName=node, container={"command": ["sleep", "99999"]}))
+    wait_ready(h, "a", "b", "c")
     pods.update(sleepers())
     same(len(pods), 3)
 
@@ -206,7 +195,7 @@ def control_planes() -> None:
             machines = get(f"{GROUP}/nodemachines")["items"]
             most = max(most, sum(m["status"]["configuration"].get("phase") in ("Applying", "Trial") for m in machines))
             return bool(get(f"{GROUP}/nodeconfigurations/control").get("status", {}).get("phase") == "Applied")
-        wait(lambda: kubectl("get", "nodeconfigurations"), done, pause=1)
+        wait(lambda: get(f"{GROUP}/nodeconfigurations"), done)
         writer.settle()
         print(f"# longest write pause: {writer.pause_after(began):.2f} s")
         writer.check()
@@ -234,7 +223,7 @@ def secrets() -> None:
     stored = {n: Path(h.host(n).data, "configuration/applied.json").read_text() for n in h.hosts}
     same([n for n in h.hosts if PASSWORD in stored[n]], ["node4"])
     same([n for n in h.hosts if PASSPHRASE in stored[n]], h.controls)
-    audit = "".join(h.kubectl(n, "get", "--raw", "/logs/audit.log") for n in h.controls)
+    audit = "".join(h.api(n).text("/logs/audit.log") for n in h.controls)
     expect("nodeconfigurations/secret" in audit and '"requestObject"' in audit, "the audit policy is not in effect")
     places = {"audit": audit, "machines": kubectl("get", "nodemachines", "-o", "json"), "events": kubectl("get", "events", "-A", "-o", "json"),
               "status": kubectl("get", "nodeconfigurations", "-o", "jsonpath={.items[*].status}"), **{n: log(n) for n in h.hosts}}
@@ -245,8 +234,7 @@ def secrets() -> None:
 def cut_off() -> None:
     """the supervisor reverts a node that is cut off; the rollout stops, and resumes on a retry"""
     trials, reverts = log("node4").count("is on trial"), log("node4").count("reverting the configuration")
-    kubectl("patch", "nodeconfiguration", "all-nodes", "--type=merge", "-p",
-            json.dumps({"spec": {"trialSeconds": 10, "config": {"pods": {"max_pods": 150}}}}))
+    h.api().patch("nodeconfiguration", "all-nodes", {"spec": {"trialSeconds": 10, "config": {"pods": {"max_pods": 150}}}})
     wait_log("node4", "is on trial", trials + 1)
     h.cut("node4")
     try:
@@ -261,8 +249,7 @@ def cut_off() -> None:
     trials = log("node4").count("is on trial")
     shell.run(GUIDE, "When a change fails", 1)
     wait_log("node4", "is on trial", trials + 1)
-    kubectl("patch", "nodeconfiguration", "all-nodes", "--type=merge", "-p",
-            json.dumps({"spec": {"trialSeconds": 120, "config": {"pods": {"max_pods": 200}}}}))
+    h.api().patch("nodeconfiguration", "all-nodes", {"spec": {"trialSeconds": 120, "config": {"pods": {"max_pods": 200}}}})
     reaches("all-nodes", "Applied")
     expect(reported("node4")["request"] != request, "no new request")
 
@@ -353,7 +340,7 @@ def boots_without_the_api() -> None:
 def later_node() -> None:
     """a node that joins later gets what is meant for all"""
     h.kill("node4")
-    kubectl("delete", "node", "node4")
+    h.api().delete("node", "node4")
     h.wipe("node4")
     h.start("node4")
     wait(lambda: reported("node4"), lambda: max_pods("node4") == "200")

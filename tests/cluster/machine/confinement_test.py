@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 600
+# binary: shipped
 """Privilege separation on a control plane node and a worker that run every process of a Linux host: each has the
 rights of docs/security/confinement.md, and each certificate opens only what it should.
 tests/boot/containers/processes.py checks the processes of the appliance.   confinement_test.py [WORD...] selects steps."""
@@ -24,6 +25,7 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, get, inside, kubectl, pod, until, wait_ready  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 HERE = f"{hosts.NETWORK}.1"
 CONFIG = f"""api: {{frontends: 4}}
@@ -37,7 +39,7 @@ INSPECTOR, CANARY = f"{PUBLIC.name}/inspect_process", f"{PUBLIC.name}/canary"
 
 
 def run(*argv: object, cwd: str | None = None) -> str:
-    return subprocess.run(list(map(str, argv)), capture_output=True, text=True, check=True, timeout=60, cwd=cwd).stdout
+    return subprocess.run(list(map(str, argv)), capture_output=True, text=True, check=True, timeout=DEADLINE, cwd=cwd).stdout
 
 
 def start(h: hosts.Hosts) -> None:
@@ -65,9 +67,9 @@ def long_lived_processes(h: hosts.Hosts) -> None:
                 seen.add(confinement.process_name(record))
                 problems += confinement.differences(record, confinement.process_name(record))
         return problems + [f"{name} does not run" for name in LONG_LIVED - seen]
-    until(lambda: LONG_LIVED - {"rescue", *h.roles("node1"), *h.roles("node2")}, lambda missing: not missing, 40)
+    until(lambda: LONG_LIVED - {"rescue", *h.roles("node1"), *h.roles("node2")}, lambda missing: not missing)
     with socket.create_connection((h.host("node1").address, 10270)):
-        until(compare, lambda problems: not problems, 20)  # rescue is only just starting
+        until(compare, lambda problems: not problems)  # rescue is only just starting
 
 
 def landlock(h: hosts.Hosts) -> None:
@@ -98,7 +100,7 @@ def expect_children(output: Path, titles: dict[str, list[str]]) -> None:
             problems += [str(min(one.values(), key=len)) for one in found if all(one.values())]
             problems += [f"no process like {row}" for row in rows if all(one[row] for one in found)]
         return problems
-    until(unmatched, lambda problems: not problems, 45)
+    until(unmatched, lambda problems: not problems)
 
 
 def image_processes(h: hosts.Hosts) -> None:
@@ -106,12 +108,12 @@ def image_processes(h: hosts.Hosts) -> None:
         host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
         apply(h, pod("pulls", container={"image": f"{HERE}:5000/absent", "imagePullPolicy": "Always"}))
         expect_children(output, {"pull": ["pull"], "unpack": ["unpack, a layer", "unpack, an archive"]})
-    kubectl(h, "delete", "pod", "pulls")
+    h.api().delete("pod", "pulls")
 
 
 def setup_children(h: hosts.Hosts) -> None:
     with following(h.first_process("node2")) as output:
-        kubectl(h, "get", "--raw", "/api/v1/nodes/node2/proxy/logs/")
+        h.api().text("/api/v1/nodes/node2/proxy/logs/")
         expect_children(output, {"setup operation read-log": ["setup, a log or certificate"]})
     data, log = f"{h.dir}/restored", open(f"{h.dir}/restored.log", "w")
     backup = Path(h.dir, "cluster.backup")
@@ -171,14 +173,14 @@ def front_subject(h: hosts.Hosts) -> None:
     context.load_verify_locations(f"{h.host('node1').data}/keys/ca.crt")
     context.verify_mode = ssl.CERT_REQUIRED
     apply(h, {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "mock"}})
-    kubectl(h, "patch", "node", "mock", "--subresource=status", "--type=merge", "-p", json.dumps({"status": {
-        "addresses": [{"type": "InternalIP", "address": HERE}], "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}}}))
+    h.api().patch("node", "mock/status", {"status": {
+        "addresses": [{"type": "InternalIP", "address": HERE}], "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}}})
     with socket.create_server((HERE, 10250)) as listener, subprocess.Popen(
             ["kubectl", "--kubeconfig", h.kubeconfig("node1"), "get", "--raw", "/api/v1/nodes/mock/proxy/pods"], stderr=subprocess.DEVNULL):
-        listener.settimeout(60)
+        listener.settimeout(DEADLINE)
         with context.wrap_socket(listener.accept()[0], server_side=True) as connection:
             subject = (connection.getpeercert() or {})["subject"]
-    kubectl(h, "delete", "node", "mock")
+    h.api().delete("node", "mock")
     expect(subject == ((("commonName", FRONT),),), subject)
 
 
@@ -275,7 +277,7 @@ def dns_approval(h: hosts.Hosts) -> None:
 def dns_before_the_upgrade(h: hosts.Hosts) -> None:
     """A control plane of 0.1.0 lacks this binding."""
     binding = get(h, "clusterrolebinding", "keelson:dns-certificate")
-    kubectl(h, "delete", "clusterrolebinding", "keelson:dns-certificate")
+    h.api().delete("clusterrolebinding", "keelson:dns-certificate")
     os.unlink(dns_file(h))
     incidents.kill(h.roles("node2")["node"])
     wait_dns_subject(h, "system:node:node2")

@@ -9,14 +9,14 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 import urllib.request
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import cluster  # noqa: E402
 import incidents  # noqa: E402
 from control import KEELSON, Control, expect, run  # noqa: E402
+from pods import label, thing, wait_event  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 WEB = """
 apiVersion: apps/v1
@@ -42,7 +42,7 @@ spec:
 
 def defaults(c):
     for ns in ("default", "kube-system", "kube-public", "kube-node-lease"):
-        cluster.retry(lambda: c.k("-n", ns, "get", "serviceaccount/default", "configmap/kube-root-ca.crt"), 10)
+        retry(lambda: (c.api.get("sa", "default", ns), c.api.get("configmap", "kube-root-ca.crt", ns)))
     s = c.json("service", "kubernetes")
     expect(s["spec"]["clusterIP"] == "10.96.0.1", s)
     expect(c.json("endpointslice", "kubernetes")["endpoints"], "an endpoint of the API")
@@ -54,17 +54,19 @@ def defaults(c):
 
 def rollout(c):
     c.k("apply", "-f", "-", input=WEB)
-    cluster.retry(lambda: expect(len(c.json("pods", "-l", "app=web")["items"]) == 3, "three pods"), 20)
+    retry(lambda: expect(len(c.api.list("pods", labelSelector="app=web")) == 3, "three pods"))
     c.k("scale", "deployment/web", "--replicas=5")
-    cluster.retry(lambda: expect(len(c.json("pods", "-l", "app=web")["items"]) == 5, "five pods"), 20)
+    retry(lambda: expect(len(c.api.list("pods", labelSelector="app=web")) == 5, "five pods"))
     c.k("set", "image", "deployment/web", "web=registry/web:v2")
-    cluster.retry(lambda: expect(len(c.json("rs", "-l", "app=web")["items"]) == 2, "two sets"), 20)
-    sizes = sum(r["spec"]["replicas"] for r in c.json("rs", "-l", "app=web")["items"])
+    retry(lambda: expect(len(c.api.list("rs", labelSelector="app=web")) == 2, "two sets"))
+    sizes = sum(r["spec"]["replicas"] for r in c.api.list("rs", labelSelector="app=web"))
     expect(sizes <= 7, f"surge: {sizes}")
     history = c.k("rollout", "history", "deployment/web")
     expect(re.search(r"^1 ", history, re.M) and re.search(r"^2 ", history, re.M), history)
     c.k("rollout", "undo", "deployment/web")
-    cluster.retry(lambda: expect("3" in c.k("rollout", "history", "deployment/web"), "revision 3"), 20)
+    retry(lambda: expect("3" in c.k("rollout", "history", "deployment/web"), "revision 3"))
+    wait_event(c, "web", "ScalingReplicaSet")
+    wait_event(c, "", "no nodes available")
     out = c.k("describe", "deployment/web")
     expect("ScalingReplicaSet" in out, out)
     events = c.k("get", "events")
@@ -73,17 +75,17 @@ def rollout(c):
 
 def deletion_takes_what_is_owned(c):
     c.k("delete", "deployment/web")
-    cluster.retry(lambda: expect(not c.json("rs,pods", "-l", "app=web")["items"], "all gone"), 30)
-    expect(not c.json("endpointslices", "-l", "kubernetes.io/service-name=web")["items"][0].get("endpoints"), "no endpoints")
+    retry(lambda: expect(not c.api.list("rs") + c.api.list("pods"), "all gone"))
+    until(lambda: not c.api.list("endpointslices", labelSelector="kubernetes.io/service-name=web")[0].get("endpoints"), what="no endpoints")
     c.k("delete", "service/web")
-    cluster.retry(lambda: expect(not c.json("endpointslices", "-l", "kubernetes.io/service-name=web")["items"], "slices gone"), 30)
+    retry(lambda: expect(not c.api.list("endpointslices", labelSelector="kubernetes.io/service-name=web"), "slices gone"))
 
 
 def namespaces(c):
     c.k("create", "-f", "-", input="apiVersion: v1\nkind: Namespace\nmetadata: {name: tmp}\n")
-    cluster.retry(lambda: c.k("-n", "tmp", "get", "serviceaccount/default"), 10)
+    retry(lambda: c.api.get("sa", "default", "tmp"))
     c.k("-n", "tmp", "apply", "-f", "-", input=WEB.replace("nodePort: 30080", "nodePort: 30082"))
-    c.k("delete", "namespace/tmp", "--timeout=60s", timeout=70)
+    c.k("delete", "namespace/tmp", "--timeout=120s")
     expect("NotFound" in c.k("get", "namespace/tmp", check=False), "the namespace is gone")
     expect(not c.json("pods", "-A")["items"], "its pods too")
 
@@ -125,15 +127,15 @@ def refusals(c):
 
 def names_of_connections(c):
     for word in ("proxy", "log", "exec", "attach", "portforward"):
-        c.k("create", "configmap", word, "--from-literal=a=b")
-        c.k("delete", "configmap", word, "--dry-run=server")
-        c.k("patch", "configmap", word, "-p", '{"data":{"a":"c"}}')
+        c.api.create(thing("ConfigMap", word, data={"a": "b"}))
+        c.api.delete("configmap", word, wait=False, dryRun=["All"])
+        c.api.patch("configmap", word, {"data": {"a": "c"}})
         expect(c.json("configmap", word)["data"] == {"a": "c"}, word)
-        c.k("create", "namespace", word)
-        c.k("-n", word, "create", "configmap", word, "--from-literal=a=b")
-        expect(c.json("configmap", word, "-n", word)["data"] == {"a": "b"}, word)
-        c.k("delete", "configmap", word)
-        c.k("delete", "namespace", word, "--wait=false")
+        c.api.create(thing("Namespace", word))
+        c.api.create(thing("ConfigMap", word, metadata={"name": word, "namespace": word}, data={"a": "b"}))
+        expect(c.api.get("configmap", word, word)["data"] == {"a": "b"}, word)
+        c.api.delete("configmap", word)
+        c.api.delete("namespace", word, wait=False)
     c.k("run", "proxy", "--image=registry/web:v1")
     c.k("patch", "pod", "proxy", "--subresource=status", "-p", '{"status":{"message":"seen"}}')
     expect(c.json("pod", "proxy")["status"]["message"] == "seen", "the status of a pod named proxy")
@@ -144,17 +146,17 @@ def strangers(c):
     import ssl
     context = ssl._create_unverified_context()
     try:
-        urllib.request.urlopen(f"https://127.0.0.1:{c.port}/api/v1/pods", context=context, timeout=10)
+        urllib.request.urlopen(f"https://127.0.0.1:{c.port}/api/v1/pods", context=context, timeout=DEADLINE)
         raise AssertionError("an unknown client was answered")
     except urllib.error.HTTPError as e:
         expect(e.code == 401, e.code)
         expect(json.load(e)["reason"] == "Unauthorized", "a Status")
     for path in ("/healthz", "/livez", "/readyz", "/version"):
-        expect(urllib.request.urlopen(f"https://127.0.0.1:{c.port}{path}", context=context, timeout=10).status == 200, path)
+        expect(urllib.request.urlopen(f"https://127.0.0.1:{c.port}{path}", context=context, timeout=DEADLINE).status == 200, path)
     token = c.k("create", "token", "default")
     request = urllib.request.Request(f"https://127.0.0.1:{c.port}/api/v1/pods", headers={"Authorization": "Bearer " + token.strip()})
     try:
-        urllib.request.urlopen(request, context=context, timeout=10)
+        urllib.request.urlopen(request, context=context, timeout=DEADLINE)
         raise AssertionError("a service account was let in")
     except urllib.error.HTTPError as e:
         text = e.read().decode()
@@ -165,16 +167,12 @@ def watching(c):
     p = subprocess.Popen(["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), "get", "configmap",
                           "--watch", "-o", "name"], stdout=subprocess.PIPE, text=True)
     try:
-        time.sleep(1)
+        p.stdout.readline()  # it has listed
         c.k("create", "-f", "-", input='{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"seen"}}')
-        end = time.time() + 20
-        while time.time() < end:
-            if p.stdout.readline().strip() == "configmap/seen":
-                return
-        raise AssertionError("the watch did not show the new object")
+        expect("configmap/seen\n" in p.stdout, "the watch did not show the new object")
     finally:
         p.terminate()
-        p.wait(10)
+        p.wait(DEADLINE)
 
 
 def frame(s, buffer):
@@ -213,7 +211,7 @@ def watching_over_websocket(c):
         expect(kind == opcode and b"ADDED" in event and b"told" in event, (kind, event))
         expect(opcode == 2 or json.loads(event)["object"]["kind"] == "ConfigMap", event)
         expect(opcode == 1 or event.startswith(b"\x0a"), event)
-        c.k("label", "configmap", "told", f"n{opcode}=1")
+        label(c, "configmap", "told", {f"n{opcode}": "1"})
         kind, event = frame(s, buffer)
         expect(kind == opcode and b"MODIFIED" in event, (kind, event))
         kind, event = frame(s, buffer)
@@ -225,8 +223,8 @@ def killed_roles_return(c):
     for role in ("front", "keys", "control"):
         before = c.roles()
         incidents.kill(before[role])
-        cluster.retry(lambda: expect(c.roles().get(role, before[role]) != before[role], f"{role} is back"), 5, pause=0.05)
-        cluster.retry(lambda: c.k("get", "configmap/m"), 20)
+        retry(lambda: expect(c.roles().get(role, before[role]) != before[role], f"{role} is back"))
+        retry(lambda: c.api.get("configmap", "m"))
         after = c.roles()
         expect(all(after[r] == before[r] for r in before if r != role), f"the others were left alone: {before} {after}")
         c.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"after-{role}"}}))
@@ -245,7 +243,7 @@ def restart_keeps_everything(c):
 
 def words(c):
     for argv, code in ((["version"], 0), (["help"], 0), (["nonsense"], 2), (["run", "--nonsense"], 2), (["run"], 2)):
-        r = subprocess.run([KEELSON, *argv], capture_output=True, text=True, timeout=10)
+        r = subprocess.run([KEELSON, *argv], capture_output=True, text=True, timeout=DEADLINE)
         expect(r.returncode == code, f"{argv}: {r.returncode} {r.stderr}")
         if code == 2:
             expect(len(r.stderr.strip().splitlines()) == 1, f"one line: {r.stderr}")

@@ -40,7 +40,7 @@ class Nodes(hosts.Hosts):
         return dict(pods.get(self, "nodemachine", name)["status"].get("encryption", {}))
 
     def keelson(self, *words: str) -> str:
-        return str(self.inside("node1", self.binary, *words, "--kubeconfig", self.kubeconfig("node1"), timeout=120).stdout)
+        return str(self.inside("node1", self.binary, *words, "--kubeconfig", self.kubeconfig("node1")).stdout)
 
     def download(self, backup: str) -> bytes:
         path = Path(self.dir, f"{backup}.backup")
@@ -50,8 +50,7 @@ class Nodes(hosts.Hosts):
 
     def take_backup(self, name: str, plain: bool) -> None:
         pods.apply(self, thing("Backup", name, MACHINE, spec={"plain": plain}))
-        pods.kubectl(self, "wait", f"backups.machine.keelson.dev/{name}", "--for=jsonpath={.status.phase}=Ready",
-                     "--timeout=90s", timeout=100)
+        until(lambda: self.api().get("backups.machine.keelson.dev", name)["status"], lambda status: status["phase"] == "Ready")
         self.backups[name] = self.download(name)
 
     def has_its_secret(self) -> None:
@@ -95,7 +94,7 @@ def a_tpm_that_is_added_encrypts_everything_and_overwrites_the_old_bytes(h: Node
         h.host(name).options += ["--tpm", h.tpms[name].socket]
         h.start(name, wait=False)
     for name in h.hosts:
-        h.wait_ready(name, 90)
+        h.wait_ready(name)
         until(lambda: h.found(name), lambda found: not found)
     until(lambda: [f.name for f in old if os.pread(f.fileno(), 1 << 24, 0).strip(b"\0")], lambda left: not left)
     h.has_its_secret()
@@ -146,9 +145,9 @@ def a_cleared_tpm_needs_a_restore(h: Nodes) -> None:
     h.stop("node1")
     h.write_config("node1", f"endpoint: {h.host('node1').api}\nbackup: {{passphrase: {PASSPHRASE}}}\n")
     h.inside("node1", h.binary, "restore", f"{h.dir}/encrypted-later.backup", "--data", h.host("node1").data,
-             "--config", h.host("node1").config, "--yes", timeout=120)
+             "--config", h.host("node1").config, "--yes")
     h.start("node1", wait=False)
-    h.wait_ready("node1", 120)
+    h.wait_ready("node1")
     same(Path(h.host("node1").data, "keys/ca.crt").read_text(), ca)
     same(base64.b64decode(json.loads(pods.kubectl(h, "get", "secret", "pw", "-o", "json"))["data"]["pw"]).decode(), SECRET)
     same(h.found("node1"), {})

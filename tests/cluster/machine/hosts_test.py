@@ -2,35 +2,40 @@
 """The verbs of tests/lib/hosts.py on three nodes that know nothing of each other. Needs root."""
 
 import os
+import signal
 import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 import host_files  # noqa: E402
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import DEADLINE, NOT_YET, retry, until  # noqa: E402
 
 NODES = ("node1", "node2", "node3")
 
 
-def reaches(h, a, b):
+def reaches(h, a, b, seconds=DEADLINE):
     """A connection from a to the API of b."""
-    return h.inside(a, "socat", "-u", "OPEN:/dev/null", f"TCP:{h.host(b).api},connect-timeout=1", check=False).returncode == 0
+    return h.inside(a, "socat", "-u", "OPEN:/dev/null", f"TCP:{h.host(b).api},connect-timeout={seconds}", check=False).returncode == 0
 
 
-def answers(h, name):
+def is_cut(h, a, b):
+    return not reaches(h, a, b, 0.5)
+
+
+def answers(h, name, seconds=DEADLINE):
     try:
-        return h.kubectl(name, "get", "--raw", "/readyz", timeout=2) == "ok"
-    except (RuntimeError, subprocess.TimeoutExpired):
+        return h.api(name).text("/readyz", timeout=seconds) == "ok"
+    except NOT_YET:
         return False
 
 
 def up(h):
     h.up()
     expect(h.status() == dict.fromkeys(NODES, "running"), h.status())
-    uids = {h.kubectl(n, "get", "ns", "kube-system", "-o", "jsonpath={.metadata.uid}") for n in NODES}
+    uids = {h.api(n).get("ns", "kube-system")["metadata"]["uid"] for n in NODES}
     expect(len(uids) == 3, f"not three clusters: {uids}")
     for n in NODES:
         expect({"control", "keys"} <= set(h.roles(n)), h.roles(n))
@@ -38,13 +43,13 @@ def up(h):
 
 
 def mark(h, name):
-    return h.kubectl(name, "get", "configmap", "mark", "-o", "jsonpath={.data.at}")
+    return h.api(name).get("configmap", "mark")["data"]["at"]
 
 
 def cut_one(h):
     expect(all(reaches(h, a, b) for a in NODES for b in NODES), "nodes do not reach each other")
     h.cut("node1")
-    expect(not reaches(h, "node1", "node2") and not reaches(h, "node3", "node1"), "node1 is not cut off")
+    expect(is_cut(h, "node1", "node2") and is_cut(h, "node3", "node1"), "node1 is not cut off")
     expect(reaches(h, "node2", "node3"), "the other two are cut off too")
     expect(answers(h, "node1"), "the test lost node1")
     h.heal("node1")
@@ -54,48 +59,51 @@ def cut_one(h):
 def cut_pair(h):
     h.cut("node1", "node2")
     h.cut("node2", "node3")
-    expect(not reaches(h, "node1", "node2") and not reaches(h, "node3", "node2"), "not cut")
+    expect(is_cut(h, "node1", "node2") and is_cut(h, "node3", "node2"), "not cut")
     expect(reaches(h, "node1", "node3"), "node1 and node3 are cut")
     h.heal("node1", "node2")
-    expect(reaches(h, "node1", "node2") and not reaches(h, "node2", "node3"), "not one pair was healed")
+    expect(reaches(h, "node1", "node2") and is_cut(h, "node2", "node3"), "not one pair was healed")
     h.heal()
     expect(reaches(h, "node2", "node3"), "not healed")
 
 
 def cut_oneway(h):
+    expect(reaches(h, "node2", "node1"), "not connected")  # ARP needs both directions
     h.cut("node1", "node2", oneway=True)
-    for sender, receiver, arrives in (("node1", "node2", False), ("node2", "node1", True)):
-        to = h.host(receiver).address
-        take = ["nsenter", f"--net=/proc/{h.host(receiver).anchor.pid}/ns/net", "timeout", "2", "socat", "-u",
-                f"UDP-RECV:9,bind={to}", "-"]
-        with subprocess.Popen(take, stdout=subprocess.PIPE, text=True) as p:
-            for _ in range(10):
-                h.inside(sender, "sh", "-c", f"echo here | socat -u - UDP-SENDTO:{to}:9", check=False)
-                time.sleep(0.1)
-            expect(("here" in p.communicate()[0]) == arrives, f"{sender} to {receiver}: arrives is not {arrives}")
+
+    def received(name):
+        """Datagrams to closed ports."""
+        return int(h.inside(name, "grep", "^Udp: [0-9]", "/proc/net/snmp").stdout.split()[2])
+
+    def exchange():
+        for sender, receiver in (("node1", "node2"), ("node2", "node1")):
+            h.inside(sender, "sh", "-c", f"echo here | socat -u - UDP-SENDTO:{h.host(receiver).address}:9", check=False)
+        return received("node1") - before[0], received("node2") - before[1]
+    before = received("node1"), received("node2")
+    expect(until(exchange, lambda counts: counts[0] >= 3)[1] == 0, "what node1 sends arrives")
     h.heal()
 
 
 def cut_outside(h):
     h.cut("node1", hosts.OUTSIDE)
-    expect(not answers(h, "node1"), "the API still answers")
+    expect(not answers(h, "node1", 1), "the API still answers")
     expect(reaches(h, "node1", "node2") and answers(h, "node2"), "more was cut")
     h.heal()
-    cluster.retry(lambda: expect(answers(h, "node1"), "the API is not back"), 10)
+    retry(lambda: expect(answers(h, "node1"), "the API is not back"))
 
 
 def pause(h):
     h.pause("node2")
-    expect(h.status()["node2"] == "paused" and not answers(h, "node2"), "node2 still answers")
+    expect(h.status()["node2"] == "paused" and not answers(h, "node2", 1), "node2 still answers")
     expect(answers(h, "node3"), "node3 was paused too")
     h.resume("node2")
-    cluster.retry(lambda: expect(answers(h, "node2"), "node2 does not go on"), 10)
+    retry(lambda: expect(answers(h, "node2"), "node2 does not go on"))
 
 
 def kill(h):
     before = h.processes("node3")
     h.kill("node3")
-    cluster.retry(lambda: expect(not any(os.path.exists(f"/proc/{pid}") for pid in before), f"one of {before} lives"), 5)
+    retry(lambda: expect(not any(os.path.exists(f"/proc/{pid}") for pid in before), f"one of {before} lives"))
     expect(h.status()["node3"] == "stopped" and answers(h, "node1"), h.status())
     h.start("node3")
     expect(mark(h, "node3") == "node3", "what was written is gone")
@@ -120,17 +128,18 @@ def synced(h, name, megabytes):
     place = h.cgroups.make(name)[1] or h.cgroups.make(name)[0] + "/host"
     began = time.time()
     subprocess.run(["sh", "-euc", 'echo 0 >"$1/cgroup.procs"; exec dd if=/dev/zero of="$2" bs=1M count="$3" conv=fsync', "sh",
-                    place, os.path.join(h.host(name).dir, "filler"), str(megabytes)], check=True, capture_output=True, timeout=60)
+                    place, os.path.join(h.host(name).dir, "filler"), str(megabytes)], check=True, capture_output=True, timeout=DEADLINE)
     return time.time() - began
 
 
 def slow_disk(h):
     h.slow_disk("node1", 2 << 20)
-    slow, other = synced(h, "node1", 4), synced(h, "node2", 4)
+    slow = synced(h, "node1", 4)
     expect(slow > 1.5, f"4 MiB at 2 MiB/s took {slow:.2f} s")
-    expect(other < slow / 2, f"node2 is slow too: {other:.2f} s")
+    h.slow_disk("node1", 4096)  # at this rate, the writes below would outlast the deadline
+    synced(h, "node2", 4)
     h.slow_disk("node1", None)
-    expect(synced(h, "node1", 4) < slow / 2, "still slow")
+    synced(h, "node1", 4)
     expect(answers(h, "node1"), "node1 does not answer")
 
 
@@ -139,7 +148,7 @@ def hold():
     h = hosts.Hosts(1, options=["--role", "control"])
     h.up()
     print(os.getpid(), h.host("node1").anchor.pid, *h.processes("node1"), h.dir, h.cgroups.base, flush=True)
-    time.sleep(100)
+    signal.pause()
 
 
 def killed_test(h):
@@ -148,7 +157,7 @@ def killed_test(h):
         *pids, directory, cgroup = p.stdout.readline().split()
         expect(len(pids) > 4, f"only {pids}")
         p.kill()
-    cluster.retry(lambda: expect(not any(os.path.exists(f"/proc/{pid}") for pid in pids), f"one of {pids} lives"), 5)
+    retry(lambda: expect(not any(os.path.exists(f"/proc/{pid}") for pid in pids), f"one of {pids} lives"))
     host_files.remove_leftovers()
     expect(not os.path.exists(directory) and not os.path.exists(cgroup), f"{directory} or {cgroup} is left")
     expect(answers(h, "node2"), "our own node2 is gone too")

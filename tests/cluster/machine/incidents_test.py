@@ -3,6 +3,7 @@
 import contextlib
 import io
 import os
+import pathlib
 import resource
 import signal
 import socket
@@ -12,12 +13,12 @@ from typing import Callable
 
 LIB = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib")
 sys.path.insert(0, LIB)
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 # A test with a loop of its own, which starts keelson itself and never looks at its log.
 FORGETFUL = """
@@ -25,9 +26,9 @@ import os, subprocess, tempfile, cluster, control
 c = control.Control()
 c.process = subprocess.Popen([*c.become, c.binary, "run", "--data", c.data, "--role", "control",
                               "--listen", f"127.0.0.1:{c.port}"], stderr=tempfile.TemporaryFile())
-before = cluster.retry(lambda: c.roles()["front"], 60)
+before = cluster.retry(lambda: c.roles()["front"])
 os.kill(before, 6)
-cluster.retry(lambda: control.expect(c.roles()["front"] != before, "front is back"), 60)
+cluster.retry(lambda: control.expect(c.roles()["front"] != before, "front is back"))
 c.stop()
 subprocess.run(["rm", "-rf", c.data])
 print("ok all is well")
@@ -49,8 +50,20 @@ def process(h: hosts.Hosts, title: str) -> int:
 
 
 def a_role_that_crashes(h: hosts.Hosts) -> None:
-    os.kill(h.roles("node1")["dns"], signal.SIGSEGV)
-    noticed("dns was killed by signal 11")
+    os.kill(h.roles("node1")["dns"], signal.SIGABRT)
+    noticed("dns was killed by signal 6")
+
+
+def a_report_of_a_sanitizer(h: hosts.Hosts) -> None:
+    """It reaches the log from inside a role's confinement."""
+    pid = process(h, "keelson: front")
+    if b"__asan_init" not in pathlib.Path(h.binary).read_bytes():
+        raise steps.Skip("the binary has no sanitizers")
+    with incidents.allowed("front (was killed|ended)|front: system call"):
+        os.kill(pid, signal.SIGSEGV)
+        pods.until(lambda: process(h, "keelson: front"), lambda now: now != pid)
+        noticed("ERROR: AddressSanitizer")
+    h.wait_ready("node1")
 
 
 def a_declared_kill_covers_one_exit(h: hosts.Hosts) -> None:
@@ -71,13 +84,13 @@ def a_shim_that_crashes(h: hosts.Hosts) -> None:
 
 def a_pull_that_crashes(h: hosts.Hosts) -> None:
     with socket.create_server((f"{hosts.NETWORK}.1", 5000)) as silent:
-        silent.settimeout(60)
+        silent.settimeout(DEADLINE)
         pods.apply(h, pods.pod("pulls", nodeName="node1",
                                container={"image": f"{hosts.NETWORK}.1:5000/a:1", "imagePullPolicy": "Always"}))
         with silent.accept()[0]:
             os.kill(process(h, "keelson: pull"), signal.SIGABRT)
             noticed("pull was killed by signal 6")
-    pods.kubectl(h, "delete", "pod", "pulls")
+    h.api().delete("pod", "pulls")
 
 
 def an_invalid_write_of_a_controller(h: hosts.Hosts) -> None:
@@ -90,7 +103,7 @@ def an_invalid_write_of_a_controller(h: hosts.Hosts) -> None:
     incidents.expect(f"the API rejected .*{name}", times=100)
     retries = incidents.take()  # between the first write and the line above
     expect(not retries or all(name in one for one in retries.split(" | ")), retries)
-    pods.kubectl(h, "delete", "statefulset", name)
+    h.api().delete("statefulset", name)
 
 
 def a_role_that_crashes_while_it_stops(h: hosts.Hosts) -> None:
@@ -100,7 +113,7 @@ def a_role_that_crashes_while_it_stops(h: hosts.Hosts) -> None:
     pods.until(lambda: h.roles("node1"), lambda roles: "node" not in roles)
     with contextlib.suppress(ProcessLookupError):  # the supervisor waits only 5 s for it
         os.kill(keys, signal.SIGKILL)
-    h.host("node1").process.wait(60)
+    h.host("node1").process.wait(DEADLINE)
     noticed("keys was killed by signal 9")
 
 
@@ -110,8 +123,8 @@ def a_setup_step_that_crashes(h: hosts.Hosts) -> None:
     os.mkfifo(config)
     with open(config, "r+b", buffering=0):  # the step that reads it waits
         h.start("node1", wait=False)
-        os.kill(process(h, "keelson: setup"), signal.SIGSEGV)
-        noticed("setup was killed by signal 11: config-file")
+        os.kill(process(h, "keelson: setup"), signal.SIGABRT)
+        noticed("setup was killed by signal 6: config-file")
 
 
 def a_test_that_never_looks(h: hosts.Hosts) -> None:
@@ -129,7 +142,7 @@ def retry_raises_a_mistake_at_once(h: hosts.Hosts) -> None:
         calls.append(1)
         raise TypeError if len(calls) > 1 else ConnectionRefusedError
     with contextlib.suppress(TypeError):
-        cluster.retry(wrong, 5, 0)
+        retry(wrong)
     pods.same(len(calls), 2)
 
 
@@ -137,7 +150,7 @@ if __name__ == "__main__":
     hosts.enter_namespace()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     STEPS: list[Callable[[hosts.Hosts], None]] = [
-        pods.boot, a_role_that_crashes, a_declared_kill_covers_one_exit, a_shim_that_crashes, a_pull_that_crashes,
+        pods.boot, a_role_that_crashes, a_report_of_a_sanitizer, a_declared_kill_covers_one_exit, a_shim_that_crashes, a_pull_that_crashes,
         an_invalid_write_of_a_controller, a_role_that_crashes_while_it_stops, a_setup_step_that_crashes,
         a_test_that_never_looks, retry_raises_a_mistake_at_once]
     sys.exit(hosts.run(hosts.Hosts(1), [(step.__name__.replace("_", " "), step) for step in STEPS]))

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: shipped
 """Installed on an ordinary Linux, without the checkout: from the package, and from a clone by `make install`. Its
 systemd starts the service, the node becomes Ready, and kubectl is answered. Needs root."""
 
@@ -15,27 +16,29 @@ import fresh_root  # noqa: E402
 import host_node  # noqa: E402
 import incidents  # noqa: E402
 import steps  # noqa: E402
+from api_client import Api  # noqa: E402
 from booted_root import BootedRoot  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 BUILD = os.path.abspath(cluster.BUILD)
 DEPS = os.path.abspath(os.environ.get("DEPS", os.environ.get("KEELSON_DEPS", os.path.join(TOP, "build", "deps"))))
 
 
 def command(*words, **options):
-    p = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=100, **options)
+    p = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=300, **options)
     expect(p.returncode == 0, f"{words}: {p.stdout[-700:]}{p.stderr[-700:]}")
     return p.stdout
 
 
 def kubectl(root, *words):
-    return command("kubectl", "--kubeconfig", root.kubeconfig, "--request-timeout=10s", *words)
+    return command("kubectl", "--kubeconfig", root.kubeconfig, *words)
 
 
 def shutdown_ends_the_pod(root):
     """The API stops right after the pod's last status, so only a watch sees that."""
     status = r'-o=jsonpath={.status.phase} {.status.message}{"\n"}'
-    with subprocess.Popen(["timeout", "60", "kubectl", "--kubeconfig", root.kubeconfig, "get", "pod/stays", "--watch", status],
+    with subprocess.Popen(["timeout", str(DEADLINE), "kubectl", "--kubeconfig", root.kubeconfig, "get", "pod/stays", "--watch", status],
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as watch:
         seen = watch.stdout.readline()
         root.run("systemctl", "poweroff", "--no-block", check=False)
@@ -52,16 +55,17 @@ def runs_its_main_job(root, *restart):
         config.write("pods: {shutdown: [{priority: 0, seconds: 60}]}\n")
     try:
         root.boot()
-        cluster.retry(lambda: kubectl(root, "wait", "--for=condition=Ready", "node", "--all", "--timeout=5s"), 20, 0.2)
+        host_node.wait_kubelets(Api(root.kubeconfig))
+        kubectl(root, "wait", "--for=condition=Ready", "node", "--all", "--timeout=120s")
         host_node.load_images(os.path.join(BUILD, "keelson"), root.kubeconfig, os.path.dirname(root.root))
         kubectl(root, "run", "stays", "--image=busybox", "--image-pull-policy=Never", "--", "sleep", "1000")
-        kubectl(root, "wait", "--for=condition=Ready", "pod/stays", "--timeout=20s")
+        kubectl(root, "wait", "--for=condition=Ready", "pod/stays", "--timeout=120s")
         container = "-o=jsonpath={.status.containerStatuses[0].containerID} {.status.containerStatuses[0].restartCount}"
         before = kubectl(root, "get", "pod/stays", container)
         process = root.run("systemctl", "show", "-P", "MainPID", "keelson")
         root.run(*restart)
         expect(root.run("systemctl", "show", "-P", "MainPID", "keelson") != process, f"{restart} restarted nothing")
-        expect(cluster.retry(lambda: kubectl(root, "exec", "stays", "--", "echo", "here"), 20, 0.2) == "here\n", "no answer")
+        expect(retry(lambda: kubectl(root, "exec", "stays", "--", "echo", "here")) == "here\n", "no answer")
         expect(before.endswith(" 0") and kubectl(root, "get", "pod/stays", container) == before, "the pod was started again")
         journal = root.run("journalctl", "-u", "keelson", "-o", "cat")
         expect("the runtime is up" in journal, f"the journal lacks the node's log: {journal}")

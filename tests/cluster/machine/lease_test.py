@@ -20,10 +20,12 @@ from typing import Any, Callable, Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from lan import Dnsmasq, NtpServer, sh  # noqa: E402
 from pods import same, until  # noqa: E402
 from steps import attempt  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 KEELSON = os.path.abspath(os.environ.get("KEELSON", os.path.join(cluster.BUILD, "keelson")))
 NEWNET, NEWNS = 0x40000000, 0x20000
@@ -127,7 +129,7 @@ class Machine:
     def stop(self) -> None:
         if self.process:
             self.control.send(message("MSG_STOP"))
-            same(self.process.wait(60), 0)
+            same(self.process.wait(DEADLINE), 0)
             self.process = None
 
     def reboot(self, **settings: Any) -> None:
@@ -339,7 +341,7 @@ def tagged(m: Machine) -> None:
     m.add_nic(0)
     wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x800))
     wire.bind(("port0", 0))
-    wire.settimeout(60)
+    wire.settimeout(DEADLINE)
     m.start()
     offer, ack, kind = 2, 5, 0
     while kind != ack:  # a client may start again with another transaction ID
@@ -450,6 +452,7 @@ def main() -> bool:
                                  stderr=subprocess.PIPE) for s in SCENARIOS]
     for child in children:
         result, log = child.communicate()
+        incidents.scan(log, "lease")
         print(result + "".join(f"# {line}\n" for line in log.splitlines() if child.returncode), end="", flush=True)
     return not any(child.returncode for child in children)
 

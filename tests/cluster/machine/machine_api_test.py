@@ -16,7 +16,8 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
-from pods import Object, same, thing, until  # noqa: E402
+from pods import Object, events, same, thing, until  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 PAGE, TEST = "docs/operate/machines.md", "tests/cluster/machine/machine_api_test.py"
 VERSION = "machine.keelson.dev/v1alpha1"
@@ -31,24 +32,27 @@ class Cluster(hosts.Hosts):
     def k(self, *words: str, **options: Any) -> str:
         return str(self.kubectl(self.at, *words, **options))
 
-    def get(self, *words: str) -> Object:
-        return dict(json.loads(self.k("get", *words, "-o", "json")))
+    def get(self, resource: str, name: str = "") -> Object:
+        return self.api(self.at).get(resource, name)
+
+    def send(self, method: str, path: str, body: str, who: dict[str, str]) -> str:
+        return self.api(self.at).text(path, method, body, Content_Type=f"application/{'merge-patch+' * (method == 'PATCH')}json", **who)
 
     def refused(self, text: str, *words: str, **options: Any) -> None:
         said = self.k(*words, check=False, **options)
         expect(text in said and re.search("Error from server|is invalid", said), f"{words}: {said}")
 
-    def power(self, node: str, action: str, *words: str, **body: Any) -> str:
-        """All that kubectl prints."""
-        return self.k("create", "--raw", f"{MACHINES}/{node}/{action}", "-f", "-", *words,
-                      input=json.dumps(body) if body else "", check=False)
+    def power(self, node: str, action: str, who: dict[str, str] | None = None, **body: Any) -> str:
+        """The response and its warnings."""
+        _, headers, text = self.api(self.at).request("POST", f"{MACHINES}/{node}/{action}", json.dumps(body) if body else "",
+                                                     DEADLINE, **(who or {}))
+        return " ".join([text.decode().replace('\\"', '"'), *headers.get_all("Warning", [])])
 
     def uid(self, node: str) -> str:
         return str(self.get("node", node)["metadata"]["uid"])
 
-    def report(self, node: str, **status: Any) -> Object:
-        return dict(json.loads(self.k("patch", "nodemachine", node, "--subresource=status", "--type=merge", "-o", "json",
-                                      "-p", json.dumps({"status": status}), *as_node(node))))
+    def report(self, node: str, **status: Any) -> None:
+        self.send("PATCH", f"{MACHINES}/{node}/status", json.dumps({"status": status}), node_user(node))
 
     def advance(self, node: str, phase: str) -> None:
         request = self.get("nodemachine", node)["spec"]["power"]
@@ -57,9 +61,9 @@ class Cluster(hosts.Hosts):
     def play(self, node: str) -> None:
         """Registers an appliance."""
         boot = str(uuid.uuid4())
-        created = json.loads(self.k("create", "--raw", "/api/v1/nodes", "-f", "-", input=json.dumps(thing(
-            "Node", node, status={"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": "True"}]}))))
-        self.k("create", "--raw", MACHINES, "-f", "-", *as_node(node), input=machine(node, created["metadata"]["uid"]))
+        created = self.api(self.at).create(thing(
+            "Node", node, status={"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": "True"}]}))
+        self.send("POST", MACHINES, machine(node, created["metadata"]["uid"]), node_user(node))
         self.report(node, appliance=True, bootID=boot, controlPlane=node in self.controls, joined=node != "node1")
 
     def members(self) -> dict[str, str]:
@@ -70,6 +74,14 @@ class Cluster(hosts.Hosts):
         with open(self.kubeconfig(self.at)) as f, open(path, "w") as to:
             to.write(re.sub(r"server: \S+", f"server: https://{self.host(self.at).api}", f.read()))
         return self.shell.run(PAGE, heading)
+
+
+def user(name: str, group: str = "system:authenticated") -> dict[str, str]:
+    return {"Impersonate-User": name, "Impersonate-Group": group}
+
+
+def node_user(name: str) -> dict[str, str]:
+    return user(f"system:node:{name}", "system:nodes")
 
 
 def as_node(name: str) -> tuple[str, str]:
@@ -119,7 +131,7 @@ def restarts(h: Cluster) -> None:
 
 def recreated(h: Cluster) -> None:
     before = h.get("nodemachine", "node4")
-    h.k("delete", "nodemachine", "node4", "--wait=false")
+    h.api().delete("nodemachine", "node4", wait=False)
     until(lambda: h.get("nodemachine", "node4"), lambda m: m["metadata"]["uid"] != before["metadata"]["uid"]
           and m["status"]["hardware"] == before["status"]["hardware"])
 
@@ -138,7 +150,7 @@ def node_permissions(h: Cluster) -> None:
     h.refused("Forbidden", "delete", "nodemachine", "worker", *me)
     h.refused("Forbidden", "replace", "--raw", f"{MACHINES}/node1/status", "-f", "-", *me,
               input=json.dumps(h.get("nodemachine", "node1")))
-    rejected(h.power("worker", "reboot", *me), "Forbidden")
+    rejected(h.power("worker", "reboot", node_user("worker")), "Forbidden")
     h.refused("same name", "create", "--raw", MACHINES, "-f", "-", *me, input=machine("other", h.uid("worker")))
     h.refused("single owner", "create", "--raw", MACHINES, "-f", "-", *me, input=machine("worker", "another"))
     h.refused("cannot set the spec", "create", "--raw", MACHINES, "-f", "-", *me,
@@ -155,18 +167,18 @@ def user_permissions(h: Cluster) -> None:
     h.k("create", "clusterrole", "editor", "--verb=get,update,patch", "--resource=nodemachines")
     h.k("create", "clusterrolebinding", "editor", "--clusterrole=editor", "--user=editor")
     uid = h.uid("worker")
-    for who, allowed in ((("--as=viewer",), ()), (("--as=editor",), ()), (("--as=resetter",), ("reset",)),
-                         (("--as=jane", "--as-group=operators"), ("reboot", "shutdown"))):
-        h.k("get", "nodemachine", "worker", *who)
+    for who, allowed in ((user("viewer"), ()), (user("editor"), ()), (user("resetter"), ("reset",)),
+                         (user("jane", "operators"), ("reboot", "shutdown"))):
+        h.send("GET", f"{MACHINES}/worker", "", who)
         for action in ("reboot", "shutdown", "reset"):
-            said = h.power("worker", f"{action}?dryRun=All", *who, nodeUID=uid)
+            said = h.power("worker", f"{action}?dryRun=All", who, nodeUID=uid)
             expect(("(dry run)" if action in allowed else "Forbidden") in said, f"{who} {action}: {said}")
     edit = ("patch", "nodemachine", "worker", "--type=merge", "-p")
     h.k(*edit, '{"metadata":{"labels":{"a":"b"}}}', "--as=editor")
     h.refused("nodemachines/release", *edit, '{"spec":{"release":{"version":"9.0.0","request":"x"}}}', "--as=editor")
     h.refused("only by the subresources", *edit, '{"spec":{"power":{"action":"Reboot"}}}')
     expect("power" not in h.get("nodemachine", "worker")["spec"], "a dry run or a refused request was stored")
-    expect("Requested" not in h.k("get", "events"), "a dry run has left an event")
+    expect("Requested" not in events(h), "a dry run has left an event")
 
 
 def bad_requests(h: Cluster) -> None:
@@ -187,7 +199,7 @@ def bad_requests(h: Cluster) -> None:
 
 
 def recorded(h: Cluster) -> None:
-    said = h.power("worker", "reboot", "--as=jane", "--as-group=operators")
+    said = h.power("worker", "reboot", user("jane", "operators"))
     accepted(said)
     got = h.get("nodemachine", "worker")
     request = got["spec"]["power"]
@@ -195,7 +207,7 @@ def recorded(h: Cluster) -> None:
     expect(request["request"] in said and "Reboot:Pending" in h.k("get", "nodemachine", "worker"), said)
     expect('Reboot of node worker requested by user "jane"' in h.follow("Follow a request"), "no event")
     expect('requested by user "jane"' in h.k("describe", "node", "worker"), "the Node does not show the event")
-    until(lambda: [e for e in map(json.loads, h.k("get", "--raw", "/logs/audit.log").splitlines())
+    until(lambda: [e for e in map(json.loads, h.api().text("/logs/audit.log").splitlines())
                    if e.get("annotations", {}).get("machine.keelson.dev/request") == request["request"]],
           lambda found: [(e["impersonatedUser"]["username"], e["objectRef"]["subresource"]) for e in found] == [("jane", "reboot")])
     rejected(h.power("worker", "shutdown"), "the Reboot that jane requested")
@@ -211,18 +223,18 @@ def admission(h: Cluster) -> None:
         thing("ValidatingAdmissionPolicyBinding", "no-force", group, spec={"policyName": "no-force", "validationActions": ["Deny"]})]
     h.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     rejected(h.power("worker", "reset", nodeUID=h.uid("worker"), force=True), "no force here")
-    h.k("delete", "validatingadmissionpolicybinding", "no-force")
+    h.api().delete("validatingadmissionpolicybinding", "no-force")
 
 
 def reset_worker(h: Cluster) -> None:
     volume = thing("PersistentVolume", "data", spec={"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/x"}})
     volume["metadata"]["labels"] = {"machine.keelson.dev/node": "worker"}
-    h.k("create", "-f", "-", input=json.dumps(volume))
+    h.api().create(volume)
     accepted(h.power("worker", "reset", nodeUID=h.uid("worker")), "erases the data of 1 local PersistentVolumes")
     h.advance("worker", "InProgress")
     h.uid("worker")
     h.advance("worker", "Leaving")
-    until(lambda: h.k("get", "nodes,nodemachines", "-o", "name"), lambda names: "worker" not in names)
+    until(lambda: not h.api().find("node", "worker") and not h.api().find("nodemachine", "worker"))
 
 
 def quorum(h: Cluster) -> None:
@@ -249,7 +261,7 @@ def reset_waits_for_quorum(h: Cluster) -> None:
         until(lambda: h.get("member", "node2")["status"].get("connected"), lambda connected: not connected)
         rejected(h.power("node1", "reset", nodeUID=h.uid("node1")), "would lose quorum")
         h.advance("node3", "Leaving")
-        until(lambda: h.k("get", "events"), lambda events: "ResetBlocked" in events)
+        until(lambda: events(h), lambda said: "ResetBlocked" in said)
         expect("node3" in h.members() and h.uid("node3"), "node3 has left")
         incidents.expect(REMOVED)
         h.start("node2")
@@ -264,7 +276,7 @@ def reset_leader(h: Cluster) -> None:
     incidents.expect(REMOVED)
     accepted(h.power(leader, "reset", nodeUID=h.uid(leader)))
     h.advance(leader, "Leaving")
-    until(lambda: h.k("get", "nodes", "-o", "name"), lambda names: leader not in names)
+    until(lambda: not h.api(h.at).find("node", leader))
     until(h.members, lambda roles: roles == {h.at: "Leader"})
     expect("handing over leadership" in h.log(leader), h.log(leader))
     until(lambda: h.log(leader), lambda log: "this node was removed from its cluster" in log)
@@ -275,7 +287,7 @@ def reset_last(h: Cluster) -> None:
     rejected(h.power(h.at, "reset", nodeUID=h.uid(h.at)), "last control plane node")
     accepted(h.power(h.at, "reset", nodeUID=h.uid(h.at), force=True), "forced: it is the last")
     h.advance(h.at, "Leaving")
-    until(lambda: h.k("get", "nodes", "-o", "name"), lambda names: h.at not in names)
+    until(lambda: not h.api(h.at).find("node", h.at))
     h.shell.check_all_run(TEST)
 
 

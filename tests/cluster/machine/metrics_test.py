@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 LINE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-zA-Z_]\w*="(?:[^"\\\n]|\\["\\n])*",?)*)\})? (-?[0-9.]+(?:e[+-]?[0-9]+)?|\+Inf|NaN)')
 LABEL = re.compile(r'([a-zA-Z_]\w*)="((?:[^"\\\n]|\\["\\n])*)"')
@@ -42,6 +43,9 @@ def of(found, name, **labels):
 
 
 def counts(c):
+    for namespace in c.api.list("namespaces"):  # the controllers' own ConfigMaps
+        until(lambda: c.api.get("configmap", "kube-root-ca.crt", namespace["metadata"]["name"]))
+    until(lambda: c.api.get("configmap", "cluster-info", "kube-public"))
     before = metrics(c)
     for i in range(3):
         c.k("create", "configmap", f"m-{i}")
@@ -78,7 +82,7 @@ def who_may(c):
         import http.client
         import ssl
         context = ssl.create_default_context(cafile=c.certificates()[2])
-        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=20)
+        h = http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=DEADLINE)
         h.request("GET", path, headers={"Authorization": "Bearer " + token})
         return h.getresponse().status
 
@@ -90,15 +94,15 @@ def who_may(c):
 
 def checks(c):
     for path in ("healthz", "livez", "readyz"):
-        out = c.k("get", "--raw", f"/{path}?verbose")
+        out = c.api.text(f"/{path}?verbose")
         for name in ("ping", "log", "etcd", "poststarthook/crd-informer-synced", "poststarthook/rbac/bootstrap-roles"):
             expect(f"[+]{name} ok\n" in out, f"{name} of {out}")
         expect(out.endswith(f"{path} check passed\n"), out)
         expect(("[+]informer-sync ok" in out) == (path == "readyz"), out)
-        expect(c.k("get", "--raw", f"/{path}") == "ok", "one word")
-    expect(c.k("get", "--raw", "/readyz/etcd") == "ok", "one check")
+        expect(c.api.text(f"/{path}") == "ok", "one word")
+    expect(c.api.text("/readyz/etcd") == "ok", "one check")
     expect("NotFound" in c.k("get", "--raw", "/readyz/none", check=False), "no such check")
-    out = c.k("get", "--raw", "/readyz?verbose&exclude=etcd&exclude=nonsense")
+    out = c.api.text("/readyz?verbose&exclude=etcd&exclude=nonsense")
     expect("[+]etcd excluded: ok\n" in out and 'no matches for "nonsense"' in out, out)
     answer = json.loads(c.request("POST", "/readyz", b"")[2])
     expect(answer["code"] == 405, answer)

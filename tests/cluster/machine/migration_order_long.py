@@ -2,7 +2,6 @@
 """Three control planes and a worker of release a5e3c93 change to this build in the order of docs/operate/migrate.md.
 One falls back on the way, with objects of the new kinds in its store."""
 
-import shutil
 import sys
 from pathlib import Path
 
@@ -26,8 +25,7 @@ def all_serve(h: hosts.Hosts) -> None:
 def change(h: hosts.Hosts, name: str, binary: str) -> None:
     h.stop(name, 60)
     registered = h.log(name, 10000).count(f"node {name} is registered")
-    Path(h.binary).unlink()
-    shutil.copy(binary, h.binary)
+    h.install(binary)
     h.start(name)
     until(lambda: h.log(name, 10000).count(f"node {name} is registered"), lambda count: count > registered)
     h.kubectl("node1", "wait", "--for=condition=Ready", f"node/{name}")
@@ -35,7 +33,7 @@ def change(h: hosts.Hosts, name: str, binary: str) -> None:
 
 
 def old_cluster(h: hosts.Hosts) -> None:
-    shutil.copy(OLD, h.binary)
+    h.install(OLD)
     h.up()
     until(lambda: h.kubectl("node1", "get", "members", "--no-headers"), lambda said: len(said.splitlines()) == 3)
     all_serve(h)

@@ -14,7 +14,7 @@ from control import expect  # noqa: E402
 from pods import get, until  # noqa: E402
 
 WORKERS, PLANES = ["node4", "node5"], ["node2", "node3"]  # the holder of the name comes first
-LEASE = ("lease", "worker", "-n", "kube-node-lease")
+LEASE = ("lease", "worker", "kube-node-lease")
 
 
 def start_as(h: hosts.Hosts, machine: str, name: str) -> None:
@@ -30,12 +30,12 @@ def said(h: hosts.Hosts, machine: str, text: str) -> bool:
 
 
 def wait_for(h: hosts.Hosts, machine: str, text: str) -> None:
-    until(lambda: h.log(machine, 1000), lambda log: text in log, 120)
+    until(lambda: h.log(machine, 1000), lambda log: text in log)
 
 
 def one_holds(h: hosts.Hosts, pair: list[str], name: str) -> None:
     """Sorts the pair."""
-    until(lambda: [said(h, m, "is taken") for m in pair], any, 120)
+    until(lambda: [said(h, m, "is taken") for m in pair], any)
     pair.sort(key=lambda m: said(h, m, "is taken"))
     wait_for(h, pair[0], f"node {name} is registered")
     expect(not said(h, pair[1], "is registered"), f"both have registered as {name}")

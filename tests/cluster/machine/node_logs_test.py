@@ -12,10 +12,10 @@ import tarfile
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
-import cluster  # noqa: E402
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
+from pods import annotate, boot  # noqa: E402
+from waiting import until  # noqa: E402
 
 PAGE, PROXY = "docs/operate/logs.md", "/api/v1/nodes/node1/proxy"
 # Every value that starts with this must stay out of the bundle.
@@ -47,7 +47,7 @@ class Node(hosts.Hosts):
     shell: pages.Shell
 
     def k(self, *words: str, text: str | None = None, check: bool = True) -> str:
-        return str(self.kubectl("node1", *words, input=text, check=check, timeout=60))
+        return str(self.kubectl("node1", *words, input=text, check=check))
 
     def raw(self, path: str) -> str:
         return self.k("get", "--raw", PROXY + path, check=False)
@@ -64,9 +64,7 @@ class Node(hosts.Hosts):
 
 
 def the_node_starts(n: Node) -> None:
-    n.up()
-    cluster.retry(lambda: n.k("wait", "--for=condition=Ready", "node/node1"), 90)
-    host_node.load_images(n.binary, n.kubeconfig("node1"), n.dir)
+    boot(n)
     n.shell = pages.Shell(n.dir)
     n.shell.env["KUBECONFIG"] = n.kubeconfig("node1")
 
@@ -96,7 +94,7 @@ def a_large_log_reaches_several_readers_whole(n: Node) -> None:
     lines = "".join(f"info bgp: line {number} {'x' * 200}\n" for number in range(8000))
     n.write_log(lines)
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        assert all(text == lines for text in pool.map(n.raw, ["/logs/?query=bgp&pattern=:+line"] * 8))
+        assert all(text == lines for text in pool.map(n.api().text, [PROXY + "/logs/?query=bgp&pattern=:+line"] * 8))
 
 
 def configz_has_upstreams_shape(n: Node) -> None:
@@ -123,16 +121,16 @@ def plant_secrets(n: Node) -> list[str]:
     """Returns those that cannot have the mark."""
     token = n.k("create", "token", "log").strip()
     n.k("create", "secret", "generic", "planted", f"--from-literal=value={MARK}-secret")
-    n.k("annotate", "node", "node1", f"note={MARK}-node-annotation")
+    annotate(n, "node", "node1", {"note": f"{MARK}-node-annotation"})
     script = (f"echo {MARK}-output; [ -e /once/ran ] || {{ touch /once/ran; echo {MARK}-message >/dev/termination-log; exit 3; }}; "
               "sleep 999; true")
-    n.k("create", "-f", "-", text=json.dumps({
+    n.api().create({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "planted", "annotations": {"note": f"{MARK}-annotation"}},
         "spec": {"volumes": [{"name": "secret", "secret": {"secretName": "planted"}}, {"name": "once", "emptyDir": {}}],
                  "containers": [{"name": "main", "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", script],
                                  "env": [{"name": "ID", "value": f"{MARK}-variable"}],
-                                 "volumeMounts": [{"name": "secret", "mountPath": "/secret"}, {"name": "once", "mountPath": "/once"}]}]}}))
-    n.k("wait", "pod/planted", "--for=jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}=3", "--timeout=55s")
+                                 "volumeMounts": [{"name": "secret", "mountPath": "/secret"}, {"name": "once", "mountPath": "/once"}]}]}})
+    until(lambda: n.api().get("pod", "planted")["status"]["containerStatuses"][0]["lastState"]["terminated"]["exitCode"], lambda seen: seen == 3)
     n.write_log(f"warning pull: https://user:{MARK}-url@registry.test Bearer {MARK}-bearer password={MARK}-logged {n.token} {token}\n")
     keys = [path.read_text(errors="replace") for path in Path(n.host("node1").data, "keys").glob("*.key")]
     admin = re.search(r"client-key-data: *(\S+)", Path(n.kubeconfig("node1")).read_text())

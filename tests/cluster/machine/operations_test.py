@@ -9,11 +9,12 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
+from pods import thing  # noqa: E402
+from waiting import until  # noqa: E402
 
 NODES, RECOVERY = "docs/install/nodes.md", "docs/operate/disaster-recovery.md"
 TROUBLE, QUORUM = "docs/operate/troubleshooting.md", "Recover from quorum loss"
@@ -35,25 +36,25 @@ def configure(h, name, more=""):
 
 
 def role(h, name, at="node2"):
-    return h.kubectl(at, "get", "member", name, "-o", "jsonpath={.status.role}", check=False)
+    return h.api(at).get("member", name)["status"]["role"]
 
 
-def wait(what, fn, seconds=40):
-    cluster.retry(lambda: expect(fn(), what), seconds, 0.2)
+def refusal(h, at):
+    return h.api(at).request("GET", "/api/v1/namespaces")[2].decode()
 
 
 def put(h, name, at):
-    h.kubectl(at, "create", "configmap", name, f"--from-literal=v={name}")
+    h.api(at).create(thing("ConfigMap", name, data={"v": name}))
 
 
 def has(h, name, at):
-    return h.kubectl(at, "get", "configmap", name, "-o", "jsonpath={.data.v}", check=False) == name
+    return (h.api(at).find("configmap", name) or {}).get("data") == {"v": name}
 
 
 def up(h):
     h.shell = pages.Shell(h.dir)
     h.up()
-    wait("two follow", lambda: [role(h, n) for n in h.controls].count("Voter") == 2)
+    until(lambda: [role(h, n) for n in h.controls].count("Voter") == 2, what="two follow")
     said = follow(h, TROUBLE, "Check the cluster")
     expect(re.search(r"is the leader, 3 of 3 voting members are connected to node2, revision \d+, \d+ MB free", said) and "node4" in said, said)
     put(h, "first", "node1")
@@ -90,9 +91,9 @@ def worker(h):
 def dead(h):
     """The founder is dead; who would remove another first is stopped; a blank machine takes its name."""
     h.kill("node1")
-    wait("node2 misses node1", lambda: "would lose quorum" in h.kubectl("node2", "delete", "member", "node3", "--dry-run=server", check=False))
+    until(lambda: "would lose quorum" in h.kubectl("node2", "delete", "member", "node3", "--dry-run=server", check=False), what="node2 misses node1")
     follow(h, RECOVERY, "Replace a failed control plane node")
-    wait("it is out", lambda: "2 of 2" in h.kubectl("node2", "get", "--raw", "/readyz?verbose", check=False))
+    until(lambda: "2 of 2" in h.api("node2").text("/readyz?verbose"), what="it is out")
     follow(h, NODES, "Add a control plane node", which=0)
     h.wipe("node1")
     configure(h, "node1", f"{PASSPHRASE}endpoint: {h.host('node1').api}\n")
@@ -107,13 +108,13 @@ def moves(h):
     h.stop("node3")
     h.move("node3", "10.92.0.23")
     h.start("node3")
-    wait("its Member follows", lambda: "10.92.0.23:2380" in h.kubectl("node2", "get", "member", "node3", "-o", "json"))
-    wait("it follows", lambda: has(h, "first", "node3"))
-    wait("its Node tells the address", lambda: h.kubectl(
-        "node2", "get", "node", "node3", "-o", "jsonpath={.status.addresses[?(@.type=='InternalIP')].address}") == "10.92.0.23")
+    until(lambda: "10.92.0.23:2380" == h.api("node2").get("member", "node3")["spec"]["address"], what="its Member follows")
+    until(lambda: has(h, "first", "node3"), what="it follows")
+    until(lambda: [
+        a["address"] for a in h.api("node2").get("node", "node3")["status"]["addresses"] if a["type"] == "InternalIP"] == ["10.92.0.23"], what="its Node tells the address")
     h.stop("node3")
     h.move("node3", "10.92.0.13")
-    h.kubectl("node2", "patch", "member", "node3", "--type=merge", "-p", '{"spec":{"address":"10.92.0.13:2380"}}')
+    h.api("node2").patch("member", "node3", {"spec": {"address": "10.92.0.13:2380"}})
     h.start("node3")
 
 
@@ -122,35 +123,35 @@ def majority(h):
     incidents.expect_restart("control")
     incidents.expect(REMOVED, times=2)
     put(h, "last", "node1")
-    wait("node2 has it", lambda: has(h, "last", "node2"))
-    before = int(h.kubectl("node2", "get", "configmap", "last", "-o", "jsonpath={.metadata.resourceVersion}"))
+    until(lambda: has(h, "last", "node2"), what="node2 has it")
+    before = int(h.api("node2").get("configmap", "last")["metadata"]["resourceVersion"])
     command = [b.text for b in pages.commands(RECOVERY) if b.heading == QUORUM][1].split(" create ")[1].strip()
     refused = h.kubectl("node2", "create", *command.replace("'", "").split(), check=False)
     expect("has quorum" in refused, refused)
     h.kill("node1")
     h.kill("node3")
-    wait("it says what to do", lambda: command in h.kubectl("node2", "get", "ns", check=False))
+    until(lambda: command in h.kubectl("node2", "get", "ns", check=False), what="it says what to do")
     said = follow(h, RECOVERY, QUORUM, which=0)
     expect(command in said, said)
     began = time.time()
     follow(h, RECOVERY, QUORUM, which=1)
     follow(h, RECOVERY, QUORUM, which=2)
-    wait("it answers", lambda: has(h, "last", "node2"))
+    until(lambda: has(h, "last", "node2"), what="it answers")
     print(f"# the survivor answers {time.time() - began:.1f} s after it was told", flush=True)
     put(h, "after", "node2")
-    now = int(h.kubectl("node2", "get", "configmap", "after", "-o", "jsonpath={.metadata.resourceVersion}"))
+    now = int(h.api("node2").get("configmap", "after")["metadata"]["resourceVersion"])
     expect(now > before, f"revision {now} after {before}")
     for name in ("node1", "node3"):
         h.start(name, wait=False)
     for name in ("node1", "node3"):
-        wait(f"{name} stands aside", lambda: "was removed from its cluster" in h.kubectl(name, "get", "ns", check=False))  # noqa: B023
+        until(lambda: "was removed from its cluster" in refusal(h, name), what=f"{name} stands aside")  # noqa: B023
     for name in ("node1", "node3"):
         h.kill(name)
         h.wipe(name)
         h.join_anew(name)
         h.start(name, wait=False)
     for name in ("node1", "node3"):
-        wait(f"{name} votes", lambda: role(h, name) == "Voter")  # noqa: B023
+        until(lambda: role(h, name) == "Voter", what=f"{name} votes")  # noqa: B023
         h.wait_ready(name)
         expect(has(h, "after", name), f"{name} lacks what was written since")
 
@@ -158,9 +159,9 @@ def majority(h):
 def leaves(h):
     incidents.expect(REMOVED)
     follow(h, NODES, "Remove a control plane node")
-    wait("it is out", lambda: "was removed from its cluster" in h.kubectl("node3", "get", "ns", check=False))
+    until(lambda: "was removed from its cluster" in refusal(h, "node3"), what="it is out")
     h.stop("node3")
-    h.kubectl("node2", "delete", "node", "node3")
+    h.api("node2").delete("node", "node3")
 
 
 def restored(h):
@@ -173,7 +174,7 @@ def restored(h):
     h.write_config("node3", f"endpoint: {h.host('node3').api}\nrestore: {h.shell.dir}/cluster.backup\n")
     h.start("node3")
     expect(has(h, "first", "node3") and not has(h, "last", "node3"), "not the state of the backup")
-    wait("it is the only member", lambda: h.kubectl("node3", "get", "members", "-o", "name").split() == ["member.machine.keelson.dev/node3"])
+    until(lambda: h.kubectl("node3", "get", "members", "-o", "name").split() == ["member.machine.keelson.dev/node3"], what="it is the only member")
 
 
 def all_run(h):

@@ -10,19 +10,14 @@ from pathlib import Path
 from typing import Callable
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
-from control import expect  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 PAGE, WORKER = "docs/operate/rescue.md", "node3"
 WRONG_TOKEN = "wrong0.0123456789abcdef"
 OPENSSL_CA = "[ca]\ndefault_ca=a\n[a]\ndatabase=index\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\npolicy=p\n" \
              "unique_subject=no\nx509_extensions=x\n[p]\nCN=supplied\nO=supplied\n[x]\nextendedKeyUsage=clientAuth\n"
-
-
-def wait(what: str, condition: Callable[[], object]) -> None:
-    cluster.retry(lambda: expect(condition(), what), 60, 0.2)
 
 
 class Cluster(hosts.Hosts):
@@ -35,7 +30,7 @@ class Cluster(hosts.Hosts):
         """The body, then the status."""
         return subprocess.run(["curl", "-sk", "--noproxy", "*", "-w", "%{http_code}", *(["--cert", certificate] if certificate else []),
                                *options, f"https://{self.host(node).address}:10270{path}"],
-                              cwd=self.shell.dir, capture_output=True, text=True, timeout=60).stdout
+                              cwd=self.shell.dir, capture_output=True, text=True, timeout=DEADLINE).stdout
 
     def issue(self, subject: str, ca: str = "", start: str = "20200101", end: str = "20990101") -> str:
         """A client certificate with its CA and key; by default of the cluster's CA."""
@@ -63,10 +58,10 @@ class Cluster(hosts.Hosts):
         self.write_config(WORKER, f"join: {{endpoints: ['{self.host('node1').api}'], {join}}}\n")
         before = self.log(WORKER, 9999).count(error)
         self.start(WORKER, wait=False)
-        wait(error, lambda: self.log(WORKER, 9999).count(error) > before)
+        until(lambda: self.log(WORKER, 9999).count(error) > before, what=error)
 
     def max_pods(self, node: str) -> str:
-        return str(self.kubectl("node1", "get", "node", node, "-o", "jsonpath={.status.capacity.pods}", check=False))
+        return str(self.api().get("node", node)["status"]["capacity"]["pods"])
 
 
 def a_healthy_node_runs_no_rescue_process_until_a_client_connects(c: Cluster) -> None:
@@ -111,11 +106,11 @@ def bad_requests_change_nothing(c: Cluster) -> None:
 
 
 def discards(c: Cluster, request: Callable[[], str]) -> None:
-    c.kubectl("node1", "create", "-f", "-", input=json.dumps({
+    c.api().create({
         "apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "few"},
-        "spec": {"nodeName": WORKER, "config": {"pods": {"max_pods": 7}}}}))
+        "spec": {"nodeName": WORKER, "config": {"pods": {"max_pods": 7}}}})
     stored = Path(c.host(WORKER).data, "configuration")
-    wait("the worker stores it", lambda: stored.exists() and any("max_pods" in file.read_text() for file in stored.iterdir()))
+    until(lambda: stored.exists() and any("max_pods" in file.read_text() for file in stored.iterdir()), what="the worker stores it")
     c.cut(WORKER)
     c.connect(WORKER)
     assert "Keelson restarts" in request()
@@ -123,10 +118,10 @@ def discards(c: Cluster, request: Callable[[], str]) -> None:
     def max_pods() -> object:
         c.sh("rescue /support-bundle -o bundle.tar.gz")
         return json.loads(c.sh("tar -xOzf bundle.tar.gz support-bundle/settings.json"))["pods"]["max_pods"]
-    wait("the file alone is in effect", lambda: max_pods() == 110)
-    c.kubectl("node1", "delete", "nodeconfiguration", "few", "--wait=false")
+    until(lambda: max_pods() == 110, what="the file alone is in effect")
+    c.api().delete("nodeconfiguration", "few", wait=False)
     c.heal()
-    wait("the node reports it", lambda: c.max_pods(WORKER) == "110")
+    until(lambda: c.max_pods(WORKER) == "110", what="the node reports it")
 
 
 def a_configuration_from_the_api_is_discarded(c: Cluster) -> None:
@@ -138,7 +133,7 @@ def the_command_discards_it_too_but_only_when_confirmed(c: Cluster) -> None:
         command = f"{c.binary} rescue revert {c.host(WORKER).address}"
         assert "add --yes" in c.sh(f"{command} 2>&1 </dev/null || true") and any(Path(c.host(WORKER).data, "configuration").iterdir())
         return c.sh(f"{command} --yes")
-    wait("the last one is gone", lambda: not c.kubectl("node1", "get", "nodeconfigurations", "-o", "name"))
+    until(lambda: not c.api().list("nodeconfigurations"), what="the last one is gone")
     discards(c, revert)
 
 
@@ -163,7 +158,7 @@ def a_node_with_a_wrong_token_is_corrected_and_joins(c: Cluster) -> None:
     c.sh(f"cat ca.crt >>{foreign}")
     assert c.curl(WORKER, "/", certificate=foreign).endswith("401")
     c.shell.env.update(ADDRESS=c.host(WORKER).address, PIN=re.findall(r"self-signed certificate, pin (\S+)", c.log(WORKER))[-1])
-    wait("the idle process exits", lambda: "rescue" not in c.roles(WORKER))
+    until(lambda: "rescue" not in c.roles(WORKER), what="the idle process exits")
     c.shell.run(PAGE, "A node that has never joined")
     assert "does not know the token wrong0" in c.shell.run(PAGE, "3. Read the log")
     with tarfile.open(c.shell.dir / "bundle.tar.gz") as bundle:
@@ -171,20 +166,20 @@ def a_node_with_a_wrong_token_is_corrected_and_joins(c: Cluster) -> None:
     assert texts and not any(WRONG_TOKEN.encode() in text for text in texts)
     (c.shell.dir / "keelson.yaml").write_text(f"name: {WORKER}\n{c.join_text(WORKER)}")
     c.shell.run(PAGE, "4. Replace keelson.yaml")
-    wait("it joins", lambda: c.max_pods(WORKER) == "110")
+    until(lambda: c.max_pods(WORKER) == "110", what="it joins")
     assert f"PUT /configuration by kubernetes-admin from {hosts.NETWORK}.1" in c.log(WORKER, 200)
 
 
 def a_node_without_quorum_serves_its_log_and_takes_a_configuration(c: Cluster) -> None:
-    wait("node2 votes", lambda: c.kubectl("node1", "get", "member", "node2", "-o", "jsonpath={.status.role}") in ("Voter", "Leader"))
+    until(lambda: c.api().get("member", "node2")["status"]["role"] in ("Voter", "Leader"), what="node2 votes")
     c.kill("node1")
-    wait("quorum is lost", lambda: c.kubectl("node2", "get", "--raw", "/readyz", check=False, timeout=10) != "ok")
+    until(lambda: c.api("node2").request("GET", "/readyz")[0] != 200, what="quorum is lost")
     c.connect("node2")
     assert " control: " in c.shell.run(PAGE, "3. Read the log")
     (c.shell.dir / "keelson.yaml").write_text(Path(c.host("node2").config).read_text() + "pods: {max_pods: 55}\n")
     c.shell.run(PAGE, "4. Replace keelson.yaml")
     c.start("node1")
-    wait("it is applied", lambda: c.max_pods("node2") == "55")
+    until(lambda: c.max_pods("node2") == "55", what="it is applied")
     c.shell.check_all_run(pages.RESCUE)
 
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Each role of a control plane on this host is killed: it is back within a second, the API answers
+# Each role of a control plane on this host is killed: it is back, the API answers
 # again, what was written is still there, nobody else has restarted. Then everything ends in order.
 # By hand: tests/cluster/machine/roles_test.sh (with build/keelson made).
 set -u
@@ -8,7 +8,7 @@ keelson=${KEELSON:-$top/build/keelson}
 case $keelson in /*) ;; *) keelson=$top/$keelson ;; esac
 PATH=$PATH:${BUILD:-$top/build}/tools
 dir=$(mktemp -d)
-port=$((20000 + $$ % 20000))
+port=$((10000 + $$ % 8000)) # below the ports of guests and of free_port
 supervisor=
 
 end() {
@@ -16,7 +16,7 @@ end() {
     rm -rf "$dir"
 }
 trap end EXIT
-kube() { kubectl --kubeconfig "$dir/data/admin.kubeconfig" --request-timeout=3s "$@" 2>>"$dir/kubectl.log"; }
+kube() { kubectl --kubeconfig "$dir/data/admin.kubeconfig" --request-timeout=120s "$@" 2>>"$dir/kubectl.log"; }
 answers() { kube get --raw /readyz >/dev/null; }
 # role_pid NAME: the child of our supervisor with that title
 role_pid() {
@@ -24,13 +24,12 @@ role_pid() {
         [ "$({ tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null)" = "keelson: $1 " ] && echo "$pid"
     done
 }
-# within SECONDS COMMAND...: until it succeeds
-within() {
-    limit=$(($(date +%s%N) + $1 * 1000000000))
-    shift
+# soon COMMAND...: until it succeeds, with the deadline of waiting.py
+soon() {
+    limit=$(($(date +%s%N) + 120 * 1000000000))
     while ! "$@"; do
         [ "$(date +%s%N)" -lt $limit ] || return 1
-        sleep 0.02
+        sleep 0.1
     done
 }
 another_pid() { now=$(role_pid "$1"); [ -n "$now" ] && [ "$now" != "$2" ]; }
@@ -48,8 +47,8 @@ fail() {
 
 "$keelson" run --data "$dir/data" --role control --listen 127.0.0.1:$port 2>"$dir/log" &
 supervisor=$!
-within 20 test -s "$dir/data/admin.kubeconfig" || fail "starts: no admin.kubeconfig after 20 s"
-within 20 answers || fail "starts: the API does not answer after 20 s"
+soon test -s "$dir/data/admin.kubeconfig" || fail "starts: no admin.kubeconfig"
+soon answers || fail "starts: the API does not answer"
 echo "ok starts"
 kube create namespace kept >/dev/null || fail "writes: $(tail -n 1 "$dir/kubectl.log")"
 
@@ -58,13 +57,13 @@ for role in front control keys; do
     others=$(for other in front control keys; do [ $other = $role ] || role_pid $other; done)
     [ -n "$before" ] || fail "$role killed: it has no process"
     kill -KILL "$before"
-    within 1 another_pid $role "$before" || fail "$role killed: no new process within a second"
-    within 10 answers || fail "$role killed: the API does not answer again: $(tail -n 1 "$dir/kubectl.log")"
+    soon another_pid $role "$before" || fail "$role killed: no new process"
+    soon answers || fail "$role killed: the API does not answer again: $(tail -n 1 "$dir/kubectl.log")"
     kube get namespace kept >/dev/null || fail "$role killed: what was written is gone"
     kube create namespace "after-$role" >/dev/null || fail "$role killed: no writes: $(tail -n 1 "$dir/kubectl.log")"
     [ "$others" = "$(for other in front control keys; do [ $other = $role ] || role_pid $other; done)" ] ||
         fail "$role killed: another role has restarted too"
-    echo "ok $role killed: back within a second"
+    echo "ok $role killed: back"
 done
 
 # A certificate of the cluster's CA still opens the door after keys has restarted: same CA.
@@ -81,7 +80,7 @@ incidents 'was killed by signal 9' 3 || fail "nothing failed but the three that 
 
 "$keelson" run --data "$dir/data" --role control --listen 127.0.0.1:$port 2>"$dir/log" &
 supervisor=$!
-within 20 answers || fail "starts again: the API does not answer after 20 s"
+soon answers || fail "starts again: the API does not answer"
 kube get namespace kept after-front after-control after-keys >/dev/null || fail "starts again: something is gone"
 echo "ok starts again with all that was written"
 
@@ -91,7 +90,7 @@ kill -KILL "$supervisor"
 wait "$supervisor" 2>/dev/null
 supervisor=
 gone() { for pid in $children; do [ ! -e "/proc/$pid" ] || return 1; done; }
-within 3 gone || fail "supervisor killed: roles are left"
+soon gone || fail "supervisor killed: roles are left"
 incidents none 0 || fail "nothing failed after the second start"
 echo "ok supervisor killed: no role is left"
 

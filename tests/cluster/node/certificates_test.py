@@ -15,6 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, apply, boot, get, inside, kubectl, pod, until, wait_event, wait_ready  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 SIGNER = "example.com/pods"
 KEY_TYPES = {"ED25519": "ED25519", "ECDSAP256": "P-256", "ECDSAP384": "P-384", "ECDSAP521": "P-521",
@@ -22,7 +23,7 @@ KEY_TYPES = {"ED25519": "ED25519", "ECDSAP256": "P-256", "ECDSAP384": "P-384", "
 
 
 def openssl(h: hosts.Hosts, words: str, given: bytes = b"") -> str:
-    r = subprocess.run(["openssl", *words.split()], input=given, capture_output=True, cwd=h.dir, timeout=60)
+    r = subprocess.run(["openssl", *words.split()], input=given, capture_output=True, cwd=h.dir, timeout=DEADLINE)
     expect(r.returncode == 0, f"openssl {words}: {r.stderr!r}")
     return r.stdout.decode()
 
@@ -62,7 +63,7 @@ def trust_bundles(h: hosts.Hosts) -> None:
 
 def open_requests(h: hosts.Hosts, name: str, count: int) -> list[Object]:
     def read() -> list[Object]:
-        found = get(h, "podcertificaterequests", f"--field-selector=spec.podName={name}")["items"]
+        found = get(h, "podcertificaterequests", fieldSelector=f"spec.podName={name}")["items"]
         return [r for r in found if not r.get("status", {}).get("conditions")]
     return list(until(read, lambda found: len(found) == count, 200))
 
@@ -74,8 +75,7 @@ def stamp(seconds: float) -> str:
 def answer(h: hosts.Hosts, request: Object, verdict: str, **status: str) -> None:
     condition = {"type": verdict, "status": "True", "reason": "Policy", "message": "as the signer says",
                  "lastTransitionTime": stamp(time.time())}
-    kubectl(h, "patch", "podcertificaterequest", request["metadata"]["name"], "--subresource=status", "--type=merge",
-            "-p", json.dumps({"status": {"conditions": [condition], **status}}))
+    h.api().patch("podcertificaterequest", request["metadata"]["name"] + "/status", {"status": {"conditions": [condition], **status}})
 
 
 def issue(h: hosts.Hosts, request: Object, refresh_after: int = 40000) -> str:
@@ -115,7 +115,7 @@ def renewal(h: hosts.Hosts) -> None:
     def read() -> str:
         return inside(h, "renews", "cd /v/..data; cat key chain")
     apply(h, pod("renews", volume=projected("podCertificate", source("ED25519", keyPath="key", certificateChainPath="chain"))))
-    kubectl(h, "delete", "podcertificaterequest", open_requests(h, "renews", 1)[0]["metadata"]["name"])
+    h.api().delete("podcertificaterequest", open_requests(h, "renews", 1)[0]["metadata"]["name"])
     first = issue(h, open_requests(h, "renews", 1)[0], refresh_after=0)
     wait_ready(h, "renews")
     again = open_requests(h, "renews", 1)[0]
@@ -136,7 +136,7 @@ def denial(h: hosts.Hosts) -> None:
 
 
 def what_a_node_may_ask(h: hosts.Hosts) -> None:
-    real = get(h, "podcertificaterequests", "--field-selector=spec.podName=denied")["items"][0]
+    real = get(h, "podcertificaterequests", fieldSelector="spec.podName=denied")["items"][0]
     foreign = "".join(openssl(h, "req -new -key other.key -subj /CN=x").splitlines()[1:-1])
     spoilt = base64.b64encode(base64.b64decode(foreign).replace(b"\x0c\x01x", b"\x0c\x01y")).decode()
     for node, change, words in (("node2", {"stubPKCS10Request": foreign}, "created"),

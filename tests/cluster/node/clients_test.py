@@ -16,6 +16,7 @@ import host_node  # noqa: E402
 import options  # noqa: E402
 import streams_test  # noqa: E402
 from control import run  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 SOURCES = os.path.join(cluster.TOP, "tests", "clients")
 MODULES = os.path.join(cluster.BUILD, "test-clients")
@@ -43,7 +44,7 @@ def install():
 
 def client(argv, what):
     def step(c):
-        r = subprocess.run([*argv, what], capture_output=True, text=True, timeout=60, stdin=subprocess.DEVNULL,
+        r = subprocess.run([*argv, what], capture_output=True, text=True, timeout=DEADLINE, stdin=subprocess.DEVNULL,
                            env=dict(os.environ, KUBECONFIG=os.path.join(c.data, "admin.kubeconfig")))
         if r.returncode:
             raise RuntimeError(f"{r.stdout[-700:]}{r.stderr[-1400:]}")

@@ -8,10 +8,11 @@ import sys
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 import host_node  # noqa: E402
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
+from pods import annotate, events, inside, label  # noqa: E402
+from waiting import until  # noqa: E402
 
 TAINT = {"key": "node.cloudprovider.kubernetes.io/uninitialized", "value": "true", "effect": "NoSchedule"}
 FIRST, OWN, MOVED, PUBLIC = (f"{hosts.NETWORK}.{n}" for n in (11, 12, 22, 112))
@@ -20,7 +21,7 @@ AS = "--as=system:serviceaccount:kube-system:"
 
 
 def becomes(look: Callable[[], object], wanted: object) -> None:
-    cluster.retry(lambda: expect((seen := look()) == wanted, f"line {look.__code__.co_firstlineno}: {seen!r}, not {wanted!r}"), 40, 0.1)
+    until(look, lambda seen: seen == wanted, what=repr(wanted))
 
 
 class Cloud(hosts.Hosts):
@@ -28,17 +29,17 @@ class Cloud(hosts.Hosts):
         super().write_config(name, text + ("cloud: {provider: external}\n" if name == "node2" else ""))
 
     def k(self, *words: str) -> str:
-        return str(self.kubectl("node1", *words, timeout=90))
+        return str(self.kubectl("node1", *words))
 
     def get(self, what: str) -> Any:
-        return json.loads(self.k("get", what, "-o", "json"))
+        return self.api().get(*what.split("/"))
 
     def patch(self, what: str, body: object, *more: str) -> None:
         self.k("patch", what, "--type=merge", "-p", json.dumps(body), *more)
 
     def put_status(self, path: str, account: str, status: dict[str, object], **metadata: object) -> None:
         """kubectl's patch would read the status first, which the account may not."""
-        one = json.loads(self.k("get", "--raw", path))
+        one = json.loads(self.api().text(path))
         del one["metadata"]["resourceVersion"]
         one["metadata"].update(metadata)
         one["status"].update(status)
@@ -50,7 +51,8 @@ class Cloud(hosts.Hosts):
 
 def its_node_registers_with_the_taint_and_its_ip(h: Cloud) -> None:
     h.up()
-    h.k("wait", "--for=condition=PodRoutesReady", "node", "--all", "--timeout=80s")
+    for name in h.hosts:
+        h.api().wait_condition("node", name, "PodRoutesReady")
     node = h.get("node/node2")
     expect(TAINT in node["spec"]["taints"] and "providerID" not in node["spec"], node["spec"])
     expect(node["metadata"]["annotations"]["alpha.kubernetes.io/provided-node-ip"] == OWN, node["metadata"])
@@ -63,13 +65,13 @@ def pods_wait_for_the_cloud_and_get_its_address(h: Cloud) -> None:
     image = next(n for i in reported_images(h) for n in i["names"] if "busybox" in n and "@" not in n)
     h.k("run", "p", "--image", image, "--image-pull-policy=Never", "--overrides",
         json.dumps({"spec": {"nodeSelector": {"kubernetes.io/hostname": "node2"}}}), "--command", "--", "sleep", "1000")
-    becomes(lambda: "untolerated taint" in h.k("describe", "pod", "p"), True)
+    becomes(lambda: "untolerated taint" in events(h, "p"), True)
     h.inside("node2", "ip", "addr", "add", f"{PUBLIC}/32", "dev", "eth0")
     h.patch("node/node2", {"spec": {"providerID": "example://2", "taints": None}}, AS + "node-controller")
-    h.k("wait", "--for=condition=Ready", "pod/p", "--timeout=80s")
+    h.api().wait_condition("pod", "p")
     h.put_status("/api/v1/nodes/node2", "node-controller", {"addresses": REPORTED})
     becomes(lambda: h.get("pod/p")["status"]["hostIP"], PUBLIC)
-    expect(h.k("exec", "p", "--", "echo", "here").strip() == "here", "the kubelet is not reached at its ExternalIP")
+    until(lambda: inside(h, "p", "echo here") == "here\n", what="the kubelet at its ExternalIP")
 
 
 def reported_images(h: Cloud) -> Any:
@@ -80,9 +82,9 @@ def reported_images(h: Cloud) -> Any:
 def load_balancers_are_the_clouds(h: Cloud) -> None:
     h.k("create", "service", "loadbalancer", "door", "--tcp=81")
     becomes(h.balancer, [FIRST])
-    h.k("label", "node", "node1", "node.kubernetes.io/exclude-from-external-load-balancers=")
-    becomes(lambda: "Left to the cloud controller manager" in h.k("get", "events"), True)
-    h.k("annotate", "--overwrite", "namespace", "kube-system", "keelson.dev/node-load-balancers=always")
+    label(h, "node", "node1", {"node.kubernetes.io/exclude-from-external-load-balancers": ""})
+    becomes(lambda: "Left to the cloud controller manager" in events(h), True)
+    annotate(h, "namespace", "kube-system", {"keelson.dev/node-load-balancers": "always"})
     becomes(h.balancer, [PUBLIC])
     status: dict[str, object] = {
         "loadBalancer": {"ingress": [{"ip": "192.0.2.8", "ipMode": "Proxy", "ports": [{"port": 81, "protocol": "TCP"}]}]}}
@@ -100,7 +102,7 @@ def a_move_changes_routes_but_not_what_the_cloud_wrote(h: Cloud) -> None:
     h.stop("node2")
     h.patch("node/node2", {"status": {"conditions": None}}, "--subresource=status")
     h.start("node2")
-    h.k("wait", "--for=condition=Ready", "node/node2", "--timeout=80s")  # so it has reported since
+    h.api().wait_condition("node", "node2")  # so it has reported since
     node = h.get("node/node2")
     expect(node["metadata"]["annotations"]["alpha.kubernetes.io/provided-node-ip"] == MOVED, node["metadata"])
     expect(node["status"]["addresses"] == REPORTED, node["status"]["addresses"])
@@ -113,11 +115,11 @@ def without_the_provider_the_node_owns_its_addresses_again(h: Cloud) -> None:
     h.start("node2")
     becomes(lambda: h.get("node/node2")["status"]["addresses"][0]["address"], MOVED)
     expect("alpha.kubernetes.io/provided-node-ip" not in h.get("node/node2")["metadata"]["annotations"], "the annotation is left")
-    becomes(lambda: "ProviderIDMismatch" in h.k("get", "events"), True)
-    h.k("delete", "node", "node2")
+    becomes(lambda: "ProviderIDMismatch" in events(h), True)
+    h.api().delete("node", "node2")
     h.stop("node2")
     h.start("node2")
-    becomes(lambda: h.k("get", "nodes", "-o", "jsonpath={..providerID}"), "example://other")
+    becomes(lambda: h.get("node/node2")["spec"]["providerID"], "example://other")
 
 
 hosts.enter_namespace()

@@ -16,10 +16,13 @@ from typing import Any
 
 TESTS = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TESTS / "lib"))
-import cluster  # noqa: E402
 import control  # noqa: E402
+import host_node  # noqa: E402
 import hosts  # noqa: E402
+from api_client import ALL_NAMESPACES, ApiError  # noqa: E402
 from control import expect  # noqa: E402
+from pods import events, get, inside, wait_ready  # noqa: E402
+from waiting import retry, until  # noqa: E402
 
 VALUES = {"pod_cidr": "172.20.0.0/16", "pod_cidr_ipv6": "fd00:20::/64", "service_cidr": "172.21.0.0/28",
           "service_cidr_ipv6": "fd00:21::/112", "node_cidr_mask_size": 25, "node_cidr_mask_size_ipv6": 80,
@@ -29,15 +32,13 @@ FOUNDER, WORKER, MEMBER = "node1", "node2", "node3"
 Json = dict[str, Any]
 
 
-def get(h: hosts.Hosts, *words: str) -> Json:
-    found: Json = json.loads(h.kubectl(FOUNDER, "get", *words, "-o", "json"))
-    return found
-
-
 def create(h: hosts.Hosts, version: str, kind: str, name: str, spec: Json) -> str:
     """The object as JSON, or why it is refused."""
     body = {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
-    return str(h.kubectl(FOUNDER, "create", "--validate=false", "-o", "json", "-f", "-", input=json.dumps(body), check=False))
+    try:
+        return json.dumps(h.api().create(body))
+    except ApiError as e:
+        return e.message
 
 
 def service(h: hosts.Hosts, name: str, port: Json | None = None, **spec: Any) -> str:
@@ -45,19 +46,15 @@ def service(h: hosts.Hosts, name: str, port: Json | None = None, **spec: Any) ->
 
 
 def logs(h: hosts.Hosts, node: str, text: str) -> None:
-    cluster.retry(lambda: expect(text in h.log(node, 1000), f"{node} does not log {text}"), 60)
+    retry(lambda: expect(text in h.log(node, 1000), f"{node} does not log {text}"))
 
 
 def warns(h: hosts.Hosts, reason: str, text: str) -> None:
-    cluster.retry(lambda: expect(any(text in e["message"] and e["type"] == "Warning" for e in get(
-        h, "events", "-A", "--field-selector", f"reason={reason}")["items"]), f"no event {reason}"), 60)
+    until(lambda: events(h, type="Warning", reason=reason), lambda said: text in said)
 
 
 def in_pod(h: hosts.Hosts, command: str, text: str) -> None:
-    def run() -> None:
-        out = h.kubectl(FOUNDER, "exec", "web", "--", "sh", "-c", command, check=False)
-        expect(text in out, f"{command}: {out}")
-    cluster.retry(run, 60)
+    until(lambda: inside(h, "web", f"exec 2>&1; {command}; true"), lambda said: text in said, what=command)
 
 
 def restart(h: hosts.Hosts, node: str, config: str, wait: bool = True) -> None:
@@ -85,7 +82,7 @@ def change(h: hosts.Hosts) -> None:
     restart(h, FOUNDER, founder_config(h, SECTION))
     warns(h, "ClusterConfigurationMismatch",
           "cluster.pod_cidr is 172.20.0.0/16 in keelson.yaml, but the cluster was created with 10.244.0.0/16: remove or correct")
-    expect(json.loads(h.kubectl(FOUNDER, "get", "--raw", "/cluster-network"))["service_cidr"] == "10.96.0.0/12", "changed")
+    expect(json.loads(h.api().text("/cluster-network"))["service_cidr"] == "10.96.0.0/12", "changed")
     expect(json.loads(service(h, "kept"))["spec"]["clusterIP"].startswith("10."), "a Service")
 
 
@@ -95,11 +92,12 @@ def creation(h: hosts.Hosts) -> None:
     subprocess.run(["rm", "-r", h.host(FOUNDER).data], check=True)
     h.start(FOUNDER)
     h.admit(h.token)
-    expect(json.loads(h.kubectl(FOUNDER, "get", "--raw", "/cluster-network")) == VALUES, "the values")
+    host_node.wait_kubelets(h.api())
+    expect(json.loads(h.api().text("/cluster-network")) == VALUES, "the values")
     expect(get(h, "service", "kubernetes")["spec"]["clusterIP"] == "172.21.0.1", "the API's address")
-    expect(get(h, "service", "-n", "kube-system", "kube-dns")["spec"]["clusterIP"] == "172.21.0.10", "that of DNS")
+    expect(get(h, "service", "kube-dns", "kube-system")["spec"]["clusterIP"] == "172.21.0.10", "that of DNS")
     expect(get(h, "servicecidr", "kubernetes")["spec"]["cidrs"] == ["172.21.0.0/28", "fd00:21::/112"], "the ServiceCIDR")
-    context = ssl.create_default_context(cadata=h.kubectl(FOUNDER, "get", "--raw", "/trust-bundle"))
+    context = ssl.create_default_context(cadata=h.api().text("/trust-bundle"))
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     for name in ("172.21.0.1", "kubernetes.default.svc.k8s.example"):
         context.wrap_socket(socket.create_connection((h.host(FOUNDER).address, 6443), 30), server_hostname=name).close()
@@ -141,20 +139,18 @@ def worker(h: hosts.Hosts) -> None:
 
 def pods(h: hosts.Hosts) -> None:
     """a worker's pod has its addresses and search domains from them, and reaches DNS and the API"""
-    subprocess.run([TESTS / "lib/images/make", f"{h.dir}/images"], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["tar", "-C", f"{h.dir}/images/busybox", "-cf", f"{h.dir}/box.tar", "."], check=True)
-    subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig(FOUNDER), f"{h.dir}/box.tar"], check=True,
-                   stdout=subprocess.DEVNULL)
+    host_node.load_images(h.binary, h.kubeconfig(FOUNDER), h.dir)
     create(h, "v1", "Pod", "web", {"nodeName": WORKER, "terminationGracePeriodSeconds": 1, "containers": [
         {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never",
          "command": ["sh", "-c", "echo served >/tmp/index.html; exec httpd -f -p 80 -h /tmp"]}]})
     in_pod(h, "cat /etc/resolv.conf", "search default.svc.k8s.example svc.k8s.example k8s.example")
     in_pod(h, "nslookup -type=a kubernetes.default.svc.k8s.example", "Address: 172.21.0.1\n")
     in_pod(h, "nc -w 5 172.21.0.1 443 </dev/null && echo connected", "connected")
+    wait_ready(h, "web")
     four, six = (ipaddress.ip_address(a["ip"]) for a in get(h, "pod", "web")["status"]["podIPs"])
     expect(four in ipaddress.ip_network("172.20.0.128/25") and six in ipaddress.ip_network("fd00:20:0:0:1::/80"), (four, six))
     for url in (f"http://{four}/", f"http://[{six}]/"):
-        cluster.retry(lambda: expect("served" in h.inside(FOUNDER, "curl", "-sgm5", "--noproxy", "*", url, check=False).stdout, url), 60)
+        retry(lambda: expect("served" in h.inside(FOUNDER, "curl", "-sgm5", "--noproxy", "*", url, check=False).stdout, url))
 
 
 def node_ports(h: hosts.Hosts) -> None:
@@ -169,7 +165,7 @@ def service_cidrs(h: hosts.Hosts) -> None:
     """an added ServiceCIDR is allocated from, served, resolved in reverse, and kept while it is used"""
     many = [{"apiVersion": "v1", "kind": "Service", "metadata": {"name": f"s{n}"}, "spec": {"ports": [{"port": 1}]}} for n in range(10)]
     h.kubectl(FOUNDER, "create", "--validate=false", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": many}))
-    used = {s["spec"]["clusterIP"] for s in get(h, "services", "-A")["items"]}
+    used = {s["spec"]["clusterIP"] for s in get(h, "services", namespace=ALL_NAMESPACES)["items"]}
     expect(used == {f"172.21.0.{n}" for n in range(1, 15)} and "range is full; add a ServiceCIDR" in service(h, "web"), used)
     create(h, "networking.k8s.io/v1", "ServiceCIDR", "more", {"cidrs": ["172.22.0.0/30"]})
     for outside in ("172.22.0.0", "172.22.0.3", "172.22.0.4"):
@@ -181,13 +177,14 @@ def service_cidrs(h: hosts.Hosts) -> None:
     create(h, "networking.k8s.io/v1", "ServiceCIDR", "wide", {"cidrs": ["172.23.0.0/24"]})
     service(h, "wide", clusterIP="172.23.0.9")
     in_pod(h, "nslookup -type=ptr 0.23.172.in-addr.arpa. && echo exists", "exists")
-    h.kubectl(FOUNDER, "delete", "service/wide", "servicecidr/wide")
-    cluster.retry(lambda: expect(get(h, "servicecidr", "more")["metadata"].get("finalizers"), "no finalizer"), 60)
-    h.kubectl(FOUNDER, "delete", "servicecidr", "more", "--wait=false")
-    cluster.retry(lambda: expect(get(h, "servicecidr", "more")["status"]["conditions"][0]["reason"] == "Terminating", "ready"), 60)
+    h.api().delete("service", "wide")
+    h.api().delete("servicecidr", "wide")
+    retry(lambda: expect(get(h, "servicecidr", "more")["metadata"].get("finalizers"), "no finalizer"))
+    h.api().delete("servicecidr", "more", wait=False)
+    retry(lambda: expect(get(h, "servicecidr", "more")["status"]["conditions"][0]["reason"] == "Terminating", "ready"))
     expect("range is full" in service(h, "late"), "a ServiceCIDR that is being deleted is allocated from")
-    h.kubectl(FOUNDER, "delete", "service", "web")
-    cluster.retry(lambda: expect("NotFound" in h.kubectl(FOUNDER, "get", "servicecidr", "more", check=False), "it stays"), 60)
+    h.api().delete("service", "web")
+    retry(lambda: expect(not h.api().find("servicecidr", "more"), "it stays"))
 
 
 def overlapping_service_cidrs(h: hosts.Hosts) -> None:
@@ -196,9 +193,9 @@ def overlapping_service_cidrs(h: hosts.Hosts) -> None:
                                        ("lan", f"{hosts.NETWORK}.0/24", h.host(WORKER).address, "the address of a node")):
         create(h, "networking.k8s.io/v1", "ServiceCIDR", name, {"cidrs": [cidr]})
         warns(h, "Overlap", f"{cidr} overlaps {other}")
-        cluster.retry(lambda: expect([c["reason"] for c in get(h, "servicecidr", name)["status"].get("conditions", [])] == ["Overlap"], name), 60)
+        retry(lambda: expect([c["reason"] for c in get(h, "servicecidr", name)["status"].get("conditions", [])] == ["Overlap"], name))
         expect("not in the valid range" in service(h, name, clusterIP=address), f"{address} is given")
-    h.kubectl(FOUNDER, "delete", "servicecidr", "pods", "lan")
+    h.api().delete("servicecidr", "pods", "lan")
 
 
 def restore(h: hosts.Hosts) -> None:
@@ -212,11 +209,11 @@ def restore(h: hosts.Hosts) -> None:
     try:
         c.process = subprocess.Popen([*c.become, c.binary, "run", "--data", c.data, "--role", "control", "--listen",
                                       f"127.0.0.1:{c.port}", *c.options], stdin=subprocess.DEVNULL, stdout=c.log, stderr=c.log)
-        cluster.retry(lambda: expect("does not start: cluster.node_port_range is 1-2" in Path(c.log.name).read_text(), "no message"), 60)
+        retry(lambda: expect("does not start: cluster.node_port_range is 1-2" in Path(c.log.name).read_text(), "no message"))
         c.stop()
         c.options = ()
-        c.start(60)
-        expect(json.loads(c.k("get", "--raw", "/cluster-network")) == VALUES, "the values")
+        c.start()
+        expect(json.loads(c.api.text("/cluster-network")) == VALUES, "the values")
     finally:
         c.stop()
         subprocess.run(["rm", "-r", c.data], check=True)
@@ -228,7 +225,7 @@ def reboot(h: hosts.Hosts) -> None:
     h.pause(FOUNDER)
     try:
         h.start(WORKER, wait=False)
-        cluster.retry(lambda: expect("172.21.0.10:" in h.inside(WORKER, "ss", "-Hlnu").stdout, "DNS is not at its address"), 60)
+        retry(lambda: expect("172.21.0.10:" in h.inside(WORKER, "ss", "-Hlnu").stdout, "DNS is not at its address"))
     finally:
         h.resume(FOUNDER)
     in_pod(h, "cat /etc/resolv.conf", "nameserver 172.21.0.10")
@@ -243,8 +240,8 @@ def member(h: hosts.Hosts) -> None:
     logs(h, MEMBER, "cluster.service_cidr is 172.23.0.0/16 in keelson.yaml, but the cluster was created with 172.21.0.0/28")
     expect([m["metadata"]["name"] for m in get(h, "members")["items"]] == [FOUNDER], "it is a member")
     restart(h, MEMBER, h.join_text(MEMBER))
-    expect(json.loads(h.kubectl(MEMBER, "get", "--raw", "/cluster-network")) == VALUES, "the values")
-    cluster.retry(lambda: expect(get(h, "node", MEMBER)["spec"].get("podCIDR") == "172.20.1.0/25", "its pod CIDR"), 60)
+    expect(json.loads(h.api(MEMBER).text("/cluster-network")) == VALUES, "the values")
+    retry(lambda: expect(get(h, "node", MEMBER)["spec"].get("podCIDR") == "172.20.1.0/25", "its pod CIDR"))
 
 
 hosts.enter_namespace()

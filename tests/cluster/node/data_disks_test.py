@@ -15,6 +15,7 @@ import pages  # noqa: E402
 import pods  # noqa: E402
 from data_disks import PAGE  # noqa: E402
 from pods import same  # noqa: E402
+from waiting import until  # noqa: E402
 
 MOUNT_POINT, FIRST, SECOND = Path("/mnt/bulk"), Path("/mnt/first"), Path("/mnt/second")
 
@@ -26,7 +27,7 @@ class Host(hosts.Hosts):
             path.mkdir(exist_ok=True)
             subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m", "disk", path], check=True)
         MOUNT_POINT.mkdir()
-        self.node = data_disks.Node(lambda *words, text="": self.kubectl("node1", *words, input=text), 90)
+        self.node = data_disks.Node(self.api())
         self.shell = pages.Shell(self.dir)
         self.shell.env["KUBECONFIG"] = self.kubeconfig("node1")
 
@@ -61,7 +62,7 @@ def volumes_lie_on_the_disk_and_never_exceed_it(h: Host) -> None:
     h.node.wait_running("a")
     h.node.run("a", "echo kept >/v/file")
     same((h.directory("a", FIRST) / "file").read_text(), "kept\n")
-    same(h.node.metric("capacity_bytes", "a"), 100 << 20)
+    same(until(lambda: h.node.metric("capacity_bytes", "a"), lambda value: value >= 0), 100 << 20)
     h.node.start("b", "b", "30Mi")
     h.node.wait_running("b")
     h.node.start("c", "c", "20Mi")
@@ -69,14 +70,16 @@ def volumes_lie_on_the_disk_and_never_exceed_it(h: Host) -> None:
     h.node.expand("a", "75Mi")
     h.node.wait_event("a", "the data disk of node node1 has 10Mi left for volumes, but the claim requests 15Mi more")
     removed = h.directory("b", FIRST)
-    h.node.kubectl("delete", "pod/c", "pvc/c")
-    h.node.kubectl("delete", "pod/b", "pvc/b")
+    h.api().delete("pod", "c")
+    h.api().delete("pvc", "c")
+    h.api().delete("pod", "b")
+    h.api().delete("pvc", "b")
     h.node.until(lambda: h.node.get("pvc", "a")["status"]["capacity"], lambda capacity: capacity == {"storage": "75Mi"})
     assert not removed.exists()
 
 
 def pods_wait_for_a_missing_disk_and_nothing_is_written_in_its_place(h: Host) -> None:
-    h.node.kubectl("delete", "pod", "a")
+    h.api().delete("pod", "a")
     h.detach()
     h.node.start("waiting", "a")
     h.node.wait_failed_mount("waiting", f"is not mounted on {MOUNT_POINT}")
@@ -98,7 +101,7 @@ def another_disk_serves_new_volumes_only(h: Host) -> None:
 
 
 def the_first_disk_returns_with_its_data(h: Host) -> None:
-    h.node.kubectl("delete", "pod", "new")
+    h.api().delete("pod", "new")
     h.detach()
     h.attach(FIRST)
     h.node.wait_running("waiting")
@@ -107,10 +110,10 @@ def the_first_disk_returns_with_its_data(h: Host) -> None:
 
 def a_volume_of_an_absent_disk_is_deleted_only_on_request(h: Host) -> None:
     volume, directory = h.node.volume("new")["metadata"]["name"], h.directory("new", SECOND)
-    h.node.kubectl("delete", "pvc", "new")
+    h.api().delete("pvc", "new")
     h.node.wait_event(volume, "set the volume's persistentVolumeReclaimPolicy to Retain")
-    h.node.kubectl("patch", "pv", volume, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}')
-    h.node.until(lambda: h.node.kubectl("get", "pv", "-o", "name"), lambda names: volume not in names)
+    h.api().patch("pv", volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}, type="strategic")
+    until(lambda: not h.api().find("pv", volume))
     assert directory.exists()
 
 

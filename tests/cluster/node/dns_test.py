@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Cluster DNS between clients and name servers that misbehave. Needs root."""
 
-import json
 import os
 import shutil
 import socket
@@ -9,13 +8,14 @@ import struct
 import subprocess
 import sys
 import tempfile
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 import host_node  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
 from name_servers import AAAA, NXDOMAIN, SRV, A, Scripted, answer, opt, query, records  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 DNS = ("10.96.0.10", 53)
 CONFIG = """dns:
@@ -35,7 +35,7 @@ RESOLVED = "/run/systemd/resolve/resolv.conf"
 
 def client() -> socket.socket:
     s = socket.socket(type=socket.SOCK_DGRAM)
-    s.settimeout(20)
+    s.settimeout(DEADLINE)
     s.connect(DNS)
     return s
 
@@ -68,10 +68,8 @@ def with_flags(asked: bytes, flags: int) -> bytes:
     return asked[:2] + struct.pack(">H", 0x8180 | flags) + asked[4:]
 
 
-def apply(node: host_node.HostNode, *objects: object) -> None:
-    with tempfile.NamedTemporaryFile("w") as f:
-        print(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}), file=f, flush=True)
-        node.k("create", "--validate=false", "-f", f.name)
+def apply(node: host_node.HostNode, *objects: Any) -> None:
+    node.api.apply(*objects)
 
 
 def write(path: str, text: str) -> None:
@@ -110,9 +108,9 @@ def a_name_in_use_is_fetched_before_it_expires(server: Scripted, node: host_node
         def renewed() -> None:
             last[0] = ask(name)
             expect(address(last[0]) == RIGHT, "not renewed")
-        cluster.retry(renewed, 20, 0.02)
+        retry(renewed, pause=0.02)
         expect(struct.unpack(">I", last[0][-10:-6])[0] <= 30, "a client had to wait")
-    cluster.retry(attempt, 30)
+    retry(attempt)
 
 
 def forged_and_broken_answers_are_not_taken(server: Scripted, node: host_node.HostNode) -> None:
@@ -142,7 +140,7 @@ def equal_questions_share_one_exchange(server: Scripted, node: host_node.HostNod
         for i in range(50):
             s.send(query("crowd.example", i))
         ask(API)
-        cluster.retry(lambda: server.asked("crowd")[0], 20, 0.02)
+        retry(lambda: server.asked("crowd")[0])
         server.script = lambda asked, _: [answer(asked, RIGHT)]
         asked, sender = server.asked("crowd")[-1]
         server.socket.sendto(answer(asked, RIGHT), sender)
@@ -162,7 +160,7 @@ def a_server_that_forwards_to_us_is_named_and_passed_over(server: Scripted, node
     looping = Scripted("127.0.0.1", 5302)
     looping.script = back
     expect(address(ask("first.two.example")) == RIGHT, "the second server is not asked")
-    cluster.retry(named, 20, 0.05)
+    retry(named)
     expect(address(ask("second.two.example")) == RIGHT and len(looping.heard) == 2, str(looping.heard))
 
 
@@ -212,7 +210,7 @@ def a_late_response_counts_while_the_next_server_is_awaited(server: Scripted, no
 def a_late_response_counts_on_a_connection_that_was_replaced(server: Scripted, node: host_node.HostNode) -> None:
     server.script = lambda asked, _: [with_flags(asked, TRUNCATED << 8)]
     with socket.create_server(("127.0.0.1", 5301)) as listener, client() as s:
-        listener.settimeout(20)
+        listener.settimeout(DEADLINE)
         s.send(query("long.example"))
         with listener.accept()[0] as first, listener.accept()[0]:
             first.sendall(framed(answer(unframed(first), RIGHT)))
@@ -231,7 +229,7 @@ def a_headless_service_has_each_endpoint_once(server: Scripted, node: host_node.
                  "spec": {"clusterIP": "None", "ports": [{"name": "web", "port": 80}]}},
           endpoint_slice("low", "IPv4", "10.200.{}.{}", range(400)), endpoint_slice("high", "IPv4", "10.200.{}.{}", range(300, 700)),
           endpoint_slice("six", "IPv6", "fd00::{}:{}", range(700)))
-    cluster.retry(lambda: expect(len(records(over_tcp(query(name, 1, AAAA)))) == 700, "no 700 AAAA records"), 20, 0.1)
+    retry(lambda: expect(len(records(over_tcp(query(name, 1, AAAA)))) == 700, "no 700 AAAA records"))
     for asked, kind in ((name, A), (name, AAAA), ("_web._tcp." + name, SRV)):
         whole = over_tcp(query(asked, 1, kind))
         expect(len(records(whole)) == len(set(records(whole))) == 700 and not whole[2] & TRUNCATED, f"{kind}: {len(records(whole))}")
@@ -286,7 +284,7 @@ def port_53_is_the_hosts_and_a_firewall_sees_no_other(server: Scripted, node: ho
         unchecked.setsockopt(socket.SOL_SOCKET, SO_NO_CHECK, 1)
         unchecked.send(query(API))
         expect(address(unchecked.recv(512)) == address(over_tcp(query(API))) == "10.96.0.1", "not the cluster's server")
-        other.settimeout(20)
+        other.settimeout(DEADLINE)
         other.sendto(query(API), (host_node.LINK, 53))
         expect(address(other.recv(512)) == FORGED, "not the host's server")
     subprocess.run(["nft", "delete table ip firewall"], check=True)
@@ -297,13 +295,13 @@ def the_upstream_servers_of_systemd_resolved_are_used(server: Scripted, node: ho
         apply(node, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {
             "dnsPolicy": "Default", "terminationGracePeriodSeconds": 0, **spec,
             "containers": [{"name": "c", "image": "busybox", "imagePullPolicy": "Never", "command": ["sleep", "1000"]}]}})
-        node.k("wait", "--for=condition=Ready", "--timeout=60s", "pod", name)
+        node.api.wait_condition("pod", name)
         return str(node.k("exec", name, "--", "cat", "/etc/resolv.conf")).split()
     node.load_images()
     seen = resolv_conf("first")
     expect(seen == ["nameserver", host_node.LINK] and address(ask("outside.test")) == FORGED, str(seen))
     write(RESOLVED, "nameserver 127.0.0.1\nsearch lan\n")
-    cluster.retry(lambda: expect(address(ask(f"{os.urandom(4).hex()}.test")) == RIGHT, "the change is not followed"), 30, 0.2)
+    retry(lambda: expect(address(ask(f"{os.urandom(4).hex()}.test")) == RIGHT, "the change is not followed"))
     seen = resolv_conf("second") + resolv_conf("third", hostNetwork=True)
     expect(seen == ["search", "lan", "nameserver", DNS[0], "search", "lan", "nameserver", "127.0.0.1"], str(seen))
 
@@ -322,6 +320,13 @@ def become_a_host_with_name_servers(directory: str) -> None:
     Scripted("0.0.0.0", 53).script = lambda asked, sender: [answer(asked, RIGHT if sender[0] == "127.0.0.1" else FORGED)]
 
 
+def is_serving() -> None:
+    with client() as s:
+        s.settimeout(0.5)  # a query is lost until the node has the address
+        s.send(query(API))
+        expect(address(s.recv(512)) == "10.96.0.1", "no zone")
+
+
 def main() -> int:
     host_node.enter_namespace()
     directory = tempfile.TemporaryDirectory()
@@ -332,7 +337,7 @@ def main() -> int:
         node = host_node.HostNode("--config", config.name)
         try:
             node.start()
-            cluster.retry(lambda: expect(address(ask(API)) == "10.96.0.1", "no zone"), 40, 0.1)
+            retry(is_serving)
             return int(steps.run([
                 answers_are_remembered_under_each_clients_spelling, no_such_name_is_remembered_as_long_as_its_zone_says,
                 a_name_in_use_is_fetched_before_it_expires, forged_and_broken_answers_are_not_taken, ids_and_ports_are_random,

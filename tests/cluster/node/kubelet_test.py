@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 # timeout: 400
 """What people expect of a node, seen through kubectl on a control plane and two workers."""
 
@@ -12,8 +11,10 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 import incidents  # noqa: E402
+from api_client import ALL_NAMESPACES  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, boot, get, inside, kubectl, pod, until, wait_ready  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 IMAGE = ("--image=busybox:latest", "--image-pull-policy=Never")
 SPILL = "head -c 2000000 /dev/zero >"
@@ -41,7 +42,7 @@ def last_words(h: hosts.Hosts) -> None:
     expect(status["containerStatuses"][0]["state"]["terminated"]["message"] == "one\ntwo", str(status))
     expect(kubectl(h, "logs", "fails") == "one\ntwo", "the log")
     expect(kubectl(h, "logs", "fails", "--tail=1") == "two", "its last line")
-    said = kubectl(h, "run", "-iq", "--rm", "echoes", "--restart=Never", *IMAGE, "--", "cat", input="no newline", timeout=90)
+    said = kubectl(h, "run", "-iq", "--rm", "echoes", "--restart=Never", *IMAGE, "--", "cat", input="no newline")
     expect(said == "no newline", said)
 
 
@@ -53,7 +54,7 @@ def waiting_logs(h: hosts.Hosts) -> None:
 def surroundings(h: hosts.Hosts) -> None:
     # Shows PodSpec: ephemeralContainers
     command = f"kubectl --kubeconfig {h.kubeconfig('node1')} --server https://{h.host('node1').api} exec -it far -- env"
-    said = subprocess.run(["script", "-qec", command, "/dev/null"], capture_output=True, text=True, timeout=60,
+    said = subprocess.run(["script", "-qec", command, "/dev/null"], capture_output=True, text=True, timeout=DEADLINE,
                           stdin=subprocess.DEVNULL).stdout
     expect("TERM=xterm" in said, said)
     expect(inside(h, "far", "hostname") == "other.example\n", "hostnameOverride")
@@ -62,13 +63,13 @@ def surroundings(h: hosts.Hosts) -> None:
     with open("/proc/self/status") as own:
         expect(f"Seccomp:\t{modes[1]}" in own.read(), "and Unconfined adds none")
     kubectl(h, "debug", "far", "--target=c", "-c", "look", "--profile=baseline", *IMAGE, "--", "ps")
-    until(lambda: kubectl(h, "logs", "far", "-c", "look"), lambda text: "sleep 10000" in text)
+    until(lambda: h.api().logs("far", container="look"), lambda text: "sleep 10000" in text)
 
 
 def resize(h: hosts.Hosts) -> None:
     def ask(cpu: str) -> None:
         patch = {"spec": {"containers": [{"name": "c", "resources": {"requests": {"cpu": cpu}}}]}}
-        kubectl(h, "patch", "pod", "far", "--subresource=resize", "-p", json.dumps(patch))
+        h.api().patch("pod", "far/resize", patch, type="strategic")
     ask("5000")
     until(lambda: get(h, "pod", "far")["status"], lambda s: "Infeasible" in str(s))
     ask("20m")
@@ -97,7 +98,7 @@ def ended_pods(h: hosts.Hosts) -> None:
     for role in ("runtime", "node"):
         incidents.kill(roles[role])
     until(lambda: inside(h, "far", "echo back"), bool)
-    until(lambda: kubectl(h, "logs", "fails"), lambda text: text == "one\ntwo")
+    until(lambda: h.api().logs("fails"), lambda text: text == "one\ntwo")
     until(lambda: get(h, "pod", "fails")["status"],
           lambda s: all(s[key] == before[key] for key in ("phase", "podIP", "containerStatuses")))
     evicted = get(h, "pod", "spills")["status"]["containerStatuses"][0]["state"]
@@ -128,14 +129,14 @@ def top_of_all(h: hosts.Hosts) -> None:
         with open("/proc/meminfo") as f:
             total, _, available = (int(f.readline().split()[1]) // 1024 for _ in range(3))
         return [abs(int(row[2].removesuffix("Mi")) - (total - available)) for row in nodes.values()]
-    until(apart, lambda mebibytes: max(mebibytes) < 100)
+    until(apart, lambda mebibytes: max(mebibytes) < 100, pause=2)
     for words, names in ((("node", "node2"), ["node2"]), (("nodes", "-l", "kubernetes.io/hostname=node1"), ["node1"]),
                          (("pods",), ["far", "near"]), (("pods", "-l", "app=far"), ["far"]),
                          (("pods", "--field-selector=metadata.name=near"), ["near"]),
                          (("pods", "--field-selector=spec.nodeName=node2"), ["far"]), (("pods", "-n", "kube-public"), [])):
         expect(list(top(h, *words)) == names, f"top {words}")
-    expect(len(get(h, "pods.metrics.k8s.io", "-A")["items"]) == 2, "of all namespaces")
-    node = json.loads(kubectl(h, "get", "--raw", "/api/v1/nodes/node3/proxy/stats/summary"))["node"]
+    expect(len(get(h, "pods.metrics.k8s.io", namespace=ALL_NAMESPACES)["items"]) == 2, "of all namespaces")
+    node = json.loads(h.api().text("/api/v1/nodes/node3/proxy/stats/summary"))["node"]
     expect(node["fs"]["capacityBytes"] == 64 << 20, str(node))
     counted = subprocess.run(["cat", "/proc/pressure/cpu"], capture_output=True, text=True).stdout.split()
     expect(not counted or 0 < node["cpu"]["psi"]["some"]["total"] <= int(counted[4].split("=")[1]), str(node))

@@ -17,6 +17,7 @@ import incidents  # noqa: E402
 import peers  # noqa: E402
 from control import certificates, expect  # noqa: E402
 from testbed import BIG_BYTES, FAR, SERVER, Testbed, becomes, from_outside, pod  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 NAT = f"""table ip home {{
     chain out {{ type nat hook postrouting priority 100; iifname n3 masquerade; }}
@@ -43,7 +44,7 @@ class Homes(Testbed):
 
 
 def reached(h: Homes, plane: str, node: str) -> None:
-    becomes(lambda: h.kubectl(plane, "get", "--raw", f"/api/v1/nodes/{node}/proxy/healthz"), "ok")
+    becomes(lambda: h.api(plane).text(f"/api/v1/nodes/{node}/proxy/healthz"), "ok")
 
 
 def start(h: Homes) -> None:
@@ -70,7 +71,7 @@ def verbs(h: Homes) -> None:
             becomes(lambda: len(from_outside("127.0.0.1", port, "/big")), BIG_BYTES)
         finally:
             forward.kill()
-    becomes(lambda: '"node3"' in h.k("get", "--raw", "/apis/metrics.k8s.io/v1beta1/nodes"), True)
+    becomes(lambda: '"node3"' in h.api().text("/apis/metrics.k8s.io/v1beta1/nodes"), True)
 
 
 def slow_reader(h: Homes) -> None:
@@ -125,7 +126,7 @@ def administrator(h: Homes) -> http.client.HTTPSConnection:
     files = certificates(h.kubeconfig("node1"), h.dir)
     context = ssl.create_default_context(cafile=files[2])
     context.load_cert_chain(*files[:2])
-    client = http.client.HTTPSConnection(h.host("node1").api, context=context, timeout=30)
+    client = http.client.HTTPSConnection(h.host("node1").api, context=context, timeout=DEADLINE)
     client.connect()
     return client
 

@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
 """Volumes that are mounted below configMap, secret, projected, downwardAPI and read-only volumes."""
 
-import json
 import os
 import sys
 from typing import Any
 
 sys.path.insert(0, os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", "lib")))
-import cluster  # noqa: E402
-from control import expect, run  # noqa: E402
+from control import run  # noqa: E402
 from host_node import HostNode, enter_namespace  # noqa: E402
+from pods import inside  # noqa: E402
+from waiting import until  # noqa: E402
 
 Object = dict[str, Any]
 ITEMS = [{"key": key, "path": path} for key, path in
@@ -32,22 +32,19 @@ def container(name: str, *mounts: Object, script: str = "sleep 1000") -> Object:
 
 
 def put_sources(c: HostNode, value: str, other_key: str) -> None:
-    c.k("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": [
+    c.api.apply(
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "site"}, "data": {"a": f"site{value} ", other_key: f"{other_key} "}},
-        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tls"}, "stringData": {"key": f"key{value} "}}]}))
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tls"}, "stringData": {"key": f"key{value} "}})
 
 
 def start_pod(c: HostNode, name: str, **spec: object) -> None:
-    c.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
-                                               "spec": {"terminationGracePeriodSeconds": 0, "volumes": VOLUMES, **spec}}))
-    c.k("wait", "--for=condition=Ready", "pod", name, "--timeout=50s")
+    c.api.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
+                                               "spec": {"terminationGracePeriodSeconds": 0, "volumes": VOLUMES, **spec}})
+    c.api.wait_condition("pod", name)
 
 
 def prints(c: HostNode, name: str, script: str, wanted: str) -> None:
-    def check() -> None:
-        seen = c.k("exec", "p", "-c", name, "--", "sh", "-c", script + " 2>&1; true", check=False)
-        expect(seen.split() == wanted.split(), f"{name}: {script}: {seen!r}, not {wanted!r}")
-    cluster.retry(check, 40, 0.2)
+    until(lambda: inside(c, "p", script + " 2>&1; true", name), lambda seen: seen.split() == wanted.split(), what=f"{wanted!r} from {script}")
 
 
 def shows(c: HostNode, n: str, other_key: str) -> None:
@@ -82,7 +79,7 @@ def stays_read_only(c: HostNode) -> None:
 
 def ephemeral(c: HostNode) -> None:
     debug = container("debug", mount("both", "/both"), mount("tls", "/both/late"))
-    c.k("patch", "pod", "p", "--subresource=ephemeralcontainers", "-p", json.dumps({"spec": {"ephemeralContainers": [debug]}}))
+    c.api.patch("pod", "p/ephemeralcontainers", {"spec": {"ephemeralContainers": [debug]}}, type="strategic")
     prints(c, "debug", "cat /both/a /both/late/key", "site1 key1")
 
 
@@ -94,7 +91,7 @@ def updates(c: HostNode) -> None:
 
 
 def is_removed(c: HostNode) -> None:
-    c.k("delete", "pod", "p", "second", "--timeout=40s")
+    c.api.delete("pod", "p", "second")
 
 
 if __name__ == "__main__":

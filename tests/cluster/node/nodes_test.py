@@ -1,20 +1,20 @@
 #!/usr/bin/env python3
 """Several nodes as one real one sees them: blocks of addresses for their pods, and the real node's own."""
 
-import json
 import os
 import subprocess
 import sys
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import cluster  # noqa: E402
 from control import expect, run  # noqa: E402
 from host_node import LINK, HostNode, enter_namespace  # noqa: E402
+from pods import inside, thing, wait_ready  # noqa: E402
+from waiting import retry  # noqa: E402
 
 
-def make_node(c, name, spec=""):
-    c.k("apply", "-f", "-", input=f"apiVersion: v1\nkind: Node\nmetadata: {{name: {name}}}\nspec: {{{spec}}}\n")
+def make_node(c, name, **spec):
+    c.api.create(thing("Node", name, spec=spec))
 
 
 def block(c, name):
@@ -22,7 +22,7 @@ def block(c, name):
         spec = c.json("node", name)["spec"]
         expect(spec.get("podCIDR") and spec["podCIDRs"] == [spec["podCIDR"]], f"spec of {name}: {spec}")
         return spec["podCIDR"]
-    return cluster.retry(given, 20, 0.1)
+    return retry(given)
 
 
 def first_block(c):
@@ -33,10 +33,10 @@ def first_block(c):
 def others(c):
     make_node(c, "other1")
     expect(block(c, "other1") == "10.244.1.0/24", block(c, "other1"))
-    make_node(c, "other2", "podCIDR: 10.244.2.0/23")
+    make_node(c, "other2", podCIDR="10.244.2.0/23")
     make_node(c, "other3")
     expect(block(c, "other3") == "10.244.4.0/24", block(c, "other3"))
-    c.k("delete", "node", "other1")
+    c.api.delete("node", "other1")
     make_node(c, "other4")
     expect(block(c, "other4") == "10.244.1.0/24", "the block of a node that is gone is used again")
 
@@ -59,19 +59,19 @@ def routes(c):
         expect(condition()["status"] == "True", f"{condition()}")
 
     move_node(c, "other3", "10.91.0.33")
-    cluster.retry(lambda: route_to("other3", "10.91.0.33"), 20, 0.1)
+    retry(lambda: route_to("other3", "10.91.0.33"))
     subprocess.run(["ip", "route", "add", "unreachable", "203.0.113.4"], check=True)
     move_node(c, "other4", "203.0.113.4")
-    cluster.retry(is_told, 20, 0.2)
+    retry(is_told)
     route_to("other3", "10.91.0.33")
     move_node(c, "other4", "10.91.0.44")
-    cluster.retry(lambda: route_to("other4", "10.91.0.44"), 20, 0.1)
-    cluster.retry(is_well, 20, 0.2)
+    retry(lambda: route_to("other4", "10.91.0.44"))
+    retry(is_well)
 
 
 def move_node(c, name, address):
     status = {"status": {"addresses": [{"type": "InternalIP", "address": address}]}}
-    c.k("patch", "node", name, "--subresource=status", "--type=merge", "-p", json.dumps(status))
+    c.api.patch("node", name + "/status", status)
 
 
 def restart(c):
@@ -80,12 +80,12 @@ def restart(c):
     c.start()
     expect(block(c, c.name) == "10.244.0.0/24", block(c, c.name))
     expect(block(c, "other4") == "10.244.1.0/24", block(c, "other4"))
-    c.k("delete", "node", "other3", "other4")
+    c.api.delete("node", "other3", "other4")
 
     def gone():
         lines = subprocess.run(["ip", "-o", "route", "show", "proto", "107"], capture_output=True, text=True).stdout
         expect(not lines, f"routes: {lines}")
-    cluster.retry(gone, 20, 0.1)
+    retry(gone)
 
 
 PODS = """
@@ -120,7 +120,7 @@ def names_and_ports(c):
     """As a user has them: by a port of the node, and by a name that leads to another."""
     c.load_images()
     c.k("apply", "-f", "-", input=PODS)
-    c.k("wait", "--for=condition=Ready", "pod", "--all", "--timeout=30s")
+    wait_ready(c, "web", "client")
 
     def fetch(where):
         return subprocess.run(["curl", "-s", "-m", "2", f"http://{where}/"], capture_output=True, text=True).stdout
@@ -128,17 +128,17 @@ def names_and_ports(c):
     def reached(where):
         expect("v1" in fetch(where), f"nobody answers at {where}")
     for where in (f"{LINK}:8088", "127.0.0.1:8088", "127.0.0.1:8089"):
-        cluster.retry(lambda: reached(where), 5, 0.1)
+        retry(lambda: reached(where))
     expect(not fetch(f"{LINK}:8089"), "a port of 127.0.0.1 is open at another address")
-    cluster.retry(lambda: c.k("exec", "client", "--", "wget", "-q", "-O", "-", "http://web/"), 20, 0.1)  # until the proxy has the endpoint
-    answer = c.k("exec", "client", "--", "wget", "-q", "-O", "-", "http://alias/")
+    retry(lambda: inside(c, "client", "wget -qO- http://web/"))  # until the proxy has the endpoint
+    answer = inside(c, "client", "wget -qO- http://alias/")
     expect("v1" in answer, f"by the external name: {answer}")
-    c.k("delete", "pod", "web", "--grace-period=1")
+    c.api.delete("pod", "web", gracePeriodSeconds=1)
 
     def closed():
         expect(not fetch(f"{LINK}:8088"), "the port has outlived its pod")
-    cluster.retry(closed, 5, 0.1)
-    c.k("delete", "pod", "client", "--force")
+    retry(closed)
+    c.api.delete("pod", "client", gracePeriodSeconds=0)
 
 
 def main():

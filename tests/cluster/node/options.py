@@ -1,14 +1,13 @@
 """Steps of clients_test.py: authorization, admission and execution read each spelling of an option or a path alike."""
 
 import http.server
-import json
 import os
 import threading
 from typing import Any
 
-import cluster
 import host_node
 from control import expect
+from waiting import retry
 
 POD = "/api/v1/namespaces/default/pods"
 UPGRADE = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec_WebSocket_Version": "13", "Sec_WebSocket_Key": "A" * 22 + "==",
@@ -69,15 +68,21 @@ def prepare(c: Any) -> None:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     os.environ["ECHO_PORT"] = str(server.server_port)
     c.k("apply", "-f", "-", input=OBJECTS.replace("ADDRESS", host_node.LINK).replace("PORT", str(server.server_port)))
-    c.k("wait", "--for=condition=Ready", "pod/talker", "pod/host", "--timeout=60s", timeout=70)
+    c.api.wait_condition("pod", "talker")
+    c.api.wait_condition("pod", "host")
 
 
 def create(c: Any, version: str, kind: str, name: str, **members: Any) -> None:
-    c.k("create", "--validate=false", "-f", "-", input=json.dumps({"apiVersion": version, "kind": kind, "metadata": {"name": name}, **members}))
+    c.api.create({"apiVersion": version, "kind": kind, "metadata": {"name": name}, **members})
 
 
 def check(c: Any, cases: list[tuple[str, str, int]], body: str | None = None, **headers: str) -> None:
-    results = [(method, target, wanted, c.request(method, target, body, **headers)[0]) for method, target, wanted in cases]
+    def status(method: str, target: str) -> int:
+        try:
+            return int(c.request(method, target, body, **headers)[0])
+        finally:
+            c.api.close()  # it may have been upgraded
+    results = [(method, target, wanted, status(method, target)) for method, target, wanted in cases]
     wrong = [result for result in results if result[2] != result[3]]
     expect(not wrong, str(wrong))
 
@@ -92,7 +97,7 @@ def admission_sees_what_is_carried_out(c: Any) -> None:
             "validations": [{"expression": f"!({expression})"}]})
         create(c, group, "ValidatingAdmissionPolicyBinding", f"p{number}", spec={"policyName": f"p{number}", "validationActions": ["Deny"]})
     guarded = "/api/v1/namespaces/default/configmaps/guarded"
-    cluster.retry(lambda: check(c, [("DELETE", f"{guarded}?dryRun=All&propagationPolicy=Orphan", 422)]), 30)
+    retry(lambda: check(c, [("DELETE", f"{guarded}?dryRun=All&propagationPolicy=Orphan", 422)]))
     check(c, [("DELETE", f"{guarded}?dryRun=All", 200), ("DELETE", f"{guarded}?propagationPolicy=Orphan", 422)],
           '{"propagationPolicy": "Background"}', content_type="application/json")
     check(c, [("DELETE", guarded, 422)], "propagationPolicy: Orphan", content_type="application/yaml")

@@ -16,6 +16,8 @@ import cluster  # noqa: E402
 import hosts  # noqa: E402
 import registries  # noqa: E402
 import steps  # noqa: E402
+from pods import pod  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 HERE = f"{hosts.NETWORK}.1"
 BLACK_HOLE = f"{hosts.NETWORK}.200"
@@ -72,14 +74,14 @@ class Company:
     def serve(self, name: str, port: int, *argv: str) -> None:
         with open(self.dir / f"{name}.log", "ab") as log:
             self.servers.append(subprocess.Popen(argv, stdout=log, stderr=log, preexec_fn=hosts.die_with_parent))
-        cluster.retry(lambda: socket.create_connection((HERE, port)).close(), 60, 0.1)
+        retry(lambda: socket.create_connection((HERE, port)).close())
 
     def log(self, name: str) -> str:
         return (self.dir / f"{name}.log").read_text()
 
     def restart(self, config: dict[str, object], **environment: str) -> None:
         if self.nodes.host("node1").running:
-            self.nodes.stop("node1", 60)
+            self.nodes.stop("node1")
         self.nodes.write_config("node1", "".join(f"{key}: {json.dumps(value)}\n" for key, value in {
             "endpoint": self.nodes.host("node1").api, **config}.items()))
         for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
@@ -88,22 +90,21 @@ class Company:
         self.nodes.start("node1", wait=False)
         for name in environment:  # kubectl would use them too
             del os.environ[name]
-        self.nodes.wait_ready("node1", 120)
-        cluster.retry(lambda: self.nodes.kubectl("node1", "get", "serviceaccount", "default"), 60)
+        self.nodes.wait_ready("node1")
+        retry(lambda: self.nodes.api().get("serviceaccount", "default"))
 
     def pull(self, image: str) -> str:
         """Runs a pod: "" if it ran, else why not."""
         self.pods += 1
         name = f"pod{self.pods}"
-        self.nodes.kubectl("node1", "run", name, f"--image={image}", "--image-pull-policy=Always", "--restart=Never",
-                           "--command", "--", "true")
+        self.nodes.api().create(pod(name, "true", container={"image": image, "imagePullPolicy": "Always"}, nodeName="", restartPolicy="Never"))
 
         def outcome() -> str:
-            state = self.nodes.kubectl("node1", "get", "pod", name, "-o", "jsonpath={.status.containerStatuses[0].state}")
+            state = json.dumps(self.nodes.api().get("pod", name)["status"]["containerStatuses"][0]["state"])
             assert "terminated" in state or "failed to pull" in state, state
             return "" if "terminated" in state else state
-        result: str = cluster.retry(outcome, 90)
-        self.nodes.kubectl("node1", "delete", "pod", name, "--wait=false")
+        result: str = retry(outcome)
+        self.nodes.api().delete("pod", name, wait=False)
         return result
 
     def expect_pull(self, image: str) -> None:
@@ -118,7 +119,7 @@ class Company:
 
     def tag(self, source: str, target: str) -> None:
         subprocess.run(["skopeo", "copy", "-q", "--src-tls-verify=false", "--dest-tls-verify=false", f"docker://{HERE}:80/{source}",
-                        f"docker://{HERE}:80/{target}"], check=True, timeout=100)
+                        f"docker://{HERE}:80/{target}"], check=True, timeout=DEADLINE)
 
 
 def the_configured_proxy_and_ca_are_used(c: Company) -> None:

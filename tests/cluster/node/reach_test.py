@@ -12,10 +12,11 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
+from api_client import Api  # noqa: E402
 from control import expect  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 VIRTUAL = f"{hosts.NETWORK}.100"
 SIX = "2001:db8:92"
@@ -79,23 +80,23 @@ def announced(h):
         expect(list(six) == [f"{SIX}::11"] and socket.inet_pton(socket.AF_INET6, f"{SIX}::11") in six[f"{SIX}::11"], f"IPv6: {six}")
         expect(b"\x05node2\x08_keelson" in four[h.host("node2").address], f"{four}")
         expect(h.ca_hash().encode() in four[h.host("node1").address], f"{four}")
-    cluster.retry(all_answer, 10, 0.1)
+    retry(all_answer)
 
 
 def six(h):
     """kubectl through the virtual address of IPv6; it goes with the role control, and comes back."""
     expect(f"server: https://[{SIX}::100]:6443" in open(h.kubeconfig("node1")).read(), "kubeconfig")
-    cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
+    retry(lambda: virtual(h, "get", "ns", name="node1"))
     # It is away too briefly for polling. A renewal of its lifetime shows that the monitor listens.
     path, network = os.path.join(h.dir, "addresses"), f"--net=/proc/{h.host('node1').anchor.pid}/ns/net"
     with open(path, "w") as f, subprocess.Popen(["nsenter", network, "ip", "-o", "monitor", "address"], stdout=f) as monitor:
         try:
-            cluster.retry(lambda: expect(f"{SIX}::100/" in open(path).read(), "not renewed"), 10, 0.1)
+            retry(lambda: expect(f"{SIX}::100/" in open(path).read(), "not renewed"))
             incidents.kill(h.roles("node1")["control"])
-            cluster.retry(lambda: expect(re.search(f"Deleted .* {SIX}::100/", open(path).read()), "not given up"), 5, 0.1)
+            retry(lambda: expect(re.search(f"Deleted .* {SIX}::100/", open(path).read()), "not given up"))
         finally:
             monitor.kill()
-    cluster.retry(lambda: virtual(h, "get", "ns", name="node1"), 10, 0.1)
+    retry(lambda: virtual(h, "get", "ns", name="node1"))
 
 
 def forged(h):
@@ -112,7 +113,7 @@ def forged(h):
     def refused():
         log = h.log("node3", 100)
         expect("is not signed with the token" in log and "does not know the token" in log, log)
-    cluster.retry(refused, 10, 0.1)
+    retry(refused)
 
 
 def discovered(h):
@@ -143,12 +144,12 @@ def one_holder(h, but=None):
         found = holders(h)
         expect(len(found) == 1 and found[0] != but, f"{VIRTUAL} is at {found}")
         return found[0]
-    return cluster.retry(settled, 20, 0.05)
+    return retry(settled)
 
 
 def one_leader(h):
     expect(f"server: https://{VIRTUAL}:6443" in open(h.kubeconfig("node2")).read(), "kubeconfig")
-    cluster.retry(lambda: virtual(h, "get", "ns"), 10, 0.1)
+    retry(lambda: virtual(h, "get", "ns"))
     expect(one_holder(h) == "node2", holders(h))
 
 
@@ -164,15 +165,15 @@ def planes(h):
         h.wait_ready(name)
 
     def served():
-        found = h.kubectl("node2", "get", "endpoints", "kubernetes", "-o", "jsonpath={.subsets[*].addresses[*].ip}").split()
+        found = [a["ip"] for s in h.api("node2").get("endpoints", "kubernetes")["subsets"] for a in s["addresses"]]
         expect(sorted(found) == [h.host(n).address for n in h.controls], f"the API is at {found}")
-    cluster.retry(served, 20, 0.2)
+    retry(served)
 
 
 def moves(h, old, what):
     """Until the address answers again from elsewhere."""
     began = time.time()
-    cluster.retry(lambda: virtual(h, "get", "nodes", timeout=1), 20, 0.05)
+    retry(lambda: Api(h.kubeconfig("node2")).text("/api/v1/nodes", timeout=1))
     took = time.time() - began
     new = one_holder(h, old)
     print(f"# {what}: answers again after {took:.1f} s, from {new}")
@@ -189,16 +190,18 @@ def server_of(h, name):
 
 def lives_on(h, name, dead):
     """Others hear of a node's life, without the API server that it used, before anybody could take it for dead."""
-    def ask(*words):
-        return h.kubectl(next(n for n in h.controls if n != dead), *words, timeout=5)
+    api = h.api(next(n for n in h.controls if n != dead))
 
     def renewed():
-        return ask("get", "lease", name, "-n", "kube-node-lease", "-o", "jsonpath={.spec.renewTime}")
-    began, last = time.time(), cluster.retry(renewed, 10, 0.2)
-    cluster.retry(lambda: expect(renewed() != last, "its lease is not renewed"), 35, 0.2)
+        return api.get("lease", name, "kube-node-lease")["spec"]["renewTime"]
+
+    def ready():
+        return next((c["status"], c["lastTransitionTime"]) for c in api.get("node", name)["status"]["conditions"] if c["type"] == "Ready")
+    before = retry(ready)
+    began, last = time.time(), retry(renewed)
+    retry(lambda: expect(renewed() != last, "its lease is not renewed"))
     print(f"# the lease of {name} is renewed {time.time() - began:.1f} s later")
-    ready = 'jsonpath={.status.conditions[?(@.type=="Ready")].status}'
-    expect(ask("get", "node", name, "-o", ready) == "True", f"{name} is not Ready")
+    expect(retry(ready) == ("True", before[1]), f"{name} is not Ready")
 
 
 def worker_moves(h):
@@ -210,12 +213,12 @@ def worker_moves(h):
 
 def control_plane_moves(h):
     """Its own API server takes connections and never answers."""
-    cluster.retry(lambda: expect("True" in h.kubectl("node2", "get", "node", "node4", "-o", "jsonpath={.status.conditions}"), "-"), 20, 0.2)
+    h.api("node2").wait_condition("node", "node4")
     control = h.roles("node4")["control"]
     os.kill(control, signal.SIGSTOP)
     lives_on(h, "node4", "node4")
     os.kill(control, signal.SIGCONT)
-    cluster.retry(lambda: h.kubectl("node4", "get", "--raw", "/readyz"), 10, 0.1)
+    retry(lambda: h.api("node4").text("/readyz"))
 
 
 def killed(h):
@@ -238,7 +241,7 @@ def paused(h):
     h.resume(old)
     began = time.time()
     expect(one_holder(h) == new, f"{old} has it again")
-    virtual(h, "get", "nodes")
+    virtual(h, "get", "nodes", timeout=DEADLINE)
     print(f"# one holder {time.time() - began:.1f} s after the old one goes on")
 
 
@@ -248,9 +251,9 @@ def parted(h):
     h.cut(old, hosts.OUTSIDE)
     new = moves(h, old, "leader cut off")
     h.heal()
-    time.sleep(1)
+    h.wait_ready(old)
     expect(one_holder(h) == new, f"{old} has it again")
-    virtual(h, "get", "nodes")
+    virtual(h, "get", "nodes", timeout=DEADLINE)
 
 
 STEPS = [

@@ -11,6 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import pods  # noqa: E402
 from control import expect, run  # noqa: E402
 from host_node import HostNode, enter_namespace  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 NO_MKDIR = {"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO", "errnoRet": 28}]}
 
@@ -24,12 +25,12 @@ def profiled(name: str, **spec: Any) -> pods.Object:
 
 
 def create(c: HostNode, *objects: pods.Object) -> None:
-    c.k("create", "--validate=false", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    c.api.apply(*objects)
 
 
 def inside(c: HostNode, name: str, script: str) -> str:
-    pods.until(lambda: c.json("pod", name)["status"]["containerStatuses"][0], lambda status: "running" in status["state"], 60)
-    return str(c.k("exec", name, "--", "sh", "-c", f"exec 2>&1; {script}; true"))
+    pods.until(lambda: c.json("pod", name)["status"]["containerStatuses"][0], lambda status: "running" in status["state"])
+    return pods.inside(c, name, f"exec 2>&1; {script}; true")
 
 
 def says(c: HostNode, name: str, script: str, words: str) -> None:
@@ -38,7 +39,7 @@ def says(c: HostNode, name: str, script: str, words: str) -> None:
 
 
 def refused(c: HostNode, name: str, text: str) -> None:
-    pods.until(lambda: json.dumps(c.json("pod", name)["status"]), lambda status: text in status, 60)
+    pods.until(lambda: json.dumps(c.json("pod", name)["status"]), lambda status: text in status)
 
 
 def begin(c: HostNode) -> None:
@@ -70,7 +71,7 @@ def host_users_false_gives_a_pod_users_of_its_own(c: HostNode) -> None:
     expect((made.st_uid, made.st_gid) == (7, 8), f"on the volume: {made}")
     says(c, "user", "until [ -e /v/said ]; do usleep 10000; done; stat -c %u:%g /v/said; cat /proc/sys/net/ipv4/ping_group_range",
          "1000:2000 0 65535")
-    pods.until(lambda: c.k("logs", "user"), lambda said: said == "hello\n")
+    pods.until(lambda: c.api.logs("user"), lambda said: said == "hello\n")
 
 
 def proc_mount_unmasked_lets_containers_nest(c: HostNode) -> None:
@@ -81,7 +82,7 @@ def proc_mount_unmasked_lets_containers_nest(c: HostNode) -> None:
 
 def seccomp_profiles_come_from_files(c: HostNode) -> None:
     # Shows SecurityContext: seccompProfile
-    pods.until(lambda: c.k("logs", "filtered"), lambda said: "No space left" in said)
+    pods.until(lambda: c.api.logs("filtered"), lambda said: "No space left" in said)
     os.remove(f"{c.data}/node/seccomp/team/filtered.json")
     expect("No space left" in inside(c, "filtered", "mkdir /later"), "an exec is not filtered")
     refused(c, "missing", "no such file in")
@@ -101,7 +102,7 @@ def only_the_standard_devices_open(c: HostNode) -> None:
 def ranges_outlive_the_runtime(c: HostNode) -> None:
     taken = {first_id(c, name) for name in ("own", "user", "unmasked")}
     c.process.terminate()
-    c.process.wait(60)
+    c.process.wait(DEADLINE)
     c.start()
     create(c, pod("late", hostUsers=False))
     expect(pods.until(lambda: first_id(c, "late"), bool) not in taken, "a range was given twice")
@@ -109,7 +110,7 @@ def ranges_outlive_the_runtime(c: HostNode) -> None:
 
 
 def nothing_is_left(c: HostNode) -> None:
-    c.k("delete", "pods", "--all", "--grace-period=1", timeout=90)
+    c.k("delete", "pods", "--all", "--grace-period=1")
     pods.until(lambda: os.listdir(f"{c.data}/node/pods"), lambda left: not left)
 
 

@@ -18,6 +18,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 import host_node  # noqa: E402
 from control import expect, run  # noqa: E402
+from pods import events, inside  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 PODS = """
 apiVersion: v1
@@ -45,7 +47,7 @@ spec:
 """
 
 
-def kubectl(c, *words, input=None, env=None, timeout=30):
+def kubectl(c, *words, input=None, env=None, timeout=DEADLINE):
     """Exit code, output, errors."""
     argv = ["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), *words]
     stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
@@ -69,31 +71,31 @@ spec:
 
 def shippers_find_the_logs(c):
     c.k("apply", "-f", "-", input=SHIPPER)
-    cluster.retry(lambda: expect(c.json("pod", "shipper")["status"]["phase"] == "Succeeded", "the shipper ends"), 20)
+    retry(lambda: expect(c.json("pod", "shipper")["status"]["phase"] == "Succeeded", "the shipper ends"))
     said = c.k("logs", "shipper")
     expect(" stdout F finished" in said, said)
     ident = c.json("pod", "half")["status"]["containerStatuses"][0]["containerID"].split("/")[-1]
     expect(f"half_default_ended-{ident}.log\n" in said, said)
-    c.k("delete", "pod", "shipper")
+    c.api.delete("pod", "shipper")
 
 
 def boot(c):
     c.start()
     c.load_images()
     c.k("apply", "-f", "-", input=PODS)
-    c.k("wait", "--for=condition=Ready", "pod/web", "--timeout=20s")
-    cluster.retry(lambda: expect("finished" in c.k("logs", "half", "-c", "ended"), "the container ends"), 20)
+    c.api.wait_condition("pod", "web")
+    retry(lambda: expect("finished" in c.api.logs("half", container="ended"), "the container ends"))
     images = lambda: [name for i in c.json("node")["items"][0]["status"].get("images", []) for name in i["names"]]
-    cluster.retry(lambda: expect("docker.io/library/busybox:latest" in images(), f"images of the node: {images()}"), 10)
+    retry(lambda: expect("docker.io/library/busybox:latest" in images(), f"images of the node: {images()}"))
 
 
 def attach_ends(c):
     """An attach ends with its input where the container's own stays open, and the container runs on."""
     out = c.k("run", "stay", "--image=busybox", "--restart=Never", "--attach", "--stdin", "--leave-stdin-open", "--image-pull-policy=Never",
-              "--", "sh", "-c", "cat && echo closed", input="abcd\n", check=False, timeout=40)
-    cluster.retry(lambda: expect(c.k("logs", "stay") == "abcd\n", out), 10)
+              "--", "sh", "-c", "cat && echo closed", input="abcd\n", check=False)
+    retry(lambda: expect(c.k("logs", "stay") == "abcd\n", out))
     expect(c.json("pod", "stay")["status"]["phase"] == "Running", out)
-    c.k("delete", "pod", "stay", "--grace-period=1")
+    c.api.delete("pod", "stay", gracePeriodSeconds=1)
 
 
 def exec_over(**env):
@@ -109,7 +111,7 @@ def exec_over(**env):
         code, out, err = kubectl(c, "exec", "web", "--", "echo", *words, env=env)
         expect(code == 0 and out.split() == words, f"many words: {code} {out} {err[-300:]}")
         out = subprocess.run(["script", "-qec", f"kubectl --kubeconfig {c.data}/admin.kubeconfig exec -it web -- tty", "/dev/null"],
-                             capture_output=True, timeout=30, text=True, stdin=subprocess.DEVNULL, env=dict(os.environ, **env)).stdout
+                             capture_output=True, timeout=DEADLINE, text=True, stdin=subprocess.DEVNULL, env=dict(os.environ, **env)).stdout
         expect("/dev/pts/" in out, out)
         code, out, err = kubectl(c, "exec", "half", "-c", "ended", "--", "ls", env=env)
         expect(code == 1 and 'container not found ("ended")' in err, err)
@@ -121,7 +123,7 @@ def exec_over(**env):
 def attach_over(**env):
     def step(c):
         code, out, err = kubectl(c, "run", "-i", "--rm", "x", "--image=busybox:latest", "--image-pull-policy=IfNotPresent",
-                                 "--restart=Never", "--", "sh", "-c", "sleep 1; cat; echo end", input="through attach\n", env=env)
+                                 "--restart=Never", "--", "sh", "-c", "cat; echo end", input="through attach\n", env=env)
         expect(code == 0 and "through attach" in out and "end" in out, f"{code} {out} {err}")
     return step
 
@@ -135,17 +137,17 @@ def forward_over(**env):
             line = p.stdout.readline()
             expect("Forwarding from" in line, line)
             for _ in range(3):
-                with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=10) as r:
+                with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=DEADLINE) as r:
                     expect(b"v1" in r.read(), "the page")
             many = [socket.create_connection(("127.0.0.1", port), 10) for _ in range(60)]
             for s in many:  # all are there before the first asks
-                s.settimeout(20)
+                s.settimeout(DEADLINE)
                 s.sendall(b"GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n")
                 expect(s.recv(12) == b"HTTP/1.1 200", "one of many connections at once")
                 s.close()
         finally:
             p.terminate()
-            p.wait(20)
+            p.wait(DEADLINE)
     return step
 
 
@@ -206,7 +208,7 @@ def serve(c, tls):
     if tls:
         crt, key = os.path.join(c.data, "b.crt"), os.path.join(c.data, "b.key")
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj",
-                        "/CN=nobody", "-keyout", key, "-out", crt], check=True, capture_output=True, timeout=30)
+                        "/CN=nobody", "-keyout", key, "-out", crt], check=True, capture_output=True, timeout=DEADLINE)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(crt, key)
         s.socket = context.wrap_socket(s.socket, server_side=True)
@@ -220,7 +222,7 @@ def proxies(c):
     c.k("apply", "-f", "-", input=text.replace("SECURE", str(c.secure.server_port)))
     base = "/api/v1/namespaces/default/"
     for name in ("pods/web", "pods/web:8080", "pods/http:web:8080", "services/web", "services/web:http", "services/http:web:80"):
-        cluster.retry(lambda: expect("v1" in c.k("get", "--raw", f"{base}{name}/proxy/"), name), 10)
+        retry(lambda: expect("v1" in c.api.text(f"{base}{name}/proxy/"), name))
     own = base + "services/outside:plain/proxy"
     for method in ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"):
         sent = b"x" * 100000 if method not in ("GET", "OPTIONS") else None
@@ -263,8 +265,8 @@ def no_second_request_behind_a_refused_upgrade(c):
     except (ssl.SSLError, ConnectionError):
         pass
     expect(got.startswith(b"HTTP/1.1 200") and got.count(b"HTTP/1.1") == 1, got.decode())
-    time.sleep(0.5)
-    expect([x[1] for x in c.plain.seen[before:]] == ["/x"], str(c.plain.seen[before:]))
+    c.api.text(own + "/later")
+    expect([x[1] for x in c.plain.seen[before:]] == ["/x", "/later"], str(c.plain.seen[before:]))
 
 
 def addresses(c):
@@ -274,12 +276,12 @@ def addresses(c):
     for address in ("127.0.0.1", "169.254.7.7", "::1", host_node.LINK):
         status["addresses"][0]["address"] = address
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "false"}}
-        c.k("apply", "-f", "-", input=json.dumps(node))
-        c.k("patch", "node", "false", "--subresource=status", "--type=merge", "-p", json.dumps({"status": status}))
+        c.api.apply(node)
+        c.api.patch("node", "false/status", {"status": status})
         code, _, body = c.request("GET", "/api/v1/nodes/false/proxy/api/v1/secrets")
         expect(code == 400 and b"address not allowed" in body, f"{address}: {code} {body}")
-    c.k("delete", "node", "false")
-    expect("podRef" in c.k("get", "--raw", f"/api/v1/nodes/{name}/proxy/stats/summary"), "the real one")
+    c.api.delete("node", "false")
+    expect("podRef" in c.api.text(f"/api/v1/nodes/{name}/proxy/stats/summary"), "the real one")
 
 
 def kubectl_proxy(c):
@@ -289,21 +291,21 @@ def kubectl_proxy(c):
     try:
         expect("Starting to serve" in p.stdout.readline(), "starts")
         for path, words in (("/api/v1/namespaces/default/services/web/proxy/", "v1"), ("/version", "gitVersion")):
-            with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=10) as r:
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=DEADLINE) as r:
                 expect(words in r.read().decode(), path)
     finally:
         p.terminate()
-        p.wait(20)
+        p.wait(DEADLINE)
 
 
 def debug(c):
     """Ephemeral containers: one that answers through standard input, one with a terminal, one that ends."""
     image = ["--image=busybox:latest", "--image-pull-policy=IfNotPresent", "--profile=general"]
-    code, out, err = kubectl(c, "debug", "web", "-i", "-q", "-c", "ask", *image, "--", "sh", "-c", "sleep 1; read line; echo got $line; hostname",
+    code, out, err = kubectl(c, "debug", "web", "-i", "-q", "-c", "ask", *image, "--", "sh", "-c", "read line; echo got $line; hostname",
                              input="through debug\n")
     expect(code == 0 and "got through debug" in out and "\nweb\n" in out, f"{code} {out} {err}")
     out = subprocess.run(["script", "-qec", f"kubectl --kubeconfig {c.data}/admin.kubeconfig debug web -it -q -c term {' '.join(image)} -- sh -c 'sleep 1; tty'", "/dev/null"],
-                         capture_output=True, timeout=30, text=True, stdin=subprocess.DEVNULL).stdout
+                         capture_output=True, timeout=DEADLINE, text=True, stdin=subprocess.DEVNULL).stdout
     expect("/dev/" in out, out)
     c.k("debug", "web", "-c", "gone", *image, "--", "sh", "-c", "echo said; exit 3")
 
@@ -313,11 +315,11 @@ def debug(c):
         expect(set(by_name) == {"ask", "term", "gone"}, str(by_name))
         expect(by_name["gone"]["state"]["terminated"]["exitCode"] == 3 and not by_name["gone"]["ready"], str(by_name))
         expect(pod["status"]["phase"] == "Running" and pod["status"]["containerStatuses"][0]["ready"], "the pod goes on")
-    cluster.retry(ended, 10)
+    retry(ended)
     expect("said" in c.k("logs", "web", "-c", "gone"), "its log")
-    c.k("delete", "pod", "web", "--timeout=10s")
+    c.api.delete("pod", "web")
     c.k("apply", "-f", "-", input=PODS)
-    c.k("wait", "--for=condition=Ready", "pod/web", "--timeout=20s")
+    c.api.wait_condition("pod", "web")
 
 
 BUSY = """
@@ -335,29 +337,32 @@ spec:
 def claim_waits(c):
     spec = {"nodeName": c.json("nodes")["items"][0]["metadata"]["name"], "resourceClaims": [{"name": "gpu", "resourceClaimName": "g"}]}
     c.k("run", "claims", "--image=busybox:latest", "--image-pull-policy=IfNotPresent", "--overrides", json.dumps({"spec": spec}))
-    cluster.retry(lambda: expect('Failed to prepare dynamic resources: claim "gpu"' in c.k("describe", "pod", "claims"), "an event"), 20)
+    retry(lambda: expect('Failed to prepare dynamic resources: claim "gpu"' in events(c, "claims"), "an event"))
     expect(c.json("pod", "claims")["status"]["phase"] == "Pending", "it waits")
-    c.k("delete", "pod", "claims")
+    c.api.delete("pod", "claims")
 
 
 def top(c):
     c.k("apply", "-f", "-", input=BUSY)
-    c.k("wait", "--for=condition=Ready", "pod/busy", "--timeout=20s")
-    time.sleep(3)
-    lines = c.k("top", "pods", "-l", "app=busy", "--containers", "--no-headers").splitlines()
-    used = {line.split()[1]: int(line.split()[2].rstrip("m")) for line in lines}
-    expect(set(used) == {"works", "idles"} and used["works"] > 100 and used["idles"] < 50, str(lines))
-    expect({line.split()[0] for line in c.k("top", "pods", "--no-headers").splitlines()} >= {"busy", "web"}, "all pods")
-    expect(int(c.k("top", "nodes", "--no-headers").split()[1].rstrip("m")) > 100, "the node")
+    c.api.wait_condition("pod", "busy")
+
+    def measured():
+        """A busy host leaves the loop only a part of a core."""
+        lines = c.k("top", "pods", "-l", "app=busy", "--containers", "--no-headers").splitlines()
+        used = {line.split()[1]: int(line.split()[2].rstrip("m")) for line in lines}
+        expect(set(used) == {"works", "idles"} and used["works"] > 50 > used["idles"], str(lines))
+        expect({line.split()[0] for line in c.k("top", "pods", "--no-headers").splitlines()} >= {"busy", "web"}, "all pods")
+        expect(int(c.k("top", "nodes", "--no-headers").split()[1].rstrip("m")) > 100, "the node")
+    retry(measured, pause=2)
     charged = c.json("costs", "-l", "app=busy")["items"][0]["hourly"]
     expect(float(charged["cpu"]) > 0 and float(charged["memory"]) > 0, f"use without requests costs: {charged}")
-    one = json.loads(c.k("get", "--raw", "/apis/metrics.k8s.io/v1beta1/namespaces/default/pods/busy"))
+    one = json.loads(c.api.text("/apis/metrics.k8s.io/v1beta1/namespaces/default/pods/busy"))
     expect(all(int(x["usage"]["memory"].rstrip("Ki")) > 0 for x in one["containers"]), str(one))
     expect(one["kind"] == "PodMetrics" and len(one["containers"]) == 2 and one["window"].endswith("s"), str(one))
     expect(c.request("GET", "/apis/metrics.k8s.io/v1beta1/namespaces/default/pods/none")[0] == 404, "no such pod")
     code, _, err = kubectl(c, "get", "po", "busy")
     expect(code == 0 and not err, err)
-    c.k("delete", "pod", "busy", "--timeout=10s")
+    c.api.delete("pod", "busy")
 
 
 def memory(c, role):
@@ -367,16 +372,18 @@ def memory(c, role):
 
 def endless_output(c):
     """CVE-2022-31030: a client that reads nothing of an output without end costs a bounded amount."""
+    c.restart_as_shipped()
+    retry(lambda: inside(c, "web", "true"))
     argv = ["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), "exec", "web", "--", "sh", "-c", "yes 0123456789012345678901234567890123456789"]
     before = {role: memory(c, role) for role in ("front", "node")}
     p = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     try:
-        p.stdout.read(1000)
+        expect(len(p.stdout.read(1000)) == 1000, "no output")
         os.kill(p.pid, signal.SIGSTOP)
         time.sleep(4)
         grown = {role: memory(c, role) - before[role] for role in before}
         expect(all(g < 16 * 1024 for g in grown.values()), f"KiB: {grown}")
-        expect("ok" in c.k("get", "--raw", "/readyz"), "others are served")
+        expect("ok" in c.api.text("/readyz"), "others are served")
     finally:
         p.kill()
         p.wait()

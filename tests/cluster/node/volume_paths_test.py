@@ -18,7 +18,8 @@ import incidents  # noqa: E402
 import pods  # noqa: E402
 from control import expect  # noqa: E402
 from fuse_share import LOOKUP, FuseShare  # noqa: E402
-from pods import Object, apply, get, inside, kubectl, same, thing, until, wait_event, wait_ready, wait_status  # noqa: E402
+from pods import Object, apply, get, inside, same, thing, until, wait_event, wait_ready, wait_status  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 Mount = tuple[Object, Object]  # a volume source, and fields of its volumeMount
 KUBELET = "/var/lib/kubelet"
@@ -54,7 +55,7 @@ def directory(h: hosts.Hosts, name: str) -> Path:
 
 def on_node(h: hosts.Hosts, script: str) -> str:
     return subprocess.run(["nsenter", "-t", str(h.first_process("node1")), "-m", "-p", "sh", "-ec", script],
-                          check=True, stdout=subprocess.PIPE, text=True, timeout=60).stdout
+                          check=True, stdout=subprocess.PIPE, text=True, timeout=DEADLINE).stdout
 
 
 def mount_points(h: hosts.Hosts) -> list[str]:
@@ -67,7 +68,7 @@ def uid(h: hosts.Hosts, name: str) -> str:
 
 def delete(h: hosts.Hosts, *names: str) -> None:
     """With a grace period, so that the pods stay until the node has removed them."""
-    kubectl(h, "delete", "pod", *names, "--grace-period=1", timeout=90)
+    h.api().delete("pod", *names, gracePeriodSeconds=1)
 
 
 def runtime_processes(h: hosts.Hosts) -> list[int]:
@@ -95,7 +96,7 @@ def mount_options(h: hosts.Hosts) -> None:
     seen = inside(h, "options", "echo >/1/file && grep ' /0 ' /proc/mounts").split()[3].split(",")
     expect({"ro", "noexec", "nosuid"} <= set(seen), seen)
     delete(h, "options")
-    kubectl(h, "delete", "pvc", "fraction")
+    h.api().delete("pvc", "fraction")
 
 
 def upstream_paths(h: hosts.Hosts) -> None:
@@ -145,7 +146,7 @@ def resolution(h: hosts.Hosts) -> None:
         same(waiting["reason"], "CreateContainerConfigError")
     wait_event(h, "through-link", "does not exist")
     wait_status(h, "copied", "Succeeded")
-    same(kubectl(h, "logs", "copied", "-c", "c"), "edited\n")
+    same(h.api().logs("copied", container="c"), "edited\n")
     same([p.exists() for p in (volume / "inner/new/dir", outside / "untyped/dir", outside / "new", volume / "absent")], [True, True, False, False])
     delete(h, "found", "copied", "through-link", *refused)
 
@@ -226,16 +227,16 @@ def hung_mount(h: hosts.Hosts) -> None:
         inside(h, "reader", "touch /tmp/read")
         until(lambda: share.waiting, bool)
         apply(h, *(pod(name, "sleep 10000", mount) for name, mount in held.items()))
-        kubectl(h, "delete", "pod", "reader", "--grace-period=1", "--wait=false")
+        h.api().delete("pod", "reader", wait=False, gracePeriodSeconds=1)
         for name in held:
             wait_event(h, name, "does not respond")
         wait_event(h, "reader", "does not exit after SIGKILL")
-        kubectl(h, "delete", "pod", "reader", "--force", "--grace-period=0")
+        h.api().delete("pod", "reader", gracePeriodSeconds=0)
         apply(h, *(pod(f"later-{name}", "sleep 10000", mount) for name, mount in held.items()), pod("neighbor", "sleep 10000", host(h.dir, "Directory")))
         wait_ready(h, "neighbor")
         for name in held:
             wait_event(h, f"later-{name}", "does not respond")
-        summary = json.loads(kubectl(h, "get", "--raw", "/api/v1/nodes/node1/proxy/stats/summary"))
+        summary = json.loads(h.api().text("/api/v1/nodes/node1/proxy/stats/summary"))
         expect(any(p["podRef"]["name"] == "mounter" and "ephemeral-storage" in p for p in summary["pods"]), str(summary))
         delete(h, "neighbor", "mounter", *(f"later-{name}" for name in held))
         until(lambda: len(runtime_processes(h)) - 1, lambda workers: 1 <= workers <= len(held))

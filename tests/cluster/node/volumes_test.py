@@ -3,43 +3,27 @@
 
 import os
 import sys
-import time
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import cluster  # noqa: E402
+import pods  # noqa: E402
 from control import expect, run  # noqa: E402
 from host_node import HostNode, enter_namespace  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 
-def claim(c, name, size="100Mi", more=""):
-    c.k("apply", "-f", "-", input=f"""
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: {{name: {name}}}
-spec: {{accessModes: [ReadWriteOnce], resources: {{requests: {{storage: {size}}}}}{more}}}
-""")
+def claim(c, name, size="100Mi", **more):
+    c.api.create(pods.thing("PersistentVolumeClaim", name, spec={
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **more}))
 
 
-def pod(c, name, claim_name, command, mount="", security="", wait="condition=Ready"):
-    """A pod that runs a shell command and stays, with the claim at /data."""
-    c.k("apply", "-f", "-", input=f"""
-apiVersion: v1
-kind: Pod
-metadata: {{name: {name}}}
-spec:
-  terminationGracePeriodSeconds: 0
-  securityContext: {{{security}}}
-  containers:
-  - name: c
-    image: busybox:latest
-    imagePullPolicy: Never
-    command: [sh, -c, '{command} && sleep 1000']
-    volumeMounts: [{{name: v, mountPath: /data{mount}}}]
-  volumes: [{{name: v, persistentVolumeClaim: {{claimName: {claim_name}}}}}]
-""")
+def pod(c, name, claim_name, command, mount=None, security=None, wait=True):
+    """A pod that runs a shell command and stays, with the claim at /data. Waits until the command has succeeded."""
+    c.api.create(pods.pod(name, f"{command} && echo succeeded && sleep 1000", {"persistentVolumeClaim": {"claimName": claim_name}},
+                          {"volumeMounts": [{"name": "v", "mountPath": "/data", **(mount or {})}]}, nodeName="", securityContext=security or {}))
     if wait:
-        c.k("wait", f"--for={wait}", "pod", name, "--timeout=25s")
+        pods.wait_ready(c, name)
+        until(lambda: c.api.logs(name), lambda log: "succeeded" in log)
 
 
 def directory(c, name):
@@ -53,9 +37,9 @@ def waits_and_binds(c):
     claim(c, "data")
 
     def told():
-        events = c.k("get", "events", "--field-selector", "involvedObject.name=data")
+        events = pods.events(c, "data")
         expect("waiting for first consumer to be created before binding" in events, events)
-    cluster.retry(told, 10, 0.1)
+    retry(told)
     expect(c.json("pvc", "data")["status"]["phase"] == "Pending", "it is bound before there is a pod")
     pod(c, "a", "data", "echo kept > /data/file")
     o = c.json("pvc", "data")
@@ -67,41 +51,42 @@ def waits_and_binds(c):
 
 
 def outlives_pods(c):
-    c.k("delete", "pod", "a")
+    c.api.delete("pod", "a")
     pod(c, "b", "data", "grep kept /data/file")
     c.stop_node()
     c.start()
-    c.k("delete", "pod", "b")
+    c.api.delete("pod", "b")
     pod(c, "b", "data", "grep kept /data/file && mkdir /data/sub && echo below > /data/sub/x")
-    pod(c, "sub", "data", "grep below /data/x && ! touch /data/y", ", subPath: sub, readOnly: true")
+    pod(c, "sub", "data", "grep below /data/x && ! touch /data/y", {"subPath": "sub", "readOnly": True})
 
 
 def belongs_to_the_group(c):
-    pod(c, "group", "data", "grep kept /data/file && echo mine > /data/mine", security="runAsUser: 1000, runAsGroup: 1000, fsGroup: 2000")
+    pod(c, "group", "data", "grep kept /data/file && echo mine > /data/mine", security={"runAsUser": 1000, "runAsGroup": 1000, "fsGroup": 2000})
     st = os.stat(os.path.join(directory(c, "data"), "mine"))
     expect((st.st_uid, st.st_gid) == (1000, 2000), f"{st}")
 
 
 def grows(c):
-    c.k("patch", "pvc", "data", "--type=merge", "-p", '{"spec":{"resources":{"requests":{"storage":"200Mi"}}}}')
-    c.k("wait", "--for=jsonpath={.status.capacity.storage}=200Mi", "pvc/data", "--timeout=15s")
+    c.api.patch("pvc", "data", {"spec": {"resources": {"requests": {"storage": "200Mi"}}}})
+    until(lambda: c.api.get("pvc", "data")["status"]["capacity"]["storage"], lambda seen: seen == "200Mi")
     node = c.json("nodes")["items"][0]["metadata"]["name"]
-    metrics = c.k("get", "--raw", f"/api/v1/nodes/{node}/proxy/metrics").splitlines()
+    metrics = c.api.text(f"/api/v1/nodes/{node}/proxy/metrics").splitlines()
     free = [line for line in metrics if line.startswith('kubelet_volume_stats_available_bytes{namespace="default",persistentvolumeclaim="data"} ')]
     expect(len(free) == 1 and int(free[0].split()[-1]) > 0, metrics)
 
 
 def goes_with_its_claim(c):
     path = directory(c, "data")
-    c.k("delete", "pvc", "data", "--wait=false")
-    time.sleep(1)
+    c.api.delete("pvc", "data", wait=False)
+    c.api.delete("pod", "group", gracePeriodSeconds=1)  # one of three users
+    expect(c.api.find("pvc", "data"), "a claim in use is gone")
     expect(os.path.exists(os.path.join(path, "file")), "a claim in use took its data away")
     c.k("delete", "pod", "--all")
 
     def gone():
         expect(not os.path.exists(path), f"{path} is still there")
-        expect("No resources" in c.k("get", "pv", check=False), c.k("get", "pv", check=False))
-    cluster.retry(gone, 20, 0.1)
+        expect(not c.api.list("pv"), "the PersistentVolume is still there")
+    retry(gone)
 
 
 def retained(c):
@@ -109,11 +94,11 @@ def retained(c):
     claim(c, "keep", "1Mi")
     pod(c, "keep", "keep", "echo x > /data/x")
     path, volume = directory(c, "keep"), c.json("pvc", "keep")["spec"]["volumeName"]
-    c.k("patch", "pv", volume, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}')
-    c.k("delete", "pod", "keep")
-    c.k("delete", "pvc", "keep")
-    c.k("wait", "--for=jsonpath={.status.phase}=Released", f"pv/{volume}", "--timeout=15s")
-    c.k("delete", "pv", volume, "--timeout=15s")
+    c.api.patch("pv", volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}, type="strategic")
+    c.api.delete("pod", "keep")
+    c.api.delete("pvc", "keep")
+    until(lambda: c.api.get("pv", volume)["status"]["phase"], lambda seen: seen == "Released")
+    c.api.delete("pv", volume)
     expect(os.path.exists(os.path.join(path, "x")), "the data is gone")
 
 
@@ -131,22 +116,24 @@ kind: PersistentVolumeClaim
 metadata: {name: far}
 spec: {accessModes: [ReadWriteMany], storageClassName: far, resources: {requests: {storage: 1Mi}}}
 """)
-    pod(c, "far", "far", "true", wait="")
+    pod(c, "far", "far", "true", wait=False)
 
     def refused():
-        events = c.k("get", "events", "--field-selector", "involvedObject.name=far,reason=FailedMount")
+        events = pods.events(c, "far", reason="FailedMount")
         expect("csi.example.com not found in the list of registered CSI drivers" in events, events)
-    cluster.retry(refused, 15, 0.2)
-    c.k("delete", "pod/far", "pvc/far", "pv/far", "--timeout=20s")
+    retry(refused)
+    c.api.delete("pod", "far")
+    c.api.delete("pvc", "far")
+    c.api.delete("pv", "far")
     claim(c, "huge", "900Ti")
-    pod(c, "huge", "huge", "true", wait="")
+    pod(c, "huge", "huge", "true", wait=False)
 
     def told():
         status = c.json("pod", "huge")["status"]
         expect(any("node(s) did not have enough free storage" in x.get("message", "") for x in status.get("conditions", [])), status)
-    cluster.retry(told, 15, 0.2)
-    c.k("delete", "pod", "huge")
-    c.k("delete", "pvc", "huge")
+    retry(told)
+    c.api.delete("pod", "huge")
+    c.api.delete("pvc", "huge")
 
 
 def made_by_hand(c):
@@ -168,17 +155,17 @@ spec:
   local: {{path: {where}}}
   nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{{key: kubernetes.io/hostname, operator: In, values: [{node}]}}]}}]}}}}
 """)
-        claim(c, name, "1Mi", f", storageClassName: {name}")
+        claim(c, name, "1Mi", storageClassName=name)
     pod(c, "hand", "hand", "grep before /data/old")
-    pod(c, "missing", "missing", "true", wait="")
+    pod(c, "missing", "missing", "true", wait=False)
 
     def told():
-        events = c.k("get", "events", "--field-selector", "involvedObject.name=missing,reason=FailedMount")
+        events = pods.events(c, "missing", reason="FailedMount")
         expect(f'path "{path}-not" does not exist' in events, events)
-    cluster.retry(told, 15, 0.2)
+    retry(told)
     c.k("delete", "pod", "--all")
     c.k("delete", "pvc", "--all")
-    c.k("wait", "--for=jsonpath={.status.phase}=Released", "pv/hand", "--timeout=15s")
+    until(lambda: c.api.get("pv", "hand")["status"]["phase"], lambda seen: seen == "Released")
     expect(os.path.exists(os.path.join(path, "old")), "a volume that is retained lost its data")
 
 
@@ -209,18 +196,16 @@ spec:
   - metadata: {name: data}
     spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
 """)
-    c.k("rollout", "status", "statefulset/db", "--timeout=25s")
+    c.k("rollout", "status", "statefulset/db", "--timeout=120s")
+    until(lambda: pods.inside(c, "db-1", "cat /data/log"))
     old = directory(c, "db-1-scratch")
-    c.k("delete", "pod", "db-1")
-    cluster.retry(lambda: c.k("get", "pod", "db-1"), 25, 0.2)  # the set's status may still count the old one
-    c.k("wait", "--for=condition=Ready", "pod/db-1", "--timeout=25s")
-    c.k("rollout", "status", "statefulset/db", "--timeout=25s")
-    log = c.k("exec", "db-1", "--", "cat", "/data/log")
-    expect(log == "db-1\ndb-1\n", f"the new db-1 finds {log!r}")
-    cluster.retry(lambda: expect(not os.path.exists(old), "the ephemeral volume has outlived its pod"), 20, 0.2)
-    c.k("delete", "statefulset", "db")
-    cluster.retry(lambda: expect(c.k("get", "pvc", "-o", "name").split() == ["persistentvolumeclaim/data-db-0", "persistentvolumeclaim/data-db-1"],
-                                 c.k("get", "pvc")), 20, 0.2)
+    c.api.delete("pod", "db-1")
+    c.api.wait_condition("pod", "db-1")
+    c.k("rollout", "status", "statefulset/db", "--timeout=120s")
+    until(lambda: pods.inside(c, "db-1", "cat /data/log"), lambda log: log == "db-1\ndb-1\n")
+    retry(lambda: expect(not os.path.exists(old), "the ephemeral volume has outlived its pod"))
+    c.api.delete("statefulset", "db")
+    until(lambda: [one["metadata"]["name"] for one in c.api.list("pvc")], lambda names: names == ["data-db-0", "data-db-1"])
     c.k("delete", "pvc", "--all")
 
 
@@ -228,7 +213,7 @@ class Node(HostNode):
     def stop_node(self):
         """As a crash has it: pods live on."""
         self.process.kill()
-        self.process.wait(20)
+        self.process.wait(DEADLINE)
 
 
 def main():

@@ -11,13 +11,15 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import control  # noqa: E402
 import host_node  # noqa: E402
 from pods import Object, pod, same, thing, until  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 PODS = "/api/v1/namespaces/default/pods"
 Node = host_node.HostNode
 
 
 def create(n: Node, *objects: Object) -> None:
-    n.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    for item in objects:
+        n.api.create(item)
 
 
 def patch(n: Node, path: str, body: Object) -> int:
@@ -41,7 +43,7 @@ def environment(n: Node) -> None:
     create(n, pod("env", nodeName="", restartPolicy="Never", container={
         "command": ["env"], "envFrom": sources, "env": [{"name": "IPS", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIPs"}}}]}))
     wanted = {f"IPS={host_node.LINK}", *(p + rest for p in prefixes for rest in ("1-key=new", "2.key=hidden"))}
-    until(lambda: set(n.k("logs", "env").splitlines()), wanted.issubset)
+    until(lambda: set(n.api.logs("env").splitlines()), wanted.issubset)
 
 
 def generations(n: Node) -> None:
@@ -56,7 +58,7 @@ def generations(n: Node) -> None:
     for change, generation in changes:
         same(patch(n, f"{PODS}/counted", change), generation)
         observed(n, "counted", generation)
-    api = http.client.HTTPSConnection("127.0.0.1", n.port, context=n.tls(), timeout=30)
+    api = http.client.HTTPSConnection("127.0.0.1", n.port, context=n.tls(), timeout=DEADLINE)
     for generation in range(5, 501):
         api.request("PATCH", f"{PODS}/counted", json.dumps({"spec": {"activeDeadlineSeconds": 5000 - generation}}),
                     {"Content-Type": "application/merge-patch+json"})
@@ -77,7 +79,7 @@ def node_lifecycle(n: Node) -> None:
         node["metadata"]["labels"]["step"] = "updated"
         return json.loads(n.k("replace", "-f", "-", "-o", "json", input=json.dumps(node)))
     until(update, lambda node: node["metadata"]["labels"]["step"] == "updated")
-    n.k("delete", "node", "made-up")
+    n.api.delete("node", "made-up")
     same(n.request("GET", "/api/v1/nodes/made-up")[0], 404)
 
 
@@ -85,7 +87,7 @@ def streamed_lists(n: Node) -> None:
     """Their verbs and patches are in tests/cluster/api/every_kind_test.py."""
     query = "watch=1&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan"
     for kinds in ("deviceclasses", "resourceclaims", "resourceclaimtemplates", "resourceslices", "devicetaintrules"):
-        api = http.client.HTTPSConnection("127.0.0.1", n.port, context=n.tls(), timeout=30)
+        api = http.client.HTTPSConnection("127.0.0.1", n.port, context=n.tls(), timeout=DEADLINE)
         api.request("GET", f"/apis/resource.k8s.io/v1/{kinds}?{query}")
         same(json.loads(api.getresponse().readline())["object"]["metadata"]["annotations"], {"k8s.io/initial-events-end": "true"})
         api.close()

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 """The Deployment of every_field.yaml: each field by its effect, in the running container where it has one."""
 import base64
 import json
@@ -14,20 +13,20 @@ import etcd  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, boot, get, kubectl, pod, same, until, wait_ready, wait_status  # noqa: E402
+from pods import apply, boot, get, inside, kubectl, label, pod, same, until, wait_ready, wait_status  # noqa: E402
 
 ETCD = os.path.realpath(etcd.find_tool("etcd", "etcd-server"))  # a real server of gRPC's health checks
 STOPS = ["pre-stop", "app-ends"]
 
 
 def name(h: hosts.Hosts) -> str:
-    return str(until(lambda: get(h, "pods", "-l", "app=shop")["items"], bool)[0]["metadata"]["name"])
+    return str(until(lambda: get(h, "pods", labelSelector="app=shop")["items"], bool)[0]["metadata"]["name"])
 
 
 def answers(h: hosts.Hosts, wanted: dict[str, str], container: str = "app") -> None:
     """Each command is to print its text in the container."""
     script = "".join(f"({command}) 2>&1; printf '\\0';" for command in wanted)
-    got = kubectl(h, "exec", "deploy/shop", "-c", container, "--", "sh", "-c", script).split("\0")
+    got = inside(h, name(h), script, container).split("\0")
     same({command: text for (command, right), text in zip(wanted.items(), got[:-1], strict=True) if text.strip() != right}, {})
 
 
@@ -42,7 +41,7 @@ def begin(h: hosts.Hosts) -> None:
     (out / "story").touch()
     (out / "story").chmod(0o666)
     kubectl(h, "taint", "node", "node1", "dedicated=shop:NoSchedule")
-    kubectl(h, "label", "node", "node1", "disk=fast")
+    label(h, "node", "node1", {"disk": "fast"})
     apply(h, pod("rival", nodeName="node1"))
     text = pathlib.Path(__file__).with_name("every_field.yaml").read_text()
     kubectl(h, "apply", "-f", "-", input=text.replace("$$OUT", str(out)).replace("$$ETCD", ETCD))
@@ -53,13 +52,13 @@ def scheduling(h: hosts.Hosts) -> None:
     # Shows PodSpec: priority priorityClassName preemptionPolicy
     shop = name(h)
     wait_status(h, shop, "SchedulingGated")
-    kubectl(h, "patch", "pod", shop, "--type=merge", "-p", '{"spec":{"schedulingGates":null}}')
+    h.api().patch("pod", shop, {"spec": {"schedulingGates": None}})
     wait_status(h, shop, "node affinity/selector")
-    kubectl(h, "label", "node", "node1", "rack=a")
+    label(h, "node", "node1", {"rack": "a"})
     wait_status(h, shop, "topology spread")
-    kubectl(h, "label", "node", "node1", "zone=one")
+    label(h, "node", "node1", {"zone": "one"})
     expect("preemptionPolicy=Never" in str(wait_status(h, shop, "anti-affinity")), "it does not push the rival out")
-    kubectl(h, "delete", "pod", "rival")
+    h.api().delete("pod", "rival")
     same(until(lambda: get(h, "pod", shop)["spec"], lambda spec: "nodeName" in spec)["priority"], 1000)
 
 
@@ -68,8 +67,7 @@ def starting(h: hosts.Hosts) -> None:
     # Shows Container: name image command args startupProbe
     shop = name(h)
     wait_status(h, shop, "ReadinessGatesNotReady")
-    kubectl(h, "patch", "pod", shop, "--subresource=status", "-p",
-            '{"status":{"conditions":[{"type":"example.com/warm","status":"True"}]}}')
+    h.api().patch("pod", shop + "/status", {"status": {"conditions": [{"type": "example.com/warm", "status": "True"}]}}, type="strategic")
     wait_ready(h, shop)
     same(story(h), ["prepare", "proxy", "app-green"])
 
@@ -140,7 +138,7 @@ def ending(h: hosts.Hosts) -> None:
     # Shows PodSpec: terminationGracePeriodSeconds
     # Shows Container: lifecycle
     incidents.kill(h.roles("node1")["node"])
-    kubectl(h, "delete", "deployment", "shop", "--cascade=foreground", timeout=120)
+    kubectl(h, "delete", "deployment", "shop", "--cascade=foreground")
     same(story(h)[6:], [*STOPS, "proxy-ends"])
 
 

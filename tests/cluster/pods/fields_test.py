@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: asan
 """Fields of a pod that one Deployment cannot show, those that are refused, and bugs reported of upstream's kubelet."""
 import glob
 import json
@@ -49,7 +48,7 @@ def restart_rules(h: hosts.Hosts) -> None:
     for name, phase in (("rule", "Failed"), ("own", "Succeeded"), ("all", "Succeeded")):
         status = wait_status(h, name, f'"phase": "{phase}"')
         same({c["restartCount"] for c in status["containerStatuses"] + status.get("initContainerStatuses", [])}, {1})
-    same(kubectl(h, "logs", "all", "-c", "c"), "init\ninit\n")
+    same(h.api().logs("all", container="c"), "init\ninit\n")
 
 
 def group_of_volumes(h: hosts.Hosts) -> None:
@@ -59,7 +58,7 @@ def group_of_volumes(h: hosts.Hosts) -> None:
         apply(h, pod(name, "touch /v/f; stat -c %g /v/f; chgrp 8 /v/f", {"persistentVolumeClaim": {"claimName": "kept"}},
                      nodeName="", restartPolicy="Never", securityContext={"fsGroup": 7, "fsGroupChangePolicy": policy}))
         wait_status(h, name, "Succeeded")
-        same(kubectl(h, "logs", name).strip(), group)
+        same(h.api().logs(name).strip(), group)
 
 
 def old_containers(h: hosts.Hosts) -> None:
@@ -71,7 +70,7 @@ def old_containers(h: hosts.Hosts) -> None:
         wait_status(h, "renewed", f'"restartCount": {count}')
     until(lambda: sorted(os.path.basename(log) for log in glob.glob(f"{h.host('node2').data}/logs/pods/*_renewed_*/c/*")),
           lambda logs: logs == ["1.log", "2.log"])
-    same(inside(h, "renewed", "tail -n 1 /etc/hosts"), "192.0.2.9 mine\n")
+    same(until(lambda: inside(h, "renewed", "tail -n 1 /etc/hosts")), "192.0.2.9 mine\n")
 
 
 def deadlines(h: hosts.Hosts) -> None:
@@ -79,7 +78,7 @@ def deadlines(h: hosts.Hosts) -> None:
     # kubernetes#88613: the pod had failed, and its container still ran.
     apply(h, pod("late", activeDeadlineSeconds=1000), pod("stuck", volume={"secret": {"secretName": "none"}}, activeDeadlineSeconds=1))
     wait_ready(h, "late")
-    kubectl(h, "patch", "pod", "late", "-p", '{"spec":{"activeDeadlineSeconds":2}}')
+    h.api().patch("pod", "late", {"spec": {"activeDeadlineSeconds": 2}}, type="strategic")
     status = wait_status(h, "late", '"phase": "Failed"')
     same((status["reason"], list(status["containerStatuses"][0]["state"])), ("DeadlineExceeded", ["terminated"]))
     wait_status(h, "stuck", "DeadlineExceeded")
@@ -92,13 +91,14 @@ def sources_that_went(h: hosts.Hosts) -> None:
     wait_ready(h, "leaves", "stays")
     kubelet = h.roles("node2")["node"]
     os.kill(kubelet, signal.SIGSTOP)
-    kubectl(h, "delete", "secret/brief", "pod/leaves", "--grace-period=1", "--wait=false")
+    h.api().delete("secret", "brief", wait=False, gracePeriodSeconds=1)
+    h.api().delete("pod", "leaves", wait=False, gracePeriodSeconds=1)
     incidents.kill(kubelet)
-    until(lambda: kubectl(h, "get", "pod", "leaves", "--ignore-not-found"), lambda listed: not listed)
+    until(lambda: not h.api().find("pod", "leaves"))
     until(lambda: inside(h, "stays", "cat /v/a"), bool)
     kubectl(h, "exec", "stays", "--", "killall", "sleep", check=False)
     wait_status(h, "stays", '"restartCount": 1')
-    same(inside(h, "stays", "cat /v/a"), "b")
+    same(until(lambda: inside(h, "stays", "cat /v/a")), "b")
 
 
 def rejections(h: hosts.Hosts) -> None:

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """A node on a host whose runtime is killed step by step (EXHAUSTIVE=1: at each), and whose inodes run out."""
-import functools
 import itertools
 import os
 import pathlib
@@ -40,13 +39,13 @@ def crashes(h: hosts.Hosts) -> None:
             h.start("node1")
             until(lambda: inside(h, "inspector", "echo back"), bool)
     victim = pod("victim", POLITE, {"image": {"reference": "web:v1"}}, nodeName="node1")
-    mischief.Crashes(functools.partial(kubectl, h), victim, f"{h.dir}/mischief", h.host("node1").data).sweep(9, now_and_then_reboot)
+    mischief.Crashes(h.api(), victim, f"{h.dir}/mischief", h.host("node1").data).sweep(9, now_and_then_reboot)
 
 
 def orphaned_exec(h: hosts.Hosts) -> None:
     incidents.expect_kill("runtime")
     script = mischief.FIND_ROLE + "read go; echo last words; kill -9 $(role runtime); exec sleep 10000"
-    said = kubectl(h, "exec", "-i", "inspector", "--", "sh", "-c", script, input="go\n", check=False, timeout=90)
+    said = kubectl(h, "exec", "-i", "inspector", "--", "sh", "-c", script, input="go\n", check=False)
     expect("last words" in said and "the command was killed" in said, said)
 
 

@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, get, kubectl, pod, same, thing, until, wait_event, wait_ready  # noqa: E402
+from pods import apply, get, pod, same, thing, until, wait_event, wait_ready  # noqa: E402
 from site_lan import CLAIM, Site, becomes, run  # noqa: E402
 
 OPTION = next(b.text for b in pages.blocks("docs/workloads/offline-restart.md") if b.language == "yaml")
@@ -72,7 +72,7 @@ def reboot(h: Site) -> None:
     """without the API, the worker restarts them with their init containers: DNS, the Service and the policy work"""
     h.kill("node2")
     h.cut("node2")
-    kubectl(h, "delete", "pod", "doomed", "--force")
+    h.api().delete("pod", "doomed", gracePeriodSeconds=0)
     pathlib.Path(h.dir, "out", "stranger").unlink(missing_ok=True)
     h.start("node2", wait=False)
     becomes(lambda: fetched(h, "client"), page(2))

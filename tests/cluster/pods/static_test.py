@@ -10,7 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
-from pods import Object, apply, boot, get, inside, kubectl, pod, same, thing, until, wait_ready, wait_status  # noqa: E402
+from pods import Object, apply, boot, get, inside, pod, same, thing, until, wait_ready, wait_status  # noqa: E402
 
 MIRROR = "agent-node2"
 
@@ -48,9 +48,9 @@ def without_the_api(h: hosts.Hosts) -> None:
 def mirrored(h: hosts.Hosts) -> None:
     first = running(h)
     same(first["metadata"]["ownerReferences"][0]["name"], "node2")
-    until(lambda: kubectl(h, "logs", MIRROR).strip() + inside(h, MIRROR, "hostname"), lambda said: said == "onenode2\n")
+    until(lambda: h.api().logs(MIRROR).strip() + inside(h, MIRROR, "hostname"), lambda said: said == "onenode2\n")
     incidents.kill(h.roles("node2")["node"])
-    kubectl(h, "delete", "pod", MIRROR, "--wait=false")
+    h.api().delete("pod", MIRROR, wait=False)
     second = running(h, first["metadata"]["uid"])
     same(*(p["status"]["containerStatuses"][0]["containerID"] for p in (first, second)))
     expect("1970" not in second["status"]["containerStatuses"][0]["state"]["running"]["startedAt"], str(second))
@@ -63,7 +63,7 @@ def shutdown(h: hosts.Hosts) -> None:
           teller(h, "middle", "trap 'echo middle >>/v/ends; exit' TERM", priorityClassName="p500"),
           teller(h, "deaf", "true", priorityClassName="p2000"))
     wait_ready(h, "low", "middle", "deaf")
-    until(lambda: kubectl(h, "logs", "low") and kubectl(h, "logs", "middle"), bool)
+    until(lambda: h.api().logs("low") and h.api().logs("middle"), bool)
     os.kill(h.first_process("node2"), signal.SIGPWR)
     until(lambda: get(h, "node", "node2")["status"], lambda status: "node is shutting down" in str(status))
     apply(h, pod("new"))
@@ -88,7 +88,7 @@ def changed(h: hosts.Hosts) -> None:
     h.kill("node2")
     configure(h, "")
     h.start("node2")
-    until(lambda: kubectl(h, "get", "pods"), lambda listed: MIRROR not in listed)
+    until(lambda: not h.api().find("pod", MIRROR))
     until(lambda: os.listdir(f"{h.host('node2').data}/logs/pods"), lambda logs: MIRROR not in str(logs))
 
 

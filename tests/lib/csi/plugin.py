@@ -5,6 +5,8 @@ from typing import Any, Callable
 
 import grpc
 
+from waiting import DEADLINE
+
 from . import messages, mounts
 from .driver import Driver
 from .messages import Fields
@@ -43,14 +45,14 @@ class NodePlugin:
             self.statuses = queue.Queue()
             self.registrar.listen()
 
-    def registration(self, seconds: float = 90) -> Fields:
+    def registration(self, seconds: float = DEADLINE) -> Fields:
         """The kubelet's next verdict since start(): plugin_registered and error."""
         try:
             return self.statuses.get(timeout=seconds)
         except queue.Empty:
             raise AssertionError(f"{self.node} sent no registration status to {self.driver.name}") from None
 
-    def wait_registered(self, seconds: float = 90) -> None:
+    def wait_registered(self, seconds: float = DEADLINE) -> None:
         status = self.registration(seconds)
         assert status["plugin_registered"], f"{self.node} rejected {self.driver.name}: {status['error']}"
 

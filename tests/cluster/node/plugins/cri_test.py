@@ -20,6 +20,7 @@ import pods  # noqa: E402
 import steps  # noqa: E402
 import websocket  # noqa: E402
 from host_node import HostNode  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 SANDBOX = {"metadata": {"name": "manual", "namespace": "default", "uid": "u", "attempt": 1}, "log_directory": "/tmp", "linux": {}}
 SLEEPER = {"metadata": {"name": "k"}, "image": {"image": "busybox"}, "command": ["sleep", "1000"], "log_path": "k.0.log"}
@@ -31,14 +32,14 @@ class Node(HostNode):
             plain.writelines(line for line in source if "gogoproto" not in line)
         subprocess.run(["protoc", "--python_out=.", "cri.proto"], cwd=self.data, check=True)
         sys.path.append(self.data)
-        self.api = importlib.import_module("cri_pb2")
+        self.proto = importlib.import_module("cri_pb2")
         self.socket = self.data + "/node/run/cri.sock"
         self.channel = grpc.insecure_channel("unix:" + self.socket, [("grpc.max_receive_message_length", 16 << 20)])
 
     def cri(self, method: str, **fields: Any) -> Any:
         call = self.channel.unary_unary(f"/runtime.v1.{'Image' if 'Image' in method else 'Runtime'}Service/{method}")
-        request = getattr(self.api, method + "Request")(**fields).SerializeToString()
-        return getattr(self.api, method + "Response").FromString(call(request, timeout=90, wait_for_ready=True))
+        request = getattr(self.proto, method + "Request")(**fields).SerializeToString()
+        return getattr(self.proto, method + "Response").FromString(call(request, timeout=DEADLINE, wait_for_ready=True))
 
     def refuses(self, text: str, method: str, **fields: Any) -> None:
         try:
@@ -65,14 +66,14 @@ def version_and_info(n: Node) -> None:
     assert n.cri("Version").runtime_name == "keelson"
     assert os.stat(n.socket).st_mode & 0o777 == 0o600
     assert {c.type for c in n.cri("Status").status.conditions if c.status} == {"RuntimeReady", "NetworkReady"}
-    assert n.cri("RuntimeConfig").linux.cgroup_driver == n.api.CGROUPFS
+    assert n.cri("RuntimeConfig").linux.cgroup_driver == n.proto.CGROUPFS
 
 
 def pods_ps_inspect_and_logs(n: Node) -> None:
     for pod in (pods.pod("web", "httpd -p 8080; exec cat", {"emptyDir": {}}, container={"stdin": True}, nodeName=""),
                 pods.pod("done", "echo bye; exit 3", nodeName="", restartPolicy="Never")):
-        cluster.retry(lambda: n.k("apply", "-f", "-", input=json.dumps(pod)), 60)
-    n.k("wait", "--for=condition=Ready", "pod/web")
+        retry(lambda: n.api.apply(pod))
+    n.api.wait_condition("pod", "web")
     ended, = pods.until(lambda: n.containers("done", "EXITED"), len)
     status = n.cri("ContainerStatus", container_id=ended.id[:13]).status
     assert (status.exit_code, status.reason, status.metadata.name, status.image.image) == (3, "Error", "c", "busybox:latest"), status
@@ -81,7 +82,7 @@ def pods_ps_inspect_and_logs(n: Node) -> None:
         assert log.read().endswith(" stdout F bye\n")
     sandbox, = n.cri("ListPodSandbox", filter={"label_selector": {"app": "web"}, "state": {}}).items
     status = n.cri("PodSandboxStatus", pod_sandbox_id=sandbox.id[:13]).status
-    assert f"{status.metadata.uid} {status.network.ip}" == n.k("get", "pod/web", "-o", "jsonpath={.metadata.uid} {.status.podIP}"), status
+    assert f"{status.metadata.uid} {status.network.ip}" == "{metadata[uid]} {status[podIP]}".format(**n.api.get("pod", "web")), status
     assert [c.id[:13] for c in n.cri("ListContainers", filter={"pod_sandbox_id": sandbox.id}).containers] == [n.web]
     n.refuses("NOT_FOUND", "ContainerStatus", container_id="none")
     n.refuses("not running", "ExecSync", container_id=ended.id, cmd=["true"])
@@ -134,7 +135,7 @@ def inspect_tells_pids_mounts_and_the_specification(n: Node) -> None:
     info = json.loads(answer.info["info"])
     process = Path(f"/proc/{info['pid']}")
     assert f"NSpid:\t{info['pid']}\t" in (process / "status").read_text() and (process / "cmdline").read_text() == "cat\0", info
-    assert f"0::{info['runtimeSpec']['linux']['cgroupsPath']}\n" in (process / "cgroup").read_text(), info
+    assert f"-node{info['runtimeSpec']['linux']['cgroupsPath']}\n" in (process / "cgroup").read_text(), info  # below own_cgroup_root()
     assert info["runtimeSpec"]["process"]["args"][:2] == ["sh", "-c"], info
     mounts = {m.container_path: m for m in answer.status.mounts}
     for path in ("/v", "/etc/hosts", "/dev/termination-log"):
@@ -152,23 +153,23 @@ def stop_and_rm(n: Node) -> None:
     for name in (old, old, n.containers("done", "EXITED")[0].id):
         n.cri("RemoveContainer", container_id=name)
     assert not n.containers("web", "EXITED") and not n.containers("done", "EXITED")
-    n.k("wait", "--for=jsonpath={.status.containerStatuses[0].state.terminated.exitCode}=3", "pod/done")
+    until(lambda: n.api.get("pod", "done")["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"], lambda seen: seen == 3)
 
 
 def after_stopp_and_rmp_the_kubelet_makes_another_sandbox(n: Node) -> None:
     def sandboxes(app: str) -> list[tuple[int, int]]:
         return [(s.metadata.attempt, s.state) for s in n.cri("ListPodSandbox", filter={"label_selector": {"app": app}}).items]
-    n.k("apply", "-f", "-", input=json.dumps(pods.pod("again", volume={"emptyDir": {}}, nodeName="")))
+    n.api.apply(pods.pod("again", volume={"emptyDir": {}}, nodeName=""))
     old, = pods.until(lambda: n.containers("again"), len)
     n.cri("ExecSync", container_id=old.id, cmd=["touch", "/v/kept"])
     n.refuses("kubectl debug", "CreateContainer", pod_sandbox_id=old.pod_sandbox_id, config=SLEEPER)
     n.cri("StopPodSandbox", pod_sandbox_id=old.pod_sandbox_id[:13])
     assert n.cri("ContainerStatus", container_id=old.id).status.exit_code == 137
     new, = pods.until(lambda: n.containers("again"), len)
-    pods.same(sandboxes("again"), [(1, n.api.SANDBOX_READY), (0, n.api.SANDBOX_NOTREADY)])
-    for name in (old.pod_sandbox_id, n.k("get", "pod/done", "-o", "jsonpath={.metadata.uid}")):
+    pods.same(sandboxes("again"), [(1, n.proto.SANDBOX_READY), (0, n.proto.SANDBOX_NOTREADY)])
+    for name in (old.pod_sandbox_id, n.api.get("pod", "done")["metadata"]["uid"]):
         n.cri("RemovePodSandbox", pod_sandbox_id=name)
-    pods.same((sandboxes("again"), sandboxes("done")), ([(1, n.api.SANDBOX_READY)], []))
+    pods.same((sandboxes("again"), sandboxes("done")), ([(1, n.proto.SANDBOX_READY)], []))
     assert n.cri("ExecSync", container_id=new.id, cmd=["ls", "/v"]).stdout == b"kept\n"
 
 
@@ -184,7 +185,7 @@ def runp_create_start_and_their_events(n: Node) -> None:
     os.makedirs(n.data + "/v/sh/mounted")
     one = n.cri("CreateContainer", pod_sandbox_id=sandbox, config=config).container_id
     status = n.cri("ContainerStatus", container_id=one).status
-    assert (status.state, dict(status.labels)) == (n.api.CONTAINER_CREATED, {"a": "b"}), status
+    assert (status.state, dict(status.labels)) == (n.proto.CONTAINER_CREATED, {"a": "b"}), status
     n.refuses("is in use", "CreateContainer", pod_sandbox_id=sandbox, config=config)
     n.cri("StartContainer", container_id=one)
     n.refuses("already been started", "StartContainer", container_id=one)
@@ -196,7 +197,7 @@ def runp_create_start_and_their_events(n: Node) -> None:
     assert "manual" not in n.k("get", "pods,events", "-A")
     n.cri("RemovePodSandbox", pod_sandbox_id=sandbox)
     assert not os.path.exists(f"{n.data}/node/pods/{sandbox}")
-    heard = ((e.container_id, e.container_event_type) for e in map(n.api.ContainerEventResponse.FromString, events)
+    heard = ((e.container_id, e.container_event_type) for e in map(n.proto.ContainerEventResponse.FromString, events)
              if e.pod_sandbox_status.id == sandbox)
     pods.same([next(heard) for _ in range(8)], [(sandbox, 0), (sandbox, 1), (one, 0), (one, 1), (one, 2), (sandbox, 2), (one, 3), (sandbox, 3)])
     events.cancel()

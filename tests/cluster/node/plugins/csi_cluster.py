@@ -9,32 +9,20 @@ import traceback
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
-import cluster  # noqa: E402
 import csi  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 import pods  # noqa: E402
 from control import expect  # noqa: E402
-from csi.api import ApiError  # noqa: E402
+from api_client import ApiError  # noqa: E402
 from pods import Object  # noqa: E402
+from waiting import until  # noqa: E402
 
 STAGE, PUBLISH, UNPUBLISH, UNSTAGE = "NodeStageVolume", "NodePublishVolume", "NodeUnpublishVolume", "NodeUnstageVolume"
 ATTACH, DETACH = "ControllerPublishVolume", "ControllerUnpublishVolume"
 KUBELET = "/var/lib/kubelet"
 ZONE = "topology.example.com/zone"
 SECRETS = {use: f"{use[::-1]}-s3cr3t-v4lue" for use in ("stage", "publish", "expand")}
-PATHS = {"Pod": "/api/v1/namespaces/default/pods", "PersistentVolumeClaim": "/api/v1/namespaces/default/persistentvolumeclaims",
-         "Secret": "/api/v1/namespaces/default/secrets", "Event": "/api/v1/namespaces/default/events", "Node": "/api/v1/nodes",
-         "PersistentVolume": "/api/v1/persistentvolumes", "CSIDriver": "/apis/storage.k8s.io/v1/csidrivers",
-         "CSINode": "/apis/storage.k8s.io/v1/csinodes", "StorageClass": "/apis/storage.k8s.io/v1/storageclasses"}
-
-
-def eventually(read: Callable[[], Any], good: Callable[[Any], Any] = bool, seconds: int = 60) -> Any:
-    def look() -> Any:
-        seen = read()
-        expect(good(seen), f"still {str(seen)[-1200:]}")
-        return seen
-    return cluster.retry(look, seconds, 0.1, cluster.NOT_YET + (ApiError,))
 
 
 def digest(text: str) -> str:
@@ -53,7 +41,7 @@ class Cluster(hosts.Hosts):
 
     def boot(self) -> None:
         pods.boot(self)
-        self.api = csi.Sidecars(self.disk, self.kubeconfig("node1"), self.host("node1").api).api
+        csi.Sidecars(self.disk, self.kubeconfig("node1"), self.host("node1").api)
         self.create(self.disk.csi_driver(), self.share.csi_driver(),
                     *(pods.thing("Secret", use, stringData={"key": value}) for use, value in SECRETS.items()))
         self.plugins = [csi.NodePlugin.on(driver, self, "node2") for driver in (self.disk, self.share)]
@@ -62,22 +50,22 @@ class Cluster(hosts.Hosts):
 
     def create(self, *objects: Object) -> None:
         for item in objects:
-            self.api.request("POST", PATHS[item["kind"]], item)
+            self.api().create(item)
 
     def get(self, kind: str, name: str) -> Object:
-        return self.api.request("GET", f"{PATHS[kind]}/{name}")
+        return self.api().get(kind, name)
 
     def patch(self, kind: str, name: str, **fields: Any) -> None:
-        self.api.request("PATCH", f"{PATHS[kind]}/{name}", fields)
+        self.api().patch(kind, name, fields, type="strategic")
 
     def items(self, kind: str) -> list[Object]:
-        return list(self.api.request("GET", PATHS[kind])["items"])
+        return self.api().list(kind)
 
     def claim(self, driver: csi.Driver, name: str, mode: str = "ReadWriteOnce", **options: Any) -> csi.Volume:
         """A bound claim, and a PersistentVolume of the same name."""
         volume = driver.persistent_volume(name, mode=mode, storageClassName="", **options)
         self.create(volume, csi.claim(name, "", mode=mode, volumeName=name, volumeMode=volume["spec"]["volumeMode"]))
-        eventually(lambda: self.get("PersistentVolumeClaim", name)["status"]["phase"] == "Bound")
+        until(lambda: self.get("PersistentVolumeClaim", name)["status"]["phase"] == "Bound")
         return driver.volumes["vol-" + name]
 
     def add_pod(self, name: str, volume: str | Object, script: str = "true", **options: Any) -> str:
@@ -93,7 +81,7 @@ class Cluster(hosts.Hosts):
     def wait_running(self, *names: str) -> None:
         for name in names:
             try:
-                eventually(lambda: self.is_running(name))
+                until(lambda: self.is_running(name))
             except AssertionError:
                 raise AssertionError(f"{name} does not run: {self.events(name)}") from None
 
@@ -103,23 +91,22 @@ class Cluster(hosts.Hosts):
         return uid
 
     def delete_pod(self, name: str, force: bool = False) -> None:
-        self.api.request("DELETE", f"{PATHS['Pod']}/{name}" + "?gracePeriodSeconds=0" * force)
+        self.api().delete("pod", name, wait=False, gracePeriodSeconds=0 if force else None)
 
     def pod_names(self) -> list[str]:
         return [item["metadata"]["name"] for item in self.items("Pod")]
 
     def wait_gone(self, name: str) -> None:
-        eventually(lambda: name not in self.pod_names())
+        until(lambda: name not in self.pod_names())
 
     def annotate(self, name: str) -> None:
         self.patch("Pod", name, metadata={"annotations": {"changed": os.urandom(4).hex()}})
 
     def events(self, name: str) -> str:
-        found = self.api.request("GET", f"{PATHS['Event']}?fieldSelector=involvedObject.name%3D{name}")["items"]
-        return "\n".join(f"{event['reason']}: {event['message']}" for event in found)
+        return pods.events(self, name)
 
     def wait_event(self, name: str, *texts: str) -> None:
-        eventually(lambda: self.events(name), lambda said: any(all(t in line for t in texts) for line in said.splitlines()))
+        until(lambda: self.events(name), lambda said: any(all(t in line for t in texts) for line in said.splitlines()))
 
     def in_use(self) -> list[str]:
         return list(self.get("Node", "node2")["status"].get("volumesInUse") or [])
@@ -134,7 +121,7 @@ class Cluster(hosts.Hosts):
     def restart_role(self, role: str) -> None:
         pid = self.roles("node2")[role]
         incidents.kill(pid)
-        eventually(lambda: self.roles("node2").get(role, pid) != pid)
+        until(lambda: self.roles("node2").get(role, pid) != pid)
 
     def power_off(self) -> None:
         """The drivers go with the worker, and leave their sockets behind."""
@@ -156,11 +143,11 @@ class Cluster(hosts.Hosts):
                 self.delete_pod(name)
             except ApiError as error:
                 expect(error.status == 404, error)
-        eventually(self.pod_names, lambda names: not names)
-        eventually(lambda: [v.id for d in (self.disk, self.share) for v in list(d.volumes.values())
+        until(self.pod_names, lambda names: not names)
+        until(lambda: [v.id for d in (self.disk, self.share) for v in list(d.volumes.values())
                             if v.attached or v.staged or v.published] + self.in_use(), lambda left: not left)
         top = self.kubelet_file(KUBELET)
-        eventually(lambda: [f"{path}/{name}" for path, directories, files in os.walk(top) for name in directories + files
+        until(lambda: [f"{path}/{name}" for path, directories, files in os.walk(top) for name in directories + files
                             if "kubernetes.io~csi" in path or "kubernetes.io/csi/" in path], lambda left: not left)
         self.disk.check()
         self.share.check()

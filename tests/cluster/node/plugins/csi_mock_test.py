@@ -8,13 +8,13 @@ import tempfile
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
-import cluster  # noqa: E402
 import csi  # noqa: E402
 import grpc  # noqa: E402
 import host_node  # noqa: E402
 from csi import messages, state  # noqa: E402
 from pods import same  # noqa: E402
 from steps import attempt  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 STAGE, PUBLISH, UNPUBLISH, UNSTAGE = "NodeStageVolume", "NodePublishVolume", "NodeUnpublishVolume", "NodeUnstageVolume"
 
@@ -44,7 +44,7 @@ class Caller:
         layout = messages.SERVICES["csi.v1.Node"][method][0]
         channel = grpc.insecure_channel("unix:" + self.plugin.csi.path, [("grpc.use_local_subchannel_pool", 1)])
         request = messages.serialize({name: value for name, value in self.fields.items() if name in layout}, layout)
-        return channel.unary_unary("/csi.v1.Node/" + method).future(request, timeout=60)
+        return channel.unary_unary("/csi.v1.Node/" + method).future(request, timeout=DEADLINE)
 
     def call(self, *methods: str) -> str:
         return " ".join(self.begin(method).code().name for method in methods)
@@ -91,7 +91,7 @@ def calls_may_overlap_only_after_the_caller_gave_up(c: Caller) -> None:
     first.cancel()
     same(c.call(UNSTAGE), "ABORTED")
     fault.release()
-    cluster.retry(lambda: same(list(c.volume.staged), ["node1"]), 60, 0.02)
+    retry(lambda: same(list(c.volume.staged), ["node1"]))
 
 
 def calls_fail_and_finish_late(c: Caller) -> None:
@@ -100,7 +100,7 @@ def calls_fail_and_finish_late(c: Caller) -> None:
     same(c.call(STAGE, UNSTAGE, STAGE), "UNAVAILABLE DEADLINE_EXCEEDED ABORTED")
     same(list(c.volume.staged), ["node1"])
     late.release()
-    cluster.retry(lambda: same(c.volume.staged, {}), 60, 0.02)
+    retry(lambda: same(c.volume.staged, {}))
 
 
 def the_plugin_crashes_and_loses_its_socket(c: Caller) -> None:

@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 from csi_cluster import (ATTACH, DETACH, KUBELET, PUBLISH, SECRETS, STAGE, UNPUBLISH, UNSTAGE, ZONE, Cluster, content, digest,
-                         eventually, record, run, succeeded)
+                         record, run, succeeded)
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "docs"))
 import csi  # noqa: E402
@@ -17,6 +17,7 @@ import incidents  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, inside, same  # noqa: E402
+from waiting import until  # noqa: E402
 
 NODE_IDS = "csi.volume.kubernetes.io/nodeid"
 CONTEXT = "csi.storage.k8s.io/"
@@ -33,7 +34,7 @@ def access_mode(call: csi.Call) -> str:
 
 
 def drivers_are_published_and_withdrawn(h: Cluster) -> None:
-    same(eventually(lambda: drivers(h), lambda found: len(found) == 2)[h.disk.name],
+    same(until(lambda: drivers(h), lambda found: len(found) == 2)[h.disk.name],
          {"nodeID": "id-node2", "topologyKeys": [ZONE], "allocatable": {"count": 30}})
     node = h.get("Node", "node2")["metadata"]
     same(h.get("CSINode", "node2")["metadata"]["ownerReferences"][0]["uid"], node["uid"])
@@ -42,7 +43,7 @@ def drivers_are_published_and_withdrawn(h: Cluster) -> None:
 
     plugin = h.plugins[0]
     plugin.stop()
-    eventually(lambda: list(drivers(h)) == [h.share.name])
+    until(lambda: list(drivers(h)) == [h.share.name])
     node = h.get("Node", "node2")["metadata"]
     same((json.loads(node["annotations"][NODE_IDS]), node["labels"][ZONE]), ({h.share.name: "id-node2"}, "a"))
     h.disk.features.topology["node2"] = {ZONE: "b"}
@@ -52,7 +53,7 @@ def drivers_are_published_and_withdrawn(h: Cluster) -> None:
     for segments in ({ZONE: "a"}, {ZONE: "a", "topology.example.com/rack": "1"}):  # the second changes an immutable field
         h.disk.features.topology["node2"] = segments
         plugin.start()
-        eventually(lambda: drivers(h).get(h.disk.name, {}).get("topologyKeys") == sorted(segments))
+        until(lambda: drivers(h).get(h.disk.name, {}).get("topologyKeys") == sorted(segments))
 
 
 def a_claim_is_staged_once_and_published_for_each_pod(h: Cluster) -> None:
@@ -60,10 +61,10 @@ def a_claim_is_staged_once_and_published_for_each_pod(h: Cluster) -> None:
     attaching = h.disk.hang(ATTACH)
     uid = h.add_pod("writer", "data", "echo kept >/v/file", securityContext={"runAsUser": 1000, "fsGroup": 2000})
     attaching.wait()
-    eventually(h.in_use, lambda names: names == [f"kubernetes.io/csi/{h.disk.name}^vol-data"])
+    until(h.in_use, lambda names: names == [f"kubernetes.io/csi/{h.disk.name}^vol-data"])
     same(h.disk.calls(STAGE, volume=volume.id), [])
     attaching.release()
-    eventually(lambda: content(volume) == "kept\n")
+    until(lambda: content(volume) == "kept\n")
     same(os.stat(volume.path + "/file").st_gid, 2000)
 
     stage, publish = (call.request for call in h.disk.calls(STAGE, PUBLISH, volume=volume.id))
@@ -128,7 +129,7 @@ def a_block_volume_is_a_device_and_grows(h: Cluster) -> None:
     h.create(h.disk.storage_class("raw", parameters={CONTEXT + "node-expand-secret-name": "expand",
                                                      CONTEXT + "node-expand-secret-namespace": "default"}),
              csi.claim("raw", "raw", volumeMode="Block"))
-    name = eventually(lambda: h.get("PersistentVolumeClaim", "raw"), lambda c: c["status"]["phase"] == "Bound")["spec"]["volumeName"]
+    name = until(lambda: h.get("PersistentVolumeClaim", "raw"), lambda c: c["status"]["phase"] == "Bound")["spec"]["volumeName"]
     uid = h.run_pod("raw", "raw", container=WITH_DEVICE)
     devices, request = f"{KUBELET}/plugins/kubernetes.io/csi/volumeDevices", h.disk.calls(PUBLISH)[-1].request
     same((request["staging_target_path"], request["target_path"]), (f"{devices}/staging/{name}", f"{devices}/publish/{name}/{uid}"))
@@ -136,9 +137,9 @@ def a_block_volume_is_a_device_and_grows(h: Cluster) -> None:
     same(record(h, f"{devices}/{name}/data")["volumeHandle"], "vol-" + name)
 
     h.patch("PersistentVolumeClaim", "raw", spec={"resources": {"requests": {"storage": "2Mi"}}})
-    eventually(lambda: "NodeResizePending" in str(h.get("PersistentVolumeClaim", "raw")["status"]))
+    until(lambda: "NodeResizePending" in str(h.get("PersistentVolumeClaim", "raw")["status"]))
     h.annotate("raw")
-    status = eventually(lambda: h.get("PersistentVolumeClaim", "raw")["status"], lambda s: s["capacity"] == {"storage": "2Mi"})
+    status = until(lambda: h.get("PersistentVolumeClaim", "raw")["status"], lambda s: s["capacity"] == {"storage": "2Mi"})
     expect(not status.get("conditions") and not status.get("allocatedResourceStatuses"), status)
     same(h.disk.calls("NodeExpandVolume")[-1].request["secrets"], {"key": SECRETS["expand"]})
     same(inside(h, "raw", "echo written | dd of=/dev/raw conv=fsync 2>/dev/null; cat /dev/raw | wc -c").strip(), str(2 << 20))
@@ -149,13 +150,13 @@ def a_block_volume_is_a_device_and_grows(h: Cluster) -> None:
 
 def usage_and_health_are_reported(h: Cluster) -> None:
     def node(path: str) -> str:
-        return str(h.kubectl("node1", "get", "--raw", "/api/v1/nodes/node2/proxy/" + path))
+        return str(h.api().text("/api/v1/nodes/node2/proxy/" + path))
 
     volume = h.claim(h.disk, "measured")
     volume.abnormal = "the array is degraded"
     pathlib.Path(volume.path, "file").write_text("x" * 123)
     h.run_pod("measured", "measured")
-    eventually(lambda: h.log("node2"), lambda log: "vol-measured is abnormal: " + volume.abnormal in log)
+    until(lambda: h.log("node2"), lambda log: "vol-measured is abnormal: " + volume.abnormal in log)
     metrics = node("metrics")
     for name, value in {"capacity_bytes": 1 << 20, "used_bytes": 123, "inodes_used": 1, "health_status_abnormal": 1}.items():
         expect(f'kubelet_volume_stats_{name}{{namespace="default",persistentvolumeclaim="measured"}} {value}\n' in metrics, name)
@@ -175,7 +176,7 @@ def an_inline_volume_has_tokens_and_survives_a_failed_republish_121271(h: Cluste
     same(sorted(tokens), ["", "vault"])
     token = tokens["vault"]["token"]
     expect(tokens["vault"]["expirationTimestamp"].endswith("Z"), "the token has no expiry")
-    review = h.api.request("POST", "/apis/authentication.k8s.io/v1/tokenreviews", {
+    review = h.api().call("POST", "/apis/authentication.k8s.io/v1/tokenreviews", {
         "apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token, "audiences": ["vault"]}})
     same(review["status"]["user"]["extra"]["authentication.kubernetes.io/pod-uid"], [uid])
 
@@ -187,7 +188,7 @@ def an_inline_volume_has_tokens_and_survives_a_failed_republish_121271(h: Cluste
     h.patch("Secret", "publish", stringData={"new": "rotated"})
     h.patch("CSIDriver", h.share.name, spec={"serviceAccountTokenInSecrets": True})
     fault.release()
-    eventually(lambda: inside(h, "inline", "cat /v/secrets.json"), lambda text: "rotated" in text and "serviceAccount.tokens" in text)
+    until(lambda: inside(h, "inline", "cat /v/secrets.json"), lambda text: "rotated" in text and "serviceAccount.tokens" in text)
     expect("serviceAccount.tokens" not in h.share.calls(PUBLISH)[-1].request["volume_context"], "the tokens are in both places")
 
     needles = (SECRETS["publish"], h.get("Secret", "publish")["data"]["key"], token[100:160], token[-40:])
@@ -243,14 +244,14 @@ def a_late_stage_is_reversed_before_detaching_82190(h: Cluster) -> None:
 def a_late_unstage_is_followed_by_staging_86360(h: Cluster) -> None:
     volume = h.claim(h.disk, "again")
     h.run_pod("old", "again", "echo kept >/v/file")
-    eventually(lambda: content(volume) == "kept\n")
+    until(lambda: content(volume) == "kept\n")
     fault = h.disk.finish_late(UNSTAGE, volume=volume.id, times=1)
     h.delete_pod("old")
     fault.wait()
     h.add_pod("new", "again", "cp /v/file /v/copy")
     h.wait_event("new", "FailedMount", "Aborted")
     fault.release()
-    eventually(lambda: content(volume, "copy") == "kept\n")
+    until(lambda: content(volume, "copy") == "kept\n")
     same(succeeded(h.disk, volume), [ATTACH, STAGE, PUBLISH, UNPUBLISH, UNSTAGE, STAGE, PUBLISH])
 
 
@@ -275,15 +276,15 @@ def restarts_keep_mounts_and_release_those_of_force_deleted_pods(h: Cluster) -> 
     h.add_pod("dropped", "dropped", "echo kept >/v/file")
     h.add_pod("device", "device", container=WITH_DEVICE)
     h.wait_running("kept", "dropped", "device")
-    eventually(lambda: content(dropped) == "kept\n")
+    until(lambda: content(dropped) == "kept\n")
     h.restart_role("runtime")
     h.pause("node2")
     h.delete_pod("dropped", force=True)
     h.delete_pod("device", force=True)
     incidents.kill(h.roles("node2")["node"])
     h.resume("node2")
-    eventually(lambda: not dropped.attached and not device.attached)
-    eventually(lambda: succeeded(h.disk, kept), lambda calls: calls == [ATTACH, STAGE, PUBLISH, STAGE, PUBLISH])
+    until(lambda: not dropped.attached and not device.attached)
+    until(lambda: succeeded(h.disk, kept), lambda calls: calls == [ATTACH, STAGE, PUBLISH, STAGE, PUBLISH])
     same((content(dropped), h.is_running("kept"), h.in_use()), ("kept\n", True, [f"kubernetes.io/csi/{h.disk.name}^vol-kept"]))
 
 
@@ -292,7 +293,7 @@ def a_reboot_with_an_old_and_a_new_pod_stages_again_120853(h: Cluster) -> None:
     pathlib.Path(volume.path, "file").write_text("kept\n")
     h.run_pod("before", "shared")
     h.run_pod("survivor", "shared", "cat /v/file >>/v/log")
-    eventually(lambda: content(volume, "log") == "kept\n")
+    until(lambda: content(volume, "log") == "kept\n")
     h.power_off()
     h.delete_pod("before")
     h.add_pod("after", "shared", "cat /v/file >>/v/log")
@@ -301,7 +302,7 @@ def a_reboot_with_an_old_and_a_new_pod_stages_again_120853(h: Cluster) -> None:
         h.wait_event(name, "FailedMount", "not found in the list of registered CSI drivers")
     expect("before" in h.pod_names() and h.in_use(), "the volume was given up without its driver")
     h.start_drivers()
-    eventually(lambda: content(volume, "log") == "kept\n" * 3)
+    until(lambda: content(volume, "log") == "kept\n" * 3)
     h.wait_gone("before")
     same(succeeded(h.disk, volume).count(STAGE), 2)
 
@@ -311,7 +312,7 @@ def the_guide_works(h: Cluster) -> None:
     kubeconfig.write_text(re.sub(r"server: \S+", f"server: https://{h.host('node1').api}", pathlib.Path(h.kubeconfig("node1")).read_text()))
     shell.env.update(KUBECONFIG=str(kubeconfig), DRIVER=h.disk.name)
     h.patch("Node", "node1", spec={"unschedulable": True})
-    eventually(lambda: h.disk.name in shell.run(page, "1. Check the driver"))
+    until(lambda: h.disk.name in shell.run(page, "1. Check the driver"))
     expect(shell.run(page, "2. Use a volume").endswith("hello\n"), "the pod cannot use its volume")
     shell.run(page, "3. Expand it")
     shell.run(page, "4. Clean up")

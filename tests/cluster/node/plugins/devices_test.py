@@ -12,7 +12,8 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 import peers  # noqa: E402
 import pods  # noqa: E402
-from pods import Object, apply, get, inside, kubectl, until, wait_event, wait_ready  # noqa: E402
+from pods import Object, apply, get, inside, until, wait_event, wait_ready  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 GPU = "example.com/gpu"
 REQUESTS = {"devices": {"requests": [{"name": side, "exactly": {"deviceClassName": "nic"}} for side in ("left", "right")]}}
@@ -44,7 +45,7 @@ class Node(hosts.Hosts):
         until(lambda: json.dumps(get(self, "pod", name)["status"]), lambda status: text in status)
 
     def delete(self, *names: str) -> None:
-        kubectl(self, "delete", "pod", "--grace-period=1", *names, timeout=90)
+        self.api().delete("pod", *names, gracePeriodSeconds=1)
 
 
 def same(seen: Any, wanted: Any) -> None:
@@ -149,10 +150,10 @@ def a_claim_waits_for_its_driver_and_is_prepared_once(h: Node) -> None:
     wait_event(h, "both", "DRA driver nic.example.com is not registered")
     for version, kind, text in (("v1alpha4", "DRAPlugin", b"neither"), ("v2", "CSIPlugin", b"CSIPlugin")):
         other = peers.Driver(h.kubelet, h.cdi, version, kind)
-        assert text in other.status.get(timeout=60)[2][0]
+        assert text in other.status.get(timeout=DEADLINE)[2][0]
         other.stop()
     h.driver = peers.Driver(h.kubelet, h.cdi, "v1")
-    same(h.driver.status.get(timeout=60), {1: [1]})
+    same(h.driver.status.get(timeout=DEADLINE), {1: [1]})
     wait_ready(h, "both", "left")
     same([inside(h, name, "ls /dev/nic; id -G | grep -ow 44").split() for name in ("both", "left")], [["left", "right", "44"], ["left", "44"]])
     same(h.driver.calls, ["prepare shared"])
@@ -188,18 +189,18 @@ def after_a_boot_pods_get_the_same_devices_again(h: Node) -> None:
 
 def the_last_pod_ends_when_its_claim_is_unprepared(h: Node) -> None:
     h.driver.failure = "still busy"
-    h.delete("both", "--wait=false")
+    h.api().delete("pod", "both", wait=False, gracePeriodSeconds=1)
     wait_event(h, "both", "still busy")
     assert get(h, "resourceclaim", "shared")["status"]["reservedFor"]
     h.driver.failure = ""
-    until(lambda: kubectl(h, "get", "pods", "-o", "name"), lambda names: "both" not in names)
+    until(lambda: not h.api().find("pod", "both"))
     same(h.driver.calls[2:], ["unprepare shared"])
 
 
 def the_newest_instance_of_a_driver_is_asked_until_it_succeeds(h: Node) -> None:
     newer = peers.Driver(h.kubelet, h.cdi, "v1beta1")
     newer.failure = "warming up"
-    newer.status.get(timeout=60)
+    newer.status.get(timeout=DEADLINE)
     apply(h, with_claim("own", {"resourceClaimTemplateName": "own"}))
     wait_event(h, "own", "warming up")
     newer.failure = ""
@@ -211,7 +212,7 @@ def the_newest_instance_of_a_driver_is_asked_until_it_succeeds(h: Node) -> None:
 
 def a_resource_written_into_the_capacity_is_counted(h: Node) -> None:
     dongle = "example.com/dongle"
-    kubectl(h, "patch", "node", "node1", "--subresource=status", "-p", json.dumps({"status": {"capacity": {dongle: "2"}}}))
+    h.api().patch("node", "node1/status", {"status": {"capacity": {dongle: "2"}}}, type="strategic")
     h.offers("2", "2", dongle)
     apply(h, with_gpus("dongles", 2, resource=dongle))
     wait_ready(h, "dongles")

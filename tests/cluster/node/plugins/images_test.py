@@ -3,7 +3,6 @@
 import http.client
 import json
 import os
-import socket
 import ssl
 import subprocess
 import sys
@@ -19,6 +18,7 @@ import layers  # noqa: E402
 import peers  # noqa: E402
 import pods  # noqa: E402
 import registries  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 HERE = hosts.NETWORK + ".1"
 KEY_TYPES = {"p384": ("EC", "-pkeyopt", "ec_paramgen_curve:P-384"), "p521": ("EC", "-pkeyopt", "ec_paramgen_curve:P-521"),
@@ -61,7 +61,6 @@ class Nodes(hosts.Hosts):
 
     def referrers(self, handler: Any) -> Any:
         """Debian's registry lacks that API. The repository `api` gets it here, in two pages, in place of the tag that stands in for it."""
-        handler.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or each page takes 40 ms
         path, _, query = handler.path.partition("?")
         if path.startswith("/v2/api/referrers/") and query == "last=a,b":
             return handler.give(*registries.forward(self.port, path.replace("referrers/sha256:", "manifests/sha256-"), handler.headers))
@@ -70,7 +69,7 @@ class Nodes(hosts.Hosts):
         return handler.path.startswith("/v2/api/manifests/sha256-") and handler.give(404, {}, b"")
 
     def run(self, *words: str) -> None:
-        r = subprocess.run(words, cwd=self.dir, capture_output=True, text=True, timeout=90, stdin=subprocess.DEVNULL,
+        r = subprocess.run(words, cwd=self.dir, capture_output=True, text=True, timeout=DEADLINE, stdin=subprocess.DEVNULL,
                            env={"PATH": os.environ["PATH"], "HOME": self.dir, "COSIGN_PASSWORD": "", "COSIGN_EXPERIMENTAL": "1"})
         assert r.returncode == 0, r.stderr
 
@@ -116,7 +115,7 @@ def noise() -> bytes:
 
 def three_layers_are_fetched_at_once(h: Nodes) -> None:
     h.up()
-    image, together = h.open.add("wide", [noise() for _ in range(6)]), threading.Barrier(3, timeout=30)
+    image, together = h.open.add("wide", [noise() for _ in range(6)]), threading.Barrier(3, timeout=DEADLINE)
     h.open.rule = lambda handler: handler.path in h.open.layer_paths("wide") and together.wait() < 0
     h.pull(image)
     assert [h.open.asked(path) for path in h.open.layer_paths("wide")] == [1] * 6
@@ -128,7 +127,7 @@ def a_stalled_pull_holds_up_only_those_that_need_its_layers(h: Nodes) -> None:
         both, own, go = [noise(), noise()], noise(), threading.Event()
         first, second = h.open.add("first", both), h.open.add("second", both[::-1])
         stalled, config = h.open.layer_paths("first")[0], json.loads(h.open.files["/v2/second/manifests/latest"])["config"]["digest"]
-        h.open.rule = lambda handler: handler.path == stalled and go.wait(90) and fails and handler.give(404, {}, b"")
+        h.open.rule = lambda handler: handler.path == stalled and go.wait(DEADLINE) and fails and handler.give(404, {}, b"")
         with ThreadPoolExecutor() as pool:
             pulls = [pool.submit(h.pull, first)]
             pods.until(lambda: h.open.asked(stalled), bool)
@@ -163,7 +162,7 @@ def a_download_goes_on_after_the_runtime_was_killed(h: Nodes) -> None:
             return True
         h.open.rule = rule
         h.refuses(image, "")
-        pods.until(lambda: h.roles("node1"), lambda roles: "pull" not in roles, 20)
+        pods.until(lambda: h.roles("node1"), lambda roles: "pull" not in roles)
         pods.until(lambda: h.images("PullImage", image), len, also=(grpc.RpcError,))
         assert ranges == [None, "bytes=500000-", *[None] * damaged] and not os.path.exists(begun), ranges
 
@@ -193,7 +192,7 @@ def a_neighbor_gives_nothing_that_the_registry_would_refuse(h: Nodes) -> None:
     del h.open.files[h.open.layer_paths("other", "v2")[0]]
     h.refuses(naming_it, "not found", "node2")
     for path in (f"pass/{h.private.host}/secret", f"{'0' * 64}/{1 << 60}/{h.private.host}/secret/{registries.digest_of(secret)}"):
-        kubelet = http.client.HTTPSConnection(h.host("node1").address, 10250, timeout=30, context=ssl._create_unverified_context())
+        kubelet = http.client.HTTPSConnection(h.host("node1").address, 10250, timeout=DEADLINE, context=ssl._create_unverified_context())
         kubelet.request("GET", "/layers/" + path)
         assert kubelet.getresponse().status == 403
     # Shows PodSpec: imagePullSecrets
@@ -233,7 +232,7 @@ def an_index_is_taken_when_the_child_for_this_machine_is_signed(h: Nodes) -> Non
     children = [registries.forward(h.port, f"/v2/child/manifests/{tag}", {"Accept": layers.MANIFEST})[2] for tag in ("latest", "bare")]
     kind = "application/vnd.oci.image.index.v1+json"
     for tag, machines in (("ours", ("amd64", "arm64")), ("others", ("arm64", "amd64"))):
-        registry = http.client.HTTPConnection("127.0.0.1", h.port, timeout=60)
+        registry = http.client.HTTPConnection("127.0.0.1", h.port, timeout=DEADLINE)
         registry.request("PUT", "/v2/child/manifests/" + tag, json.dumps({"schemaVersion": 2, "mediaType": kind, "manifests": [
             {"mediaType": layers.MANIFEST, "digest": registries.digest_of(child), "size": len(child), "platform": {"os": "linux", "architecture": machine}}
             for child, machine in zip(children, machines)]}), {"Content-Type": kind})
@@ -304,3 +303,4 @@ if __name__ == "__main__":
             every_type_of_key_verifies, what_our_key_has_not_signed_does_not_run, an_image_that_is_there_is_checked_again_only_under_other_keys)]))
     finally:
         nodes.process.kill()
+        nodes.process.wait()

@@ -12,6 +12,7 @@ import tarfile
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
+import host_node  # noqa: E402
 import hosts  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
@@ -47,7 +48,7 @@ class Node(hosts.Hosts):
     def output(self, name: str, image: str, script: str, user: int = 0) -> list[str]:
         self.start_pod(name, image, script, user)
         pods.until(lambda: pods.get(self, "pod", name)["status"], lambda status: status["phase"] in ("Succeeded", "Failed"), 200)
-        return pods.kubectl(self, "logs", name).split()
+        return self.api().logs(name).split()
 
 
 def plain(tar: bytes) -> Layer:
@@ -91,6 +92,7 @@ def estargz(tar: bytes) -> bytes:
 
 def compression_and_media_types(h: Node) -> None:
     h.up()
+    host_node.wait_kubelets(h.api())
     forms: dict[str, tuple[Callable[[bytes], bytes], str]] = {
         "chunked": (lambda t: zstd(t[:512]) + zstd(t[512:]) + skippable(b"index") + skippable(bytes(64)), OCI + "v1.tar+zstd"),
         "docker-zstd": (zstd, DOCKER + "diff.tar.zstd"),

@@ -5,13 +5,14 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Iterator
 
 import grpc
+from waiting import DEADLINE
 from wire_format import Message, decode, encode, texts
 
 
 def call(socket: str, method: str, request: Message) -> bytes:
     """With the path as authority, as clients in Go have it."""
     with grpc.insecure_channel("unix:" + socket, [("grpc.default_authority", socket)]) as channel:
-        return bytes(channel.unary_unary(method)(encode(request), timeout=60, wait_for_ready=True))
+        return bytes(channel.unary_unary(method)(encode(request), timeout=DEADLINE, wait_for_ready=True))
 
 
 def serve(socket: str, service: str, **methods: Callable[[bytes, Any], Any]) -> Any:

@@ -12,10 +12,10 @@ from typing import Any
 from urllib.parse import urlencode
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
-import cluster  # noqa: E402
 import host_node  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 PATHS = ("/metrics", "/metrics/cadvisor", "/metrics/resource", "/metrics/probes")
 CADVISOR = 'job="kubelet",metrics_path="/metrics/cadvisor"'
@@ -35,19 +35,19 @@ class Node(host_node.HostNode):
 
     def readiness(self) -> int:
         """Prometheus listens before its API works."""
-        c = HTTPConnection("127.0.0.1", 9090, timeout=60)
+        c = HTTPConnection("127.0.0.1", 9090, timeout=DEADLINE)
         c.request("GET", "/-/ready")
         return c.getresponse().status
 
     def ask(self, what: str, **query: str) -> Any:
-        c = HTTPConnection("127.0.0.1", 9090, timeout=60)
+        c = HTTPConnection("127.0.0.1", 9090, timeout=DEADLINE)
         c.request("GET", f"/api/v1/{what}?{urlencode(query)}")
         return json.load(c.getresponse())["data"]
 
     def shows(self, query: str, least: float, most: float, **labels: str) -> None:
         """One series alone."""
         pods.until(lambda: (query, self.ask("query", query=query)["result"]), lambda seen: [
-            least <= float(r["value"][1]) <= most and labels.items() <= r["metric"].items() for r in seen[1]] == [True], 60)
+            least <= float(r["value"][1]) <= most and labels.items() <= r["metric"].items() for r in seen[1]] == [True])
 
 
 def targets_are_up_for_the_account_that_may_read(n: Node) -> None:
@@ -56,7 +56,7 @@ def targets_are_up_for_the_account_that_may_read(n: Node) -> None:
     pod = pods.pod("web", WORK, {"persistentVolumeClaim": {"claimName": "data"}},
                    {"readinessProbe": {"tcpSocket": {"port": 80}, "periodSeconds": 1}}, nodeName="")
     for thing in (pods.thing("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}}), pod):
-        cluster.retry(lambda: n.k("apply", "--validate=false", "-f", "-", input=json.dumps(thing)), 60)
+        retry(lambda: n.api.apply(thing))
     for account, rights in (("direct", ["--resource=nodes/metrics"]), ("proxied", ["--resource=nodes/proxy", "--non-resource-url=/metrics"])):
         n.k("create", "serviceaccount", account)
         n.k("create", "clusterrole", account, "--verb=get", *rights)
@@ -69,7 +69,7 @@ def targets_are_up_for_the_account_that_may_read(n: Node) -> None:
             {"job_name": "itself", "static_configs": [{"targets": ["127.0.0.1:9090"]}]}]}, f)
     n.server = subprocess.Popen(["prometheus", "--config.file", f.name, "--storage.tsdb.path", n.data + "/tsdb", "--log.level=warn",
                                  "--web.listen-address=127.0.0.1:9090"], env={"PATH": os.environ["PATH"]}, stdin=subprocess.DEVNULL)
-    pods.until(n.readiness, lambda status: status == 200, 60)
+    pods.until(n.readiness, lambda status: status == 200)
     pods.until(lambda: [(t["scrapePool"], t["lastError"]) for t in n.ask("targets")["activeTargets"] if t["health"] != "up"],
                lambda down: down == [("stranger", "server returned HTTP status 403 Forbidden")])
 
@@ -120,7 +120,7 @@ def panels_of_the_control_plane(n: Node) -> None:
 
 
 def panels_of_the_proxy(n: Node) -> None:
-    n.k("label", "pod", "web", "app=served", "--overwrite")
+    pods.label(n, "pod", "web", {"app": "served"})
     n.k("expose", "pod", "web", "--port=80")
     for family in ("sync_proxy_rules", "network_programming"):
         n.shows(f'histogram_quantile(0.99, kubeproxy_{family}_duration_seconds_bucket{{job="kubelet"}})', 1e-9, 300)
