@@ -1,0 +1,59 @@
+/* See child.h. */
+#include "tests/fuzz/child.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+
+enum { CPU_LIMIT_S = 15 };
+
+/* The edge counters that libFuzzer reads. The replay has none. */
+extern char __start___sancov_cntrs[] __attribute__((weak));
+extern char __stop___sancov_cntrs[] __attribute__((weak));
+
+static void on_cpu_limit(int number)
+{
+    (void)number;
+    ASSERT(!"the input finishes within the CPU limit");
+}
+
+static void limit_child(void)
+{
+    ASSERT(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0);
+    ASSERT(signal(SIGXCPU, on_cpu_limit) != SIG_ERR);
+    ASSERT(setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, 2 * CPU_LIMIT_S}) == 0);
+}
+
+bool child_run(void (*run)(struct str input), struct str input)
+{
+    static char *shared;
+    const size_t size = (uintptr_t)__stop___sancov_cntrs - (uintptr_t)__start___sancov_cntrs;
+    int status;
+    if (size && !shared)
+        shared = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    ASSERT(shared != MAP_FAILED);
+    fflush(NULL);
+    const pid_t pid = fork();
+    ASSERT(pid >= 0);
+    if (pid == 0) {
+        limit_child();
+        run(input);
+        if (!size)
+            exit(0);
+        memcpy(shared, __start___sancov_cntrs, size);
+        _exit(0); /* libFuzzer reports exit() as a crash */
+    }
+    while (waitpid(pid, &status, 0) < 0)
+        ASSERT(errno == EINTR);
+    if (size)
+        memcpy(__start___sancov_cntrs, shared, size);
+    return status == 0;
+}
