@@ -143,6 +143,18 @@ static bool unchecked(struct write *w)
     return user_in(&w->r->user, "system:masters") || !w->api->rbac;
 }
 
+/* An update of finalizers or owners needs no check. Labels do: they aggregate a role into others.
+ * So do annotations, which keep a default role or binding from being restored. */
+static bool grants_the_same(const struct write *w)
+{
+    static const char *const paths[] = {"rules",   "aggregationRule", "subjects",
+                                        "roleRef", "metadata.labels", "metadata.annotations"};
+    bool same = w->old != NULL;
+    for (size_t i = 0; same && i < sizeof paths / sizeof paths[0]; i++)
+        same = json_equal(json_path(w->old, paths[i]), json_path(w->object, paths[i]));
+    return same;
+}
+
 int escalation_check_role(struct write *w)
 {
     struct rules wanted;
@@ -150,15 +162,15 @@ int escalation_check_role(struct write *w)
     bool cluster = !w->ns.n;
     if (unchecked(w) || may(w, "escalate", resource, w->ns, w->name))
         return 0;
-    if (w->old && json_equal(json_get(w->old, "rules"), json_get(w->object, "rules")) &&
-        json_equal(json_get(w->old, "aggregationRule"), json_get(w->object, "aggregationRule")))
+    if (grants_the_same(w))
         return 0;
     if (rules_read(w->a, json_get(w->object, "rules"), &wanted) < 0)
         return fail_memory(w->r);
     int rc = confirm(w, &wanted);
-    if (rc != 0 || !cluster || json_absent(json_get(w->object, "aggregationRule")))
+    if (rc != 0 || !cluster ||
+        (json_absent(json_get(w->object, "aggregationRule")) && json_absent(json_get(w->old, "aggregationRule"))))
         return rc;
-    /* What an aggregated role will gather is not known: only who may do anything makes one. */
+    /* What an aggregated role will gather is not known: only who may do anything changes one. */
     struct str star = STR("*");
     struct rule all = {{&star, 1}, {&star, 1}, {&star, 1}, {0}, {0}},
                 paths = {{&star, 1}, {0}, {0}, {0}, {&star, 1}};
@@ -179,8 +191,7 @@ int escalation_check_binding(struct write *w)
     bool role = str_is(kind, "Role");
     if (unchecked(w) || may(w, "bind", role ? "roles" : "clusterroles", w->ns, name))
         return 0;
-    if (w->old && json_equal(json_get(w->old, "subjects"), json_get(w->object, "subjects")) &&
-        json_equal(json_get(w->old, "roleRef"), json_get(w->object, "roleRef")))
+    if (grants_the_same(w))
         return 0;
     const struct rules *rules = rbac_role(w->api->rbac, kind, w->ns, name);
     if (!rules) {
