@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "slots/slots_int.h"
 #include "tests/unit/slots/machine.h"
 
 struct change {
@@ -316,6 +317,80 @@ static void a_kernel_that_the_firmware_would_refuse_is_never_armed(void **state)
     machine_done(&m);
 }
 
+/* Unlike after a power cut, the agent goes on. False: there are fewer than nth operations. */
+static bool upgrade_with_error(bool on_trial, uint64_t nth)
+{
+    struct machine m;
+    struct test_release r;
+    machine_init(&m, nth);
+    test_release_init(&r, "0.2.1");
+    sim_disk_fail_write(m.sim, on_trial ? 0 : nth);
+    if (stage(&m, &r, NULL) < 0 || activate(&m, "0.2.1") < 0)
+        assert_true(stage(&m, &r, NULL) == 0 && activate(&m, "0.2.1") == 0);
+    bool struck = !sim_disk_armed(m.sim);
+    sim_disk_fail_write(m.sim, 0);
+    machine_boot(&m);
+    assert_string_equal(m.running, "0.2.1");
+    sim_disk_fail_write(m.sim, on_trial ? nth : 0);
+    if (machine_open(&m, NULL) < 0 || slots_confirm(&m.slots, NULL) < 0)
+        assert_true(machine_open(&m, NULL) == 0 && slots_confirm(&m.slots, NULL) == 0);
+    struck &= !sim_disk_armed(m.sim);
+    sim_disk_fail_write(m.sim, 0);
+    machine_boot(&m);
+    assert_string_equal(m.running, "0.2.1");
+    assert_string_equal(outcome(&m, "phase"), "Confirmed");
+    test_release_done(&r);
+    machine_done(&m);
+    return struck;
+}
+
+static void an_upgrade_is_repeated_after_an_error_at_any_write(void **state)
+{
+    (void)state;
+    for (int on_trial = 0; on_trial < 2; on_trial++) {
+        uint64_t nth = 1;
+        while (upgrade_with_error(on_trial, nth))
+            nth++;
+        assert_true(nth > 3);
+    }
+}
+
+static void a_trial_is_confirmed_despite_a_damaged_record_and_other_slot(void **state)
+{
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    test_release_init(&r, "0.2.1");
+    assert_int_equal(activate(&m, "0.2.1"), -E_NOT_FOUND);
+    assert_true(stage(&m, &r, NULL) == 0 && activate(&m, "0.2.1") == 0);
+    machine_boot(&m);
+    test_file_put(&m.disk, ATTEMPT_FILE, STR("{\"phase\":"));
+    assert_int_equal(machine_open(&m, NULL), 0);
+    assert_int_equal(slots_trial_seconds(&m.slots), RELEASE_TRIAL_DEFAULT_S);
+    memset(bytes_of(m.sim, "a"), 0, 512);
+    assert_int_equal(machine_open(&m, NULL), 0);
+    assert_int_equal(slots_trial_seconds(&m.slots), 0); /* there is nothing to roll back to */
+    assert_true(slots_confirm(&m.slots, NULL) == 0 && machine_open(&m, NULL) == 0);
+    assert_int_equal(m.slots.booted->state, SLOT_GOOD);
+    test_release_done(&r);
+    machine_done(&m);
+}
+
+static void the_running_release_is_never_overwritten(void **state)
+{
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    test_release_init(&r, FLASHED);
+    assert_refused(&m, &r, "running already");
+    str_copy(m.running, sizeof m.running, STR("0.2.1"));
+    assert_refused(&m, &r, "in neither boot slot");
+    test_release_done(&r);
+    machine_done(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +401,9 @@ int main(void)
         cmocka_unit_test(a_kernel_that_the_firmware_would_refuse_is_never_armed),
         cmocka_unit_test(a_rollback_says_why),
         cmocka_unit_test(a_slot_that_the_machine_skips_is_disarmed),
+        cmocka_unit_test(an_upgrade_is_repeated_after_an_error_at_any_write),
+        cmocka_unit_test(a_trial_is_confirmed_despite_a_damaged_record_and_other_slot),
+        cmocka_unit_test(the_running_release_is_never_overwritten),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
