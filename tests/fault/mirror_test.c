@@ -10,11 +10,11 @@
 
 #include <cmocka.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "etcd_api/etcd.h"
 #include "etcd_api/space.h"
 #include "etcd_store/mirror.h"
+#include "tests/unit/drivers/steady_poll.h"
 #include "tests/unit/store/sim_disk.c"
 #include "wire/dns.h"
 
@@ -217,7 +217,7 @@ static int begin(void **state)
     w->disk = sim_disk_new(1);
     w->compaction_ms = 300 * 1000;
     w->at = (struct net_addr){.family = 4, .ip = {127, 0, 0, 1}};
-    assert_int_equal(poll_epoll_open(&w->real), 0);
+    assert_int_equal(steady_poll_open(&w->real), 0);
     assert_int_equal(loop_new((struct poll){&ops, w}, &w->loop), 0);
     o.loop = w->loop;
     o.disk = sim_disk_port(w->disk);

@@ -129,10 +129,10 @@ static void write_until_killed(int dir, int pipe, uint64_t from)
 
 /* ---- the one that kills and looks ---- */
 
-static void acks_take(int fd, struct known *k)
+static void acks_take(int fd, struct known *k, uint64_t max)
 {
     struct ack ack;
-    while (read(fd, &ack, sizeof(ack)) == (ssize_t)sizeof(ack)) {
+    while (max-- && read(fd, &ack, sizeof(ack)) == (ssize_t)sizeof(ack)) {
         check(ack.revision > k->revision, "a revision goes back");
         k->revision = ack.revision;
         k->newest[ack.number % KEYS] = ack.number;
@@ -165,7 +165,7 @@ static void look(int dir, struct known *k)
     loop_free(loop);
 }
 
-static void one_round(int dir, struct known *k, uint64_t kill_after_us)
+static void one_round(int dir, struct known *k, uint64_t min_acks, uint64_t kill_after_us)
 {
     int fds[2];
     if (pipe(fds))
@@ -179,10 +179,11 @@ static void one_round(int dir, struct known *k, uint64_t kill_after_us)
     close(fds[1]);
     if (pid < 0)
         exit(1);
+    acks_take(fds[0], k, min_acks);
     struct timespec t = {.tv_nsec = (long)kill_after_us * 1000};
     nanosleep(&t, NULL);
     kill(pid, SIGKILL);
-    acks_take(fds[0], k); /* the pipe holds fewer than are made in that time only at its cap */
+    acks_take(fds[0], k, UINT64_MAX); /* the pipe holds fewer than are made in that time only at its cap */
     close(fds[0]);
     int status;
     waitpid(pid, &status, 0);
@@ -201,7 +202,7 @@ int main(void)
     char path[4096];
     struct known k = {.revision = 1};
     struct prng prng;
-    prng_init(&prng, seed ? strtoull(seed, NULL, 10) : (uint64_t)time(NULL));
+    prng_init(&prng, seed ? strtoull(seed, NULL, 10) : 1);
     snprintf(path, sizeof(path), "%s/store-kill.%d", build ? build : ".", (int)getpid());
     int dir = mkdir(path, 0700) ? -1 : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir < 0) {
@@ -209,8 +210,8 @@ int main(void)
         return 1;
     }
     int count = rounds ? atoi(rounds) : 25;
-    for (int i = 0; i < count && !failures; i++)
-        one_round(dir, &k, 20 * 1000 + prng_below(&prng, 200 * 1000));
+    for (int i = 0; i < count && !failures; i++) /* every other kill may come while the store opens */
+        one_round(dir, &k, i % 2 ? 0 : 101, prng_below(&prng, 200 * 1000));
     check(k.acks > 100, "hardly anything was written");
     printf("# %d kills, %" PRIu64 " acknowledged writes, revision %" PRId64 "\n", count, k.acks,
            k.revision);

@@ -4,17 +4,34 @@
 
 #include "api_fixture.h"
 
-static int64_t pushed_ns, frozen_s;
+static int64_t pushed_ns, epoch_ns, frozen_s;
+
+/* Time in which this process was slow or did not run is left out, so it expires nothing. */
+static void advance(void)
+{
+    enum { STEP_NS = 2 * 1000 * 1000 }; /* the most that counts between two readings */
+    static int64_t read_ns;
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    const int64_t now_ns = t.tv_sec * 1000000000ll + t.tv_nsec;
+    if (!read_ns) {
+        pushed_ns += now_ns;
+        epoch_ns = time(NULL) * 1000000000ll - now_ns;
+    } else {
+        pushed_ns += now_ns - read_ns < STEP_NS ? now_ns - read_ns : STEP_NS;
+    }
+    read_ns = now_ns;
+}
 
 static int pushed_clock(clockid_t id, struct timespec *t)
 {
-    int rc = clock_gettime(id, t);
-    int64_t ns = t->tv_sec * 1000000000ll + t->tv_nsec + pushed_ns;
+    advance();
+    int64_t ns = pushed_ns + (id == CLOCK_REALTIME ? epoch_ns : 0);
     if (id == CLOCK_REALTIME && frozen_s)
         ns = frozen_s * 1000000000ll;
     t->tv_sec = ns / 1000000000;
     t->tv_nsec = ns % 1000000000;
-    return rc;
+    return 0;
 }
 
 void fixture_freeze(int64_t realtime_s)

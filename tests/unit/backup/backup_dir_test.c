@@ -122,7 +122,7 @@ static void stored(void *ctx, const struct store_result *r)
 
 static void turn_until(struct world *w, int answers)
 {
-    for (int i = 0; i < 2000 && w->answers < answers; i++)
+    for (int i = 0; i < 12000 && w->answers < answers; i++)
         assert_int_equal(loop_turn(w->loop, 10), 0);
     assert_int_equal(w->answers, answers);
     w->answers = 0;

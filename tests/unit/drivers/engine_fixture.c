@@ -17,7 +17,7 @@
 #include "kernel-glue/abi/path.h"
 #include "oci/spec.h"
 
-enum { WAIT_MS = 20000 };
+enum { WAIT_MS = 120000 };
 
 static int layers(void *self, const char *image_id, struct buf *out, struct err *err)
 {

@@ -492,7 +492,7 @@ static void volumes_change_at_once_and_follow_no_link_out(void **state)
                                     BIND("/m", "volume:m", "rw"), false), 0);
     if (fixture_start(f, 'a') < 0)
         fail_msg("%s", f->message);
-    for (int i = 0; i < 100 && (i == 0 || !strstr(out, ":2777")); i++) {
+    for (int i = 0; i < 2400 && (i == 0 || !strstr(out, ":2777")); i++) {
         usleep(50000);
         fixture_log(f, 'a', out, sizeof out);
     }

@@ -12,10 +12,10 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "port/crypto.h"
 #include "store/peers/peer_link.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 enum { A = 0xa1, B = 0xb2, STRANGER = 0xc3 };
 
@@ -121,7 +121,7 @@ static int setup(void **state)
 {
     struct poll poll;
     (void)state;
-    assert_int_equal(poll_epoll_open(&poll), 0);
+    assert_int_equal(steady_poll_open(&poll), 0);
     assert_int_equal(loop_new(poll, &loop), 0);
     net = net_socket();
     for (int i = 0; i < 2; i++) {

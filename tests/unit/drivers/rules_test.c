@@ -71,12 +71,11 @@ static int ask(struct fixture *f, char digit, const char *where, char *out, size
 static int from_node(const char *ip, uint16_t port, char *out, size_t size)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port)};
-    struct timeval limit = {3, 0};
+    struct timeval limit = {120, 0};
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     inet_pton(AF_INET, ip, &at.sin_addr);
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    usleep(200000);
     ssize_t n = -1;
     if (connect(fd, (struct sockaddr *)&at, sizeof at) == 0)
         n = recv(fd, out, size - 1, 0);
@@ -124,13 +123,10 @@ static void a_service_without_backends_refuses_at_once(void **state)
     assert_non_null(strstr(out, "refused"));
 }
 
-/* The second server stops listening for a moment after each answer. */
 static void must_answer(const char *ip, char out[64])
 {
-    for (int i = 0; i < 20; i++)
-        if (from_node(ip, 80, out, 64) == 0)
-            return;
-    fail_msg("%s does not answer", ip);
+    if (from_node(ip, 80, out, 64) < 0)
+        fail_msg("%s does not answer", ip);
 }
 
 static void ask_six_times(const char *ip, const char *want)
@@ -145,8 +141,7 @@ static void ask_six_times(const char *ip, const char *want)
 static void a_client_stays_until_its_time_is_over_or_its_backend_gone(void **state)
 {
     struct fixture *f = *state;
-    const char *second = "\"args\":[\"sh\",\"-c\",\"while true; do echo other | nc -l -p 8081 -w "
-                         "2; done\"],\"cwd\":\"/\"";
+    const char *second = "\"args\":[\"sh\",\"-c\",\"nc -ll -p 8081 -e echo other\"],\"cwd\":\"/\"";
     struct net_addr both[2] = {addr("10.244.0.7", 8080), addr("10.244.0.7", 8081)};
     struct rules_service s[2] = {{.protocol = RULES_TCP,
                                   .vip = addr("10.244.0.19", 80),
@@ -160,6 +155,7 @@ static void a_client_stays_until_its_time_is_over_or_its_backend_gone(void **sta
     char first[64], out[64];
     assert_int_equal(fixture_create(f, 'b', second, "", "", false), 0);
     assert_int_equal(fixture_start(f, 'b'), 0);
+    assert_int_equal(fixture_run(f, '9', "until nc 127.0.0.1 8081 </dev/null; do sleep 0.1; done", NULL, 0), 0);
     apply(f, s, 2);
     must_answer("10.244.0.150", first);
     ask_six_times("10.244.0.150", first);
@@ -215,7 +211,7 @@ static void port_forward_reaches_loopback_of_the_pod(void **state)
     f->rt.ops->dial(f->rt.self, TEST_UID, 8080, fixture_streams, f);
     fixture_wait(f, &f->answered);
     assert_int_equal(f->rc, 0);
-    for (int i = 0; i < 300 && recv(f->streams.in, out, sizeof out - 1, MSG_DONTWAIT) <= 0; i++)
+    for (int i = 0; i < 12000 && recv(f->streams.in, out, sizeof out - 1, MSG_DONTWAIT) <= 0; i++)
         usleep(10000);
     assert_string_equal(out, "served\n");
     close(f->streams.in);

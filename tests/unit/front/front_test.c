@@ -15,10 +15,10 @@
 
 #include <cmocka.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "front/front_int.h"
 #include "link/front_link.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 #define POD  "/api/v1/namespaces/a/pods/"
 #define NODE "/api/v1/nodes/a"
@@ -232,7 +232,7 @@ static int setup(void **state)
     int pair[2];
     (void)state;
     fx = (struct fixture){0};
-    assert_int_equal(poll_epoll_open(&poll), 0);
+    assert_int_equal(steady_poll_open(&poll), 0);
     assert_int_equal(loop_new(poll, &fx.front.loop), 0);
     fx.front.net = net_socket();
     list_init(&fx.front.calls);

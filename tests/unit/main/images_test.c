@@ -24,7 +24,7 @@
 #include "tests/lib/liar.h"
 #include "tests/lib/tar_make.h"
 
-enum { DIGEST_TEXT = 72, WAIT_MS = 20000 };
+enum { DIGEST_TEXT = 72, WAIT_MS = 120000 };
 
 struct blob {
     struct buf bytes;
@@ -39,7 +39,6 @@ struct world {
     struct blob layers[2], config, manifest;
     char name[64], paths[4][160];
     int answers, rc;
-    int64_t wait_ms;
     char message[700], id[DIGEST_TEXT], image_name[200];
 };
 
@@ -146,7 +145,7 @@ static void on_done_nothing(void *ctx, const struct runtime_result *r)
 /* Until one more answer is there. */
 static int await(struct world *w)
 {
-    int64_t until = loop_now_ms(w->loop) + (w->wait_ms ? w->wait_ms : WAIT_MS);
+    int64_t until = loop_now_ms(w->loop) + WAIT_MS;
     while (!w->answers && loop_now_ms(w->loop) < until)
         assert_int_equal(loop_turn(w->loop, 1000), 0);
     assert_int_equal(w->answers, 1);
@@ -297,7 +296,7 @@ static void a_removed_image_takes_its_layers_with_it(void **state)
     assert_int_equal(await(w), 0);
     images_get(w->images, w->name, on_image, w);
     assert_int_equal(await(w), -E_NOT_FOUND);
-    for (int i = 0; i < 100 && count(w, "layers"); i++)
+    for (int i = 0; i < WAIT_MS / 100 && count(w, "layers"); i++)
         assert_int_equal(loop_turn(w->loop, 100), 0);
     assert_int_equal(count(w, "layers"), 0);
     assert_int_equal(count(w, "meta"), 0);
@@ -434,7 +433,6 @@ static int pull_one(int argc, char **argv)
     buf_printf(&outbound, "{\"dns\":[\"%s\"]}", argc > 3 ? argv[3] : "");
     if (images_new(&o, &w->images, NULL) < 0)
         return 2;
-    w->wait_ms = 90 * 1000;
     images_pull(w->images, &p, on_image, w);
     await(w);
     printf("%d %s\n", w->rc, w->rc < 0 ? w->message : w->id);

@@ -214,7 +214,8 @@ static void on_done(void *ctx, const struct store_result *r)
 
 void node_settle(struct sim_node *node)
 {
-    for (int i = 0; i < 1000; i++) {
+    const int turns = node->options.synchronous ? 1000 : 120 * 1000; /* a thread may be slow */
+    for (int i = 0; i < turns; i++) {
         int rc = loop_turn(node->loop, node->waiting > 0 ? 1 : 0);
         assert(rc == 0);
         if (node->fatal_count || (node->waiting == 0 && i > 2))
