@@ -55,7 +55,7 @@ CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 -g -fPIE -fstack-protector-strong
 # Not position-independent: relocating the sanitizers' tables would slow the start of every process.
 SANITIZED := -O1 -g1 -fno-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
-CLANG := clang-19 -Wno-unknown-warning-option
+CLANG := clang-19 -Wno-unknown-warning-option -Wno-unneeded-internal-declaration
 CC_asan := gcc -isystem $(DEPS)/glibc/include
 CFLAGS_asan := $(SANITIZED)
 CC_fuzz := $(CLANG) -isystem $(DEPS)/glibc/include

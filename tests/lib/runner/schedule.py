@@ -3,9 +3,11 @@
 Programs that start nodes wait much of the time, but must get the CPU when they need it. Builds and
 background programs only compute, so they run beside them at a low priority and use what is left."""
 
+import contextlib
 import multiprocessing.connection
 import os
 from fractions import Fraction
+from pathlib import Path
 from typing import Any, Callable, Iterator
 
 from runner.process import Exit, supervise
@@ -29,8 +31,15 @@ class Build:
         return supervise(["/bin/sh", "-c", self.command], dict(os.environ), None, BUILD_SECONDS)
 
 
+def _lower_priority() -> None:
+    os.nice(BACKGROUND_NICENESS)
+    # Where the kernel shares the CPU between sessions, a process's niceness counts only within its own.
+    with contextlib.suppress(OSError):
+        Path("/proc/self/autogroup").write_text(str(BACKGROUND_NICENESS))
+
+
 class Running:
-    """Jobs, each in a process of its own."""
+    """Jobs, each in a session of its own. They are stopped when this process exits."""
 
     def __init__(self) -> None:
         self.jobs: dict[Any, Program | Build] = {}  # by the connection that delivers the result
@@ -42,9 +51,11 @@ class Running:
         reader, writer = multiprocessing.Pipe(duplex=False)
 
         def work() -> None:
-            os.nice(BACKGROUND_NICENESS if job.background else 0)
+            os.setsid()
+            if job.background:
+                _lower_priority()
             writer.send(job.run())
-        multiprocessing.get_context("fork").Process(target=work).start()
+        multiprocessing.get_context("fork").Process(target=work, daemon=True).start()
         writer.close()
         self.jobs[reader] = job
 
@@ -78,6 +89,4 @@ def run_all(programs: list[Program], builds: list[Build], may_start: Callable[[P
         elif result.status == 0:
             built += 1
         else:
-            for process in multiprocessing.active_children():
-                process.terminate()
             raise BuildFailed(f"the build failed: {job.command}")
