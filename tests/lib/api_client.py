@@ -62,6 +62,7 @@ def _tls_context(kubeconfig: str) -> ssl.SSLContext:
     ca, certificate, key = (base64.b64decode(_field(kubeconfig, f"{name}-data")).decode()
                             for name in ("certificate-authority", "client-certificate", "client-key"))
     context = ssl.create_default_context(cadata=ca)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the CA may be an intermediate
     with tempfile.NamedTemporaryFile("w") as f:
         print(certificate, key, sep="\n", file=f, flush=True)
         context.load_cert_chain(f.name)

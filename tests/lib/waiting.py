@@ -10,7 +10,7 @@ host. Pass `seconds` only to extend it."""
 import http.client
 import subprocess
 import time
-from typing import Callable, TypeVar
+from typing import Any, Callable, TypeVar
 
 T = TypeVar("T")
 Errors = tuple[type[BaseException], ...]
@@ -39,7 +39,7 @@ def retry(check: Callable[[], T], seconds: float = DEADLINE, pause: float = 0.5,
         time.sleep(min(pause, max(0.02, (now - start) / 5, (now - called) * 4)))
 
 
-def until(read: Callable[[], T], good: Callable[[T], object] = bool, seconds: float = DEADLINE, *,
+def until(read: Callable[[], T], good: Callable[[Any], object] = bool, seconds: float = DEADLINE, *,
           what: str = "", pause: float = 0.5, also: Errors = ()) -> T:
     """The first value that is good. also: more errors that mean "not yet"."""
     def check() -> T:

@@ -281,7 +281,7 @@ def scoped(c):
     for path in ("/apis/example.com/v1/namespaces/default/planets/mars", "/apis/example.com/v1/namespaces/default/planets", "/apis/stable.example.com/v1/crontabs/a"):
         status, _, body = c.request("GET", path)
         expect(status == 404, (path, status, body))
-    c.api.delete("crd", "planets.example.com")
+    c.api.delete("crd", "planets.example.com", wait=False)
 
 
 def versions(c):
@@ -297,7 +297,7 @@ def versions(c):
     expect(c.json("crd", "things.example.com")["status"]["storedVersions"] == ["v1", "v2beta1"], "stored versions")
     out = c.k("patch", "crd", "things.example.com", "--type=json", "-p", '[{"op":"remove","path":"/spec/versions/0"}]', check=False)
     expect('status.storedVersions[0]: Invalid value: "v1": missing from spec.versions' in out, out)
-    c.api.delete("crd", "things.example.com")
+    c.api.delete("crd", "things.example.com", wait=False)
 
 
 def watched(c):
@@ -333,6 +333,7 @@ def deleted(c):
 
 
 def kept(c):
+    until(lambda: c.api.table("crd"), lambda table: not re.search("planets|things|wraps|trees", table), what="the earlier deletions")
     create(c, tab('{cronSpec: "* * * * *"}', "k"))
     c.stop()
     c.start()
@@ -409,7 +410,7 @@ def embedded(c):
     expect('unknown field "spec.template.metadata.odd"' in out and '"spec.template.metadata.namespace"' not in out, out)
     c.k("create", "--validate=false", "-f", "-", input=wrap(", odd: 1"))
     expect(c.json("wraps", "w")["spec"]["template"]["metadata"] == {"name": "inner", "namespace": "x"}, "pruned")
-    c.api.delete("crd", "wraps.example.com")
+    c.api.delete("crd", "wraps.example.com", wait=False)
 
 
 def collected(c):
@@ -431,7 +432,7 @@ def collected(c):
     expect(c.json("ns", "wood")["status"]["phase"] == "Terminating", "waits for its objects")
     c.api.patch("tree", "oak", {"metadata": {"finalizers": None}}, "wood")
     until(lambda: not c.api.find("ns", "wood"))
-    c.api.delete("crd", "trees.example.com")
+    c.api.delete("crd", "trees.example.com", wait=False)
 
 
 run(Control(), (

@@ -139,6 +139,7 @@ def metadata_only(c):
     expect(event[1] == "PartialObjectMetadata" and one(one(event[2], 1), 1) == b"tea", event)
     status, headers, body = c.request("GET", cups, accept=PROTOBUF)
     expect(status == 406, "custom resources themselves have no protobuf")
+    c.api.delete("cup", "tea")
     c.api.delete("crd", "cups.example.com")
 
 

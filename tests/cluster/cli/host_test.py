@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# binary: shipped
 """`keelson restore --data` and `keelson uninstall` on a Linux host with systemd, which is a fresh root directory in
 namespaces of its own. The host has things of other programs that look like Keelson's, and they must stay. Needs root."""
 
