@@ -108,7 +108,7 @@ start_node() {
             -device tpm-crb,tpmdev=tpm0
     fi
     if [ "$DIRECT" = 1 ] || [ "$has_uefi" = 0 ]; then
-        set -- "$@" -kernel "$kernel" -initrd "$node_build/initramfs.cpio.zst" \
+        set -- "$@" -kernel "${DIRECT_KERNEL:-$kernel}" -initrd "$node_build/initramfs.cpio.zst" \
             -append "$(cat "$node_build/cmdline") $append"
     else
         [ -e "$node/vars.fd" ] || cp --sparse=always "$firmware_vars" "$node/vars.fd"
@@ -241,7 +241,7 @@ wait_until() {
             alive "$dir/$name/pid" || explain "node $name is not running any more"
         done
         [ $took -lt $((limit * 100)) ] || explain "not Ready after $limit s: $(tail -n 1 "$dir/kubectl.err")"
-        sleep 0.2
+        sleep 1 # each try starts kubectl, and costs the booting guest a TLS handshake
     done
 }
 

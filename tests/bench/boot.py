@@ -12,6 +12,7 @@ from typing import Any, Callable
 import host
 
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
+import emulation  # noqa: E402
 from pc import MIB, Disk, Pc  # noqa: E402
 from released_build import RELEASE, release_build  # noqa: E402
 
@@ -32,6 +33,7 @@ def boot(pc: Pc, disk: Disk, name: str) -> dict[str, float]:
 
 
 def measure(build: Path) -> dict[str, float]:
+    emulation.use_defaults_of_users()
     pc = Pc(Path(host.BUILD, "bench-boot"), build)
     try:
         disk = pc.flash("bench")

@@ -17,6 +17,7 @@ import host
 
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import emulation  # noqa: E402
 
 PODS = 20
 IDLE_SECONDS = 30
@@ -106,6 +107,7 @@ def is_running(pod):
 
 class Node:
     def __init__(self):
+        emulation.use_defaults_of_users()
         self.c = cluster.Cluster(os.path.join(host.BUILD, "bench-node"))
         self.failure = None
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
+import emulation  # noqa: E402
 import steps  # noqa: E402
 from nocloud_test import Guest  # noqa: E402
 from pc import Disk, run  # noqa: E402
@@ -49,6 +50,7 @@ def a_fat_disk_which_the_next_boot_ignores(g: Guest) -> None:
 
 def without_a_volume_no_driver_is_loaded_before_the_node_is_configured(g: Guest) -> None:
     g.new_disk()
+    emulation.use_defaults_of_users()
     g.start(g.disk.drive("virtio-blk-pci"), append="loglevel=7")
     later = g.wait("ahci")
     assert "configured" in g.console()[:later.start()], g.console()[:later.end()][-1500:]

@@ -3,12 +3,14 @@
 """The README's tour and the guides' QEMU commands, as written, on one guest. The test has a network namespace of its
 own, so the documented ports are free and no registry can be reached."""
 
+import os
 import sys
 import tempfile
 
 import pages
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
+import emulation  # noqa: E402
 import incidents  # noqa: E402
 import isolation  # noqa: E402
 import steps  # noqa: E402
@@ -17,7 +19,9 @@ QEMU, HTTPS, BACKUP = "docs/install/qemu.md", "docs/networking/https.md", "docs/
 
 
 def a_node_starts(shell: pages.Shell) -> None:
+    shell.env.update(TCG_CPU=emulation.FULL_CPU, APPEND="")  # this boot is as users have it
     output = shell.run(QEMU, "Start a node")
+    shell.env.update(TCG_CPU=os.environ["TCG_CPU"], APPEND=os.environ["APPEND"])
     assert "127.0.0.1:16443" in output and "16454:30080 16455:30443 16456:30000 16457:30001 16458:80 16459:443" in output, output
 
 
@@ -67,7 +71,7 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="keelson-tour-") as directory:
         terminal = pages.Shell(directory)
         incidents.watch(f"{terminal.dir}/build/cluster/*/console.log")
-        terminal.env.update(SMP="1", ACCEL="tcg")
+        terminal.env.update(ACCEL="tcg")
         try:
             sys.exit(steps.run([a_node_starts, the_tour_works_without_a_registry, an_app_is_served_over_https,
                                 the_log_is_read_and_a_debug_pod_sees_the_disk, a_plain_backup_is_restored, an_image_is_prepared_for_flashing,

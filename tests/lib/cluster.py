@@ -5,6 +5,7 @@ import os
 import socket
 import subprocess
 
+import emulation
 import incidents
 import isolation
 import pod_exec
@@ -15,8 +16,6 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 IMAGES = os.path.join(TOP, "tests", "lib", "images")
 HOST = "10.0.2.2"  # the host, as QEMU's user network shows it to the guest
-os.environ.setdefault("SMP", "1")  # emulated guests with two processors panic now and then (docs/internals/hacking.md)
-os.environ.setdefault("TCG_CPU", "max,cx16=off")  # QEMU 7.2 emulates CMPXCHG16B wrongly (the same page)
 os.environ.setdefault("POWER_LOSS_SEED", "9")  # qemu/disk then keeps half of the unflushed sectors
 _port_claims = []
 
@@ -97,6 +96,8 @@ class Cluster:
         incidents.poll()  # `up` and `wipe` remove consoles
         if words[0] in ("kill", "cut", "pause", "slow-disk") and len(self.nodes) > 1:
             incidents.expect_lagging_replica()
+        if words[0] in ("up", "start") and "--direct" in self.options and "--arch" not in self.options:
+            env = {"DIRECT_KERNEL": str(emulation.kernel()), **(env or {})}
         argv = [os.path.join(TOP, "qemu", "cluster"), *words, "--dir", self.dir]
         r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, stdin=subprocess.DEVNULL,
                            env=dict(os.environ, EXTRA_CONFIG=self.extra_config(), DISK=self.disk, PORT=str(self.port), **(env or {})))

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import cluster
+import emulation
 import incidents
 import isolation
 from api_client import Api
@@ -93,15 +94,17 @@ class Pc:
                 f"-m {memory_mib} -nodefaults -display none -qmp unix:qmp,server=on,wait=off -serial file:console.log -device virtio-rng-pci "
                 f"{devices} -netdev user,id=net0,hostfwd=tcp:127.0.0.1:{self.port}-:6443 "
                 f"-device {nic},netdev=net0,romfile=").split()
+        # A test of the board's SATA controller gets all drivers.
+        tuning = re.sub(r"modprobe\S+", "", os.environ["APPEND"]) if re.search("ide-|=ide|cdrom", devices) else os.environ["APPEND"]
         if firmware:
             shutil.copy("/usr/share/OVMF/OVMF_VARS_4M.fd", self.dir / "vars.fd")
             argv += ["-drive", "if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd",
                      "-drive", "if=pflash,format=raw,file=vars.fd"]
+            if tuning:
+                argv += ["-smbios", f"type=11,value=io.systemd.stub.kernel-cmdline-extra={tuning.replace(',', ',,')}"]
         else:
-            deps = Path(os.environ.get("KEELSON_DEPS", Path(cluster.TOP, "build/deps")))
-            kernel = deps / f"kernel-{(self.build / 'kernel-choice').read_text().strip()}/vmlinuz"
-            argv += ["-kernel", str(kernel), "-initrd", str(self.build / "initramfs.cpio.zst"),
-                     "-append", f"{(self.build / 'cmdline').read_text()} {append}"]
+            argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(self.build / "initramfs.cpio.zst"),
+                     "-append", f"{(self.build / 'cmdline').read_text()} {tuning} {append}"]
         (self.dir / "console.log").unlink(missing_ok=True)
         self.process = subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL)
 
