@@ -37,7 +37,7 @@ def kubectl(h: hosts.Hosts, *words: str, **options: Any) -> str:
 
 def get(h: Cluster, resource: str, name: str = "", namespace: str = "default", **query: Any) -> Object:
     """Without a name, the list."""
-    return client(h).get(resource, name, namespace, **query)
+    return client(h).get(resource, name, namespace, **query) if name else {"items": client(h).list(resource, namespace, **query)}
 
 
 def apply(h: Cluster, *objects: Object) -> None:

@@ -141,9 +141,9 @@ def grpc_routes(c: Bed) -> None:
           to("g2", method={"service": "test.Echo", "method": "Say"}, headers=[{"name": "new", "value": "1"}]), kind="GRPCRoute")
     channel = grpc.insecure_channel(f"ipv4:{NODE}:80", [("grpc.default_authority", "grpc")])
     say = channel.unary_unary("/test.Echo/Say")
-    becomes(lambda: [say.future(b"", 30, headers).code().name for headers in (None, [("new", "1")])], ["OK", "OK"])  # RpcError is not retried
-    becomes(lambda: [say(b"", 30), say(b"", 30, [("new", "1")]), *channel.stream_stream("/test.Echo/Chat")(iter([b"!"]), 30)], [b"g1", b"g2", b"g2!"])
-    same(channel.unary_unary("/test.Echo/Fail").future(b"", 30).code().name, "UNIMPLEMENTED")
+    becomes(lambda: [say.future(b"", DEADLINE, headers).code().name for headers in (None, [("new", "1")])], ["OK", "OK"])  # RpcError is not retried
+    becomes(lambda: [say(b"", DEADLINE), say(b"", DEADLINE, [("new", "1")]), *channel.stream_stream("/test.Echo/Chat")(iter([b"!"]), DEADLINE)], [b"g1", b"g2", b"g2!"])
+    same(channel.unary_unary("/test.Echo/Fail").future(b"", DEADLINE).code().name, "UNIMPLEMENTED")
 
 
 def tls_routes_share_a_port_with_https(c: Bed) -> None:

@@ -79,7 +79,7 @@ def a_websocket_outlives_changes_of_routes_and_certificates(c: Bed) -> None:
                 c.ingress("socket", f"Prefix / {name}")
                 becomes(lambda: who("socket"), name)
                 await client.send(MEGABYTE)
-                same(await asyncio.wait_for(client.recv(), 30) == MEGABYTE, True)
+                same(await asyncio.wait_for(client.recv(), DEADLINE) == MEGABYTE, True)
     c.service("socket", 7000)
     trust = ssl.create_default_context(cafile=c.certificate("socket", "DNS:socket"))
     c.ingress("socket", "Prefix /ws socket", "Prefix / a", tls=[{"secretName": "socket"}])
@@ -96,18 +96,18 @@ def grpc_has_streams_trailers_and_errors(c: Bed) -> None:
     becomes(lambda: who("grpc", "/test.Echo"), 308)
     channel = grpc.secure_channel(f"ipv4:{NODE}:443", trust, [("grpc.ssl_target_name_override", "grpc")])
     say = channel.unary_unary("/test.Echo/Say")
-    becomes(lambda: len(say.with_call(b"x", 30)[1].trailing_metadata()), 12)
-    same(say(MEGABYTE * 3, 30) == MEGABYTE * 3, True)
-    same([call.result() for call in [say.future(b"%d" % i, 30) for i in range(300)]], [b"%d" % i for i in range(300)])
-    same([channel.unary_unary(name).future(b"", 30).code().name for name in ("/test.Echo/Fail", "/no.Such/Call")], ["DATA_LOSS", "UNIMPLEMENTED"])
+    becomes(lambda: len(say.with_call(b"x", DEADLINE)[1].trailing_metadata()), 12)
+    same(say(MEGABYTE * 3, DEADLINE) == MEGABYTE * 3, True)
+    same([call.result() for call in [say.future(b"%d" % i, DEADLINE) for i in range(300)]], [b"%d" % i for i in range(300)])
+    same([channel.unary_unary(name).future(b"", DEADLINE).code().name for name in ("/test.Echo/Fail", "/no.Such/Call")], ["DATA_LOSS", "UNIMPLEMENTED"])
     words: queue.Queue[bytes] = queue.Queue()
-    chat = channel.stream_stream("/test.Echo/Chat")(iter(words.get, b""), 60)
+    chat = channel.stream_stream("/test.Echo/Chat")(iter(words.get, b""), DEADLINE)
     for word in (b"before", b"and after the server's GOAWAY"):
         words.put(word)
         same(next(chat), word)
         stopped = server.stop(60)
     words.put(b"")
-    same((list(chat), stopped.wait(DEADLINE), say.future(b"", 30).code().name), ([], True, "UNAVAILABLE"))
+    same((list(chat), stopped.wait(DEADLINE), say.future(b"", DEADLINE).code().name), ([], True, "UNAVAILABLE"))
 
 
 def only_trusted_proxies_name_the_client(c: Bed) -> None:

@@ -4,6 +4,7 @@ import socket
 import threading
 
 from bed import GATEWAY, NODE, OURS, Bed, Object, becomes, same, who
+from waiting import DEADLINE
 
 ADDRESS, CLIENT = "10.91.0.52", "10.91.0.5"
 
@@ -39,7 +40,7 @@ def client(at: str = ADDRESS, port: int = 53, source: str = CLIENT) -> socket.so
     return s
 
 
-def exchange(s: socket.socket, size: int = 1, seconds: float = 30) -> list[str]:
+def exchange(s: socket.socket, size: int = 1, seconds: float = DEADLINE) -> list[str]:
     s.settimeout(seconds)
     try:
         s.send(bytes(size))

@@ -188,7 +188,7 @@ def raft_accepts(h: hosts.Hosts, pem: str) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.load_cert_chain(pem)
-    with socket.create_connection((h.host("node1").address, hosts.PEER_PORT), 30) as plain:
+    with socket.create_connection((h.host("node1").address, hosts.PEER_PORT), DEADLINE) as plain:
         try:
             context.wrap_socket(plain).close()
         except (ssl.SSLError, ConnectionResetError):

@@ -196,7 +196,7 @@ def watching_over_websocket(c):
     """As browsers do: a message an event, its type as the form asks, closed in order at the time-out."""
     c.k("create", "configmap", "told")
     for accept, opcode in (("application/json", 1), ("application/vnd.kubernetes.protobuf", 2)):
-        s = c.tls().wrap_socket(socket.create_connection(("127.0.0.1", c.port), 10), server_hostname="localhost")
+        s = c.tls().wrap_socket(socket.create_connection(("127.0.0.1", c.port), DEADLINE), server_hostname="localhost")
         s.sendall((f"GET /api/v1/namespaces/default/configmaps?watch=1&timeoutSeconds=5&fieldSelector=metadata.name%3Dtold HTTP/1.1\r\n"
                    f"Host: a\r\nAccept: {accept}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
                    "Sec-WebSocket-Protocol: base64url.bearer.authorization.k8s.io.eA, mine\r\n"

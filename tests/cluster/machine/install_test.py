@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# timeout: 600
 # binary: shipped
 """Installed on an ordinary Linux, without the checkout: from the package, and from a clone by `make install`. Its
 systemd starts the service, the node becomes Ready, and kubectl is answered. Needs root."""

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 600
 """Three control plane nodes and a worker change their addresses, and nobody helps. addresses_long.py has more
 cases. Needs root."""
 

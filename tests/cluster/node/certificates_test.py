@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 400
 """Projected volumes clusterTrustBundle and podCertificate on a worker. OpenSSL is the signer, with an
 Ed25519 authority, and judges the keys and requests that the kubelet makes."""
 

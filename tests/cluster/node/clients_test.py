@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# timeout: 600
 """Clients that others wrote against a real node on the host: the JavaScript client from npm (pinned in
 tests/clients/package-lock.json) and Debian's Python client. Each lists and watches, lists again after
 410, applies, execs, forwards a port and reads logs."""

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 600
 """A cluster with its own CIDRs, domain and NodePort range, on a LAN inside the default Service CIDR:
 docs/networking/cluster-cidrs.md."""
 
@@ -22,7 +21,7 @@ import hosts  # noqa: E402
 from api_client import ALL_NAMESPACES, ApiError  # noqa: E402
 from control import expect  # noqa: E402
 from pods import events, get, inside, wait_ready  # noqa: E402
-from waiting import retry, until  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 VALUES = {"pod_cidr": "172.20.0.0/16", "pod_cidr_ipv6": "fd00:20::/64", "service_cidr": "172.21.0.0/28",
           "service_cidr_ipv6": "fd00:21::/112", "node_cidr_mask_size": 25, "node_cidr_mask_size_ipv6": 80,
@@ -100,7 +99,7 @@ def creation(h: hosts.Hosts) -> None:
     context = ssl.create_default_context(cadata=h.api().text("/trust-bundle"))
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     for name in ("172.21.0.1", "kubernetes.default.svc.k8s.example"):
-        context.wrap_socket(socket.create_connection((h.host(FOUNDER).address, 6443), 30), server_hostname=name).close()
+        context.wrap_socket(socket.create_connection((h.host(FOUNDER).address, 6443), DEADLINE), server_hostname=name).close()
     claims = json.loads(base64.urlsafe_b64decode(h.kubectl(FOUNDER, "create", "token", "default").split(".")[1] + "=="))
     expect([claims["iss"]] == claims["aud"] == ["https://kubernetes.default.svc.k8s.example"], claims)
     refusal = create(h, "machine.keelson.dev/v1alpha1", "NodeConfiguration", "a",

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 600
 """docs/storage/data-disks.md on a Linux host. The disks are small file systems in memory."""
 
 import os

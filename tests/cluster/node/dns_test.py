@@ -59,7 +59,7 @@ def unframed(s: socket.socket) -> bytes:
 
 
 def over_tcp(message: bytes) -> bytes:
-    with socket.create_connection(DNS, 20) as s, s.makefile("rb") as f:
+    with socket.create_connection(DNS, DEADLINE) as s, s.makefile("rb") as f:
         s.sendall(framed(message))
         return f.read(int.from_bytes(f.read(2), "big"))
 
@@ -176,8 +176,8 @@ def malformed_questions_are_refused(server: Scripted, node: host_node.HostNode) 
 
 
 def a_stream_carries_many_questions_beside_idle_ones(server: Scripted, node: host_node.HostNode) -> None:
-    idle = [socket.create_connection(DNS, 20) for _ in range(140)]
-    with socket.create_connection(DNS, 20) as s, s.makefile("rb") as f:
+    idle = [socket.create_connection(DNS, DEADLINE) for _ in range(140)]
+    with socket.create_connection(DNS, DEADLINE) as s, s.makefile("rb") as f:
         s.sendall(b"".join(struct.pack(">H", len(q)) + q for q in (query("stream.example", 1), query(API, 2), query(API, 3))))
         got = {m[1]: address(m) for m in (f.read(struct.unpack(">H", f.read(2))[0]) for _ in range(3))}
     expect(got == {1: RIGHT, 2: "10.96.0.1", 3: "10.96.0.1"} and idle[0].recv(1) == b"", str(got))

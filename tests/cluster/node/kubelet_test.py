@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 400
 """What people expect of a node, seen through kubectl on a control plane and two workers."""
 
 import json

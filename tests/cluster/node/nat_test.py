@@ -80,7 +80,7 @@ def slow_reader(h: Homes) -> None:
         assert stalled.stdout
         stalled.stdout.read(1)
         with h.begin("exec", "-i", "c", "--", "busybox", "cat") as echo:
-            expect(echo.communicate(data, 60)[0] == data, "bytes were changed")
+            expect(echo.communicate(data, DEADLINE)[0] == data, "bytes were changed")
         expect(len(stalled.stdout.read()) == much - 1, "bytes were lost")
 
 

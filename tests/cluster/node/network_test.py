@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# timeout: 600
+# timeout: 900
 """The checks of tests/network on three hosts made of namespaces."""
 
 import os

@@ -139,7 +139,7 @@ def forward_over(**env):
             for _ in range(3):
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=DEADLINE) as r:
                     expect(b"v1" in r.read(), "the page")
-            many = [socket.create_connection(("127.0.0.1", port), 10) for _ in range(60)]
+            many = [socket.create_connection(("127.0.0.1", port), DEADLINE) for _ in range(60)]
             for s in many:  # all are there before the first asks
                 s.settimeout(DEADLINE)
                 s.sendall(b"GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n")
@@ -252,7 +252,7 @@ def redirects(c):
 
 def no_second_request_behind_a_refused_upgrade(c):
     """CVE-2018-1002105: the backend does not upgrade; what follows on the connection goes nowhere."""
-    s = c.tls().wrap_socket(socket.create_connection(("127.0.0.1", c.port), 10), server_hostname="127.0.0.1")
+    s = c.tls().wrap_socket(socket.create_connection(("127.0.0.1", c.port), DEADLINE), server_hostname="127.0.0.1")
     own = "/api/v1/namespaces/default/services/outside:plain/proxy"
     before = len(c.plain.seen)
     s.sendall((f"GET {own}/x HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"

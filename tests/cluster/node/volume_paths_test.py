@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# timeout: 600
 """Where volumes are on a node, how their paths resolve, and what a hung or foreign mount does.
 
 Arguments select steps by function name."""

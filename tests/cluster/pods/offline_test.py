@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 600
 """pods.offline_restart: a worker reboots while its control plane is unreachable. Needs root."""
 
 import os

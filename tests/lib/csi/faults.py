@@ -2,6 +2,8 @@
 import dataclasses
 import threading
 
+from waiting import DEADLINE
+
 from .state import Call
 
 
@@ -29,7 +31,7 @@ class Fault:
             self.changed.notify_all()
             return True
 
-    def wait(self, count: int = 1, seconds: float = 90) -> Call:
+    def wait(self, count: int = 1, seconds: float = DEADLINE) -> Call:
         """Waits until so many calls have met the fault, and returns the last of them."""
         with self.changed:
             if not self.changed.wait_for(lambda: len(self.hits) >= count, seconds):

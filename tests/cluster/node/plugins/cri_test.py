@@ -102,7 +102,7 @@ def exec_does_not_wait_for_a_child_that_keeps_its_output(n: Node) -> None:
 
 
 def talk(url: str, said: bytes, wanted: bytes) -> None:
-    stream, heard = websocket.create_connection("ws" + url[4:], 60, subprotocols=["v4.channel.k8s.io"]), b""
+    stream, heard = websocket.create_connection("ws" + url[4:], DEADLINE, subprotocols=["v4.channel.k8s.io"]), b""
     stream.send_binary(b"\0" + said)
     while wanted not in heard:
         heard += stream.recv()[1:]

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-# timeout: 900
+# timeout: 600
 """CSI volumes on a node, with the test driver and real mounts. Needs root. Arguments select steps."""
 import json
 import os
