@@ -1,5 +1,6 @@
 """Backups as core/store/backup/backup.h describes them, read by other means: with Python's and OpenSSL's."""
 
+import functools
 import hashlib
 import hmac
 import struct
@@ -9,24 +10,32 @@ class Damaged(Exception):
     pass
 
 
+POLYNOMIAL = 0x11EDC6F41
+REVERSED_BITS = bytes(int(f"{byte:08b}"[::-1], 2) for byte in range(256))
+
+
+@functools.cache
+def _power(exponent):
+    """The remainder of x to that power."""
+    return _remainder(_remainder(1 << exponent - 1) << 1)
+
+
+def _remainder(n):
+    """Of a polynomial over GF(2). Folding the upper half into the lower is much faster than a loop over bytes."""
+    while n.bit_length() > 64:
+        half = 1 << (n.bit_length() - 1).bit_length() - 1
+        upper, n, factor = n >> half, n & (1 << half) - 1, _power(half)
+        for bit in range(32):
+            if factor >> bit & 1:
+                n ^= upper << bit
+    while n.bit_length() > 32:
+        n ^= POLYNOMIAL << n.bit_length() - 33
+    return n
+
+
 def crc32c(data):
-    table = crc32c.table
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc = crc >> 8 ^ table[(crc ^ byte) & 255]
-    return crc ^ 0xFFFFFFFF
-
-
-def _table():
-    out = []
-    for i in range(256):
-        for _ in range(8):
-            i = i >> 1 ^ (0x82F63B78 if i & 1 else 0)
-        out.append(i)
-    return out
-
-
-crc32c.table = _table()
+    message = int.from_bytes(data.translate(REVERSED_BITS), "big") << 32 ^ 0xFFFFFFFF << 8 * len(data)
+    return int(f"{_remainder(message):032b}"[::-1], 2) ^ 0xFFFFFFFF
 
 
 class Backup:

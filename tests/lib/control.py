@@ -94,6 +94,9 @@ class Control:
     def kill_all(self):
         """SIGKILL to the supervisor and its roles: a power cut, except for the page cache."""
         roles = [os.pidfd_open(pid) for pid in self.roles().values()]
+        self.process.send_signal(signal.SIGSTOP)
+        for role in roles:  # or they would see the others end, and stop in order
+            signal.pidfd_send_signal(role, signal.SIGSTOP)
         Control.stop(self, signal.SIGKILL)
         for role in roles:
             with contextlib.suppress(ProcessLookupError):
@@ -109,9 +112,8 @@ class Control:
         shutil.rmtree(self.data, ignore_errors=True)
 
     def kubectl_environment(self):
-        """kubectl caches discovery by address, which another test's server may have had. It exits too soon to need
-        its garbage collector."""
-        return dict(os.environ, KUBECACHEDIR=os.path.join(self.data, "cache"), GOGC="off", GOMEMLIMIT="512MiB")
+        """kubectl caches discovery by address, which another test's server may have had."""
+        return dict(os.environ, KUBECACHEDIR=os.path.join(self.data, "cache"))
 
     def k(self, *words, input=None, check=True, timeout=DEADLINE + 10):
         argv = ["kubectl", "--kubeconfig", os.path.join(self.data, "admin.kubeconfig"), *words]

@@ -8,7 +8,9 @@ import http.client
 import http.server
 import json
 import os
+import re
 import socket
+import socketserver
 import ssl
 import subprocess
 import sys
@@ -74,10 +76,11 @@ class Echo(http.server.BaseHTTPRequestHandler):
 
 
 def backend(c: Control) -> None:
-    server = http.server.ThreadingHTTPServer((host_node.LINK, 0), Echo)
+    server = socketserver.ThreadingTCPServer((host_node.LINK, 0), Echo)  # HTTPServer would wait for a reverse lookup
+    server.daemon_threads = True
     threading.Thread(target=server.serve_forever, daemon=True).start()
     for item in (thing("Service", "echo", spec={"ports": [{"port": 80}]}),
-                 thing("Endpoints", "echo", subsets=[{"addresses": [{"ip": host_node.LINK}], "ports": [{"port": server.server_port}]}])):
+                 thing("Endpoints", "echo", subsets=[{"addresses": [{"ip": host_node.LINK}], "ports": [{"port": server.server_address[1]}]}])):
         c.api.create(item)
     retry(lambda: c.api.text(PROXY))
     headers = c.request("GET", PROXY)[1]
@@ -105,9 +108,10 @@ def unread(c: Control) -> None:
         return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
     context = ssl.create_default_context(cafile=c.certificates()[2])
     context.set_alpn_protocols(["h2"])
-    get = b"\x82\x87\x01\x01a\x04\x0b/ui/main.js"
+    scripts = ["/ui/" + name for name in re.findall(r'"\./([\w-]+\.js)"', anonymous(c, "/ui/main.js")[2].decode())]
+    size, largest = max((len(anonymous(c, path)[2]), path) for path in scripts)
+    get = b"\x82\x87\x01\x01a\x04" + bytes([len(largest)]) + largest.encode()
     requests = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"\0\4\0\0\0\0") + b"".join(frame(1, 5, 2 * i + 1, get) for i in range(100))
-    size = len(anonymous(c, "/ui/main.js")[2])
     with contextlib.ExitStack() as clients:
         for _ in range((40 << 20) // (100 * size) + 1):
             clients.enter_context(context.wrap_socket(socket.create_connection(("127.0.0.1", c.port)), server_hostname="127.0.0.1")).sendall(requests)

@@ -32,7 +32,7 @@ class Shop(hosts.Hosts):
         super().__init__(4, control=3, config=f"network: {{virtual_ip: {VIRTUAL_IP}}}\n")
         # The host's disk may be nearly full, or so busy that the leader changes in the middle of a step.
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4g,mode=0700", "tmpfs", self.dir], check=True)
-        self.install(KEELSON)
+        shutil.copy(KEELSON, self.binary)
         self.shell = pages.Shell(self.dir)
 
     def start(self, name: str, wait: bool = True) -> None:
