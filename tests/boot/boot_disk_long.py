@@ -12,6 +12,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
+import emulation  # noqa: E402
 import incidents  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
@@ -147,6 +148,7 @@ STEPS = [the_second_of_two_copies_is_used_when_the_firmware_boots_it, two_copies
          a_step_that_times_out_is_run_again, added_modules_and_firmware_are_used]
 
 if __name__ == "__main__":
+    emulation.use_defaults_of_users()  # drivers are the subject
     machine = Pc(Path(cluster.BUILD, f"test-boot-disk-{os.getpid()}"))
     try:
         sys.exit(steps.run([step for step in STEPS if all(word in step.__name__ for word in sys.argv[1:])], machine))

@@ -38,7 +38,7 @@ class Machine(Pc):
     def __init__(self, name: str, config: str = "") -> None:
         super().__init__(Path(cluster.BUILD, f"test-data-disks-{name}"))
         self.system = self.flash("node1", 2048, config)
-        self.node = data_disks.Node(self.kubectl, 240)
+        self.node = data_disks.Node(self.api, 240)
         self.shell = pages.Shell(str(self.dir))
         self.shell.env["KUBECONFIG"] = str(self.kubeconfig)
         self.written: dict[str, int] = {}

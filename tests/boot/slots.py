@@ -45,7 +45,7 @@ class Node(Pc):
 
     def get(self, kind: str) -> Object:
         group = "/api/v1" if kind == "nodes" else "/apis/machine.keelson.dev/v1alpha1"
-        return dict(json.loads(self.kubectl("get", "--raw", f"{group}/{kind}/node1", "--request-timeout=10s")))
+        return dict(json.loads(self.api.text(f"{group}/{kind}/node1", timeout=30)))
 
     def status(self) -> Object:
         return dict(self.get("nodemachines")["status"])
@@ -65,14 +65,14 @@ class Node(Pc):
     def change(self, **more: Any) -> None:
         self.spec.update(more)
         patch = [{"op": "add", "path": "/spec", "value": {"release": self.spec}}]
-        self.kubectl("patch", "nodemachine", "node1", "--type=json", "-p", json.dumps(patch))
+        self.api.patch("nodemachine", "node1", patch, type="json")
 
     def reaches(self, phase: str, text: str = "") -> None:
         def outcome() -> Object:
             found = self.status()["release"]
             assert found["request"] == self.spec["request"] and found["phase"] in (phase, *FINAL), found
             return dict(found)
-        found = cluster.retry(outcome, 900, pause=2 if self.spec.get("activate") else 0.5)
+        found = cluster.retry(outcome, 900, pause=1)
         assert found["phase"] == phase and text in found.get("message", ""), found
         print(f"# {found}", flush=True)
 
@@ -80,7 +80,7 @@ class Node(Pc):
         same(self.status()["version"], version)
         until(self.slots, lambda now: now == {"booted": (version, "Good"), "other": other})
         same(self.get("nodes")["metadata"]["uid"], self.uid)
-        same(self.kubectl("get", "configmap", "kept", "-o", "name"), "configmap/kept\n")
+        self.api.get("configmap", "kept")
 
     def has_no_release_image(self) -> None:
         until(lambda: self.get("nodes")["status"].get("images"), lambda images: not images)
@@ -187,6 +187,7 @@ def rolls_back(n: Node, fault: str, reason: str, **more: Any) -> None:
     position += n.wait("Keelson: restarting", after=position).end()
     n.wait(f"Keelson {old}\\s|{NOT_COUNTED}", 900, after=position)
     assert NOT_COUNTED not in n.console(), "the boot loader has not counted the boot"
+    n.wait_ready(after=position)
     n.reaches("RolledBack", reason)
     n.runs(old, other=(new, "Bad"))
 
@@ -242,7 +243,7 @@ def registry(n: Node) -> None:
     server = subprocess.Popen([Path(cluster.IMAGES, "registry"), n.dir / "registry", str(n.registry_port)],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        cluster.retry(lambda: socket.create_connection(("127.0.0.1", n.registry_port), 2).close(), 60)
+        cluster.retry(lambda: socket.create_connection(("127.0.0.1", n.registry_port), 2).close())
         for heading in ("Create a signing key", "Publish a release", "Check a node"):
             shell.run(PAGE, heading)
         n.request(version, image=f"{n.registry}/keelson:missing")
@@ -264,10 +265,8 @@ def power_cuts(n: Node) -> None:
     n.send(n.releases.make(new))
     written = os.stat(n.disk.path).st_blocks
     n.request(new)
-    end = time.time() + 300
-    while os.stat(n.disk.path).st_blocks < written + 8 * MIB // 512 and time.time() < end:
-        if n.status().get("release", {}).get("phase") == "Staged":
-            break
+    until(lambda: os.stat(n.disk.path).st_blocks >= written + 8 * MIB // 512 or n.status()["release"]["phase"] == "Staged",
+          seconds=300, pause=0.1)
     n.power_on()
     n.wait_ready()
     n.reaches("Staged")
@@ -279,7 +278,7 @@ def power_cuts(n: Node) -> None:
     n.power_on()
     n.wait_ready()
     assert f"Keelson {new}" in n.console() and "on trial" not in n.console()
-    cluster.retry(lambda: n.runs(new, other=(old, "Good")), 120)
+    cluster.retry(lambda: n.runs(new, other=(old, "Good")))
 
 
 def power_cut_in_trial(n: Node) -> None:
@@ -298,7 +297,7 @@ def hardware_watchdog(n: Node) -> None:
     n.devices = "-device i6300esb"
     n.power_on()
     n.wait_ready()
-    cluster.retry(n.slots, 120)
+    cluster.retry(n.slots)
     upgrade(n)
     boot_id = n.status()["bootID"]
     time.sleep(70)  # longer than either timeout
@@ -315,7 +314,7 @@ def no_second_partition(n: Node) -> None:
     n.power_on()
     n.wait_ready()
     version = next(n.versions)
-    cluster.retry(lambda: n.send(n.releases.make_small(version)), 120)
+    cluster.retry(lambda: n.send(n.releases.make_small(version)))
     n.request(version)
     n.reaches("Refused", "no partition KEELSON-BOOT")
     run("sfdisk", "--part-label", n.disk.path, "3", "KEELSON-BOOT")

@@ -7,12 +7,14 @@ from typing import Any
 import cluster
 import mischief
 import pods
+from api_client import Api
 from pods import Object
 
 
 class Guest:
     def __init__(self, name: str = "test-containers") -> None:
         self.node = cluster.Cluster(os.path.join(cluster.BUILD, name), options=["--direct"])
+        self.api: Api = self.node.api()
         self.config: Object = {"pods": {}}  # of keelson.yaml
         self.registries: list[Object] = []  # more entries of its list
 
@@ -34,12 +36,12 @@ class Guest:
     def kubectl(self, *words: str, **options: Any) -> str:
         return str(self.node.kubectl(*words, **options))
 
-    def get(self, *words: str) -> Object:
-        return dict(json.loads(self.kubectl("get", *words, "-o", "json")))
+    def get(self, resource: str, name: str = "") -> Object:
+        return self.api.get(resource, name)
 
     def apply(self, *objects: Object) -> None:
-        self.kubectl("create", "--validate=false", "-f", "-",
-                     input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        for item in objects:
+            self.api.create(item)
 
     def pod(self, name: str, script: str = "sleep 10000", volume: Object | None = None,
             container: Object | None = None, **spec: Any) -> Object:
@@ -48,14 +50,14 @@ class Guest:
                         **{"nodeName": "node1", **spec})
 
     def wait_ready(self, *names: str) -> None:
-        self.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "pod", *names, timeout=100 * len(names))
+        pods.wait_ready(self.api, *names)
 
     def wait_status(self, name: str, text: str) -> Object:
         """The pod's status, once its JSON has the text."""
-        return dict(pods.until(lambda: self.get("pod", name)["status"], lambda status: text in json.dumps(status)))
+        return pods.wait_status(self.api, name, text)
 
-    def inside(self, name: str, script: str) -> str:
-        return self.kubectl("exec", name, "--", "sh", "-c", script, timeout=120)
+    def inside(self, name: str, script: str, container: str = "") -> str:
+        return pods.inside(self.api, name, script, container)
 
     def host(self, script: str) -> str:
         """As root among the node's processes and links; its files are below /host."""
@@ -63,4 +65,4 @@ class Guest:
 
     def delete(self, *names: str) -> None:
         """Returns when the node has cleared them away."""
-        self.kubectl("delete", "pod", "--grace-period=1", *names, timeout=120)
+        self.api.delete("pod", *names, gracePeriodSeconds=1)

@@ -88,7 +88,8 @@ class Releases:
         root = work / "root"
         shutil.copytree(self.build / "initramfs", root, symlinks=True)
         self._set_version(root / "init", version)
-        self._make_system(work / "system", version)
+        runs = fault != "early-panic"  # otherwise it needs only its kernel
+        self._make_system(work / "system", version, whole=runs)
         shutil.copy(work / "system.verity", root / "lib/system.verity")
         (root / "lib/release-keys.pem").write_text(self.public_key)
         if fault in COMMANDS:
@@ -96,9 +97,9 @@ class Releases:
             shutil.copy(shutil.which("busybox") or "busybox", root / "fault/busybox")
             (root / "fault/init").write_text(INIT % COMMANDS[fault])
             (root / "fault/init").chmod(0o755)
-        packed = run("zstd", "-q", "-3", input=run(TOP / "image/mkcpio", root))
-        (work / "initrd").write_bytes((self.build / "boot.cpio.zst").read_bytes() + packed)
         (work / "empty").mkdir()
+        packed = run("zstd", "-q", "-3", input=run(TOP / "image/mkcpio", root if runs else work / "empty"))
+        (work / "initrd").write_bytes((self.build / "boot.cpio.zst").read_bytes() + packed if runs else packed)
         (work / "empty.cpio").write_bytes(run(TOP / "image/mkcpio", work / "empty"))
         run(TOP / "image/mkuki", self.kernel, work / "initrd", self.build / "microcode.cpio" if microcode else work / "empty.cpio",
             version, work / "kernel.efi", env={**self.env, "CMDLINE": ARGUMENTS[fault] if fault else ""})
@@ -142,9 +143,9 @@ class Releases:
         assert content.count(old) == 1 and len(new) == VERSION_BYTES, "the binary must hold its version once"
         binary.write_bytes(content.replace(old, new))
 
-    def _make_system(self, out: Path, version: str) -> None:
-        """The current file system and one more block, which gives it another root hash."""
-        blocks = int((self.build / "system.verity").read_text().split()[1]) + 1
+    def _make_system(self, out: Path, version: str, whole: bool) -> None:
+        """The current file system, or its first block, and one more block, which gives it another root hash."""
+        blocks = int((self.build / "system.verity").read_text().split()[1]) + 1 if whole else 2
         image = out.with_suffix(".img")
         image.write_bytes((self.build / "system.img").read_bytes()[:(blocks - 1) * 4096] + version.encode().ljust(4096, b"\0"))
         report = run("veritysetup", "format", "--no-superblock", "--salt=-", "--hash=sha256", f"--data-blocks={blocks}",

@@ -54,7 +54,8 @@ def container(g: Guest, name: str, script: str = "", *mounts: Object, **more: An
 
 def begin(g: Guest, *containers: Object, **spec: Any) -> None:
     volumes: list[Object] = [{"name": "tools", **mischief.VOLUME}, {"name": "v", "emptyDir": {}}, {"name": "canary", "hostPath": {"path": f"{CANARY}/file"}}]
-    g.delete("confined", "--ignore-not-found")  # of a step that failed
+    if g.api.find("pod", "confined"):  # of a step that failed
+        g.delete("confined")
     spec.setdefault("restartPolicy", "Never")
     g.apply(g.pod("confined", containers=containers, volumes=volumes, automountServiceAccountToken=False, **spec))
 

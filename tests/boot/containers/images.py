@@ -26,7 +26,7 @@ def configure(g: Guest) -> None:
 def output(g: Guest, name: str, tars: list[bytes], script: str, **config: Any) -> list[str]:
     g.apply(g.pod(name, script, container={"image": REGISTRY.add(name, [BASE, *tars], **config)}, restartPolicy="Never"))
     g.wait_status(name, "terminated")
-    said = g.kubectl("logs", name)
+    said = g.api.logs(name)
     g.delete(name)
     return said.split()
 

@@ -1,10 +1,10 @@
 """The kubelet's metrics, as a scraper with a token reads them at port 10250."""
 import http.client
-import json
 import re
 import ssl
 import subprocess
 
+from api_client import ALL_NAMESPACES
 from control import expect
 from guest import Guest
 from pods import until
@@ -48,7 +48,8 @@ def rights(g: Guest) -> None:
     g.kubectl("create", "serviceaccount", "scraper")
     g.kubectl("create", "clusterrole", "scraper", "--verb=get", "--resource=nodes/metrics")
     g.kubectl("create", "clusterrolebinding", "scraper", "--clusterrole=scraper", "--serviceaccount=default:scraper")
-    tokens.update({name: g.kubectl("create", "token", name).strip() for name in ("scraper", "default")})
+    tokens.update({name: g.api.token(name) for name in ("scraper", "default")})
+    until(lambda: ask(g, "/metrics")[0], lambda status: status == 200)
     seen = {who: ask(g, "/metrics", who)[0] for who in tokens}
     expect(seen == {"nobody": 401, "forged": 401, "default": 403, "scraper": 200}, str(seen))
     for path, status in (("/stats/summary", 403), ("/pods", 403), ("/containerLogs/default/inspector/c", 401)):
@@ -57,8 +58,9 @@ def rights(g: Guest) -> None:
 
 
 def cgroups(g: Guest) -> None:
-    text = until(lambda: scrape(g, "/metrics/cadvisor"),
-                 lambda t: value(t, "container_network_transmit_bytes_total", pod="measured", interface="eth0") > 30000)
+    until(lambda: ask(g, "/metrics/cadvisor")[1],
+          lambda t: value(t, "container_network_transmit_bytes_total", pod="measured", interface="eth0") > 30000)
+    text = scrape(g, "/metrics/cadvisor")
     for container in ("c", ""):
         for name, least, most in (("spec_memory_limit_bytes", 64 * MIB, 64 * MIB), ("spec_cpu_quota", 10000, 10000),
                                   ("memory_working_set_bytes", 8 * MIB, 16 * MIB), ("cpu_usage_seconds_total", 0.01, 30),
@@ -72,7 +74,7 @@ def cgroups(g: Guest) -> None:
 
 
 def summary(g: Guest) -> None:
-    told = json.loads(g.kubectl("get", "--raw", "/api/v1/nodes/node1/proxy/stats/summary"))
+    told = g.get("node", "node1/proxy/stats/summary")
     pod = next(p for p in told["pods"] if p["podRef"]["name"] == "measured")
     one, volume = pod["containers"][0], next(v for v in pod["volume"] if v["name"] == "v")
     expect([part["usedBytes"] // MIB for part in (one["rootfs"], volume, pod["ephemeral-storage"])] == [1, 1, 2], str(pod))
@@ -85,7 +87,7 @@ def summary(g: Guest) -> None:
 def own_work(g: Guest) -> None:
     until(lambda: scrape(g, "/metrics/probes"),
           lambda t: value(t, "prober_probe_total", pod="measured", probe_type="Readiness", result="failed") >= 1)
-    running = len(g.get("pods", "-A", "--field-selector=status.phase=Running")["items"])
+    running = len(g.api.list("pods", ALL_NAMESPACES, fieldSelector="status.phase=Running"))
     text = scrape(g, "/metrics")
     expect(value(text, "kubelet_running_pods") == running and value(text, "kubelet_pod_start_duration_seconds_count") >= 2, text)
     g.delete("measured")

@@ -6,6 +6,7 @@ import tempfile
 
 import cluster
 import name_servers
+import pods
 from control import expect
 from guest import Guest
 from nfs_server import NfsServer
@@ -39,7 +40,7 @@ def claimed(g: Guest, name: str, *options: str, path: str = "/data") -> list[Obj
 
 
 def events(g: Guest, reason: str) -> dict[str, str]:
-    return {e["involvedObject"]["name"]: e["message"] for e in g.get("events", f"--field-selector=reason={reason}")["items"]}
+    return {e["involvedObject"]["name"]: e["message"] for e in g.api.list("events", fieldSelector=f"reason={reason}")}
 
 
 def on_the_node(g: Guest) -> str:
@@ -80,7 +81,7 @@ def versions(g: Guest) -> None:
     until(lambda: g.inside("versions", "cat /sub/theirs; true"), lambda read: read == "from the server")
     same([(SERVER.dir / name).read_text() for name in ("old/file", "data/a/b/file")], ["3\n", "sub\n"])
     same((SERVER.dir / "data").stat().st_gid, 0)
-    warned = until(lambda: g.kubectl("get", "events", "--field-selector=reason=NFSLocalLocks"), bool)
+    warned = until(lambda: pods.events(g.api, reason="NFSLocalLocks"), bool)
     expect('"old"' in warned and '"three"' not in warned, warned)
     uid = g.get("pod", "versions")["metadata"]["uid"]
     same(sorted(line.split()[1] for line in on_the_node(g).splitlines() if " nfs" in line),
@@ -100,7 +101,7 @@ def failures(g: Guest) -> None:
             g.pod("failures", volumes=[{"name": name, **source} for name, source in volumes.items()],
                   container={"volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in volumes]}))
     try:
-        until(lambda: g.kubectl("get", "events", "--field-selector=reason=FailedMount,involvedObject.name=failures", "-o=custom-columns=:message"),
+        until(lambda: pods.events(g.api, "failures", reason="FailedMount"),
               lambda said: all(any(f'"{name}"' in line and text in line for line in said.splitlines()) for name, text in wanted.items()))
         same(g.get("pod", "failures")["status"]["phase"], "Pending")
     finally:

@@ -66,7 +66,7 @@ def disk(g: Guest) -> None:
 def crashes(g: Guest) -> None:
     g.delete(*(p["metadata"]["name"] for p in g.get("pods")["items"] if p["metadata"]["name"] != "inspector"))
     victim = g.pod("victim", "trap exit TERM; sleep 10000 & wait", {"emptyDir": {"medium": "Memory"}}, priorityClassName="system-cluster-critical")
-    mischief.Crashes(g.kubectl, victim, "/state/tools/mischief", "/state").sweep(3)
+    mischief.Crashes(g.api, victim, "/state/tools/mischief", "/state").sweep(3)
 
 
 def bombs(g: Guest) -> None:

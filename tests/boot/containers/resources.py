@@ -1,6 +1,4 @@
 """Requests and limits as the kernel has them. The guest has two NUMA nodes with one CPU each."""
-import json
-
 import incidents
 import mischief
 from control import expect
@@ -23,7 +21,7 @@ def amounts(requests: str = "", limits: str = "") -> Object:
 
 
 def own(g: Guest, pod: str, files: str, container: str = "c") -> list[str]:
-    return g.kubectl("exec", pod, "-c", container, "--", "sh", "-c", f"cd /sys/fs/cgroup; cat {files}").splitlines()
+    return g.inside(pod, f"cd /sys/fs/cgroup; cat {files}", container).splitlines()
 
 
 def above(g: Guest, files: str) -> list[str]:
@@ -112,15 +110,14 @@ def resize(g: Guest) -> None:
     containers[5]["resizePolicy"] = [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]
     g.apply(g.pod("six", containers=containers))
     g.wait_ready("six")
-    path = "/api/v1/namespaces/default/pods/six/resize"
-    whole = json.loads(g.kubectl("get", "--raw", path))
+    whole = g.get("pod", "six/resize")
     del whole["metadata"]["resourceVersion"]
     for container, row in zip(whole["spec"]["containers"], rows):
         container["resources"] = row[1]
-    g.kubectl("replace", "--raw", path, "-f", "-", input=json.dumps(whole))
+    g.api.update(whole, "resize")
     same([c["restartCount"] for c in resized(g, "six")["status"]["containerStatuses"]], [0, 0, 0, 0, 0, 1])
     g.kubectl("exec", "six", "-c", "c0", "--", "killall", "sleep", check=False)
-    until(lambda: g.get("pod", "six")["status"]["containerStatuses"][0], lambda c: c["restartCount"] == 1)
+    until(lambda: g.get("pod", "six")["status"]["containerStatuses"][0], lambda c: c["restartCount"] == 1 and c["ready"])
     same(["|".join(own(g, "six", "cpu.weight cpu.max memory.max", c["name"])) for c in containers], [row[2] for row in rows])
     g.delete("six")
 
@@ -134,7 +131,7 @@ def pod_level(g: Guest) -> None:
     g.wait_ready("whole", "elastic")
     same(g.get("pod", "whole")["status"]["qosClass"], "Guaranteed")
     larger = {"resources": amounts("200m 30Mi", "600m 60Mi"), "initContainers": [{"name": "side", "resources": amounts("10m", "300m")}]}
-    g.kubectl("patch", "pod", "elastic", "--subresource=resize", "-p", json.dumps({"spec": larger}))
+    g.api.patch("pod", "elastic/resize", {"spec": larger}, type="strategic")
     same(resized(g, "elastic")["status"]["allocatedResources"], {"cpu": "200m", "memory": "30Mi"})
     for name, cgroup, limits in (("whole", "pod*", ["50000 100000", str(50 * MIB)]), ("elastic", "burstable/pod*", ["60000 100000", str(60 * MIB)])):
         same((own(g, name, "cpu.max memory.max"), above(g, f"{cgroup}/cpu.max {cgroup}/memory.max")), (limits, limits))
