@@ -54,8 +54,9 @@ M := $(DEPS)/musl
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 -g -fPIE -fstack-protector-strong
 # Not position-independent: relocating the sanitizers' tables would slow the start of every process.
-SANITIZED := -O1 -g1 -fno-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
-CLANG := clang-19 -Wno-unknown-warning-option -Wno-unneeded-internal-declaration
+SANITIZED := -O1 -g1 -fno-pie -no-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
+# Warnings are gcc's and clang-tidy's job.
+CLANG := clang-19 -w
 CC_asan := gcc -isystem $(DEPS)/glibc/include
 CFLAGS_asan := $(SANITIZED)
 CC_fuzz := $(CLANG) -isystem $(DEPS)/glibc/include
@@ -66,8 +67,8 @@ DIR_fuzz := $(BUILD)/libfuzzer
 # For `make coverage`. The counters live in a mapped file, so confined and killed processes count too.
 ifdef COVERAGE
 CC_asan := $(CC_fuzz)
-CFLAGS_asan := -fno-pie -fsanitize=address -fprofile-instr-generate=$(COVERAGE)/%m%c.profraw -fcoverage-mapping \
-    -mllvm -runtime-counter-relocation -Wno-unused-command-line-argument
+CFLAGS_asan := -fno-pie -no-pie -fsanitize=address -fprofile-instr-generate=$(COVERAGE)/%m%c.profraw -fcoverage-mapping \
+    -mllvm -runtime-counter-relocation
 endif
 
 THIRD := $(patsubst %,$(M)/lib/lib%.a,bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2 ssl crypto)
@@ -393,6 +394,7 @@ PROFILES = /var/tmp/keelson-coverage-$(shell echo $(abspath $(BUILD)) | sha256su
 COVERED = $(patsubst $(BUILD)/%,$(BUILD)/coverage/%,$(call only,$(filter-out %/sanitizers_test,$(CHECK_PROGS))))
 coverage:
 	@image/prerequisites test
+	+@$(call build,all)
 	+@$(MAKE) --no-print-directory goals BUILD=$(BUILD)/coverage DEPS=$(DEPS) COVERAGE=$(PROFILES) GOALS="asan $(COVERED)"
 	@tests/lib/coverage $(BUILD)/coverage $(PROFILES) env $(RUN) -j $$((2 * $(JOBS))) \
 	    $(call only,$(shell grep -Lx '. binary: shipped' $(call SCRIPTS,cluster oci))) --background -j $(JOBS) -t 3600 $(COVERED)

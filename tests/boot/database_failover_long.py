@@ -107,7 +107,7 @@ def create_database(site: Site) -> None:
 
 def the_database_starts_on_nfs(site: Site) -> None:
     site.up()
-    cluster.retry(lambda: kubectl(site, "cordon", "node1"), 60)
+    cluster.retry(lambda: kubectl(site, "cordon", "node1"))
     site.nfs.start()
     create_database(site)
     site.registry = layers.Registry(SERVERS)

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# guests: 2
 # timeout: 2400
 """A cluster that is founded while its clock is years ahead, a worker with a dead clock battery, and NICs
 that come and go."""
@@ -35,7 +36,7 @@ def founded_ahead() -> None:
     founder.flash(example("networking/host-network.md", "gateway: 192.0.2.1") + "  ntp: [192.0.2.1]\n", with_ca=False)
     founder.boot(rtc="2031-01-01", unplugged=(1,))
     founder.wait(r"Ready \d+")
-    cluster.retry(lambda: founder.sh("mcopy -n -i disk@@1M ::/admin.kubeconfig ."), 60)
+    cluster.retry(lambda: founder.sh("mcopy -n -i disk@@1M ::/admin.kubeconfig ."))
     founder.wait_offset("founder", lambda offset: offset > 4 * YEAR)
 
 

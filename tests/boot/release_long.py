@@ -133,7 +133,7 @@ def registry(tmp: Path) -> None:
     image = f"docker://127.0.0.1:{port}/keelson:{VERSION}"
     with subprocess.Popen([Path(cluster.IMAGES, "registry"), tmp, str(port)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
-            cluster.retry(lambda: socket.create_connection(("127.0.0.1", port), 2).close(), 60)
+            cluster.retry(lambda: socket.create_connection(("127.0.0.1", port), 2).close())
             run("skopeo", "copy", "--all", "--dest-tls-verify=false", f"oci-archive:{FILES}/{NAME}-multiarch.tar", image)
             for arch in ARCHS:
                 pulled = run("skopeo", "--override-arch", arch, "inspect", "--config", "--tls-verify=false", image)

@@ -68,14 +68,14 @@ def iscsi_with_luks_and_xfs(g: Guest) -> None:
     with open(lun, "wb") as f:
         f.truncate(400 << 20)
     daemons.append(subprocess.Popen(["unshare", "-m", "sh", "-c", 'mount -t tmpfs run /run; exec "$0" -f', TOOLS / "tgtd"], stderr=subprocess.DEVNULL))
-    cluster.retry(lambda: socket.create_connection(("127.0.0.1", 3260), 5).close(), 30)
+    cluster.retry(lambda: socket.create_connection(("127.0.0.1", 3260), 5).close())
     for words in (f"new -m target -T {TARGET}", f"new -m logicalunit -l 1 -b {lun}", "bind -m target -I ALL"):
         cluster.retry(lambda: subprocess.run(["nsenter", "-m", "-t", str(daemons[0].pid), TOOLS / "tgtadm", "-L", "iscsi", "-t", "1", "-o", *words.split()],
                                              check=True), 10)
     node = f"/opt/iscsiadm -m node -T {TARGET} -p {cluster.HOST}"
     g.inside("driver", f"set -e; /opt/modprobe iscsi_tcp; mkdir -p /run/lock/iscsi; : >/etc/iscsi/iscsid.conf; /opt/iscsid </dev/null >/dev/null 2>&1; {node} -o new")
-    cluster.retry(lambda: g.inside("driver", f"{node} --login"), 60)
-    cluster.retry(lambda: g.inside("driver", f"test -b '{LINK}'; ls /dev/disk/by-id/scsi-3*"), 60)
+    cluster.retry(lambda: g.inside("driver", f"{node} --login"))
+    cluster.retry(lambda: g.inside("driver", f"test -b '{LINK}'; ls /dev/disk/by-id/scsi-3*"))
     said = g.inside("driver", f"set -e; mkdir -p /run/cryptsetup /var/lib/driver/m; echo key >/key;"
                               f"/opt/cryptsetup -q luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000 --luks2-keyslots-size 1M '{LINK}' /key;"
                               f"/opt/cryptsetup open -d /key '{LINK}' safe; /opt/mkfs.xfs -qK /dev/mapper/safe; mount -t xfs /dev/mapper/safe /var/lib/driver/m;"
