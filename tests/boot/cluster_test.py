@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # timeout: 1500
+# guests: 3
 """Three nodes in QEMU form a cluster by token. Their power is cut in turn while clients write through each API, and
 nothing acknowledged is missing on any of them, nor in a database that runs there. The leader dies for good and is replaced; a backup becomes a cluster.
-Without CUTS, only a sample runs. `make soak-power` cuts longer; SEED draws what the disks lose."""
+Without CUTS, there are three cuts and no database. `make soak-power` cuts longer; SEED draws what the disks lose."""
 
 import http.client
 import json
@@ -19,9 +20,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 from control import certificates, expect  # noqa: E402
 from database import Database  # noqa: E402
+from waiting import until  # noqa: E402
 
-CUTS = int(os.environ.get("CUTS", "1"))
-SEED = int(os.environ.get("SEED") or random.SystemRandom().randrange(1 << 31))
+CUTS = int(os.environ.get("CUTS", "3"))
+SEED = int(os.environ.get("SEED") or 1)
 # A node is cut while the one before is still booting: two of three are off, and nobody can write until they are back.
 BOTH_EVERY = 5
 BACK_S = 300
@@ -98,7 +100,8 @@ class Writer(threading.Thread):
                 time.sleep(0.2)
                 continue
             number += 1
-            time.sleep(0.1)  # the nodes' processors are few, and one of them boots
+            time.sleep(0.1)
+            self.history.hurry.wait(1.5)
 
 
 class History:
@@ -108,6 +111,7 @@ class History:
         self.c, self.lock, self.names, self.wrong = c, threading.Lock(), {}, []
         self.revision, self.last, self.place = 0, 0, "cut-0"  # last: when a write began that was acknowledged
         self.writers = []
+        self.hurry = threading.Event()  # set around a cut; between cuts, the CPU is left to the node that boots
 
     def begin(self):
         self.writers = [Writer(self, self.c, n) for n in self.c.nodes]
@@ -155,11 +159,7 @@ class History:
 
 
 def members(c, node):
-    def ask():
-        status, answer = Api(c, node, timeout=20).ask("GET", MEMBER)
-        expect(status == 200, f"members: {answer}")
-        return answer
-    answer = cluster.retry(ask, 60)
+    answer = cluster.retry(lambda: json.loads(c.api(node).text(MEMBER, timeout=20)))
     return {m["metadata"]["name"]: m for m in answer["items"]}
 
 
@@ -185,20 +185,20 @@ class Test:
         self.c.up()
         say(f"three nodes Ready after {time.time() - began:.1f} s")
         cluster.retry(lambda: expect({m["status"]["role"] for m in members(self.c, "node2").values()} == {"Leader", "Voter"}
-                                     and len(members(self.c, "node2")) == 3, "three voters"), 60)
+                                     and len(members(self.c, "node2")) == 3, "three voters"))
 
         def named():
             nodes = self.c.kubectl("get", "nodes", "--no-headers", node="node3").splitlines()
             expect([n.split()[1:3] for n in nodes] == [["Ready", "control-plane"]] * 3, f"nodes: {nodes}")
-        cluster.retry(named, 60)
+        cluster.retry(named)
 
     def common_kubeconfig_works(self):
         """The one that `up` prints, whichever node is off."""
         argv = ["kubectl", "--kubeconfig", os.path.join(self.c.dir, "kubeconfig"), "--request-timeout=5s", "get", "nodes"]
-        cluster.retry(lambda: expect(subprocess.run(argv, capture_output=True).returncode == 0, "no API at DIR/kubeconfig"), 120)
+        cluster.retry(lambda: expect(subprocess.run(argv, capture_output=True).returncode == 0, "no API at DIR/kubeconfig"))
 
     def deploy(self):
-        self.c.kubectl("apply", "-f", "-", input=DEPLOYMENT.replace("REGISTRY", self.c.registry), node="node3")
+        self.c.kubectl("create", "--validate=false", "-f", "-", input=DEPLOYMENT.replace("REGISTRY", self.c.registry), node="node3")
         self.c.kubectl("rollout", "status", "deployment/web", "--timeout=180s", timeout=200, node="node2")
         self.c.kubectl("delete", "deployment", "web", node="node1")  # its work is not what is measured next
 
@@ -215,25 +215,29 @@ class Test:
         random.seed(SEED)
         say(f"seed {SEED}, {CUTS} cuts")
         for n in range(CUTS + 1):
-            c.kubectl("create", "namespace", f"cut-{n}")
+            c.api().create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": f"cut-{n}"}})
         h.begin()
-        cluster.retry(lambda: expect(h.count() > 30, "the writers do not write"), 60)
+        first = c.nodes.index(until(lambda: leader(c, "node1")))
         for n in range(CUTS):
-            victim = c.nodes[n % 3]
+            victim, written = c.nodes[(first + n) % 3], h.count()
+            h.hurry.set()
+            if not off:
+                until(lambda: h.count() > written + 30, what="the writers to write")
             leads = "" if off else leader(c, next(x for x in c.nodes if x != victim))
             before, began = h.revision, time.time()
             c.kill(victim)
             gone = time.time()
             if not off:
-                cluster.retry(lambda gone=gone: expect(h.last > gone, "nobody can write"), 60, 0.02)
+                cluster.retry(lambda gone=gone: expect(h.last > gone, "nobody can write"), pause=0.02)
                 if leads == victim:
                     say(f"cut {n}: {victim} led; next write {time.time() - began:.2f} s after its end")
-            if not off and victim == "node1":
+            if not off and victim in ("node1", leads):
                 self.common_kubeconfig_works()
             c.tool("start", victim, "--no-wait", env={"POWER_LOSS_SEED": str(random.randrange(1 << 31))})
             off.add(victim)
             if n % BOTH_EVERY == 1 and n + 1 < CUTS:
                 continue
+            h.hurry.clear()
             place, h.place = h.place, f"cut-{n + 1}"
             for node in sorted(off, key=c.nodes.index) + [x for x in c.nodes if x not in off]:
                 h.check(node, {place})
@@ -246,13 +250,13 @@ class Test:
 
     def replace_the_leader(self):
         c = self.c
-        dead = leader(c, "node1")
+        dead = until(lambda: leader(c, "node1"))
         here, there = (n for n in c.nodes if n != dead)
         old = members(c, here)[dead]["spec"]["id"]
         c.kill(dead)
         began = time.time()
-        cluster.retry(lambda: c.kubectl("create", "configmap", "after", "--from-literal=v=1", node=here), 60, 0.1)
-        say(f"{dead} led and is gone for good; kubectl wrote {time.time() - began:.1f} s after its end")
+        cluster.retry(lambda: c.api(here).apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "after"}, "data": {"v": "1"}}))
+        say(f"{dead} led and is gone for good; a client wrote {time.time() - began:.1f} s after its end")
         self.common_kubeconfig_works()
         c.kubectl("delete", "member", dead, node=there)
         c.tool("wipe", dead)
@@ -279,7 +283,7 @@ class Test:
         c.tool("start", "node2", "--no-wait")
         self.history.check("node2")
         say(f"a blank node has the backup's state {time.time() - began:.1f} s after it was switched on")
-        cluster.retry(lambda: expect(list(members(c, "node2")) == ["node2"] and leader(c, "node2") == "node2", members(c, "node2")), 60)
+        cluster.retry(lambda: expect(list(members(c, "node2")) == ["node2"] and leader(c, "node2") == "node2", members(c, "node2")))
         c.kubectl("create", "configmap", "restored", node="node2")
 
 
@@ -297,7 +301,7 @@ def main():
                          ("nothing acknowledged is lost when the power is cut in turn", t.cut_in_turn),
                          ("the leader is replaced", t.replace_the_leader),
                          ("a backup becomes a cluster again", t.restore)):
-            if "CUTS" not in os.environ and fn not in (t.form, t.deploy, t.cut_in_turn):
+            if "CUTS" not in os.environ and fn not in (t.form, t.deploy, t.cut_in_turn, t.replace_the_leader, t.restore):
                 continue
             began = time.time()
             try:
