@@ -1,26 +1,31 @@
 #!/usr/bin/env python3
 # timeout: 900
-"""A disk that release a5e3c93 ran on opens whole once its kernel image is replaced. disk-a5e3c93.tar.xz is such a disk
-as a power cut left it, without its kernel image: a node without a configured name, a Secret, an image, a running pod
-and its PersistentVolume. Its keys open nothing else. To pack another release:
+"""Disks that earlier releases ran on open whole with the current one. disk-COMMIT.tar.xz is such a disk as a power cut
+left it, with zeros in place of its boot loader, kernel image and system image. It has a Secret, an image, a running
+pod and its PersistentVolume. The node of a5e3c93 has no configured name; later ones have two slots and a NodeConfiguration.
+Its keys open nothing else. To pack another release:
 
     tests/boot/released_disk_test.py --write ITS-BUILD-DIRECTORY FILE.tar.xz
 """
 
+import base64
 import hashlib
 import json
 import re
+import subprocess
 import sys
-import textwrap
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
+import releases  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
 
+LOADER = "::/EFI/BOOT/BOOTX64.EFI"
+MAX_PODS = 77
 # Adds a line to its volume's file, prints the file, and waits.
 PROGRAM = r"""
 static long call(long n, long a, long b, long c) {
@@ -39,10 +44,7 @@ void _start(void) {
 
 def write(build: Path, out: Path) -> None:
     pc = Pc(Path(cluster.BUILD, "pack-release"), build)
-    disk = pc.flash("unnamed", 1024)
-    config = pc.dir / "unnamed/keelson.yaml"
-    config.write_text(re.sub(r"(?m)^(name|endpoint): .*\n", "", config.read_text()))
-    run(build / "keelson", "config", "put", "--image", disk.path, config)
+    disk = pc.flash("node1", 1024)
     run("gcc", "-O1", "-static", "-nostdlib", "-s", "-xc", "-o", pc.dir / "program", "-", input=PROGRAM)
     layer = layers.tar({"program": (pc.dir / "program").read_bytes()})
     image = {"architecture": "amd64", "os": "linux", "config": {},
@@ -50,54 +52,72 @@ def write(build: Path, out: Path) -> None:
     manifest = [{"Config": "c.json", "RepoTags": ["example.test/starts:1"], "Layers": ["l.tar"]}]
     (pc.dir / "image.tar").write_bytes(layers.tar({"l.tar": layer, "c.json": json.dumps(image).encode(),
                                                    "manifest.json": json.dumps(manifest).encode()}))
-    pc.start(disk.drive("virtio-blk-pci"))
+    pc.start(disk.drive("virtio-blk-pci"), firmware=True)
     pc.wait_ready()
+    pods.until(disk.partitions, lambda found: "KEELSON-BOOT" in found)
+    pc.api.create(pods.thing("NodeConfiguration", "kept", "machine.keelson.dev/v1alpha1", spec={"config": {"pods": {"max_pods": MAX_PODS}}}))
+    pc.api.wait_condition("nodeconfiguration", "kept", "Applied")
     run(build / "keelson", "image", "load", "--kubeconfig", pc.kubeconfig, pc.dir / "image.tar")
     pc.kubectl("create", "secret", "generic", "kept", "--from-literal=word=precious")
     for thing in (pods.thing("PersistentVolumeClaim", "kept", spec={"accessModes": ["ReadWriteOnce"],
                                                                     "resources": {"requests": {"storage": "10Mi"}}}),
                   pods.pod("kept", volume={"persistentVolumeClaim": {"claimName": "kept"}}, nodeName=None,
                            container={"image": "example.test/starts:1", "command": ["/program"]})):
-        pc.kubectl("create", "-f", "-", text=json.dumps(thing))
-    pods.until(lambda: pc.kubectl("logs", "kept"), lambda log: log == "start\n", 200)
-    pc.kubectl("create", "configmap", "before", "--from-literal=machineID=" + machine_id(pc))
+        pc.api.create(thing)
+    pods.until(lambda: pc.api.logs("kept"), lambda log: log == "start\n", 200)
+    pc.api.create(pods.thing("ConfigMap", "before", data=identity(pc)))
     pc.unplug()
-    kernel = disk.path.read_bytes()[:35 * MIB].index((build / "keelson.efi").read_bytes())
-    disk.write(kernel, bytes((build / "keelson.efi").stat().st_size))
+    run("mcopy", "-i", f"{disk.path}@@1M", LOADER, pc.dir / "loader.efi")
+    with disk.path.open("rb") as f:
+        esp = f.read(35 * MIB)
+    for program in (build / "keelson.efi").read_bytes(), (pc.dir / "loader.efi").read_bytes():
+        disk.write(esp.index(program), bytes(len(program)))
+    start = disk.offset()
+    inode = run("debugfs", "-c", "-R", f"stat {system_image(build)}", disk.state)
+    for first, last in re.findall(r"\([\d-]+\):(\d+)(?:-(\d+))?", inode):  # its extents, without the blocks of their tree
+        disk.write(start + int(first) * 4096, bytes((int(last or first) - int(first) + 1) * 4096))
     run("tar", "-C", pc.dir, "--sparse", "--owner=0", "--group=0", "-cJf", out.absolute(), disk.copy("disk").path.name)
     pc.close()
 
 
-def machine_id(pc: Pc) -> str:
-    return pc.kubectl("get", "node", "keelson", "-o", "jsonpath={.status.nodeInfo.machineID}")
+def system_image(build: Path) -> str:
+    return f"system/{(build / 'system.verity').read_text()[:16]}.img"
+
+
+def identity(pc: Pc) -> dict[str, str]:
+    [node] = pc.api.list("nodes")
+    return {"name": node["metadata"]["name"], "machineID": node["status"]["nodeInfo"]["machineID"]}
 
 
 class Machine(Pc):
-    def unpack(self) -> None:
+    def unpack(self, release: str = "a5e3c93") -> None:
         """The administrator's certificate is made here, so that it is valid today."""
-        run("tar", "-C", self.dir, "-xf", Path(__file__).with_name("disk-a5e3c93.tar.xz").absolute())
+        self.unplug()
+        run("tar", "-C", self.dir, "-xf", Path(__file__).with_name(f"disk-{release}.tar.xz").absolute())
         self.disk, self.kubeconfig = Disk(self.dir / "disk.img"), self.dir / "kubeconfig"
-        run("mcopy", "-o", "-i", f"{self.disk.path}@@1M", self.build / "keelson.efi", "::/EFI/BOOT/BOOTX64.EFI")
         config = run("mtype", "-i", f"{self.disk.path}@@1M", "::keelson.yaml")
-        (self.dir / "ca.pem").write_text("".join(map(textwrap.dedent, re.findall(r"(?s) +-----BEGIN.*?-----END.*?\n", config))))
+        blocks = re.findall(r"(?s)-----BEGIN.*?-----END [A-Z ]+-----", re.sub(r"\\n|\n +", "\n", config))
+        (self.dir / "ca.pem").write_text("".join(f"{block}\n" for block in blocks))
         run("openssl", "req", "-x509", "-CA", "ca.pem", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
             "-subj", "/O=system:masters/CN=admin", "-addext", "extendedKeyUsage=clientAuth", "-addext",
             "basicConstraints=CA:FALSE", "-keyout", "admin.key", "-out", "admin.pem", cwd=self.dir)
+        run("openssl", "x509", "-in", "ca.pem", "-out", "ca.crt", cwd=self.dir)
+        ca, certificate, key = (base64.b64encode((self.dir / name).read_bytes()).decode() for name in ("ca.crt", "admin.pem", "admin.key"))
         self.kubeconfig.write_text(json.dumps({
             "current-context": "x", "contexts": [{"name": "x", "context": {"cluster": "x", "user": "x"}}],
-            "clusters": [{"name": "x", "cluster": {"server": f"https://127.0.0.1:{self.port}", "certificate-authority": "ca.pem"}}],
-            "users": [{"name": "x", "user": {"client-certificate": "admin.pem", "client-key": "admin.key"}}]}))
+            "clusters": [{"name": "x", "cluster": {"server": f"https://127.0.0.1:{self.port}", "certificate-authority-data": ca}}],
+            "users": [{"name": "x", "user": {"client-certificate-data": certificate, "client-key-data": key}}]}))
 
     def has_everything(self, starts: int) -> None:
         self.wait_ready()
-        pods.until(lambda: self.kubectl("logs", "kept"), lambda log: log == "start\n" * starts, 200)
-        assert self.kubectl("get", "secret", "kept", "-o", "go-template={{.data.word | base64decode}}") == "precious"
-        assert self.kubectl("get", "nodes", "-o", "name") == "node/keelson\n"
-        assert self.kubectl("get", "configmap", "before", "-o", "jsonpath={.data.machineID}") == machine_id(self)
+        pods.until(lambda: self.api.logs("kept"), lambda log: log == "start\n" * starts, 200)
+        pods.same(base64.b64decode(self.api.get("secret", "kept")["data"]["word"]), b"precious")
+        pods.same(identity(self), {"name": "keelson", **self.api.get("configmap", "before")["data"]})
 
 
 def it_opens_whole_and_says_that_the_system_image_is_missing(m: Machine) -> None:
     m.unpack()
+    run("mcopy", "-o", "-i", f"{m.disk.path}@@1M", m.build / "keelson.efi", LOADER)
     m.start(m.disk.drive("nvme,serial=1"), firmware=True)
     m.has_everything(2)
     m.wait("no system image, so only basic drivers are available")
@@ -108,12 +128,46 @@ def it_opens_whole_and_says_that_the_system_image_is_missing(m: Machine) -> None
 def with_the_system_image_it_gets_the_second_boot_partition(m: Machine) -> None:
     state = m.disk.partitions()["KEELSON-STATE"]
     m.disk.debugfs("mkdir system")
-    m.disk.debugfs(f"write {m.build}/system.img system/{(m.build / 'system.verity').read_text()[:16]}.img")
+    m.disk.debugfs(f"write {m.build}/system.img {system_image(m.build)}")
     m.start(m.disk.drive("virtio-blk-pci"))
     m.has_everything(3)
     now = pods.until(m.disk.partitions, lambda found: "KEELSON-BOOT" in found)
     assert (now["KEELSON-STATE"]["start"], now["KEELSON-STATE"]["size"]) == (state["start"], state["size"])
     assert "no system image" not in m.console() and "checking the state partition" not in m.console()
+
+
+def add_system_image(m: Machine) -> None:
+    """In a copy of the partition, because e2fsck cannot replay a journal at an offset."""
+    def repair() -> None:
+        result = subprocess.run(["e2fsck", "-fy", state], capture_output=True)
+        assert result.returncode in (0, 1), result
+    state, name = m.dir / "state", system_image(m.build)
+    start, size = (m.disk.partitions()["KEELSON-STATE"][key] * 512 // MIB for key in ("start", "size"))
+    run("dd", f"if={m.disk.path}", f"of={state}", "bs=1M", "conv=sparse", f"skip={start}", f"count={size}")
+    repair()  # debugfs neither replays the journal nor counts quota
+    run("debugfs", "-w", "-f", "-", state, input=f"rm {name}\nwrite {m.build}/system.img {name}\n")  # both releases may have the same one
+    repair()
+    run("fallocate", "--punch-hole", f"--offset={start}M", f"--length={size}M", m.disk.path)
+    run("dd", f"if={state}", f"of={m.disk.path}", "bs=1M", "conv=sparse,notrunc", f"seek={start}")
+
+
+def a_disk_with_two_slots_confirms_this_release_in_the_second(m: Machine) -> None:
+    m.unpack("fffe9a7")
+    layout, version, second = m.disk.partitions(), releases.current(), f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}"
+    run("mcopy", "-i", f"{m.build}/keelson.img@@1M", LOADER, m.dir / "loader.efi")
+    run("mcopy", "-o", "-i", f"{m.disk.path}@@1M", m.dir / "loader.efi", LOADER)
+    run("mmd", "-i", second, "::/EFI", "::/EFI/Linux")
+    run("mcopy", "-i", second, m.build / "keelson.efi", f"::/EFI/Linux/keelson-2-{version}+1.efi")
+    add_system_image(m)
+    m.start(m.disk.drive("virtio-blk-pci"), firmware=True)
+    m.has_everything(2)
+    name = identity(m)["name"]
+    old, new = pods.until(lambda: m.api.get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
+    assert "fffe9a7" in old["version"] and old["state"] == "Good" and new["version"] == version and new["booted"], (old, new)
+    pods.same(m.api.get("node", name)["status"]["capacity"]["pods"], str(MAX_PODS))
+    m.api.wait_condition("nodeconfiguration", "kept", "Applied")
+    pods.same(m.disk.partitions(), layout)
+    assert "this release is on trial" in m.console() and not re.search("no system image|checking the state partition", m.console())
 
 
 if __name__ == "__main__":
@@ -123,6 +177,7 @@ if __name__ == "__main__":
     machine = Machine(Path(cluster.BUILD, "test-released-disk"))
     try:
         sys.exit(steps.run([it_opens_whole_and_says_that_the_system_image_is_missing,
-                            with_the_system_image_it_gets_the_second_boot_partition], machine))
+                            with_the_system_image_it_gets_the_second_boot_partition,
+                            a_disk_with_two_slots_confirms_this_release_in_the_second], machine))
     finally:
         machine.close()
