@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# guests: 2
 # timeout: 2400
 """Two appliances get their addresses from a real DHCP server, which is replaced during a power cut."""
 

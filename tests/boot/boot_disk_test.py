@@ -3,7 +3,6 @@
 """The life of one disk: a USB stick that boots a 256 MB machine beside an inner copy of itself, gets drivers on demand,
 is damaged in several ways and moved to a larger disk. It stays the same cluster throughout, or starts nothing."""
 
-import json
 import os
 import re
 import sys
@@ -24,14 +23,14 @@ class Machine(Pc):
     inner: Disk
 
     def inside(self, script: str) -> str:
-        return self.kubectl("exec", "inspector", "--", "sh", "-c", script)
+        return pods.inside(self.api, "inspector", script)
 
     def until(self, script: str) -> str:
-        return str(cluster.retry(lambda: self.inside(script), 120))
+        return str(cluster.retry(lambda: self.inside(script)))
 
     def is_the_same_cluster(self) -> None:
         assert self.until("cat /host/var/lib/kept") == "precious\n"
-        assert self.kubectl("get", "configmap", "kept", "-o", "name") == "configmap/kept\n"
+        self.api.get("configmap", "kept")
 
     def serves_nothing(self) -> None:
         assert not re.search(r"(control|front) +running", self.console()), self.console()
@@ -40,12 +39,12 @@ class Machine(Pc):
 def boots_the_stick_and_not_its_inner_copy(m: Machine) -> None:
     m.disk = m.flash("stick", 2048)
     m.inner = m.disk.copy("inner")
-    before = run("md5sum", m.inner.path)
+    before = m.inner.path.stat().st_mtime_ns
     m.start(f"{m.inner.drive('ide-hd,bus=ide.1,bootindex=2,serial=INNER-1')} -device qemu-xhci "
             f"{m.disk.drive('usb-storage,bootindex=1,serial=STICK-1')}", firmware=True, memory_mib=256)
     m.wait_ready()
     assert "KEELSON-BOOT" in pods.until(m.disk.partitions, lambda found: len(found) == 3)
-    assert run("md5sum", m.inner.path) == before, "the inner disk was written"
+    assert m.inner.path.stat().st_mtime_ns == before, "the inner disk was written"
 
 
 def a_machine_of_256_mb_runs_a_pod(m: Machine) -> None:
@@ -53,8 +52,9 @@ def a_machine_of_256_mb_runs_a_pod(m: Machine) -> None:
     inspector = pods.pod("inspector", nodeName=None, **pods.INSPECTOR)
     del inspector["spec"]["priorityClassName"]
     inspector["spec"]["containers"][0]["resources"] = {"requests": {"memory": "16Mi"}}
-    m.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(inspector))
-    m.kubectl("create", "configmap", "kept")
+    m.api.create(inspector)
+    m.api.create(pods.thing("ConfigMap", "kept"))
+    pods.wait_ready(m.api, "inspector")
     m.until("echo precious >/host/var/lib/kept")
 
 
@@ -69,16 +69,15 @@ def modules_load_on_demand_from_the_verified_image(m: Machine) -> None:
 
 def plugged_devices_get_drivers_and_names(m: Machine) -> None:
     data, adapter = Disk(m.dir / "data.img"), "/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_FT1-if00-port0"
-    m.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(
-        pods.pod("early", "test -c /v && echo device; sleep 1000", {"hostPath": {"path": adapter}}, nodeName="stick")))
-    pods.until(lambda: m.kubectl("get", "events"), lambda events: adapter in events)
+    m.api.create(pods.pod("early", "test -c /v && echo device; sleep 1000", {"hostPath": {"path": adapter}}, nodeName="stick"))
+    pods.wait_event(m.api, "early", adapter)
     run("mke2fs", "-q", "-t", "ext4", "-L", "my data/1", data.path, "8M")
     for line in ("chardev-add null,id=line", "device_add usb-serial,id=adapter,chardev=line,serial=FT1,always-plugged=on",
                  "drive_add 0 id=data,file=data.img,format=raw,if=none", "device_add usb-storage,id=usb2,drive=data"):
         m.monitor(line)
     assert m.until(f"readlink /host{adapter}") == "../../ttyUSB0\n"
-    pods.until(lambda: m.kubectl("logs", "early"), lambda log: log == "device\n", 200)
-    m.kubectl("delete", "pod", "early")
+    pods.until(lambda: m.api.logs("early"), lambda log: log == "device\n", 200)
+    m.api.delete("pod", "early")
     m.until(r"test -b '/host/dev/disk/by-label/my\x20data\x2f1'")
     stick, label, inner = m.inside("cd /host/dev/disk; readlink by-id/usb-QEMU_QEMU_HARDDISK_STICK-1-0:0-part2; readlink "
                                    "by-partlabel/KEELSON-STATE; readlink by-id/ata-QEMU_HARDDISK_INNER-1-part2").split()

@@ -68,7 +68,7 @@ class Database:
         def refused() -> None:
             said = self.c.kubectl("drain", second, "--delete-emptydir-data", "--timeout=2s", check=False)
             expect("would violate the pod's disruption budget" in said, said)
-        cluster.retry(refused, 30)
+        cluster.retry(refused)
         expect(self.field("db-0", ".spec.nodeName") == "", "db-0 runs without its data")
         self.c.kubectl("uncordon", first, second)
         self.settle()
@@ -80,4 +80,4 @@ class Database:
         def gone() -> None:
             left = self.c.kubectl("get", "pods,pvc,pv", "-o", "name")
             expect(not left, left)
-        cluster.retry(gone, 120)
+        cluster.retry(gone)

@@ -10,10 +10,12 @@ import socket
 import subprocess
 
 import cluster
+import emulation
 import fresh_root
 import incidents
 import isolation
 import registries
+from api_client import Api
 
 UNPACKED = os.path.join(cluster.TOP, "build", "tools", "unpacked")
 ENGINES = ("podman", "containerd", "apparmor")
@@ -44,6 +46,7 @@ class DebianGuest:
         self.dir = pathlib.Path(directory)
         self.root = self.dir / "root"
         self.api_port = registries.free_port()
+        self.api = Api(self.dir / "kubeconfig")
         self.qemu: subprocess.Popen[bytes] | None = None
         self.line = socket.socket(socket.AF_UNIX)
         needs = ", ".join(command("dpkg-deb", "-f", *glob.glob(f"{UNPACKED}/{name}/*.deb"), "Depends") for name in (*ENGINES, *LOCK_DAEMONS))
@@ -70,10 +73,10 @@ class DebianGuest:
         self.line, theirs = socket.socketpair()
         self.line.settimeout(240)
         self.qemu = subprocess.Popen(
-            ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Westmere", "-m", "1536", "-nodefaults", "-display", "none", "-no-reboot",
-             "-kernel", *self.root.glob("boot/vmlinuz-*"), "-append",
+            ["qemu-system-x86_64", "-accel", "tcg", "-cpu", os.environ["TCG_CPU"], "-m", "1536", "-nodefaults", "-display", "none", "-no-reboot",
+             "-kernel", emulation.uncompressed(*self.root.glob("boot/vmlinuz-*")), "-append",
              "root=/dev/nvme0n1 rootwait rw init=/lib/systemd/systemd systemd.unit=test.target console=ttyS0 quiet panic=-1 no_timer_check "
-             "mitigations=off cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
+             "mitigations=off init_on_alloc=0 noreplace-smp cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
              "-drive", f"file={self.dir}/disk,format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,drive=disk,serial=root",
              "-nic", f"user,model=virtio-net-pci,hostfwd=tcp:127.0.0.1:{self.api_port}-:6443",
              "-serial", f"file:{self.dir}/console", "-chardev", f"socket,id=shell,fd={theirs.fileno()}", "-serial", "chardev:shell"],

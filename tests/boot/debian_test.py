@@ -95,22 +95,21 @@ def containerd_limits_containers(g: DebianGuest) -> None:
 
 def a_node_runs_beside_containerd_and_its_runc(g: DebianGuest) -> None:
     g.sh(f"ctr run -d --null-io --env PATH=/bin --memory-limit 33554432 --rootfs /opt/rootfs theirs sleep 1000; ({ENGINE}) >/run/engine; systemctl start keelson")
-    config = cluster.retry(lambda: g.sh("cat /var/lib/keelson/admin.kubeconfig"), 120, 1)
+    config = cluster.retry(lambda: g.sh("cat /var/lib/keelson/admin.kubeconfig"), pause=1)
     (g.dir / "kubeconfig").write_text(re.sub(r"https://[^\s\"]+", f"https://127.0.0.1:{g.api_port}", config))
-    cluster.retry(lambda: kubectl(g, "wait", "--for=condition=Ready", "node/debian"), 120, 1)
+    g.api.wait_condition("node", "debian")
     host_node.load_images(KEELSON, str(g.dir / "kubeconfig"), str(g.dir))
     limits = {"resources": {"limits": {"memory": "32Mi", "cpu": "500m"}, "requests": {"cpu": "10m"}}}
-    (g.dir / "objects").write_text("".join(map(json.dumps, [
+    g.api.apply(
         pods.pod("web", "echo served >/tmp/index.html; httpd -f -h /tmp", container=limits, nodeName=None,
                  securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}),
         pods.pod("greedy", "dd if=/dev/zero of=/dev/null bs=64M count=1", container=limits, nodeName=None, restartPolicy="Never"),
         pods.pod("armored", nodeName=None, securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "from-file"}}),
         pods.pod("own", "grep 65536 /proc/1/uid_map", nodeName=None, hostUsers=False, restartPolicy="Never"),
-        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}])))
-    kubectl(g, "create", "--validate=false", "-f", str(g.dir / "objects"))
-    kubectl(g, "wait", "--for=condition=Ready", "--timeout=120s", "pod/web", "pod/armored")
-    pods.until(lambda: kubectl(g, "exec", "armored", "--", "timeout", "20", "wget", "-qO-", "web"), lambda said: said == "served\n")
-    pods.until(lambda: kubectl(g, "get", "pod/greedy"), lambda said: "OOMKilled" in said)
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}})
+    pods.wait_ready(g.api, "web", "armored")
+    pods.until(lambda: pods.inside(g.api, "armored", "timeout 20 wget -qO- web"), lambda said: said == "served\n")
+    pods.wait_status(g.api, "greedy", "OOMKilled")
 
 
 def pods_get_apparmor_profiles_and_users_where_the_kernel_can(g: DebianGuest) -> None:
@@ -118,15 +117,15 @@ def pods_get_apparmor_profiles_and_users_where_the_kernel_can(g: DebianGuest) ->
     has(kubectl(g, "exec", "armored", "--", "sh", "-c", "cat /proc/1/attr/current; ! touch /tmp/x 2>&1"), "from-file (enforce)", "Permission denied")
     has(kubectl(g, "exec", "web", "--", "cat", "/proc/1/attr/current"), "keelson-default (enforce)")
     outcome = "tmpfs has them from Linux 6.3" if g.sh("uname -r").startswith("6.1.") else "Succeeded"
-    pods.until(lambda: kubectl(g, "get", "pod/own", "-o=jsonpath={.status}"), lambda said: outcome in said)
+    pods.wait_status(g.api, "own", outcome)
 
 
 def pods_keep_their_limits_when_systemd_reloads_and_restarts_the_node(g: DebianGuest) -> None:
-    look = ("exec", "web", "--", "sh", "-c", "cd /sys/fs/cgroup; cat memory.max cpu.max; cut -d' ' -f22 /proc/1/stat")
-    before = kubectl(g, *look)
+    look = "cd /sys/fs/cgroup; cat memory.max cpu.max; cut -d' ' -f22 /proc/1/stat"
+    before = pods.inside(g.api, "web", look)
     has(before, "33554432\n50000 100000\n")
     g.sh("systemctl daemon-reload; systemctl restart keelson")
-    same(cluster.retry(lambda: kubectl(g, *look), 120, 1), before)
+    same(cluster.retry(lambda: pods.inside(g.api, "web", look), pause=1), before)
 
 
 def nfs_needs_nothing_installed_and_locks_on_the_server_with_statd(g: DebianGuest) -> None:

@@ -8,9 +8,11 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+from waiting import DEADLINE, retry  # noqa: E402
+
 READ, WRITE, DISCONNECT, FLUSH, TRIM, WRITE_ZEROES = 0, 1, 2, 3, 4, 6
 FUA = 1
 SIZE = 1 << 20
@@ -26,11 +28,7 @@ class Client:
         self.process = subprocess.Popen([os.path.join(TOP, "qemu", "disk"), self.image, path, str(seed)], stdout=subprocess.PIPE,
                                         text=True)
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        end = time.time() + 10
-        while self.socket.connect_ex(path):
-            if time.time() > end:
-                raise RuntimeError("the disk does not listen")
-            time.sleep(0.02)
+        retry(lambda: self.socket.connect(path))
         self.take(18)
         self.socket.sendall(struct.pack(">I", 3) + b"IHAVEOPT" + struct.pack(">II", 1, 0))
         self.size, self.flags = struct.unpack(">QH", self.take(10))
@@ -56,7 +54,7 @@ class Client:
         if orderly:
             self.socket.sendall(struct.pack(">IHHQQI", 0x25609513, 0, DISCONNECT, 5, 0, 0))
         self.socket.close()
-        said = self.process.communicate(timeout=10)[0]
+        said = self.process.communicate(timeout=DEADLINE)[0]
         with open(self.image, "rb") as f:
             return said, f.read()
 

@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# guests: 2
 # timeout: 3000
 """Searches whole disks for secrets (docs/security/encryption-at-rest.md): a worker's, and one that release a5e3c93 ran
 on. first_light_test.py does it for a control plane node. Arguments select steps by a word of their names."""

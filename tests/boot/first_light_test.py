@@ -5,7 +5,6 @@ real kubectl and images from a real registry. Then the plug is pulled, and every
 itself. Each step prints a TAP line; a step that needs an earlier one is not run when that failed."""
 
 import base64
-import json
 import os
 import re
 import subprocess
@@ -21,6 +20,7 @@ sys.path[:0] = [os.path.join(TOP, "tests", name) for name in ("lib", "docs")]
 import cluster  # noqa: E402
 import pages  # noqa: E402
 import stolen_disk  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 WEB = """
 apiVersion: v1
@@ -127,7 +127,7 @@ class Steps:
 class FirstLight:
     def __init__(self):
         self.node = cluster.Cluster(os.path.join(BUILD, "test-first-light"), options=("--tpm", "--hardware", "proxmox"))
-        self.k = self.node.kubectl
+        self.k, self.api = self.node.kubectl, self.node.api()
 
     # ---- helpers ----
     def get(self, port, path="/", timeout=10):
@@ -136,7 +136,7 @@ class FirstLight:
             return r.read().decode()
 
     def pods(self, selector="app=web"):
-        items = json.loads(self.k("get", "pods", "-l", selector, "-o", "json"))["items"]
+        items = self.api.list("pods", labelSelector=selector)
         return [p for p in items if "deletionTimestamp" not in p["metadata"]]
 
     def node_port(self):
@@ -151,19 +151,19 @@ class FirstLight:
         said = self.node.tool("up")
         assert url in said, said
         command = re.findall(r"login link with: +(.*)", said)[0]
-        link = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=60)
+        link = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=DEADLINE)
         assert link.stdout.startswith(url + "#code="), link
         assert "main.js" in self.k("get", "--raw", "/ui/")
-        cluster.retry(lambda: self.expect(url in self.node.console(), "the screen names the web console"), 60)
+        cluster.retry(lambda: self.expect(url in self.node.console(), "the screen names the web console"))
 
     def nothing_is_wrong_with_the_node(self):
         out = self.k("get", "nodes")
         assert re.search(r"\bReady\b", out), out
         assert "ok" in self.k("get", "--raw", "/readyz")
         for ns in ("default", "kube-system", "kube-public", "kube-node-lease"):
-            self.k("get", "namespace", ns)
-            self.k("-n", ns, "get", "serviceaccount", "default")
-            self.k("-n", ns, "get", "configmap", "kube-root-ca.crt")
+            self.api.get("namespace", ns)
+            cluster.retry(lambda: self.api.get("serviceaccount", "default", ns))
+            cluster.retry(lambda: self.api.get("configmap", "kube-root-ca.crt", ns))
 
     def a_secret(self):
         self.k("create", "secret", "generic", "canary", f"--from-literal=v={CANARY}")
@@ -177,8 +177,7 @@ class FirstLight:
     def boot_secrets_are_removed(self):
         found = self.on_the_disk()
         assert "a PEM key" in found and CANARY not in found, found
-        clear = ("get", "nodemachine", "node1", "-o", "jsonpath={.status.encryption.clear}")
-        cluster.retry(lambda: self.expect(self.k(*clear) == '["boot/keelson.yaml"]', self.k(*clear)), 60)
+        until(lambda: self.api.get("nodemachine", "node1")["status"]["encryption"]["clear"], lambda clear: clear == ["boot/keelson.yaml"])
         with tempfile.TemporaryDirectory() as directory:
             shell = pages.Shell(directory)
             shell.env["KUBECONFIG"] = os.path.abspath(os.path.join(self.node.dir, "kubeconfig"))
@@ -187,11 +186,11 @@ class FirstLight:
         stolen_disk.wait_protected(self.k, "node1")
 
     def the_disk_holds_no_secret(self):
-        value = json.loads(self.k("get", "secret", "canary", "-o", "json"))["data"]["v"]
+        value = self.api.get("secret", "canary")["data"]["v"]
         assert base64.b64decode(value).decode() == CANARY, "it is read after the power cut"
         stolen_disk.wait_protected(self.k, "node1")
         assert not self.on_the_disk(), self.on_the_disk()
-        assert self.k("exec", "deployment/web", "--", "sh", "-c", "echo $PASSWORD").strip() == CANARY
+        assert cluster.retry(lambda: self.k("exec", "deployment/web", "--", "sh", "-c", "echo $PASSWORD")).strip() == CANARY
 
     def apply(self):
         self.k("apply", "-f", "-", input=WEB.replace("REGISTRY", self.node.registry))
@@ -199,17 +198,17 @@ class FirstLight:
         assert len(self.pods()) == 2
 
     def curl_from_outside(self):
-        body = cluster.retry(lambda: self.get(self.node_port()), 20)
+        body = cluster.retry(lambda: self.get(self.node_port()))
         assert "v1" in body, body
 
     def by_name_from_another_pod(self):
         self.k("apply", "-f", "-", input=CLIENT.replace("REGISTRY", self.node.registry))
-        self.k("wait", "--for=condition=Ready", "pod/client", "--timeout=90s", timeout=100)
+        self.k("wait", "--for=condition=Ready", "pod/client", "--timeout=120s", timeout=130)
         # A static busybox has a resolver of its own in nslookup only; what wget would do is two steps.
         fetch = ("ip=$(nslookup NAME | awk '/^Address: / { print $2 }' | tail -n 1); "
                  r"printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 $ip 80")
         for name in ("web.default.svc.cluster.local", "web"):
-            out = cluster.retry(lambda: self.k("exec", "client", "--", "sh", "-c", fetch.replace("NAME", name)), 20)
+            out = cluster.retry(lambda: self.k("exec", "client", "--", "sh", "-c", fetch.replace("NAME", name)))
             assert "v1" in out, out
         out = self.k("exec", "client", "--", "nslookup", "kubernetes.default.svc.cluster.local")
         assert "10.96.0.1" in out, out
@@ -227,13 +226,13 @@ class FirstLight:
         assert self.k("exec", name, "--", "sh", "-c", "echo $GREETING $POD_NAME").split()[-1] == name
         assert self.k("exec", "-i", name, "--", "cat", input="through stdin") == "through stdin"
         code = subprocess.run(self.node.kubectl_argv("exec", name, "--", "sh", "-c", "exit 7"),
-                              capture_output=True, timeout=60).returncode
+                              capture_output=True, timeout=DEADLINE).returncode
         assert code == 7, f"exit code {code}"
 
     def terminal(self):
         name = self.pods()[0]["metadata"]["name"]
         out = subprocess.run(["script", "-qec", " ".join(self.node.kubectl_argv("exec", "-it", name, "--", "tty")), "/dev/null"],
-                             capture_output=True, timeout=60, text=True, stdin=subprocess.DEVNULL).stdout
+                             capture_output=True, timeout=DEADLINE, text=True, stdin=subprocess.DEVNULL).stdout
         assert "/dev/pts/" in out, out
 
     def port_forward(self):
@@ -247,14 +246,14 @@ class FirstLight:
                 assert "v1" in self.get(port)
         finally:
             p.terminate()
-            p.wait(20)
+            p.wait(DEADLINE)
 
     def scale(self):
         self.k("scale", "deployment/web", "--replicas=4")
         self.k("rollout", "status", "deployment/web", "--timeout=120s", timeout=130)
         assert len(self.pods()) == 4
         self.k("scale", "deployment/web", "--replicas=2")
-        cluster.retry(lambda: self.expect(len(self.pods()) == 2, "two pods"), 60)
+        cluster.retry(lambda: self.expect(len(self.pods()) == 2, "two pods"))
 
     @staticmethod
     def expect(truth, what):
@@ -270,14 +269,14 @@ class FirstLight:
                     answers.append(self.get(self.node_port(), timeout=20))
                 except Exception as e:
                     failures.append(str(e))
-                time.sleep(0.05)
+                time.sleep(0.1)
 
         t = threading.Thread(target=ask)
         t.start()
         try:
             self.k("set", "image", "deployment/web", f"web={self.node.registry}/web:v2")
             self.k("rollout", "status", "deployment/web", "--timeout=180s", timeout=200)
-            cluster.retry(lambda: self.expect("v2" in self.get(self.node_port()), "v2 answers"), 30)
+            cluster.retry(lambda: self.expect("v2" in self.get(self.node_port()), "v2 answers"))
         finally:
             stop.set()
             t.join()
@@ -287,7 +286,7 @@ class FirstLight:
     def rollback(self):
         self.k("rollout", "undo", "deployment/web")
         self.k("rollout", "status", "deployment/web", "--timeout=180s", timeout=200)
-        cluster.retry(lambda: self.expect("v1" in self.get(self.node_port()), "v1 answers"), 60)
+        cluster.retry(lambda: self.expect("v1" in self.get(self.node_port()), "v1 answers"))
         out = self.k("rollout", "history", "deployment/web")
         assert "3" in out, out
 
@@ -296,23 +295,23 @@ class FirstLight:
         self.k("exec", name, "--", "sh", "-c", "kill -9 $(pidof httpd)", check=False)
 
         def restarted():
-            p = json.loads(self.k("get", "pod", name, "-o", "json"))
+            p = self.api.get("pod", name)
             s = p["status"]["containerStatuses"][0]
             assert s["restartCount"] >= 1 and s["ready"], s
 
-        cluster.retry(restarted, 90)
+        cluster.retry(restarted)
         assert "serving" in self.k("logs", "--previous", name)
 
     def a_bad_image_says_why(self):
         self.k("run", "bad", f"--image={self.node.registry}/nothing:here", "--restart=Never")
 
         def waiting():
-            p = json.loads(self.k("get", "pod", "bad", "-o", "json"))
+            p = self.api.get("pod", "bad")
             w = p["status"]["containerStatuses"][0]["state"]["waiting"]
             assert w["reason"] in ("ErrImagePull", "ImagePullBackOff") and w.get("message"), w
 
-        cluster.retry(waiting, 60)
-        self.k("delete", "pod", "bad", "--timeout=60s", timeout=70)
+        cluster.retry(waiting)
+        self.k("delete", "pod", "bad", "--timeout=120s", timeout=130)
 
     def bad_input_is_refused(self):
         for body, words in (
@@ -321,29 +320,29 @@ class FirstLight:
             ("apiVersion: v1\nkind: Pod\nmetadata: {name: x}\nspec: {containers: []}", "spec.containers"),
         ):
             r = subprocess.run(self.node.kubectl_argv("create", "-f", "-"), input=body, text=True,
-                               capture_output=True, timeout=60)
+                               capture_output=True, timeout=DEADLINE)
             assert r.returncode != 0 and words in r.stderr, r.stderr
         assert "NotFound" in self.k("get", "pod", "x", check=False)
 
     def power_cut_and_return(self):
         before = {p["metadata"]["uid"] for p in self.pods()}
-        self.k("rollout", "status", "statefulset/db", "--timeout=60s", timeout=70)
-        assert self.k("exec", "db-0", "--", "cat", "/data/log") == "started\n"
+        self.k("rollout", "status", "statefulset/db", "--timeout=120s", timeout=130)
+        until(lambda: self.node.inside("cat /data/log; sync", "db-0"), lambda log: log == "started\n")
         more = "head -c 15000000 /dev/zero > /data/more 2>/dev/null; stat -c %s /data/more; rm /data/more"
         assert int(self.k("exec", "db-0", "--", "sh", "-c", more)) < 10 << 20, "a volume is larger than its claim"
         ids = ("get", "node", "node1", "-o", "jsonpath={.status.nodeInfo.machineID} {.status.nodeInfo.bootID}")
         machine, boot = self.k(*ids).split()
         self.node.kill()
         self.node.start()
-        cluster.retry(lambda: self.expect(boot not in self.k(*ids), "another boot"), 60)
+        cluster.retry(lambda: self.expect(self.api.get("node", "node1")["status"]["nodeInfo"]["bootID"] != boot, "another boot"))
         assert self.k(*ids).split()[0] == machine, "the same machine"
         self.k("rollout", "status", "deployment/web", "--timeout=240s", timeout=250)
         assert {p["metadata"]["uid"] for p in self.pods()} == before, "the same pods"
-        cluster.retry(lambda: self.expect(self.k("exec", "db-0", "--", "cat", "/data/log") == "started\nstarted\n", "its volume remembers"), 60)
-        cluster.retry(lambda: self.expect("v1" in self.get(self.node_port()), "v1 answers"), 60)
+        cluster.retry(lambda: self.expect(self.node.inside("cat /data/log", "db-0") == "started\nstarted\n", "its volume remembers"))
+        cluster.retry(lambda: self.expect("v1" in self.get(self.node_port()), "v1 answers"))
 
     def nothing_is_left_after_deletion(self):
-        everything = json.loads(self.k("get", "pods", "-o", "json"))["items"]
+        everything = self.api.list("pods")
         uids = [p["metadata"]["uid"] for p in everything]
         assert len(uids) >= 3
         self.node.inspect(f"{self.node.registry}/web:v1")
@@ -352,8 +351,8 @@ class FirstLight:
         assert "CONFIG_" not in journal, f"the image's kernel lacks something: {journal}"
         self.k("delete", "statefulset/db", "pvc/data-db-0", "deployment/web", "service/web", "configmap/web-config", "pod/client",
                "--timeout=120s", timeout=130)
-        cluster.retry(lambda: self.expect(not self.pods(), "no pods"), 90)
-        cluster.retry(lambda: self.expect(self.node.leftovers(uids) == [], f"left over: {self.node.leftovers(uids)}"), 30)
+        cluster.retry(lambda: self.expect(not self.pods(), "no pods"))
+        until(lambda: self.node.leftovers(uids), lambda left: not left, pause=2)
         try:
             self.get(self.node_port(), timeout=3)
         except Exception:

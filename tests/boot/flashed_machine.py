@@ -2,7 +2,6 @@
 It serves a Deployment through a Service, offers the host paths of docs/workloads/host-paths.md, and loses
 nothing in a power cut."""
 
-import json
 import os
 import re
 import shutil
@@ -57,12 +56,12 @@ class FlashedMachine:
         self.name = self.machine_id = self.page = ""
 
     def node(self) -> Object:
-        nodes = json.loads(self.c.kubectl("get", "nodes", "-o", "json"))["items"]
+        nodes = self.c.api().list("nodes")
         expect(len(nodes) == 1, f"{len(nodes)} nodes")
         return dict(nodes[0])
 
     def sh(self, name: str, script: str) -> str:
-        return str(cluster.retry(lambda: self.c.kubectl("exec", name, "--", "sh", "-c", script), 120))
+        return str(cluster.retry(lambda: self.c.inside(script, name)))
 
     def fetch(self) -> str:
         def once() -> str:
@@ -80,7 +79,7 @@ class FlashedMachine:
         os.truncate(self.home / "disk", 2 << 30)
         self.c.tool("up", "--hardware", self.profile, "--power-loss", "--timeout", "600", "--disk", str(self.home / "disk"),
                     "--kubeconfig", str(self.home / "admin.kubeconfig"), timeout=700,
-                    env={"USER_NET": f"hostname={self.dhcp_name}" if self.dhcp_name else ""})
+                    env={"APPEND": "", "USER_NET": f"hostname={self.dhcp_name}" if self.dhcp_name else ""})
         node = self.node()
         self.name, self.machine_id = node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]
         expect(re.fullmatch(self.dhcp_name or "keelson-[0-9a-f]{8}", self.name), f"its name is {self.name}")
@@ -92,8 +91,8 @@ class FlashedMachine:
         subprocess.run([os.path.join(cluster.IMAGES, "make"), images], check=True, stdout=subprocess.DEVNULL)
         subprocess.run(["tar", "-C", f"{images}/busybox", "-cf", self.home / "busybox.tar", "."], check=True)
         self.c.tool("load", str(self.home / "busybox.tar"))
-        self.c.kubectl("create", "--validate=false", "-f", "-",
-                       input=json.dumps({"apiVersion": "v1", "kind": "List", "items": workload(self.name)}))
+        for item in workload(self.name):
+            self.c.api().create(item)
         self.page = self.fetch()
         expect(len(self.page) == 37, self.page)
 

@@ -2,7 +2,6 @@
 # timeout: 1200
 """docs/install/installer.md: a USB stick installs to an NVMe disk with 4096-byte sectors, which the firmware then boots."""
 
-import json
 import os
 import re
 import sys
@@ -75,7 +74,7 @@ def the_only_match_is_installed_and_boots_with_the_stick_still_first(m: Machine)
     restarted = m.wait("Keelson: installed on /dev/nvme0n1").end()
     m.wait_ready(after=restarted)
     assert not re.search("install", m.console().split("Keelson: restarting")[1]), m.console()[restarted:]
-    disks = until(lambda: json.loads(m.kubectl("get", "nodemachine", "node1", "-o", "json"))["status"].get("disks"), bool)
+    disks = until(lambda: m.api.get("nodemachine", "node1")["status"].get("disks"), bool)
     same([(d["serial"], d["sectorBytes"]) for d in disks if d.get("system")], [("N1", 4096)])
     assert "no system image" not in m.console() and "checking the state partition" not in m.console()
 

@@ -18,11 +18,13 @@ from pathlib import Path
 from typing import Any, Callable
 
 import cluster
+import emulation
 import incidents
 import isolation
+from api_client import Api
 from control import expect
 from lan import sh
-from pods import INSPECTOR, pod, until
+from pods import INSPECTOR, inside, pod, until
 from steps import attempt
 
 BUILD = os.path.abspath(cluster.BUILD)
@@ -92,6 +94,7 @@ class LanGuest:
     def __init__(self, switch: Switch, name: str, nics: tuple[int, ...]) -> None:
         self.name, self.nics = name, nics
         self.dir = Path(tempfile.mkdtemp(prefix="lan-guest-"))
+        self.api = Api(self.dir / "admin.kubeconfig")
         self.netdevs = {n: switch.add_port() for n in nics}
         self.process: subprocess.Popen[bytes] | None = None
         self.boots = 0
@@ -113,15 +116,15 @@ class LanGuest:
 
     def boot(self, rtc: str = "utc", unplugged: tuple[int, ...] = (), absent: tuple[int, ...] = ()) -> None:
         self.boots += 1
-        words = ("setpriv --pdeathsig KILL qemu-system-x86_64 -accel tcg -cpu Nehalem -m 768 -nodefaults -display none -S "
+        words = (f"setpriv --pdeathsig KILL qemu-system-x86_64 -accel tcg -cpu {os.environ['TCG_CPU']} -m 768 -nodefaults -display none -S "
                  f"-qmp unix:qmp,server=on,wait=off -serial file:console{self.boots}.log -rtc base={rtc} "
                  "-device virtio-rng-pci -drive file=disk,format=raw,if=virtio,cache=unsafe "
-                 f"-kernel {BUILD}/deps/kernel-debian/vmlinuz -initrd {BUILD}/initramfs.cpio.zst").split()
+                 f"-kernel {emulation.kernel()} -initrd {BUILD}/initramfs.cpio.zst").split()
         for n, netdev in self.netdevs.items():
             words += ["-netdev", f"{netdev},id=net{n}", *([] if n in absent else ["-device", self.device(n)])]
-        self.process = subprocess.Popen([*words, "-append", Path(BUILD, "cmdline").read_text().strip()], cwd=self.dir,
+        self.process = subprocess.Popen([*words, "-append", Path(BUILD, "cmdline").read_text() + " " + os.environ["APPEND"]], cwd=self.dir,
                                         stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        cluster.retry(lambda: self.monitor("info status"), 60)
+        cluster.retry(lambda: self.monitor("info status"))
         for n in unplugged:
             self.monitor(f"set_link nic{n} off")
         self.monitor("cont")
@@ -153,27 +156,26 @@ class LanGuest:
         return r.stdout
 
     def get(self, path: str) -> Any:
-        return json.loads(cluster.retry(lambda: self.kubectl("get", "--raw", path), 180, 2))
+        return json.loads(cluster.retry(lambda: self.api.text(path, timeout=20), 180))
 
     def wait_offset(self, node: str, good: Callable[[float], bool]) -> None:
         """Until the time in the node's Lease, against this machine's, is good."""
         def offset() -> float:
             text = self.get(f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}")["spec"]["renewTime"]
             return float(sh(f"date -d {text} +%s")) - time.time()
-        cluster.retry(lambda: expect(good(seen := offset()), f"its clock is off by {seen:.0f} s"), 300, 3)
+        cluster.retry(lambda: expect(good(seen := offset()), f"its clock is off by {seen:.0f} s"), 300)
 
     def start_inspector(self) -> None:
         images = os.path.join(BUILD, "test-images")
         self.sh(f"{cluster.IMAGES}/make {images} && tar -C {images}/busybox -cf busybox.tar . && "
                 f"{KEELSON} image load --kubeconfig admin.kubeconfig busybox.tar")
-        spec = json.dumps(pod("inspector", nodeName=self.name, **INSPECTOR))
-        cluster.retry(lambda: self.kubectl("create", "--validate=false", "-f", "-", input=spec), 120, 2)
+        cluster.retry(lambda: self.api.apply(pod("inspector", nodeName=self.name, **INSPECTOR)))
 
     def inside(self, script: str) -> str:
-        return str(cluster.retry(lambda: self.kubectl("exec", "inspector", "--", "sh", "-c", script), 180, 2))
+        return str(cluster.retry(lambda: inside(self.api, "inspector", script), 300, 1))
 
     def shows(self, script: str, *patterns: str) -> None:
-        until(lambda: self.inside(script), lambda text: all(re.search(pattern, text) for pattern in patterns), 180)
+        until(lambda: self.inside(script), lambda text: all(re.search(pattern, text) for pattern in patterns), 180, pause=2)
 
 
 def make_switch(networks: dict[int, str]) -> Switch:

@@ -3,7 +3,6 @@
 """docs/operate/machines.md on one appliance: its status, hotplug, a reboot, a reset with a power cut, and a shutdown.
 Arguments select the steps after the first. machines_long.py resets the nodes of a cluster."""
 
-import json
 import os
 import re
 import subprocess
@@ -18,7 +17,7 @@ import steps  # noqa: E402
 from control import expect  # noqa: E402
 from lan import NtpServer  # noqa: E402
 from pc import MIB, Pc, run  # noqa: E402
-from pods import Object, pod, same, until  # noqa: E402
+from pods import Object, inside, pod, same, until  # noqa: E402
 
 PAGE = "docs/operate/machines.md"
 pc = Pc(Path(cluster.BUILD, "test-machines"))
@@ -29,12 +28,8 @@ shell = pages.Shell(str(pc.dir))
 shell.env["KUBECONFIG"] = str(pc.kubeconfig)
 
 
-def get(*words: str) -> Object:
-    return dict(json.loads(pc.kubectl("get", *words, "-o", "json")))
-
-
 def status() -> Object:
-    return dict(get("nodemachine", "node1")["status"])
+    return dict(pc.api.get("nodemachine", "node1")["status"])
 
 
 def disks() -> dict[str, Object]:
@@ -81,10 +76,10 @@ def hotplug() -> None:
 
 
 def start_pod(name: str, script: str, **container: Object) -> None:
-    pc.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(pod(
+    pc.api.create(pod(
         name, script, {"hostPath": {"path": "/data/app", "type": "DirectoryOrCreate"}}, container, nodeName="node1",
-        terminationGracePeriodSeconds=30)))
-    pc.kubectl("wait", "--for=condition=Ready", f"pod/{name}", "--timeout=200s")
+        terminationGracePeriodSeconds=30))
+    pc.api.wait_condition("pod", name)
 
 
 def reboot() -> None:
@@ -92,13 +87,14 @@ def reboot() -> None:
     pc.load_busybox()
     start_pod("writer", "trap 'echo signal >>/v/log; exit' TERM; touch /v/log; sleep 10000 & wait",
               lifecycle={"preStop": {"exec": {"command": ["sh", "-c", "echo hook >>/v/log"]}}})
+    until(lambda: inside(pc.api, "writer", "ls /v/log"))  # its trap is set
     before = status()["bootID"]
     said = shell.run(PAGE, "Reboot a node")
     expect("only control plane node" in said and "(dry run)" in said, said)
     expect(status()["bootID"] != before, "the boot ID has not changed")
-    same(get("pod", "writer")["status"]["reason"], "Terminated")
+    same(pc.api.get("pod", "writer")["status"]["reason"], "Terminated")
     start_pod("reader", "trap exit TERM; cat /v/log; sleep 10000 & wait")
-    until(lambda: pc.kubectl("logs", "reader"), lambda log: log == "hook\nsignal\n")
+    until(lambda: pc.api.logs("reader"), lambda log: log == "hook\nsignal\n")
     until(lambda: pc.kubectl("get", "events"), lambda events: all(r in events for r in ("RebootRequested", "Rebooted", "PowerRequestCompleted")))
     same(pc.console().count("Keelson: restarting"), 1)
 
@@ -110,7 +106,7 @@ def attributes() -> str:
 def reset() -> None:
     """a reset that loses power is finished at the next boot, immutable files included"""
     pc.kubectl("create", "configmap", "old")
-    before, position = get("node", "node1")["metadata"]["uid"], len(pc.console())
+    before, position = pc.api.get("node", "node1")["metadata"]["uid"], len(pc.console())
     shell.run(PAGE, "Start over on a single node")
     pc.wait("Keelson: restarting", after=position)
     pc.unplug()
@@ -118,10 +114,10 @@ def reset() -> None:
     pc.start(DEVICES)
     pc.wait("the reset is complete")
     pc.wait_ready()
-    expect(get("node", "node1")["metadata"]["uid"] != before, "the Node is the old one")
+    expect(pc.api.get("node", "node1")["metadata"]["uid"] != before, "the Node is the old one")
     left = pc.kubectl("get", "configmaps,pods", "-o", "name")
     expect("old" not in left and "pod/" not in left, left)
-    until(lambda: get("nodemachine", "node1"), lambda m: m["status"]["bootID"] and "power" not in m["spec"])
+    until(lambda: pc.api.get("nodemachine", "node1"), lambda m: m["status"]["bootID"] and "power" not in m["spec"])
     until(attributes, lambda now: now == "GUID:48")
 
 

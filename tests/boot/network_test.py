@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 1500
+# guests: 3
 """The checks of tests/network on three appliances in QEMU."""
 
 import os

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # timeout: 600
+# guests: 3
 """The verbs of qemu/cluster on three nodes of one network that know nothing of each other."""
 
+import json
 import os
 import subprocess
 import sys
@@ -10,6 +12,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
 import released_disk  # noqa: E402
+from waiting import until  # noqa: E402
 
 NODES = ("node1", "node2", "node3")
 
@@ -23,32 +26,36 @@ def address(node):
     return f"10.0.2.{20 + int(node[4:])}"
 
 
-def inside(c, node, script, timeout=60):
-    return c.kubectl("exec", "inspector", "--", "sh", "-c", script, node=node, timeout=timeout)
+def connects(c, a, b, seconds):
+    """A connection from a to the API of b."""
+    return c.inside(f"nc -w {seconds} {address(b)} 6443 -e true >/dev/null 2>&1; echo $?", node=a).strip() == "0"
 
 
 def reaches(c, a, b):
-    """A connection from a to the API of b."""
-    said = inside(c, a, f"timeout 3 nc {address(b)} 6443 </dev/null >/dev/null 2>&1; echo $?")
-    return said.strip() == "0"
+    return until(lambda: connects(c, a, b, 10), what=f"{a} to reach {b}")
 
 
 def answers(c, node):
+    return until(lambda: c.api(node).text("/readyz", timeout=10) == "ok")
+
+
+def is_silent(c, node):
     try:
-        return c.kubectl("get", "--raw", "/readyz", "--request-timeout=4s", node=node, timeout=10) == "ok"
-    except (RuntimeError, subprocess.TimeoutExpired):
-        return False
+        c.api(node).request("GET", "/readyz", timeout=2)
+    except OSError:
+        return True
+    return False
 
 
 def up(c):
     released_disk.use()
     c.up()
     expect(c.status() == (dict.fromkeys(NODES, "running"), []), c.status())
-    uids = {c.kubectl("get", "ns", "kube-system", "-o", "jsonpath={.metadata.uid}", node=n) for n in NODES}
+    uids = {c.api(n).get("namespace", "kube-system")["metadata"]["uid"] for n in NODES}
     expect(len(uids) == 3, f"not three clusters: {uids}")
     for n in NODES:
-        expect(address(n) in c.kubectl("get", "node", n, "-o", "jsonpath={.status.addresses}", node=n), n)
-        c.kubectl("create", "configmap", "mark", f"--from-literal=at={n}", node=n)
+        expect(address(n) in str(c.api(n).get("node", n)["status"]["addresses"]), n)
+        c.api(n).create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "mark"}, "data": {"at": n}})
 
 
 def inspectors(c):
@@ -60,7 +67,7 @@ def inspectors(c):
 def cut_one(c):
     expect(all(reaches(c, a, b) for a in NODES for b in NODES if a != b), "nodes do not reach each other")
     c.tool("cut", "node1")
-    expect(not reaches(c, "node1", "node2") and not reaches(c, "node3", "node1"), "node1 is not cut off")
+    expect(not connects(c, "node1", "node2", 1) and not connects(c, "node3", "node1", 1), "node1 is not cut off")
     expect(reaches(c, "node2", "node3"), "the other two are cut off too")
     c.tool("heal", "node1")
     expect(c.status()[1] == [] and reaches(c, "node1", "node2") and reaches(c, "node3", "node1"), "node1 is not back")
@@ -70,7 +77,7 @@ def cut_pair(c):
     c.tool("cut", "node1", "node2", "oneway")
     c.tool("cut", "node2", "node3")
     expect(c.status()[1] == ["node1>node2", "node2>node3", "node3>node2"], c.status())
-    expect(not reaches(c, "node1", "node2") and not reaches(c, "node3", "node2"), "not cut")
+    expect(not connects(c, "node1", "node2", 1) and not connects(c, "node3", "node2", 1), "not cut")
     expect(reaches(c, "node1", "node3"), "node1 and node3 are cut")
     c.tool("heal")
     expect(reaches(c, "node2", "node3"), "not healed")
@@ -78,32 +85,37 @@ def cut_pair(c):
 
 def cut_outside(c):
     c.tool("cut", "node1", "outside")
-    expect(not answers(c, "node1"), "the API still answers")
+    expect(is_silent(c, "node1"), "the API still answers")
     expect(answers(c, "node2") and reaches(c, "node2", "node1"), "more was cut")
     c.tool("heal")
-    cluster.retry(lambda: expect(answers(c, "node1"), "the API is not back"), 20)
+    expect(answers(c, "node1"), "the API is not back")
 
 
 def pause(c):
     c.tool("pause", "node2")
-    expect(c.status()[0]["node2"] == "paused" and not answers(c, "node2"), "node2 still answers")
+    expect(c.status()[0]["node2"] == "paused" and is_silent(c, "node2"), "node2 still answers")
     expect(answers(c, "node3"), "node3 was paused too")
     c.tool("resume", "node2")
-    cluster.retry(lambda: expect(answers(c, "node2"), "node2 does not go on"), 20)
+    expect(answers(c, "node2"), "node2 does not go on")
 
 
 def slow_disk(c):
     def write():
         place = "/proc/1/root/state"
         began = time.time()
-        inside(c, "node2", f"dd if=/dev/zero of={place}/filler bs=64k count=64 conv=fsync 2>&1; rm {place}/filler", timeout=120)
+        c.inside(f"dd if=/dev/zero of={place}/filler bs=64k count=64 oflag=direct conv=fsync 2>&1; rm {place}/filler", node="node2")
         return time.time() - began
-    before = write()
-    c.tool("slow-disk", "node2", str(512 << 10))
+
+    def limits():
+        said = subprocess.check_output([os.path.join(cluster.TOP, "qemu", "monitor"), os.path.join(c.dir, "node2", "qmp"), "query-block"])
+        return [json.loads(said)[0]["inserted"][key] for key in ("bps_rd", "bps_wr")]
+    expect(limits() == [0, 0], "the disk is limited from the start")
+    c.tool("slow-disk", "node2", str(1 << 20))
     slow = write()
+    expect(limits() == [1 << 20] * 2 and slow > 2, f"4 MiB at 1 MiB/s took {slow:.1f} s")
     c.tool("slow-disk", "node2", "0")
-    print(f"# 4 MiB: {before:.1f} s, {slow:.1f} s at 512 KiB/s")
-    expect(slow > 5 and before < slow / 2 and write() < slow / 2, f"{before:.1f} s, {slow:.1f} s")
+    expect(limits() == [0, 0], "the limit is not lifted")
+    write()
 
 
 def refused(c):

@@ -99,7 +99,7 @@ class Machine(Pc):
         self.kubectl("create", "deployment", "web", "--image=localhost/web:1", "--", "/busybox", "httpd", "-f", "-p", "8080")
         self.kubectl("expose", "deployment/web", "--port=80", "--target-port=8080")
         self.kubectl("rollout", "status", "deployment/web", "--timeout=280s")
-        assert cluster.retry(lambda: self.kubectl("exec", "deployment/web", "--", "/busybox", "timeout", "20", "/busybox", "wget", "-qO-", "web"), 120, 2) == "served"
+        assert cluster.retry(lambda: self.kubectl("exec", "deployment/web", "--", "/busybox", "timeout", "20", "/busybox", "wget", "-qO-", "web"), pause=2) == "served"
         found = (self.kubectl("get", "nodemachines", "-o=jsonpath={.items[0].status.version}"),
                  self.kubectl("get", "nodes", "-o=jsonpath={.items[0].status.nodeInfo.architecture}"))
         assert found == (self.download.version, self.download.arch), found

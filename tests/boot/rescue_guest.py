@@ -35,4 +35,4 @@ class Guest(Pc):
         self.monitor(f"hostfwd_add net0 tcp:127.0.0.1:10270-{address}:10270")
 
     def logs(self, query: str) -> str:
-        return str(cluster.retry(lambda: self.kubectl("get", "--raw", f"/api/v1/nodes/node1/proxy/logs/{query}"), 120))
+        return str(cluster.retry(lambda: self.api.text(f"/api/v1/nodes/node1/proxy/logs/{query}")))

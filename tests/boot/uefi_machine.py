@@ -76,7 +76,7 @@ class UefiMachine(Pc):
             text = self.kubectl("logs", "deployment/web")
             assert text, "the pod has written nothing"
             return text
-        return str(cluster.retry(output, 120))
+        return str(cluster.retry(output))
 
     def run_steps(self, all_steps: list[Callable[[Any], None]]) -> int:
         """Up to the first failure. Arguments name the steps to run."""
