@@ -130,6 +130,9 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
         s->head.content_length = number;
     else
         s->head.headers[s->head.header_count++] = h;
+    /* nghttp2 takes any three digits but 1xx for a final status, and would deliver its body. */
+    if (str_eq(h.name, STR(":status")) && s->head.status < 100)
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     return 0;
 }
 

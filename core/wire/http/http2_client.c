@@ -176,8 +176,11 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     struct http2_stream *s = progress_of(session, frame->hd.stream_id);
     uint64_t status;
     (void)flags, (void)user;
-    if (s && !s->status && str_is(str_make(name, name_bytes), ":status") &&
-        str_to_u64(str_make(value, value_bytes), &status) == 0 && status >= 200) {
+    if (!s || s->status || !str_is(str_make(name, name_bytes), ":status"))
+        return 0;
+    if (str_to_u64(str_make(value, value_bytes), &status) < 0 || status < 100)
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    if (status >= 200) {
         s->status = (int)status; /* nghttp2 has checked that it has three digits */
         s->handlers->head(s->ctx, &(struct http_head){.status = s->status});
     }
