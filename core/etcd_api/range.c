@@ -107,7 +107,7 @@ int range_answer(struct arena *a, const struct view *v, const struct msg_range *
     if (!q->count_only) {
         bool sorted = q->target == TARGET_KEY ? q->sort != SORT_DESCEND : false;
         view_range(v, &r, sorted ? write_one : gather_one, &g);
-        if (!sorted && !g.failed)
+        if (g.found && !g.failed)
             write_sorted(&g);
         mem_free(g.found);
     }
