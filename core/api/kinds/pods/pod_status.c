@@ -102,8 +102,9 @@ void pod_status_validate(struct write *w)
     check_containers(e, "ephemeralContainerStatuses", json_get(now, "ephemeralContainerStatuses"),
                      json_get(was, "ephemeralContainerStatuses"), NULL);
     field_check_not_negative(e, FIELD(&status, "observedGeneration"), json_get(now, "observedGeneration"));
-    if (json_path_str(now, "podIP").n && !json_count(json_get(now, "podIPs")))
-        field_check_name(e, FIELD_AT(FIELD(&status, "podIPs"), 0), json_path_str(now, "podIP"), names_ip);
+    struct str ip = json_path_str(now, "podIP"), listed = json_path_str(json_first(json_get(now, "podIPs")), "ip");
+    if (ip.n && !str_eq(ip, listed) && !str_eq(ip, json_path_str(was, "podIP")))
+        field_check_name(e, FIELD_AT(FIELD(&status, "podIPs"), 0), ip, names_ip);
     check_addresses(e, "podIPs", json_get(now, "podIPs"));
     if (json_count(hosts)) {
         struct str first = json_path_str(json_first(hosts), "ip");

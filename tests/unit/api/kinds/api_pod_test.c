@@ -320,6 +320,9 @@ static const struct invalid_case changed[] = {
 };
 
 static const struct invalid_case status_changed[] = {
+    {J({"status" : {"podIP" : "x", "podIPs" : [ {"ip" : "10.0.0.1"} ]}}),
+     "Invalid status.podIPs[0]: Invalid value: \"x\": must be a valid IP address, (e.g. 10.9.8.7 or "
+     "2001:db8::ffff)"},
     {J({"status" : {"podIPs" : [ {"ip" : "10.0.0.1"}, {"ip" : "10.0.0.2"} ],
                     "nominatedNodeName" : "N"}}),
      "Invalid status.nominatedNodeName: Invalid value: \"N\": a lowercase RFC 1123 subdomain must "
