@@ -23,7 +23,8 @@ static bool tracked(const struct json *pod)
 static int64_t note(const struct json *pod, const char *key, int64_t otherwise)
 {
     int64_t v;
-    return str_to_i64(json_str(json_get(json_path(pod, "metadata.annotations"), key)), &v) < 0 || v < 0 ? otherwise : v;
+    struct str text = json_str(json_get(json_path(pod, "metadata.annotations"), key));
+    return str_to_i64(text, &v) < 0 || v < 0 || v > INT32_MAX ? otherwise : v;
 }
 
 static int64_t end_of(const struct job_pass *j, const struct json *pod)

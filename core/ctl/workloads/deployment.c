@@ -28,6 +28,8 @@ static void read_strategy(struct rollout *r)
         r->max_unavailable = 1; /* both rounded to nothing: it must move all the same */
     if (r->max_unavailable > r->replicas)
         r->max_unavailable = r->replicas;
+    if (r->max_surge > INT32_MAX - r->replicas) /* replica counts are int32 fields */
+        r->max_surge = INT32_MAX - r->replicas;
 }
 
 /* ---- scaling outside a rollout ---- */
@@ -53,7 +55,7 @@ static int64_t share_of(const struct rollout *r, const struct ctl_item *set, int
 {
     int64_t have = set_i64(set, "spec.replicas"), was = 0, share;
     const struct json *notes = json_path(set->tree, "metadata.annotations");
-    if (str_to_i64(json_str(json_get(notes, DEPLOYMENT_MAX)), &was) < 0 || was <= 0)
+    if (str_to_i64(json_str(json_get(notes, DEPLOYMENT_MAX)), &was) < 0 || was <= 0 || was > INT32_MAX)
         was = json_path_i64(r->tree, "status.replicas", 0);
     if (r->replicas == 0)
         share = -have;

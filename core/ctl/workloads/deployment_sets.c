@@ -83,7 +83,7 @@ int64_t rollout_revision_of(const struct json *object)
     return v;
 }
 
-static int64_t highest_revision(const struct rollout *r, bool with_current)
+static int64_t next_revision(const struct rollout *r, bool with_current)
 {
     int64_t most = 0;
     for (size_t i = 0; i < r->sets.count; i++) {
@@ -92,7 +92,7 @@ static int64_t highest_revision(const struct rollout *r, bool with_current)
         int64_t v = rollout_revision_of(r->sets.at[i].tree);
         most = v > most ? v : most;
     }
-    return most;
+    return most < INT64_MAX ? most + 1 : most;
 }
 
 /* True: it changed. */
@@ -167,7 +167,7 @@ static void update_set(struct rollout *r, const struct ctl_item *set)
 static void renew_current(struct rollout *r)
 {
     struct json *set = r->current->tree;
-    int64_t next = highest_revision(r, false) + 1, have = rollout_revision_of(set);
+    int64_t next = next_revision(r, false), have = rollout_revision_of(set);
     bool changed = copy_annotations(r, set);
 
     if (have < next) {
@@ -226,7 +226,7 @@ static void make_current(struct rollout *r)
     char *hash = template_hash(a, template, json_path_i64(r->tree, "status.collisionCount", 0));
     char *set_name = hash ? template_name(a, name, NAME_BYTES - 1 - strlen(hash), hash) : NULL;
     char *path = client_path(a, "apps", "v1", ns, "replicasets", NULL, NULL);
-    int64_t revision = highest_revision(r, true) + 1, size = first_size(r);
+    int64_t revision = next_revision(r, true), size = first_size(r);
 
     if (!set_name || !path || name_taken(r, set_name))
         return;

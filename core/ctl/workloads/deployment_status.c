@@ -18,7 +18,7 @@ bool rollout_complete(const struct rollout *r)
 static void put(struct arena *a, struct json *status, const char *key, int64_t v)
 {
     if (v)
-        json_set_i64(a, status, key, v);
+        json_set_i64(a, status, key, v < INT32_MAX ? v : INT32_MAX);
     else
         json_remove(status, key);
 }

@@ -145,12 +145,13 @@ int revisions_settle(const struct workload *w, struct cache *cache, struct plan 
         if (json_path_bool(all->at[i].tree, "matches", false))
             ret_revisions->latest = &all->at[i];
     int64_t newest = all->count ? number(&all->at[all->count - 1]) : 0;
+    int64_t next = newest < INT64_MAX ? newest + 1 : newest;
     if (json_path(owner, "metadata.deletionTimestamp"))
         return 0;
     if (!ret_revisions->latest)
-        make(w, cache, p, owner, hash_label, newest + 1);
+        make(w, cache, p, owner, hash_label, next);
     else if (number(ret_revisions->latest) < newest)
-        renumber(cache, p, ret_revisions->latest, newest + 1);
+        renumber(cache, p, ret_revisions->latest, next);
     return 0;
 }
 
