@@ -17,6 +17,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/seconds.h"
 #include "node/admit.h"
 #include "node/containers/container.h"
 #include "node/containers/containers.h"
@@ -261,7 +262,7 @@ static void work_stopping(struct step *s)
 {
     struct pod *p = s->pod;
     if (!p->worker->deleting)
-        p->worker->grace_ms = 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30);
+        p->worker->grace_ms = 1000 * seconds_clamp(json_path_i64(s->spec, "terminationGracePeriodSeconds", 30));
     if (pod_has_grace_override(p) && p->worker->grace_ms > p->worker->grace_override_ms)
         p->worker->grace_ms = p->worker->grace_override_ms;
     int64_t left = p->worker->stop_at_ms + p->worker->grace_ms - loop_now_ms(p->node->loop);
@@ -331,6 +332,7 @@ static void notice_deletion(struct step *s)
     int64_t grace_s = json_path_i64(s->tree, "metadata.deletionGracePeriodSeconds", -1);
     if (grace_s < 0)
         grace_s = json_path_i64(s->spec, "terminationGracePeriodSeconds", DEFAULT_GRACE_MS / 1000);
+    grace_s = seconds_clamp(grace_s);
     if (!p->worker->deleting || grace_s * 1000 < p->worker->grace_ms)
         p->worker->grace_ms = grace_s * 1000;
     if (!p->worker->deleting && p->state == POD_STOPPING)

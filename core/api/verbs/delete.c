@@ -15,6 +15,7 @@
 #include "api/status.h"
 #include "api/write.h"
 #include "base/str_buffer.h"
+#include "codec/seconds.h"
 #include "codec/time.h"
 
 struct delete_options {
@@ -203,7 +204,7 @@ static void mark(struct write *w, int64_t from_us, int64_t grace)
 {
     struct json *meta = json_get(w->object, "metadata");
     char text[TIME_TEXT];
-    time_format(from_us + grace * 1000000, text);
+    time_format(from_us + seconds_clamp(grace) * 1000000, text);
     json_set_cstr(w->a, meta, "deletionTimestamp", text);
     json_set_i64(w->a, meta, "deletionGracePeriodSeconds", grace);
     int64_t generation = json_path_i64(meta, "generation", 0);
@@ -240,7 +241,7 @@ static bool decide(struct write *w, const struct delete_options *o)
     }
     /* A period can only become shorter, counted from the first DELETE. */
     if (before > 0 && grace < before && (o->grace_seconds >= 0 || grace == 0))
-        mark(w, time_text_ms(json_str(stamp), 0) * 1000 - before * 1000000, grace);
+        mark(w, time_text_ms(json_str(stamp), 0) * 1000 - seconds_clamp(before) * 1000000, grace);
     return !json_equal(w->object, w->old);
 }
 

@@ -179,7 +179,7 @@ const char *upgrade_drain(struct upgrade_pass *pass, const struct upgrade_node *
         return NULL;
     int64_t timeout_s = json_path_i64(pass->spec, "drain.timeoutSeconds", -1);
     const char *message = describe(&d, n);
-    if (timeout_s < 0 || d.now_ms - d.timer->since_ms < timeout_s * 1000)
+    if (timeout_s < 0 || (d.now_ms - d.timer->since_ms) / 1000 < timeout_s)
         return message;
     warn_once(pass, &d.timer->timeout_reported, "DrainTimedOut", n, message);
     return NULL;

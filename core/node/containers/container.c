@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/seconds.h"
 #include "node/containers/container.h"
 #include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
@@ -257,7 +258,7 @@ void container_replace(const struct step *s, struct container *c, const char *wh
     if (!container_running(c))
         return;
     c->replaced = true;
-    container_stop(c, 1000 * json_path_i64(s->spec, "terminationGracePeriodSeconds", 30),
+    container_stop(c, 1000 * seconds_clamp(json_path_i64(s->spec, "terminationGracePeriodSeconds", 30)),
                    arena_printf(s->a, "Container %s %s", c->name, why));
 }
 

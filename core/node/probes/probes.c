@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "codec/seconds.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
@@ -166,7 +167,7 @@ static void unhealthy(struct probe *p, const struct json *spec, const struct jso
                                     json_path_i64(pod_spec, "terminationGracePeriodSeconds", 30));
     str_shorten_format(why, sizeof why, "Container %s failed %s probe", c->name,
              p->kind == PROBE_LIVENESS ? "liveness" : "startup");
-    container_stop(c, grace_s * 1000, why);
+    container_stop(c, seconds_clamp(grace_s) * 1000, why);
 }
 
 static void verdict(struct probe *p, bool ok, const struct json *container, const struct json *pod_spec)

@@ -200,6 +200,21 @@ static void what_ignores_its_signal_is_killed_after_the_grace(void **state)
     assert_null(api_get(&w, "pods", "default", "p1"));
 }
 
+static void the_longest_grace_period_does_not_overflow(void **state)
+{
+    (void)state;
+    w.rt.ignore_term = true;
+    api_put(&w, "pods", "default", "p1",
+            "{\"metadata\":{\"name\":\"p1\",\"namespace\":\"default\",\"uid\":\"uid-p1\"},"
+            "\"spec\":{\"nodeName\":\"n1\",\"terminationGracePeriodSeconds\":9223372036854775807,"
+            "\"containers\":[{\"name\":\"app\",\"image\":\"reg/img:1\"}]}}");
+    world_run(&w, 1000);
+    api_remove(&w, "pods", "default", "p1");
+    world_run(&w, 60000);
+    assert_int_equal(rt_count(&w, "container_kill app 15"), 1);
+    assert_int_equal(rt_count(&w, "container_kill app 9"), 0);
+}
+
 static void a_shorter_grace_overtakes_the_first(void **state)
 {
     (void)state;
@@ -678,6 +693,7 @@ int main(void)
         T(a_deleted_pod_is_stopped_cleared_up_and_deleted),
         T(what_does_not_die_is_killed_again_now_and_then),
         T(what_ignores_its_signal_is_killed_after_the_grace),
+        T(the_longest_grace_period_does_not_overflow),
         T(a_shorter_grace_overtakes_the_first),
         T(a_pod_that_vanishes_from_the_api_is_stopped_and_forgotten),
         T(a_crash_is_restarted_at_once_and_then_with_doubling_back_off),
