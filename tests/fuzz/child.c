@@ -21,8 +21,10 @@ extern char __stop___sancov_cntrs[] __attribute__((weak));
 
 static void on_cpu_limit(int number)
 {
+    static const char message[] = "the input has exceeded its CPU limit\n";
     (void)number;
-    ASSERT(!"the input finishes within the CPU limit");
+    (void)!write(STDERR_FILENO, message, sizeof message - 1);
+    abort();
 }
 
 static void limit_child(void)

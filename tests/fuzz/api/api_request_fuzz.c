@@ -17,7 +17,12 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { BYTES_MAX = 256 << 20, WILDCARD_OBJECTS = 3, RESPONSE_TIMEOUT_S = 120 };
+enum {
+    BYTES_MAX = 256 << 20,
+    ROOM_BYTES = 64 << 10,
+    WILDCARD_OBJECTS = 3,
+    RESPONSE_TIMEOUT_S = 120
+};
 #define JSON      "application/json"
 #define YAML      "application/yaml"
 #define PROTOBUF  "application/vnd.kubernetes.protobuf"
@@ -287,8 +292,11 @@ static void run_input(struct str input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (!plane.api) {
+        struct store_stats stats;
         plane_init(&plane);
-        run_script(STR(NODE("1") NODE("2") "WAIT 6\nWAIT 1"));
+        run_script(STR(NODE("1") NODE("2") "WAIT 5\nWAIT 1\nWAIT 1\nWAIT 1"));
+        store_stats(plane.store, &stats);
+        ASSERT(stats.used_bytes + ROOM_BYTES < stats.quota_bytes);
     }
     ASSERT(child_run(run_input, str_make(data, size)));
     return 0;

@@ -10,7 +10,7 @@
 size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsigned seed);
 size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max_size) __attribute__((weak));
 
-enum { COPIES_MAX = 10, DEPTH_MAX = 3, GROWTH_BYTES = 16 };
+enum { COPIES_MAX = 16, DEPTH_MAX = 3, GROWTH_BYTES = 16 };
 
 /* Alternatives, separated by `|`. Those of shapes from SCHEMA_INT32 to SCHEMA_OBJECT are JSON. */
 #define INT32S "0|0|1|1|2|3|-1|100|65535|65536|2147483646|2147483647|2147483647|-2147483648"
@@ -91,13 +91,16 @@ static struct str mutate_bytes(struct mutator *m, struct str text)
     return str_make(p, LLVMFuzzerMutate(p, text.n, text.n + GROWTH_BYTES));
 }
 
-static struct str new_string(struct mutator *m)
+static struct str long_string(struct mutator *m)
 {
     static const size_t lengths[] = {52, 63, 64, 253, 1100};
-    if (below(m, 5))
-        return one_of(m, strings);
     const size_t n = lengths[below(m, sizeof lengths / sizeof lengths[0])];
     return str_make(memset(arena_alloc(&m->arena, n), 'a', n), n);
+}
+
+static struct str new_string(struct mutator *m)
+{
+    return below(m, 5) ? one_of(m, strings) : long_string(m);
 }
 
 static struct shape shape_of_field(const struct schema_field *f)
@@ -128,6 +131,13 @@ static struct shape shape_without_schema(const struct json *j)
 static size_t field_count(struct shape s)
 {
     return s.wrap == SCHEMA_ONE && s.shape == SCHEMA_STRUCT ? schema_type_field_count(s.type) : 0;
+}
+
+static struct shape shape_of_member(struct shape s, const struct json *member)
+{
+    const struct schema_field *f =
+        field_count(s) && member->key.n ? schema_type_field(s.type, member->key) : NULL;
+    return f ? shape_of_field(f) : shape_of_element(s);
 }
 
 static struct json *new_value(struct mutator *m, struct shape s, int depth);
@@ -175,11 +185,8 @@ static void choose(struct mutator *m, struct json *j, struct shape s, struct cho
     c->weight += weight;
     if (below(m, c->weight) < weight)
         *c = (struct choice){j, s, c->weight};
-    for (struct json *member = json_first(j); member; member = member->next) {
-        const struct schema_field *f =
-            field_count(s) && member->key.n ? schema_type_field(s.type, member->key) : NULL;
-        choose(m, member, f ? shape_of_field(f) : shape_of_element(s), c);
-    }
+    for (struct json *member = json_first(j); member; member = member->next)
+        choose(m, member, shape_of_member(s, member), c);
 }
 
 static void replace(struct json *j, struct json *with)
@@ -189,10 +196,10 @@ static void replace(struct json *j, struct json *with)
     *j = *with;
 }
 
-static void mutate_tree(struct mutator *m, struct json *root, const struct schema_type *type)
+static void mutate_tree(struct mutator *m, struct json *root, struct shape shape)
 {
     struct choice c = {0};
-    choose(m, root, (struct shape){SCHEMA_ONE, type ? SCHEMA_STRUCT : SCHEMA_ANY, type}, &c);
+    choose(m, root, shape, &c);
     struct json *j = c.value;
     if (!below(m, 10))
         replace(j, new_value(m, (struct shape){.shape = SCHEMA_ANY}, 0));
@@ -206,6 +213,43 @@ static void mutate_tree(struct mutator *m, struct json *root, const struct schem
         replace(j, json_new_str(&m->arena, mutate_bytes(m, json_str(j))));
     else
         replace(j, new_value(m, c.shape, 0));
+}
+
+/* Sums and products overflow only when several values are large at once. */
+static void maximize(struct mutator *m, struct json *j, struct shape s)
+{
+    static const char *const maxima[SCHEMA_STRUCT + 1] = {
+        [SCHEMA_INT32] = "2147483647",
+        [SCHEMA_INT64] = "9223372036854775807|9223372036854775806",
+        [SCHEMA_INT_OR_STRING] = "2147483647|\"2147483647%\"|\"9223372036854775807%\"",
+        [SCHEMA_QUANTITY] = "9223372036854775807|9223372036854775",
+        [SCHEMA_TIME] = TIMES(""),
+    };
+    struct json *max;
+    int64_t number;
+    for (struct json *member = json_first(j); member; member = member->next)
+        maximize(m, member, shape_of_member(s, member));
+    if (s.wrap != SCHEMA_ONE || below(m, 2))
+        return;
+    if (maxima[s.shape] && json_parse(&m->arena, one_of(m, maxima[s.shape]), NULL, &max, NULL) == 0)
+        replace(j, max);
+    else if (str_to_i64(json_str(j), &number) == 0)
+        replace(j, json_new_str(&m->arena, one_of(m, maxima[SCHEMA_INT64])));
+}
+
+static void mutate_body(struct mutator *m, struct json *body, const struct schema_type *type)
+{
+    const struct shape shape = {SCHEMA_ONE, type ? SCHEMA_STRUCT : SCHEMA_ANY, type};
+    do {
+        const size_t choice = below(m, 20);
+        if (choice == 0)
+            json_set_path(&m->arena, body, "metadata.name",
+                          json_new_str(&m->arena, long_string(m)));
+        else if (choice <= 5)
+            maximize(m, body, shape);
+        else
+            mutate_tree(m, body, shape);
+    } while (!below(m, 3));
 }
 
 static struct str join(struct mutator *m, struct str left, const char *middle, struct str right)
@@ -246,9 +290,7 @@ static void mutate_step(struct mutator *m, struct step *s)
     if (json_parse(&m->arena, s->body, NULL, &body, NULL) == 0) {
         if (str_is(s->method, "POST") && below(m, 2))
             body = change_verb(m, s, body);
-        do
-            mutate_tree(m, body, step_body_type(&m->arena, s));
-        while (!below(m, 3));
+        mutate_body(m, body, step_body_type(&m->arena, s));
         json_write(&text, body);
         s->body = arena_str(&m->arena, buf_str(&text));
     }

@@ -10,6 +10,8 @@
 #include "tests/unit/store/sim_disk.h"
 
 enum { WRITES_MAX = 100, TURNS_MAX = 10000 };
+/* Leaves room for a few dozen pods. One turn of the loop could otherwise create thousands. */
+enum { QUOTA_BYTES = 512 << 10 };
 #define CA_PEM STR("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n")
 
 static void on_fatal(void *ctx, const char *message)
@@ -77,6 +79,13 @@ static void start_api(struct plane *p)
     ASSERT(api_bootstrap(p->api, start_controllers, p) == 0);
 }
 
+static void log_change(void *ctx, const struct store_event *e)
+{
+    const struct str key = store_value_key(e->value ? e->value : e->previous);
+    (void)ctx;
+    log_debug("    %s " STR_FMT, e->value ? "put" : "delete", STR_ARG(key));
+}
+
 void plane_init(struct plane *p)
 {
     *p = (struct plane){.disk = sim_disk_new(1)};
@@ -87,12 +96,15 @@ void plane_init(struct plane *p)
                                     .attach_free = api_attached_free,
                                     .packing.prefix = API_PACKED_PREFIX,
                                     .segment_bytes = 64 << 10,
+                                    .quota_bytes = QUOTA_BYTES,
                                     .seed = 1,
                                     .synchronous = true};
     ASSERT(store_open(&o, &p->store, NULL) == 0 && store_format_init(p->store) == 0);
     start_api(p);
     simulation_settle(&p->sim);
     ASSERT(p->sched);
+    ASSERT(store_watch_new(p->store, STR(""), store_revision(p->store), log_change, NULL,
+                           &p->changes) == 0);
 }
 
 void plane_done(struct plane *p)
@@ -109,13 +121,6 @@ void plane_done(struct plane *p)
     simulation_done(&p->sim);
 }
 
-static void log_change(void *ctx, const struct store_event *e)
-{
-    const struct str key = store_value_key(e->value ? e->value : e->previous);
-    (void)ctx;
-    log_debug("    %s " STR_FMT, e->value ? "put" : "delete", STR_ARG(key));
-}
-
 bool plane_settle(struct plane *p)
 {
     const int64_t start = store_revision(p->store);
@@ -124,6 +129,5 @@ bool plane_settle(struct plane *p)
             return false;
         ASSERT(turns < TURNS_MAX);
     }
-    (void)!store_changes(p->store, start, log_change, NULL);
     return true;
 }

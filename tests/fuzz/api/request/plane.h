@@ -9,6 +9,7 @@ struct plane {
     struct simulation sim;
     struct sim_disk *disk;
     struct store *store;
+    struct store_watch *changes;
     struct crypto_key *key;
     struct api *api;
     struct client manager, scheduler;
