@@ -40,8 +40,6 @@ def make_link():
 @functools.cache
 def own_cgroup_root():
     """Covers the machine's cgroup2 with a new cgroup in this test's mount namespace, so that /kubepods is the test's own."""
-    if not os.environ.get("HOST_NODE_NAMESPACE"):
-        raise RuntimeError("call enter_namespace() first")
     host_files.remove_leftovers()
     root = host_files.cgroup2()
     place = os.path.join(root, f"{host_files.PREFIX}{os.getpid()}-node")
@@ -53,9 +51,9 @@ def own_cgroup_root():
 
 
 def remove_data(directory):
-    """Pods and their mounts outlive a node."""
+    """Pods and their mounts outlive a node. These are the mounts of the test's own namespace."""
     points = [line.split()[4] for line in host_files.read("/proc/self/mountinfo").splitlines()]
-    for point in reversed([p for p in points if p.startswith(directory + "/")]):
+    for point in reversed([p for p in points if p.startswith((directory + "/", "/var/lib/kubelet/"))]):
         subprocess.run(["umount", "-l", point], stderr=subprocess.DEVNULL)
     shutil.rmtree(directory, ignore_errors=True)
 
@@ -83,7 +81,9 @@ class HostNode(control.Control):
         super().__init__(*options)
         os.chmod(self.data, 0o711)
         os.chown(self.data, 0, 0)
-        atexit.register(remove_data, self.data)
+        if not os.environ.get("HOST_NODE_NAMESPACE"):
+            raise RuntimeError("call enter_namespace() first")
+        atexit.register(remove_data, self.data)  # runs after the pods were killed with their cgroup
         self.become = ["sh", "-ec", 'echo 0 >"$0/host/cgroup.procs"; exec "$@"', own_cgroup_root()]
         self.port = 6443
         self.waits_for = []  # nodes; none: all that there are

@@ -31,7 +31,7 @@ import tempfile
 import host_files
 import incidents
 from api_client import Api
-from control import link_binary
+from control import KEELSON, link_binary  # noqa: F401  (tests use KEELSON)
 from host_node import enter_namespace  # noqa: F401  (tests call it)
 from steps import Skip, attempt
 from waiting import DEADLINE, NOT_YET, GiveUp, retry

@@ -72,9 +72,10 @@ def stamp(seconds: float) -> str:
 
 
 def answer(h: hosts.Hosts, request: Object, verdict: str, **status: str) -> None:
-    condition = {"type": verdict, "status": "True", "reason": "Policy", "message": "as the signer says",
+    condition: Object = {"type": verdict, "status": "True", "reason": "Policy", "message": "as the signer says",
                  "lastTransitionTime": stamp(time.time())}
-    h.api().patch("podcertificaterequest", request["metadata"]["name"] + "/status", {"status": {"conditions": [condition], **status}})
+    conditions: Object = {"conditions": [condition]}
+    h.api().patch("podcertificaterequest", request["metadata"]["name"] + "/status", {"status": conditions | status})
 
 
 def issue(h: hosts.Hosts, request: Object, refresh_after: int = 40000) -> str:

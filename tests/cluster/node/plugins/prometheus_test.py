@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import host_node  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
-from waiting import DEADLINE, retry  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 PATHS = ("/metrics", "/metrics/cadvisor", "/metrics/resource", "/metrics/probes")
 CADVISOR = 'job="kubelet",metrics_path="/metrics/cadvisor"'
@@ -56,7 +56,7 @@ def targets_are_up_for_the_account_that_may_read(n: Node) -> None:
     pod = pods.pod("web", WORK, {"persistentVolumeClaim": {"claimName": "data"}},
                    {"readinessProbe": {"tcpSocket": {"port": 80}, "periodSeconds": 1}}, nodeName="")
     for thing in (pods.thing("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}}), pod):
-        retry(lambda: n.api.apply(thing))
+        n.api.create(thing)
     for account, rights in (("direct", ["--resource=nodes/metrics"]), ("proxied", ["--resource=nodes/proxy", "--non-resource-url=/metrics"])):
         n.k("create", "serviceaccount", account)
         n.k("create", "clusterrole", account, "--verb=get", *rights)
