@@ -182,7 +182,7 @@ class Api:
     def patch(self, resource: str, name: str, patch: object, namespace: str = "default", type: str = "merge", **query: Any) -> Object:
         return self.call("PATCH", self.resource(resource).path(namespace, name), patch, PATCH_TYPES[type], **query)
 
-    def delete(self, resource: str, *names: str, namespace: str = "default", wait: bool = True, **options: object) -> None:
+    def delete(self, resource: str, *names: str, namespace: str = "default", wait: bool = True, **options: Any) -> None:
         """Like kubectl, returns when the objects are gone. options: fields of DeleteOptions."""
         uids = {}
         for name in names:

@@ -19,7 +19,7 @@ import tarfile
 import time
 import uuid
 from pathlib import Path
-from typing import Callable
+from typing import Any, Callable
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
@@ -76,7 +76,7 @@ def load_image(c: HostNode) -> None:
     subprocess.run([c.binary, "image", "load", "--kubeconfig", c.data + "/admin.kubeconfig", archive], check=True)
 
 
-def create(c: Control, kind: str, name: str, **fields: object) -> None:
+def create(c: Control, kind: str, name: str, **fields: Any) -> None:
     c.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, **fields})
 
 
@@ -244,9 +244,10 @@ def the_stored_configuration_applies_without_a_trial(c: HostNode) -> None:
 
 
 def the_usage_history_is_read(c: HostNode) -> None:
-    """After a day, the minutes are served as their mean."""
+    """A window that starts more than a day ago has the mean of the minutes."""
     window, packed = json.loads(Path(c.data, "usage.json").read_text())
-    served = until(lambda: memory_history(c, window))
+    end = int(window.split("/")[1])
+    served = until(lambda: memory_history(c, window)) + until(lambda: memory_history(c, f"{end - 2 * 86400}/{end}"))
     expect(min(packed) <= min(served) and max(served) <= max(packed), f"{packed} became {served}")
 
 
