@@ -591,6 +591,8 @@ int json_parse(struct arena *a, struct str text, const struct json_options *opti
                struct json **ret_root, struct err *err)
 {
     struct json *root = NULL, *stack[JSON_STACK];
+    if (!text.p)
+        text = STR("");
     struct reader r = {
         .arena = a, .start = text.p, .at = text.p, .end = text.p + text.n, .stack = stack, .err = err};
     if (options)

@@ -29,7 +29,7 @@ static char *room(struct encode *e, size_t n)
 {
     if (e->failed)
         return NULL;
-    if (e->cap - e->used < n) {
+    if (!e->p || e->cap - e->used < n) {
         size_t cap = e->cap ? e->cap : FIRST_BYTES;
         while (cap - e->used < n && cap < LIMIT_REQUEST_ARENA)
             cap *= 2;

@@ -492,7 +492,7 @@ static void network_setup(void *self, const struct runtime_network *n, runtime_d
 static void routes_apply(void *self, const struct runtime_routes *routes, runtime_done_fn *done, void *ctx)
 {
     char all[1024] = "", to[NET_ADDR_TEXT], via[NET_ADDR_TEXT];
-    for (const struct runtime_route *r = routes->at; r < routes->at + routes->count; r++)
+    for (const struct runtime_route *r = routes->at; r && r < routes->at + routes->count; r++)
         snprintf(all + strlen(all), sizeof all - strlen(all), " %s/%u>%s%s%s", net_addr_format(&r->peer.pods[0].addr, false, to),
                  r->peer.pods[0].bits, r->gone ? "" : net_addr_format(&r->peer.address[0], false, via),
                  r->kind ? " by " : "", r->kind ? tunnel_name(r->kind) : "");
