@@ -89,7 +89,7 @@ LINK_asan = $(CC_asan) $(CFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
 .PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
-    test-tools coverage goals format size help clean deps kernel FORCE
+    test-tools host-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
 # ---- third-party libraries ----
@@ -323,11 +323,13 @@ HOST_TESTS = $(filter-out $(GUEST_TESTS),$(call SCRIPTS,cluster oci docs))
 test:
 	@image/prerequisites test-packages
 	+@$(call build,test-tools all $(BUILD)/deaths_test,image)
-	@$(RUN) --cgroups /sys/fs/cgroup -j $(JOBS) $(GUEST_TESTS) $(call after,asan) -j $$((3 * $(JOBS))) $(HOST_TESTS) \
+	@MAKEFLAGS='$(filter-out --jobserver-%,$(MAKEFLAGS))' $(RUN) --cgroups /sys/fs/cgroup \
+	    -j $(JOBS) $(GUEST_TESTS) $(call after,host-programs) -j $$((3 * $(JOBS))) $(HOST_TESTS) \
 	    $(call after,test-programs) --background -j $(JOBS) -t 1800 $(LINTS) $(call SCRIPTS,sim golden) $(CHECK_PROGS) \
 	    $(BUILD)/libfuzzer/sanitizers_test
 test-tools:
 	@image/prerequisites test
+host-programs: asan $(call prog,tests/unit/main/images_test)
 test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
@@ -383,7 +385,7 @@ soak: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim
 check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)
 soak-power: image
-	@CUTS=$(or $(CUTS),200) SEED=$(SEED) BUILD=$(BUILD) tests/boot/cluster_test.py
+	@CUTS=$(or $(CUTS),200) SEED=$(or $(SEED),$$(date +%s)) BUILD=$(BUILD) tests/boot/cluster_test.py
 check-qemu: image $(BUILD)/deaths_test
 	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot)
 lint: all
@@ -395,7 +397,7 @@ COVERED = $(patsubst $(BUILD)/%,$(BUILD)/coverage/%,$(call only,$(filter-out %/s
 coverage:
 	@image/prerequisites test
 	+@$(call build,all)
-	+@$(MAKE) --no-print-directory goals BUILD=$(BUILD)/coverage DEPS=$(DEPS) COVERAGE=$(PROFILES) GOALS="asan $(COVERED)"
+	+@$(MAKE) --no-print-directory goals BUILD=$(BUILD)/coverage DEPS=$(DEPS) COVERAGE=$(PROFILES) GOALS="host-programs $(COVERED)"
 	@tests/lib/coverage $(BUILD)/coverage $(PROFILES) env $(RUN) -j $$((2 * $(JOBS))) \
 	    $(call only,$(shell grep -Lx '. binary: shipped' $(call SCRIPTS,cluster oci))) --background -j $(JOBS) -t 3600 $(COVERED)
 
