@@ -88,7 +88,7 @@ static void client_write(struct client *c)
 void client_act(struct client *c)
 {
     struct sim *s = c->sim;
-    c->node = &s->nodes[below(s, (uint64_t)s->node_count)];
+    c->node = s->clients_at ? s->clients_at : &s->nodes[below(s, (uint64_t)s->node_count)];
     client_rest(c);
     struct node *n = c->node;
     /* Who was removed, or not yet added, refuses in time; that is tried, but rarely. */

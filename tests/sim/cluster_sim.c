@@ -7,6 +7,7 @@
  * of byte streams; the others have plain messages that arrive in order or not at all.
  *
  *   cluster_sim [seed=N] [seeds=N] [nodes=N] [seconds=N] [storm=0-6] [links=0/1] [trace=1]
+ *               [outage=N]
  * Without arguments it is a test: some fixed seeds; SEED and TRACE in the environment replay one.
  */
 #include "sim.h"
@@ -94,7 +95,7 @@ static void nodes_act(struct sim *s)
     }
 }
 
-static void advance(struct sim *s)
+void advance(struct sim *s)
 {
     s->now_ns = next_ns(s);
     nodes_act(s);
@@ -251,6 +252,7 @@ static void sim_end(struct sim *s)
 struct options {
     int nodes, seconds, storm, links; /* nodes 0, the others -1: by the seed */
     bool trace;
+    enum outage outage; /* before the random faults; 0: none */
 };
 
 static bool one_seed(uint64_t seed, const struct options *o)
@@ -268,6 +270,8 @@ static bool one_seed(uint64_t seed, const struct options *o)
         advance(s);
     if (!all_well(s))
         fail(s, "no cluster within 20 s");
+    if (o->outage && !s->failure[0])
+        failover(s, o->outage);
     s->faults = true;
     s->storm = o->storm < 0 ? (int)below(s, 5) : o->storm;
     s->fault_due_ns = s->now_ns;
@@ -319,13 +323,17 @@ static bool seeds(uint64_t first, uint64_t count, const struct options *o)
 static int as_test(void)
 {
     const char *given = getenv("SEED");
-    struct options o = {0, TEST_SECONDS, -1, -1, getenv("TRACE") && *getenv("TRACE")};
+    struct options o = {0, TEST_SECONDS, -1, -1, getenv("TRACE") && *getenv("TRACE"), 0};
     if (given && *given)
         return !seeds(strtoull(given, NULL, 10), 1, &o);
     bool fixed = seeds(1, FIXED_SEEDS, &o);
     printf("%s 1 - fixed seeds: nothing acknowledged is lost and all replicas agree\n",
            fixed ? "ok" : "not ok");
-    return !fixed;
+    bool brief = true;
+    for (enum outage outage = LEADER_KILLED; outage < OUTAGES_END; outage++)
+        brief &= seeds(outage, 2, &(struct options){.nodes = 3, .links = 1, .outage = outage});
+    printf("%s 2 - writes resume within 5 s of a member's failure\n", brief ? "ok" : "not ok");
+    return !fixed || !brief;
 }
 
 int main(int argc, char **argv)
@@ -337,6 +345,7 @@ int main(int argc, char **argv)
                         .seconds = (int)argument(argc, argv, "seconds", TEST_SECONDS),
                         .storm = (int)argument(argc, argv, "storm", (uint64_t)-1),
                         .links = (int)argument(argc, argv, "links", (uint64_t)-1),
+                        .outage = (enum outage)argument(argc, argv, "outage", 0),
                         .trace = argument(argc, argv, "trace", 0)};
     return !seeds(argument(argc, argv, "seed", 1), argument(argc, argv, "seeds", 1), &o);
 }

@@ -80,6 +80,7 @@ struct sim {
     struct pipe pipes[NODES_MAX][NODES_MAX];
     struct streams *streams; /* or NULL */
     struct client clients[CLIENTS];
+    struct node *clients_at; /* NULL: at any node */
     struct log *history;
     uint64_t value;
     int64_t calm_ns; /* some seconds after the last fault */
@@ -124,5 +125,21 @@ void admin_act(struct sim *s);
 void cut_all(struct sim *s, bool cut);
 void fault(struct sim *s);
 void heal(struct sim *s);
+
+/* ---- one failure among three healthy members, and a bound on its pause (failover.c) ---- */
+enum outage {
+    LEADER_KILLED = 1,
+    LEADER_LOSES_POWER,
+    LEADER_PAUSED,
+    LEADER_ISOLATED,
+    LEADER_CANNOT_RECEIVE,
+    LEADER_CANNOT_SEND,
+    ONE_LINK_CUT,
+    FOLLOWER_DISK_FULL,
+    OUTAGES_END
+};
+void failover(struct sim *s, enum outage outage);
+
+void advance(struct sim *s); /* to the next event (cluster_sim.c) */
 
 #endif

@@ -1,0 +1,54 @@
+/* How long writes stop when one of three members fails, in simulated time. */
+#include "sim.h"
+
+/* Five election timeouts: the leader steps down, and votes may be split. */
+#define PAUSE_MAX_NS (5 * SECOND)
+
+/* Clients are at member a, which stays healthy. */
+static void cause(enum outage outage, struct node *leader, const struct node *a, struct node *b)
+{
+    struct sim *s = leader->sim;
+    const bool deaf = outage == LEADER_ISOLATED || outage == LEADER_CANNOT_RECEIVE;
+    const bool mute = outage == LEADER_ISOLATED || outage == LEADER_CANNOT_SEND;
+    net_cut(s, a->number, leader->number, deaf);
+    net_cut(s, b->number, leader->number, deaf || outage == ONE_LINK_CUT);
+    net_cut(s, leader->number, a->number, mute);
+    net_cut(s, leader->number, b->number, mute || outage == ONE_LINK_CUT);
+    if (outage == LEADER_KILLED || outage == LEADER_LOSES_POWER) {
+        node_down(leader, outage == LEADER_LOSES_POWER);
+        leader->up_at_ns = s->now_ns + 2 * PAUSE_MAX_NS;
+    } else if (outage == LEADER_PAUSED) {
+        leader->paused_to_ns = s->now_ns + 2 * PAUSE_MAX_NS;
+    } else if (outage == FOLLOWER_DISK_FULL) {
+        b->full = true;
+        sim_disk_capacity(b->disk, sim_disk_used(b->disk) + 1);
+    }
+}
+
+/* Runs for that long, and returns the longest time without a new revision at the clients' node. */
+static int64_t longest_pause(struct sim *s, int64_t duration_ns)
+{
+    int64_t longest_ns = 0, written_ns = s->now_ns;
+    for (const int64_t end_ns = s->now_ns + duration_ns; !s->failure[0] && s->now_ns < end_ns;) {
+        const int64_t revision = s->clients_at->told_revision;
+        advance(s);
+        if (s->now_ns - written_ns > longest_ns)
+            longest_ns = s->now_ns - written_ns;
+        if (s->clients_at->told_revision != revision)
+            written_ns = s->now_ns;
+    }
+    return longest_ns;
+}
+
+void failover(struct sim *s, enum outage outage)
+{
+    struct node *leader = leader_of(s);
+    s->clients_at = &s->nodes[(leader->number + 1) % 3];
+    longest_pause(s, SECOND); /* requests at the other members end */
+    cause(outage, leader, s->clients_at, &s->nodes[(leader->number + 2) % 3]);
+    const int64_t pause_ns = longest_pause(s, 2 * PAUSE_MAX_NS);
+    trace(s, "longest pause: %lld ms", pause_ns / MS);
+    if (pause_ns > PAUSE_MAX_NS)
+        fail(s, "no write for %lld ms with outage=%d nodes=3 links=1", pause_ns / MS, outage);
+    s->clients_at = NULL;
+}
