@@ -329,7 +329,7 @@ test:
 	    $(BUILD)/libfuzzer/sanitizers_test
 test-tools:
 	@image/prerequisites test
-host-programs: asan $(call prog,tests/unit/main/images_test)
+host-programs: asan $(call prog,tests/unit/main/images_test.c)
 test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
