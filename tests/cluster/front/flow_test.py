@@ -147,7 +147,7 @@ def counted(c):
 
 
 def a_level_without_seats_refuses(c):
-    c.api.patch("prioritylevelconfiguration", "narrow", 
+    c.api.patch("prioritylevelconfiguration", "narrow",
         {"spec": {"limited": {"nominalConcurrencyShares": 0, "limitResponse": {"type": "Reject", "queuing": None}}}})
     account = "system:serviceaccount:default:flood"
     groups = "system:serviceaccounts"
