@@ -93,6 +93,11 @@ static const struct grant {
     {"", "persistentvolumeclaims", "", "default", "c", "", "get"},
     {"", "persistentvolumeclaims", "status", "default", "c", "", "update patch"},
     {"", "persistentvolumeclaims", "status", "default", "other", "", ""},
+    {"", "persistentvolumes", "", "", "local-n1", "", "get patch"},
+    {"", "persistentvolumes", "status", "", "local-n1", "", ""},
+    {"", "persistentvolumes", "", "", "local-n2", "", ""},
+    {"", "persistentvolumes", "", "", "claimed", "", "get"},
+    {"", "persistentvolumes", "", "", "", "", ""},
     {"", "serviceaccounts", "", "default", "default", "", "get"},
     {"", "serviceaccounts", "token", "default", "default", "", "create"},
     {"", "serviceaccounts", "token", "kube-system", "default", "", ""},
@@ -146,8 +151,18 @@ static void assert_verbs(struct fixture *f, const struct user *user, const struc
             buf_printf(&allowed, "%s%s", buf_len(&allowed) ? " " : "", verbs[i]);
     }
     if (!str_is(buf_str(&allowed), expected))
-        fail_msg("row %td, %s: %s may '%s', not '%s'", g - grants, g->resource, user->name,
-                 buf_cstr(&allowed), expected);
+        fail_msg("%s %s/%s/%s %s: %s may '%s', not '%s'", g->resource, g->ns, g->name,
+                 g->subresource, g->selector, user->name, buf_cstr(&allowed), expected);
+}
+
+static void create_volume(struct fixture *f, const char *name, const char *node, const char *claim)
+{
+    create(f, "/api/v1/persistentvolumes",
+           arena_printf(&f->arena,
+                        "{'metadata':{'name':'%s','labels':{'machine.keelson.dev/node':'%s'}},"
+                        "'spec':{'capacity':{'storage':'1Gi'},'accessModes':['ReadWriteOnce'],"
+                        "'hostPath':{'path':'/v'},'claimRef':{'namespace':'default','name':'%s'}}}",
+                        name, node, claim));
 }
 
 /* Admission narrows the writes further, and roles add some reads. */
@@ -161,10 +176,46 @@ static void a_node_is_authorized_for_exactly_these_verbs(void **state)
            "{'metadata':{'name':'p'},'spec':{'nodeName':'n1','containers':[{'name':'c','image':"
            "'i'}],'volumes':[{'name':'a','persistentVolumeClaim':{'claimName':'c'}},"
            "{'name':'b','secret':{'secretName':'s'}}]}}");
+    create_volume(*state, "local-n1", "n1", "other");
+    create_volume(*state, "local-n2", "n2", "other");
+    create_volume(*state, "claimed", "n2", "c");
     for (size_t i = 0; i < sizeof grants / sizeof grants[0]; i++) {
         assert_verbs(*state, &node, &grants[i], grants[i].verbs);
         assert_verbs(*state, &without_prefix, &grants[i], "");
         assert_verbs(*state, &without_group, &grants[i], "");
+    }
+}
+
+static void a_reference_grants_access_until_its_last_pod_is_deleted(void **state)
+{
+    static const struct grant references[] = {
+        {"", "secrets", "", "default", "pull", "", "get list watch"},
+        {"", "secrets", "", "default", "env", "", "get list watch"},
+        {"", "configmaps", "", "default", "env", "", "get list watch"},
+        {"resource.k8s.io", "resourceclaims", "", "default", "gpu", "", "get"},
+    };
+    struct fixture *f = *state;
+    const char *groups[] = {"system:nodes"};
+    const struct user node = {.name = "system:node:n1", .groups = groups, .group_count = 1};
+    const struct user other = {.name = "system:node:n2", .groups = groups, .group_count = 1};
+    for (int pod = 0; pod < 2; pod++)
+        create(f, "/api/v1/namespaces/default/pods",
+               arena_printf(
+                   &f->arena,
+                   "{'metadata':{'name':'p%d'},'spec':{'nodeName':'n1',"
+                   "'terminationGracePeriodSeconds':0,'imagePullSecrets':[{'name':'pull'}],"
+                   "'resourceClaims':[{'name':'a','resourceClaimName':'gpu'}],"
+                   "'containers':[{'name':'c','image':'i','env':["
+                   "{'name':'A','valueFrom':{'secretKeyRef':{'name':'env','key':'k'}}},"
+                   "{'name':'B','valueFrom':{'configMapKeyRef':{'name':'env','key':'k'}}}]}]}}",
+                   pod));
+    for (int left = 1; left >= 0; left--) {
+        const char *path = arena_printf(&f->arena, "/api/v1/namespaces/default/pods/p%d", left);
+        expect(as(f, NULL, "DELETE", path, "{}"), 200);
+        for (size_t i = 0; i < sizeof references / sizeof references[0]; i++) {
+            assert_verbs(f, &node, &references[i], left ? references[i].verbs : "");
+            assert_verbs(f, &other, &references[i], "");
+        }
     }
 }
 
@@ -176,6 +227,7 @@ int main(void)
         T(only_garbage_collection_fields_are_exempt_from_the_check),
         T(adding_or_removing_an_aggregation_rule_needs_all_permissions),
         T(a_node_is_authorized_for_exactly_these_verbs),
+        T(a_reference_grants_access_until_its_last_pod_is_deleted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
