@@ -20,6 +20,7 @@ from pc import MIB, Pc, run  # noqa: E402
 from pods import Object, inside, pod, same, until  # noqa: E402
 
 PAGE = "docs/operate/machines.md"
+os.environ["TCG_CPU"] += ",xlevel=0x80000008"  # without SVM, QEMU omits the CPUID leaves that hold the model name
 pc = Pc(Path(cluster.BUILD, "test-machines"))
 disk = pc.flash("node1", 1024, f"network:\n  ntp: [{cluster.HOST}]\n")
 DEVICES = (f"{disk.drive('nvme,serial=BOOT1')} -device virtio-scsi-pci "
