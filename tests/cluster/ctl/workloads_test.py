@@ -234,7 +234,9 @@ def at_rest(c):
     kinds = ("statefulsets", "daemonsets", "deployments", "replicasets", "pods", "controllerrevisions")
     state = lambda: {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for kind in kinds for o in c.api.list(kind)}
     first_seen = {}
-    until(lambda: str(state()), lambda now: first_seen.setdefault(now, time.monotonic()) + 3 < time.monotonic(), what="3 s without a write")
+    before = until(lambda: str(state()), lambda now: first_seen.setdefault(now, time.monotonic()) + 2 < time.monotonic(), what="the writes to end")
+    time.sleep(3)
+    expect(str(state()) == before, (before, state()))
 
 
 def down(c):
