@@ -16,6 +16,7 @@
 #include "drivers/runtime/engine.h"
 #include "kernel-glue/abi/path.h"
 #include "oci/spec.h"
+#include "own_cgroup.h"
 
 enum { WAIT_MS = 120000 };
 
@@ -135,6 +136,7 @@ void fixture_open(struct fixture *f)
     memset(f, 0, sizeof *f);
     if (!moved) { /* bridges and rules of the tests are nobody else's */
         assert_int_equal(unshare(CLONE_NEWNET), 0);
+        own_cgroup_root();
         moved = true;
     }
     f->annotations = "";
@@ -200,12 +202,9 @@ static int wait_rc(struct fixture *f)
     return f->rc;
 }
 
-/* Tests run side by side on one tree of cgroups. */
 const char *fixture_cgroup(void)
 {
-    static char path[128];
-    snprintf(path, sizeof path, "besteffort/pod" TEST_UID "-%d", (int)getpid());
-    return path;
+    return "besteffort/pod" TEST_UID;
 }
 
 int fixture_pod(struct fixture *f)
