@@ -102,23 +102,19 @@ def longest_gap(report: str) -> int:
     return max(after - before - 1 for before, after in zip([-1, *answered], [*answered, sent]))
 
 
-def within_a_second(h: Testbed, change: Callable[[], None], undo: Callable[[], None]) -> None:
-    """Counted in pings to both other nodes. A busy machine can hold a role up, so a gap has to come three times."""
-    for _ in range(3):
-        pids = h.shell("b", "".join(f": >/tmp/to-{name}; ping -i {1 / PINGS_A_SECOND} {h.ips[name]} >/tmp/to-{name} 2>&1 & echo $!;"
-                                    f"until grep -q seq= /tmp/to-{name}; do sleep 0.1; done;" for name in ("a", "c6")))
-        try:
-            with Conversation(h):
-                change()
-        finally:
-            reports = h.shell("b", f"kill -INT {' '.join(pids.split())} || exit; for f in /tmp/to-*; do "
-                                   "until grep -q transmitted $f; do sleep 0.1; done; cat $f; done")
-        gap = max(map(longest_gap, reports.split("PING")[1:]))
-        print(f"# at most {gap} pings in a row were lost")
-        if gap < PINGS_A_SECOND:
-            return
-        undo()
-    expect(False, "packets are lost for a second or more")
+def within_a_second(h: Testbed, change: Callable[[], None]) -> None:
+    """Counted in pings to both other nodes."""
+    pids = h.shell("b", "".join(f": >/tmp/to-{name}; ping -i {1 / PINGS_A_SECOND} {h.ips[name]} >/tmp/to-{name} 2>&1 & echo $!;"
+                                f"until grep -q seq= /tmp/to-{name}; do sleep 0.1; done;" for name in ("a", "c6")))
+    try:
+        with Conversation(h):
+            change()
+    finally:
+        reports = h.shell("b", f"kill -INT {' '.join(pids.split())} || exit; for f in /tmp/to-*; do "
+                               "until grep -q transmitted $f; do sleep 0.1; done; cat $f; done")
+    gap = max(map(longest_gap, reports.split("PING")[1:]))
+    print(f"# at most {gap} pings in a row were lost")
+    expect(gap < PINGS_A_SECOND, "packets are lost for a second or more")
 
 
 def router_passes(only: str) -> None:
@@ -150,14 +146,10 @@ def change_to(kind: str, h: Testbed) -> None:
         finally:
             router_passes("")
 
-    def undo() -> None:
-        settle(h, "udp" if kind == "vxlan" else "vxlan")
-        becomes(lambda: any(link in h.on(node, "ip -o link") for node in h.hosts), False)
-
     link, overhead, packets = KINDS[kind]
     if not h.appliance and kind in ("ipip", "wireguard"):
         raise hosts.Unsupported("a host's kernel need not have it")
-    within_a_second(h, change, undo)
+    within_a_second(h, change)
     becomes(lambda: f" mtu {FAR_MTU - overhead} " in h.on("node3", f"ip link show {link}"), True)
 
 
@@ -208,7 +200,7 @@ def back_to_auto(h: Testbed) -> None:
             becomes(lambda: h.on(node, "ip -o link | grep -o 'keelson-[a-z]*'"), "keelson-vxlan")
         becomes(lambda: links_of(h, "node1"), ["eth0"] * 2 + ["keelson-vxlan"] * 2)
 
-    within_a_second(h, change, lambda: settle(h, "udp"))
+    within_a_second(h, change)
     expect(not keys(h), "a key is still announced")
 
 
