@@ -99,7 +99,7 @@ def a_clone_installs_and_runs(tmp):
     command("git", "clone", "-q", "--depth=1", "file://" + TOP, clone)
     # What this build has compiled is taken over, older sources than objects: a whole build is what made them.
     os.mkdir(build)
-    command("sh", "-c", f'cd "$1" && cp -a obj gen shim shim.elf schema_gen *.a keelson keelson.debug "$2"', "sh", BUILD, build)
+    command("sh", "-c", f'cd "$1" && cp -a --parents obj/core obj/drivers obj/kernel-glue obj/*.[od] gen shim shim.elf schema_gen *.a keelson keelson.debug "$2"', "sh", BUILD, build)
     command("find", clone, "-exec", "touch", "-hd", "@0", "{}", "+")
     os.mkdir(root)
     fresh_root.make(root, "systemd")
