@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "api/metrics.h"
+#include "api/about/problem_reports.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/admission/quota_flight.h"
 #include "api/conversion/conversion.h"
@@ -21,6 +22,7 @@
 #include "api/flow/ensure.h"
 #include "api/flow/flow.h"
 #include "api/object.h"
+#include "api/problems.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
@@ -61,6 +63,7 @@ static void on_tick(void *ctx)
     revocations_tick(api);
     access_recovery_tick(api);
     console_login_tick(api);
+    problem_reports_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
 
@@ -130,7 +133,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->ca_pem = mem_strndup(o->ca_pem.p ? o->ca_pem.p : "", o->ca_pem.n);
     api->cluster = o->cluster ? *o->cluster : cluster_net_default;
     api->issuer = issuer_of(&api->cluster);
-    int rc = api->node_name && api->node_addr && api->endpoint && api->ca_pem && api->issuer ? 0 : -E_NOMEM;
+    int rc = api->node_name && api->node_addr && api->endpoint && api->ca_pem && api->issuer ? api_problems_new(api) : -E_NOMEM;
     if (rc < 0)
         err_set(err, E_NOMEM, "out of memory");
     else
@@ -184,6 +187,8 @@ void api_free(struct api *api)
     revocations_free(api);
     access_recovery_free(api);
     auth_free(api);
+    problem_reports_free(api);
+    api_problems_free(api);
     mem_free(api->node_name);
     mem_free(api->node_addr);
     mem_free(api->endpoint);
@@ -452,6 +457,10 @@ static void dispatch_current(struct api_request *r)
     }
     if (str_is(r->url.path, TRUST_BUNDLE_PATH)) {
         reply_bytes(r, 200, "application/x-pem-file", str_of(r->api->ca_pem));
+        return;
+    }
+    if (str_is(r->url.path, "/problems")) {
+        problem_reports_serve(r);
         return;
     }
     if (str_is(r->url.path, "/metrics")) {

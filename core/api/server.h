@@ -106,6 +106,8 @@ struct api {
     struct url_client *http; /* NULL: no network */
     struct expiry *expiry;
     struct prng prng;
+    struct problems *problems;
+    struct problem_reports *problem_reports; /* or NULL */
     struct bootstrap *bootstrap;
     struct flow_ensure *flow_ensure; /* of default flow schemas; NULL before bootstrap */
     struct flow_dangling *flow_dangling;

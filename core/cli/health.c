@@ -74,6 +74,7 @@ static int examine(struct session *s, bool quiet, struct health_objects *o,
     if (rc == 0 && s->server_time_ms - o->started_ms < JUST_STARTED_MS)
         rc = get_if_allowed(s, NODE_LEASES, &o->leases, &o->leases_forbidden, err);
     if (rc < 0 || (rc = get_list(s, MACHINE_API "/members", &o->members, err)) < 0 ||
+        (rc = get_if_allowed(s, "/problems", &o->reports, &o->reports_forbidden, err)) < 0 ||
         (rc = get_list(s, "/api/v1/nodes", &o->nodes, err)) < 0 ||
         (rc = get_list(s, MACHINE_API "/nodemachines", &o->machines, err)) < 0 ||
         (rc = get_if_allowed(s, MACHINE_API "/upgrades", &o->upgrades, &o->upgrades_forbidden,

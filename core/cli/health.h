@@ -6,8 +6,9 @@
 
 struct health_objects { /* lists; NULL if the API does not serve the kind */
     const struct json *members, *nodes, *machines, *upgrades, *configurations, *backups;
+    const struct json *reports; /* the members' own, from /problems */
     /* The user may not list them. */
-    bool upgrades_forbidden, configurations_forbidden, backups_forbidden;
+    bool upgrades_forbidden, configurations_forbidden, backups_forbidden, reports_forbidden;
     /* Just after the API server's start, a Node is as it was before unless its Lease has been
      * renewed since. NULL at other times. */
     const struct json *leases;

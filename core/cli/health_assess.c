@@ -64,6 +64,19 @@ static void assess_members(struct assessment *h)
                                connected > quorum ? connected - quorum : 0, leader);
 }
 
+static void assess_reports(struct assessment *h)
+{
+    if (h->objects->reports_forbidden)
+        add(h, false, "the members' own reports were not checked: you may not get /problems");
+    for (const struct json *r = first_item(h->objects->reports); r; r = r->next) {
+        const char *member = json_path_cstr(r, "member");
+        for (const struct json *line = json_first(json_get(r, "problems")); line; line = line->next)
+            add(h, true, "member %s: %s", member, json_cstr(line));
+        for (const struct json *line = json_first(json_get(r, "warnings")); line; line = line->next)
+            add(h, false, "member %s: %s", member, json_cstr(line));
+    }
+}
+
 static void assess_processes(struct assessment *h, const char *node, const struct json *status)
 {
     for (const struct json *p = json_first(json_get(status, "processes")); p; p = p->next) {
@@ -245,6 +258,7 @@ int health_assess(struct arena *a, const struct health_objects *objects,
         .objects = objects,
         .report = {.problems = json_new(a, JSON_ARRAY), .notes = json_new(a, JSON_ARRAY)}};
     assess_members(&h);
+    assess_reports(&h);
     if (!first_item(objects->nodes))
         add(&h, true, "the cluster has no nodes");
     for (const struct json *node = first_item(objects->nodes); node; node = node->next)

@@ -11,7 +11,7 @@
     "create|authentication.k8s.io|tokenreviews\n"                                                  \
     "create|authorization.k8s.io|subjectaccessreviews\n"
 #define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status\n" READ "|core|nodes\n" \
-    READ "|coordination.k8s.io|leases\nget list|machine.keelson.dev|nodeusages\n"
+    READ "|coordination.k8s.io|leases\nget list|machine.keelson.dev|nodeusages\nget|/problems\n"
 
 static const char admin_rules[] =
     "create|authorization.k8s.io|localsubjectaccessreviews\n" ALL

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/about/problem_reports.h"
 #include "api/api.h"
 #include "api/audit/audit_log.h"
 #include "api/auth/revocations.h"
@@ -496,6 +497,8 @@ static void start_api(struct control *c)
     if (rc == 0 && json_path_bool(c->env->settings, "monitoring.history", true) &&
         (rc = usage_start(c->api, (struct usage_directory){usage_directory_open, &c->dir_fd})) < 0)
         err_set(&err, -rc, "usage history: %s", err_text(rc));
+    if (rc == 0 && (rc = problem_reports_start(c->api)) < 0)
+        err_set(&err, -rc, "problem reports: %s", err_text(rc));
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
