@@ -1,7 +1,8 @@
 /*
  * gzip for large responses. Compression is twenty times slower than encryption and blocks the
  * frontend's other clients, so it has a CPU budget: a single list over a slow link is compressed, a
- * burst of lists mostly is not.
+ * burst of lists mostly is not. A response that outruns the budget, or hardly shrinks, goes on in
+ * stored blocks.
  */
 #include "codec/archive/deflate.h"
 #include "front/front_int.h"
@@ -9,7 +10,10 @@
 enum {
     BYTES_A_US = 8,         /* about a twentieth of a core */
     BURST_US = 1000 * 1000, /* of that budget may be spent ahead */
-    STREAMS_MAX = 8,        /* each holds 256 KB */
+    SAMPLE_BYTES = 16 * 1024,
+    SKIPPED_BYTES =
+        2 * 1024 * 1024, /* after a sample that hardly shrank: such data is also the slowest */
+    STREAMS_MAX = 8,     /* each holds 256 KB */
 };
 
 bool front_gzip_accepted(const struct http_head *head)
@@ -23,13 +27,18 @@ bool front_gzip_accepted(const struct http_head *head)
     return false;
 }
 
-bool front_gzip_begin(struct front_call *c)
+static bool has_budget(struct front *f)
 {
-    struct front *f = c->front;
     int64_t now_us = loop_now_ms(f->loop) * 1000;
     if (f->gzip_paid_us < now_us)
         f->gzip_paid_us = now_us;
-    if (!c->takes_gzip || f->gzip_paid_us > now_us + BURST_US || f->gzip_streams == STREAMS_MAX ||
+    return f->gzip_paid_us <= now_us + BURST_US;
+}
+
+bool front_gzip_begin(struct front_call *c)
+{
+    struct front *f = c->front;
+    if (!c->takes_gzip || !has_budget(f) || f->gzip_streams == STREAMS_MAX ||
         deflate_new_gzip(&c->gzip) < 0)
         return false;
     f->gzip_streams++;
@@ -40,8 +49,15 @@ int front_gzip_write(struct front_call *c, struct str bytes)
 {
     struct buf out CLEANUP_BUF;
     buf_init(&out, 2 * (size_t)LIMIT_IMSG_BYTES);
-    c->front->gzip_paid_us += (int64_t)(bytes.n / BYTES_A_US);
-    int rc = bytes.n ? deflate_piece(c->gzip, bytes, &out) : deflate_end(c->gzip, &out);
+    const bool compressing = !c->gzip_skip_bytes && has_budget(c->front);
+    int rc = deflate_set_compressing(c->gzip, compressing, &out);
+    if (rc == 0)
+        rc = bytes.n ? deflate_piece(c->gzip, bytes, &out) : deflate_end(c->gzip, &out);
+    c->gzip_skip_bytes -= bytes.n < c->gzip_skip_bytes ? bytes.n : c->gzip_skip_bytes;
+    if (compressing)
+        c->front->gzip_paid_us += (int64_t)(bytes.n / BYTES_A_US);
+    if (compressing && bytes.n >= SAMPLE_BYTES && buf_len(&out) > bytes.n / 10 * 7)
+        c->gzip_skip_bytes = SKIPPED_BYTES;
     if (rc == 0)
         http_reply_write(c->request, buf_str(&out));
     return rc;

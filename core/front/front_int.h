@@ -63,6 +63,7 @@ struct front_call {
     int ui_status;  /* not 0: it is for the web console's files, and control has no part in it */
     const struct ui_file *ui_file;
     struct deflate *gzip; /* NULL: the answer goes as it is */
+    size_t gzip_skip_bytes;
     int64_t body_length; /* -1: not said */
     size_t owed; /* bytes of the answer that the client has not taken yet, for the window */
     /* what a proxied request is sent on with */

@@ -93,6 +93,17 @@ int deflate_piece(struct deflate *d, struct str piece, struct buf *out)
     return squeeze(d, piece, Z_SYNC_FLUSH, out);
 }
 
+int deflate_set_compressing(struct deflate *d, bool compressing, struct buf *out)
+{
+    d->z.next_out = (Bytef *)buf_reserve(out, STEP);
+    d->z.avail_out = STEP;
+    if (!d->z.next_out)
+        return -E_NOMEM;
+    const int rc = deflateParams(&d->z, compressing ? Z_BEST_SPEED : Z_NO_COMPRESSION, Z_DEFAULT_STRATEGY);
+    buf_commit(out, STEP - d->z.avail_out);
+    return rc == Z_OK ? 0 : -E_INTERNAL;
+}
+
 int deflate_end(struct deflate *d, struct buf *out)
 {
     return squeeze(d, STR(""), Z_FINISH, out);

@@ -17,6 +17,8 @@ int deflate_new_gzip(struct deflate **ret_deflate) MUST_CHECK;
 void deflate_free(struct deflate *d);
 /* Compresses one piece onto out. -E_NOMEM. */
 int deflate_piece(struct deflate *d, struct str piece, struct buf *out) MUST_CHECK;
+/* Whether the next pieces are compressed, or only framed. May append to out. */
+int deflate_set_compressing(struct deflate *d, bool compressing, struct buf *out) MUST_CHECK;
 int deflate_end(struct deflate *d, struct buf *out) MUST_CHECK; /* behind the last piece */
 
 int inflate_new(struct str dictionary,
