@@ -55,6 +55,7 @@ static void on_tick(void *ctx)
     }
     mem_cache_trim(); /* concurrent writes reuse their arenas instead of mapping new pages */
     watch_tick(api);
+    pacer_tick(&api->pacer);
     aggregates_tick(api);
     flow_tick(api);
     expiry_tick(api);
@@ -122,6 +123,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     list_init(&api->measuring);
     list_init(&api->requests);
     list_init(&api->snapshots);
+    pacer_init(&api->pacer, api->loop);
     loop_timer_init(&api->watch_timer, on_tick, api);
     crypto_random(&seed, sizeof seed);
     prng_init(&api->prng, seed);
@@ -168,6 +170,7 @@ void api_free(struct api *api)
     list_items_expire(api, true);
     managed_memo_clear(&api->managed_memo);
     frames_free(api);
+    pacer_done(&api->pacer);
     node_pods_free(api);
     expiry_free(api->expiry);
     quota_flights_free(api);
@@ -360,7 +363,7 @@ static void dispatch_resource(struct api_request *r)
     bool reads = cstr_eq(r->url.verb, "get") || cstr_eq(r->url.verb, "list") || cstr_eq(r->url.verb, "watch");
     if (!reads && !resource_connects(r->resource) && options_check_query(r) != 0)
         return;
-    if (accept_check_table(r) == 0)
+    if (accept_check_table(r) == 0 && request_check_memory(r) == 0)
         dispatch_verb(r);
 }
 
@@ -570,7 +573,7 @@ static void authenticate(struct api_request *r, const struct api_peer *peer)
     if (peer->has_cert || peer->authorization)
         node_configuration_count_request(r->api, peer->address);
     audit_begin(r, peer);
-    if (auth_impersonate(r) != 0)
+    if (auth_impersonate(r) != 0 || request_check_memory(r) != 0)
         return;
     if (flow_admit(r, dispatch_admitted) == 0)
         dispatch_admitted(r);

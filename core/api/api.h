@@ -82,6 +82,8 @@ struct api_reply_ops {
      * a copy of the stored one. It may come before head. res NULL: only its metadata. Returns as body does. */
     int64_t (*stored)(void *ctx, const struct schema_resource *res, struct store_value *v, int64_t revision,
                       bool deleted);
+    /* Optional. What the caller shares with others is backed up, so long responses should wait. */
+    bool (*congested)(void *ctx);
 };
 
 /* An OpenID Connect issuer whose ID tokens are accepted. Texts of up to 255 bytes; NULL or "": the

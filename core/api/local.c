@@ -160,8 +160,8 @@ static void on_proxy(void *ctx, const struct api_proxy_target *to)
     on_end(ctx);
 }
 
-static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, NULL, NULL};
-static const struct api_reply_ops stored_ops = {on_head, on_body, on_end, on_proxy, NULL, on_stored};
+static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, NULL, NULL, NULL};
+static const struct api_reply_ops stored_ops = {on_head, on_body, on_end, on_proxy, NULL, on_stored, NULL};
 
 /* ---- to the client ---- */
 

@@ -61,15 +61,37 @@ static void set_revision(struct arena *a, struct json *object, int64_t revision)
         json_set_cstr(a, json_get(object, "metadata"), "resourceVersion", buf_cstr(&digits));
 }
 
+size_t object_metadata_size(struct str stored)
+{
+    size_t depth = 0;
+    bool quoted = false;
+    for (size_t i = OBJECT_PREFIX_SIZE - 1; i < stored.n; i++) {
+        char c = stored.p[i];
+        if (quoted) {
+            if (c == '\\')
+                i++;
+            else if (c == '"')
+                quoted = false;
+        } else if (c == '"') {
+            quoted = true;
+        } else if (c == '{' || c == '[') {
+            depth++;
+        } else if ((c == '}' || c == ']') && --depth == 0) {
+            return i + 1 - (OBJECT_PREFIX_SIZE - 1);
+        }
+    }
+    return 0;
+}
+
 int object_metadata(struct arena *a, struct str stored, int64_t revision, struct json **ret)
 {
     struct json *o, *p = json_new(a, JSON_OBJECT);
-    int rc = json_parse(a, stored, NULL, &o, NULL);
+    int rc = json_parse(a, str_make(stored.p + OBJECT_PREFIX_SIZE - 1, object_metadata_size(stored)), NULL, &o, NULL);
     if (rc < 0)
         return rc == -E_NOMEM ? rc : -E_CORRUPT;
     json_set_cstr(a, p, "kind", "PartialObjectMetadata");
     json_set_cstr(a, p, "apiVersion", "meta.k8s.io/v1");
-    json_set(a, p, "metadata", json_clone(a, json_get(o, "metadata")));
+    json_set(a, p, "metadata", o);
     set_revision(a, p, revision);
     *ret = p;
     return a->failed ? -E_NOMEM : 0;

@@ -84,6 +84,8 @@ int object_decode(struct arena *a, const struct schema_resource *res, struct str
 /* The same as a tree of codec/json_lazy.h: the arena must be checked after the tree has been read. */
 int object_decode_lazily(struct arena *a, const struct schema_resource *res, struct str stored,
                          int64_t revision, struct json **ret) MUST_CHECK;
+/* Size of the metadata object, braces included, at the front of a stored value. */
+size_t object_metadata_size(struct str stored);
 /* Its metadata alone, as a PartialObjectMetadata. */
 int object_metadata(struct arena *a, struct str stored, int64_t revision,
                     struct json **ret) MUST_CHECK;

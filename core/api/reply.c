@@ -274,29 +274,6 @@ static const struct schema_resource *main_of(const struct schema_resource *res)
     return schema_resource_main(res);
 }
 
-/* Size of the metadata object, braces included, at the front of a stored value. */
-static size_t metadata_size(struct str stored)
-{
-    size_t depth = 0;
-    bool quoted = false;
-    for (size_t i = OBJECT_PREFIX_SIZE - 1; i < stored.n; i++) {
-        char c = stored.p[i];
-        if (quoted) {
-            if (c == '\\')
-                i++;
-            else if (c == '"')
-                quoted = false;
-        } else if (c == '"') {
-            quoted = true;
-        } else if (c == '{' || c == '[') {
-            depth++;
-        } else if ((c == '}' || c == ']') && --depth == 0) {
-            return i + 1 - (OBJECT_PREFIX_SIZE - 1);
-        }
-    }
-    return 0;
-}
-
 static void put_spliced(struct buf *out, struct str stored, size_t end, int64_t revision)
 {
     buf_puts(out, "\"metadata\":{");
@@ -356,7 +333,7 @@ int form_write(struct api_request *r, struct buf *out, const struct schema_resou
         return write_parsed(r, out, res, stored, revision, false);
     if (r->accept.form == FORM_PARTIAL) {
         buf_puts(out, "{\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/v1\",");
-        put_spliced(out, stored, OBJECT_PREFIX_SIZE - 1 + metadata_size(stored), revision);
+        put_spliced(out, stored, OBJECT_PREFIX_SIZE - 1 + object_metadata_size(stored), revision);
         buf_putc(out, '}');
     } else {
         buf_putc(out, '{');
@@ -470,7 +447,7 @@ int form_list_item(struct api_request *r, struct buf *out, const struct schema_r
                    struct str stored, int64_t revision)
 {
     if (r->accept.media == MEDIA_PROTOBUF)
-        return protobuf_put_item(r, out, res, stored, revision);
+        return protobuf_put_item(r, out, res, stored, revision, NULL);
     if (r->accept.form != FORM_TABLE)
         return form_write(r, out, res, stored, revision, true);
     struct arena a CLEANUP_ARENA;

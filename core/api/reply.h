@@ -53,9 +53,10 @@ int protobuf_put_tree(struct buf *out, const struct json *tree) MUST_CHECK;
 int protobuf_put_stored(const struct api_request *r, struct buf *out,
                         const struct schema_resource *res, struct str stored,
                         int64_t revision) MUST_CHECK;
+struct protobuf_gap;
 int protobuf_put_item(const struct api_request *r, struct buf *out,
                       const struct schema_resource *res, struct str stored,
-                      int64_t revision) MUST_CHECK;
+                      int64_t revision, struct protobuf_gap *gap) MUST_CHECK;
 int protobuf_put_list_head(struct api_request *r, struct buf *out, const struct list_meta *meta,
                            size_t item_bytes) MUST_CHECK;
 void protobuf_reply_list(struct api_request *r, const struct list_meta *meta, struct str items);

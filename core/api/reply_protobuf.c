@@ -26,33 +26,35 @@ int protobuf_put_tree(struct buf *out, const struct json *tree)
     return protobuf_encode(type, tree, out);
 }
 
-/* The stored object decoded, in the form asked for, and written by `encode`. */
-static int put_stored(const struct api_request *r, struct buf *out,
-                      const struct schema_resource *res, struct str stored, int64_t revision,
-                      int (*encode)(const struct schema_type *, const struct json *, struct buf *))
+/* The stored object in the form asked for. */
+static int decode(const struct api_request *r, struct arena *a, const struct schema_resource *res,
+                  struct str stored, int64_t revision, struct json **ret)
 {
-    struct arena a CLEANUP_ARENA;
-    struct json *o;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    bool part = r->accept.form == FORM_PARTIAL;
-    int rc = part ? object_metadata(&a, stored, revision, &o)
-                  : object_decode(&a, res, stored, revision, &o);
-    if (rc < 0 || part)
-        return rc < 0 ? rc : encode(NULL, o, out);
-    const struct schema_type *type = type_of_tree(o);
-    return type ? encode(type, o, out) : -E_UNSUPPORTED;
+    return r->accept.form == FORM_PARTIAL ? object_metadata(a, stored, revision, ret)
+                                          : object_decode(a, res, stored, revision, ret);
 }
 
 int protobuf_put_stored(const struct api_request *r, struct buf *out,
                         const struct schema_resource *res, struct str stored, int64_t revision)
 {
-    return put_stored(r, out, res, stored, revision, protobuf_encode);
+    struct arena a CLEANUP_ARENA;
+    struct json *o;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    int rc = decode(r, &a, res, stored, revision, &o);
+    return rc < 0 ? rc : protobuf_put_tree(out, o);
 }
 
-int protobuf_put_item(const struct api_request *r, struct buf *out,
-                      const struct schema_resource *res, struct str stored, int64_t revision)
+int protobuf_put_item(const struct api_request *r, struct buf *out, const struct schema_resource *res,
+                      struct str stored, int64_t revision, struct protobuf_gap *gap)
 {
-    return put_stored(r, out, res, stored, revision, protobuf_encode_item);
+    struct arena a CLEANUP_ARENA;
+    struct json *o;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    int rc = decode(r, &a, res, stored, revision, &o);
+    if (rc < 0)
+        return rc;
+    const struct schema_type *type = type_of_tree(o);
+    return type || r->accept.form == FORM_PARTIAL ? protobuf_encode_item(type, o, gap, out) : -E_UNSUPPORTED;
 }
 
 int protobuf_put_list_head(struct api_request *r, struct buf *out, const struct list_meta *meta,

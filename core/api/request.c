@@ -15,6 +15,11 @@
 #include "base/str_buffer.h"
 
 enum { WARNINGS_BYTES = 16 * 1024 }; /* of one response; upstream's limit is 4,096 characters */
+enum {
+    REQUESTS_MIN_BYTES = 32 * 1024 * 1024,
+    REQUESTS_SHARE = 4 /* of the quota */,
+    LARGE_BYTES = 32 * 1024
+};
 #define WARNINGS_OMITTED "further warnings were omitted"
 
 static bool refuse_head(void *ctx, int status, const struct api_header *headers, size_t count)
@@ -40,11 +45,37 @@ static void request_free(struct api_request *r)
     mem_free(r);
 }
 
+static void count_memory(struct api_request *r)
+{
+    const size_t bytes = r->ended || !r->timeout_ms ? 0 : r->arena.used_bytes + r->work.used_bytes;
+    r->api->request_bytes += bytes - r->counted_bytes;
+    r->counted_bytes = bytes;
+}
+
+int request_check_memory(struct api_request *r)
+{
+    const size_t others = r->api->request_bytes - r->counted_bytes;
+    struct store_stats stats;
+    if (others < REQUESTS_MIN_BYTES)
+        return 0;
+    const bool changes = r->kind && r->url.name.n && !cstr_eq(r->method, "GET");
+    const struct str key =
+        changes ? object_key(&r->arena, r->resource, r->url.ns, r->url.name) : STR("");
+    const struct store_value *v = key.n ? store_get(r->api->store, key) : NULL;
+    store_stats(r->api->store, &stats);
+    if (others < stats.quota_bytes / REQUESTS_SHARE ||
+        (r->body.n < LARGE_BYTES && (!v || v->size < LARGE_BYTES)))
+        return 0;
+    return fail_code(r, -E_TOO_MANY,
+                     "too many writes of large objects are in progress, please try again later");
+}
+
 /* Takes an ended request out of the server. Frees nothing that a caller may still be using. */
 static void detach(struct api_request *r)
 {
     ASSERT(r->entered > 0);
     loop_timer_cancel(r->api->loop, &r->deadline);
+    count_memory(r);
     flow_end(r);
     if (r->ops != &no_client)
         api_metrics_request(r);
@@ -83,10 +114,14 @@ void request_leave(struct api_request *r)
     ASSERT(r->entered > 0);
     if (r->entered == 1 && r->ended)
         free_verb_state(r);
-    if (--r->entered == 0 && r->ended && !r->in_store)
+    if (--r->entered == 0 && r->ended && !r->in_store) {
         request_free(r);
-    else if (r->entered == 0 && r->in_store)
+        return;
+    }
+    if (r->entered == 0 && r->in_store)
         write_release_trees(r);
+    if (!r->ended)
+        count_memory(r);
 }
 
 void request_end(struct api_request *r)

@@ -3,6 +3,7 @@
  *   api.c          creation and dispatch; request.h, request_info.c: what a request is
  *   object.h       the stored form and back, companions, kinds; selection.c: what selectors choose
  *   reply.h        objects in the form asked for; status.h: errors; field.h: what validation finds
+ *   pacer.h        long responses in steps
  *   write.h        one write while it is decided; metrics.h: what is counted
  *   catalog.h      all resources there are; endpoint.h: where a Service is reached
  *   verbs/         what a request does to objects: write, patch, delete, list, watch; subresources,
@@ -25,6 +26,7 @@
 #define API_SERVER_H
 
 #include "api/auth/rules.h"
+#include "api/pacer.h"
 #include "api/request.h"
 #include "base/map.h"
 #include "base/prng.h"
@@ -83,6 +85,8 @@ struct api {
     struct list measuring; /* requests for costs that wait for it */
     struct usage *usage;   /* NULL: history is off */
     struct list requests;
+    size_t request_bytes; /* in the arenas of those that wait, other than watches */
+    struct pacer pacer;
     struct list snapshots; /* kept for the next chunks of lists; newest last */
     size_t snapshot_count;
     struct list_items *list_items; /* verbs/list_items.h; NULL: none are kept */
@@ -132,7 +136,10 @@ void token_request(struct api_request *r);
 
 /* ---- the verbs ---- */
 void rest_get(struct api_request *r);
+bool rest_get_large(struct api_request *r, const struct store_value *v); /* false: the caller responds */
 void rest_list(struct api_request *r);
+/* Responds with the selected objects before the key `to`. The request has no state of another verb. */
+void rest_list_snapshot(struct api_request *r, struct store_snapshot *snapshot, struct str to);
 void rest_watch(struct api_request *r);
 void rest_write(struct api_request *r); /* create, update, patch */
 void rest_delete(struct api_request *r);

@@ -42,9 +42,16 @@ int64_t etcd_compacted(const struct etcd *e)
     return v && v->size == 8 ? space_i64(store_value_bytes(v).p) : 0;
 }
 
+bool etcd_turn_is_full(const struct etcd *e, struct etcd_turn *turn)
+{
+    if (turn->at_ns != loop_now_ns(e->o.loop))
+        *turn = (struct etcd_turn){loop_now_ns(e->o.loop), 0};
+    return turn->bytes >= ETCD_TURN_BYTES;
+}
+
 int64_t etcd_oldest(const struct etcd *e)
 {
-    int64_t kept = store_compacted(e->store), asked = etcd_compacted(e);
+    int64_t kept = store_compacted_under(e->store, STR(SPACE_ALL)), asked = etcd_compacted(e);
     return kept > asked ? kept : asked;
 }
 
@@ -122,6 +129,8 @@ int etcd_new(const struct etcd_options *o, struct etcd **ret_etcd)
     e->o = *o;
     e->store = o->store;
     list_init(&e->works);
+    list_init(&e->postponed);
+    loop_timer_init(&e->resume, works_resume, e);
     list_init(&e->jobs);
     list_init(&e->streams);
     loop_timer_init(&e->progress, on_progress, e);

@@ -13,7 +13,14 @@
 
 enum {
     ETCD_WORK_ARENA = 24 * 1024 * 1024,
+    ETCD_TURN_BYTES = 2 * 1024 * 1024,
     ETCD_TRIES = 200, /* of one request against others that change what it compares */
+};
+
+/* What one turn of the loop has encoded. From ETCD_TURN_BYTES on, the rest waits. */
+struct etcd_turn {
+    int64_t at_ns;
+    size_t bytes;
 };
 
 struct etcd {
@@ -27,6 +34,9 @@ struct etcd {
     struct loop_timer progress;
     struct list streams; /* of Watch */
     size_t watcher_count, watch_bytes;
+    struct etcd_turn reads, events;
+    struct list postponed; /* struct work: reads that wait for a later turn */
+    struct loop_timer resume;
 };
 
 struct etcd_problem {
@@ -36,6 +46,7 @@ struct etcd_problem {
 
 /* ---- etcd.c ---- */
 struct msg_header etcd_header(const struct etcd *e);
+bool etcd_turn_is_full(const struct etcd *e, struct etcd_turn *turn);
 void etcd_name_cluster(struct etcd *e);
 struct etcd_problem etcd_problem_of(int rc); /* what an -E_* of the store is to a client */
 int64_t etcd_compacted(const struct etcd *e); /* up to which a client asked to compact */
@@ -61,6 +72,7 @@ struct work {
 /* Takes c's request over. */
 void work_begin(struct etcd *e, struct grpc_call *c, enum msg_op_kind kind, struct str message);
 void work_gone(struct etcd *e, struct grpc_call *c);
+void works_resume(void *etcd);
 void works_leave(struct etcd *e);
 
 /* ---- to_command.c ---- */

@@ -13,6 +13,7 @@
 #include "store/store.h"
 
 enum { SPACE_PREFIX = 2, SPACE_KEY_MAX = STORE_KEY_MAX - SPACE_PREFIX, SPACE_VALUE_HEAD = 9 };
+#define SPACE_ALL "E"
 #define SPACE_KEYS "Ek"
 #define SPACE_LEASES "El"
 #define SPACE_COMPACTED "Ec"

@@ -3,9 +3,8 @@
 
 #include <stdlib.h>
 
-static void undo(void *ctx, const struct store_event *e)
+static void undo(struct view *v, const struct store_event *e)
 {
-    struct view *v = ctx;
     struct str key = store_value_key(e->value ? e->value : e->previous);
     if (v->seen++ < v->skip || v->failed || !str_starts(key, STR(SPACE_KEYS)))
         return;
@@ -21,6 +20,21 @@ static void undo(void *ctx, const struct store_event *e)
     }
     v->undos[v->undo_count] = (struct view_undo){key, e->previous, v->undo_count};
     v->undo_count++;
+}
+
+static int undo_after(struct view *v, int64_t revision)
+{
+    struct store_cursor cursor = {.after = revision};
+    struct store_event e;
+    int rc;
+    if (revision > store_revision(v->store))
+        return -E_BAD_REQUEST;
+    while ((rc = store_cursor_peek(v->store, STR(SPACE_ALL), &cursor, &e)) > 0 || rc == -E_AGAIN)
+        if (rc > 0) {
+            undo(v, &e);
+            cursor.sequence++;
+        }
+    return rc;
 }
 
 static int by_key(const void *a, const void *b)
@@ -47,7 +61,7 @@ int view_open(struct store *s, int64_t revision, uint64_t events, struct view *r
     struct view v = {.store = s, .skip = events};
     int rc = 0;
     if (revision != store_revision(s))
-        rc = store_changes(s, revision, undo, &v);
+        rc = undo_after(&v, revision);
     if (!rc && v.failed)
         rc = -E_NOMEM;
     if (!rc)

@@ -9,6 +9,7 @@ enum {
     FRAGMENT = 1024 * 1024,
     WATCHERS_MAX = 500 * 1000,
     AGAIN_MS = 5,
+    LARGE_BYTES = 16 * 1024,
 };
 
 struct watch_queue {
@@ -80,6 +81,19 @@ static void append(struct watcher *w, const struct store_event *e)
         make_dirty(w);
 }
 
+/* A large event reaches its watchers over several turns: the others resume from the history. */
+static bool fits_turn(struct watcher *w, const struct store_event *e)
+{
+    struct etcd *etcd = w->stream->etcd;
+    const size_t bytes = (e->value ? e->value->size : 0) + (w->prev_kv && e->previous ? e->previous->size : 0);
+    if (bytes < LARGE_BYTES || !wants(w, e))
+        return true;
+    if (etcd_turn_is_full(etcd, &etcd->events))
+        return false;
+    etcd->events.bytes += bytes;
+    return true;
+}
+
 static void on_event(void *ctx, const struct store_event *e)
 {
     struct watcher *w = ctx;
@@ -93,7 +107,7 @@ static void on_event(void *ctx, const struct store_event *e)
         w->skip--;
         return;
     }
-    if (stalled(w->stream) || w->stream->etcd->watch_bytes > QUEUES_MAX) {
+    if (stalled(w->stream) || w->stream->etcd->watch_bytes > QUEUES_MAX || !fits_turn(w, e)) {
         w->skip = w->seen;
         unwatch(w);
         return;
@@ -216,7 +230,7 @@ static int watch_from(struct watcher *w)
 /* The least revision from which a watch may begin. */
 static int64_t oldest(const struct etcd *e)
 {
-    int64_t kept = store_compacted(e->store) + 1;
+    int64_t kept = store_compacted_under(e->store, STR(SPACE_ALL)) + 1;
     int64_t asked = etcd_compacted(e);
     return kept > asked ? kept : asked;
 }
@@ -229,7 +243,7 @@ static bool settle(struct watcher *w)
         return false;
     if (w->broken)
         return cancel(w, "etcdserver: too many events in one revision", 0);
-    if (!w->watch && !stalled(s)) {
+    if (!w->watch && !stalled(s) && !etcd_turn_is_full(s->etcd, &s->etcd->events)) {
         int rc = watch_from(w);
         if (rc == -E_EXPIRED)
             return cancel(w, "etcdserver: mvcc: required revision has been compacted", oldest(s->etcd));

@@ -28,6 +28,7 @@ static void answer(struct work *w, const struct store_result *r)
         return;
     }
     p = answer_make(w, r, &out);
+    w->etcd->reads.bytes += buf_len(&out);
     if (p.status) {
         finish(w, p);
         return;
@@ -83,9 +84,27 @@ static void go(struct work *w, bool fresh)
             finish(w, etcd_problem_of(rc));
     } else if (p.status) {
         finish(w, p);
+    } else if (etcd_turn_is_full(w->etcd, &w->etcd->reads)) {
+        list_remove(&w->link);
+        list_push_back(&w->etcd->postponed, &w->link);
+        if (!loop_timer_armed(&w->etcd->resume))
+            loop_timer_set(w->etcd->o.loop, &w->etcd->resume, 1);
     } else {
         answer(w, NULL);
     }
+}
+
+void works_resume(void *etcd)
+{
+    struct etcd *e = etcd;
+    struct work *w;
+    while (!etcd_turn_is_full(e, &e->reads) && (w = LIST_FIRST(&e->postponed, struct work, link))) {
+        list_remove(&w->link);
+        list_push_back(&e->works, &w->link);
+        on_ready(w, 0);
+    }
+    if (!list_empty(&e->postponed))
+        loop_timer_set(e->o.loop, &e->resume, 1);
 }
 
 static int decode(struct work *w, struct str message)
@@ -143,6 +162,9 @@ void work_gone(struct etcd *e, struct grpc_call *c)
 
 void works_leave(struct etcd *e)
 {
+    loop_timer_cancel(e->o.loop, &e->resume);
+    while (!list_empty(&e->postponed))
+        work_free(LIST_FIRST(&e->postponed, struct work, link));
     while (!list_empty(&e->works)) {
         struct work *w = LIST_FIRST(&e->works, struct work, link);
         list_remove(&w->link);

@@ -27,7 +27,10 @@ _Static_assert((int)FRONT_GROUPS >= (int)CERT_MAX_ORGS, "all groups of a certifi
 enum { WAITING_MAX = 64 * 1024 * 1024, BODIES_MAX = 64 * 1024 * 1024 };
 
 /* Queued towards front, all streams together; above it streams wait for the queue to be empty. */
-enum { LINK_HIGH = 4 * 1024 * 1024 };
+enum { LINK_HIGH = 4 * 1024 * 1024, CONGESTED_BYTES = 64 * 1024 };
+
+/* Complete responses that wait for their clients, all together; above it the longest stalled is aborted. */
+enum { UNREAD_MAX = 64 * 1024 * 1024 };
 
 struct front_stream {
     struct list link;
@@ -40,6 +43,8 @@ struct front_stream {
     size_t head_size;
     struct buf waiting; /* of the answer, beyond the window */
     size_t on_the_way;
+    struct list unread_link;
+    size_t unread_bytes; /* counted in the link's */
     size_t body_bytes; /* counted in the link's */
     bool told, ended;
     bool wide; /* its window is FRONT_WIDE_WINDOW_BYTES */
@@ -54,6 +59,9 @@ struct front_link {
     struct loop_task begin_ready;
     struct map by_id;
     size_t body_bytes; /* of requests that are not complete yet */
+    struct list unread; /* by the time of their last progress */
+    size_t unread_bytes;
+    struct loop_task drop_unread;
     unsigned wide_count;
     unsigned char *buffer;
     size_t last_size;
@@ -92,6 +100,8 @@ static void stream_free(struct front_stream *s)
     list_remove(&s->link);
     list_remove(&s->waiting_link);
     list_remove(&s->ready_link);
+    list_remove(&s->unread_link);
+    s->owner->unread_bytes -= s->unread_bytes;
     buf_done(&s->request);
     buf_done(&s->waiting);
     mem_free(s);
@@ -189,10 +199,36 @@ int64_t front_stream_body(struct front_stream *s, struct str bytes)
     return unsent > extra ? (int64_t)(unsent - extra) : 0;
 }
 
+bool front_stream_congested(const struct front_stream *s)
+{
+    return role_link_queued(s->owner->link) > CONGESTED_BYTES;
+}
+
+static void drop_unread(void *ctx)
+{
+    struct front_link *k = ctx;
+    while (k->unread_bytes > UNREAD_MAX) {
+        log_warn("response aborted: its client has stopped reading, and other responses need the memory");
+        front_stream_abort(LIST_FIRST(&k->unread, struct front_stream, unread_link));
+    }
+}
+
+static void count_unread(struct front_stream *s)
+{
+    struct front_link *k = s->owner;
+    k->unread_bytes += s->waiting.len - s->unread_bytes; /* what was sent from the buffer is still in memory */
+    s->unread_bytes = s->waiting.len;
+    list_remove(&s->unread_link);
+    list_push_back(&k->unread, &s->unread_link);
+    if (k->unread_bytes > UNREAD_MAX)
+        loop_defer(k->loop, &k->drop_unread);
+}
+
 void front_stream_end(struct front_stream *s)
 {
     if (buf_len(&s->waiting) || s->on_the_way > FRONT_WINDOW_BYTES) {
         s->ended = true; /* the window's next opening sends the rest */
+        count_unread(s);
         return;
     }
     send_simple(s, FRONT_END);
@@ -263,6 +299,7 @@ static void on_request(struct front_link *k, struct imsg_in *in)
     s->id = in->id;
     list_init(&s->waiting_link);
     list_init(&s->ready_link);
+    list_init(&s->unread_link);
     list_push_back(&k->streams, &s->link);
     buf_init(&s->request, (size_t)LIMIT_BODY_BYTES + LIMIT_IMSG_BYTES);
     buf_init(&s->waiting, WAITING_MAX);
@@ -447,6 +484,8 @@ static void on_window(struct front_stream *s, uint64_t taken)
     s->on_the_way -= taken < s->on_the_way ? taken : s->on_the_way;
     if (s->on_the_way < FRONT_WINDOW_BYTES / 2)
         narrow(s);
+    if (s->ended)
+        count_unread(s);
     go_on(s);
 }
 
@@ -524,6 +563,8 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
     list_init(&k->streams);
     list_init(&k->waiting);
     list_init(&k->ready);
+    list_init(&k->unread);
+    loop_task_init(&k->drop_unread, drop_unread, k);
     k->loop = l;
     loop_task_init(&k->begin_ready, begin_ready, k);
     k->buffer = mem_alloc(LIMIT_IMSG_BYTES);
@@ -546,6 +587,7 @@ void front_link_free(struct front_link *k)
     while (!list_empty(&k->streams))
         cancel(LIST_FIRST(&k->streams, struct front_stream, link));
     loop_task_cancel(&k->begin_ready);
+    loop_task_cancel(&k->drop_unread);
     map_done(&k->by_id, NULL);
     role_link_free(k->link);
     mem_free(k->buffer);

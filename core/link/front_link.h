@@ -51,6 +51,8 @@ void front_stream_head(struct front_stream *s, int status, const struct http_hea
                        size_t count);
 /* Bytes now waiting or on their way to this client; -1: out of memory, the stream was aborted. */
 int64_t front_stream_body(struct front_stream *s, struct str bytes);
+/* Front has not read what is queued for it, and more would delay the responses of others. */
+bool front_stream_congested(const struct front_stream *s);
 void front_stream_end(struct front_stream *s);   /* s is gone after */
 void front_stream_abort(struct front_stream *s); /* s is gone after */
 struct front_place { /* as struct api_proxy_target */

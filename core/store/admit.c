@@ -8,8 +8,10 @@
 
 enum {
     ASK_SPACE_MS = 1000,
-    RESERVE = 8,  /* this part of the quota is kept for changes that must go on */
+    RESERVE = 4,  /* this part of the quota is kept for changes that must go on */
     A_LITTLE = 256, /* and this part of what is left of it is the most that one may take */
+    RESERVED_GROWTH_BYTES = 128 * 1024, /* the most that a write of store_options.quota_reserved may add */
+    LARGE_BYTES = 8 * 1024,
     SMALL_GROWTH_BYTES = 2048, /* a deletion timestamp, or the status of a pod that has ended */
 };
 
@@ -17,6 +19,8 @@ struct change {
     bool any, only_deletes, adds, adds_optional;
     uint64_t bytes;
     int64_t growth;
+    int64_t unreserved_growth; /* of the keys that have no claim to the reserve */
+    bool adds_unreserved;
 };
 
 uint64_t store_used(const struct store *s)
@@ -27,7 +31,7 @@ uint64_t store_used(const struct store *s)
 static int64_t cost_at(const struct store *s, struct str key)
 {
     const struct store_value *v = tree_get(s->root, key);
-    return v ? (int64_t)v->key_size + v->size + STORE_KEY_COST : 0;
+    return v ? (int64_t)store_value_quota_bytes(v) : 0;
 }
 
 static bool is_essential(const struct store *s, struct str key)
@@ -35,6 +39,14 @@ static bool is_essential(const struct store *s, struct str key)
     for (const char *const *p = s->o.essential_prefixes; p && *p; p++)
         if (str_starts(key, str_of(*p)))
             return true;
+    return false;
+}
+
+static bool may_use_reserve(const struct store *s, struct str key)
+{
+    for (const struct store_reserved *r = s->o.quota_reserved; r && r->prefix; r++)
+        if (str_starts(key, str_of(r->prefix)))
+            return store_used(s) < s->o.quota_bytes + s->o.quota_bytes / RESERVE * r->percent / 100;
     return false;
 }
 
@@ -50,7 +62,12 @@ static void measure(const struct store *s, const struct store_op *op, struct cha
     c->only_deletes = false;
     c->adds = c->adds || !before;
     c->adds_optional = c->adds_optional || (!before && !is_essential(s, op->key));
-    c->growth += (int64_t)(op->key.n + op->value.n + STORE_KEY_COST);
+    const int64_t after = (int64_t)(op->key.n + op->value.n + STORE_KEY_COST);
+    c->growth += after;
+    if (after - before > RESERVED_GROWTH_BYTES || !may_use_reserve(s, op->key)) {
+        c->unreserved_growth += after - before;
+        c->adds_unreserved = c->adds_unreserved || !before;
+    }
 }
 
 /* Half of the slack is kept for small updates. If no snapshot fits anyway, only a delete can help. */
@@ -83,12 +100,25 @@ static int disk_check(struct store *s, const struct change *c)
     return -E_NO_SPACE;
 }
 
+static uint64_t unapplied_bytes(const struct store *s)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < s->proposal_count; i++)
+        bytes += s->proposals[i]->size;
+    for (uint64_t i = s->applied + 1; !s->o.order.ops && i <= raft_last_index(&s->raft); i++)
+        bytes += raft_entry_at(&s->raft, i)->size;
+    return bytes > s->pending_bytes ? bytes : s->pending_bytes;
+}
+
 static int quota_check(const struct store *s, const struct change *c)
 {
     uint64_t used = store_used(s), end = s->o.quota_bytes + s->o.quota_bytes / RESERVE;
     if (c->growth <= 0)
         return 0;
-    return c->adds || used >= end || (uint64_t)c->growth > (end - used) / A_LITTLE ? -E_QUOTA : 0;
+    /* Large writes that all passed at once would use up the reserve. */
+    if (used < s->o.quota_bytes)
+        return c->growth > LARGE_BYTES && used + unapplied_bytes(s) >= s->o.quota_bytes ? -E_BUSY : 0;
+    return c->adds_unreserved || used >= end || c->unreserved_growth > (int64_t)((end - used) / A_LITTLE) ? -E_QUOTA : 0;
 }
 
 /* Where somebody else orders commands, each store looks after its own memory, and has no disk. */
@@ -97,22 +127,25 @@ static bool disk_good(const struct store *s)
     return !store_disk_full(s);
 }
 
-static bool quota_good(const struct store *s)
+static bool quota_good(const struct store *s, uint64_t command_bytes)
 {
     bool decides = s->o.order.ops || s->raft.role == RAFT_LEADER;
-    return !s->o.quota_bytes || !decides || store_used(s) < s->o.quota_bytes;
+    return !s->o.quota_bytes || !decides || (store_used(s) < s->o.quota_bytes && command_bytes <= LARGE_BYTES);
 }
 
 static int admit(struct store *s, const struct change *c)
 {
     int rc = disk_good(s) ? 0 : disk_check(s, c);
-    return rc || quota_good(s) ? rc : quota_check(s, c);
+    return rc || quota_good(s, c->bytes) ? rc : quota_check(s, c);
 }
 
 int store_admit(struct store *s, const struct command *command)
 {
     struct change c = {.only_deletes = true};
-    if (disk_good(s) && quota_good(s))
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < command->op_count; i++)
+        bytes += command->ops[i].value.n;
+    if (disk_good(s) && quota_good(s, bytes))
         return 0;
     for (size_t i = 0; i < command->op_count; i++)
         measure(s, &command->ops[i], &c);
@@ -125,7 +158,7 @@ int store_admit_bytes(struct store *s, struct str command)
     struct store_compare compare;
     struct store_op op;
     struct change c = {.only_deletes = true};
-    if (disk_good(s) && quota_good(s))
+    if (disk_good(s) && quota_good(s, command.n))
         return 0;
     int rc = command_read(command, &r);
     while (!rc && command_next_compare(&r, &compare) > 0)

@@ -190,7 +190,7 @@ void store_replace(struct store *s, struct tree_node *root, const struct snapfil
     s->applied_term = meta->term;
     s->members = meta->members;
     history_done(&s->history);
-    history_init(&s->history, s->o.history_revisions, s->o.history_bytes, s->o.history_age_ms, meta->revision);
+    history_init(&s->history, &s->o, meta->revision);
     s->hash_at = 0;
     s->hash_from = meta->index;
     store_count(s);

@@ -60,7 +60,8 @@ int store_open(const struct store_options *o, struct store **ret_store, struct e
     packer_init(&s->packer, o->order.ops ? (struct store_packing){0} : o->packing);
     list_init(&s->pending);
     list_init(&s->readers);
-    history_init(&s->history, s->o.history_revisions, s->o.history_bytes, s->o.history_age_ms, 0);
+    list_init(&s->held_snapshots);
+    history_init(&s->history, &s->o, 0);
     watch_index_init(&s->watches, &s->history);
     loop_fd_init(&s->fd, replica_on_fd, s);
     loop_task_init(&s->flush, replica_on_flush, s);
@@ -240,109 +241,14 @@ int64_t store_compacted(const struct store *s)
     return s->history.compacted;
 }
 
+int64_t store_compacted_under(const struct store *s, struct str prefix)
+{
+    return history_compacted(&s->history, prefix);
+}
+
 struct store_value *store_get(struct store *s, struct str key)
 {
     return tree_get(s->root, key);
-}
-
-int store_snapshot_take(struct store *s, struct store_snapshot **ret_snap)
-{
-    struct store_snapshot *snap = mem_alloc(sizeof(*snap));
-    if (!snap)
-        return -E_NOMEM;
-    *snap = (struct store_snapshot){1, s->revision, tree_ref(s->root)};
-    *ret_snap = snap;
-    return 0;
-}
-
-/* The tree as it was after revision `at`: what came later is taken back, newest first. */
-static int take_back(struct store *s, int64_t at, struct tree_node **root)
-{
-    int rc = 0;
-    for (uint64_t i = s->history.next, first = history_find(&s->history, at); rc == 0 && i > first; i--) {
-        const struct store_event *e = history_at(&s->history, i - 1);
-        struct store_value *old = NULL;
-        rc = e->previous ? tree_put(root, e->previous, &old) : tree_delete(root, store_value_key(e->value), &old);
-        store_value_unref(old);
-    }
-    return rc;
-}
-
-int store_snapshot_take_at(struct store *s, int64_t revision, struct store_snapshot **ret_snap)
-{
-    struct store_snapshot *snap;
-    if (revision < s->history.compacted)
-        return -E_EXPIRED;
-    if (revision > s->revision)
-        return -E_BAD_REQUEST;
-    int rc = store_snapshot_take(s, &snap);
-    if (rc == 0 && (rc = take_back(s, revision, &snap->root)) < 0)
-        store_snapshot_release(snap);
-    if (rc < 0)
-        return rc;
-    snap->revision = revision;
-    *ret_snap = snap;
-    return 0;
-}
-
-int store_snapshot_part(struct store_snapshot *snap, const struct map *keys, struct store_snapshot **ret_part)
-{
-    struct store_snapshot *part = mem_alloc(sizeof(*part));
-    struct map_iter it;
-    struct str key;
-    void *unused;
-    if (!part)
-        return -E_NOMEM;
-    *part = (struct store_snapshot){1, snap->revision, NULL};
-    for (map_iter_init(keys, &it); map_iter_next(keys, &it, &key, &unused);) {
-        struct store_value *v = tree_get(snap->root, key), *old = NULL;
-        if (v && tree_put(&part->root, v, &old) < 0) {
-            store_snapshot_release(part);
-            return -E_NOMEM;
-        }
-    }
-    *ret_part = part;
-    return 0;
-}
-
-struct store_snapshot *store_snapshot_ref(struct store_snapshot *snap)
-{
-    snap->refs++;
-    return snap;
-}
-
-void store_snapshot_release(struct store_snapshot *snap)
-{
-    if (!snap)
-        return;
-    ASSERT(snap->refs > 0);
-    if (--snap->refs > 0)
-        return;
-    tree_unref(snap->root);
-    mem_free(snap);
-}
-
-int64_t store_snapshot_revision(const struct store_snapshot *snap)
-{
-    return snap->revision;
-}
-
-struct store_value *store_snapshot_get(struct store_snapshot *snap, struct str key)
-{
-    return tree_get(snap->root, key);
-}
-
-void store_snapshot_range(struct store_snapshot *snap, struct str from, struct str to,
-                          bool (*fn)(void *ctx, struct store_value *v), void *ctx)
-{
-    tree_range(snap->root, from, to, fn, ctx);
-}
-
-uint64_t store_snapshot_count(struct store_snapshot *snap, struct str from, struct str to)
-{
-    uint64_t end = to.n ? tree_rank(snap->root, to) : tree_total(snap->root);
-    uint64_t begin = tree_rank(snap->root, from);
-    return end > begin ? end - begin : 0;
 }
 
 /* ---- writing ---- */
@@ -426,12 +332,12 @@ int store_watch_new(struct store *s, struct str prefix, int64_t after,
                     void (*fn)(void *ctx, const struct store_event *e), void *ctx,
                     struct store_watch **ret_watch)
 {
-    if (after < s->history.compacted)
+    if (after < store_compacted_under(s, prefix))
         return -E_EXPIRED;
     if (after > s->revision)
         return -E_BAD_REQUEST;
     struct store_watch *w;
-    int rc = watch_add(&s->watches, prefix, history_find(&s->history, after), fn, ctx, &w);
+    int rc = watch_add(&s->watches, prefix, history_find(&s->history, prefix, after), fn, ctx, &w);
     if (rc)
         return rc;
     if (watch_catching(&s->watches))
@@ -447,8 +353,30 @@ int store_changes(struct store *s, int64_t after, void (*fn)(void *ctx, const st
         return -E_EXPIRED;
     if (after > s->revision)
         return -E_BAD_REQUEST;
-    for (uint64_t i = history_find(&s->history, after); i < s->history.next; i++)
-        fn(ctx, history_at(&s->history, i));
+    const struct history *h = &s->history;
+    for (const struct store_event *e = history_at(h, history_find(h, STR(""), after)); e; e = history_after(h, e))
+        fn(ctx, e);
+    return 0;
+}
+
+int store_cursor_peek(struct store *s, struct str prefix, struct store_cursor *cursor, struct store_event *ret_event)
+{
+    const struct history *h = &s->history;
+    if (cursor->after < history_compacted(h, prefix))
+        return -E_EXPIRED;
+    if (!cursor->sequence)
+        cursor->sequence = history_find(h, prefix, cursor->after);
+    unsigned skipped = 0;
+    for (const struct store_event *e = history_at(h, cursor->sequence); e; e = history_after(h, e)) {
+        *cursor = (struct store_cursor){e->revision - 1, e->sequence};
+        if (str_starts(store_event_key(e), prefix)) {
+            *ret_event = *e;
+            return 1;
+        }
+        if (++skipped == WATCH_CATCH_UP_EVENTS)
+            return -E_AGAIN;
+    }
+    *cursor = (struct store_cursor){s->revision, h->next};
     return 0;
 }
 
@@ -466,7 +394,8 @@ void store_stats(const struct store *s, struct store_stats *ret_stats)
         .used_bytes = store_used(s),
         .quota_bytes = s->o.quota_bytes,
         .quota_reached = s->o.quota_bytes && store_used(s) >= s->o.quota_bytes,
-        .history_events = s->history.next - s->history.first,
+        .history_events = s->history.count,
+        .held_bytes = s->held_values.bytes,
         .history_bytes = s->history.bytes,
         .log_bytes = s->log_bytes,
         .syncs = s->syncs,

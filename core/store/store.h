@@ -68,6 +68,12 @@ static inline struct str store_value_key(const struct store_value *v)
 {
     return str_make(v->bytes, v->key_size);
 }
+static inline uint64_t store_value_quota_bytes(const struct store_value *v)
+{
+    return (uint64_t)v->key_size + v->size + STORE_KEY_COST;
+}
+/* The /GROUP/RESOURCE/ of a key, or its first byte if that is no slash. Empty: it is too short. */
+struct str store_key_resource(struct str key);
 /* Only of a value whose key is not under store_packing.prefix. */
 static inline struct str store_value_bytes(const struct store_value *v)
 {
@@ -85,6 +91,12 @@ void store_value_unref(struct store_value *v); /* accepts NULL */
 struct store_packing {
     const char *prefix;  /* of their keys; kept. NULL: none */
     uint64_t from_bytes; /* those put while the store holds fewer bytes stay plain */
+};
+
+/* Small values with the prefix may be added or grow until so much of the quota's reserve is used. */
+struct store_reserved {
+    const char *prefix;
+    unsigned percent;
 };
 
 struct store_restore;
@@ -112,14 +124,15 @@ struct store_options {
     void *ctx;
     struct store_packing packing;
     uint64_t history_revisions; /* events kept for watches; 0: 10,000 */
-    uint64_t history_bytes;     /* and their values together; 0: 4 MiB */
+    uint64_t history_bytes;     /* and the values that they replaced (history.h); 0: 4 MiB */
     int64_t history_age_ms; /* younger ones are kept beyond history_revisions; 0: none */
     /* Of memory for keys and values: their bytes and STORE_KEY_COST for each key, which is the same on
      * all replicas. From there on the leader refuses with -E_QUOTA what adds keys or grows. What deletes
      * or shrinks goes on; and so that objects can still be deleted by way of an update, and leases be
-     * renewed, what changes keys may grow a little: by 1/256 of what is left of a reserve, which is an
-     * eighth of the quota. 0: no bound. */
+     * renewed, what changes keys may grow a little: by 1/256 of what is left of a reserve, which is a
+     * quarter of the quota. 0: no bound. */
     uint64_t quota_bytes;
+    const struct store_reserved *quota_reserved; /* ends with a NULL prefix, and is kept; may be NULL */
     /* Log bytes between snapshots (and at least half of all values' bytes); 0: 16 MiB. */
     uint64_t snapshot_after_bytes;
     uint64_t segment_bytes; /* preallocated log file; 0: 8 MiB */
@@ -205,6 +218,7 @@ size_t store_max_ops(const struct store *s);
 /* Latest applied; starts at 1 in a new store. With store_options.order it may leave numbers out. */
 int64_t store_revision(const struct store *s);
 int64_t store_compacted(const struct store *s); /* history up to and including this may be gone */
+int64_t store_compacted_under(const struct store *s, struct str prefix); /* the same for these keys */
 
 /* ---- reading: the applied state; linearizable on one replica ---- */
 /* Latest value of key, borrowed until the next turn of the loop, or NULL. */
@@ -212,9 +226,16 @@ struct store_value *store_get(struct store *s, struct str key);
 
 struct store_snapshot; /* an immutable view at one revision, O(1) to take */
 int store_snapshot_take(struct store *s, struct store_snapshot **ret_snap) MUST_CHECK;
-/* As it was after that revision, made from the history that watches resume from: some microseconds for
- * each change since. -E_EXPIRED, -E_BAD_REQUEST: as store_watch_new. */
-int store_snapshot_take_at(struct store *s, int64_t revision, struct store_snapshot **ret_snap) MUST_CHECK;
+/* The keys with the prefix as they were after that revision, made from the history that watches resume from:
+ * some microseconds for each key that has changed since. -E_EXPIRED, -E_BAD_REQUEST: as store_watch_new. */
+int store_snapshot_take_at(struct store *s, struct str prefix, int64_t revision,
+                           struct store_snapshot **ret_snap) MUST_CHECK;
+/* For a snapshot that is kept for as long as a client likes; call it in the turn that took it, and release it
+ * before store_close. It loses the keys without the prefix. If the old values that such snapshots keep alive
+ * exceed half of the quota, or memory runs out, the one with the most expires: it is empty from then on.
+ * Further calls do nothing. */
+void store_snapshot_hold(struct store *s, struct store_snapshot *snap, struct str prefix);
+bool store_snapshot_expired(const struct store_snapshot *snap);
 /* The same revision with only those values whose keys the map has. */
 struct map;
 int store_snapshot_part(struct store_snapshot *snap, const struct map *keys, struct store_snapshot **ret_part) MUST_CHECK;
@@ -280,11 +301,16 @@ struct store_event {
     int64_t revision;
     struct store_value *value;    /* new state; NULL when deleted */
     struct store_value *previous; /* state before; NULL when created */
+    uint64_t sequence;            /* rises with each event in this process */
 };
+static inline struct str store_event_key(const struct store_event *e)
+{
+    return store_value_key(e->value ? e->value : e->previous);
+}
 struct store_watch;
 /* fn for every change of a key with the prefix after revision `after` (history first, then live),
  * in order, without gap, from the loop. Values are borrowed for the call: ref to keep.
- * -E_EXPIRED: after < compacted. -E_BAD_REQUEST: after is in the future.
+ * -E_EXPIRED: after < store_compacted_under. -E_BAD_REQUEST: after is in the future.
  * Creation never calls fn from inside. */
 int store_watch_new(struct store *s, struct str prefix, int64_t after,
                     void (*fn)(void *ctx, const struct store_event *e), void *ctx,
@@ -298,6 +324,15 @@ void store_watch_free(struct store_watch *w); /* also from within fn */
  * those of the newest revision always are. -E_EXPIRED, -E_BAD_REQUEST: as store_watch_new. */
 int store_changes(struct store *s, int64_t after, void (*fn)(void *ctx, const struct store_event *e),
                   void *ctx) MUST_CHECK;
+/* A place in the history, for a reader that sets its own pace. It keeps nothing alive. */
+struct store_cursor {
+    int64_t after;     /* all changes up to this revision have been read */
+    uint64_t sequence; /* of the first event that has not; 0: not known */
+};
+/* Moves to the next change of a key with the prefix; adding 1 to the sequence passes it. 1: the event,
+ * borrowed until the next turn; 0: there is none; -E_AGAIN: many other changes were skipped; -E_EXPIRED. */
+int store_cursor_peek(struct store *s, struct str prefix, struct store_cursor *cursor,
+                      struct store_event *ret_event) MUST_CHECK;
 /* It has been told everything up to store_revision (so a bookmark may say so). */
 bool store_watch_live(const struct store_watch *w);
 
@@ -321,6 +356,7 @@ struct store_stats {
     uint64_t sealed; /* frames and blocks, with that key, by this process */
     uint64_t free_bytes; /* of the file system, when last asked, less what the reserve lacks */
     uint64_t used_bytes, quota_bytes; /* see store_options.quota_bytes */
+    uint64_t held_bytes;              /* see store_snapshot_hold */
     bool quota_reached;
     struct {
         bool used;

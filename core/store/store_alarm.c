@@ -4,10 +4,12 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "client/controller.h"
+#include "store/largest.h"
 
 enum {
     LOOK_MS = 5 * 1000,
     AGAIN_S = 30 * 60, /* Events live for an hour */
+    MEASURE_S = 60,
     NEAR_PERCENT = 80,
     WELL_PERCENT = 75, /* not at each object that comes and goes */
     MIB = 1024 * 1024,
@@ -20,7 +22,10 @@ struct store_alarm {
     const char *node_name;
     struct controller *controller;
     enum level told;
-    int64_t told_s;
+    int64_t told_s, measured_s;
+    struct largest *largest; /* while the store is being measured */
+    store_alarm_fn *report;
+    void *ctx;
     int64_t full_told_s;       /* of the last Event about a full disk; 0: it has room */
     int64_t compaction_told_s; /* of the last Event about a failed compaction; 0: it works */
 };
@@ -73,13 +78,24 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
         [WELL] = {"Normal", "StoreHasRoom", "usage is back to normal"},
         [NEAR] = {"Warning", "StoreNearQuota", "at the quota, writes that add or grow objects will be rejected; "
                                                "delete unneeded objects, or raise store.quota in keelson.yaml"},
-        [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected; delete unneeded "
+        [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected, except for pods, "
+                                                "leases and repairs while a reserve lasts; delete unneeded "
                                                 "objects, or raise store.quota in keelson.yaml"},
     };
-    const char *text = arena_printf(a, "The cluster's objects use %.1f MiB of a quota of %.1f MiB: %s",
-                                    (double)s->used_bytes / MIB, (double)s->quota_bytes / MIB, words[level].what);
+    struct buf largest CLEANUP_BUF;
+    buf_init(&largest, 8 * STORE_KEY_MAX);
+    largest_describe(m->largest, &largest);
+    const char *text = arena_printf(a, "The cluster's objects use %.1f MiB of a quota of %.1f MiB: %s. Largest: %s",
+                                    (double)s->used_bytes / MIB, (double)s->quota_bytes / MIB, words[level].what,
+                                    buf_cstr(&largest));
     if (!text)
         return;
+    m->measured_s = plan_now_s(p);
+    m->report(m->ctx, level == REACHED, level == WELL ? NULL : text);
+    if (level == m->told && (level == WELL || plan_now_s(p) - m->told_s < AGAIN_S))
+        return;
+    m->told = level;
+    m->told_s = plan_now_s(p);
     if (level == WELL)
         log_info("%s", text);
     else
@@ -95,23 +111,28 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     (void)err;
     store_stats(m->store, &s);
     enum level level = level_of(&s, m->told);
-    if (level != m->told || (level != WELL && plan_now_s(p) - m->told_s >= AGAIN_S)) {
+    if (!m->largest && (level != m->told || (level != WELL && plan_now_s(p) - m->measured_s >= MEASURE_S)))
+        m->largest = mem_zalloc(sizeof *m->largest);
+    if (m->largest && largest_step(m->largest, m->store) == 0) {
         tell(m, p, a, level, &s);
-        m->told = level;
-        m->told_s = plan_now_s(p);
+        mem_free(m->largest);
+        m->largest = NULL;
     }
     tell_disk(m, p, a);
     tell_compaction(m, p, a, s.etcd.compaction_failure);
-    plan_requeue(p, LOOK_MS);
+    plan_requeue(p, m->largest ? 1 : LOOK_MS);
     return 0;
 }
 
-int store_alarm_new(struct store *store, const char *node_name, struct client *client, struct store_alarm **ret_alarm)
+int store_alarm_new(struct store *store, const char *node_name, struct client *client, store_alarm_fn *report,
+                    void *ctx, struct store_alarm **ret_alarm)
 {
     struct store_alarm *m = mem_zalloc(sizeof *m);
     if (!m)
         return -E_NOMEM;
     m->store = store;
+    m->report = report;
+    m->ctx = ctx;
     m->node_name = node_name;
     struct controller_options o = {
         .client = client, .name = "store-alarm", .workers = 1, .reconcile = reconcile, .ctx = m};
@@ -129,6 +150,8 @@ void store_alarm_free(struct store_alarm *m)
 {
     if (!m)
         return;
+    m->report(m->ctx, false, NULL);
     controller_free(m->controller);
+    mem_free(m->largest);
     mem_free(m);
 }

@@ -1,6 +1,7 @@
 /*
  * Shared by the files of the store:
  *   store.c    the public face
+ *   view.c     snapshots for readers
  *   open.c     recovery from the disk, closing
  *   replica.c  Raft's actions performed: disk jobs, messages, applying
  *   to_leader.c commands and reads of this replica on their way to the leader and back
@@ -23,6 +24,7 @@
 #include "store/peers/stream.h"
 #include "store/store.h"
 #include "store/tree.h"
+#include "store/value_set.h"
 #include "store/watch.h"
 
 /* A command of this process between store_txn and its done. */
@@ -65,12 +67,6 @@ struct outgoing {
     char bytes[PEER_MSG_RAFT_HEAD];
 };
 
-struct store_snapshot {
-    uint32_t refs;
-    int64_t revision;
-    struct tree_node *root;
-};
-
 struct store {
     struct store_options o;
     struct disk disk;
@@ -85,6 +81,8 @@ struct store {
     struct packer packer;
     struct history history;
     struct watch_index watches;
+    struct list held_snapshots;
+    struct value_set held_values; /* old values that they keep alive */
 
     /* The replica. */
     struct raft raft;

@@ -325,6 +325,36 @@ int tree_delete(struct tree_node **root, struct str key, struct store_value **re
     return 0;
 }
 
+static bool has_prefix_at(const struct tree_node *n, unsigned at, struct str prefix)
+{
+    return at < n->count && str_starts(store_value_key(n->values[at]), prefix);
+}
+
+int tree_keep_prefix(struct tree_node **root, struct str prefix)
+{
+    struct tree_node *n = *root;
+    if (!n || !prefix.n)
+        return 0;
+    struct tree_node *kept = node_new(n->leaf);
+    int rc = kept ? 0 : -E_NOMEM;
+    const unsigned first = n->leaf ? lower_bound(n, prefix) : child_of(n, prefix);
+    for (unsigned at = first; !rc && (at == first || has_prefix_at(n, at, prefix)); at++) {
+        if (has_prefix_at(n, at, prefix) && (n->leaf || has_prefix_at(n, at + 1, prefix))) {
+            items_share(kept, n, at, 1);
+        } else if (!n->leaf) {
+            struct tree_node *child = tree_ref(n->children[at]);
+            rc = tree_keep_prefix(&child, prefix);
+            if (child)
+                item_insert(kept, kept->count, child->values[0], child);
+        }
+    }
+    tree_unref(n);
+    *root = !rc && kept->count ? kept : NULL;
+    if (!*root)
+        tree_unref(kept);
+    return rc;
+}
+
 struct store_value *tree_get(const struct tree_node *root, struct str key)
 {
     const struct tree_node *n = root;

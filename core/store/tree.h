@@ -28,6 +28,8 @@ int tree_put(struct tree_node **root, struct store_value *v, struct store_value 
     MUST_CHECK;
 /* *ret_old (owned by the caller): the value removed, or NULL when there was none. */
 int tree_delete(struct tree_node **root, struct str key, struct store_value **ret_old) MUST_CHECK;
+/* Likewise removes all keys without the prefix. Copies only the two paths at the ends of the rest. */
+int tree_keep_prefix(struct tree_node **root, struct str prefix) MUST_CHECK;
 
 struct store_value *tree_get(const struct tree_node *root, struct str key); /* borrowed, or NULL */
 /* from <= key < to in order (to.n == 0: no end), until fn returns false; false if it did. */

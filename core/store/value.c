@@ -137,3 +137,13 @@ int64_t store_value_hash(const struct store_value *v)
     }
     return hash_end(h);
 }
+
+struct str store_key_resource(struct str key)
+{
+    if (key.n && key.p[0] != '/')
+        return str_make(key.p, 1);
+    for (size_t i = 0, slashes = 0; i < key.n; i++)
+        if (key.p[i] == '/' && ++slashes == 3)
+            return str_make(key.p, i + 1);
+    return STR("");
+}

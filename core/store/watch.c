@@ -275,7 +275,7 @@ void watch_dispatch(struct watch_index *x, uint64_t from, uint64_t to)
     x->depth++;
     for (uint64_t sequence = from; sequence < to; sequence++) {
         struct store_event e = *history_at(x->history, sequence);
-        struct str key = store_value_key(e.value ? e.value : e.previous);
+        struct str key = store_event_key(&e);
         /* By length, not by position: a callback may add prefixes of new lengths. */
         for (size_t length = 0; length <= key.n; length++) {
             size_t at = length_find(x, length);
@@ -295,8 +295,9 @@ static void catch_up_one(struct watch_index *x, struct store_watch *w)
 {
     struct str prefix = group_prefix(w->group);
     for (unsigned i = 0; i < WATCH_CATCH_UP_EVENTS && w->next < x->history->next; i++) {
-        struct store_event e = *history_at(x->history, w->next++);
-        if (!str_starts(store_value_key(e.value ? e.value : e.previous), prefix))
+        struct store_event e = *history_at(x->history, w->next);
+        w->next = e.sequence + 1;
+        if (!str_starts(store_event_key(&e), prefix))
             continue;
         w->fn(w->ctx, &e);
         if (w->dead)

@@ -93,6 +93,10 @@ static void pump(struct api_request *r)
 {
     struct content *c = r->state;
     while (!r->ended) {
+        if (c->writing && store_snapshot_expired(c->writer.snapshot)) {
+            paced_abort(r, "too many objects changed during the download; use a faster connection");
+            return;
+        }
         int rc = next_piece(c);
         if (rc < 0) {
             log_warn("backup aborted: %s", err_text(rc));
@@ -152,6 +156,7 @@ static void stream_now(struct content *c, const struct backup_seal *seal)
         return;
     }
     c->writing = true;
+    store_snapshot_hold(r->api->store, c->writer.snapshot, STR(""));
     send_pieces(r);
 }
 

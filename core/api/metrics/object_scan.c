@@ -78,6 +78,14 @@ static bool send_some(struct object_scan *s)
 static void advance(struct object_scan *s)
 {
     struct api_request *r = s->request;
+    if (store_snapshot_expired(s->snapshot)) {
+        static const char why[] = "too many objects changed while they were being read";
+        if (r->head_sent)
+            paced_abort(r, why);
+        else
+            fail_code(r, -E_BUSY, why);
+        return;
+    }
     s->sending |= s->held_bytes >= OBJECT_SCAN_HELD_BYTES;
     if (s->sending && !send_some(s))
         return;
@@ -138,6 +146,7 @@ struct object_scan *object_scan_new(struct api_request *r, size_t size_bytes)
         fail_memory(r);
         return NULL;
     }
+    store_snapshot_hold(r->api->store, s->snapshot, STR(""));
     s->request = r;
     arena_init(&s->scratch, LIMIT_REQUEST_ARENA);
     buf_init(&s->labels, LIMIT_REQUEST_ARENA);

@@ -10,9 +10,11 @@
 
 #include "api/admission/webhook/webhook.h"
 #include "api/conversion/conversion.h"
+#include "api/local.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/walk.h"
 #include "api/write.h"
 #include "base/str_buffer.h"
 #include "codec/seconds.h"
@@ -25,13 +27,19 @@ struct delete_options {
     int64_t revision; /* 0: any */
 };
 
+struct collection {
+    struct paced paced;
+    struct selection selection;
+    struct walk walk;
+    struct store_snapshot *before; /* for the response; NULL: that has no items */
+    int64_t revision;
+    int64_t limit, count; /* limit 0: all */
+    bool found;           /* walk.from names the object that is being deleted */
+};
+
 struct delete_state {
     struct delete_options options;
-    struct store_value **found; /* of a collection, as they were */
-    size_t count, room, at;
-    bool collection;
-    struct selection selection; /* of a collection */
-    int64_t revision;
+    struct collection *collection; /* in the request's arena; or NULL */
 };
 
 static void attempt(struct api_request *r);
@@ -253,30 +261,37 @@ static void delete_free(struct api_request *r)
     r->state = NULL;
     if (!d)
         return;
-    for (size_t i = 0; i < d->count; i++)
-        store_value_unref(d->found[i]);
-    mem_free(d->found);
+    if (d->collection) {
+        paced_done(&d->collection->paced);
+        store_snapshot_release(d->collection->before);
+    }
     mem_free(d);
 }
 
-/* As upstream: the list of what was there. What a webhook would have to convert first is left out. */
-static void finish_collection(struct api_request *r)
+static bool has_snapshot(const struct collection *c)
 {
-    struct buf out CLEANUP_BUF;
-    const struct delete_state *d = r->state;
-    buf_init(&out, LIMIT_REQUEST_ARENA);
+    return c->before && !store_snapshot_expired(c->before);
+}
+
+/* As upstream: the list of what was there. */
+static void finish_collection(struct api_request *r, struct collection *c, struct str end)
+{
     r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
-    size_t count = conversion_asks(r, r->resource) ? 0 : d->count;
-    int rc = form_list_head(r, &out, r->resource, d->revision, NULL, -1);
-    for (size_t i = 0; i < count && rc == 0; i++) {
-        buf_puts(&out, i ? "," : "");
-        rc = form_list_value(r, &out, d->found[i]);
+    if (has_snapshot(c)) {
+        struct store_snapshot *before = store_snapshot_ref(c->before);
+        write_done(r);
+        delete_free(r);
+        rest_list_snapshot(r, before, end);
+        store_snapshot_release(before);
+        return;
     }
-    buf_puts(&out, "]}\n");
-    if (rc < 0 || out.failed)
-        fail_memory(r);
-    else
-        reply_bytes(r, 200, "application/json", buf_str(&out));
+    struct buf out CLEANUP_BUF;
+    buf_init(&out, LIMIT_REQUEST_ARENA);
+    if (c->before)
+        request_warn(r, "the %lld objects are too large to be listed in this response", (long long)c->count);
+    if (form_list_head(r, &out, r->resource, c->revision, NULL, -1) < 0)
+        out.failed = true;
+    reply_made_list(r, &out);
 }
 
 static void answer(struct write *w, struct str stored, int64_t revision)
@@ -303,7 +318,10 @@ static void answer_dry_run(struct write *w)
 static void advance(struct api_request *r)
 {
     struct delete_state *d = r->state;
-    d->at++;
+    struct collection *c = d->collection;
+    c->walk.resume[c->walk.from.n++] = 0;
+    c->count++;
+    c->found = false;
     r->attempts = 0;
 }
 
@@ -344,19 +362,6 @@ static void submit(struct write *w)
 {
     if (w->removes || conversion_for_store(w, put) == 0)
         put(w);
-}
-
-/* The next object of a collection that is still there; false: none. */
-static bool next_key(struct api_request *r, struct str *ret_ns, struct str *ret_name)
-{
-    struct delete_state *d = r->state;
-    for (; d->at < d->count; d->at++)
-        if (store_get(r->api->store, store_value_key(d->found[d->at]))) {
-            object_key_split(store_value_key(d->found[d->at]), schema_resource_namespaced(r->resource), ret_ns,
-                             ret_name);
-            return true;
-        }
-    return false;
 }
 
 static bool protected_namespace(const struct write *w)
@@ -454,7 +459,8 @@ static bool attempt_one(struct api_request *r, struct str ns, struct str name)
     w->again = attempt;
     if (write_load(w) != 0)
         return true;
-    int selected = d->selection.converts ? selection_matches(&d->selection, w->current) : 1;
+    const struct collection *c = d->collection;
+    int selected = c && c->selection.converts ? selection_matches(&c->selection, w->current) : 1;
     if (selected < 0)
         fail_memory(r);
     if (selected <= 0)
@@ -472,17 +478,10 @@ static bool attempt_one(struct api_request *r, struct str ns, struct str name)
 
 static void attempt(struct api_request *r)
 {
-    struct str ns = r->url.ns, name = r->url.name;
-    if (!deletes_collection(r)) {
-        attempt_one(r, ns, name);
-        return;
-    }
-    while (next_key(r, &ns, &name)) {
-        if (attempt_one(r, ns, name))
-            return;
-        advance(r);
-    }
-    finish_collection(r);
+    if (deletes_collection(r))
+        paced_wake(r);
+    else
+        attempt_one(r, r->url.ns, r->url.name);
 }
 
 static struct delete_state *start(struct api_request *r)
@@ -505,55 +504,67 @@ void rest_delete(struct api_request *r)
 
 /* ---- collections ---- */
 
-struct collect {
-    struct delete_state *d;
-    int64_t limit; /* 0: all */
-    int rc;
-};
-
-static bool collect_one(void *ctx, struct store_value *v)
+static bool skip_newer(struct api_request *r, struct store_value *v)
 {
-    struct collect *c = ctx;
-    struct delete_state *d = c->d;
-    int matches = selection_matches(&d->selection, v);
-    if (matches <= 0) {
-        c->rc = matches;
-        return matches == 0;
+    struct collection *c = ((struct delete_state *)r->state)->collection;
+    c->found = v->create_revision <= c->revision;
+    return !c->found;
+}
+
+/* True: there are no more. Without its snapshot, it goes on with the current objects. */
+static bool find_next(struct api_request *r, struct collection *c)
+{
+    if (has_snapshot(c)) {
+        c->walk.snapshot = store_snapshot_ref(c->before);
+    } else if (store_snapshot_take(r->api->store, &c->walk.snapshot) < 0) {
+        fail_memory(r);
+        return false;
     }
-    if (d->count == d->room) {
-        size_t room = d->room ? d->room * 2 : 64;
-        struct store_value **found = mem_realloc(d->found, room * sizeof(struct store_value *));
-        if (!found) {
-            c->rc = -E_NOMEM;
-            return false;
-        }
-        d->found = found;
-        d->room = room;
+    const bool ended = walk_some(&c->walk, skip_newer);
+    store_snapshot_release(c->walk.snapshot);
+    return ended;
+}
+
+static void collection_step(struct api_request *r)
+{
+    struct collection *c = ((struct delete_state *)r->state)->collection;
+    const bool at_limit = c->limit > 0 && c->count == c->limit;
+    struct str ns, name;
+    if (at_limit || (!c->found && find_next(r, c))) {
+        c->paced.rests = true;
+        finish_collection(r, c, at_limit ? c->walk.from : c->walk.to);
+        return;
     }
-    d->found[d->count++] = store_value_ref(v);
-    return (int64_t)d->count != c->limit;
+    if (!c->found)
+        return;
+    const struct store_value *v = store_get(r->api->store, c->walk.from);
+    object_key_split(c->walk.from, c->selection.namespaced, &ns, &name);
+    c->paced.cost += v ? (size_t)v->size * 4 * PACER_PARSE_COST : 0;
+    c->paced.rests = true;
+    if (v && attempt_one(r, ns, name))
+        return;
+    c->paced.rests = false;
+    advance(r);
 }
 
 void rest_delete_collection(struct api_request *r)
 {
-    struct store_snapshot *snap;
     struct delete_state *d = start(r);
-    struct collect c = {.d = d};
-    if (!d || selection_parse(r, &d->selection) != 0 || options_number(r, "limit", &c.limit) != 0)
+    struct collection *c = d ? arena_zalloc(&r->arena, sizeof *c) : NULL;
+    if (d && !c)
+        fail_memory(r);
+    if (!c || selection_parse(r, &c->selection) != 0 || options_number(r, "limit", &c->limit) != 0)
         return;
-    d->collection = true;
-    struct str from = object_key(&r->arena, r->resource, r->url.ns, STR(""));
-    char *to = from.p ? arena_strndup(&r->arena, from.p, from.n) : NULL;
-    if (!to || store_snapshot_take(r->api->store, &snap) < 0) {
+    d->collection = c;
+    paced_init(&c->paced, r, collection_step);
+    c->revision = store_revision(r->api->store);
+    /* Controllers do not read the items, and the response does not wait for a conversion webhook. */
+    const bool lists = !api_local_sent(r) && !conversion_asks(r, r->resource);
+    if (!walk_init(&c->walk, r, &c->selection) || (lists && store_snapshot_take(r->api->store, &c->before) < 0)) {
         fail_memory(r);
         return;
     }
-    to[from.n - 1] = '/' + 1;
-    d->revision = store_revision(r->api->store);
-    store_snapshot_range(snap, from, str_make(to, from.n), collect_one, &c);
-    store_snapshot_release(snap);
-    if (c.rc < 0)
-        fail_memory(r);
-    else
-        attempt(r);
+    if (lists)
+        store_snapshot_hold(r->api->store, c->before, c->walk.prefix);
+    paced_start(r);
 }

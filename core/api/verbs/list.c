@@ -1,5 +1,5 @@
 /*
- * LIST: from a snapshot, in pieces, so that a large list costs no memory and a slow client only its
+ * LIST: from a snapshot, in steps (pacer.h), so that a slow client costs only its
  * snapshot. Chunks (limit, continue) come from one revision: the snapshot of the first is kept for
  * a few minutes; the token carries the revision and the key to begin with. Other revisions are made from
  * the store's history, as far as that goes back.
@@ -13,14 +13,14 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/list_items.h"
+#include "api/verbs/list_text.h"
 #include "api/verbs/node_pods.h"
-#include "codec/yaml/yaml.h"
+#include "api/verbs/walk.h"
 #include "schema/protobuf/protobuf.h"
 
 enum {
-    PIECE_BYTES = 56 * 1024, /* with the object that passes it, mostly one message to front */
-    UNSENT_BYTES = 192 * 1024, /* of one caller, then the list waits: less than the way to front holds, so that nothing piles up here */
-    SNAPSHOTS_KEPT = 32,
+    CONVERTED_BYTES = 1024 * 1024, /* precede the head, so that a webhook that fails early gets its status */
+    SNAPSHOTS_KEPT = 64,
     SNAPSHOT_MS = 5 * 60 * 1000,
     TOKEN_BYTES = 2048,
 };
@@ -29,24 +29,23 @@ struct kept_snapshot {
     struct list link;
     struct store_snapshot *snap;
     int64_t until_ms;
+    char prefix[];
 };
 
+/* Each is one walk over the objects. */
+enum phase { FIND_END, MEASURE, WRITE };
+
 struct list_state {
-    struct store_snapshot *snap;
+    struct paced paced;
     struct selection selection;
-    struct str from, to, prefix; /* in the request's arena */
-    struct str resume;           /* its own memory; replaces from once the list has begun */
-    char resume_bytes[STORE_KEY_MAX + 1];
-    struct buf out;
-    bool any, whole, first, done;
-    bool shaped;   /* YAML or indented: collected first */
-    bool collects; /* a webhook converts: so is JSON, since it may fail */
-    bool stopped;  /* at a value that is not converted yet */
-    bool passes_stored, gone; /* items are not written; the caller took no more of them */
+    struct walk walk;
+    struct str first_key;
+    enum phase phase;
+    bool converts;      /* by a webhook */
+    bool passes_stored; /* items are not written */
+    bool has_items, has_more;
     struct list_meta meta;
-    int rc;
-    int64_t limit;
-    int64_t matched;
+    int64_t limit, matched;
     size_t item_bytes; /* in protobuf */
 };
 
@@ -57,7 +56,7 @@ void snapshots_expire(struct api *api, bool all)
     struct kept_snapshot *k, *next;
     LIST_EACH_SAFE(k, next, &api->snapshots, link)
     {
-        if (!all && k->until_ms > loop_now_ms(api->loop))
+        if (!all && k->until_ms > loop_now_ms(api->loop) && !store_snapshot_expired(k->snap))
             continue;
         list_remove(&k->link);
         store_snapshot_release(k->snap);
@@ -66,21 +65,21 @@ void snapshots_expire(struct api *api, bool all)
     }
 }
 
-static struct kept_snapshot *find_kept(struct api *api, int64_t revision)
+static struct kept_snapshot *find_kept(struct api *api, struct str prefix, int64_t revision)
 {
     struct kept_snapshot *k;
     LIST_EACH(k, &api->snapshots, link)
-    if (store_snapshot_revision(k->snap) == revision)
+    if (store_snapshot_revision(k->snap) == revision && str_is(prefix, k->prefix) && !store_snapshot_expired(k->snap))
         return k;
     return NULL;
 }
 
 /* Failing to keep one costs the client a 410 later, nothing else. Only a list that begins with it
  * keeps it for longer: who goes on asking for the same chunk would hold it for ever. */
-static void keep_snapshot(struct api *api, struct store_snapshot *snap, bool begins)
+static void keep_snapshot(struct api *api, struct str prefix, struct store_snapshot *snap, bool begins)
 {
     int64_t until = loop_now_ms(api->loop) + SNAPSHOT_MS;
-    struct kept_snapshot *k = find_kept(api, store_snapshot_revision(snap));
+    struct kept_snapshot *k = find_kept(api, prefix, store_snapshot_revision(snap));
     if (k) {
         if (begins)
             k->until_ms = until;
@@ -91,9 +90,11 @@ static void keep_snapshot(struct api *api, struct store_snapshot *snap, bool beg
         k->until_ms = 0;
         snapshots_expire(api, false);
     }
-    k = mem_zalloc(sizeof *k);
+    k = mem_zalloc(sizeof *k + prefix.n + 1);
     if (!k)
         return;
+    memcpy(k->prefix, prefix.p, prefix.n);
+    store_snapshot_hold(api->store, snap, prefix);
     k->snap = store_snapshot_ref(snap);
     k->until_ms = until;
     list_push_back(&api->snapshots, &k->link);
@@ -154,14 +155,15 @@ static int fail_expired(struct api_request *r, struct str start)
     return -E_EXPIRED;
 }
 
-static int take_snapshot(struct api_request *r, int64_t revision, struct store_snapshot **ret)
+static int take_snapshot(struct api_request *r, struct str prefix, int64_t revision, struct store_snapshot **ret)
 {
-    struct kept_snapshot *k = revision > 0 ? find_kept(r->api, revision) : NULL;
+    struct kept_snapshot *k = revision > 0 ? find_kept(r->api, prefix, revision) : NULL;
     if (k) {
         *ret = store_snapshot_ref(k->snap);
         return 0;
     }
-    return revision > 0 ? store_snapshot_take_at(r->api->store, revision, ret) : store_snapshot_take(r->api->store, ret);
+    return revision > 0 ? store_snapshot_take_at(r->api->store, prefix, revision, ret)
+                        : store_snapshot_take(r->api->store, ret);
 }
 
 static int parse_revision(struct api_request *r, struct str continued, bool limited, int64_t *ret_exact)
@@ -191,287 +193,211 @@ static int open_snapshot(struct api_request *r, struct list_state *l)
         if ((rc = token_read(r, continued, &revision, &start)) != 0)
             return rc;
         const char *from =
-            arena_printf(&r->arena, STR_FMT STR_FMT, STR_ARG(l->prefix), STR_ARG(start));
-        l->from = str_of(from);
+            arena_printf(&r->arena, STR_FMT STR_FMT, STR_ARG(l->walk.prefix), STR_ARG(start));
+        l->walk.from = str_of(from);
         exact = revision;
     }
-    rc = take_snapshot(r, exact, &l->snap);
+    rc = take_snapshot(r, l->walk.prefix, exact, &l->walk.snapshot);
     if (rc == -E_EXPIRED && continued.n)
         return fail_expired(r, start);
     if (rc == -E_EXPIRED)
         return fail_status(r, 410, "Expired", NULL,
                            "The resourceVersion for the provided list is too old.");
-    return rc < 0 || !l->from.p ? fail_memory(r) : 0;
+    return rc < 0 || r->arena.failed ? fail_memory(r) : 0;
 }
 
-/* ---- the pieces ---- */
+/* ---- the steps ---- */
 
 static void list_free(struct api_request *r)
 {
     struct list_state *l = r->state;
     r->state = NULL;
-    if (!l)
-        return;
-    store_snapshot_release(l->snap);
-    buf_done(&l->out);
+    store_snapshot_release(l->walk.snapshot);
+    paced_done(&l->paced);
     mem_free(l);
 }
 
-/* First pass of a limited list: where the next chunk begins. */
-static bool find_end(void *ctx, struct store_value *v)
+static void conversion_failed(struct api_request *r, const char *message)
 {
-    struct list_state *l = ctx;
-    int matches = selection_matches(&l->selection, v);
-    if (matches < 0)
-        l->rc = matches;
-    if (matches <= 0)
-        return matches == 0;
-    if (l->matched++ < l->limit)
-        return true;
-    struct str key = store_value_key(v);
-    memcpy(l->resume_bytes, key.p, key.n);
-    l->resume = str_make(l->resume_bytes, key.n);
-    return false;
-}
-
-struct piece {
-    struct api_request *r;
-    struct list_state *l;
-};
-
-/* The walk goes on at the value, or behind it. */
-static void stop_at(struct list_state *l, struct store_value *v, bool behind)
-{
-    struct str key = store_value_key(v);
-    memcpy(l->resume_bytes, key.p, key.n);
-    l->resume_bytes[key.n] = 0; /* the first key behind this one */
-    l->from = str_make(l->resume_bytes, key.n + behind);
-    l->whole = false;
-}
-
-static bool measure_item(void *ctx, struct store_value *v)
-{
-    struct piece *p = ctx;
-    struct str item = STR("");
-    int matches = selection_matches(&p->l->selection, v);
-    p->l->rc = matches > 0 ? list_item_encode(p->r, v, &item) : matches;
-    p->l->item_bytes += item.n;
-    return p->l->rc == 0;
-}
-
-static bool write_item(void *ctx, struct store_value *v)
-{
-    struct piece *p = ctx;
-    struct list_state *l = p->l;
-    int matches = l->any ? selection_matches(&l->selection, v) : 1;
-    if (matches > 0 && l->collects && !conversion_ready(p->r->resource, store_value_bytes(v))) {
-        stop_at(l, v, false);
-        l->stopped = true;
-        return false;
-    }
-    if (matches > 0 && p->r->accept.media == MEDIA_PROTOBUF) {
-        struct str item = STR("");
-        matches = list_item_encode(p->r, v, &item);
-        buf_append_str(&l->out, item);
-    } else if (matches > 0 && l->passes_stored) {
-        l->gone = reply_pass_stored(p->r, v, v->mod_revision, false) < 0;
-        return !l->gone;
-    } else if (matches > 0) {
-        if (!l->first)
-            buf_putc(&l->out, ',');
-        l->first = false;
-        matches = form_list_value(p->r, &l->out, v);
-    }
-    if (matches < 0) {
-        l->rc = matches;
-        return false;
-    }
-    /* The head waits for the first piece: it tells whether the answer is large. */
-    size_t enough = p->r->head_sent ? PIECE_BYTES : REPLY_LARGE_BYTES;
-    if (buf_len(&l->out) < enough || l->shaped || l->collects)
-        return true;
-    stop_at(l, v, true);
-    return false;
-}
-
-/* ---- values that a webhook converts ---- */
-
-struct unconverted {
-    const struct list_state *l;
-    struct store_value *values[CONVERSION_BATCH];
-    size_t count;
-};
-
-static bool gather(void *ctx, struct store_value *v)
-{
-    struct unconverted *u = ctx;
-    if (!u->l->any || selection_matches(&u->l->selection, v) > 0)
-        u->values[u->count++] = v;
-    return u->count < CONVERSION_BATCH;
-}
-
-static void pump(struct api_request *r);
-
-/* What comes next is made ready. False: pump comes again, or the request was answered. */
-static bool convert_next(struct api_request *r)
-{
-    struct list_state *l = r->state;
-    struct unconverted u = {.l = l};
-    l->stopped = false;
-    store_snapshot_range(l->snap, l->from, l->to, gather, &u);
-    return conversion_prepare(r, r->resource, u.values, u.count, pump, NULL) == 0;
-}
-
-static void finish_shaped(struct api_request *r, struct list_state *l)
-{
-    struct json *tree;
-    struct json_options options = {.max_nodes = 16 * LIMIT_JSON_NODES};
-    int rc =
-        l->out.failed ? -E_NOMEM : json_parse(&r->work, buf_str(&l->out), &options, &tree, NULL);
-    if (rc < 0 && !l->out.failed && r->accept.media == MEDIA_JSON) /* too large to be indented */
-        reply_bytes(r, 200, reply_content_type(r), buf_str(&l->out));
-    else if (rc < 0)
-        fail_status(r, 413, "RequestEntityTooLarge", NULL,
-                    "the list is too large for this format: use a limit");
+    if (r->head_sent)
+        paced_abort(r, message);
     else
-        reply_tree(r, 200, tree);
+        fail_status(r, 500, "", NULL, "%s", message);
 }
 
-/* Sends pieces until the list ends or the caller has enough waiting. */
-static void pump(struct api_request *r)
+static void begin_phase(struct list_state *l, enum phase phase)
+{
+    l->phase = phase;
+    l->walk.from = l->first_key;
+    l->walk.conversion_failed = l->converts ? conversion_failed : NULL;
+}
+
+static struct str without_prefix(const struct list_state *l, struct str key)
+{
+    return str_make(key.p + l->walk.prefix.n, key.n - l->walk.prefix.n);
+}
+
+static bool count_item(struct api_request *r, struct store_value *v)
 {
     struct list_state *l = r->state;
-    while (!r->ended) {
-        struct piece p = {r, l};
-        l->whole = true;
-        if (l->stopped && !convert_next(r))
-            return;
-        store_snapshot_range(l->snap, l->from, l->to, write_item, &p);
-        if (l->gone) {
-            request_gone(r);
-            return;
-        }
-        if (l->rc < 0 || l->out.failed) {
-            fail_memory(r);
-            return;
-        }
-        if (l->stopped)
-            continue;
-        if (l->collects && r->accept.media == MEDIA_PROTOBUF) {
-            protobuf_reply_list(r, &l->meta, buf_str(&l->out));
-            return;
-        }
-        if (l->whole && r->accept.media == MEDIA_PROTOBUF)
-            protobuf_encode_list_end(&l->out);
-        else if (l->whole)
-            buf_puts(&l->out, "]}\n");
-        if (l->shaped) {
-            finish_shaped(r, l);
-            return;
-        }
-        if (l->collects) {
-            reply_bytes(r, 200, reply_content_type(r), buf_str(&l->out));
-            return;
-        }
-        if (!r->head_sent && !reply_head(r, 200, reply_content_type(r), l->whole ? -1 : REPLY_LENGTH_LARGE))
-            return;
-        int64_t waiting = r->ops->body(r->ctx, buf_str(&l->out));
-        buf_clear(&l->out);
-        if (waiting < 0)
-            request_gone(r);
-        else if (l->whole)
-            request_end(r);
-        else if (waiting > UNSENT_BYTES)
-            return;
-    }
+    (void)v;
+    l->has_more = l->matched++ == l->limit;
+    return !l->has_more;
 }
 
-static void drained(struct api_request *r)
+static void end_chunk(struct api_request *r, struct list_state *l)
 {
-    pump(r);
+    struct walk *w = &l->walk;
+    const struct str end = arena_str(&r->arena, w->from);
+    l->meta.next = end.p ? token_make(r, l->meta.revision, without_prefix(l, end)) : NULL;
+    if (!l->meta.next) {
+        l->paced.out.failed = true;
+        return;
+    }
+    if (!selection_any(&l->selection))
+        l->meta.remaining = (int64_t)store_snapshot_count(w->snapshot, end, w->to);
+    w->to = end;
+    keep_snapshot(r->api, w->prefix, w->snapshot, !url_param(&r->url, "continue").n);
 }
 
-static int make_range(struct api_request *r, struct list_state *l)
+static void find_end(struct api_request *r, struct list_state *l)
 {
-    l->prefix = object_key(&r->arena, r->resource, r->url.ns, STR(""));
-    char *to = l->prefix.p ? arena_strndup(&r->arena, l->prefix.p, l->prefix.n) : NULL;
-    if (!to)
-        return fail_memory(r);
-    to[l->prefix.n - 1] = '/' + 1;
-    l->from = l->prefix;
-    l->to = str_make(to, l->prefix.n);
-    bool cluster = !schema_resource_namespaced(r->resource);
-    if (l->selection.key_name.n && (cluster || r->url.ns.n)) {
-        /* One object: no need to walk past the others. */
-        l->from = object_key(&r->arena, r->resource, r->url.ns, l->selection.key_name);
-        char *end = l->from.p ? arena_strndup(&r->arena, l->from.p, l->from.n + 1) : NULL;
-        if (!end)
-            return fail_memory(r);
-        end[l->from.n] = 0;
-        l->to = str_make(end, l->from.n + 1);
-    }
-    return 0;
+    if (l->limit > 0 && !walk_some(&l->walk, count_item) && !l->has_more)
+        return;
+    if (l->has_more)
+        end_chunk(r, l);
+    begin_phase(l, MEASURE);
 }
 
-static int begin(struct api_request *r, struct list_state *l)
+static bool measure_item(struct api_request *r, struct store_value *v)
 {
-    const char *next = NULL;
-    int64_t remaining = -1;
-    /* Only a list of one chunk: a snapshot that is kept for the next serves other lists too. */
-    node_pods_narrow(r->api, &l->selection, (size_t)l->limit, &l->snap);
-    if (l->limit > 0) {
-        store_snapshot_range(l->snap, l->from, l->to, find_end, l);
-        if (l->rc < 0)
-            return fail_memory(r);
-    }
-    if (l->resume.n) {
-        struct str end = arena_str(&r->arena, l->resume);
-        if (!end.p)
-            return fail_memory(r);
-        next = token_make(r, store_snapshot_revision(l->snap),
-                          str_make(end.p + l->prefix.n, end.n - l->prefix.n));
-        if (!next)
-            return fail_memory(r);
-        if (!l->any)
-            remaining = (int64_t)store_snapshot_count(l->snap, end, l->to);
-        l->to = end;
-        keep_snapshot(r->api, l->snap, !url_param(&r->url, "continue").n);
-    }
-    l->meta = (struct list_meta){store_snapshot_revision(l->snap), next, remaining};
-    if (r->accept.media == MEDIA_PROTOBUF && !l->collects) {
-        struct piece p = {r, l};
-        store_snapshot_range(l->snap, l->from, l->to, measure_item, &p);
-        if (l->rc < 0 || protobuf_put_list_head(r, &l->out, &l->meta, l->item_bytes) < 0)
-            return fail_memory(r);
-    }
-    if (r->accept.media != MEDIA_PROTOBUF &&
-        form_list_head(r, &l->out, r->resource, l->meta.revision, next, remaining) < 0)
-        return fail_memory(r);
-    return 0;
+    struct list_state *l = r->state;
+    l->item_bytes += list_item_protobuf_size(&l->paced, v);
+    return true;
 }
 
-void rest_list(struct api_request *r)
+static void measure(struct api_request *r, struct list_state *l)
+{
+    if (r->accept.media != MEDIA_PROTOBUF)
+        list_text_head(&l->paced, &l->meta);
+    else if (!walk_some(&l->walk, measure_item))
+        return;
+    else if (protobuf_put_list_head(r, &l->paced.out, &l->meta, l->item_bytes) < 0)
+        l->paced.out.failed = true;
+    begin_phase(l, WRITE);
+}
+
+/* The head waits for so much: it tells whether the response is large. */
+static bool is_large(const struct list_state *l)
+{
+    return l->paced.inserted.value || buf_len(&l->paced.out) >= (l->converts ? CONVERTED_BYTES : (size_t)REPLY_LARGE_BYTES);
+}
+
+static bool write_item(struct api_request *r, struct store_value *v)
+{
+    struct list_state *l = r->state;
+    if (is_large(l) || !paced_has_room(&l->paced, v))
+        return false;
+    if (r->accept.media == MEDIA_PROTOBUF)
+        list_item_write(&l->paced, v);
+    else
+        list_text_item(&l->paced, v, !l->has_items);
+    l->has_items = true;
+    return true;
+}
+
+static bool pass_item(struct api_request *r, struct store_value *v)
+{
+    r->paced->cost += v->size; /* the caller reads it in this turn */
+    if (reply_pass_stored(r, v, v->mod_revision, false) < 0)
+        request_gone(r);
+    return !r->ended;
+}
+
+static void write_items(struct api_request *r, struct list_state *l)
+{
+    struct paced *p = &l->paced;
+    if (r->head_sent && !l->passes_stored)
+        (void)!buf_reserve(&p->out, PACER_PIECE_BYTES);
+    const bool whole = walk_some(&l->walk, l->passes_stored ? pass_item : write_item);
+    if (whole && r->accept.media == MEDIA_PROTOBUF)
+        protobuf_encode_list_end(&p->out);
+    else if (whole)
+        list_text_end(p, !l->has_items);
+    if (r->ended || p->out.failed)
+        return;
+    if (whole && !r->head_sent && !is_large(l) && (l->converts || r->delete_options)) {
+        reply_bytes(r, 200, reply_content_type(r), buf_str(&p->out)); /* the audit log may want it */
+        return;
+    }
+    if (!r->head_sent && (whole || is_large(l) || l->passes_stored) &&
+        !reply_head(r, 200, reply_content_type(r), is_large(l) ? REPLY_LENGTH_LARGE : -1))
+        return;
+    if (whole)
+        paced_finish(p);
+}
+
+static void step(struct api_request *r)
+{
+    static void (*const phases[])(struct api_request *, struct list_state *) = {
+        [FIND_END] = find_end, [MEASURE] = measure, [WRITE] = write_items};
+    struct list_state *l = r->state;
+    if (!store_snapshot_expired(l->walk.snapshot))
+        phases[l->phase](r, l);
+    else if (r->head_sent)
+        paced_abort(r, WALK_EXPIRED);
+    else if (url_param(&r->url, "continue").n)
+        fail_expired(r, without_prefix(l, l->first_key));
+    else
+        fail_status(r, 410, "Expired", NULL, "The list has expired: " WALK_EXPIRED);
+}
+
+/* NULL: answered. */
+static struct list_state *list_new(struct api_request *r)
 {
     struct list_state *l = mem_zalloc(sizeof *l);
     if (!l) {
         fail_memory(r);
-        return;
+        return NULL;
     }
     r->state = l;
     r->on_cancel = list_free;
-    l->first = true;
-    l->shaped = r->accept.media == MEDIA_YAML || (r->accept.pretty && r->accept.media == MEDIA_JSON);
+    paced_init(&l->paced, r, step);
     if (selection_parse(r, &l->selection) != 0)
+        return NULL;
+    if (walk_init(&l->walk, r, &l->selection))
+        return l;
+    fail_memory(r);
+    return NULL;
+}
+
+static void start(struct api_request *r, struct list_state *l)
+{
+    l->first_key = l->walk.from;
+    l->meta = (struct list_meta){store_snapshot_revision(l->walk.snapshot), NULL, -1};
+    paced_start(r);
+    if (!r->ended)
+        store_snapshot_hold(r->api->store, l->walk.snapshot, l->walk.prefix);
+}
+
+void rest_list(struct api_request *r)
+{
+    struct list_state *l = list_new(r);
+    if (!l || options_number(r, "limit", &l->limit) != 0 || open_snapshot(r, l) != 0)
         return;
-    l->collects = l->selection.converts || conversion_asks(r, r->resource);
-    buf_init(&l->out,
-             l->shaped || l->collects ? LIMIT_REQUEST_ARENA : 4 * LIMIT_OBJECT_BYTES);
-    if (options_number(r, "limit", &l->limit) != 0)
+    l->converts = l->selection.converts || conversion_asks(r, r->resource);
+    l->passes_stored = !l->converts && reply_takes_stored(r);
+    /* Only a list of one chunk: a snapshot that is kept for the next serves other lists too. */
+    node_pods_narrow(r->api, &l->selection, (size_t)l->limit, &l->walk.snapshot);
+    start(r, l);
+}
+
+void rest_list_snapshot(struct api_request *r, struct store_snapshot *snapshot, struct str to)
+{
+    struct list_state *l = list_new(r);
+    if (!l)
         return;
-    l->passes_stored = !l->collects && reply_takes_stored(r);
-    l->any = selection_any(&l->selection);
-    if (make_range(r, l) != 0 || open_snapshot(r, l) != 0 || begin(r, l) != 0)
-        return;
-    r->on_drained = drained;
-    pump(r);
+    l->walk.snapshot = store_snapshot_ref(snapshot);
+    l->walk.to = to;
+    start(r, l);
 }

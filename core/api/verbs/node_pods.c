@@ -5,7 +5,7 @@
 
 #include "api/server.h"
 
-enum { PREPARED_PER_STEP = 1000 };
+enum { STEP_BYTES = 2 * 1024 * 1024 };
 
 struct node_pods {
     const struct kind *kind;
@@ -107,7 +107,7 @@ static void build(struct api *api, const struct kind *kind, struct store_snapsho
 
 struct preparation {
     const struct kind *kind;
-    unsigned left;
+    int64_t left_bytes;
     struct store_value *next;
 };
 
@@ -115,17 +115,18 @@ struct preparation {
 static bool prepare_one(void *ctx, struct store_value *pod)
 {
     struct preparation *p = ctx;
-    if (p->left-- == 0)
+    if (p->left_bytes <= 0)
         p->next = store_value_ref(pod);
     else
         companion_of(p->kind, pod);
+    p->left_bytes -= (int64_t)store_value_quota_bytes(pod);
     return !p->next;
 }
 
 void node_pods_prepare(struct api *api, struct store_value **next)
 {
     struct preparation p = {kind_find(schema_resource_find(STR(""), STR("v1"), STR("pods"))),
-                            PREPARED_PER_STEP, NULL};
+                            STEP_BYTES, NULL};
     struct store_snapshot *snap = NULL;
     if (!api->node_pods && store_snapshot_take(api->store, &snap) == 0) {
         store_snapshot_range(snap, *next ? store_value_key(*next) : STR("/core/pods/"),
@@ -146,8 +147,12 @@ void node_pods_narrow(struct api *api, const struct selection *s, size_t most,
     struct store_snapshot *part;
     if (!node.n || store_snapshot_revision(*snap) != store_revision(api->store))
         return;
-    if (!api->node_pods || api->node_pods->incomplete)
-        build(api, s->kind, *snap);
+    struct store_snapshot *all; /* *snap may have only one namespace */
+    if ((!api->node_pods || api->node_pods->incomplete) &&
+        store_snapshot_take(api->store, &all) == 0) {
+        build(api, s->kind, all);
+        store_snapshot_release(all);
+    }
     const struct node_pods *x = api->node_pods;
     if (!x || x->incomplete || !store_watch_live(x->watch))
         return;

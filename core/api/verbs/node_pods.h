@@ -14,8 +14,8 @@ int node_pods_facet(const void *ctx, struct store_value *pod, struct str *ret_no
  * they are at most `most` (0: any number). Otherwise, and without memory, it stays as it is. */
 void node_pods_narrow(struct api *api, const struct selection *s, size_t most,
                       struct store_snapshot **snap);
-/* One step of building the index in advance, which reads a bounded number of pods. *next is the pod
- * to go on with, referenced; NULL before the first step and after the last. */
+/* One step of building the index in advance, which reads a bounded number of bytes. *next is the
+ * pod to go on with, referenced; NULL before the first step and after the last. */
 void node_pods_prepare(struct api *api, struct store_value **next);
 void node_pods_free(struct api *api);
 

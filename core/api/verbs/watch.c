@@ -3,9 +3,10 @@
  * that revision, as the store tells it. An event is written once for each form and shared by all
  * watchers through a small cache, because the store tells all of them one event after the other.
  *
- *   initial --all sent--> live --deadline, slow, gone--> (ended)
+ *   initial --all sent--> live <--> behind
  *
- * A watcher whose unsent bytes pass LIMIT_WATCH_QUEUE_BYTES is dropped; it comes back and resumes.
+ * A watcher has no queue. If its client is slow, or an event is large or needs a conversion webhook, it falls
+ * behind and reads the store's history in steps (pacer.h). It gets 410 if that has dropped its next event.
  */
 #include "api/verbs/watch.h"
 
@@ -18,21 +19,21 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/list_items.h"
 #include "api/verbs/node_pods.h"
+#include "api/verbs/walk.h"
 #include "base/assert.h"
 #include "base/str_buffer.h"
 #include "storage/storage.h"
 
 enum {
     FRAME_SLOTS = 64,
-    FRAME_BYTES = 64 * 1024, /* larger ones are not kept */
     FORM_BYTES = 40,
-    UNSENT_BYTES = 192 * 1024, /* as in list.c */
     WRITE_BYTES = 8 * LIMIT_OBJECT_BYTES,
     BOOKMARK_MS = 60 * 1000,
     BOOKMARK_BEFORE_END_MS = 2000,
     TIMEOUT_LEAST_S = 1800,
-    QUEUE_MOST = 4096, /* events of a watch that wait for a conversion */
+    SKIP_COST = 16 * 1024, /* of -E_AGAIN from store_cursor_peek */
 };
 
 enum event_type { EVENT_ADDED, EVENT_MODIFIED, EVENT_DELETED };
@@ -47,20 +48,21 @@ struct frame_slot {
     struct buf bytes;
 };
 
+enum { BEFORE, AFTER, SIDES };
+
 struct watch_state {
+    struct paced paced;
     struct store_watch *watch;
     struct selection selection;
-    struct str prefix, to;
-    struct store_snapshot *snap; /* while what there is is being sent */
-    char *resume;                /* as long as that: STORE_KEY_MAX + 1 bytes */
-    struct str from;
-    struct buf out;
-    bool bookmarks, mark_initial, full, failed;
+    struct str prefix;
+    struct walk *initial; /* while what there is is being sent */
+    bool bookmarks, mark_initial;
     bool converts; /* a webhook makes of values what the client sees */
     bool passes_stored; /* instead of frames */
-    bool stopped;  /* at a value that is not converted yet */
-    struct list queue; /* struct queued: events that wait for that */
-    size_t queued;
+    bool behind;
+    struct store_cursor cursor; /* events before it have been sent */
+    size_t judged;              /* so many sides of the cursor's event are known to be selected or not */
+    bool selected[SIDES];
     int64_t deadline_ms, bookmark_ms;
     char form[FORM_BYTES];
 };
@@ -73,23 +75,12 @@ void frames_free(struct api *api)
     api->frames = NULL;
 }
 
-enum { BEFORE, AFTER, SIDES };
-
-struct queued {
-    struct list link;
-    struct store_value *sides[SIDES]; /* NULL: there is none, or it is not selected */
-    size_t judged;                    /* so many sides are known to be selected or not */
-    int64_t revision;
-};
-
-static void queued_free(struct watch_state *w, struct queued *q)
+static void initial_free(struct watch_state *w)
 {
-    list_remove(&q->link);
-    ASSERT(w->queued > 0);
-    w->queued--;
-    store_value_unref(q->sides[BEFORE]);
-    store_value_unref(q->sides[AFTER]);
-    mem_free(q);
+    if (w->initial)
+        store_snapshot_release(w->initial->snapshot);
+    mem_free(w->initial);
+    w->initial = NULL;
 }
 
 static void watch_release(struct api_request *r)
@@ -99,12 +90,9 @@ static void watch_release(struct api_request *r)
     r->watching = false;
     if (!w)
         return;
-    while (!list_empty(&w->queue))
-        queued_free(w, LIST_FIRST(&w->queue, struct queued, link));
     store_watch_free(w->watch);
-    store_snapshot_release(w->snap);
-    buf_done(&w->out);
-    mem_free(w->resume);
+    initial_free(w);
+    paced_done(&w->paced);
     mem_free(w);
 }
 
@@ -128,7 +116,7 @@ static int frame_write(struct api_request *r, struct buf *out, enum event_type t
     return rc < 0 || out->failed ? -E_NOMEM : 0;
 }
 
-/* The event as this watcher wants it, from the cache or written anew; empty: out of memory. */
+/* A small event as this watcher wants it, from the cache or written anew; empty: out of memory. */
 static struct str frame_get(struct api_request *r, enum event_type type, struct store_value *v,
                             int64_t revision)
 {
@@ -137,35 +125,25 @@ static struct str frame_get(struct api_request *r, enum event_type type, struct 
     uint64_t hash = str_hash(store_value_key(v));
     if (!api->frames)
         api->frames = mem_calloc(FRAME_SLOTS, sizeof *api->frames);
-    struct frame_slot *slot =
-        api->frames ? &api->frames[(hash ^ (uint64_t)revision ^ (uint64_t)type) % FRAME_SLOTS]
-                    : NULL;
-    if (slot && slot->revision == revision && slot->key_hash == hash && slot->type == type &&
+    if (!api->frames)
+        return STR("");
+    struct frame_slot *slot = &api->frames[(hash ^ (uint64_t)revision ^ (uint64_t)type) % FRAME_SLOTS];
+    if (slot->revision == revision && slot->key_hash == hash && slot->type == type &&
         slot->resource == r->resource && cstr_eq(slot->form, w->form))
         return buf_str(&slot->bytes);
-    buf_clear(&w->out);
-    if (frame_write(r, &w->out, type, v, revision) < 0)
-        return STR("");
-    struct str bytes = buf_str(&w->out);
-    if (!slot || bytes.n > FRAME_BYTES)
-        return bytes;
     buf_done(&slot->bytes);
-    *slot = (struct frame_slot){
-        .revision = revision, .resource = r->resource, .type = type, .key_hash = hash};
+    *slot = (struct frame_slot){.resource = r->resource, .type = type, .key_hash = hash};
     STR_MUST_COPY(slot->form, sizeof slot->form, str_of(w->form));
-    buf_init(&slot->bytes, FRAME_BYTES);
-    buf_append_str(&slot->bytes, bytes);
-    if (slot->bytes.failed) {
-        slot->revision = 0;
-        return bytes;
-    }
-    /* A thousand watchers need no thousand copies of the last event. */
-    buf_done(&w->out);
+    buf_init(&slot->bytes, WRITE_BYTES);
+    if (frame_write(r, &slot->bytes, type, v, revision) < 0)
+        return STR("");
+    slot->revision = revision;
     return buf_str(&slot->bytes);
 }
 
-static void check_waiting(struct api_request *r, int64_t waiting)
+static void pass_stored(struct api_request *r, struct store_value *v, int64_t revision, bool deleted)
 {
+    const int64_t waiting = reply_pass_stored(r, v, revision, deleted);
     if (waiting < 0)
         request_gone(r);
     else if (waiting > LIMIT_WATCH_QUEUE_BYTES)
@@ -175,9 +153,9 @@ static void check_waiting(struct api_request *r, int64_t waiting)
 static void send_frame(struct api_request *r, struct str bytes)
 {
     if (bytes.n)
-        check_waiting(r, r->ops->body(r->ctx, bytes));
+        paced_write(r->paced, bytes);
     else
-        request_end(r);
+        paced_finish(r->paced);
 }
 
 static void send_error(struct api_request *r, int http, const char *reason, const char *message)
@@ -193,10 +171,18 @@ static void send_error(struct api_request *r, int http, const char *reason, cons
         json_write(&out, status);
         buf_puts(&out, "}\n");
     }
-    if (ok && !out.failed && r->ops->body(r->ctx, buf_str(&out)) < 0)
-        request_gone(r);
-    else
-        request_end(r);
+    if (ok && !out.failed)
+        paced_write(r->paced, buf_str(&out));
+    paced_finish(r->paced);
+}
+
+static void send_expired(struct api_request *r, int64_t after)
+{
+    const struct watch_state *w = r->state;
+    char text[100];
+    STR_MUST_FORMAT(text, sizeof text, "too old resource version: %lld (%lld)", (long long)after,
+                    (long long)store_compacted_under(r->api->store, w->prefix));
+    send_error(r, 410, "Expired", text);
 }
 
 static void send_protobuf_bookmark(struct api_request *r, int64_t revision, bool initial_end)
@@ -265,82 +251,105 @@ static enum event_type type_of(bool was, bool is)
     return is && was ? EVENT_MODIFIED : is ? EVENT_ADDED : EVENT_DELETED;
 }
 
-static void send_queued(struct api_request *r);
-
-/* A step: drops the sides of a change that the selector refuses once they are converted. */
-static int judge(struct api_request *r, struct queued *q)
+static bool is_large(const struct store_value *v)
 {
-    struct watch_state *w = r->state;
-    for (; w->selection.converts && q->judged < SIDES; q->judged++) {
-        struct store_value **v = &q->sides[q->judged];
-        int rc = *v ? conversion_prepare(r, r->resource, v, 1, send_queued, conversion_failed) : 0;
-        if (rc != 0)
-            return rc;
-        rc = matches(w, *v);
-        if (rc < 0) {
-            request_end(r);
-            return rc;
-        }
-        if (rc == 0) {
-            store_value_unref(*v);
-            *v = NULL;
-        }
-    }
-    return 0;
+    return v && v->size >= PACER_LARGE_BYTES;
 }
 
-/* Events in their order, until one has to be converted. */
-static void send_queued(struct api_request *r)
+static size_t cost_of(const struct store_event *e)
+{
+    return (size_t)(e->value ? e->value : e->previous)->size * PACER_PARSE_COST;
+}
+
+/* False: the watch is woken when it is, or has ended. */
+static bool is_converted(struct api_request *r, struct store_value *v)
+{
+    r->paced->rests = conversion_prepare(r, r->resource, &v, 1, paced_wake, conversion_failed) != 0;
+    return !r->paced->rests;
+}
+
+/* False: it has to be tried again. */
+static bool write_change(struct api_request *r, const struct store_event *e)
 {
     struct watch_state *w = r->state;
-    while (!r->ended && !list_empty(&w->queue)) {
-        struct queued *q = LIST_FIRST(&w->queue, struct queued, link);
-        if (judge(r, q) != 0)
+    struct paced *p = &w->paced;
+    for (; w->judged < SIDES; w->judged++) {
+        struct store_value *side = w->judged == BEFORE ? e->previous : e->value;
+        if (side && w->selection.converts && list_item_selected(p, &w->selection, side) && !is_converted(r, side))
+            return false;
+        w->selected[w->judged] = side && list_item_selected(p, &w->selection, side);
+    }
+    if (!w->selected[BEFORE] && !w->selected[AFTER])
+        return true;
+    const enum event_type type = type_of(w->selected[BEFORE], w->selected[AFTER]);
+    struct store_value *v = type == EVENT_DELETED ? e->previous : e->value;
+    if ((w->converts && !is_converted(r, v)) || !paced_has_room(p, v))
+        return false;
+    list_item_write_event(p, event_names[type], v, e->revision);
+    return true;
+}
+
+static void catch_up(struct api_request *r)
+{
+    struct watch_state *w = r->state;
+    struct store_event e;
+    int rc;
+    while ((rc = store_cursor_peek(r->api->store, w->prefix, &w->cursor, &e)) > 0) {
+        if (!paced_has_time(&w->paced) || !write_change(r, &e))
             return;
-        struct store_value *v = q->sides[AFTER] ? q->sides[AFTER] : q->sides[BEFORE];
-        if (v && conversion_prepare(r, r->resource, &v, 1, send_queued, conversion_failed) != 0)
-            return;
-        if (v)
-            send_frame(r, frame_get(r, type_of(q->sides[BEFORE], q->sides[AFTER]), v, q->revision));
-        queued_free(w, q);
+        w->cursor.sequence++;
+        w->judged = 0;
+    }
+    if (rc == -E_AGAIN) {
+        w->paced.cost += SKIP_COST;
+    } else if (rc < 0) {
+        send_expired(r, w->cursor.after);
+    } else {
+        w->behind = false;
+        w->paced.rests = true;
     }
 }
 
-static void enqueue(struct api_request *r, struct store_value *before, struct store_value *after,
-                    int64_t revision)
+static void fall_behind(struct api_request *r, const struct store_event *e)
 {
     struct watch_state *w = r->state;
-    bool idle = list_empty(&w->queue);
-    struct queued *q = w->queued < QUEUE_MOST ? mem_zalloc(sizeof *q) : NULL;
-    if (!q) {
-        send_error(r, 410, "Expired", "the conversion webhook is too slow for this watch");
-        return;
-    }
-    q->sides[BEFORE] = before ? store_value_ref(before) : NULL;
-    q->sides[AFTER] = after ? store_value_ref(after) : NULL;
-    q->revision = revision;
-    list_push_back(&w->queue, &q->link);
-    w->queued++;
-    if (idle)
-        send_queued(r);
+    w->behind = true;
+    w->cursor = (struct store_cursor){e->revision - 1, e->sequence};
+    paced_wake(r);
+}
+
+static bool may_send_now(struct api_request *r, const struct store_event *e)
+{
+    const struct watch_state *w = r->state;
+    return !w->converts && paced_is_idle(&w->paced) &&
+           (store_watch_live(w->watch) || pacer_take(&r->api->pacer, cost_of(e)));
 }
 
 static void on_event(void *ctx, const struct store_event *e)
 {
     struct api_request *r = ctx;
     struct watch_state *w = r->state;
+    const bool large = is_large(e->value) || is_large(e->previous);
+    if (w->behind && !large && store_watch_live(w->watch))
+        paced_credit(&w->paced, cost_of(e));
+    if (r->ended || w->behind || e->sequence < w->cursor.sequence)
+        return;
+    if (large && !w->passes_stored) {
+        fall_behind(r, e);
+        return;
+    }
     int is = matches(w, e->value), was = matches(w, e->previous);
-    if (r->ended || (is == 0 && was == 0))
+    if (is == 0 && was == 0)
         return;
     request_enter(r);
     if (is < 0 || was < 0)
-        request_end(r);
-    else if (w->converts)
-        enqueue(r, was ? e->previous : NULL, is ? e->value : NULL, e->revision);
+        paced_finish(&w->paced);
     else if (w->passes_stored)
-        check_waiting(r, reply_pass_stored(r, is ? e->value : e->previous, e->revision, !is));
-    else
+        pass_stored(r, is ? e->value : e->previous, e->revision, !is);
+    else if (may_send_now(r, e))
         send_frame(r, frame_get(r, type_of(was, is), is ? e->value : e->previous, e->revision));
+    else
+        fall_behind(r, e);
     request_leave(r);
 }
 
@@ -368,20 +377,14 @@ static void narrow(struct watch_state *w)
 static void go_live(struct api_request *r, int64_t after)
 {
     struct watch_state *w = r->state;
-    char text[100];
-    ASSERT(!w->watch && !w->snap);
+    ASSERT(!w->watch && !w->initial);
     int rc = store_watch_new(r->api->store, w->prefix, after, on_event, r, &w->watch);
-    if (rc == 0) {
+    if (rc == 0)
         narrow(w);
-        return;
-    }
-    if (rc == -E_EXPIRED) {
-        snprintf(text, sizeof text, "too old resource version: %lld (%lld)", (long long)after,
-                 (long long)store_compacted(r->api->store));
-        send_error(r, 410, "Expired", text);
-    } else {
+    else if (rc == -E_EXPIRED)
+        send_expired(r, after);
+    else
         send_error(r, 500, "InternalError", err_text(rc));
-    }
 }
 
 /* One a minute, and one just before the end, so that the next watch begins where this one ends. */
@@ -395,7 +398,7 @@ static int64_t next_bookmark_ms(const struct watch_state *w, int64_t now)
 
 static bool may_bookmark(const struct watch_state *w)
 {
-    return w->bookmarks && store_watch_live(w->watch) && list_empty(&w->queue);
+    return w->bookmarks && store_watch_live(w->watch) && !w->behind && paced_is_idle(&w->paced);
 }
 
 void watch_send_bookmark(struct api_request *r)
@@ -419,7 +422,7 @@ void watch_tick(struct api *api)
             continue;
         request_enter(r);
         if (now >= w->deadline_ms) {
-            request_end(r);
+            paced_finish(&w->paced);
         } else if (now >= w->bookmark_ms && may_bookmark(w)) {
             w->bookmark_ms = next_bookmark_ms(w, now + 1);
             send_bookmark(r, store_revision(api->store), false);
@@ -430,101 +433,46 @@ void watch_tick(struct api *api)
 
 /* ---- what there is ---- */
 
-/* The walk goes on at the value, or behind it. */
-static void stop_at(struct watch_state *w, struct store_value *v, bool behind)
+static bool write_initial(struct api_request *r, struct store_value *v)
 {
-    struct str key = store_value_key(v);
-    memcpy(w->resume, key.p, key.n);
-    w->resume[key.n] = 0;
-    w->from = str_make(w->resume, key.n + behind);
-    w->full = true;
-}
-
-static bool write_initial(void *ctx, struct store_value *v)
-{
-    struct api_request *r = ctx;
-    struct watch_state *w = r->state;
-    int is = selection_matches(&w->selection, v);
-    if (is > 0 && w->converts && !conversion_ready(r->resource, store_value_bytes(v))) {
-        stop_at(w, v, false);
-        w->stopped = true;
+    if (!paced_has_room(r->paced, v))
         return false;
-    }
-    if (is > 0)
-        is = frame_write(r, &w->out, EVENT_ADDED, v, v->mod_revision);
-    if (is < 0) {
-        w->failed = true;
-        return false;
-    }
-    if (buf_len(&w->out) < 48 * 1024)
-        return true;
-    stop_at(w, v, true);
-    return false;
-}
-
-struct unconverted {
-    const struct watch_state *w;
-    struct store_value *values[CONVERSION_BATCH];
-    size_t count;
-};
-
-static bool gather(void *ctx, struct store_value *v)
-{
-    struct unconverted *u = ctx;
-    if (selection_matches(&u->w->selection, v) > 0)
-        u->values[u->count++] = v;
-    return u->count < CONVERSION_BATCH;
-}
-
-static void pump_initial(struct api_request *r);
-
-static bool convert_next(struct api_request *r)
-{
-    struct watch_state *w = r->state;
-    struct unconverted u = {.w = w};
-    w->stopped = false;
-    store_snapshot_range(w->snap, w->from, w->to, gather, &u);
-    return conversion_prepare(r, r->resource, u.values, u.count, pump_initial,
-                              conversion_failed) == 0;
+    list_item_write_event(r->paced, event_names[EVENT_ADDED], v, v->mod_revision);
+    return true;
 }
 
 static void end_initial(struct api_request *r)
 {
     struct watch_state *w = r->state;
-    int64_t revision = store_snapshot_revision(w->snap);
-    store_snapshot_release(w->snap);
-    w->snap = NULL;
-    mem_free(w->resume);
-    w->resume = NULL;
-    buf_done(&w->out);
-    r->on_drained = NULL;
+    int64_t revision = store_snapshot_revision(w->initial->snapshot);
+    initial_free(w);
     if (w->mark_initial)
         send_bookmark(r, revision, true);
     if (!r->ended)
         go_live(r, revision);
+    w->paced.rests = true;
 }
 
-static void pump_initial(struct api_request *r)
+static void step(struct api_request *r)
 {
     struct watch_state *w = r->state;
-    while (!r->ended && w->snap) {
-        if (w->stopped && !convert_next(r))
-            return;
-        buf_clear(&w->out);
-        w->full = false;
-        store_snapshot_range(w->snap, w->from, w->to, write_initial, r);
-        if (w->failed) {
-            request_end(r);
-            return;
-        }
-        int64_t waiting = buf_len(&w->out) ? r->ops->body(r->ctx, buf_str(&w->out)) : 0;
-        if (waiting < 0)
-            request_gone(r);
-        else if (!w->full)
-            end_initial(r);
-        else if (waiting > UNSENT_BYTES)
-            return;
-    }
+    if (!w->initial)
+        catch_up(r);
+    else if (store_snapshot_expired(w->initial->snapshot))
+        send_error(r, 410, "Expired", "the watch has expired: " WALK_EXPIRED);
+    else if (walk_some(w->initial, write_initial))
+        end_initial(r);
+}
+
+static bool initial_new(struct api_request *r)
+{
+    struct watch_state *w = r->state;
+    struct walk *walk = w->initial = mem_zalloc(sizeof *walk);
+    if (!walk || !walk_init(walk, r, &w->selection) || store_snapshot_take(r->api->store, &walk->snapshot) < 0)
+        return false;
+    walk->conversion_failed = w->converts ? conversion_failed : NULL;
+    node_pods_narrow(r->api, &w->selection, 0, &walk->snapshot);
+    return true;
 }
 
 /* ---- the request ---- */
@@ -556,12 +504,8 @@ static bool make_range(struct api_request *r)
 {
     struct watch_state *w = r->state;
     w->prefix = object_key(&r->arena, r->resource, r->url.ns, STR(""));
-    char *to = w->prefix.p ? arena_strndup(&r->arena, w->prefix.p, w->prefix.n) : NULL;
-    if (!to)
+    if (!w->prefix.p)
         return false;
-    to[w->prefix.n - 1] = '/' + 1;
-    w->from = w->prefix;
-    w->to = str_make(to, w->prefix.n);
     if (w->selection.key_name.n && (!w->selection.namespaced || r->url.ns.n)) {
         /* One object: changes of the others need not be looked at. */
         struct str key = object_key(&r->arena, r->resource, r->url.ns, w->selection.key_name);
@@ -580,21 +524,19 @@ void rest_watch(struct api_request *r)
         fail_memory(r);
         return;
     }
-    list_init(&w->queue);
+    paced_init(&w->paced, r, step);
     r->state = w;
     r->watching = true;
     flow_begun(r);
     r->on_cancel = watch_release;
-    buf_init(&w->out, WRITE_BYTES);
     if (r->accept.media != MEDIA_PROTOBUF)
         r->accept.media = MEDIA_JSON;
     r->accept.pretty = false;
     if (selection_parse(r, &w->selection) != 0 || parse_options(r, &after, &initial) != 0)
         return;
     w->converts = w->selection.converts || conversion_asks(r, r->resource);
-    w->passes_stored = !initial && reply_takes_stored(r);
-    w->resume = initial ? mem_alloc(STORE_KEY_MAX + 1) : NULL;
-    if (!make_range(r) || (initial && (!w->resume || store_snapshot_take(r->api->store, &w->snap) < 0))) {
+    w->passes_stored = !initial && !w->converts && reply_takes_stored(r);
+    if (!make_range(r) || (initial && !initial_new(r))) {
         fail_memory(r);
         return;
     }
@@ -604,7 +546,7 @@ void rest_watch(struct api_request *r)
         go_live(r, after ? after : store_revision(r->api->store));
         return;
     }
-    node_pods_narrow(r->api, &w->selection, 0, &w->snap);
-    r->on_drained = pump_initial;
-    pump_initial(r);
+    paced_start(r);
+    if (!r->ended && w->initial)
+        store_snapshot_hold(r->api->store, w->initial->snapshot, w->prefix);
 }

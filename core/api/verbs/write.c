@@ -715,6 +715,8 @@ void rest_get(struct api_request *r)
         fail_not_found(r, res, r->url.name);
     else if (!text.p)
         fail_memory(r);
+    else if (rest_get_large(r, v))
+        return;
     else if (!conversion_asks(r, res) || conversion_prepare(r, res, &v, 1, rest_get, NULL) == 0)
         reply_stored(r, 200, r->resource, text, v->mod_revision);
 }

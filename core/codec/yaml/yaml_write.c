@@ -57,6 +57,12 @@ static void write_quoted(struct buf *out, struct str s)
     json_write_string(&plain, s); /* what stands in it is ASCII or whole UTF-8 characters */
     struct str text = buf_str(&plain);
     for (size_t at = 0, n; at < text.n && !plain.failed; at += n) {
+        for (n = 0; at + n < text.n && (unsigned char)text.p[at + n] < 0x7f && text.p[at + n] != '\\';)
+            n++;
+        if (n) {
+            buf_append(out, text.p + at, n);
+            continue;
+        }
         if (text.p[at] == '\\') {
             const char c = html_escape(str_make(text.p + at, text.n - at));
             n = c ? 6 : 2;

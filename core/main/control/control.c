@@ -35,6 +35,7 @@
 #include "main/control/handover.h"
 #include "main/control/own_address.h"
 #include "main/control/own_front.h"
+#include "main/control/quota_reserve.h"
 #include "main/control/recovery.h"
 #include "main/control/usage_directory.h"
 #include "main/process_metrics.h"
@@ -230,6 +231,7 @@ static struct store_options store_options_of(struct control *c)
                                   .on_leading = leading_changed,
                                   .address = c->peer_address,
                                   .quota_bytes = c->env->start.store_quota_bytes,
+                                  .quota_reserved = quota_reserve,
                                   .reserve_slack_bytes = RESERVE_SLACK_BYTES,
                                   .essential_prefixes = essential_prefixes,
                                   .history_age_ms = HISTORY_AGE_MS,

@@ -79,7 +79,13 @@ static void on_abort(void *ctx)
     call_end(c);
 }
 
-static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL};
+static bool is_congested(void *ctx)
+{
+    const struct call *c = ctx;
+    return front_stream_congested(c->stream);
+}
+
+static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, is_congested};
 
 static void refuse(struct front_stream *s, int rc)
 {

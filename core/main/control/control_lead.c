@@ -14,6 +14,7 @@
 #include "port/file.h"
 #include "sched/sched.h"
 #include "store/format.h"
+#include "main/control/quota_reserve.h"
 #include "store/store_alarm.h"
 
 struct control_lead {
@@ -216,7 +217,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     metrics_add_collector(api_metrics_registry(l->o.api), &l->metrics);
     if ((rc = token_renewal_new(l->o.api, &l->tokens)) < 0)
         return err_set(err, -rc, "token renewal: %s", err_text(rc));
-    if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, &l->alarm)) < 0)
+    if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, quota_report, l->o.api, &l->alarm)) < 0)
         return err_set(err, -rc, "datastore alarm: %s", err_text(rc));
     return 0;
 }

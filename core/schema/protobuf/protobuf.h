@@ -26,9 +26,20 @@ int protobuf_decode(struct arena *a, struct str body, struct json **ret_object,
  */
 int protobuf_encode(const struct schema_type *type, const struct json *object,
                     struct buf *out) MUST_CHECK;
-/* A list is its head, its items and its end. */
+/* One large field of bytes that is left out of an item, for the caller to decode and insert. */
+struct protobuf_gap {
+    struct str source; /* the JSON of the object */
+    size_t min_bytes;
+    struct str text;    /* result: the field's base64, within source; empty: there is no gap */
+    size_t bytes_after; /* result: of the output, behind the gap */
+};
+/* A list is its head, its items and its end. gap may be NULL. */
 int protobuf_encode_item(const struct schema_type *type, const struct json *object,
-                         struct buf *out) MUST_CHECK;
+                         struct protobuf_gap *gap, struct buf *out) MUST_CHECK;
+/* With one item and the end of a list behind it, this is what protobuf_encode writes; or, if event_type is not
+ * NULL, protobuf_encode_event. */
+int protobuf_encode_object_head(const char *event_type, struct str version, struct str kind,
+                                size_t item_bytes, struct buf *out) MUST_CHECK;
 /* metadata: the list's, a ListMeta. item_bytes: of all items together. */
 int protobuf_encode_list_head(struct str version, struct str kind, const struct json *metadata,
                               size_t item_bytes, struct buf *out) MUST_CHECK;

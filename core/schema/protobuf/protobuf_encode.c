@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/limits.h"
 #include "codec/protowire.h"
 #include "codec/time.h"
@@ -19,7 +20,9 @@ enum { NUMBERS = 256, FIRST_BYTES = 4096 };
 struct encode {
     struct arena scratch;
     char *p;
-    size_t cap, used; /* the last `used` bytes of p are live */
+    size_t cap, live; /* the last `live` bytes of p */
+    size_t used;      /* with those that the caller adds */
+    struct protobuf_gap *gap;
     bool failed;
 };
 
@@ -29,23 +32,24 @@ static char *room(struct encode *e, size_t n)
 {
     if (e->failed)
         return NULL;
-    if (!e->p || e->cap - e->used < n) {
+    if (!e->p || e->cap - e->live < n) {
         size_t cap = e->cap ? e->cap : FIRST_BYTES;
-        while (cap - e->used < n && cap < LIMIT_REQUEST_ARENA)
+        while (cap - e->live < n && cap < LIMIT_REQUEST_ARENA)
             cap *= 2;
-        char *p = cap - e->used < n ? NULL : mem_alloc(cap);
+        char *p = cap - e->live < n ? NULL : mem_alloc(cap);
         if (!p) {
             e->failed = true;
             return NULL;
         }
-        if (e->used)
-            memcpy(p + cap - e->used, e->p + e->cap - e->used, e->used);
+        if (e->live)
+            memcpy(p + cap - e->live, e->p + e->cap - e->live, e->live);
         mem_free(e->p);
         e->p = p;
         e->cap = cap;
     }
+    e->live += n;
     e->used += n;
-    return e->p + e->cap - e->used;
+    return e->p + e->cap - e->live;
 }
 
 static void push(struct encode *e, struct str s)
@@ -90,14 +94,30 @@ static void push_int(struct encode *e, uint32_t number, int64_t v)
 
 static void push_struct(struct encode *e, const struct schema_type *type, const struct json *o);
 
+static bool leave_gap(struct encode *e, struct str text)
+{
+    struct protobuf_gap *gap = e->gap;
+    if (!gap || text.n < gap->min_bytes)
+        return false;
+    e->gap = NULL;
+    for (struct str rest = gap->source, part; str_split(&rest, '"', &part);)
+        if (str_eq(part, text)) {
+            gap->text = part;
+            gap->bytes_after = e->live;
+            e->used += base64_decoded_size(text);
+            return true;
+        }
+    return false;
+}
+
 static void push_base64(struct encode *e, uint32_t number, struct str text)
 {
-    size_t end = e->used, n = 0;
-    char *bytes = arena_alloc(&e->scratch, text.n + 1);
-    if (!bytes || base64_decode(bytes, &n, text) < 0)
-        n = 0; /* stored objects were checked: only memory can lack */
-    e->failed = e->failed || !bytes;
-    push(e, str_make(bytes, n));
+    size_t end = e->used, n = base64_decoded_size(text);
+    char *to = leave_gap(e, text) ? NULL : room(e, n);
+    if (to && base64_decode(to, &n, text) < 0) { /* stored objects were checked */
+        e->live -= n;
+        e->used -= n;
+    }
     close_message(e, number, end);
 }
 
@@ -380,10 +400,19 @@ static int done(struct encode *e, struct buf *out)
 {
     bool failed = e->failed || e->scratch.failed;
     if (!failed)
-        buf_append(out, e->p + e->cap - e->used, e->used);
+        buf_append(out, e->p + e->cap - e->live, e->live);
     arena_done(&e->scratch);
     mem_free(e->p);
     return failed || out->failed ? -E_NOMEM : 0;
+}
+
+static void push_kind(struct encode *e, struct str version, struct str kind)
+{
+    size_t end = e->used;
+    push_text(e, 2, kind);
+    push_text(e, 1, version);
+    close_message(e, 1, end);
+    push(e, str_make("k8s", 4));
 }
 
 /* What stands before an object of that size. */
@@ -391,11 +420,7 @@ static void push_envelope(struct encode *e, size_t size, struct str version, str
 {
     push_varint(e, size);
     push_key(e, 2, PROTOWIRE_BYTES);
-    size_t end = e->used;
-    push_text(e, 2, kind);
-    push_text(e, 1, version);
-    close_message(e, 1, end);
-    push(e, str_make("k8s", 4));
+    push_kind(e, version, kind);
 }
 
 int protobuf_encode(const struct schema_type *type, const struct json *object, struct buf *out)
@@ -409,10 +434,12 @@ int protobuf_encode(const struct schema_type *type, const struct json *object, s
     return done(&e, out);
 }
 
-int protobuf_encode_item(const struct schema_type *type, const struct json *object, struct buf *out)
+int protobuf_encode_item(const struct schema_type *type, const struct json *object, struct protobuf_gap *gap,
+                         struct buf *out)
 {
     struct encode e;
     start(&e);
+    e.gap = gap;
     size_t end = e.used;
     push_object(&e, type, object);
     close_message(&e, 2, end);
@@ -437,15 +464,35 @@ void protobuf_encode_list_end(struct buf *out)
     buf_append(out, tail, sizeof tail);
 }
 
+/* All that was pushed becomes the object of an event. */
+static void close_event(struct encode *e, const char *type)
+{
+    close_message(e, 1, 0);
+    close_message(e, 2, 0);
+    push_text(e, 1, str_of(type));
+    uint32_t n = (uint32_t)e->used;
+    char size[4] = {(char)(n >> 24), (char)(n >> 16), (char)(n >> 8), (char)n};
+    push(e, str_make(size, sizeof size));
+}
+
 int protobuf_encode_event(const char *type, struct str object, struct buf *out)
 {
     struct encode e;
     start(&e);
-    push_text(&e, 1, object);
-    close_message(&e, 2, 0);
-    push_text(&e, 1, str_of(type));
-    uint32_t n = (uint32_t)e.used;
-    char size[4] = {(char)(n >> 24), (char)(n >> 16), (char)(n >> 8), (char)n};
-    push(&e, str_make(size, sizeof size));
+    push(&e, object);
+    close_event(&e, type);
+    return done(&e, out);
+}
+
+/* An item of a list and the object in an envelope are both field 2. */
+int protobuf_encode_object_head(const char *event_type, struct str version, struct str kind, size_t item_bytes,
+                                struct buf *out)
+{
+    struct encode e;
+    start(&e);
+    e.used = item_bytes + sizeof tail;
+    push_kind(&e, version, kind);
+    if (event_type)
+        close_event(&e, event_type);
     return done(&e, out);
 }

@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 
@@ -40,6 +41,16 @@ def store_status(c):
     return c.k("get", "componentstatuses", "etcd-0", check=False)
 
 
+def health(c):
+    return subprocess.run([c.binary, "health", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig")], capture_output=True, text=True,
+                          timeout=DEADLINE).stdout
+
+
+def expect_health(c, severity):
+    text = health(c)
+    expect(re.search(severity + r": .*quota of 8.0 MiB.*Largest: configmaps \S+ MiB \(\S+ MiB in namespace default\)", text), text)
+
+
 def before_the_quota_an_event_warns(c):
     expect(metric(c, "keelson_store_quota_bytes") == QUOTA, "the configured quota is not in force")
     expect(etcdctl("alarm", "list") == "" and "Healthy" in store_status(c), "there is an alarm at the beginning")
@@ -53,6 +64,7 @@ def before_the_quota_an_event_warns(c):
         events = str(c.api.list("events"))
         expect("StoreNearQuota" in events and "8.0 MiB" in events, events)
     cluster.retry(warned)
+    expect_health(c, "Note")
 
 
 def at_the_quota_what_adds_is_refused_with_a_remedy(c):
@@ -69,6 +81,8 @@ def at_the_quota_what_adds_is_refused_with_a_remedy(c):
 
 
 def it_is_seen_everywhere(c):
+    cluster.retry(lambda: expect("StoreAtQuota" in str(c.api.list("events")), "no event"))
+    expect_health(c, "Problem")
     expect("Unhealthy" in (table := store_status(c)) and "quota" in table, table)
     expect("NOSPACE" in etcdctl("alarm", "list"), "etcdctl alarm list")
     expect("NOSPACE" in etcdctl("endpoint", "status"), "etcdctl endpoint status")
@@ -83,6 +97,17 @@ def reading_and_leases_go_on(c):
         expect(status == 200, f"renewing a lease: {status} {answer[:300]}")
 
 
+def pods_are_replaced_and_nodes_register(c):
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
+    for path, body in (("/apis/apps/v1/namespaces/default/replicasets", {"spec": {"selector": {"matchLabels": {"app": "a"}}, "template": template}}),
+                       (LEASES, {}), ("/api/v1/nodes", {"spec": {"unschedulable": True}})):
+        status, _, answer = c.request("POST", path, json.dumps({"metadata": {"name": "new"}, **body}), Content_Type="application/json")
+        expect(status == 201, answer)
+    for _ in range(2):
+        cluster.retry(lambda: expect("Unschedulable" in str(c.api.list("pods")), "no pod with a status"))
+        expect(c.request("DELETE", "/api/v1/namespaces/default/pods")[0] == 200, "deleting pods")
+
+
 def deleting_frees_also_by_way_of_an_update(c):
     c.api.delete("configmap", "fill-0", wait=False)
     expect(c.json("configmap", "fill-0")["metadata"]["deletionTimestamp"], "it does not wait for its finalizer")
@@ -92,6 +117,7 @@ def deleting_frees_also_by_way_of_an_update(c):
     expect(status == 201, f"there is room again, and yet: {body}")
     expect(etcdctl("alarm", "list") == "" and etcdctl("put", "a", "1") == "OK\n", "etcd's API is still at its quota")
     expect("Healthy" in (table := store_status(c)) and "Unhealthy" not in table, table)
+    cluster.retry(lambda: expect("quota" not in (text := health(c)), text))
 
 
 if __name__ == "__main__":
@@ -105,4 +131,4 @@ if __name__ == "__main__":
     c.request("POST", LEASES, json.dumps({"metadata": {"name": "n1"}, "spec": {"holderIdentity": "n1"}}), Content_Type="application/json")
     run(c, [(f.__name__.replace("_", " "), f) for f in (
         before_the_quota_an_event_warns, at_the_quota_what_adds_is_refused_with_a_remedy, it_is_seen_everywhere,
-        reading_and_leases_go_on, deleting_frees_also_by_way_of_an_update)])
+        reading_and_leases_go_on, pods_are_replaced_and_nodes_register, deleting_frees_also_by_way_of_an_update)])

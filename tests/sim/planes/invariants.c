@@ -39,7 +39,7 @@ static const struct json *stored(struct change *c, const char *prefix)
 {
     struct store_snapshot *snap;
     c->found = json_new(&c->arena, JSON_ARRAY);
-    if (store_snapshot_take_at(c->store, c->revision, &snap)) {
+    if (store_snapshot_take_at(c->store, STR(""), c->revision, &snap)) {
         fail(c->world, "revision %lld cannot be read", (long long)c->revision);
         return NULL;
     }

@@ -9,8 +9,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/prng.h"
 #include "sim_node.h"
 #include "store/history.h"
+#include "store/largest.h"
 #include "store/value.h"
 
 enum { KIB = 1024, QUOTA = 256 * KIB };
@@ -27,7 +29,10 @@ static int setup(void **state)
     f->live = mem_live_count();
     f->disk = sim_disk_new(1);
     node_init(&f->node);
+    static const struct store_reserved reserved[] = {{"event", 25}, {"pod", 60}, {NULL, 0}};
     f->node.options.quota_bytes = QUOTA;
+    f->node.options.quota_reserved = reserved;
+    f->node.options.history_bytes = 64 * KIB;
     assert_int_equal(node_open(&f->node, sim_disk_port(f->disk)), 0);
     *state = f;
     return 0;
@@ -112,7 +117,7 @@ static void at_the_quota_keys_may_grow_by_less_and_less(void **state)
 {
     struct fixture *f = *state;
     struct sim_node *n = &f->node;
-    uint64_t end = QUOTA + QUOTA / 8;
+    uint64_t end = QUOTA + QUOTA / 4;
     size_t size = 8 * KIB;
     fill(n);
     for (int i = 0; i < 300; i++) {
@@ -121,7 +126,7 @@ static void at_the_quota_keys_may_grow_by_less_and_less(void **state)
         assert_int_equal(put_sized(n, "k000", size + most), 0);
         size += most;
     }
-    assert_in_range(stats_of(n).used_bytes, end - 16 * KIB, end - 4 * KIB);
+    assert_in_range(stats_of(n).used_bytes, end - 32 * KIB, end - 8 * KIB);
     assert_int_equal(node_delete(n, "k000"), 0);
 }
 
@@ -138,13 +143,101 @@ static void a_store_above_its_quota_opens_and_reads(void **state)
     assert_int_equal(node_delete(n, "k000"), 0);
 }
 
+static void each_class_gets_its_part_of_the_reserve(void **state)
+{
+    struct fixture *f = *state;
+    struct sim_node *n = &f->node;
+    char key[32];
+    fill(n);
+    assert_int_equal(put_sized(n, "pod", 129 * KIB), -E_QUOTA);
+    for (const struct store_reserved *r = n->options.quota_reserved; r->prefix; r++) {
+        const uint64_t end = QUOTA + QUOTA / 4 * r->percent / 100;
+        int count = 0;
+        do
+            snprintf(key, sizeof key, "%s%d", r->prefix, count++);
+        while (put_sized(n, key, KIB) == 0 && count < 1000);
+        assert_in_range(stats_of(n).used_bytes, end, end + 2 * KIB);
+    }
+    assert_int_equal(put_sized(n, "k000", 8 * KIB + 80), 0);
+}
+
+static void ignore(void *ctx, const struct store_result *r)
+{
+    (void)ctx, (void)r;
+}
+
+static void concurrent_writes_leave_the_reserve_alone(void **state)
+{
+    static const char bytes[10 * KIB];
+    struct fixture *f = *state;
+    for (char key = 1; key < 60; key++) {
+        struct store_op op = {.key = {&key, 1}, .value = {bytes, sizeof bytes}};
+        assert_int_equal(store_txn(f->node.store, NULL, 0, &op, 1, ignore, NULL), key <= 26 ? 0 : -E_BUSY);
+    }
+    node_settle(&f->node);
+    assert_int_equal(put_sized(&f->node, "event", KIB), 0);
+}
+
+static void the_largest_resources_and_their_namespaces_are_named(void **state)
+{
+    struct fixture *f = *state;
+    struct largest largest = {0};
+    struct buf text CLEANUP_BUF;
+    assert_int_equal(put_sized(&f->node, "!small", 1), 0);
+    assert_int_equal(put_sized(&f->node, "/apps/deployments/a/x", KIB), 0);
+    assert_int_equal(put_sized(&f->node, "/core/nodes/x", 2 * KIB), 0);
+    assert_int_equal(put_sized(&f->node, "/core/secrets/a/x", 80 * KIB), 0);
+    assert_int_equal(put_sized(&f->node, "/core/secrets/b/x", 50 * KIB), 0);
+    assert_int_equal(put_sized(&f->node, "/core/secrets/b/y", 50 * KIB), 0);
+    assert_int_equal(largest_step(&largest, f->node.store), 0);
+    buf_init(&text, KIB);
+    largest_describe(&largest, &text);
+    assert_string_equal(buf_cstr(&text), "secrets 0.2 MiB (0.1 MiB in namespace b), nodes 0.0 MiB, "
+                                         "deployments.apps 0.0 MiB (0.0 MiB in namespace a)");
+}
+
 /* ---- history ---- */
+
+static bool is_in(void *snapshot, struct store_value *v)
+{
+    assert_ptr_equal(store_snapshot_get(snapshot, store_value_key(v)), v);
+    return true;
+}
+
+/* Resource b pushes out its own events, which leaves gaps between those of the others. */
+static void a_quiet_resource_keeps_its_history_beside_a_busy_one(void **state)
+{
+    enum { ROUNDS = 12, WRITES = 60 };
+    struct fixture *f = *state;
+    struct sim_node *n = &f->node;
+    struct prng prng;
+    char key[32];
+    prng_init(&prng, 1);
+    for (int round = 0; round < ROUNDS; round++) {
+        struct store_snapshot *then, *rebuilt;
+        const int64_t before = store_revision(n->store);
+        assert_int_equal(store_snapshot_take(n->store, &then), 0);
+        for (int i = 0; i < WRITES; i++) {
+            snprintf(key, sizeof key, "/g/%c/%d", "acd"[prng_below(&prng, 3)], (int)prng_below(&prng, 10 + 20 * round));
+            assert_int_equal(prng_below(&prng, 4) ? put_sized(n, key, 1) : node_delete(n, key), 0);
+            assert_int_equal(put_sized(n, "/g/b/x", 2 * KIB), 0);
+        }
+        assert_int_equal(store_snapshot_take_at(n->store, STR("/g/b/"), before, &rebuilt), -E_EXPIRED);
+        assert_int_equal(store_snapshot_take_at(n->store, STR("/g/"), before, &rebuilt), -E_EXPIRED);
+        assert_int_equal(store_snapshot_take_at(n->store, STR("/g/c/"), before, &rebuilt), 0);
+        assert_int_equal(store_snapshot_count(rebuilt, STR(""), STR("")), store_snapshot_count(then, STR("/g/c/"), STR("/g/c0")));
+        store_snapshot_range(then, STR("/g/c/"), STR("/g/c0"), is_in, rebuilt);
+        store_snapshot_release(rebuilt);
+        store_snapshot_release(then);
+        assert_true(stats_of(n).history_bytes <= 64 * KIB);
+    }
+}
 
 static void happen(struct history *h, int64_t revision, size_t size)
 {
     static const char bytes[4096];
     struct store_event e = {.revision = revision};
-    assert_int_equal(store_value_new(STR("k"), str_make(bytes, size), NULL, &e.value), 0);
+    assert_int_equal(store_value_new(STR("k"), str_make(bytes, size), NULL, &e.previous), 0);
     assert_int_equal(history_reserve(h, 1), 0);
     history_stage(h, e);
     history_publish(h);
@@ -155,17 +248,17 @@ static void young_events_are_kept_beyond_the_number(void **state)
     struct history h;
     int64_t revision = 0, now = 1000 * 1000;
     (void)state;
-    history_init(&h, 10, 1 << 20, 60 * 1000, 0);
+    history_init(&h, &(struct store_options){.history_revisions = 10, .history_bytes = 1 << 20, .history_age_ms = 60 * 1000}, 0);
     for (int second = 0; second < 300; second++, now += 1000) {
         happen(&h, ++revision, 10);
         history_trim(&h, UINT64_MAX, now);
-        assert_true(h.next - h.first == (uint64_t)revision || h.next - h.first >= 60);
-        assert_true(h.next - h.first <= 60 + 60 / HISTORY_MARKS + 2);
+        assert_true(h.count == (uint64_t)revision || h.count >= 60);
+        assert_true(h.count <= 60 + 60 / HISTORY_MARKS + 2);
     }
     now += 3600 * 1000;
     happen(&h, ++revision, 10);
     history_trim(&h, UINT64_MAX, now);
-    assert_int_equal(h.next - h.first, 10);
+    assert_int_equal(h.count, 10);
     assert_int_equal(h.compacted, revision - 10);
     history_done(&h);
 }
@@ -174,13 +267,13 @@ static void size_bounds_young_events_too(void **state)
 {
     struct history h;
     (void)state;
-    history_init(&h, 10, 64 * KIB, 60 * 1000, 0);
+    history_init(&h, &(struct store_options){.history_revisions = 10, .history_bytes = 64 * KIB, .history_age_ms = 60 * 1000}, 0);
     for (int64_t revision = 1; revision <= 200; revision++) {
         happen(&h, revision, 4096);
         history_trim(&h, UINT64_MAX, 1000 * 1000 + revision);
         assert_true(h.bytes <= 64 * KIB);
     }
-    assert_in_range(h.next - h.first, 10, 16);
+    assert_in_range(h.count, 10, 16);
     history_done(&h);
 }
 
@@ -192,6 +285,10 @@ int main(void)
         T(at_the_quota_deleting_and_shrinking_go_on_and_make_room),
         T(at_the_quota_keys_may_grow_by_less_and_less),
         T(a_store_above_its_quota_opens_and_reads),
+        T(each_class_gets_its_part_of_the_reserve),
+        T(concurrent_writes_leave_the_reserve_alone),
+        T(the_largest_resources_and_their_namespaces_are_named),
+        T(a_quiet_resource_keeps_its_history_beside_a_busy_one),
         cmocka_unit_test(young_events_are_kept_beyond_the_number),
         cmocka_unit_test(size_bounds_young_events_too),
     };

@@ -193,15 +193,15 @@ static void a_snapshot_may_be_of_an_earlier_revision(void **state)
     for (int i = 0; i < 5; i++) {
         struct store_snapshot *snap;
         struct collected c = {0};
-        assert_int_equal(store_snapshot_take_at(n->store, first + i, &snap), 0);
+        assert_int_equal(store_snapshot_take_at(n->store, STR(""), first + i, &snap), 0);
         assert_int_equal(store_snapshot_revision(snap), first + i);
         store_snapshot_range(snap, STR("/a/"), STR("/a0"), collect_value, &c);
         assert_string_equal(c.text, was[i]);
         store_snapshot_release(snap);
     }
     struct store_snapshot *none;
-    assert_int_equal(store_snapshot_take_at(n->store, first + 5, &none), -E_BAD_REQUEST);
-    assert_int_equal(store_snapshot_take_at(n->store, store_compacted(n->store) - 1, &none), -E_EXPIRED);
+    assert_int_equal(store_snapshot_take_at(n->store, STR(""), first + 5, &none), -E_BAD_REQUEST);
+    assert_int_equal(store_snapshot_take_at(n->store, STR(""), store_compacted(n->store) - 1, &none), -E_EXPIRED);
 }
 
 static void collect_event(void *ctx, const struct store_event *e)

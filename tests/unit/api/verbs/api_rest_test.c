@@ -154,6 +154,7 @@ static void a_slow_reader_gets_a_large_list_in_pieces(void **state)
         before = buf_len(&a->body);
         pieces++;
         api_request_drained(a->request);
+        fixture_turn(f, 1);
     }
     size_t whole = buf_len(&a->body);
     answer_free(a);

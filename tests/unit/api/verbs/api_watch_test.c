@@ -120,7 +120,7 @@ static void a_revision_that_is_too_old_is_gone(void **state)
     assert_string_equal(at(a, "reason"), "Timeout");
 }
 
-static void a_watcher_that_does_not_read_is_dropped(void **state)
+static void a_watcher_that_does_not_read_gets_the_rest_later(void **state)
 {
     struct fixture *f = *state;
     char target[100];
@@ -129,10 +129,15 @@ static void a_watcher_that_does_not_read_is_dropped(void **state)
     struct answer *slow = open_slow_stream(f, target, 5 << 20),
                   *good = open_stream(f, target, NULL);
     make_map(f, "x", "{}");
+    make_map(f, "y", "{}");
     fixture_turn(f, 5);
-    assert_true(slow->ended);
-    assert_false(good->ended);
-    expect_event(f, good, 0, "ADDED", "x");
+    assert_null(event(f, slow, 1));
+    expect_event(f, good, 1, "ADDED", "y");
+    slow->waiting = 0;
+    api_request_drained(slow->request);
+    make_map(f, "z", "{}");
+    fixture_turn(f, 5);
+    assert_string_equal(buf_cstr(&slow->body), buf_cstr(&good->body));
     answer_free(slow);
     answer_free(good);
 }
@@ -414,7 +419,7 @@ int main(void)
         T(initial_events_end_with_a_bookmark),
         T(selectors_turn_changes_into_arrivals_and_departures),
         T(a_revision_that_is_too_old_is_gone),
-        T(a_watcher_that_does_not_read_is_dropped),
+        T(a_watcher_that_does_not_read_gets_the_rest_later),
         T(a_watcher_may_hang_up_in_an_event),
         T(forms_do_not_mix_in_shared_events),
         T(watches_end_at_their_timeout),
