@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "loop/busy_time.h"
 
 enum { EVENTS = 64, HEAP_FIRST = 32, TASKS_A_TURN = 4096 };
 
@@ -19,6 +20,9 @@ struct loop {
     struct poll poll;
     int64_t now_ns;
     bool stop;
+    loop_busy_fn *busy;
+    void *busy_ctx;
+    int64_t woke_ns;
     struct loop_timer **heap; /* from 1 */
     uint32_t heap_count, heap_size;
     struct list tasks;
@@ -305,15 +309,25 @@ static void deliver(struct loop *l, int count)
     l->event_count = 0;
 }
 
+void loop_observe_busy_time(struct loop *l, loop_busy_fn *fn, void *ctx)
+{
+    l->busy = fn;
+    l->busy_ctx = ctx;
+    l->woke_ns = l->poll.ops->monotonic_ns(l->poll.ctx);
+}
+
 int loop_turn(struct loop *l, int timeout_ms)
 {
     refresh(l);
     run_timers(l);
     run_tasks(l);
+    if (l->busy)
+        l->busy(l->busy_ctx, l->poll.ops->monotonic_ns(l->poll.ctx) - l->woke_ns);
     int count = l->poll.ops->wait(l->poll.ctx, wait_ms(l, timeout_ms), l->events, EVENTS);
     if (count < 0)
         return count;
     refresh(l);
+    l->woke_ns = l->now_ns;
     deliver(l, count);
     run_tasks(l);
     return 0;

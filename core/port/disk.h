@@ -14,6 +14,16 @@
 
 struct disk_file; /* implementation's */
 
+enum { DISK_SYNC_BUCKETS = 14 };
+
+/* Of sync and sync_dir. */
+struct disk_stats {
+    bool syncing;
+    uint64_t syncs; /* completed */
+    int64_t total_ns, last_ns;
+    uint64_t buckets[DISK_SYNC_BUCKETS + 1]; /* i: up to 2^i ms, and in no earlier one; then the rest */
+};
+
 struct disk_ops {
     /* Opens for reading and writing; create: made when missing. -E_NOT_FOUND otherwise. */
     int (*open)(void *ctx, const char *name, bool create, struct disk_file **ret_file);
@@ -35,6 +45,8 @@ struct disk_ops {
     int (*list)(void *ctx, int (*fn)(void *arg, const char *name), void *arg);
     int (*free_bytes)(void *ctx, uint64_t *ret_bytes); /* 0 if inodes have run out */
     void (*done)(void *ctx);
+    /* From any thread, and without waiting for the disk. NULL: nothing is measured. */
+    void (*stats)(void *ctx, struct disk_stats *ret_stats);
 };
 
 struct disk {

@@ -11,7 +11,9 @@ static void ask_all(struct raft *r, struct raft_actions *a, enum raft_message_ki
                     uint64_t term)
 {
     for (uint32_t i = 0; i < r->peer_count; i++) {
-        r->peers[i].granted = false;
+        r->peers[i].pre_granted = false;
+        if (kind == RAFT_VOTE)
+            r->peers[i].granted = false;
         if (r->peers[i].learner)
             continue;
         struct raft_message *m = raft_send(r, a, kind, r->peers[i].id);
@@ -24,6 +26,7 @@ static void ask_all(struct raft *r, struct raft_actions *a, enum raft_message_ki
 void raft_stand(struct raft *r, struct raft_actions *a, bool forced)
 {
     r->role = RAFT_CANDIDATE;
+    r->pre_voting = false;
     r->self_granted = false; /* until the vote is durable */
     r->hard = (struct raft_hard){.term = r->hard.term + 1, .vote = r->id};
     a->persist_hard = true;
@@ -33,15 +36,26 @@ void raft_stand(struct raft *r, struct raft_actions *a, bool forced)
         a->messages[i].forced = a->messages[i].kind == RAFT_VOTE;
 }
 
+/* A pre-vote promises nothing, so this node's own counts at once. */
+static void count_pre_votes(struct raft *r, struct raft_actions *a)
+{
+    uint32_t granted = r->self_voter;
+    for (uint32_t i = 0; i < r->peer_count; i++)
+        granted += r->peers[i].pre_granted && !r->peers[i].learner;
+    if (granted >= raft_majority(r))
+        raft_stand(r, a, false);
+}
+
 void raft_campaign(struct raft *r, struct raft_actions *a)
 {
     r->leader = 0;
     r->ticks = 0;
     raft_timeout_draw(r);
-    r->role = RAFT_PRE_CANDIDATE;
-    r->self_granted = true; /* a pre-vote promises nothing, so nothing must be durable */
+    if (r->role != RAFT_CANDIDATE)
+        r->role = RAFT_PRE_CANDIDATE;
+    r->pre_voting = true;
     ask_all(r, a, RAFT_PREVOTE, r->hard.term + 1);
-    raft_count_votes(r, a);
+    count_pre_votes(r, a);
 }
 
 void raft_count_votes(struct raft *r, struct raft_actions *a)
@@ -49,11 +63,7 @@ void raft_count_votes(struct raft *r, struct raft_actions *a)
     uint32_t granted = r->self_granted && r->self_voter;
     for (uint32_t i = 0; i < r->peer_count; i++)
         granted += r->peers[i].granted && !r->peers[i].learner;
-    if (granted < raft_majority(r))
-        return;
-    if (r->role == RAFT_PRE_CANDIDATE)
-        raft_stand(r, a, false);
-    else if (r->role == RAFT_CANDIDATE)
+    if (granted >= raft_majority(r))
         raft_become_leader(r, a);
 }
 
@@ -69,7 +79,10 @@ void raft_receive_vote(struct raft *r, struct raft_actions *a, const struct raft
     if (m->kind == RAFT_PREVOTE) {
         /* While a leader is alive nobody is helped to depose it. */
         bool leader_alive = r->role == RAFT_LEADER || (r->leader && r->ticks < r->election_ticks);
-        granted = granted && m->term > r->hard.term && !leader_alive;
+        granted = granted && m->term > r->hard.term && !leader_alive && !r->hard_pending;
+        /* Of two that ask each other at once only one goes on, or they would split the vote. */
+        if (granted && m->from < r->id)
+            r->pre_voting = false;
         struct raft_message *reply = raft_send(r, a, RAFT_PREVOTE_REPLY, m->from);
         reply->ok = granted;
         if (granted)
@@ -91,13 +104,14 @@ void raft_receive_vote(struct raft *r, struct raft_actions *a, const struct raft
 
 void raft_receive_vote_reply(struct raft *r, struct raft_actions *a, const struct raft_message *m)
 {
-    bool pre = m->kind == RAFT_PREVOTE_REPLY;
-    if (r->role != (pre ? RAFT_PRE_CANDIDATE : RAFT_CANDIDATE) || !m->ok)
-        return;
-    if (pre && m->term != r->hard.term + 1)
-        return;
     struct raft_peer *p = raft_peer_of(r, m->from);
-    if (!p)
+    if (!p || !m->ok)
+        return;
+    if (m->kind == RAFT_PREVOTE_REPLY && r->pre_voting && m->term == r->hard.term + 1) {
+        p->pre_granted = true;
+        count_pre_votes(r, a);
+    }
+    if (m->kind != RAFT_VOTE_REPLY || r->role != RAFT_CANDIDATE)
         return;
     p->granted = true;
     raft_count_votes(r, a);

@@ -115,6 +115,7 @@ void raft_become_follower(struct raft *r, struct raft_actions *a, uint64_t term,
         r->read_answered = r->read_requested;
     }
     r->transfer_to = 0;
+    r->pre_voting = false;
     if (r->role != RAFT_FOLLOWER) {
         r->role = RAFT_FOLLOWER;
         r->ticks = 0;
@@ -152,16 +153,16 @@ static void check_quorum(struct raft *r, struct raft_actions *a)
 
 static int step_tick(struct raft *r, struct raft_actions *a, const struct raft_event *e)
 {
-    (void)e;
     r->ticks++;
     if (r->role != RAFT_LEADER) {
-        if (r->ticks >= r->timeout_ticks && raft_may_campaign(r))
+        const bool writing = r->hard_pending || r->persisted < r->log.last;
+        if (r->ticks >= r->timeout_ticks && !writing && raft_may_campaign(r))
             raft_campaign(r, a);
         return 0;
     }
     if (r->peer_count == 0)
         return 0;
-    raft_transfer_tick(r);
+    raft_transfer_tick(r, e->disk_ticks);
     if (++r->quorum_ticks >= r->election_ticks)
         check_quorum(r, a);
     if (r->role == RAFT_LEADER && r->ticks >= r->heartbeat_ticks) {
@@ -270,6 +271,11 @@ static int step_persisted(struct raft *r, struct raft_actions *a, const struct r
     /* An entry that was replaced while it was written proves nothing about its successor. */
     if (e->index > r->persisted && raft_log_term(&r->log, e->index) == e->term)
         r->persisted = e->index;
+    if (r->hard_pending && e->hard.term == r->hard.term && e->hard.vote == r->hard.vote) {
+        r->hard_pending = false;
+        if (r->hard.vote) /* only now is the vote, or the request for votes, sent */
+            r->ticks = 0;
+    }
     if (r->role == RAFT_CANDIDATE && e->hard.term == r->hard.term && e->hard.vote == r->id) {
         r->self_granted = true;
         raft_count_votes(r, a);
@@ -300,10 +306,11 @@ static int step_compact(struct raft *r, struct raft_actions *a, const struct raf
 /* Soon, but not all at once. The ticks begin anew with the next message of a leader. */
 static int step_lost(struct raft *r, struct raft_actions *a, const struct raft_event *e)
 {
+    enum { MAX_TICKS = 5 };
     (void)a;
     if (r->role == RAFT_LEADER || r->leader != e->peer)
         return 0;
-    uint32_t left = 1 + (uint32_t)prng_below(&r->prng, (r->election_ticks + 1) / 2);
+    uint32_t left = 1 + (uint32_t)prng_below(&r->prng, MAX_TICKS);
     r->leader = 0;
     if (r->ticks + left < r->timeout_ticks)
         r->ticks = r->timeout_ticks - left;
@@ -354,6 +361,7 @@ int raft_step(struct raft *r, const struct raft_event *e, struct raft_actions *r
     rc = steps[e->kind](r, a, e);
     if (rc)
         return rc;
+    r->hard_pending = r->hard_pending || a->persist_hard;
     raft_apply_advance(r);
     a->apply_to = r->apply_to;
     ASSERT(r->log.base_index <= r->commit && r->commit <= r->log.last);

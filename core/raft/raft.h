@@ -36,6 +36,10 @@
  * Roles: FOLLOWER -timeout-> PRE_CANDIDATE -majority would vote-> CANDIDATE -majority-> LEADER;
  * a higher term or a living leader: -> FOLLOWER; LEADER without an answering majority for an
  * election timeout -> FOLLOWER.
+ *
+ * An election takes as long as the disks need. A node starts none while it waits for its disk, and
+ * grants no pre-vote while its term or vote is being written. A CANDIDATE whose timeout passes
+ * starts another pre-vote, but counts the votes of its term until that succeeds.
  */
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
@@ -142,8 +146,8 @@ enum raft_event_kind {
                        committed; -E_BAD_REQUEST: differs in none or in more than one, or breaks a
                        bound; -E_CONFLICT: makes a voter of a learner that is not caught up */
     RAFT_TRANSFER,  /* leadership to the voter `peer`. -E_UNAVAILABLE unless leader; -E_BAD_REQUEST: no
-                       voter. Until it is done, or an election timeout passed, PROPOSE, CHANGE and
-                       TRANSFER are refused with -E_BUSY */
+                       voter. Until it is done, or an election timeout and disk_ticks passed, PROPOSE,
+                       CHANGE and TRANSFER are refused with -E_BUSY */
     RAFT_LOST, /* `peer` has ended, as its connection says: a follower does not wait for its silence.
                   A hint: if it lives, its next message puts that right */
     RAFT_SNAPSHOT_SENT, /* the stream to `peer` ended; sent_ok: the state after entry `index` is
@@ -162,6 +166,7 @@ struct raft_event {
     const struct raft_members *members; /* CHANGE */
     uint64_t peer;                      /* TRANSFER, LOST, SNAPSHOT_SENT */
     bool sent_ok;
+    uint32_t disk_ticks; /* TICK: how long the disk writes of an election may take */
 };
 
 /* What the shell must do, in this order: install, persist, send, apply, answer reads. */
@@ -202,7 +207,8 @@ struct raft_peer {
     bool learner;
     uint64_t next, match;
     uint64_t read_round; /* newest round it confirmed */
-    bool granted;        /* its vote in the present (pre-)election */
+    bool granted;        /* its vote in this term */
+    bool pre_granted;    /* its pre-vote for the next */
     bool heard;          /* since the last quorum check */
     bool probing;        /* position unknown: one message at a time */
     bool streaming;      /* a snapshot is under way: heartbeats only */
@@ -236,6 +242,8 @@ struct raft {
     uint64_t transfer_to; /* 0: none */
     uint32_t transfer_ticks;
     bool self_granted;
+    bool pre_voting;   /* pre-votes are being counted */
+    bool hard_pending; /* `hard` is not durable yet */
     uint64_t lost_term; /* invariant 10 */
     struct raft_entry *spare_noop; /* so that becoming leader cannot fail */
     struct prng prng;

@@ -29,7 +29,7 @@ int raft_step_change(struct raft *r, struct raft_actions *a, const struct raft_e
 /* ---- transfer.c ---- */
 int raft_step_transfer(struct raft *r, struct raft_actions *a, const struct raft_event *e)
     MUST_CHECK;
-void raft_transfer_tick(struct raft *r);
+void raft_transfer_tick(struct raft *r, uint32_t disk_ticks);
 void raft_transfer_advance(struct raft *r, struct raft_actions *a, const struct raft_peer *p);
 
 /* ---- raft.c ---- */

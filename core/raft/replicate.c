@@ -6,6 +6,7 @@ void raft_become_leader(struct raft *r, struct raft_actions *a)
 {
     r->role = RAFT_LEADER;
     r->leader = r->id;
+    r->pre_voting = false;
     r->ticks = r->quorum_ticks = 0;
     for (uint32_t i = 0; i < r->peer_count; i++) {
         struct raft_peer *p = &r->peers[i];

@@ -1,7 +1,7 @@
 /*
  * Handing leadership over: the leader takes no more proposals, brings the target up to its own last
- * entry, and tells it to campaign at once. If that leads to nothing within an election timeout it
- * goes on as leader.
+ * entry, and tells it to campaign at once. If that leads to nothing in time, it goes on
+ * as leader.
  */
 #include "raft/raft_int.h"
 
@@ -26,9 +26,9 @@ int raft_step_transfer(struct raft *r, struct raft_actions *a, const struct raft
     return 0;
 }
 
-void raft_transfer_tick(struct raft *r)
+void raft_transfer_tick(struct raft *r, uint32_t disk_ticks)
 {
-    if (r->transfer_to && ++r->transfer_ticks >= r->election_ticks)
+    if (r->transfer_to && ++r->transfer_ticks >= r->election_ticks + disk_ticks)
         r->transfer_to = 0;
 }
 

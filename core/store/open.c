@@ -217,6 +217,7 @@ static int raft_open(struct store *s, const struct restored *r)
         .id = s->worker.hard.member_id,
         .members = s->members,
         .seed = s->o.seed,
+        .election_ticks = (s->o.election_timeout_ms + s->o.tick_ms - 1) / s->o.tick_ms,
         .hard = s->worker.hard.hard,
         .base_index = s->applied,
         .base_term = s->applied_term,
@@ -300,6 +301,7 @@ int replica_open(struct store *s, struct err *err)
 {
     struct worker *w = &s->worker;
     w->disk = &s->disk;
+    keepalive_init(&s->keepalive, s->o.transport, !s->o.synchronous);
     struct err own = {0};
     uint64_t slack = s->o.reserve_slack_bytes;
     int rc = slack ? reserve_open(&s->disk, s->o.segment_bytes + JOURNAL_RESERVE_BYTES, slack, &w->reserve) : 0;
@@ -337,6 +339,7 @@ int replica_open(struct store *s, struct err *err)
 
 void replica_close(struct store *s)
 {
+    keepalive_done(&s->keepalive);
     loop_fd_remove(s->o.loop, &s->fd);
     worker_stop(&s->worker);
     for (size_t i = 0; i < s->worker.job.count; i++)

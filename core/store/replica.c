@@ -15,8 +15,8 @@
 #include "store/store_int.h"
 
 enum {
-    JOB_BYTES = 1024 * 1024, /* of entries in one frame, unless the first is larger */
-    TICK_MS = 50,
+    JOB_BYTES = 4 * 1024 * 1024, /* of entries in one frame, unless the first is larger */
+    FULL_DISK_JOB_BYTES = 1024 * 1024, /* a frame that does not fit leaves the rest of a segment unused */
     /* Applied entries kept in memory for replicas that lag. */
     KEEP_BYTES = 4 * 1024 * 1024,
     KEEP_ENTRIES = 8192,
@@ -45,53 +45,6 @@ void replica_send(struct store *s, uint64_t to, const struct peer_msg *m, struct
     struct str parts[2] = {str_make(head, peer_msg_small(head, m)), rest};
     if (s->o.transport.ops)
         s->o.transport.ops->send(s->o.transport.ctx, to, parts, rest.n ? 2 : 1);
-}
-
-static void raft_send_now(struct store *s, const struct raft_message *m)
-{
-    char head[PEER_MSG_RAFT_HEAD], heads[RAFT_MESSAGE_ENTRIES_MAX][PEER_MSG_ENTRY_HEAD];
-    struct str parts[PEER_MSG_PARTS_MAX];
-    size_t count = 0;
-    peer_msg_raft_head(head, m);
-    parts[count++] = str_make(head, sizeof(head));
-    for (uint32_t i = 0; i < m->entry_count; i++) {
-        const struct raft_entry *e = m->entries[i];
-        peer_msg_entry_head(heads[i], e);
-        parts[count++] = str_make(heads[i], PEER_MSG_ENTRY_HEAD);
-        if (e->size)
-            parts[count++] = str_make(e->bytes, e->size);
-    }
-    s->o.transport.ops->send(s->o.transport.ctx, m->to, parts, count);
-}
-
-static void raft_send_one(struct store *s, const struct raft_message *m)
-{
-    if (!s->o.transport.ops)
-        return;
-    if (m->kind == RAFT_SNAPSHOT) {
-        stream_begin(s, m);
-    } else if (m->early || s->durable_demand >= s->demand) {
-        raft_send_now(s, m);
-    } else {
-        ASSERT(m->entry_count == 0 && s->outbox_count < s->outbox_capacity);
-        struct outgoing *out = &s->outbox[s->outbox_count++];
-        out->demand = s->demand;
-        out->to = m->to;
-        peer_msg_raft_head(out->bytes, m);
-    }
-}
-
-static void outbox_flush(struct store *s)
-{
-    size_t sent = 0;
-    for (; sent < s->outbox_count && s->outbox[sent].demand <= s->durable_demand; sent++) {
-        struct str part = str_make(s->outbox[sent].bytes, PEER_MSG_RAFT_HEAD);
-        s->o.transport.ops->send(s->o.transport.ctx, s->outbox[sent].to, &part, 1);
-    }
-    if (!sent)
-        return;
-    s->outbox_count -= sent;
-    memmove(s->outbox, s->outbox + sent, s->outbox_count * sizeof(s->outbox[0]));
 }
 
 /* ---- Raft's actions ---- */
@@ -130,11 +83,25 @@ static int step_reserve(struct store *s, const struct raft_event *e)
 /* New entries go to the log; those that they replace and that still wait do not. */
 static void queue_entries(struct store *s, uint64_t from)
 {
-    while (s->queue_count && s->queue[s->queue_count - 1].entry->index >= from)
-        raft_entry_unref(s->queue[--s->queue_count].entry);
-    for (uint64_t i = from; i <= raft_last_index(&s->raft); i++)
-        s->queue[s->queue_count++] =
-            (struct queued){raft_entry_ref(raft_entry_at(&s->raft, i)), s->demand};
+    while (s->queue_count && s->queue[s->queue_count - 1].entry->index >= from) {
+        struct raft_entry *e = s->queue[--s->queue_count].entry;
+        s->queue_bytes -= e->size;
+        raft_entry_unref(e);
+    }
+    for (uint64_t i = from; i <= raft_last_index(&s->raft); i++) {
+        struct raft_entry *e = raft_entry_ref(raft_entry_at(&s->raft, i));
+        s->queue[s->queue_count++] = (struct queued){e, s->demand};
+        s->queue_bytes += e->size;
+    }
+}
+
+static void leader_changed(struct store *s)
+{
+    if (s->raft.leader && s->leader_term != s->raft.hard.term) {
+        s->leader_term = s->raft.hard.term;
+        s->leader_changes++;
+    }
+    outbox_tick(s);
 }
 
 static void members_tell(struct store *s)
@@ -177,11 +144,14 @@ static void install(struct store *s)
 int replica_step(struct store *s, const struct raft_event *e)
 {
     struct raft_actions *a = &s->actions;
+    const uint64_t leader = s->raft.leader, term = s->raft.hard.term;
     int rc = step_reserve(s, e);
     if (!rc)
         rc = raft_step(&s->raft, e, a);
     if (rc)
         return rc;
+    if (s->raft.leader != leader || s->raft.hard.term != term)
+        leader_changed(s);
     if (a->install_snapshot)
         install(s);
     if (a->persist_hard || a->append_from)
@@ -193,7 +163,7 @@ int replica_step(struct store *s, const struct raft_event *e)
     if (a->append_from)
         queue_entries(s, a->append_from);
     for (uint32_t i = 0; i < a->message_count; i++)
-        raft_send_one(s, &a->messages[i]);
+        outbox_send(s, &a->messages[i]);
     s->apply_to = a->apply_to;
     if (a->read_done)
         reads_done(s, a->read_done, a->read_index);
@@ -208,9 +178,10 @@ int replica_step(struct store *s, const struct raft_event *e)
 bool replica_job_fill(struct store *s)
 {
     struct worker_job *job = &s->worker.job;
+    const size_t max_bytes = store_disk_full(s) ? FULL_DISK_JOB_BYTES : JOB_BYTES;
     size_t count = 0, bytes = 0;
     while (count < s->queue_count &&
-           (count == 0 || bytes + s->queue[count].entry->size <= JOB_BYTES))
+           (count == 0 || bytes + s->queue[count].entry->size <= max_bytes))
         bytes += s->queue[count++].entry->size;
     if (count > s->job_capacity) {
         struct raft_entry **p = mem_realloc(s->job_entries, s->queue_capacity * sizeof(*p));
@@ -221,8 +192,10 @@ bool replica_job_fill(struct store *s)
             count = s->job_capacity;
         }
     }
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         s->job_entries[i] = s->queue[i].entry;
+        s->queue_bytes -= s->job_entries[i]->size;
+    }
     s->queue_count -= count;
     memmove(s->queue, s->queue + count, s->queue_count * sizeof(s->queue[0]));
     s->job_demand = s->queue_count ? s->queue[0].demand - 1 : s->demand;
@@ -276,6 +249,7 @@ static void flush(struct store *s)
         return;
     s->ask_space = false;
     s->job_runs = true;
+    s->disk_progress_ms = loop_now_ms(s->o.loop);
     worker_submit(&s->worker);
 }
 
@@ -479,17 +453,29 @@ void replica_on_fd(void *ctx, unsigned events)
         loop_timer_set(s->o.loop, &s->retry, JOB_AGAIN_MS);
 }
 
+/* Without a thread. The calls of a simulated disk return at once; it stays busy for their duration. */
+static void run_worker(struct store *s)
+{
+    if (!slow_disk_stats(s).syncing && !s->report_due)
+        s->report_due = worker_turn(&s->worker);
+    if (slow_disk_stats(s).syncing) {
+        loop_timer_set(s->o.loop, &s->retry, JOB_AGAIN_MS);
+    } else if (s->report_due) {
+        s->report_due = false;
+        replica_on_fd(s, 0);
+        if (s->snapshot_root || (s->job_runs && !s->job_again))
+            replica_flush_soon(s);
+    }
+}
+
 void replica_on_flush(void *ctx)
 {
     struct store *s = ctx;
     if (s->failed || s->closing)
         return;
     replica_progress(s);
-    if (s->o.synchronous && worker_turn(&s->worker)) {
-        replica_on_fd(s, 0);
-        if (s->snapshot_root || (s->job_runs && !s->job_again))
-            replica_flush_soon(s);
-    }
+    if (s->o.synchronous)
+        run_worker(s);
 }
 
 void replica_on_retry(void *ctx)
@@ -502,7 +488,7 @@ void replica_on_retry(void *ctx)
         worker_submit(&s->worker);
     }
     replica_progress(s);
-    if (s->o.synchronous && s->job_runs && !s->job_again)
+    if (s->o.synchronous && (s->job_runs || s->report_due))
         replica_flush_soon(s);
 }
 
@@ -535,7 +521,7 @@ static void hash_compare(struct store *s, const struct peer_msg *m)
 void replica_on_tick(void *ctx)
 {
     struct store *s = ctx;
-    struct raft_event tick = {.kind = RAFT_TICK};
+    struct raft_event tick = {.kind = RAFT_TICK, .disk_ticks = slow_disk_election_ticks(s)};
     if (s->failed || s->closing || s->removed)
         return;
     if (replica_step(s, &tick) == 0) { /* without memory this tick is lost: time passes later */
@@ -543,7 +529,9 @@ void replica_on_tick(void *ctx)
         stream_tick(s);
         hash_tell(s);
         full_disk_tick(s);
+        slow_disk_tick(s);
     }
+    outbox_tick(s);
     replica_flush_soon(s);
     if (!replica_alone(s) || !list_empty(&s->pending))
         loop_timer_set(s->o.loop, &s->tick, s->o.tick_ms);
@@ -554,6 +542,8 @@ static int raft_receive(struct store *s, uint64_t from, struct peer_msg *m)
     int rc = peer_msg_entries(m);
     if (rc)
         return rc;
+    if (s->queue_bytes > QUEUE_MAX_BYTES) /* it counts as a heartbeat; the leader sends them again */
+        peer_msg_entries_unref(m);
     m->raft.from = from;
     m->raft.to = s->raft.id;
     removal_doubt(s, &m->raft);

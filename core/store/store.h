@@ -46,6 +46,8 @@ struct store_transport_ops {
     void (*members)(void *ctx, const struct raft_members *members);
     /* Bytes for `to` that its machine has not acknowledged. May be NULL. */
     size_t (*backlog)(void *ctx, uint64_t to);
+    /* As send, but from another thread, and without the loop's help. May be NULL. */
+    void (*send_now)(void *ctx, uint64_t to, struct str message);
 };
 struct store_transport {
     const struct store_transport_ops *ops; /* NULL: there are no other replicas */
@@ -153,7 +155,8 @@ struct store_options {
     const char *address;
     /* A new store does not begin a cluster of itself but waits to be added to one. */
     bool join;
-    uint32_t tick_ms; /* 0: 50. An election timeout is 10 to 20 ticks, a heartbeat 1 */
+    uint32_t tick_ms;             /* between heartbeats; 0: 50 */
+    uint32_t election_timeout_ms; /* each timeout is drawn from this to twice this; 0: 10 ticks */
     /* This replica begins or ceases to lead; also from store_open (never from store_close). What
      * only one may do (controllers, expiry) is done between the two. */
     void (*on_leading)(void *ctx, bool leading);

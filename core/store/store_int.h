@@ -9,6 +9,8 @@
  *   removal.c  members that are none any more
  *   admit.c    whether there is room for a command
  *   full_disk.c what a replica does while its disk is full
+ *   slow_disk.c what it does while its disk is slow or stuck
+ *   outbox.c   Raft's messages, and those that wait for the disk
  *   apply.c    the state machine
  */
 #ifndef STORE_STORE_INT_H
@@ -20,6 +22,7 @@
 #include "store/disk/worker.h"
 #include "store/history.h"
 #include "store/packer.h"
+#include "store/peers/keepalive.h"
 #include "store/peers/peer_msg.h"
 #include "store/peers/stream.h"
 #include "store/store.h"
@@ -37,6 +40,7 @@ struct pending {
     uint64_t only_term; /* nonzero: proposed in no other term (store_txn_as_leader) */
     bool was_sent;
     int64_t deadline_ms;
+    uint64_t overdue_index; /* the end of the log when the deadline passed; 0: it has not */
     struct raft_entry *entry;
     store_done_fn *done;
     void *ctx;
@@ -91,7 +95,7 @@ struct store {
     uint64_t kept_bytes; /* of applied entries still in raft's log */
     struct worker worker;
     struct queued *queue; /* for the log, not yet given to the worker; with references */
-    size_t queue_count, queue_capacity;
+    size_t queue_count, queue_capacity, queue_bytes;
     bool hard_dirty;
     struct raft_hard hard;
     unsigned repaired;             /* damage found while opening */
@@ -100,6 +104,9 @@ struct store {
     struct raft_entry **job_entries; /* the worker's at present */
     size_t job_capacity;
     bool job_runs;
+    int64_t disk_progress_ms; /* when the job began, or disk_syncs was seen to change */
+    uint64_t disk_syncs;
+    bool report_due; /* of a worker without a thread */
     bool job_again; /* it waits for memory */
     bool durable_news; /* not yet stepped into raft */
     struct raft_hard durable_hard;
@@ -114,6 +121,11 @@ struct store {
     int64_t asked_space_ms;
     struct outgoing *outbox; /* in order */
     size_t outbox_count, outbox_capacity;
+    bool heartbeat_answered; /* in this tick, ahead of the outbox; up to answered_round */
+    uint64_t answered_round;
+    struct keepalive keepalive;
+    uint64_t leader_changes, leader_term; /* leader_term: the last term whose leader was known */
+    uint64_t commands_failed;             /* for lack of a leader, or of time */
     bool leading; /* and said so */
     uint64_t members_told; /* raft.members_index + 1 when the transport was told last */
     uint64_t hash_at;      /* index of the newest hash noted */
@@ -181,6 +193,18 @@ void full_disk_note(struct store *s);                 /* after free_bytes has ch
 bool full_disk_compaction_due(const struct store *s);
 void full_disk_tick(struct store *s);
 
+/* ---- slow_disk.c ---- */
+struct disk_stats slow_disk_stats(const struct store *s);
+uint32_t slow_disk_election_ticks(struct store *s); /* raft_event.disk_ticks */
+/* Whether a request that is past its deadline shall still wait for the entry at `index`. */
+bool slow_disk_extends(struct store *s, int64_t deadline_ms, uint64_t index);
+void slow_disk_tick(struct store *s);
+
+/* ---- outbox.c ---- */
+void outbox_send(struct store *s, const struct raft_message *m); /* there is room for one more */
+void outbox_flush(struct store *s);                              /* after durable_demand has grown */
+void outbox_tick(struct store *s);                               /* also when the leader has changed */
+
 /* ---- store.c ---- */
 void store_seal_changed(struct store *s, int rc); /* the worker is done with it */
 
@@ -192,6 +216,7 @@ void replica_close(struct store *s);
 enum {
     JOB_AGAIN_MS = 10,
     HASH_EVERY = 1024,
+    QUEUE_MAX_BYTES = 16 * 1024 * 1024, /* beyond it, no entries are taken until the disk catches up */
     ANSWER_MS = 8000, /* some elections: after that a command, read or change is given up */
 };
 int replica_step(struct store *s, const struct raft_event *e) MUST_CHECK;

@@ -54,6 +54,8 @@ static int entry_fresh(struct pending *p)
 /* The entry waits for the end of the turn: all of a turn are one step, and one message to each replica. */
 static int propose(struct store *s, struct raft_entry *e)
 {
+    if (s->queue_bytes > QUEUE_MAX_BYTES)
+        return -E_BUSY;
     if (s->proposal_count && s->proposal_term != s->raft.hard.term)
         forward_propose(s);
     if (s->proposal_count == s->proposal_capacity) {
@@ -181,7 +183,16 @@ void forward_finish(struct store *s, struct pending *p, const struct store_resul
 static void command_give_up(struct store *s, struct pending *p)
 {
     struct store_result r = {p->was_sent ? -E_TIMEOUT : -E_UNAVAILABLE, -1, s->revision, 0};
+    s->commands_failed++;
     forward_finish(s, p, &r);
+}
+
+static void command_overdue(struct store *s, struct pending *p)
+{
+    if (!p->overdue_index)
+        p->overdue_index = raft_last_index(&s->raft);
+    if (!p->deadline_ms || !slow_disk_extends(s, p->deadline_ms, p->overdue_index))
+        command_give_up(s, p);
 }
 
 void forward_uncertain(struct store *s)
@@ -303,14 +314,20 @@ static void reads_ask(struct store *s)
     }
 }
 
+/* Other replicas are told at once: they need not wait for this one's disk. */
 void reads_done(struct store *s, uint64_t seq, uint64_t index)
 {
-    struct reader *r;
-    LIST_EACH(r, &s->readers, link) {
+    struct reader *r, *next;
+    LIST_EACH_SAFE(r, next, &s->readers, link) {
         if (r->seq > seq)
             break;
         if (!r->index)
             r->index = index;
+        if (r->ready)
+            continue;
+        struct peer_msg m = {.kind = PEER_MSG_READ_DONE, .number = r->from_number, .index = r->index};
+        replica_send(s, r->from, &m, STR(""));
+        reader_drop(s, r);
     }
 }
 
@@ -336,19 +353,12 @@ void reads_serve(struct store *s)
     reads_ask(s);
     struct reader *r;
     while ((r = LIST_FIRST(&s->readers, struct reader, link)) && r->index) {
-        if (r->ready) {
-            if (r->index > s->applied)
-                return;
-            store_ready_fn *ready = r->ready;
-            void *ctx = r->ctx;
-            reader_drop(s, r);
-            ready(ctx, 0);
-        } else {
-            struct peer_msg m = {.kind = PEER_MSG_READ_DONE, .number = r->from_number,
-                                 .index = r->index};
-            replica_send(s, r->from, &m, STR(""));
-            reader_drop(s, r);
-        }
+        if (r->index > s->applied)
+            return;
+        store_ready_fn *ready = r->ready;
+        void *ctx = r->ctx;
+        reader_drop(s, r);
+        ready(ctx, 0);
     }
 }
 
@@ -366,15 +376,17 @@ static int read_take(struct store *s, uint64_t from, const struct peer_msg *m)
     return 0;
 }
 
+/* On a slow link the question was repeated meanwhile. The response still holds for the reads before it. */
 static void read_answered(struct store *s, uint64_t from, const struct peer_msg *m)
 {
-    if (m->number != s->read_asked || from != s->raft.leader)
+    if (m->number > s->read_seq || from != s->raft.leader)
         return;
     if (m->rc) {
         s->read_asked_ticks = READ_AGAIN_TICKS; /* asked again at the next tick */
         return;
     }
-    s->read_asked = 0;
+    if (m->number == s->read_asked)
+        s->read_asked = 0;
     reads_done(s, m->number, m->index);
 }
 
@@ -401,7 +413,8 @@ int forward_receive(struct store *s, uint64_t from, const struct peer_msg *m)
 static void readers_expire(struct store *s, int64_t now)
 {
     struct reader *r;
-    while ((r = LIST_FIRST(&s->readers, struct reader, link)) && r->deadline_ms <= now) {
+    while ((r = LIST_FIRST(&s->readers, struct reader, link)) && r->deadline_ms <= now &&
+           !slow_disk_extends(s, r->deadline_ms, r->index ? r->index : raft_last_index(&s->raft))) {
         store_ready_fn *ready = r->ready;
         void *ctx = r->ctx;
         reader_drop(s, r);
@@ -418,9 +431,10 @@ void forward_tick(struct store *s)
     /* A callback may give new commands, at the end, but ends none. */
     LIST_EACH_SAFE(p, next, &s->pending, link)
         if (p->deadline_ms <= now)
-            command_give_up(s, p);
+            command_overdue(s, p);
     readers_expire(s, now);
-    if (s->change_ready && s->change_deadline_ms <= now)
+    if (s->change_ready && s->change_deadline_ms <= now &&
+        !slow_disk_extends(s, s->change_deadline_ms, s->change_index))
         replica_change_finish(s, -E_TIMEOUT); /* who was removed never hears of it */
     if (s->unsent) {
         s->unsent = false;

@@ -1,16 +1,18 @@
 /*
- * Files relative to one directory descriptor; symbolic links are not followed. The only state is
- * the descriptor, so calls from several threads do not meet.
+ * Files relative to one directory descriptor; symbolic links are not followed. Several threads
+ * may call at once.
  */
 #include "port/disk_dir.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -23,6 +25,8 @@ struct disk_file {
 
 struct disk_dir {
     int fd;
+    pthread_mutex_t lock; /* of stats */
+    struct disk_stats stats;
 };
 
 static int last_error(void)
@@ -103,10 +107,45 @@ static int dir_write(void *ctx, struct disk_file *f, uint64_t at, const void *p,
     return 0;
 }
 
+static int64_t now_ns(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return t.tv_sec * 1000000000ll + t.tv_nsec;
+}
+
+static int timed_sync(struct disk_dir *dir, int (*call)(int fd), int fd)
+{
+    pthread_mutex_lock(&dir->lock);
+    dir->stats.syncing = true;
+    pthread_mutex_unlock(&dir->lock);
+    const int64_t start_ns = now_ns();
+    const int rc = call(fd) ? last_error() : 0;
+    const int64_t duration_ns = now_ns() - start_ns;
+    unsigned bucket = 0;
+    while (bucket < DISK_SYNC_BUCKETS && duration_ns > 1000000ll << bucket)
+        bucket++;
+    pthread_mutex_lock(&dir->lock);
+    dir->stats.syncing = false;
+    dir->stats.syncs++;
+    dir->stats.buckets[bucket]++;
+    dir->stats.total_ns += duration_ns;
+    dir->stats.last_ns = duration_ns;
+    pthread_mutex_unlock(&dir->lock);
+    return rc;
+}
+
 static int dir_sync(void *ctx, struct disk_file *f)
 {
-    (void)ctx;
-    return fdatasync(f->fd) ? last_error() : 0;
+    return timed_sync(ctx, fdatasync, f->fd);
+}
+
+static void dir_stats(void *ctx, struct disk_stats *ret_stats)
+{
+    struct disk_dir *dir = ctx;
+    pthread_mutex_lock(&dir->lock);
+    *ret_stats = dir->stats;
+    pthread_mutex_unlock(&dir->lock);
 }
 
 static int dir_truncate(void *ctx, struct disk_file *f, uint64_t size)
@@ -156,7 +195,7 @@ static int dir_unlink(void *ctx, const char *name)
 static int dir_sync_dir(void *ctx)
 {
     struct disk_dir *dir = ctx;
-    return fsync(dir->fd) ? last_error() : 0;
+    return timed_sync(dir, fsync, dir->fd);
 }
 
 static int dir_list(void *ctx, int (*fn)(void *arg, const char *name), void *arg)
@@ -221,6 +260,7 @@ static const struct disk_ops dir_ops = {
     .list = dir_list,
     .free_bytes = dir_free_bytes,
     .done = dir_done,
+    .stats = dir_stats,
 };
 
 int disk_dir_open(int dirfd, struct disk *ret_disk)
@@ -228,7 +268,7 @@ int disk_dir_open(int dirfd, struct disk *ret_disk)
     struct disk_dir *dir = mem_alloc(sizeof(*dir));
     if (!dir)
         return -E_NOMEM;
-    dir->fd = fcntl(dirfd, F_DUPFD_CLOEXEC, 3);
+    *dir = (struct disk_dir){.fd = fcntl(dirfd, F_DUPFD_CLOEXEC, 3), .lock = PTHREAD_MUTEX_INITIALIZER};
     if (dir->fd < 0) {
         int rc = last_error();
         mem_free(dir);

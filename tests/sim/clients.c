@@ -36,6 +36,7 @@ static void on_done(void *ctx, const struct store_result *r)
     } else if (r->rc == -E_CONFLICT) {
         client_record(c, HISTORY_CONFLICT, r->revision);
     } else {
+        c->sim->failed_requests++;
         bool unknown = r->rc == -E_TIMEOUT || r->rc == -E_CLOSED;
         client_record(c, unknown ? HISTORY_UNKNOWN : HISTORY_REFUSED, 0);
     }
@@ -51,6 +52,7 @@ static void on_ready(void *ctx, int rc)
     struct client *c = ctx;
     char text[8];
     if (rc) {
+        c->sim->failed_requests++;
         client_rest(c);
         return;
     }

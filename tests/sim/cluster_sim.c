@@ -7,7 +7,7 @@
  * of byte streams; the others have plain messages that arrive in order or not at all.
  *
  *   cluster_sim [seed=N] [seeds=N] [nodes=N] [seconds=N] [storm=0-6] [links=0/1] [trace=1]
- *               [outage=N]
+ *               [outage=N] [slowdown=N]
  * Without arguments it is a test: some fixed seeds; SEED and TRACE in the environment replay one.
  */
 #include "sim.h"
@@ -43,6 +43,8 @@ static int64_t next_ns(struct sim *s)
         struct node *n = &s->nodes[i];
         int64_t due_ns = least(n->wake_ns, s->streams ? streams_due(s->streams, i) : n->inbox_ns);
         at = least(at, n->store ? awake(n, due_ns) : n->up_at_ns);
+        if (n->store && n->keepalive_ns < n->stalled_to_ns)
+            at = least(at, n->keepalive_ns);
     }
     for (int i = 0; i < CLIENTS; i++)
         if (!s->clients[i].busy)
@@ -83,6 +85,10 @@ static void nodes_act(struct sim *s)
         struct node *n = &s->nodes[(first + i) % s->node_count];
         if (!n->store && n->up_at_ns <= s->now_ns)
             node_open(n);
+        if (n->store && n->keepalive_ns < n->stalled_to_ns && n->keepalive_ns <= s->now_ns) {
+            keepalive_poll(&n->store->keepalive);
+            n->keepalive_ns = s->now_ns + KEEPALIVE_PERIOD_MS * MS;
+        }
         if (!n->store || n->paused_to_ns > s->now_ns)
             continue;
         if (n->inbox_ns <= s->now_ns)
@@ -253,6 +259,7 @@ struct options {
     int nodes, seconds, storm, links; /* nodes 0, the others -1: by the seed */
     bool trace;
     enum outage outage; /* before the random faults; 0: none */
+    enum slowdown slowdown; /* likewise */
 };
 
 static bool one_seed(uint64_t seed, const struct options *o)
@@ -264,6 +271,7 @@ static bool one_seed(uint64_t seed, const struct options *o)
     struct timespec from, to;
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &from); /* what else the machine does is no matter */
     s->calm_ns = INT64_MAX;
+    s->election_timeout_ms = o->slowdown == PAUSES ? PAUSES_TIMEOUT_MS : 0;
     sim_begin(s, seed, o->nodes ? o->nodes : (int[]){3, 3, 5, 3, 5, 7}[seed % 6], links);
     /* The cluster forms, then everything goes wrong. */
     while (!s->failure[0] && s->now_ns < 20 * SECOND && !all_well(s))
@@ -272,6 +280,8 @@ static bool one_seed(uint64_t seed, const struct options *o)
         fail(s, "no cluster within 20 s");
     if (o->outage && !s->failure[0])
         failover(s, o->outage);
+    if (o->slowdown && !s->failure[0])
+        slow_down(s, o->slowdown);
     s->faults = true;
     s->storm = o->storm < 0 ? (int)below(s, 5) : o->storm;
     s->fault_due_ns = s->now_ns;
@@ -323,7 +333,7 @@ static bool seeds(uint64_t first, uint64_t count, const struct options *o)
 static int as_test(void)
 {
     const char *given = getenv("SEED");
-    struct options o = {0, TEST_SECONDS, -1, -1, getenv("TRACE") && *getenv("TRACE"), 0};
+    struct options o = {0, TEST_SECONDS, -1, -1, getenv("TRACE") && *getenv("TRACE"), 0, 0};
     if (given && *given)
         return !seeds(strtoull(given, NULL, 10), 1, &o);
     bool fixed = seeds(1, FIXED_SEEDS, &o);
@@ -333,7 +343,11 @@ static int as_test(void)
     for (enum outage outage = LEADER_KILLED; outage < OUTAGES_END; outage++)
         brief &= seeds(outage, 2, &(struct options){.nodes = 3, .links = 1, .outage = outage});
     printf("%s 2 - writes resume within 5 s of a member's failure\n", brief ? "ok" : "not ok");
-    return !fixed || !brief;
+    bool steady = true;
+    for (enum slowdown slowdown = SLOW_DISKS; slowdown < SLOWDOWNS_END; slowdown++)
+        steady &= seeds(slowdown, 1, &(struct options){.nodes = 3, .links = 1, .slowdown = slowdown});
+    printf("%s 3 - slow disks, slow links and long steps cause no election and no error\n", steady ? "ok" : "not ok");
+    return !fixed || !brief || !steady;
 }
 
 int main(int argc, char **argv)
@@ -346,6 +360,7 @@ int main(int argc, char **argv)
                         .storm = (int)argument(argc, argv, "storm", (uint64_t)-1),
                         .links = (int)argument(argc, argv, "links", (uint64_t)-1),
                         .outage = (enum outage)argument(argc, argv, "outage", 0),
+                        .slowdown = (enum slowdown)argument(argc, argv, "slowdown", 0),
                         .trace = argument(argc, argv, "trace", 0)};
     return !seeds(argument(argc, argv, "seed", 1), argument(argc, argv, "seeds", 1), &o);
 }

@@ -3,6 +3,7 @@
 
 /* Five election timeouts: the leader steps down, and votes may be split. */
 #define PAUSE_MAX_NS (5 * SECOND)
+#define FOREVER_NS   (3600 * SECOND)
 
 /* Clients are at member a, which stays healthy. */
 static void cause(enum outage outage, struct node *leader, const struct node *a, struct node *b)
@@ -19,6 +20,11 @@ static void cause(enum outage outage, struct node *leader, const struct node *a,
         leader->up_at_ns = s->now_ns + 2 * PAUSE_MAX_NS;
     } else if (outage == LEADER_PAUSED) {
         leader->paused_to_ns = s->now_ns + 2 * PAUSE_MAX_NS;
+    } else if (outage == LEADER_LOOP_STUCK) {
+        node_stall(leader, FOREVER_NS);
+    } else if (outage == LEADER_DISK_STUCK || outage == FOLLOWER_DISK_STUCK) {
+        sim_disk_latency(outage == LEADER_DISK_STUCK ? leader->disk : b->disk, &s->now_ns,
+                         FOREVER_NS);
     } else if (outage == FOLLOWER_DISK_FULL) {
         b->full = true;
         sim_disk_capacity(b->disk, sim_disk_used(b->disk) + 1);
@@ -46,9 +52,11 @@ void failover(struct sim *s, enum outage outage)
     s->clients_at = &s->nodes[(leader->number + 1) % 3];
     longest_pause(s, SECOND); /* requests at the other members end */
     cause(outage, leader, s->clients_at, &s->nodes[(leader->number + 2) % 3]);
-    const int64_t pause_ns = longest_pause(s, 2 * PAUSE_MAX_NS);
+    const int64_t pause_ns = longest_pause(s, 2 * PAUSE_MAX_NS + 2 * SECOND);
     trace(s, "longest pause: %lld ms", pause_ns / MS);
-    if (pause_ns > PAUSE_MAX_NS)
+    if (pause_ns > PAUSE_MAX_NS + (outage == LEADER_LOOP_STUCK ? SECOND : 0))
         fail(s, "no write for %lld ms with outage=%d nodes=3 links=1", pause_ns / MS, outage);
+    if (outage == LEADER_DISK_STUCK && (!leader_of(s) || store_leading(leader->store)))
+        fail(s, "a leader whose disk is stuck was not replaced");
     s->clients_at = NULL;
 }

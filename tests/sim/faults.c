@@ -147,7 +147,7 @@ void fault(struct sim *s)
 {
     struct node *n = &s->nodes[below(s, (uint64_t)s->node_count)];
     s->fault_due_ns = s->now_ns + (int64_t)below(s, (1500 * MS) >> s->storm);
-    switch (below(s, 17)) {
+    switch (below(s, 19)) {
     case 0:
     case 1:
         node_down(n, true);
@@ -175,6 +175,12 @@ void fault(struct sim *s)
         break;
     case 7:
         n->slow_ns = n->slow_ns ? 0 : (int64_t)below(s, 200 * MS);
+        break;
+    case 17:
+        node_stall(n, (int64_t)below(s, 6 * SECOND));
+        break;
+    case 18:
+        sim_disk_latency(n->disk, &s->now_ns, chance(s, 2) ? 0 : SECOND >> below(s, 8));
         break;
     case 8:
         s->lossy = !s->lossy;
@@ -214,7 +220,8 @@ void heal(struct sim *s)
         streams_lossy(s->streams, false);
     for (int i = 0; i < s->node_count; i++) {
         struct node *n = &s->nodes[i];
-        n->paused_to_ns = n->slow_ns = 0;
+        n->paused_to_ns = n->stalled_to_ns = n->slow_ns = 0;
+        sim_disk_latency(n->disk, &s->now_ns, 0);
         n->full = false;
         sim_disk_capacity(n->disk, 0);
         sim_disk_fail_sync(n->disk, 0);

@@ -149,7 +149,12 @@ static void check_members_told(struct node *n)
         fail(n->sim, "node %d: its transport was not told of its %u members", n->number, members->count);
 }
 
-static const struct store_transport_ops net_ops = {net_send, net_members, NULL};
+static void net_send_now(void *ctx, uint64_t to, struct str message)
+{
+    net_send(ctx, to, &message, 1);
+}
+
+static const struct store_transport_ops net_ops = {net_send, net_members, NULL, net_send_now};
 
 void net_cut(struct sim *s, int from, int to, bool cut)
 {
@@ -334,6 +339,7 @@ void node_open(struct node *n)
         .transport = n->peers ? peers_transport(n->peers) : (struct store_transport){&net_ops, n},
         .address = address,
         .join = n->joins,
+        .election_timeout_ms = s->election_timeout_ms,
         .on_leading = on_leading,
         .synchronous = true,
     };
@@ -403,7 +409,7 @@ void node_down(struct node *n, bool power)
     pipes_break(s, n->number);
     bool soon = !power && chance(s, 2);
     n->up_at_ns = s->now_ns + (int64_t)below(s, soon ? 10 * MS : (3 * SECOND) >> s->storm) + MS;
-    n->paused_to_ns = 0;
+    n->paused_to_ns = n->stalled_to_ns = 0;
 }
 
 void node_wipe(struct node *n)
@@ -417,6 +423,13 @@ void node_wipe(struct node *n)
     n->joins = true;
     n->told_revision = 1;
     n->sim->wiped++;
+}
+
+void node_stall(struct node *n, int64_t duration_ns)
+{
+    trace(n->sim, "node %d: a step of %lld ms", n->number, duration_ns / MS);
+    n->paused_to_ns = n->stalled_to_ns = n->sim->now_ns + duration_ns;
+    n->keepalive_ns = draw_due(n->sim, KEEPALIVE_PERIOD_MS * MS);
 }
 
 void node_turn(struct node *n)

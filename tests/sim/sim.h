@@ -53,6 +53,7 @@ struct node {
     int64_t told_revision; /* by its watch */
     int64_t inbox_ns; /* no message to it is due before; INT64_MAX: there is none */
     int64_t wake_ns, up_at_ns, paused_to_ns, slow_ns;
+    int64_t stalled_to_ns, keepalive_ns; /* in a long step; when the keepalive thread wakes next */
     int64_t read_floor; /* of reads from here since it was opened */
     uint64_t opened;
     char fatal_text[256];
@@ -87,7 +88,8 @@ struct sim {
     int64_t fault_due_ns, admin_due_ns;
     bool changing;
     bool settled; /* every node votes, and no log holds another membership */
-    uint64_t messages, crashes, wiped, flipped, repaired;
+    uint64_t messages, crashes, wiped, flipped, repaired, failed_requests;
+    uint32_t election_timeout_ms;
     char failure[512];
 };
 
@@ -109,6 +111,7 @@ void net_cut(struct sim *s, int from, int to, bool cut);
 void node_open(struct node *n);
 void node_down(struct node *n, bool power);
 void node_wipe(struct node *n);
+void node_stall(struct node *n, int64_t duration_ns); /* one step of its loop takes that long */
 void node_turn(struct node *n);
 void key_text(int key, char text[8]);
 uint64_t number_of(struct store_value *v);
@@ -136,9 +139,26 @@ enum outage {
     LEADER_CANNOT_SEND,
     ONE_LINK_CUT,
     FOLLOWER_DISK_FULL,
+    LEADER_LOOP_STUCK,
+    LEADER_DISK_STUCK,
+    FOLLOWER_DISK_STUCK,
     OUTAGES_END
 };
 void failover(struct sim *s, enum outage outage);
+
+/* ---- what slows a cluster down, but must cause no election and no error (slowdown.c) ---- */
+enum slowdown {
+    SLOW_DISKS = 1,
+    SLOW_LEADER_DISK,
+    SLOW_FOLLOWER_DISKS,
+    SLOW_NETWORK,
+    SLOW_DISKS_AND_NETWORK,
+    LONG_STEPS,
+    PAUSES, /* with an election timeout of PAUSES_TIMEOUT_MS */
+    SLOWDOWNS_END
+};
+enum { PAUSES_TIMEOUT_MS = 3000 };
+void slow_down(struct sim *s, enum slowdown slowdown);
 
 void advance(struct sim *s); /* to the next event (cluster_sim.c) */
 

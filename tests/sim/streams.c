@@ -49,6 +49,7 @@ struct host {
 struct streams {
     const int64_t *now_ns;
     struct prng prng;
+    int64_t delay_ns;
     struct host hosts[STREAMS_HOSTS];
     struct end *fds[FDS];
     bool cut[STREAMS_HOSTS][STREAMS_HOSTS], lossy;
@@ -67,7 +68,7 @@ static int64_t arrival(struct streams *s, int from, int to)
     if (s->cut[from][to] || s->hosts[to].off)
         return NEVER;
     bool again = s->lossy && prng_below(&s->prng, 40) == 0;
-    return *s->now_ns + draw(s, again ? 1500 * MS : s->lossy ? 60 * MS : 2 * MS);
+    return *s->now_ns + s->delay_ns + draw(s, again ? 1500 * MS : s->lossy ? 60 * MS : 2 * MS);
 }
 
 static void wake(struct streams *s, int host, int64_t at_ns)
@@ -429,6 +430,11 @@ void streams_cut(struct streams *s, int from, int to, bool cut)
             e->unconfirmed = 0;
         }
     wake(s, to, again_ns);
+}
+
+void streams_delay(struct streams *s, int64_t one_way_ns)
+{
+    s->delay_ns = one_way_ns;
 }
 
 void streams_lossy(struct streams *s, bool lossy)

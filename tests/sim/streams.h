@@ -33,6 +33,7 @@ int64_t streams_due(const struct streams *s, int host);
 
 /* ---- what goes wrong ---- */
 void streams_cut(struct streams *s, int from, int to, bool cut);
+void streams_delay(struct streams *s, int64_t one_way_ns); /* added between any two hosts */
 void streams_lossy(struct streams *s, bool lossy);
 /* A host without connections gets the address 10.0.0.octet. */
 void streams_move(struct streams *s, int host, uint8_t octet);

@@ -33,6 +33,7 @@
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
 #include "main/control/handover.h"
+#include "main/control/latency.h"
 #include "main/control/own_address.h"
 #include "main/control/own_front.h"
 #include "main/control/quota_reserve.h"
@@ -68,6 +69,7 @@ struct control {
     struct cluster_record cluster;
     struct recovery recovery;
     struct handover handover;
+    struct latency latency;
     struct backups *backups;
     struct own_front front;
     struct control_lead *lead; /* NULL: this replica does not lead */
@@ -290,6 +292,7 @@ static int open_store(struct control *c, struct seal *seal, struct err *err)
         return err_set(err, -rc, "datastore directory: %s", err_text(rc));
     }
     o.seal = seal;
+    o.election_timeout_ms = (uint32_t)json_path_i64(c->env->settings, "store.election_timeout_ms", 0);
     o.transport = peers_transport(c->peers);
     crypto_random(&o.seed, sizeof o.seed);
     return store_open(&o, &c->store, err);
@@ -492,6 +495,7 @@ static void start_api(struct control *c)
     if (rc == 0) {
         c->process_metrics.write = process_metrics_write;
         metrics_add_collector(api_metrics_registry(c->api), &c->process_metrics);
+        latency_start(&c->latency, c->env->loop, c->api, c->store, c->peers);
         rc = start_ca_member(c, &err);
     }
     if (rc == 0)
@@ -668,6 +672,7 @@ void control_free(struct control *c)
     if (!c)
         return;
     handover_done(&c->handover);
+    latency_stop(&c->latency);
     loop_task_cancel(&c->lead_task);
     loop_timer_cancel(c->env->loop, &c->look);
     loop_timer_cancel(c->env->loop, &c->format);

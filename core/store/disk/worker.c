@@ -121,11 +121,15 @@ static int snapshot_go_on(struct worker *w, struct err *err)
     return rc;
 }
 
-static void run_snapshot(struct worker *w)
+/* It must gain on the log, because it holds every value that is replaced meanwhile. */
+static void run_snapshot(struct worker *w, uint64_t logged_bytes)
 {
     struct err err = {0};
+    const uint64_t to = w->snapshot.file ? w->snapshot.at + 2 * logged_bytes : 0;
     pthread_mutex_unlock(&w->lock);
     int rc = snapshot_go_on(w, &err);
+    while (rc > 0 && w->snapshot.at < to)
+        rc = snapshot_go_on(w, &err);
     pthread_mutex_lock(&w->lock);
     if (rc > 0)
         return;
@@ -178,12 +182,13 @@ static void *thread_main(void *arg)
             pthread_cond_wait(&w->wake, &w->lock);
             continue;
         }
+        const uint64_t written = w->journal.written;
         if (w->job_waits) {
             run_job(w);
             mark(w);
         }
         if (snapshot && !w->stop)
-            run_snapshot(w);
+            run_snapshot(w, w->journal.written - written);
         if (reserve && !w->stop && !w->failed)
             run_reserve(w);
     }
@@ -288,12 +293,13 @@ bool worker_turn(struct worker *w)
     bool snapshot = w->snapshot_wanted && !w->failed, job = w->job_waits, seal = w->seal_next && !w->failed;
     if (seal)
         run_seal(w);
+    const uint64_t written = w->journal.written;
     if (job) {
         run_job(w);
         mark(w);
     }
     if (snapshot)
-        run_snapshot(w);
+        run_snapshot(w, w->journal.written - written);
     while (w->reserve_due && !w->failed)
         run_reserve(w);
     pthread_mutex_unlock(&w->lock);

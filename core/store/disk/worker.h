@@ -1,7 +1,7 @@
 /*
  * All work on the disk after opening: hard state, log, snapshots, in one thread, or, synchronous,
  * in the caller's. One job at a time: the caller gathers what waits while it runs (that is the
- * group commit). A snapshot is written between jobs, one block at a time.
+ * group commit). A snapshot is written between jobs, in blocks.
  *
  *   caller: fill job -> worker_submit -> (fd readable) -> worker_collect -> job is the caller's again
  */

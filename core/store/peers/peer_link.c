@@ -21,6 +21,7 @@ enum state { CONNECTING, GREETING, OPEN, CLOSED };
 
 struct peer_link {
     struct peer_link_options o;
+    struct list in_group;
     uint64_t peer; /* 0: not known yet */
     bool dialed, freed, blocked; /* blocked: the last write found no room */
     enum state state;
@@ -68,6 +69,7 @@ static void release(struct peer_link *l)
     if (l->state == CLOSED)
         return;
     l->state = CLOSED;
+    list_remove(&l->in_group);
     loop_fd_remove(l->o.loop, &l->fd);
     loop_timer_cancel(l->o.loop, &l->timer);
     loop_task_cancel(&l->send);
@@ -86,13 +88,27 @@ static void end(struct peer_link *l, int rc, const char *why)
     l->o.handlers->closed(l->o.ctx, rc, why ? why : err_text(rc));
 }
 
+static void lock(struct peer_link_group *g)
+{
+    if (g)
+        pthread_mutex_lock(&g->lock);
+}
+
+static void unlock(struct peer_link_group *g)
+{
+    if (g)
+        pthread_mutex_unlock(&g->lock);
+}
+
 static void enter(struct peer_link *l)
 {
+    lock(l->o.group);
     l->depth++;
 }
 
 static void leave(struct peer_link *l)
 {
+    unlock(l->o.group);
     if (--l->depth == 0 && l->freed) {
         buf_done(&l->in);
         peer_tls_identity_unref(l->o.identity);
@@ -151,6 +167,8 @@ static void got_hello(struct peer_link *l, struct str p)
     if (!l->dialed)
         greet(l);
     l->state = OPEN;
+    if (l->o.group)
+        list_push_back(&l->o.group->links, &l->in_group);
     l->heard_ms = loop_now_ms(l->o.loop);
     l->o.handlers->opened(l->o.ctx, from, address);
 }
@@ -168,7 +186,10 @@ static void got_frame(struct peer_link *l, enum kind kind, struct str p)
         frame_head(&l->out, 8, PONG);
         buf_append_str(&l->out, p);
     } else if (kind == PONG && l->dialed && p.n == 8) {
+        const uint64_t sent_ns = get(p.p, 8), now_ns = (uint64_t)loop_now_ns(l->o.loop);
         l->heard_ms = loop_now_ms(l->o.loop);
+        if (l->o.handlers->pong && sent_ns <= now_ns)
+            l->o.handlers->pong(l->o.ctx, (int64_t)(now_ns - sent_ns));
     } else {
         end(l, -E_SYNTAX, "it sent an invalid frame");
     }
@@ -228,7 +249,7 @@ static bool fill(struct peer_link *l)
 }
 
 /* 1: something left; 0: nothing to do, or not now; -E_*. */
-static int flush(struct peer_link *l)
+static int flush(struct peer_link *l, int64_t now_ms)
 {
     size_t n;
     void *p = peer_tls_window(l->tls, PEER_TLS_TO_NETWORK, &n);
@@ -242,7 +263,7 @@ static int flush(struct peer_link *l)
     if (done < 0)
         return (int)done;
     if (l->blocked) /* the other end has taken something since */
-        l->heard_ms = loop_now_ms(l->o.loop);
+        l->heard_ms = now_ms;
     l->blocked = false;
     l->written += done;
     peer_tls_done(l->tls, PEER_TLS_TO_NETWORK, (size_t)done);
@@ -261,7 +282,7 @@ static void pump(struct peer_link *l)
 {
     for (int i = 0; i < TURNS; i++) {
         bool filled = fill(l);
-        int rc = flush(l);
+        int rc = flush(l, loop_now_ms(l->o.loop));
         if (rc < 0) {
             end(l, rc, NULL);
             return;
@@ -303,7 +324,7 @@ static void receive(struct peer_link *l)
         }
         peer_tls_done(l->tls, PEER_TLS_FROM_NETWORK, (size_t)n);
         if (peer_tls_error(l->tls, &why) < 0) {
-            flush(l); /* the alert says why to the other end, too */
+            flush(l, loop_now_ms(l->o.loop)); /* the alert says why to the other end, too */
             failed(l);
             return;
         }
@@ -345,7 +366,10 @@ static size_t unacknowledged(const struct peer_link *l)
 
 size_t peer_link_backlog(const struct peer_link *l)
 {
-    return buf_len(&l->out) + unacknowledged(l);
+    lock(l->o.group);
+    const size_t bytes = buf_len(&l->out) + unacknowledged(l);
+    unlock(l->o.group);
+    return bytes;
 }
 
 /* On a slow link a PING can wait in the kernel for longer than the timeout. Small amounts prove
@@ -370,10 +394,10 @@ static void tick(void *ctx)
     } else if (l->state == OPEN && l->dialed) {
         char p[8];
         sample_progress(l);
-        if (now - l->heard_ms >= PEER_LINK_SILENT_MS) {
+        if (now - l->heard_ms >= PEER_LINK_SILENT_MS + l->o.extra_silent_ms) {
             end(l, -E_TIMEOUT, "it stopped responding");
         } else if (buf_len(&l->out) < KEEP_BYTES) {
-            put64(p, (uint64_t)now);
+            put64(p, (uint64_t)loop_now_ns(l->o.loop));
             frame_head(&l->out, sizeof p, PING);
             buf_append(&l->out, p, sizeof p);
             pump(l);
@@ -393,6 +417,9 @@ static int make(const struct peer_link_options *o, uint64_t peer, bool dialed, s
     if (!l)
         return -E_NOMEM;
     l->o = *o;
+    if (!dialed) /* its handlers run the store, so they must not hold the lock */
+        l->o.group = NULL;
+    list_init(&l->in_group);
     l->peer = peer;
     l->dialed = dialed;
     l->begun_ms = loop_now_ms(o->loop);
@@ -464,7 +491,7 @@ void peer_link_free(struct peer_link *l)
     leave(l);
 }
 
-int peer_link_send(struct peer_link *l, const struct str *parts, size_t count)
+static int enqueue(struct peer_link *l, const struct str *parts, size_t count)
 {
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
@@ -482,8 +509,43 @@ int peer_link_send(struct peer_link *l, const struct str *parts, size_t count)
     frame_head(&l->out, size, MESSAGE);
     for (size_t i = 0; i < count; i++)
         buf_append_str(&l->out, parts[i]);
-    loop_defer(l->o.loop, &l->send);
     return 0;
+}
+
+int peer_link_send(struct peer_link *l, const struct str *parts, size_t count)
+{
+    lock(l->o.group);
+    const int rc = enqueue(l, parts, count);
+    unlock(l->o.group);
+    if (rc == 0)
+        loop_defer(l->o.loop, &l->send);
+    return rc;
+}
+
+void peer_link_group_init(struct peer_link_group *g)
+{
+    pthread_mutexattr_t recursive;
+    pthread_mutexattr_init(&recursive);
+    pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
+    pthread_mutex_init(&g->lock, &recursive);
+    pthread_mutexattr_destroy(&recursive);
+    list_init(&g->links);
+}
+
+/* The loop is not touched. Its next write sends the rest, or meets the same error. */
+void peer_link_group_send(struct peer_link_group *g, uint64_t peer, struct str message)
+{
+    struct peer_link *l;
+    lock(g);
+    LIST_EACH(l, &g->links, in_group) {
+        if (l->peer != peer)
+            continue;
+        enqueue(l, &message, 1); /* if the queue is full, what it holds serves as well */
+        do
+            fill(l);
+        while (flush(l, l->heard_ms) > 0);
+    }
+    unlock(g);
 }
 
 bool peer_link_is_open(const struct peer_link *l)

@@ -16,6 +16,8 @@
 #ifndef STORE_PEERS_PEER_LINK_H
 #define STORE_PEERS_PEER_LINK_H
 
+#include <pthread.h>
+
 #include "loop/loop.h"
 #include "port/net.h"
 #include "port/peer_tls.h"
@@ -33,6 +35,15 @@ void peer_link_name(uint64_t id, char ret_name[PEER_TLS_NAME]);
 
 struct peer_link;
 
+/* Dialed links on which a second thread may send. */
+struct peer_link_group {
+    pthread_mutex_t lock; /* held during each call into one of them, and their handlers */
+    struct list links;
+};
+void peer_link_group_init(struct peer_link_group *g);
+/* From any thread: writes the message, and what waits before it, as far as the socket takes them. */
+void peer_link_group_send(struct peer_link_group *g, uint64_t peer, struct str message);
+
 struct peer_link_handlers { /* all run from the loop; freeing the link from within is fine */
     /* Both have greeted. address: where it says that it is reached. */
     void (*opened)(void *ctx, uint64_t peer, const char *address);
@@ -40,12 +51,15 @@ struct peer_link_handlers { /* all run from the loop; freeing the link from with
     void (*message)(void *ctx, uint64_t peer, struct str message);
     /* The end, once, not after peer_link_free. The link is still to be freed. */
     void (*closed)(void *ctx, int rc, const char *why);
+    void (*pong)(void *ctx, int64_t round_trip_ns); /* may be NULL */
 };
 
 struct peer_link_options {
     struct loop *loop;
     struct net net;
     struct peer_tls_identity *identity; /* a reference is taken */
+    struct peer_link_group *group;      /* or NULL */
+    int extra_silent_ms;                /* added to PEER_LINK_SILENT_MS */
     uint64_t self;
     char address[PEER_LINK_ADDRESS]; /* where others reach this replica */
     const struct peer_link_handlers *handlers; /* kept */

@@ -10,9 +10,18 @@
 #include "base/str_buffer.h"
 #include "codec/pem.h"
 #include "store/peers/peer_link.h"
+#include "store/replica_status.h"
 
 enum { RETRY_LEAST_MS = 50, RETRY_MOST_MS = 2000, ACCEPTED_MOST = 4 * RAFT_NODES_MAX, SAY_AGAIN_MS = 60 * 1000 };
 enum { REDIAL_MS = 2000, DISTRUST_MS = 3000, TRUST_MAX_BYTES = 64 * 1024 };
+
+enum { ROUND_TRIPS = 10 };
+
+static const struct metric_spec round_trip_spec = {
+    "etcd_network_peer_round_trip_time_seconds", "Round-trip time to another member in seconds.", METRIC_HISTOGRAM,
+    (const char *const[]){"To", NULL},
+    (const double[]){0.0001, 0.0002, 0.0004, 0.0008, 0.0016, 0.0032, 0.0064, 0.0128, 0.0256, 0.0512, 0.1024, 0.2048,
+                     0.4096, 0.8192, 1.6384, 3.2768, 0}};
 
 enum source { FROM_MEMBERSHIP, FROM_GREETING, FROM_HINT }; /* of an address, in the order of trying */
 
@@ -33,6 +42,8 @@ struct peer {
     struct peer_link *retiring; /* carries the messages until `out` has replaced it */
     struct loop_timer retry;
     int retry_ms;
+    struct histogram round_trips;
+    int64_t recent_ns[ROUND_TRIPS];
     int64_t said_ms; /* when a failure was logged last; 0: none since it was connected */
 };
 
@@ -53,6 +64,7 @@ struct peers {
     struct store *store;
     char address[PEER_LINK_ADDRESS];
     struct peer_tls_identity *identity;
+    struct peer_link_group dialed;
     struct buf trust_pem;
     struct loop_timer redial, distrust;
     int listen_fd;
@@ -74,11 +86,13 @@ static struct peer *find(const struct peers *ps, uint64_t id)
     return NULL;
 }
 
-static struct peer_link_options options(const struct peers *ps, const struct peer_link_handlers *h, void *ctx)
+static struct peer_link_options options(struct peers *ps, const struct peer_link_handlers *h, void *ctx)
 {
     struct peer_link_options o = {.loop = ps->loop,
                                   .net = ps->net,
                                   .identity = ps->identity,
+                                  .group = &ps->dialed,
+                                  .extra_silent_ms = (int)replica_election_timeout_ms(ps->store),
                                   .self = store_id(ps->store),
                                   .handlers = h,
                                   .ctx = ctx};
@@ -183,7 +197,14 @@ static void out_closed(void *ctx, int rc, const char *why)
         retry_later(p, why);
 }
 
-static const struct peer_link_handlers out_handlers = {.opened = out_opened, .closed = out_closed};
+static void out_pong(void *ctx, int64_t round_trip_ns)
+{
+    struct peer *p = ctx;
+    p->recent_ns[histogram_count(&p->round_trips) % ROUND_TRIPS] = round_trip_ns;
+    histogram_observe_ns(&p->round_trips, &round_trip_spec, round_trip_ns);
+}
+
+static const struct peer_link_handlers out_handlers = {.opened = out_opened, .closed = out_closed, .pong = out_pong};
 
 static void dial(struct peer *p)
 {
@@ -462,9 +483,16 @@ static size_t transport_backlog(void *ctx, uint64_t to)
     return p && p->out ? peer_link_backlog(p->out) : 0;
 }
 
+static void transport_send_now(void *ctx, uint64_t to, struct str message)
+{
+    struct peers *ps = ctx;
+    peer_link_group_send(&ps->dialed, to, message);
+}
+
 struct store_transport peers_transport(struct peers *p)
 {
-    static const struct store_transport_ops ops = {transport_send, transport_members, transport_backlog};
+    static const struct store_transport_ops ops = {transport_send, transport_members, transport_backlog,
+                                                   transport_send_now};
     return (struct store_transport){&ops, p};
 }
 
@@ -478,6 +506,7 @@ int peers_new(struct loop *loop, struct net net, struct peers **ret_peers)
     p->loop = loop;
     p->net = net;
     p->listen_fd = -1;
+    peer_link_group_init(&p->dialed);
     list_init(&p->peers);
     list_init(&p->accepted);
     buf_init(&p->trust_pem, TRUST_MAX_BYTES);
@@ -539,6 +568,26 @@ int peers_identity(struct peers *ps, struct str cert_pem, struct str key_pem, st
 bool peers_connected(const struct peers *ps, uint64_t id)
 {
     return open_link(find(ps, id)) != NULL;
+}
+
+int64_t peers_round_trip_ms(const struct peers *ps, uint64_t id)
+{
+    const struct peer *p = find(ps, id);
+    int64_t min_ns = open_link(p) ? INT64_MAX : 0;
+    for (unsigned i = 0; min_ns && i < ROUND_TRIPS; i++)
+        min_ns = p->recent_ns[i] < min_ns ? p->recent_ns[i] : min_ns;
+    return min_ns / 1000000;
+}
+
+void peers_write_metrics(const struct peers *ps, struct buf *out)
+{
+    const struct peer *p;
+    char id[17];
+    metrics_write_head(out, &round_trip_spec);
+    LIST_EACH(p, &ps->peers, link) {
+        STR_MUST_FORMAT(id, sizeof id, "%016llx", (unsigned long long)p->id);
+        metrics_write_histogram(out, &round_trip_spec, (struct str[]){str_of(id)}, &p->round_trips);
+    }
 }
 
 static bool is_taken(const struct peers *ps, const char *address)

@@ -10,6 +10,7 @@
 #ifndef STORE_PEERS_PEERS_H
 #define STORE_PEERS_PEERS_H
 
+#include "base/metrics.h"
 #include "loop/loop.h"
 #include "port/net.h"
 #include "store/store.h"
@@ -29,6 +30,9 @@ int peers_identity(struct peers *p, struct str cert_pem, struct str key_pem, str
                    struct err *err) MUST_CHECK;
 /* Is the replica connected, in the direction from here to it? */
 bool peers_connected(const struct peers *p, uint64_t id);
+/* The shortest of the last few round trips to it; 0: not connected, or too few were measured. */
+int64_t peers_round_trip_ms(const struct peers *p, uint64_t id);
+void peers_write_metrics(const struct peers *p, struct buf *out);
 /* A member that is not connected may be at this address; id 0: any of them may. It is tried once.
  * Anyone may be the source. Hints beyond PEERS_HINTS_MAX untried ones wait until they are given again. */
 enum { PEERS_HINTS_MAX = 32 };

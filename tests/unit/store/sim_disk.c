@@ -57,6 +57,10 @@ struct sim_disk {
     struct inode *interrupted; /* its last operation is not in the cache */
     uint64_t die_at, fail_write, fail_sync, misplace, lose, capacity, syncs;
     bool dead, allocate_off;
+    const int64_t *now_ns;
+    int64_t sync_ns, sync_start_ns;
+    uint64_t unfinished_syncs;
+    struct disk_stats stats;
 };
 
 static void image_size(struct image *m, size_t size)
@@ -459,12 +463,42 @@ static int sim_write(void *ctx, struct disk_file *f, uint64_t at, const void *p,
     return 0;
 }
 
+void sim_disk_latency(struct sim_disk *d, const int64_t *now_ns, int64_t sync_ns)
+{
+    d->now_ns = now_ns;
+    d->sync_ns = sync_ns;
+}
+
+static void begin_sync(struct sim_disk *d)
+{
+    if (d->sync_ns && !d->unfinished_syncs++)
+        d->sync_start_ns = *d->now_ns;
+}
+
+static void sim_stats(void *ctx, struct disk_stats *ret_stats)
+{
+    struct sim_disk *d = ctx;
+    if (!d->now_ns) { /* a disk thread may be using it */
+        *ret_stats = (struct disk_stats){0};
+        return;
+    }
+    for (; d->unfinished_syncs && *d->now_ns - d->sync_start_ns >= d->sync_ns; d->unfinished_syncs--) {
+        d->sync_start_ns += d->sync_ns;
+        d->stats.syncs++;
+        d->stats.total_ns += d->sync_ns;
+    }
+    d->stats.last_ns = d->sync_ns;
+    d->stats.syncing = d->unfinished_syncs > 0;
+    *ret_stats = d->stats;
+}
+
 static int sim_sync(void *ctx, struct disk_file *f)
 {
     struct sim_disk *d = ctx;
     if (dies(d))
         return -E_IO;
     d->syncs++;
+    begin_sync(d);
     if (nth(&d->fail_sync)) {
         /* As kernels do: the pages count as clean, so no later sync writes them. What is read until
          * the power goes is what was written, or what is on the disk. */
@@ -534,6 +568,7 @@ static int sim_sync_dir(void *ctx)
     struct sim_disk *d = ctx;
     if (dies(d))
         return -E_IO;
+    begin_sync(d);
     d->durable = d->now;
     d->name_op_count = 0;
     inodes_forget(d);
@@ -581,6 +616,7 @@ static const struct disk_ops sim_ops = {
     .list = sim_list,
     .free_bytes = sim_free_bytes,
     .done = sim_done,
+    .stats = sim_stats,
 };
 
 struct disk sim_disk_port(struct sim_disk *d)

@@ -38,6 +38,9 @@ void sim_disk_capacity(struct sim_disk *d, uint64_t bytes); /* all files togethe
 uint64_t sim_disk_used(const struct sim_disk *d); /* bytes of all files together */
 void sim_disk_allocate_off(struct sim_disk *d);             /* allocate is unsupported */
 
+/* Each sync keeps the disk busy for that long (disk_stats.syncing), by the caller's clock. */
+void sim_disk_latency(struct sim_disk *d, const int64_t *now_ns, int64_t sync_ns);
+
 uint64_t sim_disk_sync_count(const struct sim_disk *d);
 /* Files by number, for flipping bits. */
 size_t sim_disk_file_count(const struct sim_disk *d);

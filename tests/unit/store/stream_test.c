@@ -124,7 +124,7 @@ static void on_fatal(void *ctx, const char *message)
 
 static int side_open(struct side *r)
 {
-    static const struct store_transport_ops ops = {wire_send, wire_members, wire_backlog};
+    static const struct store_transport_ops ops = {wire_send, wire_members, wire_backlog, NULL};
     bool joins = r == &r->pair->at[1];
     struct err err = {0};
     struct store_options o = {.disk = sim_disk_port(r->disk),

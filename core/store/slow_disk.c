@@ -1,0 +1,58 @@
+/*
+ * What a replica does while disks are slow: requests and leadership transfers get more time. If its
+ * own disk is stuck, it lets another member lead.
+ */
+#include "base/log.h"
+#include "store/replica_status.h"
+#include "store/store_int.h"
+
+enum {
+    EXTENSION_MS = 26 * 1000, /* with ANSWER_MS, what kube-apiserver allows a write */
+    TRANSFER_SYNCS = 5,       /* until the successor has all entries and its own vote on disk */
+    TRANSFER_MAX_MS = 15 * 1000,
+};
+
+struct disk_stats slow_disk_stats(const struct store *s)
+{
+    struct disk_stats stats = {0};
+    if (s->o.disk.ops && s->o.disk.ops->stats)
+        s->o.disk.ops->stats(s->o.disk.ctx, &stats);
+    return stats;
+}
+
+bool replica_disk_stuck(struct store *s)
+{
+    const uint64_t syncs = slow_disk_stats(s).syncs;
+    if (syncs != s->disk_syncs)
+        s->disk_progress_ms = loop_now_ms(s->o.loop);
+    s->disk_syncs = syncs;
+    return s->job_runs && loop_now_ms(s->o.loop) - s->disk_progress_ms >= REPLICA_DISK_STUCK_MS;
+}
+
+uint32_t slow_disk_election_ticks(struct store *s)
+{
+    const int64_t ms = TRANSFER_SYNCS * slow_disk_stats(s).last_ns / 1000000;
+    return (uint32_t)(replica_disk_stuck(s) || ms > TRANSFER_MAX_MS ? TRANSFER_MAX_MS : ms) /
+           s->o.tick_ms;
+}
+
+bool slow_disk_extends(struct store *s, int64_t deadline_ms, uint64_t index)
+{
+    return s->raft.leader && s->applied < index &&
+           loop_now_ms(s->o.loop) < deadline_ms + EXTENSION_MS && !replica_disk_stuck(s);
+}
+
+/* The others can elect a leader only if they commit without this replica. */
+void slow_disk_tick(struct store *s)
+{
+    const struct raft *r = &s->raft;
+    const struct raft_peer *best = NULL;
+    if (r->role != RAFT_LEADER || r->commit <= r->persisted || !replica_disk_stuck(s))
+        return;
+    for (const struct raft_peer *p = r->peers; p < r->peers + r->peer_count; p++)
+        if (!p->learner && (!best || p->match > best->match))
+            best = p;
+    if (best && store_transfer(s, best->id) == 0)
+        log_warn("handing over leadership to %016llx, because the disk does not respond",
+                 (unsigned long long)best->id);
+}

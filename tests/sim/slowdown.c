@@ -1,0 +1,68 @@
+/* A slow cluster keeps its leader and serves every request, and it still replaces a failed leader.
+ */
+#include "sim.h"
+
+#define SYNC_NS         (3 * SECOND)
+#define ONE_WAY_NS      (200 * MS)
+#define ROUND_NS        (5 * SECOND)
+#define FAILOVER_MAX_NS (60 * SECOND) /* an election is six fsyncs, and may fail once */
+
+enum { ROUNDS = 12 };
+
+static void run_for(struct sim *s, int64_t duration_ns)
+{
+    for (const int64_t end_ns = s->now_ns + duration_ns; !s->failure[0] && s->now_ns < end_ns;)
+        advance(s);
+}
+
+static void cause(struct sim *s, enum slowdown slowdown, const struct node *leader)
+{
+    if (slowdown == SLOW_NETWORK || slowdown == SLOW_DISKS_AND_NETWORK)
+        streams_delay(s->streams, ONE_WAY_NS);
+    for (struct node *n = s->nodes; n < s->nodes + s->node_count; n++) {
+        if (slowdown == SLOW_DISKS || slowdown == SLOW_DISKS_AND_NETWORK ||
+            slowdown == (n == leader ? SLOW_LEADER_DISK : SLOW_FOLLOWER_DISKS))
+            sim_disk_latency(n->disk, &s->now_ns, SYNC_NS);
+        if (slowdown == LONG_STEPS && chance(s, 2))
+            node_stall(n, (KEEPALIVE_MAX_MS - 100) * MS);
+        if (slowdown == PAUSES && chance(s, 2))
+            n->paused_to_ns = s->now_ns + (PAUSES_TIMEOUT_MS - 500) * MS;
+    }
+}
+
+static void replace_leader(struct sim *s, struct node *leader)
+{
+    const int64_t start_ns = s->now_ns;
+    node_down(leader, chance(s, 2));
+    leader->up_at_ns = INT64_MAX;
+    while (!s->failure[0] && !leader_of(s) && s->now_ns - start_ns < FAILOVER_MAX_NS)
+        advance(s);
+    trace(s, "failover: %lld ms", (s->now_ns - start_ns) / MS);
+    if (!leader_of(s))
+        fail(s, "the slow cluster elects no leader");
+    leader->up_at_ns = s->now_ns;
+}
+
+void slow_down(struct sim *s, enum slowdown slowdown)
+{
+    if (!s->streams) {
+        fail(s, "slowdown needs links=1");
+        return;
+    }
+    s->calm_ns = s->now_ns;   /* fewer requests */
+    run_for(s, 2 * ROUND_NS); /* those to members that had not joined end */
+    struct node *leader = leader_of(s);
+    const uint64_t term = store_term(leader->store);
+    s->failed_requests = 0;
+    for (int i = 0; i < ROUNDS; i++) {
+        cause(s, slowdown, leader);
+        run_for(s, ROUND_NS);
+    }
+    if (leader_of(s) != leader || store_term(leader->store) != term)
+        fail(s, "slowdown=%d caused an election", slowdown);
+    if (s->failed_requests)
+        fail(s, "slowdown=%d made %llu requests fail", slowdown,
+             (unsigned long long)s->failed_requests);
+    replace_leader(s, leader);
+    streams_delay(s->streams, 0);
+}
