@@ -11,6 +11,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "codec/time.h"
+#include "store/replica_status.h"
 
 struct check {
     const char *name;
@@ -30,6 +31,11 @@ static bool store_good(const struct api *api)
     return store_revision(api->store) > 0 && store_leader(api->store);
 }
 
+static bool disk_responds(const struct api *api)
+{
+    return !replica_disk_stuck(api->store);
+}
+
 static bool store_has_room(const struct api *api)
 {
     return !store_disk_full(api->store);
@@ -47,6 +53,7 @@ static const struct check checks[] = {
     {"etcd", store_good, false},
     {"etcd-readiness", store_good, true},
     {"store-space", store_has_room, true},
+    {"store-disk", disk_responds, true},
     {"informer-sync", store_good, true},
     {"poststarthook/start-kube-apiserver-admission-initializer", store_good, false},
     {"poststarthook/generic-apiserver-start-informers", store_good, false},
