@@ -69,19 +69,23 @@ static void on_ready(void *ctx, int rc)
 
 static void client_write(struct client *c)
 {
-    char text[8], value[600];
+    static char value[LARGE_VALUE_BYTES];
+    char text[8];
     struct sim *s = c->sim;
+    const bool large = s->large_values && c->op.kind != HISTORY_DELETE;
+    const size_t size = large ? sizeof(value) : 8 + below(s, 592);
+    s->large_values -= large;
     key_text(c->op.key, text);
     if (c->op.kind != HISTORY_DELETE)
         c->op.value = ++s->value;
-    memset(value, 'x', sizeof(value));
+    memset(value, 'x', size);
     memcpy(value, &c->op.value, 8);
     c->op.expected = c->seen[c->op.key];
     struct store_compare compare = {
         .kind = STORE_COMPARE_MOD_REVISION, .key = str_of(text), .revision = c->op.expected};
     struct store_op op = {.is_delete = c->op.kind == HISTORY_DELETE,
                           .key = str_of(text),
-                          .value = str_make(value, 8 + below(s, sizeof(value) - 8))};
+                          .value = str_make(value, size)};
     int rc = store_txn(c->node->store, &compare, c->op.kind == HISTORY_SWAP, &op, 1, on_done, c);
     if (rc)
         client_rest(c);

@@ -9,7 +9,7 @@
 #include "streams.h"
 #include "tests/unit/store/sim_disk.h"
 
-enum { NODES_MAX = 7, CLIENTS = 10, NONE = -1, PEERS_PORT = 2380 };
+enum { NODES_MAX = 7, CLIENTS = 10, NONE = -1, PEERS_PORT = 2380, LARGE_VALUE_BYTES = 256 * 1024 };
 #define MS 1000000ll
 #define SECOND (1000 * MS)
 /* Messages and clients come at multiples of this, so that a node's turn takes in several, as it does
@@ -90,6 +90,7 @@ struct sim {
     bool settled; /* every node votes, and no log holds another membership */
     uint64_t messages, crashes, wiped, flipped, repaired, failed_requests;
     uint32_t election_timeout_ms;
+    unsigned large_values; /* that many of the next ones have LARGE_VALUE_BYTES */
     char failure[512];
 };
 
@@ -155,6 +156,7 @@ enum slowdown {
     SLOW_DISKS_AND_NETWORK,
     LONG_STEPS,
     PAUSES, /* with an election timeout of PAUSES_TIMEOUT_MS */
+    BACKLOG, /* large values, while one member's disk takes none */
     SLOWDOWNS_END
 };
 enum { PAUSES_TIMEOUT_MS = 3000 };

@@ -43,15 +43,32 @@ static void replace_leader(struct sim *s, struct node *leader)
     leader->up_at_ns = s->now_ns;
 }
 
+/* The end of the run checks that it has caught up. */
+static void backlog(struct sim *s, struct node *slow)
+{
+    s->clients_at = &s->nodes[(slow->number + 1) % s->node_count];
+    s->large_values = 2 * QUEUE_MAX_BYTES / LARGE_VALUE_BYTES;
+    sim_disk_latency(slow->disk, &s->now_ns, 2 * ROUND_NS);
+    run_for(s, ROUND_NS);
+    const size_t bytes = slow->store->queue_bytes;
+    if (bytes <= QUEUE_MAX_BYTES || bytes > QUEUE_MAX_BYTES + CLIENTS * LARGE_VALUE_BYTES)
+        fail(s, "%zu bytes wait for the disk of node %d", bytes, slow->number);
+    s->clients_at = NULL;
+}
+
 void slow_down(struct sim *s, enum slowdown slowdown)
 {
-    if (!s->streams) {
-        fail(s, "slowdown needs links=1");
-        return;
-    }
     s->calm_ns = s->now_ns;   /* fewer requests */
     run_for(s, 2 * ROUND_NS); /* those to members that had not joined end */
     struct node *leader = leader_of(s);
+    if (slowdown == BACKLOG) {
+        backlog(s, &s->nodes[(leader->number + s->seed % 2) % s->node_count]);
+        return;
+    }
+    if (!s->streams) {
+        fail(s, "slowdown=%d needs links=1", slowdown);
+        return;
+    }
     const uint64_t term = store_term(leader->store);
     s->failed_requests = 0;
     for (int i = 0; i < ROUNDS; i++) {

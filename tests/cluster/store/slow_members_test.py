@@ -88,8 +88,8 @@ def stuck_disk(h: hosts.Hosts) -> None:
         write(h, other)
         write(h, leader(h, without=first))
         until(lambda: h.api(other).text("/problems"), lambda text: "no write for over" in text)
-        report = health(h, first)
-        expect("[-]store-disk failed" in report, report)
+        ready = h.api(first).request("GET", "/readyz")
+        expect("[-]store-disk failed" in str(ready), ready)
     retry(lambda: write(h, first))
 
 
