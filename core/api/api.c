@@ -5,6 +5,7 @@
 #include "api/about/problem_reports.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/admission/quota_flight.h"
+#include "api/admission/system_writes.h"
 #include "api/conversion/conversion.h"
 #include "api/aggregate/aggregate.h"
 #include "api/audit/audit.h"
@@ -18,8 +19,6 @@
 #include "api/auth/revocations.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/metrics/handlers.h"
-#include "api/flow/dangling.h"
-#include "api/flow/ensure.h"
 #include "api/flow/flow.h"
 #include "api/object.h"
 #include "api/problems.h"
@@ -64,6 +63,7 @@ static void on_tick(void *ctx)
     revocations_tick(api);
     access_recovery_tick(api);
     console_login_tick(api);
+    system_writes_tick(api);
     problem_reports_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
@@ -161,6 +161,7 @@ void api_free(struct api *api)
     if (!api)
         return;
     struct api_request *r, *next;
+    api_bootstrap_stop(api);
     crd_cleanup_free(api);
     LIST_EACH_SAFE(r, next, &api->requests, link)
     request_gone(r);
@@ -184,9 +185,7 @@ void api_free(struct api *api)
     flow_free(api);
     audit_free(api);
     api_metrics_free(api);
-    bootstrap_free(api->bootstrap);
-    flow_ensure_free(api->flow_ensure);
-    flow_dangling_free(api->flow_dangling);
+    system_writes_free(api);
     revocations_free(api);
     access_recovery_free(api);
     auth_free(api);

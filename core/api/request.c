@@ -2,6 +2,7 @@
 #include "api/request.h"
 
 #include "api/admission/quota_flight.h"
+#include "api/admission/system_writes.h"
 #include "api/audit/audit.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/conversion/conversion.h"
@@ -80,6 +81,7 @@ static void detach(struct api_request *r)
     if (r->ops != &no_client)
         api_metrics_request(r);
     audit_end(r);
+    system_write_ended(r);
     list_remove(&r->link);
     oidc_auth_release(r);
     /* Nobody waits for its charges, and the store may answer after the api has gone. */

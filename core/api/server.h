@@ -20,7 +20,8 @@
  *   flow/          priority and fairness: who goes first, who waits
  *   audit/         who asked for what
  *   machine/       the group machine.keelson.dev
- *   local.c        the in-process client; bootstrap.c: first objects; expire.c: old events go
+ *   defaults/      the objects that every cluster has
+ *   local.c        the in-process client; problems.h: faults to report; expire.c: old events go
  */
 #ifndef API_SERVER_H
 #define API_SERVER_H
@@ -113,7 +114,7 @@ struct api {
     struct problems *problems;
     struct problem_reports *problem_reports; /* or NULL */
     struct bootstrap *bootstrap;
-    struct flow_ensure *flow_ensure; /* of default flow schemas; NULL before bootstrap */
+    struct map rejected_writes; /* admission/system_writes.c */
     struct flow_dangling *flow_dangling;
     bool ready;                    /* what clients take for granted is there */
     struct loop_timer watch_timer; /* bookmarks, timeouts, expiry of snapshots */
@@ -164,6 +165,5 @@ void watch_tick(struct api *api);
 /* expire.c: old events */
 void expiry_tick(struct api *api);
 void expiry_free(struct expiry *e);
-void bootstrap_free(struct bootstrap *b);
 
 #endif

@@ -1,5 +1,6 @@
 /* Error answers: metav1.Status, worded as upstream's apimachinery/pkg/api/errors. */
 #include <stdio.h>
+#include "api/admission/system_writes.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
@@ -42,6 +43,8 @@ int fail_status(struct api_request *r, int http, const char *reason, struct json
     va_start(ap, fmt);
     str_shorten_vformat(message, sizeof message, fmt, ap);
     va_end(ap);
+    if (!r->ended)
+        system_write_failed(r, http, message);
     struct json *s = status_object(&r->arena, http, reason, message);
     if (s && details)
         json_set(&r->arena, s, "details", details);

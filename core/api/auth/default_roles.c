@@ -1,6 +1,7 @@
 /* See default_roles.h: from table to objects, and what a stored one lacks. */
 #include "api/auth/default_roles.h"
 
+#include "api/defaults/defaults.h"
 #include "base/limits.h"
 
 static const char api_group[] = "rbac.authorization.k8s.io";
@@ -113,32 +114,22 @@ static struct json *binding_object(struct arena *a, const struct default_binding
     return o;
 }
 
-struct filling {
-    struct arena *arena;
-    struct default_object *at;
-    size_t count;
-};
+static int default_object_mend(struct arena *a, struct json *stored, const struct json *wanted);
 
-static void put(struct filling *f, const char *resource, const char *ns, const char *name,
+static void put(struct defaults *f, const char *resource, const char *ns, const char *name,
                 struct json *object)
 {
-    struct arena *a = f->arena;
-    const char *path = ns ? arena_printf(a, "/apis/rbac.authorization.k8s.io/v1/namespaces/%s/%s",
-                                         ns, resource)
-                          : arena_printf(a, "/apis/rbac.authorization.k8s.io/v1/%s", resource);
-    if (path && f->count < DEFAULT_OBJECTS_MOST)
-        f->at[f->count++] = (struct default_object){path, resource, ns ? ns : "", name, object};
-    else
-        a->failed = true;
+    defaults_add(f, &(struct default_object){api_group, resource, ns ? ns : "", name, object,
+                                             .update = default_object_mend});
 }
 
-static void put_roles(struct filling *f, const struct default_role *roles)
+static void put_roles(struct defaults *f, const struct default_role *roles)
 {
     for (const struct default_role *r = roles; r->name; r++)
         put(f, r->ns ? "roles" : "clusterroles", r->ns, r->name, role_object(f->arena, r));
 }
 
-static void put_controller_binding(struct filling *f, const char *role)
+static void put_controller_binding(struct defaults *f, const char *role)
 {
     static const char start[] = "system:controller:";
     const char *subject =
@@ -147,20 +138,15 @@ static void put_controller_binding(struct filling *f, const char *role)
     put(f, "clusterrolebindings", NULL, role, binding_object(f->arena, &b));
 }
 
-int default_objects(struct arena *a, struct default_object *ret, size_t *ret_count)
+void defaults_add_roles(struct defaults *f)
 {
-    struct filling f = {a, ret, 0};
-    put_roles(&f, default_roles_plain);
-    put_roles(&f, default_roles_controllers);
+    put_roles(f, default_roles_plain);
+    put_roles(f, default_roles_controllers);
     for (const struct default_binding *b = default_bindings; b->name; b++)
-        put(&f, b->ns ? "rolebindings" : "clusterrolebindings", b->ns, b->name,
-            binding_object(a, b));
+        put(f, b->ns ? "rolebindings" : "clusterrolebindings", b->ns, b->name,
+            binding_object(f->arena, b));
     for (const struct default_role *r = default_roles_controllers; r->name; r++)
-        put_controller_binding(&f, r->name);
-    if (a->failed)
-        return -E_NOMEM;
-    *ret_count = f.count;
-    return 0;
+        put_controller_binding(f, r->name);
 }
 
 /* ---- upkeep ---- */
@@ -220,7 +206,8 @@ static bool mend_subjects(struct arena *a, struct json *stored, const struct jso
     return changed;
 }
 
-int default_object_mend(struct arena *a, struct json *stored, const struct json *wanted)
+/* Only adds, and leaves alone what the administrator has marked. A roleRef cannot change. */
+static int default_object_mend(struct arena *a, struct json *stored, const struct json *wanted)
 {
     const struct json *ref = json_get(wanted, "roleRef");
     const struct json *keep = json_get(json_path(stored, "metadata.annotations"),

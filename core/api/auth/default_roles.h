@@ -33,17 +33,4 @@ struct json *default_rules_json(struct arena *a, const char *rules);
 /* The rules of a default cluster role. -E_NOT_FOUND, -E_NOMEM. */
 int default_rules_of(struct arena *a, const char *name, struct rules *ret) MUST_CHECK;
 
-struct default_object { /* one to be made or mended */
-    const char *path; /* of its collection */
-    const char *group_resource;
-    const char *ns, *name;
-    struct json *object;
-};
-enum { DEFAULT_OBJECTS_MOST = 256 };
-/* All of them, roles first. *ret_count <= DEFAULT_OBJECTS_MOST. */
-int default_objects(struct arena *a, struct default_object *ret, size_t *ret_count) MUST_CHECK;
-/* What a stored one lacks of the default is added to it. 1: changed, 0: complete (or the
- * administrator switched its upkeep off); -E_CONFLICT: its roleRef is another one. */
-int default_object_mend(struct arena *a, struct json *stored, const struct json *wanted) MUST_CHECK;
-
 #endif

@@ -6,11 +6,12 @@
 #include "api/metrics.h"
 #include "api/object.h"
 #include "api/reply.h"
+#include "api/problems.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "base/assert.h"
 
-enum { LEND_TICKS = 10, TOGETHER_MS = 20, RETRY_MS = 1000 };
+enum { LEND_TICKS = 10, TOGETHER_MS = 20, RETRY_MS = 30 * 1000 };
 
 static const char *const refusal_labels[] = {"flow_schema", "priority_level", "reason", NULL};
 static const char *const class_labels[] = {"flow_schema", "priority_level", NULL};
@@ -48,8 +49,15 @@ int64_t flow_now_us(const struct flow *f)
 static void on_reload(void *ctx)
 {
     struct flow *f = ctx;
-    if (flow_load(f) < 0)
+    const int rc = flow_load(f);
+    if (rc < 0) {
+        api_problem_set(f->api, "flow control", API_PROBLEM,
+                        "the FlowSchemas and PriorityLevelConfigurations cannot be loaded (%s), so they are not "
+                        "applied: delete the largest ones", err_text(rc));
         loop_timer_set(f->api->loop, &f->reload, RETRY_MS);
+    } else {
+        api_problem_clear(f->api, "flow control");
+    }
     /* What waited may have got seats. */
     loop_timer_set(f->api->loop, &f->turn, 0);
 }
@@ -125,10 +133,9 @@ int flow_new(struct api *api)
     for (size_t i = 0; i < FLOW_METRICS; i++)
         f->metrics[i] = metrics_add(api_metrics_registry(api), &specs[i]);
     api->flow = f;
-    int rc = flow_load(f);
-    return rc < 0 ? rc
-                  : store_watch_new(api->store, STR("/flowcontrol.apiserver.k8s.io/"),
-                                    store_revision(api->store), on_change, f, &f->watch);
+    on_reload(f);
+    return store_watch_new(api->store, STR("/flowcontrol.apiserver.k8s.io/"), store_revision(api->store), on_change, f,
+                           &f->watch);
 }
 
 void flow_free(struct api *api)

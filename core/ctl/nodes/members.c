@@ -327,9 +327,16 @@ static void put_former(struct arena *a, struct json *spec, const struct entries 
                                                                      e->at[i].address))));
 }
 
+/* Of a former cluster. A finalizer would keep its name taken. */
 static void delete(struct members *m, struct plan *p, struct arena *a, const struct entry *x)
 {
     char *path = ctl_object_path(a, group, version, all, x->tree, NULL);
+    if (path && json_count(json_path(x->tree, "metadata.finalizers"))) {
+        struct json *body = json_new(a, JSON_OBJECT);
+        json_set_path(a, body, "metadata.finalizers", json_new(a, JSON_NULL));
+        plan_patch(p, path, merge, body, m->members, PLAN_TOLERATE_NOT_FOUND);
+        plan_barrier(p);
+    }
     if (path)
         plan_delete(p, path, x->object, NULL, m->members);
 }

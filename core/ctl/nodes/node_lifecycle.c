@@ -316,6 +316,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     int64_t left = grace_left(l, node, h);
     bool well = left && cstr_eq(ready_status(node), "True");
     plan_requeue(p, well ? left : CHECK_MS); /* whatever changes brings it back sooner */
+    if (plan_failure(p, "PUT")) /* the backoff of a rejected taint must not delay noticing a failure */
+        controller_enqueue_after(l->unit.controller, key, CHECK_MS);
     report_registered(p, node, h);
     mark_pods(l, a, p, node, h);
     if (!left)

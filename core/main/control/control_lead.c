@@ -222,13 +222,11 @@ static int start_clients(struct control_lead *l, struct err *err)
     return 0;
 }
 
-static void bootstrapped(void *ctx, int rc, const char *message)
+static void bootstrapped(void *ctx)
 {
     struct control_lead *l = ctx;
     struct err err = {0};
-    if (rc < 0)
-        l->o.failed(l->o.ctx, -rc, message);
-    else if (start_clients(l, &err) < 0 || start_ca_rotation(l, &err) < 0)
+    if (start_clients(l, &err) < 0 || start_ca_rotation(l, &err) < 0)
         l->o.failed(l->o.ctx, err.code, err.text);
     else
         l->o.started(l->o.ctx);

@@ -4,6 +4,7 @@
  *   GET node --404--> POST --------+
  *      |there                      v
  *      +--> PATCH labels --> PATCH status, again each 10 s if it changed, or after 5 min
+ *           (only if they differ; a failure is retried and holds up nothing)
  *   GET lease --404--> POST | PUT, each 10 s
  */
 #include "node/status/register.h"
@@ -12,6 +13,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/patch.h"
 #include "codec/time.h"
 #include "node/context.h"
 #include "node/status/cloud.h"
@@ -21,6 +23,7 @@
 enum {
     STATUS_MS = 10 * 1000,
     REPORT_MS = 5 * 60 * 1000,
+    RELABEL_MS = 30 * 1000,
     LEASE_MS = 10 * 1000,
     LEASE_SECONDS = 40,
     ANSWER_MS = 10 * 1000, /* a server that takes longer makes room for another before the lease ends */
@@ -40,6 +43,7 @@ struct registration {
     int64_t agreed_version; /* of the Node object that was found to say what we do; 0 after a change here */
     int64_t reported_ms, status_retry_ms, lease_retry_ms, renewed_ms;
     int64_t silent_until_ms; /* see restarting() */
+    int64_t relabel_ms;      /* when a failed patch of the labels is retried; 0: none has failed */
     char *uid; /* of the Node object */
     struct client_call *status_call, *lease_call;
 };
@@ -198,6 +202,14 @@ static void report(struct registration *r)
     r->reported_ready = node_ready(n);
 }
 
+static void registered(struct registration *r)
+{
+    if (!r->created)
+        log_info("node %s is registered", r->node->o.node_name);
+    r->created = true;
+    report(r);
+}
+
 static void labelled(void *ctx, const struct client_reply *reply)
 {
     struct registration *r = ctx;
@@ -207,10 +219,26 @@ static void labelled(void *ctx, const struct client_reply *reply)
     }
     if (reply->rc == 0)
         remember_uid(r, reply->body);
-    if (!r->created)
-        log_info("node %s is registered", r->node->o.node_name);
-    r->created = true;
-    report(r);
+    registered(r);
+}
+
+/* The webhook that rejects the patch may need this node to be Ready. */
+static void relabelled(void *ctx, const struct client_reply *reply)
+{
+    struct registration *r = ctx;
+    if (reply->rc < 0) {
+        log_warn("updating the node's labels and annotations: %s", reply->message);
+        r->relabel_ms = loop_now_ms(r->node->loop) + RELABEL_MS;
+    }
+    registered(r);
+}
+
+static bool patch_changes(struct arena *a, struct str stored, const struct json *patch)
+{
+    struct json *before, *after;
+    return json_parse(a, stored, NULL, &before, NULL) < 0 ||
+           patch_merge(a, json_clone(a, before), json_clone(a, patch), &after) < 0 || a->failed ||
+           !json_equal(before, after);
 }
 
 static void looked_up(void *ctx, const struct client_reply *reply)
@@ -238,8 +266,14 @@ static void looked_up(void *ctx, const struct client_reply *reply)
         if (json_path(o, "metadata.annotations"))
             json_set_path(&a, patch, "metadata.annotations", json_clone(&a, json_path(o, "metadata.annotations")));
         cloud_reconcile(n, &a, reply->body, patch);
+        remember_uid(r, reply->body);
+        r->relabel_ms = 0;
+        if (!patch_changes(&a, reply->body, patch)) {
+            registered(r);
+            return;
+        }
         rc = ask(r, "PATCH", client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL), merge_patch,
-                 patch, labelled, &r->status_call);
+                 patch, relabelled, &r->status_call);
     }
     if (rc < 0)
         status_failed(r, "registering the node", err_text(rc));
@@ -253,7 +287,7 @@ static void on_status_timer(void *ctx)
     if (r->status_busy)
         return;
     r->status_busy = true;
-    if (r->created) {
+    if (r->created && (!r->relabel_ms || loop_now_ms(r->node->loop) < r->relabel_ms)) {
         report(r);
         return;
     }

@@ -63,11 +63,9 @@ int fixture_setup(void **state)
     return 0;
 }
 
-static void on_booted(void *ctx, int rc, const char *message)
+static void on_booted(void *ctx)
 {
     struct fixture *f = ctx;
-    if (rc < 0)
-        fail_msg("bootstrap: %s", message);
     f->booted = 1;
 }
 

@@ -1,5 +1,6 @@
 /* Which webhooks there are. See webhook.h. */
 #include "api/admission/webhook/webhook.h"
+#include "api/problems.h"
 #include "api/server.h"
 
 #define GROUP  "admissionregistration.k8s.io"
@@ -102,7 +103,7 @@ static int read_webhook(struct arena *a, const struct json *spec, struct webhook
 static bool read_configuration(void *ctx, struct store_value *v)
 {
     struct reading *r = ctx;
-    struct json *o;
+    struct json *o = NULL;
     r->rc = json_parse(&r->x->arena, store_value_bytes(v), &json_options_trusted, &o, NULL);
     for (const struct json *m = json_first(json_get(o, "webhooks")); m && r->rc == 0; m = m->next) {
         if (r->at)
@@ -156,9 +157,14 @@ int hook_index_get(struct api *api, struct hook_index **ret)
         arena_init(&x->arena, LIMIT_REQUEST_ARENA);
         int rc = index_read(api, x);
         if (rc < 0) {
+            api_problem_set(api, GROUP, API_PROBLEM,
+                            "writes are rejected, because the admission policies and webhook configurations cannot be "
+                            "loaded (%s; the limit is %d MiB): delete the largest ones",
+                            err_text(rc), LIMIT_REQUEST_ARENA >> 20);
             hook_index_unref(x);
             return rc;
         }
+        api_problem_clear(api, GROUP);
         h->index = x;
     }
     h->index->refs++;

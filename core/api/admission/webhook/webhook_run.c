@@ -4,6 +4,7 @@
  * validating ones all at once. As upstream's plugin/webhook/{mutating,validating}/dispatcher.go.
  */
 #include "api/metrics.h"
+#include "api/admission/system_writes.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/crd/crd.h"
 #include "api/server.h"
@@ -380,6 +381,8 @@ static int index_for(const struct hook_request *q, bool mutating, struct hook_in
         return 0;
     if (!h->index || h->index->mutating_count || h->index->validating_count ||
         h->index->policy_count || h->index->mutating_policy_count) {
+        if (system_write_is_exempt(q))
+            return 0;
         if (hook_index_get(q->w->api, &x) < 0)
             return fail_memory(q->w->r);
         if (mutating ? x->mutating_count || x->mutating_policy_count

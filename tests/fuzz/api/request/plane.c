@@ -34,12 +34,10 @@ static int client_as(void *ctx, const char *account, struct client *ret_client)
     return api_account_client(ctx, account, ret_client);
 }
 
-static void start_controllers(void *ctx, int rc, const char *message)
+static void start_controllers(void *ctx)
 {
     static const char *const groups[] = {NULL};
     struct plane *p = ctx;
-    (void)message;
-    ASSERT(rc == 0);
     ASSERT(api_local_client(p->api, "system:kube-controller-manager", groups, &p->manager) == 0);
     ASSERT(api_local_client(p->api, "system:kube-scheduler", groups, &p->scheduler) == 0);
     ASSERT(cache_set_new(&p->manager, &p->caches) == 0);

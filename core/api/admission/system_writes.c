@@ -1,0 +1,177 @@
+/* See system_writes.h. */
+#include "api/admission/system_writes.h"
+
+#include "api/local.h"
+#include "api/machine/machine.h"
+#include "api/problems.h"
+#include "api/server.h"
+#include "base/str_buffer.h"
+
+#define ACCOUNT(name) "system:serviceaccount:kube-system:" name
+#define SERVER        "system:apiserver"
+#define NODE          "system:node:*"
+#define JOINER        "system:bootstrap:*"
+#define RBAC          "rbac.authorization.k8s.io"
+#define CERTIFICATES  "certificates.k8s.io"
+
+enum {
+    MAX_WARNINGS = 16,
+    WARNING_MS = 20 * 60 * 1000,  /* longer than a controller's backoff */
+    GAVE_UP_US = 4 * 1000 * 1000, /* shorter than any client's timeout */
+    KEY_BYTES = 512,
+};
+
+/* In both tables, a text that ends with "*" is a prefix. */
+static const struct exemption {
+    const char *user, *operation, *group, *resource, *name;
+} exemptions[] = {
+    /* Membership, and the progress of requests that were admitted when a user made them. */
+    {SERVER, "UPDATE", MACHINE_GROUP, "*", "*"},
+    {ACCOUNT("member-controller"), "*", MACHINE_GROUP, "members", "*"},
+    {ACCOUNT("machine-reset-controller"), "DELETE", MACHINE_GROUP, "members", "*"},
+    {ACCOUNT("node-rename-controller"), "*", MACHINE_GROUP, "members", "*"},
+    {ACCOUNT("backup-controller"), "UPDATE", MACHINE_GROUP, "backups", "*"},
+    {ACCOUNT("ca-rotation-controller"), "*", MACHINE_GROUP, "keyrotations", "*"},
+    {ACCOUNT("configuration-controller"), "UPDATE", MACHINE_GROUP, "*", "*"},
+    {ACCOUNT("revocation-controller"), "UPDATE", MACHINE_GROUP, "nodemachines", "*"},
+    {ACCOUNT("upgrade-controller"), "*", MACHINE_GROUP, "*", "*"},
+    /* The role label, and the annotations that announce a new CA or signing key. */
+    {SERVER, "UPDATE", "", "nodes", "*"},
+    {ACCOUNT("member-controller"), "UPDATE", "", "nodes", "*"},
+    {ACCOUNT("ca-rotation-controller"), "UPDATE", "", "nodes", "*"},
+    /* The API's addresses, its CA, and the signatures that joining nodes check. */
+    {SERVER, "UPDATE", "", "endpoints", "kubernetes"},
+    {SERVER, "UPDATE", "discovery.k8s.io", "endpointslices", "kubernetes"},
+    {ACCOUNT("member-controller"), "UPDATE", "", "endpoints", "kubernetes"},
+    {ACCOUNT("member-controller"), "UPDATE", "discovery.k8s.io", "endpointslices", "kubernetes"},
+    {SERVER, "UPDATE", "", "configmaps", "cluster-info"},
+    {SERVER, "UPDATE", "", "configmaps", "extension-apiserver-authentication"},
+    {ACCOUNT("bootstrap-signer"), "UPDATE", "", "configmaps", "cluster-info"},
+    {ACCOUNT("root-ca-cert-publisher"), "UPDATE", "", "configmaps", "kube-root-ca.crt"},
+    /* The rights of the controllers and the scheduler, which a release may extend. */
+    {SERVER, "*", RBAC, "*", "system:controller:*"},
+    {SERVER, "*", RBAC, "*", "system:kube-controller-manager"},
+    {SERVER, "*", RBAC, "*", "system:kube-scheduler"},
+    {SERVER, "*", RBAC, "*", "system:volume-scheduler"},
+};
+
+static const struct watched {
+    const char *user, *group, *resource, *purpose;
+    int http; /* is reported even if it comes from neither a webhook nor a policy */
+} watched[] = {
+    {JOINER, CERTIFICATES, "*", "joining", 0},
+    {JOINER, MACHINE_GROUP, "members", "joining", 0},
+    {ACCOUNT("bootstrap-signer"), "", "configmaps", "joining", 422},
+    {NODE, CERTIFICATES, "certificatesigningrequests", "certificate renewal", 0},
+    {ACCOUNT("certificate-controller"), CERTIFICATES, "*", "issuing certificates", 0},
+    {ACCOUNT("root-ca-cert-publisher"), "", "configmaps", "publishing the CA", 422},
+    {SERVER, "", "secrets", "key rotation", 422},
+    {NODE, "", "nodes", "a node's status", 0},
+    {NODE, MACHINE_GROUP, "nodemachines", "a node's status", 0},
+    {NODE, "coordination.k8s.io", "leases", "a node's heartbeat", 403},
+    {ACCOUNT("node-controller"), "", "*", "node lifecycle management", 0},
+    {ACCOUNT("pod-garbage-collector"), "", "pods", "removing pods", 0},
+    {ACCOUNT("upgrade-controller"), "", "*", "an upgrade", 0},
+    {ACCOUNT("machine-reset-controller"), "", "nodes", "a reset", 0},
+    {ACCOUNT("node-rename-controller"), "", "*", "renaming a node", 0},
+};
+
+static bool matches(const char *pattern, struct str text)
+{
+    const struct str p = str_of(pattern);
+    return str_ends(p, STR("*")) ? str_starts(text, str_make(p.p, p.n - 1)) : str_eq(text, p);
+}
+
+static bool is_request(const struct api_request *r, const char *user, const char *group,
+                       const char *resource)
+{
+    return str_is(r->url.group, group) && matches(resource, r->url.resource) &&
+           matches(user, str_of(r->user.name)) && !r->crd;
+}
+
+bool system_write_is_exempt(const struct hook_request *q)
+{
+    if (!api_local_sent(q->w->r))
+        return false;
+    for (size_t i = 0; i < sizeof exemptions / sizeof exemptions[0]; i++) {
+        const struct exemption *e = &exemptions[i];
+        if (is_request(q->w->r, e->user, e->group, e->resource) &&
+            matches(e->operation, str_of(q->operation)) && matches(e->name, q->name))
+            return true;
+    }
+    return false;
+}
+
+/* ---- warnings ---- */
+
+struct warning {
+    int64_t until_ms;
+    char key[KEY_BYTES];
+};
+
+static const struct watched *find_watched(const struct api_request *r, char ret_key[KEY_BYTES])
+{
+    if (!r->resource || !r->user.name || r->dry_run)
+        return NULL;
+    for (size_t i = 0; i < sizeof watched / sizeof watched[0]; i++) {
+        const struct watched *w = &watched[i];
+        if (is_request(r, w->user, w->group, w->resource) &&
+            str_format(ret_key, KEY_BYTES, "%s " STR_FMT " by %s", r->method, STR_ARG(r->url.path),
+                       r->user.name))
+            return w;
+    }
+    return NULL;
+}
+
+void system_write_failed(struct api_request *r, int http, const char *message)
+{
+    char key[KEY_BYTES];
+    const struct watched *write = r->write ? find_watched(r, key) : NULL;
+    if (!write || (!r->write->hooks && http != write->http))
+        return;
+    struct map *all = &r->api->rejected_writes;
+    struct warning *w = map_get(all, str_of(key));
+    if (!w && (all->count == MAX_WARNINGS || !(w = mem_alloc(sizeof *w)) ||
+               map_set(all, str_of(key), w, NULL) < 0)) {
+        mem_free(w);
+        return;
+    }
+    w->until_ms = loop_now_ms(r->api->loop) + WARNING_MS;
+    STR_MUST_COPY(w->key, sizeof w->key, str_of(key));
+    api_problem_set(r->api, key, API_WARNING, "%s needs a write that was rejected, %s; %s: %s",
+                    write->purpose, key,
+                    r->write->hooks ? "exempt it from the policy or webhook" : "remove the cause",
+                    message);
+}
+
+static void withdraw(struct api *api, const char *key)
+{
+    api_problem_clear(api, key);
+    mem_free(map_remove(&api->rejected_writes, str_of(key)));
+}
+
+void system_write_ended(struct api_request *r)
+{
+    char key[KEY_BYTES];
+    if (!r->status && r->write && r->write->hooks && api_now_us(r->api) - r->began_us > GAVE_UP_US)
+        system_write_failed(r, 504, "the client timed out while waiting for a webhook");
+    else if (r->api->rejected_writes.count && r->status / 100 == 2 && find_watched(r, key))
+        withdraw(r->api, key);
+}
+
+void system_writes_tick(struct api *api)
+{
+    const struct map *all = &api->rejected_writes;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(all, &it); map_iter_next(all, &it, NULL, &value);) {
+        const struct warning *w = value;
+        if (loop_now_ms(api->loop) >= w->until_ms)
+            withdraw(api, w->key);
+    }
+}
+
+void system_writes_free(struct api *api)
+{
+    map_done(&api->rejected_writes, mem_free);
+}

@@ -1,0 +1,49 @@
+/*
+ * The objects that every cluster has. The functions here describe them, and reconcile.c writes
+ * those that are missing or differ (api_bootstrap).
+ */
+#ifndef API_DEFAULTS_DEFAULTS_H
+#define API_DEFAULTS_DEFAULTS_H
+
+#include "codec/json.h"
+
+struct api;
+
+/* What a leader does about later changes, once it has found the object correct. */
+enum default_upkeep {
+    DEFAULT_ONCE,     /* nothing */
+    DEFAULT_RECREATE, /* creates it again if it is deleted */
+    DEFAULT_ENFORCE,  /* also reverts edits */
+};
+
+struct default_object {
+    const char *group, *resource, *ns, *name; /* "": the core group; no namespace */
+    struct json *object;                      /* NULL: it is to be deleted */
+    /* Corrects `stored`. 1: changed; 0: it was correct;
+     * -E_CONFLICT: it must be deleted and created again. NULL: any object of that name will do. */
+    int (*update)(struct arena *a, struct json *stored, const struct json *wanted);
+    enum default_upkeep upkeep;
+    const char *manager; /* of its fields; or NULL */
+    struct default_object *next;
+};
+
+/* A list in an arena. It is incomplete if the arena has failed. */
+struct defaults {
+    struct api *api;
+    struct arena *arena;
+    struct default_object *first, *last;
+};
+
+/* Copies the struct. */
+void defaults_add(struct defaults *d, const struct default_object *o);
+/* Whether the store has any object of a resource. */
+bool defaults_any_stored(struct defaults *d, const char *group, const char *resource);
+
+/* These two add all that are DEFAULT_ONCE, and no others. */
+void defaults_add_initial(struct defaults *d);
+void defaults_add_roles(struct defaults *d); /* auth/default_roles.c */
+
+void defaults_add_cluster(struct defaults *d);
+void defaults_add_flow_control(struct defaults *d);
+
+#endif
