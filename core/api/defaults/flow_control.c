@@ -86,7 +86,8 @@ static bool add_if_obsolete(void *ctx, struct store_value *v)
     object_key_split(store_value_key(v), false, &ns, &name);
     if (is_schema ? flow_schema_find(name) != NULL : flow_level_find(name) != NULL)
         return true;
-    if (object_metadata(&a, store_value_bytes(v), v->mod_revision, &object) == 0 &&
+    if (str_find(store_value_bytes(v), STR(FLOW_AUTOUPDATE)) >= 0 &&
+        object_metadata(&a, store_value_bytes(v), v->mod_revision, &object) == 0 &&
         autoupdate(object) == 1)
         defaults_add(d, &(struct default_object){GROUP, is_schema ? SCHEMAS : LEVELS, "",
                                                  arena_strndup(d->arena, name.p, name.n),

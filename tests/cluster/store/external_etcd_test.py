@@ -133,6 +133,16 @@ def a_second_control_plane_sees_the_same(w):
     expect(w.leader() == "a", f"the first one leads: {w.leader()}")
 
 
+def health_at_one_shows_the_problems_of_the_other(w):
+    def health():
+        return subprocess.run([KEELSON, "health", "--kubeconfig", os.path.join(w.b.data, "admin.kubeconfig")], capture_output=True, text=True).stdout
+    w.b.api.patch("flowschema", "probes", {"metadata": {"finalizers": ["example.com/hold"]}})
+    w.b.api.delete("flowschema", "probes", wait=False)
+    until(lambda: "flowschemas/probes" in w.b.api.text("/problems"))
+    expect("Note: member a: the default object flowschemas/probes is being deleted" in health(), "health names it")
+    w.b.api.patch("flowschema", "probes", {"metadata": {"finalizers": None}})
+
+
 def another_leads_when_the_leader_dies(w):
     w.a.kill_all()
     began = time.time()
@@ -225,6 +235,7 @@ def what_is_wrong_is_said(w):
 STEPS = [
     ("kubectl works on it, and etcdctl shows the keys", kubectl_works_and_etcdctl_shows_it),
     ("a second control plane sees the same, and one leads", a_second_control_plane_sees_the_same),
+    ("health at one control plane shows the problems of the other", health_at_one_shows_the_problems_of_the_other),
     ("another leads when the leader dies or stops", another_leads_when_the_leader_dies),
     ("writes go on when etcd's leader dies, and none is lost", writes_go_on_without_one_member),
     ("all of etcd stops and comes back", all_of_etcd_stops_and_comes_back),

@@ -181,17 +181,17 @@ static void a_rejected_heartbeat_is_a_warning(void **state)
     expect_recovery(f);
 }
 
-/* Each takes about 20 MB once it is parsed. `start` and `end` surround an array's elements. */
+/* Stores objects with a very long array between `start` and `end`, without validation. */
 static void create_large(struct fixture *f, const char *collection, int count, const char *start,
                          const char *end)
 {
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, LIMIT_BODY_BYTES);
+    buf_printf(&text, "{\"metadata\":{\"name\":\"large\"},%s{}", start);
+    for (int i = 0; i < 390 * 1000; i++)
+        buf_puts(&text, ",{}");
+    buf_puts(&text, end);
     for (int n = 0; n < count; n++) {
-        CLEANUP_BUF struct buf text;
-        buf_init(&text, LIMIT_BODY_BYTES);
-        buf_printf(&text, "{\"metadata\":{\"name\":\"large-%d\"},%s\"a\"", n, start);
-        for (int i = 0; i < 350 * 1000; i++)
-            buf_puts(&text, ",\"a\"");
-        buf_puts(&text, end);
         const char *key = arena_printf(&f->arena, "%s/large-%d", collection, n);
         assert_int_equal(node_put(&f->node, key, buf_cstr(&text)), 0);
     }
@@ -200,10 +200,12 @@ static void create_large(struct fixture *f, const char *collection, int count, c
 static void configuration_that_is_too_large_to_load_is_reported(void **state)
 {
     struct fixture *f = *state;
-    create_large(f, "/flowcontrol.apiserver.k8s.io/flowschemas", 8,
-                 "\"spec\":{\"rules\":[{\"resourceRules\":[{\"resources\":[", "]}]}]}}");
-    create_large(f, "/admissionregistration.k8s.io/validatingwebhookconfigurations", 3,
-                 "\"webhooks\":[{\"rules\":[{\"resources\":[", "]}]}]}");
+    api_free(f->api);
+    f->api = NULL;
+    create_large(f, "/flowcontrol.apiserver.k8s.io/flowschemas", 2,
+                 "\"spec\":{\"rules\":[{\"resourceRules\":[", "]}]}}");
+    create_large(f, "/admissionregistration.k8s.io/validatingwebhookconfigurations", 2,
+                 "\"webhooks\":[{\"rules\":[", "]}]}");
     fixture_restart(f);
     expect(send_as(f, "admin", "PATCH", INFO, "{'data':{'a':'b'}}"), 500);
     expect_reported(f, "PriorityLevelConfigurations cannot be loaded");
