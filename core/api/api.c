@@ -175,7 +175,6 @@ void api_free(struct api *api)
     node_pods_free(api);
     expiry_free(api->expiry);
     quota_flights_free(api);
-    discovery_free(api->discovery);
     aggregates_free(api);
     crds_free(api);
     conversions_free(api);

@@ -67,58 +67,89 @@ struct making {
     struct schema_group_version *versions;
     const struct schema_resource **resources;
     size_t version_count, resource_count, fixed; /* fixed: versions of the tables */
+    struct arena *arena;
+    struct map chains; /* struct chain, by "group/version" */
+    size_t *next;
 };
 
-static void add_version(struct making *m, const struct crd_version *v)
+struct chain {
+    size_t first, *end;
+};
+
+/* Adds the version if it is new. NULL: the arena has failed. */
+static struct chain *chain_of(struct making *m, struct schema_group_version gv)
 {
-    const struct schema_resource *const of[] = {v->main, v->status, v->scale};
-    m->versions[m->version_count++] = (struct schema_group_version){v->names.group, v->name};
-    for (size_t i = 0; i < 3; i++)
-        if (of[i])
-            m->resources[m->resource_count++] = of[i];
+    const struct str key = str_of(group_version(m->arena, gv.group, gv.version));
+    struct chain *chain = map_get(&m->chains, key);
+    if (chain)
+        return chain;
+    chain = arena_alloc(m->arena, sizeof *chain);
+    if (m->arena->failed || map_set(&m->chains, key, chain, NULL) < 0) {
+        m->arena->failed = true;
+        return NULL;
+    }
+    chain->end = &chain->first;
+    m->versions[m->version_count++] = gv;
+    return chain;
 }
 
-static void add_aggregate(struct making *m, const struct aggregate *g)
+/* NULL resources are skipped. */
+static void add(struct making *m, const char *group, const char *version,
+                const struct schema_resource *const *resources, size_t count)
 {
-    m->versions[m->version_count++] = (struct schema_group_version){g->group, g->version};
-    for (size_t i = 0; i < g->resource_count; i++)
-        m->resources[m->resource_count++] = g->resources[i];
+    struct chain *chain = chain_of(m, (struct schema_group_version){group, version});
+    for (size_t i = 0; chain && i < count; i++) {
+        if (!resources[i])
+            continue;
+        *chain->end = m->resource_count;
+        chain->end = &m->next[m->resource_count];
+        m->resources[m->resource_count++] = resources[i];
+    }
+}
+
+static void add_built_in(struct making *m, struct str group)
+{
+    for (size_t i = 0; i < schema_group_version_count(); i++)
+        if (!group.p || str_is(group, schema_group_version_at(i).group))
+            chain_of(m, schema_group_version_at(i));
+    m->fixed = m->version_count;
+    for (size_t i = 0; m->fixed && i < schema_resource_count(); i++) {
+        const struct schema_resource *r = schema_resource_at(i);
+        if (!group.p || str_is(group, schema_resource_group(r)))
+            add(m, schema_resource_group(r), schema_resource_version(r), &r, 1);
+    }
+}
+
+static void add_crd(struct making *m, const struct crd *c)
+{
+    for (const struct crd_version *v = c->versions; v < c->versions + c->version_count; v++)
+        if (v->served)
+            add(m, c->group, v->name, (const struct schema_resource *[]){v->main, v->status, v->scale}, 3);
 }
 
 /* Behind the last of the tables' versions of its group; SIZE_MAX: they have none. */
-static size_t place_in_tables(const struct making *m, struct schema_group_version gv, bool *ret_known)
+static size_t place_in_tables(const struct making *m, struct schema_group_version gv)
 {
     size_t at = SIZE_MAX;
-    *ret_known = false;
     for (size_t i = 0; i < m->fixed; i++)
-        if (cstr_eq(m->versions[i].group, gv.group)) {
+        if (cstr_eq(m->versions[i].group, gv.group))
             at = i + 1;
-            *ret_known = *ret_known || cstr_eq(m->versions[i].version, gv.version);
-        }
     return at;
 }
 
-/* Each once, by group; versions of a group that the tables have too go behind that group's own. */
+/* By group; versions of a group that the tables have too go behind that group's own. */
 static void place_versions(struct making *m)
 {
-    size_t count = m->version_count, kept = m->fixed;
-    qsort(m->versions + m->fixed, count - m->fixed, sizeof m->versions[0], by_group_version);
-    for (size_t i = m->fixed; i < count; i++) {
+    qsort(m->versions + m->fixed, m->version_count - m->fixed, sizeof m->versions[0], by_group_version);
+    for (size_t i = m->fixed; i < m->version_count; i++) {
         struct schema_group_version gv = m->versions[i];
-        bool known;
-        if (kept > m->fixed && by_group_version(&m->versions[kept - 1], &gv) == 0)
+        size_t at = place_in_tables(m, gv);
+        if (at == SIZE_MAX)
             continue;
-        size_t at = place_in_tables(m, gv, &known);
-        if (known)
-            continue;
-        if (at != SIZE_MAX) {
-            memmove(m->versions + at + 1, m->versions + at, (kept - at) * sizeof gv);
-            m->fixed++;
-        }
-        m->versions[at != SIZE_MAX ? at : kept] = gv;
-        kept++;
+        memmove(m->versions + at + 1, m->versions + at, (i - at) * sizeof gv);
+        m->versions[at] = gv;
+        m->fixed++;
     }
-    m->version_count = kept;
 }
 
 /* Clients take a short name from the first group that has it: the machine's own must hide nobody's. */
@@ -137,11 +168,25 @@ static void place_own_last(struct making *m)
         }
 }
 
-int catalog_make(struct api *api, struct arena *a, struct catalog *ret)
+static const size_t *end_chains(struct making *m)
+{
+    size_t *first = arena_alloc(m->arena, (m->version_count + 1) * sizeof *first);
+    for (size_t i = 0; first && i < m->version_count; i++) {
+        struct chain *chain = chain_of(m, m->versions[i]);
+        if (!chain)
+            break;
+        *chain->end = m->resource_count;
+        first[i] = chain->first;
+    }
+    map_done(&m->chains, NULL);
+    return first;
+}
+
+int catalog_of_group(struct api *api, struct arena *a, struct str group, struct catalog *ret)
 {
     struct crd *const *all;
     size_t count, served = 0;
-    int rc = crd_all(api, &all, &count);
+    int rc = crd_all(api, group, &all, &count);
     if (rc < 0)
         return rc;
     for (size_t i = 0; i < count; i++)
@@ -152,24 +197,29 @@ int catalog_make(struct api *api, struct arena *a, struct catalog *ret)
         others++;
         parts += g->resource_count;
     }
-    struct making m = {.fixed = schema_group_version_count()};
-    m.versions = arena_alloc(a, (m.fixed + served + others) * sizeof m.versions[0]);
-    m.resources = arena_alloc(a, (schema_resource_count() + 3 * served + parts) *
-                                     sizeof(const struct schema_resource *));
-    if (!m.versions || !m.resources)
+    struct making m = {.arena = a};
+    const size_t max_resources = schema_resource_count() + 3 * served + parts;
+    m.versions = arena_alloc(a, (schema_group_version_count() + served + others) * sizeof m.versions[0]);
+    m.resources = arena_alloc(a, max_resources * sizeof(const struct schema_resource *));
+    m.next = arena_alloc(a, max_resources * sizeof *m.next);
+    if (a->failed)
         return -E_NOMEM;
-    for (; m.version_count < m.fixed; m.version_count++)
-        m.versions[m.version_count] = schema_group_version_at(m.version_count);
-    for (; m.resource_count < schema_resource_count(); m.resource_count++)
-        m.resources[m.resource_count] = schema_resource_at(m.resource_count);
+    add_built_in(&m, group);
     for (size_t i = 0; i < count; i++)
-        for (size_t k = 0; k < all[i]->version_count; k++)
-            if (all[i]->versions[k].served)
-                add_version(&m, &all[i]->versions[k]);
+        add_crd(&m, all[i]);
     LIST_EACH(g, aggregates_all(api), link)
-        add_aggregate(&m, g);
+        if (!group.p || str_is(group, g->group))
+            add(&m, g->group, g->version, g->resources, g->resource_count);
     place_versions(&m);
     place_own_last(&m);
-    *ret = (struct catalog){m.versions, m.version_count, m.resources, m.resource_count};
+    const size_t *first = end_chains(&m);
+    if (a->failed)
+        return -E_NOMEM;
+    *ret = (struct catalog){m.versions, m.version_count, m.resources, m.resource_count, first, m.next};
     return 0;
+}
+
+int catalog_make(struct api *api, struct arena *a, struct catalog *ret)
+{
+    return catalog_of_group(api, a, str_make(NULL, 0), ret);
 }

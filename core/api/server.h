@@ -37,7 +37,6 @@
 struct crds;
 struct crd_cleanup;
 struct frame_slot;
-struct discovery;
 struct expiry;
 struct hooks;
 struct conversions;
@@ -95,7 +94,6 @@ struct api {
     int64_t managed_memo_until_ms;
     bool general_path; /* writes read all of an object and use no memo: what tests compare the fast path with */
     struct frame_slot *frames; /* watch events as last written */
-    struct discovery *discovery;
     struct crds *crds;
     struct crd_cleanup *crd_cleanup;
     struct hooks *hooks;
@@ -154,7 +152,6 @@ void component_status_handle(struct api_request *r);
 bool reviews_owns(const struct schema_resource *res);
 bool discovery_handle(struct api_request *r); /* false: not its path */
 void health_handle(struct api_request *r);
-void discovery_free(struct discovery *d);
 void frames_free(struct api *api);
 void snapshots_expire(struct api *api, bool all);
 /* list_options.c: nonzero, and answered, where the options contradict each other. */

@@ -6,6 +6,7 @@
 
 #include "api/about/discovery.h"
 #include "api/conversion/conversion.h"
+#include "api/next_turn.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
@@ -51,12 +52,6 @@ static void put_verbs(struct buf *out, const struct schema_resource *res)
     buf_putc(out, ']');
 }
 
-static bool is_in(const struct schema_resource *res, struct schema_group_version gv)
-{
-    return cstr_eq(schema_resource_group(res), gv.group) &&
-           cstr_eq(schema_resource_version(res), gv.version);
-}
-
 /* ---- the plain form ---- */
 
 /* Tells clients when objects move to another form in the store. */
@@ -75,17 +70,16 @@ static void put_storage_hash(struct buf *out, const struct schema_resource *res)
     buf_printf(out, ",\"storageVersionHash\":\"%s\"", hash);
 }
 
-static void write_resource_list(struct buf *out, const struct catalog *all, struct schema_group_version gv)
+static void write_resource_list(struct buf *out, const struct catalog *all, size_t version)
 {
+    const struct schema_group_version gv = all->versions[version];
     bool first = true;
     buf_printf(out,
                "{\"kind\":\"APIResourceList\",\"apiVersion\":\"v1\",\"groupVersion\":\"%s%s%s\","
                "\"resources\":[",
                gv.group, gv.group[0] ? "/" : "", gv.version);
-    for (size_t i = 0; i < all->resource_count; i++) {
+    for (size_t i = all->first[version]; i < all->resource_count; i = all->next[i]) {
         const struct schema_resource *res = all->resources[i];
-        if (!is_in(res, gv))
-            continue;
         buf_printf(out, "%s{\"name\":\"%s\",\"singularName\":\"%s\",\"namespaced\":%s",
                    first ? "" : ",", schema_resource_name(res), schema_resource_singular(res),
                    schema_resource_namespaced(res) ? "true" : "false");
@@ -110,28 +104,20 @@ static void put_version(struct buf *out, struct schema_group_version gv)
                gv.version);
 }
 
-/* head: with kind and apiVersion. False: no such group. */
-static bool write_group(struct buf *out, const struct catalog *all, struct str group, bool head)
+/* first: the index of its preferred version. head: with kind and apiVersion. */
+static void write_group(struct buf *out, const struct catalog *all, size_t first, bool head)
 {
-    struct schema_group_version preferred = {NULL, NULL};
+    const struct schema_group_version preferred = all->versions[first];
     buf_puts(out, head ? "{\"kind\":\"APIGroup\",\"apiVersion\":\"v1\"," : "{");
-    buf_printf(out, "\"name\":\"" STR_FMT "\",\"versions\":[", STR_ARG(group));
-    for (size_t i = 0; i < all->version_count; i++) {
-        struct schema_group_version gv = all->versions[i];
-        if (!str_is(group, gv.group))
-            continue;
-        if (preferred.group)
+    buf_printf(out, "\"name\":\"%s\",\"versions\":[", preferred.group);
+    for (size_t i = first; i < all->version_count && cstr_eq(all->versions[i].group, preferred.group); i++) {
+        if (i > first)
             buf_putc(out, ',');
-        else
-            preferred = gv;
-        put_version(out, gv);
+        put_version(out, all->versions[i]);
     }
-    if (!preferred.group || !group.n)
-        return false;
     buf_puts(out, "],\"preferredVersion\":");
     put_version(out, preferred);
     buf_putc(out, '}');
-    return true;
 }
 
 static void write_group_list(struct buf *out, const struct catalog *all)
@@ -147,7 +133,7 @@ static void write_group_list(struct buf *out, const struct catalog *all)
         if (!first)
             buf_putc(out, ',');
         first = false;
-        write_group(out, all, str_of(gv.group), false);
+        write_group(out, all, i, false);
     }
     buf_puts(out, "]}\n");
 }
@@ -190,13 +176,14 @@ static void put_resource_v2(struct buf *out, const struct catalog *all, size_t i
     buf_puts(out, first ? "}" : "]}");
 }
 
-static void put_version_v2(struct buf *out, const struct catalog *all, struct schema_group_version gv)
+static void put_version_v2(struct buf *out, const struct catalog *all, size_t version)
 {
+    const struct schema_group_version gv = all->versions[version];
     bool first = true;
     buf_printf(out, "{\"version\":\"%s\",\"resources\":[", gv.version);
-    for (size_t i = 0; i < all->resource_count; i++) {
+    for (size_t i = all->first[version]; i < all->resource_count; i = all->next[i]) {
         const struct schema_resource *res = all->resources[i];
-        if (!is_in(res, gv) || schema_resource_subresource(res)[0])
+        if (schema_resource_subresource(res)[0])
             continue;
         if (!first)
             buf_putc(out, ',');
@@ -225,7 +212,7 @@ static void write_aggregated(struct buf *out, const struct catalog *all, bool co
                 last ? "]}," : "", gv.group);
             last = gv.group;
         }
-        put_version_v2(out, all, gv);
+        put_version_v2(out, all, i);
     }
     buf_puts(out, last ? "]}]}\n" : "]}\n");
 }
@@ -325,6 +312,7 @@ static void reply_paths(struct api_request *r, struct buf *out, const struct cat
     reply_bytes(r, 200, "application/json", buf_str(out));
 }
 
+/* all: of the group in the path. */
 static bool reply_group(struct api_request *r, struct buf *out, const struct catalog *all,
                         struct str path)
 {
@@ -336,8 +324,9 @@ static bool reply_group(struct api_request *r, struct buf *out, const struct cat
         return false;
     bool core = str_is(part[0], "api");
     if (n == 2 && !core) {
-        if (!write_group(out, all, part[1], true))
+        if (!part[1].n || !all->version_count)
             return false;
+        write_group(out, all, 0, true);
         buf_putc(out, '\n');
         reply_discovery(r, "application/json", out);
         return true;
@@ -347,7 +336,7 @@ static bool reply_group(struct api_request *r, struct buf *out, const struct cat
     for (size_t i = 0; i < all->version_count; i++) {
         struct schema_group_version gv = all->versions[i];
         if (str_is(core ? STR("") : part[1], gv.group) && str_is(part[n - 1], gv.version)) {
-            write_resource_list(out, all, gv);
+            write_resource_list(out, all, i);
             reply_discovery(r, "application/json", out);
             return true;
         }
@@ -355,31 +344,67 @@ static bool reply_group(struct api_request *r, struct buf *out, const struct cat
     return false;
 }
 
+static void on_resume(void *ctx)
+{
+    struct api_request *r = ctx;
+    request_enter(r);
+    if (!discovery_handle(r))
+        fail_no_route(r);
+    request_leave(r);
+}
+
+static void cancel_resume(struct api_request *r)
+{
+    next_turn_cancel(r->state);
+}
+
+static void resume_later(struct api_request *r)
+{
+    if (!r->state && !(r->state = arena_alloc(&r->arena, sizeof(struct next_turn)))) {
+        fail_memory(r);
+        return;
+    }
+    r->on_cancel = cancel_resume;
+    next_turn_init(r->state, r->api->loop, on_resume, r);
+    next_turn_schedule(r->state);
+}
+
 bool discovery_handle(struct api_request *r)
 {
-    struct str path = r->url.path;
+    struct str path = r->url.path, root, group = {NULL, 0};
     struct buf out CLEANUP_BUF;
     struct catalog all;
     buf_init(&out, DOCUMENT_BYTES);
-    if (!cstr_eq(r->url.verb, "get"))
+    if (!cstr_eq(r->url.verb, "get") || !str_starts(path, STR("/")))
         return false;
-    if (catalog_make(r->api, &r->arena, &all) < 0) {
-        fail_memory(r);
-        return true;
-    }
     if (path.n > 1 && path.p[path.n - 1] == '/')
         path.n--;
-    if (str_is(path, "/"))
-        reply_paths(r, &out, &all);
-    else if (str_is(path, "/version"))
+    if (str_is(path, "/version")) {
         reply_version(r, &out);
-    else if (str_is(path, "/api") || str_is(path, "/apis"))
-        reply_root(r, &out, &all, str_is(path, "/api"));
-    else if (str_starts(path, STR("/openapi/")))
-        return openapi_handle(r, path, &all);
-    else if (str_starts(path, STR("/api/")) || str_starts(path, STR("/apis/")))
-        return reply_group(r, &out, &all, str_make(path.p + 1, path.n - 1));
-    else
+        return true;
+    }
+    const struct str relative = str_make(path.p + 1, path.n - 1);
+    struct str rest = relative;
+    if (!str_split(&rest, '/', &root))
+        root = STR("");
+    const bool core = str_is(root, "api"), is_root = !rest.p;
+    if (core)
+        group = STR("");
+    else if (str_is(root, "apis"))
+        str_split(&rest, '/', &group);
+    else if (relative.n && !str_is(root, "openapi"))
         return false;
+    if (!core && !crds_loaded(r->api))
+        resume_later(r);
+    else if (str_is(root, "openapi"))
+        return openapi_handle(r, path);
+    else if (catalog_of_group(r->api, &r->arena, group, &all) < 0)
+        fail_memory(r);
+    else if (!relative.n)
+        reply_paths(r, &out, &all);
+    else if (is_root)
+        reply_root(r, &out, &all, core);
+    else
+        return reply_group(r, &out, &all, relative);
     return true;
 }

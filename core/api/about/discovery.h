@@ -9,7 +9,7 @@
 /* A whole document, or 304 when the client has it: its ETag is its hash. */
 void reply_hashed(struct api_request *r, const char *content_type, const struct buf *out);
 /* False: no document of /openapi/. */
-bool openapi_handle(struct api_request *r, struct str path, const struct catalog *all);
+bool openapi_handle(struct api_request *r, struct str path);
 
 static inline void sha256_hex_of(struct str bytes, char ret[SHA256_HEX])
 {

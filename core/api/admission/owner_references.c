@@ -70,7 +70,9 @@ static int find_owner(struct write *w, const struct json *ref, const struct sche
             *ret = schema_resource_at(i);
     if (*ret)
         return 0;
-    if (catalog_make(w->api, w->a, &all) < 0)
+    struct str version = json_path_str(ref, "apiVersion"), group = STR("");
+    str_split(&version, '/', &group);
+    if (catalog_of_group(w->api, w->a, group, &all) < 0)
         return fail_memory(w->r);
     for (size_t i = 0; i < all.resource_count && !*ret; i++)
         if (is_kind(all.resources[i], ref))

@@ -1,4 +1,5 @@
 #include "api/aggregate/aggregate.h"
+#include "api/crd/crd.h"
 #include "api/local.h"
 #include "api/server.h"
 
@@ -249,7 +250,7 @@ void aggregates_tick(struct api *api)
     refresh(api->aggregates);
     LIST_EACH_SAFE(g, next, &api->aggregates->all, link)
         check_due(g, now);
-    if (api->aggregates->unregistered && api->aggregates->was_ready) {
+    if (api->aggregates->unregistered && api->aggregates->was_ready && crds_loaded(api)) {
         api->aggregates->unregistered = false;
         own_register(api);
     }

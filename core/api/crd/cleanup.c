@@ -6,12 +6,16 @@
  */
 #include "api/crd/crd.h"
 
+#include "api/crd/schema_cache.h"
 #include "api/local.h"
+#include "api/next_turn.h"
 #include "api/server.h"
 #include "base/mem.h"
+#include "codec/json_lazy.h"
 #include "codec/time.h"
 
 enum { BATCH = 128, OBJECT_ARENA = 64 * 1024 * 1024 };
+enum { STEP_BYTES = 1024 * 1024 }; /* of objects read; with one more they fit a command */
 
 /* For so long the objects of a deleted definition stay: who deletes them in the same breath finds them. */
 #define GRACE_US (5 * INT64_C(1000000))
@@ -19,15 +23,16 @@ enum { BATCH = 128, OBJECT_ARENA = 64 * 1024 * 1024 };
 struct crd_cleanup {
     struct api *api; /* NULL: gone while the store works */
     struct store_watch *watch;
-    struct loop_timer timer;
-    bool changed, in_store, more, has_client;
-    bool early; /* the objects at hand still have time */
+    struct next_turn step;
+    bool changed, in_store, has_client;
+    /* Where the pass over deleted definitions goes on; NULL: at the start. Both are referenced. */
+    struct crd *next_crd;
+    struct store_value *next_object;
     struct client client;
     struct arena arena; /* of one command */
     struct store_compare compares[BATCH];
     struct store_op ops[BATCH];
-    size_t count;
-    size_t left; /* objects that are still there */
+    size_t count, read_bytes;
 };
 
 static void done(struct crd_cleanup *c)
@@ -38,7 +43,7 @@ static void done(struct crd_cleanup *c)
 
 static void soon(struct crd_cleanup *c)
 {
-    loop_timer_set(c->api->loop, &c->timer, 0);
+    next_turn_schedule(&c->step);
 }
 
 static void on_definition(void *ctx, const struct store_event *e)
@@ -56,7 +61,7 @@ static void end_stale_watches(struct api *api)
     struct api_request *r, *next;
     LIST_EACH_SAFE(r, next, &api->requests, link)
     {
-        if (!r->watching || !r->crd)
+        if (!r->watching || !r->crd || (r->crd->stored && !r->crd->replaced))
             continue;
         struct crd *now = crd_get(api, str_of(r->crd->group), r->url.resource);
         if (now != r->crd) {
@@ -84,7 +89,7 @@ static void on_stored(void *ctx, const struct store_result *result)
 static void put(struct crd_cleanup *c, struct store_value *v, struct str value)
 {
     struct str key = arena_str(&c->arena, store_value_key(v));
-    if (!key.p)
+    if (c->arena.failed) /* finalizers that could not be read look empty */
         return;
     c->compares[c->count] =
         (struct store_compare){.kind = STORE_COMPARE_MOD_REVISION, .key = key, .revision = v->mod_revision};
@@ -96,7 +101,7 @@ static struct str encoded(struct crd_cleanup *c, const struct json *object)
     struct buf out CLEANUP_BUF;
     buf_init(&out, LIMIT_OBJECT_BYTES);
     json_write(&out, object);
-    return out.failed ? (struct str){NULL, 0} : arena_str(&c->arena, buf_str(&out));
+    return out.failed || c->arena.failed ? (struct str){NULL, 0} : arena_str(&c->arena, buf_str(&out));
 }
 
 /* Something holds it: it is only marked, once. */
@@ -115,17 +120,28 @@ static void mark(struct crd_cleanup *c, struct store_value *v, struct json *obje
         put(c, v, text);
 }
 
+static bool step_is_full(const struct crd_cleanup *c)
+{
+    return c->count == BATCH || c->read_bytes >= STEP_BYTES;
+}
+
+static struct json *read_object(struct crd_cleanup *c, const struct store_value *v)
+{
+    struct json *object;
+    c->read_bytes += v->size;
+    return json_parse_lazily(&c->arena, store_value_bytes(v), &object) == 0 ? object : NULL;
+}
+
 static bool delete_object(void *ctx, struct store_value *v)
 {
     struct crd_cleanup *c = ctx;
-    struct json *object;
-    c->left++;
-    if (c->early)
-        return false;
-    if (c->count == BATCH || json_parse(&c->arena, store_value_bytes(v), NULL, &object, NULL) < 0) {
-        c->more = true;
+    if (step_is_full(c)) {
+        c->next_object = store_value_ref(v);
         return false;
     }
+    struct json *object = read_object(c, v);
+    if (!object)
+        return true;
     if (json_count(json_path(object, "metadata.finalizers")))
         mark(c, v, object);
     else
@@ -152,23 +168,31 @@ static void release(struct crd_cleanup *c, struct store_value *v, struct json *d
         put(c, v, text);
 }
 
-static void delete_objects(struct crd_cleanup *c, struct store_snapshot *snap,
-                           const struct crd *definition)
+static bool note_object(void *ctx, struct store_value *v)
+{
+    *(struct store_value **)ctx = v;
+    return false;
+}
+
+/* start: the object at which to go on, or NULL. False: the step is full before the end. */
+static bool delete_objects(struct crd_cleanup *c, struct store_snapshot *snap,
+                           const struct crd *definition, struct store_value *start)
 {
     const char *group = definition->group, *plural = definition->versions[0].names.plural;
     const char *from = arena_printf(&c->arena, "/%s/%s/", group, plural),
-               *to = arena_printf(&c->arena, "/%s/%s0", group, plural),
-               *own = arena_printf(&c->arena, "/" CRD_GROUP "/" CRD_RESOURCE "/%s",
-                                   definition->name);
+               *to = arena_printf(&c->arena, "/%s/%s0", group, plural);
     struct json *object;
-    c->left = 0;
-    c->early = api_now_us(c->api) < definition->deleted_us + GRACE_US;
-    if (!from || !to || !own)
-        return;
-    store_snapshot_range(snap, str_of(from), str_of(to), delete_object, c);
-    struct store_value *v = c->left ? NULL : store_get(c->api->store, str_of(own));
-    if (v && json_parse(&c->arena, store_value_bytes(v), NULL, &object, NULL) == 0)
-        release(c, v, object);
+    if (!from || !to)
+        return true;
+    if (step_is_full(c))
+        return false;
+    if (!start)
+        store_snapshot_range(snap, str_of(from), str_of(to), note_object, &start);
+    if (!start && (object = read_object(c, definition->stored)))
+        release(c, definition->stored, object);
+    if (start && api_now_us(c->api) >= definition->deleted_us + GRACE_US)
+        store_snapshot_range(snap, store_value_key(start), str_of(to), delete_object, c);
+    return !c->next_object;
 }
 
 /* ---- names ---- */
@@ -225,19 +249,27 @@ static void work(struct crd_cleanup *c, bool names)
     struct crd **of;
     if (c->in_store || store_snapshot_take(c->api->store, &snap) < 0)
         return;
-    c->count = 0;
-    c->more = false;
+    struct crd *first = c->next_crd;
+    struct store_value *start = c->next_object;
+    c->next_crd = NULL;
+    c->next_object = NULL;
+    c->count = c->read_bytes = 0;
     size_t count = concerned(c, names, &of);
     for (size_t i = 0; i < count; i++) {
-        if (of[i]->goes && c->count < BATCH - 1)
-            delete_objects(c, snap, of[i]);
-        else if (!of[i]->goes)
+        if (!of[i]->goes)
             ask_again(c, of[i]->name);
+        else if (!c->next_crd && (!first || strcmp(of[i]->name, first->name) >= 0) &&
+                 !delete_objects(c, snap, of[i], of[i] == first ? start : NULL))
+            c->next_crd = crd_ref(of[i]);
         crd_unref(of[i]);
     }
+    crd_unref(first);
+    store_value_unref(start);
     store_snapshot_release(snap);
     if (!c->count) {
         arena_clear(&c->arena);
+        if (c->next_crd)
+            soon(c);
         return;
     }
     c->in_store = true;
@@ -253,18 +285,23 @@ static void on_timer(void *ctx)
     bool changed = c->changed;
     if (c->in_store)
         return; /* its answer comes back here */
+    if (!crds_loaded(c->api)) {
+        soon(c);
+        return;
+    }
     c->changed = false;
+    work(c, changed);
     if (changed)
         end_stale_watches(c->api);
-    work(c, changed);
 }
 
 void crd_cleanup_tick(struct api *api)
 {
     struct crd_cleanup *c = api->crd_cleanup;
-    if (!c->watch && store_watch_new(api->store, STR("/" CRD_GROUP "/" CRD_RESOURCE "/"),
+    if (!c->watch && store_watch_new(api->store, STR(CRD_PREFIX),
                                      store_revision(api->store), on_definition, c, &c->watch) == 0)
         c->changed = true;
+    schema_cache_tick(crds_schemas(api));
     on_timer(c);
 }
 
@@ -275,7 +312,7 @@ int crd_cleanup_new(struct api *api)
         return -E_NOMEM;
     api->crd_cleanup = c;
     c->api = api;
-    loop_timer_init(&c->timer, on_timer, c);
+    next_turn_init(&c->step, api->loop, on_timer, c);
     arena_init(&c->arena, OBJECT_ARENA);
     return 0;
 }
@@ -286,7 +323,9 @@ void crd_cleanup_free(struct api *api)
     if (!c)
         return;
     api->crd_cleanup = NULL;
-    loop_timer_cancel(api->loop, &c->timer);
+    next_turn_cancel(&c->step);
+    crd_unref(c->next_crd);
+    store_value_unref(c->next_object);
     if (c->watch)
         store_watch_free(c->watch);
     if (c->has_client)

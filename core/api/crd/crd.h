@@ -4,8 +4,11 @@
  * one they began with. The stored definition is looked at each time, so that what was just created
  * is served and what was just deleted is not. Where none is, one of schema/gateway_api.h may stand in.
  *
+ * A struct crd has only what routing and discovery need. Its schemas stay in the stored text.
+ *
  * A map of the folder
- *   crd.c          definitions from the store
+ *   crd.c          one definition; registry.c: those in the store
+ *   schema_cache.h compiled schemas
  *   names.c        conditions of a definition, whose kind is kinds/definition.c
  *   schema_check.c what a schema must be; node.h, node.c: a schema made ready for use
  *   value.c        objects against schemas; prune.c: unknown fields and defaults
@@ -24,21 +27,23 @@
 #define CRD_GROUP     "apiextensions.k8s.io"
 #define CRD_RESOURCE  "customresourcedefinitions"
 #define CRD_FINALIZER "customresourcecleanup.apiextensions.k8s.io"
+#define CRD_PREFIX    "/" CRD_GROUP "/" CRD_RESOURCE "/" /* of keys in the store */
+#define CRD_SCHEMA_PATH "schema.openAPIV3Schema"       /* in an element of spec.versions */
 
 enum { CRD_SELECTABLE = 8 };
 
 struct crd_node;
 struct conversion_hook;
+struct schema_cache;
 
 struct crd_version {
     struct kind kind;
     const struct crd *crd;
     struct schema_runtime_names names;
     const char *name;
-    bool served, storage;
+    bool served, storage, has_schema;
     const char *deprecation;          /* what to warn with, or NULL */
-    const struct json *schema;        /* openAPIV3Schema, or NULL */
-    const struct crd_node *root;      /* of it */
+    struct schema_cache_entry *compiled; /* or NULL */
     const struct json *selectable;    /* selectableFields, or NULL */
     const struct json *subresources;  /* {"status": {}, "scale": {...}} or NULL */
     const struct schema_resource *main, *status, *scale; /* the last two may be NULL */
@@ -48,8 +53,9 @@ struct crd {
     uint32_t refs;
     struct arena arena;
     int64_t revision;   /* of the definition as last seen */
-    struct str essence; /* of what this was made from */
-    uint8_t digest[SHA256_BYTES]; /* of that */
+    struct store_value *stored;   /* at that revision, referenced; NULL: it is built in */
+    uint8_t digest[SHA256_BYTES]; /* of what this was made from */
+    struct schema_cache *schemas;
     const char *name, *group, *uid;
     const struct json *webhook;   /* spec.conversion.webhook; NULL: versions differ by name only */
     struct conversion_hook *hook; /* once it was called */
@@ -58,6 +64,7 @@ struct crd {
     struct crd_version *versions;
     size_t version_count, storage; /* storage: index */
     bool seen;                     /* by the last look at all of them */
+    bool replaced;                 /* the store has another one of its name, or none */
     bool refused; /* a name it wants is taken */
     bool goes;    /* it is deleted, and waits for its objects to go first */
     int64_t deleted_us;
@@ -66,18 +73,30 @@ struct crd {
 struct crd *crd_ref(struct crd *c);
 void crd_unref(struct crd *c);
 
-/* From the definition as stored. -E_INVALID: not one that could be served; -E_NOMEM. */
-int crd_new(struct str stored, int64_t revision, struct crd **ret) MUST_CHECK;
+/* From the definition as stored. previous: of the same name, or NULL; it is updated and returned with
+ * another reference if it still serves. -E_INVALID: not one that could be served; -E_NOMEM. */
+int crd_new(struct schema_cache *schemas, struct store_value *stored, struct crd *previous,
+            struct crd **ret) MUST_CHECK;
+/* index: of schema/gateway_api.h. -E_NOMEM. */
+int crd_new_built_in(struct schema_cache *schemas, size_t index, struct crd **ret) MUST_CHECK;
+/* spec.versions with the schemas, to be read only. The tree is lazy: check the arena afterwards. */
+const struct json *crd_read_versions(const struct crd *c, struct arena *a);
 
+/* ---- registry.c ---- */
 struct crds; /* api->crds */
 int crds_new(struct api *api) MUST_CHECK;
 void crds_free(struct api *api);
+struct schema_cache *crds_schemas(struct api *api);
+/* Whether all stored definitions have been read, so that listing them is cheap. If not, they are read
+ * in the next turns of the loop. */
+bool crds_loaded(struct api *api);
 
 /* The established definition of a resource, with a reference for the caller; NULL: there is none.
  */
 struct crd *crd_get(struct api *api, struct str group, struct str plural);
-/* All established ones, by name, borrowed until the next call of either. -E_NOMEM. */
-int crd_all(struct api *api, struct crd *const **ret, size_t *ret_count) MUST_CHECK;
+/* The established ones of a group, or all if group.p is NULL. By name, borrowed until the next call of
+ * this section. -E_NOMEM. */
+int crd_all(struct api *api, struct str group, struct crd *const **ret, size_t *ret_count) MUST_CHECK;
 /* The stored ones, also those that are not served. */
 int crd_every(struct api *api, struct crd *const **ret, size_t *ret_count) MUST_CHECK;
 const struct crd_version *crd_version_find(const struct crd *c, struct str version);
@@ -99,7 +118,8 @@ int crd_check(struct arena *a, const struct schema_resource *res, struct json *o
               struct err *err) MUST_CHECK;
 int crd_from_stored(struct arena *a, const struct schema_resource *res,
                     struct json *object) MUST_CHECK;
-struct apply_node crd_apply_node(const struct schema_resource *res);
+/* Borrowed as by schema_cache_get. Out of memory: the arena has failed. */
+struct apply_node crd_apply_node(struct arena *a, const struct schema_resource *res);
 
 /* ---- cleanup.c ---- */
 int crd_cleanup_new(struct api *api) MUST_CHECK;

@@ -165,7 +165,7 @@ void definition_settle_names(struct write *w)
     struct catalog all;
     struct json *status = json_object_at(w->a, w->object, "status"),
                 *accepted = json_object_at(w->a, status, "acceptedNames");
-    if (!accepted || catalog_make(w->api, w->a, &all) < 0)
+    if (!accepted || catalog_of_group(w->api, w->a, json_path_str(w->object, "spec.group"), &all) < 0)
         return;
     struct conflict c = accept_names(w, &all, accepted);
     bool established = definition_is_established(w->object);

@@ -7,7 +7,12 @@
 
 enum { DEPTH = 60 };
 
-static struct crd_node *build(struct arena *a, const struct json *schema, unsigned depth);
+struct builder {
+    struct arena *arena;
+    struct crd_node *only_type[CRD_INT_OR_STRING + 1]; /* most nodes: one of each type is enough */
+};
+
+static struct crd_node *build(struct builder *b, const struct json *schema, unsigned depth);
 
 static enum crd_type type_of(const struct json *schema)
 {
@@ -27,86 +32,104 @@ static int by_name(const void *x, const void *y)
     return str_cmp(((const struct crd_property *)x)->name, ((const struct crd_property *)y)->name);
 }
 
-static void build_properties(struct arena *a, struct crd_node *n, unsigned depth)
+static void inherit(struct crd_node *n, const struct crd_node *child)
+{
+    if (!child)
+        return;
+    n->has_defaults |= child->has_defaults;
+    n->has_rules |= child->has_rules;
+    n->has_keyed_lists |= child->has_keyed_lists;
+}
+
+static void build_properties(struct builder *b, struct crd_node *n, unsigned depth)
 {
     const struct json *properties = json_get(n->schema, "properties");
     size_t count = json_count(properties);
     if (!count)
         return;
-    n->properties = arena_zalloc(a, count * sizeof *n->properties);
+    n->properties = arena_zalloc(b->arena, count * sizeof *n->properties);
     for (const struct json *m = json_first(properties); m && n->properties; m = m->next) {
-        struct crd_node *child = build(a, m, depth + 1);
+        struct crd_node *child = build(b, m, depth + 1);
         if (!child)
             return;
-        n->has_defaults = n->has_defaults || child->has_defaults;
-        n->has_rules = n->has_rules || child->has_rules;
+        inherit(n, child);
         n->properties[n->property_count++] = (struct crd_property){m->key, child};
     }
     if (n->properties)
         qsort(n->properties, n->property_count, sizeof *n->properties, by_name);
 }
 
-static size_t build_list(struct arena *a, const struct json *list, struct crd_node ***ret,
+static size_t build_list(struct builder *b, const struct json *list, struct crd_node ***ret,
                          unsigned depth)
 {
     size_t n = 0;
-    struct crd_node **nodes = arena_zalloc(a, (json_count(list) + 1) * sizeof(struct crd_node *));
+    if (!list)
+        return 0;
+    struct crd_node **nodes = arena_zalloc(b->arena, (json_count(list) + 1) * sizeof(struct crd_node *));
     *ret = nodes;
     for (const struct json *m = json_first(list); m && nodes; m = m->next) {
-        struct crd_node *child = build(a, m, depth + 1);
+        struct crd_node *child = build(b, m, depth + 1);
         if (child)
             nodes[n++] = child;
     }
     return n;
 }
 
-static void build_children(struct arena *a, struct crd_node *n, unsigned depth)
+static void build_children(struct builder *b, struct crd_node *n, unsigned depth)
 {
     const struct json *more = json_get(n->schema, "additionalProperties"),
                       *items = json_get(n->schema, "items"), *not = json_get(n->schema, "not");
-    build_properties(a, n, depth);
+    build_properties(b, n, depth);
     if (json_is(more, JSON_OBJECT))
-        n->additional = build(a, more, depth + 1);
+        n->additional = build(b, more, depth + 1);
     n->closed = json_is(more, JSON_BOOL) && !more->boolean;
     if (json_is(items, JSON_OBJECT))
-        n->items = build(a, items, depth + 1);
+        n->items = build(b, items, depth + 1);
     if (json_is(not, JSON_OBJECT))
-        n->not = build(a, not, depth + 1);
-    n->all_count = build_list(a, json_get(n->schema, "allOf"), &n->all, depth);
-    n->any_count = build_list(a, json_get(n->schema, "anyOf"), &n->any, depth);
-    n->one_count = build_list(a, json_get(n->schema, "oneOf"), &n->one, depth);
-    n->has_defaults = n->has_defaults || n->preset ||
-                      (n->additional && n->additional->has_defaults) ||
-                      (n->items && n->items->has_defaults);
-    n->has_rules = n->has_rules || (n->additional && n->additional->has_rules) ||
-                   (n->items && n->items->has_rules);
+        n->not = build(b, not, depth + 1);
+    n->all_count = build_list(b, json_get(n->schema, "allOf"), &n->all, depth);
+    n->any_count = build_list(b, json_get(n->schema, "anyOf"), &n->any, depth);
+    n->one_count = build_list(b, json_get(n->schema, "oneOf"), &n->one, depth);
+    inherit(n, n->additional);
+    inherit(n, n->items);
 }
 
-static struct crd_node *build(struct arena *a, const struct json *schema, unsigned depth)
+static struct crd_node *build(struct builder *b, const struct json *schema, unsigned depth)
 {
-    struct crd_node *n = arena_zalloc(a, sizeof *n);
+    const enum crd_type type = type_of(schema);
+    const bool only_type = depth && json_count(schema) == 1 && json_get(schema, "type");
+    if (only_type && b->only_type[type])
+        return b->only_type[type];
+    struct crd_node *n = arena_zalloc(b->arena, sizeof *n);
     struct str pattern = json_path_str(schema, "pattern");
     if (!n || depth > DEPTH)
         return NULL;
     n->schema = schema;
-    n->type = type_of(schema);
+    n->type = type;
+    n->only_type = only_type;
+    if (only_type)
+        b->only_type[type] = n;
+    const struct str list_type = json_path_str(schema, "x-kubernetes-list-type");
+    n->is_set = str_is(list_type, "set");
+    n->list_keys = str_is(list_type, "map") ? json_get(schema, "x-kubernetes-list-map-keys") : NULL;
     n->nullable = json_path_bool(schema, "nullable", false);
     n->preserve = json_path_bool(schema, "x-kubernetes-preserve-unknown-fields", false);
     n->embedded = json_path_bool(schema, "x-kubernetes-embedded-resource", false);
     n->preset = json_get(schema, "default");
     /* One that cannot be compiled was refused when the definition was written. */
-    if (pattern.n && regex_compile(a, pattern, &n->pattern, NULL) < 0)
+    if (pattern.n && regex_compile(b->arena, pattern, &n->pattern, NULL) < 0)
         n->pattern = NULL;
-    build_children(a, n, depth);
-    if (crd_rules_compile(a, n, depth == 0 || n->embedded) < 0)
-        return NULL;
-    n->has_rules = n->has_rules || n->rule_count;
+    n->rules = crd_rules_new(b->arena, schema);
+    n->has_defaults = n->preset != NULL;
+    n->has_rules = n->rules != NULL;
+    n->has_keyed_lists = n->is_set || n->list_keys;
+    build_children(b, n, depth);
     return n;
 }
 
 int crd_node_new(struct arena *a, const struct json *schema, const struct crd_node **ret)
 {
-    struct crd_node *n = build(a, schema, 0);
+    struct crd_node *n = build(&(struct builder){.arena = a}, schema, 0);
     if (!n || a->failed)
         return -E_NOMEM;
     n->root = true;

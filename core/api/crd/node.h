@@ -1,6 +1,6 @@
 /*
- * A structural schema made ready for use: its properties sorted, its patterns compiled. Made once a
- * definition; it points into the definition's tree.
+ * A structural schema made ready for use: its properties sorted, its patterns compiled. It points into
+ * the schema's tree. The rules of a node are compiled into the same arena when they first run.
  */
 #ifndef API_CRD_NODE_H
 #define API_CRD_NODE_H
@@ -20,8 +20,7 @@ enum crd_type {
     CRD_INT_OR_STRING,
 };
 
-struct crd_rule;
-struct cel_type;
+struct crd_rules;
 
 struct crd_property {
     struct str name;
@@ -33,6 +32,9 @@ struct crd_node {
     enum crd_type type;
     bool nullable, preserve, embedded, root;
     bool has_defaults; /* here or below */
+    bool has_rules, has_keyed_lists; /* here or below; a set is a keyed list too */
+    bool only_type; /* the schema says nothing else */
+    bool is_set;
     bool closed; /* additionalProperties: false */
     struct crd_property *properties; /* by name */
     size_t property_count;
@@ -41,10 +43,8 @@ struct crd_node {
     size_t all_count, any_count, one_count;
     const struct json *preset; /* default */
     struct regex *pattern;
-    struct crd_rule *rules;
-    size_t rule_count;
-    bool has_rules; /* here or below */
-    const struct cel_type *value_type; /* what rules see */
+    const struct json *list_keys; /* of a list that is a map, else NULL */
+    struct crd_rules *rules;      /* or NULL */
 };
 
 /* The whole schema of a version. -E_NOMEM. */

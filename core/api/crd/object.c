@@ -1,12 +1,15 @@
 /* The behaviour of custom objects: what a kind of the tables has in a file of its own. */
 #include "api/crd/crd.h"
+#include "api/crd/list_index.h"
 #include "api/crd/node.h"
 #include "api/crd/rules.h"
 #include "api/crd/scale.h"
+#include "api/crd/schema_cache.h"
 #include "api/server.h"
 #include "base/limits.h"
 
 #include "api/status.h"
+#include "codec/json_index.h"
 #include "codec/names.h"
 
 static const struct crd_version *version_of(const struct write *w)
@@ -45,8 +48,9 @@ int crd_check(struct arena *a, const struct schema_resource *res, struct json *o
     int rc = check_metadata(a, object, mode, problems, err);
     if (rc < 0)
         return rc;
-    if (v->root && !v->crd->preserves_unknown)
-        crd_prune(a, v->root, object, problems);
+    const struct crd_node *root = schema_cache_get(v, a);
+    if (root && !v->crd->preserves_unknown)
+        crd_prune(a, root, object, problems);
     if (mode == SCHEMA_STRICT && problems && problems->count) {
         const char *text = schema_problems_text(a, problems);
         return err_set(err, E_BAD_REQUEST, "%s", text ? text : "");
@@ -57,26 +61,28 @@ int crd_check(struct arena *a, const struct schema_resource *res, struct json *o
 int crd_from_stored(struct arena *a, const struct schema_resource *res, struct json *object)
 {
     const struct crd_version *v = crd_of(res);
-    if (v->root && !v->crd->preserves_unknown)
-        crd_prune(a, v->root, object, NULL);
-    if (v->root)
-        crd_default(a, v->root, object);
+    const struct crd_node *root = schema_cache_get(v, a);
+    if (root && !v->crd->preserves_unknown)
+        crd_prune(a, root, object, NULL);
+    if (root)
+        crd_default(a, root, object);
     return a->failed ? -E_NOMEM : 0;
 }
 
-struct apply_node crd_apply_node(const struct schema_resource *res)
+struct apply_node crd_apply_node(struct arena *a, const struct schema_resource *res)
 {
     const struct crd_version *v = crd_of(res);
-    return v ? apply_node_of_custom(v->schema) : apply_node_of_type(schema_resource_type(res));
+    const struct crd_node *root = v ? schema_cache_get(v, a) : NULL;
+    return v ? apply_node_of_custom(root ? root->schema : NULL) : apply_node_of_type(schema_resource_type(res));
 }
 
 /* ---- the kind ---- */
 
 static void set_defaults(struct write *w)
 {
-    const struct crd_version *v = version_of(w);
-    if (v->root)
-        crd_default(w->a, v->root, w->object);
+    const struct crd_node *root = schema_cache_get(version_of(w), w->a);
+    if (root)
+        crd_default(w->a, root, w->object);
 }
 
 static void prepare_create(struct write *w)
@@ -86,15 +92,25 @@ static void prepare_create(struct write *w)
 }
 
 /* All but metadata, and status where that is a subresource. */
+static bool is_content(const struct write *w, const struct json *member)
+{
+    return !str_is(member->key, "metadata") && !(version_of(w)->status && str_is(member->key, "status"));
+}
+
 static bool same_content(const struct write *w)
 {
-    static const char *const apart[] = {"metadata", "status"};
-    struct json *now = json_clone(w->a, w->object), *before = json_clone(w->a, w->old);
-    for (size_t i = 0; i < (version_of(w)->status ? 2 : 1); i++) {
-        json_remove(now, apart[i]);
-        json_remove(before, apart[i]);
+    CLEANUP_JSON_INDEX struct json_index before = json_index_of(w->old);
+    uint32_t unmatched = 0;
+    for (const struct json *m = json_first(w->old); m; m = m->next)
+        unmatched += is_content(w, m);
+    for (const struct json *m = json_first(w->object); m; m = m->next) {
+        if (!is_content(w, m))
+            continue;
+        if (!json_equal(m, json_index_get(&before, m->key)))
+            return false;
+        unmatched--;
     }
-    return json_equal(now, before);
+    return unmatched == 0;
 }
 
 static void prepare_update(struct write *w)
@@ -106,54 +122,32 @@ static void prepare_update(struct write *w)
 
 /* ---- lists that are sets or maps by keys ---- */
 
-static void check_set(struct field_errors *e, const struct field *path, const struct json *list)
-{
-    int64_t i = 0;
-    for (const struct json *m = json_first(list); m; m = m->next, i++)
-        for (const struct json *k = json_first(list); k != m; k = k->next)
-            if (json_equal(m, k)) {
-                field_duplicate_json(e, FIELD_AT(path, i), m);
-                break;
-            }
-}
-
-/* The members that identify an element, defaults included. */
-static struct json *identity(struct arena *a, const struct crd_node *items, const struct json *keys,
+static void report_duplicate(struct field_errors *e, const struct crd_node *n, const struct field *path,
                              const struct json *element)
 {
-    struct json *id = json_new(a, JSON_OBJECT);
-    for (const struct json *k = json_first(keys); k; k = k->next) {
-        const struct json *value = json_get_str(element, json_str(k));
-        const struct crd_node *node = items ? crd_node_property(items, json_str(k)) : NULL;
-        if (!value && node)
-            value = node->preset;
-        if (value)
-            json_set_key(a, id, json_str(k), json_clone(a, value));
-    }
-    return id;
+    CLEANUP_ARENA struct arena a = {.cap_bytes = LIMIT_REQUEST_ARENA};
+    struct json *keys = json_new(&a, JSON_OBJECT);
+    for (const struct json *k = json_first(n->list_keys); k; k = k->next)
+        json_set_key(&a, keys, json_str(k), json_clone(&a, json_get_str(element, json_str(k))));
+    field_duplicate_json(e, path, n->is_set ? element : keys);
 }
 
-static void check_keyed(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                        const struct json *list)
+static void check_unique(struct field_errors *e, const struct crd_node *n, const struct field *path,
+                         const struct json *list)
 {
-    const struct json *keys = json_get(n->schema, "x-kubernetes-list-map-keys");
-    struct json *seen = json_new(e->arena, JSON_ARRAY);
+    CLEANUP_LIST_INDEX struct list_index elements = list_index_of(list, n->list_keys);
     int64_t i = 0;
-    for (const struct json *m = json_first(list); m; m = m->next, i++) {
-        struct json *id = identity(e->arena, n->items, keys, m);
-        for (const struct json *k = json_first(seen); k; k = k->next)
-            if (json_equal(id, k)) {
-                field_duplicate_json(e, FIELD_AT(path, i), id);
-                break;
-            }
-        json_append(e->arena, seen, id);
-    }
+    for (const struct json *m = json_first(list); m; m = m->next, i++)
+        if (list_index_find(&elements, m) != m)
+            report_duplicate(e, n, FIELD_AT(path, i), m);
 }
 
 static void check_lists(struct field_errors *e, const struct crd_node *n, const struct field *path,
                         const struct json *value)
 {
     int64_t i = 0;
+    if (!n->has_keyed_lists)
+        return;
     if (json_is(value, JSON_OBJECT)) {
         for (const struct json *m = json_first(value); m; m = m->next) {
             const struct crd_node *child = crd_node_property(n, m->key);
@@ -166,11 +160,8 @@ static void check_lists(struct field_errors *e, const struct crd_node *n, const 
     }
     if (!json_is(value, JSON_ARRAY))
         return;
-    struct str type = json_path_str(n->schema, "x-kubernetes-list-type");
-    if (str_is(type, "set"))
-        check_set(e, path, value);
-    else if (str_is(type, "map"))
-        check_keyed(e, n, path, value);
+    if (n->is_set || n->list_keys)
+        check_unique(e, n, path, value);
     for (const struct json *m = json_first(value); m && n->items; m = m->next, i++)
         check_lists(e, n->items, FIELD_AT(path, i), m);
 }
@@ -192,20 +183,21 @@ static bool blocks_rules(const struct field_errors *e)
 static void validate(struct write *w)
 {
     const struct crd_version *v = version_of(w);
-    if (v->root)
-        crd_validate(&w->errors, v->root, NULL, w->object, w->old);
+    const struct crd_node *root = schema_cache_get(v, w->a);
+    if (root)
+        crd_validate(&w->errors, root, NULL, w->object, w->old);
     crd_scale_validate(&w->errors, json_get(v->subresources, "scale"), w->object, w->old);
-    if (!v->root)
+    if (!root)
         return;
-    check_lists(&w->errors, v->root, NULL, w->object);
-    if (!v->root->has_rules)
+    check_lists(&w->errors, root, NULL, w->object);
+    if (!root->has_rules)
         return;
     if (blocks_rules(&w->errors))
         field_invalid_str(&w->errors, FIELD(NULL, "<nil>"), STR("null"),
                           "some validation rules were not checked because the object was invalid; "
                           "correct the existing errors to complete validation");
     else
-        crd_rules_run(&w->errors, &w->api->zones, v->root, NULL, w->object, w->old);
+        crd_rules_run(&w->errors, &w->api->zones, root, NULL, w->object, w->old);
 }
 
 /* Of updates through the subresource too, which validate does not see. */

@@ -1,8 +1,9 @@
 /* What is published of the schemas of definitions. */
 #include "api/crd/crd.h"
+#include "codec/json_lazy.h"
 #include "schema/openapi/openapi.h"
 
-enum { SCHEMA_ARENA = 64 * 1024 * 1024, DEPTH = 100 }; /* of one version's schema */
+enum { SCHEMA_ARENA = 64 * 1024 * 1024, DEPTH = 100 }; /* of one definition */
 
 #define META_TYPE "io.k8s.apimachinery.pkg.apis.meta.v1."
 
@@ -88,14 +89,14 @@ static void simplify(struct json *schema, unsigned depth)
         simplify(m, depth + 1);
 }
 
-static struct json *schema_of(struct publishing *p, const struct crd_version *v)
+static struct json *schema_of(struct publishing *p, const struct crd_version *v, const struct json *source)
 {
     struct arena *a = p->arena;
     /* Clients that read version 2 take properties that are named for all that are allowed. */
-    bool open = !p->v3 && (!v->schema ||
-                           json_path_bool(v->schema, "x-kubernetes-preserve-unknown-fields", false));
+    bool open = !p->v3 && (!source ||
+                           json_path_bool(source, "x-kubernetes-preserve-unknown-fields", false));
     struct json *schema =
-        v->schema && !open ? json_clone(a, v->schema) : json_new(a, JSON_OBJECT);
+        source && !open ? json_clone_nodes(a, source) : json_new(a, JSON_OBJECT);
     if (!p->v3)
         simplify(schema, 0);
     json_set_cstr(a, schema, "type", "object");
@@ -128,14 +129,13 @@ static struct json *list_schema_of(struct publishing *p, const struct crd_versio
     return list;
 }
 
-static int put_definitions(struct openapi_writer *w, const struct crd_version *v)
+static int put_definitions(struct openapi_writer *w, struct arena *a, const struct crd_version *v,
+                           const struct json *source)
 {
-    struct arena a CLEANUP_ARENA;
-    struct publishing p = {&a, w->document == OPENAPI_V3_JSON};
-    arena_init(&a, SCHEMA_ARENA);
-    const struct json *schema = schema_of(&p, v), *list = list_schema_of(&p, v);
-    const char *name = arena_printf(&a, "%sList", v->names.type_name);
-    if (a.failed)
+    struct publishing p = {a, w->document == OPENAPI_V3_JSON};
+    const struct json *schema = schema_of(&p, v, source), *list = list_schema_of(&p, v);
+    const char *name = arena_printf(a, "%sList", v->names.type_name);
+    if (a->failed)
         return -E_NOMEM;
     int rc = openapi_put_definition(w, v->names.type_name, schema);
     return rc ? rc : openapi_put_definition(w, name, list);
@@ -154,11 +154,14 @@ static int put_paths(struct openapi_writer *w, const struct crd_version *v)
 int crd_openapi_put(struct openapi_writer *w, const struct crd *c, struct str version,
                     enum crd_openapi_part part)
 {
+    CLEANUP_ARENA struct arena a = {.cap_bytes = SCHEMA_ARENA};
+    const struct json *source = part == CRD_OPENAPI_SCHEMAS ? json_first(crd_read_versions(c, &a)) : NULL;
     int rc = 0;
-    for (size_t i = 0; i < c->version_count && rc == 0; i++) {
+    for (size_t i = 0; i < c->version_count && rc == 0; i++, source = source ? source->next : NULL) {
         const struct crd_version *v = &c->versions[i];
         if (v->served && (!version.p || str_is(version, v->name)))
-            rc = part == CRD_OPENAPI_PATHS ? put_paths(w, v) : put_definitions(w, v);
+            rc = part == CRD_OPENAPI_PATHS ? put_paths(w, v)
+                                           : put_definitions(w, &a, v, json_path(source, CRD_SCHEMA_PATH));
     }
-    return rc;
+    return a.failed ? -E_NOMEM : rc;
 }

@@ -15,21 +15,28 @@ static bool is_frame(const struct crd_node *n, struct str key)
            (str_is(key, "apiVersion") || str_is(key, "kind") || str_is(key, "metadata"));
 }
 
-static void report(struct arena *a, struct schema_problems *problems, const char *path,
+/* What a lazy tree has below such a node can stay unread. */
+static bool is_leaf(const struct crd_node *n)
+{
+    return !n->property_count && !n->additional && !n->items;
+}
+
+static void report(struct arena *a, struct schema_problems *problems, const struct field *path,
                    struct str key)
 {
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = a->cap_bytes};
     if (problems)
-        schema_problem_add(a, problems, "unknown field \"%s%s" STR_FMT "\"", path,
-                           path[0] ? "." : "", STR_ARG(key));
+        schema_problem_add(a, problems, "unknown field \"%s%s" STR_FMT "\"", field_text(&scratch, path),
+                           path ? "." : "", STR_ARG(key));
 }
 
 static void prune(struct arena *a, const struct crd_node *n, bool preserve, struct json *value,
-                  struct schema_problems *problems, const char *path, unsigned depth);
+                  struct schema_problems *problems, const struct field *path, unsigned depth);
 
 /* The metadata of an embedded resource has the type that all have; a value of another type than
  * its field's is left for validation. */
 static void prune_metadata(struct arena *a, struct json *meta, struct schema_problems *problems,
-                           const char *path)
+                           const struct field *path)
 {
     const struct schema_type *type =
         schema_type_find(STR("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"));
@@ -39,22 +46,12 @@ static void prune_metadata(struct arena *a, struct json *meta, struct schema_pro
         return;
     for (const struct schema_problem *p = own.first; p; p = p->next)
         if (problems && str_starts(str_of(p->text), field))
-            schema_problem_add(a, problems, "unknown field \"%s.metadata.%s", path,
+            schema_problem_add(a, problems, "unknown field \"%s.metadata.%s", field_text(a, path),
                                p->text + field.n);
 }
 
-/* The path is only needed for problems. */
-static const char *below(struct arena *a, const struct schema_problems *problems, const char *path,
-                         struct str key)
-{
-    if (!problems)
-        return "";
-    const char *text = arena_printf(a, "%s%s" STR_FMT, path, path[0] ? "." : "", STR_ARG(key));
-    return text ? text : "";
-}
-
 static void prune_object(struct arena *a, const struct crd_node *n, bool preserve,
-                         struct json *value, struct schema_problems *problems, const char *path,
+                         struct json *value, struct schema_problems *problems, const struct field *path,
                          unsigned depth)
 {
     struct json *next;
@@ -70,8 +67,7 @@ static void prune_object(struct arena *a, const struct crd_node *n, bool preserv
         if (!child)
             child = n->additional;
         if (child) {
-            prune(a, child, child->preserve, m, problems, below(a, problems, path, m->key),
-                  depth + 1);
+            prune(a, child, child->preserve, m, problems, FIELD(path, m->key.p), depth + 1);
         } else if (!preserve && !(json_bool(json_get(n->schema, "additionalProperties"), false))) {
             report(a, problems, path, m->key);
             json_index_remove(&members, m->key);
@@ -80,25 +76,23 @@ static void prune_object(struct arena *a, const struct crd_node *n, bool preserv
 }
 
 static void prune(struct arena *a, const struct crd_node *n, bool preserve, struct json *value,
-                  struct schema_problems *problems, const char *path, unsigned depth)
+                  struct schema_problems *problems, const struct field *path, unsigned depth)
 {
-    if (depth > DEPTH)
+    if (depth > DEPTH || (preserve && is_leaf(n) && !n->embedded))
         return;
     if (json_is(value, JSON_OBJECT)) {
         prune_object(a, n, preserve, value, problems, path, depth);
     } else if (json_is(value, JSON_ARRAY) && n->items) {
         size_t i = 0;
-        for (struct json *m = json_first(value); m; m = m->next, i++) {
-            const char *at = problems ? arena_printf(a, "%s[%zu]", path, i) : "";
-            prune(a, n->items, n->items->preserve, m, problems, at ? at : "", depth + 1);
-        }
+        for (struct json *m = json_first(value); m; m = m->next, i++)
+            prune(a, n->items, n->items->preserve, m, problems, FIELD_AT(path, i), depth + 1);
     }
 }
 
 void crd_prune(struct arena *a, const struct crd_node *n, struct json *object,
                struct schema_problems *problems)
 {
-    prune(a, n, n->preserve, object, problems, "", 0);
+    prune(a, n, n->preserve, object, problems, NULL, 0);
 }
 
 /* ---- defaults ---- */
@@ -107,13 +101,15 @@ void crd_prune(struct arena *a, const struct crd_node *n, struct json *object,
 static void drop_nulls(const struct crd_node *n, struct json *value, unsigned depth)
 {
     struct json *next;
-    CLEANUP_JSON_INDEX struct json_index members = json_index_of(value);
-    if (depth > DEPTH)
+    if (depth > DEPTH || is_leaf(n))
         return;
+    CLEANUP_JSON_INDEX struct json_index members = json_index_of(value);
     for (struct json *m = json_first(value); m; m = next) {
+        next = m->next;
+        if (m->type != JSON_NULL && m->type != JSON_OBJECT && m->type != JSON_ARRAY)
+            continue;
         bool member = json_is(value, JSON_OBJECT);
         const struct crd_node *child = member ? crd_node_property(n, m->key) : n->items;
-        next = m->next;
         if (!child && member)
             child = n->additional;
         if (!child)
@@ -150,10 +146,12 @@ static void fill_object(struct arena *a, const struct crd_node *n, struct json *
     CLEANUP_JSON_INDEX struct json_index members = json_index_of(value);
     for (size_t i = 0; i < n->property_count; i++) {
         const struct crd_property *p = &n->properties[i];
+        if (!p->node->has_defaults)
+            continue;
         struct json *m = json_index_get(&members, p->name);
         if (p->node->preset && (!m || is_wanting(p->node, m)))
             m = json_index_set(&members, a, p->name, json_clone(a, p->node->preset));
-        if (m && p->node->has_defaults)
+        if (m)
             fill(a, p->node, m, depth + 1);
     }
     if (!n->additional || !n->additional->has_defaults)

@@ -1,10 +1,25 @@
-/* Rules of schemas: compiled with the definition, evaluated with each object. See rules.h. */
+/* Rules of schemas: compiled on first use, evaluated with each object. See rules.h. */
 #include "api/crd/rules.h"
 
+#include "api/crd/list_index.h"
 #include "base/limits.h"
 #include "codec/json_index.h"
 
 enum { SELF, OLD_SELF, DEPTH = 200, SCRATCH = 64 * 1024 * 1024 };
+
+struct crd_rule {
+    struct str rule, message, reason, field_path;
+    struct cel_program *program, *message_program; /* NULL: none, or it did not compile */
+    bool transition, optional_old;
+};
+
+struct crd_rules {
+    struct arena *arena;
+    const struct json *source;
+    bool compiled;
+    const struct cel_type *value_type;
+    struct crd_rule at[];
+};
 
 void crd_rule_env_make(struct crd_rule_env *x, const struct cel_type *type, bool optional)
 {
@@ -14,16 +29,25 @@ void crd_rule_env_make(struct crd_rule_env *x, const struct cel_type *type, bool
     x->env = (struct cel_env){.variables = x->variables, .variable_count = 2};
 }
 
-int crd_rules_compile(struct arena *a, struct crd_node *n, bool resource)
+struct crd_rules *crd_rules_new(struct arena *a, const struct json *schema)
 {
-    const struct json *list = json_get(n->schema, "x-kubernetes-validations");
-    if (!json_count(list))
-        return 0;
-    n->rules = arena_zalloc(a, json_count(list) * sizeof *n->rules);
-    if (!n->rules || cel_type_of_schema(a, n->schema, "object", resource, &n->value_type) < 0)
+    const struct json *list = json_get(schema, "x-kubernetes-validations");
+    struct crd_rules *rules =
+        json_count(list) ? arena_zalloc(a, sizeof *rules + json_count(list) * sizeof rules->at[0]) : NULL;
+    if (rules) {
+        rules->arena = a;
+        rules->source = list;
+    }
+    return rules;
+}
+
+static int compile(const struct crd_node *n)
+{
+    struct arena *a = n->rules->arena;
+    struct crd_rule *r = n->rules->at;
+    if (cel_type_of_schema(a, n->schema, "object", n->root || n->embedded, &n->rules->value_type) < 0)
         return -E_NOMEM;
-    for (const struct json *m = json_first(list); m; m = m->next) {
-        struct crd_rule *r = &n->rules[n->rule_count++];
+    for (const struct json *m = json_first(n->rules->source); m; m = m->next, r++) {
         r->rule = str_trim(json_path_str(m, "rule"));
         r->message = str_trim(json_path_str(m, "message"));
         r->reason = json_path_str(m, "reason");
@@ -33,9 +57,9 @@ int crd_rules_compile(struct arena *a, struct crd_node *n, bool resource)
         struct str text = json_path_str(m, "messageExpression");
         if (!x)
             return -E_NOMEM;
-        if (!n->value_type) /* expressions cannot see the schema */
+        if (!n->rules->value_type) /* expressions cannot see the schema */
             continue;
-        crd_rule_env_make(x, n->value_type, r->optional_old);
+        crd_rule_env_make(x, n->rules->value_type, r->optional_old);
         int rc = cel_compile(a, &x->env, r->rule, &cel_bool, &r->program, NULL, NULL);
         if (rc == 0 && text.n)
             rc = cel_compile(a, &x->env, text, &cel_string, &r->message_program, NULL, NULL);
@@ -43,6 +67,7 @@ int crd_rules_compile(struct arena *a, struct crd_node *n, bool resource)
             return rc;
         r->transition = r->program && cel_program_uses(r->program, OLD_SELF);
     }
+    n->rules->compiled = true;
     return 0;
 }
 
@@ -126,9 +151,9 @@ static void run_rule(struct running *x, const struct crd_node *n, const struct c
     struct cel_run run = {
         .arena = x->scratch, .variables = values, .zones = x->zones, .limit = CEL_LIMIT_CALL};
     struct err err = {0};
-    int rc = cel_from_json(&run, value, n->value_type, &values[SELF], &err);
+    int rc = cel_from_json(&run, value, n->rules->value_type, &values[SELF], &err);
     if (rc == 0 && old)
-        rc = cel_from_json(&run, old, n->value_type, &before, &err);
+        rc = cel_from_json(&run, old, n->rules->value_type, &before, &err);
     if (rc == 0 && old && !r->optional_old)
         values[OLD_SELF] = before;
     if (r->optional_old)
@@ -157,37 +182,20 @@ static void run_rule(struct running *x, const struct crd_node *n, const struct c
 static void run_rules(struct running *x, const struct crd_node *n, const struct field *path,
                       const struct json *value, const struct json *old)
 {
+    if (!n->rules->compiled && compile(n) < 0) {
+        x->e->arena->failed = x->stopped = true;
+        return;
+    }
     /* What did not change may stay as it is, even if a newer rule would not have it. */
     bool unchanged = old && json_equal(value, old);
-    for (size_t i = 0; i < n->rule_count && !x->stopped; i++) {
-        const struct crd_rule *r = &n->rules[i];
+    for (size_t i = 0; i < json_count(n->rules->source) && !x->stopped; i++) {
+        const struct crd_rule *r = &n->rules->at[i];
         if (!r->program || (r->transition && !old && !r->optional_old) ||
             (unchanged && !r->transition))
             continue;
         arena_clear(x->scratch);
         run_rule(x, n, r, path, value, old);
     }
-}
-
-const struct json *crd_same_element(const struct crd_node *list, const struct json *old,
-                                    const struct json *element)
-{
-    const struct json *keys = json_get(list->schema, "x-kubernetes-list-map-keys");
-    if (!str_is(json_path_str(list->schema, "x-kubernetes-list-type"), "map"))
-        return NULL;
-    for (const struct json *o = json_first(old); o; o = o->next) {
-        const struct json *k = json_first(keys);
-        while (k) {
-            const struct json *x = json_get_str(o, json_str(k)),
-                              *y = json_get_str(element, json_str(k));
-            if (x && y ? !json_equal(x, y) : x != y)
-                break;
-            k = k->next;
-        }
-        if (!k)
-            return o;
-    }
-    return NULL;
 }
 
 static void walk_below(struct running *x, const struct crd_node *n, const struct field *path,
@@ -205,8 +213,9 @@ static void walk_below(struct running *x, const struct crd_node *n, const struct
                 walk(x, n->additional, FIELD_KEY(path, m->key), m, was, depth + 1);
         }
     } else if (json_is(value, JSON_ARRAY) && n->items && n->items->has_rules) {
+        CLEANUP_LIST_INDEX struct list_index before = list_index_of(n->list_keys ? old : NULL, n->list_keys);
         for (const struct json *m = json_first(value); m && !x->stopped; m = m->next, i++)
-            walk(x, n->items, FIELD_AT(path, i), m, crd_same_element(n, old, m), depth + 1);
+            walk(x, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), depth + 1);
     }
 }
 
@@ -217,7 +226,8 @@ static void walk(struct running *x, const struct crd_node *n, const struct field
         return;
     if (old && old->type == JSON_NULL)
         old = NULL;
-    run_rules(x, n, path, value, old);
+    if (n->rules)
+        run_rules(x, n, path, value, old);
     walk_below(x, n, path, value, old, depth);
 }
 

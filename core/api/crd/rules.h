@@ -5,20 +5,11 @@
 #include "api/crd/node.h"
 #include "cel/cel.h"
 
-struct crd_rule {
-    struct str rule, message, reason, field_path;
-    struct cel_program *program, *message_program; /* NULL: none, or it did not compile */
-    bool transition, optional_old;
-};
-
-/* Fills the node's rules. -E_NOMEM. */
-int crd_rules_compile(struct arena *a, struct crd_node *n, bool resource) MUST_CHECK;
+/* The rules of one node, not yet compiled. NULL: it has none, or the arena has failed. */
+struct crd_rules *crd_rules_new(struct arena *a, const struct json *schema);
 /* Evaluates all rules of an object. old: what it was before, or NULL. */
 void crd_rules_run(struct field_errors *e, const struct zone_files *zones, const struct crd_node *n,
                    const struct field *path, const struct json *value, const struct json *old);
-/* The element of an old list that is the same as this one by the schema's keys, or NULL. */
-const struct json *crd_same_element(const struct crd_node *list, const struct json *old,
-                                    const struct json *element);
 
 /* What expressions of a rule see: self and oldSelf. It must stay where it is while they compile. */
 struct crd_rule_env {

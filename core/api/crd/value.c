@@ -8,7 +8,7 @@
 #include <math.h>
 
 #include "api/crd/format.h"
-#include "api/crd/rules.h"
+#include "api/crd/list_index.h"
 #include "base/buf.h"
 #include "base/limits.h"
 #include "codec/json_index.h"
@@ -216,8 +216,9 @@ static void check_array(struct field_errors *e, const struct crd_node *n, const 
              arena_printf(e->arena, "should have at least %lld items", (long long)least));
     if (json_path_bool(n->schema, "uniqueItems", false))
         check_duplicates(e, path, value);
+    CLEANUP_LIST_INDEX struct list_index before = list_index_of(n->list_keys ? old : NULL, n->list_keys);
     for (const struct json *m = json_first(value); m && n->items; m = m->next, i++)
-        check(e, n->items, FIELD_AT(path, i), m, crd_same_element(n, old, m), depth + 1);
+        check(e, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), depth + 1);
 }
 
 /* ---- objects ---- */
@@ -292,7 +293,7 @@ static void fail_combined(struct field_errors *e, const struct field *path, cons
 void crd_errors_add(struct field_errors *e, const struct field_errors *from)
 {
     for (const struct field_error *f = from->first; f; f = f->next)
-        field_add(e, FIELD(NULL, f->field), f->reason, f->message);
+        field_add(e, FIELD(NULL, f->field), f->reason, arena_strdup(e->arena, f->message));
 }
 
 static void check_all(struct field_errors *e, const struct crd_node *n, const struct field *path,
@@ -326,12 +327,22 @@ static size_t count_fits(struct field_errors *e, struct crd_node *const *nodes, 
     return good;
 }
 
+/* The anyOf of an int-or-string. */
+static bool has_any_type(const struct crd_node *n, const struct json *value)
+{
+    for (size_t i = 0; i < n->any_count; i++)
+        if (n->any[i]->only_type && has_type(n->any[i], value))
+            return true;
+    return false;
+}
+
 static void check_combined(struct field_errors *e, const struct crd_node *n,
                            const struct field *path, const struct json *value, const struct json *old, unsigned depth)
 {
     struct field_errors best;
     check_all(e, n, path, value, old, depth);
-    if (n->any_count && !count_fits(e, n->any, n->any_count, path, value, old, depth, &best)) {
+    if (n->any_count && !has_any_type(n, value) &&
+        !count_fits(e, n->any, n->any_count, path, value, old, depth, &best)) {
         fail_combined(e, path, "must validate at least one schema (anyOf)");
         crd_errors_add(e, &best);
     }
@@ -363,6 +374,8 @@ static void check(struct field_errors *e, const struct crd_node *n, const struct
         fail_type(e, n, path, value);
         return;
     }
+    if (n->only_type)
+        return;
     check_enum(e, n, path, value);
     check_format(e, n, path, value);
     if (value->type == JSON_OBJECT)
@@ -373,7 +386,14 @@ static void check(struct field_errors *e, const struct crd_node *n, const struct
         check_string(e, n, path, value);
     else if (value->type == JSON_INT || value->type == JSON_DOUBLE)
         check_number(e, n, path, value);
-    check_combined(e, n, path, value, old, depth);
+    if (!n->all_count && !n->any_count && !n->one_count && !n->not)
+        return;
+    /* A valid value has errors too: those of the alternatives that it does not match. */
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = LIMIT_REQUEST_ARENA};
+    struct field_errors combined = {.arena = &scratch};
+    check_combined(&combined, n, path, value, old, depth);
+    crd_errors_add(e, &combined);
+    e->arena->failed |= scratch.failed;
 }
 
 void crd_validate(struct field_errors *e, const struct crd_node *n, const struct field *path,

@@ -5,6 +5,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
+#include "codec/json_lazy.h"
 #include "codec/utf8.h"
 #include "schema/apply/managed.h"
 
@@ -96,13 +97,13 @@ static int convert(void *ctx, struct str from, struct str to, const struct json 
     const struct schema_resource *source = resource_at(w, from), *target = resource_at(w, to);
     if (!source || !target)
         return -E_NOT_FOUND;
-    struct json *copy = json_clone(w->a, object);
+    struct json *copy = json_clone_nodes(w->a, object);
     int rc = copy ? convert_to_stored(w->a, source, copy) : -E_NOMEM;
     rc = rc ? rc : convert_from_stored(w->a, target, copy);
     if (rc)
         return rc;
     json_set_str(w->a, copy, "apiVersion", to);
-    *ret_type = crd_apply_node(target);
+    *ret_type = crd_apply_node(w->a, target);
     *ret_object = copy;
     return w->a->failed ? -E_NOMEM : 0;
 }
@@ -114,7 +115,7 @@ static int context(struct write *w, struct managed_context *ret)
     const char *version = group_version(w->a, schema_resource_group(w->resource), schema_resource_version(w->resource));
     bool memo = !crd_of(w->resource) && !w->api->general_path;
     *ret = (struct managed_context){.arena = w->a,
-                                    .type = crd_apply_node(w->resource),
+                                    .type = crd_apply_node(w->a, w->resource),
                                     .version = str_of(version),
                                     .subresource = str_of(subresource),
                                     .manager = asked.n ? asked : name_of_agent(w),

@@ -63,23 +63,6 @@ int openapi_put_definition(struct openapi_writer *w, const char *name, const str
     return w->out->failed ? -E_NOMEM : 0;
 }
 
-/* marks: which */
-static int put_types(struct openapi_writer *w, const uint8_t *marks)
-{
-    struct arena a CLEANUP_ARENA;
-    int rc = 0;
-    arena_init(&a, PIECE_BYTES);
-    for (size_t i = 0; i < schema_type_count() && rc == 0; i++) {
-        const struct schema_type *t = schema_type_at(i);
-        if (!marks[i])
-            continue;
-        const struct json *schema = openapi_schema(&a, t, form_of(w));
-        rc = a.failed ? -E_NOMEM : openapi_put_definition(w, schema_type_name(t), schema);
-        arena_clear(&a);
-    }
-    return rc;
-}
-
 /* ---- parts of a document ---- */
 
 static void put_head(struct openapi_writer *w, const char *title, const char *version)
@@ -98,22 +81,26 @@ static void put_head(struct openapi_writer *w, const char *title, const char *ve
                title, version);
 }
 
+static bool includes(const struct openapi_writer *w, const char *group, const char *version)
+{
+    return w->document != OPENAPI_V3_JSON ||
+           (cstr_eq(w->built_in.group, group) && cstr_eq(w->built_in.version, version));
+}
+
 int openapi_begin(struct openapi_writer *w)
 {
-    struct arena a CLEANUP_ARENA;
-    int rc = 0;
-    arena_init(&a, PIECE_BYTES);
-    w->any = false;
-    if (w->document == OPENAPI_V3_JSON) {
+    if (!w->next_resource && w->document == OPENAPI_V3_JSON && !w->built_in.group)
         put_head(w, "Kubernetes CRD Swagger", "v0.1.0");
-        return w->out->failed ? -E_NOMEM : 0;
+    else if (!w->next_resource)
+        put_head(w, "Kubernetes", KUBERNETES_VERSION);
+    while (w->next_resource < schema_resource_count()) {
+        const struct schema_resource *r = schema_resource_at(w->next_resource++);
+        if (includes(w, schema_resource_group(r), schema_resource_version(r))) {
+            int rc = openapi_put_resource(w, r);
+            return rc < 0 ? rc : OPENAPI_MORE;
+        }
     }
-    put_head(w, "Kubernetes", KUBERNETES_VERSION);
-    for (size_t i = 0; i < schema_group_version_count() && rc == 0; i++) {
-        struct schema_group_version v = schema_group_version_at(i);
-        rc = openapi_paths(&a, str_of(v.group), str_of(v.version), OPENAPI_V2, put_path, w);
-    }
-    return rc == 0 && w->out->failed ? -E_NOMEM : rc;
+    return w->out->failed ? -E_NOMEM : 0;
 }
 
 int openapi_put_resource(struct openapi_writer *w, const struct schema_resource *r)
@@ -133,18 +120,34 @@ static void begin_schemas(struct openapi_writer *w)
         buf_puts(w->out, "},\"definitions\":{");
 }
 
+static void mark_types(struct openapi_writer *w)
+{
+    if (!w->built_in.group)
+        openapi_mark_meta(w->marks);
+    for (size_t i = 0; i < schema_group_version_count(); i++) {
+        struct schema_group_version gv = schema_group_version_at(i);
+        if (includes(w, gv.group, gv.version))
+            openapi_mark_group(str_of(gv.group), str_of(gv.version), w->marks);
+    }
+}
+
 int openapi_begin_schemas(struct openapi_writer *w)
 {
-    CLEANUP_FREE uint8_t *marks = mem_zalloc(schema_type_count());
-    if (!marks)
-        return -E_NOMEM;
-    openapi_mark_meta(marks);
-    for (size_t i = 0; w->document != OPENAPI_V3_JSON && i < schema_group_version_count(); i++) {
-        struct schema_group_version gv = schema_group_version_at(i);
-        openapi_mark_group(str_of(gv.group), str_of(gv.version), marks);
+    CLEANUP_ARENA struct arena a = {.cap_bytes = PIECE_BYTES};
+    if (!w->marks) {
+        if (!(w->marks = mem_zalloc(schema_type_count())))
+            return -E_NOMEM;
+        mark_types(w);
+        begin_schemas(w);
     }
-    begin_schemas(w);
-    return put_types(w, marks);
+    while (w->next_type < schema_type_count() && !w->marks[w->next_type])
+        w->next_type++;
+    if (w->next_type == schema_type_count())
+        return 0;
+    const struct schema_type *t = schema_type_at(w->next_type++);
+    const struct json *schema = openapi_schema(&a, t, form_of(w));
+    int rc = a.failed ? -E_NOMEM : openapi_put_definition(w, schema_type_name(t), schema);
+    return rc < 0 ? rc : OPENAPI_MORE;
 }
 
 int openapi_end(struct openapi_writer *w)
@@ -154,38 +157,8 @@ int openapi_end(struct openapi_writer *w)
     return w->out->failed ? -E_NOMEM : 0;
 }
 
-/* ---- documents of the tables alone ---- */
-
-int openapi_v3(struct str group, struct str version, struct buf *out)
+void openapi_writer_done(struct openapi_writer *w)
 {
-    struct arena a CLEANUP_ARENA;
-    struct openapi_writer w = {.document = OPENAPI_V3_JSON, .out = out};
-    CLEANUP_FREE uint8_t *marks = mem_zalloc(schema_type_count());
-    arena_init(&a, PIECE_BYTES);
-    if (!marks)
-        return -E_NOMEM;
-    put_head(&w, "Kubernetes", KUBERNETES_VERSION);
-    int rc = openapi_paths(&a, group, version, OPENAPI_V3, put_path, &w);
-    openapi_mark_group(group, version, marks);
-    begin_schemas(&w);
-    rc = rc ? rc : put_types(&w, marks);
-    return rc ? rc : openapi_end(&w);
-}
-
-static int whole(enum openapi_document document, struct buf *out)
-{
-    struct openapi_writer w = {.document = document, .out = out};
-    int rc = openapi_begin(&w);
-    rc = rc ? rc : openapi_begin_schemas(&w);
-    return rc ? rc : openapi_end(&w);
-}
-
-int openapi_v2_json(struct buf *out)
-{
-    return whole(OPENAPI_V2_JSON, out);
-}
-
-int openapi_v2_protobuf(struct buf *out)
-{
-    return whole(OPENAPI_V2_PROTOBUF, out);
+    mem_free(w->marks);
+    w->marks = NULL;
 }

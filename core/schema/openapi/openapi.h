@@ -1,34 +1,35 @@
 /*
  * The OpenAPI documents, written from the tables. Large (v2 about 2 MB as JSON, and more with each
- * resource that clients define), so that they can be written in pieces, too.
+ * resource that clients define), so they are written in pieces.
  */
 #ifndef SCHEMA_OPENAPI_OPENAPI_H
 #define SCHEMA_OPENAPI_OPENAPI_H
 
 #include "schema/schema.h"
 
-/* OpenAPI v3 of one group version ("" and "v1": api/v1): paths and the schemas they need.
- * -E_NOT_FOUND, -E_NOMEM (also when out's cap is reached). */
-int openapi_v3(struct str group, struct str version, struct buf *out) MUST_CHECK;
-
-/* Swagger 2.0: as JSON, and as gnostic's openapi.v2.Document in protobuf
- * Clients ask for application/com.github.proto-openapi.spec.v2@v1.0+protobuf; the answer's
- * Content-Type must be application/com.github.proto-openapi.spec.v2.v1.0+protobuf (with a dot: the
- * other is no well-formed media type and kubectl refuses it). */
-int openapi_v2_json(struct buf *out) MUST_CHECK;
-int openapi_v2_protobuf(struct buf *out) MUST_CHECK;
-
 /*
- * With resources that clients defined: v3 of these alone, v2 with those of the tables. In order:
- * begin, the paths of each resource, begin_schemas, the definition of each, end. Each call appends
- * to out, which the caller may empty or exchange between them. All: -E_NOMEM.
+ * A document in pieces. Built-in resources are in v2, and in v3 if they are of the group version
+ * `built_in`. In order: begin, the paths of each custom resource, begin_schemas, the definition of each,
+ * end. begin and begin_schemas write the paths of one built-in resource, or one type, and return
+ * OPENAPI_MORE to be called again. Each call appends to out, which the caller may empty or exchange
+ * between them. All: -E_NOMEM.
+ *
+ * v2 in protobuf is gnostic's openapi.v2.Document. Clients ask for
+ * application/com.github.proto-openapi.spec.v2@v1.0+protobuf; the response's Content-Type must have a
+ * dot for the @, or kubectl refuses it as malformed.
  */
+enum { OPENAPI_MORE = 1 };
 enum openapi_document { OPENAPI_V3_JSON, OPENAPI_V2_JSON, OPENAPI_V2_PROTOBUF };
 struct openapi_writer {
     enum openapi_document document;
     struct buf *out;
-    bool any; /* its own */
+    struct schema_group_version built_in; /* NULLs: none */
+    /* Its own, zero at first: */
+    bool any;
+    size_t next_resource, next_type;
+    uint8_t *marks;
 };
+void openapi_writer_done(struct openapi_writer *w);
 int openapi_begin(struct openapi_writer *w) MUST_CHECK;
 int openapi_put_resource(struct openapi_writer *w, const struct schema_resource *r) MUST_CHECK;
 int openapi_begin_schemas(struct openapi_writer *w) MUST_CHECK;

@@ -13,12 +13,9 @@ struct json *openapi_ref(struct arena *a, const struct schema_type *t, enum open
 struct json *openapi_schema(struct arena *a, const struct schema_type *t, enum openapi_form form);
 struct json *openapi_gvk(struct arena *a, const char *group, const char *version, const char *kind);
 
-/* Calls each() for each path of a group version with its item; the arena is cleared after each
+/* Calls each() for each path of a resource with its item; the arena is cleared after each
  * call. */
 typedef void openapi_each(void *ctx, const char *path, const struct json *item);
-int openapi_paths(struct arena *a, struct str group, struct str version, enum openapi_form form,
-                  openapi_each *each, void *ctx) MUST_CHECK;
-
 int openapi_resource_paths(struct arena *a, const struct schema_resource *r,
                            enum openapi_form form, openapi_each *each, void *ctx) MUST_CHECK;
 /* What resources that clients defined refer to. */

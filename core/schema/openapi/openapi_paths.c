@@ -325,34 +325,13 @@ static void write_resource(struct writer *w, const char *prefix)
     next_path(w);
 }
 
-int openapi_paths(struct arena *a, struct str group, struct str version, enum openapi_form form,
-                  openapi_each *each, void *ctx)
-{
-    struct writer w = {a, form, NULL, each, ctx};
-    char prefix[120];
-    bool found = false;
-    if (!str_format(prefix, sizeof(prefix), "%s" STR_FMT "/" STR_FMT, group.n ? "/apis/" : "/api",
-                    STR_ARG(group), STR_ARG(version)))
-        return -E_NOT_FOUND;
-    for (size_t i = 0; i < schema_resource_count(); i++) {
-        w.resource = schema_resource_at(i);
-        if (!str_is(group, schema_resource_group(w.resource)) ||
-            !str_is(version, schema_resource_version(w.resource)))
-            continue;
-        found = true;
-        write_resource(&w, prefix);
-    }
-    if (a->failed)
-        return -E_NOMEM;
-    return found ? 0 : -E_NOT_FOUND;
-}
-
 int openapi_resource_paths(struct arena *a, const struct schema_resource *r,
                            enum openapi_form form, openapi_each *each, void *ctx)
 {
     struct writer w = {a, form, r, each, ctx};
     char prefix[PATH_MOST / 3 * 2]; /* the rest is for the plural and a subresource */
-    if (!str_format(prefix, sizeof(prefix), "/apis/%s/%s", schema_resource_group(r), schema_resource_version(r)))
+    const char *group = schema_resource_group(r);
+    if (!str_format(prefix, sizeof(prefix), "%s%s/%s", group[0] ? "/apis/" : "/api", group, schema_resource_version(r)))
         return -E_LIMIT;
     write_resource(&w, prefix);
     return a->failed ? -E_NOMEM : 0;

@@ -95,6 +95,16 @@ static void fields_carry_their_merge_rules(void **state)
                      SCHEMA_PATCH_RETAIN_KEYS);
 }
 
+static int write_document(struct openapi_writer w)
+{
+    int (*const parts[])(struct openapi_writer *) = {openapi_begin, openapi_begin_schemas, openapi_end};
+    int rc = 0;
+    for (size_t i = 0; i < 3 && rc >= 0; i += rc != OPENAPI_MORE)
+        rc = parts[i](&w);
+    openapi_writer_done(&w);
+    return rc;
+}
+
 static void every_openapi_v3_document_is_json_with_what_kubectl_needs(void **state)
 {
     (void)state;
@@ -106,7 +116,7 @@ static void every_openapi_v3_document_is_json_with_what_kubectl_needs(void **sta
         CLEANUP_BUF struct buf b;
         buf_init(&b, 8 << 20);
         arena_init(&a, 64 << 20);
-        assert_int_equal(openapi_v3(str_of(v.group), str_of(v.version), &b), 0);
+        assert_int_equal(write_document((struct openapi_writer){.document = OPENAPI_V3_JSON, .out = &b, .built_in = v}), 0);
         if (json_parse(&a, buf_str(&b), NULL, &j, &err))
             fail_msg("%s/%s: %s", v.group, v.version, err.text);
         for (const struct json *p = json_first(json_get(j, "paths")); p; p = p->next) {
@@ -121,9 +131,6 @@ static void every_openapi_v3_document_is_json_with_what_kubectl_needs(void **sta
         }
         arena_done(&a);
     }
-    CLEANUP_BUF struct buf none;
-    buf_init(&none, 1000000);
-    assert_int_equal(openapi_v3(STR("no.such"), STR("v1"), &none), -E_NOT_FOUND);
 }
 
 /* Every length in the message fits into what surrounds it, down to the fields of the top message.
@@ -134,7 +141,7 @@ static void openapi_v2_is_a_well_formed_message(void **state)
     CLEANUP_BUF struct buf b;
     size_t at = 0, seen = 0, definitions = 0;
     buf_init(&b, 8 << 20);
-    assert_int_equal(openapi_v2_protobuf(&b), 0);
+    assert_int_equal(write_document((struct openapi_writer){.document = OPENAPI_V2_PROTOBUF, .out = &b}), 0);
     while (at < buf_len(&b)) {
         unsigned tag = (unsigned char)b.data[b.head + at++];
         uint64_t length = 0;
@@ -159,7 +166,7 @@ static void a_full_buffer_is_an_error(void **state)
     (void)state;
     CLEANUP_BUF struct buf b;
     buf_init(&b, 10000);
-    assert_int_equal(openapi_v2_json(&b), -E_NOMEM);
+    assert_int_equal(write_document((struct openapi_writer){.document = OPENAPI_V2_JSON, .out = &b}), -E_NOMEM);
 }
 
 int main(void)

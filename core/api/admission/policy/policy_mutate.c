@@ -62,7 +62,7 @@ static int lay_over(struct mutating *m, struct json *object, struct json *config
                     struct err *err)
 {
     struct arena *a = m->q->w->a;
-    struct apply_node n = crd_apply_node(schema_resource_main(m->as));
+    struct apply_node n = crd_apply_node(a, schema_resource_main(m->as));
     const char *problems = NULL;
     struct buf path CLEANUP_BUF;
     buf_init(&path, 4096);

@@ -13,7 +13,7 @@ static const struct schema_resource *find_kind(struct api *api, struct arena *a,
     struct catalog all;
     if (slash)
         version = str_make(slash + 1, version.n - group.n - 1);
-    if (catalog_make(api, a, &all) < 0)
+    if (catalog_of_group(api, a, group, &all) < 0)
         return NULL;
     for (size_t i = 0; i < all.resource_count; i++) {
         const struct schema_resource *r = all.resources[i];
