@@ -3,6 +3,8 @@
 
 #include "api/crd/crd.h"
 #include "codec/json_index.h"
+#include "codec/json_lazy.h"
+#include "schema/json_assign.h"
 
 static bool is_resource(const struct hook_request *q, const char *group, const char *plural)
 {
@@ -108,6 +110,9 @@ static bool rules_fit(const struct hook_request *q, const struct json *rules, bo
     for (const struct json *m = json_first(rules); m && !exact; m = m->next) {
         size_t at = 0;
         const struct schema_resource *o;
+        if (!resource_listed(json_get(m, "resources"), schema_resource_plural(q->resource),
+                             schema_resource_subresource(q->resource)))
+            continue; /* equivalent resources have the same name */
         while ((o = equivalent(q->resource, &at)))
             if (rule_fits(q, m, o)) {
                 *ret_as = o;
@@ -132,7 +137,12 @@ const struct json *match_namespace(const struct hook_request *q)
         return q->object ? q->object : q->old;
     if (!q->ns.n)
         return NULL;
-    return object_load(q->w->api, q->w->a, "", "namespaces", STR(""), q->ns, NULL);
+    if (q->memo && q->memo->namespace)
+        return q->memo->namespace;
+    const struct json *ns = object_load(q->w->api, q->w->a, "", "namespaces", STR(""), q->ns, NULL);
+    if (q->memo)
+        q->memo->namespace = ns;
+    return ns;
 }
 
 static int namespace_selected(const struct hook_request *q, const struct json *json)
@@ -178,12 +188,13 @@ int match_resources(const struct hook_request *q, const struct json *match, cons
 
 /* ---- the object in another version ---- */
 
-int match_convert(const struct hook_request *q, const struct schema_resource *from,
+int match_convert(struct arena *a, const struct schema_resource *from,
                   const struct schema_resource *to, struct json *object, struct json **ret)
 {
     struct buf stored CLEANUP_BUF;
     int64_t revision = 0;
-    buf_init(&stored, LIMIT_OBJECT_BYTES);
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = a->cap_bytes};
+    buf_init(&stored, LIMIT_REQUEST_ARENA); /* its managedFields may not fit the store */
     *ret = object;
     if (!object || from == to ||
         (cstr_eq(schema_resource_kind_group(from), schema_resource_kind_group(to)) &&
@@ -191,20 +202,33 @@ int match_convert(const struct hook_request *q, const struct schema_resource *fr
         return 0;
     if (str_to_i64(json_path_str(object, "metadata.resourceVersion"), &revision) < 0)
         revision = 0;
-    struct json *copy = json_clone(q->w->a, object);
-    int rc = copy ? object_encode(q->w->a, schema_resource_main(from), copy, &stored) : -E_NOMEM;
+    struct json *copy = json_clone_nodes(&scratch, object);
+    int rc = copy ? object_encode(&scratch, schema_resource_main(from), copy, &stored) : -E_NOMEM;
     return rc < 0 ? rc
-                  : object_decode(q->w->a, schema_resource_main(to), buf_str(&stored), revision, ret);
+                  : object_decode(a, schema_resource_main(to), buf_str(&stored), revision, ret);
 }
 
-int match_adopt(const struct hook_request *q, const struct schema_resource *as, struct json *object,
+int match_adopt(struct arena *a, const struct schema_resource *as, struct json *object,
                 struct err *err)
 {
-    struct arena *a = q->w->a;
     const struct schema_type *type = schema_resource_type(as);
     int rc = type ? schema_check(a, type, object, SCHEMA_IGNORE, NULL, err)
                   : crd_check(a, as, object, SCHEMA_IGNORE, NULL, err);
     return rc == 0 && type ? schema_default(a, type, object) : rc;
+}
+
+int match_change(struct hook_request *q, const struct json *made)
+{
+    struct arena *a = q->w->a;
+    if (json_equal(q->object, made))
+        return 0;
+    struct json *object = q->owns_object ? q->object : json_clone_nodes(a, q->object);
+    if (!object)
+        return -E_NOMEM;
+    json_assign(a, object, made);
+    q->object = object;
+    q->owns_object = true;
+    return a->failed ? -E_NOMEM : 1;
 }
 
 /* ---- AdmissionRequest ---- */

@@ -8,12 +8,21 @@
 #include "api/write.h"
 #include "cel/cel.h"
 
+/* What the policies of one pass share. Each part is made on first use, in the write's arena. */
+struct match_memo {
+    const struct json *namespace, *shown_namespace;
+    struct json *request;
+    const struct schema_resource *request_as;
+};
+
 struct hook_request {
     struct write *w;
     const char *operation;                  /* CREATE, UPDATE, DELETE, CONNECT */
     const struct schema_resource *resource; /* as asked for, with its subresource */
     struct str ns, name;                    /* ns of a namespace: itself */
     struct json *object, *old;              /* of the resource's kind; NULL: there is none */
+    bool owns_object;                       /* it is a copy, which match_change may overwrite */
+    struct match_memo *memo;                /* or NULL */
 };
 
 /* Their own configuration concerns neither webhooks nor policies. */
@@ -27,13 +36,16 @@ bool match_exempt(const struct hook_request *q);
 int match_resources(const struct hook_request *q, const struct json *match, const char *rules,
                     const struct schema_resource **ret_as) MUST_CHECK;
 /* The object in the kind of another resource that stands for the same. NULL stays NULL. */
-int match_convert(const struct hook_request *q, const struct schema_resource *from,
+int match_convert(struct arena *a, const struct schema_resource *from,
                   const struct schema_resource *to, struct json *object,
                   struct json **ret) MUST_CHECK;
 /* Makes an object that webhooks or policies made, shown as `as`, one of its type: unknown fields go,
  * defaults come. */
-int match_adopt(const struct hook_request *q, const struct schema_resource *as, struct json *object,
+int match_adopt(struct arena *a, const struct schema_resource *as, struct json *object,
                 struct err *err) MUST_CHECK;
+/* Makes q->object equal to an object that a mutation made in a temporary arena, so that a write holds
+ * one copy however many mutations there are. 1: it has changed; 0; -E_NOMEM. */
+int match_change(struct hook_request *q, const struct json *made) MUST_CHECK;
 /* An AdmissionRequest without uid, object and oldObject. NULL: out of memory. */
 struct json *match_request(const struct hook_request *q, const struct schema_resource *as);
 /* Of the request: the object itself when it is a namespace, or as stored; NULL: there is none. */
@@ -73,8 +85,9 @@ struct match_scope {
     struct cel_authorizer authorizer;
     struct cel_check check;
 };
-/* For an object shown as `as`. The scope must stay where it is. -E_NOMEM, -E_INVALID. */
-int match_scope_init(struct match_scope *s, const struct hook_request *q,
+/* For an object shown as `as`. Expressions allocate from the arena.
+ * The scope must stay where it is. -E_NOMEM, -E_INVALID. */
+int match_scope_init(struct match_scope *s, struct arena *a, const struct hook_request *q,
                      const struct schema_resource *as, struct json *object, struct json *old,
                      struct err *err) MUST_CHECK;
 

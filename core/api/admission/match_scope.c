@@ -89,13 +89,23 @@ static int put(struct match_scope *s, int at, const struct json *j, struct err *
     return cel_from_json(&s->run, j, match_variables[at].type, &s->values[at], err);
 }
 
-int match_scope_init(struct match_scope *s, const struct hook_request *q,
+static struct json *request_of(const struct hook_request *q, const struct schema_resource *as)
+{
+    if (!q->memo)
+        return match_request(q, as);
+    if (q->memo->request_as != as)
+        q->memo->request = match_request(q, as);
+    q->memo->request_as = as;
+    return q->memo->request;
+}
+
+int match_scope_init(struct match_scope *s, struct arena *a, const struct hook_request *q,
                      const struct schema_resource *as, struct json *object, struct json *old,
                      struct err *err)
 {
     *s = (struct match_scope){.q = q, .authorizer = {check, s}};
-    s->run = (struct cel_run){.arena = q->w->a, .variables = s->values, .zones = &q->w->api->zones};
-    struct json *request = match_request(q, as);
+    s->run = (struct cel_run){.arena = a, .variables = s->values, .zones = &q->w->api->zones};
+    struct json *request = request_of(q, as);
     s->check = (struct cel_check){.group = str_of(schema_resource_group(q->resource)),
                                   .resource = str_of(schema_resource_plural(q->resource)),
                                   .subresource = str_of(schema_resource_subresource(q->resource)),

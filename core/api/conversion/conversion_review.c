@@ -158,7 +158,10 @@ static struct str write_review(struct conversion_review *c)
     json_set_cstr(a, review, "apiVersion", c->asked.version);
     json_set_cstr(a, request, "uid", c->uid);
     json_set_cstr(a, request, "desiredAPIVersion", c->asked.desired);
-    json_set(a, request, "objects", json_clone(a, c->asked.objects));
+    if (a->failed)
+        return str_make(NULL, 0);
+    struct json objects = *c->asked.objects; /* it shares its elements */
+    json_set(a, request, "objects", &objects);
     if (!a->failed)
         json_write(&out, review);
     return a->failed || out.failed ? str_make(NULL, 0) : arena_str(a, buf_str(&out));

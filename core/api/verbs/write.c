@@ -21,6 +21,8 @@
 /* One of those that contend for a quota gets through each time, in the order in which they came. */
 enum { CHARGES_MOST = 2 * LIMIT_CONNECTIONS };
 enum { USUAL_ARENA_BYTES = 60 * 1024 }; /* enough for most pods */
+/* A tree takes up to 16 times its text, and an apply that webhooks change holds eight trees. */
+enum { ARENA_BYTES_PER_OBJECT_BYTE = 128 };
 
 static void attempt(struct api_request *r);
 
@@ -43,10 +45,18 @@ void write_done(struct api_request *r)
     arena_clear(&r->work);
 }
 
+static void allow_memory_for(struct api_request *r, size_t object_bytes)
+{
+    const size_t counted = object_bytes < LIMIT_OBJECT_BYTES ? object_bytes : LIMIT_OBJECT_BYTES;
+    if (r->work.cap_bytes < counted * ARENA_BYTES_PER_OBJECT_BYTE)
+        r->work.cap_bytes = counted * ARENA_BYTES_PER_OBJECT_BYTE;
+}
+
 struct write *write_new(struct api_request *r, const struct schema_resource *main_resource,
                         struct str ns, struct str name)
 {
     write_done(r);
+    allow_memory_for(r, r->body.n);
     arena_reserve(&r->work, USUAL_ARENA_BYTES); /* one chunk instead of many */
     struct write *w = arena_alloc(&r->work, sizeof *w);
     if (r->work.failed) {
@@ -91,6 +101,7 @@ int write_load(struct write *w)
     struct store_value *v = store_get(w->api->store, w->key);
     if (!v)
         return fail_not_found(w->r, w->resource, w->name);
+    allow_memory_for(w->r, v->size);
     w->current = store_value_ref(v);
     w->current_text = store_value_text(v, w->a);
     if (!w->current_text.p)
@@ -476,10 +487,11 @@ static void keep(struct write *w)
     struct api_request *r = w->r;
     int rc = write_encode(w);
     /* As upstream, an object that fits only without its managedFields is stored without them. */
-    if (rc == -E_TOO_LARGE && !w->applied && !w->stored_form && !object_converted(w->resource) &&
+    if (rc == -E_TOO_LARGE && !w->applied && (crd_of(w->resource) || !object_converted(w->resource)) &&
         json_remove(json_get(w->object, "metadata"), "managedFields")) {
-        buf_done(&w->stored);
-        buf_init(&w->stored, LIMIT_OBJECT_BYTES);
+        json_remove(json_get(w->stored_form, "metadata"), "managedFields");
+        buf_clear(&w->stored);
+        buf_clear(&w->own_form);
         rc = write_encode(w);
     }
     if (rc == -E_TOO_LARGE) {

@@ -78,10 +78,12 @@ bool apply_same(const struct apply_difference *d);
 /* old may be NULL or an empty object. */
 int apply_compare(struct arena *a, struct apply_node n, const struct json *old,
                   const struct json *now, struct apply_difference *ret) MUST_CHECK;
-/* Lays config over object, which is changed; config is copied from. -E_INVALID with why. */
+/* Lays config over object, which is changed; it then shares the strings of config.
+ * -E_INVALID with why. */
 int apply_merge(struct arena *a, struct apply_node n, struct json *object,
                 const struct json *config, struct err *err) MUST_CHECK;
-/* Takes the members of a set out of object. */
+/* Takes the members of a set out of object. Only that node is changed: those below it are copied on
+ * the way to a place, so another tree may share them. */
 int apply_remove(struct arena *a, struct apply_node n, struct json *object,
                  const struct fieldset *places) MUST_CHECK;
 /* The set with every named field on the way to its members as a member too. */

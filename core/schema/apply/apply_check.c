@@ -1,24 +1,43 @@
 /* An applied configuration against its type, and the places that an object names. */
-#include <stdio.h>
-
 #include "schema/apply/apply_int.h"
 
 enum { PROBLEMS_MOST = 50, TEXT_BYTES = 64 * 1024 };
 
+/* One element of a path, which becomes text only for a problem. */
+struct step {
+    const struct step *up;
+    struct str name, id; /* of a member, or of an element of a keyed list; else it has an index */
+    uint32_t index;
+};
+
 struct check {
     struct arena *arena;
-    struct buf path, text; /* text: "  .spec.x: why" lines */
+    const struct step *path;
+    struct buf text; /* "  .spec.x: why" lines */
     uint32_t count;
     bool failed; /* out of memory */
 };
+
+static void put_path(struct buf *out, const struct step *s)
+{
+    if (!s)
+        return;
+    put_path(out, s->up);
+    if (s->name.p)
+        buf_printf(out, "." STR_FMT, STR_ARG(s->name));
+    else if (s->id.p)
+        fieldset_element_text(out, s->id);
+    else
+        buf_printf(out, "[%u]", (unsigned)s->index);
+}
 
 static void problem(struct check *c, const char *what)
 {
     if (c->count++ >= PROBLEMS_MOST)
         return;
     buf_puts(&c->text, "\n  ");
-    if (buf_len(&c->path))
-        buf_printf(&c->text, "%s: ", buf_cstr(&c->path));
+    put_path(&c->text, c->path);
+    buf_puts(&c->text, c->path ? ": " : "");
     buf_puts(&c->text, what);
 }
 
@@ -63,13 +82,13 @@ static void wrong_type(struct check *c, enum apply_shape want, const struct json
 static void check_node(struct check *c, struct apply_node n, const struct json *j);
 
 /* The path grows by an element while what is below it is checked. */
-static void check_below(struct check *c, struct str element, struct apply_node n,
+static void check_below(struct check *c, struct step step, struct apply_node n,
                         const struct json *j)
 {
-    size_t was = buf_len(&c->path);
-    fieldset_element_text(&c->path, element);
+    step.up = c->path;
+    c->path = &step;
     check_node(c, n, j);
-    buf_truncate(&c->path, was);
+    c->path = step.up;
 }
 
 static void check_members(struct check *c, struct apply_node n, const struct json *j)
@@ -77,13 +96,13 @@ static void check_members(struct check *c, struct apply_node n, const struct jso
     for (const struct json *m = json_first(j); m && !c->failed; m = m->next) {
         struct apply_node child = n;
         bool named;
-        size_t was = buf_len(&c->path);
-        buf_printf(&c->path, "." STR_FMT, STR_ARG(m->key));
+        const struct step step = {.up = c->path, .name = m->key};
+        c->path = &step;
         if (apply_field(n, m->key, &child, &named))
             check_node(c, child, m);
         else
             problem(c, "field not declared in schema");
-        buf_truncate(&c->path, was);
+        c->path = step.up;
     }
 }
 
@@ -95,11 +114,8 @@ static void check_elements(struct check *c, struct apply_node n, enum apply_shap
     struct err err = {0};
     uint32_t at = 0;
     if (shape == APPLY_LIST_ATOMIC) {
-        for (const struct json *e = json_first(j); e && !c->failed; e = e->next, at++) {
-            char index[24] = "i:";
-            snprintf(index + 2, sizeof index - 2, "%u", (unsigned)at);
-            check_below(c, str_of(index), inner, e);
-        }
+        for (const struct json *e = json_first(j); e && !c->failed; e = e->next, at++)
+            check_below(c, (struct step){.index = at}, inner, e);
         return;
     }
     int rc = apply_index_list(c->arena, n, j, &x, &err);
@@ -115,13 +131,13 @@ static void check_elements(struct check *c, struct apply_node n, enum apply_shap
             fieldset_element_text(&b, item->id);
             problem(c, buf_cstr(&b));
         }
-        check_below(c, item->id, inner, item->value);
+        check_below(c, (struct step){.id = item->id}, inner, item->value);
     }
 }
 
 static void check_node(struct check *c, struct apply_node n, const struct json *j)
 {
-    enum apply_shape shape = apply_shape_of(n, j);
+    enum apply_shape shape = n.ops->shape(n);
     bool is_map = shape == APPLY_STRUCT || shape == APPLY_MAP || shape == APPLY_MAP_ATOMIC;
     if (j->type == JSON_NULL || c->failed || shape == APPLY_ANY)
         return;
@@ -143,10 +159,9 @@ int apply_check(struct arena *a, struct apply_node n, const struct json *object,
 {
     struct check c = {.arena = a};
     const char *text = NULL;
-    buf_init(&c.path, TEXT_BYTES);
     buf_init(&c.text, PROBLEMS_MOST * (size_t)TEXT_BYTES);
     check_node(&c, n, object);
-    bool bad = c.failed || c.path.failed || c.text.failed;
+    bool bad = c.failed || c.text.failed;
     if (c.count && !bad) {
         /* Alone a problem stands without head and indent. */
         text = c.count == 1 ? arena_strdup(a, buf_cstr(&c.text) + 3)
@@ -154,7 +169,6 @@ int apply_check(struct arena *a, struct apply_node n, const struct json *object,
         bad = text == NULL;
     }
     int rc = bad ? -E_NOMEM : c.count ? -E_INVALID : 0;
-    buf_done(&c.path);
     buf_done(&c.text);
     if (text)
         *ret_problems = text;

@@ -1,4 +1,5 @@
 /* Laying a configuration over an object, and taking places out of one. */
+#include "codec/json_lazy.h"
 #include "schema/apply/apply_int.h"
 
 struct merge {
@@ -16,7 +17,9 @@ static int fail_memory(struct merge *m)
 /* The value becomes another one, where it stands. */
 static int replace(struct merge *m, struct json *to, const struct json *from)
 {
-    struct json *copy = json_clone(m->arena, from);
+    if (to->type == from->type && json_equal(to, from))
+        return 0;
+    struct json *copy = json_clone_nodes(m->arena, from);
     if (!copy)
         return fail_memory(m);
     copy->key = to->key;
@@ -41,7 +44,7 @@ static int merge_members(struct merge *m, struct apply_node n, struct json *to,
                 return rc;
             continue;
         }
-        struct json *copy = json_clone(m->arena, f);
+        struct json *copy = json_clone_nodes(m->arena, f);
         if (!copy || m->arena->failed)
             return fail_memory(m);
         apply_link(to, copy, f->key);
@@ -77,7 +80,7 @@ static int take_right(struct merge *m, struct apply_node inner, struct lists *l,
         if (rc)
             return rc;
     } else {
-        e = json_clone(m->arena, item->value);
+        e = json_clone_nodes(m->arena, item->value);
     }
     if (!e)
         return fail_memory(m);
@@ -199,10 +202,14 @@ static int take_out_children(struct arena *a, struct apply_node n, bool list, st
             continue;
         if (!list)
             apply_field(n, key, &inner, &named);
-        rc = place ? take_out(a, inner, m, place) : 0;
+        struct json *copy = arena_alloc(a, sizeof *copy);
+        if (!copy)
+            return -E_NOMEM;
+        *copy = *m;
+        rc = place ? take_out(a, inner, copy, place) : 0;
         if (rc)
             return rc;
-        apply_link(j, m, key);
+        apply_link(j, copy, key);
     }
     if (!j->list.count)
         j->type = JSON_NULL;

@@ -22,7 +22,7 @@ int apply_with_parents(struct arena *a, struct apply_node n, const struct fields
                        struct fieldset *ret)
 {
     struct fieldset out = {.element = s->element, .member = s->member};
-    int rc = 0;
+    int rc = fieldset_reserve(a, &out, s->count);
     for (uint32_t i = 0; i < s->count && rc == 0; i++) {
         struct fieldset child;
         bool named;

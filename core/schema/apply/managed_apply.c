@@ -1,5 +1,6 @@
 /* Server-side apply: one manager's configuration laid over an object. */
 #include "base/limits.h"
+#include "codec/json_lazy.h"
 #include "schema/apply/apply_int.h"
 #include "schema/apply/managed_int.h"
 #include "schema/json_sort.h"
@@ -26,6 +27,15 @@ static int reason(struct apply *p, int rc)
 
 /* ---- what the manager no longer names goes ---- */
 
+/* For apply_remove. The trees of a pruning share nodes, and only the last one is kept. */
+static struct json *copy_root(struct apply *p, const struct json *object)
+{
+    struct json *copy = arena_alloc(p->arena, sizeof *copy);
+    if (copy)
+        *copy = *object;
+    return copy;
+}
+
 static int in_version(struct apply *p, struct str from, struct str to, const struct json *object,
                       struct apply_node *type, struct json **ret)
 {
@@ -35,7 +45,7 @@ static int in_version(struct apply *p, struct str from, struct str to, const str
             return -E_NOT_FOUND;
         return p->c->convert(p->c->ctx, from, to, object, type, ret);
     }
-    *ret = json_clone(p->arena, object);
+    *ret = copy_root(p, object);
     return *ret ? 0 : -E_NOMEM;
 }
 
@@ -55,7 +65,7 @@ static int put_back(struct apply *p, struct apply_node type, const struct json *
                     struct json **pruned, const struct fieldset *keep, const struct fieldset *only)
 {
     struct fieldset all, left, gone;
-    struct json *out = json_clone(p->arena, merged);
+    struct json *out = copy_root(p, merged);
     int rc = out ? places_with_parents(p, type, merged, &all) : -E_NOMEM;
     rc = rc ? rc : places_with_parents(p, type, *pruned, &left);
     if (rc == 0 && keep) {
@@ -124,7 +134,7 @@ static int prune(struct apply *p, struct json **merged, const struct fieldset *l
     if (rc == -E_NOT_FOUND)
         return 0;
     rc = rc ? rc : apply_with_parents(p->arena, type, last, &parents);
-    pruned = rc ? NULL : json_clone(p->arena, whole);
+    pruned = rc ? NULL : copy_root(p, whole);
     if (rc || !pruned)
         return rc ? rc : -E_NOMEM;
     rc = apply_remove(p->arena, type, pruned, &parents);
@@ -290,7 +300,7 @@ static int note_last_applied(struct apply *p, struct json *object)
     buf_init(&b, LIMIT_BODY_BYTES);
     if (!str_is(p->manager, "kubectl") || !json_str(last_applied(object)).n)
         return 0;
-    config = json_clone(p->arena, p->config);
+    config = json_clone_nodes(p->arena, p->config);
     if (last_applied(config))
         json_remove(json_path(config, "metadata.annotations"), LAST_APPLIED);
     json_sort(config);
@@ -363,7 +373,7 @@ static int merge_and_prune(struct apply *p, struct json **ret_merged)
 {
     struct fieldset last, dropped;
     struct str last_at;
-    struct json *merged = json_clone(p->arena, p->live);
+    struct json *merged = json_clone_nodes(p->arena, p->live);
     int rc = merged ? apply_merge(p->arena, p->c->type, merged, p->config, p->err) : -E_NOMEM;
     rc = rc ? rc : take_set(p, &last, &last_at);
     struct managed_entry *own =

@@ -81,10 +81,11 @@ static void judge_policy(struct judging *j)
     j->b = NULL;
     if (rc == 0)
         return;
+    CLEANUP_ARENA struct arena converted = {.cap_bytes = q->w->a->cap_bytes};
     if (rc == 1)
-        rc = match_convert(q, q->resource, j->as, q->object, &j->object);
+        rc = match_convert(&converted, q->resource, j->as, q->object, &j->object);
     if (rc == 0)
-        rc = match_convert(q, q->resource, j->as, q->old, &j->old);
+        rc = match_convert(&converted, q->resource, j->as, q->old, &j->old);
     if (rc < 0) {
         if (!j->p->ignores_failure)
             deny(j, rc == -E_NOT_FOUND ? "failed to configure policy: the namespace is not found"
@@ -128,7 +129,9 @@ static int answer(const struct judging *j)
 
 int policies_judge(const struct hook_index *x, const struct hook_request *q)
 {
-    struct judging j = {.q = q};
+    struct hook_request request = *q;
+    request.memo = &(struct match_memo){0};
+    struct judging j = {.q = &request};
     for (size_t i = 0; i < x->policy_count && j.rc == 0; i++) {
         j.p = &x->policies[i];
         judge_policy(&j);

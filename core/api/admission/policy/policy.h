@@ -51,7 +51,7 @@ struct policy_run {
     uint64_t left; /* of the budget */
 };
 /* The run must stay where it is. -E_NOMEM, -E_INVALID. */
-int policy_run_init(struct policy_run *e, const struct policy *p, const struct hook_request *q,
+int policy_run_init(struct policy_run *e, struct arena *a, const struct policy *p, const struct hook_request *q,
                     const struct schema_resource *as, struct json *object, struct json *old,
                     const struct json *param, struct err *err) MUST_CHECK;
 int policy_run_eval(struct policy_run *e, const struct policy_program *p, struct cel_value *ret,

@@ -66,25 +66,28 @@ static int fill(struct policy_run *e, const struct hook_request *q, const struct
 {
     struct match_scope *s = &e->scope;
     bool is_namespace = cstr_eq(schema_resource_plural(q->resource), "namespaces");
-    const struct json *ns = is_namespace ? NULL : match_namespace(q);
-    int rc = cel_from_json(&s->run, shown_namespace(q->w->a, ns), &cel_namespace_object,
-                           &s->values[SCOPE_NAMESPACE], err);
+    const struct json *ns = q->memo ? q->memo->shown_namespace : NULL;
+    if (!ns && !is_namespace)
+        ns = shown_namespace(q->w->a, match_namespace(q));
+    if (q->memo)
+        q->memo->shown_namespace = ns;
+    int rc = cel_from_json(&s->run, ns, &cel_namespace_object, &s->values[SCOPE_NAMESPACE], err);
     if (rc == 0 && e->p->param_kind)
         rc = cel_from_json(&s->run, param, &cel_dyn, &s->values[SCOPE_PARAMS], err);
     e->host = (struct cel_host){variable, e};
     s->values[SCOPE_VARIABLES] =
         (struct cel_value){.kind = CEL_HOST, .type = &cel_map_of_dyn, .host = &e->host};
-    e->kept = arena_zalloc(q->w->a, (e->p->variable_count + 1) * sizeof *e->kept);
-    e->known = arena_zalloc(q->w->a, (e->p->variable_count + 1) * sizeof *e->known);
+    e->kept = arena_zalloc(s->run.arena, (e->p->variable_count + 1) * sizeof *e->kept);
+    e->known = arena_zalloc(s->run.arena, (e->p->variable_count + 1) * sizeof *e->known);
     return rc ? rc : e->kept && e->known ? 0 : -E_NOMEM;
 }
 
-int policy_run_init(struct policy_run *e, const struct policy *p, const struct hook_request *q,
+int policy_run_init(struct policy_run *e, struct arena *a, const struct policy *p, const struct hook_request *q,
                     const struct schema_resource *as, struct json *object, struct json *old,
                     const struct json *param, struct err *err)
 {
     *e = (struct policy_run){.p = p, .left = CEL_LIMIT_OBJECT};
-    int rc = match_scope_init(&e->scope, q, as, object, old, err);
+    int rc = match_scope_init(&e->scope, a, q, as, object, old, err);
     return rc ? rc : fill(e, q, param, err);
 }
 
@@ -114,7 +117,8 @@ int policy_eval(const struct policy *p, const struct hook_request *q,
     struct arena *a = &q->w->r->arena;
     struct policy_run e;
     struct err err = {0};
-    int rc = policy_run_init(&e, p, q, as, object, old, param, &err);
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = q->w->a->cap_bytes};
+    int rc = policy_run_init(&e, &scratch, p, q, as, object, old, param, &err);
     if (rc < 0)
         return rc;
     rc = match_conditions_hold(&p->conditions, &e.scope, &err);

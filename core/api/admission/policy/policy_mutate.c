@@ -7,6 +7,7 @@
 #include "api/admission/policy/policy.h"
 #include "api/crd/crd.h"
 #include "api/status.h"
+#include "codec/json_lazy.h"
 #include "codec/patch.h"
 
 struct mutating {
@@ -15,6 +16,7 @@ struct mutating {
     const struct policy_binding *b;
     const struct schema_resource *as;
     int rc;
+    bool changed;        /* by this binding */
     const char *message; /* of the first that denies */
 };
 
@@ -58,10 +60,9 @@ static bool find_atomic(struct apply_node n, const struct json *value, struct bu
     return false;
 }
 
-static int lay_over(struct mutating *m, struct json *object, struct json *config, struct json **ret,
+static int lay_over(struct mutating *m, struct arena *a, struct json *object, struct json *config, struct json **ret,
                     struct err *err)
 {
-    struct arena *a = m->q->w->a;
     struct apply_node n = crd_apply_node(a, schema_resource_main(m->as));
     const char *problems = NULL;
     struct buf path CLEANUP_BUF;
@@ -77,25 +78,25 @@ static int lay_over(struct mutating *m, struct json *object, struct json *config
                        "error applying patch: invalid ApplyConfiguration: may not mutate atomic arrays, maps or "
                        "structs: %s",
                        buf_cstr(&path));
-    *ret = json_clone(a, object);
+    *ret = json_clone_nodes(a, object);
     return rc ? rc : *ret ? apply_merge(a, n, *ret, config, err) : -E_NOMEM;
 }
 
 /* ---- JSON patches ---- */
 
-/* One operation after the other, so that a failed test is told from other failures. */
-static int patch_over(struct mutating *m, struct json *object, const struct json *patch,
+/* One operation after the other, so that a failed test is told from other failures: *ret is
+ * NULL then. */
+static int patch_over(struct arena *a, struct json *object, const struct json *patch,
                       struct json **ret, struct err *err)
 {
-    struct arena *a = m->q->w->a;
-    struct json *made = json_clone(a, object);
+    struct json *made = json_clone_nodes(a, object);
     for (const struct json *o = json_first(patch); o; o = o->next) {
         struct json *one = json_new(a, JSON_ARRAY), *operation = json_clone(a, o);
         if (!made || !one || !operation || !json_append(a, one, operation))
             return -E_NOMEM;
         int rc = patch_json(a, made, one, &made, err);
         if (rc == -E_INVALID && str_is(json_path_str(o, "op"), "test")) {
-            *ret = object;
+            *ret = NULL;
             return 0;
         }
         if (rc < 0)
@@ -109,48 +110,62 @@ static int patch_over(struct mutating *m, struct json *object, const struct json
 
 /* ---- one policy ---- */
 
-/* One mutation: *object becomes what it makes. */
-static int mutate(struct mutating *m, const struct policy_mutation *mutation, struct json *old,
-                  const struct json *param, struct json **object, struct err *err)
+static int start_run(struct mutating *m, struct arena *a, const struct json *param,
+                     struct policy_run *run, struct json **ret_object, struct err *err)
 {
+    const struct hook_request *q = m->q;
+    struct json *old;
+    int rc = match_convert(a, q->resource, m->as, q->object, ret_object);
+    rc = rc ? rc : match_convert(a, q->resource, m->as, q->old, &old);
+    return rc ? rc : policy_run_init(run, a, m->p, q, m->as, *ret_object, old, param, err);
+}
+
+static int mutate(struct mutating *m, const struct policy_mutation *mutation, const struct json *param,
+                  struct err *err)
+{
+    CLEANUP_ARENA struct arena a = {.cap_bytes = m->q->w->a->cap_bytes};
     struct policy_run run;
     struct cel_value value;
-    struct json *said = NULL, *made = NULL;
-    int rc = policy_run_init(&run, m->p, m->q, m->as, *object, old, param, err);
+    struct json *object, *said = NULL, *made = NULL;
+    int rc = start_run(m, &a, param, &run, &object, err);
     rc = rc ? rc : policy_run_eval(&run, &mutation->make, &value, err);
-    rc = rc ? rc : cel_to_json(m->q->w->a, &run.scope.run, &value, &said, err);
+    rc = rc ? rc : cel_to_json(&a, &run.scope.run, &value, &said, err);
     if (rc == 0)
-        rc = mutation->is_json_patch ? patch_over(m, *object, said, &made, err)
-                                     : lay_over(m, *object, said, &made, err);
-    rc = rc ? rc : match_adopt(m->q, m->as, made, err);
-    if (rc == 0)
-        *object = made;
+        rc = mutation->is_json_patch ? patch_over(&a, object, said, &made, err)
+                                     : lay_over(m, &a, object, said, &made, err);
+    if (rc < 0 || !made)
+        return rc;
+    rc = match_adopt(&a, m->as, made, err);
+    rc = rc ? rc : match_convert(&a, m->as, m->q->resource, made, &made);
+    rc = rc ? rc : a.failed ? -E_NOMEM : match_change(m->q, made);
+    m->changed = m->changed || rc > 0;
     return rc;
+}
+
+static int conditions_hold(struct mutating *m, const struct json *param, struct err *err)
+{
+    CLEANUP_ARENA struct arena a = {.cap_bytes = m->q->w->a->cap_bytes};
+    struct policy_run run;
+    struct json *object;
+    int rc = start_run(m, &a, param, &run, &object, err);
+    return rc ? rc : match_conditions_hold(&m->p->conditions, &run.scope, err);
 }
 
 static void with_param(void *ctx, const struct json *param)
 {
     struct mutating *m = ctx;
-    struct hook_request *q = m->q;
-    struct policy_run run;
     struct err err = {0};
-    struct json *object, *old, *made;
-    if (m->rc < 0 || !q->object)
+    if (m->rc < 0 || !m->q->object)
         return;
-    int rc = match_convert(q, q->resource, m->as, q->object, &object);
-    rc = rc ? rc : match_convert(q, q->resource, m->as, q->old, &old);
-    rc = rc ? rc : policy_run_init(&run, m->p, q, m->as, object, old, param, &err);
-    rc = rc ? rc : match_conditions_hold(&m->p->conditions, &run.scope, &err);
+    int rc = m->p->conditions.count ? conditions_hold(m, param, &err) : 1;
     for (size_t i = 0; rc == 1 && i < m->p->mutation_count; i++) {
         struct err why = {0};
-        int failed = mutate(m, &m->p->mutations[i], old, param, &object, &why);
+        int failed = mutate(m, &m->p->mutations[i], param, &why);
         if (failed < 0)
             deny(m, why.text[0] ? why.text : err_text(failed));
         if (failed == -E_NOMEM)
             rc = failed;
     }
-    if (rc == 1 && (rc = match_convert(q, m->as, q->resource, object, &made)) == 0)
-        q->object = made;
     if (rc == -E_NOMEM)
         m->rc = rc;
     else if (rc < 0)
@@ -206,14 +221,13 @@ static void judge_policy(struct mutating *m, struct policy_round *round, size_t 
         deny(m, rc == -E_NOT_FOUND ? "failed to configure policy: the namespace is not found"
                                    : "failed to configure policy");
     for (size_t i = 0; i < m->p->binding_count && rc == 1 && m->rc == 0; i++) {
-        const struct json *before = m->q->object;
         struct policy_turn *turn = &round->of[first + i];
         if (round->second && !turn->again)
             continue;
-        turn->again = false;
+        turn->again = m->changed = false;
         m->b = &m->p->bindings[i];
         judge_binding(m);
-        if (!json_equal(before, m->q->object)) {
+        if (m->changed) {
             policy_round_changed(round);
             round->changed = true;
         }

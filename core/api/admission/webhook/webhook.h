@@ -89,8 +89,8 @@ struct hook_verdict {
     const char *reason, *message;
     struct json *details;
 };
-/* In the write's arena; {NULL, 0}: out of memory. */
-struct str review_write(const struct webhook *h, const struct hook_request *q,
+/* In the arena; {NULL, 0}: out of memory. */
+struct str review_write(struct arena *a, const struct webhook *h, const struct hook_request *q,
                         const struct schema_resource *as, struct json *object, struct json *old,
                         const char *uid);
 /* -E_INVALID: not an answer to that; err says why. Warnings go to the request. */

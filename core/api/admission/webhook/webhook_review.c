@@ -2,11 +2,10 @@
 #include "api/admission/webhook/webhook.h"
 #include "api/audit/audit.h"
 
-struct str review_write(const struct webhook *h, const struct hook_request *q,
+struct str review_write(struct arena *a, const struct webhook *h, const struct hook_request *q,
                         const struct schema_resource *as, struct json *object, struct json *old,
                         const char *uid)
 {
-    struct arena *a = q->w->a;
     struct buf out CLEANUP_BUF;
     struct json *review = json_new(a, JSON_OBJECT), *request = json_new(a, JSON_OBJECT);
     struct json *rest = match_request(q, as);
@@ -20,8 +19,10 @@ struct str review_write(const struct webhook *h, const struct hook_request *q,
     json_set_cstr(a, request, "uid", uid);
     for (const struct json *m = json_first(rest); m; m = m->next)
         json_set_key(a, request, m->key, json_clone(a, m));
-    json_set(a, request, "object", object ? json_clone(a, object) : json_new(a, JSON_NULL));
-    json_set(a, request, "oldObject", old ? json_clone(a, old) : json_new(a, JSON_NULL));
+    const struct json null = {.type = JSON_NULL};
+    struct json roots[] = {object ? *object : null, old ? *old : null}; /* they share their members */
+    json_set(a, request, "object", &roots[0]);
+    json_set(a, request, "oldObject", &roots[1]);
     json_set(a, review, "request", request);
     if (!a->failed)
         json_write(&out, review);

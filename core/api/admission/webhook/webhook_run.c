@@ -9,6 +9,7 @@
 #include "api/crd/crd.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "codec/json_lazy.h"
 #include "codec/patch.h"
 
 struct hook_call {
@@ -16,7 +17,6 @@ struct hook_call {
     struct webhook *hook;
     struct webhook_call *call;        /* under way, or NULL */
     const struct schema_resource *as; /* what it was told that the object is */
-    struct json *shown;               /* the object as it was sent */
     char uid[37];
     int64_t began_us;
     bool previous, again; /* called before, to be called again when something changes; is to be */
@@ -106,7 +106,8 @@ static bool conditions_fail(struct hook_call *c, struct json *object, struct jso
     *ret = 1;
     if (!c->hook->conditions.count)
         return false;
-    int rc = match_scope_init(&scope, &run->q, c->as, object, old, &err);
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = run->q.w->a->cap_bytes};
+    int rc = match_scope_init(&scope, &scratch, &run->q, c->as, object, old, &err);
     rc = rc < 0 ? rc : match_conditions_hold(&c->hook->conditions, &scope, &err);
     *ret = rc > 0;
     if (rc >= 0 || (c->hook->ignores_failure && rc != -E_NOMEM))
@@ -120,12 +121,12 @@ static bool conditions_fail(struct hook_call *c, struct json *object, struct jso
 }
 
 /* 1: it is to be called, with *ret_body; 0: it does not concern it; -1: *f. */
-static int consider(struct hook_call *c, struct str *ret_body, struct failure *f)
+static int consider(struct hook_call *c, struct arena *scratch, struct str *ret_body, struct failure *f)
 {
     struct hook_run *run = c->run;
     struct hook_request *q = &run->q;
     struct arena *a = &q->w->r->arena;
-    struct json *old;
+    struct json *shown, *old;
     int concerned, rc = match_resources(q, c->hook->spec, "rules", &c->as);
     if (rc == -E_NOT_FOUND) {
         *f = refused(404, "NotFound",
@@ -134,12 +135,12 @@ static int consider(struct hook_call *c, struct str *ret_body, struct failure *f
     }
     if (rc != 1)
         return 0;
-    if (match_convert(q, q->resource, c->as, q->object, &c->shown) < 0 ||
-        match_convert(q, q->resource, c->as, q->old, &old) < 0) {
+    if (match_convert(scratch, q->resource, c->as, q->object, &shown) < 0 ||
+        match_convert(scratch, q->resource, c->as, q->old, &old) < 0) {
         *f = internal(run, "the object could not be converted");
         return -1;
     }
-    if (conditions_fail(c, c->shown, old, &concerned, f))
+    if (conditions_fail(c, shown, old, &concerned, f))
         return -1;
     if (!concerned)
         return 0;
@@ -155,7 +156,7 @@ static int consider(struct hook_call *c, struct str *ret_body, struct failure *f
         return fails ? -1 : 0;
     }
     crypto_uuid(c->uid);
-    *ret_body = review_write(c->hook, q, c->as, c->shown, old, c->uid);
+    *ret_body = review_write(scratch, c->hook, q, c->as, shown, old, c->uid);
     if (!ret_body->p) {
         *f = internal(run, NULL);
         return -1;
@@ -170,7 +171,7 @@ static bool take_patch(struct hook_call *c, struct json *patch, struct failure *
 {
     struct hook_run *run = c->run;
     struct arena *a = run->q.w->a;
-    struct json *copy, *made;
+    struct json *copy, *made = NULL;
     struct err err = {0};
     if (!patch || !json_count(patch))
         return true;
@@ -181,17 +182,21 @@ static bool take_patch(struct hook_call *c, struct json *patch, struct failure *
                                         c->hook->name));
         return false;
     }
-    copy = json_clone(a, c->shown);
-    int rc = copy ? patch_json(a, copy, patch, &made, &err) : -E_NOMEM;
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = a->cap_bytes};
+    int rc = match_convert(&scratch, run->q.resource, c->as, run->q.object, &copy);
+    if (rc == 0 && copy == run->q.object && !(copy = json_clone_nodes(&scratch, copy)))
+        rc = -E_NOMEM;
+    rc = rc ? rc : patch_json(&scratch, copy, patch, &made, &err);
     if (rc == 0 && !json_is(made, JSON_OBJECT))
         rc = err_set(&err, E_INVALID, "the patch result is not an object");
-    if (rc == 0 && (rc = match_convert(&run->q, c->as, run->q.resource, made, &made)) == 0)
-        rc = match_adopt(&run->q, run->q.resource, made, &err);
+    if (rc == 0 && (rc = match_convert(&scratch, c->as, run->q.resource, made, &made)) == 0)
+        rc = match_adopt(&scratch, run->q.resource, made, &err);
+    rc = rc ? rc : scratch.failed ? -E_NOMEM : match_change(&run->q, made);
     if (rc < 0) {
         *f = internal(run, err.text[0] ? err.text : err_text(rc));
         return false;
     }
-    if (!json_equal(made, run->q.object)) {
+    if (rc > 0) {
         run->changed = true;
         for (size_t i = 0; i < run->count; i++) {
             run->calls[i].again = run->calls[i].again || run->calls[i].previous;
@@ -199,7 +204,6 @@ static bool take_patch(struct hook_call *c, struct json *patch, struct failure *
         }
         policy_round_changed(&run->policies);
     }
-    run->q.object = made;
     return true;
 }
 
@@ -213,7 +217,8 @@ static int start(struct hook_call *c, struct failure *f)
     struct hook_run *run = c->run;
     struct err err = {0};
     struct str body;
-    int rc = consider(c, &body, f);
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = run->q.w->a->cap_bytes};
+    int rc = consider(c, &scratch, &body, f);
     if (rc != 1)
         return rc;
     c->began_us = api_now_us(run->q.w->api);
@@ -232,7 +237,8 @@ static int begin_second(struct hook_run *run)
     run->second = run->policies.second = true;
     run->at = 0;
     run->policies_done = false;
-    run->last_output = json_clone(w->a, run->q.object);
+    run->last_output = json_clone_nodes(w->a, run->q.object);
+    run->q.owns_object = false; /* settle makes it the write's */
     if (run->ops->settle && run->ops->settle(w, &run->q.object) != 0)
         return -1;
     if (!json_equal(run->q.object, run->last_output))
