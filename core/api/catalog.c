@@ -6,6 +6,7 @@
 #include "api/aggregate/aggregate.h"
 #include "api/catalog.h"
 #include "api/crd/crd.h"
+#include "base/map.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
-/* See next_turn.h. Tasks run after the timers of a turn, so a timer that a task sets has to wait. */
+/* See next_turn.h. Tasks run after the timers of a turn, so a timer that a task sets has to wait.
+ */
 #include "api/next_turn.h"
 
 static void on_timer(void *ctx)

@@ -7,7 +7,8 @@
 static struct json take_members(struct json *container)
 {
     const struct json taken = *container;
-    *container = (struct json){.type = taken.type, .key = taken.key, .next = taken.next, .list = {0}};
+    *container =
+        (struct json){.type = taken.type, .key = taken.key, .next = taken.next, .list = {0}};
     return taken;
 }
 

@@ -18,9 +18,10 @@ static uint64_t hash_value(const struct json *j)
         const double number = j->type == JSON_INT ? (double)j->i64 : j->number;
         return number == 0 ? 0 : str_hash(str_make((const char *)&number, sizeof number));
     }
-    uint64_t hash = j ? 1 + 2 * j->type + json_bool(j, false) : UINT64_MAX;
+    uint64_t hash = j ? 1U + 2U * j->type + json_bool(j, false) : UINT64_MAX;
     for (const struct json *m = json_first(j); m; m = m->next)
-        hash = json_is(j, JSON_ARRAY) ? hash_pair(hash, hash_value(m)) : hash + hash_pair(str_hash(m->key), hash_value(m));
+        hash = json_is(j, JSON_ARRAY) ? hash_pair(hash, hash_value(m))
+                                      : hash + hash_pair(str_hash(m->key), hash_value(m));
     return hash;
 }
 

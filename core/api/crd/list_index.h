@@ -1,7 +1,7 @@
 /*
- * Finds the elements of a list with x-kubernetes-list-type `set` or `map` in constant time: by value
- * in a set, by the key fields in a map. Short lists are searched, and so are others if there is no
- * memory for the hash table. The list must not change while the index lives.
+ * Finds the elements of a list with x-kubernetes-list-type `set` or `map` in constant time: by
+ * value in a set, by the key fields in a map. Short lists are searched, and so are others if there
+ * is no memory for the hash table. The list must not change while the index lives.
  */
 #ifndef API_CRD_LIST_INDEX_H
 #define API_CRD_LIST_INDEX_H

@@ -90,7 +90,8 @@ static struct crd *current(struct api *api, struct store_value *v)
 /* NULL: the index is -1, or out of memory. */
 static struct crd *built_in(struct crds *all, int index)
 {
-    if (index < 0 || (!all->built_in[index] && crd_new_built_in(&all->schemas, (size_t)index, &all->built_in[index]) < 0))
+    if (index < 0 || (!all->built_in[index] &&
+                      crd_new_built_in(&all->schemas, (size_t)index, &all->built_in[index]) < 0))
         return NULL;
     return all->built_in[index];
 }
@@ -133,8 +134,8 @@ bool crds_loaded(struct api *api)
 struct crd *crd_get(struct api *api, struct str group, struct str plural)
 {
     char text[STORE_KEY_MAX];
-    bool fits = str_format(text, sizeof text, CRD_PREFIX STR_FMT "." STR_FMT,
-                     STR_ARG(plural), STR_ARG(group));
+    bool fits = str_format(text, sizeof text, CRD_PREFIX STR_FMT "." STR_FMT, STR_ARG(plural),
+                           STR_ARG(group));
     if (!fits || !group.n)
         return NULL;
     struct store_value *v = store_get(api->store, str_of(text));
@@ -147,8 +148,8 @@ struct crd *crd_get(struct api *api, struct str group, struct str plural)
 struct listing {
     struct api *api;
     struct str group; /* NULL: all */
-    bool every; /* also what is not established */
-    int passed; /* of the built-in ones, which are in the order of their names too */
+    bool every;       /* also what is not established */
+    int passed;       /* of the built-in ones, which are in the order of their names too */
     size_t count;
     int rc;
 };
@@ -246,7 +247,7 @@ void crd_find_resource(struct api_request *r)
     struct crd *c = crd_get(r->api, u->group, u->resource);
     const struct crd_version *v = c ? crd_version_find(c, u->version) : NULL;
     if (v && v->served)
-        r->resource = !u->subresource.n                    ? v->main
+        r->resource = !u->subresource.n                  ? v->main
                       : str_is(u->subresource, "status") ? v->status
                       : str_is(u->subresource, "scale")  ? v->scale
                                                          : NULL;

@@ -33,7 +33,9 @@ void schema_cache_remove(struct crd_version *v)
 
 static struct schema_cache_entry *oldest(const struct schema_cache *cache)
 {
-    return list_empty(&cache->entries) ? NULL : LIST_OF(cache->entries.prev, struct schema_cache_entry, link);
+    return list_empty(&cache->entries)
+               ? NULL
+               : LIST_OF(cache->entries.prev, struct schema_cache_entry, link);
 }
 
 void schema_cache_done(struct schema_cache *cache)
@@ -73,7 +75,8 @@ void schema_cache_tick(struct schema_cache *cache)
 }
 
 /* Descriptions are most of a CRD. properties: the keys are field names, not keywords. */
-static struct json *copy_without_descriptions(struct arena *a, const struct json *from, bool properties)
+static struct json *copy_without_descriptions(struct arena *a, const struct json *from,
+                                              bool properties)
 {
     if (!json_is(from, JSON_OBJECT))
         return json_clone(a, from);
@@ -106,9 +109,12 @@ static int compile(struct crd_version *v)
     list_init(&entry->link);
     arena_init(&entry->arena, LIMIT_REQUEST_ARENA);
     v->compiled = entry;
-    const struct json *version = json_at(crd_read_versions(v->crd, &scratch), (uint32_t)(v - v->crd->versions));
-    const struct json *schema = copy_without_descriptions(&entry->arena, json_path(version, CRD_SCHEMA_PATH), false);
-    if (scratch.failed || entry->arena.failed || crd_node_new(&entry->arena, schema, &entry->root) < 0) {
+    const struct json *version =
+        json_at(crd_read_versions(v->crd, &scratch), (uint32_t)(v - v->crd->versions));
+    const struct json *schema =
+        copy_without_descriptions(&entry->arena, json_path(version, CRD_SCHEMA_PATH), false);
+    if (scratch.failed || entry->arena.failed ||
+        crd_node_new(&entry->arena, schema, &entry->root) < 0) {
         schema_cache_remove(v);
         return -E_NOMEM;
     }

@@ -14,15 +14,18 @@
 #include "api/status.h"
 #include "api/verbs/write_release.h"
 #include "api/write.h"
+#include "codec/json_index.h"
 #include "codec/json_lazy.h"
 #include "codec/time.h"
 #include "schema/apply/managed.h"
+#include "schema/json_assign.h"
 
 /* One of those that contend for a quota gets through each time, in the order in which they came. */
 enum { CHARGES_MOST = 2 * LIMIT_CONNECTIONS };
 enum { USUAL_ARENA_BYTES = 60 * 1024 }; /* enough for most pods */
-/* A tree takes up to 16 times its text, and an apply that webhooks change holds eight trees. */
-enum { ARENA_BYTES_PER_OBJECT_BYTE = 128 };
+/* A tree takes up to 32 times its text, and 24 MB at LIMIT_JSON_NODES. An apply that webhooks change
+ * in both rounds holds seven trees. */
+enum { ARENA_BYTES_PER_OBJECT_BYTE = 256, WRITE_ARENA_MAX = 192 * 1024 * 1024 };
 
 static void attempt(struct api_request *r);
 
@@ -47,9 +50,9 @@ void write_done(struct api_request *r)
 
 static void allow_memory_for(struct api_request *r, size_t object_bytes)
 {
-    const size_t counted = object_bytes < LIMIT_OBJECT_BYTES ? object_bytes : LIMIT_OBJECT_BYTES;
-    if (r->work.cap_bytes < counted * ARENA_BYTES_PER_OBJECT_BYTE)
-        r->work.cap_bytes = counted * ARENA_BYTES_PER_OBJECT_BYTE;
+    const size_t wanted = object_bytes * ARENA_BYTES_PER_OBJECT_BYTE;
+    if (r->work.cap_bytes < wanted)
+        r->work.cap_bytes = wanted < WRITE_ARENA_MAX ? wanted : WRITE_ARENA_MAX;
 }
 
 struct write *write_new(struct api_request *r, const struct schema_resource *main_resource,
@@ -206,6 +209,24 @@ static void take_sizes(struct write *w, struct json *containers, const struct js
             }
 }
 
+/* In place, as the rest of a custom resource may be large. */
+static void restrict_to_custom_status(struct write *w)
+{
+    struct json *status = json_get(w->object, "status"), *meta = json_get(w->object, "metadata");
+    struct json *old = json_new(w->a, JSON_OBJECT); /* without its status; it shares the rest */
+    for (const struct json *m = json_first(w->old); m && old; m = m->next) {
+        struct json *member = str_is(m->key, "status") ? NULL : arena_alloc(w->a, sizeof *member);
+        if (member)
+            json_append_member(old, memcpy(member, m, sizeof *m));
+    }
+    if (w->a->failed)
+        return;
+    json_remove(w->object, "metadata");
+    json_assign(w->a, w->object, old);
+    json_set(w->a, w->object, "status", json_absent(status) ? NULL : status);
+    take(w, json_get(w->object, "metadata"), meta, "resourceVersion");
+}
+
 /* A subresource changes its own part of the object and nothing else. */
 static void restrict_to_subresource(struct write *w)
 {
@@ -341,7 +362,9 @@ static int settle(struct write *w)
     const struct schema_type *type = schema_resource_type(w->resource);
     int rc;
     if (!w->is_create) {
-        if (w->subresource[0] && !cstr_eq(w->subresource, "binding"))
+        if (cstr_eq(w->subresource, "status") && crd_of(w->resource))
+            restrict_to_custom_status(w);
+        else if (w->subresource[0] && !cstr_eq(w->subresource, "binding"))
             restrict_to_subresource(w);
         if ((rc = meta_prepare_update(w)) != 0)
             return rc;

@@ -22,7 +22,8 @@ void __sanitizer_weak_hook_memcmp(void *pc, const void *a, const void *b, size_t
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* In the pattern, $M stands for the members of a map, $K for its keys, and $O for other keys. */
+/* In the pattern, $M stands for the members of a map, $K for its keys, $O for other keys, and $E
+ * for objects with such a key as their name. */
 static const char *expand(struct fixture *f, const char *pattern, int count)
 {
     CLEANUP_BUF struct buf text = {.max_bytes = 1 << 20};
@@ -33,8 +34,12 @@ static const char *expand(struct fixture *f, const char *pattern, int count)
         }
         p++;
         for (int i = count; i > 0; i--)
-            buf_printf(&text, "\"a.test/%c%05d\"%s%s", *p == 'O' ? 'o' : 'k', i,
-                       *p == 'M' ? ":\"1\"" : "", i > 1 ? "," : "");
+            buf_printf(&text, "%s\"a.test/%c%05d\"%s%s", *p == 'E' ? "{\"name\":" : "",
+                       *p == 'O' ? 'o' : 'k', i,
+                       *p == 'M'   ? ":\"1\""
+                       : *p == 'E' ? "}"
+                                   : "",
+                       i > 1 ? "," : "");
     }
     return arena_strdup(&f->arena, buf_cstr(&text));
 }
@@ -197,6 +202,22 @@ static void ports_of_a_service(void **state)
     assert_int_equal(quadratic, 0);
 }
 
+static void keyed_lists_of_a_custom_resource(void **state)
+{
+    expect(ask(*state, "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+               "{\"metadata\":{\"name\":\"things.a.test\"},\"spec\":{\"group\":\"a.test\","
+               "\"scope\":\"Cluster\",\"names\":{\"plural\":\"things\",\"kind\":\"Thing\"},"
+               "\"versions\":[{\"name\":\"v1\",\"served\":true,\"storage\":true,\"schema\":{"
+               "\"openAPIV3Schema\":{\"type\":\"object\",\"properties\":{\"set\":{\"type\":"
+               "\"array\",\"x-kubernetes-list-type\":\"set\",\"items\":{\"type\":\"string\"}},"
+               "\"map\":{\"type\":\"array\",\"x-kubernetes-list-type\":\"map\",\"x-kubernetes-list-"
+               "map-keys\":[\"name\"],\"items\":{\"type\":\"object\",\"required\":[\"name\"],"
+               "\"properties\":{\"name\":{\"type\":\"string\"}}}}}}}}]}}"),
+           201);
+    expect_proportional(*state, "/apis/a.test/v1/things",
+                        "{\"metadata\":{\"name\":\"t\"},\"set\":[$K],\"map\":[$E]}");
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, fixture_setup_boot, fixture_teardown)
@@ -209,6 +230,7 @@ int main(void)
         WITH(a_patch_of_long_lists),
         WITH(a_long_name_in_a_long_value),
         WITH(ports_of_a_service),
+        WITH(keyed_lists_of_a_custom_resource),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
