@@ -98,6 +98,10 @@ class Api:
         server = self.server or _field(kubeconfig, "server").removeprefix("https://")
         return http.client.HTTPSConnection(server, context=self._contexts[kubeconfig], timeout=timeout)
 
+    def connect(self, timeout: float = DEADLINE) -> http.client.HTTPSConnection:
+        """For streams. The caller closes it."""
+        return self._connect(self.kubeconfig.read_text(), timeout)
+
     def request(self, method: str, path: str, body: str | bytes | None = None, timeout: float = DEADLINE / 2,
                 **headers: str) -> tuple[int, http.client.HTTPMessage, bytes]:
         """Any status, with its headers and body. Header names have _ for -."""

@@ -19,6 +19,8 @@ class Backend:
     """Answers POSTs by serve(handler, path, body), which a test defines. Certified by its own authority for
     127.0.0.1, localhost and the service `hook` in `default`; a second authority, `other`, knows nothing of it."""
 
+    address = "0.0.0.0"
+
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="keelson-webhook-")
         atexit.register(shutil.rmtree, self.dir, ignore_errors=True)
@@ -46,7 +48,7 @@ class Backend:
                 body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 backend.serve(self, self.path.partition("?")[0], body)
 
-        self.server = http.server.ThreadingHTTPServer(("0.0.0.0", self.port), Handler)
+        self.server = http.server.ThreadingHTTPServer((self.address, self.port), Handler)
         self.server.daemon_threads = True
         self.server.handle_error = lambda *why: None  # callers that do not trust us hang up
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

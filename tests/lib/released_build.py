@@ -1,4 +1,4 @@
-"""A full build of release a5e3c93, from git, for long tests and benchmarks. RELEASE_BUILD names an existing one."""
+"""Full builds of releases, from git, for long tests and benchmarks. RELEASE_BUILD and LAST_RELEASE_BUILD name existing ones."""
 
 import os
 from pathlib import Path
@@ -7,17 +7,22 @@ import cluster
 from pc import run
 
 RELEASE = "a5e3c93"
+LAST_RELEASE = "fffe9a7"
 
 
-def release_build() -> Path:
-    if "RELEASE_BUILD" in os.environ:
-        return Path(os.environ["RELEASE_BUILD"])
-    tree = Path(cluster.BUILD, f"release-{RELEASE}").absolute()
+def release_build(release: str = RELEASE, variable: str = "RELEASE_BUILD") -> Path:
+    if variable in os.environ:
+        return Path(os.environ[variable])
+    tree = Path(cluster.BUILD, f"release-{release}").absolute()
     if not (tree / "build/keelson.img").exists():
         tree.mkdir(exist_ok=True)
-        run("git", "-C", cluster.TOP, "archive", "-o", tree / "source.tar", RELEASE)
+        run("git", "-C", cluster.TOP, "archive", "-o", tree / "source.tar", release)
         run("tar", "-C", tree, "-xf", tree / "source.tar")
         if os.spawnvpe(os.P_WAIT, "make", ["make", "-s", "-C", str(tree), f"-j{os.cpu_count()}", "image"],
                        {"PATH": os.environ["PATH"]}):
-            raise RuntimeError(f"release {RELEASE} does not build")
+            raise RuntimeError(f"release {release} does not build")
     return tree / "build"
+
+
+def last_release_build() -> Path:
+    return release_build(LAST_RELEASE, "LAST_RELEASE_BUILD")
