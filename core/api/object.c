@@ -1,5 +1,6 @@
 /* The stored form of objects and what is kept decoded beside it. See object.h. */
 #include "api/conversion/conversion.h"
+#include "api/crd/schema_cache.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "base/assert.h"
@@ -122,7 +123,7 @@ static int decode(struct arena *a, const struct schema_resource *res, struct str
     whole->list.last = o->list.last;
     whole->list.count += o->list.count;
     set_revision(a, whole, revision);
-    rc = convert_from_stored(a, res, whole);
+    rc = custom && schema_cache_conforms(custom, stored) ? 0 : convert_from_stored(a, res, whole);
     if (rc < 0)
         return rc;
     *ret = whole;

@@ -287,6 +287,27 @@ static int scan_number(struct reader *r, const char **ret_end, bool *ret_integer
     return 0;
 }
 
+/* Up to 15 digits and their power of ten are exact, so the division rounds as strtod does. */
+static bool read_short_decimal(struct str text, double *ret)
+{
+    const bool negative = text.p[0] == '-';
+    double digits = 0, scale = 0;
+    if (text.n - negative > 16)
+        return false;
+    for (size_t i = negative; i < text.n; i++) {
+        if (text.p[i] == '.') {
+            scale = 1;
+        } else if (text.p[i] >= '0' && text.p[i] <= '9') {
+            digits = 10 * digits + (text.p[i] - '0');
+            scale *= 10;
+        } else {
+            return false;
+        }
+    }
+    *ret = (negative ? -digits : digits) / scale;
+    return true;
+}
+
 static int read_number(struct reader *r, struct json *into)
 {
     const char *end = r->at;
@@ -297,6 +318,8 @@ static int read_number(struct reader *r, struct json *into)
     struct str text = str_make(r->at, (size_t)(end - r->at));
     if (integer && str_to_i64(text, &into->i64) == 0) {
         into->type = JSON_INT;
+    } else if (!integer && read_short_decimal(text, &into->number)) {
+        into->type = JSON_DOUBLE;
     } else {
         char copy[NUMBER_MOST];
         if (!str_copy(copy, sizeof(copy), text))

@@ -146,12 +146,30 @@ void json_write_string(struct buf *out, struct str s)
 /* Shortest %g form that reads back as the same double. */
 static void shortest(double v, char *text, size_t size, int *ret_precision)
 {
-    for (int precision = 1; precision <= 17; precision++) {
+    STR_MUST_FORMAT(text, size, "%.14e", v); /* computed values mostly need more digits */
+    for (int precision = strtod(text, NULL) == v ? 1 : 16; precision <= 17; precision++) {
         STR_MUST_FORMAT(text, size, "%.*e", precision - 1, v);
         *ret_precision = precision;
         if (strtod(text, NULL) == v)
             return;
     }
+}
+
+/* With at most nine digits before the point and six after it, the arithmetic is exact. */
+static bool write_short_decimal(struct buf *out, double v)
+{
+    const uint64_t million = 1000000;
+    if (fabs(v) >= 1e9)
+        return false;
+    const uint64_t millionths = (uint64_t)(fabs(v) * 1e6 + 0.5);
+    if ((double)millionths / 1e6 != fabs(v))
+        return false;
+    buf_puts(out, signbit(v) ? "-" : "");
+    buf_put_u64(out, millionths / million);
+    buf_puts(out, millionths % million ? "." : "");
+    for (uint64_t rest = millionths % million; rest; rest = rest * 10 % million)
+        buf_putc(out, (char)('0' + rest * 10 / million));
+    return true;
 }
 
 void json_write_double(struct buf *out, double v)
@@ -162,11 +180,13 @@ void json_write_double(struct buf *out, double v)
         buf_puts(out, "null");
         return;
     }
+    if (write_short_decimal(out, v))
+        return;
     shortest(v, text, sizeof(text), &precision);
     double size = fabs(v);
     const char *e = strchr(text, 'e');
     int exponent = e ? atoi(e + 1) : 0;
-    if (v == 0 || (size >= 1e-6 && size < 1e21)) {
+    if (size >= 1e-6 && size < 1e21) {
         int decimals = precision - 1 - exponent;
         STR_MUST_FORMAT(text, sizeof(text), "%.*f", decimals > 0 ? decimals : 0, v);
         buf_puts(out, text);

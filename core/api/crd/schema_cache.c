@@ -4,6 +4,13 @@
 #include "api/crd/node.h"
 #include "codec/json_index.h"
 
+enum { CONFORMING_TEXTS = 32, LARGE_TEXT_BYTES = 16 * 1024 };
+
+struct fingerprint {
+    size_t size_bytes;
+    uint64_t hash;
+};
+
 struct schema_cache_entry {
     struct list link;
     struct crd_version *version;
@@ -11,6 +18,8 @@ struct schema_cache_entry {
     const struct crd_node *root;
     size_t counted_bytes;
     uint64_t used_tick;
+    struct fingerprint conforming[CONFORMING_TEXTS];
+    size_t next_conforming;
 };
 
 void schema_cache_init(struct schema_cache *cache)
@@ -140,4 +149,26 @@ const struct crd_node *schema_cache_get(const struct crd_version *v, struct aren
     list_push_front(&cache->entries, &entry->link);
     trim(cache, v->crd);
     return entry->root;
+}
+
+void schema_cache_note_conforming(const struct crd_version *v, struct str stored)
+{
+    struct schema_cache_entry *entry = v->compiled;
+    if (entry && stored.n >= LARGE_TEXT_BYTES)
+        entry->conforming[entry->next_conforming++ % CONFORMING_TEXTS] =
+            (struct fingerprint){stored.n, str_hash(stored)};
+}
+
+bool schema_cache_conforms(const struct crd_version *v, struct str stored)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; v->compiled && stored.n >= LARGE_TEXT_BYTES && i < CONFORMING_TEXTS; i++) {
+        const struct fingerprint *known = &v->compiled->conforming[i];
+        if (known->size_bytes != stored.n)
+            continue;
+        hash = hash ? hash : str_hash(stored);
+        if (known->hash == hash)
+            return true;
+    }
+    return false;
 }

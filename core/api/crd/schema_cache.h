@@ -28,4 +28,9 @@ void schema_cache_tick(struct schema_cache *cache); /* each second */
 const struct crd_node *schema_cache_get(const struct crd_version *v, struct arena *a);
 void schema_cache_remove(struct crd_version *v);
 
+/* A compiled schema remembers the last few large texts that it has pruned and defaulted, so that
+ * the response, watches and the next write need not look into them. */
+void schema_cache_note_conforming(const struct crd_version *v, struct str stored);
+bool schema_cache_conforms(const struct crd_version *v, struct str stored);
+
 #endif

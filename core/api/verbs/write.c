@@ -9,6 +9,7 @@
 #include "api/admission/webhook/webhook.h"
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
+#include "api/crd/schema_cache.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -526,6 +527,10 @@ static void keep(struct write *w)
         fail_memory(r);
         return;
     }
+    /* A scale is not pruned, and a new object loses the default of its status. */
+    const struct crd_version *custom = crd_of(w->resource);
+    if (custom && r->resource != custom->scale && !(w->is_create && custom->status))
+        schema_cache_note_conforming(custom, write_bytes(w));
     w->own_compares = w->compare_count;
     w->own_ops = w->op_count;
     if (!r->dry_run)

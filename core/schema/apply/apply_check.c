@@ -98,7 +98,7 @@ static void check_members(struct check *c, struct apply_node n, const struct jso
         bool named;
         const struct step step = {.up = c->path, .name = m->key};
         c->path = &step;
-        if (apply_field(n, m->key, &child, &named))
+        if (n.ops->field(n, m->key, &child, &named))
             check_node(c, child, m);
         else
             problem(c, "field not declared in schema");

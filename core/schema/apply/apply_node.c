@@ -197,20 +197,21 @@ static enum apply_shape custom_shape(struct apply_node n)
     const struct json *s = n.at;
     if (n.level == 1)
         return APPLY_STRUCT;
-    if (json_bool(json_get(s, "x-kubernetes-int-or-string"), false))
+    const struct str type = json_str(json_get_str(s, STR("type")));
+    if (json_bool(json_get_str(s, STR("x-kubernetes-int-or-string")), false))
         return APPLY_SCALAR;
-    if (says(s, "type", "array"))
+    if (str_eq(type, STR("array")))
         return custom_list(s);
-    if (says(s, "type", "object")) {
+    if (str_eq(type, STR("object"))) {
         if (says(s, "x-kubernetes-map-type", "atomic"))
             return APPLY_MAP_ATOMIC;
         return json_get(s, "properties") ? APPLY_STRUCT : APPLY_MAP;
     }
-    if (says(s, "type", "string"))
+    if (str_eq(type, STR("string")))
         return APPLY_STRING;
-    if (says(s, "type", "boolean"))
+    if (str_eq(type, STR("boolean")))
         return APPLY_BOOL;
-    return says(s, "type", "integer") || says(s, "type", "number") ? APPLY_NUMBER : APPLY_ANY;
+    return str_eq(type, STR("integer")) || str_eq(type, STR("number")) ? APPLY_NUMBER : APPLY_ANY;
 }
 
 static bool root_field(struct str key, struct apply_node *ret)
@@ -231,7 +232,7 @@ static bool root_field(struct str key, struct apply_node *ret)
 static bool custom_field(struct apply_node n, struct str key, struct apply_node *ret,
                          bool *ret_named)
 {
-    const struct json *s = n.at, *more = json_get(s, "additionalProperties");
+    const struct json *s = n.at;
     *ret_named = true;
     if ((n.level == 1 || json_bool(json_get(s, "x-kubernetes-embedded-resource"), false)) &&
         root_field(key, ret))
@@ -241,6 +242,7 @@ static bool custom_field(struct apply_node n, struct str key, struct apply_node 
         *ret = custom_node(property);
         return true;
     }
+    const struct json *more = json_get(s, "additionalProperties");
     *ret_named = false;
     *ret = custom_node(more);
     if (json_is(more, JSON_OBJECT) || json_bool(more, false))

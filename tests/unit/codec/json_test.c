@@ -1,5 +1,6 @@
 #include "tests/lib/tree.h"
 
+#include <stdlib.h>
 #include <stdio.h>
 
 #include <cJSON.h>
@@ -279,12 +280,31 @@ static void agrees_with_cjson_on_thousands_of_documents(void **state)
     assert_true(same > 3000);
 }
 
+static void decimals_agree_with_strtod_and_keep_their_digits(void **state)
+{
+    (void)state;
+    for (uint64_t i = 0; i < 5000; i++) {
+        CLEANUP_ARENA struct arena a = {.cap_bytes = 4096};
+        CLEANUP_BUF struct buf out = {.max_bytes = 100};
+        const char *digits = arena_printf(&a, "%020llu", i * 0x9e3779b97f4a7c15ULL);
+        const int whole = (int)(i % 11), fraction = (int)(i % 9);
+        const char *text = arena_printf(&a, "%s9%.*s.%.*s7", i % 2 ? "-" : "", whole, digits + 1, fraction, digits + 12);
+        struct json *j;
+        assert_int_equal(json_parse(&a, str_of(text), NULL, &j, NULL), 0);
+        json_write(&out, j);
+        assert_true(j->number == strtod(text, NULL) && j->number == strtod(buf_cstr(&out), NULL));
+        if (whole + fraction + 2 <= 15)
+            assert_string_equal(buf_cstr(&out), text);
+    }
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(reads_every_kind_of_value),
         T(keeps_int64_exact),
+        T(decimals_agree_with_strtod_and_keep_their_digits),
         T(spells_as_encoding_json),
         T(refuses_malformed_text_by_place),
         T(duplicate_keys_are_found_with_their_path),

@@ -125,6 +125,24 @@ static void a_duplicate_in_a_long_set_is_found(void **state)
                    422, "K0.example.com \"a\" is invalid: set[101]: Duplicate value: 7");
 }
 
+static void a_large_object_is_pruned_by_a_changed_schema(void **state)
+{
+    struct fixture *f = *state;
+    define(f, 1, 0);
+    expect(ask(f, "POST", DEFAULT "/k1s",
+               JSON(f, "{'metadata':{'name':'a'},'size':1,'description':'%*s'}", LARGE_BYTES, "")),
+           201);
+    expect(ask_with(f, NULL, "PATCH", CRDS "/k1s.example.com", "application/json-patch+json", NULL,
+                    JSON(f, "[{'op':'remove','path':'/spec/versions/0/schema/openAPIV3Schema/"
+                            "properties/size'}]")),
+           200);
+    for (int i = 0; i < 2; i++) {
+        const struct answer *a = ask(f, "GET", DEFAULT "/k1s/a", NULL);
+        expect(a, 200);
+        assert_null(json_get(a->json, "size"));
+    }
+}
+
 /* Together they are more than one command of the store can mark. */
 static void a_crd_with_large_finalized_objects_is_deleted(void **state)
 {
@@ -159,6 +177,7 @@ int main(void)
         WITH(unused_crds_are_read_in_steps_and_not_kept),
         WITH(schemas_are_evicted_and_compiled_again),
         WITH(a_duplicate_in_a_long_set_is_found),
+        WITH(a_large_object_is_pruned_by_a_changed_schema),
         WITH(a_crd_with_large_finalized_objects_is_deleted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
