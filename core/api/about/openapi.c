@@ -1,25 +1,23 @@
 /*
  * The OpenAPI documents: v3 for each group version, v2 for all of them. With CRDs they may have
- * hundreds of megabytes, so one piece is written in a turn of the loop, and no faster than it is read.
+ * hundreds of megabytes, so they are written in steps, and no faster than they are read.
  * A document is identified by the release and the digests of its CRDs, so neither its ETag nor the
  * index needs a byte of it.
  */
 #include "api/about/discovery.h"
 #include "api/aggregate/aggregate.h"
 #include "api/crd/crd.h"
-#include "api/next_turn.h"
+#include "api/pacer.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
 
-enum { DOCUMENT_BYTES = 24 * 1024 * 1024, PIECE_BYTES = 64 * 1024 };
-enum { UNSENT_BYTES = 512 * 1024 }; /* of one caller: then it waits */
+enum { DOCUMENT_BYTES = 24 * 1024 * 1024 };
 
 struct openapi_reply {
     struct openapi_writer writer;
-    struct buf out;
-    struct next_turn step;
+    struct paced paced;
     enum { BEGIN, PATHS, SCHEMAS, END } next;
     struct crd **crds;
     size_t count, at;
@@ -71,9 +69,8 @@ static void reply_free(struct api_request *r)
     for (size_t i = 0; i < d->count; i++)
         crd_unref(d->crds[i]);
     mem_free(d->crds);
-    next_turn_cancel(&d->step);
     openapi_writer_done(&d->writer);
-    buf_done(&d->out);
+    paced_done(&d->paced);
     mem_free(d);
 }
 
@@ -94,31 +91,19 @@ static int write_next(struct openapi_reply *d)
     return rc;
 }
 
-static void schedule_piece(struct api_request *r)
+static void write_piece(struct api_request *r)
 {
-    struct openapi_reply *d = r->state;
-    next_turn_schedule(&d->step);
-}
-
-static void send_piece(void *ctx)
-{
-    struct api_request *r = ctx;
     struct openapi_reply *d = r->state;
     int rc = 0;
-    request_enter(r);
-    while (rc == 0 && d->next != END && buf_len(&d->out) < PIECE_BYTES)
+    while (rc == 0 && d->next != END && paced_has_time(&d->paced)) {
+        const size_t before = buf_len(&d->paced.out);
         rc = write_next(d);
-    int64_t waiting = rc < 0 ? 0 : r->ops->body(r->ctx, buf_str(&d->out));
-    buf_clear(&d->out);
+        d->paced.cost += PACER_PARSE_COST * (buf_len(&d->paced.out) - before);
+    }
     if (rc < 0)
-        request_abort(r);
-    else if (waiting < 0)
-        request_gone(r);
+        paced_abort(r, err_text(rc));
     else if (d->next == END)
-        request_end(r);
-    else if (waiting <= UNSENT_BYTES)
-        schedule_piece(r);
-    request_leave(r);
+        paced_finish(&d->paced);
 }
 
 static bool reply_new(struct api_request *r, struct openapi_writer writer, struct str version,
@@ -127,10 +112,9 @@ static bool reply_new(struct api_request *r, struct openapi_writer writer, struc
     struct openapi_reply *d = mem_zalloc(sizeof *d);
     if (!d)
         return false;
-    buf_init(&d->out, DOCUMENT_BYTES);
-    next_turn_init(&d->step, r->api->loop, send_piece, r);
+    paced_init(&d->paced, r, write_piece);
     d->writer = writer;
-    d->writer.out = &d->out;
+    d->writer.out = &d->paced.out;
     d->version = version;
     r->state = d;
     r->on_cancel = reply_free;
@@ -168,8 +152,7 @@ static void reply_document(struct api_request *r, struct openapi_writer writer, 
     } else if (same) {
         request_end(r);
     } else {
-        r->on_drained = schedule_piece;
-        send_piece(r);
+        paced_start(r);
     }
 }
 

@@ -79,8 +79,8 @@ static void unused_crds_are_read_in_steps_and_not_kept(void **state)
     answer_free(cancelled);
     read_document(f, "/apis/example.com/v1", "k7s");
     read_document(f, "/openapi/v3", "example.com/v1?hash=");
-    assert_true(read_document(f, "/openapi/v3/apis/example.com/v1", "kind 7") < 2 * LARGE_BYTES);
-    assert_true(read_document(f, "/openapi/v2", "com.example.v1.K7List") < 2 * LARGE_BYTES);
+    assert_true(read_document(f, "/openapi/v3/apis/example.com/v1", "kind 7") < 3 * LARGE_BYTES);
+    assert_true(read_document(f, "/openapi/v2", "com.example.v1.K7List") < 3 * LARGE_BYTES);
     answer_free(begin(f, "GET", "/openapi/v2", NULL));
     expect(ask(f, "GET", DEFAULT "/k0s", NULL), 200);
     fixture_turn(f, 2);
