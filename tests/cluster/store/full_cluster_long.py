@@ -22,7 +22,7 @@ from control import KEELSON, expect  # noqa: E402
 from delays import slow_disk  # noqa: E402
 from full_cluster import FullCluster, Informers, in_parallel  # noqa: E402
 from released_build import last_release_build  # noqa: E402
-from replicas_test import Node, Nodes, leader, two_join_by_token  # noqa: E402
+from replicas_test import Nodes, leader, two_join_by_token  # noqa: E402
 
 MINUTES = float(os.environ.get("FULL_MINUTES", "30"))
 FSYNC_SECONDS = 0.7
@@ -74,9 +74,12 @@ def it_comes_back_after_all_members_are_killed(c: Nodes) -> None:
     members = c.living()
     for pid in [member.roles()["control"] for member in members]:  # so that none sees another go
         os.kill(pid, signal.SIGSTOP)
-    for action in Node.kill_all, Node.launch, Node.wait_serving:
-        for member in members:
-            action(member)
+    for member in members:
+        member.kill_all()
+    for member in members:
+        member.launch()
+    for member in members:
+        member.wait_serving()
     for member in members:
         full.check(member.api)
 

@@ -41,7 +41,7 @@ def schema_and_value(rng: random.Random, fields: int) -> tuple[Object, Any]:
         return {**described, **leaf}, example
     cuts = [0, *sorted(rng.sample(range(1, fields - 1), min(FIELDS_PER_OBJECT - 1, fields - 2))), fields - 1]
     children = {f"{rng.choice(WORDS)}{i}": schema_and_value(rng, end - start) for i, (start, end) in enumerate(itertools.pairwise(cuts))}
-    schema = {**described, **struct(name=STRING, **{name: child for name, (child, _) in children.items()})}
+    schema: Object = {**described, **struct(name=STRING, **{name: child for name, (child, _) in children.items()})}
     value = {"name": "first", **{name: children[name][1] for name in list(children)[:3]}}
     if rng.random() < 0.05:
         schema["x-kubernetes-validations"] = [{"rule": f"has(self.name) || !has(self.{next(iter(children))})"}]
@@ -71,7 +71,8 @@ def finding(index: int) -> Object:
             "package": "pkg:deb/library@1.2.3-4", "score": 7.5, "links": []}
 
 
-FINDING = struct(**{**dict.fromkeys(finding(0), STRING), "score": {"type": "number"}, "links": {"type": "array", "items": STRING}})
+FINDING = struct(score={"type": "number"}, links={"type": "array", "items": STRING},
+                 **{name: STRING for name, value in finding(0).items() if isinstance(value, str)})
 REPORT_CRD = crd("Report", "example.com", struct(scan={"type": "integer"}, findings={"type": "array", "items": FINDING}))
 
 
