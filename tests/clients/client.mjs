@@ -44,7 +44,7 @@ const remove = (name) => core.deleteNamespacedConfigMap({ namespace, name });
 // More than the store keeps for watches.
 async function forgetHistory() {
     await core.createNamespacedConfigMap({ namespace, body: configMap('bulk-js', {}) });
-    for (let i = 0; i < 12; i++) {
+    for (let i = 0; i < 28; i++) {
         const body = configMap('bulk-js', { text: String(i % 10).repeat(700000) });
         await core.replaceNamespacedConfigMap({ namespace, name: 'bulk-js', body });
     }

@@ -29,7 +29,7 @@ def remove(name):
 def forget_history():
     """More than the store keeps for watches."""
     create("bulk-py")
-    for i in range(12):
+    for i in range(28):
         core.replace_namespaced_config_map("bulk-py", NAMESPACE, config_map("bulk-py", {"text": str(i)[-1] * 700000}))
     remove("bulk-py")
 

@@ -62,7 +62,11 @@ if __name__ == "__main__":
     if not os.environ.get("HOST_NODE_NAMESPACE"):
         install()
     host_node.enter_namespace()
-    run(host_node.HostNode(),
+    node = host_node.HostNode()
+    node.options = ("--config", os.path.join(node.data, "keelson.yaml"))
+    with open(node.options[1], "w") as config:
+        config.write("store:\n  quota: 8Mi\n")  # the watch history, which the clients overflow, grows with it
+    run(node,
         [("a node on the host runs pods", streams_test.boot)] +
         [(f"JavaScript: {words}", client(JS, what)) for what, words in WHAT] +
         [("WebSocket protocols in their own words", client(JS, "protocols"))] +

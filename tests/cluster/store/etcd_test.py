@@ -184,6 +184,19 @@ def many_events_to_a_slow_reader(c):
         w.stop()
 
 
+def a_large_event_reaches_many_watchers(c):
+    """Together they need more than one turn of the loop may encode."""
+    w = live_watch("large" + "\nwatch large" * 7)
+    try:
+        for value in ("x" * 600_000, "y"):
+            e("put", "large", input=value)
+        lines = w.lines(7 + 3 * 16)  # with the other watchers' progress notifications
+        same((lines.count("x" * 600_000), lines.count("y")), (8, 8), "each event once for each watcher")
+        e("del", "large")
+    finally:
+        w.stop()
+
+
 def compaction(c):
     first = int(e("put", "c", "1", "-w", "json").split('"revision":')[1].split(",")[0])
     e("put", "c", "2")
@@ -280,5 +293,5 @@ def refused(c):
 c = Control("--etcd-listen", f"127.0.0.1:{PORT}")
 c.start()
 run(c, [(f.__name__, f) for f in (put_and_get, ranges, deletes, transactions, watches,
-                                      watches_of_the_past, many_events_to_a_slow_reader, compaction, leases,
+                                      watches_of_the_past, many_events_to_a_slow_reader, a_large_event_reaches_many_watchers, compaction, leases,
                                       administration, apart, restart, refused)])

@@ -459,6 +459,26 @@ static void a_few_responses_at_a_time_get_a_wide_window(void **state)
     }
 }
 
+static void too_many_unread_responses_cost_the_oldest(void **state)
+{
+    static char bytes[63 * 1024 * 1024];
+    const struct str body = str_make(bytes, LONG);
+    size_t received = 0;
+    char piece[64 * 1024];
+    (void)state;
+    const int oldest = begin_unread_response(str_make(bytes, sizeof bytes));
+    turns(200);
+    const int newest = begin_unread_response(str_make(bytes, sizeof bytes / 8));
+    read_response(begin_unread_response(body), body);
+    for (ssize_t got = 1; got > 0 || (got < 0 && errno == EAGAIN); received += got > 0 ? (size_t)got : 0) {
+        assert_int_equal(loop_turn(fx.front.loop, 0), 0);
+        got = read(oldest, piece, sizeof piece);
+    }
+    assert_true(received < sizeof bytes);
+    close(oldest);
+    close(newest);
+}
+
 static void without_control_clients_get_a_status(void **state)
 {
     (void)state;
@@ -574,6 +594,7 @@ int main(void)
         T(a_client_that_leaves_cancels_its_request),
         T(a_reader_that_sleeps_gets_everything_when_it_wakes),
         T(a_few_responses_at_a_time_get_a_wide_window),
+        T(too_many_unread_responses_cost_the_oldest),
         T(without_control_clients_get_a_status),
         T(a_proxied_request_carries_its_body_and_no_credentials),
         T(a_pod_that_does_not_listen_is_unavailable),
