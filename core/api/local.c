@@ -160,8 +160,16 @@ static void on_proxy(void *ctx, const struct api_proxy_target *to)
     on_end(ctx);
 }
 
-static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, NULL, NULL, NULL};
-static const struct api_reply_ops stored_ops = {on_head, on_body, on_end, on_proxy, NULL, on_stored, NULL};
+static void on_abort(void *ctx)
+{
+    struct client_call *c = ctx;
+    c->rc = -E_CLOSED;
+    c->message = "the response was aborted";
+    on_end(ctx);
+}
+
+static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, NULL};
+static const struct api_reply_ops stored_ops = {on_head, on_body, on_end, on_proxy, on_abort, on_stored, NULL};
 
 /* ---- to the client ---- */
 

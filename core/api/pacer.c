@@ -1,6 +1,7 @@
 /* See pacer.h. */
 #include "api/pacer.h"
 
+#include "api/local.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -298,8 +299,8 @@ void paced_wake(struct api_request *r)
 void paced_credit(struct paced *p, size_t cost)
 {
     struct pacer *pacer = pacer_of(p);
-    if (p->queue == &pacer->ready && pacer->credit < CREDIT_MAX)
-        pacer->credit += cost;
+    if (p->queue == &pacer->ready)
+        pacer->credit = pacer->credit + cost < CREDIT_MAX ? pacer->credit + cost : CREDIT_MAX;
 }
 
 bool paced_has_time(const struct paced *p)
@@ -312,6 +313,9 @@ bool paced_has_room(struct paced *p, const struct store_value *v)
 {
     const struct pacer *pacer = pacer_of(p);
     if (v->size < PACER_LARGE_BYTES || p->request->accept.form == FORM_PARTIAL)
+        return true;
+    if (api_local_sent(
+            p->request)) /* controllers read at once, and must not wait for slow clients */
         return true;
     p->starves = !has_memory(pacer) || (!list_empty(&pacer->starved) && !p->has_priority);
     p->has_priority = false;

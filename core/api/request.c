@@ -8,6 +8,7 @@
 #include "api/conversion/conversion.h"
 #include "api/crd/crd.h"
 #include "api/flow/flow.h"
+#include "api/local.h"
 #include "api/metrics.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -57,7 +58,7 @@ int request_check_memory(struct api_request *r)
 {
     const size_t others = r->api->request_bytes - r->counted_bytes;
     struct store_stats stats;
-    if (others < REQUESTS_MIN_BYTES)
+    if (others < REQUESTS_MIN_BYTES || api_local_sent(r))
         return 0;
     const bool changes = r->kind && r->url.name.n && !cstr_eq(r->method, "GET");
     const struct str key =

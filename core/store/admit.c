@@ -10,6 +10,7 @@ enum {
     ASK_SPACE_MS = 1000,
     RESERVE = 4,  /* this part of the quota is kept for changes that must go on */
     A_LITTLE = 256, /* and this part of what is left of it is the most that one may take */
+    GROWTH_SHARE = 5, /* from this part of the reserve on, other keys grow by SMALL_GROWTH_BYTES at most */
     RESERVED_GROWTH_BYTES = 128 * 1024, /* the most that a write of store_options.quota_reserved may add */
     LARGE_BYTES = 8 * 1024,
     SMALL_GROWTH_BYTES = 2048, /* a deletion timestamp, or the status of a pod that has ended */
@@ -118,6 +119,8 @@ static int quota_check(const struct store *s, const struct change *c)
     /* Large writes that all passed at once would use up the reserve. */
     if (used < s->o.quota_bytes)
         return c->growth > LARGE_BYTES && used + unapplied_bytes(s) >= s->o.quota_bytes ? -E_BUSY : 0;
+    if (c->unreserved_growth > SMALL_GROWTH_BYTES && used >= s->o.quota_bytes + s->o.quota_bytes / RESERVE / GROWTH_SHARE)
+        return -E_QUOTA;
     return c->adds_unreserved || used >= end || c->unreserved_growth > (int64_t)((end - used) / A_LITTLE) ? -E_QUOTA : 0;
 }
 

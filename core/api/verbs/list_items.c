@@ -141,7 +141,6 @@ size_t list_item_protobuf_size(struct paced *p, struct store_value *v)
 
 static void put_item(struct paced *p, struct item item, struct store_value *v)
 {
-    p->cost += item.bytes.n;
     buf_append(&p->out, item.bytes.p, item.gap_at);
     if (item.text_size)
         paced_insert(p, (struct paced_text){v, gap_text(&item, v), true});
@@ -170,13 +169,19 @@ static void put_enveloped(struct paced *p, const char *event, struct store_value
 
 /* ---- any form ---- */
 
+/* Then its cost is that of sending it. Nothing of the core group is converted. */
+static bool is_copied(const struct api_request *r)
+{
+    return r->accept.form == FORM_OBJECT && (!r->url.group.n || !object_converted(r->resource));
+}
+
 static void put_json(struct paced *p, struct store_value *v, int64_t revision, bool in_list)
 {
     struct api_request *r = p->request;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct str stored = store_value_text(v, &a);
-    const bool copied = r->accept.form == FORM_OBJECT && !object_converted(r->resource);
+    const bool copied = is_copied(r);
     const struct str first =
         str_make(stored.p, copied && is_sent_in_place(v) ? OBJECT_PREFIX_SIZE : stored.n);
     if (!stored.p || (in_list ? form_list_item(r, &p->out, r->resource, first, revision)
@@ -184,7 +189,7 @@ static void put_json(struct paced *p, struct store_value *v, int64_t revision, b
         p->out.failed = true;
         return;
     }
-    p->cost += copied ? first.n : parse_cost(r, stored);
+    p->cost += copied ? 0 : parse_cost(r, stored);
     if (first.n < stored.n)
         paced_insert(
             p, (struct paced_text){v, str_make(stored.p + first.n, stored.n - first.n), false});
@@ -192,10 +197,13 @@ static void put_json(struct paced *p, struct store_value *v, int64_t revision, b
 
 void list_item_write(struct paced *p, struct store_value *v)
 {
-    if (p->request->accept.media == MEDIA_PROTOBUF)
+    struct api_request *r = p->request;
+    if (r->accept.media == MEDIA_PROTOBUF)
         put_item(p, item_of(p, v, v->mod_revision), v);
-    else
+    else if (!is_copied(r) || is_sent_in_place(v))
         put_json(p, v, v->mod_revision, true);
+    else if (form_list_value(r, &p->out, v) < 0)
+        p->out.failed = true;
 }
 
 void list_item_write_object(struct paced *p, struct store_value *v)

@@ -51,7 +51,7 @@ struct pass {
     struct walk *walk;
     bool (*visit)(struct api_request *r, struct store_value *v);
     struct store_value *stopped_at;
-    bool unconverted;
+    bool selects, unconverted;
 };
 
 static bool take(struct pass *pass, struct store_value *v)
@@ -60,7 +60,8 @@ static bool take(struct pass *pass, struct store_value *v)
     struct api_request *r = w->request;
     if (r->paced->out.failed || !paced_has_time(r->paced))
         return false;
-    if (!list_item_selected(r->paced, w->selection, v))
+    r->paced->cost += PACER_VISIT_COST;
+    if (pass->selects && !list_item_selected(r->paced, w->selection, v))
         return true;
     pass->unconverted =
         w->conversion_failed && !conversion_ready(r->resource, store_value_bytes(v));
@@ -77,7 +78,7 @@ static bool each(void *ctx, struct store_value *v)
 
 bool walk_some(struct walk *w, bool (*visit)(struct api_request *r, struct store_value *v))
 {
-    struct pass pass = {.walk = w, .visit = visit};
+    struct pass pass = {.walk = w, .visit = visit, .selects = selection_any(w->selection)};
     store_snapshot_range(w->snapshot, w->from, w->to, each, &pass);
     if (!pass.stopped_at)
         return !w->request->paced->out.failed;

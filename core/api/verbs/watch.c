@@ -330,7 +330,7 @@ static void on_event(void *ctx, const struct store_event *e)
     struct api_request *r = ctx;
     struct watch_state *w = r->state;
     const bool large = is_large(e->value) || is_large(e->previous);
-    if (w->behind && !large && store_watch_live(w->watch))
+    if (w->behind && store_watch_live(w->watch))
         paced_credit(&w->paced, cost_of(e));
     if (r->ended || w->behind || e->sequence < w->cursor.sequence)
         return;

@@ -98,6 +98,12 @@ def reading_and_leases_go_on(c):
 
 
 def pods_are_replaced_and_nodes_register(c):
+    for i in range(200):  # objects that keep growing must leave room
+        status = c.request("PATCH", "/api/v1/namespaces/default/configmaps/fill-1", json.dumps({"data": {str(i): "x" * 5000}}),
+                           Content_Type="application/merge-patch+json")[0]
+        if status != 200:
+            break
+    expect(status == 507 and metric(c, "keelson_store_used_bytes") < QUOTA * 1.06, f"growing: {status}")
     template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
     for path, body in (("/apis/apps/v1/namespaces/default/replicasets", {"spec": {"selector": {"matchLabels": {"app": "a"}}, "template": template}}),
                        (LEASES, {}), ("/api/v1/nodes", {"spec": {"unschedulable": True}})):
