@@ -177,7 +177,7 @@ static int log_recover(struct store *s, struct restored *r, struct err *err)
         s->applied = meta.index;
         s->applied_term = meta.term;
         s->members = meta.members;
-        s->history.compacted = meta.revision;
+        history_init(&s->history, &s->o, meta.revision);
         s->hash_from = meta.index;
         store_count(s);
     } else if (rc != -E_NOT_FOUND) {
