@@ -9,6 +9,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
+from full_cluster import SMALL, FullCluster  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
 API = "/apis/machine.keelson.dev/v1alpha1"
@@ -352,11 +353,26 @@ def three_backups_are_kept_and_a_restored_upgrade_stops(c: Control) -> None:
         restored.discard()
 
 
+def a_full_cluster_is_upgraded(c: Control) -> None:
+    start_over(c, "a", control_plane="z")
+    full = FullCluster(SMALL)
+    full.load(c.api)
+    create(c, backup="Auto")
+    stage(c, "z", "a")
+    wait_status(c, "Progressing", z="Rebooting")
+    c.stop()
+    c.start()
+    for node in "za":
+        report(c, node, "Confirmed")
+    wait_status(c, "Succeeded", NEW)
+    full.check(c.api)
+
+
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,
          a_rollback_stops_it_and_the_old_version_undoes_it, a_drain_respects_budgets_and_can_be_paused,
          a_drain_can_time_out_or_be_skipped, no_budget_blocks_the_only_node, upgrades_take_turns_and_deletion_uncordons,
          unusual_nodes_are_named, the_skew_policy_covers_every_node, a_refused_cordon_is_reported,
-         an_encrypted_backup_can_be_required, three_backups_are_kept_and_a_restored_upgrade_stops]
+         an_encrypted_backup_can_be_required, three_backups_are_kept_and_a_restored_upgrade_stops, a_full_cluster_is_upgraded]
 
 if __name__ == "__main__":
     run(Control(), [("the control plane starts", Control.start)]

@@ -12,6 +12,7 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from backup import Backup
 from control import Control, expect, run
+from full_cluster import SMALL, FullCluster
 from pods import thing
 from waiting import DEADLINE, until
 
@@ -154,7 +155,7 @@ def same_state(before, after):
         now = after.values.get(key)
         if now is None:
             # Only what a cluster drops by itself when nodes and leaders are gone.
-            expect(key.startswith((b"/coordination.k8s.io/leases/", b"/core/events/", b"/events")), f"{key} is missing")
+            expect(key.startswith((b"/coordination.k8s.io/leases/", b"/core/events/", b"/events", b"!problems/")), f"{key} is missing")
         else:
             expect(now == value or now[2] > floor, f"{key} is another one")
     for key, value in after.values.items():
@@ -162,6 +163,8 @@ def same_state(before, after):
 
 
 def restored_it_is_the_cluster_of_that_moment(c):
+    full = FullCluster(SMALL)
+    full.load(c.api)
     w = Writer(c)
     w.start()
     plain = fetch(c)
@@ -174,6 +177,7 @@ def restored_it_is_the_cluster_of_that_moment(c):
         now = d.json("configmap", "first")["metadata"]
         same_state(before, Backup(fetch(d)))
         expect(now["uid"] == old["uid"], "the object has another uid")
+        full.check(d.api)
         path = "/api/v1/namespaces/default/configmaps"
         status, _, body = d.request("GET", f"{path}?watch=1&timeoutSeconds=5&resourceVersion={before.revision + 1}")
         expect(status == 410 or b'"code":410' in body, f"a watch from before: {status} {body[:200]}")

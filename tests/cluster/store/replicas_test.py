@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster
 import steps
 from control import Control, expect
+from full_cluster import SMALL, FullCluster
 from pods import thing
 from waiting import retry, until
 
@@ -18,6 +19,7 @@ SECRET = {"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io
           "metadata": {"name": "bootstrap-token-abcdef", "namespace": "kube-system"},
           "stringData": {"token-id": "abcdef", "token-secret": "0123456789abcdef", "usage-bootstrap-authentication": "true",
                          "usage-bootstrap-signing": "true", "auth-extra-groups": "system:bootstrappers:keelson:control-plane"}}
+full = FullCluster(SMALL)
 
 
 class Node(Control):
@@ -130,6 +132,7 @@ def the_leader_dies_and_another_takes_over(c):
     deploy = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"},
               "spec": {"replicas": 2, "selector": {"matchLabels": {"a": "d"}},
                        "template": {"metadata": {"labels": {"a": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}}}
+    full.load(dead.api)
     began = time.time()
     dead.kill_all()
     retry(lambda: put(others[0], "after", 1))
@@ -139,6 +142,7 @@ def the_leader_dies_and_another_takes_over(c):
     until(lambda: len(others[0].api.list("pods", labelSelector="a=d")) == 2, what="controllers run at the new leader")
     for n in others:
         expect(get(n, "by-a-4") == "4", "nothing is lost")
+    full.check(others[0].api)
     dead.start()
     until(lambda: role(others[0], name) == "Voter" and members(others[0])[name]["status"]["connected"], what="the old one follows")
     expect(get(dead, "after") == "1", "and knows what it missed")
@@ -178,6 +182,7 @@ def all_stop_and_all_come_back(c):
     for n in nodes:
         n.wait_serving()
         expect(until(lambda: get(n, "by-a-4"), what="state") == "4", "the state is there")
+    full.check(nodes[0].api)
 
 
 STEPS = [
