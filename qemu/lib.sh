@@ -40,6 +40,8 @@ accelerator() {
 guest_like() {
     case $1 in kvm) cpu=host ;; *) cpu=$tcg_cpu ;; esac
     echo "-accel $1 -cpu $cpu -M ${board:-$default_board} -smp ${SMP:-2} -nodefaults -display none"
+    # Without KVM, waking another thread for each request costs more than handling it.
+    [ "$1" = kvm ] || echo "-global virtio-pci.ioeventfd=off"
 }
 
 port_free() { ! (ss -Htln "sport = :$1" 2>/dev/null | grep -q .); }
@@ -108,7 +110,7 @@ start_node() {
             -device tpm-crb,tpmdev=tpm0
     fi
     if [ "$DIRECT" = 1 ] || [ "$has_uefi" = 0 ]; then
-        set -- "$@" -kernel "${DIRECT_KERNEL:-$kernel}" -initrd "$node_build/initramfs.cpio.zst" \
+        set -- "$@" -kernel "${DIRECT_KERNEL:-$kernel}" -initrd "${DIRECT_INITRD:-$node_build/initramfs.cpio.zst}" \
             -append "$(cat "$node_build/cmdline") $append"
     else
         [ -e "$node/vars.fd" ] || cp --sparse=always "$firmware_vars" "$node/vars.fd"

@@ -119,7 +119,7 @@ class LanGuest:
         words = (f"setpriv --pdeathsig KILL qemu-system-x86_64 -accel tcg -cpu {os.environ['TCG_CPU']} -m 768 -nodefaults -display none -S "
                  f"-qmp unix:qmp,server=on,wait=off -serial file:console{self.boots}.log -rtc base={rtc} "
                  "-device virtio-rng-pci -drive file=disk,format=raw,if=virtio,cache=unsafe "
-                 f"-kernel {emulation.kernel()} -initrd {BUILD}/initramfs.cpio.zst").split()
+                 f"{emulation.QEMU_OPTIONS} -kernel {emulation.kernel()} -initrd {emulation.initramfs()}").split()
         for n, netdev in self.netdevs.items():
             words += ["-netdev", f"{netdev},id=net{n}", *([] if n in absent else ["-device", self.device(n)])]
         self.process = subprocess.Popen([*words, "-append", Path(BUILD, "cmdline").read_text() + " " + os.environ["APPEND"]], cwd=self.dir,

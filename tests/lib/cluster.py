@@ -97,7 +97,7 @@ class Cluster:
         if words[0] in ("kill", "cut", "pause", "slow-disk") and len(self.nodes) > 1:
             incidents.expect_lagging_replica()
         if words[0] in ("up", "start") and "--direct" in self.options and "--arch" not in self.options:
-            env = {"DIRECT_KERNEL": str(emulation.kernel()), **(env or {})}
+            env = {"DIRECT_KERNEL": str(emulation.kernel()), "DIRECT_INITRD": str(emulation.initramfs()), **(env or {})}
         argv = [os.path.join(TOP, "qemu", "cluster"), *words, "--dir", self.dir]
         r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, stdin=subprocess.DEVNULL,
                            env=dict(os.environ, EXTRA_CONFIG=self.extra_config(), DISK=self.disk, PORT=str(self.port), **(env or {})))

@@ -4,6 +4,7 @@ import hashlib
 import os
 import struct
 import subprocess
+import threading
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
@@ -14,8 +15,14 @@ FULL_CPU = "max,cx16=off"  # QEMU 7.2 emulates CMPXCHG16B wrongly (docs/internal
 # Emulating these is slower than the code that does without them, or they make the guest load more modules.
 # glibc assumes SSSE3 where there is SSE4.
 SLOW_FEATURES = "la57 erms svm smap mpx pku xsave avx avx2 ssse3 sse4.1 sse4.2 aes pclmulqdq".split()
-# Hardening that is not under test, and the drivers of unused devices on QEMU's boards.
-KERNEL_ARGUMENTS = "mitigations=off init_on_alloc=0 modprobe.blacklist=i2c_i801,i2c_piix4,lpc_ich,ahci,ata_piix,ata_generic"
+KERNEL_ARGUMENTS = " ".join([
+    "mitigations=off init_on_alloc=0 rodata=off hardened_usercopy=off",  # hardening that is not under test
+    "norandmaps",  # QEMU translates a program or library again for each address that it runs at
+    "noreplace-smp",  # each patched instruction flushes the TLB
+    "initcall_blacklist=jent_mod_init,trace_eval_init",  # jitter entropy, and names of constants in trace events
+    "modprobe.blacklist=i2c_i801,i2c_piix4,lpc_ich,ahci,ata_piix,ata_generic",  # unused devices on QEMU's boards
+])
+QEMU_OPTIONS = "-global virtio-pci.ioeventfd=off"  # as in qemu/lib.sh
 DECOMPRESSORS = {b"\x28\xb5\x2f\xfd": "zstd", b"\xfd7zX": "xz"}
 PVH_NOTE = struct.pack("<I4s", 18, b"Xen")  # XEN_ELFNOTE_PHYS32_ENTRY
 
@@ -49,3 +56,15 @@ def uncompressed(image: Path) -> Path:
 def kernel(build: Path = BUILD) -> Path:
     """For a boot without firmware."""
     return uncompressed(DEPS / f"kernel-{(build / 'kernel-choice').read_text().strip()}/vmlinuz")
+
+
+def initramfs(build: Path = BUILD) -> Path:
+    """For a boot without firmware, uncompressed too. The copy has its source's modification time."""
+    source, path = build / "initramfs.cpio.zst", build / "test-initramfs.cpio"
+    modified = source.stat().st_mtime_ns
+    if not path.exists() or path.stat().st_mtime_ns != modified:
+        partial = path.with_suffix(f".{threading.get_native_id()}")
+        partial.write_bytes(subprocess.check_output(["zstd", "-dc", source]))
+        os.utime(partial, ns=(modified, modified))
+        partial.rename(path)
+    return path

@@ -92,7 +92,7 @@ class Pc:
         accel = os.environ.get("ACCEL", "tcg")
         argv = (f"qemu-system-x86_64 -accel {accel} -cpu {os.environ['TCG_CPU']} -M q35 -smp {os.environ['SMP']} "
                 f"-m {memory_mib} -nodefaults -display none -qmp unix:qmp,server=on,wait=off -serial file:console.log -device virtio-rng-pci "
-                f"{devices} -netdev user,id=net0,hostfwd=tcp:127.0.0.1:{self.port}-:6443 "
+                f"{emulation.QEMU_OPTIONS} {devices} -netdev user,id=net0,hostfwd=tcp:127.0.0.1:{self.port}-:6443 "
                 f"-device {nic},netdev=net0,romfile=").split()
         # A test of the board's SATA controller gets all drivers.
         tuning = re.sub(r"modprobe\S+", "", os.environ["APPEND"]) if re.search("ide-|=ide|cdrom", devices) else os.environ["APPEND"]
@@ -103,7 +103,7 @@ class Pc:
             if tuning:
                 argv += ["-smbios", f"type=11,value=io.systemd.stub.kernel-cmdline-extra={tuning.replace(',', ',,')}"]
         else:
-            argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(self.build / "initramfs.cpio.zst"),
+            argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(emulation.initramfs(self.build)),
                      "-append", f"{(self.build / 'cmdline').read_text()} {tuning} {append}"]
         (self.dir / "console.log").unlink(missing_ok=True)
         self.process = subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL)

@@ -55,7 +55,7 @@ class Guests(Testbed):
         boot = f"""top=$1; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m 768 -serial stdio \
             -drive "file=$2,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
             -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
-            -kernel "{emulation.kernel()}" -initrd "$build/initramfs.cpio.zst" -append "$(cat "$build/cmdline") $APPEND sysctl.kernel.printk=7" """
+            -kernel "{emulation.kernel()}" -initrd "{emulation.initramfs()}" -append "$(cat "$build/cmdline") $APPEND sysctl.kernel.printk=7" """
         with open(h.log, "a") as log:
             h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, f"{h.dir}/disk.img"], stdin=subprocess.DEVNULL,
                                          stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
