@@ -168,7 +168,7 @@ def rollback(n: Node) -> None:
 def guide(n: Node) -> None:
     """the manual's Upgrade objects install an uploaded release on a cordoned node, and roll it back by hand"""
     old, new, reader = n.status()["version"], next(n.versions), UpgradeGuide(str(n.dir / "guide"), str(n.kubeconfig.absolute()))
-    n.send(n.releases.make(new))
+    n.send(n.releases.make(new, drivers=False))
     position = len(n.console())
     reader.upgrade(new)
     n.wait("this release is on trial", after=position)

@@ -19,6 +19,8 @@ TOP = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("BUILD", TOP / "build")).resolve()
 KERNEL = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")) / ("kernel-" + os.environ.get("KERNEL", "debian"))
 VERSION_BYTES = 64  # core/base/version.h
+UNUSED_MODULES = ("drivers/gpu drivers/net/ethernet drivers/net/usb drivers/scsi drivers/usb arch/x86/kvm "
+                  "fs/ceph fs/nfs fs/smb fs/xfs net/ceph net/sctp net/sunrpc").split()
 
 # What is added to the kernel's command line.
 ARGUMENTS = {
@@ -80,16 +82,17 @@ class Releases:
     def config(self) -> str:
         return f"releases:\n  keys:\n    - {json.dumps(self.public_key)}\n"
 
-    def make(self, version: str, fault: str = "", microcode: bool = False) -> Path:
+    def make(self, version: str, fault: str = "", microcode: bool = False, drivers: bool = True) -> Path:
         """A release that trusts this key and has a system image of its own. fault is a key of ARGUMENTS.
-        Without microcode it is smaller than a real one, and so is installed sooner."""
+        Without microcode, or without the drivers and firmware that a virtio guest does not need, it is installed sooner."""
         work = self.directory / "work"
         shutil.rmtree(work, ignore_errors=True)
         root = work / "root"
         shutil.copytree(self.build / "initramfs", root, symlinks=True)
         self._set_version(root / "init", version)
         runs = fault != "early-panic"  # otherwise it needs only its kernel
-        self._make_system(work / "system", version, whole=runs)
+        file_system = bytes(4096) if not runs else self._file_system() if drivers else self._small_file_system(work / "small")
+        self._make_system(work / "system", version, file_system)
         shutil.copy(work / "system.verity", root / "lib/system.verity")
         (root / "lib/release-keys.pem").write_text(self.public_key)
         if fault in COMMANDS:
@@ -143,11 +146,22 @@ class Releases:
         assert content.count(old) == 1 and len(new) == VERSION_BYTES, "the binary must hold its version once"
         binary.write_bytes(content.replace(old, new))
 
-    def _make_system(self, out: Path, version: str, whole: bool) -> None:
-        """The current file system, or its first block, and one more block, which gives it another root hash."""
-        blocks = int((self.build / "system.verity").read_text().split()[1]) + 1 if whole else 2
+    def _file_system(self) -> bytes:
+        blocks = int((self.build / "system.verity").read_text().split()[1])
+        return (self.build / "system.img").read_bytes()[:blocks * 4096]
+
+    def _small_file_system(self, tree: Path) -> bytes:
+        unused = {module.name for folder in UNUSED_MODULES for module in (self.kernel / "modules/kernel" / folder).rglob("*.ko*")}
+        shutil.copytree(self.build / "system", tree, symlinks=True,
+                        ignore=lambda folder, names: names if folder.endswith("lib/firmware") else unused)
+        run("mkfs.erofs", "--quiet", "--all-root", "-x-1", tree.with_suffix(".img"), tree)
+        return tree.with_suffix(".img").read_bytes()
+
+    def _make_system(self, out: Path, version: str, file_system: bytes) -> None:
+        """One more block gives it another root hash."""
+        blocks = len(file_system) // 4096 + 1
         image = out.with_suffix(".img")
-        image.write_bytes((self.build / "system.img").read_bytes()[:(blocks - 1) * 4096] + version.encode().ljust(4096, b"\0"))
+        image.write_bytes(file_system + version.encode().ljust(4096, b"\0"))
         report = run("veritysetup", "format", "--no-superblock", "--salt=-", "--hash=sha256", f"--data-blocks={blocks}",
                      f"--hash-offset={blocks * 4096}", image, image,
                      env={**os.environ, "PATH": os.environ["PATH"] + ":/usr/sbin:/sbin"}).decode()
