@@ -383,7 +383,14 @@ static uint64_t hash_of(const struct state *s)
 {
     const unsigned char *p = (const void *)s;
     uint64_t h = 0xcbf29ce484222325u;
-    for (size_t i = 0; i < sizeof(*s); i++)
+    size_t i = 0;
+    for (uint64_t word; i + sizeof word <= sizeof(*s); i += sizeof word) {
+        memcpy(&word, p + i, sizeof word);
+        h = (h ^ word) * 0xd6e8feb86659fd93u;
+        h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
+        h ^= h >> 32;
+    }
+    for (; i < sizeof(*s); i++)
         h = (h ^ p[i]) * 0x100000001b3u;
     h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
     return h ^ h >> 32;

@@ -64,9 +64,11 @@ void fat_set_next(struct fat *f, uint32_t cluster, uint32_t next)
 
 uint32_t fat_free_clusters(const struct fat *f)
 {
-    uint32_t count = 0;
-    for (uint32_t c = 2; c < f->end; c++)
-        count += !next_of(f, c);
+    uint32_t count = 0, mask;
+    le_put((uint8_t *)&mask, 4, CLUSTER_BITS); /* in the table's byte order */
+    const uint32_t *entries = (const void *)f->table, bits = mask;
+    for (uint32_t c = 2, end = f->end; c < end; c++)
+        count += !(entries[c] & bits);
     return count;
 }
 
