@@ -30,15 +30,10 @@ def find_tool(name, package):
 
 
 def recent():
-    """The path of sid's etcd, which must be at least 3.5.28. Raises steps.Skip if this machine cannot get or run it."""
-    path = os.path.join(cluster.BUILD, "tools", "etcd-unstable")
+    """The path of sid's etcd, which must be at least 3.5.28. Raises steps.Skip if this machine lacks it or cannot run it."""
+    path = os.path.join(TOP, "build", "tools", "etcd-unstable")
     if not os.path.exists(path):
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=os.path.dirname(path)) as tmp:
-            r = subprocess.run([os.path.join(TOP, "image", "apt"), "unstable", "etcd-server", tmp], capture_output=True, text=True)
-            if r.returncode:
-                raise steps.Skip(f"no etcd from Debian sid: {' '.join(r.stderr.split())[-200:]}")
-            os.replace(os.path.join(tmp, "usr", "bin", "etcd"), path)
+        raise steps.Skip("no etcd from Debian sid: image/prerequisites test fetches it")
     r = subprocess.run([path, "--version"], capture_output=True, text=True)
     version = re.match(r"etcd Version: (\d+)\.(\d+)\.(\d+)", r.stdout)
     if not version or tuple(map(int, version.groups())) < (3, 5, 28):
