@@ -15,7 +15,7 @@ import host_node  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
 from name_servers import AAAA, NXDOMAIN, SRV, A, Scripted, answer, opt, query, records  # noqa: E402
-from waiting import DEADLINE, retry  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 DNS = ("10.96.0.10", 53)
 CONFIG = """dns:
@@ -99,18 +99,11 @@ def no_such_name_is_remembered_as_long_as_its_zone_says(server: Scripted, node: 
 
 def a_name_in_use_is_fetched_before_it_expires(server: Scripted, node: host_node.HostNode) -> None:
     """Who has waited for the server gets its TTL of an hour; from memory come 30 s at most."""
-    def attempt() -> None:
-        name = f"busy{len(server.heard)}.example"
-        server.script = lambda asked, _: [answer(asked, FORGED, 1)]
-        last = [ask(name)]
-        server.script = lambda asked, _: [answer(asked, RIGHT, 3600)]
-
-        def renewed() -> None:
-            last[0] = ask(name)
-            expect(address(last[0]) == RIGHT, "not renewed")
-        retry(renewed, pause=0.02)
-        expect(struct.unpack(">I", last[0][-10:-6])[0] <= 30, "a client had to wait")
-    retry(attempt)
+    server.script = lambda asked, _: [answer(asked, FORGED, 25)]  # a query in the last fifth of that time renews it
+    ask("busy.example")
+    server.script = lambda asked, _: [answer(asked, RIGHT, 3600)]
+    renewed = until(lambda: ask("busy.example"), lambda response: address(response) == RIGHT)
+    expect(struct.unpack(">I", renewed[-10:-6])[0] <= 30, "a client had to wait")
 
 
 def forged_and_broken_answers_are_not_taken(server: Scripted, node: host_node.HostNode) -> None:
