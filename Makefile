@@ -6,6 +6,8 @@ BUILD ?= build$(ARCH_DIR)
 DEPS ?= build/deps$(ARCH_DIR)
 KERNEL ?= debian
 TIME ?= 60
+# Functions and lines. Variables and types (-g) take a quarter longer to compile.
+DEBUG_INFO ?= -g1
 JOBS ?= $(shell image/cores)
 # No built-in rules. Not by --no-builtin-rules: the makefiles of third parties would inherit it, and lose their suffix rules.
 .SUFFIXES:
@@ -52,7 +54,7 @@ M := $(DEPS)/musl
 
 # Three flavours of the same tree: what ships, what the tests run, what libFuzzer drives.
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
-CFLAGS_ship := -O2 -g -fPIE -fstack-protector-strong
+CFLAGS_ship := -O2 $(DEBUG_INFO) -fPIE -fstack-protector-strong
 # Not position-independent: relocating the sanitizers' tables would slow the start of every process.
 SANITIZED := -O1 -g1 -fno-pie -no-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
 # ASan reports these accesses too, and UBSan's checks for them take 30 % of the time to compile.
@@ -61,6 +63,8 @@ SANITIZED += -fno-sanitize=null,object-size
 CLANG := clang-19 -w
 CC_asan := gcc -isystem $(DEPS)/glibc/include
 CFLAGS_asan := $(SANITIZED)
+# The static runtimes are faster. tests/lib/asan_globals.c has the wrappers.
+LDFLAGS_asan := -static-libasan -static-libubsan -Wl,--wrap=__asan_register_globals,--wrap=__asan_unregister_globals
 CC_fuzz := $(CLANG) -isystem $(DEPS)/glibc/include
 CFLAGS_fuzz := $(SANITIZED) -fsanitize=fuzzer-no-link
 DIR_ship := $(BUILD)
@@ -69,6 +73,7 @@ DIR_fuzz := $(BUILD)/libfuzzer
 # For `make coverage`. The counters live in a mapped file, so confined and killed processes count too.
 ifdef COVERAGE
 CC_asan := $(CC_fuzz)
+LDFLAGS_asan :=
 CFLAGS_asan := -fno-pie -no-pie -fsanitize=address -fprofile-instr-generate=$(COVERAGE)/%m%c.profraw -fcoverage-mapping \
     -mllvm -runtime-counter-relocation
 endif
@@ -87,11 +92,11 @@ LINK_ship = $(CROSS)gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-s
 # lld, because there are hundreds of test programs.
 HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--threads=1,--build-id=none,-O0 -o $@ \
     $(call group,$(1) $(THIRD)) -lcmocka -lcrypt -lpthread -lm
-LINK_asan = $(CC_asan) $(CFLAGS_asan) $(call HOST_LINK,$(1))
+LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
 .PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
-    test-tools host-programs coverage goals format size help clean deps kernel FORCE
+    sanitizer-packages boot-files test-tools host-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
 # ---- third-party libraries ----
@@ -140,7 +145,7 @@ $(DIR_$(1))/$(2).a: $(patsubst %.c,$(DIR_$(1))/obj/%.o,$(3)) $(4)
 	@rm -f $$@ && $(CROSS)ar rcs $$@ $$^
 endef
 define flavour
-$(DIR_$(1))/obj/%.o: %.c $(LIBRARIES)
+$(DIR_$(1))/obj/%.o: %.c $(LIBRARIES) | $(if $(filter asan,$(1)),sanitizer-packages)
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
 $(DIR_$(1))/obj/schema_tables.o $(DIR_$(1))/obj/ui_files.o: $(DIR_$(1))/obj/%.o: $(BUILD)/gen/%.c $(LIBRARIES)
@@ -155,12 +160,17 @@ below_$(1) := $(patsubst %,$(DIR_$(1))/core_%.a,$(filter-out main,$(FOLDERS))) \
     $(DIR_$(1))/drivers.a $(DIR_$(1))/glue.a
 endef
 $(foreach f,ship asan fuzz,$(eval $(call flavour,$(f))))
+sanitizer-packages:
+	@image/prerequisites sanitizers
 # Optimizing a unit test takes longer than running it.
 $(BUILD)/asan/obj/tests/unit/%.o: CFLAGS_asan += -O0
 # Folders whose steps tests can count (tests/lib/steps.h).
 COUNTED := client ctl sched
 $(foreach f,$(COUNTED),$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += -fsanitize-coverage=trace-pc
 $(BUILD)/asan/core_client.a: $(BUILD)/asan/obj/tests/lib/steps.o
+$(BUILD)/asan/core_base.a: $(BUILD)/asan/obj/tests/lib/asan_globals.o
+# Without its frame, ASan stores one stack trace for all objects.
+$(BUILD)/asan/obj/tests/lib/asan_globals.o: CFLAGS_asan += -fno-sanitize=all -fomit-frame-pointer
 -include $(shell find $(wildcard $(BUILD)/obj $(BUILD)/shim $(BUILD)/asan/obj $(BUILD)/libfuzzer/obj) /dev/null -name '*.d')
 
 # ---- the pods' shim: a second, tiny program carried inside the binary ----
@@ -240,8 +250,11 @@ $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
 build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
-    $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1))) \
-    $(if $(2),kernel $(BUILD)/boot.cpio.zst) $(1) $(2)
+    $(parallel_make) $(if $(2),boot-files) $(1) $(if $(2),&& $(parallel_make) $(2))
+parallel_make = $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1)))
+# In a make of its own: this one would start each step of the chain only after all compilers.
+boot-files: kernel $(ZONES) $(LIBRARIES)
+	+@$(MAKE) --no-print-directory $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio
 goals:
 	+@$(call build,$(GOALS))
 

@@ -129,6 +129,18 @@ static void buf_use_after_clear(void)
     touch(buffer.data, 0);
 }
 
+static void global_overflow(void)
+{
+    static char global[8];
+    touch(global, sizeof global);
+}
+
+static void literal_overflow(void)
+{
+    const volatile char *volatile literal = "abc";
+    (void)literal[sizeof "abc"];
+}
+
 static void signed_overflow(void)
 {
     volatile int n = INT_MAX;
@@ -157,6 +169,8 @@ static const struct test_case {
     {NAMED(slab_use_after_give), "use-after-poison"},
     {NAMED(buf_overflow_into_capacity), "use-after-poison"},
     {NAMED(buf_use_after_clear), "use-after-poison"},
+    {NAMED(global_overflow), "global-buffer-overflow"},
+    {NAMED(literal_overflow), "global-buffer-overflow"},
     {NAMED(signed_overflow), "signed integer overflow"},
 };
 

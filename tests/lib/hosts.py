@@ -411,8 +411,7 @@ class Hosts:
         argv = ["kubectl", "--kubeconfig", self.kubeconfig(name), "--server", f"https://{self.host(name).api}",
                 f"--request-timeout={timeout}s", *words]
         stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
-        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout + 5,
-                           env=dict(os.environ, GOGC="off", GOMEMLIMIT="512MiB"), **stdin)
+        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout + 5, **stdin)
         if check and r.returncode:
             raise RuntimeError(f"{name}: {' '.join(words)}: {r.stdout}{r.stderr}")
         return r.stdout if check else r.stdout + r.stderr

@@ -13,6 +13,8 @@ BUILD = Path(os.environ.get("BUILD", "build"))
 OUTPUT = BUILD / "test-output"
 ALLOWED_SKIPS = Path("tests/allowed-skips")
 SANITIZED = ("tests/cluster/", "tests/oci/")
+# Storing a whole stack trace for each allocation takes a twentieth of the time.
+ASAN_OPTIONS = "detect_stack_use_after_return=1:strict_string_checks=1:malloc_context_size=5"
 # cmocka 1.1.5 reports a skipped test as `not ok N # SKIP`.
 SKIPPED = re.compile(r"((not )?ok |1\.\.0 ).*# SKIP", re.IGNORECASE)
 
@@ -50,7 +52,9 @@ class Program:
         env = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}  # nodes would use it
         sanitized = os.path.relpath(self.path).startswith(SANITIZED) and self.header.get("binary") != "shipped"
         env.setdefault("KEELSON", str(BUILD / ("asan/keelson" if sanitized else "keelson")))
-        env["ASAN_OPTIONS"] = "detect_stack_use_after_return=1:strict_string_checks=1:" + env.get("ASAN_OPTIONS", "")
+        env["ASAN_OPTIONS"] = f"{ASAN_OPTIONS}:{env.get('ASAN_OPTIONS', '')}"
+        if os.path.relpath(self.path).startswith("tests/boot/"):
+            env.setdefault("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1")  # huge pages for QEMU's lookup tables
         env["PATH"] = os.path.abspath("build/tools") + ":" + env["PATH"]  # what image/prerequisites fetches
         # GOGC: collecting garbage is a third of a start of kubectl.
         return dict(env, CMOCKA_MESSAGE_OUTPUT="TAP", UBSAN_OPTIONS="print_stacktrace=1", ACCEL="tcg", GOGC="800", PYTHONHASHSEED="0")
