@@ -192,7 +192,7 @@ int api_account_keys(struct api *api, struct str public_pem, struct err *err) MU
 /* Begins a backup (store/backup/backup.h) of the state as it is. seal: NULL for a plain one; its keys are needed
  * until the end, the rest for the call. */
 int api_backup_begin(struct api *api, const struct backup_seal *seal, struct backup_writer *ret_writer) MUST_CHECK;
-/* Keeps the default objects (defaults/defaults.h) until api_bootstrap_stop. `ready` is called once, from the
+/* Keeps the default objects (default_objects.h) until api_bootstrap_stop. `ready` is called once, from the
  * loop, when each exists or has been reported as a problem. It never waits for a webhook. */
 int api_bootstrap(struct api *api, void (*ready)(void *ctx), void *ctx) MUST_CHECK;
 void api_bootstrap_stop(struct api *api);

@@ -2,7 +2,6 @@
 #include "api/admission/system_writes.h"
 
 #include "api/local.h"
-#include "api/machine/machine.h"
 #include "api/problems.h"
 #include "api/server.h"
 #include "base/str_buffer.h"
@@ -12,6 +11,7 @@
 #define NODE          "system:node:*"
 #define JOINER        "system:bootstrap:*"
 #define RBAC          "rbac.authorization.k8s.io"
+#define MACHINE       "machine.keelson.dev"
 #define CERTIFICATES  "certificates.k8s.io"
 
 enum {
@@ -26,15 +26,15 @@ static const struct exemption {
     const char *user, *operation, *group, *resource, *name;
 } exemptions[] = {
     /* Membership, and the progress of requests that were admitted when a user made them. */
-    {SERVER, "UPDATE", MACHINE_GROUP, "*", "*"},
-    {ACCOUNT("member-controller"), "*", MACHINE_GROUP, "members", "*"},
-    {ACCOUNT("machine-reset-controller"), "DELETE", MACHINE_GROUP, "members", "*"},
-    {ACCOUNT("node-rename-controller"), "*", MACHINE_GROUP, "members", "*"},
-    {ACCOUNT("backup-controller"), "UPDATE", MACHINE_GROUP, "backups", "*"},
-    {ACCOUNT("ca-rotation-controller"), "*", MACHINE_GROUP, "keyrotations", "*"},
-    {ACCOUNT("configuration-controller"), "UPDATE", MACHINE_GROUP, "*", "*"},
-    {ACCOUNT("revocation-controller"), "UPDATE", MACHINE_GROUP, "nodemachines", "*"},
-    {ACCOUNT("upgrade-controller"), "*", MACHINE_GROUP, "*", "*"},
+    {SERVER, "UPDATE", MACHINE, "*", "*"},
+    {ACCOUNT("member-controller"), "*", MACHINE, "members", "*"},
+    {ACCOUNT("machine-reset-controller"), "DELETE", MACHINE, "members", "*"},
+    {ACCOUNT("node-rename-controller"), "*", MACHINE, "members", "*"},
+    {ACCOUNT("backup-controller"), "UPDATE", MACHINE, "backups", "*"},
+    {ACCOUNT("ca-rotation-controller"), "*", MACHINE, "keyrotations", "*"},
+    {ACCOUNT("configuration-controller"), "UPDATE", MACHINE, "*", "*"},
+    {ACCOUNT("revocation-controller"), "UPDATE", MACHINE, "nodemachines", "*"},
+    {ACCOUNT("upgrade-controller"), "*", MACHINE, "*", "*"},
     /* The role label, and the annotations that announce a new CA or signing key. */
     {SERVER, "UPDATE", "", "nodes", "*"},
     {ACCOUNT("member-controller"), "UPDATE", "", "nodes", "*"},
@@ -60,14 +60,14 @@ static const struct watched {
     int http; /* is reported even if it comes from neither a webhook nor a policy */
 } watched[] = {
     {JOINER, CERTIFICATES, "*", "joining", 0},
-    {JOINER, MACHINE_GROUP, "members", "joining", 0},
+    {JOINER, MACHINE, "members", "joining", 0},
     {ACCOUNT("bootstrap-signer"), "", "configmaps", "joining", 422},
     {NODE, CERTIFICATES, "certificatesigningrequests", "certificate renewal", 0},
     {ACCOUNT("certificate-controller"), CERTIFICATES, "*", "issuing certificates", 0},
     {ACCOUNT("root-ca-cert-publisher"), "", "configmaps", "publishing the CA", 422},
     {SERVER, "", "secrets", "key rotation", 422},
     {NODE, "", "nodes", "a node's status", 0},
-    {NODE, MACHINE_GROUP, "nodemachines", "a node's status", 0},
+    {NODE, MACHINE, "nodemachines", "a node's status", 0},
     {NODE, "coordination.k8s.io", "leases", "a node's heartbeat", 403},
     {ACCOUNT("node-controller"), "", "*", "node lifecycle management", 0},
     {ACCOUNT("pod-garbage-collector"), "", "pods", "removing pods", 0},

@@ -1,7 +1,7 @@
 /* See default_roles.h: from table to objects, and what a stored one lacks. */
 #include "api/auth/default_roles.h"
 
-#include "api/defaults/defaults.h"
+#include "api/default_objects.h"
 #include "base/limits.h"
 
 static const char api_group[] = "rbac.authorization.k8s.io";

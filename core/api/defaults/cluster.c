@@ -1,5 +1,5 @@
-/* The default namespaces, Services, ConfigMaps and classes. See defaults.h. */
-#include "api/defaults/defaults.h"
+/* The default namespaces, Services, ConfigMaps and classes. See api/default_objects.h. */
+#include "api/default_objects.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "base/str_buffer.h"

@@ -1,5 +1,5 @@
-/* See defaults.h. */
-#include "api/defaults/defaults.h"
+/* See api/default_objects.h. */
+#include "api/default_objects.h"
 
 #include "api/server.h"
 

@@ -1,5 +1,5 @@
 /* The default FlowSchemas and PriorityLevelConfigurations. flow/defaults.h has the rules. */
-#include "api/defaults/defaults.h"
+#include "api/default_objects.h"
 #include "api/flow/defaults.h"
 #include "api/object.h"
 #include "api/server.h"

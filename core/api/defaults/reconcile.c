@@ -1,9 +1,9 @@
 /*
- * Keeps the default objects (defaults.h) while this member leads. A pass compares each with the
+ * Keeps the default objects while this member leads. A pass compares each with the
  * store, and writes those that differ through the API. Objects fail independently: a failure is
  * reported (api/problems.h) and retried in a later pass.
  */
-#include "api/defaults/defaults.h"
+#include "api/default_objects.h"
 #include "api/flow/dangling.h"
 #include "api/local.h"
 #include "api/object.h"

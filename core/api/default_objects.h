@@ -1,9 +1,9 @@
 /*
- * The objects that every cluster has. The functions here describe them, and reconcile.c writes
- * those that are missing or differ (api_bootstrap).
+ * The objects that every cluster has. The functions here describe them, and defaults/reconcile.c
+ * writes those that are missing or differ (api_bootstrap).
  */
-#ifndef API_DEFAULTS_DEFAULTS_H
-#define API_DEFAULTS_DEFAULTS_H
+#ifndef API_DEFAULT_OBJECTS_H
+#define API_DEFAULT_OBJECTS_H
 
 #include "codec/json.h"
 
