@@ -61,8 +61,10 @@ def up(h):
 
 
 def backup(h):
+    h.api().patch("member", "node1", {"metadata": {"finalizers": ["example.com/hold"]}})  # must not outlive a restore
     follow(h, "docs/operate/backup-restore.md", "Take a backup", "node3", 0)
     expect(os.path.getsize(h.shell.dir / "cluster.backup") > 10000, "no backup")
+    h.api().patch("member", "node1", {"metadata": {"finalizers": None}})
 
 
 def looks(h):

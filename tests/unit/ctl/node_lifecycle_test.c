@@ -198,6 +198,22 @@ static void conditions_and_cordoning_become_taints(void **state)
     assert_true(has(spec, "{\"key\":\"node.kubernetes.io/unschedulable\",\"effect\":\"NoSchedule\"}"));
 }
 
+static void a_rejected_taint_does_not_delay_noticing_silence(void **state)
+{
+    (void)state;
+    begin(node("a", "True", "\"unschedulable\":true"), "");
+    for (int second = 0; !unit_write(&f, "PUT", NODES "/a/status"); second++) {
+        struct script_call *taint = unit_write(&f, "PUT", NODES "/a");
+        assert_true(second < 120);
+        if (second == 30 || second == 60)
+            unit_event(&f, LEASES, "MODIFIED", lease("a", second));
+        if (taint)
+            script_answer(taint, 403, "{\"kind\":\"Status\",\"reason\":\"Forbidden\",\"message\":\"denied\"}");
+        for (int i = 0; i < 10; i++)
+            unit_pass(&f, 100);
+    }
+}
+
 static void an_excluded_node_does_not_count_as_a_sign_of_life(void **state)
 {
     (void)state;
@@ -248,6 +264,7 @@ int main(void)
         T(while_nobody_is_heard_nobody_is_evicted),
         T(a_node_that_is_not_ready_is_tainted_so_and_its_taint_is_exchanged),
         T(conditions_and_cordoning_become_taints),
+        T(a_rejected_taint_does_not_delay_noticing_silence),
         T(an_excluded_node_does_not_count_as_a_sign_of_life),
         T(the_deprecated_os_and_architecture_labels_follow),
         T(new_and_deleted_nodes_get_an_event),
