@@ -199,7 +199,8 @@ static struct json *count_healthy(struct look *l, const struct selection *s)
         const struct disruption_pod *pod = disruption_counts_find(s, e->key.p);
         int64_t left = ctl_time(e) + DELETION_S - plan_now_s(l->plan);
         bool expired = left <= 0 || left > DELETION_S + CLOCKS_APART_S;
-        if (!pod || pod->deleting || is_successor(l, e->key.p, ctl_time(e)))
+        /* A key with a NUL in it is not the name of the pod that it starts with. */
+        if (!pod || !str_is(e->key, pod->name) || pod->deleting || is_successor(l, e->key.p, ctl_time(e)))
             continue;
         if (expired && !stale) {
             report_not_deleted(l, e->key.p);

@@ -122,6 +122,16 @@ static void evicted_pods_do_not_count_for_a_while(void **state)
     assert_null(strstr(unit_write(&f, "PUT", STATUS)->body, "gone"));
 }
 
+static void a_key_with_a_nul_names_no_evicted_pod(void **state)
+{
+    char pods[8192] = "";
+    (void)state;
+    add_pod(pods, "a", "", "True", "");
+    begin("\"minAvailable\":1", "\"disruptedPods\":{\"a\":\"2023-11-14T22:13:20Z\",\"a\\u0000\":\"2023-11-14T22:13:20Z\"}", pods);
+    expect_status(1, 1, 0, 0);
+    assert_null(strstr(unit_write(&f, "PUT", STATUS)->body, "u0000"));
+}
+
 static void an_eviction_expires_only_once_the_pod_cache_has_passed_it(void **state)
 {
     static const char status[] = "\"disruptedPods\":{\"a\":\"2023-11-14T21:00:00Z\"}";
@@ -274,6 +284,7 @@ int main(void)
         T(any_number_of_controllers_is_asked),         T(a_pod_with_two_budgets_gets_an_event),
         T(a_number_is_of_the_pods_that_are_there),       T(a_share_is_of_what_the_deployment_is_scaled_to),
         T(evicted_pods_do_not_count_for_a_while),        T(other_controllers_are_asked_for_their_scale),
+        T(a_key_with_a_nul_names_no_evicted_pod),        T(other_controllers_are_asked_for_their_scale),
         T(without_a_scale_nothing_may_go),               T(an_eviction_expires_only_once_the_pod_cache_has_passed_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
